@@ -11,7 +11,7 @@ group_cluster() {
 	local part
 	prepare regent regentd regent-agent libregent.la tests/bench/bench_agents
 	: >cluster.out
-	for part in failover obeyed reconnect join memory; do
+	for part in failover obeyed reconnect join memory handshakes; do
 		say "cluster: $part"
 		builddir=$build python3 "$top/tests/bench/cluster.py" "$part" \
 			>>cluster.out || fail "$part failed"
@@ -28,4 +28,7 @@ group_cluster() {
 	cluster_row memory.targets MiB 250
 	cluster_row memory.paused MiB 64
 	cluster_row memory.after MiB
+	cluster_row handshakes.core cores 0.5
+	cluster_row handshakes.p50 ms
+	cluster_row handshakes.p99 ms 50
 }

@@ -19,8 +19,6 @@ enum {
 	READ_BYTES = 64 << 10, /* from one connection in a turn of the loop */
 	OUT_MAX = 256 << 10, /* bytes that wait; a quarter of it is of ours */
 	CHECK_MS = 60000, /* certificates are checked so often */
-	GREET_MS = 100, /* strangers' handshakes share a part of this time: */
-	GREET_PERCENT = 25,
 };
 
 struct conn {
@@ -54,8 +52,8 @@ struct grpc_server {
 	struct seats calls;
 	struct crowd crowd;
 	size_t partial; /* bytes of messages that are not whole */
-	int64_t greet_at_ns, greet_ns; /* since when strangers took how much */
-	bool greets_later; /* some of them wait for the timer */
+	struct net_greeting greeting;
+	bool greets_later; /* some strangers wait for the timer */
 	char bytes[READ_BYTES];
 };
 
@@ -224,17 +222,6 @@ conn_take(struct conn *conn, const char *bytes, size_t len)
 
 static void server_poll(uv_timer_t *timer);
 
-/* Whoever reaches the port can begin handshakes, which cost him less than us. */
-static bool
-may_greet(struct grpc_server *server, int64_t now_ns)
-{
-	if (now_ns - server->greet_at_ns >= GREET_MS * NS_PER_MS) {
-		server->greet_at_ns = now_ns;
-		server->greet_ns = 0;
-	}
-	return server->greet_ns < GREET_MS * NS_PER_MS * GREET_PERCENT / 100;
-}
-
 static void
 conn_read(struct conn *conn)
 {
@@ -244,12 +231,13 @@ conn_read(struct conn *conn)
 	ssize_t n;
 	bool good;
 
-	if (greets && !may_greet(server, now_ns)) {
+	if (greets &&
+	    !net_greeting_may(&server->greeting, uv_now(server->loop))) {
 		/* server_poll() goes on with all of them. */
 		conn_wait(conn, 0);
 		if (!server->greets_later)
 			MUST(uv_timer_start(&server->timer, server_poll,
-			    GREET_MS, POLL_MS) == 0);
+			    NET_GREETING_MS, POLL_MS) == 0);
 		server->greets_later = true;
 		return;
 	}
@@ -263,7 +251,7 @@ conn_read(struct conn *conn)
 	conn->heard_ns = now_ns;
 	good = conn_take(conn, server->bytes, (size_t)n);
 	if (greets)
-		server->greet_ns += clock_mono_ns() - now_ns;
+		server->greeting.spent_ns += clock_mono_ns() - now_ns;
 	conn_write(conn); /* a last word, too */
 	if (!good)
 		conn_close(conn);

@@ -14,6 +14,8 @@ src_http_libhttp_la_SOURCES = \
 	src/http/gzip.h \
 	src/http/http.h \
 	src/http/keys.def \
+	src/http/lobby.c \
+	src/http/lobby.h \
 	src/http/metric.c \
 	src/http/metric.def \
 	src/http/metric.h \

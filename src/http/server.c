@@ -3,14 +3,13 @@
  * what it left for the next time: it takes one piece of a body at a time.
  *
  * Its own time-out begins anew with each byte: how long a connection may take is
- * said in visitor.c.
+ * said in visitor.c, and when it may go on with its handshake in lobby.c.
  *
  * Who may ask at all, and with which role, is said by door.c; each route names the
  * role that is due from other machines. */
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
-#include <limits.h>
 #include <microhttpd.h>
 #include <stdio.h>
 #include <sys/socket.h>
@@ -18,6 +17,7 @@
 
 #include "base/limit.h"
 #include "http/http.h"
+#include "http/lobby.h"
 #include "http/stream.h"
 #include "http/tls.h"
 #include "http/tokens.h"
@@ -40,13 +40,14 @@ struct http_server {
 	struct MHD_Daemon *daemon;
 	struct http_door door;
 	struct tls *tls; /* NULL = in the clear */
+	struct lobby *lobby; /* likewise */
 	uv_poll_t poll;
 	uv_timer_t timer;
 	uv_idle_t soon;
 	unsigned handles; /* open uv handles */
 	struct pending *later; /* those whose answer comes later */
 	struct pending *held; /* until this run has ended */
-	unsigned run; /* how many there were; never 0 */
+	int64_t run_ends_ns; /* no more questions are answered in it then */
 	bool running; /* libmicrohttpd does, and may be in a handler */
 	bool stopping; /* what handlers use may be gone already */
 	size_t body_bytes; /* of all that are collected */
@@ -249,11 +250,14 @@ http_connection(void *arg, struct MHD_Connection *connection, void **context,
 {
 	struct http_server *server = arg;
 
-	if (code == MHD_CONNECTION_NOTIFY_STARTED)
+	if (code == MHD_CONNECTION_NOTIFY_STARTED) {
 		*context = visitor_comes(&server->visitors, connection,
 		    server->tls);
-	else
+		lobby_comes(server->lobby, connection);
+	} else {
+		lobby_goes(server->lobby, connection);
 		visitor_goes(&server->visitors, *context);
+	}
 }
 
 /* -- answers ---------------------------------------------------------------- */
@@ -506,13 +510,13 @@ body_max(const struct http_server *server)
 	    server->config.body_max;
 }
 
-/* Has it answered a question of this connection in this run? Then the next one waits for
- * the next run. */
+/* Is it not this connection's turn? Then its question waits for the next run. */
 static bool
 http_hold(struct http_server *server, struct MHD_Connection *connection,
     struct pending *pending)
 {
-	if (server->stopping || visitor_takes_turn(connection, server->run))
+	if (server->stopping || visitor_takes_turn(&server->visitors, connection,
+	    clock_mono_ns() < server->run_ends_ns))
 		return false;
 	pending->connection = connection;
 	pending->next_held = server->held;
@@ -646,20 +650,29 @@ http_completed(void *arg, struct MHD_Connection *connection, void **state,
 /* The descriptor tells of nothing twice: whoever has more to read or to write
  * than one run took is due at once, behind what else the loop has to do. */
 static void
-http_run(struct http_server *server)
+http_run(struct http_server *server, int64_t questions_ms)
 {
 	MHD_UNSIGNED_LONG_LONG ms = HTTP_POLL_MS;
 
 	server->running = true;
-	server->run += server->run == UINT_MAX ? 2 : 1;
+	server->run_ends_ns = clock_mono_ns() + questions_ms * NS_PER_MS;
+	visitors_go_on(&server->visitors);
 	IGNORED(MHD_run(server->daemon));
 	server->running = false;
+	lobby_sweep(server->lobby);
 	if (server->held != NULL)
 		http_run_soon(server);
 	for (; server->held != NULL; server->held = server->held->next_held)
 		MHD_resume_connection(server->held->connection);
 	if (MHD_get_timeout(server->daemon, &ms) == MHD_YES && ms == 0)
 		http_run_soon(server);
+}
+
+/* What it takes is counted as a handshake's: so questions wait for the next run. */
+static void
+http_greet(void *server)
+{
+	http_run(server, 0);
 }
 
 static void
@@ -669,14 +682,14 @@ http_poll(uv_timer_t *timer)
 
 	visitors_poll(&server->visitors);
 	http_door_poll(&server->door);
-	http_run(server);
+	http_run(server, LIMIT_TURN_MS);
 }
 
 static void
 http_soon(uv_idle_t *soon)
 {
 	IGNORED(uv_idle_stop(soon));
-	http_run(soon->data);
+	http_run(soon->data, LIMIT_TURN_MS);
 }
 
 /* Not at once: handlers could run, and change what the sender is going through. And not
@@ -695,7 +708,7 @@ http_readable(uv_poll_t *poll, int status, int events)
 {
 	UNUSED(status);
 	UNUSED(events);
-	http_run(poll->data);
+	http_run(poll->data, LIMIT_TURN_MS);
 }
 
 static enum err
@@ -775,6 +788,8 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 		    LIMIT_HOST_SHARE / 100, 1u);
 	if (e == OK && server->door.secure)
 		e = tls_new(config->door.pki, &server->tls, diag);
+	if (e == OK && server->door.secure)
+		e = lobby_new(loop, http_greet, server, &server->lobby, diag);
 	if (e == OK)
 		e = http_start(server, fd, diag);
 	if (e != OK)
@@ -835,6 +850,8 @@ http_server_free(struct http_server *server)
 	if (server == NULL)
 		return;
 	server->stopping = true;
+	lobby_free(server->lobby);
+	server->lobby = NULL;
 	if (server->handles == 0) {
 		http_release(server);
 		return;

@@ -7,6 +7,10 @@
 #include "http/tls.h"
 
 #include <gnutls/gnutls.h>
+#include <gnutls/x509.h>
+
+/* Of a client's RSA key, with the byte for the sign; as OpenSSL has them. */
+enum { MODULUS_BYTES_MAX = 2049, EXPONENT_BYTES_MAX = 9 };
 
 struct tls {
 	gnutls_certificate_credentials_t credentials;
@@ -59,6 +63,35 @@ tls_unref(struct tls *tls)
 	mem_free(tls);
 }
 
+/* The signature is checked before anybody asks whose the key is, and with one that was
+ * made for it that takes seconds. */
+static int
+refuse_slow_key(gnutls_session_t session, unsigned type, unsigned when,
+    unsigned incoming, const gnutls_datum_t *message)
+{
+	const gnutls_datum_t *certs;
+	gnutls_datum_t modulus = { 0 }, exponent = { 0 };
+	gnutls_x509_crt_t cert;
+	unsigned n = 0;
+	bool slow;
+
+	UNUSED(type);
+	UNUSED(when);
+	UNUSED(message);
+	certs = incoming ? gnutls_certificate_get_peers(session, &n) : NULL;
+	if (certs == NULL || n == 0)
+		return 0;
+	MUST(gnutls_x509_crt_init(&cert) == GNUTLS_E_SUCCESS);
+	slow = gnutls_x509_crt_import(cert, certs, GNUTLS_X509_FMT_DER) == 0 &&
+	    gnutls_x509_crt_get_pk_rsa_raw(cert, &modulus, &exponent) == 0 &&
+	    (modulus.size > MODULUS_BYTES_MAX ||
+		exponent.size > EXPONENT_BYTES_MAX);
+	gnutls_free(modulus.data);
+	gnutls_free(exponent.data);
+	gnutls_x509_crt_deinit(cert);
+	return slow ? GNUTLS_E_CERTIFICATE_ERROR : 0;
+}
+
 void
 tls_begin(struct tls *tls, void *session)
 {
@@ -67,6 +100,25 @@ tls_begin(struct tls *tls, void *session)
 	MUST(gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE,
 	    tls->credentials) == GNUTLS_E_SUCCESS);
 	gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
+	gnutls_handshake_set_hook_function(session,
+	    GNUTLS_HANDSHAKE_CERTIFICATE_VERIFY, GNUTLS_HOOK_PRE,
+	    refuse_slow_key);
+}
+
+bool
+tls_is_open(void *session)
+{
+	char *description = gnutls_session_get_desc(session);
+	bool is = description != NULL;
+
+	gnutls_free(description);
+	return is;
+}
+
+bool
+tls_writes(void *session)
+{
+	return gnutls_record_get_direction(session) == 1;
 }
 
 /* The certificates that were shown, one behind the other. */

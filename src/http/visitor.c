@@ -19,7 +19,7 @@ struct visitor {
 	struct sockaddr_storage from;
 	enum visit visit;
 	bool spoke; /* it asked before */
-	unsigned run; /* the last in which it was answered */
+	uint64_t round; /* the last in which it has no more turn */
 	int64_t since_ns;
 	struct tls *tls; /* as it was when he came */
 	struct visitor *next, **link;
@@ -140,6 +140,7 @@ visitor_comes(struct visitors *visitors, struct MHD_Connection *connection,
 	    MHD_CONNECTION_INFO_CONNECTION_FD)
 			  ->connect_fd;
 	visitor->since_ns = clock_mono_ns();
+	visitor->round = visitors->round; /* or newcomers would never let it end */
 	name_from(connection, &visitor->from);
 	if (tls != NULL) {
 		visitor->tls = tls_ref(tls);
@@ -175,14 +176,26 @@ visitor_goes(struct visitors *visitors, void *context)
 }
 
 bool
-visitor_takes_turn(struct MHD_Connection *connection, unsigned run)
+visitor_takes_turn(struct visitors *visitors, struct MHD_Connection *connection,
+    bool in_time)
 {
 	struct visitor *visitor = visitor_of(connection);
 
-	if (visitor->run == run)
+	if (visitor->round == visitors->round)
 		return false;
-	visitor->run = run;
-	return true;
+	if (in_time)
+		visitor->round = visitors->round;
+	else
+		visitors->overtime = true;
+	return in_time;
+}
+
+void
+visitors_go_on(struct visitors *visitors)
+{
+	if (!visitors->overtime)
+		visitors->round++;
+	visitors->overtime = false;
 }
 
 bool

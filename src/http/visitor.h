@@ -14,6 +14,8 @@ struct visitors { /* of a server */
 	unsigned host_places; /* of one other machine; 0 = all */
 	struct crowd crowd;
 	struct visitor *newest;
+	uint64_t round; /* in which each has one question answered */
+	bool overtime; /* a run has ended before the round did */
 };
 
 /* Has a question to say, waits for us, or has an answer to read. */
@@ -25,9 +27,13 @@ void *visitor_comes(struct visitors *visitors,
     struct MHD_Connection *connection, struct tls *tls);
 void visitor_goes(struct visitors *visitors, void *context);
 void visitor_is(struct MHD_Connection *connection, enum visit visit);
-/* May it have a question answered in this run of the server? One each, so that who sends
- * a thousand at once lets others, and the loop, go on between them. */
-bool visitor_takes_turn(struct MHD_Connection *connection, unsigned run);
+/* May it have a question answered now? One each in a round, so that who sends a thousand
+ * at once lets others go on between them; and none where the server's run is not
+ * `in_time` any more, so that the loop does. */
+bool visitor_takes_turn(struct visitors *visitors,
+    struct MHD_Connection *connection, bool in_time);
+/* A run begins: and a new round, unless somebody waits for his turn in this one. */
+void visitors_go_on(struct visitors *visitors);
 /* Did it close its side? */
 bool visitor_left(struct MHD_Connection *connection);
 /* Ends the connection, soon. */

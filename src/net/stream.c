@@ -24,6 +24,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/limit.h"
 #include "net/inner.h"
 #include "net/packet.h"
 
@@ -32,8 +33,6 @@ enum {
 	TICK_MAX_MS = 5000,
 	KEEPALIVE_S = 30,
 	GATHER_BYTES = 16 << 10, /* no more wait for the end of a turn */
-	GREET_MS = 100, /* strangers' handshakes share a quarter of the time: */
-	GREET_NS = 25000000, /* so much of each GREET_MS */
 };
 
 /* Bytes on their way out: frames, or what TLS has to say. */
@@ -153,7 +152,7 @@ on_poll(uv_timer_t *timer)
 	check_times(stream, uv_now(timer->loop));
 	if (stream->state != CLOSING)
 		timer_start(stream,
-		    stream->waits_at != 0 ? GREET_MS : UINT64_MAX);
+		    stream->waits_at != 0 ? NET_GREETING_MS : UINT64_MAX);
 }
 
 /* Sets the timer to a quarter of the shortest limit, or to `first_ms`. */
@@ -449,9 +448,12 @@ decipher(struct net_stream *stream)
 bool
 net_greeting_may(struct net_greeting *greeting, uint64_t now_ms)
 {
-	if (now_ms - greeting->since_ms >= GREET_MS)
+	const int64_t share_ns = NET_GREETING_MS * NS_PER_MS *
+	    LIMIT_HANDSHAKE_SHARE / 100;
+
+	if (now_ms - greeting->since_ms >= NET_GREETING_MS)
 		*greeting = (struct net_greeting){ .since_ms = now_ms };
-	return greeting->spent_ns < GREET_NS;
+	return greeting->spent_ns < share_ns;
 }
 
 /* To greet who has gone on to another one takes as long as to greet who stays; where many
@@ -485,7 +487,7 @@ greet(struct net_stream *stream)
 		if (stream->waits_at == 0)
 			stream->waits_at = now;
 		IGNORED(uv_read_stop(&stream->h.stream));
-		timer_start(stream, GREET_MS);
+		timer_start(stream, NET_GREETING_MS);
 		return;
 	}
 	decipher(stream);

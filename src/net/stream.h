@@ -149,8 +149,9 @@ MUST_CHECK enum err net_stream_credentials(const struct net_stream *stream,
 /* The other end's address, for messages. */
 const char *net_stream_peer(const struct net_stream *stream);
 
-/* What strangers' handshakes may take of the loop's time: a quarter, for all
- * listeners that have the same. */
+/* What strangers' handshakes may take of the loop's time: LIMIT_HANDSHAKE_SHARE of
+ * each NET_GREETING_MS, for all listeners that have the same. */
+enum { NET_GREETING_MS = 100 };
 struct net_greeting {
 	uint64_t since_ms;
 	int64_t spent_ns; /* since then */

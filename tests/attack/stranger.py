@@ -1,5 +1,4 @@
 """Somebody who reaches a port of a controller, and speaks nng by hand."""
-import os
 import re
 import socket
 import struct
@@ -49,10 +48,3 @@ def memory(process):
     """MiB that are resident."""
     with open(f"/proc/{process.pid}/status", encoding="ascii") as file:
         return int(re.search(r"VmRSS:\s+(\d+)", file.read())[1]) // 1024
-
-
-def computed(process):
-    """Seconds of processor time: they do not grow where others compute."""
-    with open(f"/proc/{process.pid}/stat", encoding="utf-8") as file:
-        fields = file.read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

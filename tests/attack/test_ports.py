@@ -7,8 +7,8 @@ import time
 
 import pytest
 import wire
-from fleet import OK, SLOW, http_get, until
-from stranger import PUSH, REQ, SUB, Stranger, computed, memory
+from fleet import OK, SLOW, computed, http_get, until
+from stranger import PUSH, REQ, SUB, Stranger, memory
 
 CIRCUIT = "eu/shop/circuit/payments"
 

@@ -18,7 +18,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)),
                                 "..", "system"))
 
 import wire  # noqa: E402
-from fleet import Fleet, program, until  # noqa: E402
+from fleet import Fleet, computed, free_port, program, until  # noqa: E402
+from flood import Handshakes  # noqa: E402
 
 KILLS = int(os.environ.get("KILLS", "50"))
 AGENTS = int(os.environ.get("AGENTS", "200"))
@@ -29,6 +30,7 @@ TARGETS = int(os.environ.get("TARGETS", "19900"))  # 20,000 are allowed
 OUTSTANDING = 50  # requests of one session
 HEAVY_TARGETS = 12000  # of 2 KB
 PAUSE_S = 60  # of a member that stands still
+STRANGERS, FLOOD_S = 100, 10  # handshakes at once, and for how long
 SPEC = {"min": 1, "max": 9}
 PATIENCE_S = 300
 
@@ -304,8 +306,28 @@ def memory():
         it.end()
 
 
-PARTS = {f.__name__: f for f in (failover, obeyed, reconnect, join,
-                                  memory)}
+def handshakes():
+    """Strangers begin handshakes at the port for HTTP as fast as they can: how much of a
+    core that takes, and the milliseconds of an operator's commands meanwhile."""
+    port = free_port()
+    it = fleet(1, "--http-address", f"0.0.0.0:{port}")
+    try:
+        with Handshakes(port, STRANGERS):
+            before, begun = computed(it.any().process), time.monotonic()
+            writer = Writer(it, 0.05)
+            writer.start()
+            time.sleep(FLOOD_S)
+            took = [known - sent for _, sent, known in writer.end()[1:]]
+            say("handshakes.core", (computed(it.any().process) - before) /
+                (time.monotonic() - begun))
+        say("handshakes.p50", 1000 * percentile(took, 50))
+        say("handshakes.p99", 1000 * percentile(took, 99))
+    finally:
+        it.end()
+
+
+PARTS = {f.__name__: f for f in (failover, obeyed, reconnect, join, memory,
+                                  handshakes)}
 
 if __name__ == "__main__":
     if not sys.argv[1:] or not set(sys.argv[1:]) <= set(PARTS):

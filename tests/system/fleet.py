@@ -235,6 +235,13 @@ class Process:
         assert not found, f"{self.name}: {self.text()[-6000:]}"
 
 
+def computed(process):
+    """Seconds of processor time: they do not grow where others compute."""
+    with open(f"/proc/{process.pid}/stat", encoding="utf-8") as file:
+        fields = file.read().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
 def http_get(port, path, method="GET", body=None, seconds=5):
     """(status, text); status 0 where nobody answers."""
     connection = http.client.HTTPConnection("127.0.0.1", port,

@@ -40,6 +40,7 @@ EXTRA_DIST += tests/data/make tests/data/0.1.0.zip
 EXTRA_DIST += $(system_tests) \
 	tests/system/conftest.py \
 	tests/system/fleet.py \
+	tests/system/flood.py \
 	tests/system/proxy.py \
 	tests/system/wire.py
 

@@ -3,12 +3,15 @@ token; and without a restart for new ones."""
 import http.client
 import json
 import os
+import socket
 import ssl
 import subprocess
+import time
 
 import pytest
 from conftest import running
-from fleet import SLOW, free_port, http_get, program, until, write
+from fleet import SLOW, computed, free_port, http_get, program, until, write
+from flood import Handshakes, client_hello
 
 VIEWER, CALLER = "looks-" + "x" * 20, "calls-" + "y" * 20
 
@@ -94,6 +97,57 @@ def test_grpc_tells_whether_it_is_well(fleet, places):
             input=bytes(5), capture_output=True, check=True)
         assert b"\0\0\0\0\x02\x08\x01" in done.stdout  # it serves
         assert b"grpc-status: 0" in done.stdout
+
+
+def busy(process, seconds):
+    """The share of so many seconds in which it computes."""
+    before, began = computed(process.process), time.monotonic()
+    time.sleep(seconds)
+    return (computed(process.process) - before) / (time.monotonic() - began)
+
+
+@pytest.mark.parametrize("port", ["port", "grpc_port"])
+def test_handshakes_have_a_share_of_the_time(fleet, places, port):
+    with Handshakes(getattr(places[0], port), 100) as flood:
+        until(lambda: flood.answered > 100, 20, "they are answered")
+        assert busy(fleet.any(), 1.5) < 0.5
+        assert places[0].status("/metrics", VIEWER) == 200
+
+
+def test_who_falls_silent_in_a_handshake_costs_nothing(fleet, places):
+    with socket.create_connection(("127.0.0.1", places[0].port)) as sock:
+        sock.sendall(client_hello()[:20])
+        assert busy(fleet.any(), 1) < 0.3
+
+
+def test_keys_that_take_long_to_check_are_refused(fleet, places, tmp_path):
+    def heard(*words):
+        return subprocess.run(
+            ["openssl", "s_client", "-ign_eof", "-connect",
+             f"127.0.0.1:{places[0].port}", *words], capture_output=True,
+            input=b"GET /health HTTP/1.0\r\n\r\n", timeout=20 * SLOW).stdout
+
+    def key(exponent):
+        pem = str(tmp_path / f"{exponent}.pem")
+        subprocess.run(
+            ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes",
+             "-pkeyopt", f"rsa_keygen_pubexp:{exponent}", "-subj", "/CN=x",
+             "-keyout", pem, "-out", pem], capture_output=True, check=True)
+        return "-cert", pem
+
+    usual, slow = key(65537), key(2 ** 200 + 1)
+    for version in "-tls1_2", "-tls1_3":
+        assert b"HTTP/1.1 " in heard(version, *usual)
+        assert b"HTTP/1.1 " not in heard(version, *slow)
+
+
+def test_it_stops_while_handshakes_wait(fleet, places):
+    with Handshakes(places[1].port, 100) as flood:
+        until(lambda: flood.answered > 100, 20, "they are answered")
+        fleet.agents["n1"].stop()
+    fleet.agents["n1"].start()
+    until(lambda: fleet.agents["n1"].text().count("http 0.0.0.0") == 2, 20,
+          "it runs again")
 
 
 def test_certificates_have_roles(fleet, places):

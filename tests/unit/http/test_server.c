@@ -17,6 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/limit.h"
 #include "http/http.h"
 
 enum {
@@ -152,6 +153,14 @@ take_turn(void *owner, const struct http_request *request,
 	turn.most = MAX(turn.most, ++turn.n);
 }
 
+static void
+dawdle(void *owner, const struct http_request *request,
+    struct http_answer *answer)
+{
+	take_turn(owner, request, answer);
+	uv_sleep(LIMIT_TURN_MS + 1);
+}
+
 /* Ends what it said would come later, before it has returned. */
 static void
 hurry(void *owner, const struct http_request *request,
@@ -172,6 +181,7 @@ static const struct http_route routes[] = {
 	{ "GET", "/v1/refuse", HTTP_ANYBODY, refuse, "Refuses." },
 	{ "GET", "/v1/fill", HTTP_VIEWER, fill, "Is long." },
 	{ "GET", "/v1/turn", HTTP_VIEWER, take_turn, "Counts." },
+	{ "GET", "/v1/dawdle", HTTP_VIEWER, dawdle, "Counts, slowly." },
 };
 
 static int
@@ -574,6 +584,45 @@ a_unix_socket_takes_nothing_away(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+/* And nobody has a second one answered while another waits for his first. */
+static void
+the_loop_turns_between_slow_questions_of_many(void **state)
+{
+#define DAWDLE "GET /v1/dawdle HTTP/1.1\r\nHost: localhost\r\n\r\n"
+	const struct http_config config = { .door.address = "127.0.0.1:0",
+		.routes = routes, .n_routes = ARRAY_LEN(routes) };
+	const struct str requests = STR(DAWDLE DAWDLE DAWDLE);
+	struct client client = { 0 };
+	struct http_server *server;
+	uv_loop_t loop;
+	int fds[5];
+	char byte;
+
+	UNUSED(state);
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(http_server_new(&loop, &config, &server, NULL), OK);
+	client.port = http_server_port(server);
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
+		fds[i] = client_connect(&client);
+		assert_int_equal(file_write_all(fds[i], requests.p, requests.len,
+		    NULL), OK);
+	}
+	turn.all = turn.most = 0;
+	while (turn.all < ARRAY_LEN(fds) + 2) {
+		turn.n = 0;
+		uv_run(&loop, UV_RUN_ONCE);
+	}
+	assert_in_range(turn.most, 1, 3); /* its timer, idle and poll */
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
+		assert_int_equal(recv(fds[i], &byte, 1, MSG_DONTWAIT), 1);
+		close(fds[i]);
+	}
+	http_server_free(server);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	turn.all = turn.most = 0;
+}
+
 static void
 a_wrong_address_is_refused(void **state)
 {
@@ -684,6 +733,7 @@ main(void)
 		cmocka_unit_test(long_answers_that_nobody_reads_leave_room_for_others),
 		cmocka_unit_test(a_unix_socket_takes_nothing_away),
 		cmocka_unit_test(the_loop_turns_between_questions_of_one),
+		cmocka_unit_test(the_loop_turns_between_slow_questions_of_many),
 		cmocka_unit_test(a_wrong_address_is_refused),
 		cmocka_unit_test(no_handler_ends_its_own_later),
 		cmocka_unit_test(a_server_that_stops_asks_no_handler),
