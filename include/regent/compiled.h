@@ -23,8 +23,14 @@
 /* Where constants are operands, most of it is known to the compiler. */
 #if defined(__GNUC__)
 #define REGENT_INLINE static inline __attribute__((always_inline))
+#define REGENT_SELDOM static __attribute__((cold, noinline, unused))
+#define REGENT_MOSTLY(holds) __builtin_expect(holds, 1)
+#define REGENT_EACH _Pragma("GCC unroll 32")
 #else
 #define REGENT_INLINE static inline
+#define REGENT_EACH
+#define REGENT_SELDOM static inline
+#define REGENT_MOSTLY(holds) (holds)
 #endif
 
 /* What a value is; see enum value_tag in the library. */
@@ -46,14 +52,27 @@ enum {
 
 	REGENT_CELL_SMALL = 256, /* bytes of text that cost nothing to read */
 	REGENT_CELL_FEW = 16, /* elements, likewise */
+	REGENT_CELL_FLAT = 1 << 13, /* extent of a collection of scalars, plus its bulk */
 	REGENT_MEMO = 64, /* results on a page */
 	REGENT_LISTS = 8,
 };
 
+/* A byte for the tag, one for flags, two for the extent and four for the length. They are
+ * one number here, which compilers keep in one register. */
+#if defined(__BYTE_ORDER__) && __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
+enum { REGENT_TAG_AT = 56, REGENT_FLAGS_AT = 48, REGENT_EXTENT_AT = 32, REGENT_LEN_AT = 0 };
+#else
+enum { REGENT_TAG_AT = 0, REGENT_FLAGS_AT = 8, REGENT_EXTENT_AT = 16, REGENT_LEN_AT = 32 };
+#endif
+#define REGENT_HEAD(tag, flags, extent, len) \
+	((uint64_t)(tag) << REGENT_TAG_AT | (uint64_t)(flags) << REGENT_FLAGS_AT | \
+	    (uint64_t)(extent) << REGENT_EXTENT_AT | (uint64_t)(len) << REGENT_LEN_AT)
+#define regent_tag(v) ((uint8_t)((v).head >> REGENT_TAG_AT))
+#define regent_extent(v) ((uint16_t)((v).head >> REGENT_EXTENT_AT))
+#define regent_len(v) ((uint32_t)((v).head >> REGENT_LEN_AT))
+
 struct regent_cell {
-	uint8_t tag, flags;
-	uint16_t extent;
-	uint32_t len;
+	uint64_t head; /* see REGENT_HEAD() */
 	union {
 		int64_t i;
 		const char *text;
@@ -71,6 +90,12 @@ struct regent_lists {
 	const void *at[REGENT_LISTS];
 };
 
+/* Where values that are made go. */
+struct regent_room {
+	char *at, *end;
+	size_t bytes, budget;
+};
+
 struct regent_calls;
 
 /* An evaluation, as rules see it. */
@@ -83,6 +108,7 @@ struct regent_run {
 	const struct regent_cell *input;
 	const struct regent_cell *fields; /* of an input that is an object */
 	uint32_t n_fields;
+	struct regent_room *room;
 	uint8_t *places; /* where keys stood the last time */
 	struct regent_page *const *const *memo; /* what rules came to */
 };
@@ -98,6 +124,9 @@ struct regent_calls {
 	/* Any instruction of a rule, with its operands. */
 	struct regent_cell (*step)(struct regent_run *run, unsigned rule,
 	    unsigned at, const struct regent_cell *args);
+	/* An array, or an object: key, value, key... */
+	struct regent_cell (*make)(struct regent_run *run, bool object,
+	    const struct regent_cell *args, unsigned n);
 	struct regent_cell (*call)(struct regent_run *run, unsigned rule,
 	    const struct regent_cell *args);
 	struct regent_cell (*again)(struct regent_run *run, unsigned rule,
@@ -123,19 +152,19 @@ struct regent_compiled {
 /* What several roundings of a double come to, and more. */
 #define REGENT_DOUBT 1e-14
 
-#define REGENT_TAG(t) ((struct regent_cell){ (t), 0, 0, 0, { 0 } })
+#define REGENT_TAG(t) ((struct regent_cell){ REGENT_HEAD(t, 0, 0, 0), { 0 } })
 
 REGENT_INLINE bool
 regent_is_none(struct regent_cell v)
 {
-	return (uint8_t)(v.tag + 2) <= 2;
+	return (uint8_t)(regent_tag(v) + 2) <= 2;
 }
 
 /* Goes on elsewhere where there is no value... */
 #define REGENT_SOME(v, elsewhere) \
 	do { \
-		if (regent_is_none(v)) { \
-			if ((v).tag == REGENT_CELL_HALT) \
+		if (!REGENT_MOSTLY(!regent_is_none(v))) { \
+			if (regent_tag(v) == REGENT_CELL_HALT) \
 				return (v); \
 			goto elsewhere; \
 		} \
@@ -144,12 +173,12 @@ regent_is_none(struct regent_cell v)
 #define REGENT_HOLDS(v, elsewhere) \
 	do { \
 		REGENT_SOME(v, elsewhere); \
-		if ((v).tag == REGENT_CELL_FALSE) \
+		if (regent_tag(v) == REGENT_CELL_FALSE) \
 			goto elsewhere; \
 	} while (0)
 #define REGENT_DO(v) \
 	do { \
-		if ((v).tag == REGENT_CELL_HALT) \
+		if (regent_tag(v) == REGENT_CELL_HALT) \
 			return (v); \
 	} while (0)
 
@@ -173,10 +202,25 @@ regent_int(int64_t i)
 REGENT_INLINE bool
 regent_is_small(struct regent_cell v)
 {
-	return v.tag < REGENT_CELL_ARRAY && v.len < REGENT_CELL_SMALL;
+	return regent_tag(v) < REGENT_CELL_ARRAY && regent_len(v) < REGENT_CELL_SMALL;
 }
 
-/* About the number, to one part in 2^50; NaN where only the library knows it. */
+REGENT_INLINE bool
+regent_is_int(struct regent_cell v)
+{
+	return v.head == REGENT_HEAD(REGENT_CELL_INT, 0, 0, 0);
+}
+
+/* Is it a number that is i / 10^extent? Only the library knows the others. */
+REGENT_INLINE bool
+regent_is_counted(struct regent_cell v)
+{
+	return regent_is_int(v) ||
+	    (v.head & REGENT_HEAD(0xff, 0xff, 0, 0)) ==
+	    REGENT_HEAD(REGENT_CELL_DIGITS, REGENT_CELL_DECIMAL, 0, 0);
+}
+
+/* About such a number, to one part in 2^51. */
 REGENT_INLINE double
 regent_near(struct regent_cell v)
 {
@@ -184,40 +228,46 @@ regent_near(struct regent_cell v)
 		1e-6, 1e-7, 1e-8, 1e-9, 1e-10, 1e-11, 1e-12, 1e-13, 1e-14,
 		1e-15, 1e-16, 1e-17, 1e-18, 1e-19 };
 
-	if (v.tag == REGENT_CELL_INT)
-		return (double)v.of.i;
-	if (v.tag == REGENT_CELL_DIGITS && v.flags == REGENT_CELL_DECIMAL)
-		return (double)v.of.i * tenths[v.extent];
-	return (double)NAN;
+	return (double)v.of.i * tenths[regent_extent(v)];
 }
 
-/* Do two such numbers differ for certain? */
+/* Two numbers as integers of the same unit; false where they are others, or these would
+ * not fit. */
 REGENT_INLINE bool
-regent_differ(double a, double b)
+regent_align(struct regent_cell a, struct regent_cell b, int64_t *ret_a,
+    int64_t *ret_b)
 {
-	double apart = a < b ? b - a : a - b;
+	static const int64_t tens[] = { 1, 10, 100, 1000, 10000, 100000,
+		1000000, 10000000 };
+	const uint64_t half = UINT64_C(1) << 38;
 
-	return apart > REGENT_DOUBT * ((a < 0 ? -a : a) + (b < 0 ? -b : b));
+	*ret_a = a.of.i;
+	*ret_b = b.of.i;
+	if (regent_is_int(a) && regent_is_int(b))
+		return true;
+	if (!regent_is_counted(a) || !regent_is_counted(b) ||
+	    (regent_extent(a) | regent_extent(b)) >= sizeof(tens) / sizeof(*tens) ||
+	    (((uint64_t)a.of.i + half) | ((uint64_t)b.of.i + half)) >= 2 * half)
+		return false;
+	*ret_a *= tens[regent_extent(b)];
+	*ret_b *= tens[regent_extent(a)];
+	return true;
 }
 
 REGENT_INLINE int
 regent_order(struct regent_run *run, struct regent_cell a, struct regent_cell b)
 {
-	double x, y;
+	int64_t x, y;
 
-	if (a.tag == REGENT_CELL_INT && b.tag == REGENT_CELL_INT)
-		return (a.of.i > b.of.i) - (a.of.i < b.of.i);
-	x = regent_near(a);
-	y = regent_near(b);
-	return regent_differ(x, y) ? (x < y ? -1 : 1) : run->calls->order(a, b);
+	return regent_align(a, b, &x, &y) ? (x > y) - (x < y) :
+					    run->calls->order(a, b);
 }
 
 REGENT_INLINE bool
 regent_is_text(struct regent_cell v, struct regent_cell text)
 {
-	return v.len == text.len && v.tag == REGENT_CELL_STRING &&
-	    text.tag == REGENT_CELL_STRING &&
-	    (text.len == 0 || memcmp(v.of.text, text.of.text, text.len) == 0);
+	return v.head == text.head && regent_tag(text) == REGENT_CELL_STRING &&
+	    (regent_len(text) == 0 || memcmp(v.of.text, text.of.text, regent_len(text)) == 0);
 }
 
 /* Of small scalars. */
@@ -225,39 +275,80 @@ REGENT_INLINE bool
 regent_is_same(struct regent_run *run, struct regent_cell a,
     struct regent_cell b)
 {
-	if (a.tag == REGENT_CELL_STRING || b.tag == REGENT_CELL_STRING)
+	if (regent_tag(a) == REGENT_CELL_STRING || regent_tag(b) == REGENT_CELL_STRING)
 		return regent_is_text(a, b);
 	return regent_order(run, a, b) == 0;
 }
 
-static inline struct regent_cell
-regent_get(struct regent_run *run, struct regent_cell of,
+/* What stands under the key among `n` pairs, if that is where it stood the last time. */
+REGENT_INLINE const struct regent_cell *
+regent_at(const struct regent_cell *pairs, uint32_t n, struct regent_cell key,
+    size_t at)
+{
+	return at < n && regent_is_text(pairs[2 * at], key) ? &pairs[2 * at + 1] : NULL;
+}
+
+REGENT_SELDOM struct regent_cell
+regent_search(struct regent_run *run, struct regent_cell of,
     struct regent_cell key, unsigned place)
 {
-	uint8_t at = run->places[place];
-
-	if (of.tag == REGENT_CELL_OBJECT && at < of.len) {
-		const struct regent_cell *pair = of.of.items + (size_t)2 * at;
-
-		if (regent_is_text(*pair, key))
-			return pair[1];
-	}
 	return run->calls->get(run, of, key, place);
 }
 
-/* What the input has under a key. */
-static inline struct regent_cell
-regent_field(struct regent_run *run, struct regent_cell key, unsigned place)
+REGENT_INLINE struct regent_cell
+regent_get(struct regent_run *run, struct regent_cell of,
+    struct regent_cell key, unsigned place)
 {
-	uint8_t at = run->places[place];
+	const struct regent_cell *found = regent_tag(of) != REGENT_CELL_OBJECT ? NULL :
+	    regent_at(of.of.items, regent_len(of), key, run->places[place]);
 
-	if (at < run->n_fields) {
-		const struct regent_cell *pair = run->fields + (size_t)2 * at;
+	return found != NULL ? *found : run->calls->get(run, of, key, place);
+}
 
-		if (regent_is_text(*pair, key))
-			return pair[1];
-	}
-	return run->calls->get(run, *run->input, key, place);
+/* What the input has under a key, or else it goes on elsewhere. */
+#define REGENT_FIELD(v, key, place, elsewhere) \
+	do { \
+		const struct regent_cell *found = regent_at(run->fields, \
+		    run->n_fields, key, run->places[place]); \
+\
+		if (REGENT_MOSTLY(found != NULL)) { \
+			(v) = *found; \
+			break; \
+		} \
+		(v) = regent_search(run, *run->input, key, place); \
+		if (regent_tag(v) == REGENT_CELL_NONE) \
+			goto elsewhere; \
+	} while (0)
+
+/* An array, or an object: key, value, key..., with the keys in order. */
+REGENT_INLINE struct regent_cell
+regent_make(struct regent_run *run, bool object, const struct regent_cell *args,
+    unsigned n, uint64_t bulk)
+{
+	struct regent_room *room = run->room;
+	struct regent_cell v, *items = (struct regent_cell *)(void *)room->at;
+	const size_t size = n * sizeof(v);
+
+	if (!REGENT_MOSTLY(bulk < REGENT_CELL_SMALL - 1 &&
+		(size_t)(room->end - room->at) > size &&
+		room->bytes + size <= room->budget))
+		return run->calls->make(run, object, args, n);
+	room->at += size;
+	room->bytes += size;
+	REGENT_EACH
+	for (unsigned i = 0; i < n; i++)
+		items[i] = args[i];
+	v.head = REGENT_HEAD(object ? REGENT_CELL_OBJECT : REGENT_CELL_ARRAY, 0,
+	    REGENT_CELL_FLAT + bulk + 1, n >> object);
+	v.of.items = items;
+	return v;
+}
+
+/* What an item of it adds to its `bulk`: a collection too much to be made here. */
+REGENT_INLINE uint64_t
+regent_bulk(struct regent_cell v)
+{
+	return regent_tag(v) < REGENT_CELL_ARRAY ? 1 + regent_len(v) / sizeof(v) : REGENT_CELL_SMALL;
 }
 
 /* -- loops ---------------------------------------------------------------- */
@@ -265,8 +356,8 @@ regent_field(struct regent_run *run, struct regent_cell key, unsigned place)
 static inline struct regent_cell
 regent_key(struct regent_cell of, uint32_t i)
 {
-	return of.tag == REGENT_CELL_OBJECT ? of.of.items[(size_t)2 * i] :
-	    of.tag == REGENT_CELL_ARRAY	    ? regent_int(i) :
+	return regent_tag(of) == REGENT_CELL_OBJECT ? of.of.items[(size_t)2 * i] :
+	    regent_tag(of) == REGENT_CELL_ARRAY	    ? regent_int(i) :
 					      of.of.items[i];
 }
 
@@ -274,133 +365,137 @@ static inline struct regent_cell
 regent_item(struct regent_cell of, uint32_t i)
 {
 	return of.of
-	    .items[of.tag == REGENT_CELL_OBJECT ? (size_t)2 * i + 1 : i];
+	    .items[regent_tag(of) == REGENT_CELL_OBJECT ? (size_t)2 * i + 1 : i];
 }
 
 /* -- builtins: `rule` and `at` are for the library, which does what is not small -- */
 
+REGENT_SELDOM struct regent_cell
+regent_leave(struct regent_run *run, unsigned rule, unsigned at,
+    struct regent_cell a, struct regent_cell b)
+{
+	const struct regent_cell args[] = { a, b };
+
+	return run->calls->step(run, rule, at, args);
+}
+
 /* `orders`: bits for less, equal, greater. */
+REGENT_INLINE bool
+regent_is_in_order(unsigned orders, int64_t x, int64_t y)
+{
+	return ((orders & 1) != 0 && x < y) | ((orders & 2) != 0 && x == y) |
+	    ((orders & 4) != 0 && x > y);
+}
+
+static inline struct regent_cell
+regent_compare_any(struct regent_run *run, unsigned rule, unsigned at,
+    unsigned orders, struct regent_cell a, struct regent_cell b)
+{
+	if (!regent_is_small(a) || !regent_is_small(b))
+		return regent_leave(run, rule, at, a, b);
+	return regent_bool(regent_is_in_order(orders, run->calls->order(a, b), 0));
+}
+
 REGENT_INLINE struct regent_cell
 regent_compare(struct regent_run *run, unsigned rule, unsigned at,
     unsigned orders, struct regent_cell a, struct regent_cell b)
 {
-	const struct regent_cell args[] = { a, b };
-	int order;
+	int64_t x, y;
 
-	if (!regent_is_small(a) || !regent_is_small(b))
-		return run->calls->step(run, rule, at, args);
-	if (orders == 2 || orders == 5)
-		return regent_bool(regent_is_same(run, a, b) == (orders == 2));
-	order = regent_order(run, a, b);
-	return regent_bool((orders >> (order < 0	 ? 0 :
-					      order == 0 ? 1 :
-							   2) &
-			       1) != 0);
+	if (REGENT_MOSTLY(regent_align(a, b, &x, &y)))
+		return regent_bool(regent_is_in_order(orders, x, y));
+	return regent_compare_any(run, rule, at, orders, a, b);
 }
 
 static inline struct regent_cell
 regent_member(struct regent_run *run, unsigned rule, unsigned at,
     struct regent_cell v, struct regent_cell in)
 {
-	const struct regent_cell args[] = { v, in };
-
-	if (!regent_is_small(v) || in.len > REGENT_CELL_FEW ||
-	    (in.tag != REGENT_CELL_ARRAY && in.tag != REGENT_CELL_SET))
-		return run->calls->step(run, rule, at, args);
-	for (uint32_t i = 0; i < in.len; i++)
+	if (!regent_is_small(v) || regent_len(in) > REGENT_CELL_FEW ||
+	    (regent_tag(in) != REGENT_CELL_ARRAY && regent_tag(in) != REGENT_CELL_SET))
+		return regent_leave(run, rule, at, v, in);
+	for (uint32_t i = 0; i < regent_len(in); i++)
 		if (regent_is_same(run, in.of.items[i], v))
 			return regent_bool(true);
 	return regent_bool(false);
 }
 
-static inline struct regent_cell
+REGENT_INLINE struct regent_cell
 regent_affix(struct regent_run *run, unsigned rule, unsigned at, bool last,
     struct regent_cell v, struct regent_cell affix)
 {
-	const struct regent_cell args[] = { v, affix };
-
-	if (v.tag != REGENT_CELL_STRING || affix.tag != REGENT_CELL_STRING ||
-	    v.len >= REGENT_CELL_SMALL || affix.len >= REGENT_CELL_SMALL)
-		return run->calls->step(run, rule, at, args);
-	return regent_bool(affix.len <= v.len &&
-	    (affix.len == 0 ||
-		memcmp(v.of.text + (last ? v.len - affix.len : 0),
-		    affix.of.text, affix.len) == 0));
+	if (regent_tag(v) != REGENT_CELL_STRING || regent_tag(affix) != REGENT_CELL_STRING ||
+	    regent_len(v) >= REGENT_CELL_SMALL || regent_len(affix) >= REGENT_CELL_SMALL)
+		return regent_leave(run, rule, at, v, affix);
+	return regent_bool(regent_len(affix) <= regent_len(v) &&
+	    (regent_len(affix) == 0 ||
+		memcmp(v.of.text + (last ? regent_len(v) - regent_len(affix) : 0),
+		    affix.of.text, regent_len(affix)) == 0));
 }
 
 static inline struct regent_cell
 regent_equal(struct regent_run *run, unsigned rule, unsigned at,
     struct regent_cell a, struct regent_cell b)
 {
-	const struct regent_cell args[] = { a, b };
-
-	return a.tag < REGENT_CELL_ARRAY ?
-	    regent_bool(regent_is_same(run, a, b)) :
-	    run->calls->step(run, rule, at, args);
+	return regent_tag(a) < REGENT_CELL_ARRAY ? regent_bool(regent_is_same(run, a, b)) :
+					   regent_leave(run, rule, at, a, b);
 }
 
 /* Of add, subtract and multiply. */
-static inline struct regent_cell
+REGENT_INLINE struct regent_cell
 regent_arith(struct regent_run *run, unsigned rule, unsigned at, unsigned op,
     struct regent_cell a, struct regent_cell b)
 {
-	const struct regent_cell args[] = { a, b };
-	const int64_t half = INT64_C(1) << 62, root = INT64_C(1) << 31;
+	const uint64_t half = UINT64_C(1) << (op == 2 ? 31 : 62);
 
-	if (a.tag != REGENT_CELL_INT || b.tag != REGENT_CELL_INT)
+	if (op > 2 || !regent_is_int(a) || !regent_is_int(b) ||
+	    (((uint64_t)a.of.i + half) | ((uint64_t)b.of.i + half)) >= 2 * half) {
+		const struct regent_cell args[] = { a, b };
+
 		return run->calls->step(run, rule, at, args);
-	if (op < 2 && a.of.i < half && a.of.i > -half && b.of.i < half &&
-	    b.of.i > -half)
-		return regent_int(op == 0 ? a.of.i + b.of.i : a.of.i - b.of.i);
-	if (op == 2 && a.of.i < root && a.of.i > -root && b.of.i < root &&
-	    b.of.i > -root)
-		return regent_int(a.of.i * b.of.i);
-	return run->calls->step(run, rule, at, args);
+	}
+	return regent_int(op == 0 ? a.of.i + b.of.i :
+		op == 1		  ? a.of.i - b.of.i :
+				    a.of.i * b.of.i);
 }
 
 /* Products and quotients that are only rounded or compared are no more than doubles,
- * where these tell enough. What is zero, huge or no number does not. */
-static inline bool
-regent_is_sure(double x)
+ * where these tell enough. Such a factor; NaN where it is not above zero. */
+REGENT_INLINE double
+regent_factor(struct regent_cell v)
 {
-	double size = x < 0 ? -x : x;
-
-	return size > 1e-15 && size < 1e15;
+	return regent_is_counted(v) && v.of.i > 0 ? regent_near(v) : (double)NAN;
 }
 
-/* `how`: 1 up, 2 down, 3 to the nearest; nothing where that is not certain. */
-static inline struct regent_cell
-regent_round(unsigned how, double x)
+/* Of such a product. `how`: 1 up, 2 down, 3 to the nearest; false where that is not
+ * certain. */
+REGENT_INLINE bool
+regent_round(unsigned how, double x, int64_t *ret)
 {
-	double doubt = REGENT_DOUBT * (x < 0 ? -x : x), rest;
-	int64_t whole;
+	double rest;
 
-	if (!regent_is_sure(x) || how == 0)
-		return REGENT_TAG(REGENT_CELL_NONE);
-	whole = (int64_t)x;
-	whole -= (double)whole > x;
-	rest = x - (double)whole;
 	if (how == 3)
-		rest += rest < 0.5 ? 0.5 : -0.5;
-	if (rest <= doubt || rest >= 1 - doubt)
-		return REGENT_TAG(REGENT_CELL_NONE);
-	return regent_int(how == 1 || (how == 3 && rest < 0.5) ? whole + 1 :
-								 whole);
+		x += 0.5;
+	if (!(x < 1 / REGENT_DOUBT))
+		return false;
+	*ret = (int64_t)x;
+	rest = x - (double)*ret;
+	*ret += how == 1;
+	return rest > REGENT_DOUBT * x && 1 - rest > REGENT_DOUBT * x;
 }
 
-/* `orders` as of regent_compare(). */
-static inline struct regent_cell
-regent_orders(unsigned orders, double a, double b)
+/* Do two such products differ for certain? */
+REGENT_INLINE bool
+regent_apart(double a, double b)
 {
-	return regent_differ(a, b) ?
-	    regent_bool((orders & (a < b ? 1 : 4)) != 0) :
-	    REGENT_TAG(REGENT_CELL_NONE);
+	return (a > b ? a : b) * (1 - 2 * REGENT_DOUBT) > (a < b ? a : b) &&
+	    a + b > 0;
 }
 
 static inline struct regent_cell
 regent_is_type(unsigned first, unsigned last, struct regent_cell v)
 {
-	return regent_bool(v.tag >= first && v.tag <= last);
+	return regent_bool(regent_tag(v) >= first && regent_tag(v) <= last);
 }
 
 /* The least or the greatest; nothing where one is not small. */
@@ -420,6 +515,19 @@ regent_extreme(struct regent_run *run, bool greatest,
 			v = items[i];
 	}
 	return v;
+}
+
+/* The same of two. */
+REGENT_INLINE struct regent_cell
+regent_either(struct regent_run *run, bool greatest, struct regent_cell a,
+    struct regent_cell b)
+{
+	int64_t x, y;
+
+	if (REGENT_MOSTLY(regent_align(a, b, &x, &y)))
+		return (greatest ? y >= x : y <= x) ? b : a;
+	return regent_extreme(run, greatest,
+	    (const struct regent_cell[]){ a, b }, 2);
 }
 
 /* -- rules ---------------------------------------------------------------- */
@@ -455,7 +563,7 @@ regent_begin(struct regent_run *run, unsigned rule, uint32_t steps,
 	++*run->depth;
 	v = fn(run, args);
 	--*run->depth;
-	return v.tag == REGENT_CELL_AGAIN ? run->calls->again(run, rule, args) :
+	return regent_tag(v) == REGENT_CELL_AGAIN ? run->calls->again(run, rule, args) :
 					    v;
 }
 
@@ -484,7 +592,7 @@ regent_value_of(struct regent_run *run, unsigned rule, uint32_t steps,
 	if (!regent_has_room(run))
 		return run->calls->call(run, rule, NULL);
 	v = regent_begin(run, rule, steps, fn, NULL);
-	if (v.tag == REGENT_CELL_HALT)
+	if (regent_tag(v) == REGENT_CELL_HALT)
 		return v;
 	if (page == NULL) {
 		run->calls->remember(run, rule, v);

@@ -28,39 +28,26 @@ enum { ARENA_GAP = 0 };
 enum {
 	ARENA_BLOCK_MIN = 4096,
 	ARENA_BLOCK_MAX = MEM_HUGE, /* one fault of a page for all of it */
-	ARENA_LINE = 64, /* bytes of the cache */
 };
 
-struct block {
-	struct block *next;
+struct arena_block {
+	struct arena_block *next;
 	size_t size; /* usable bytes behind this header */
 };
 
-struct arena {
-	char *at, *end; /* the free part of the newest shared block */
-	struct block *blocks; /* newest first; the head is the shared one */
-	size_t next_size;
-	size_t bytes;
-	size_t budget;
-	uint8_t *hints[ARENA_HINTS]; /* NULL until somebody asks */
-	/* Two that are made one after the other are often of two threads, which
-	 * would wait for each other to write in one line of the cache. */
-	char apart[ARENA_LINE];
-};
-
 static char *
-block_data(struct block *block)
+block_data(struct arena_block *block)
 {
 	return (char *)block + ARENA_ALIGN;
 }
 
-static struct block *
+static struct arena_block *
 block_new(size_t size)
 {
-	struct block *block = ARENA_ALIGN + size == MEM_HUGE ?
+	struct arena_block *block = ARENA_ALIGN + size == MEM_HUGE ?
 	    mem_alloc_huge() : mem_alloc(ARENA_ALIGN + size);
 
-	assert(sizeof(struct block) <= ARENA_ALIGN);
+	assert(sizeof(struct arena_block) <= ARENA_ALIGN);
 	block->size = size;
 	block->next = NULL;
 	POISON(block_data(block), size);
@@ -68,7 +55,7 @@ block_new(size_t size)
 }
 
 static void
-block_free(struct block *block)
+block_free(struct arena_block *block)
 {
 	UNPOISON(block_data(block), block->size);
 	if (ARENA_ALIGN + block->size == MEM_HUGE)
@@ -88,11 +75,11 @@ arena_new(void)
 	return arena;
 }
 
-static void
-arena_free_blocks(struct block *block)
+static __attribute__((noinline)) void
+arena_free_blocks(struct arena_block *block)
 {
 	while (block != NULL) {
-		struct block *next = block->next;
+		struct arena_block *next = block->next;
 
 		block_free(block);
 		block = next;
@@ -113,22 +100,24 @@ arena_free(struct arena *arena)
 void
 arena_reset(struct arena *arena)
 {
-	struct block *keep = arena->blocks;
+	struct arena_block *keep = arena->blocks, *rest;
 
 	arena->bytes = 0;
 	if (keep == NULL)
 		return;
-	arena_free_blocks(keep->next);
+	rest = keep->next;
 	keep->next = NULL;
 	arena->at = block_data(keep);
 	arena->end = arena->at + keep->size;
 	POISON(arena->at, keep->size);
+	if (rest != NULL)
+		arena_free_blocks(rest);
 }
 
 /* They are not thread-local variables, since libregent has to have few of those:
  * programs that load it while they run have room for some hundred bytes only. */
 uint8_t *
-arena_hints(struct arena *arena, enum arena_hints whose)
+arena_hints_first(struct arena *arena, enum arena_hints whose)
 {
 	if (arena->hints[whose] == NULL)
 		arena->hints[whose] = mem_zalloc(ARENA_HINT_BYTES);
@@ -139,7 +128,7 @@ arena_hints(struct arena *arena, enum arena_hints whose)
 static void *
 arena_alloc_alone(struct arena *arena, size_t size)
 {
-	struct block *block = block_new(size);
+	struct arena_block *block = block_new(size);
 
 	if (arena->blocks == NULL) {
 		arena->blocks = block;
@@ -155,7 +144,7 @@ arena_alloc_alone(struct arena *arena, size_t size)
 static void *
 arena_alloc_slow(struct arena *arena, size_t size)
 {
-	struct block *block;
+	struct arena_block *block;
 
 	if (size > arena->next_size / 2)
 		return arena_alloc_alone(arena, size);
@@ -278,12 +267,6 @@ arena_bytes(const struct arena *arena)
 	return arena->bytes;
 }
 
-void
-arena_set_budget(struct arena *arena, size_t bytes)
-{
-	arena->budget = bytes;
-}
-
 bool
 arena_room(const struct arena *arena, size_t size)
 {
@@ -297,10 +280,4 @@ bool
 arena_fits(const struct arena *arena, size_t size)
 {
 	return arena->budget == 0 || size <= arena->budget;
-}
-
-bool
-arena_over(const struct arena *arena)
-{
-	return arena->budget != 0 && arena->bytes > arena->budget;
 }

@@ -11,9 +11,33 @@
 
 #include "base/macros.h"
 
-struct arena;
+enum {
+	ARENA_ALIGN = 16,
+	ARENA_LINE = 64, /* bytes of the cache */
+};
 
-enum { ARENA_ALIGN = 16 };
+/* What one piece of work learnt and the next one on the same arena may try first,
+ * such as where keys stood: no more than guesses, which every use verifies. */
+enum arena_hints {
+	ARENA_HINTS_JSON, /* of who reads JSON */
+	ARENA_HINTS_EVAL, /* of who evaluates policies */
+	ARENA_HINTS, /* how many there are */
+};
+enum { ARENA_HINT_BYTES = 1056 }; /* for each */
+
+/* It stands here for what takes less time than a call. Besides this header and arena.c,
+ * only compiled policies look at its members, the first four. */
+struct arena {
+	char *at, *end; /* the free part of the newest shared block */
+	size_t bytes;
+	size_t budget;
+	struct arena_block *blocks; /* newest first; the head is the shared one */
+	size_t next_size;
+	uint8_t *hints[ARENA_HINTS]; /* NULL until somebody asks */
+	/* Two that are made one after the other are often of two threads, which
+	 * would wait for each other to write in one line of the cache. */
+	char apart[ARENA_LINE];
+};
 
 struct arena *arena_new(void);
 void arena_free(struct arena *arena); /* NULL is fine */
@@ -34,23 +58,47 @@ char *arena_strndup(struct arena *arena, const char *s, size_t len);
 char *arena_strdup(struct arena *arena, const char *s);
 char *arena_printf(struct arena *arena, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
-/* What one piece of work learnt and the next one on the same arena may try first,
- * such as where keys stood: no more than guesses, which every use verifies. */
-enum arena_hints {
-	ARENA_HINTS_JSON, /* of who reads JSON */
-	ARENA_HINTS_EVAL, /* of who evaluates policies */
-	ARENA_HINTS, /* how many there are */
-};
-enum { ARENA_HINT_BYTES = 1056 }; /* for each */
 /* ARENA_HINT_BYTES, zeroed at first; they outlive resets. */
-uint8_t *arena_hints(struct arena *arena, enum arena_hints whose);
+uint8_t *arena_hints_first(struct arena *arena, enum arena_hints whose);
+static inline uint8_t *
+arena_hints(struct arena *arena, enum arena_hints whose)
+{
+	return arena->hints[whose] != NULL ? arena->hints[whose] :
+					     arena_hints_first(arena, whose);
+}
 
 /* Bytes handed out since the last reset. */
 size_t arena_bytes(const struct arena *arena);
 /* 0 means no budget, which is how an arena starts. */
-void arena_set_budget(struct arena *arena, size_t bytes);
+static inline void
+arena_set_budget(struct arena *arena, size_t bytes)
+{
+	arena->budget = bytes;
+}
 /* Would `size` more bytes stay within the budget? */
 bool arena_room(const struct arena *arena, size_t size);
 /* Would `size` bytes, if there were nothing else? */
 bool arena_fits(const struct arena *arena, size_t size);
-bool arena_over(const struct arena *arena);
+static inline bool
+arena_over(const struct arena *arena)
+{
+	return arena->budget != 0 && arena->bytes > arena->budget;
+}
+
+/* A few bytes, a multiple of ARENA_ALIGN, where they are at hand and within a budget that
+ * is set. Else NULL: then arena_room() and arena_alloc() know more. */
+static inline void *
+arena_take(struct arena *arena, size_t size)
+{
+	char *p = arena->at;
+
+#ifdef HAS_ADDRESS_SANITIZER
+	return NULL; /* only arena_alloc() tells it where pieces end */
+#endif
+	if ((size_t)(arena->end - p) < size ||
+	    arena->bytes + size > arena->budget)
+		return NULL;
+	arena->at += size;
+	arena->bytes += size;
+	return p;
+}

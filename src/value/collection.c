@@ -29,6 +29,9 @@ enum {
 	BULK_LARGEST = (1 << BULK_BITS) - 1,
 };
 
+_Static_assert(VALUE_FLAT == 1 << BULK_BITS && VALUE_FLAT_MAX < 1 << BULK_FRACTION,
+    "value_flat() writes a depth of one, and the bulk as it is");
+
 static unsigned
 extent_of(struct value v)
 {

@@ -149,6 +149,23 @@ uint64_t value_hash(struct value v);
 /* The collection `v` of which more is known than its parts tell: how deep and
  * large it is at most. */
 struct value value_bounded(struct value v, unsigned depth, uint64_t bulk);
+/* The collection of `len` scalars that are in order, or pairs of them, whose value_bulk()
+ * comes to less than VALUE_FLAT_MAX. Borrows `items`. */
+enum { VALUE_FLAT_MAX = 255, VALUE_FLAT = 1 << 13 };
+static inline struct value
+value_flat(enum value_tag tag, const struct value *items, uint32_t len,
+    unsigned bulk)
+{
+	return (struct value){ .tag = (uint8_t)tag, .len = len, .items = items,
+		.extent = (uint16_t)(VALUE_FLAT + bulk + 1) };
+}
+/* Is it such a one, or a scalar that is no larger? */
+static inline bool
+value_is_flat(struct value v)
+{
+	return v.tag < VALUE_ARRAY ? v.len < VALUE_FLAT_MAX :
+				     v.flags == 0 && v.extent <= VALUE_FLAT + VALUE_FLAT_MAX;
+}
 /* Borrows `items` (in an arena, never changed afterwards). */
 struct value value_array(const struct value *items, size_t n);
 /* Sorts and dedupes `items` in place (the first of equal ones stays) and

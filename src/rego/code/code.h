@@ -3,20 +3,23 @@
  * A function is one array of instructions. There are no blocks in it: each
  * instruction that can fail knows where its block ends, and goes on there.
  *
- *	rule data.t.over		0 reset
- *	  block				1 input   -> 4
- *	    input ("cpu") -> L1		2 compare -> 4
- *	    call_builtin gt (L1, 0.85) -> L2
+ *	rule data.t.over
+ *	  block
+ *	    input ("cpu") -> L1			0 field -> 3
+ *	    call_builtin gt (L1, 0.85) -> L2	1 bound -> 3
  *	    not_false L2
- *	    return true			3 return  -> 4
- *	  return L0			4 return  -> 5
- *					5 end
+ *	    return true				2 return
+ *	  return L0				3 end
  *
  * What makes it fast, besides that:
  *
  *	- The commonest builtins are instructions, which do what is small at
  *	  once, and leave all else to the builtin: so errors are its own.
  *	- A result that only has to be true is tested where it is made.
+ *	- A product that is only rounded or compared is computed in doubles, and
+ *	  exactly only where these leave a doubt: see product.c.
+ *	- What can never hold or be reached is left out: see draft.c.
+ *	- Short rules that few ask for stand in the code of these: see splice.c.
  *	- A path of the input or of data that is read more than once has a slot
  *	  beside the results of rules, and is looked up once in an evaluation.
  *	- Of many rules that ask for different values of one document, only those
@@ -59,7 +62,9 @@ enum {
 	CODE_LISTS_LOCALS = 4, /* that the choice of rules takes */
 	CODE_PLACES = 1024, /* of keys */
 	CODE_STATEMENTS = 8, /* that are one step */
+	CODE_FEW = 16, /* elements of a collection that costs next to nothing */
 	CODE_BRIEF = 32, /* instructions of a function */
+	CODE_SPLICE_DEPTH = 3, /* of rules in rules in a function */
 	CODE_STEPS_MAX = 255, /* of a call, or a turn of a loop */
 };
 
@@ -69,22 +74,37 @@ struct code_instr {
 		      * EXTREME, AFFIX: the last, not the first; of loops: is
 		      * the key wanted? */
 	bool test; /* false fails, too */
-	uint8_t steps; /* of a TURN */
+	uint8_t count; /* steps of a TURN; factors of a product that multiply */
 	/* In bytes: of locals from the first one; of constants, which are below
 	 * zero, from behind the last one; to another instruction from here. */
 	int32_t target, a, b;
 	int32_t fail;
-	/* Where a key was found the last time is known by a number: `b` of FIELD,
-	 * `a` of INPUT and CHOOSE, `n` of DOT and GET. */
-	int32_t n; /* a slot; the local of a loop's state; of PLAIN: which of
-		    * the next instructions follows it, if it does not fail */
+	/* Where a key was found the last time is known by a number: `a` of INPUT and
+	 * CHOOSE, `n` of FIELD, DOT and GET. */
+	int32_t n; /* a slot; the local of a loop's state; of one that skips: which
+		    * of the next instructions follows it */
 	const struct ir_stmt *stmt;
 };
 _Static_assert(sizeof(struct code_instr) == 32, "two in a line of the cache");
 
+/* Does it go on at `n` where all is well? */
+static inline bool
+code_skips(const struct code_instr *in)
+{
+	return in->op == CODE_PLAIN ||
+	    (in->op >= CODE_EXTREME_OF && in->op <= CODE_NEAR_COMPARE);
+}
+
+/* The number of the instruction where the one at `at` goes on if it fails. */
+static inline uint32_t
+code_fails_to(const struct code_instr *in, uint32_t at)
+{
+	return at + (uint32_t)(in->fail / (int32_t)sizeof(*in));
+}
+
 struct code {
 	const struct code_instr *instrs;
-	uint32_t n, n_locals;
+	uint32_t n, n_locals, n_constants;
 	uint8_t steps; /* of a call */
 	bool brief; /* to evaluate it again is no more than to remember it */
 	/* Behind the last one: operand -1 is constants[-1]. */
@@ -92,10 +112,12 @@ struct code {
 	const struct code_index *index; /* of its rules, or NULL */
 	const struct ir_func *rule; /* of a query that asks for no more */
 	regent_rule *native; /* that was compiled, or NULL */
+	/* The same with short rules in it, or this one. It may run where nothing replaces
+	 * rules, nobody sees how often they are evaluated, and CODE_SPLICE_DEPTH more
+	 * calls are allowed. The function has its constants behind its own. */
+	const struct code *spliced;
 };
 
-/* Counts how often each local is read. */
-void code_count_reads(const struct ir_block *block, uint32_t *reads);
 /* Gives all functions of a program their code, which lives in `arena`. */
 void code_make(struct ir_program *program, struct arena *arena);
 /* The same for a query against it. */

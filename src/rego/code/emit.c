@@ -1,11 +1,10 @@
 /* Rules in C: a function each, an instruction after the other.
  *
  *	rule data.t.over		static struct regent_cell
- *	0 reset				rule_0(struct regent_run *run, ...)
+ *					rule_0(struct regent_run *run, ...)
  *					{
  *					...
- *	1 field   -> 4 cpu -> L1	l1 = regent_field(run, k0_0, 0);
- *					REGENT_SOME(l1, at_4);
+ *	0 field_2 -> 3 cpu -> L1	REGENT_FIELD(l1, k0_0, 0, at_3);
  *
  * Locals are variables, and constants are initialisers. A function with a statement
  * that the plain evaluator has to run is left to the library. What a stranger wrote
@@ -77,7 +76,8 @@ write_constant(struct value v, struct buf *out)
 {
 	uint32_t n = v.tag == VALUE_OBJECT ? 2 * v.len : v.len;
 
-	buf_printf(out, "{ %u, %u, %u, %u, ", v.tag, v.flags, v.extent, v.len);
+	buf_printf(out, "{ REGENT_HEAD(%u, %u, %u, %u), ", v.tag, v.flags, v.extent,
+	    v.len);
 	if (has_text(v)) {
 		buf_add_c(out, "{ .text = ");
 		write_text(str_from(v.text, v.len), out);
@@ -104,7 +104,7 @@ write_constant(struct value v, struct buf *out)
 static bool
 is_writable(const struct ir_func *func)
 {
-	const struct code *code = func->code;
+	const struct code *code = func->code == NULL ? NULL : func->code->spliced;
 	size_t cells;
 
 	if (code == NULL || code->n > EMIT_INSTRS_MAX)
@@ -120,7 +120,7 @@ is_writable(const struct ir_func *func)
 	}
 	if (cells > EMIT_CELLS_MAX)
 		return false;
-	for (uint32_t i = 0; i < func->n_constants; i++)
+	for (uint32_t i = 0; i < code->n_constants; i++)
 		if (!fits(func->constants[i], 0))
 			return false;
 	return true;
@@ -139,7 +139,7 @@ write_name(const char *name, struct buf *out)
 static void
 write_constants(const struct emitter *e, struct buf *out)
 {
-	for (uint32_t i = 0; i < e->func->n_constants; i++) {
+	for (uint32_t i = 0; i < e->code->n_constants; i++) {
 		if (!e->constants[i])
 			continue;
 		buf_printf(out,
@@ -155,7 +155,7 @@ write_constants(const struct emitter *e, struct buf *out)
 static void
 write_variables(const struct emitter *e, struct buf *out)
 {
-	for (uint32_t i = 0; i < e->func->n_locals; i++) {
+	for (uint32_t i = 0; i < e->code->n_locals; i++) {
 		if (!e->read[i] && !e->written[i])
 			continue;
 		buf_printf(out, "\tstruct regent_cell l%u = ", i);
@@ -164,23 +164,20 @@ write_variables(const struct emitter *e, struct buf *out)
 		else
 			buf_add_c(out, "REGENT_TAG(REGENT_CELL_NONE);\n");
 	}
-	for (uint32_t i = 0; i < e->func->n_locals; i++)
-		if (e->waiting[i].in != NULL)
-			buf_printf(out, "\tdouble d%u = 0;\n", i);
-	for (uint32_t i = e->func->n_locals; i < e->func->code->n_locals; i++)
-		if (e->written[i])
+	for (uint32_t i = 0; i < e->code->n_locals; i++)
+		if (e->loops[i])
 			buf_printf(out,
 			    "\tstruct regent_cell s%u = "
 			    "REGENT_TAG(REGENT_CELL_NONE);\n"
 			    "\tuint32_t i%u = 0;\n",
 			    i, i);
-	if (e->func->code->index != NULL)
+	if (e->code->index != NULL)
 		buf_add_c(out, "\tstruct regent_lists lists;\n");
 	buf_add_c(out,
 	    "\tstruct regent_cell done = "
 	    "REGENT_TAG(REGENT_CELL_NONE);\n\n"
 	    "\t(void)run;\n\t(void)args;\n\t(void)done;\n");
-	for (uint32_t i = 0; i < e->func->n_locals; i++)
+	for (uint32_t i = 0; i < e->code->n_locals; i++)
 		if (e->written[i] && !e->read[i])
 			buf_printf(out, "\t(void)l%u;\n", i);
 }
@@ -189,21 +186,14 @@ static void
 emit_func(struct emitter *e, struct buf *out)
 {
 	const struct ir_func *func = e->func;
-	const struct code *code = func->code;
+	const struct code *code = e->code;
 	size_t *starts = mem_calloc(code->n + 1, sizeof(*starts));
 
 	e->read = mem_calloc(code->n_locals, sizeof(bool));
 	e->written = mem_calloc(code->n_locals, sizeof(bool));
-	e->constants = mem_calloc(func->n_constants + 1, sizeof(bool));
+	e->constants = mem_calloc(code->n_constants + 1, sizeof(bool));
 	e->labels = mem_calloc(code->n + 1, sizeof(bool));
-	e->reads = mem_calloc(code->n_locals, sizeof(*e->reads));
-	e->waiting = mem_calloc(code->n_locals, sizeof(*e->waiting));
-	e->targets = mem_calloc(code->n + 1, sizeof(bool));
-	code_count_reads(func->body, e->reads);
-	for (uint32_t i = 0; i < code->n; i++)
-		e->targets[i +
-		    (uint32_t)(code->instrs[i].fail /
-			(int32_t)sizeof(*code->instrs))] = true;
+	e->loops = mem_calloc(code->n_locals, sizeof(bool));
 	buf_clear(&e->body);
 	for (uint32_t i = 0; i < code->n; i++) {
 		starts[i] = e->body.len;
@@ -230,9 +220,7 @@ emit_func(struct emitter *e, struct buf *out)
 	mem_free(e->written);
 	mem_free(e->constants);
 	mem_free(e->labels);
-	mem_free(e->reads);
-	mem_free(e->waiting);
-	mem_free(e->targets);
+	mem_free(e->loops);
 }
 
 void
@@ -245,9 +233,11 @@ emit_rules(const struct ir_program *program, const bool *marked,
 		if (marked[i])
 			buf_printf(out, "static regent_rule rule_%zu;\n", i);
 	for (size_t i = 0; i < program->n_funcs; i++) {
+		if (!marked[i])
+			continue;
 		e.func = program->funcs[i];
-		if (marked[i])
-			emit_func(&e, out);
+		e.code = e.func->code->spliced;
+		emit_func(&e, out);
 	}
 	buf_fini(&e.body);
 	buf_add_c(out, "\nstatic regent_rule *const rules[] = {\n");

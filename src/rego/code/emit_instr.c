@@ -2,11 +2,6 @@
 #include "rego/code/emit_inner.h"
 #include "rego/code/index.h"
 
-enum {
-	EMIT_EXTREME_MAX = 16, /* operands that are compared at once */
-	EMIT_WAITING_MAX = 4, /* products in products: they are written again */
-};
-
 /* -- operands ------------------------------------------------------------- */
 
 /* Of an instruction they count bytes: see struct code_instr. */
@@ -41,7 +36,7 @@ begin_target(struct emitter *e, const struct code_instr *in)
 static uint32_t
 number_of(const struct emitter *e, const struct code_instr *in)
 {
-	return (uint32_t)(in - e->func->code->instrs);
+	return (uint32_t)(in - e->code->instrs);
 }
 
 static void
@@ -55,8 +50,7 @@ write_label(struct emitter *e, uint32_t at)
 static void
 write_fail(struct emitter *e, const struct code_instr *in)
 {
-	write_label(e,
-	    number_of(e, in) + (uint32_t)(in->fail / (int32_t)sizeof(*in)));
+	write_label(e, code_fails_to(in, number_of(e, in)));
 }
 
 /* The target has its value, or there is none. */
@@ -104,6 +98,14 @@ write_step(struct emitter *e, const struct code_instr *in,
 	buf_add_byte(&e->body, ')');
 }
 
+static void
+write_pair(struct emitter *e, const struct code_instr *in)
+{
+	write_operand(e, operand_of(in->a));
+	buf_add_c(&e->body, ", ");
+	write_operand(e, operand_of(in->b));
+}
+
 /* A function of the header, with what it needs to leave the rest to the library. */
 static void
 write_builtin(struct emitter *e, const struct code_instr *in, const char *name,
@@ -113,25 +115,18 @@ write_builtin(struct emitter *e, const struct code_instr *in, const char *name,
 	    number_of(e, in));
 	if (how >= 0)
 		buf_printf(&e->body, "%d, ", how);
-	write_operand(e, operand_of(in->a));
-	buf_add_c(&e->body, ", ");
-	write_operand(e, operand_of(in->b));
+	write_pair(e, in);
 	buf_add_byte(&e->body, ')');
 }
 
 /* -- instructions --------------------------------------------------------- */
 
-/* A member; of the input where `of` is NULL. */
 static void
-write_get(struct emitter *e, const ir_operand *of, ir_operand key,
-    int32_t place)
+write_get(struct emitter *e, ir_operand of, ir_operand key, int32_t place)
 {
-	buf_add_c(&e->body,
-	    of == NULL ? "regent_field(run, " : "regent_get(run, ");
-	if (of != NULL) {
-		write_operand(e, *of);
-		buf_add_c(&e->body, ", ");
-	}
+	buf_add_c(&e->body, "regent_get(run, ");
+	write_operand(e, of);
+	buf_add_c(&e->body, ", ");
 	write_operand(e, key);
 	buf_printf(&e->body, ", %d)", (int)place);
 }
@@ -141,20 +136,26 @@ static void
 emit_input(struct emitter *e, const struct code_instr *in)
 {
 	const struct ir_stmt *stmt = in->stmt;
+	int32_t place = in->op == CODE_INPUT ? in->a : in->n;
 	ir_operand target = operand_of(in->target);
 
-	begin_target(e, in);
-	if (stmt->n_args == 0)
+	if (stmt->n_args == 0) {
+		begin_target(e, in);
 		buf_add_c(&e->body, "*run->input");
-	for (unsigned i = 0; i < stmt->n_args; i++) {
-		if (i > 0) {
-			end_target(e, in, false);
-			begin_target(e, in);
-		}
-		write_get(e, i == 0 ? NULL : &target, stmt->args[i],
-		    (in->op == CODE_FIELD ? in->b : in->a) + (int32_t)i);
+		end_target(e, in, false);
+		return;
 	}
-	end_target(e, in, in->test);
+	e->read[target] = true;
+	buf_printf(&e->body, "\tREGENT_FIELD(l%d, ", (int)target);
+	write_operand(e, stmt->args[0]);
+	buf_printf(&e->body, ", %d, ", (int)place);
+	write_fail(e, in);
+	buf_add_c(&e->body, ");\n");
+	for (unsigned i = 1; i < stmt->n_args; i++) {
+		begin_target(e, in);
+		write_get(e, target, stmt->args[i], place + (int32_t)i);
+		end_target(e, in, false);
+	}
 }
 
 static void
@@ -166,12 +167,12 @@ emit_call(struct emitter *e, const struct code_instr *in)
 	begin_target(e, in);
 	if (known && in->op == CODE_RULE) {
 		buf_printf(&e->body, "regent_value_of(run, %u, %u, rule_%u)",
-		    func->id, func->code->steps, func->id);
+		    func->id, func->code->spliced->steps, func->id);
 	} else {
 		if (known && func->code->brief)
 			buf_printf(&e->body,
 			    "regent_call(run, %u, %u, rule_%u, ", func->id,
-			    func->code->steps, func->id);
+			    func->code->spliced->steps, func->id);
 		else
 			buf_printf(&e->body, "run->calls->call(run, %u, ",
 			    func->id);
@@ -186,7 +187,7 @@ write_element(struct emitter *e, const struct code_instr *in)
 {
 	ir_operand state = operand_of(in->n), item = operand_of(in->b);
 
-	e->written[state] = true;
+	e->loops[state] = true;
 	if (in->how) {
 		begin_target(e, in);
 		buf_printf(&e->body, "regent_key(s%d, i%d);\n", (int)state,
@@ -207,7 +208,7 @@ emit_loop(struct emitter *e, const struct code_instr *in)
 		write_operand(e, operand_of(in->a));
 		buf_printf(&e->body,
 		    ";\n\ti%d = 0;\n"
-		    "\tif (s%d.tag < REGENT_CELL_ARRAY || s%d.len == 0)\n"
+		    "\tif (regent_tag(s%d) < REGENT_CELL_ARRAY || regent_len(s%d) == 0)\n"
 		    "\t\tgoto ",
 		    state, state, state);
 		write_fail(e, in);
@@ -218,8 +219,8 @@ emit_loop(struct emitter *e, const struct code_instr *in)
 	buf_printf(&e->body,
 	    "\tif (!regent_steps(run, %u))\n"
 	    "\t\treturn REGENT_TAG(REGENT_CELL_HALT);\n"
-	    "\tif (++i%d < s%d.len) {\n",
-	    in->steps, state, state);
+	    "\tif (++i%d < regent_len(s%d)) {\n",
+	    in->count, state, state);
 	write_element(e, in);
 	buf_add_c(&e->body, "\t\tgoto ");
 	write_fail(e, in);
@@ -230,7 +231,7 @@ emit_loop(struct emitter *e, const struct code_instr *in)
 static void
 emit_choose_rule(struct emitter *e, const struct code_instr *in)
 {
-	const struct code_index *index = e->func->code->index;
+	const struct code_index *index = e->code->index;
 
 	if (in->op == CODE_OTHER) {
 		buf_add_c(&e->body, "\tgoto other;\n");
@@ -257,23 +258,16 @@ emit_choose_rule(struct emitter *e, const struct code_instr *in)
 	buf_add_c(&e->body, "\t}\n");
 }
 
-/* The least or greatest of some operands: then the next two are left out. */
-static void
-emit_extreme(struct emitter *e, const struct code_instr *in)
-{
-	const struct ir_stmt *stmt = in->stmt;
+/* -- short cuts ----------------------------------------------------------- */
 
-	if (stmt->n_args == 0 || stmt->n_args > EMIT_EXTREME_MAX)
-		return;
-	begin_target(e, in);
-	buf_printf(&e->body, "regent_extreme(run, %d, ", in->how);
-	write_list(e, stmt->args, stmt->n_args);
-	buf_printf(&e->body, ", %u);\n\tif (l%d.tag != REGENT_CELL_NONE) {\n",
-	    stmt->n_args, (int)operand_of(in->target));
-	e->read[operand_of(in->target)] = true;
-	if (in[2].test) {
+/* The end of a block in which the target has got its value. */
+static void
+write_skip(struct emitter *e, const struct code_instr *in)
+{
+	if (in->test) {
+		e->read[operand_of(in->target)] = true;
 		buf_printf(&e->body,
-		    "\t\tif (l%d.tag == REGENT_CELL_FALSE)\n"
+		    "\t\tif (regent_tag(l%d) == REGENT_CELL_FALSE)\n"
 		    "\t\t\tgoto ",
 		    (int)operand_of(in->target));
 		write_fail(e, in);
@@ -284,162 +278,65 @@ emit_extreme(struct emitter *e, const struct code_instr *in)
 	buf_add_c(&e->body, ";\n\t}\n");
 }
 
-/* -- numbers that are rounded or compared --------------------------------- */
-
-/* Is it a product or a quotient? */
-static bool
-is_double(const struct code_instr *in)
-{
-	return in->op == CODE_ARITH &&
-	    (in->how == VALUE_MUL || in->how == VALUE_DIV) && !in->test;
-}
-
-static const struct waiting *
-waiting_of(const struct emitter *e, int32_t bytes)
-{
-	static const struct waiting none;
-
-	return bytes >= 0 ? &e->waiting[operand_of(bytes)] : &none;
-}
-
-static bool
-waits(const struct emitter *e, int32_t bytes)
-{
-	return waiting_of(e, bytes)->in != NULL;
-}
-
-/* Is what it gives read once, by one that a double may suffice for, and which nothing
- * else leads to? */
-static bool
-can_wait(const struct emitter *e, const struct code_instr *in)
-{
-	const struct code *code = e->func->code;
-
-	if (!is_double(in) || e->reads[operand_of(in->target)] != 1 ||
-	    waiting_of(e, in->a)->depth == EMIT_WAITING_MAX ||
-	    waiting_of(e, in->b)->depth == EMIT_WAITING_MAX)
-		return false;
-	for (uint32_t i = number_of(e, in) + 1; i < code->n; i++) {
-		const struct code_instr *next = &code->instrs[i];
-
-		if (e->targets[i])
-			return false;
-		switch ((enum code_op)next->op) {
-		case CODE_ARITH:
-		case CODE_COMPARE:
-			if (next->a == in->target || next->b == in->target)
-				return next->op == CODE_COMPARE ||
-				    is_double(next);
-			break;
-		case CODE_ROUND:
-			if (next->a == in->target)
-				return true;
-			break;
-		case CODE_FIELD:
-		case CODE_INPUT:
-		case CODE_DATA:
-		case CODE_DOT:
-			break;
-		default:
-			return false;
-		}
-		if (next->target == in->target)
-			return false;
-	}
-	return false;
-}
-
 static void
-write_near(struct emitter *e, int32_t bytes)
+emit_extreme(struct emitter *e, const struct code_instr *in)
 {
-	if (waits(e, bytes)) {
-		buf_printf(&e->body, "d%d", (int)operand_of(bytes));
-		return;
-	}
-	buf_add_c(&e->body, "regent_near(");
-	write_operand(e, operand_of(bytes));
-	buf_add_byte(&e->body, ')');
-}
+	const struct ir_stmt *stmt = in->stmt;
 
-/* Computes what has waited: that of which it is made first. */
-static void
-emit_exact(struct emitter *e, int32_t bytes)
-{
-	ir_operand local = operand_of(bytes);
-	const struct code_instr *in;
-
-	if (!waits(e, bytes))
-		return;
-	in = waiting_of(e, bytes)->in;
-	emit_exact(e, in->a);
-	emit_exact(e, in->b);
-	buf_printf(&e->body, "\tif (l%d.tag == REGENT_CELL_NONE) {\n",
-	    (int)local);
 	begin_target(e, in);
-	write_step(e, in, in->stmt->args, in->stmt->n_args);
-	end_target(e, in, false);
-	buf_add_c(&e->body, "\t}\n");
+	if (in->op == CODE_EITHER) {
+		buf_printf(&e->body, "regent_either(run, %d, ", in->how);
+		write_pair(e, in);
+	} else {
+		buf_printf(&e->body, "regent_extreme(run, %d, ", in->how);
+		write_list(e, stmt->args, stmt->n_args);
+		buf_printf(&e->body, ", %u", stmt->n_args);
+	}
+	buf_printf(&e->body, ");\n\tif (regent_tag(l%d) != REGENT_CELL_NONE) {\n",
+	    (int)operand_of(in->target));
+	e->read[operand_of(in->target)] = true;
+	write_skip(e, in);
 }
 
 static void
-emit_double(struct emitter *e, const struct code_instr *in)
+write_product(struct emitter *e, const char *name, const ir_operand *factors,
+    unsigned n)
 {
-	ir_operand target = operand_of(in->target);
-
-	buf_printf(&e->body, "\td%d = ", (int)target);
-	write_near(e, in->a);
-	buf_add_c(&e->body, in->how == VALUE_MUL ? " * " : " / ");
-	write_near(e, in->b);
-	e->waiting[target].in = in;
-	e->waiting[target].depth = 1 +
-	    MAX(waiting_of(e, in->a)->depth, waiting_of(e, in->b)->depth);
-	buf_printf(&e->body,
-	    ";\n\tl%d = REGENT_TAG(REGENT_CELL_NONE);\n"
-	    "\tif (!regent_is_sure(d%d)) {\n",
-	    (int)target, (int)target);
-	emit_exact(e, in->target);
-	buf_add_c(&e->body, "\t}\n");
+	buf_printf(&e->body, "\t%s = 1", name);
+	for (unsigned i = 0; i < n; i++) {
+		buf_add_c(&e->body, " * regent_factor(");
+		write_operand(e, factors[i]);
+		buf_add_byte(&e->body, ')');
+	}
+	buf_add_c(&e->body, ";\n");
 }
 
-/* Rounds or compares, and needs more than doubles only where these are in doubt. */
-static bool
+static void
 emit_near(struct emitter *e, const struct code_instr *in)
 {
-	bool rounds = in->op == CODE_ROUND;
-	int target = (int)operand_of(in->target);
+	const struct ir_stmt *stmt = in->stmt;
 
-	if ((!rounds && in->op != CODE_COMPARE) ||
-	    (!waits(e, in->a) && (rounds || !waits(e, in->b))))
-		return false;
-	begin_target(e, in);
-	buf_printf(&e->body,
-	    rounds ? "regent_round(%u, " : "regent_orders(%u, ", in->how);
-	write_near(e, in->a);
-	if (!rounds) {
-		buf_add_c(&e->body, ", ");
-		write_near(e, in->b);
+	buf_add_c(&e->body, "\t{\n");
+	write_product(e, "double above", stmt->args, in->count);
+	write_product(e, "double below", stmt->args + in->count,
+	    stmt->n_args - in->count);
+	if (in->op == CODE_NEAR_ROUND) {
+		buf_printf(&e->body, "\tint64_t whole;\n\n"
+		    "\tif (regent_round(%u, above / below, &whole)) {\n\t",
+		    in->how);
+		begin_target(e, in);
+		buf_add_c(&e->body, "regent_int(whole);\n");
+	} else {
+		buf_add_c(&e->body, "\n\tif (regent_apart(above, below)) {\n\t");
+		begin_target(e, in);
+		buf_printf(&e->body, "regent_bool((%u & (above < below ? %d : %d)) "
+		    "!= 0);\n", in->how, CODE_LESS, CODE_MORE);
 	}
-	buf_printf(&e->body, ");\n\tif (l%d.tag == REGENT_CELL_NONE) {\n",
-	    target);
-	emit_exact(e, in->a);
-	if (!rounds)
-		emit_exact(e, in->b);
-	begin_target(e, in);
-	write_step(e, in, in->stmt->args, in->stmt->n_args);
-	buf_add_c(&e->body, ";\n\t}\n");
-	write_some(e, in, in->test);
-	return true;
+	write_skip(e, in);
+	buf_add_c(&e->body, "\t}\n");
 }
 
-/* What does not wait itself may be made of what does. */
-static void
-emit_operands(struct emitter *e, const struct code_instr *in)
-{
-	if (in->op != CODE_ARITH)
-		return;
-	emit_exact(e, in->a);
-	emit_exact(e, in->b);
-}
+/* -- all others ----------------------------------------------------------- */
 
 static bool
 is_text(const struct emitter *e, int32_t bytes)
@@ -468,6 +365,66 @@ write_is_text(struct emitter *e, const struct code_instr *in)
 	buf_add_byte(&e->body, ')');
 }
 
+static void
+write_compare(struct emitter *e, const struct code_instr *in)
+{
+	if ((in->how != CODE_SAME && in->how != (CODE_LESS | CODE_MORE)) ||
+	    !has_text(e, in)) {
+		write_builtin(e, in, "regent_compare", in->how);
+		return;
+	}
+	buf_printf(&e->body, "regent_bool(%d == ", in->how == CODE_SAME);
+	write_is_text(e, in);
+	buf_add_byte(&e->body, ')');
+}
+
+/* Is it an array or a set of the policy, of a few strings? */
+static bool
+are_texts(const struct emitter *e, int32_t bytes)
+{
+	struct value v = bytes < 0 ? e->func->constants[~operand_of(bytes)] :
+				     VALUE_UNDEF;
+
+	if ((v.tag != VALUE_ARRAY && v.tag != VALUE_SET) || v.len > CODE_FEW)
+		return false;
+	for (uint32_t i = 0; i < v.len; i++)
+		if (v.items[i].tag != VALUE_STRING)
+			return false;
+	return v.len > 0;
+}
+
+static void
+write_among(struct emitter *e, const struct code_instr *in)
+{
+	uint32_t n = e->func->constants[~operand_of(in->b)].len;
+
+	buf_add_c(&e->body, "regent_bool(");
+	for (uint32_t i = 0; i < n; i++) {
+		buf_add_c(&e->body, "regent_is_text(");
+		write_pair(e, in);
+		buf_printf(&e->body, ".of.items[%u])%s", i,
+		    i + 1 < n ? " || " : ")");
+	}
+}
+
+static void
+write_make(struct emitter *e, const struct code_instr *in)
+{
+	const struct ir_stmt *stmt = in->stmt;
+	bool few = stmt->n_args > 0 && stmt->n_args <= 2 * CODE_FEW;
+
+	buf_printf(&e->body, "%s(run, %d, ",
+	    few ? "regent_make" : "run->calls->make", in->op == CODE_MAKE_OBJECT);
+	write_list(e, stmt->args, stmt->n_args);
+	buf_printf(&e->body, ", %u", stmt->n_args);
+	for (unsigned i = 0; few && i < stmt->n_args; i++) {
+		buf_add_c(&e->body, i == 0 ? ", regent_bulk(" : " + regent_bulk(");
+		write_operand(e, stmt->args[i]);
+		buf_add_byte(&e->body, ')');
+	}
+	buf_add_byte(&e->body, ')');
+}
+
 /* Any other with a target: by a function of the header, or by the library. */
 static void
 write_value(struct emitter *e, const struct code_instr *in)
@@ -476,17 +433,9 @@ write_value(struct emitter *e, const struct code_instr *in)
 	const ir_operand pair[] = { stmt->a, stmt->b };
 
 	switch ((enum code_op)in->op) {
+	case CODE_BOUND:
 	case CODE_COMPARE:
-		if ((in->how == CODE_SAME ||
-			in->how == (CODE_LESS | CODE_MORE)) &&
-		    has_text(e, in)) {
-			buf_printf(&e->body,
-			    "regent_bool(%d == ", in->how == CODE_SAME);
-			write_is_text(e, in);
-			buf_add_byte(&e->body, ')');
-			break;
-		}
-		write_builtin(e, in, "regent_compare", in->how);
+		write_compare(e, in);
 		break;
 	case CODE_ARITH:
 		write_builtin(e, in, "regent_arith", in->how);
@@ -495,7 +444,10 @@ write_value(struct emitter *e, const struct code_instr *in)
 		write_builtin(e, in, "regent_affix", in->how);
 		break;
 	case CODE_MEMBER:
-		write_builtin(e, in, "regent_member", -1);
+		if (are_texts(e, in->b))
+			write_among(e, in);
+		else
+			write_builtin(e, in, "regent_member", -1);
 		break;
 	case CODE_TYPE:
 		buf_printf(&e->body, "regent_is_type(%d, %d, ", in->how >> 4,
@@ -504,11 +456,11 @@ write_value(struct emitter *e, const struct code_instr *in)
 		buf_add_byte(&e->body, ')');
 		break;
 	case CODE_DOT:
-		write_get(e, &(const ir_operand){ operand_of(in->a) },
-		    operand_of(in->b), in->n);
+		write_get(e, operand_of(in->a), operand_of(in->b), in->n);
 		break;
-	case CODE_ASSIGN:
-		write_operand(e, operand_of(in->a));
+	case CODE_MAKE_ARRAY:
+	case CODE_MAKE_OBJECT:
+		write_make(e, in);
 		break;
 	case CODE_DATA_DOT:
 		write_step(e, in, pair, 2);
@@ -533,7 +485,7 @@ emit_step(struct emitter *e, const struct code_instr *in)
 	const struct ir_stmt *stmt = in->stmt;
 	const ir_operand args[] = { stmt->target, stmt->a, stmt->b };
 
-	if (in->op == CODE_EQUAL && has_text(e, in)) {
+	if (in->op == CODE_IS_TEXT) {
 		buf_add_c(&e->body, "\tif (!");
 		write_is_text(e, in);
 		buf_add_c(&e->body, ")\n\t\tgoto ");
@@ -557,9 +509,9 @@ emit_step(struct emitter *e, const struct code_instr *in)
 static void
 emit_test(struct emitter *e, const struct code_instr *in, const char *tag)
 {
-	buf_add_c(&e->body, "\tif (");
+	buf_add_c(&e->body, "\tif (regent_tag(");
 	write_operand(e, operand_of(in->a));
-	buf_printf(&e->body, ".tag %s)\n\t\tgoto ", tag);
+	buf_printf(&e->body, ") %s)\n\t\tgoto ", tag);
 	write_fail(e, in);
 	buf_add_c(&e->body, ";\n");
 }
@@ -574,6 +526,24 @@ emit_return(struct emitter *e, const struct code_instr *in)
 	buf_add_c(&e->body, ";\n");
 }
 
+static void
+emit_assign(struct emitter *e, const struct code_instr *in)
+{
+	begin_target(e, in);
+	write_operand(e, operand_of(in->a));
+	buf_add_c(&e->body, ";\n");
+}
+
+static void
+emit_jump(struct emitter *e, const struct code_instr *in)
+{
+	if (in->op == CODE_GIVE)
+		emit_assign(e, in);
+	buf_add_c(&e->body, "\tgoto ");
+	write_fail(e, in);
+	buf_add_c(&e->body, ";\n");
+}
+
 /* A second value that differs is an error, which the library tells of. */
 static void
 emit_assign_once(struct emitter *e, const struct code_instr *in)
@@ -582,27 +552,24 @@ emit_assign_once(struct emitter *e, const struct code_instr *in)
 
 	e->read[target] = true;
 	buf_printf(&e->body,
-	    "\tif (l%d.tag != REGENT_CELL_NONE &&\n"
+	    "\tif (regent_tag(l%d) != REGENT_CELL_NONE &&\n"
 	    "\t    run->calls->order(l%d, ",
 	    target, target);
 	write_operand(e, operand_of(in->a));
 	buf_add_c(&e->body,
 	    ") != 0)\n"
 	    "\t\treturn REGENT_TAG(REGENT_CELL_AGAIN);\n");
-	buf_printf(&e->body, "\tif (l%d.tag == REGENT_CELL_NONE)\n\t", target);
-	begin_target(e, in);
-	write_operand(e, operand_of(in->a));
-	buf_add_c(&e->body, ";\n");
+	buf_printf(&e->body, "\tif (regent_tag(l%d) == REGENT_CELL_NONE)\n\t", target);
+	emit_assign(e, in);
 }
 
 void
 emit_instr(struct emitter *e, const struct code_instr *in)
 {
 	switch ((enum code_op)in->op) {
+	case CODE_GIVE:
 	case CODE_JUMP:
-		buf_add_c(&e->body, "\tgoto ");
-		write_fail(e, in);
-		buf_add_c(&e->body, ";\n");
+		emit_jump(e, in);
 		break;
 	case CODE_END:
 		buf_add_c(&e->body, "\treturn REGENT_TAG(REGENT_CELL_NONE);\n");
@@ -618,7 +585,9 @@ emit_instr(struct emitter *e, const struct code_instr *in)
 	case CODE_OTHER:
 		emit_choose_rule(e, in);
 		break;
-	case CODE_FIELD:
+	case CODE_FIELD_2:
+	case CODE_FIELD_4:
+	case CODE_FIELD_8:
 	case CODE_INPUT:
 		emit_input(e, in);
 		break;
@@ -627,9 +596,15 @@ emit_instr(struct emitter *e, const struct code_instr *in)
 		emit_call(e, in);
 		break;
 	case CODE_EXTREME_OF:
+	case CODE_EITHER:
 		emit_extreme(e, in);
 		break;
+	case CODE_NEAR_ROUND:
+	case CODE_NEAR_COMPARE:
+		emit_near(e, in);
+		break;
 	case CODE_EQUAL:
+	case CODE_IS_TEXT:
 	case CODE_APPEND:
 	case CODE_INSERT:
 		emit_step(e, in);
@@ -650,20 +625,13 @@ emit_instr(struct emitter *e, const struct code_instr *in)
 	case CODE_ASSIGN_ONCE:
 		emit_assign_once(e, in);
 		break;
+	case CODE_ASSIGN:
+		emit_assign(e, in);
+		break;
 	default:
-		if (can_wait(e, in)) {
-			emit_double(e, in);
-			break;
-		}
-		if (emit_near(e, in))
-			break;
-		emit_operands(e, in);
 		begin_target(e, in);
 		write_value(e, in);
-		if (in->op == CODE_ASSIGN)
-			buf_add_c(&e->body, ";\n");
-		else
-			end_target(e, in, in->test);
+		end_target(e, in, in->test);
 		break;
 	}
 }

@@ -1,7 +1,7 @@
 /* From the IR to byte code: blocks become places to jump to. */
 #include <assert.h>
 
-#include "rego/code/code.h"
+#include "rego/code/draft.h"
 #include "rego/code/index.h"
 #include "rego/code/patterns.h"
 
@@ -19,18 +19,24 @@ struct maker {
 	struct map *paths; /* by root and keys; NULL = none have slots */
 	struct map *patterns; /* of the policy, or NULL */
 	const struct ir_func *func;
-	VEC(struct code_instr) instrs; /* heap, as all here */
-	VEC(int32_t) places; /* of labels */
+	struct draft draft; /* but that it goes on at labels */
+	VEC(int32_t) places; /* of labels; heap, as all here */
 	VEC(label) ends; /* of the blocks around, the innermost last */
 	unsigned loops; /* around */
-	struct code_index *index; /* of the function's rules, or NULL */
 	uint32_t first_state; /* the local of the outermost loop's */
-	uint32_t n_locals;
-	uint32_t *reads; /* heap; of each local */
+	uint32_t *reads; /* heap; see reads_count() */
 	uint32_t n_places; /* for keys */
 };
 
 /* -- paths ----------------------------------------------------------------- */
+
+/* A field of the input is found as soon as it is remembered. */
+static bool
+is_long_path(const struct ir_stmt *stmt)
+{
+	return (stmt->op == IR_INPUT && stmt->n_args > 1) ||
+	    (stmt->op == IR_DATA && stmt->n_args > 0);
+}
 
 /* Counts the uses; one that may run several times is several. Recursion ends at
  * IR_NEST_MAX. */
@@ -46,8 +52,7 @@ count_paths(struct maker *m, const struct ir_block *block, unsigned uses)
 		if (stmt->block != NULL)
 			count_paths(m, stmt->block,
 			    stmt->op == IR_SCAN ? 2 : uses);
-		if ((stmt->op != IR_INPUT && stmt->op != IR_DATA) ||
-		    stmt->n_args == 0)
+		if (!is_long_path(stmt))
 			continue;
 		index_name_path(m->func, stmt, &name);
 		path = map_get(m->paths, buf_str(&name));
@@ -70,7 +75,7 @@ slot_of(const struct maker *m, const struct ir_stmt *stmt)
 	struct buf name = { 0 };
 	const struct path *path;
 
-	if (m->paths == NULL || stmt->n_args == 0)
+	if (m->paths == NULL || !is_long_path(stmt))
 		return CODE_NO_SLOT;
 	index_name_path(m->func, stmt, &name);
 	path = map_get(m->paths, buf_str(&name));
@@ -90,7 +95,7 @@ new_label(struct maker *m)
 static void
 place(struct maker *m, label at)
 {
-	m->places.items[at] = (int32_t)m->instrs.n;
+	m->places.items[at] = (int32_t)m->draft.instrs.n;
 }
 
 /* The end of the block that a break of `n` levels leaves last. */
@@ -104,15 +109,14 @@ end_of(const struct maker *m, uint32_t n)
 static struct code_instr *
 add(struct maker *m, enum code_op op, const struct ir_stmt *stmt)
 {
-	vec_push(&m->instrs,
+	vec_push(&m->draft.instrs,
 	    ((struct code_instr){ .op = (uint8_t)op,
 		.target = stmt->target,
 		.a = stmt->a,
 		.b = stmt->b,
 		.fail = end_of(m, 0),
-		.n = 1,
 		.stmt = stmt }));
-	return &vec_last(&m->instrs);
+	return &vec_last(&m->draft.instrs);
 }
 
 static void
@@ -127,123 +131,44 @@ static void
 add_plain(struct maker *m, const struct ir_stmt *stmt)
 {
 	uint32_t jumps = stmt->block != NULL ? (uint32_t)m->ends.n : 0;
+	label behind = new_label(m);
 
-	add(m, CODE_PLAIN, stmt)->n = (int32_t)jumps + 1;
+	add(m, CODE_PLAIN, stmt)->n = behind;
 	for (uint32_t n = 1; n <= jumps; n++)
 		add_jump(m, stmt, end_of(m, n));
+	place(m, behind);
 }
 
 /* -- builtins -------------------------------------------------------------- */
 
-static const struct direct {
-	const char *name;
-	enum code_op op;
-	uint8_t how;
-} directs[] = {
-	{ "gt", CODE_COMPARE, CODE_MORE },
-	{ "gte", CODE_COMPARE, CODE_MORE | CODE_SAME },
-	{ "lt", CODE_COMPARE, CODE_LESS },
-	{ "lte", CODE_COMPARE, CODE_LESS | CODE_SAME },
-	{ "neq", CODE_COMPARE, CODE_LESS | CODE_MORE },
-	{ "equal", CODE_COMPARE, CODE_SAME },
-	{ "plus", CODE_ARITH, VALUE_ADD },
-	{ "minus", CODE_ARITH, VALUE_SUB },
-	{ "mul", CODE_ARITH, VALUE_MUL },
-	{ "div", CODE_ARITH, VALUE_DIV },
-	{ "rem", CODE_ARITH, VALUE_REM },
-	{ "abs", CODE_ROUND, VALUE_ABS },
-	{ "ceil", CODE_ROUND, VALUE_CEIL },
-	{ "floor", CODE_ROUND, VALUE_FLOOR },
-	{ "round", CODE_ROUND, VALUE_ROUND },
-	{ "min", CODE_EXTREME, false },
-	{ "max", CODE_EXTREME, true },
-	{ "count", CODE_COUNT, 0 },
-	{ "internal.member_2", CODE_MEMBER, 0 },
-	{ "object.get", CODE_GET, 0 },
-	{ "is_null", CODE_TYPE, CODE_TYPES(VALUE_NULL, VALUE_NULL) },
-	{ "is_boolean", CODE_TYPE, CODE_TYPES(VALUE_FALSE, VALUE_TRUE) },
-	{ "is_number", CODE_TYPE, CODE_TYPES(VALUE_INT, VALUE_NUM) },
-	{ "is_string", CODE_TYPE, CODE_TYPES(VALUE_STRING, VALUE_STRING) },
-	{ "is_array", CODE_TYPE, CODE_TYPES(VALUE_ARRAY, VALUE_ARRAY) },
-	{ "is_object", CODE_TYPE, CODE_TYPES(VALUE_OBJECT, VALUE_OBJECT) },
-	{ "is_set", CODE_TYPE, CODE_TYPES(VALUE_SET, VALUE_SET) },
-	{ "startswith", CODE_AFFIX, false },
-	{ "endswith", CODE_AFFIX, true },
-};
-
-/* Capabilities may name builtins that this engine does not have, or not with these
- * operands: those are not known by their names. */
-static bool
-is_known(const struct builtin *builtin)
-{
-	return builtin->fn != NULL && builtin->own == NULL;
-}
-
 static void
 add_builtin(struct maker *m, const struct ir_stmt *stmt)
 {
-	const char *name = stmt->builtin->name;
+	const struct direct *direct = direct_of(stmt);
 	struct code_instr *instr = add(m, CODE_BUILTIN, stmt);
 
-	if (!is_known(stmt->builtin))
-		return;
-	if (m->patterns != NULL)
-		patterns_add(m->patterns, m->func, stmt);
-	for (size_t i = 0; i < ARRAY_LEN(directs); i++) {
-		if (strcmp(directs[i].name, name) != 0)
-			continue;
-		instr->op = (uint8_t)directs[i].op;
-		instr->how = directs[i].how;
+	if (direct != NULL) {
+		instr->op = (uint8_t)direct->op;
+		instr->how = direct->how;
 		instr->a = stmt->args[0];
 		instr->b = stmt->n_args > 1 ? stmt->args[1] : 0;
+	} else if (m->patterns != NULL && direct_knows(stmt->builtin)) {
+		patterns_add(m->patterns, m->func, stmt);
 	}
+}
+
+/* The result is only asked whether it is false. */
+static void
+mark_tested(struct maker *m, struct code_instr *instr)
+{
+	instr->test = true;
+	if (instr->op == CODE_COMPARE && m->reads[instr->target] == 1 &&
+	    !ir_is_constant(instr->a) && ir_is_constant(instr->b) &&
+	    value_is_number(m->func->constants[~instr->b]))
+		instr->op = CODE_BOUND;
 }
 
 /* -- literals -------------------------------------------------------------- */
-
-/* Recursion ends at IR_NEST_MAX. */
-void
-code_count_reads(const struct ir_block *block, uint32_t *reads)
-{
-	for (uint32_t i = 0; i < block->n; i++) {
-		const struct ir_stmt *stmt = &block->stmts[i];
-		const char *fields = ir_op_fields((enum ir_op)stmt->op);
-
-		if (stmt->block != NULL)
-			code_count_reads(stmt->block, reads);
-		if (strpbrk(fields, "ap") != NULL && stmt->a >= 0)
-			reads[stmt->a]++;
-		if (strchr(fields, 'b') != NULL && stmt->b >= 0)
-			reads[stmt->b]++;
-		for (unsigned k = 0; k < stmt->n_args; k++)
-			if (stmt->args[k] >= 0)
-				reads[stmt->args[k]]++;
-		for (uint32_t k = 0; stmt->op == IR_WITH && k < stmt->with->n;
-		     k++)
-			if (stmt->with->targets[k].value >= 0)
-				reads[stmt->with->targets[k].value]++;
-	}
-}
-
-/* Is the least or greatest of these operands all that is wanted of an array? Then
- * it is looked for first; where that does not do, the array is made behind. */
-static void
-add_extreme(struct maker *m, const struct ir_stmt *array,
-    const struct ir_stmt *next)
-{
-	struct code_instr *instr;
-
-	if (array->op != IR_MAKE_ARRAY || next->op != IR_CALL_BUILTIN ||
-	    !is_known(next->builtin) ||
-	    (strcmp(next->builtin->name, "min") != 0 &&
-		strcmp(next->builtin->name, "max") != 0) ||
-	    next->args[0] != array->target || m->reads[array->target] != 1)
-		return;
-	instr = add(m, CODE_EXTREME_OF, array);
-	instr->target = next->target;
-	instr->how = strcmp(next->builtin->name, "max") == 0;
-	instr->n = 3;
-}
 
 /* Of an object whose keys are constants, the same statement with them in order;
  * NULL where they are not, or two are equal. */
@@ -313,7 +238,7 @@ add_scan(struct maker *m, const struct ir_stmt *stmt)
 	instr->n = (int32_t)state;
 	instr->how = m->reads[stmt->target] > 0;
 	instr->fail = behind;
-	m->n_locals = MAX(m->n_locals, state + CODE_LOOP_LOCALS);
+	m->draft.n_locals = MAX(m->draft.n_locals, state + CODE_LOOP_LOCALS);
 	m->loops++;
 	place(m, body);
 	add_block(m, stmt->block);
@@ -321,7 +246,7 @@ add_scan(struct maker *m, const struct ir_stmt *stmt)
 	instr = add(m, CODE_TURN, stmt);
 	instr->n = (int32_t)state;
 	instr->how = m->reads[stmt->target] > 0;
-	instr->steps = steps_of(stmt->block);
+	instr->count = steps_of(stmt->block);
 	instr->fail = body;
 	place(m, behind);
 }
@@ -334,7 +259,7 @@ add_object(struct maker *m, const struct ir_stmt *stmt)
 	if (sorted != NULL)
 		add(m, CODE_MAKE_OBJECT, sorted);
 	else
-		add(m, CODE_PLAIN, stmt);
+		add_plain(m, stmt);
 }
 
 /* Statements that have an instruction of the same fields. */
@@ -348,7 +273,6 @@ find_same(enum ir_op op, enum code_op *ret)
 		{ IR_RETURN, CODE_RETURN },
 		{ IR_RESULT, CODE_ROW },
 		{ IR_DOT, CODE_DOT },
-		{ IR_EQUAL, CODE_EQUAL },
 		{ IR_NOT_FALSE, CODE_NOT_FALSE },
 		{ IR_IS_DEFINED, CODE_IS_DEFINED },
 		{ IR_IS_UNDEFINED, CODE_IS_UNDEFINED },
@@ -379,12 +303,30 @@ add_path(struct maker *m, const struct ir_stmt *stmt)
 {
 	struct code_instr *instr = add(m,
 	    stmt->op == IR_INPUT ? CODE_INPUT : CODE_DATA, stmt);
+	struct value key = stmt->op == IR_INPUT && stmt->n_args == 1 ?
+	    m->func->constants[~stmt->args[0]] : VALUE_UNDEF;
 
 	instr->n = slot_of(m, stmt);
-	if (stmt->op == IR_INPUT && stmt->n_args == 1) {
-		instr->op = CODE_FIELD;
-		instr->a = stmt->args[0];
-	}
+	if (key.tag != VALUE_STRING || key.len < 2 || key.len > 16)
+		return;
+	instr->op = key.len < 4 ? CODE_FIELD_2 :
+	    key.len < 8		? CODE_FIELD_4 :
+				  CODE_FIELD_8;
+	instr->a = stmt->args[0];
+}
+
+static void
+add_equal(struct maker *m, const struct ir_stmt *stmt)
+{
+	struct code_instr *instr = add(m, CODE_EQUAL, stmt);
+	ir_operand local = MAX(stmt->a, stmt->b), text = MIN(stmt->a, stmt->b);
+
+	if (ir_is_constant(local) || !ir_is_constant(text) ||
+	    m->func->constants[~text].tag != VALUE_STRING)
+		return;
+	instr->op = CODE_IS_TEXT;
+	instr->a = local;
+	instr->b = text;
 }
 
 static void
@@ -416,6 +358,9 @@ add_stmt(struct maker *m, const struct ir_stmt *stmt)
 		else
 			add_builtin(m, stmt);
 		break;
+	case IR_EQUAL:
+		add_equal(m, stmt);
+		break;
 	case IR_MAKE_OBJECT:
 		add_object(m, stmt);
 		break;
@@ -436,27 +381,114 @@ is_tested(const struct ir_stmt *stmt, const struct ir_stmt *next)
 	    next->op == IR_NOT_FALSE && next->a == stmt->target;
 }
 
+/* One statement, with the next one where that only tests it: how many that are. */
+static uint32_t
+add_tested(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+{
+	add_stmt(m, stmts);
+	if (n == 1 || !is_tested(&stmts[0], &stmts[1]))
+		return 1;
+	mark_tested(m, &vec_last(&m->draft.instrs));
+	return 2;
+}
+
+/* -- short cuts ------------------------------------------------------------ */
+
+/* An instruction that has the result of `n_cut` statements sooner, and skips them; or
+ * else leaves it to them. It is the last one so far. How many statements were added. */
+static uint32_t
+add_behind_cut(struct maker *m, const struct ir_stmt *stmts, uint32_t n_cut,
+    uint32_t n)
+{
+	struct code_instr *cut = &vec_last(&m->draft.instrs);
+	label behind = new_label(m);
+	uint32_t i = 0;
+
+	cut->n = behind;
+	cut->target = stmts[n_cut - 1].target;
+	cut->test = n_cut < n && is_tested(&stmts[n_cut - 1], &stmts[n_cut]);
+	while (i < n_cut)
+		i += add_tested(m, stmts + i, n - i);
+	place(m, behind);
+	return i;
+}
+
+/* Is the least or greatest of these operands all that is wanted of an array? Then it is
+ * not made. */
+static uint32_t
+add_extreme(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+{
+	const struct direct *direct = n > 1 && stmts->op == IR_MAKE_ARRAY ?
+	    direct_of(&stmts[1]) : NULL;
+	struct code_instr *instr;
+
+	if (direct == NULL || direct->op != CODE_EXTREME ||
+	    stmts[1].args[0] != stmts->target || m->reads[stmts->target] != 1 ||
+	    stmts->n_args == 0 || stmts->n_args > CODE_FEW)
+		return 0;
+	instr = add(m, stmts->n_args == 2 ? CODE_EITHER : CODE_EXTREME_OF, stmts);
+	instr->how = direct->how;
+	instr->a = stmts->args[0];
+	instr->b = stmts->args[stmts->n_args - 1];
+	return add_behind_cut(m, stmts, 2, n);
+}
+
+/* Its factors are read first. Where one is not there, the statements find that out in
+ * their order: an error may come before. */
+static uint32_t
+add_product(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+{
+	struct product product;
+	struct code_instr *instr;
+	struct ir_stmt *factors;
+	label exact;
+
+	if (!product_find(stmts, n, m->reads, &product))
+		return 0;
+	exact = new_label(m);
+	for (uint32_t i = 0; i < product.n_stmts; i++) {
+		if (!product_reads(&stmts[i]))
+			continue;
+		add_stmt(m, &stmts[i]);
+		vec_last(&m->draft.instrs).fail = exact;
+	}
+	factors = arena_alloc(m->arena, sizeof(*factors));
+	*factors = (struct ir_stmt){ .op = IR_MAKE_ARRAY,
+		.n_args = (uint16_t)product.n,
+		.args = arena_memdup(m->arena, product.factors,
+		    product.n * sizeof(*product.factors)),
+		.target = stmts[product.n_stmts - 1].target,
+		.loc = stmts->loc };
+	instr = add(m, product.op, factors);
+	instr->how = product.how;
+	instr->count = (uint8_t)product.n_above;
+	place(m, exact);
+	return add_behind_cut(m, stmts, product.n_stmts, n);
+}
+
+/* -- blocks ---------------------------------------------------------------- */
+
 /* The blocks of the function's rules: each goes on with the next that may hold. */
 static void
 add_rules(struct maker *m)
 {
 	static const struct ir_stmt nothing;
-	const struct ir_stmt *blocks = m->func->body->stmts + m->index->first;
-	const struct ir_stmt *path = m->index->path;
+	const struct ir_stmt *blocks = m->func->body->stmts + m->draft.index->first;
+	const struct ir_stmt *path = m->draft.index->path;
 	struct code_instr *instr = add(m, CODE_CHOOSE,
 	    path != NULL ? path : &nothing);
 	int32_t lists = (int32_t)m->func->n_locals;
 
 	instr->how = path == NULL;
 	instr->n = path != NULL ? slot_of(m, path) : CODE_NO_SLOT;
-	instr->a = m->index->argument;
+	instr->a = m->draft.index->argument;
 	instr->b = lists;
-	for (uint32_t i = 0; i < m->index->n; i++) {
-		m->index->places[i] = (int32_t)m->instrs.n;
+	for (uint32_t i = 0; i < m->draft.index->n; i++) {
+		m->draft.index->places[i] = (int32_t)m->draft.instrs.n;
 		add_block(m, blocks[i].block);
 		add(m, CODE_OTHER, &nothing)->b = lists;
 	}
-	m->index->places[m->index->n] = (int32_t)m->instrs.n;
+	m->draft.index->places[m->draft.index->n] = (int32_t)m->draft.instrs.n;
 }
 
 /* Recursion ends at IR_NEST_MAX. */
@@ -466,21 +498,21 @@ add_block(struct maker *m, const struct ir_block *block)
 	label end = new_label(m);
 
 	vec_push(&m->ends, end);
-	for (uint32_t i = 0; i < block->n; i++) {
-		if (m->index != NULL && block == m->func->body &&
-		    i == m->index->first) {
+	for (uint32_t i = 0, n; i < block->n; i += n) {
+		const struct code_index *index = m->draft.index;
+		const struct ir_stmt *stmts = block->stmts + i;
+
+		if (index != NULL && block == m->func->body &&
+		    i == index->first) {
 			add_rules(m);
-			i += m->index->n - 1;
+			n = index->n;
 			continue;
 		}
-		if (i + 1 < block->n)
-			add_extreme(m, &block->stmts[i], &block->stmts[i + 1]);
-		add_stmt(m, &block->stmts[i]);
-		if (i + 1 < block->n &&
-		    is_tested(&block->stmts[i], &block->stmts[i + 1])) {
-			vec_last(&m->instrs).test = true;
-			i++;
-		}
+		n = add_extreme(m, stmts, block->n - i);
+		if (n == 0)
+			n = add_product(m, stmts, block->n - i);
+		if (n == 0)
+			n = add_tested(m, stmts, block->n - i);
 	}
 	place(m, end);
 	m->ends.n--;
@@ -527,18 +559,6 @@ add_resets(struct maker *m)
 	mem_free(unset);
 }
 
-/* The constants, so that an operand counts back from their end. */
-static const struct value *
-turn_constants(struct arena *arena, const struct ir_func *func)
-{
-	size_t n = func->n_constants;
-	struct value *turned = arena_array(arena, n, sizeof(*turned));
-
-	for (size_t i = 0; i < n; i++)
-		turned[n - 1 - i] = func->constants[i];
-	return turned + n;
-}
-
 /* Gives a search for keys its numbers in `places`. */
 static void
 place_keys(struct maker *m, struct code_instr *instr)
@@ -546,9 +566,6 @@ place_keys(struct maker *m, struct code_instr *instr)
 	int32_t place = (int32_t)(m->n_places % CODE_PLACES);
 
 	switch ((enum code_op)instr->op) {
-	case CODE_FIELD:
-		instr->b = place;
-		break;
 	case CODE_INPUT:
 		instr->a = place;
 		break;
@@ -556,6 +573,9 @@ place_keys(struct maker *m, struct code_instr *instr)
 		if (!instr->how)
 			instr->a = place;
 		break;
+	case CODE_FIELD_2:
+	case CODE_FIELD_4:
+	case CODE_FIELD_8:
 	case CODE_DOT:
 	case CODE_GET:
 		instr->n = place;
@@ -566,15 +586,15 @@ place_keys(struct maker *m, struct code_instr *instr)
 	m->n_places += MAX(instr->stmt->n_args, 1);
 }
 
-/* Gives an instruction its distances. */
+/* Makes of an instruction one of a draft. */
 static void
-settle(struct maker *m, int32_t i)
+settle(struct maker *m, struct code_instr *instr)
 {
-	struct code_instr *instr = &m->instrs.items[i];
 	const int32_t local = (int32_t)sizeof(struct value);
 
-	instr->fail = (m->places.items[instr->fail] - i) *
-	    (int32_t)sizeof(*instr);
+	instr->fail = m->places.items[instr->fail];
+	if (code_skips(instr))
+		instr->n = m->places.items[instr->n];
 	instr->target *= local;
 	instr->a *= local;
 	instr->b *= local;
@@ -585,10 +605,10 @@ settle(struct maker *m, int32_t i)
 
 /* Has it neither loops nor calls? */
 static bool
-is_brief(const struct maker *m)
+is_brief(const struct code *code)
 {
-	for (size_t i = 0; i < m->instrs.n; i++)
-		switch ((enum code_op)m->instrs.items[i].op) {
+	for (size_t i = 0; i < code->n; i++)
+		switch ((enum code_op)code->instrs[i].op) {
 		case CODE_PLAIN:
 		case CODE_SCAN:
 		case CODE_RULE:
@@ -598,7 +618,7 @@ is_brief(const struct maker *m)
 		default:
 			break;
 		}
-	return m->instrs.n <= CODE_BRIEF;
+	return code->n <= CODE_BRIEF;
 }
 
 /* The rule whose value is the query's only row, or NULL. */
@@ -622,13 +642,13 @@ make_func(struct maker *m, struct ir_func *func)
 	label end;
 
 	m->func = func;
-	m->index = index_make(func, m->arena);
+	m->draft.index = index_make(func, m->arena);
 	m->first_state = func->n_locals +
-	    (m->index != NULL ? CODE_LISTS_LOCALS : 0);
-	m->n_locals = m->first_state;
-	m->instrs.n = m->places.n = 0;
-	m->reads = mem_calloc(func->n_locals, sizeof(*m->reads));
-	code_count_reads(func->body, m->reads);
+	    (m->draft.index != NULL ? CODE_LISTS_LOCALS : 0);
+	m->draft.n_args = func->n_args;
+	m->draft.n_locals = m->first_state;
+	m->draft.instrs.n = m->places.n = 0;
+	m->reads = reads_count(func);
 	end = new_label(m);
 	vec_push(&m->ends, end);
 	add_resets(m);
@@ -636,19 +656,18 @@ make_func(struct maker *m, struct ir_func *func)
 	place(m, end);
 	add(m, CODE_END, &nothing);
 	m->ends.n--;
-	for (size_t i = 0; i < m->instrs.n; i++)
-		settle(m, (int32_t)i);
+	for (size_t i = 0; i < m->draft.instrs.n; i++)
+		settle(m, &m->draft.instrs.items[i]);
 	*code = (struct code){
-		.instrs = arena_memdup(m->arena, m->instrs.items,
-		    m->instrs.n * sizeof(*m->instrs.items)),
-		.n = (uint32_t)m->instrs.n,
-		.n_locals = m->n_locals,
-		.steps = m->index != NULL ? 1 : steps_of(func->body),
-		.brief = func->kind == IR_FUNCTION && is_brief(m),
-		.constants = turn_constants(m->arena, func),
-		.index = m->index,
+		.steps = m->draft.index != NULL ? 1 : steps_of(func->body),
+		.constants = code_turn(m->arena, func->constants,
+		    func->n_constants),
+		.n_constants = func->n_constants,
 		.rule = func->kind == IR_QUERY ? rule_of_query(func) : NULL,
+		.spliced = code,
 	};
+	draft_finish(&m->draft, m->arena, code);
+	code->brief = func->kind == IR_FUNCTION && is_brief(code);
 	func->code = code;
 	mem_free(m->reads);
 }
@@ -657,7 +676,7 @@ static void
 maker_fini(struct maker *m)
 {
 	assert(m->ends.n == 0);
-	vec_fini(&m->instrs);
+	vec_fini(&m->draft.instrs);
 	vec_fini(&m->places);
 	vec_fini(&m->ends);
 }
@@ -687,6 +706,7 @@ code_make(struct ir_program *program, struct arena *arena)
 		make_func(&m, program->funcs[i]);
 	maker_fini(&m);
 	map_fini(&paths);
+	splice_all(program, arena);
 }
 
 void

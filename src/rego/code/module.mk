@@ -2,6 +2,9 @@
 src_rego_librego_la_SOURCES += \
 	src/rego/code/code.def \
 	src/rego/code/code.h \
+	src/rego/code/direct.c \
+	src/rego/code/draft.c \
+	src/rego/code/draft.h \
 	src/rego/code/emit.c \
 	src/rego/code/emit.h \
 	src/rego/code/emit_inner.h \
@@ -11,4 +14,7 @@ src_rego_librego_la_SOURCES += \
 	src/rego/code/make.c \
 	src/rego/code/patterns.c \
 	src/rego/code/patterns.h \
-	src/rego/code/print.c
+	src/rego/code/print.c \
+	src/rego/code/product.c \
+	src/rego/code/reads.c \
+	src/rego/code/splice.c

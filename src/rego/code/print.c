@@ -2,10 +2,10 @@
  * fails, the statement that it was made of, and the source of that.
  *
  *	rule data.shop.allow args=0 locals=2 steps=1
- *	   0 reset            reset -> L0
- *	   1 input       -> 4 input ("user") -> L1    # shop.rego:5  input.user ==
- *	   2 equal       -> 4 equal L1 "ada"
- *	   3 return      -> 4 return true */
+ *	   0 field       -> 3 input ("user") -> L1    # shop.rego:5  input.user ==
+ *	   1 is_text     -> 3 equal L1 "ada"
+ *	   2 return      -> 3 return true
+ *	   3 end */
 #include <ctype.h>
 #include <stdio.h>
 
@@ -27,6 +27,7 @@ jumps(const struct code_instr *instr)
 	case CODE_END:
 	case CODE_CHOOSE: /* it says where to by itself */
 	case CODE_OTHER:
+	case CODE_NEAR_ROUND:
 	case CODE_ROW:
 	case CODE_RESET:
 	case CODE_ASSIGN:
@@ -43,11 +44,23 @@ jumps(const struct code_instr *instr)
 	}
 }
 
+/* "L1 * L2 / L4 -> L6" */
+static void
+print_product(const struct ir_func *func, const struct code_instr *instr,
+    struct buf *out)
+{
+	for (unsigned i = 0; i < instr->stmt->n_args; i++) {
+		buf_add_c(out, i == 0 ? "" : i < instr->count ? " * " : " / ");
+		ir_print_operand(func, instr->stmt->args[i], out);
+	}
+	buf_printf(out, " -> L%d", (int)instr->stmt->target);
+}
+
 static void
 print_instr(const struct ir_func *func, uint32_t i,
     const struct ast_loc **shown, struct buf *out)
 {
-	const struct code_instr *instr = &func->code->instrs[i];
+	const struct code_instr *instr = &func->code->spliced->instrs[i];
 	char name[16], to[16] = "";
 	size_t begin = out->len, n = 0;
 
@@ -55,14 +68,18 @@ print_instr(const struct ir_func *func, uint32_t i,
 		name[n++] = (char)tolower((unsigned char)*c);
 	name[n] = '\0';
 	if (jumps(instr))
-		snprintf(to, sizeof(to), "-> %d",
-		    (int)i + instr->fail / (int)sizeof(*instr));
+		snprintf(to, sizeof(to), "-> %u", code_fails_to(instr, i));
 	buf_printf(out, "%4u %-12s %-6s ", i, name, to);
 	if (instr->stmt->op != IR_BLOCK && instr->op != CODE_JUMP &&
 	    instr->op != CODE_TURN) {
-		ir_print_stmt(func, instr->stmt, out);
+		if (instr->op == CODE_NEAR_ROUND || instr->op == CODE_NEAR_COMPARE)
+			print_product(func, instr, out);
+		else
+			ir_print_stmt(func, instr->stmt, out);
 		if (instr->test)
 			buf_add_c(out, ", not false");
+		if (code_skips(instr) && instr->op != CODE_PLAIN)
+			buf_printf(out, ", on at %u", i + (uint32_t)instr->n);
 		ir_print_source(instr->stmt->loc, begin + PRINT_COLUMN, shown,
 		    out);
 	}
@@ -74,13 +91,14 @@ print_instr(const struct ir_func *func, uint32_t i,
 void
 code_print(const struct ir_func *func, struct buf *out)
 {
+	const struct code *code = func->code == NULL ? NULL : func->code->spliced;
 	const struct ast_loc *shown = NULL;
 
-	if (func->code == NULL)
+	if (code == NULL)
 		return;
 	buf_printf(out, "%s %s args=%u locals=%u steps=%u\n",
 	    ir_kind_name(func->kind), func->name, func->n_args,
-	    func->code->n_locals, func->code->steps);
-	for (uint32_t i = 0; i < func->code->n; i++)
+	    code->n_locals, code->steps);
+	for (uint32_t i = 0; i < code->n; i++)
 		print_instr(func, i, &shown, out);
 }

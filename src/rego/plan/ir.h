@@ -295,10 +295,12 @@ int32_t ir_node_at(const struct ir_program *program, const char *path);
  * `source`, the lines that it comes from stand beside it. */
 void ir_print_func(const struct ir_func *func, bool source, struct buf *out);
 void ir_print(const struct ir_program *program, bool source, struct buf *out);
-/* Parts of that: "function"; a statement without what stands in it; the first
- * line of its source, from where `out` has `column` bytes, unless `*shown` is on
+/* Parts of that: "function"; an operand; a statement without what stands in it;
+ * the first line of its source, from where `out` has `column` bytes, unless `*shown` is on
  * the same. */
 const char *ir_kind_name(enum ir_func_kind kind);
+void ir_print_operand(const struct ir_func *func, ir_operand operand,
+    struct buf *out);
 void ir_print_stmt(const struct ir_func *func, const struct ir_stmt *stmt,
     struct buf *out);
 void ir_print_source(const struct ast_loc *loc, size_t column,

@@ -162,6 +162,12 @@ print_words(struct printer *p, const struct ir_stmt *stmt)
 }
 
 void
+ir_print_operand(const struct ir_func *func, ir_operand operand, struct buf *out)
+{
+	print_operand(&(struct printer){ .func = func, .out = out }, operand);
+}
+
+void
 ir_print_stmt(const struct ir_func *func, const struct ir_stmt *stmt,
     struct buf *out)
 {

@@ -528,11 +528,10 @@ bool
 build_whole(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt, struct value *ret)
 {
-	struct value *items;
+	struct value *items = build_room(vm, stmt->n_args);
 
-	if (!vm_room(vm, stmt->n_args * sizeof(*items)))
+	if (items == NULL)
 		return false;
-	items = arena_array(vm->arena, stmt->n_args, sizeof(*items));
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		items[i] = frame_get(frame, stmt->args[i]);
 	if (stmt->op == IR_MAKE_ARRAY)
@@ -546,19 +545,11 @@ build_whole(struct vm *vm, const struct frame *frame,
 }
 
 bool
-build_object(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt, struct value *ret)
+build_nested(struct vm *vm, bool object, const struct value *items,
+    uint32_t n, struct value *ret)
 {
-	size_t n = stmt->n_args / 2;
-	struct value_pair *pairs;
-
-	if (!vm_room(vm, n * sizeof(*pairs)))
-		return false;
-	pairs = arena_array(vm->arena, n, sizeof(*pairs));
-	for (size_t i = 0; i < n; i++) {
-		pairs[i].key = frame_get(frame, stmt->args[2 * i]);
-		pairs[i].val = frame_get(frame, stmt->args[2 * i + 1]);
-	}
-	*ret = value_object_sorted(pairs, n);
+	*ret = object ?
+	    value_object_sorted((const struct value_pair *)items, n / 2) :
+	    value_array(items, n);
 	return vm_fits(vm, *ret);
 }

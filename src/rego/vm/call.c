@@ -114,14 +114,17 @@ vm_enter_code(struct vm *vm, const struct ir_func *func,
 	const struct code *code = vm->fast && vm->world->mocks == NULL ?
 	    func->code :
 	    NULL;
-	uint32_t n_locals = code != NULL ? code->n_locals : func->n_locals;
 	struct frame frame = {
 		.constants = func->constants,
 		.func = func,
 	};
+	uint32_t n_locals;
 	int how;
 
 	vm->depth++;
+	if (code != NULL && vm_may_splice(vm))
+		code = code->spliced;
+	n_locals = code != NULL ? code->n_locals : func->n_locals;
 	if (!check_depth(vm, func) ||
 	    !vm_steps(vm, code != NULL ? code->steps : 1))
 		return false;
@@ -132,7 +135,7 @@ vm_enter_code(struct vm *vm, const struct ir_func *func,
 	if (code != NULL) {
 		for (uint32_t i = 0; i < func->n_args; i++)
 			frame.locals[i] = args[i];
-		how = vm_fast(vm, &frame);
+		how = vm_fast(vm, &frame, code);
 	} else {
 		how = enter_plainly(vm, &frame, args);
 	}
@@ -149,7 +152,8 @@ static inline bool
 is_native(const struct vm *vm, const struct ir_func *func)
 {
 	return vm->native && func->code != NULL && func->code->native != NULL &&
-	    vm->world->mocks == NULL && vm->world->shadows == NULL;
+	    vm->world->mocks == NULL && vm->world->shadows == NULL &&
+	    vm->depth + CODE_SPLICE_DEPTH < vm->depth_limit;
 }
 
 /* Rules that call each other take C stack where they are compiled, and none as byte
@@ -178,7 +182,7 @@ vm_enter(struct vm *vm, const struct ir_func *func, const struct value *args,
 	if (c_stack_used(vm) >= VM_NATIVE_STACK)
 		return enter_deep(vm, func, args, ret);
 	vm->depth++;
-	if (!check_depth(vm, func) || !vm_steps(vm, func->code->steps) ||
+	if (!check_depth(vm, func) || !vm_steps(vm, func->code->spliced->steps) ||
 	    !native_enter(vm, func, args, ret))
 		return false;
 	vm->depth--;
@@ -351,6 +355,7 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
     const struct value *args, const struct ast_loc *loc, struct value *ret)
 {
 	bool nondet = (builtin->flags & BUILTIN_NONDET) != 0;
+	struct builtin_ctx *ctx = vm->ctx.arena != NULL ? &vm->ctx : vm_ctx(vm);
 	enum builtin_status status;
 
 	if (nondet && nondet_find(vm, builtin, args, ret)) {
@@ -361,10 +366,10 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 	if (!pay_for_texts(vm, builtin, args))
 		return false;
 	if (builtin->flags & BUILTIN_HOST)
-		vm->ctx.data = world_own_data(vm);
-	vm->ctx.own = builtin->own;
+		ctx->data = world_own_data(vm);
+	ctx->own = builtin->own;
 	status = builtin->fn == NULL ? BUILTIN_ABSENT :
-				       builtin->fn(&vm->ctx, args, ret);
+				       builtin->fn(ctx, args, ret);
 	/* Who could not pay need not say so: the evaluation ends. */
 	if (vm->failure != OK)
 		return false;

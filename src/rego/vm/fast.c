@@ -6,8 +6,6 @@
 #include "rego/code/index.h"
 #include "rego/vm/inner.h"
 
-enum { FAST_ITEMS_MAX = 16 }; /* of a collection that costs next to nothing */
-
 /* The state of a loop, behind the locals. */
 struct loop {
 	struct value source;
@@ -39,6 +37,13 @@ is_small_scalar(struct value v)
 	return v.tag < VALUE_ARRAY && v.len < VM_TEXT_FREE;
 }
 
+/* As compiled rules see it: they and this evaluator have the same short ways. */
+static inline struct regent_cell
+cell_at(const struct value *v)
+{
+	return *(const struct regent_cell *)(const void *)v;
+}
+
 static inline int
 compare(struct value a, struct value b)
 {
@@ -47,12 +52,19 @@ compare(struct value a, struct value b)
 	return value_cmp(a, b);
 }
 
-static inline enum code_order
-order_of(struct value a, struct value b)
+/* `how`: enum code_order. */
+static inline bool
+is_in_order(unsigned how, int64_t x, int64_t y)
 {
-	int order = compare(a, b);
+	return (how >> ((x >= y) + (x > y)) & 1) != 0;
+}
 
-	return order < 0 ? CODE_LESS : order > 0 ? CODE_MORE : CODE_SAME;
+static inline bool
+find_sum(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
+{
+	return op == VALUE_ADD ? !__builtin_add_overflow(a, b, ret) :
+	    op == VALUE_SUB    ? !__builtin_sub_overflow(a, b, ret) :
+				 op == VALUE_MUL && !__builtin_mul_overflow(a, b, ret);
 }
 
 static inline bool
@@ -76,7 +88,7 @@ static bool
 find_extreme(struct value v, bool greatest, struct value *ret)
 {
 	if (!value_is_collection(v) || v.tag == VALUE_OBJECT || v.len == 0 ||
-	    v.len > FAST_ITEMS_MAX || !is_small_scalar(v.items[0]))
+	    v.len > CODE_FEW || !is_small_scalar(v.items[0]))
 		return false;
 	*ret = v.items[0];
 	for (uint32_t i = 1; i < v.len; i++) {
@@ -96,8 +108,6 @@ find_extreme_of(const struct frame *frame, const struct code_instr *in,
 	uint16_t n = in->stmt->n_args;
 	struct value best;
 
-	if (n == 0 || n > FAST_ITEMS_MAX)
-		return false;
 	best = frame_get(frame, args[0]);
 	if (!is_small_scalar(best))
 		return false;
@@ -113,30 +123,33 @@ find_extreme_of(const struct frame *frame, const struct code_instr *in,
 	return true;
 }
 
-static bool
-find_member(struct value v, struct value in, struct value *ret)
+/* is_text() of a string that has `size` bytes, or up to twice as many. */
+static ALWAYS_INLINE bool
+is_key(const struct value *v, const struct value *key, size_t size)
 {
-	bool found = false;
+	size_t last = key->len - size;
 
-	if (!is_small_scalar(v) || in.len > FAST_ITEMS_MAX ||
-	    (in.tag != VALUE_ARRAY && in.tag != VALUE_SET))
-		return false;
-	for (uint32_t i = 0; i < in.len && !found; i++)
-		found = is_equal(in.items[i], v);
-	*ret = value_bool(found);
-	return true;
+	return memcmp(v, key, offsetof(struct value, text)) == 0 &&
+	    memcmp(v->text, key->text, size) == 0 &&
+	    memcmp(v->text + last, key->text + last, size) == 0;
 }
 
-static bool
-find_affix(struct value v, struct value affix, bool last, struct value *ret)
+static inline bool
+is_member(const struct value *v, const struct value *in)
 {
-	if (v.tag != VALUE_STRING || affix.tag != VALUE_STRING ||
-	    v.len >= VM_TEXT_FREE || affix.len >= VM_TEXT_FREE)
-		return false;
-	*ret = value_bool(affix.len <= v.len &&
-	    is_same_text(v.text + (last ? v.len - affix.len : 0), affix.text,
-		affix.len));
-	return true;
+	for (uint32_t i = 0; i < in->len; i++)
+		if (v->tag == VALUE_STRING ? is_text(&in->items[i], v) :
+					     compare(in->items[i], *v) == 0)
+			return true;
+	return false;
+}
+
+static inline bool
+has_affix(const struct value *v, const struct value *affix, bool last)
+{
+	return affix->len <= v->len &&
+	    is_same_text(v->text + (last ? v->len - affix->len : 0), affix->text,
+		affix->len);
 }
 
 struct value
@@ -202,8 +215,9 @@ can_enter(const struct vm *vm, const struct ir_func *func)
 {
 	return func->code != NULL &&
 	    (func->code->native == NULL || !vm->native) &&
-	    vm->world->shadows == NULL && vm->depth < vm->depth_limit &&
-	    func->code->n_locals + CODE_CALL_LOCALS <=
+	    vm->world->shadows == NULL &&
+	    vm->depth + CODE_SPLICE_DEPTH < vm->depth_limit &&
+	    func->code->spliced->n_locals + CODE_CALL_LOCALS <=
 	    (size_t)(vm->stack_end - vm->stack_at);
 }
 
@@ -248,12 +262,42 @@ set_element(struct value *key, struct value *val, const struct loop *loop,
 		*key = source->tag == VALUE_ARRAY ? value_int(i) : *val;
 }
 
+/* -- literals --------------------------------------------------------------- */
+
+static ALWAYS_INLINE bool
+make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *locals,
+    const struct value *constants, bool object, struct value *ret)
+{
+	const ir_operand *args = stmt->args;
+	uint32_t n = stmt->n_args;
+	struct value *items = build_room(vm, n);
+	uint64_t bulk = n;
+
+	if (items == NULL)
+		return false;
+	for (uint32_t i = 0; i < n; i++) {
+		const struct value *from;
+
+		if (object) {
+			from = &constants[args[i]];
+			bulk += build_bulk(from);
+			items[i++] = *from;
+		}
+		from = (ir_is_constant(args[i]) ? constants : locals) + args[i];
+		bulk += build_bulk(from);
+		items[i] = *from;
+	}
+	return build_sorted(vm, object, items, n, bulk, ret);
+}
+
 /* -- the loop --------------------------------------------------------------- */
 
 #define AT(x) \
 	((const struct value *)((const char *)((x) < 0 ? constants : locals) + \
 	    (x)))
 #define TO(x) ((struct value *)((char *)locals + (x)))
+#define CONSTANT(x) ((const struct value *)((const char *)constants + (x)))
+#define OPERAND(x) (ir_is_constant(x) ? &constants[x] : &locals[x])
 #define GO goto *labels[in->op]
 #define NEXT \
 	do { \
@@ -274,6 +318,33 @@ set_element(struct value *key, struct value *val, const struct loop *loop,
 /* The target has its value, or there is none. */
 #define DONE \
 	NEXT_IF(value_defined(*to) && (!in->test || to->tag != VALUE_FALSE))
+/* The result is true or false. */
+#define SAY(holds) \
+	do { \
+		if (holds) { \
+			put(TO(in->target), value_bool(true)); \
+			NEXT; \
+		} \
+		if (in->test) \
+			FAIL; \
+		put(TO(in->target), value_bool(false)); \
+		NEXT; \
+	} while (0)
+#define SKIP \
+	do { \
+		in += in->n; \
+		GO; \
+	} while (0)
+/* The key stands where it stood the last time, mostly. */
+#define FIELD(size) \
+	do { \
+		next = places[in->n]; \
+		if (next >= n_fields || \
+		    !is_key(&fields[next].key, CONSTANT(in->a), size)) \
+			goto search_field; \
+		*TO(in->target) = fields[next].val; \
+		NEXT; \
+	} while (0)
 #define CHECK(ok) \
 	do { \
 		if (!(ok)) \
@@ -281,7 +352,7 @@ set_element(struct value *key, struct value *val, const struct loop *loop,
 	} while (0)
 
 int /* tidy: dispatch loop */
-vm_fast(struct vm *vm, struct frame *frame)
+vm_fast(struct vm *vm, struct frame *frame, const struct code *code)
 {
 	static const void *const labels[] = {
 #define X(name, text) [CODE_##name] = &&do_##name,
@@ -289,14 +360,20 @@ vm_fast(struct vm *vm, struct frame *frame)
 #undef X
 	};
 	static const struct value nothing = { .tag = VALUE_UNDEFINED };
-	const struct code_instr *in = frame->func->code->instrs;
-	const struct value *constants = frame->func->code->constants, *a, *b;
+	const struct code_instr *in = code->instrs;
+	const struct value *constants = code->constants, *a, *b;
 	struct value *locals = frame->locals, *to;
+	const struct value_pair *fields = vm->world->input.pairs;
+	const uint32_t n_fields =
+	    vm->world->input.tag == VALUE_OBJECT ? vm->world->input.len : 0;
+	uint8_t *places = vm->places;
 	unsigned depth = 0; /* of functions that were entered here */
 	const struct ir_func *func;
 	struct caller *caller;
 	const struct code_index *index;
 	struct loop *loop;
+	double above, below;
+	int64_t x, y;
 	uint32_t next;
 	int how;
 
@@ -331,12 +408,15 @@ leave: /* with the value at `a` */
 	to = TO(in->target);
 	*to = *a;
 	DONE;
+do_GIVE:
+	*TO(in->target) = *AT(in->a);
+	FAIL;
 do_PLAIN:
 	how = vm_exec_one(vm, frame, in->stmt);
-	if (how == VM_NEXT) {
-		in += in->n;
-		GO;
-	}
+	if (how == VM_NEXT && in->op == CODE_PLAIN)
+		SKIP;
+	if (how == VM_NEXT)
+		NEXT;
 	if (how == VM_RETURN && depth > 0) {
 		a = &frame->result;
 		goto leave;
@@ -359,7 +439,7 @@ do_SCAN:
 	set_element(TO(in->target), TO(in->b), loop, in->how);
 	NEXT;
 do_TURN:
-	CHECK(vm_steps(vm, in->steps));
+	CHECK(vm_steps(vm, in->count));
 	loop = (struct loop *)TO(in->n);
 	loop->i = loop->scan.entries != NULL ? join_next(&loop->scan) :
 					       loop->i + 1;
@@ -379,15 +459,15 @@ do_OTHER:
 	in = frame->func->code->instrs + index->places[MIN(next, index->n)];
 	GO;
 
-do_FIELD:
+do_FIELD_2:
+	FIELD(2);
+do_FIELD_4:
+	FIELD(4);
+do_FIELD_8:
+	FIELD(8);
+search_field:
 	to = TO(in->target);
-	a = in->n == CODE_NO_SLOT ? NULL :
-				    world_known(vm->world, (uint32_t)in->n);
-	*to = a != NULL ?
-	    *a :
-	    member(&vm->world->input, AT(in->a), &vm->places[in->b]);
-	if (a == NULL && in->n != CODE_NO_SLOT)
-		world_remember(vm, (uint32_t)in->n, *to);
+	*to = member_search(vm->world->input, *CONSTANT(in->a), &places[in->n]);
 	DONE;
 do_INPUT:
 do_DATA:
@@ -396,7 +476,7 @@ do_DATA:
 	DONE;
 do_DOT:
 	to = TO(in->target);
-	*to = member(AT(in->a), AT(in->b), &vm->places[in->n]);
+	*to = member(AT(in->a), AT(in->b), &places[in->n]);
 	DONE;
 do_DATA_DOT:
 	to = TO(in->target);
@@ -416,20 +496,21 @@ do_RULE:
 		DONE;
 	}
 enter:
-	CHECK(vm_steps(vm, func->code->steps));
+	code = vm->quiet ? func->code->spliced : func->code;
+	CHECK(vm_steps(vm, code->steps));
 	caller = (struct caller *)vm->stack_at;
 	*caller = (struct caller){ in, frame->func, locals, constants };
 	locals = vm->stack_at + CODE_CALL_LOCALS;
 	for (uint32_t i = 0; i < func->n_args; i++)
 		locals[i] = frame_get(frame, in->stmt->args[i]);
-	vm->stack_at = locals + func->code->n_locals;
+	vm->stack_at = locals + code->n_locals;
 	vm->depth++;
 	depth++;
 	frame->locals = locals;
 	frame->func = func;
 	frame->constants = func->constants;
-	constants = func->code->constants;
-	in = func->code->instrs;
+	constants = code->constants;
+	in = code->instrs;
 	GO;
 do_CALL:
 	func = in->stmt->func;
@@ -443,25 +524,24 @@ do_BUILTIN:
 	CHECK(vm_call_builtin(vm, frame, in->stmt, to));
 	DONE;
 
+do_BOUND:
+	if (regent_align(cell_at(TO(in->a)), cell_at(CONSTANT(in->b)), &x, &y))
+		NEXT_IF(is_in_order(in->how, x, y));
 do_COMPARE:
 	a = AT(in->a);
 	b = AT(in->b);
-	if ((a->tag != VALUE_INT || b->tag != VALUE_INT) &&
-	    (!is_small_scalar(*a) || !is_small_scalar(*b)))
+	if (regent_align(cell_at(a), cell_at(b), &x, &y))
+		SAY(is_in_order(in->how, x, y));
+	if (!is_small_scalar(*a) || !is_small_scalar(*b))
 		goto do_BUILTIN;
-	to = TO(in->target);
-	if ((in->how & order_of(*a, *b)) != 0) {
-		*to = value_bool(true);
-		NEXT;
-	}
-	if (in->test)
-		FAIL;
-	*to = value_bool(false);
-	NEXT;
+	SAY(is_in_order(in->how, value_cmp(*a, *b), 0));
 do_ARITH:
 	a = AT(in->a);
 	b = AT(in->b);
-	if (!is_small_number(*a) || !is_small_number(*b) ||
+	if (a->tag == VALUE_INT && b->tag == VALUE_INT &&
+	    find_sum((enum value_arith)in->how, a->i, b->i, &x))
+		put(TO(in->target), value_int(x));
+	else if (!is_small_number(*a) || !is_small_number(*b) ||
 	    value_arith(vm->arena, (enum value_arith)in->how, *a, *b,
 		TO(in->target), NULL) != OK)
 		goto do_BUILTIN;
@@ -478,30 +558,22 @@ do_EXTREME:
 	if (!find_extreme(*AT(in->a), in->how, to))
 		goto do_BUILTIN;
 	DONE;
-do_EXTREME_OF:
-	to = TO(in->target);
-	if (!find_extreme_of(frame, in, to))
-		NEXT;
-	if (in[2].test && to->tag == VALUE_FALSE)
-		FAIL;
-	in += in->n;
-	GO;
 do_COUNT:
 	a = AT(in->a);
 	if (!value_is_collection(*a))
 		goto do_BUILTIN;
-	*TO(in->target) = value_int(a->len);
+	put(TO(in->target), value_int(a->len));
 	NEXT;
 do_MEMBER:
-	to = TO(in->target);
-	if (!find_member(*AT(in->a), *AT(in->b), to))
+	a = AT(in->a);
+	b = AT(in->b);
+	if (!is_small_scalar(*a) || b->len > CODE_FEW ||
+	    (b->tag != VALUE_ARRAY && b->tag != VALUE_SET))
 		goto do_BUILTIN;
-	DONE;
+	SAY(is_member(a, b));
 do_TYPE:
 	a = AT(in->a);
-	to = TO(in->target);
-	*to = value_bool(a->tag >= in->how >> 4 && a->tag <= (in->how & 15));
-	DONE;
+	SAY(a->tag >= in->how >> 4 && a->tag <= (in->how & 15));
 do_GET:
 	a = AT(in->a);
 	b = AT(in->b);
@@ -509,15 +581,52 @@ do_GET:
 	    b->len >= VM_TEXT_FREE)
 		goto do_BUILTIN;
 	to = TO(in->target);
-	*to = member(a, b, &vm->places[in->n]);
+	*to = member(a, b, &places[in->n]);
 	if (!value_defined(*to))
 		*to = frame_get(frame, in->stmt->args[2]);
 	DONE;
 do_AFFIX:
-	to = TO(in->target);
-	if (!find_affix(*AT(in->a), *AT(in->b), in->how, to))
+	a = AT(in->a);
+	b = AT(in->b);
+	if (a->tag != VALUE_STRING || b->tag != VALUE_STRING ||
+	    (a->len | b->len) >= VM_TEXT_FREE)
 		goto do_BUILTIN;
-	DONE;
+	SAY(has_affix(a, b, in->how));
+
+do_EITHER:
+	a = AT(in->a);
+	b = AT(in->b);
+	if (regent_align(cell_at(a), cell_at(b), &x, &y)) {
+		*TO(in->target) = *((in->how ? y >= x : y <= x) ? b : a);
+		SKIP;
+	}
+do_EXTREME_OF:
+	to = TO(in->target);
+	if (!find_extreme_of(frame, in, to))
+		NEXT;
+	if (in->test && to->tag == VALUE_FALSE)
+		FAIL;
+	SKIP;
+do_NEAR_ROUND:
+do_NEAR_COMPARE:
+	above = below = 1;
+	for (next = 0; next < in->count; next++)
+		above *= regent_factor(cell_at(OPERAND(in->stmt->args[next])));
+	for (; next < in->stmt->n_args; next++)
+		below *= regent_factor(cell_at(OPERAND(in->stmt->args[next])));
+	if (in->op == CODE_NEAR_ROUND) {
+		if (!regent_round(in->how, above / below, &x))
+			NEXT;
+		put(TO(in->target), value_int(x));
+		SKIP;
+	}
+	if (!regent_apart(above, below))
+		NEXT;
+	x = (in->how & (above < below ? CODE_LESS : CODE_MORE)) != 0;
+	if (!x && in->test)
+		FAIL;
+	put(TO(in->target), value_bool(x));
+	SKIP;
 
 do_EQUAL:
 	a = AT(in->a);
@@ -525,6 +634,8 @@ do_EQUAL:
 	if (a->tag >= VALUE_ARRAY)
 		CHECK(vm_compare(vm, *a, *b));
 	NEXT_IF(is_equal(*a, *b));
+do_IS_TEXT:
+	NEXT_IF(is_text(TO(in->a), CONSTANT(in->b)));
 do_NOT_FALSE:
 	NEXT_IF(AT(in->a)->tag != VALUE_FALSE);
 do_IS_DEFINED:
@@ -545,10 +656,11 @@ do_ASSIGN_ONCE:
 	*to = *AT(in->a);
 	NEXT;
 do_MAKE_ARRAY:
-	CHECK(build_whole(vm, frame, in->stmt, TO(in->target)));
+	CHECK(make_sorted(vm, in->stmt, locals, constants, false,
+	    TO(in->target)));
 	NEXT;
 do_MAKE_OBJECT:
-	CHECK(build_object(vm, frame, in->stmt, TO(in->target)));
+	CHECK(make_sorted(vm, in->stmt, locals, constants, true, TO(in->target)));
 	NEXT;
 do_BEGIN:
 	CHECK(build_begin(vm, (enum ir_op)in->stmt->op, TO(in->target)));

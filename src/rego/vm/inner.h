@@ -100,46 +100,48 @@ struct joins;
 struct join_notes;
 
 struct vm {
+	/* What begins as nothing stands first, to be zeroed in one piece. */
+	enum err failure; /* set together with VM_HALT */
+	unsigned depth;
+	struct value value; /* the first of the first row */
+	struct stack_chunk *chunks;
+	size_t chunk_bytes;
+	struct call_memo *calls;
+	struct joins *joins; /* indexes of collections */
+	struct join_notes *notes; /* set while one is made */
+	const struct frame *conflict; /* whose results contradict each other */
+	struct nondet *nondet; /* see nondet.c */
+	struct traced_query *traced; /* the innermost */
+	struct world outermost;
+
 	const struct ir_program *program;
 	const struct rego_eval *eval;
 	struct arena *arena;
 	struct rego_errors *errors;
-	enum err failure; /* set together with VM_HALT */
+	struct vm_rows *rows; /* NULL = only `value` is wanted */
 	struct value stored; /* data, whatever `with` replaces */
-	struct world *world, outermost;
+	struct world *world;
 
 	uint32_t slice; /* steps until the next look at the limits */
 	uint64_t fuel; /* steps after that */
-	uint64_t fuel_limit;
 	uint64_t bulk_limit; /* of one value, by value_bulk() */
 	bool fast; /* run byte code where there is some */
 	bool quiet; /* nobody sees how often a function is evaluated */
 	bool native; /* run compiled rules where there are some */
-	unsigned depth, depth_limit;
+	unsigned depth_limit;
 	const char *c_stack; /* where vm_run stood */
-
 	struct value *stack_at, *stack_end;
-	struct stack_chunk *chunks;
-	size_t chunk_bytes;
+	uint8_t *places; /* of keys: see code_instr */
 
-	/* What traced policies tell. */
+	/* What policies without byte code tell, where they are traced. */
 	uint64_t n_queries, query, query_parent;
-	struct traced_query *traced; /* the innermost */
 	struct traced_expr *expr;
 	const struct ast_loc *expr_loc;
-
-	struct vm_rows *rows; /* NULL = only `value` is wanted */
-	struct value value; /* the first of the first row */
-	struct memo_page first_page, *first_memo; /* of small policies */
-	uint8_t *places; /* of keys: see code_instr */
-	struct call_memo *calls;
-	struct joins *joins; /* indexes of collections */
-	struct join_notes *notes; /* set while one is made */
 	struct traced_call **traced_calls; /* by hash */
-	const struct frame *conflict; /* whose results contradict each other */
-	struct value conflicting; /* the one that was too much */
-	struct nondet *nondet; /* see nondet.c */
-	struct builtin_ctx ctx;
+
+	struct value conflicting; /* the result that was too much */
+	struct memo_page *first_memo, first_page; /* of small policies */
+	struct builtin_ctx ctx; /* see vm_ctx() */
 };
 
 struct conflicts;
@@ -159,6 +161,18 @@ frame_get(const struct frame *frame, ir_operand operand)
 {
 	return ir_is_constant(operand) ? frame->constants[~operand] :
 					 frame->locals[operand];
+}
+
+/* In one piece, as it will be read: a processor waits for two halves to arrive. */
+static inline void
+put(struct value *to, struct value v)
+{
+	uint64_t __attribute__((vector_size(16))) whole;
+	uint64_t head;
+
+	memcpy(&head, &v, sizeof(head));
+	whole = (__typeof__(whole)){ head, (uint64_t)v.i };
+	memcpy(to, &whole, sizeof(whole));
 }
 
 /* The same value in memory, which costs nothing to see for large ones. */
@@ -199,16 +213,21 @@ is_same_text(const char *a, const char *b, uint32_t n)
 	    0;
 }
 
+/* Is it the same as a string? Of those the first half is the tag and the length. */
 static inline bool
-has_key(const struct value_pair *pair, const struct value *key)
+is_text(const struct value *v, const struct value *text)
 {
 	uint64_t x, y;
 
-	/* Of texts, nothing but the tag and the length. */
-	memcpy(&x, &pair->key, sizeof(x));
-	memcpy(&y, key, sizeof(y));
-	return x == y && key->tag == VALUE_STRING &&
-	    is_same_text(pair->key.text, key->text, key->len);
+	memcpy(&x, v, sizeof(x));
+	memcpy(&y, text, sizeof(y));
+	return x == y && is_same_text(v->text, text->text, text->len);
+}
+
+static inline bool
+has_key(const struct value_pair *pair, const struct value *key)
+{
+	return key->tag == VALUE_STRING && is_text(&pair->key, key);
 }
 
 static inline bool
@@ -221,15 +240,23 @@ is_small_number(struct value v)
 /* value_get() where it has to search, and then notes the place. */
 struct value member_search(struct value v, struct value key, uint8_t *place);
 
+/* What an object has under a string, if that is its key in this place; else NULL. */
+static inline const struct value *
+member_at(const struct value *v, const struct value *key, uint32_t place)
+{
+	return v->tag == VALUE_OBJECT && place < v->len &&
+	    is_text(&v->pairs[place].key, key) ? &v->pairs[place].val : NULL;
+}
+
 /* value_get(), quick for what most refs ask for: objects that have the same few keys
  * every time. `*place` is where the key stood the last time. */
 static inline struct value
 member(const struct value *v, const struct value *key, uint8_t *place)
 {
-	if (v->tag == VALUE_OBJECT && *place < v->len &&
-	    has_key(&v->pairs[*place], key))
-		return v->pairs[*place].val;
-	return member_search(*v, *key, place);
+	const struct value *found = key->tag == VALUE_STRING ?
+	    member_at(v, key, *place) : NULL;
+
+	return found != NULL ? *found : member_search(*v, *key, place);
 }
 
 /* -- vm.c ------------------------------------------------------------------ */
@@ -251,6 +278,10 @@ bool vm_whole(struct vm *vm, struct value v);
 /* Pays for a comparison, which may walk both. */
 bool vm_compare(struct vm *vm, struct value a, struct value b);
 
+/* What builtins get. Many evaluations call none: until the first does, only `spend` and
+ * `print` of it are set, and its arena is NULL. */
+struct builtin_ctx *vm_ctx(struct vm *vm);
+
 /* One step of work. */
 static inline bool
 vm_step(struct vm *vm)
@@ -270,9 +301,16 @@ vm_steps(struct vm *vm, uint32_t n)
 
 /* -- fast.c ---------------------------------------------------------------- */
 
-/* Runs the byte code of the frame's function: VM_RETURN, VM_HALT, or 0 where it
+/* Runs a byte code of the frame's function: VM_RETURN, VM_HALT, or 0 where it
  * has no result. */
-int vm_fast(struct vm *vm, struct frame *frame);
+int vm_fast(struct vm *vm, struct frame *frame, const struct code *code);
+/* May the function that was counted last have rules spliced in? */
+static inline bool
+vm_may_splice(const struct vm *vm)
+{
+	return vm->quiet && vm->world->shadows == NULL &&
+	    vm->depth + CODE_SPLICE_DEPTH <= vm->depth_limit;
+}
 /* What a path of constants leads to: that of a DATA, an INPUT or a CHOOSE. */
 struct value vm_document(struct vm *vm, const struct ir_func *func,
     const struct code_instr *in);
@@ -372,6 +410,7 @@ bool nondet_find(struct vm *vm, const struct builtin *builtin,
 /* Such an answer, for the caller. */
 void nondet_note(struct vm *vm, const struct builtin *builtin,
     const struct value *args, struct value result);
+/* All of them, where the caller wants them. */
 void nondet_export(struct vm *vm);
 
 /* -- conflict.c ------------------------------------------------------------ */
@@ -483,6 +522,36 @@ bool build_finish(struct vm *vm, struct value builder,
 /* IR_MAKE_ARRAY, IR_MAKE_SET, IR_MAKE_OBJECT. */
 bool build_whole(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt, struct value *ret);
-/* An object whose keys are in order, and differ. */
-bool build_object(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt, struct value *ret);
+/* Room for so many values; NULL = VM_HALT. */
+static inline struct value *
+build_room(struct vm *vm, uint32_t n)
+{
+	size_t size = n * sizeof(struct value);
+	struct value *items = arena_take(vm->arena, size);
+
+	return items != NULL || !vm_room(vm, size) ? items :
+						     arena_alloc(vm->arena, size);
+}
+
+/* What an item adds to the bulk of a flat collection, besides one; of a collection too
+ * much for that. */
+static inline uint32_t
+build_bulk(const struct value *item)
+{
+	return item->tag < VALUE_ARRAY ? item->len / sizeof(*item) : VALUE_FLAT_MAX;
+}
+
+/* An array of `n` items, or an object: key, value, key..., whose keys are in order and
+ * differ. Borrows them. `bulk`: n, and what each adds. */
+bool build_nested(struct vm *vm, bool object, const struct value *items,
+    uint32_t n, struct value *ret);
+static inline bool
+build_sorted(struct vm *vm, bool object, const struct value *items, uint32_t n,
+    uint64_t bulk, struct value *ret)
+{
+	if (bulk >= VALUE_FLAT_MAX)
+		return build_nested(vm, object, items, n, ret);
+	put(ret, value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items,
+	    n >> object, (unsigned)bulk));
+	return true;
+}

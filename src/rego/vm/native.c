@@ -8,18 +8,17 @@
 #include "rego/code/index.h"
 #include "rego/vm/inner.h"
 
-enum { NATIVE_SMALL_MAX = 64 }; /* small values */
-
 /* -- one memory, two names ------------------------------------------------ */
 
 #define SAME(type, member, of, other) \
 	_Static_assert(offsetof(struct type, member) == \
 		offsetof(struct of, other), \
 	    "laid out alike")
-SAME(value, flags, regent_cell, flags);
-SAME(value, extent, regent_cell, extent);
-SAME(value, len, regent_cell, len);
 SAME(value, i, regent_cell, of);
+SAME(arena, at, regent_room, at);
+SAME(arena, end, regent_room, end);
+SAME(arena, bytes, regent_room, bytes);
+SAME(arena, budget, regent_room, budget);
 SAME(memo_page, values, regent_page, values);
 _Static_assert(sizeof(struct value) == sizeof(struct regent_cell) &&
 	sizeof(struct memo_page) == sizeof(struct regent_page) &&
@@ -33,6 +32,8 @@ _Static_assert((int)VALUE_FALSE == REGENT_CELL_FALSE &&
 	(int)VALUE_ARRAY == REGENT_CELL_ARRAY &&
 	(int)VALUE_OBJECT == REGENT_CELL_OBJECT &&
 	(int)VALUE_SET == REGENT_CELL_SET &&
+	(int)VALUE_FLAT == REGENT_CELL_FLAT &&
+	VALUE_FLAT_MAX == REGENT_CELL_SMALL - 1 &&
 	(int)VM_TEXT_FREE == REGENT_CELL_SMALL,
     "the same tags and limits");
 
@@ -125,31 +126,22 @@ remember(struct regent_run *run, unsigned rule, struct regent_cell v)
 	world_remember(run->vm, rule, value_in(v));
 }
 
-/* Do small values stand for so little that vm_fits() need not look? */
-static bool
-are_small(const struct value *items, size_t n)
+/* An array, or an object whose keys are in order. */
+static struct regent_cell
+make(struct regent_run *run, bool object, const struct regent_cell *args,
+    unsigned n)
 {
-	for (size_t i = 0; i < n; i++)
-		if (items[i].tag >= VALUE_ARRAY || items[i].len >= VM_TEXT_FREE)
-			return false;
-	return n <= NATIVE_SMALL_MAX;
-}
+	struct vm *vm = run->vm;
+	struct value *items = build_room(vm, n), v;
+	uint64_t bulk = n;
 
-/* An array or an object of the operands; its keys are in order. */
-static bool
-make(struct vm *vm, const struct code_instr *in, const struct value *args,
-    struct value *ret)
-{
-	size_t n = in->stmt->n_args;
-	struct value *items;
-
-	if (!vm_room(vm, n * sizeof(*items)))
-		return false;
-	items = arena_memdup(vm->arena, args, n * sizeof(*items));
-	*ret = in->op == CODE_MAKE_ARRAY ?
-	    value_array(items, n) :
-	    value_object_sorted((struct value_pair *)(void *)items, n / 2);
-	return are_small(args, n) || vm_fits(vm, *ret);
+	if (items == NULL)
+		return REGENT_TAG(REGENT_CELL_HALT);
+	for (unsigned i = 0; i < n; i++) {
+		items[i] = value_in(args[i]);
+		bulk += build_bulk(&items[i]);
+	}
+	return result(build_sorted(vm, object, items, n, bulk, &v), v);
 }
 
 /* A builtin where its operands are small; false leaves it to the builtin itself. */
@@ -180,7 +172,7 @@ step(struct regent_run *run, unsigned rule, unsigned at,
 {
 	struct vm *vm = run->vm;
 	const struct ir_func *func = func_of(vm, rule);
-	const struct code_instr *in = &func->code->instrs[at];
+	const struct code_instr *in = &func->code->spliced->instrs[at];
 	const struct value *args = values_in(cells);
 	struct value v = VALUE_NIL;
 
@@ -192,9 +184,6 @@ step(struct regent_run *run, unsigned rule, unsigned at,
 		return value_out(vm_document(vm, func, in));
 	case CODE_DATA_DOT:
 		return value_out(doc_base_dot(vm, args[0], args[1]));
-	case CODE_MAKE_ARRAY:
-	case CODE_MAKE_OBJECT:
-		return result(make(vm, in, args, &v), v);
 	case CODE_BEGIN:
 		return result(build_begin(vm, (enum ir_op)in->stmt->op, &v), v);
 	case CODE_APPEND:
@@ -220,7 +209,7 @@ choose(struct regent_run *run, unsigned rule, unsigned at,
 {
 	struct vm *vm = run->vm;
 	const struct ir_func *func = func_of(vm, rule);
-	const struct code_instr *in = &func->code->instrs[at];
+	const struct code_instr *in = &func->code->spliced->instrs[at];
 
 	index_find(func->code->index,
 	    in->how ? value_in(cell) : vm_document(vm, func, in),
@@ -235,33 +224,46 @@ next(struct regent_lists *lists)
 
 /* -- how they begin ------------------------------------------------------- */
 
-static const struct regent_calls calls = { refuel, get, order, step, call,
-	again, remember, choose, next };
+static const struct regent_calls calls = { refuel, get, order, step, make,
+	call, again, remember, choose, next };
+
+static struct regent_room *
+room_of(const struct vm *vm)
+{
+#ifdef HAS_ADDRESS_SANITIZER
+	static struct regent_room none; /* as arena_take() says */
+
+	UNUSED(vm);
+	return &none;
+#else
+	return (void *)vm->arena;
+#endif
+}
 
 bool
 native_enter(struct vm *vm, const struct ir_func *func,
     const struct value *args, struct value *ret)
 {
+	const struct value *input = &vm->world->input;
 	struct regent_run run = {
 		.calls = &calls,
 		.vm = vm,
 		.steps = &vm->slice,
 		.depth = &vm->depth,
-		.depth_max = vm->depth_limit,
+		.depth_max = vm->depth_limit - CODE_SPLICE_DEPTH,
 		.stack_end = (uintptr_t)vm->c_stack - VM_NATIVE_STACK,
-		.input = (const void *)&vm->world->input,
+		.input = (const void *)input,
+		.fields = (const void *)input->pairs,
+		.n_fields = input->tag == VALUE_OBJECT ? input->len : 0,
+		.room = room_of(vm),
 		.places = vm->places,
 		.memo = (const void *)&vm->world->memo,
 	};
 	struct regent_cell v;
 
-	if (vm->world->input.tag == VALUE_OBJECT) {
-		run.fields = run.input->of.items;
-		run.n_fields = run.input->len;
-	}
 	v = func->code->native(&run, (const void *)args);
-	if (v.tag == REGENT_CELL_AGAIN)
+	if (regent_tag(v) == REGENT_CELL_AGAIN)
 		v = again(&run, func->id, (const void *)args);
-	*ret = value_in(v);
-	return v.tag != REGENT_CELL_HALT;
+	put(ret, value_in(v));
+	return regent_tag(v) != REGENT_CELL_HALT;
 }

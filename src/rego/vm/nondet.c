@@ -86,8 +86,6 @@ nondet_export(struct vm *vm)
 	struct value_pair *names;
 	size_t n = 0;
 
-	if (vm->eval->nondet_used == NULL)
-		return;
 	for (const struct nondet *of = vm->nondet; of != NULL; of = of->next)
 		n++;
 	names = arena_array(vm->arena, n, sizeof(*names));

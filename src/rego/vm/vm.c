@@ -39,11 +39,17 @@ vm_fail_limit(struct vm *vm, const char *fmt, ...)
 	return false;
 }
 
+static uint64_t
+fuel_limit(const struct rego_eval *eval)
+{
+	return eval->limits.fuel != 0 ? eval->limits.fuel : REGO_FUEL_DEFAULT;
+}
+
 static bool
 fail_fuel(struct vm *vm)
 {
 	return vm_fail_limit(vm, "evaluation stopped: more than %llu steps",
-	    (unsigned long long)vm->fuel_limit);
+	    (unsigned long long)fuel_limit(vm->eval));
 }
 
 static size_t
@@ -78,7 +84,7 @@ fail_cancelled(struct vm *vm)
 	return false;
 }
 
-bool
+inline bool
 vm_refuel(struct vm *vm)
 {
 	if (is_cancelled(vm))
@@ -139,11 +145,13 @@ vm_fits(struct vm *vm, struct value v)
 	    spend(&vm->ctx, bulk / VM_BULK_FREE); /* was compared */
 }
 
-bool
+inline bool
 vm_whole(struct vm *vm, struct value v)
 {
-	return value_bulk(v) <= vm->bulk_limit / VM_SHARED_MAX ||
-	    fail_memory(vm);
+	uint64_t most = vm->bulk_limit / VM_SHARED_MAX;
+
+	return (value_is_flat(v) && most > VALUE_FLAT_MAX) ||
+	    value_bulk(v) <= most || fail_memory(vm);
 }
 
 bool
@@ -155,62 +163,64 @@ vm_compare(struct vm *vm, struct value a, struct value b)
 
 /* The fields one by one: zeroing all of the diag would cost as much as a
  * small evaluation. */
-static void
-ctx_init(struct builtin_ctx *ctx, const struct rego_eval *eval,
-    struct arena *arena)
+struct builtin_ctx *
+vm_ctx(struct vm *vm)
 {
-	ctx->arena = arena;
+	const struct rego_eval *eval = vm->eval;
+	const struct map *patterns = &vm->program->patterns;
+	struct builtin_ctx *ctx = &vm->ctx;
+
+	ctx->arena = vm->arena;
 	ctx->now_ns = eval->now_ns;
 	ctx->seed = eval->seed;
 	ctx->strict = eval->strict_errors;
-	ctx->spend = spend;
-	ctx->print = eval->print;
 	ctx->host = eval->host;
 	ctx->cancel = eval->cancel;
 	ctx->cache = NULL;
+	ctx->patterns = patterns->n > 0 ? patterns : NULL;
 	ctx->diag.code = OK;
 	ctx->diag.text[0] = '\0';
+	return ctx;
 }
 
-static void
+/* In pieces that are a store each: of more compilers make a loop that begins slowly. */
+static inline void
+zero(struct vm *vm)
+{
+	enum { SIZE = offsetof(struct vm, program), PIECE = 64 };
+
+	_Static_assert(SIZE > 2 * PIECE && SIZE <= 3 * PIECE, "it has three");
+	memset(vm, 0, PIECE);
+	memset((char *)vm + PIECE, 0, PIECE);
+	memset((char *)vm + 2 * PIECE, 0, SIZE - 2 * PIECE);
+}
+
+static ALWAYS_INLINE void
 vm_init(struct vm *vm, const struct ir_program *program,
     const struct rego_eval *eval, struct arena *arena)
 {
-	const struct rego_limits *limits = &eval->limits;
+	const struct value *data = value_defined(eval->data) ? &eval->data :
+							       &program->empty;
 	size_t memory = memory_limit(eval);
 
+	zero(vm);
 	vm->program = program;
 	vm->eval = eval;
 	vm->arena = arena;
-	vm->failure = OK;
-	vm->fuel_limit = limits->fuel != 0 ? limits->fuel : REGO_FUEL_DEFAULT;
-	vm->fuel = vm->fuel_limit;
+	vm->fuel = fuel_limit(eval);
 	vm->slice = 1;
 	vm->fast = !eval->plain;
 	vm->quiet = eval->print == NULL && eval->builtin_errors == NULL;
 	vm->native = vm->fast && vm->quiet;
-	vm->depth = 0;
-	vm->depth_limit = limits->depth != 0 ? limits->depth :
-					       REGO_DEPTH_DEFAULT;
-	vm->chunks = NULL;
-	vm->chunk_bytes = 0;
-	vm->calls = NULL;
-	vm->joins = NULL;
-	vm->notes = NULL;
-	vm->traced_calls = NULL;
-	vm->conflict = NULL;
-	vm->nondet = NULL;
-	vm->n_queries = vm->query = vm->query_parent = 0;
-	vm->traced = NULL;
-	vm->expr = NULL;
-	vm->expr_loc = NULL;
+	vm->depth_limit = eval->limits.depth != 0 ? eval->limits.depth :
+						    REGO_DEPTH_DEFAULT;
 	arena_set_budget(arena, memory);
 	vm->bulk_limit = memory / sizeof(struct value) * VM_SHARED_MAX;
-	ctx_init(&vm->ctx, eval, arena);
-	vm->ctx.patterns = program->patterns.n > 0 ? &program->patterns : NULL;
-	vm->stored = value_defined(eval->data) ? eval->data : program->empty;
-	vm->outermost = (struct world){ .input = eval->input,
-		.data = vm->stored };
+	vm->ctx.arena = NULL;
+	vm->ctx.spend = spend;
+	vm->ctx.print = eval->print;
+	vm->stored = vm->outermost.data = *data;
+	vm->outermost.input = eval->input;
 	vm->world = &vm->outermost;
 	/* All that evaluations leave behind: where keys stood. */
 	_Static_assert(CODE_PLACES + IR_PATH_MAX <= ARENA_HINT_BYTES,
@@ -225,8 +235,30 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	}
 }
 
+/* As vm_enter(), of a rule whose frame fits, where nothing else has begun. */
+static ALWAYS_INLINE bool
+enter_first(struct vm *vm, const struct ir_func *rule)
+{
+	const struct code *code = rule->code->spliced;
+	struct frame frame = { vm->stack_at, rule->constants, rule };
+
+	vm->depth = 1;
+	if (!vm_refuel(vm))
+		return false;
+	if (rule->code->native != NULL)
+		return native_enter(vm, rule, NULL, &vm->value);
+	vm->stack_at += code->n_locals;
+	if (vm_fast(vm, &frame, code) != VM_HALT) {
+		vm->value = frame.result;
+		return true;
+	}
+	if (vm->conflict == &frame)
+		conflicts_list(vm, &frame);
+	return false;
+}
+
 /* Runs the query; `vm` has its limits, `rows` and `errors`. */
-static enum err
+static ALWAYS_INLINE enum err
 run(struct vm *vm, const struct ir_func *query)
 {
 	const struct ir_func *rule = vm->rows == NULL && vm->fast &&
@@ -236,21 +268,31 @@ run(struct vm *vm, const struct ir_func *query)
 	struct value first[VM_STACK_FIRST];
 	struct value ignored;
 
-	vm->c_stack = (const char *)__builtin_frame_address(0);
+	vm->c_stack = (const char *)first;
 	vm->stack_at = first;
 	vm->stack_end = first + VM_STACK_FIRST;
-	if (rule == NULL)
+	if (rule == NULL) {
+		vm->n_queries = vm->query = vm->query_parent = 0;
+		vm->expr = NULL;
+		vm->expr_loc = NULL;
+		vm->traced_calls = NULL;
 		IGNORED(!vm_enter(vm, query, NULL, &ignored));
-	else if (vm_enter(vm, rule, NULL, &vm->value))
+	} else if (vm->quiet && vm->depth_limit > CODE_SPLICE_DEPTH &&
+		rule->code->spliced->n_locals <= VM_STACK_FIRST ?
+	    enter_first(vm, rule) :
+	    vm_enter(vm, rule, NULL, &vm->value)) {
 		IGNORED(!vm_whole(vm, vm->value));
+	}
 	assert(vm->chunks == NULL);
-	builtin_cache_free(vm->ctx.cache);
-	nondet_export(vm);
+	if (vm->ctx.arena != NULL)
+		builtin_cache_free(vm->ctx.cache);
+	if (vm->eval->nondet_used != NULL)
+		nondet_export(vm);
 	if (vm->eval->batch != NULL)
 		batch_end(vm->eval->batch);
 	arena_set_budget(vm->arena, 0);
 	if (vm->eval->fuel_used != NULL)
-		*vm->eval->fuel_used += vm->fuel_limit - vm->fuel;
+		*vm->eval->fuel_used += fuel_limit(vm->eval) - vm->fuel;
 	return vm->failure;
 }
 
@@ -280,7 +322,6 @@ vm_run_value(const struct ir_program *program, const struct ir_func *query,
 	vm_init(&vm, program, eval, arena);
 	vm.errors = errors;
 	vm.rows = NULL;
-	vm.value = VALUE_UNDEF;
 	if (run(&vm, query) == OK)
 		*ret = vm.value;
 	return vm.failure;

@@ -296,6 +296,134 @@ the_turns_of_a_loop_are_paid_for(void **state)
 	buf_fini(&out);
 }
 
+static bool
+has_code(const struct rego_query *query, const char *text)
+{
+	struct buf out = { 0 };
+	bool has;
+
+	rego_query_print_code(query, &out);
+	has = strstr(buf_cstr(&out), text) != NULL;
+	buf_fini(&out);
+	return has;
+}
+
+/* Both evaluators, with and without strict errors. */
+static void
+assert_same(const struct rego_query *query, struct rego_eval eval)
+{
+	struct buf fast = { 0 }, plain = { 0 };
+
+	for (int strict = 0; strict < 2; strict++) {
+		eval.strict_errors = strict;
+		eval.plain = false;
+		evaluate(query, eval, &fast);
+		eval.plain = true;
+		evaluate(query, eval, &plain);
+	}
+	assert_string_equal(buf_cstr(&fast), buf_cstr(&plain));
+	buf_fini(&fast);
+	buf_fini(&plain);
+}
+
+static void
+doubles_say_what_exact_numbers_do(void **state)
+{
+	static const char *const numbers[] = { "0", "1", "3", "-2", "7", "0.1",
+		"0.3", "0.5", "2.5", "-0.7", "1.0", "0.333333333333333333",
+		"0.99999999999999999", "1e15", "12345678.875", "274877906944.5",
+		"9007199254740993", "1e400", "\"a\"", NULL };
+	static const char *const rules[] = {
+		"p := ceil((input.a * input.b) / input.c)",
+		"p := floor(input.a / (input.b / input.c))",
+		"p := round((input.a * input.b) * input.c)",
+		"p if input.a * input.b > input.c",
+		"p := input.a / input.b <= (input.c * 3) / 10",
+		"p if input.c * 0.1 != input.a / input.b",
+		"p := [input.a * 2 != 1, input.a < input.b, min([input.c, input.a])]",
+	};
+	const size_t n = ARRAY_LEN(numbers);
+	struct arena *arena = arena_new();
+	struct buf text = { 0 };
+
+	UNUSED(state);
+	for (size_t r = 0; r < ARRAY_LEN(rules); r++) {
+		struct rego_query *query = prepare(arena_printf(arena,
+		    "package t\n%s\n", rules[r]), "data.t.p");
+
+		assert_true(has_code(query, " near_"));
+		for (size_t i = 0; i < n * n * n; i++) {
+			struct rego_eval eval = { 0 };
+
+			buf_clear(&text);
+			buf_add_c(&text, "{\"z\":0");
+			for (size_t k = 0, rest = i; k < 3; k++, rest /= n)
+				if (numbers[rest % n] != NULL)
+					buf_printf(&text, ",\"%c\":%s", "abc"[k],
+					    numbers[rest % n]);
+			buf_add_byte(&text, '}');
+			assert_int_equal(value_from_json(arena, buf_str(&text),
+			    &json_limits_default, &eval.input, NULL), OK);
+			assert_same(query, eval);
+		}
+		rego_query_free(query);
+	}
+	buf_fini(&text);
+	arena_free(arena);
+}
+
+#define SHORT_RULES \
+	"package t\n" \
+	"p := [a, d] if not b\n" \
+	"a := c + 1\n" \
+	"b if input.x\n" \
+	"c := input.y\n" \
+	"default d := false\n" \
+	"d := 1 / input.y\n"
+
+static void
+spliced_rules_are_rules_still(void **state)
+{
+	static const char *const queries[] = { "data.t.p", "data.t",
+		"data.t.p with data.t.c as 7", "data.t.p with input.x as true",
+		"data.t.p with div as 5" };
+	struct value_pair pair = { value_string_c("y") };
+	struct rego_eval eval = { .input = value_object_sorted(&pair, 1) };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(queries); i++) {
+		struct rego_query *query = prepare(SHORT_RULES, queries[i]);
+
+		assert_true(has_code(query, " give "));
+		for (unsigned k = 0; k < 3 * 8; k++) {
+			pair.val = k % 3 == 2 ? VALUE_NIL : value_int(k % 3);
+			/* A query that names a rule is no call of byte code's. */
+			eval.limits.depth = i == 0 ? 0 : k / 3;
+			assert_same(query, eval);
+		}
+		rego_query_free(query);
+	}
+}
+
+static void
+an_error_of_a_short_rule_is_told_once(void **state)
+{
+	struct rego_query *query = prepare("package t\n"
+	    "p if q\np if q > 1\nq := 1 / count(input)\n", "data.t.p");
+	struct arena *arena = arena_new();
+	struct rego_errors errors = { .arena = arena }, told = { .arena = arena };
+	struct value v;
+
+	UNUSED(state);
+	assert_true(has_code(query, " give "));
+	assert_int_equal(rego_eval_value(query, &(struct rego_eval){
+	    .input = value_array(NULL, 0), .builtin_errors = &told }, arena, &v,
+	    &errors), OK);
+	assert_int_equal(told.list.n, 1);
+	rego_query_free(query);
+	arena_free(arena);
+}
+
 static void
 code_prints_as_text(void **state)
 {
@@ -307,7 +435,7 @@ code_prints_as_text(void **state)
 	UNUSED(state);
 	rego_query_print_code(query, &out);
 	assert_non_null(strstr(buf_cstr(&out),
-	    "   2 compare      -> 4   "
+	    "   1 bound        -> 3   "
 	    "call_builtin gt (L1, 1) -> L2, not false\n"));
 	rego_query_free(query);
 	buf_fini(&out);
@@ -321,6 +449,9 @@ main(void)
 		cmocka_unit_test(a_conflict_names_the_values_in_both),
 		cmocka_unit_test(of_many_rules_all_are_found_that_hold),
 		cmocka_unit_test(the_turns_of_a_loop_are_paid_for),
+		cmocka_unit_test(doubles_say_what_exact_numbers_do),
+		cmocka_unit_test(spliced_rules_are_rules_still),
+		cmocka_unit_test(an_error_of_a_short_rule_is_told_once),
 		cmocka_unit_test(code_prints_as_text),
 	};
 
