@@ -348,7 +348,8 @@ regent_make(struct regent_run *run, bool object, const struct regent_cell *args,
 REGENT_INLINE uint64_t
 regent_bulk(struct regent_cell v)
 {
-	return regent_tag(v) < REGENT_CELL_ARRAY ? 1 + regent_len(v) / sizeof(v) : REGENT_CELL_SMALL;
+	return regent_tag(v) < REGENT_CELL_ARRAY ?
+	    1 + regent_len(v) / sizeof(v) : REGENT_CELL_SMALL;
 }
 
 /* -- loops ---------------------------------------------------------------- */

@@ -30,11 +30,11 @@ struct maker {
 
 /* -- paths ----------------------------------------------------------------- */
 
-/* A field of the input is found as soon as it is remembered. */
+/* Two keys of the input are found as soon as they are remembered. */
 static bool
 is_long_path(const struct ir_stmt *stmt)
 {
-	return (stmt->op == IR_INPUT && stmt->n_args > 1) ||
+	return (stmt->op == IR_INPUT && stmt->n_args > 2) ||
 	    (stmt->op == IR_DATA && stmt->n_args > 0);
 }
 

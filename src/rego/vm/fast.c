@@ -187,6 +187,21 @@ read_path(struct vm *vm, const struct frame *frame, const struct code_instr *in)
 	return v;
 }
 
+/* The same of the input, where each key stands where it stood the last time; else NULL. */
+static ALWAYS_INLINE const struct value *
+find_input(const struct vm *vm, const struct code_instr *in,
+    const struct value *constants)
+{
+	const ir_operand *key = in->stmt->args, *end = key + in->stmt->n_args;
+	const struct value *v = &vm->world->input;
+	const uint8_t *place = &vm->places[in->a];
+
+	for (; v != NULL && key < end; key++, place++)
+		v = constants[*key].tag == VALUE_STRING ?
+		    member_at(v, &constants[*key], *place) : NULL;
+	return v;
+}
+
 static inline struct value
 read_document(struct vm *vm, const struct frame *frame,
     const struct code_instr *in)
@@ -470,6 +485,12 @@ search_field:
 	*to = member_search(vm->world->input, *CONSTANT(in->a), &places[in->n]);
 	DONE;
 do_INPUT:
+	a = in->n == CODE_NO_SLOT ? find_input(vm, in, constants) : NULL;
+	if (a != NULL) {
+		to = TO(in->target);
+		*to = *a;
+		NEXT_IF(value_defined(*to));
+	}
 do_DATA:
 	to = TO(in->target);
 	*to = read_document(vm, frame, in);
