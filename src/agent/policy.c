@@ -209,6 +209,7 @@ compiled_ask(const struct compiled *compiled, enum policy_query query,
 {
 	const struct rego_eval eval = { .input = ask->input,
 		.data = pipeline_policy_data(compiled->policy),
+		.steady = pipeline_policy_steady(compiled->policy),
 		.now_ns = ask->now_ns,
 		.seed = (uint64_t)ask->now_ns,
 		.limits = { .fuel = ask->quick ? OPA_QUICK_FUEL : ASK_FUEL,
@@ -328,6 +329,7 @@ compile(const struct agent_config *config, const struct parts *parts,
 		    config->region,
 		    &bundle);
 		compiled->rest.policy = pipeline_policy_rego(compiled->policy);
+		compiled->rest.steady = pipeline_policy_steady(compiled->policy);
 		compiled->rest.data = pipeline_policy_data(compiled->policy);
 		*ret = compiled;
 	} else {

@@ -201,8 +201,10 @@ ask_run(struct exchange *x, struct ask *ask)
 		return fail_prepare(x, ask, &errors);
 	trace_log_init(&ask->log, x->arena,
 	    ask->explained && !ask_flag(x, "pretty"));
-	if (ask->explained)
+	if (ask->explained) /* by another policy */
 		eval.trace = &ask->log.sink;
+	else
+		eval.steady = x->world->steady;
 	if (x->quick)
 		eval.limits = (struct rego_limits){ .fuel = OPA_QUICK_FUEL,
 			.memory = ask_room(x) };

@@ -30,6 +30,9 @@ struct world {
 	size_t n_bundles;
 	bool waits;
 	struct rego_policy *policy;
+	/* Of a world that was loaded; changes leave it behind. */
+	const struct rego_steady *steady;
+	struct rego_steady *own_steady; /* the same, or NULL */
 	pthread_mutex_t tracing; /* of `traced`, which takes long to compile */
 	struct rego_policy *traced; /* the same for explanations; NULL = not yet */
 	pthread_mutex_t lock; /* of what follows */

@@ -47,6 +47,7 @@ struct opa_parts {
 	const struct opa_bundle *bundles;
 	size_t n_bundles;
 	struct rego_policy *policy; /* compiled of these; NULL = not yet */
+	const struct rego_steady *steady; /* of it and the data, where it is given */
 	bool waits; /* for its first bundle, and says so as its health */
 	void (*release)(void *owner);
 	void *owner;

@@ -85,6 +85,7 @@ world_unref(struct world *world)
 		rego_query_free(entry->data);
 	map_fini(&world->queries);
 	arena_free(world->arena);
+	rego_steady_free(world->own_steady);
 	rego_policy_unref(world->traced);
 	rego_policy_unref(world->policy);
 	MUST(pthread_mutex_destroy(&world->lock) == 0);
@@ -200,6 +201,9 @@ opa_load(struct opa *opa, const struct opa_parts *parts,
 	next->n_sources = parts->n_sources;
 	if (value_defined(parts->data))
 		next->data = parts->data;
+	if (parts->policy == NULL)
+		next->own_steady = rego_steady_new(policy, next->data);
+	next->steady = parts->policy == NULL ? next->own_steady : parts->steady;
 	next->bundles = parts->bundles;
 	next->n_bundles = parts->n_bundles;
 	next->waits = parts->waits;

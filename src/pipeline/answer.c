@@ -58,6 +58,7 @@ ask(struct object *object, enum query query, struct value input,
 		return false;
 	}
 	eval.data = tick->active.policy->data;
+	eval.steady = tick->active.policy->steady;
 	arena_reset(object->scratch);
 	e = rego_eval_value(tick->active.policy->queries[query], &eval,
 	    object->scratch, ret, &errors);

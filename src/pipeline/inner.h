@@ -30,6 +30,7 @@ struct pipeline_policy {
 	struct rego_policy *rego;
 	struct rego_query *queries[QUERY__COUNT];
 	struct value data;
+	struct rego_steady *steady; /* what depends on it alone; NULL in tests */
 	/* Key -> struct setting_layer: data.regent.targets and .circuits. */
 	struct map targets, circuits;
 	bool judges; /* it has a rule `decision` or `open` */

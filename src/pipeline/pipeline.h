@@ -74,9 +74,11 @@ void pipeline_policy_free(struct pipeline_policy *policy); /* NULL is fine */
  * have the types that are due? Else all would stay as it is, and nobody know why. */
 MUST_CHECK enum err pipeline_check_rules(struct rego_policy *rego,
     const char *scaling, const char *circuit, struct diag *diag);
-/* For other questions to it; both stay the policy's. */
+/* For other questions to it; all stay the policy's. */
 struct rego_policy *pipeline_policy_rego(const struct pipeline_policy *policy);
 struct value pipeline_policy_data(const struct pipeline_policy *policy);
+const struct rego_steady *
+pipeline_policy_steady(const struct pipeline_policy *policy);
 /* The package that decides targets: "data.scaling"; and circuits: "data.circuit". */
 const char *pipeline_policy_scaling(const struct pipeline_policy *policy);
 const char *pipeline_policy_circuit(const struct pipeline_policy *policy);

@@ -286,6 +286,7 @@ compile(struct pipeline_policy *policy, const struct bundle *bundle,
 		    errors);
 	if (e != OK)
 		return ERR_SYNTAX;
+	policy->steady = rego_steady_new(policy->rego, policy->data);
 	return OK;
 }
 
@@ -320,6 +321,12 @@ struct value
 pipeline_policy_data(const struct pipeline_policy *policy)
 {
 	return policy->data;
+}
+
+const struct rego_steady *
+pipeline_policy_steady(const struct pipeline_policy *policy)
+{
+	return policy->steady;
 }
 
 const char *
@@ -364,6 +371,7 @@ pipeline_policy_free(struct pipeline_policy *policy)
 	if (policy == NULL)
 		return;
 	policy_queries_free(policy);
+	rego_steady_free(policy->steady);
 	rego_policy_unref(policy->rego);
 	policy_regent_free(policy);
 	arena_free(policy->arena);

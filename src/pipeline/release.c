@@ -238,6 +238,7 @@ judge_rules(const struct pipeline_policy *policy,
     const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
 {
 	const struct rego_eval eval = { .data = policy->data,
+		.steady = policy->steady,
 		.now_ns = tick_ns,
 		.limits = { .fuel = PIPELINE_FUEL,
 		    .memory = PIPELINE_MEMORY_MAX },

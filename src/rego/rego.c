@@ -614,6 +614,12 @@ rego_batch_new(const struct rego_policy *policy)
 	return batch_new(&policy->plan.program);
 }
 
+struct rego_steady *
+rego_steady_new(const struct rego_policy *policy, struct value data)
+{
+	return steady_new(&policy->plan.program, data);
+}
+
 static struct value
 bindings(const struct rego_query *query, const struct vm_row *row,
     struct arena *arena)

@@ -146,6 +146,9 @@ MUST_CHECK enum err rego_eval(const struct rego_query *query,
 
 /* For evaluations of queries of the policy, which outlives it: see struct rego_eval. */
 struct rego_batch *rego_batch_new(const struct rego_policy *policy);
+/* Computes what depends on the data alone, which outlives it too. That may take a second. */
+struct rego_steady *rego_steady_new(const struct rego_policy *policy,
+    struct value data);
 
 /* The query's single value: for queries that are one ref or term. UNDEF where
  * undefined. */

@@ -254,6 +254,7 @@ repeats_in_all_ways(struct trial *t, const struct rego_policy *policy,
     const struct rego_query *query, struct rego_eval eval, struct value nondet,
     struct str first)
 {
+	struct rego_steady *steady;
 	bool ok;
 
 	eval.now_ns += 86400 * INT64_C(1000000000) + 1;
@@ -267,6 +268,10 @@ repeats_in_all_ways(struct trial *t, const struct rego_policy *policy,
 	ok = ok && repeats(t, query, &eval, "the first of a batch", first) &&
 	    repeats(t, query, &eval, "the second of a batch", first);
 	rego_batch_free(eval.batch);
+	eval.batch = NULL;
+	eval.steady = steady = rego_steady_new(policy, eval.data);
+	ok = ok && repeats(t, query, &eval, "one that knows what is steady", first);
+	rego_steady_free(steady);
 	return ok;
 }
 

@@ -118,6 +118,8 @@ struct code {
 	const struct code *spliced;
 };
 
+/* Is it short, with neither loops nor calls? */
+bool code_is_brief(const struct code *code);
 /* Gives all functions of a program their code, which lives in `arena`. */
 void code_make(struct ir_program *program, struct arena *arena);
 /* The same for a query against it. */

@@ -603,9 +603,8 @@ settle(struct maker *m, struct code_instr *instr)
 	place_keys(m, instr);
 }
 
-/* Has it neither loops nor calls? */
-static bool
-is_brief(const struct code *code)
+bool
+code_is_brief(const struct code *code)
 {
 	for (size_t i = 0; i < code->n; i++)
 		switch ((enum code_op)code->instrs[i].op) {
@@ -667,7 +666,7 @@ make_func(struct maker *m, struct ir_func *func)
 		.spliced = code,
 	};
 	draft_finish(&m->draft, m->arena, code);
-	code->brief = func->kind == IR_FUNCTION && is_brief(code);
+	code->brief = func->kind == IR_FUNCTION && code_is_brief(code);
 	func->code = code;
 	mem_free(m->reads);
 }

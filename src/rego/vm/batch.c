@@ -135,6 +135,38 @@ batch_joins(const struct rego_batch *batch)
 	return batch->joins;
 }
 
+struct arena *
+batch_arena(const struct rego_batch *batch)
+{
+	return batch->arena;
+}
+
+static bool
+has_bit(const uint64_t *bits, uint32_t slot)
+{
+	return (bits[slot / VM_MEMO_PAGE] >> slot % VM_MEMO_PAGE & 1) != 0;
+}
+
+bool
+batch_wants(const struct rego_batch *batch, uint32_t rule)
+{
+	return has_bit(batch->steady, rule) && !has_bit(batch->kept, rule);
+}
+
+const struct value *
+batch_kept(const struct rego_batch *batch, uint32_t rule)
+{
+	return has_bit(batch->kept, rule) ?
+	    &batch->pages[rule / VM_MEMO_PAGE]->values[rule % VM_MEMO_PAGE] :
+	    NULL;
+}
+
+void
+batch_forgo(struct rego_batch *batch, uint32_t rule)
+{
+	batch->steady[rule / VM_MEMO_PAGE] &= ~(UINT64_C(1) << rule % VM_MEMO_PAGE);
+}
+
 struct memo_page **
 batch_begin(struct rego_batch *batch, size_t memory)
 {

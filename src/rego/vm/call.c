@@ -207,7 +207,7 @@ vm_rule(struct vm *vm, const struct ir_func *func, struct value *ret)
 		*ret = replaced(vm, func);
 		return true;
 	}
-	known = world_known(vm->world, func->id);
+	known = vm_known(vm, func);
 	if (known != NULL) {
 		if (func->index != NULL && vm->eval->trace != NULL)
 			trace_index(vm, &(struct frame){ .func = func }, NULL);
@@ -271,7 +271,7 @@ static bool
 is_known(struct vm *vm, const struct ir_func *func)
 {
 	return (vm->world->shadows != NULL && world_shadows(vm, func->node)) ||
-	    world_known(vm->world, func->id) != NULL;
+	    vm_known(vm, func) != NULL;
 }
 
 bool

@@ -24,6 +24,10 @@ enum { REGO_DEPTH_DEFAULT = 10000 };
 struct rego_batch;
 void rego_batch_free(struct rego_batch *batch); /* NULL is fine */
 
+/* The same, computed beforehand within fixed limits, and immutable: threads share it. */
+struct rego_steady;
+void rego_steady_free(struct rego_steady *steady); /* NULL is fine */
+
 /* One evaluation's inputs. Zeroed = no input, empty data, defaults. */
 struct rego_eval {
 	struct value input; /* VALUE_UNDEF = no input */
@@ -51,4 +55,7 @@ struct rego_eval {
 	 * one has the same `data` and `strict_errors` each time, and neither `trace`
 	 * nor `builtin_errors`: they would not see what was done before. */
 	struct rego_batch *batch;
+	/* NULL, or of the same policy; results borrow from it. It is left aside where `data`
+	 * is another value, and where errors of builtins are told. */
+	const struct rego_steady *steady;
 };

@@ -511,7 +511,7 @@ do_RULE:
 		CHECK(vm_rule(vm, func, to));
 		DONE;
 	}
-	a = world_known(vm->world, func->id);
+	a = vm_known(vm, func);
 	if (a != NULL) {
 		*to = *a;
 		DONE;

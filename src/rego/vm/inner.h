@@ -126,7 +126,7 @@ struct vm {
 	uint64_t fuel; /* steps after that */
 	uint64_t bulk_limit; /* of one value, by value_bulk() */
 	bool fast; /* run byte code where there is some */
-	bool quiet; /* nobody sees how often a function is evaluated */
+	bool quiet; /* nobody sees how often what prints nothing is evaluated */
 	bool native; /* run compiled rules where there are some */
 	unsigned depth_limit;
 	const char *c_stack; /* where vm_run stood */
@@ -278,6 +278,11 @@ bool vm_whole(struct vm *vm, struct value v);
 /* Pays for a comparison, which may walk both. */
 bool vm_compare(struct vm *vm, struct value a, struct value b);
 
+/* An evaluation that does this instead of running a query; errors as of vm_run(). */
+MUST_CHECK enum err vm_run_job(const struct ir_program *program,
+    const struct rego_eval *eval, struct arena *arena, struct rego_errors *errors,
+    bool (*job)(struct vm *vm, void *arg), void *arg);
+
 /* What builtins get. Many evaluations call none: until the first does, only `spend` and
  * `print` of it are set, and its arena is NULL. */
 struct builtin_ctx *vm_ctx(struct vm *vm);
@@ -341,6 +346,9 @@ struct joins *joins_new(struct arena *arena);
 /* Begins a scan that has a join. */
 bool join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
     struct value source, struct scan *scan);
+/* Makes the index of a scan of the function whose join lasts, for the batch. */
+bool join_prepare(struct vm *vm, const struct ir_func *func,
+    const struct ir_stmt *scan);
 /* The next element that is worth a turn; UINT32_MAX behind the last. */
 uint32_t join_next(struct scan *scan);
 /* IR_KEYS */
@@ -474,6 +482,29 @@ struct memo_page **batch_begin(struct rego_batch *batch, size_t memory);
 void batch_end(struct rego_batch *batch);
 /* Those that all evaluations share. */
 struct joins *batch_joins(const struct rego_batch *batch);
+struct arena *batch_arena(const struct rego_batch *batch);
+/* Would it keep the result of the rule, and has none yet? */
+bool batch_wants(const struct rego_batch *batch, uint32_t rule);
+/* The one that it has, or NULL. */
+const struct value *batch_kept(const struct rego_batch *batch, uint32_t rule);
+/* It is to keep none. */
+void batch_forgo(struct rego_batch *batch, uint32_t rule);
+
+/* -- steady.c -------------------------------------------------------------- */
+
+/* Of an evaluation that was given one: its batch, where that holds in this world. */
+const struct rego_batch *steady_batch(const struct vm *vm);
+
+/* What a rule has come to, in this world or beforehand; NULL = nothing yet. */
+static inline const struct value *
+vm_known(const struct vm *vm, const struct ir_func *rule)
+{
+	const struct value *known = world_known(vm->world, rule->id);
+	const struct rego_batch *steady =
+	    known == NULL && vm->eval->steady != NULL ? steady_batch(vm) : NULL;
+
+	return steady != NULL ? batch_kept(steady, rule->id) : known;
+}
 
 /* -- doc.c ----------------------------------------------------------------- */
 

@@ -1,6 +1,7 @@
 /* Indexes of collections, for scans that look for equal elements: see
  * plan/join.c. One is made when the same scan of the same collection begins for
  * the second time in an evaluation, or in a batch where the collection is the data's.
+ * Those of the data may also have been made beforehand: see steady.c.
  *
  * An index has hashes only. Where two keys share one, an element has a turn too
  * many, whose comparison then fails as it would have without an index. */
@@ -142,6 +143,18 @@ find_index(struct joins *joins, const struct frame *frame,
 	return NULL;
 }
 
+/* The same where it was made beforehand, else NULL. */
+static struct index *
+find_steady(const struct vm *vm, struct value source, const struct ir_join *join)
+{
+	const struct rego_batch *batch = join->lasts && vm->eval->steady != NULL ?
+	    steady_batch(vm) : NULL;
+	struct index *slot = batch == NULL || batch_joins(batch)->n == 0 ? NULL :
+	    find_slot(batch_joins(batch), &(struct index){ join, { source } });
+
+	return slot != NULL && slot->entries != NULL ? slot : NULL;
+}
+
 /* -- making one ------------------------------------------------------------ */
 
 /* Long keys are paid for, as builtins that read them are. */
@@ -232,6 +245,28 @@ make_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 	return true;
 }
 
+/* The statement before the scan reads its collection. */
+bool
+join_prepare(struct vm *vm, const struct ir_func *func,
+    const struct ir_stmt *scan)
+{
+	struct joins *joins = joins_for(vm, scan->join);
+	struct frame frame = { .func = func, .constants = func->constants,
+		.locals = arena_zalloc(vm->arena,
+		    func->n_locals * sizeof(struct value)) };
+	const struct value *source = &frame.locals[scan->a];
+	struct index *index;
+
+	if (vm_exec_one(vm, &frame, scan - 1) != VM_NEXT ||
+	    !value_is_collection(*source) || source->len < VM_JOIN_MIN)
+		return vm->failure == OK;
+	/* The first time that only notes it. */
+	IGNORED(find_index(joins, &frame, scan->join) != NULL);
+	index = find_index(joins, &frame, scan->join);
+	return index == NULL ||
+	    make_index(vm, &frame, scan, *source, joins->arena, index);
+}
+
 /* -- using it -------------------------------------------------------------- */
 
 /* Runs what is common to all elements: `*ret_holds` is false where it fails, so
@@ -261,7 +296,6 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 {
 	static const struct join_entry end = { 0 };
 	const struct ir_join *join = stmt->join;
-	struct joins *joins;
 	struct index *index;
 	bool known, holds;
 
@@ -277,12 +311,13 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		scan->entries = &end;
 		return true;
 	}
-	joins = joins_for(vm, join);
-	index = find_index(joins, frame, join);
+	index = find_steady(vm, source, join);
+	if (index == NULL)
+		index = find_index(joins_for(vm, join), frame, join);
 	if (index == NULL || index->useless)
 		return true;
 	if (index->entries == NULL &&
-	    !make_index(vm, frame, stmt, source, joins->arena, index))
+	    !make_index(vm, frame, stmt, source, joins_for(vm, join)->arena, index))
 		return false;
 	if (index->useless)
 		return true;

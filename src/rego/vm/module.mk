@@ -13,6 +13,7 @@ src_rego_librego_la_SOURCES += \
 	src/rego/vm/native.c \
 	src/rego/vm/nondet.c \
 	src/rego/vm/stack.c \
+	src/rego/vm/steady.c \
 	src/rego/vm/trace.c \
 	src/rego/vm/vm.c \
 	src/rego/vm/vm.h \

@@ -210,8 +210,8 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	vm->fuel = fuel_limit(eval);
 	vm->slice = 1;
 	vm->fast = !eval->plain;
-	vm->quiet = eval->print == NULL && eval->builtin_errors == NULL;
-	vm->native = vm->fast && vm->quiet;
+	vm->quiet = eval->builtin_errors == NULL;
+	vm->native = vm->fast && vm->quiet && eval->print == NULL;
 	vm->depth_limit = eval->limits.depth != 0 ? eval->limits.depth :
 						    REGO_DEPTH_DEFAULT;
 	arena_set_budget(arena, memory);
@@ -235,6 +235,30 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	}
 }
 
+static ALWAYS_INLINE void
+vm_begin(struct vm *vm, struct value first[VM_STACK_FIRST])
+{
+	vm->c_stack = (const char *)__builtin_frame_address(0);
+	vm->stack_at = first;
+	vm->stack_end = first + VM_STACK_FIRST;
+}
+
+static ALWAYS_INLINE enum err
+vm_end(struct vm *vm)
+{
+	assert(vm->chunks == NULL);
+	if (vm->ctx.arena != NULL)
+		builtin_cache_free(vm->ctx.cache);
+	if (vm->eval->nondet_used != NULL)
+		nondet_export(vm);
+	if (vm->eval->batch != NULL)
+		batch_end(vm->eval->batch);
+	arena_set_budget(vm->arena, 0);
+	if (vm->eval->fuel_used != NULL)
+		*vm->eval->fuel_used += fuel_limit(vm->eval) - vm->fuel;
+	return vm->failure;
+}
+
 /* As vm_enter(), of a rule whose frame fits, where nothing else has begun. */
 static ALWAYS_INLINE bool
 enter_first(struct vm *vm, const struct ir_func *rule)
@@ -245,7 +269,7 @@ enter_first(struct vm *vm, const struct ir_func *rule)
 	vm->depth = 1;
 	if (!vm_refuel(vm))
 		return false;
-	if (rule->code->native != NULL)
+	if (rule->code->native != NULL && vm->native)
 		return native_enter(vm, rule, NULL, &vm->value);
 	vm->stack_at += code->n_locals;
 	if (vm_fast(vm, &frame, code) != VM_HALT) {
@@ -268,32 +292,23 @@ run(struct vm *vm, const struct ir_func *query)
 	struct value first[VM_STACK_FIRST];
 	struct value ignored;
 
-	vm->c_stack = (const char *)first;
-	vm->stack_at = first;
-	vm->stack_end = first + VM_STACK_FIRST;
+	vm_begin(vm, first);
 	if (rule == NULL) {
 		vm->n_queries = vm->query = vm->query_parent = 0;
 		vm->expr = NULL;
 		vm->expr_loc = NULL;
 		vm->traced_calls = NULL;
 		IGNORED(!vm_enter(vm, query, NULL, &ignored));
+	} else if (vm->eval->steady != NULL && vm_known(vm, rule) != NULL) {
+		vm->value = *vm_known(vm, rule);
+		IGNORED(!vm_whole(vm, vm->value));
 	} else if (vm->quiet && vm->depth_limit > CODE_SPLICE_DEPTH &&
 		rule->code->spliced->n_locals <= VM_STACK_FIRST ?
 	    enter_first(vm, rule) :
 	    vm_enter(vm, rule, NULL, &vm->value)) {
 		IGNORED(!vm_whole(vm, vm->value));
 	}
-	assert(vm->chunks == NULL);
-	if (vm->ctx.arena != NULL)
-		builtin_cache_free(vm->ctx.cache);
-	if (vm->eval->nondet_used != NULL)
-		nondet_export(vm);
-	if (vm->eval->batch != NULL)
-		batch_end(vm->eval->batch);
-	arena_set_budget(vm->arena, 0);
-	if (vm->eval->fuel_used != NULL)
-		*vm->eval->fuel_used += fuel_limit(vm->eval) - vm->fuel;
-	return vm->failure;
+	return vm_end(vm);
 }
 
 enum err
@@ -325,4 +340,20 @@ vm_run_value(const struct ir_program *program, const struct ir_func *query,
 	if (run(&vm, query) == OK)
 		*ret = vm.value;
 	return vm.failure;
+}
+
+enum err
+vm_run_job(const struct ir_program *program, const struct rego_eval *eval,
+    struct arena *arena, struct rego_errors *errors,
+    bool (*job)(struct vm *vm, void *arg), void *arg)
+{
+	struct value first[VM_STACK_FIRST];
+	struct vm vm;
+
+	vm_init(&vm, program, eval, arena);
+	vm.errors = errors;
+	vm.rows = NULL;
+	vm_begin(&vm, first);
+	IGNORED(!job(&vm, arg));
+	return vm_end(&vm);
 }

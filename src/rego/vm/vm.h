@@ -21,6 +21,9 @@ struct vm_rows {
 
 /* Evaluations of the program, which outlives it. */
 struct rego_batch *batch_new(const struct ir_program *program);
+/* The data does, too. */
+struct rego_steady *steady_new(const struct ir_program *program,
+    struct value data);
 
 /* Runs `query`, which was planned against `program`. Everything is allocated
  * in `arena`, whose budget is set from the limits. ERR_EVAL, ERR_LIMIT or

@@ -303,6 +303,24 @@ answers_are_read_or_keep_what_stands(void **state)
 }
 
 static void
+what_reads_no_input_costs_a_tick_no_steps(void **state)
+{
+	struct world w;
+
+	UNUSED(state);
+	world_init(&w, SCALING
+	    "table[x] := x + 2 if some x in numbers.range(1, 20000)\n"
+	    "desired_replicas := table[input.current_replicas]", AT_ONCE, ROW("5"));
+	busy(&w);
+	w.observed = (struct pipeline_observed){ true, 5, w.tick.tick_ns };
+	w.tick.fuel = 2000;
+	world_target(&w);
+	assert_int_equal(w.result.failure, PIPELINE_GOOD);
+	assert_int_equal(w.result.desired, 7);
+	world_fini(&w);
+}
+
+static void
 cost_takes_the_lowest_proposal(void **state)
 {
 	struct world w;
@@ -687,6 +705,7 @@ main(void)
 		    a_number_is_decided_with_reasons_trace_and_input),
 		cmocka_unit_test(
 		    a_result_that_is_kept_needs_its_first_arena_no_more),
+		cmocka_unit_test(what_reads_no_input_costs_a_tick_no_steps),
 		cmocka_unit_test(what_does_not_change_writes_nothing),
 		cmocka_unit_test(a_new_version_says_so_once),
 		cmocka_unit_test(scale_in_waits_and_then_happens),

@@ -34,16 +34,18 @@ rows_new(struct arena *arena, uint32_t n)
 	return value_array(rows, n);
 }
 
+enum way { USUAL, TRACED, STEADY };
+
 /* The value of `data.t.p`, or the first error, and the steps that it took. */
 static uint64_t
-steps_of(const char *rules, uint32_t n, bool traced, bool strict,
+steps_of(const char *rules, uint32_t n, enum way way, bool strict,
     struct buf *out)
 {
 	struct arena *arena = arena_new();
 	const struct rego_source source = { "t.rego",
 		str_from_c(arena_printf(arena, "package t\n%s\n", rules)),
 		REGO_V1 };
-	const struct rego_options options = { .trace = traced };
+	const struct rego_options options = { .trace = way == TRACED };
 	struct rego_errors errors = { .arena = arena };
 	struct rego_policy *policy = NULL;
 	struct rego_query *query = NULL;
@@ -52,6 +54,7 @@ steps_of(const char *rules, uint32_t n, bool traced, bool strict,
 	struct rego_eval eval = { .data = value_object_from(&pair, 1),
 		.strict_errors = strict,
 		.fuel_used = &steps };
+	struct rego_steady *steady = NULL;
 	struct value v;
 
 	if (rego_compile(&source, 1, &options, &policy, &errors) != OK)
@@ -59,10 +62,13 @@ steps_of(const char *rules, uint32_t n, bool traced, bool strict,
 	assert_int_equal(rego_prepare(policy, STR("data.t.p"), &options, &query,
 			     &errors),
 	    OK);
+	if (way == STEADY)
+		eval.steady = steady = rego_steady_new(policy, eval.data);
 	if (rego_eval_value(query, &eval, arena, &v, &errors) == OK)
 		value_to_rego(v, out);
 	else
 		buf_add_c(out, errors.list.items[0].text);
+	rego_steady_free(steady);
 	rego_query_free(query);
 	rego_policy_unref(policy);
 	arena_free(arena);
@@ -102,12 +108,12 @@ grouping_and_joining_take_steps_for_each_row_once(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(linear); i++) {
 		struct buf out = { 0 }, all = { 0 };
-		uint64_t few = steps_of(linear[i], FEW, false, true, &out);
+		uint64_t few = steps_of(linear[i], FEW, USUAL, true, &out);
 		uint64_t many;
 
-		IGNORED(steps_of(linear[i], FEW, true, true, &all));
+		IGNORED(steps_of(linear[i], FEW, TRACED, true, &all));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
-		many = steps_of(linear[i], MANY, false, true, &out);
+		many = steps_of(linear[i], MANY, USUAL, true, &out);
 		if (many > 10 * few)
 			fail_msg("%llu steps, then %llu: %s",
 			    (unsigned long long)few, (unsigned long long)many,
@@ -159,9 +165,58 @@ what_comes_out_is_what_all_rows_give(void **state)
 	for (size_t i = 0; i < 2 * ARRAY_LEN(same); i++) {
 		struct buf out = { 0 }, all = { 0 };
 
-		IGNORED(steps_of(same[i / 2], 40, false, i % 2 != 0, &out));
-		IGNORED(steps_of(same[i / 2], 40, true, i % 2 != 0, &all));
+		IGNORED(steps_of(same[i / 2], 40, USUAL, i % 2 != 0, &out));
+		IGNORED(steps_of(same[i / 2], 40, TRACED, i % 2 != 0, &all));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
+		buf_clear(&out);
+		IGNORED(steps_of(same[i / 2], 40, STEADY, i % 2 != 0, &out));
+		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
+		buf_fini(&out);
+		buf_fini(&all);
+	}
+}
+
+/* `key` stands for what an input says. */
+#define KEY "key := \"k7\" if not input\n"
+
+static void
+what_depends_on_the_data_alone_takes_no_steps(void **state)
+{
+	static const struct {
+		const char *rules;
+		bool steady;
+	} cases[] = {
+		{ "p := sum([r.v | some r in data.rows])", true },
+		{ KEY "p := [r.v | k := key; some r in data.rows; r.k == k]", true },
+		{ KEY "last[r.k] := r.v if { some r in data.rows; r.v % 8 == 7 }\n"
+		      "p := [last[key], count(last)]", true },
+		{ KEY "total := sum([r.v | some r in data.rows])\n"
+		      "p := [total, x, key] if x := total with input as 1", true },
+		/* Beside one that is too much, and one that contradicts itself. */
+		{ KEY "b := count([1 | x := data.rows[_]; y := data.rows[_]; y.v < 0])\n"
+		      "c := r.v if some r in data.rows\n"
+		      "d := count([1 | data.rows[_]])\np := [d, key]", true },
+		{ KEY "c := r.v if some r in data.rows\n"
+		      "p := [count([key | data.rows[_]]), c]", false },
+		{ KEY "n := count([1 | data.rows[_]; time.now_ns() == 0])\n"
+		      "p := [n, key]", false },
+		{ KEY "n := count([1 | data.rows[_]]) + data.more\n"
+		      "p := [x, key] if x := n with data.more as 1", false },
+		{ KEY "n := sum([abs(r.v) | some r in data.rows])\n"
+		      "p := [x, key] if x := n with abs as 1", false },
+	};
+	enum { ROWS = 8000 };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct buf out = { 0 }, all = { 0 };
+		uint64_t steps = steps_of(cases[i].rules, ROWS, STEADY, false, &out);
+
+		assert_true(steps_of(cases[i].rules, ROWS, USUAL, false, &all) > ROWS);
+		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
+		if ((steps < ROWS / 2) != cases[i].steady)
+			fail_msg("%llu steps: %s", (unsigned long long)steps,
+			    cases[i].rules);
 		buf_fini(&out);
 		buf_fini(&all);
 	}
@@ -174,6 +229,7 @@ main(void)
 		cmocka_unit_test(
 		    grouping_and_joining_take_steps_for_each_row_once),
 		cmocka_unit_test(what_comes_out_is_what_all_rows_give),
+		cmocka_unit_test(what_depends_on_the_data_alone_takes_no_steps),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
