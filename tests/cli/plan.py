@@ -5,14 +5,6 @@ import json
 Null = type("Null", (), {"__repr__": lambda self: "null"})()
 
 
-class Break(Exception):
-    """Leaves so many blocks around this one."""
-
-    def __init__(self, blocks):
-        super().__init__(blocks)
-        self.blocks = blocks
-
-
 class Return(Exception):
     def __init__(self, value):
         super().__init__()
@@ -80,6 +72,7 @@ def merge(a, b):
 BUILTINS = {
     "gt": lambda a, b: a > b, "lt": lambda a, b: a < b, "plus": lambda a, b: a + b,
     "neq": lambda a, b: not same(a, b), "equal": same,
+    "max": lambda a: max(a, default=None),
     "count": len, "startswith": lambda a, b: a.startswith(b),
     "internal.member_2": lambda a, b: any(
         same(a, item) for item in (b.values() if isinstance(b, dict) else b)),
@@ -127,9 +120,6 @@ class Machine:
                 getattr(self, stmt["type"])(stmt["stmt"], locals_)
         except Undefined:
             pass
-        except Break as jump:
-            if jump.blocks > 0:
-                raise Break(jump.blocks - 1) from None
 
     def value(self, operand, locals_):
         """Undefined operands make a statement undefined."""
@@ -151,17 +141,6 @@ class Machine:
 
     def BlockStmt(self, s, l):
         self.blocks(s["blocks"], l)
-
-    def NotStmt(self, s, l):
-        try:
-            for stmt in s["block"]["stmts"]:
-                getattr(self, stmt["type"])(stmt["stmt"], l)
-        except Undefined:
-            return
-        raise Undefined
-
-    def BreakStmt(self, s, _):
-        raise Break(s["index"])
 
     def ScanStmt(self, s, l):
         source = self.value(s["source"], l)

@@ -14,6 +14,7 @@ peers_tests = \
 	tests/peers/test_opa.py \
 	tests/peers/test_opentelemetry.py \
 	tests/peers/test_page.py \
+	tests/peers/test_rego_cpp.py \
 	tests/peers/test_story.py
 TESTS += $(peers_tests)
 EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \

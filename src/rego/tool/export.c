@@ -24,9 +24,6 @@ write_plan(struct exporter *x, const char *entry, struct buf *out)
 	}
 	x->out = &text;
 	x->loc = NULL;
-	x->n_locals = EXPORT_FIRST;
-	x->input = EXPORT_INPUT;
-	x->data = EXPORT_DATA;
 	if (func != NULL)
 		export_call(x, func, "", value = export_new(x));
 	else
@@ -74,7 +71,7 @@ write_func(struct exporter *x, const struct ir_func *func, struct buf *out)
 	    0, out);
 	buf_add_c(out, ",\"params\":[0,1");
 	for (uint32_t i = 0; i < func->n_args; i++)
-		buf_printf(out, ",%u", EXPORT_FIRST + i);
+		buf_printf(out, ",%u", x->first + i);
 	buf_printf(out,
 	    "],\"return\":%u,\"blocks\":[{\"stmts\":[%s]},"
 	    "{\"stmts\":[",
@@ -152,7 +149,8 @@ tool_export(const struct rego_source *sources, size_t n,
 {
 	struct arena *arena = errors->arena;
 	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
-	struct exporter x = { .arena = arena, .errors = errors };
+	struct exporter x = { .arena = arena, .errors = errors,
+		.n_locals = EXPORT_FIRST };
 	struct compiled *compiled;
 	struct plan plan;
 	enum err e = OK;

@@ -20,9 +20,8 @@ struct exporter {
 	/* Of the function that is written. */
 	const struct ir_func *func;
 	const struct ast_loc *loc; /* of the statement */
-	uint32_t n_locals;
-	uint32_t input,
-	    data; /* locals: those documents, as a `with` has them */
+	uint32_t first; /* the local that stands for our local 0 */
+	uint32_t n_locals; /* of all functions so far: no two share one */
 	struct buf *out; /* the statements of the block that is written */
 };
 
@@ -38,6 +37,12 @@ static inline uint32_t
 export_new(struct exporter *x)
 {
 	return x->n_locals++;
+}
+/* The local that stands for one of ours. */
+static inline uint32_t
+export_own(const struct exporter *x, int32_t local)
+{
+	return x->first + (uint32_t)local;
 }
 /* An operand as JSON, in the arena; statements that make a constant come before. */
 const char *export_operand(struct exporter *x, ir_operand operand);

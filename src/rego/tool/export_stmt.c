@@ -1,35 +1,37 @@
 /* From our statements to OPA's.
  *
- * Most have a counterpart. Two things differ:
+ * Most have a counterpart. Engines do not agree on all that OPA's statements mean, so a plan
+ * keeps to what they do agree on:
  *
- * A break may leave several blocks here, loops among them; there it must not leave a loop.
- * So one that does sets a local, which everything behind it on the way out looks at.
+ * There is no BreakStmt: it must not leave a loop, and rego-cpp leaves too much by it. A
+ * break sets a local, which everything behind it on the way out looks at.
  *
- * A `with` here makes a world, which the calls in it see; there calls are handed the input
- * and the data. So the block in a `with` hands on others. What a rule has said is
- * remembered within one WithStmt: the way back to the world around is another one. */
+ * rego-cpp has one frame for all functions. So no two of them share a local, each resets
+ * those that it takes for undefined, and a `with` replaces the input and the data in their
+ * own locals. It also goes on behind a call without a result, so that is tested.
+ *
+ * What a rule has said is remembered within one WithStmt: the way back to the world around
+ * is another one. */
 #include <assert.h>
 
 #include "rego/tool/export_inner.h"
 
 enum { LEVELS_MAX = IR_NEST_MAX + 1, WORLDS_MAX = 64, NO_LOCAL = 0 };
 
-struct level {
-	bool loop; /* the block runs for each element */
-	unsigned depth; /* blocks of the plan around it */
-	uint32_t
-	    left; /* set where a break out of a loop leaves it; or NO_LOCAL */
+/* Locals with the documents as they are outside of a `with`. */
+struct around {
+	uint32_t input, data;
 };
 
 struct walk {
 	struct exporter *x;
-	struct level levels[LEVELS_MAX];
+	uint32_t left[LEVELS_MAX]; /* set where a break leaves that block; or NO_LOCAL */
 	size_t n;
-	uint32_t worlds[WORLDS_MAX]
-		       [2]; /* the input and data around each `with` */
+	struct around worlds[WORLDS_MAX]; /* of each `with` */
 	size_t n_worlds;
 	uint32_t ret; /* what the function returns */
 	bool returned; /* before its end */
+	bool *asked; /* by our locals: it matters that there is no value yet */
 	uint8_t *builds; /* by our locals: what was begun there */
 	int32_t *cursors; /* the same: the node of the rule tree */
 };
@@ -47,21 +49,39 @@ take(struct exporter *x, struct buf *text)
 	return ret;
 }
 
-/* The block's statements; `extra` blocks are between it and this one. */
+/* Statements that were written aside become a block, behind which it goes on. */
+static void
+add_block(struct exporter *x, const char *text)
+{
+	export_stmt(x, "BlockStmt", "\"blocks\":[{\"stmts\":[%s]}]", text);
+}
+
+static void
+write_reset(struct exporter *x, uint32_t local)
+{
+	export_stmt(x, "ResetLocalStmt", "\"target\":%u", local);
+}
+
+static void
+write_true(struct exporter *x, uint32_t local)
+{
+	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
+	    export_value(x, value_bool(true)), local);
+}
+
+/* The block's statements. */
 static const char *
-inner(struct walk *w, const struct ir_block *block, bool loop, unsigned extra)
+inner(struct walk *w, const struct ir_block *block)
 {
 	struct exporter *x = w->x;
 	struct buf text = { 0 }, *around = x->out;
 	const struct ast_loc *loc = x->loc;
-	struct level *level = &w->levels[w->n];
 
-	if (w->n == LEVELS_MAX) {
+	if (w->n + 1 >= LEVELS_MAX) {
 		export_refuse(x, "so many blocks in blocks");
 		return "";
 	}
-	*level = (struct level){ loop, level[-1].depth + 1 + extra, NO_LOCAL };
-	w->n++;
+	w->left[w->n++] = NO_LOCAL;
 	x->out = &text;
 	write_block(w, block);
 	w->n--;
@@ -73,26 +93,23 @@ inner(struct walk *w, const struct ir_block *block, bool loop, unsigned extra)
 static void
 look_at(struct walk *w, size_t level)
 {
-	export_stmt(w->x, "IsUndefinedStmt", "\"source\":%u",
-	    w->levels[level].left);
+	export_stmt(w->x, "IsUndefinedStmt", "\"source\":%u", w->left[level]);
 }
 
-/* Before a block that may be left from within a loop: so far it is not. And behind what
- * stands in it: if it was, this block is left as well. `from` is the innermost level that
- * was written in there. */
+/* Before a block that may be left by a break: so far it is not. */
 static void
 begin_level(struct walk *w, size_t level)
 {
-	if (w->levels[level].left != NO_LOCAL)
-		export_stmt(w->x, "ResetLocalStmt", "\"target\":%u",
-		    w->levels[level].left);
+	if (w->left[level] != NO_LOCAL)
+		write_reset(w->x, w->left[level]);
 }
 
+/* Behind a block: if one around it was left, this one is left as well. */
 static void
 follow_breaks(struct walk *w)
 {
 	for (size_t i = 0; i < w->n; i++)
-		if (w->levels[i].left != NO_LOCAL)
+		if (w->left[i] != NO_LOCAL)
 			look_at(w, i);
 }
 
@@ -100,29 +117,19 @@ static void
 write_break(struct walk *w, unsigned n)
 {
 	size_t last = w->n - 1, to = last - MIN(n, last);
-	bool loops = false;
 
-	for (size_t i = to + 1; i <= last; i++)
-		loops |= w->levels[i].loop;
-	if (!loops) {
-		export_stmt(w->x, "BreakStmt", "\"index\":%u",
-		    w->levels[last].depth - w->levels[to].depth);
-		return;
-	}
-	if (w->levels[to].left == NO_LOCAL)
-		w->levels[to].left = export_new(w->x);
-	export_stmt(w->x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
-	    export_value(w->x, value_bool(true)), w->levels[to].left);
-	export_stmt(w->x, "BreakStmt", "\"index\":0");
+	if (w->left[to] == NO_LOCAL)
+		w->left[to] = export_new(w->x);
+	write_true(w->x, w->left[to]);
+	look_at(w, to);
 }
 
+/* What inner() has just written, or what stands around that. */
 static void
-write_inner(struct walk *w, const struct ir_block *block)
+write_inner(struct walk *w, const char *text)
 {
-	const char *text = inner(w, block, false, 0);
-
 	begin_level(w, w->n);
-	export_stmt(w->x, "BlockStmt", "\"blocks\":[{\"stmts\":[%s]}]", text);
+	add_block(w->x, text);
 	follow_breaks(w);
 }
 
@@ -131,7 +138,7 @@ write_scan(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
 	uint32_t source = export_place(x, s->a);
-	const char *text = inner(w, s->block, true, 0);
+	const char *text = inner(w, s->block);
 	struct buf before = { 0 }, *around = x->out;
 
 	/* No element is looked at once the loop was left. */
@@ -142,8 +149,8 @@ write_scan(struct walk *w, const struct ir_stmt *s)
 	export_stmt(x, "ScanStmt",
 	    "\"source\":%u,\"key\":%u,\"value\":%u,"
 	    "\"block\":{\"stmts\":[%s%s%s]}",
-	    source, EXPORT_FIRST + (uint32_t)s->target,
-	    EXPORT_FIRST + (uint32_t)s->b, buf_cstr(&before),
+	    source, export_own(x, s->target),
+	    export_own(x, s->b), buf_cstr(&before),
 	    before.len > 0 && text[0] != '\0' ? "," : "", text);
 	buf_fini(&before);
 	follow_breaks(w);
@@ -151,22 +158,29 @@ write_scan(struct walk *w, const struct ir_stmt *s)
 
 /* -- worlds ----------------------------------------------------------------- */
 
-/* A document that is replaced in part: a copy, or an object where there is none. */
-static uint32_t
-copy_document(struct exporter *x, uint32_t of)
+/* Also where there is no value. */
+static void
+write_copy(struct exporter *x, uint32_t from, uint32_t to)
 {
-	uint32_t copy = export_new(x);
+	struct buf text = { 0 }, *around = x->out;
 
-	export_stmt(x, "ResetLocalStmt", "\"target\":%u", copy);
-	export_stmt(x, "BlockStmt", "\"blocks\":[{\"stmts\":[%s]}]",
-	    arena_printf(x->arena,
-		"{\"type\":\"IsDefinedStmt\",\"stmt\":{"
-		"\"source\":%u,\"file\":0,\"col\":0,\"row\":0,\"end_col\":0,"
-		"\"end_row\":0}},{\"type\":\"AssignVarStmt\",\"stmt\":{"
-		"\"source\":%s,\"target\":%u,\"file\":0,\"col\":0,\"row\":0,"
-		"\"end_col\":0,\"end_row\":0}}",
-		of, export_local(x, of), copy));
-	return copy;
+	write_reset(x, to);
+	x->out = &text;
+	export_stmt(x, "IsDefinedStmt", "\"source\":%u", from);
+	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
+	    export_local(x, from), to);
+	x->out = around;
+	add_block(x, take(x, &text));
+}
+
+static void
+write_replaced(struct exporter *x, uint32_t document, const char *path,
+    const char *value, const char *block)
+{
+	export_stmt(x, "WithStmt",
+	    "\"local\":%u,\"path\":[%s],\"value\":%s,"
+	    "\"block\":{\"stmts\":[%s]}",
+	    document, path, value, block);
 }
 
 /* The rest of the `with`s, and then the block in all of them. */
@@ -177,11 +191,9 @@ write_targets(struct walk *w, const struct ir_stmt *s, uint32_t i)
 	const struct ir_with_target *t = s->with->targets + i;
 	struct buf text = { 0 }, path = { 0 }, *around = x->out;
 	const char *block, *value;
-	uint32_t *document, copy;
 
 	if (i == s->with->n)
-		return inner(w, s->block, false, i - 1);
-	document = t->kind == IR_WITH_INPUT ? &x->input : &x->data;
+		return inner(w, s->block);
 	if (t->kind == IR_WITH_MOCK ||
 	    (t->kind == IR_WITH_DATA && t->node >= 0)) {
 		export_refuse(x, "a `with` that replaces rules or functions");
@@ -189,16 +201,12 @@ write_targets(struct walk *w, const struct ir_stmt *s, uint32_t i)
 	}
 	x->out = &text;
 	value = export_operand(x, t->value);
-	*document = copy = copy_document(x, *document);
 	for (uint32_t k = 0; k < t->n_path; k++)
 		buf_printf(&path, "%s%zu", k > 0 ? "," : "",
 		    export_number(x, &x->strings, value_str(t->path[k])));
 	block = write_targets(w, s, i + 1);
-	export_stmt(x, "WithStmt",
-	    "\"local\":%u,\"path\":[%s],\"value\":%s,"
-	    "\"block\":{\"stmts\":[%s]}",
-	    copy, buf_cstr(&path), value, block);
-	buf_fini(&path);
+	write_replaced(x, t->kind == IR_WITH_INPUT ? EXPORT_INPUT : EXPORT_DATA,
+	    take(x, &path), value, block);
 	x->out = around;
 	return take(x, &text);
 }
@@ -207,47 +215,41 @@ static void
 write_with(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	uint32_t *world = w->worlds[w->n_worlds];
+	struct around world;
 	const char *text;
 
 	if (w->n_worlds == WORLDS_MAX || s->with->bad_path) {
 		export_refuse(x, "this `with`");
 		return;
 	}
-	w->n_worlds++;
-	world[0] = x->input;
-	world[1] = x->data;
+	world.input = export_new(x);
+	world.data = export_new(x);
+	write_copy(x, EXPORT_INPUT, world.input);
+	write_copy(x, EXPORT_DATA, world.data);
+	w->worlds[w->n_worlds++] = world;
 	text = write_targets(w, s, 0);
 	w->n_worlds--;
-	x->input = world[0];
-	x->data = world[1];
-	begin_level(w, w->n);
-	if (x->out->len > 0 && text[0] != '\0')
-		buf_add_byte(x->out, ',');
-	buf_add_c(x->out, text);
-	follow_breaks(w);
+	write_inner(w, text);
 }
 
+/* There may be no input, and a WithStmt needs a value: it gets any, and then the right one. */
 static void
 write_restore(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	uint32_t inside[2] = { x->input, x->data };
-	const char *text;
+	const struct around world = w->worlds[--w->n_worlds];
+	const char *block = inner(w, s->block);
+	struct buf text = { 0 }, *around = x->out;
 
-	w->n_worlds--;
-	x->input = w->worlds[w->n_worlds][0];
-	x->data = w->worlds[w->n_worlds][1];
-	text = inner(w, s->block, false, 0);
-	x->input = inside[0];
-	x->data = inside[1];
-	w->n_worlds++;
-	begin_level(w, w->n);
-	export_stmt(x, "WithStmt",
-	    "\"local\":%u,\"path\":[],\"value\":%s,"
-	    "\"block\":{\"stmts\":[%s]}",
-	    export_new(x), export_value(x, value_bool(true)), text);
-	follow_breaks(w);
+	w->worlds[w->n_worlds++] = world;
+	x->out = &text;
+	write_copy(x, world.input, EXPORT_INPUT);
+	write_replaced(x, EXPORT_DATA, "", export_local(x, world.data), block);
+	block = take(x, &text);
+	write_replaced(x, EXPORT_INPUT, "", export_value(x, value_bool(true)),
+	    block);
+	x->out = around;
+	write_inner(w, take(x, &text));
 }
 
 /* -- calls and documents ------------------------------------------------------ */
@@ -269,8 +271,10 @@ export_call(struct exporter *x, const struct ir_func *func, const char *args,
 	export_stmt(x, "CallStmt",
 	    "\"func\":%s,\"args\":[%s,%s%s%s],"
 	    "\"result\":%u",
-	    buf_cstr(&name), export_local(x, x->input),
-	    export_local(x, x->data), args[0] != '\0' ? "," : "", args, result);
+	    buf_cstr(&name), export_local(x, EXPORT_INPUT),
+	    export_local(x, EXPORT_DATA), args[0] != '\0' ? "," : "", args,
+	    result);
+	export_stmt(x, "IsDefinedStmt", "\"source\":%u", result);
 	buf_fini(&name);
 }
 
@@ -290,7 +294,7 @@ static void
 write_call(struct exporter *x, const struct ir_stmt *s)
 {
 	const struct ir_func *func = s->func;
-	uint32_t target = EXPORT_FIRST + (uint32_t)s->target;
+	uint32_t target = export_own(x, s->target);
 
 	if (func->kind == IR_KEYED)
 		export_call(x, func->whole, "", target);
@@ -309,14 +313,16 @@ write_builtin(struct exporter *x, const struct ir_stmt *s)
 		avec_push(x->arena, &x->builtins, s->builtin);
 	export_stmt(x, "CallStmt",
 	    "\"func\":\"%s\",\"args\":[%s],\"result\":%u", s->builtin->name,
-	    operands(x, s), EXPORT_FIRST + (uint32_t)s->target);
+	    operands(x, s), export_own(x, s->target));
+	export_stmt(x, "IsDefinedStmt", "\"source\":%u",
+	    export_own(x, s->target));
 }
 
 /* A document, or what it has under the operands. */
 static void
 write_document(struct exporter *x, uint32_t document, const struct ir_stmt *s)
 {
-	uint32_t target = EXPORT_FIRST + (uint32_t)s->target;
+	uint32_t target = export_own(x, s->target);
 
 	if (s->n_args == 0) {
 		export_stmt(x, "IsDefinedStmt", "\"source\":%u", document);
@@ -333,7 +339,8 @@ write_document(struct exporter *x, uint32_t document, const struct ir_stmt *s)
 	}
 }
 
-/* The base document below a node, merged into what its rules say. */
+/* The base document below a node, merged into what its rules say: where both have
+ * a value, it wins. */
 static void
 add_base(struct exporter *x, int32_t node, uint32_t whole)
 {
@@ -343,7 +350,7 @@ add_base(struct exporter *x, int32_t node, uint32_t whole)
 
 	x->out = &text;
 	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
-	    export_local(x, x->data), base);
+	    export_local(x, EXPORT_DATA), base);
 	for (int32_t at = node; at > 0; at = x->program->nodes[at].parent)
 		avec_push(x->arena, &path, x->program->nodes[at].key);
 	while (path.n > 0) {
@@ -356,10 +363,9 @@ add_base(struct exporter *x, int32_t node, uint32_t whole)
 	}
 	export_stmt(x, "IsObjectStmt", "\"source\":%s", export_local(x, base));
 	export_stmt(x, "ObjectMergeStmt", "\"a\":%u,\"b\":%u,\"target\":%u",
-	    whole, base, whole);
+	    base, whole, whole);
 	x->out = around;
-	export_stmt(x, "BlockStmt", "\"blocks\":[{\"stmts\":[%s]}]",
-	    take(x, &text));
+	add_block(x, take(x, &text));
 }
 
 /* As deep as the rule tree. */
@@ -391,8 +397,7 @@ export_extent(struct exporter *x, int32_t node)
 		    "\"object\":%u",
 		    export_value(x, child->key), export_local(x, value), whole);
 		x->out = around;
-		export_stmt(x, "BlockStmt", "\"blocks\":[{\"stmts\":[%s]}]",
-		    take(x, &text));
+		add_block(x, take(x, &text));
 	}
 	add_base(x, node, whole);
 	return whole;
@@ -407,22 +412,17 @@ write_is_collection(struct exporter *x, const char *source)
 	static const char *const kinds[] = { "IsArrayStmt", "IsObjectStmt",
 		"IsSetStmt" };
 	struct buf text = { 0 }, *around = x->out;
-	const char *blocks[ARRAY_LEN(kinds)];
+	uint32_t is = export_new(x);
 
+	write_reset(x, is);
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
 		x->out = &text;
 		export_stmt(x, kinds[i], "\"source\":%s", source);
-		export_stmt(x, "BreakStmt", "\"index\":1");
-		blocks[i] = take(x, &text);
+		write_true(x, is);
+		x->out = around;
+		add_block(x, take(x, &text));
 	}
-	export_stmt(x, "BlockStmt",
-	    "\"blocks\":[{\"stmts\":[%s]},{\"stmts\":[%s]},"
-	    "{\"stmts\":[%s]}]",
-	    blocks[0], blocks[1], blocks[2]);
-	export_stmt(x, "BreakStmt", "\"index\":1");
-	x->out = around;
-	export_stmt(x, "BlockStmt", "\"blocks\":[{\"stmts\":[%s]}]",
-	    take(x, &text));
+	export_stmt(x, "IsDefinedStmt", "\"source\":%u", is);
 }
 
 static void
@@ -470,14 +470,14 @@ write_collection(struct exporter *x, const struct ir_stmt *s)
 			    first, target);
 	}
 	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
-	    export_local(x, target), EXPORT_FIRST + (uint32_t)s->target);
+	    export_local(x, target), export_own(x, s->target));
 }
 
 static void
 write_builder(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	uint32_t target = EXPORT_FIRST + (uint32_t)s->target;
+	uint32_t target = export_own(x, s->target);
 	const char *a;
 
 	if (s->op == IR_BEGIN_ARRAY || s->op == IR_BEGIN_SET ||
@@ -527,14 +527,14 @@ write_comparison(struct exporter *x, const struct ir_stmt *s)
 		    "\"source\":%s,\"key\":%s,"
 		    "\"target\":%u",
 		    a, export_operand(x, s->b),
-		    EXPORT_FIRST + (uint32_t)s->target);
+		    export_own(x, s->target));
 }
 
 static void
 write_assignment(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	uint32_t target = EXPORT_FIRST + (uint32_t)s->target;
+	uint32_t target = export_own(x, s->target);
 
 	/* A rule that has said enough goes on here: it will say nothing else. */
 	if (s->op == IR_RETURN) {
@@ -542,7 +542,7 @@ write_assignment(struct walk *w, const struct ir_stmt *s)
 		w->returned = true;
 	}
 	if (s->op == IR_RETURN && !ir_is_constant(s->a) &&
-	    EXPORT_FIRST + (uint32_t)s->a == target)
+	    export_own(x, s->a) == target)
 		return; /* the end */
 	export_stmt(x,
 	    s->op == IR_ASSIGN || s->op == IR_FINISH ? "AssignVarStmt" :
@@ -590,7 +590,7 @@ write_value(struct walk *w, const struct ir_stmt *s)
 			    "\"source\":%s,"
 			    "\"target\":%u",
 			    export_local(x, export_extent(x, w->cursors[s->a])),
-			    EXPORT_FIRST + (uint32_t)s->target);
+			    export_own(x, s->target));
 			break;
 		}
 		/* fall through */
@@ -600,16 +600,27 @@ write_value(struct walk *w, const struct ir_stmt *s)
 }
 
 static void
+note_asked(struct walk *w, const struct ir_stmt *s)
+{
+	if (s->op == IR_ASSIGN_ONCE)
+		w->asked[s->target] = true;
+	if ((s->op == IR_IS_DEFINED || s->op == IR_IS_UNDEFINED) &&
+	    !ir_is_constant(s->a))
+		w->asked[s->a] = true;
+}
+
+static void
 write_stmt(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
 
 	if (s->loc != NULL)
 		x->loc = s->loc;
+	note_asked(w, s);
 	switch ((enum ir_op)s->op) {
 	case IR_BLOCK:
 	case IR_NOT:
-		write_inner(w, s->block);
+		write_inner(w, inner(w, s->block));
 		break;
 	case IR_BREAK:
 		write_break(w, s->n);
@@ -630,10 +641,10 @@ write_stmt(struct walk *w, const struct ir_stmt *s)
 		write_builtin(x, s);
 		break;
 	case IR_INPUT:
-		write_document(x, x->input, s);
+		write_document(x, EXPORT_INPUT, s);
 		break;
 	case IR_DATA:
-		write_document(x, x->data, s);
+		write_document(x, EXPORT_DATA, s);
 		break;
 	case IR_DOT:
 	case IR_DATA_DOT:
@@ -653,8 +664,7 @@ write_stmt(struct walk *w, const struct ir_stmt *s)
 			    w->ret);
 		break;
 	case IR_RESET:
-		export_stmt(x, "ResetLocalStmt", "\"target\":%u",
-		    EXPORT_FIRST + (uint32_t)s->target);
+		write_reset(x, export_own(x, s->target));
 		break;
 	case IR_IS_COLLECTION:
 		write_is_collection(x, export_operand(x, s->a));
@@ -679,17 +689,27 @@ export_body(struct exporter *x, uint32_t *ret)
 	const struct ir_block *body = x->func->body;
 	const struct ir_stmt *last = &body->stmts[body->n - 1];
 	uint32_t n = x->func->n_locals + 1;
+	struct buf text = { 0 }, *around = x->out;
 
 	assert(last->op == IR_RETURN);
-	x->n_locals = EXPORT_FIRST + x->func->n_locals;
-	x->input = EXPORT_INPUT;
-	x->data = EXPORT_DATA;
+	x->first = x->n_locals;
+	x->n_locals += x->func->n_locals;
+	w.asked = arena_zalloc(x->arena, n * sizeof(*w.asked));
 	w.builds = arena_zalloc(x->arena, n);
 	w.cursors = arena_array(x->arena, n, sizeof(*w.cursors));
 	for (uint32_t i = 0; i < n; i++)
 		w.cursors[i] = IR_NODE_NONE;
-	w.ret = ir_is_constant(last->a) ? export_new(x) :
-					  EXPORT_FIRST + (uint32_t)last->a;
+	w.ret = ir_is_constant(last->a) || (uint32_t)last->a < x->func->n_args ?
+	    export_new(x) :
+	    export_own(x, last->a);
+	x->out = &text;
 	write_block(&w, body);
+	x->out = around;
+	write_reset(x, w.ret);
+	for (uint32_t i = x->func->n_args; i < n; i++)
+		if (w.asked[i] && x->first + i != w.ret)
+			write_reset(x, x->first + i);
+	begin_level(&w, 0);
+	add_block(x, take(x, &text));
 	*ret = w.ret;
 }

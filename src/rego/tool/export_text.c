@@ -118,14 +118,14 @@ export_operand(struct exporter *x, ir_operand operand)
 {
 	return ir_is_constant(operand) ?
 	    export_value(x, x->func->constants[~operand]) :
-	    export_local(x, EXPORT_FIRST + (uint32_t)operand);
+	    export_local(x, export_own(x, operand));
 }
 
 uint32_t
 export_place(struct exporter *x, ir_operand operand)
 {
 	return ir_is_constant(operand) ? make(x, x->func->constants[~operand]) :
-					 EXPORT_FIRST + (uint32_t)operand;
+					 export_own(x, operand);
 }
 
 void

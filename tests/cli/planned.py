@@ -1,0 +1,131 @@
+"""A policy with all that a plan can say, its plan, and what `regent eval` says of it."""
+import json
+import os
+import subprocess
+import tarfile
+
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
+                                      "regent"))
+POLICY = """package p
+
+import data.roles
+
+default allow := false
+
+allow if {
+	input.method == "GET"
+	some role in roles[input.user]
+	role.level > 2.5
+	not denied
+}
+
+denied if input.user == "bob"
+
+limit := 3 if input.a
+else := 4 if count(input.b) > 2
+else := null
+
+names contains n if some n in input.names
+
+sizes[k] := s if s := input.sizes[k].x
+
+f(x, 1) := y if y := {"a": [x, {1, 2}], "b": [z | z := input.q[_]; z != x]}
+
+f(x, 2) := "two"
+
+g := [f(input.z, 1), f(input.z, 2)]
+
+h := sizes.a + sizes[input.k]
+
+replaced if limit == 3 with input.a as true
+
+twice := [limit, x] if x := limit with input.a as true
+
+seen := [input.a, input.b]
+
+two := x if x := seen with input.a as 7 with input.b as 8
+
+given := n if n := count(roles.ann) with data.roles.ann as [1, 2, 3]
+
+all_ok if every x in input.names { startswith(x, "a") }
+
+some_not if not all_long
+
+all_long if every x in input.names { count(x) > 2 }
+
+pairs := {[x, y] | some x in input.q; some y in input.q; not x == y; x < y}
+
+obj := {k: v | some k, v in input.sizes}
+
+deep.er.r := 7
+
+deep.s contains 1
+
+whole := data.p.deep
+
+found if "ab" in names
+
+nested if not found_none
+
+found_none if {
+	some x in input.q
+	not x in input.b
+}
+
+sign(x) := 1 if x > 1
+else := 0
+
+same(x) := x
+
+signs := [[sign(x), same(x)] | some x in input.q]
+
+largest := max([x | some x in input.b])
+
+absent := [x | x := input.a with input as {"a": 1}; not input.method]
+
+after := [x, input.z] if x := input.z with input.z as 5 with data.roles as 1
+
+inside := [[x, y] | some x in input.q; y := [sign(x), limit] with input.a as true]
+
+member := [x | some x in ["ab", "b", "c"]; names[x]]
+"""
+NAMES = ["allow", "denied", "limit", "names", "sizes", "g", "h", "replaced", "twice", "two", "given",
+         "all_ok", "some_not", "all_long", "pairs", "obj", "deep/er/r", "whole", "found", "nested",
+         "deep", "signs", "largest", "absent", "after", "inside", "member"]
+INPUTS = [
+    {"method": "GET", "user": "ann", "names": ["ab", "ac"], "b": [1, 2, 3], "a": False, "k": "u",
+     "sizes": {"a": {"x": 1}, "u": {"x": 5}}, "q": [1, 2], "z": 1},
+    {"method": "GET", "user": "bob", "names": ["abc", "b"], "b": [], "a": True, "k": "a",
+     "sizes": {"a": {"x": 1.5}}, "q": [1, 2, 3, 7], "z": None},
+    {}, None]
+
+
+def run(folder, *words):
+    return subprocess.run([REGENT, *words], cwd=folder, capture_output=True, text=True,
+                          timeout=120, check=False)
+
+
+def build(folder):
+    """Leaves b.tar.gz, and in b its plan and data; these are returned, too."""
+    (folder / "p").mkdir()
+    (folder / "b").mkdir()
+    (folder / "p" / "p.rego").write_text(POLICY, encoding="utf-8")
+    (folder / "p" / "data.json").write_text(json.dumps(
+        {"roles": {"ann": [{"level": 3}], "bob": [{"level": 9}]}, "p": {"deep": {"base": 1}}}),
+        encoding="utf-8")
+    done = run(folder, "build", "-t", "plan", "-o", "b.tar.gz",
+               *(word for name in NAMES for word in ("-e", f"p/{name}")), "p")
+    assert done.returncode == 0, done
+    with tarfile.open(folder / "b.tar.gz") as bundle:
+        for name in ("plan.json", "data.json", "p/p.rego"):
+            (folder / "b" / name).parent.mkdir(exist_ok=True)
+            (folder / "b" / name).write_bytes(bundle.extractfile(name).read())
+    return [json.loads((folder / "b" / name).read_bytes()) for name in ("plan.json", "data.json")]
+
+
+def answers(folder, given):
+    """By the names: a list of the value, which is empty where there is none."""
+    (folder / "input.json").write_text(json.dumps(given), encoding="utf-8")
+    words = ["-i", "input.json"] if given is not None else []
+    return json.loads(run(folder, "eval", "-f", "raw", "-b", "b.tar.gz", *words, "{" + ",".join(
+        f'"{name}": [x | x := data.p.{name.replace("/", ".")}]' for name in NAMES) + "}").stdout)
