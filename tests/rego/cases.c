@@ -1,12 +1,17 @@
 /* Runs OPA's conformance cases with our engine.
  *
- *	cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways] DIR...
+ *	cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways]
+ *	    [--write FOLDER | --compiled FILE.so] DIR...
  *
- * With --ways every case is run six ways, which must agree: plain; with the
- * non-determinism cache, twice, the second time without byte code, at another time
- * and with other random numbers but for those of the first (the same to the
- * byte); likewise as two of a batch; as with --not-keyword; with its modules as `regent fmt` writes them; and as `regent
- * build -O 1` does, which evaluates what depends on the data only.
+ * With --ways every case is run seven ways, which must agree: as byte code, with the
+ * non-determinism cache; by the plain evaluator, at another time and with other random
+ * numbers but for those of the first (the same to the byte); likewise as two of a batch;
+ * instrumented, as for --explain, profiles and coverage; as with --not-keyword; with its
+ * modules as `regent fmt` writes them; and as `regent build -O 1` does, which evaluates
+ * what depends on the data only.
+ *
+ * For c_cases, --write puts each case's policy into the folder as C, and --compiled runs
+ * those cases whose policies the library has, with these; it skips the others.
  *
  * DIR holds the folders v0 and v1, or is one of them, or is one case folder
  * below them; the nearest component v0 or v1 of its path says the version of
@@ -18,6 +23,7 @@
  * compiler finds. Any other compares as OPA's own runner does: results as a set of bindings after
  * conversion to JSON, an error's text as a substring. */
 #include <dirent.h>
+#include <dlfcn.h>
 #include <getopt.h>
 #include <limits.h>
 #include <stdio.h>
@@ -45,7 +51,13 @@ static const char *const listed[] = {
 struct options {
 	const char *folder; /* run only this one, or NULL */
 	bool all, list_failed, not_keyword, ways;
+	const char *write; /* the folder for C, or NULL */
+	void *compiled; /* the library, or NULL */
 };
+
+enum way { WAY_USUAL, WAY_TRACED, WAY_NOT_KEYWORD, WAY_FORMATTED, WAY_OPTIMIZED };
+static const char *const way_names[] = { "as it is", "instrumented",
+	"read with the keyword not", "formatted", "optimized" };
 
 struct tally {
 	unsigned passed, failed, skipped;
@@ -66,7 +78,8 @@ struct trial {
 	struct arena *arena;
 	enum rego_version version;
 	struct value spec; /* the case's object */
-	bool not_keyword, formatted, optimized;
+	enum way way;
+	bool skipped; /* its policy is none of the compiled ones */
 	struct rego_errors errors; /* of compiling or evaluating */
 	struct buf why; /* why it failed */
 };
@@ -93,6 +106,14 @@ text(const struct trial *t, const char *name)
 	struct value v = field(t, name);
 
 	return v.tag == VALUE_STRING ? value_str(v) : STR("");
+}
+
+static struct rego_options
+options_of(const struct trial *t)
+{
+	return (struct rego_options){ .trace = t->way == WAY_TRACED,
+		.not_keyword = t->run->options.not_keyword ||
+		    t->way == WAY_NOT_KEYWORD };
 }
 
 /* -- comparing -------------------------------------------------------------- */
@@ -275,10 +296,20 @@ repeats_in_all_ways(struct trial *t, const struct rego_policy *policy,
 	return ok;
 }
 
+static void
+count_event(void *ctx, const struct trace_event *event)
+{
+	(void)event;
+	(*(size_t *)ctx)++;
+}
+
 static bool
 evaluate(struct trial *t, const struct rego_policy *policy,
     const struct rego_query *query)
 {
+	size_t n_events = 0;
+	const struct rego_trace trace = { .event = count_event,
+		.ctx = &n_events, .vars = true };
 	struct value nondet = VALUE_UNDEF;
 	struct rego_eval eval = {
 		.data = field(t, "data"),
@@ -287,6 +318,7 @@ evaluate(struct trial *t, const struct rego_policy *policy,
 		.limits = { .fuel = FUEL_MAX },
 		.host = &t->run->host,
 		.nondet_used = t->run->options.ways ? &nondet : NULL,
+		.trace = t->way == WAY_TRACED ? &trace : NULL,
 	};
 	struct rego_results results = { 0 };
 	struct arena *eval_arena = arena_new();
@@ -298,7 +330,11 @@ evaluate(struct trial *t, const struct rego_policy *policy,
 		e = rego_eval(query, &eval, eval_arena, &results, &t->errors);
 	show_answer(e, &results, &t->errors, &answer);
 	ok = e != OK ? check_error(t) : check_results(t, &results);
-	if (ok && t->run->options.ways)
+	if (ok && e == OK && eval.trace != NULL && n_events == 0) {
+		buf_add_c(&t->why, "  nothing was traced\n");
+		ok = false;
+	}
+	if (ok && t->run->options.ways && eval.trace == NULL)
 		ok = repeats_in_all_ways(t, policy, query, eval, nondet,
 		    buf_str(&answer));
 	buf_fini(&answer);
@@ -355,15 +391,13 @@ optimize(struct trial *t, struct rego_source *sources, size_t n,
 static enum err
 compile(struct trial *t, struct rego_policy **ret)
 {
-	struct rego_options options = {
-		.not_keyword = t->not_keyword,
-		.strict = flag(t, "strict"),
-		.print = flag(t, "print_statements"),
-	};
+	struct rego_options options = options_of(t);
 	struct rego_source sources[MODULES_MAX] = { 0 };
 	struct value modules = field(t, "modules");
 	size_t n = modules.tag == VALUE_ARRAY ? modules.len : 0, i;
 
+	options.strict = flag(t, "strict");
+	options.print = flag(t, "print_statements");
 	n = MIN(n, MODULES_MAX);
 	for (i = 0; i < n; i++) {
 		sources[i].file = arena_printf(t->arena, "test-%zu.rego", i);
@@ -371,12 +405,56 @@ compile(struct trial *t, struct rego_policy **ret)
 		    value_str(modules.items[i]) : STR("");
 		sources[i].version = str_eq(text(t, "rego_version"),
 		    STR("v0")) ? REGO_V0 : t->version;
-		if (t->formatted && format(t, &sources[i]) != OK)
+		if (t->way == WAY_FORMATTED && format(t, &sources[i]) != OK)
 			return ERR_INVAL;
 	}
-	if (t->optimized && n > 0 && optimize(t, sources, n, &options) != OK)
+	/* What is evaluated before ends no evaluation. */
+	if (t->way == WAY_OPTIMIZED && !flag(t, "strict_error") && n > 0 &&
+	    optimize(t, sources, n, &options) != OK)
 		return ERR_INVAL;
 	return rego_compile(sources, n, &options, ret, &t->errors);
+}
+
+/* -- policies as C ---------------------------------------------------------- */
+
+static void
+emit(const struct rego_policy *policy, const char *name, struct buf *out)
+{
+	static const char *const all = "";
+	const char *missing;
+
+	buf_clear(out);
+	MUST(rego_policy_emit(policy, STR("-"), &all, 1, name, out, &missing) ==
+	    OK);
+}
+
+/* A policy is named by what its C says: many cases have the same. */
+static void
+use_c(struct trial *t, struct rego_policy *policy)
+{
+	const struct options *options = &t->run->options;
+	const struct regent_compiled *compiled = NULL;
+	char hash[SHA256_HEX_SIZE];
+	struct diag diag = { 0 };
+	struct buf c = { 0 };
+	const char *name;
+
+	if (options->write == NULL && options->compiled == NULL)
+		return;
+	emit(policy, "policy", &c);
+	sha256_hex(c.data, c.len, hash);
+	name = arena_printf(t->arena, "policy_%s", hash);
+	if (options->write != NULL) {
+		emit(policy, name, &c);
+		MUST(file_write(arena_printf(t->arena, "%s/%s.c",
+		    options->write, name), c.data, c.len, &diag) == OK);
+	} else {
+		compiled = dlsym(options->compiled, name);
+	}
+	if (compiled != NULL)
+		MUST(rego_policy_attach(policy, compiled, &diag) == OK);
+	t->skipped = compiled == NULL;
+	buf_fini(&c);
 }
 
 /* -- cases of errors that the compiler finds -------------------------------- */
@@ -428,18 +506,24 @@ check_errors(struct trial *t, struct value wanted)
 static bool
 run_way(struct trial *t)
 {
-	struct rego_options options = { .not_keyword = t->not_keyword };
+	struct rego_options options = options_of(t);
 	struct rego_policy *policy = NULL;
 	struct rego_query *query = NULL;
 	struct value wanted = field(t, "want_errors");
 	bool ok;
 
+	t->skipped = t->run->options.compiled != NULL ||
+	    t->run->options.write != NULL;
 	if (wanted.tag == VALUE_ARRAY) {
 		if (compile(t, &policy) == OK)
 			rego_policy_unref(policy);
 		return check_errors(t, wanted);
 	}
-	if (compile(t, &policy) != OK ||
+	if (compile(t, &policy) == OK && field(t, "modules").len > 0)
+		use_c(t, policy);
+	if (t->skipped)
+		ok = true;
+	else if (policy == NULL ||
 	    rego_prepare(policy, text(t, "query"), &options, &query,
 	    &t->errors) != OK)
 		ok = check_error(t);
@@ -453,25 +537,18 @@ run_way(struct trial *t)
 static bool
 run_case(struct trial *t)
 {
-	t->not_keyword = t->run->options.not_keyword;
-	if (!run_way(t))
+	size_t n = t->run->options.ways ? ARRAY_LEN(way_names) : 1;
+
+	for (size_t i = 0; i < n; i++) {
+		t->way = (enum way)i;
+		t->errors = (struct rego_errors){ .arena = t->arena };
+		if (run_way(t))
+			continue;
+		if (i > 0)
+			buf_printf(&t->why, "  when it is %s\n", way_names[i]);
 		return false;
-	if (!t->run->options.ways || t->not_keyword)
-		return true;
-	t->not_keyword = true;
-	t->errors = (struct rego_errors){ .arena = t->arena };
-	if (!run_way(t))
-		return false;
-	t->not_keyword = false;
-	t->formatted = true;
-	t->errors = (struct rego_errors){ .arena = t->arena };
-	if (!run_way(t))
-		return false;
-	t->formatted = false;
-	/* What is evaluated before ends no evaluation. */
-	t->optimized = !flag(t, "strict_error");
-	t->errors = (struct rego_errors){ .arena = t->arena };
-	return run_way(t);
+	}
+	return true;
 }
 
 /* -- files and folders ------------------------------------------------------ */
@@ -516,9 +593,9 @@ run_cases(struct run *run, const char *where, struct value cases,
 		}
 		t = (struct trial){ .run = run, .arena = arena_new(),
 		    .version = version, .spec = cases.items[i] };
-		t.errors.arena = t.arena;
 		if (run_case(&t)) {
-			tally->passed++;
+			tally->passed += !t.skipped;
+			tally->skipped += t.skipped;
 		} else {
 			tally->failed++;
 			note_failure(run, where, &t);
@@ -728,7 +805,8 @@ static int
 usage(void)
 {
 	fputs("usage: cases [--folder NAME] [--all] [--list-failed] "
-	    "[--not-keyword] [--ways] DIR...\n", stderr);
+	    "[--not-keyword] [--ways]\n"
+	    "    [--write FOLDER | --compiled FILE.so] DIR...\n", stderr);
 	return 2;
 }
 
@@ -741,6 +819,8 @@ parse_options(int argc, char **argv, struct options *ret)
 		{ "list-failed", no_argument, NULL, 'l' },
 		{ "not-keyword", no_argument, NULL, 'n' },
 		{ "ways", no_argument, NULL, 'w' },
+		{ "write", required_argument, NULL, 'W' },
+		{ "compiled", required_argument, NULL, 'c' },
 		{ NULL, 0, NULL, 0 },
 	};
 	int c;
@@ -752,6 +832,13 @@ parse_options(int argc, char **argv, struct options *ret)
 		case 'l': ret->list_failed = true; break;
 		case 'n': ret->not_keyword = true; break;
 		case 'w': ret->ways = true; break;
+		case 'W': ret->write = optarg; break;
+		case 'c':
+			ret->compiled = dlopen(optarg, RTLD_NOW);
+			if (ret->compiled != NULL)
+				break;
+			fprintf(stderr, "cases: %s\n", dlerror());
+			return false;
 		default: return false;
 		}
 	}
