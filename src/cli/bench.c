@@ -31,6 +31,7 @@ static const char *const bench_formats[] = { "pretty", "json", "gobench",
 	NULL };
 static const char *const bench_targets[] = { "rego", NULL };
 
+#define NO_PARTIAL "whole evaluations are measured; try eval -p --metrics"
 #define NO_CONFIG "--e2e measures a server that needs none"
 
 #define AT(field) offsetof(struct bench_options, field)
@@ -64,8 +65,8 @@ static const struct option bench_table[] = {
 	    "an undefined result is an error (true)", NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
 	    bench_targets },
-	POLICY_REFUSED("partial", 'p', POLICY_NO_PARTIAL),
-	POLICY_REFUSED("unknowns", 'u', POLICY_NO_PARTIAL),
+	POLICY_REFUSED("partial", 'p', NO_PARTIAL),
+	POLICY_REFUSED("unknowns", 'u', NO_PARTIAL),
 	{ "e2e", 0, OPTION_FLAG, AT(served), NULL,
 	    "measures what a server takes, that is asked over HTTP", NULL },
 	POLICY_REFUSED("config-file", 'c', NO_CONFIG),

@@ -15,12 +15,13 @@ struct build_options {
 	bool bundle, prune, links;
 	const char *revision, *output;
 	uint64_t optimize;
-	unsigned target;
+	unsigned target, format;
 	struct policy_unused unused;
 };
 
 enum { TARGET_REGO, TARGET_WASM, TARGET_PLAN, TARGET_C };
 static const char *const targets[] = { "rego", "wasm", "plan", "c", NULL };
+static const char *const plan_formats[] = { "json", NULL };
 
 #define AT(field) offsetof(struct build_options, field)
 static const struct option build_table[] = {
@@ -55,8 +56,9 @@ static const struct option build_table[] = {
 	POLICY_UNUSED_FLAG("debug", struct build_options, unused),
 	POLICY_UNUSED_FLAG("wasm-include-print", struct build_options, unused),
 	POLICY_UNUSED("partial-namespace", 0, struct build_options, unused),
-	POLICY_UNUSED("format", 0, struct build_options, unused),
-	POLICY_UNUSED("plan-addons", 0, struct build_options, unused),
+	{ "format", 0, OPTION_CHOICE, AT(format), "FORMAT", NULL, plan_formats },
+	POLICY_REFUSED("plan-addons", 0,
+	    "a plan has what its entry points need, and nothing else"),
 	{ 0 },
 };
 #undef AT

@@ -109,7 +109,7 @@ static const struct option eval_table[] = {
 	UNUSED_FLAG("shallow-inlining"),
 	UNUSED_FLAG("nondeterminstic-builtins"),
 	UNUSED_FLAG("optimize-store-for-read-speed"),
-	UNUSED_TEXT("pretty-limit", 0),
+	UNUSED_TEXT("pretty-limit", 0), /* opa cuts nothing for it either */
 	UNUSED_TEXT("entrypoint", 'e'),
 	UNUSED_TEXT("optimize", 'O'),
 #undef UNUSED_FLAG

@@ -3,12 +3,14 @@
 #include <fts.h>
 #include <stdio.h>
 
-#include "cli/policy.h"
+#include "cli/exec_config.h"
 
 enum {
 	DECISION_MAX = 4096, /* bytes of --decision */
 	UUID_SIZE = 37,
 };
+
+#define UNDEFINED "opa_undefined_error"
 
 struct exec_options {
 	struct policy_options policy;
@@ -17,13 +19,12 @@ struct exec_options {
 	bool fail, fail_defined, fail_non_empty, stdin_input;
 	unsigned format;
 	int64_t timeout;
+	struct configuration_options config;
 	struct policy_unused unused;
 };
 
 enum { EXEC_JSON, EXEC_PRETTY };
 static const char *const exec_formats[] = { "json", "pretty", NULL };
-
-#define NO_CONFIGURATION "there is none: name bundles with --bundle"
 
 #define AT(field) offsetof(struct exec_options, field)
 static const struct option exec_table[] = {
@@ -51,21 +52,21 @@ static const struct option exec_table[] = {
 	POLICY_OPTIONS(struct exec_options, policy),
 	POLICY_CAPABILITIES(struct exec_options, policy),
 	POLICY_VERIFY(struct exec_options, policy),
-	POLICY_REFUSED("config-file", 'c', NO_CONFIGURATION),
-	POLICY_REFUSED("set", 0, NO_CONFIGURATION),
-	POLICY_REFUSED("set-file", 0, NO_CONFIGURATION),
+	CONFIGURATION_OPTIONS(struct exec_options, config,
+	    "bundles, the decision, its log; see below",
+	    "default_decision=authz/allow"),
 	POLICY_UNUSED_LOG(struct exec_options, unused),
 	{ 0 },
 };
 #undef AT
 
-static const struct exec_options exec_defaults = {
-	.decision = "/system/main",
-};
-
 struct executor {
 	const struct call *call;
 	const struct exec_options *options;
+	struct exec_config config;
+	const char *decision;
+	struct opa *opa; /* that logs decisions, or NULL */
+	uv_loop_t loop; /* of its ledger; it runs only to end */
 	struct arena *arena; /* of one input */
 	struct rego_policy *policy;
 	struct rego_query *query;
@@ -144,13 +145,11 @@ add_error(struct executor *x, const char *path, const char *code,
 }
 
 static void
-add_value(struct executor *x, const char *path, struct value v)
+add_value(struct executor *x, const char *id, const char *path, struct value v)
 {
 	struct value json = value_to_json_value(x->arena, v);
 	struct buf text = { 0 };
-	char id[UUID_SIZE];
 
-	make_id(id);
 	begin_result(x, id, path);
 	value_to_json(json, JSON_HTML_ESCAPE, &text);
 	if (x->options->format == EXEC_PRETTY) {
@@ -179,22 +178,33 @@ decide(struct executor *x, const char *path, struct value input)
 		.cancel = x->cancel,
 		.host = x->host,
 		.batch = x->batch };
-	struct value result;
+	char id[UUID_SIZE];
+	struct opa_decision made = { .path = str_from_c(x->decision),
+		.input = input, .id = id };
 
-	if (rego_eval_value(x->query, &eval, x->arena, &result, &errors) !=
+	make_id(id);
+	if (rego_eval_value(x->query, &eval, x->arena, &made.result, &errors) !=
 	    OK) {
 		const struct rego_error *error = &errors.list.items[0];
 
 		add_error(x, path, rego_code_text(error->code), error->text,
 		    &error->loc);
+		made.error = arena_printf(x->arena, "%s: %s",
+		    rego_code_text(error->code), error->text);
 		x->n_errors += options->fail_defined || options->fail_non_empty;
-	} else if (value_defined(result)) {
-		add_value(x, path, result);
+	} else if (value_defined(made.result)) {
+		add_value(x, id, path, made.result);
 	} else {
-		add_error(x, path, "opa_undefined_error",
-		    arena_printf(x->arena, "%s decision was undefined",
-		    options->decision), NULL);
+		const char *text = arena_printf(x->arena,
+		    "%s decision was undefined", x->decision);
+
+		add_error(x, path, UNDEFINED, text, NULL);
+		made.error = arena_printf(x->arena, UNDEFINED ": %s", text);
 		x->n_errors += options->fail;
+	}
+	if (x->opa != NULL) {
+		opa_log_decision(x->opa, &made);
+		ledger_write(x->config.log.ledger);
 	}
 }
 
@@ -316,7 +326,7 @@ exec_path(struct executor *x, const char *root)
 static struct str
 query_of(const struct executor *x)
 {
-	const char *path = x->options->decision;
+	const char *path = x->decision;
 	struct buf text = { 0 };
 	struct str query;
 
@@ -342,26 +352,76 @@ query_of(const struct executor *x)
 static void
 name_modules(const struct executor *x, struct load *load)
 {
-	const struct option_list *bundles = &x->options->bundles;
+	const char *const *bundles = x->config.paths.items;
 
 	for (size_t i = 0; i < load->sources.n; i++)
-		for (size_t k = 0; k < bundles->n; k++) {
-			size_t len = strlen(bundles->items[k]);
+		for (size_t k = 0; k < x->config.paths.n; k++) {
+			size_t len = strlen(bundles[k]);
 			const char *file = load->sources.items[i].file;
 
-			if (strncmp(file, bundles->items[k], len) == 0 &&
+			if (strncmp(file, bundles[k], len) == 0 &&
 			    file[len] == '/')
 				load->sources.items[i].file = file + len;
 		}
+}
+
+/* The policies say what is logged of a decision, as those of a server do. */
+static void
+open_log(struct executor *x, const struct load *load,
+    const struct policy_bundles *read)
+{
+	struct exec_config *config = &x->config;
+	struct rego_errors errors = { .arena = x->call->arena };
+	VEC(struct opa_bundle) bundles = { 0 };
+	struct diag diag = { 0 };
+
+	/* What is named twice was read once. */
+	for (size_t i = 0; i < config->paths.n; i++) {
+		size_t k = 0;
+
+		while (strcmp(config->paths.items[k], config->paths.items[i]) != 0)
+			k++;
+		if (k == i && bundles.n < read->list.n) {
+			struct opa_bundle one = { .name = config->names.items[i],
+				.revision = read->list.items[bundles.n].revision };
+
+			avec_push(x->call->arena, &bundles, one);
+		}
+	}
+	log_init("regent", LOG_TEXT, LOG_INFO);
+	config->ledger.metrics = metrics_new();
+	MUST(uv_loop_init(&x->loop) == 0);
+	MUST(ledger_new(&x->loop, &config->ledger, &config->log.ledger,
+	    &diag) == OK);
+	x->opa = opa_new(&(struct opa_config){ .net = x->host->net,
+	    .log = config->log });
+	MUST(opa_load(x->opa, &(struct opa_parts){ .data = load->data,
+	    .sources = load->sources.items, .n_sources = load->sources.n,
+	    .bundles = bundles.items, .n_bundles = bundles.n,
+	    .policy = x->policy }, &errors) == OK);
+}
+
+static void
+close_log(struct executor *x)
+{
+	if (x->opa == NULL)
+		return;
+	opa_free(x->opa);
+	ledger_free(x->config.log.ledger);
+	IGNORED(uv_run(&x->loop, UV_RUN_DEFAULT) != 0);
+	MUST(uv_loop_close(&x->loop) == 0);
+	metrics_free(x->config.ledger.metrics);
 }
 
 static MUST_CHECK enum err
 prepare(struct executor *x, struct rego_errors *errors)
 {
 	const struct exec_options *options = x->options;
+	struct policy_bundles read = { 0 };
 	struct policy_paths paths = { .data = options->data.items,
-		.n_data = options->data.n, .bundles = options->bundles.items,
-		.n_bundles = options->bundles.n,
+		.n_data = options->data.n, .bundles = x->config.paths.items,
+		.n_bundles = x->config.paths.n,
+		.archives = x->config.archives.items, .kept = &read,
 		.options = &options->policy };
 	struct rego_options how = { .host = true };
 	struct diag diag = { 0 };
@@ -388,6 +448,8 @@ prepare(struct executor *x, struct rego_errors *errors)
 		    errors);
 	if (e == OK)
 		x->batch = rego_batch_new(x->policy);
+	if (e == OK && x->config.log.console)
+		open_log(x, &load, &read);
 	return e;
 }
 
@@ -450,21 +512,29 @@ exec_run(const struct call *call)
 	const struct exec_options *options = call->options;
 	struct executor x = { .call = call, .options = options };
 	struct rego_errors errors = { .arena = call->arena };
+	struct diag diag = { 0 };
 	enum exit_code code;
 
 	if (call->n_args == 0 && !options->stdin_input)
 		return fail("requires at least 1 path arg, or the "
 		    "--stdin-input flag");
-	if (strlen(options->decision) > DECISION_MAX)
-		return command_usage(&command_exec, "--decision is too long");
 	if (options->fail + options->fail_defined + options->fail_non_empty > 1)
 		return fail("exec error: --fail, --fail-defined and "
 		    "--fail-non-empty exclude each other");
+	if (exec_config_read(call->arena, &options->config, &options->bundles,
+	    options->timeout, &x.config, &diag) != OK)
+		return fail(arena_printf(call->arena, "config error: %s",
+		    diag.text));
+	x.decision = options->decision != NULL ? options->decision :
+	    x.config.decision != NULL ? x.config.decision : "/system/main";
+	if (strlen(x.decision) > DECISION_MAX)
+		return command_usage(&command_exec, "--decision is too long");
 	x.arena = arena_new();
 	if (prepare(&x, &errors) == OK)
 		code = run_all(&x);
 	else
 		code = tell_errors(&errors);
+	close_log(&x);
 	rego_query_free(x.query);
 	rego_batch_free(x.batch);
 	rego_policy_unref(x.policy);
@@ -479,9 +549,15 @@ const struct command command_exec = {
 	.args_max = SIZE_MAX,
 	.summary = "asks for one decision about each of many inputs",
 	.about = "Every .json, .yaml and .yml file of the paths is an input; "
-	    "in folders, all below them.",
+	    "in folders, all below them.\n\n"
+	    "Of OPA's configuration these are obeyed: default_decision; "
+	    "bundles.NAME with resource (file://PATH, or below the URL of its "
+	    "service) and service; services.NAME with url, headers, "
+	    "tls.ca_cert and credentials.bearer (token, token_path, scheme); "
+	    "decision_logs with console, mask_decision and drop_decision; "
+	    "labels. A bundle is asked for once, and no redirect is followed. "
+	    "Other keys are errors. ${NAME} is what the environment has.",
 	.options = exec_table,
-	.defaults = &exec_defaults,
 	.options_size = sizeof(struct exec_options),
 	.run = exec_run,
 };

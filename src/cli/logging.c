@@ -1,10 +1,9 @@
-/* OPA's configuration, of which the decision log is all that is known here. */
+/* What OPA's configuration says of the decision log. */
 #include "cli/logging.h"
 
 #include <unistd.h>
 
 enum {
-	CONFIG_MAX = 1 << 20, /* bytes of the file */
 	DELAY_MIN_S = 300, /* as OPA's */
 	DELAY_MAX_S = 600,
 	UPLOAD_MAX = 32768, /* bytes, packed */
@@ -13,8 +12,9 @@ enum {
 
 /* What is read, and where it goes: texts, then numbers. */
 struct settings {
-	struct str directory, service, url, token_file, resource, mask, drop;
+	struct str directory, name, service, url, token_file, resource, mask, drop;
 	uint64_t console, delay_min_s, delay_max_s, upload, buffer;
+	const char *known; /* for errors */
 };
 
 static const struct setting {
@@ -34,6 +34,7 @@ static const struct setting {
 	NUMBER("decision_logs/reporting/max_delay_seconds", delay_max_s),
 	NUMBER("decision_logs/reporting/upload_size_limit_bytes", upload),
 	NUMBER("decision_logs/reporting/buffer_size_limit_bytes", buffer),
+	TEXT("services/*/name", name),
 	TEXT("services/*/url", url),
 	TEXT("services/*/credentials/bearer/token_path", token_file),
 };
@@ -74,9 +75,11 @@ take(struct value v, const char *path, struct settings *ret, struct diag *diag)
 			    "a number", value_type_name(v));
 		return OK;
 	}
-	return err_set(diag, ERR_INVAL, "%s: not known here, where only "
-	    "decision_logs are configured, and the service that gets them",
-	    path);
+	if (str_starts_with(str_from_c(path), STR("labels/")))
+		return v.tag == VALUE_STRING ? OK : err_set(diag, ERR_INVAL,
+		    "%s: expected a string, got %s", path, value_type_name(v));
+	return err_set(diag, ERR_INVAL, "%s: not known here, where only these "
+	    "are configured: %s", path, ret->known);
 }
 
 static enum err
@@ -94,29 +97,6 @@ take_all(struct arena *arena, struct value v, const char *path,
 		    "%s%s" STR_FMT, path, path[0] == '\0' ? "" : "/",
 		    STR_ARG(value_str(key))), ret, diag);
 	}
-	return e;
-}
-
-/* "a.b=c" over what there is. */
-static enum err
-set(struct arena *arena, const char *text, struct value *config,
-    struct diag *diag)
-{
-	const char *equals = strchr(text, '=');
-	struct value v;
-	char *path;
-	enum err e;
-
-	if (equals == NULL || equals == text)
-		return err_set(diag, ERR_INVAL, "--set %s: not KEY=VALUE", text);
-	e = load_value(arena, "set.yaml", str_from_c(equals + 1), &v, diag);
-	path = arena_strndup(arena, text, (size_t)(equals - text));
-	for (char *p = path; *p != '\0'; p++)
-		if (*p == '.')
-			*p = '/';
-	if (e == OK)
-		*config = value_merge(arena, value_nest(arena,
-		    str_from_c(path), v), *config);
 	return e;
 }
 
@@ -190,35 +170,23 @@ configure(struct arena *arena, const struct settings *s,
 }
 
 enum err
-logging_read(struct arena *arena, const char *file,
-    const struct option_list *set_list, struct ledger_config *ret_ledger,
-    struct opa_log *ret_log, struct diag *diag)
+logging_read(struct arena *arena, struct value config, const char *known,
+    struct ledger_config *ret_ledger, struct opa_log *ret_log,
+    struct diag *diag)
 {
 	struct settings s = { .delay_min_s = DELAY_MIN_S,
 		.delay_max_s = DELAY_MAX_S, .upload = UPLOAD_MAX,
-		.buffer = SPOOL_MAX };
-	struct value config = value_object_from(NULL, 0);
+		.buffer = SPOOL_MAX, .known = known };
 	const char *const service[] = { "decision_logs", "service", NULL };
-	struct buf text = { 0 };
-	struct value name;
-	enum err e = OK;
+	struct value name = value_path_c(config, service);
+	enum err e;
 
-	if (file != NULL)
-		e = file_read(file, CONFIG_MAX, &text, diag);
-	if (e == OK && text.len > 0)
-		e = load_value(arena, "config.yaml", buf_str(&text), &config,
-		    diag);
-	buf_fini(&text);
-	for (size_t i = 0; e == OK && i < set_list->n; i++)
-		e = set(arena, set_list->items[i], &config, diag);
-	if (e == OK && config.tag != VALUE_OBJECT)
-		e = err_set(diag, ERR_INVAL, "%s: expected an object, got %s",
-		    file, value_type_name(config));
-	if (e != OK)
-		return e;
-	name = value_path_c(config, service);
 	if (name.tag == VALUE_STRING)
 		s.service = value_str(name);
 	e = take_all(arena, config, "", &s, diag);
-	return e != OK ? e : configure(arena, &s, ret_ledger, ret_log, diag);
+	if (e == OK)
+		e = configure(arena, &s, ret_ledger, ret_log, diag);
+	if (e == OK)
+		ret_log->labels = configuration_get(config, "labels");
+	return e;
 }

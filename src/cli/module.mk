@@ -17,6 +17,8 @@ regent_SOURCES = \
 	src/cli/command.c \
 	src/cli/command.def \
 	src/cli/command.h \
+	src/cli/configuration.c \
+	src/cli/configuration.h \
 	src/cli/context.c \
 	src/cli/contexts.c \
 	src/cli/contexts.h \
@@ -29,6 +31,8 @@ regent_SOURCES = \
 	src/cli/example.def \
 	src/cli/exit.def \
 	src/cli/exec.c \
+	src/cli/exec_config.c \
+	src/cli/exec_config.h \
 	src/cli/explain.c \
 	src/cli/explain.h \
 	src/cli/fmt.c \

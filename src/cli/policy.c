@@ -271,7 +271,7 @@ policy_check_bundle(struct arena *arena, const char *before, const char *path,
 /* A bundle knows its language version by its manifest; where that is silent
  * its modules come as v1. */
 static enum err
-read_bundle(struct arena *arena, const char *path,
+read_bundle(struct arena *arena, const char *path, struct str archive,
     const struct policy_paths *paths, struct load *load,
     struct root_claims *claims, struct rego_errors *errors)
 {
@@ -291,8 +291,10 @@ read_bundle(struct arena *arena, const char *path,
 	    OK)
 		return add_diag(before, path, &diag, errors);
 	how.unverified = how.verifier == NULL;
-	if (bundle_read_how(arena, path, &how, &bundle, &diag) != OK) {
-		if (stat(path, &info) == 0)
+	if ((archive.p != NULL ?
+	    bundle_read_archive_how(arena, archive, &how, &bundle, &diag) :
+	    bundle_read_how(arena, path, &how, &bundle, &diag)) != OK) {
+		if (archive.p != NULL || stat(path, &info) == 0)
 			return add_diag(before, path, &diag, errors);
 		rego_error_add(errors, REGO_OK, NULL,
 		    "%serror reading \"%s\": stat %s: %s", before, path, path,
@@ -338,8 +340,9 @@ read_bundles(struct arena *arena, const struct policy_paths *paths,
 		while (strcmp(paths->bundles[k], paths->bundles[i]) != 0)
 			k++;
 		if (k == i)
-			e = read_bundle(arena, paths->bundles[i], paths, load,
-			    &claims, errors);
+			e = read_bundle(arena, paths->bundles[i],
+			    paths->archives != NULL ? paths->archives[i] :
+			    (struct str){ 0 }, paths, load, &claims, errors);
 	}
 	if (e != OK)
 		return e;

@@ -59,7 +59,6 @@ struct policy_options {
 	    NULL }
 
 /* Options that opa has, and that we have not. */
-#define POLICY_NO_PARTIAL "partial evaluation is not supported"
 #define POLICY_REFUSED(name, letter, why) \
 	{ name, letter, OPTION_REFUSED, 0, NULL, why, NULL }
 
@@ -95,6 +94,8 @@ struct policy_paths {
 	size_t n_data;
 	const char *const *bundles;
 	size_t n_bundles;
+	/* NULL, or for each bundle its bytes (p NULL = at its path): then that only names it. */
+	const struct str *archives;
 	bool only_rego; /* leave data files out */
 	const char *bundle_error; /* said before one; NULL = nothing */
 	bool bundle_named; /* with the bundle's path */

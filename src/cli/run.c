@@ -29,8 +29,6 @@ struct run_options {
 enum { RUN_PRETTY, RUN_JSON };
 static const char *const run_formats[] = { "pretty", "json", NULL };
 
-#define NO_FILES "--set and --config-file take all that there is"
-
 #define AT(field) offsetof(struct run_options, field)
 static const struct option run_table[] = {
 	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
@@ -48,7 +46,6 @@ static const struct option run_table[] = {
 	{ "skip-verify", 0, OPTION_FLAG, AT(skip_verify), NULL,
 	    "reads bundles whatever --verification-key says", NULL },
 	SERVE_OPTIONS(struct run_options, serve),
-	POLICY_REFUSED("set-file", 0, NO_FILES),
 	POLICY_UNUSED_LOG(struct run_options, unused),
 #define UNUSED_FLAG(name) POLICY_UNUSED_FLAG(name, struct run_options, unused)
 	UNUSED_FLAG("skip-version-check"),

@@ -319,12 +319,14 @@ serve_run(const struct call *call, const struct serve_options *options,
 	struct serving s = { .call = call, .options = options, .read = read,
 		.watch = watch };
 	struct ledger_config log;
+	struct value said;
 	enum exit_code code;
 	struct diag diag = { 0 };
 
 	log_init("regent", LOG_TEXT, LOG_INFO);
-	if (logging_read(call->arena, options->config, &options->set, &log,
-	    &config.log, &diag) != OK)
+	if (configuration_read(call->arena, &options->config, &said, &diag) !=
+	    OK || logging_read(call->arena, said, "labels, decision_logs, and "
+	    "the service that gets them", &log, &config.log, &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
 	s.metrics = metrics_new();
 	metric_set(s.metrics, METRIC_INFO, "regent", REGENT_VERSION, 1);

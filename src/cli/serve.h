@@ -1,6 +1,7 @@
 /* regent run --server: policies and data over HTTP. */
 #pragma once
 
+#include "cli/configuration.h"
 #include "cli/policy.h"
 #include "cli/watch.h"
 
@@ -10,8 +11,7 @@ struct serve_options {
 	const char *pki, *tokens;
 	struct option_list hosts;
 	bool insecure, decision_ids;
-	const char *config;
-	struct option_list set;
+	struct configuration_options config;
 	unsigned authentication, authorization;
 };
 
@@ -35,11 +35,9 @@ extern const char *const serve_authorizations[];
 	    serve_authorizations }, \
 	{ "decision-ids", 0, OPTION_FLAG, offsetof(type, field.decision_ids), \
 	    NULL, "gives each answer of the server a decision_id", NULL }, \
-	{ "config-file", 'c', OPTION_TEXT, offsetof(type, field.config), \
-	    "FILE", "OPA's configuration of the server: where decision_logs go", \
-	    NULL }, \
-	{ "set", 0, OPTION_LIST, offsetof(type, field.set), "KEY=VALUE", \
-	    "the same, one by one: decision_logs.console=true", NULL }, \
+	CONFIGURATION_OPTIONS(type, field.config, \
+	    "where the server's decision_logs go", \
+	    "decision_logs.console=true"), \
 	{ "pki", 0, OPTION_TEXT, offsetof(type, field.pki), "FOLDER", \
 	    "certificate and key, with which other machines are served", NULL }, \
 	{ "http-tokens", 0, OPTION_TEXT, offsetof(type, field.tokens), "FILE", \

@@ -227,6 +227,13 @@ ledger_new(uv_loop_t *loop, const struct ledger_config *config,
 }
 
 void
+ledger_write(struct ledger *ledger)
+{
+	work(ledger);
+	tell(ledger, &ledger->count);
+}
+
+void
 ledger_stop(struct ledger *ledger)
 {
 	if (ledger == NULL || atomic_load(&ledger->stopping))

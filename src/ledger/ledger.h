@@ -53,6 +53,9 @@ MUST_CHECK enum err ledger_new(uv_loop_t *loop,
 void ledger_stop(struct ledger *ledger);
 /* The same, after all who add. */
 void ledger_free(struct ledger *ledger);
+/* For who never runs the loop, and has no collector: writes what is in memory, and waits
+ * for that. */
+void ledger_write(struct ledger *ledger);
 /* Any thread. The event is JSON without line breaks. */
 void ledger_add(struct ledger *ledger, struct str event);
 /* Any thread. There was an event that could not be made: it counts as lost, and the log

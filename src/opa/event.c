@@ -45,7 +45,8 @@ labels_of(const struct exchange *x)
 	put_text(&fields, "region", str_from_c(log->region == NULL ? "" :
 								     log->region));
 	put_text(&fields, "version", STR(REGENT_VERSION));
-	return object_of(x->arena, &fields);
+	return log->labels.tag != VALUE_OBJECT ? object_of(x->arena, &fields) :
+	    value_merge(x->arena, object_of(x->arena, &fields), log->labels);
 }
 
 static struct value
@@ -99,13 +100,15 @@ event_of(struct exchange *x, const struct opa_decision *decision)
 	clock_format_rfc3339(decision->at_ns != 0 ? decision->at_ns :
 						    clock_wall_ns(), time);
 	put(&fields, "labels", labels_of(x));
-	put_text(&fields, "decision_id", str_from_c(reply_id(x)));
+	put_text(&fields, "decision_id",
+	    str_from_c(decision->id != NULL ? decision->id : reply_id(x)));
 	put(&fields, "bundles", bundles_of(x));
 	put_text(&fields, "path", path);
 	put_text(&fields, "query", decision->query);
 	put(&fields, "input", decision->input);
 	put(&fields, "result", decision->result);
-	put(&fields, "error", x->error);
+	put(&fields, "error", decision->error != NULL ?
+	    value_string_c(decision->error) : x->error);
 	put_text(&fields, "requested_by", x->request->from);
 	put_text(&fields, "timestamp", str_from_c(arena_strdup(x->arena, time)));
 	put(&fields, "metrics", metrics_of(x));

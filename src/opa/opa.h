@@ -63,6 +63,7 @@ struct opa_log {
 	struct ledger *ledger; /* NULL = nothing is logged */
 	const char *mask, *drop; /* queries; NULL = data.system.log.mask, .drop */
 	const char *id, *region; /* labels; NULL = the process's, and none */
+	struct value labels; /* more of them: an object, or UNDEF */
 	bool console; /* with what OPA's log on a console has besides */
 };
 
@@ -136,6 +137,8 @@ struct opa_decision {
 	struct str path, query; /* "a/allow"; one of them, the other is "" */
 	struct value input, result; /* or UNDEF */
 	int64_t at_ns; /* 0 = now */
+	const char *id; /* NULL = a new one */
+	const char *error; /* why there is no result, or NULL */
 };
 void opa_log_decision(struct opa *opa, const struct opa_decision *decision);
 
