@@ -82,6 +82,7 @@ struct partial_answer {
 	VEC(struct str)
 	queries; /* expressions, a line each; an empty one always
 				  * holds */
+	VEC(struct ast_body) bodies; /* of which these were written */
 	VEC(struct partial_module)
 	modules; /* rules that these name, as
 					     * data.partial.a.b */

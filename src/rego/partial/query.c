@@ -224,6 +224,7 @@ write_query(struct residue *r, struct partial_case *one)
 		return;
 	var_set_add(arena, &r->written, copy);
 	avec_push(arena, &r->ret->queries, copy);
+	avec_push(arena, &r->ret->bodies, one->body);
 }
 
 void

@@ -131,12 +131,15 @@ struct checking {
 	size_t n;
 	struct value mappings;
 	struct rego_errors *errors;
+	const struct ast_expr *expr; /* that is looked at */
 };
 
-static void refuse(struct checking *c, const char *fmt, ...) PRINTF_LIKE(2, 3);
+static void refuse_at(struct checking *c, const struct ast_loc *loc,
+    const char *fmt, ...) PRINTF_LIKE(3, 4);
+#define refuse(c, ...) refuse_at(c, (c)->expr->loc, __VA_ARGS__)
 
 static void
-refuse(struct checking *c, const char *fmt, ...)
+refuse_at(struct checking *c, const struct ast_loc *loc, const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;
@@ -144,7 +147,7 @@ refuse(struct checking *c, const char *fmt, ...)
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
-	rego_error_add(c->errors, REGO_FRAGMENT, NULL, "%s", buf_cstr(&text));
+	rego_error_add(c->errors, REGO_FRAGMENT, loc, "%s", buf_cstr(&text));
 	buf_fini(&text);
 }
 
@@ -166,8 +169,8 @@ advise(struct checking *c, const char *before, const char *what,
 
 /* Refuses it for each target that has not this ability: "WHAT: unsupported ...". */
 static bool
-is_able(struct checking *c, unsigned ability, const char *what,
-    const char *feature)
+is_able(struct checking *c, const struct ast_loc *loc, unsigned ability,
+    const char *what, const char *feature)
 {
 	struct buf text = { 0 };
 
@@ -185,7 +188,7 @@ is_able(struct checking *c, unsigned ability, const char *what,
 	}
 	if (text.len == 0)
 		return true;
-	refuse(c, "%s: %s", what, buf_cstr(&text));
+	refuse_at(c, loc, "%s: %s", what, buf_cstr(&text));
 	buf_fini(&text);
 	return false;
 }
@@ -262,7 +265,8 @@ check_operands(struct checking *c, const struct operation *operation,
 	if (!check_operand(c, operation->name, left) ||
 	    !check_operand(c, operation->name, right) ||
 	    (both &&
-		!is_able(c, FILTER_FIELDS, "reference to field", "field-ref")))
+		!is_able(c, c->expr->call.items[0]->loc, FILTER_FIELDS,
+		    "reference to field", "field-ref")))
 		return;
 	if (operation->mirrored == NULL) {
 		if (!is_input(left) || right->kind == TERM_VAR)
@@ -272,7 +276,7 @@ check_operands(struct checking *c, const struct operation *operation,
 		return;
 	} else if ((left->kind == TERM_VAR || right->kind == TERM_VAR) &&
 	    strcmp(operation->says, "eq") == 0) {
-		if (is_able(c, FILTER_EXISTS, "existence of field",
+		if (is_able(c, NULL, FILTER_EXISTS, "existence of field",
 			"existence-ref") &&
 		    !any)
 			refuse(c, "both rhs and lhs non-scalar/non-ground");
@@ -289,20 +293,20 @@ check_call(struct checking *c, const struct ast_expr *expr)
 	const char *name = print_term_kept(c->errors->arena, called);
 
 	if (operation != NULL && expr->call.n == 3) {
-		if (is_able(c, operation->needs,
+		if (is_able(c, called->loc, operation->needs,
 			arena_printf(c->errors->arena, "invalid builtin `%s`",
 			    operation->needs == FILTER_IN ? "in" : name),
 			NULL))
 			check_operands(c, operation, expr->call.items[1],
 			    expr->call.items[2]);
 	} else if (strcmp(name, "internal.member_3") == 0) {
-		refuse(c, "invalid use of \"... in ...\"");
+		refuse_at(c, called->loc, "invalid use of \"... in ...\"");
 	} else if (called->kind == TERM_REF &&
 	    ast_is_var(called->list.items[0], "data")) {
 		refuse(c, "invalid data reference \"%s\"", expr_text(c, expr));
 		advise(c, "has function \"", name, "(...)\" an `else`?");
 	} else {
-		refuse(c, "invalid builtin `%s`", name);
+		refuse_at(c, called->loc, "invalid builtin `%s`", name);
 	}
 }
 
@@ -311,6 +315,7 @@ check_expr(struct checking *c, const struct ast_expr *expr)
 {
 	const char *text;
 
+	c->expr = expr;
 	if (expr->negated && expr->kind != EXPR_CALL) {
 		refuse(c, "\"not\" not permitted");
 	} else if (expr->n_with > 0) {
@@ -319,8 +324,8 @@ check_expr(struct checking *c, const struct ast_expr *expr)
 		refuse(c, "\"every\" not permitted");
 	} else if (expr->kind == EXPR_CALL) {
 		if (expr->negated)
-			IGNORED(is_able(c, FILTER_NOT, "\"not\" not permitted",
-			    "not"));
+			IGNORED(is_able(c, expr->loc, FILTER_NOT,
+			    "\"not\" not permitted", "not"));
 		check_call(c, expr);
 	} else {
 		text = expr_text(c, expr);
@@ -339,7 +344,7 @@ enum err
 filter_check(struct tool_rest *rest, const enum filter_target *targets,
     size_t n, struct value mappings, struct rego_errors *errors)
 {
-	struct checking c = { targets, n, mappings, errors };
+	struct checking c = { targets, n, mappings, errors, NULL };
 	size_t before = errors->list.n;
 
 	for (size_t i = 0; i < rest->queries.list.n; i++) {

@@ -61,9 +61,28 @@ unwrap(struct arena *arena, struct str text)
 	return keep(arena, &out);
 }
 
+/* Nobody has the text that was read: expressions and their operators are where they were
+ * before it was written. */
+static void
+put_back(struct ast_body *body, const struct ast_body *was)
+{
+	for (size_t i = 0; i < body->n; i++) {
+		struct ast_expr *expr = body->exprs[i];
+		const struct ast_expr *old = was->n == body->n ? was->exprs[i] :
+								 NULL;
+
+		expr->loc = old != NULL ? old->loc : &ast_nowhere;
+		if (expr->kind == EXPR_CALL)
+			expr->call.items[0]->loc =
+			    old != NULL && old->kind == EXPR_CALL ?
+			    old->call.items[0]->loc :
+			    expr->loc;
+	}
+}
+
 static MUST_CHECK enum err
-read_query(struct arena *arena, struct str query, struct rest_parts *ret,
-    struct rego_errors *errors)
+read_query(struct arena *arena, struct str query, const struct ast_body *was,
+    struct rest_parts *ret, struct rego_errors *errors)
 {
 	struct rest_part part = { .json = STR("[]") };
 	struct buf text = { 0 }, laid = { 0 }, json = { 0 };
@@ -78,6 +97,7 @@ read_query(struct arena *arena, struct str query, struct rest_parts *ret,
 		part.body = module->rules[0]->body;
 		show_json_body(&part.body, &json);
 		part.json = keep(arena, &json);
+		put_back(&part.body, was);
 	}
 	buf_fini(&text);
 	buf_fini(&laid);
@@ -173,8 +193,8 @@ read_answer(struct arena *arena, const struct partial_answer *answer,
 	enum err e = check_answer(arena, answer, errors);
 
 	for (size_t i = 0; i < answer->queries.n && e == OK; i++)
-		e = read_query(arena, answer->queries.items[i], &ret->queries,
-		    errors);
+		e = read_query(arena, answer->queries.items[i],
+		    &answer->bodies.items[i], &ret->queries, errors);
 	for (size_t i = 0; i < answer->modules.n && e == OK; i++)
 		e = read_module(arena, buf_str(&answer->modules.items[i].text),
 		    &ret->modules, errors);
@@ -212,7 +232,7 @@ tool_rest(const struct rego_query *query, struct str text,
 	*ret = (struct tool_rest){ 0 };
 	return read_query(arena,
 	    str_from_c(arena_printf(arena, STR_FMT "\n", STR_ARG(text))),
-	    &ret->queries, errors);
+	    &(struct ast_body){ 0 }, &ret->queries, errors);
 }
 
 /* -- writing ---------------------------------------------------------------------- */

@@ -7,7 +7,7 @@
  * JSON. An empty query always holds. */
 struct rest_part {
 	struct str text, json;
-	struct ast_body body; /* of a query */
+	struct ast_body body; /* of a query; expressions have their places in policies */
 };
 struct rest_parts {
 	VEC(struct rest_part) list;
