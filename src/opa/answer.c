@@ -6,34 +6,35 @@ struct route {
 	const char *path;
 	bool open; /* something may stand behind it */
 	bool changes; /* one at a time */
+	bool packs; /* OPA does so only there, and clients count on that */
 	exchange_fn *fn; /* NULL = the method is not allowed */
 };
 
 static const struct route routes[] = {
-	{ "GET", "/v1/data", true, false, data_get },
-	{ "POST", "/v1/data", true, false, data_post },
-	{ "PUT", "/v1/data", true, true, write_put },
-	{ "PATCH", "/v1/data", true, true, write_patch },
-	{ "DELETE", "/v1/data/", true, true, write_delete },
-	{ "*", "/v1/data", true, false, NULL },
-	{ "POST", "/v0/data", true, false, data_webhook },
-	{ "*", "/v0/data", true, false, NULL },
-	{ "GET", "/v1/policies", false, false, policies_list },
-	{ "GET", "/v1/policies/", true, false, policies_get },
-	{ "PUT", "/v1/policies/", true, true, policies_put },
-	{ "DELETE", "/v1/policies/", true, true, policies_delete },
-	{ "*", "/v1/policies", true, false, NULL },
-	{ "GET", "/v1/query", false, false, query_get },
-	{ "POST", "/v1/query", false, false, query_post },
-	{ "*", "/v1/query", true, false, NULL },
-	{ "*", "/v1/compile/", true, false, filter_post },
-	{ "POST", "/v1/compile", false, false, compile_post },
-	{ "GET", "/v1/config", false, false, about_config },
-	{ "GET", "/v1/status", false, false, about_status },
-	{ "GET", "/health", false, false, about_health },
-	{ "GET", "/health/", true, false, about_health_rule },
-	{ "POST", "/", false, false, data_default },
-	{ "GET", "/", false, false, about_index },
+	{ "GET", "/v1/data", true, false, true, data_get },
+	{ "POST", "/v1/data", true, false, true, data_post },
+	{ "PUT", "/v1/data", true, true, false, write_put },
+	{ "PATCH", "/v1/data", true, true, false, write_patch },
+	{ "DELETE", "/v1/data/", true, true, false, write_delete },
+	{ "*", "/v1/data", true, false, false, NULL },
+	{ "POST", "/v0/data", true, false, true, data_webhook },
+	{ "*", "/v0/data", true, false, false, NULL },
+	{ "GET", "/v1/policies", false, false, false, policies_list },
+	{ "GET", "/v1/policies/", true, false, false, policies_get },
+	{ "PUT", "/v1/policies/", true, true, false, policies_put },
+	{ "DELETE", "/v1/policies/", true, true, false, policies_delete },
+	{ "*", "/v1/policies", true, false, false, NULL },
+	{ "GET", "/v1/query", false, false, false, query_get },
+	{ "POST", "/v1/query", false, false, false, query_post },
+	{ "*", "/v1/query", true, false, false, NULL },
+	{ "*", "/v1/compile/", true, false, true, filter_post },
+	{ "POST", "/v1/compile", false, false, true, compile_post },
+	{ "GET", "/v1/config", false, false, false, about_config },
+	{ "GET", "/v1/status", false, false, false, about_status },
+	{ "GET", "/health", false, false, false, about_health },
+	{ "GET", "/health/", true, false, false, about_health_rule },
+	{ "POST", "/", false, false, false, data_default },
+	{ "GET", "/", false, false, false, about_index },
 };
 
 /* Does the route match? Then *ret_rest is what stands behind it. */
@@ -68,6 +69,7 @@ find(struct exchange *x, struct str path)
 		known = true;
 		if (!matches_method(&routes[i], x->request->method))
 			continue;
+		x->packs = routes[i].packs;
 		if (routes[i].fn != NULL)
 			return &routes[i];
 		reply_status(x, 405);

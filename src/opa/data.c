@@ -10,8 +10,10 @@ tell_provenance(struct exchange *x)
 	if (!ask_flag(x, "provenance"))
 		return;
 	reply_member(x, "provenance");
+	/* Builds are the same whenever they are made, but OPA's SDK for JavaScript
+	 * refuses an answer where this is no time. */
 	buf_add_c(&x->json, "{\"version\":\"" REGENT_VERSION "\","
-	    "\"build_commit\":\"\",\"build_timestamp\":\"\","
+	    "\"build_commit\":\"\",\"build_timestamp\":\"1970-01-01T00:00:00Z\","
 	    "\"build_hostname\":\"\"");
 	for (size_t i = 0; i < world->n_bundles; i++) {
 		buf_add_c(&x->json, i == 0 ? ",\"bundles\":{" : ",");

@@ -161,6 +161,32 @@ add_filter(struct exchange *x, const struct filter *filter,
 	return OK;
 }
 
+/* Clients keep the order of members, and these are not in that of their names. */
+static const char *const of_filter[] = { "query", "masks", NULL };
+static const char *const of_several[] = { "ucast", "postgresql", "mysql",
+	"sqlserver", "sqlite", NULL };
+
+static void
+write_result(struct value object, const char *const *names, struct buf *out)
+{
+	const char *comma = "";
+
+	buf_add_byte(out, '{');
+	for (const char *const *name = names; *name != NULL; name++) {
+		const struct value *member = value_object_get_c(object, *name);
+
+		if (member == NULL)
+			continue;
+		buf_printf(out, "%s\"%s\":", comma, *name);
+		comma = ",";
+		if (names == of_several)
+			write_result(*member, of_filter, out);
+		else
+			value_to_json(*member, JSON_HTML_ESCAPE, out);
+	}
+	buf_add_byte(out, '}');
+}
+
 static void
 answer(struct exchange *x, const struct filter *filter,
     const struct tool_rest *rest, struct value masks)
@@ -194,8 +220,11 @@ answer(struct exchange *x, const struct filter *filter,
 	}
 	if (filter->several)
 		result = value_object_from(pairs, n);
-	if (value_defined(result))
-		reply_value(x, "result", result);
+	if (value_defined(result)) {
+		reply_member(x, "result");
+		write_result(result, filter->several ? of_several : of_filter,
+		    &x->json);
+	}
 	reply_metrics(x, false, false);
 	reply_object(x);
 	x->answer->content_type = filter->several ?

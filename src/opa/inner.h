@@ -100,6 +100,7 @@ struct exchange {
 	char id[OPA_ID_SIZE]; /* of the decision, once it was asked for */
 	struct value error; /* that was answered, for the decision log; or UNDEF */
 	struct buf json; /* the answer's members so far */
+	bool packs; /* a long answer, for those who accept that */
 	bool quick; /* what takes long is left to others */
 	bool left; /* so it was: there is no answer */
 };
