@@ -8,6 +8,8 @@ peers_tests = \
 	tests/peers/test_envoy_runtime.py \
 	tests/peers/test_hooks.py \
 	tests/peers/test_hpa.py \
+	tests/peers/test_imitated.py \
+	tests/peers/test_javascript.py \
 	tests/peers/test_keda.py \
 	tests/peers/test_manifests.py \
 	tests/peers/test_kubernetes.py \
@@ -20,6 +22,8 @@ TESTS += $(peers_tests)
 EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
 	tests/peers/apiserver.py \
 	tests/peers/browser.py \
+	tests/peers/client.js \
+	tests/peers/servers.py \
 	tests/peers/standin.py \
 	tests/peers/hpa_server.py \
 	tests/peers/kubernetes.py \

@@ -1,21 +1,11 @@
 """A client that was written for OPA does not notice whom it asks: each of its methods, at
 `regent run --server`, at a controller and at an agent."""
-import os
 import sys
 
 import peers
 import pytest
-from fleet import Process, free_port, http_get, until, write
+from servers import ALICE, BOB, server  # noqa: F401, a fixture
 
-SHOP = """package shop.door
-
-default allow := false
-
-allow if input.user == "alice"
-
-items contains x if some x in ["tea", "cup"]
-"""
-ALICE, BOB = {"user": "alice"}, {"user": "bob"}
 EVERYTHING = {"metrics": True, "pretty": True, "explain": "full", "provenance": True}
 # What there is to ask, and what the client makes of the answer: of an error its name and
 # the code that it was told.
@@ -99,33 +89,5 @@ def ask_all(port, questions):
         assert "labels" in client.get_config()["result"]
 
 
-def serve(program, folder):
-    """That program, as a server of the policy there."""
-    port = free_port()
-    write(folder, "policies/shop.rego", SHOP)
-    return port, Process("server", [
-        program, "run", "--server", "--addr", f"127.0.0.1:{port}",
-        os.path.join(folder, "policies")], os.path.join(folder, "log")).start()
-
-
-@pytest.mark.parametrize("name", ["regent", "opa"])
-def test_a_server_answers_each_method(name, tmp_path):
-    program = peers.peer("opa") if name == "opa" else \
-        os.path.join(os.environ["builddir"], "regent")
-    port, server = serve(program, str(tmp_path))
-    try:
-        until(lambda: http_get(port, "/health")[0] == 200, 60, server.text)
-        ask_all(port, QUESTIONS + WRITES)
-    finally:
-        server.kill()
-
-
-def test_so_do_controllers_and_agents(dev, tmp_path):
-    write(str(tmp_path), "shop.rego", SHOP)
-    write(str(tmp_path), "scaling.rego", "package scaling\n\ndesired_replicas := 1\n")
-    dev.ask_json("bundle", "push", str(tmp_path), "--region", "eu")
-    agent = dev.agent("a1", "eu")
-    until(lambda: http_get(agent.http, "/health?bundles")[0] == 200, 60,
-          "the agent has the policy")
-    for port in dev.any().http, agent.http:
-        ask_all(port, QUESTIONS + REFUSED)
+def test_each_method_is_answered(server):  # noqa: F811
+    ask_all(server.port, QUESTIONS + (WRITES if server.takes_all else REFUSED))
