@@ -214,6 +214,7 @@ struct need {
 	unsigned level; /* 0 = a person now, 1 = it can wait, 2 = on purpose */
 	const char *word;
 	struct str key; /* "" = of no object */
+	struct str region; /* whose policies it is about, or "" */
 	int64_t since_s, until_s; /* 0 = not known */
 	const char *title, *text, *command;
 };
@@ -245,6 +246,7 @@ need_add(struct needs *needs, const struct need *need)
 	    { "key", need->key.len == 0 ? VALUE_UNDEF : value_string(
 		str_from(arena_strndup(arena, need->key.p, need->key.len),
 		need->key.len)) },
+	    { "region", value_copy(arena, wire_text(need->region)) },
 	    { "since", time_value(need->since_s) },
 	    { "until", time_value(need->until_s) },
 	    { "title", value_string_c(need->title) },
@@ -468,6 +470,35 @@ held_need(struct needs *needs, struct value row)
 	need_add(needs, &need);
 }
 
+/* A version that is asked beside the one that decides. */
+static void
+beside_need(struct needs *needs, const struct row_active *active)
+{
+	struct arena *arena = needs->making->arena;
+	const struct row_rollout *rollout = &active->rollout;
+	bool shadow = rollout->step == ROW_STEP_SHADOW;
+
+	if (!state_rollout_is_on(rollout) || rollout->step == ROW_STEP_REPLAY ||
+	    !board_sees(&needs->making->sight, active->region))
+		return;
+	need_add(needs,
+	    &(struct need){ .level = 2,
+		.word = shadow ? "shadow" : "canary",
+		.region = active->region,
+		.since_s = rollout->since / NS_PER_S,
+		.title = arena_printf(arena, "Version %llu of " STR_FMT " %s",
+		    (unsigned long long)rollout->version,
+		    STR_ARG(active->region),
+		    shadow ? "runs in shadow" : "decides for a few"),
+		.text = arena_printf(arena,
+		    "What it %s is compared with version %llu.",
+		    shadow ? "would do" : "does",
+		    (unsigned long long)active->version),
+		.command = arena_printf(arena,
+		    "regent rollout status --region " STR_FMT,
+		    STR_ARG(active->region)) });
+}
+
 /* A version that was on its way, and stopped by itself: is it to go on, or to go? */
 static void
 rollout_need(struct needs *needs, const struct row_active *active)
@@ -482,6 +513,7 @@ rollout_need(struct needs *needs, const struct row_active *active)
 	need_add(needs,
 	    &(struct need){ .level = 1,
 		.word = "stuck",
+		.region = active->region,
 		.since_s = rollout->turned / NS_PER_S,
 		.title = arena_printf(arena,
 		    "Version %llu of " STR_FMT " stopped on its way",
@@ -496,7 +528,8 @@ rollout_need(struct needs *needs, const struct row_active *active)
 }
 
 static void
-rollout_needs(struct needs *needs)
+rollout_needs(struct needs *needs,
+    void (*add)(struct needs *, const struct row_active *))
 {
 	const struct state_list_query all = { .limit = 0 };
 	struct arena *arena = arena_new();
@@ -508,7 +541,7 @@ rollout_needs(struct needs *needs)
 		struct row_active active;
 
 		row_active_read(rows.items[i], &active);
-		rollout_need(needs, &active);
+		add(needs, &active);
 	}
 	arena_free(arena);
 }
@@ -525,11 +558,12 @@ needs_make(struct needs *needs)
 	for (; i < n && seen_need_level(list[i]->need) == 0; i++)
 		object_need(needs, list[i]);
 	member_needs(needs);
-	rollout_needs(needs);
+	rollout_needs(needs, rollout_need);
 	for (; i < n; i++)
 		object_need(needs, list[i]);
 	for (uint32_t k = 0; held.tag == VALUE_ARRAY && k < held.len; k++)
 		held_need(needs, held.items[k]);
+	rollout_needs(needs, beside_need);
 }
 
 /* -- now ----------------------------------------------------------------------- */

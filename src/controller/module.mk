@@ -22,6 +22,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/data.c \
 	src/controller/desired.c \
 	src/controller/desired.h \
+	src/controller/diary.c \
+	src/controller/diary.h \
 	src/controller/enrol.c \
 	src/controller/explain.c \
 	src/controller/feed.c \
@@ -98,7 +100,8 @@ src_controller_libcontroller_la_SOURCES = \
 
 # The page is one document, packed, in page.c.
 page_parts = src/controller/page/join src/controller/page/index.html \
-	src/controller/page/page.css src/controller/page/page.js
+	src/controller/page/page.css src/controller/page/page.js \
+	src/controller/page/rollout.js
 EXTRA_DIST += $(page_parts)
 CLEANFILES += src/controller/page.inc
 $(src_controller_libcontroller_la_OBJECTS): | src/controller/page.inc

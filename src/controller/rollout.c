@@ -27,6 +27,7 @@ void
 rollout_fini(struct rollout *r)
 {
 	drop_policy(r);
+	diary_fini(&r->diary);
 	arena_free(r->arena);
 	*r = (struct rollout){ .arena = NULL };
 }
@@ -75,11 +76,15 @@ take_row(struct rollout *r, const struct row_rollout *row)
 	row_rollout_read(value_copy(r->arena, row->raw), &r->row);
 	state = *sums;
 	if (was.activation != row->activation || was.step != row->step ||
-	    was.compared.seconds < state.seconds)
+	    was.compared.seconds < state.seconds) {
+		diary_read(&r->diary, &state);
 		return;
+	}
 	*sums = was.compared;
 	sums->first = state.first;
 	sums->examples = state.examples;
+	sums->periods = state.periods;
+	sums->most = state.most;
 }
 
 void
@@ -141,7 +146,7 @@ rollout_begin(struct rollout *r, enum row_object kind, struct value row,
 
 static void
 take_target(struct rollout *r, struct value row,
-    const struct pipeline_beside *beside)
+    const struct pipeline_beside *beside, uint64_t tick_s)
 {
 	const struct pipeline_said *now = r->canary ? &beside->aside :
 						      &beside->acts;
@@ -150,11 +155,14 @@ take_target(struct rollout *r, struct value row,
 	struct row_named named;
 
 	pipeline_compare(&r->row.compared, now, then);
+	row_named_read(row, &named);
+	if (now->failure == PIPELINE_GOOD && then->failure == PIPELINE_GOOD)
+		diary_take(&r->diary, ROW_TARGET, named.key, tick_s,
+		    now->wants, then->wants);
 	if (r->examples.n == RELEASE_EXAMPLES_MAX ||
 	    (now->failure == then->failure && now->wants == then->wants &&
 		now->desired == then->desired))
 		return;
-	row_named_read(row, &named);
 	avec_push(r->arena, &r->examples,
 	    pipeline_example(r->arena, named.key, value_int(now->wants),
 		then->failure == PIPELINE_GOOD ?
@@ -162,23 +170,32 @@ take_target(struct rollout *r, struct value row,
 		    value_string_c(pipeline_failure_name(then->failure))));
 }
 
-/* A closed circuit: would it open now? What is open already says nothing more. */
+/* A closed circuit: would it open now? What is open already says nothing more. The diary
+ * also has the tick at which one begins to deny, which the sums would count too often. */
 static void
 take_circuit(struct rollout *r, struct value row,
     const struct pipeline_result *acts, const struct pipeline_tick *tick,
     struct arena *arena)
 {
 	struct pipeline_tick other = *tick;
+	uint64_t tick_s = (uint64_t)(tick->tick_ns / NS_PER_S);
+	bool due = tick_s % ROLLOUT_CIRCUITS_S == 0;
 	struct pipeline_result aside;
+	const struct pipeline_result *now = r->canary ? &aside : acts;
+	const struct pipeline_result *then = r->canary ? acts : &aside;
 	struct row_circuit circuit;
 
+	if (!due && acts->state == ROW_CLOSED)
+		return;
 	row_circuit_read(row, &circuit);
 	if (circuit.state != ROW_CLOSED)
 		return;
 	other.active = r->other;
 	pipeline_circuit(&other, row, arena, &aside);
-	pipeline_compare_circuit(&r->row.compared, r->canary ? &aside : acts,
-	    r->canary ? acts : &aside);
+	if (due)
+		pipeline_compare_circuit(&r->row.compared, now, then);
+	diary_take(&r->diary, ROW_CIRCUIT, circuit.key, tick_s,
+	    now->state != ROW_CLOSED, then->state != ROW_CLOSED);
 }
 
 void
@@ -192,9 +209,9 @@ rollout_take(struct rollout *r, enum row_object kind, struct value row,
 	if (r->arena == NULL)
 		return;
 	if (beside != NULL && beside->asked)
-		take_target(r, row, beside);
-	else if (kind == ROW_CIRCUIT &&
-	    tick->tick_ns / NS_PER_S % ROLLOUT_CIRCUITS_S == 0)
+		take_target(r, row, beside,
+		    (uint64_t)(tick->tick_ns / NS_PER_S));
+	else if (kind == ROW_CIRCUIT)
 		take_circuit(r, row, result, tick, arena);
 }
 
@@ -260,6 +277,8 @@ rollout_judge(struct rollout *r, const struct pipeline_policy *policy,
 	sums->first = r->first;
 	r->first = 0;
 	pipeline_compare_end(sums, tick->period_ns);
+	diary_write(&r->diary, (uint64_t)(tick->tick_ns / NS_PER_S), r->arena,
+	    sums);
 	over = r->row.course == ROW_GOING && sums->ticks >= RELEASE_TICKS_MIN &&
 	    sums->seconds >= (r->row.step == ROW_STEP_SHADOW ?
 				     r->row.release.shadow_s :

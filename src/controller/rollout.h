@@ -5,6 +5,7 @@
  * only the guards' memory of the version that does not decide begins anew there. */
 #pragma once
 
+#include "controller/diary.h"
 #include "pipeline/pipeline.h"
 #include "state/state.h"
 
@@ -28,6 +29,7 @@ struct rollout { /* of one region; starts zeroed */
 	unsigned n_none; /* of these ticks without any, in a row */
 	uint64_t first; /* of row_compared, as it becomes */
 	VEC(struct value) examples; /* of this tick; in the arena */
+	struct diary diary; /* of the step */
 };
 
 /* Takes over what the state has; `external` is the documents' digest. The region's name

@@ -35,6 +35,7 @@ src_row_librow_la_SOURCES = \
 	src/row/metrics.def \
 	src/row/minute.def \
 	src/row/moment.def \
+	src/row/most.def \
 	src/row/named.def \
 	src/row/news.def \
 	src/row/parts.def \

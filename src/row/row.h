@@ -116,6 +116,7 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 	K(moment, "one tick of that") \
 	K(version, "a version of a region's bundle") \
 	K(release, "how a region's bundles go out") \
+	K(most, "an object for which a version on its way decided otherwise") \
 	K(compared, "a version on its way, beside the one that decides") \
 	K(passed, "a step that such a version has behind it") \
 	K(rollout, "a version on its way") \

@@ -102,7 +102,8 @@ def thing(key, need=""):
 
 
 REGO = "package scaling\n\nimport data.lib.thresholds\n%s\noverloaded if high_latency\n"
-FILES = {14: {"scaling/scaling.rego": REGO % "\nhigh_errors if input.errors > 0.03\n"},
+FILES = {15: {"scaling/scaling.rego": REGO % "\nhigh_errors if input.errors > 0.05\n"},
+         14: {"scaling/scaling.rego": REGO % "\nhigh_errors if input.errors > 0.03\n"},
          13: {"scaling/scaling.rego": REGO % ""}}
 
 
@@ -209,10 +210,19 @@ class Standin:
         def version(number, since, note):
             return {"version": number, "time": since, "by": "ci", "note": note,
                     "tests": 64}
+
+        def differs(key, at, now, then, times):
+            return {"key": key, "first": clock(at), "last": clock(at), "at": clock(at),
+                    "now": now, "then": then, "times": times}
+        periods = [[clock("00:00") + i * 1800, clock("00:30") + i * 1800, 180, 360,
+                    *((300, 1800, 1260) if i in (2, 3, 4) else (0, 1800, 1800))]
+                   for i in range(6)]
+        most = [differs(PAYMENTS, "02:41", 1, 0, 1), differs(CHECKOUT, "01:20", 7, 4, 540)]
         return {"eu": {"active": 14, "since": clock("02:34"),
                        "rollout": {"version": 15, "step": "shadow", "course": "going",
-                                   "compared": {"targets": 200, "differ": 6}},
+                                   "compared": {"periods": periods, "most": most}},
                        "versions": [
+            version(15, clock("00:00"), "fewer replicas at night"),
             version(14, clock("02:34"), "scale checkout on errors too"),
             version(13, NOW - 3 * 86400, "latency limit from 1000 to 800 ms")]}}
 

@@ -208,9 +208,18 @@ def test_text_of_others_stays_text(night, chromium):
     assert chromium.run("document.title").endswith("Regent")
 
 
-def test_a_version_on_its_way_is_shown(night, chromium):
-    chromium.go("/policies")
-    chromium.sees("Version 15 is on its way (shadow), and decides otherwise for 3 %")
+def test_what_a_version_in_shadow_would_have_done_last_night(night, chromium):
+    night.needs.append({"level": 2, "word": "shadow", "region": "eu",
+                        "title": "Version 15 of eu runs in shadow"})
+    night.tell("now", night.now())
+    chromium.sees("Version 15 of eu runs in shadow")
+    chromium.click(".needs a[href='#/policies/eu']")
+    chromium.sees("version 15 would have decided otherwise 900 of 2,160 times (41.7 %)")
+    chromium.sees("01:00 to 02:30: fewer replicas. It asked for 7 in all, version 14 for "
+                  "10 (30 % fewer).", ".spells")
+    chromium.sees(f"{PAYMENTS}\t02:41\tdenies calls\tlets all pass\t1", ".found table")
+    chromium.sees(f"{CHECKOUT}\t01:20\t7\t4\t540", ".found table")
+    chromium.sees("From version 14 to 15")
 
 
 def test_no_link_puts_words_into_a_command(night, chromium):

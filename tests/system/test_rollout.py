@@ -4,7 +4,7 @@ import os
 
 import pytest
 from conftest import running
-from fleet import OK, REFUSED, make_bundle, until
+from fleet import OK, REFUSED, http_get, make_bundle, until
 
 KEYS = [f"eu/shop/deployment/t{i}" for i in range(6)]
 RULES = {"shadow_s": 4, "canary_s": 6, "canary": ["shop/deployment/t0"]}
@@ -45,6 +45,8 @@ def desired(fleet):
 def test_a_version_comes_to_decide_for_all_though_the_leader_was_killed(fleet):
     assert push(fleet, 5)["step"] == "shadow"
     assert desired(fleet) == [4] * 6
+    until(lambda: "Version 2 of eu" in http_get(fleet.any().http, "/v1/regent/now")[1],
+          30, "the page names it")
     until(lambda: rollout(fleet)["step"] == "canary", 60, "it is a canary")
     until(lambda: desired(fleet)[0] == 5, 60, "it decides for one")
     leader = fleet.leader()
@@ -53,6 +55,11 @@ def test_a_version_comes_to_decide_for_all_though_the_leader_was_killed(fleet):
           "another one leads")
     until(lambda: rollout(fleet)["course"] == "done", 60, "it goes on")
     until(lambda: desired(fleet) == [5] * 6, 60, "it decides for all")
+    # Both leaders wrote down when and where it decided otherwise.
+    for found in (step["compared"] for step in rollout(fleet)["passed"]):
+        assert sum(period[2] for period in found["periods"]) == found["ticks"], found
+        assert sorted((row["key"], row["now"], row["then"]) for row in found["most"]) == \
+            [(key, 4, 5) for key in KEYS], found
     leader.start()
     fleet.wait_equal()
 

@@ -235,7 +235,8 @@ function axis() {
 }
 
 function need(n, i) {
-	const to = n.key ? '#/' + n.key : n.word === 'missing' ? '#/cluster' : '', title = n.title + (n.until ? ` until ${when(n.until)}.` : '.');
+	const to = n.key ? '#/' + n.key : n.region ? '#/policies/' + n.region : n.word === 'missing' ? '#/cluster' : '';
+	const title = n.title + (n.until ? ` until ${when(n.until)}.` : '.');
 	return html`${n.level > 0 && !now.needs[i - 1]?.level && html`<li class="t"><h2>Can wait</h2></li>`}
 <li data-n="${i}" class="${i === sel && 'sel'}">
 <div class="w ${tone[n.level]}">${icon(n.word)}<span>${n.word}<small>${n.since && span(time() - n.since)}</small></span></div>
@@ -607,21 +608,12 @@ async function loadPolicies(region, version, other) {
 	const all = await ask('bundles'), names = Object.keys(all).sort(), name = region ?? names[0], r = all[name];
 	if (!r?.versions.length) return { names, region: name };
 	const numbered = n => r.versions.find(v => v.version === +n), before = v => r.versions.find(x => x.version < v.version);
-	const active = numbered(r.active), shown = numbered(version) ?? active ?? r.versions[0];
+	const active = numbered(r.active), coming = r.rollout?.course !== 'done' && !r.rollout?.taken_back && r.rollout?.version;
+	const shown = numbered(version) ?? numbered(coming) ?? active ?? r.versions[0];
 	const base = numbered(other) ?? (shown === active || !active ? before(shown) : active) ?? shown;
 	const two = [base, shown].sort((a, b) => a.version - b.version);
 	const files = await Promise.all(two.map(v => filesOf(name, v.version))).catch(e => e);
 	return { names, region: name, r, active, shown, base, two, files };
-}
-
-/* A version on its way, or one that stopped there. */
-function viewRollout(region, o) {
-	if (!o || o.course === 'done') return null;
-	const c = o.compared ?? {}, share = c.targets ? Math.round(100 * (c.differ ?? 0) / c.targets) : 0;
-	return html`<p>${o.course === 'stopped' ? `Version ${o.version} stopped at ${o.step}: ${o.reason}.`
-		: o.step === 'replay' ? `Version ${o.version} is on its way, and decides the last hours again.`
-		: `Version ${o.version} is on its way (${o.step}), and decides otherwise for ${share} % of the targets.`}</p>
-<div class="cmds">${cmd(`regent rollout status --region ${region}`)}</div>`;
 }
 
 function viewPolicies({ names, region, r, active, shown, base, two, files }) {
@@ -635,9 +627,10 @@ function viewPolicies({ names, region, r, active, shown, base, two, files }) {
 <div class="bar1">${names.map(k => html`<button data-href="#/policies/${k}" aria-pressed="${k === region}">${k}</button>`)}</div>
 <div class="two"><ol class="vers">${r.versions.map(v => html`<li class="${v === shown && 'sel'}">
 <button data-href="#/policies/${region}/${v.version}" aria-pressed="${v === shown}"><b>${v.version}</b>
-<span>${v.note || html`<span class="dim">no note</span>`}</span><span class="tag real">${v === active && html`${icon('ok')}active`}</span>
+<span>${v.note || html`<span class="dim">no note</span>`}</span>${rolloutTag(r.rollout, v.version) || html`
+<span class="tag real">${v === active && html`${icon('ok')}active`}</span>`}
 <small>${when(v.time)} by ${v.by}</small></button></li>`)}</ol>
-<div><div class="bar1 between"><h2>${a === b ? `Version ${b.version}` : `From version ${a.version} to ${b.version}`}</h2>
+<div>${viewFound(region, r, shown)}<div class="bar1 between"><h2>${a === b ? `Version ${b.version}` : `From version ${a.version} to ${b.version}`}</h2>
 ${rest.length > 0 && html`<label class="dim">compare ${shown.version} with
 <select data-with="${region}/${shown.version}">${rest.map(v => html`<option ${v === base && 'selected'}>${v.version}`)}</select></label>`}
 ${shown !== active && cmd(`regent bundle activate --region ${region} --version ${shown.version}`)}</div>

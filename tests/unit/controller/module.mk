@@ -20,6 +20,7 @@ controller_tests = \
 	tests/unit/controller/test_pull \
 	tests/unit/controller/test_push \
 	tests/unit/controller/test_queries \
+	tests/unit/controller/test_diary \
 	tests/unit/controller/test_replay \
 	tests/unit/controller/test_reports \
 	tests/unit/controller/test_request \
@@ -66,6 +67,7 @@ tests_unit_controller_test_seen_LDADD = $(controller_test_libs)
 tests_unit_controller_test_sessions_LDADD = $(controller_test_libs)
 tests_unit_controller_test_share_LDADD = $(controller_test_libs)
 tests_unit_controller_test_slots_LDADD = $(controller_test_libs)
+tests_unit_controller_test_diary_LDADD = $(controller_test_libs)
 tests_unit_controller_test_replay_LDADD = $(controller_test_libs)
 tests_unit_controller_test_ticks_LDADD = $(controller_test_libs)
 tests_unit_controller_test_vet_LDADD = $(controller_test_libs)
