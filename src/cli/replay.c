@@ -265,16 +265,101 @@ replay_pages(struct client *client, struct arena *kept, const char *command,
 	return code;
 }
 
+/* Decisions in a row that a member took over with the state, for it was away: without
+ * their tapes, which one that was there has. */
+struct bare {
+	struct replay *replay;
+	const struct value *rows;
+	size_t n;
+	bool *found; /* of each */
+};
+
+/* Gives whether it has a tape. */
+static bool
+read_decision(struct value row, struct row_decision *ret)
+{
+	struct row_past past;
+
+	row_past_read(row, &past);
+	row_decision_read(past.decision, ret);
+	return value_defined(past.tape);
+}
+
+/* Where nobody can be asked, they stay as they are. */
+static enum exit_code
+take_taped(void *data, const struct client_answer *answer)
+{
+	struct bare *bare = data;
+
+	for (uint32_t i = 0; answer->code == OK && i < answer->result.len; i++) {
+		struct row_past taped, sought;
+
+		row_past_read(answer->result.items[i], &taped);
+		for (size_t k = 0; value_defined(taped.tape) && k < bare->n; k++) {
+			if (bare->found[k])
+				continue;
+			row_past_read(bare->rows[k], &sought);
+			if (!value_eq(sought.decision, taped.decision))
+				continue;
+			bare->found[k] = true;
+			replay_one(bare->replay, answer->result.items[i]);
+			break;
+		}
+	}
+	return EXIT_OK;
+}
+
+static enum exit_code
+replay_bare(struct replay *replay, const struct value *rows, size_t n)
+{
+	const struct replay_options *options = replay->call->options;
+	struct arena *arena = arena_new();
+	struct bare bare = { replay, rows, n, arena_zalloc(arena, n) };
+	struct row_decision first, last;
+	enum exit_code code;
+
+	IGNORED(read_decision(rows[0], &first));
+	IGNORED(read_decision(rows[n - 1], &last));
+	code = replay_pages(replay->client, replay->call->arena, "history",
+	    wire_object(arena,
+		(struct wire_field[]){
+		    { "region", wire_text_c(options->region) },
+		    { "target", wire_text_c(options->target) },
+		    { "begin", value_int(first.time / NS_PER_S) },
+		    { "end", value_int(last.time / NS_PER_S + 1) },
+		    { "whole", value_bool(true) },
+		    { "taped", value_bool(true) }, { NULL, VALUE_UNDEF } }),
+	    take_taped, &bare);
+	for (size_t i = 0; code == EXIT_OK && i < n; i++)
+		if (!bare.found[i])
+			replay_one(replay, rows[i]);
+	arena_free(arena);
+	return code;
+}
+
 static enum exit_code
 take_decisions(void *data, const struct client_answer *answer)
 {
 	struct replay *replay = data;
+	struct value rows = answer->result;
+	enum exit_code code = EXIT_OK;
 
 	if (answer->code != OK)
 		return client_refused(answer);
-	for (uint32_t i = 0; i < answer->result.len; i++)
-		replay_one(replay, answer->result.items[i]);
-	return EXIT_OK;
+	for (size_t i = 0, n; code == EXIT_OK && i < rows.len;
+	     i += MAX(n, (size_t)1)) {
+		struct row_decision decision;
+
+		n = 0;
+		while (i + n < rows.len &&
+		    !read_decision(rows.items[i + n], &decision))
+			n++;
+		if (n == 0)
+			replay_one(replay, rows.items[i]);
+		else
+			code = replay_bare(replay, rows.items + i, n);
+	}
+	return code;
 }
 
 static enum exit_code

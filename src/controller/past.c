@@ -16,6 +16,8 @@ enum {
 	WORK_S = 30, /* from one packing to the next, and behind what failed */
 	KEEP_DAYS = 7,
 	NAMED_AT_ONCE = 64,
+	OFFER_S = 60, /* from a tick until what it decided is surely looked at */
+	OFFERED_MAX = HISTORY_NAMED_MAX, /* bytes */
 };
 
 /* -- adding: on the store thread ---------------------------------------------------- */
@@ -188,6 +190,53 @@ past_catch_up(struct controller *c)
 
 /* -- what decisions name: on a worker ------------------------------------------------ */
 
+/* With the lock. */
+static void
+offers_expire(struct past *past)
+{
+	struct past_offer *offers = past->offers.items;
+	size_t n = 0;
+
+	for (; n < past->offers.n && (past->offered_bytes > OFFERED_MAX ||
+	    offers[n].until_ns < clock_mono_ns()); n++) {
+		past->offered_bytes -= offers[n].json.len;
+		buf_fini(&offers[n].json);
+	}
+	past->offers.n -= n;
+	if (n != 0)
+		memmove(offers, offers + n, past->offers.n * sizeof(*offers));
+}
+
+void
+past_offer(struct past *past, const char *digest, struct value documents)
+{
+	struct past_offer offer = { .until_ns = clock_mono_ns() +
+		OFFER_S * NS_PER_S };
+
+	IGNORED(snprintf(offer.digest, sizeof(offer.digest), "%s", digest));
+	value_to_json(documents, JSON_COMPACT, &offer.json);
+	MUST(pthread_mutex_lock(&past->lock) == 0);
+	vec_push(&past->offers, offer);
+	past->offered_bytes += offer.json.len;
+	offers_expire(past);
+	MUST(pthread_mutex_unlock(&past->lock) == 0);
+}
+
+static bool
+find_offer(struct past *past, const char *digest, struct buf *ret)
+{
+	bool found = false;
+
+	MUST(pthread_mutex_lock(&past->lock) == 0);
+	for (size_t i = 0; !found && i < past->offers.n; i++) {
+		found = strcmp(past->offers.items[i].digest, digest) == 0;
+		if (found)
+			buf_add_str(ret, buf_str(&past->offers.items[i].json));
+	}
+	MUST(pthread_mutex_unlock(&past->lock) == 0);
+	return found;
+}
+
 /* The documents that some region sees, if they are these. */
 static enum err
 find_documents(struct state_view *view, const char *digest, struct buf *ret,
@@ -219,8 +268,11 @@ past_find(struct controller *c, const char *digest, struct buf *ret,
 {
 	struct state_view *view;
 	uint64_t size;
-	enum err e = state_view_open(c->state, &view, diag);
+	enum err e;
 
+	if (find_offer(c->past, digest, ret))
+		return OK;
+	e = state_view_open(c->state, &view, diag);
 	if (e != OK)
 		return e;
 	e = state_bundle_read(view, str_from_c(digest), 0, STATE_BUNDLE_MAX,
@@ -263,6 +315,9 @@ past_work(void *data)
 
 	if (now_ns >= past->named_ns)
 		keep_named(past, now_ns);
+	MUST(pthread_mutex_lock(&past->lock) == 0);
+	offers_expire(past);
+	MUST(pthread_mutex_unlock(&past->lock) == 0);
 	if (now_ns < past->due_ns)
 		return;
 	past->due_ns = now_ns + WORK_S * NS_PER_S;
@@ -324,6 +379,7 @@ past_open(struct controller *c)
 	if (counts.damaged != 0)
 		log_warn("history: %llu damaged files of %s were removed",
 		    (unsigned long long)counts.damaged, dir);
+	MUST(pthread_mutex_init(&past->lock, NULL) == 0);
 	c->past = past;
 	past_catch_up(c);
 	past->timer = net_timer_new(&c->loop, past_poll, past);

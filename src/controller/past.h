@@ -1,8 +1,17 @@
 /* This member's own history, for past.c and those who read it. */
 #pragma once
 
+#include <pthread.h>
+
 #include "controller/inner.h"
 #include "history/history.h"
+
+/* Documents that a tick saw, as JSON. */
+struct past_offer {
+	char digest[SHA256_HEX_SIZE];
+	struct buf json;
+	int64_t until_ns; /* monotonic */
+};
 
 struct past {
 	struct controller *c;
@@ -12,6 +21,9 @@ struct past {
 	/* The worker's, monotonic: when it packs again, and may look again for what
 	 * decisions name. */
 	int64_t due_ns, named_ns;
+	pthread_mutex_t lock; /* of these two; any thread */
+	VEC(struct past_offer) offers; /* the oldest first */
+	size_t offered_bytes;
 	/* Of the store thread: */
 	bool added; /* since it wrote */
 	bool told; /* that decisions are lost */
@@ -19,8 +31,11 @@ struct past {
 	struct arena *arena;
 };
 
-/* What the state still has of what decisions name: a bundle's archive, or documents as
- * JSON; empty where it has neither. Any thread. */
+/* A tick decides by these documents, which the state may have no more once a decision names
+ * them: they are remembered for a while. Any thread. */
+void past_offer(struct past *past, const char *digest, struct value documents);
+/* What the state, or that memory, still has of what decisions name: a bundle's archive, or
+ * documents as JSON; empty where it has neither. Any thread. */
 MUST_CHECK enum err past_find(struct controller *c, const char *digest,
     struct buf *ret, struct diag *diag);
 
@@ -37,8 +52,9 @@ bool past_went_on(struct request *request);
 
 /* Members ask the same with `lacks`: how many seconds of that are missing there?
  *
- * {target, region, begin, end, limit, cursor, newest, whole, minutes}: rows of decisions;
- * `whole` ones are of the kind past. */
+ * {target, region, begin, end, limit, cursor, newest, whole, minutes, taped}: rows of decisions;
+ * `whole` ones are of the kind past. With `taped` those of the first page that have no tape
+ * count as missing. */
 void past_list(struct request *request);
 /* {region, width, begin, cursor}: closed slots of signals, as records (signal/slot.c). */
 void past_signals(struct request *request);

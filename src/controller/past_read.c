@@ -6,13 +6,17 @@
 #include "controller/past.h"
 #include "controller/slots.h"
 
-enum { NAMED_PIECE = 4 << 20 };
+enum {
+	NAMED_PIECE = 4 << 20,
+	NO_TAPE_S = 3600, /* what such a decision counts for: it is worth asking others */
+};
 
 #define PAST_ASKED(FIELD) \
 	FIELD(begin, I64, OPTIONAL, "in seconds since 1970") \
 	FIELD(end, I64, OPTIONAL, "the same") \
 	FIELD(newest, BOOL, OPTIONAL, "the newest first") \
 	FIELD(whole, BOOL, OPTIONAL, "with what the decisions were made of") \
+	FIELD(taped, BOOL, OPTIONAL, "by a member that has that of them") \
 	FIELD(minutes, BOOL, OPTIONAL, "and what stood in regions") \
 	FIELD(digest, STR, OPTIONAL, "that a decision names") \
 	FIELD(offset, U64, OPTIONAL, "of the piece") \
@@ -107,7 +111,8 @@ note_gaps(struct reading *reading, struct history *history,
 	}
 	history_reader_free(reader);
 	reading->lacks_s = lacks_ns / NS_PER_S;
-	reading->request->note = note;
+	/* Who asks for tapes was told before. */
+	reading->request->note = reading->asked.taped ? NULL : note;
 }
 
 /* What people get of a record; undefined where that is not asked for. */
@@ -128,6 +133,9 @@ told(struct reading *reading, const struct history_record *record)
 	if (record->kind == HISTORY_MINUTE)
 		return ROW_WRITE(arena, past, .minute = body);
 	row_past_read(body, &past);
+	if (reading->asked.taped && !value_defined(past.tape) &&
+	    reading->request->asked.cursor.len == 0)
+		reading->lacks_s += NO_TAPE_S;
 	return reading->asked.whole ? body : past.decision;
 }
 
@@ -152,7 +160,7 @@ list_read(void *data)
 		return;
 	if (request->asked.cursor.len == 0)
 		note_gaps(reading, history, &query);
-	if (reading->asked.lacks)
+	if (reading->asked.lacks && !reading->asked.taped)
 		return;
 	reader = history_read(history, &query);
 	while (reading->e == OK && rows.n < limit && bytes < PAGE_BYTES &&

@@ -1,6 +1,7 @@
 /* A tick's worker: reads one view of the state, and decides each object of it by the
  * windows of now. */
 #include "base/limit.h"
+#include "controller/past.h"
 #include "controller/rollout.h"
 #include "controller/seen.h"
 #include "controller/share.h"
@@ -14,6 +15,7 @@ struct region {
 	struct pipeline_policy *policy; /* the same, and ours */
 	char external[SHA256_HEX_SIZE]; /* digest of the documents it sees */
 	struct rollout rollout; /* the version that is on its way there */
+	struct past *past; /* keeps what its decisions name; or NULL */
 	uint64_t job; /* number of the one that looked at it last */
 	int64_t spent_ns; /* by the job in hand, on its objects */
 	bool quiet; /* it does not decide: the log need not know */
@@ -80,6 +82,8 @@ region_renew(struct region *region, struct state_view *view)
 		region->external[0] = '?'; /* again at the next tick */
 	} else if (active.activation != 0) {
 		region_load(region, view, &active, external);
+		if (region->past != NULL && digest[0] != '\0')
+			past_offer(region->past, digest, external);
 	}
 	region->active = (struct pipeline_active){ .policy = region->policy,
 		.version = active.version, .activation = active.activation,
@@ -98,6 +102,7 @@ region_of(const struct job *job, struct state_view *view, struct str name)
 	if (region == NULL) {
 		region = mem_zalloc(sizeof(*region));
 		region->name = mem_memdup0(name.p, name.len);
+		region->past = ticker->c->past;
 		IGNORED(map_put(&ticker->regions, str_from(region->name,
 		    name.len), region) != NULL);
 	}

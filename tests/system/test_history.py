@@ -13,7 +13,7 @@ from xml.etree import ElementTree
 import pytest
 import wire
 from conftest import running
-from fleet import OK, SOURCE, few, http_get, make_bundle, until
+from fleet import OK, SOURCE, few, http_get, make_bundle, until, write
 
 WEB, PAY = "eu/shop/deployment/web", "eu/shop/circuit/pay"
 # Another number every other second, whatever is measured.
@@ -31,7 +31,7 @@ def count(controller):
     """How many decisions were made again, all of which came to the same."""
     result = controller.ask_json("replay", "--exact")
     assert result["differ"] == result["of_other_versions"] == 0, result
-    assert result["not_known"] == 0, result
+    assert result["not_known"] == 0, result["why_not"]
     return result["decisions"]
 
 
@@ -70,6 +70,35 @@ def test_decisions_are_made_again_though_leaders_were_killed(fleet):
     fleet.wait_equal()
     counts = [count(c) for c in fleet.controllers.values()]
     assert min(counts) > before, counts
+
+
+def test_so_they_are_though_each_member_was_away_for_long(make_fleet, tmp_path):
+    """It gets a snapshot then, whose decisions have no tapes. A document changes all the
+    time, and is gone before a decision that names it is kept."""
+    fleet = make_fleet(3, "--scaling-interval", "1000", "--snapshot-entries", "128")
+    write(str(tmp_path), "scaling.rego", RESTLESS)
+    fleet.ask_json("bundle", "push", str(tmp_path), "--region", "eu")
+    fleet.ask_json("target", "put", WEB, "-", stdin=SPEC)
+
+    def decisions():
+        fleet.ask_json("data", "put", "time", "-", stdin=str(time.time()))
+        return fleet.leader().ask_json("replay", "--exact")["decisions"]
+    until(decisions, 60, "something is decided")
+    for member in fleet.controllers.values():
+        member.kill()
+        before = decisions()
+        until(lambda before=before: decisions() > before, 60, "it goes on")
+        with wire.Admin(fleet.leader().socket) as session:
+            for i in range(200):
+                session.write("target put", key=WEB.replace("eu", "us", 1),
+                              spec={"min": 1, "max": 1 + i})
+        member.start()
+        until(lambda member=member: "replaced by a snapshot" in member.text(), 30,
+              "it is back")
+    fleet.wait_equal()
+    for member in fleet.controllers.values():
+        assert member.ask_json("replay", "--exact", "--stale")["not_known"] > 0
+        assert count(member) > before
 
 
 def test_the_history_of_a_target(fleet):
