@@ -111,6 +111,14 @@ EXTRA_DIST += tests/bench/loop.json tests/bench/scenarios/circuits.yaml \
 tests_bench_bench_loop_SOURCES = tests/bench/bench_loop.c
 tests_bench_bench_loop_LDADD = $(LOOP_LIBS)
 
+# Clocks that run fast, for day.py. Without DEV_CFLAGS, as tests/chaos/disk.la is.
+check_LTLIBRARIES += tests/bench/haste.la
+EXTRA_DIST += tests/bench/day.py
+tests_bench_haste_la_SOURCES = tests/bench/haste.c
+tests_bench_haste_la_CFLAGS = -std=c11 -Wall -Wextra
+tests_bench_haste_la_LIBTOOLFLAGS =
+tests_bench_haste_la_LDFLAGS = -module -avoid-version -shared -rpath /nowhere
+
 check_PROGRAMS += tests/bench/fill_past
 EXTRA_DIST += tests/bench/past.py
 tests_bench_fill_past_SOURCES = tests/bench/fill_past.c

@@ -509,7 +509,7 @@ class Fleet:
                 getattr(c.proxies[other.id], how)()
                 getattr(other.proxies[c.id], how)()
 
-    def agent(self, ident, region, *options, cuts=False, hook=None):
+    def agent(self, ident, region, *options, cuts=False, hook=None, env=None):
         """Makes and starts an agent; with `cuts` through proxies of its own,
         one for each of a controller's three places, by controller. `hook`: a
         program and its arguments, other than the pool's own; () for none."""
@@ -525,7 +525,7 @@ class Fleet:
             options = (*options, "--pki",
                        self.issue(f"agent/{region}/{ident}", self.valid))
         agent = Agent(self.home, ident, region, places, options, hook)
-        agent.proxies = proxies
+        agent.proxies, agent.env = proxies, env or {}
         self.agents[ident] = agent
         return agent.start()
 

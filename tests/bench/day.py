@@ -1,0 +1,290 @@
+#!/usr/bin/env python3
+"""Three controllers and two agents live through a day, and then each controller's decisions
+are made again. Prints `NAME VALUE` lines:
+
+    day.py [HOURS [SPEED]]
+
+With the programs of $builddir. They are the real ones, but their clocks are not: haste.c
+lets these run SPEED (72) times as fast, so that the day takes twenty minutes. The machine
+is as much slower for them, which the time-outs of Raft and of the agents allow for.
+
+The day begins at 18:00 UTC. Load follows the hour, services fail, operators do what PLAN
+says, and about twice an hour the leader is killed and stays away for some minutes."""
+import concurrent.futures
+import glob
+import http.client
+import json
+import math
+import os
+import random
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)),
+                                "..", "system"))
+
+from fleet import OK, Fleet, make_bundle, program, run_regent, until  # noqa: E402
+
+HOUR, DAY, BEGIN = 3600, 86400, 18 * 3600
+REPORT_S = 2  # from one word of the applications to the next
+QUIET_S = 900
+KILL_S, AWAY_S = (900, 2700), (5, 600)  # from one kill to the next, and how long it lasts
+# The log is so short that who was away often gets a snapshot.
+CONTROLLER = ("--election-timeout", "20000", "--snapshot-entries", "128")
+AGENT = ("--silence", "30000")
+AGENTS = ("node-1", "node-2")
+# Calls a second at their most, and the hour of that.
+TARGETS = {"checkout": (900, 19), "search": (1500, 21), "catalog": (600, 13),
+           "mailer": (400, 2), "login": (500, 8), "reports": (300, 4)}
+# From which hour, for how many minutes, which share of the calls fails.
+CIRCUITS = {"payments": ((3.2, 20, 0.3), (12.9, 15, 0.9), (19.5, 5, 0.6)),
+            "stock": ((23.9, 12, 0.8), (9.5, 10, 0.2), (15, 30, 0.7))}
+SCALING = """package scaling
+
+hour := time.clock(time.now_ns())[0]
+
+night if hour >= 23
+
+night if hour < 5
+
+default thrift := 1
+
+thrift := data.night_thrift if night
+
+each := data.external.capacity.calls * thrift
+
+desired_replicas := ceil(input.metrics.request_rate / each)
+
+reasons contains sprintf("%v calls a second, %v for each replica", [round(input.metrics.request_rate), each])
+"""
+RELEASE = {"replay_s": 0, "shadow_s": 13 * HOUR, "canary_s": HOUR, "canary_percent": 34,
+           "least_percent": 10, "halved_percent": 100, "opened_percent": 100}
+
+
+def target(name):
+    return f"eu/shop/deployment/{name}"
+
+
+def circuit(name):
+    return f"eu/shop/circuit/{name}"
+
+
+# At which hour since the beginning operators do what: a method of Day, and its arguments.
+PLAN = [
+    (0.7, "push", "twice as much at night", {"night_thrift": 0.5, "thresholds": {
+        "circuit_error_rate": 0.05}}),
+    (1.6, "order", "bundle", "rollback", "--region", "eu"),
+    (2.0, "order", "target", "set", target("search"), "20", "--for", "40m"),
+    (2.5, "push", "versions go out in steps", {"regent": {"release": RELEASE}}),
+    (3.0, "push", "cheaper nights, patient circuits", {
+        "regent": {"release": RELEASE}, "night_thrift": 1.6,
+        "thresholds": {"circuit_error_rate": 0.5}}),
+    (4.0, "capacity", 45),
+    (5.9, "order", "target", "pause", target("login"), "--for", "20m"),
+    (15.0, "order", "circuit", "force", circuit("stock"), "open", "--for", "10m"),
+    (18.5, "capacity", 60),
+    (20.0, "order", "target", "pause", target("catalog")),
+    (21.0, "order", "target", "resume", target("catalog")),
+    (22.0, "order", "bundle", "rollback", "--region", "eu"),
+]
+
+
+class Clock:
+    """The one that haste.c gives to the processes."""
+
+    def __init__(self, speed, wall):
+        self.speed, self.since, self.wall = speed, time.monotonic(), wall
+
+    def now(self):
+        return self.wall + (time.monotonic() - self.since) * self.speed
+
+    def sleep(self, seconds):
+        time.sleep(max(0, seconds) / self.speed)
+
+    def env(self):
+        return {"LD_PRELOAD": program("tests/bench/.libs/haste.so"),
+                "HASTE": f"{self.speed} {self.since * 1e9:.0f} {self.wall * 1e9:.0f}"}
+
+
+class Applications:
+    """What runs beside one agent: it calls, and has the replicas that it is told to."""
+
+    def __init__(self, agent):
+        self.agent, self.random = agent, random.Random(agent.id)
+        self.link = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=10)
+
+    def ask(self, path, body=None):
+        try:
+            self.link.request("POST" if body else "GET", path,
+                              body and json.dumps(body).encode())
+            return json.loads(self.link.getresponse().read() or "{}")
+        except (OSError, http.client.HTTPException):
+            self.link.close()
+            return {}
+
+    def served(self, now, seconds):
+        for name, (most, peak) in TARGETS.items():
+            daily = 0.6 + 0.4 * math.cos((now / HOUR - peak) * math.tau / 24)
+            waves = 1 + 0.2 * math.sin(now * math.tau / (900 + most))
+            yield {"target": name, "ok": True, "duration_ms": self.random.uniform(20, 200),
+                   "count": math.ceil(most * daily * waves * seconds / len(AGENTS))}
+
+    def called(self, now):
+        for name, troubles in CIRCUITS.items():
+            failing = sum(share for hour, minutes, share in troubles
+                          if (now - hour * HOUR) % DAY < minutes * 60)
+            answer = self.ask(f"/v1/circuits/{name}")
+            if not answer.get("allow"):
+                continue
+            n = 20 if answer["state"] == "closed" or "share" in answer else 1
+            failed = sum(self.random.random() < failing for _ in range(n))
+            for ok, count in (True, n - failed), (False, failed):
+                if count:
+                    yield {"circuit": name, "ok": ok, "count": count, "duration_ms": 30,
+                           "generation": answer["generation"]}
+
+    def report(self, now, seconds):
+        self.ask("/v1/outcomes",
+                 {"outcomes": [*self.served(now, seconds), *self.called(now)]})
+
+    def observe(self):
+        for path in glob.glob(f"{self.agent.told}/eu/shop/deployment/*.json"):
+            with open(path, encoding="utf-8") as file:
+                self.ask("/v1/signals", {"target": os.path.basename(path)[:-len(".json")],
+                                         "replicas": json.load(file)["desired"]})
+
+
+class Day:
+    def __init__(self, fleet, clock):
+        self.fleet, self.clock, self.begun = fleet, clock, clock.now()
+        self.kills, self.over = 0, False
+
+    def regent(self, controller, *words, stdin=None):
+        """`regent` knows the time of the others, but is in no haste."""
+        return run_regent(*words, "--socket", controller.socket, "--timeout", "60s",
+                          stdin=stdin, seconds=600, env=Clock(1, self.clock.now()).env())
+
+    def order(self, *words, stdin=None):
+        """What a leader's death comes between is said again."""
+        def obeyed():
+            self.said = self.regent(self.fleet.any(), *words, stdin=stdin)
+            return self.said.code == OK
+        until(obeyed, 60, lambda: f"{words}: {self.said}")
+
+    def push(self, note, data):
+        folder = make_bundle(tempfile.mkdtemp(dir=self.fleet.home),
+                             {"scaling/scaling.rego": SCALING}, data)
+        for test in glob.glob(f"{folder}/*/*_test.rego"):
+            os.remove(test)
+        self.order("bundle", "push", folder, "--region", "eu", "--note", note, "--yes")
+
+    def capacity(self, calls):
+        self.order("data", "put", "capacity", "-", "--region", "eu",
+                   stdin=json.dumps({"calls": calls}))
+
+    def begin(self):
+        for controller in self.fleet.controllers.values():
+            controller.env = self.clock.env()
+        self.fleet.start()
+        self.capacity(50)
+        self.push("replicas by calls", {})
+        self.order("apply", "-f", "-", stdin=json.dumps({
+            "targets": {target(name): {"min": 2, "max": 40, "actuator": {"agent": AGENTS[0]}}
+                        for name in TARGETS},
+            "circuits": {circuit(name): {"service": name} for name in CIRCUITS}}))
+        for name in AGENTS:
+            self.fleet.agent(name, "eu", *AGENT, "--scale-directory",
+                             os.path.join(self.fleet.home, name + ".told"),
+                             hook=(), env=self.clock.env())
+
+    def wait(self, when):
+        """False where the day is over before."""
+        while not self.over and self.clock.now() < when:
+            self.clock.sleep(min(when - self.clock.now(), 60))
+        return not self.over
+
+    def operate(self):
+        for hour, what, *args in PLAN:
+            if self.wait(self.begun + hour * HOUR):
+                getattr(self, what)(*args)
+
+    def kill_leaders(self):
+        draw = random.Random(0)
+        while self.wait(self.clock.now() + draw.uniform(*KILL_S)):
+            leader = self.fleet.leader()
+            leader.kill()
+            self.kills += 1
+            self.wait(self.clock.now() + draw.uniform(*AWAY_S))
+            leader.start()
+
+    def serve(self, end):
+        every = [Applications(agent) for agent in self.fleet.agents.values()]
+        last = self.clock.now()
+        while last < end:
+            self.clock.sleep(last + REPORT_S - self.clock.now())
+            now = self.clock.now()
+            for applications in every:
+                applications.report(now, min(now - last, 5 * REPORT_S))
+            if now // 15 != last // 15:
+                every[0].observe()
+            last = now
+
+    def live(self, hours):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            others = [pool.submit(self.operate), pool.submit(self.kill_leaders)]
+            try:
+                self.serve(self.begun + hours * HOUR)
+            finally:
+                self.over = True
+        for other in others:
+            other.result()
+        for process in self.fleet.processes():
+            assert process.runs(), f"{process.name} {process.state()}"
+
+    def figures(self):
+        """Of the member that is worst in each. Without agents soon nothing more is decided,
+        and all are to have the same. They are asked once they run at the usual speed: for
+        the fast clock, reading a day takes longer than members wait for each other."""
+        found = []
+        for agent in self.fleet.agents.values():
+            agent.kill()
+        self.clock.sleep(QUIET_S)
+        for controller in self.fleet.controllers.values():
+            controller.kill()
+        self.clock = Clock(1, self.clock.now())
+        for controller in self.fleet.controllers.values():
+            controller.env = self.clock.env()
+            controller.words[controller.words.index(CONTROLLER[0]) + 1] = "1000"
+        self.fleet.start().wait_equal()
+        for controller in self.fleet.controllers.values():
+            made = self.regent(controller, "replay", "--exact", "--since", "7d", "--json")
+            told = self.regent(controller, "history", "target", target("search"),
+                               "--since", "7d", "-o", "json")
+            print(controller.name, made, file=sys.stderr)
+            made, times = made.json(), [row["time"] / 1e9 for row in told.lines()]
+            equal = made["decisions"] - made["differ"] - made["not_known"] - \
+                made["of_other_versions"]
+            found.append({"decisions": made["decisions"], "equal": equal,
+                          "equal_percent": 100 * equal / made["decisions"],
+                          "hours": (max(times) - min(times)) / HOUR, "kills": self.kills,
+                          "snapshots": controller.text().count("replaced by a snapshot")})
+        worst = {name: min(row[name] for row in found) for name in found[0]}
+        return {**worst,
+                "missing": max(row["decisions"] for row in found) - worst["decisions"]}
+
+
+def main(hours=24.5, speed=72):
+    fleet = Fleet(3, *CONTROLLER)
+    try:
+        day = Day(fleet, Clock(int(speed), (time.time() // DAY - 1) * DAY + BEGIN))
+        day.begin()
+        day.live(hours)
+        for name, value in day.figures().items():
+            print(f"{name} {value:g}")
+    finally:
+        fleet.end()
+
+
+if __name__ == "__main__":
+    main(*map(float, sys.argv[1:]))
