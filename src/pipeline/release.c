@@ -142,8 +142,9 @@ pipeline_compare_end(struct row_compared *sums, int64_t period_ns)
 
 	sums->seconds += (uint64_t)(period_ns / NS_PER_S);
 	sums->ticks++;
-	for (size_t i = 0;
-	     sums->ticks >= RELEASE_TICKS_MAX && i < ARRAY_LEN(counts); i++)
+	if (sums->ticks < RELEASE_TICKS_MAX)
+		return;
+	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
 		*counts[i] /= 2;
 }
 

@@ -96,7 +96,9 @@ limits_are_right_without_a_word(void **state)
 	assert_null(judged(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN - 1));
 	assert_string_equal(judged(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN),
 	    "it asks for 50 replicas, and the version that decides for 100");
-	assert_non_null(judged(&w, WANTS(10), WANTS(5), 1000));
+	/* Older ticks count for less, in all sums alike. */
+	assert_string_equal(judged(&w, WANTS(10), WANTS(5), 1000),
+	    "it asks for 50 replicas, and the version that decides for 100");
 	assert_non_null(judged(&w, WANTS(10), WANTS(21), 100));
 	assert_non_null(judged(&w, WANTS(10), fails, 100));
 	assert_null(judged(&w, fails, fails, 100));
