@@ -23,7 +23,7 @@ enum arena_hints {
 	ARENA_HINTS_EVAL, /* of who evaluates policies */
 	ARENA_HINTS, /* how many there are */
 };
-enum { ARENA_HINT_BYTES = 1056 }; /* for each */
+enum { ARENA_HINT_BYTES = 1056, ARENA_JSON_HINT_BYTES = 38 << 10 };
 
 /* It stands here for what takes less time than a call. Besides this header and arena.c,
  * only compiled policies look at its members, the first four. */
@@ -58,7 +58,8 @@ char *arena_strndup(struct arena *arena, const char *s, size_t len);
 char *arena_strdup(struct arena *arena, const char *s);
 char *arena_printf(struct arena *arena, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
-/* ARENA_HINT_BYTES, zeroed at first; they outlive resets. */
+/* ARENA_HINT_BYTES, zeroed at first; they outlive resets. Those of JSON go on to
+ * ARENA_JSON_HINT_BYTES, which are not initialised. */
 uint8_t *arena_hints_first(struct arena *arena, enum arena_hints whose);
 static inline uint8_t *
 arena_hints(struct arena *arena, enum arena_hints whose)

@@ -25,9 +25,11 @@ _Static_assert(DEPTH_EXACT + (DEPTH_LARGEST - DEPTH_EXACT) * DEPTH_STEP ==
 
 enum {
 	BULK_FRACTION = 8, /* bits; and one more that is not stored */
-	BULK_BITS = 13,
+	BULK_BITS = EXTENT_BULK_BITS,
 	BULK_LARGEST = (1 << BULK_BITS) - 1,
 };
+_Static_assert(EXTENT_SMALL_BULK == 2 << BULK_FRACTION,
+    "a small bulk is written as it is");
 
 _Static_assert(VALUE_FLAT == 1 << BULK_BITS && VALUE_FLAT_MAX < 1 << BULK_FRACTION,
     "value_flat() writes a depth of one, and the bulk as it is");
@@ -123,7 +125,7 @@ extent_add_collection(struct extent *extent, struct value v)
 }
 
 struct value
-extent_close(struct value v, struct extent extent)
+extent_close_large(struct value v, struct extent extent)
 {
 	return with_extent(v, depth_write(extent.depth + 1),
 	    bulk_write(extent.bulk + 1));

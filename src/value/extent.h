@@ -4,7 +4,13 @@
 
 #include "value/value.h"
 
-enum { EXTENT_UNIT = 16 }; /* bytes: a value's own */
+enum {
+	EXTENT_UNIT = 16, /* bytes: a value's own */
+	EXTENT_BULK_BITS = 13, /* of `extent`; the depth stands above them */
+	/* Most collections are so small and flat that `extent` has both as they are. */
+	EXTENT_SMALL_BULK = 512,
+	EXTENT_SMALL_DEPTH = 8,
+};
 
 struct extent {
 	unsigned depth;
@@ -13,6 +19,8 @@ struct extent {
 
 /* One that is a collection. */
 void extent_add_collection(struct extent *extent, struct value v);
+/* extent_close() of any collection. */
+struct value extent_close_large(struct value v, struct extent extent);
 
 static inline void
 extent_add(struct extent *extent, struct value v)
@@ -24,5 +32,24 @@ extent_add(struct extent *extent, struct value v)
 		extent_add_collection(extent, v);
 }
 
+/* value_bulk() of a collection. */
+static inline uint64_t
+extent_bulk(struct value v)
+{
+	unsigned bulk = v.extent & ((1u << EXTENT_BULK_BITS) - 1);
+
+	return bulk < EXTENT_SMALL_BULK ? bulk : value_bulk(v);
+}
+
 /* The collection `v` of such parts. */
-struct value extent_close(struct value v, struct extent extent);
+static inline struct value
+extent_close(struct value v, struct extent extent)
+{
+	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH ||
+	    extent.bulk + 1 >= EXTENT_SMALL_BULK)
+		return extent_close_large(v, extent);
+	v.flags = 0;
+	v.extent = (uint16_t)((extent.depth + 1) << EXTENT_BULK_BITS |
+	    (extent.bulk + 1));
+	return v;
+}

@@ -4,7 +4,9 @@
  * copy: a string with escapes is unescaped in place, since an escape is never
  * shorter than what it stands for. The exception are bytes that are no UTF-8,
  * which grow into U+FFFD: such a string gets its own memory. Elements wait on one
- * stack until their container closes.
+ * stack until their container closes, above a note of the one around it: so there is
+ * one loop and no recursion. Keys are expected to come as they did before, and are then
+ * neither searched nor sorted: see json_shape.h.
  *
  * Each function that reads takes the place where it begins and returns the one where
  * it ends, or NULL after fail(). */
@@ -13,9 +15,8 @@
 
 #include "base/ascii.h"
 #include "value/extent.h"
-#include "value/json_scan.h"
+#include "value/json_shape.h"
 #include "value/number.h"
-#include "value/stack.h"
 
 const struct json_limits json_limits_default = {
 	.bytes = (size_t)256 << 20,
@@ -23,34 +24,57 @@ const struct json_limits json_limits_default = {
 };
 
 enum {
-	STACK_FIRST = 64, /* elements that most texts do not exceed */
+	STACK_FIRST = 128, /* elements that most texts do not exceed */
 	DEEP = 100, /* levels from which on extents are looked after */
-	ORDER_KEYS = 32, /* of an object whose order is remembered */
 	INT64_DIGITS = 19,
+	BYTE_ROOM = 64, /* more than any byte of a text takes of the arena */
 	KEY_BYTES = 8, /* can be read of each key, whatever its length */
 };
-_Static_assert((ORDER_KEYS + 1) * ORDER_KEYS <= ARENA_HINT_BYTES,
-    "orders of keys are hints of the arena");
+
+/* A collection that is open. It stands on the stack where its value will, and its
+ * elements follow. */
+struct level {
+	/* Of the one around it, as in struct place; `outer` is how far below that is. */
+	struct shape_step *step;
+	uint64_t bulk;
+	size_t outer;
+	uint32_t begin; /* in the text */
+	uint32_t depth; /* of the deepest of its elements */
+};
+enum { LEVEL_VALUES = sizeof(struct level) / sizeof(struct value) };
+_Static_assert(sizeof(struct level) % sizeof(struct value) == 0,
+    "a level takes the room of some values");
 
 struct reader {
 	struct arena *arena;
 	struct str text; /* as given: unescaping changes the copy */
 	char *begin, *end; /* the copy; JSON_PAD zeros stand at `end` */
 	unsigned depth, depth_max;
-	unsigned deepest; /* of what the collection being read has */
 	bool any_number;
-	struct value_stack stack;
-	uint8_t *orders; /* of keys: ORDER_KEYS for each size of an object */
+	bool roomy; /* the arena's budget is enough for any text so long */
+	/* The stack. Below `limit` there is room for a key and a level. */
+	struct value *bottom, *limit;
+	struct value *heap; /* NULL, or the bottom since the stack has grown */
+	struct level *level; /* the innermost */
+	struct shapes *shapes;
+	struct shape_step *step; /* of the key that read_new_key() has read */
+	/* Stands for keys that have no step, and leads nowhere. */
+	struct shape_step loose;
 	enum err error;
 	struct diag *diag;
 };
 
-/* Of scalars there are far more: to save what a call costs, this one is not to be a
- * part of its callers. */
-static char *read_collection(struct reader *r, char *p, size_t at)
-    __attribute__((noinline));
+/* What changes with each value. It is apart to stay in registers: only functions that
+ * are inlined get its address. */
+struct place {
+	/* Of the stack. Values are read right to there, since a copy of what was just
+	 * written would have to wait for it. */
+	struct value *top;
+	struct shape_step *step; /* of the last key; NULL in an array */
+	uint64_t bulk; /* of the elements so far, less one for each */
+};
 
-static char *
+static __attribute__((cold)) char *
 fail(struct reader *r, const char *p, enum err e, const char *what)
 {
 	unsigned row = 1, col = 1;
@@ -67,7 +91,7 @@ fail(struct reader *r, const char *p, enum err e, const char *what)
 	return NULL;
 }
 
-static char *
+static __attribute__((cold, noinline)) char *
 fail_depth(struct reader *r, const char *p)
 {
 	char what[64];
@@ -81,6 +105,22 @@ static char *
 fail_memory(struct reader *r, const char *p)
 {
 	return fail(r, p, ERR_LIMIT, "the value needs too much memory");
+}
+
+static __attribute__((noinline)) char *
+skip_much_space(char *p)
+{
+	return json_space_end(p);
+}
+
+/* Mostly there is none, or one. */
+static inline char *
+skip_space(char *p)
+{
+	if (LIKELY((unsigned char)*p > ' '))
+		return p;
+	return *p == ' ' && (unsigned char)p[1] > ' ' ? p + 1 :
+							skip_much_space(p);
 }
 
 /* -- strings -------------------------------------------------------------- */
@@ -170,9 +210,9 @@ unescape(struct reader *r, char *p, char **out)
 	return p;
 }
 
-/* A string that has more than plain text, from `begin` on. */
+/* Any string, from `begin` behind its quote on. */
 static char *
-read_string_slow(struct reader *r, char *begin, struct value *ret)
+read_string(struct reader *r, char *begin, struct value *ret)
 {
 	char *p = json_text_end(begin), *text = begin, *out;
 	bool escapes = false;
@@ -202,18 +242,6 @@ read_string_slow(struct reader *r, char *begin, struct value *ret)
 		return NULL;
 	*ret = value_string(str_from(text, (size_t)(out - text)));
 	return p + 1;
-}
-
-/* At its first quote. */
-static inline char *
-read_string(struct reader *r, char *p, struct value *ret)
-{
-	char *end = json_text_end(p + 1);
-
-	if (*end != '"')
-		return read_string_slow(r, p + 1, ret);
-	*ret = value_string(str_from(p + 1, (size_t)(end - p - 1)));
-	return end + 1;
 }
 
 /* -- other scalars -------------------------------------------------------- */
@@ -284,63 +312,182 @@ read_word(struct reader *r, char *p, const char *word, struct value v,
 	return p + len;
 }
 
-/* -- collections ---------------------------------------------------------- */
-
-/* Room for more elements on the stack. Their values are written where they stand,
- * since a copy of what was just written would have to wait for it. */
-static inline size_t
-push(struct reader *r, size_t n)
+static __attribute__((noinline)) char *
+read_scalar(struct reader *r, char *p, struct value *ret)
 {
-	if (r->stack.cap - r->stack.n < n)
-		r->stack.items = vec_grow(r->stack.items, &r->stack.cap,
-		    sizeof(*r->stack.items));
-	r->stack.n += n;
-	return r->stack.n - n;
-}
-
-static char *
-read_other(struct reader *r, char *p, size_t at)
-{
-	struct value *ret = &r->stack.items[at];
-
 	switch (*p) {
-	case '{':
-	case '[':
-		return read_collection(r, p, at);
+	case '"':
+		return read_string(r, p + 1, ret);
 	case 't':
 		return read_word(r, p, "true", value_bool(true), ret);
 	case 'f':
 		return read_word(r, p, "false", value_bool(false), ret);
 	case 'n':
 		return read_word(r, p, "null", VALUE_NIL, ret);
-	case '-':
-		return read_number(r, p, ret);
 	default:
+		if (*p == '-' || ascii_is_digit(*p))
+			return read_number(r, p, ret);
 		return fail(r, p, ERR_SYNTAX,
 		    p == r->end ? "unexpected end of JSON text" :
 				  "expected a JSON value");
 	}
 }
 
-/* To the element `at` of the stack. */
-static inline __attribute__((always_inline)) char *
-read_value(struct reader *r, char *p, size_t at)
+/* A string of plain text, or a short number without a sign and an exponent, which most
+ * values are; NULL for others. */
+static ALWAYS_INLINE char *
+read_plain(char *p, struct place *at)
 {
-	struct value *ret = &r->stack.items[at];
-	unsigned whole, places;
-	uint64_t u;
+	uint64_t u = (uint64_t)(unsigned char)*p - '0';
+	char *end = p + 1, *fraction;
+
+	if (*p == '"') {
+		end = json_text_end(end);
+		if (!LIKELY(*end == '"'))
+			return NULL;
+		u = (uint32_t)(end - p - 1);
+		*at->top = value_string(str_from(p + 1, u));
+		at->bulk += u / EXTENT_UNIT;
+		return end + 1;
+	}
+	if (u > 9)
+		return NULL;
+	if (u != 0)
+		end = json_digits_end(end, &u);
+	else if (ascii_is_digit(*end))
+		return NULL;
+	if (*end == '.') {
+		fraction = end + 1;
+		end = json_digits_end(fraction, &u);
+		if (!LIKELY(end != fraction && end - p <= DIGITS_KEPT + 1))
+			return NULL;
+		*at->top = number_counted((int64_t)u, (unsigned)(end - fraction));
+	} else {
+		if (!LIKELY(end - p <= INT64_DIGITS && u <= INT64_MAX))
+			return NULL;
+		*at->top = value_int((int64_t)u);
+	}
+	return LIKELY((*end | 0x20) != 'e') ? end : NULL;
+}
+
+/* -- the stack ------------------------------------------------------------ */
+
+static inline struct level *
+level_around(struct level *level)
+{
+	return (struct level *)(void *)((char *)level - level->outer);
+}
+
+static inline struct value *
+level_items(struct level *level)
+{
+	return (struct value *)(void *)(level + 1);
+}
+
+/* Returns where the top is then. */
+static __attribute__((noinline)) struct value *
+grow(struct reader *r, struct value *top)
+{
+	size_t n = (size_t)(top - r->bottom);
+	size_t level = (size_t)(level_items(r->level) - r->bottom);
+	struct value *items = mem_realloc(r->heap, 2 * n * sizeof(*items));
+
+	if (r->heap == NULL)
+		memcpy(items, r->bottom, n * sizeof(*items));
+	r->heap = r->bottom = items;
+	r->limit = items + 2 * n - LEVEL_VALUES;
+	r->level = (struct level *)(void *)(items + level) - 1;
+	return items + n;
+}
+
+static ALWAYS_INLINE void
+make_room(struct reader *r, struct place *at)
+{
+	if (!LIKELY(at->top < r->limit))
+		at->top = grow(r, at->top);
+}
+
+/* -- keys ----------------------------------------------------------------- */
+
+/* The step for a key of `key_len` bytes that stands from `p` to `end`. */
+static struct shape_step *
+learn_key(struct reader *r, const char *p, const char *end, size_t key_len,
+    struct shape_step **link)
+{
+	size_t len = (size_t)(end - p);
+	struct shape_step *step;
+
+	if (link == &r->loose.next || len > SHAPE_TEXT)
+		return &r->loose;
+	step = shapes_add(r->shapes);
+	if (step != NULL) {
+		*step = (struct shape_step){ .other = *link,
+			.bits = UINT32_MAX >> (SHAPE_TEXT - len),
+			.len = (uint8_t)len,
+			.key_len = (uint8_t)key_len };
+		memcpy(step->text, p, SHAPE_TEXT);
+		return *link = step;
+	}
+	if (!shapes_expire(r->shapes))
+		return &r->loose;
+	/* The steps of the objects around this one are gone, too. */
+	for (struct level *l = r->level; l->outer != 0; l = level_around(l))
+		if (l->step != NULL)
+			l->step = &r->loose;
+	return &r->loose;
+}
+
+/* A key that is not the one expected at `link`, with its colon. */
+static __attribute__((noinline)) char *
+read_new_key(struct reader *r, char *p, struct shape_step **link,
+    struct value *ret)
+{
+	bool plain;
 	char *end;
 
-	p = json_space_end(p);
-	if (*p == '"')
-		return read_string(r, p, ret);
-	if (!ascii_is_digit(*p))
-		return read_other(r, p, at);
-	end = json_short_number(p, &u, &whole, &places);
-	if (end == NULL || (*p == '0' && whole > 1) || (*end | 0x20) == 'e')
-		return read_number(r, p, ret);
-	*ret = number_counted((int64_t)u, places);
+	p = skip_space(p);
+	r->step = shape_step_find(link, p);
+	if (r->step != NULL) {
+		*ret = value_string(str_from(p + 1, r->step->key_len));
+		return p + r->step->len;
+	}
+	if (*p != '"')
+		return fail(r, p, ERR_SYNTAX, "expected a string as key");
+	end = json_text_end(p + 1);
+	plain = *end == '"';
+	if (plain)
+		*ret = value_string(str_from(p + 1, (size_t)(end++ - p - 1)));
+	else if ((end = read_string(r, p + 1, ret)) == NULL)
+		return NULL;
+	end = skip_space(end);
+	if (*end != ':')
+		return fail(r, end, ERR_SYNTAX, "expected : after a key");
+	end += end[1] == ' ' ? 2 : 1;
+	r->step = plain ? learn_key(r, p, end, ret->len, link) : &r->loose;
 	return end;
+}
+
+/* Pushes a key. */
+static ALWAYS_INLINE char *
+read_key(struct reader *r, char *p, struct shape_step **link, struct place *at)
+{
+	struct shape_step *step = *link;
+
+	if (LIKELY(step != NULL && shape_step_is_at(step, p))) {
+		size_t len = step->key_len;
+		char *end = p + step->len;
+
+		at->step = step;
+		at->bulk += len / EXTENT_UNIT;
+		*at->top++ = value_string(str_from(p + 1, len));
+		return end;
+	}
+	p = read_new_key(r, p, link, at->top);
+	if (p == NULL)
+		return NULL;
+	at->step = r->step;
+	at->bulk += at->top++->len / EXTENT_UNIT;
+	return p;
 }
 
 /* The first bytes of a key as a number: most keys differ in them. */
@@ -356,182 +503,192 @@ key_begin(struct value key)
 	return key.len >= KEY_BYTES ? u : u & ~(UINT64_MAX >> 8 * key.len);
 }
 
+/* Makes `order` that of the keys; false where one stands there twice. */
 static bool
-key_before(struct value a, struct value b)
+sort_keys(const struct value_pair *pairs, size_t n, uint8_t order[SHAPE_KEYS])
 {
-	uint64_t x = key_begin(a), y = key_begin(b);
+	uint64_t begins[SHAPE_KEYS];
 
-	return x != y ? x < y : value_cmp(a, b) < 0;
-}
-
-/* Makes `order` that of the keys. */
-static void
-sort_keys(const struct value_pair *pairs, size_t n, uint8_t *order)
-{
 	for (size_t i = 0; i < n; i++) {
+		uint64_t begin = key_begin(pairs[i].key);
 		size_t at = i;
 
-		for (; at > 0 &&
-		     key_before(pairs[i].key, pairs[order[at - 1]].key);
-		     at--)
+		for (; at > 0 && begins[at - 1] >= begin; at--) {
+			int c = begins[at - 1] > begin ?
+			    1 :
+			    value_cmp(pairs[order[at - 1]].key, pairs[i].key);
+
+			if (c == 0)
+				return false;
+			if (c < 0)
+				break;
 			order[at] = order[at - 1];
-		order[at] = (uint8_t)i;
-	}
-}
-
-/* Copies pairs in that order; false where it is not that of their keys, or one of
- * them stands there twice. */
-static inline bool
-copy_pairs(const struct value_pair *from, size_t n, const uint8_t *order,
-    struct value_pair *to, struct extent *ret_extent)
-{
-	struct extent extent = { 0 };
-	uint64_t last = 0;
-
-	for (size_t i = 0; i < n; i++) {
-		const struct value_pair *pair = &from[order[i]];
-		uint64_t begin = key_begin(pair->key);
-
-		if (begin <= last && i > 0 &&
-		    (begin < last || value_cmp(to[i - 1].key, pair->key) >= 0))
-			return false;
-		last = begin;
-		to[i] = *pair;
-		extent.bulk += 1 + pair->key.len / EXTENT_UNIT;
-		extent_add(&extent, pair->val);
-	}
-	*ret_extent = extent;
-	return true;
-}
-
-/* Makes the object of the pairs that stand on the stack from `base` on. */
-static bool
-take_pairs(struct reader *r, size_t base, struct value *ret)
-{
-	const struct value_pair *from =
-	    (const struct value_pair *)(const void *)&r->stack.items[base];
-	size_t n = (r->stack.n - base) / 2;
-	/* In which order the keys of an object of so many were sorted last: the
-	 * next one mostly has the same keys in the same places, and then only has
-	 * to be looked over. */
-	uint8_t *order = r->orders + MIN(n, (size_t)ORDER_KEYS) * ORDER_KEYS;
-	struct value_pair *pairs;
-	struct extent extent;
-
-	if (!arena_room(r->arena, n * sizeof(*pairs)))
-		return false;
-	pairs = arena_array(r->arena, n, sizeof(*pairs));
-	r->stack.n = base;
-	for (int try = 0; n <= ORDER_KEYS && try < 2; try++) {
-		if (copy_pairs(from, n, order, pairs, &extent)) {
-			*ret = extent_close((struct value){ .tag = VALUE_OBJECT,
-						.len = (uint32_t)n,
-						.pairs = pairs },
-			    extent);
-			return true;
+			begins[at] = begins[at - 1];
 		}
-		sort_keys(from, n, order);
+		order[at] = (uint8_t)i;
+		begins[at] = begin;
 	}
-	memcpy(pairs, from, n * sizeof(*pairs));
-	*ret = value_object_from(pairs, n); /* many keys, or one twice */
 	return true;
 }
 
-/* The key and the colon of a member. */
-static inline char *
-read_key(struct reader *r, char *p, struct value *ret)
+static inline void
+copy_pairs(struct value_pair *to, const struct value_pair *from, size_t n,
+    const uint8_t *order)
 {
-	p = json_space_end(p);
-	if (*p != '"')
-		return fail(r, p, ERR_SYNTAX, "expected a string as key");
-	p = read_string(r, p, ret);
-	if (p == NULL)
-		return NULL;
-	if (*p != ':')
-		p = json_space_end(p);
-	return *p == ':' ? p + 1 :
-			   fail(r, p, ERR_SYNTAX, "expected : after a key");
+	for (size_t i = 0; i < n; i++)
+		to[i] = from[order[i]];
 }
 
-/* The elements of an array, or the members of an object, to the stack: up to behind
- * `close`. */
-static char *
-read_parts(struct reader *r, char *p, char close)
+/* The same where the order is not known; then the step of the last key learns it.
+ * Returns how many are left where keys stand there twice. */
+static __attribute__((noinline)) size_t
+sort_pairs(struct reader *r, struct value_pair *to,
+    const struct value_pair *from, size_t n, struct shape_step *last)
 {
-	bool keys = close == '}';
-	size_t at;
+	uint8_t order[SHAPE_KEYS] = { 0 };
+	struct shape_step *room;
 
-	p = json_space_end(p);
-	if (*p == close)
-		return p + 1;
-	for (;; p++) {
-		at = push(r, keys ? 2 : 1);
-		if (keys)
-			p = read_key(r, p, &r->stack.items[at++]);
-		if (p != NULL)
-			p = read_value(r, p, at);
-		if (p == NULL)
-			return NULL;
-		if (*p == ',')
-			continue;
-		p = json_space_end(p);
-		if (*p == close)
-			return p + 1;
-		if (*p != ',')
-			return fail(r, p, ERR_SYNTAX,
-			    keys ? "expected , or } in an object" :
-				   "expected , or ] in an array");
+	if (n > SHAPE_KEYS || !sort_keys(from, n, order))
+		return value_object_from(memcpy(to, from, n * sizeof(*to)), n)
+		    .len;
+	if (last != &r->loose && (room = shapes_add(r->shapes)) != NULL)
+		last->end = memcpy(room->order, order, sizeof(order));
+	copy_pairs(to, from, n, order);
+	return n;
+}
+
+/* -- collections ---------------------------------------------------------- */
+
+/* At its bracket. */
+static ALWAYS_INLINE char *
+open_level(struct reader *r, char *p, struct place *at)
+{
+	struct level *level = (struct level *)(void *)at->top;
+
+	if (!LIKELY(r->depth < r->depth_max))
+		return fail_depth(r, p);
+	r->depth++;
+	*level = (struct level){ .step = at->step,
+		.bulk = at->bulk,
+		.outer = (size_t)((char *)level - (char *)r->level),
+		.begin = (uint32_t)(p - r->begin) };
+	r->level = level;
+	*at = (struct place){ level_items(level), *p == '{' ? &r->loose : NULL };
+	make_room(r, at);
+	return skip_space(p + 1);
+}
+
+/* The value of the innermost collection, whose `n` values are to stand at `items`. */
+static ALWAYS_INLINE struct value
+take_level(struct reader *r, const struct place *at, void *items, size_t n)
+{
+	const void *from = level_items(r->level);
+	struct extent extent = { r->level->depth, at->bulk + n };
+	struct value v = { .tag = VALUE_OBJECT,
+		.len = (uint32_t)(n / 2),
+		.items = items };
+
+	if (at->step == NULL) {
+		v.tag = VALUE_ARRAY;
+		v.len = (uint32_t)n;
+		memcpy(items, from, n * sizeof(v));
+	} else if (LIKELY(at->step->end != NULL)) {
+		copy_pairs(items, from, n / 2, at->step->end);
+	} else if ((n = sort_pairs(r, items, from, n / 2, at->step)) < v.len) {
+		v = value_object_sorted(items, n);
+		r->level->depth = MIN(extent.depth, value_depth(v) - 1);
+		return v;
 	}
+	return extent_close(v, extent);
 }
 
-static bool
-take_items(struct reader *r, size_t base, struct value *ret)
+/* At what has to be its bracket. Its value is left on top. */
+static ALWAYS_INLINE char *
+close_level(struct reader *r, char *p, struct place *at)
 {
-	size_t n = r->stack.n - base;
-	struct value *items;
-
-	if (!value_stack_take(r->arena, &r->stack, base, &items))
-		return false;
-	*ret = value_array(items, n);
-	return true;
-}
-
-/* Makes the collection that stands on the stack from `base` on, and in the text from
- * `begin` to `p`. Each level rounds the extent up, which comes to far too much for
- * thousands of them; but its depth is seen here, and it has no more parts than bytes.
- * Not inline: what has an address takes room on the stack of C in each level. */
-static __attribute__((noinline)) char *
-take_collection(struct reader *r, const char *begin, char *p, size_t base,
-    size_t at)
-{
-	unsigned deep = r->deepest - r->depth;
+	struct level *level = r->level;
+	size_t n = (size_t)(at->top - level_items(level));
+	unsigned depth;
 	struct value v;
 
-	if (!(*begin == '{' ? take_pairs(r, base, &v) : take_items(r, base, &v)))
+	if (!LIKELY(*p == (at->step != NULL ? '}' : ']')))
+		return fail(r, p, ERR_SYNTAX,
+		    at->step != NULL ? "expected , or } in an object" :
+				       "expected , or ] in an array");
+	p++;
+	if (!LIKELY(r->roomy) && !arena_room(r->arena, n * sizeof(v)))
 		return fail_memory(r, p);
-	r->stack.items[at] = deep <= DEEP ? v :
-	    value_bounded(v, deep, (uint64_t)(p - begin));
-	return p;
-}
-
-/* To the element `at` of the stack. */
-static char *
-read_collection(struct reader *r, char *p, size_t at)
-{
-	const char *begin = p;
-	unsigned outer = r->deepest;
-	size_t base = r->stack.n;
-
-	if (r->depth >= r->depth_max)
-		return fail_depth(r, p);
-	r->deepest = ++r->depth;
-	p = read_parts(r, p + 1, *begin == '{' ? '}' : ']');
+	v = take_level(r, at, arena_alloc(r->arena, n * sizeof(v)), n);
+	/* Each level rounds the bulk up, which comes to far too much for thousands of
+	 * them; but there are no more parts than bytes. */
+	depth = level->depth + 1;
+	if (!LIKELY(depth <= DEEP))
+		v = value_bounded(v, depth,
+		    (uint64_t)(p - r->begin) - level->begin);
+	r->level = level_around(level);
+	r->level->depth = MAX(r->level->depth, depth);
 	r->depth--;
-	if (p != NULL)
-		p = take_collection(r, begin, p, base, at);
-	r->deepest = MAX(r->deepest, outer);
+	*at = (struct place){ (struct value *)(void *)level, level->step,
+		level->bulk + extent_bulk(v) - 1 };
+	*at->top = v;
 	return p;
 }
+
+/* Behind a value on top: closes what ends there, and goes to the next value, or behind
+ * the last bracket. */
+static ALWAYS_INLINE char *
+read_between(struct reader *r, char *p, struct place *at)
+{
+	for (;;) {
+		at->top++;
+		if (LIKELY(*p == ',') || *(p = skip_space(p)) == ',')
+			break;
+		p = close_level(r, p, at);
+		if (p == NULL || r->depth == 0)
+			return p;
+	}
+	make_room(r, at);
+	p = skip_space(p + 1);
+	return at->step == NULL ? p : read_key(r, p, &at->step->next, at);
+}
+
+/* The collection that begins at `p`, to above the bottom of the stack. */
+static char *
+read_collection(struct reader *r, char *p)
+{
+	struct place at = { .top = level_items(r->level) };
+
+	do {
+		char *end = read_plain(p, &at);
+
+		if (LIKELY(end != NULL)) {
+			p = end;
+		} else if ((*p | 0x20) == '{') { /* or '[' */
+			p = open_level(r, p, &at);
+			if (p == NULL)
+				return NULL;
+			if (*p != (at.step != NULL ? '}' : ']')) {
+				if (at.step != NULL)
+					p = read_key(r, p,
+					    shapes_first(r->shapes, p), &at);
+				continue;
+			}
+			at.top--; /* as if it were behind a value */
+		} else if ((end = skip_space(p)) != p) {
+			p = end;
+			continue;
+		} else {
+			p = read_scalar(r, p, at.top);
+			if (p == NULL)
+				return NULL;
+			at.bulk += at.top->len / EXTENT_UNIT;
+		}
+		p = read_between(r, p, &at);
+	} while (p != NULL && r->depth != 0);
+	return p;
+}
+
+/* -- texts ---------------------------------------------------------------- */
 
 static MUST_CHECK enum err
 read_text(struct reader *r, const struct json_limits *limits)
@@ -542,7 +699,9 @@ read_text(struct reader *r, const struct json_limits *limits)
 	if (limits == NULL)
 		limits = &json_limits_default;
 	assert(limits->bytes <= UINT32_MAX);
-	if (text.len > limits->bytes || !arena_room(r->arena, text.len + 1))
+	r->roomy = arena_room(r->arena, (text.len + JSON_PAD) * BYTE_ROOM);
+	if (text.len > limits->bytes ||
+	    (!r->roomy && !arena_room(r->arena, text.len + 1)))
 		return err_set(r->diag, ERR_LIMIT,
 		    "JSON text of %zu bytes is too long", text.len);
 	r->depth_max = MIN(limits->depth, (unsigned)JSON_DEPTH_MAX);
@@ -551,12 +710,10 @@ read_text(struct reader *r, const struct json_limits *limits)
 	r->end = r->begin + text.len;
 	memcpy(r->begin, text.len == 0 ? "" : text.p, text.len);
 	memset(r->end, 0, JSON_PAD);
-	r->stack.items = mem_alloc(STACK_FIRST * sizeof(*r->stack.items));
-	r->stack.cap = STACK_FIRST;
-	p = read_value(r, r->begin, push(r, 1));
-	if (p != NULL)
-		p = json_space_end(p);
-	if (p != NULL && p != r->end)
+	p = skip_space(r->begin);
+	p = *p == '{' || *p == '[' ? read_collection(r, p) :
+				     read_scalar(r, p, level_items(r->level));
+	if (p != NULL && p != r->end && (p = skip_space(p)) != r->end)
 		p = fail(r, p, ERR_SYNTAX, "text after the JSON value");
 	return p != NULL ? OK : r->error;
 }
@@ -565,14 +722,26 @@ enum err
 value_from_json(struct arena *arena, struct str text,
     const struct json_limits *limits, struct value *ret, struct diag *diag)
 {
-	struct reader r = { .arena = arena,
-		.text = text,
-		.diag = diag,
-		.orders = arena_hints(arena, ARENA_HINTS_JSON) };
-	enum err e = read_text(&r, limits);
+	struct value stack[STACK_FIRST];
+	struct reader r;
+	enum err e;
 
+	/* One by one: to zero all of it takes as long as to read a member. */
+	r.arena = arena;
+	r.text = text;
+	r.depth = 0;
+	r.bottom = stack;
+	r.limit = stack + STACK_FIRST - LEVEL_VALUES;
+	r.heap = NULL;
+	r.level = memset(stack, 0, sizeof(*r.level)); /* around all */
+	r.shapes = (void *)arena_hints(arena, ARENA_HINTS_JSON);
+	r.loose.next = NULL;
+	r.loose.end = NULL;
+	r.diag = diag;
+	e = read_text(&r, limits);
 	if (e == OK)
-		*ret = r.stack.items[0];
-	vec_fini(&r.stack);
+		*ret = *level_items(r.level);
+	if (r.heap != NULL)
+		mem_free(r.heap);
 	return e;
 }

@@ -5,13 +5,17 @@
  * them. All of them may read JSON_PAD bytes past the NUL that has to end the text. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #ifdef __SSE2__
 #include <emmintrin.h>
 #endif
 
-enum { JSON_PAD = 16 };
+enum { JSON_PAD = 32 };
+
+#define LIKELY(x) __builtin_expect(!!(x), 1)
+#define ALWAYS_INLINE inline __attribute__((always_inline))
 
 /* Not 0 if one of eight bytes is a quote, a backslash, a control character or not
  * ASCII. */
@@ -24,6 +28,13 @@ json_specials(uint64_t x)
 	return (x | (x - ones * 0x20) | ((quote - ones) & ~quote) |
 		   ((backslash - ones) & ~backslash)) &
 	    highs;
+}
+
+/* The same of sixteen, in two halves. */
+static inline bool
+json_has_specials_plain(uint64_t a, uint64_t b)
+{
+	return (json_specials(a) | json_specials(b)) != 0;
 }
 
 /* The first byte that is one of these. */
@@ -52,22 +63,61 @@ json_space_end_plain(char *p)
 	return p;
 }
 
+/* Do two texts of JSON_PAD bytes begin alike? `bits` are the lowest ones, one for
+ * each byte that counts. */
+static inline bool
+json_same_plain(const char *a, const char *b, uint32_t bits)
+{
+	return memcmp(a, b, 32 - (size_t)__builtin_clz(bits)) == 0;
+}
+
 #ifdef __SSE2__
+
+static inline uint32_t
+json_same_bytes(const char *a, const char *b)
+{
+	return (uint32_t)_mm_movemask_epi8(
+	    _mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(const void *)a),
+		_mm_loadu_si128((const __m128i *)(const void *)b)));
+}
+
+static inline bool
+json_same(const char *a, const char *b, uint32_t bits)
+{
+	uint32_t other = bits & ~json_same_bytes(a, b);
+
+	return LIKELY(other == 0) ||
+	    (other & ~(json_same_bytes(a + 16, b + 16) << 16)) == 0;
+}
+
+/* A bit for each byte that json_specials() looks for. With its second bit turned a
+ * quote is a space, and follows the control characters; before these, as signed
+ * bytes, stands what is not ASCII. */
+static inline unsigned
+json_special_bits(__m128i x)
+{
+	__m128i turned = _mm_xor_si128(x, _mm_set1_epi8('"' ^ ' '));
+
+	return (unsigned)_mm_movemask_epi8(
+	    _mm_or_si128(_mm_cmpgt_epi8(_mm_set1_epi8(' ' + 1), turned),
+		_mm_cmpeq_epi8(x, _mm_set1_epi8('\\'))));
+}
+
+static inline bool
+json_has_specials(uint64_t a, uint64_t b)
+{
+	return json_special_bits(_mm_set_epi64x((int64_t)a, (int64_t)b)) != 0;
+}
 
 static inline char *
 json_text_end(char *p)
 {
 	for (;; p += 16) {
 		__m128i x = _mm_loadu_si128((const __m128i *)(const void *)p);
-		__m128i end =
-		    _mm_or_si128(_mm_cmplt_epi8(x,
-				     _mm_set1_epi8(0x20)), /* signed */
-			_mm_or_si128(_mm_cmpeq_epi8(x, _mm_set1_epi8('"')),
-			    _mm_cmpeq_epi8(x, _mm_set1_epi8('\\'))));
-		int bits = _mm_movemask_epi8(end);
+		unsigned bits = json_special_bits(x);
 
-		if (bits != 0)
-			return p + __builtin_ctz((unsigned)bits);
+		if (LIKELY(bits != 0))
+			return p + (unsigned)__builtin_ctz(bits);
 	}
 }
 
@@ -92,6 +142,18 @@ json_space_end(char *p)
 
 #else
 
+static inline bool
+json_same(const char *a, const char *b, uint32_t bits)
+{
+	return json_same_plain(a, b, bits);
+}
+
+static inline bool
+json_has_specials(uint64_t a, uint64_t b)
+{
+	return json_has_specials_plain(a, b);
+}
+
 static inline char *
 json_text_end(char *p)
 {
@@ -111,8 +173,10 @@ json_space_end(char *p)
 static inline char *
 json_digits_end_plain(char *p, uint64_t *number)
 {
-	for (; *p >= '0' && *p <= '9'; p++)
-		*number = *number * 10 + (uint64_t)(*p - '0');
+	uint64_t digit;
+
+	for (; (digit = (uint64_t)(unsigned char)*p - '0') <= 9; p++)
+		*number = *number * 10 + digit;
 	return p;
 }
 
@@ -128,12 +192,11 @@ json_no_digits(uint64_t x)
 	return (x | (x + ones * (0x80 - 10))) & ones << 7;
 }
 
-/* What the first `n` of eight digits, 1 to 8, stand for: zeros are put before them,
- * then pairs of digits are taken together, pairs of pairs, and those. */
+/* What eight digits stand for: pairs of them are taken together, pairs of pairs, and
+ * those. */
 static inline uint64_t
-json_digits(uint64_t x, unsigned n)
+json_digits(uint64_t x)
 {
-	x <<= 64 - 8 * n;
 	x = x * (10 * 256 + 1) >> 8;
 	x = (x & UINT64_C(0x00ff00ff00ff00ff)) * (100 * 65536 + 1) >> 16;
 	return (x & UINT64_C(0x0000ffff0000ffff)) *
@@ -141,60 +204,27 @@ json_digits(uint64_t x, unsigned n)
 	    32;
 }
 
-static inline char *
+/* The first four are read one by one: how many there are is mostly foreseen, and then
+ * what follows them need not wait until they are counted. */
+static ALWAYS_INLINE char *
 json_digits_end(char *p, uint64_t *number)
 {
-	static const uint32_t tens[] = { 1, 10, 100, 1000, 10000, 100000,
-		1000000, 10000000, 100000000 };
-	unsigned n;
+	uint64_t x;
 
-	do {
-		uint64_t x, others;
-
+#pragma GCC unroll 4
+	for (int i = 0; i < 4; i++, p++) {
+		x = (uint64_t)(unsigned char)*p - '0';
+		if (x > 9)
+			return p;
+		*number = *number * 10 + x;
+	}
+	for (;; p += 8) {
 		memcpy(&x, p, 8);
 		x ^= UINT64_C(0x3030303030303030);
-		others = json_no_digits(x);
-		n = others == 0 ? 8 : (unsigned)__builtin_ctzll(others) / 8;
-		if (n > 0)
-			*number = *number * tens[n] + json_digits(x, n);
-		p += n;
-	} while (n == 8);
-	return p;
-}
-
-/* A number that ends within eight bytes, with its point, if it has one: how many
- * digits there are is different each time, and a loop over them would be mispredicted
- * as often. Its sign was read, and it may begin with zeros too many where `*whole` is
- * more than 1. NULL for others. */
-static inline char *
-json_short_number(char *p, uint64_t *number, unsigned *whole, unsigned *places)
-{
-	uint64_t x, others, before;
-	unsigned n;
-
-	memcpy(&x, p, 8);
-	x ^= UINT64_C(0x3030303030303030);
-	others = json_no_digits(x);
-	if (others == 0)
-		return NULL;
-	n = (unsigned)__builtin_ctzll(others) / 8;
-	*whole = n;
-	*places = 0;
-	if (n == 0)
-		return NULL;
-	if (p[n] == '.') {
-		before = (UINT64_C(1) << 8 * n) - 1;
-		others = json_no_digits(x >> 8 | UINT64_C(0xff) << 56) &
-		    ~before;
-		x = (x & before) | (x >> 8 & ~before);
-		*places = (unsigned)__builtin_ctzll(others) / 8 - n;
-		if (*places == 0 || *places + n == 7)
-			return NULL;
-		n += *places;
-		p++;
+		if (json_no_digits(x) != 0)
+			return json_digits_end_plain(p, number);
+		*number = *number * 100000000 + json_digits(x);
 	}
-	*number = json_digits(x, n);
-	return p + n;
 }
 
 #else
@@ -203,13 +233,6 @@ static inline char *
 json_digits_end(char *p, uint64_t *number)
 {
 	return json_digits_end_plain(p, number);
-}
-
-static inline char *
-json_short_number(char *p, uint64_t *number, unsigned *whole, unsigned *places)
-{
-	(void)p, (void)number, (void)whole, (void)places;
-	return NULL;
 }
 
 #endif

@@ -1,8 +1,15 @@
-/* Values to JSON text, byte for byte as Go's encoder writes it. */
+/* Values to JSON text, byte for byte as Go's encoder writes it.
+ *
+ * Each function that writes takes the place in the buffer where it begins and returns the
+ * one where it ends; the buffer's length is set only for those who need it. */
 #include <assert.h>
 
 #include "value/json_scan.h"
 #include "value/number.h"
+
+/* Bytes that there is room for beyond what is asked: for any number that is not kept as
+ * text, for punctuation, and for what json_text_end() reads. */
+enum { SLACK = 8 + MAX((int)JSON_PAD, (int)VALUE_NUMBER_TEXT) };
 
 /* What a byte past the controls is, in a string. */
 enum { PLAIN, ESCAPED, HTML, SEPARATOR /* U+2028 and U+2029 may begin */ };
@@ -44,21 +51,6 @@ write_escape(unsigned char c, struct buf *out)
 	}
 }
 
-static inline char *
-room(struct buf *out, size_t more)
-{
-	if (out->cap - out->len < more)
-		buf_reserve(out, more);
-	return out->data + out->len;
-}
-
-static inline void
-put(struct buf *out, char c)
-{
-	*room(out, 1) = c;
-	out->len++;
-}
-
 /* What is left of a string from byte `i` on, which is not plain. */
 static void
 write_rest(struct str s, size_t i, unsigned flags, struct buf *out)
@@ -88,160 +80,219 @@ write_rest(struct str s, size_t i, unsigned flags, struct buf *out)
 }
 
 /* Copies a text, and says whether all of it is plain. It is looked at on its way: to
- * read what was just written would take longer than all else. */
-static inline bool
+ * read what was just written would take longer than all else. The last piece overlaps
+ * the one before, so that no byte is read that is not the text's. */
+static ALWAYS_INLINE bool
 copy_plain(char *to, const char *from, size_t n)
 {
-	uint64_t x = 0, specials = 0;
+	uint64_t a, b;
 	uint32_t first, last;
 
-	if (n >= sizeof(x)) {
-		for (size_t i = 0; i < n; i = MIN(i + 8, n - 8)) {
-			memcpy(&x, from + i, sizeof(x));
-			memcpy(to + i, &x, sizeof(x));
-			specials |= json_specials(x);
-			if (i + 8 == n)
-				break;
+	if (n >= sizeof(a)) {
+		for (; n > 2 * sizeof(a); n -= sizeof(a)) {
+			memcpy(&a, from, sizeof(a));
+			memcpy(to, &a, sizeof(a));
+			if (json_has_specials(a, a))
+				return false;
+			from += sizeof(a);
+			to += sizeof(a);
 		}
-	} else if (n >= sizeof(first)) {
-		memcpy(&first, from, sizeof(first));
-		memcpy(&last, from + n - 4, sizeof(last));
-		memcpy(to, &first, sizeof(first));
-		memcpy(to + n - 4, &last, sizeof(last));
-		specials = json_specials((uint64_t)last << 32 | first);
-	} else {
-		for (size_t i = 0; i < n; i++) {
-			to[i] = from[i];
-			specials |= json_specials(UINT64_C(0x6161616161616100) |
-			    (unsigned char)from[i]);
-		}
+		memcpy(&a, from, sizeof(a));
+		memcpy(&b, from + n - sizeof(b), sizeof(b));
+		memcpy(to, &a, sizeof(a));
+		memcpy(to + n - sizeof(b), &b, sizeof(b));
+		return !json_has_specials(a, b);
 	}
-	return specials == 0;
+	if (n >= sizeof(first)) {
+		memcpy(&first, from, sizeof(first));
+		memcpy(&last, from + n - sizeof(last), sizeof(last));
+		memcpy(to, &first, sizeof(first));
+		memcpy(to + n - sizeof(last), &last, sizeof(last));
+	} else if (n > 0) {
+		unsigned char x = (unsigned char)from[0];
+		unsigned char y = (unsigned char)from[n / 2];
+		unsigned char z = (unsigned char)from[n - 1];
+
+		to[0] = (char)x;
+		to[n / 2] = (char)y;
+		to[n - 1] = (char)z;
+		first = last = x * 0x01010000u | (uint32_t)y << 8 | z;
+	} else {
+		return true;
+	}
+	a = (uint64_t)last << 32 | first;
+	return !json_has_specials(a, a);
 }
 
-static inline void
-write_string(struct str s, unsigned flags, struct buf *out)
+struct writer {
+	struct buf *out;
+	char *end; /* of its room */
+	unsigned flags, depth;
+};
+
+/* Makes the buffer end at `p`, for functions that append to it. */
+static inline struct buf *
+pause_at(struct writer *w, char *p)
 {
-	char *p = room(out, s.len + 2 + JSON_PAD);
+	w->out->len = (size_t)(p - w->out->data);
+	return w->out;
+}
+
+/* Goes on at its end, with room for so much more. */
+static char *
+resume(struct writer *w, size_t more)
+{
+	buf_reserve(w->out, more + SLACK);
+	w->end = w->out->data + w->out->cap;
+	return w->out->data + w->out->len;
+}
+
+static inline char *
+room(struct writer *w, char *p, size_t more)
+{
+	if (LIKELY((size_t)(w->end - p) >= more + SLACK))
+		return p;
+	pause_at(w, p);
+	return resume(w, more);
+}
+
+static __attribute__((noinline)) char *
+write_escaped(struct writer *w, char *p, struct str s)
+{
 	size_t plain = 0;
 
-	*p++ = '"';
-	if ((flags & JSON_HTML_ESCAPE) == 0) {
-		if (copy_plain(p, s.p, s.len)) {
-			p[s.len] = '"';
-			out->len += s.len + 2;
-			return;
-		}
+	if ((w->flags & JSON_HTML_ESCAPE) == 0 && s.len > 0) {
+		memcpy(p, s.p, s.len);
 		memset(p + s.len, '"', JSON_PAD);
 		plain = (size_t)(json_text_end(p) - p);
 	}
-	out->len += 1 + plain;
-	write_rest(s, plain, flags, out);
-	put(out, '"');
+	write_rest(s, plain, w->flags, pause_at(w, p + plain));
+	return resume(w, 0);
 }
 
-static void
-write_line(unsigned flags, unsigned depth, struct buf *out)
+static ALWAYS_INLINE char *
+write_string(struct writer *w, char *p, struct str s)
 {
-	if ((flags & JSON_INDENT) == 0)
-		return;
-	put(out, '\n');
-	for (unsigned i = 0; i < depth; i++)
-		buf_add(out, "  ", 2);
+	p = room(w, p, s.len);
+	*p++ = '"';
+	if (LIKELY((w->flags & JSON_HTML_ESCAPE) == 0 &&
+		copy_plain(p, s.p, s.len)))
+		p += s.len;
+	else
+		p = write_escaped(w, p, s);
+	*p = '"';
+	return p + 1;
 }
 
-static void write_value(struct value v, unsigned flags, unsigned depth,
-    struct buf *out);
-
-static void
-write_items(struct value v, unsigned flags, unsigned depth, struct buf *out)
+static __attribute__((noinline)) char *
+write_line(struct writer *w, char *p, unsigned depth)
 {
-	put(out, '[');
-	for (uint32_t i = 0; i < v.len; i++) {
-		if (i > 0)
-			put(out, ',');
-		write_line(flags, depth + 1, out);
-		write_value(v.items[i], flags, depth + 1, out);
+	p = room(w, p, 2 * (size_t)depth);
+	*p++ = '\n';
+	return (char *)memset(p, ' ', 2 * (size_t)depth) + 2 * (size_t)depth;
+}
+
+static char *write_items(struct writer *w, char *p, const struct value *v);
+static char *write_object(struct writer *w, char *p, const struct value *v);
+
+static ALWAYS_INLINE char *
+write_value(struct writer *w, char *p, const struct value *v)
+{
+	static const struct {
+		char text[7];
+		uint8_t len;
+	} words[] = { [VALUE_NULL] = { "null", 4 },
+		[VALUE_FALSE] = { "false", 5 },
+		[VALUE_TRUE] = { "true", 4 } };
+
+	if (v->tag == VALUE_STRING)
+		return write_string(w, p, value_str(*v));
+	if (v->tag == VALUE_OBJECT)
+		return write_object(w, p, v);
+	if (v->tag >= VALUE_ARRAY)
+		return write_items(w, p, v);
+	p = room(w, p, v->len);
+	if (v->tag == VALUE_INT)
+		return p + int64_format(v->i, p);
+	if (v->tag == VALUE_NUM && v->len == 0)
+		return p + number_format(*v, p);
+	if (v->tag == VALUE_NUM)
+		return (char *)memcpy(p, v->text, v->len) + v->len;
+	assert(v->tag != VALUE_UNDEFINED);
+	memcpy(p, &words[v->tag], sizeof(words[0]));
+	return p + words[v->tag].len;
+}
+
+/* Behind the elements, each of which has a comma. */
+static inline char *
+write_end(struct writer *w, char *p, uint32_t n, char bracket)
+{
+	w->depth--;
+	p -= n > 0;
+	if ((w->flags & JSON_INDENT) != 0 && n > 0)
+		p = write_line(w, p, w->depth);
+	p = room(w, p, 0);
+	*p = bracket;
+	return p + 1;
+}
+
+static char *
+write_items(struct writer *w, char *p, const struct value *v)
+{
+	p = room(w, p, 0);
+	*p++ = '[';
+	w->depth++;
+	for (uint32_t i = 0; i < v->len; i++) {
+		if ((w->flags & JSON_INDENT) != 0)
+			p = write_line(w, p, w->depth);
+		p = write_value(w, p, &v->items[i]);
+		*p++ = ',';
 	}
-	if (v.len > 0)
-		write_line(flags, depth, out);
-	put(out, ']');
+	return write_end(w, p, v->len, ']');
 }
 
-static void
-write_pairs(struct value v, unsigned flags, unsigned depth, struct buf *out)
+/* An object with keys that are no strings. */
+static __attribute__((noinline)) char *
+write_converted(struct writer *w, char *p, const struct value *v)
 {
-	put(out, '{');
-	for (uint32_t i = 0; i < v.len; i++) {
-		if (i > 0)
-			put(out, ',');
-		write_line(flags, depth + 1, out);
-		write_string(value_str(v.pairs[i].key), flags, out);
-		put(out, ':');
-		if ((flags & JSON_INDENT) != 0)
-			put(out, ' ');
-		write_value(v.pairs[i].val, flags, depth + 1, out);
-	}
-	if (v.len > 0)
-		write_line(flags, depth, out);
-	put(out, '}');
+	struct arena *arena = arena_new();
+	struct value converted = value_to_json_value(arena, *v);
+
+	p = write_object(w, p, &converted);
+	arena_free(arena);
+	return p;
 }
 
-static void
-write_object(struct value v, unsigned flags, unsigned depth, struct buf *out)
+static char *
+write_object(struct writer *w, char *p, const struct value *v)
 {
-	struct arena *arena;
+	const struct value_pair *pair = v->pairs;
 
 	/* Strings are the last of the scalars, so the ends tell about all. */
-	if (v.len == 0 || (v.pairs[0].key.tag == VALUE_STRING &&
-	    v.pairs[v.len - 1].key.tag == VALUE_STRING)) {
-		write_pairs(v, flags, depth, out);
-		return;
+	if (v->len > 0 &&
+	    (pair[0].key.tag != VALUE_STRING ||
+		pair[v->len - 1].key.tag != VALUE_STRING))
+		return write_converted(w, p, v);
+	p = room(w, p, 0);
+	*p++ = '{';
+	w->depth++;
+	for (uint32_t left = v->len; left > 0; left--, pair++) {
+		if ((w->flags & JSON_INDENT) != 0)
+			p = write_line(w, p, w->depth);
+		p = write_string(w, p, value_str(pair->key));
+		*p++ = ':';
+		if ((w->flags & JSON_INDENT) != 0)
+			*p++ = ' ';
+		p = write_value(w, p, &pair->val);
+		*p++ = ',';
 	}
-	arena = arena_new();
-	write_pairs(value_to_json_value(arena, v), flags, depth, out);
-	arena_free(arena);
-}
-
-static void
-write_value(struct value v, unsigned flags, unsigned depth, struct buf *out)
-{
-	switch ((enum value_tag)v.tag) {
-	case VALUE_NULL:
-		buf_add(out, "null", 4);
-		break;
-	case VALUE_FALSE:
-		buf_add(out, "false", 5);
-		break;
-	case VALUE_TRUE:
-		buf_add(out, "true", 4);
-		break;
-	case VALUE_INT:
-	case VALUE_NUM:
-		if (v.len != 0)
-			buf_add(out, v.text, v.len);
-		else
-			out->len += number_format(v,
-			    room(out, VALUE_NUMBER_TEXT));
-		break;
-	case VALUE_STRING:
-		write_string(value_str(v), flags, out);
-		break;
-	case VALUE_ARRAY:
-	case VALUE_SET:
-		write_items(v, flags, depth, out);
-		break;
-	case VALUE_OBJECT:
-		write_object(v, flags, depth, out);
-		break;
-	case VALUE_UNDEFINED:
-		assert(v.tag != VALUE_UNDEFINED);
-		break;
-	}
+	return write_end(w, p, v->len, '}');
 }
 
 void
 value_to_json(struct value v, unsigned flags, struct buf *out)
 {
-	write_value(v, flags, 0, out);
+	struct writer w = { .out = out, .flags = flags };
+
+	pause_at(&w, write_value(&w, resume(&w, 0), &v));
 }

@@ -6,6 +6,7 @@ src_value_libvalue_la_SOURCES = \
 	src/value/float.c \
 	src/value/json_read.c \
 	src/value/json_scan.h \
+	src/value/json_shape.h \
 	src/value/json_write.c \
 	src/value/msgpack.h \
 	src/value/msgpack_read.c \

@@ -1,10 +1,25 @@
 /* Any bytes as JSON: what is accepted comes back equal from its own text, and
- * that text is a fixed point. */
+ * that text is a fixed point. A second time, when the shapes of its objects are known, it
+ * comes to the same. */
 #include <assert.h>
 
 #include "value/value.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void
+read_again(struct arena *arena, struct str text, struct value v,
+    const struct diag *diag)
+{
+	struct value w = VALUE_UNDEF;
+	struct diag again = { 0 };
+
+	MUST(value_from_json(arena, text, NULL, &w, &again) == diag->code);
+	assert(value_eq(v, w));
+	assert(value_bulk(v) == value_bulk(w));
+	assert(again.row == diag->row && again.col == diag->col);
+	assert(strcmp(again.text, diag->text) == 0);
+}
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -13,10 +28,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct arena *arena = arena_new();
 	struct buf first = { 0 }, second = { 0 };
 	struct value v = VALUE_UNDEF, w;
-	struct diag diag;
+	struct diag diag = { 0 };
 	enum err e;
 
 	e = value_from_json(arena, text, NULL, &v, &diag);
+	read_again(arena, text, v, &diag);
 	if (e == OK) {
 		value_to_json(v, JSON_COMPACT, &first);
 		e = value_from_json(arena, buf_str(&first), NULL, &w, &diag);

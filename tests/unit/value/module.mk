@@ -6,6 +6,7 @@ value_tests = \
 	tests/unit/value/test_msgpack \
 	tests/unit/value/test_number \
 	tests/unit/value/test_scan \
+	tests/unit/value/test_shape \
 	tests/fuzz/fuzz_json \
 	tests/fuzz/fuzz_msgpack
 check_PROGRAMS += $(value_tests)
@@ -39,6 +40,11 @@ tests_unit_value_test_number_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_value_test_scan_SOURCES = tests/unit/value/test_scan.c
 tests_unit_value_test_scan_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_value_test_scan_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
+
+tests_unit_value_test_shape_SOURCES = tests/unit/value/test_shape.c \
+	tests/unit/value/draw.h
+tests_unit_value_test_shape_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_value_test_shape_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 
 tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_json_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

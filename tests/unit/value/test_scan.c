@@ -76,35 +76,41 @@ digits_are_the_same_number(void **state)
 }
 
 static void
-short_numbers_are_what_their_digits_are(void **state)
+the_same_bytes_are_special(void **state)
 {
-	char text[LEN_MAX + JSON_PAD];
-	struct rng rng;
-	int found = 0;
-
 	UNUSED(state);
-	rng_seed(&rng, 4);
-	for (int i = 0; i < TEXTS; i++) {
-		char *p = draw(&rng, "0123456789.", text), *point, *end;
-		uint64_t a = 0, b = 0;
-		unsigned whole, places;
+	for (unsigned at = 0; at < 16; at++) {
+		for (unsigned c = 0; c < 256; c++) {
+			char text[16 + JSON_PAD] = "aaaaaaaaaaaaaaaa";
+			bool special = c < ' ' || c > 127 || c == '"' ||
+			    c == '\\';
+			uint64_t x[2];
 
-		end = json_short_number(p, &a, &whole, &places);
-		if (end == NULL)
-			continue;
-		found++;
-		point = json_digits_end_plain(p, &b);
-		assert_int_equal(whole, point - p);
-		assert_true(whole > 0);
-		assert_int_equal(places > 0, *point == '.');
-		if (places > 0)
-			assert_int_equal(places,
-			    json_digits_end_plain(point + 1, &b) - point - 1);
-		assert_ptr_equal(end, point + (places > 0) + places);
-		assert_true(a == b);
+			text[at] = (char)c;
+			memcpy(x, text, sizeof(x));
+			assert_int_equal(json_has_specials(x[0], x[1]), special);
+			assert_int_equal(json_has_specials_plain(x[0], x[1]),
+			    special);
+			assert_ptr_equal(json_text_end(text),
+			    text + (special ? at : 16));
+		}
 	}
-	assert_true(found > TEXTS / 10 ||
-	    __BYTE_ORDER__ != __ORDER_LITTLE_ENDIAN__);
+}
+
+static void
+texts_begin_alike_up_to_their_first_difference(void **state)
+{
+	UNUSED(state);
+	for (unsigned len = 1; len <= JSON_PAD; len++) {
+		for (unsigned at = 0; at < JSON_PAD; at++) {
+			uint32_t bits = UINT32_MAX >> (JSON_PAD - len);
+			char a[JSON_PAD] = { 0 }, b[JSON_PAD] = { 0 };
+
+			b[at] = 1;
+			assert_int_equal(json_same(a, b, bits), at >= len);
+			assert_int_equal(json_same_plain(a, b, bits), at >= len);
+		}
+	}
 }
 
 int
@@ -114,7 +120,8 @@ main(void)
 		cmocka_unit_test(text_ends_at_the_same_byte),
 		cmocka_unit_test(white_space_ends_at_the_same_byte),
 		cmocka_unit_test(digits_are_the_same_number),
-		cmocka_unit_test(short_numbers_are_what_their_digits_are),
+		cmocka_unit_test(the_same_bytes_are_special),
+		cmocka_unit_test(texts_begin_alike_up_to_their_first_difference),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,95 @@
+/* What an arena remembers of the objects that were read changes nothing but the time. */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "draw.h"
+#include "value/json_shape.h"
+
+enum { TEXTS = 4000 };
+
+static struct shapes *
+shapes_of(struct arena *arena)
+{
+	return (void *)arena_hints(arena, ARENA_HINTS_JSON);
+}
+
+static struct value
+read_text(struct arena *arena, struct str text)
+{
+	struct value v;
+
+	arena_reset(arena);
+	assert_int_equal(value_from_json(arena, text, NULL, &v, NULL), OK);
+	return v;
+}
+
+static void
+expect_same(struct value v, struct value expected)
+{
+	struct buf a = { 0 }, b = { 0 };
+
+	value_to_json(v, JSON_COMPACT, &a);
+	value_to_json(expected, JSON_COMPACT, &b);
+	assert_string_equal(buf_cstr(&a), buf_cstr(&b));
+	assert_true(value_eq(v, expected));
+	assert_int_equal(value_bulk(v), value_bulk(expected));
+	assert_int_equal(value_depth(v), value_depth(expected));
+	buf_fini(&a);
+	buf_fini(&b);
+}
+
+/* With many names the room is used up again and again, in the middle of texts. */
+static void
+texts_are_their_values_whatever_was_read_before(void **state)
+{
+	static const unsigned names[] = { 2, 6, 1000 };
+	struct drawing d = { .arena = arena_new() };
+	struct arena *used = arena_new();
+
+	UNUSED(state);
+	rng_seed(&d.rng, 1);
+	for (size_t i = 0; i < TEXTS * ARRAY_LEN(names); i++) {
+		struct arena *fresh = arena_new();
+		struct value v;
+
+		d.names = names[i / TEXTS];
+		v = draw_text(&d);
+		expect_same(read_text(fresh, buf_str(&d.text)), v);
+		for (int again = 0; again < 2; again++) {
+			expect_same(read_text(used, buf_str(&d.text)), v);
+			assert_int_equal(arena_bytes(used), arena_bytes(fresh));
+		}
+		arena_free(fresh);
+	}
+	arena_free(used);
+	arena_free(d.arena);
+	buf_fini(&d.text);
+}
+
+static void
+a_shape_is_learnt_once(void **state)
+{
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	read_text(arena, STR("[{\"b\":1,\"a\":2},{\"b\":3,\"c\":4}]"));
+	/* Three keys, and two orders. */
+	assert_int_equal(shapes_of(arena)->n, 5);
+	read_text(arena, STR("[{\"b\":\"x\",\"a\":[]},{\"b\":null,\"c\":0.5}]"));
+	assert_int_equal(shapes_of(arena)->n, 5);
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(texts_are_their_values_whatever_was_read_before),
+		cmocka_unit_test(a_shape_is_learnt_once),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
