@@ -317,7 +317,8 @@ void regent_eval_reset(struct regent_eval *eval);
 
 /* The input document, copied out of the text, in the place of the one before:
  * as regent_value_from_json() and _from_msgpack(). What is wrong with it is in
- * regent_eval_errors(). */
+ * regent_eval_errors(). All of it is validated; but where an evaluation runs one
+ * query again and again, values are made only of what that can read. */
 enum regent_status regent_eval_set_input_json(struct regent_eval *eval,
     const char *text, size_t len);
 enum regent_status regent_eval_set_input_msgpack(struct regent_eval *eval,

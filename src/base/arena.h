@@ -23,7 +23,7 @@ enum arena_hints {
 	ARENA_HINTS_EVAL, /* of who evaluates policies */
 	ARENA_HINTS, /* how many there are */
 };
-enum { ARENA_HINT_BYTES = 1056, ARENA_JSON_HINT_BYTES = 38 << 10 };
+enum { ARENA_HINT_BYTES = 1056, ARENA_JSON_HINT_BYTES = 42 << 10 };
 
 /* It stands here for what takes less time than a call. Besides this header and arena.c,
  * only compiled policies look at its members, the first four. */

@@ -3,7 +3,7 @@
 #include "libregent/inner.h"
 
 struct regent_eval {
-	struct arena *input; /* the one that was read here */
+	struct input input;
 	struct arena *arena; /* the results */
 	struct regent_errors *errors;
 	struct rego_host host; /* of how */
@@ -24,7 +24,7 @@ regent_eval_new(void)
 {
 	struct regent_eval *eval = mem_zalloc(sizeof(*eval));
 
-	eval->input = arena_new();
+	input_init(&eval->input);
 	eval->arena = arena_new();
 	regent_eval_reset(eval);
 	return eval;
@@ -48,7 +48,7 @@ regent_eval_free(struct regent_eval *eval)
 	end_batch(eval);
 	regent_errors_free(eval->errors);
 	buf_fini(&eval->printed);
-	arena_free(eval->input);
+	input_fini(&eval->input);
 	arena_free(eval->arena);
 	mem_free(eval);
 }
@@ -76,7 +76,8 @@ regent_eval_reset(struct regent_eval *eval)
 {
 	forget_results(eval);
 	end_batch(eval);
-	arena_reset(eval->input);
+	input_forget(&eval->input);
+	arena_reset(eval->input.arena);
 	eval->host = (struct rego_host){ 0 };
 	eval->how = (struct rego_eval){ .cancel = &eval->cancel,
 		.host = &eval->host };
@@ -86,26 +87,16 @@ regent_eval_reset(struct regent_eval *eval)
 
 /* -- settings ----------------------------------------------------------------- */
 
-typedef enum err reader_fn(struct arena *arena, const void *bytes, size_t len,
-    struct value *ret, struct diag *diag);
-
-static enum err
-json_reader(struct arena *arena, const void *bytes, size_t len,
-    struct value *ret, struct diag *diag)
-{
-	return read_json(arena, bytes, len, ret, diag);
-}
-
 static enum regent_status
-read_input(struct regent_eval *eval, reader_fn *reader, const void *bytes,
-    size_t len)
+read_input(struct regent_eval *eval, enum input_format format,
+    const void *bytes, size_t len)
 {
-	struct diag diag = { 0 };
+	struct diag diag;
 
 	forget(eval);
-	arena_reset(eval->input);
 	eval->how.input = VALUE_UNDEF;
-	if (reader(eval->input, bytes, len, &eval->how.input, &diag) == OK)
+	if (input_read(&eval->input, format, str_from(bytes, len),
+		&eval->how.input, &diag) == OK)
 		return REGENT_OK;
 	errors_give_diag(&diag, NULL, &eval->errors);
 	return REGENT_SYNTAX;
@@ -115,19 +106,20 @@ enum regent_status
 regent_eval_set_input_json(struct regent_eval *eval, const char *text,
     size_t len)
 {
-	return read_input(eval, json_reader, text, len);
+	return read_input(eval, INPUT_JSON, text, len);
 }
 
 enum regent_status
 regent_eval_set_input_msgpack(struct regent_eval *eval, const void *bytes,
     size_t len)
 {
-	return read_input(eval, read_msgpack, bytes, len);
+	return read_input(eval, INPUT_MSGPACK, bytes, len);
 }
 
 void
 regent_eval_set_input(struct regent_eval *eval, struct regent_value input)
 {
+	input_forget(&eval->input);
 	eval->how.input = value_in(input);
 }
 
@@ -138,8 +130,9 @@ regent_eval_set_input_slots(struct regent_eval *eval,
 {
 	if (!slots_fit(slots, values, n))
 		return REGENT_INVALID;
-	arena_reset(eval->input);
-	eval->how.input = slots_value(eval->input, slots, values);
+	input_forget(&eval->input);
+	arena_reset(eval->input.arena);
+	eval->how.input = slots_value(eval->input.arena, slots, values);
 	return REGENT_OK;
 }
 
@@ -250,11 +243,13 @@ enum regent_status
 regent_eval_run(struct regent_eval *eval, const struct regent_query *query)
 {
 	struct rego_errors errors = { .arena = eval->arena };
-	struct rego_eval how = eval->how;
+	struct rego_eval how;
 	int64_t now = eval->has_time && eval->has_seed ? 0 : clock_wall_ns();
 	enum err e;
 
 	forget_results(eval);
+	input_renew(&eval->input, query->reads, &eval->how.input);
+	how = eval->how;
 	if (!value_defined(how.data))
 		how.data = query->policy->data;
 	if (!eval->has_time)

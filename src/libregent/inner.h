@@ -50,9 +50,18 @@ struct regent_policy {
 	bool print; /* its print() calls are there */
 };
 
+/* What a query reads of its inputs. Evaluations keep it for their next one, longer than
+ * the query may live. */
+struct input_reads {
+	atomic_uint refs;
+	struct arena *arena; /* this lives in it too */
+	const struct value_parts *parts;
+};
+
 struct regent_query {
 	struct regent_policy *policy; /* one reference */
 	struct rego_query *prepared;
+	struct input_reads *reads; /* one reference; NULL = all of them */
 };
 
 /* -- errors.c ----------------------------------------------------------------- */
@@ -64,6 +73,34 @@ void errors_give_diag(const struct diag *diag, const char *file,
     struct regent_errors **ret);
 enum regent_status status_of(enum err e);
 
+/* -- input.c ------------------------------------------------------------------ */
+
+/* NULL where it may read all. */
+struct input_reads *input_reads_new(const struct rego_query *query);
+void input_reads_unref(struct input_reads *reads); /* NULL is fine */
+
+enum input_format { INPUT_JSON, INPUT_MSGPACK };
+
+/* The inputs of one evaluation, one after the other. */
+struct input {
+	struct arena *arena; /* of the last one that was read or made */
+	struct input_reads *reads; /* of the last query: one reference, or NULL */
+	unsigned wary; /* inputs that are to be read whole first */
+	/* Of an input of which only those parts were read; else `bytes.p` is NULL. */
+	struct str bytes;
+	enum input_format format;
+};
+
+void input_init(struct input *input);
+void input_fini(struct input *input);
+/* Reads the next one, as much of it as the last query has needed. */
+MUST_CHECK enum err input_read(struct input *input, enum input_format format,
+    struct str bytes, struct value *ret, struct diag *diag);
+/* The next one comes from elsewhere. */
+void input_forget(struct input *input);
+/* Makes `*v`, which is the last one, enough for a query. */
+void input_renew(struct input *input, struct input_reads *reads, struct value *v);
+
 /* -- slots.c ------------------------------------------------------------------ */
 
 /* Is there a value, or undefined, for each slot, and of its type? */
@@ -72,11 +109,3 @@ bool slots_fit(const struct regent_slots *slots,
 /* The input that the values make; it borrows them and the slots' names. */
 struct value slots_value(struct arena *arena, const struct regent_slots *slots,
     const struct regent_value *values);
-
-/* -- value.c ------------------------------------------------------------------ */
-
-/* Reading, with the reader's own error. */
-enum err read_json(struct arena *arena, const char *text, size_t len,
-    struct value *ret, struct diag *diag);
-enum err read_msgpack(struct arena *arena, const void *bytes, size_t len,
-    struct value *ret, struct diag *diag);

@@ -5,6 +5,7 @@ libregent_la_SOURCES = $(circuit_client) \
 	src/libregent/errors.c \
 	src/libregent/eval.c \
 	src/libregent/inner.h \
+	src/libregent/input.c \
 	src/libregent/policy.c \
 	src/libregent/slots.c \
 	src/libregent/value.c

@@ -158,22 +158,6 @@ regent_value_copy(struct regent_memory *memory, struct regent_value value)
 
 /* -- texts and bytes ---------------------------------------------------------- */
 
-enum err
-read_json(struct arena *arena, const char *text, size_t len, struct value *ret,
-    struct diag *diag)
-{
-	return value_from_json(arena, str_from(text, len), &json_limits_default,
-	    ret, diag);
-}
-
-enum err
-read_msgpack(struct arena *arena, const void *bytes, size_t len,
-    struct value *ret, struct diag *diag)
-{
-	return value_from_msgpack(arena, str_from(bytes, len),
-	    &msgpack_limits_default, ret, diag);
-}
-
 enum regent_status
 regent_value_from_json(struct regent_memory *memory, const char *text,
     size_t len, struct regent_value *ret, struct regent_errors **errors)
@@ -181,7 +165,8 @@ regent_value_from_json(struct regent_memory *memory, const char *text,
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (read_json(arena_of(memory), text, len, &v, &diag) != OK) {
+	if (value_from_json(arena_of(memory), str_from(text, len), NULL, &v,
+		&diag) != OK) {
 		errors_give_diag(&diag, NULL, errors);
 		return REGENT_SYNTAX;
 	}
@@ -196,7 +181,8 @@ regent_value_from_msgpack(struct regent_memory *memory, const void *bytes,
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (read_msgpack(arena_of(memory), bytes, len, &v, &diag) != OK) {
+	if (value_from_msgpack(arena_of(memory), str_from(bytes, len), NULL, &v,
+		&diag) != OK) {
 		errors_give_diag(&diag, NULL, errors);
 		return REGENT_SYNTAX;
 	}

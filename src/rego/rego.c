@@ -11,6 +11,7 @@
 #include "rego/compile/compile.h"
 #include "rego/hint.h"
 #include "rego/plan/plan.h"
+#include "rego/plan/wanted.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/compile/cases.h"
@@ -580,6 +581,14 @@ rego_query_expr(const struct rego_query *query, size_t i)
 {
 	assert(i < query->compiled.n_exprs);
 	return query->compiled.expr_locs[i];
+}
+
+const struct value_parts *
+rego_query_reads(const struct rego_query *query, struct arena *arena)
+{
+	if (query->policy->compiled->options.trace)
+		return NULL;
+	return wanted_find(&query->policy->plan.program, query->func, arena);
 }
 
 void

@@ -28,6 +28,7 @@
 #include "rego/syntax/ast.h"
 #include "rego/syntax/error.h"
 #include "rego/vm/eval.h"
+#include "value/parts.h"
 #include "value/value.h"
 
 struct rego_source {
@@ -115,6 +116,12 @@ void rego_query_free(struct rego_query *query); /* NULL is fine */
 /* The expressions that its results have values for: place and text. */
 size_t rego_query_n_exprs(const struct rego_query *query);
 struct ast_loc rego_query_expr(const struct rego_query *query, size_t i);
+/* The parts of an input that it can read, for value_parts_from_json(): with these alone
+ * rego_eval() and rego_eval_value() say what they say with all. NULL = all, as of a policy
+ * that is traced; else in `arena`. It takes about as long as to plan the rules that the
+ * query needs, so it pays for those who ask often. */
+const struct value_parts *rego_query_reads(const struct rego_query *query,
+    struct arena *arena);
 /* Its plan and that of all rules as text, with the source beside it. */
 void rego_query_print(const struct rego_query *query, struct buf *out);
 /* The byte code of both, likewise. */

@@ -8,6 +8,9 @@
  * one loop and no recursion. Keys are expected to come as they did before, and are then
  * neither searched nor sorted: see json_shape.h.
  *
+ * Where only parts are wanted, the others are left to json_skip(); if that does not say
+ * yes, all is read again from the beginning. So there is one source of errors.
+ *
  * Each function that reads takes the place where it begins and returns the one where
  * it ends, or NULL after fail(). */
 #include <assert.h>
@@ -16,7 +19,9 @@
 #include "base/ascii.h"
 #include "value/extent.h"
 #include "value/json_shape.h"
+#include "value/json_skip.h"
 #include "value/number.h"
+#include "value/parts.h"
 
 const struct json_limits json_limits_default = {
 	.bytes = (size_t)256 << 20,
@@ -38,8 +43,9 @@ struct level {
 	struct shape_step *step;
 	uint64_t bulk;
 	size_t outer;
-	uint32_t begin; /* in the text */
-	uint32_t depth; /* of the deepest of its elements */
+	const struct value_parts *parts; /* that are wanted of this one */
+	size_t begin; /* in the text */
+	unsigned depth; /* of the deepest of its elements */
 };
 enum { LEVEL_VALUES = sizeof(struct level) / sizeof(struct value) };
 _Static_assert(sizeof(struct level) % sizeof(struct value) == 0,
@@ -60,7 +66,7 @@ struct reader {
 	struct shape_step *step; /* of the key that read_new_key() has read */
 	/* Stands for keys that have no step, and leads nowhere. */
 	struct shape_step loose;
-	enum err error;
+	enum err error; /* OK where json_skip() has given up */
 	struct diag *diag;
 };
 
@@ -105,22 +111,6 @@ static char *
 fail_memory(struct reader *r, const char *p)
 {
 	return fail(r, p, ERR_LIMIT, "the value needs too much memory");
-}
-
-static __attribute__((noinline)) char *
-skip_much_space(char *p)
-{
-	return json_space_end(p);
-}
-
-/* Mostly there is none, or one. */
-static inline char *
-skip_space(char *p)
-{
-	if (LIKELY((unsigned char)*p > ' '))
-		return p;
-	return *p == ' ' && (unsigned char)p[1] > ' ' ? p + 1 :
-							skip_much_space(p);
 }
 
 /* -- strings -------------------------------------------------------------- */
@@ -409,7 +399,14 @@ make_room(struct reader *r, struct place *at)
 
 /* -- keys ----------------------------------------------------------------- */
 
-/* The step for a key of `key_len` bytes that stands from `p` to `end`. */
+static inline uint64_t
+stamp_of(const struct value_parts *parts)
+{
+	return parts != NULL ? parts->stamp : 0;
+}
+
+/* The step for the key that `loose` stands for, of `key_len` bytes, and from `p` to
+ * `end` in the text. */
 static struct shape_step *
 learn_key(struct reader *r, const char *p, const char *end, size_t key_len,
     struct shape_step **link)
@@ -421,11 +418,16 @@ learn_key(struct reader *r, const char *p, const char *end, size_t key_len,
 		return &r->loose;
 	step = shapes_add(r->shapes);
 	if (step != NULL) {
-		*step = (struct shape_step){ .other = *link,
-			.bits = UINT32_MAX >> (SHAPE_TEXT - len),
-			.len = (uint8_t)len,
-			.key_len = (uint8_t)key_len };
 		memcpy(step->text, p, SHAPE_TEXT);
+		step->next = NULL;
+		step->other = *link;
+		step->end = NULL;
+		step->stamp = stamp_of(r->level->parts);
+		step->bits = UINT32_MAX >> (SHAPE_TEXT - len);
+		step->len = (uint8_t)len;
+		step->key_len = (uint8_t)key_len;
+		step->part = r->loose.part;
+		step->unwanted = r->loose.unwanted;
 		return *link = step;
 	}
 	if (!shapes_expire(r->shapes))
@@ -442,11 +444,12 @@ static __attribute__((noinline)) char *
 read_new_key(struct reader *r, char *p, struct shape_step **link,
     struct value *ret)
 {
+	const struct value_parts *parts = r->level->parts;
 	bool plain;
 	char *end;
 
-	p = skip_space(p);
-	r->step = shape_step_find(link, p);
+	p = json_past_space(p);
+	r->step = shape_step_find(link, p, stamp_of(parts));
 	if (r->step != NULL) {
 		*ret = value_string(str_from(p + 1, r->step->key_len));
 		return p + r->step->len;
@@ -459,21 +462,31 @@ read_new_key(struct reader *r, char *p, struct shape_step **link,
 		*ret = value_string(str_from(p + 1, (size_t)(end++ - p - 1)));
 	else if ((end = read_string(r, p + 1, ret)) == NULL)
 		return NULL;
-	end = skip_space(end);
+	end = json_past_space(end);
 	if (*end != ':')
 		return fail(r, end, ERR_SYNTAX, "expected : after a key");
 	end += end[1] == ' ' ? 2 : 1;
+	r->loose.part = 0;
+	r->loose.unwanted = false;
+	if (parts != NULL) {
+		r->loose.part = (uint16_t)value_parts_find(parts, value_str(*ret));
+		r->loose.unwanted = r->loose.part == parts->n && !parts->others;
+	}
 	r->step = plain ? learn_key(r, p, end, ret->len, link) : &r->loose;
 	return end;
 }
 
-/* Pushes a key. */
+/* Pushes a key; steps that follow the `first` one of an object have its stamp. */
 static ALWAYS_INLINE char *
-read_key(struct reader *r, char *p, struct shape_step **link, struct place *at)
+read_key(struct reader *r, char *p, bool first, struct place *at)
 {
+	uint64_t stamp = first ? stamp_of(r->level->parts) : 0;
+	struct shape_step **link = first ? shapes_first(r->shapes, p, stamp) :
+					   &at->step->next;
 	struct shape_step *step = *link;
 
-	if (LIKELY(step != NULL && shape_step_is_at(step, p))) {
+	if (LIKELY(step != NULL && shape_step_is_at(step, p) &&
+		(!first || step->stamp == stamp))) {
 		size_t len = step->key_len;
 		char *end = p + step->len;
 
@@ -559,9 +572,21 @@ sort_pairs(struct reader *r, struct value_pair *to,
 
 /* -- collections ---------------------------------------------------------- */
 
+/* What is wanted of the next value. */
+static ALWAYS_INLINE const struct value_parts *
+parts_next(const struct reader *r, const struct place *at)
+{
+	const struct value_parts *parts = r->level->parts;
+
+	if (parts == NULL)
+		return NULL;
+	return parts->members[at->step != NULL ? at->step->part : parts->n].parts;
+}
+
 /* At its bracket. */
 static ALWAYS_INLINE char *
-open_level(struct reader *r, char *p, struct place *at)
+open_level(struct reader *r, char *p, const struct value_parts *parts,
+    struct place *at)
 {
 	struct level *level = (struct level *)(void *)at->top;
 
@@ -571,11 +596,12 @@ open_level(struct reader *r, char *p, struct place *at)
 	*level = (struct level){ .step = at->step,
 		.bulk = at->bulk,
 		.outer = (size_t)((char *)level - (char *)r->level),
-		.begin = (uint32_t)(p - r->begin) };
+		.parts = parts,
+		.begin = (size_t)(p - r->begin) };
 	r->level = level;
 	*at = (struct place){ level_items(level), *p == '{' ? &r->loose : NULL };
 	make_room(r, at);
-	return skip_space(p + 1);
+	return json_past_space(p + 1);
 }
 
 /* The value of the innermost collection, whose `n` values are to stand at `items`. */
@@ -641,90 +667,131 @@ read_between(struct reader *r, char *p, struct place *at)
 {
 	for (;;) {
 		at->top++;
-		if (LIKELY(*p == ',') || *(p = skip_space(p)) == ',')
+		if (LIKELY(*p == ',') || *(p = json_past_space(p)) == ',')
 			break;
 		p = close_level(r, p, at);
 		if (p == NULL || r->depth == 0)
 			return p;
 	}
 	make_room(r, at);
-	p = skip_space(p + 1);
-	return at->step == NULL ? p : read_key(r, p, &at->step->next, at);
+	p = json_past_space(p + 1);
+	return at->step == NULL ? p : read_key(r, p, false, at);
 }
 
-/* The collection that begins at `p`, to above the bottom of the stack. */
-static char *
-read_collection(struct reader *r, char *p)
+/* Goes into a collection: to its first value, or where there is none to its end, as if
+ * that were behind one. `*ret_more` says which. */
+static ALWAYS_INLINE char *
+read_opening(struct reader *r, char *p, const struct value_parts *parts,
+    struct place *at, bool *ret_more)
+{
+	char *begin = p;
+
+	p = open_level(r, p, parts, at);
+	if (p == NULL)
+		return NULL;
+	if (parts != NULL && !parts->others &&
+	    (at->step == NULL || parts->n == 0)) {
+		p = json_skip(begin, r->depth_max - r->depth + 1);
+		if (p == NULL)
+			return NULL;
+		p--;
+	}
+	*ret_more = *p != (at->step != NULL ? '}' : ']');
+	if (*ret_more)
+		return at->step != NULL ? read_key(r, p, true, at) : p;
+	at->top--;
+	return p;
+}
+
+/* The collection that begins at `p`, to above the bottom of the stack. There is one
+ * such loop for those who want `some` parts, and one for all others. */
+static ALWAYS_INLINE char *
+read_collection(struct reader *r, char *p, bool some)
 {
 	struct place at = { .top = level_items(r->level) };
 
 	do {
-		char *end = read_plain(p, &at);
+		bool more = false;
+		char *end;
 
-		if (LIKELY(end != NULL)) {
+		if (some && at.step != NULL && at.step->unwanted) {
+			at.bulk -= at.top[-1].len / EXTENT_UNIT;
+			at.top -= 2; /* as if it were behind the one before */
+			p = json_skip(p, r->depth_max - r->depth);
+		} else if (LIKELY((end = read_plain(p, &at)) != NULL)) {
 			p = end;
-		} else if ((*p | 0x20) == '{') { /* or '[' */
-			p = open_level(r, p, &at);
-			if (p == NULL)
-				return NULL;
-			if (*p != (at.step != NULL ? '}' : ']')) {
-				if (at.step != NULL)
-					p = read_key(r, p,
-					    shapes_first(r->shapes, p), &at);
-				continue;
-			}
-			at.top--; /* as if it were behind a value */
-		} else if ((end = skip_space(p)) != p) {
+		} else if (*p == '{' || *p == '[') {
+			p = read_opening(r, p, some ? parts_next(r, &at) : NULL,
+			    &at, &more);
+		} else if ((end = json_past_space(p)) != p) {
 			p = end;
-			continue;
-		} else {
-			p = read_scalar(r, p, at.top);
-			if (p == NULL)
-				return NULL;
+			more = true;
+		} else if ((p = read_scalar(r, p, at.top)) != NULL) {
 			at.bulk += at.top->len / EXTENT_UNIT;
 		}
-		p = read_between(r, p, &at);
+		if (!more && p != NULL)
+			p = read_between(r, p, &at);
 	} while (p != NULL && r->depth != 0);
 	return p;
 }
 
+static __attribute__((noinline)) char *
+read_all(struct reader *r, char *p)
+{
+	return read_collection(r, p, false);
+}
+
+static __attribute__((noinline)) char *
+read_some(struct reader *r, char *p)
+{
+	return read_collection(r, p, true);
+}
+
 /* -- texts ---------------------------------------------------------------- */
 
-static MUST_CHECK enum err
-read_text(struct reader *r, const struct json_limits *limits)
+/* NULL where it has failed, or given up. */
+static char *
+read_text(struct reader *r, const struct json_limits *limits, bool some)
 {
 	struct str text = r->text;
 	char *p;
 
-	if (limits == NULL)
-		limits = &json_limits_default;
 	assert(limits->bytes <= UINT32_MAX);
 	r->roomy = arena_room(r->arena, (text.len + JSON_PAD) * BYTE_ROOM);
 	if (text.len > limits->bytes ||
-	    (!r->roomy && !arena_room(r->arena, text.len + 1)))
-		return err_set(r->diag, ERR_LIMIT,
+	    (!r->roomy && !arena_room(r->arena, text.len + 1))) {
+		r->error = err_set(r->diag, ERR_LIMIT,
 		    "JSON text of %zu bytes is too long", text.len);
+		return NULL;
+	}
 	r->depth_max = MIN(limits->depth, (unsigned)JSON_DEPTH_MAX);
 	r->any_number = limits->any_number;
 	r->begin = arena_alloc(r->arena, text.len + JSON_PAD);
 	r->end = r->begin + text.len;
 	memcpy(r->begin, text.len == 0 ? "" : text.p, text.len);
 	memset(r->end, 0, JSON_PAD);
-	p = skip_space(r->begin);
-	p = *p == '{' || *p == '[' ? read_collection(r, p) :
-				     read_scalar(r, p, level_items(r->level));
-	if (p != NULL && p != r->end && (p = skip_space(p)) != r->end)
+	p = json_past_space(r->begin);
+	if (*p == '{' || *p == '[')
+		p = some ? read_some(r, p) : read_all(r, p);
+	else
+		p = read_scalar(r, p, level_items(r->level));
+	if (p != NULL && p != r->end && (p = json_past_space(p)) != r->end)
 		p = fail(r, p, ERR_SYNTAX, "text after the JSON value");
-	return p != NULL ? OK : r->error;
+	return p;
 }
 
 enum err
-value_from_json(struct arena *arena, struct str text,
-    const struct json_limits *limits, struct value *ret, struct diag *diag)
+value_parts_from_json(struct arena *arena, struct str text,
+    const struct json_limits *limits, const struct value_parts *parts,
+    struct value *ret, struct diag *diag)
 {
+	/* The document is the element of a level around all. */
+	const struct value_part document = { .parts = parts };
+	const struct value_parts around = { .members = &document,
+		.others = true };
 	struct value stack[STACK_FIRST];
 	struct reader r;
-	enum err e;
+	bool done;
 
 	/* One by one: to zero all of it takes as long as to read a member. */
 	r.arena = arena;
@@ -733,15 +800,27 @@ value_from_json(struct arena *arena, struct str text,
 	r.bottom = stack;
 	r.limit = stack + STACK_FIRST - LEVEL_VALUES;
 	r.heap = NULL;
-	r.level = memset(stack, 0, sizeof(*r.level)); /* around all */
+	r.level = (struct level *)(void *)stack;
+	*r.level = (struct level){ .parts = &around };
 	r.shapes = (void *)arena_hints(arena, ARENA_HINTS_JSON);
 	r.loose.next = NULL;
 	r.loose.end = NULL;
+	r.error = OK;
 	r.diag = diag;
-	e = read_text(&r, limits);
-	if (e == OK)
+	done = read_text(&r, limits != NULL ? limits : &json_limits_default,
+		   parts != NULL) != NULL;
+	if (done)
 		*ret = *level_items(r.level);
 	if (r.heap != NULL)
 		mem_free(r.heap);
-	return e;
+	if (!done && r.error == OK)
+		return value_from_json(arena, text, limits, ret, diag);
+	return r.error;
+}
+
+enum err
+value_from_json(struct arena *arena, struct str text,
+    const struct json_limits *limits, struct value *ret, struct diag *diag)
+{
+	return value_parts_from_json(arena, text, limits, NULL, ret, diag);
 }

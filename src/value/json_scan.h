@@ -12,10 +12,11 @@
 #include <emmintrin.h>
 #endif
 
+#include "base/macros.h"
+
 enum { JSON_PAD = 32 };
 
 #define LIKELY(x) __builtin_expect(!!(x), 1)
-#define ALWAYS_INLINE inline __attribute__((always_inline))
 
 /* Not 0 if one of eight bytes is a quote, a backslash, a control character or not
  * ASCII. */
@@ -167,6 +168,23 @@ json_space_end(char *p)
 }
 
 #endif
+
+static __attribute__((noinline, unused)) char *
+json_past_much_space(char *p)
+{
+	return json_space_end(p);
+}
+
+/* json_space_end() where there mostly is none, or one. */
+static inline char *
+json_past_space(char *p)
+{
+	if (LIKELY((unsigned char)*p > ' '))
+		return p;
+	if (*p == ' ' && (unsigned char)p[1] > ' ')
+		return p + 1;
+	return json_past_much_space(p);
+}
 
 /* Appends the digits at `p` to `*number`, which may overflow: who counts them knows.
  * Returns where they end. */

@@ -31,10 +31,13 @@ struct shape_step {
 	struct shape_step *next; /* what has followed last */
 	struct shape_step *other; /* what stood in its place before */
 	/* Of an object that ends here: for each of its sorted members, which one it is
-	 * in the text. NULL = not known. */
+	 * of those in the text that are wanted. NULL = not known. */
 	const uint8_t *end;
+	uint64_t stamp; /* of the parts that are wanted of its object; 0 = all */
 	uint32_t bits; /* one for each byte of the text */
+	uint16_t part; /* which of those parts it is */
 	uint8_t len, key_len;
+	bool unwanted;
 };
 
 /* They are the hints of an arena: zeroed up to the steps. */
@@ -51,11 +54,12 @@ _Static_assert(sizeof(struct shapes) <= ARENA_JSON_HINT_BYTES,
 /* Where the steps are that begin an object whose first key stands at `p`. What is
  * behind a short key is different each time, so only four bytes count. */
 static inline struct shape_step **
-shapes_first(struct shapes *shapes, const char *p)
+shapes_first(struct shapes *shapes, const char *p, uint64_t stamp)
 {
 	uint32_t begin;
 
 	memcpy(&begin, p, sizeof(begin));
+	begin ^= (uint32_t)stamp;
 	return &shapes->firsts[begin * 0x9e3779b1u >> (32 - SHAPE_FIRSTS_BITS)];
 }
 
@@ -68,14 +72,14 @@ shape_step_is_at(const struct shape_step *step, const char *p)
 /* The step at `link`, or one of the others there, that stands at `p`; it is the first
  * one afterwards. NULL where there is none. */
 static inline struct shape_step *
-shape_step_find(struct shape_step **link, const char *p)
+shape_step_find(struct shape_step **link, const char *p, uint64_t stamp)
 {
 	struct shape_step **at = link;
 
 	for (unsigned i = 0; *at != NULL && i < SHAPE_OTHERS; i++) {
 		struct shape_step *step = *at;
 
-		if (shape_step_is_at(step, p)) {
+		if (step->stamp == stamp && shape_step_is_at(step, p)) {
 			*at = step->other;
 			step->other = *link;
 			return *link = step;

@@ -7,14 +7,19 @@ src_value_libvalue_la_SOURCES = \
 	src/value/json_read.c \
 	src/value/json_scan.h \
 	src/value/json_shape.h \
+	src/value/json_skip.c \
+	src/value/json_skip.h \
 	src/value/json_write.c \
 	src/value/msgpack.h \
+	src/value/msgpack_parts.c \
 	src/value/msgpack_read.c \
 	src/value/msgpack_unpack.c \
 	src/value/msgpack_write.c \
 	src/value/number.c \
 	src/value/number.h \
 	src/value/order.c \
+	src/value/parts.c \
+	src/value/parts.h \
 	src/value/real.c \
 	src/value/rego_write.c \
 	src/value/stack.h \

@@ -20,6 +20,13 @@ struct msgpack_reader {
 	struct diag *diag;
 };
 
+/* Makes one that stands at the first of `bytes`; `limits` may be NULL. ERR_LIMIT. */
+MUST_CHECK enum err msgpack_begin(struct msgpack_reader *r, struct arena *arena,
+    struct str bytes, const struct msgpack_limits *limits, struct diag *diag);
+/* The value that begins at `at`. */
+MUST_CHECK enum err msgpack_read_one(struct msgpack_reader *r,
+    struct value *ret);
+
 /* One value that fills the reader's bytes, by our reader, and by msgpack-c's
  * unpacker: that knows no more than `false` about an error, and `depth_max` is
  * at most MSGPACK_UNPACK_DEPTH. Both accept the same. */

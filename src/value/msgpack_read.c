@@ -18,9 +18,6 @@ const struct msgpack_limits msgpack_limits_default = {
 	.items = (size_t)16 << 20,
 };
 
-static MUST_CHECK enum err read_value(struct msgpack_reader *r,
-    struct value *ret);
-
 static enum err
 fail(struct msgpack_reader *r, enum err e, const char *what)
 {
@@ -105,7 +102,7 @@ read_items(struct msgpack_reader *r, uint64_t n, unsigned width,
 		return e;
 	r->depth++;
 	for (size_t i = 0; i < n * width && e == OK; i++)
-		e = read_value(r, &items[i]);
+		e = msgpack_read_one(r, &items[i]);
 	r->depth--;
 	if (e == OK)
 		*ret = items;
@@ -149,7 +146,7 @@ read_set(struct msgpack_reader *r, uint64_t len, struct value *ret)
 	enum err e;
 
 	r->end = r->at + len;
-	e = read_value(r, &v);
+	e = msgpack_read_one(r, &v);
 	if (e == OK && r->at != r->end)
 		e = fail(r, ERR_SYNTAX, "a set's length is wrong");
 	if (e == OK && v.tag != VALUE_ARRAY)
@@ -258,8 +255,8 @@ read_sized(struct msgpack_reader *r, unsigned char c, struct value *ret)
 	}
 }
 
-static enum err
-read_value(struct msgpack_reader *r, struct value *ret)
+enum err
+msgpack_read_one(struct msgpack_reader *r, struct value *ret)
 {
 	unsigned char c;
 
@@ -298,7 +295,7 @@ enum err
 msgpack_read_value(struct msgpack_reader r, struct value *ret)
 {
 	struct value v;
-	enum err e = read_value(&r, &v);
+	enum err e = msgpack_read_one(&r, &v);
 
 	if (e == OK && r.at != r.end)
 		e = fail(&r, ERR_SYNTAX, "bytes after the value");
@@ -308,10 +305,11 @@ msgpack_read_value(struct msgpack_reader r, struct value *ret)
 }
 
 enum err
-value_from_msgpack(struct arena *arena, struct str bytes,
-    const struct msgpack_limits *limits, struct value *ret, struct diag *diag)
+msgpack_begin(struct msgpack_reader *r, struct arena *arena, struct str bytes,
+    const struct msgpack_limits *limits, struct diag *diag)
 {
-	struct msgpack_reader r = { .arena = arena, .diag = diag };
+	const unsigned char *begin =
+	    (const unsigned char *)(bytes.len == 0 ? "" : bytes.p);
 
 	if (limits == NULL)
 		limits = &msgpack_limits_default;
@@ -319,10 +317,25 @@ value_from_msgpack(struct arena *arena, struct str bytes,
 	if (bytes.len > limits->bytes)
 		return err_set(diag, ERR_LIMIT,
 		    "MessagePack of %zu bytes is too long", bytes.len);
-	r.begin = r.at = (const unsigned char *)(bytes.len == 0 ? "" : bytes.p);
-	r.end = r.begin + bytes.len;
-	r.depth_max = MIN(limits->depth, (unsigned)VALUE_DEPTH_MAX);
-	r.items_left = limits->items;
+	*r = (struct msgpack_reader){ .arena = arena,
+		.begin = begin,
+		.at = begin,
+		.end = begin + bytes.len,
+		.depth_max = MIN(limits->depth, (unsigned)VALUE_DEPTH_MAX),
+		.items_left = limits->items,
+		.diag = diag };
+	return OK;
+}
+
+enum err
+value_from_msgpack(struct arena *arena, struct str bytes,
+    const struct msgpack_limits *limits, struct value *ret, struct diag *diag)
+{
+	struct msgpack_reader r;
+	enum err e = msgpack_begin(&r, arena, bytes, limits, diag);
+
+	if (e != OK)
+		return e;
 	if (r.depth_max <= MSGPACK_UNPACK_DEPTH && msgpack_unpack_value(r, ret))
 		return OK;
 	return msgpack_read_value(r, ret); /* it says where and what is wrong */

@@ -19,7 +19,8 @@
  *					hand for a struct: one line, hand NS
  *
  * Decoded is from input value to result value; json is from JSON text to JSON
- * text. The inputs are all different, since a repeated one flatters; the best
+ * text, read as libregent does: all is validated, and what the query can read is
+ * kept. The inputs are all different, since a repeated one flatters; the best
  * of several rounds counts. Times are the processor's, but for threads, who
  * could wait for each other. */
 #include <dlfcn.h>
@@ -78,6 +79,7 @@ write_inputs(void)
 struct bench {
 	struct arena *kept, *arena;
 	struct rego_query *query;
+	const struct value_parts *reads; /* of its inputs */
 	struct rego_batch *batch; /* or NULL */
 	struct str *lines;
 	struct value *inputs;
@@ -105,8 +107,8 @@ once(struct bench *b, size_t i, bool json)
 
 	arena_reset(b->arena);
 	if (json &&
-	    value_from_json(b->arena, b->lines[i], &json_limits_default, &input,
-		NULL) != OK)
+	    value_parts_from_json(b->arena, b->lines[i], &json_limits_default,
+		b->reads, &input, NULL) != OK)
 		return false;
 	if (!evaluate(b, input, &v))
 		return false;
@@ -369,6 +371,8 @@ prepare(struct bench *b, const char *file, struct str module, const char *query,
 	if (e == OK)
 		e = rego_prepare(policy, str_from_c(query), NULL, &b->query,
 		    &errors);
+	if (e == OK)
+		b->reads = rego_query_reads(b->query, b->kept);
 	if (e == OK && batch)
 		b->batch = rego_batch_new(policy);
 	rego_policy_unref(policy);

@@ -56,7 +56,7 @@ DOORS = {"rego": {"rego/rego.h", "rego/tool.h"},
          "loop": {"loop/loop.h", "loop/scenario.def"},
          "bundle": {"bundle/bundle.h", "bundle/manifest.def"},
          "http": {"http/http.h", "http/keys.def", "http/metric.def"},
-         "value": {"value/value.h", "value/stack.h"},
+         "value": {"value/value.h", "value/parts.h", "value/stack.h"},
          "base": {"base/base.h", "base/ascii.h", "base/limit.h",
                   "base/jws.h", "base/limit.def", "base/name.h",
                   "base/err.def", "base/proto.h"}}

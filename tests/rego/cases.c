@@ -3,12 +3,12 @@
  *	cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways]
  *	    [--write FOLDER | --compiled FILE.so] DIR...
  *
- * With --ways every case is run seven ways, which must agree: as byte code, with the
+ * With --ways every case is run eight ways, which must agree: as byte code, with the
  * non-determinism cache; by the plain evaluator, at another time and with other random
  * numbers but for those of the first (the same to the byte); likewise as two of a batch;
- * instrumented, as for --explain, profiles and coverage; as with --not-keyword; with its
- * modules as `regent fmt` writes them; and as `regent build -O 1` does, which evaluates
- * what depends on the data only.
+ * with only the parts of the input that the query reads; instrumented, as for --explain,
+ * profiles and coverage; as with --not-keyword; with its modules as `regent fmt` writes
+ * them; and as `regent build -O 1` does, which evaluates what depends on the data only.
  *
  * For c_cases, --write puts each case's policy into the folder as C, and --compiled runs
  * those cases whose policies the library has, with these; it skips the others.
@@ -269,6 +269,21 @@ repeats(struct trial *t, const struct rego_query *query,
 	return ok;
 }
 
+/* What is left of it for the query. MessagePack has all that a value may be. */
+static struct value
+input_read(struct trial *t, const struct rego_query *query, struct value input)
+{
+	struct buf packed = { 0 };
+
+	if (!value_defined(input))
+		return input;
+	value_to_msgpack(input, &packed);
+	IGNORED(value_parts_from_msgpack(t->arena, buf_str(&packed), NULL,
+	    rego_query_reads(query, t->arena), &input, NULL));
+	buf_fini(&packed);
+	return input;
+}
+
 /* Others take from the first what is not determined by anything else. */
 static bool
 repeats_in_all_ways(struct trial *t, const struct rego_policy *policy,
@@ -293,7 +308,9 @@ repeats_in_all_ways(struct trial *t, const struct rego_policy *policy,
 	eval.steady = steady = rego_steady_new(policy, eval.data);
 	ok = ok && repeats(t, query, &eval, "one that knows what is steady", first);
 	rego_steady_free(steady);
-	return ok;
+	eval.steady = NULL;
+	eval.input = input_read(t, query, eval.input);
+	return ok && repeats(t, query, &eval, "a part of the input", first);
 }
 
 static void

@@ -10,9 +10,10 @@
  * makes the requests and compares.
  *
  * With --plain the byte code is not used; with --batch the evaluations of a line are one, or
- * two where some are strict. For c_agrees there are three more ways, all
- * without print(): --silent; --write FOLDER, which writes the policy of the N-th line to
- * FOLDER/N.c, too; and --compiled FILE.so, which runs what was made of that. */
+ * two where some are strict, and have only the parts of their inputs that they can read.
+ * For c_agrees there are three more ways, all without print(): --silent; --write FOLDER,
+ * which writes the policy of the N-th line to FOLDER/N.c, too; and --compiled FILE.so, which
+ * runs what was made of that. */
 #include <dlfcn.h>
 #include <getopt.h>
 #include <regent/compiled.h>
@@ -90,6 +91,22 @@ show_printed(struct str printed, struct buf *out)
 	buf_add(out, printed.p, printed.len - 1);
 }
 
+/* What is left of it for the query. */
+static struct value
+input_read(const struct rego_query *query, struct value input,
+    struct arena *arena)
+{
+	struct buf json = { 0 };
+
+	if (!value_defined(input))
+		return input;
+	value_to_json(input, JSON_COMPACT, &json);
+	MUST(value_parts_from_json(arena, buf_str(&json), NULL,
+		 rego_query_reads(query, arena), &input, NULL) == OK);
+	buf_fini(&json);
+	return input;
+}
+
 static void
 evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
     struct value request, struct value asked, struct buf *out)
@@ -113,10 +130,12 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 		.plain = how.plain,
 		.batch = batches[strict],
 	};
+	enum err e = rego_prepare(policy, text(asked, "query"), &options, &query,
+	    &errors);
 
-	if (rego_prepare(policy, text(asked, "query"), &options, &query,
-	    &errors) != OK ||
-	    rego_eval(query, &eval, arena, &results, &errors) != OK)
+	if (e == OK && how.batch)
+		eval.input = input_read(query, eval.input, arena);
+	if (e != OK || rego_eval(query, &eval, arena, &results, &errors) != OK)
 		show_errors(&errors, out);
 	else
 		show_results(&results, out);

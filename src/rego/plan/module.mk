@@ -18,4 +18,6 @@ src_rego_librego_la_SOURCES += \
 	src/rego/plan/trace.c \
 	src/rego/plan/trace.h \
 	src/rego/plan/unify.c \
+	src/rego/plan/wanted.c \
+	src/rego/plan/wanted.h \
 	src/rego/plan/with.c

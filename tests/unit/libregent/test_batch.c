@@ -339,6 +339,57 @@ limits_hold_for_each_and_cancelling_for_all(void **state)
 	regent_query_free(query);
 }
 
+static void
+expect_int(struct regent_eval *eval, const struct regent_query *query,
+    int64_t expected)
+{
+	int64_t i = 0;
+
+	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
+	assert_true(regent_value_to_int(regent_eval_result(eval), &i));
+	assert_int_equal(i, expected);
+}
+
+/* After some inputs only what the first query reads is made values. */
+static void
+another_query_sees_all_of_the_input(void **state)
+{
+	static const char json[] = "{\"a\": 1, \"\\u0062\": [2, 3]}";
+	static const char packed[] = "\x82\xa1\x61\x01\xa1\x62\x92\x02\x03";
+	struct regent_eval *eval = regent_eval_new();
+	struct regent_query *b = ask("package p", "input.b[1]", NULL);
+
+	(void)state;
+	for (int turn = 0; turn < 4; turn++) {
+		struct regent_query *a = ask("package p", "input.a", NULL);
+
+		for (int i = 0; i < 100; i++) {
+			char text[sizeof(json)];
+
+			memcpy(text, turn % 2 ? packed : json,
+			    turn % 2 ? sizeof(packed) : sizeof(json));
+			assert_int_equal(turn % 2 ?
+			    regent_eval_set_input_msgpack(eval, text,
+				sizeof(packed) - 1) :
+			    regent_eval_set_input_json(eval, text,
+				sizeof(json) - 1), REGENT_OK);
+			memset(text, 0, sizeof(text));
+			expect_int(eval, a, 1);
+		}
+		regent_query_free(a);
+		if (turn < 2) {
+			expect_int(eval, b, 3);
+			continue;
+		}
+		/* What was set in its place is not replaced by it. */
+		regent_eval_set_input(eval, regent_value_null());
+		assert_int_equal(regent_eval_run(eval, b), REGENT_OK);
+		assert_int_equal(regent_eval_count(eval), 0);
+	}
+	regent_query_free(b);
+	regent_eval_free(eval);
+}
+
 int
 main(void)
 {
@@ -348,6 +399,7 @@ main(void)
 		cmocka_unit_test(other_data_is_seen),
 		cmocka_unit_test(the_data_is_searched_once),
 		cmocka_unit_test(queries_come_and_go_in_a_batch),
+		cmocka_unit_test(another_query_sees_all_of_the_input),
 		cmocka_unit_test(limits_hold_for_each_and_cancelling_for_all),
 	};
 

@@ -3,6 +3,7 @@ plan_tests = \
 	tests/unit/rego/test_code \
 	tests/unit/rego/test_hint \
 	tests/unit/rego/test_join \
+	tests/unit/rego/test_reads \
 	tests/unit/rego/test_rego \
 	tests/unit/rego/test_vm
 check_PROGRAMS += $(plan_tests)
@@ -23,6 +24,10 @@ tests_unit_rego_test_join_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_test_hint_SOURCES = tests/unit/rego/test_hint.c
 tests_unit_rego_test_hint_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_rego_test_hint_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+
+tests_unit_rego_test_reads_SOURCES = tests/unit/rego/test_reads.c
+tests_unit_rego_test_reads_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_rego_test_reads_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 
 tests_unit_rego_test_rego_SOURCES = tests/unit/rego/test_rego.c
 tests_unit_rego_test_rego_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

@@ -5,10 +5,12 @@ value_tests = \
 	tests/unit/value/test_json \
 	tests/unit/value/test_msgpack \
 	tests/unit/value/test_number \
+	tests/unit/value/test_parts \
 	tests/unit/value/test_scan \
 	tests/unit/value/test_shape \
 	tests/fuzz/fuzz_json \
-	tests/fuzz/fuzz_msgpack
+	tests/fuzz/fuzz_msgpack \
+	tests/fuzz/fuzz_parts
 check_PROGRAMS += $(value_tests)
 TESTS += $(value_tests)
 
@@ -37,6 +39,11 @@ tests_unit_value_test_number_SOURCES = tests/unit/value/test_number.c
 tests_unit_value_test_number_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_value_test_number_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 
+tests_unit_value_test_parts_SOURCES = tests/unit/value/test_parts.c \
+	tests/unit/value/draw.h tests/unit/value/parts_of.h
+tests_unit_value_test_parts_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_value_test_parts_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
+
 tests_unit_value_test_scan_SOURCES = tests/unit/value/test_scan.c
 tests_unit_value_test_scan_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_value_test_scan_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
@@ -54,3 +61,7 @@ tests_fuzz_fuzz_msgpack_SOURCES = tests/fuzz/fuzz_msgpack.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_msgpack_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 tests_fuzz_fuzz_msgpack_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_msgpack_LDADD = $(VALUE_LIBS) $(MSGPACK_LIBS)
+
+tests_fuzz_fuzz_parts_SOURCES = tests/fuzz/fuzz_parts.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_parts_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_parts_LDADD = $(VALUE_LIBS)

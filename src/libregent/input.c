@@ -1,0 +1,95 @@
+/* Inputs in JSON and MessagePack, of which only what the query can read is made values.
+ *
+ * An input is set before its query is known, so the last one is taken for it, and the
+ * bytes are kept: for another query they are read again, whole. Since that takes longer
+ * than to read all at once, the next inputs are, until one query has had many in a row. */
+#include "libregent/inner.h"
+
+enum { WARY_INPUTS = 32 };
+
+struct input_reads *
+input_reads_new(const struct rego_query *query)
+{
+	struct arena *arena = arena_new();
+	struct input_reads *reads = arena_alloc(arena, sizeof(*reads));
+
+	atomic_init(&reads->refs, 1);
+	reads->arena = arena;
+	reads->parts = rego_query_reads(query, arena);
+	if (reads->parts != NULL)
+		return reads;
+	arena_free(arena);
+	return NULL;
+}
+
+void
+input_reads_unref(struct input_reads *reads)
+{
+	if (reads != NULL &&
+	    atomic_fetch_sub_explicit(&reads->refs, 1, memory_order_acq_rel) == 1)
+		arena_free(reads->arena);
+}
+
+void
+input_init(struct input *input)
+{
+	*input = (struct input){ .arena = arena_new() };
+}
+
+void
+input_fini(struct input *input)
+{
+	input_reads_unref(input->reads);
+	arena_free(input->arena);
+}
+
+static MUST_CHECK enum err
+decode(struct input *input, struct str bytes, const struct value_parts *parts,
+    struct value *ret, struct diag *diag)
+{
+	return input->format == INPUT_JSON ?
+	    value_parts_from_json(input->arena, bytes, NULL, parts, ret, diag) :
+	    value_parts_from_msgpack(input->arena, bytes, NULL, parts, ret, diag);
+}
+
+enum err
+input_read(struct input *input, enum input_format format, struct str bytes,
+    struct value *ret, struct diag *diag)
+{
+	bool some = input->reads != NULL && input->wary == 0;
+	enum err e;
+
+	input_forget(input);
+	arena_reset(input->arena);
+	input->wary -= input->wary > 0;
+	input->format = format;
+	e = decode(input, bytes, some ? input->reads->parts : NULL, ret, diag);
+	if (e == OK && some)
+		input->bytes = str_from(arena_memdup(input->arena, bytes.p,
+					    bytes.len),
+		    bytes.len);
+	return e;
+}
+
+void
+input_forget(struct input *input)
+{
+	input->bytes.p = NULL;
+}
+
+void
+input_renew(struct input *input, struct input_reads *reads, struct value *v)
+{
+	if (reads == input->reads)
+		return;
+	/* They were found to be valid, and the arena has no budget. */
+	if (input->bytes.p != NULL)
+		MUST(decode(input, input->bytes, NULL, v, NULL) == OK);
+	input_forget(input);
+	if (input->reads != NULL)
+		input->wary = WARY_INPUTS;
+	input_reads_unref(input->reads);
+	input->reads = reads;
+	if (reads != NULL)
+		atomic_fetch_add_explicit(&reads->refs, 1, memory_order_relaxed);
+}

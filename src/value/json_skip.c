@@ -1,0 +1,152 @@
+/* JSON that is only validated.
+ *
+ * Each function takes the place where it begins and returns the one where it ends, or
+ * NULL. Bytes that are no UTF-8 are no error in a string, so nobody looks for them. */
+#include "value/json_skip.h"
+
+#include "base/ascii.h"
+#include "base/base.h"
+#include "value/json_scan.h"
+#include "value/value.h"
+
+enum {
+	SKIP_DEPTH = 63, /* a bit for each level, below one that marks the end */
+	SKIP_DIGITS = 1000,
+	SKIP_EXPONENT_DIGITS = 4,
+};
+_Static_assert(SKIP_DIGITS + 9999 < VALUE_EXP_MAX,
+    "no number that is passed over is too big");
+
+/* At a backslash. */
+static inline char *
+skip_escape(char *p)
+{
+	static const bool letters[UINT8_MAX + 1] = { ['"'] = true, ['\\'] = true,
+		['/'] = true, ['b'] = true, ['f'] = true, ['n'] = true,
+		['r'] = true, ['t'] = true };
+
+	if (letters[(unsigned char)p[1]])
+		return p + 2;
+	for (int i = 2; i < 6; i++)
+		if (p[1] != 'u' || ascii_hex(p[i]) < 0)
+			return NULL;
+	return p + 6;
+}
+
+/* At what is no plain text in a string. */
+static __attribute__((noinline)) char *
+skip_specials(char *p)
+{
+	while (*p != '"') {
+		if ((unsigned char)*p < ' ')
+			return NULL;
+		if (*p == '\\' && (p = skip_escape(p)) == NULL)
+			return NULL;
+		while ((unsigned char)*p >= 0x80)
+			p++;
+		p = json_text_end(p);
+	}
+	return p + 1;
+}
+
+/* At its first quote. */
+static ALWAYS_INLINE char *
+skip_string(char *p)
+{
+	p = json_text_end(p + 1);
+	return LIKELY(*p == '"') ? p + 1 : skip_specials(p);
+}
+
+/* One at least. */
+static inline char *
+skip_digits(char *p, ptrdiff_t most)
+{
+	char *end = p;
+
+	while (ascii_is_digit(*end))
+		end++;
+	return end == p || end - p > most ? NULL : end;
+}
+
+/* What follows a zero too many is an error of its own. */
+static ALWAYS_INLINE char *
+skip_number(char *p)
+{
+	p += *p == '-';
+	p = *p == '0' ? p + 1 : skip_digits(p, SKIP_DIGITS);
+	if (p != NULL && *p == '.')
+		p = skip_digits(p + 1, SKIP_DIGITS);
+	if (p != NULL && (*p | 0x20) == 'e')
+		p = skip_digits(p + 1 + (p[1] == '+' || p[1] == '-'),
+		    SKIP_EXPONENT_DIGITS);
+	return p != NULL && ascii_is_digit(*p) ? NULL : p;
+}
+
+/* Of those that are no strings. */
+static ALWAYS_INLINE char *
+skip_scalar(char *p)
+{
+	if ((unsigned char)*p <= '9')
+		return skip_number(p);
+	if (memcmp(p, "true", 4) == 0 || memcmp(p, "null", 4) == 0)
+		return p + 4;
+	return memcmp(p, "false", 5) == 0 ? p + 5 : NULL;
+}
+
+/* With its colon. */
+static ALWAYS_INLINE char *
+skip_key(char *p)
+{
+	if (!LIKELY(*p == '"') || (p = skip_string(p)) == NULL)
+		return NULL;
+	if (!LIKELY(*p == ':') && *(p = json_past_space(p)) != ':')
+		return NULL;
+	return p + 1;
+}
+
+/* Behind a value: closes what ends there, and goes behind the next comma, or the last
+ * bracket. The lowest bit of `levels` is set in an object. */
+static ALWAYS_INLINE char *
+skip_between(char *p, uint64_t *levels)
+{
+	for (; *levels != 1; *levels >>= 1, p++) {
+		if (LIKELY(*p == ',') || *(p = json_past_space(p)) == ',')
+			return p + 1;
+		if (*p != ((*levels & 1) != 0 ? '}' : ']'))
+			return NULL;
+	}
+	return p;
+}
+
+char *
+json_skip(char *p, unsigned depth)
+{
+	uint64_t levels = 1;
+	uint64_t full = UINT64_C(1) << MIN(depth, (unsigned)SKIP_DEPTH);
+
+	for (;;) {
+		p = json_past_space(p);
+		if ((levels & 1) != 0 && levels != 1) {
+			if ((p = skip_key(p)) == NULL)
+				return NULL;
+			p = json_past_space(p);
+		}
+		if (*p == '"') {
+			p = skip_string(p);
+		} else if (*p == '{' || *p == '[') {
+			bool object = *p == '{';
+
+			if (levels >= full)
+				return NULL;
+			levels = levels << 1 | object;
+			p = json_past_space(p + 1);
+			if (*p != (object ? '}' : ']'))
+				continue;
+		} else {
+			p = skip_scalar(p);
+		}
+		if (p == NULL || (p = skip_between(p, &levels)) == NULL ||
+		    levels == 1)
+			return p;
+	}
+}

@@ -1,0 +1,72 @@
+/* Any bytes as JSON and as MessagePack, of which only parts are wanted: the errors are
+ * those of the readers of all, and so are these parts. */
+#include <assert.h>
+
+#include "../unit/value/parts_of.h"
+
+enum { TREES = 5 };
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* Nothing; "a"; "a" below "a" and below the empty key; "a" of all; the last two. */
+static void
+make_trees(struct arena *arena, const struct value_parts *ret[TREES])
+{
+	struct value_part members[2] = { { STR("a") }, { STR("") } };
+
+	ret[0] = value_parts_new(arena, NULL, 0, NULL);
+	ret[1] = value_parts_new(arena, members, 1, NULL);
+	members[0].parts = members[1].parts = ret[1];
+	ret[2] = value_parts_new(arena, members, 2, NULL);
+	ret[3] = value_parts_new(arena, NULL, 0, &members[0]);
+	members[0].parts = ret[3];
+	members[1].parts = ret[2];
+	ret[4] = value_parts_new(arena, members, 1, &members[1]);
+}
+
+static struct value
+read_parts(struct arena *arena, struct str bytes, bool json,
+    const struct value_parts *parts, struct diag *diag)
+{
+	/* Some texts meet limits. */
+	const struct json_limits shallow = { 1 << 20, 3 };
+	const struct msgpack_limits few = { 1 << 20, 3, 20 };
+	bool limited = bytes.len % 4 == 0;
+	struct value v = VALUE_UNDEF;
+
+	*diag = (struct diag){ 0 };
+	if (json)
+		IGNORED(value_parts_from_json(arena, bytes,
+		    limited ? &shallow : NULL, parts, &v, diag));
+	else
+		IGNORED(value_parts_from_msgpack(arena, bytes,
+		    limited ? &few : NULL, parts, &v, diag));
+	return v;
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct str bytes = str_from((const char *)data, size);
+	struct arena *arena = arena_new();
+	const struct value_parts *trees[TREES];
+	struct diag all, some;
+
+	make_trees(arena, trees);
+	for (int json = 0; json < 2; json++) {
+		struct value whole = read_parts(arena, bytes, json, NULL, &all);
+
+		for (int i = 0; i < TREES; i++) {
+			struct value v = read_parts(arena, bytes, json, trees[i],
+			    &some);
+			struct value wanted = parts_of(arena, whole, trees[i]);
+
+			assert(all.code == some.code);
+			assert(all.row == some.row && all.col == some.col);
+			assert(strcmp(all.text, some.text) == 0);
+			assert(value_eq(v, wanted) || value_eq(v, whole));
+		}
+	}
+	arena_free(arena);
+	return 0;
+}

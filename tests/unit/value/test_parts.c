@@ -1,0 +1,201 @@
+/* Reading the parts that are wanted, against reading all. */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "draw.h"
+#include "parts_of.h"
+
+enum { TEXTS = 6000, TREES = 20, NAMES = 5, TREE_DEPTH = 3 };
+
+struct fixture {
+	struct drawing d;
+	struct arena *kept, *arena;
+	const struct value_parts *trees[TREES];
+};
+
+static const struct value_parts *
+draw_parts(struct fixture *f, unsigned depth)
+{
+	static const char *const keys[] = { "k3", "k0", "k1", "", "k4", "\xc3\xa4",
+		"a key of twenty-nine bytes ..." };
+	struct value_part members[ARRAY_LEN(keys)], others = { 0 };
+	size_t n = 0;
+
+	if (depth == TREE_DEPTH || (depth > 0 && rng_below(&f->d.rng, 4) == 0))
+		return NULL;
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+		if (rng_below(&f->d.rng, 3) == 0)
+			members[n++] = (struct value_part){ str_from_c(keys[i]),
+				draw_parts(f, depth + 1) };
+	others.parts = draw_parts(f, depth + 1);
+	return value_parts_new(f->kept, members, n,
+	    rng_below(&f->d.rng, 3) == 0 ? &others : NULL);
+}
+
+static int
+setup(void **state)
+{
+	struct fixture *f = mem_zalloc(sizeof(*f));
+
+	f->d = (struct drawing){ .arena = arena_new(), .names = NAMES };
+	f->kept = arena_new();
+	f->arena = arena_new();
+	rng_seed(&f->d.rng, 1);
+	for (size_t i = 0; i < TREES; i++)
+		f->trees[i] = draw_parts(f, 0);
+	*state = f;
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	struct fixture *f = *state;
+
+	buf_fini(&f->d.text);
+	arena_free(f->d.arena);
+	arena_free(f->kept);
+	arena_free(f->arena);
+	mem_free(f);
+	return 0;
+}
+
+static void
+expect_same(struct value v, struct value expected)
+{
+	assert_true(value_eq(v, expected));
+	assert_int_equal(value_bulk(v), value_bulk(expected));
+	assert_int_equal(value_depth(v), value_depth(expected));
+}
+
+static void
+expect_same_diag(const struct diag *a, const struct diag *b)
+{
+	assert_int_equal(a->code, b->code);
+	assert_int_equal(a->row, b->row);
+	assert_int_equal(a->col, b->col);
+	assert_string_equal(a->text, b->text);
+}
+
+/* One arena has the shapes of all trees, and of no tree. */
+static void
+what_is_read_is_what_is_wanted_and_no_more(void **state)
+{
+	struct fixture *f = *state;
+	struct buf packed = { 0 };
+
+	for (int i = 0; i < TEXTS; i++) {
+		struct value whole = draw_text(&f->d), v;
+
+		buf_clear(&packed);
+		value_to_msgpack(whole, &packed);
+		for (int k = 0; k < 4; k++) {
+			const struct value_parts *parts = k == 3 ?
+			    NULL :
+			    f->trees[(i + k / 2) % TREES];
+			struct value wanted = parts_of(f->d.arena, whole, parts);
+
+			arena_reset(f->arena);
+			assert_int_equal(value_parts_from_json(f->arena,
+			    buf_str(&f->d.text), NULL, parts, &v, NULL), OK);
+			expect_same(v, wanted);
+			assert_int_equal(value_parts_from_msgpack(f->arena,
+			    buf_str(&packed), NULL, parts, &v, NULL), OK);
+			expect_same(v, wanted);
+		}
+	}
+	buf_fini(&packed);
+}
+
+/* Changes a byte, or cuts it off. */
+static void
+spoil(struct rng *rng, struct buf *text, bool json)
+{
+	static const char marks[] = "\"\\{}[],:0-.eu \n\x01tx";
+	size_t at = rng_below(rng, text->len);
+
+	if (rng_below(rng, 8) == 0)
+		text->len = at;
+	else if (json)
+		text->data[at] = marks[rng_below(rng, sizeof(marks))];
+	else
+		text->data[at] = (char)rng_below(rng, 256);
+}
+
+static void
+what_is_wrong_in_any_part_is_the_same_error(void **state)
+{
+	struct fixture *f = *state;
+	struct buf packed = { 0 };
+	int refused = 0;
+
+	for (int i = 0; i < 4 * TEXTS; i++) {
+		const struct value_parts *parts = f->trees[i % TREES];
+		const struct json_limits json = { 1 << 20, 2 + i % 7 };
+		const struct msgpack_limits pack = { 1 << 20, 2 + i % 7,
+			i % 3 == 0 ? 20 : 1 << 20 };
+		struct diag all[2] = { 0 }, some[2] = { 0 };
+		struct value v[2] = { 0 }, w[2] = { 0 };
+
+		buf_clear(&packed);
+		value_to_msgpack(draw_text(&f->d), &packed);
+		spoil(&f->d.rng, &f->d.text, true);
+		spoil(&f->d.rng, &packed, false);
+		arena_reset(f->arena);
+		refused += value_from_json(f->arena, buf_str(&f->d.text), &json,
+		    &v[0], &all[0]) != OK;
+		IGNORED(value_parts_from_json(f->arena, buf_str(&f->d.text),
+		    &json, parts, &w[0], &some[0]));
+		IGNORED(value_from_msgpack(f->arena, buf_str(&packed), &pack,
+		    &v[1], &all[1]));
+		IGNORED(value_parts_from_msgpack(f->arena, buf_str(&packed),
+		    &pack, parts, &w[1], &some[1]));
+		for (int k = 0; k < 2; k++) {
+			expect_same_diag(&all[k], &some[k]);
+			assert_true(value_eq(parts_of(f->arena, v[k], parts),
+			    parts_of(f->arena, w[k], parts)));
+		}
+	}
+	assert_in_range(refused, TEXTS, 4 * TEXTS - TEXTS / 10);
+	buf_fini(&packed);
+}
+
+static void
+what_is_rare_is_left_to_the_reader_of_all(void **state)
+{
+	struct fixture *f = *state;
+	const struct value_parts *none = value_parts_new(f->kept, NULL, 0, NULL);
+	struct buf deep = { 0 };
+	struct value v;
+
+	assert_int_equal(value_parts_from_json(f->arena, STR("[1e00001]"), NULL,
+	    none, &v, NULL), OK);
+	assert_int_equal(value_parts_from_json(f->arena, STR("[1e99999]"), NULL,
+	    none, &v, NULL), ERR_SYNTAX);
+	for (int i = 0; i < 200; i++)
+		buf_add_byte(&deep, i < 100 ? '[' : ']');
+	assert_int_equal(value_parts_from_json(f->arena, buf_str(&deep), NULL,
+	    none, &v, NULL), OK);
+	/* {1: 2}, and {"a": 1, "a": 2} */
+	assert_int_equal(value_parts_from_msgpack(f->arena, STR("\x81\x01\x02"),
+	    NULL, none, &v, NULL), OK);
+	assert_int_equal(value_parts_from_msgpack(f->arena,
+	    STR("\x82\xa1\x61\x01\xa1\x61\x02"), NULL, none, &v, NULL),
+	    ERR_SYNTAX);
+	buf_fini(&deep);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(what_is_read_is_what_is_wanted_and_no_more),
+		cmocka_unit_test(what_is_wrong_in_any_part_is_the_same_error),
+		cmocka_unit_test(what_is_rare_is_left_to_the_reader_of_all),
+	};
+
+	return cmocka_run_group_tests(tests, setup, teardown);
+}
