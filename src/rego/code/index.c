@@ -2,21 +2,19 @@
 #include "rego/code/index.h"
 
 #include <assert.h>
+#include <math.h>
 #include <stdlib.h>
 
 enum {
 	HELD_MAX = 16, /* locals of a block whose documents are known */
 	GLOB_MAX = 200, /* bytes of a pattern */
 	SPREAD = 16, /* entries for each range that all lists may have */
+	SPARSE = 4, /* entries of a table for each constant, at least */
 };
-
-/* How a document has to be for a block to hold. EQUAL is one of several where it
- * is looked for in a collection. */
-enum test { EQUAL, BEGINS, ENDS, ABOVE, FROM, BELOW, UP_TO };
 
 struct condition {
 	uint32_t document, block;
-	enum test test;
+	enum index_test test;
 	struct value value;
 };
 
@@ -94,7 +92,7 @@ find_document(const struct reader *r, ir_operand operand, uint32_t *ret)
 }
 
 static void
-add(struct reader *r, ir_operand operand, enum test test, struct value value)
+add(struct reader *r, ir_operand operand, enum index_test test, struct value value)
 {
 	uint32_t document;
 
@@ -105,14 +103,14 @@ add(struct reader *r, ir_operand operand, enum test test, struct value value)
 
 /* Of an order, either side may be the constant. */
 static void
-add_order(struct reader *r, ir_operand a, ir_operand b, enum test test)
+add_order(struct reader *r, ir_operand a, ir_operand b, enum index_test test)
 {
-	static const enum test turned[] = {
-		[EQUAL] = EQUAL,
-		[ABOVE] = BELOW,
-		[FROM] = UP_TO,
-		[BELOW] = ABOVE,
-		[UP_TO] = FROM,
+	static const enum index_test turned[] = {
+		[INDEX_EQUAL] = INDEX_EQUAL,
+		[INDEX_ABOVE] = INDEX_BELOW,
+		[INDEX_FROM] = INDEX_UP_TO,
+		[INDEX_BELOW] = INDEX_ABOVE,
+		[INDEX_UP_TO] = INDEX_FROM,
 	};
 
 	if (ir_is_constant(b))
@@ -125,7 +123,7 @@ static void
 add_members(struct reader *r, ir_operand operand, struct value in)
 {
 	for (uint32_t i = 0; value_is_collection(in) && i < in.len; i++)
-		add(r, operand, EQUAL,
+		add(r, operand, INDEX_EQUAL,
 		    in.tag == VALUE_OBJECT ? in.pairs[i].val : in.items[i]);
 }
 
@@ -161,9 +159,9 @@ add_glob(struct reader *r, ir_operand operand, struct value pattern,
 	    strchr("*?", text.p[text.len - 1 - end]) == NULL)
 		end++;
 	if (begin > 0)
-		add(r, operand, BEGINS, value_string(str_from(text.p, begin)));
+		add(r, operand, INDEX_BEGINS, value_string(str_from(text.p, begin)));
 	else if (end > 0)
-		add(r, operand, ENDS,
+		add(r, operand, INDEX_ENDS,
 		    value_string(str_from(text.p + text.len - end, end)));
 }
 
@@ -174,9 +172,9 @@ read_builtin(struct reader *r, const struct ir_stmt *stmt, bool tested)
 {
 	static const struct {
 		const char *name;
-		enum test test;
-	} orders[] = { { "gt", ABOVE }, { "gte", FROM }, { "lt", BELOW },
-		{ "lte", UP_TO }, { "equal", EQUAL } };
+		enum index_test test;
+	} orders[] = { { "gt", INDEX_ABOVE }, { "gte", INDEX_FROM }, { "lt", INDEX_BELOW },
+		{ "lte", INDEX_UP_TO }, { "equal", INDEX_EQUAL } };
 	const struct value *constants = r->func->constants;
 	const char *name = stmt->builtin->name;
 	const ir_operand *args = stmt->args;
@@ -199,10 +197,10 @@ read_builtin(struct reader *r, const struct ir_stmt *stmt, bool tested)
 		return false;
 	if (strcmp(name, "startswith") == 0 &&
 	    constants[~args[1]].tag == VALUE_STRING)
-		add(r, args[0], BEGINS, constants[~args[1]]);
+		add(r, args[0], INDEX_BEGINS, constants[~args[1]]);
 	else if (strcmp(name, "endswith") == 0 &&
 	    constants[~args[1]].tag == VALUE_STRING)
-		add(r, args[0], ENDS, constants[~args[1]]);
+		add(r, args[0], INDEX_ENDS, constants[~args[1]]);
 	else if (strcmp(name, "glob.match") == 0 && ir_is_constant(args[0]))
 		add_glob(r, args[2], constants[~args[0]], constants[~args[1]]);
 	return false;
@@ -221,7 +219,7 @@ read_block(struct reader *r, const struct ir_block *block)
 			hold(r, stmt);
 			break;
 		case IR_EQUAL:
-			add_order(r, stmt->a, stmt->b, EQUAL);
+			add_order(r, stmt->a, stmt->b, INDEX_EQUAL);
 			break;
 		case IR_DOT:
 		case IR_NOT_FALSE:
@@ -252,54 +250,132 @@ new_list(struct arena *arena, size_t n)
 	return list;
 }
 
-/* Where the key is, or would be. */
-static struct index_entry *
-find_entry(const struct index_table *table, struct value key)
-{
-	uint32_t at = (uint32_t)value_hash(key) & table->mask;
+/* A block for the list at `list`. */
+struct listed {
+	struct index_list *list;
+	uint32_t block;
+};
 
-	while (value_defined(table->entries[at].key) &&
-	    !value_eq(table->entries[at].key, key))
+/* An index that is being made. */
+struct filling {
+	struct code_index *index;
+	struct arena *arena;
+	VEC(struct listed) listed; /* heap; those of one list in their order */
+};
+
+static const struct index_list no_blocks = { INDEX_END, INDEX_END };
+
+/* Until make_lists(), a list of several has the last one, and how many they are. */
+static void
+list_add(struct filling *f, struct index_list *list, uint32_t block)
+{
+	/* A block may ask for one value several times. */
+	if (list->first == block)
+		return;
+	if (list->first != INDEX_END)
+		list->second = list->second == INDEX_END ? 2 : list->second + 1;
+	list->first = block;
+	vec_push(&f->listed, ((struct listed){ list, block }));
+}
+
+/* Gives the lists of several blocks their room, and fills it from the end. */
+static void
+make_lists(struct filling *f)
+{
+	uint32_t *lists, used = 0;
+	size_t n = 0;
+
+	for (size_t i = 0; i < f->listed.n; i++)
+		n += f->listed.items[i].list->second != INDEX_END;
+	lists = f->index->lists = new_list(f->arena, n + n / 2);
+	for (size_t i = f->listed.n; i-- > 0;) {
+		struct index_list *list = f->listed.items[i].list;
+
+		if (list->second == INDEX_END)
+			continue;
+		if (list->second != 0) {
+			used += list->second + 1;
+			*list = (struct index_list){ used - 1, 0 };
+		}
+		lists[--list->first] = f->listed.items[i].block;
+	}
+}
+
+static inline uint64_t
+mix(uint64_t hash, uint64_t more)
+{
+	hash = (hash ^ more) * UINT64_C(0x9e3779b97f4a7c15);
+	return hash ^ hash >> 32;
+}
+
+/* Nobody but the policy chooses what stands in a table, so this can be simpler than
+ * hash_bytes(). The last piece overlaps the one before. */
+static inline uint64_t
+hash_text(uint64_t seed, const char *p, size_t len)
+{
+	uint64_t hash = seed + len, x = 0;
+	uint32_t first, last;
+
+	if (len >= sizeof(x)) {
+		for (size_t i = 0; i + sizeof(x) < len; i += sizeof(x)) {
+			memcpy(&x, p + i, sizeof(x));
+			hash = mix(mix(hash, x), seed);
+		}
+		memcpy(&x, p + len - sizeof(x), sizeof(x));
+	} else if (len >= sizeof(first)) {
+		memcpy(&first, p, sizeof(first));
+		memcpy(&last, p + len - sizeof(last), sizeof(last));
+		x = (uint64_t)last << 32 | first;
+	} else {
+		for (size_t i = 0; i < len; i++)
+			x = x << 8 | (unsigned char)p[i];
+	}
+	return mix(mix(hash, x), seed * (2 * len + 1));
+}
+
+static inline uint64_t
+hash_value(uint64_t seed, struct value v)
+{
+	int64_t i = v.i;
+
+	if (v.tag == VALUE_STRING)
+		return hash_text(seed, v.text, v.len);
+	if (v.tag == VALUE_INT || value_to_int64(v, &i))
+		return mix(mix(seed, (uint64_t)i), 0);
+	return value_hash(v);
+}
+
+/* Where the hash is, or would be. */
+static inline struct index_entry *
+find_entry(const struct index_table *table, uint64_t hash)
+{
+	uint32_t at = (uint32_t)(hash >> 32) & table->mask;
+
+	while (table->entries[at].check != (uint32_t)hash &&
+	    table->entries[at].blocks.first != INDEX_END)
 		at = (at + 1) & table->mask;
 	return &table->entries[at];
 }
 
 /* Blocks by the values of `n` conditions, which are in the order of blocks. */
 static struct index_table
-make_table(struct arena *arena, const struct condition *conditions, size_t n)
+make_table(struct filling *f, const struct condition *conditions, size_t n)
 {
 	struct index_table table = { .mask = 1 };
-	uint32_t **lists, *counts;
 
-	while (table.mask < 2 * n)
+	while (table.mask < SPARSE * n)
 		table.mask = 2 * table.mask + 1;
-	table.entries = arena_zalloc(arena,
-	    (table.mask + 1) * sizeof(*table.entries));
-	lists = mem_calloc(table.mask + 1, sizeof(*lists));
-	counts = mem_calloc(table.mask + 1, sizeof(*counts));
+	table.entries = arena_array(f->arena, table.mask + 1,
+	    sizeof(*table.entries));
+	for (uint32_t i = 0; i <= table.mask; i++)
+		table.entries[i] = (struct index_entry){ .blocks = no_blocks };
 	for (size_t i = 0; i < n; i++) {
-		struct index_entry *entry = find_entry(&table,
-		    conditions[i].value);
+		uint64_t hash = hash_value(f->index->seed, conditions[i].value);
+		struct index_entry *entry = find_entry(&table, hash);
 
-		entry->key = conditions[i].value;
-		counts[entry - table.entries]++;
+		entry->check = (uint32_t)hash;
+		list_add(f, &entry->blocks, conditions[i].block);
 	}
-	for (size_t i = 0; i < n; i++) {
-		struct index_entry *entry = find_entry(&table,
-		    conditions[i].value);
-		size_t at = (size_t)(entry - table.entries);
-
-		if (entry->blocks == NULL) {
-			lists[at] = new_list(arena, counts[at]);
-			entry->blocks = lists[at];
-		}
-		/* A block may ask for one value several times. */
-		if (lists[at] == entry->blocks ||
-		    lists[at][-1] != conditions[i].block)
-			*lists[at]++ = conditions[i].block;
-	}
-	mem_free(lists);
-	mem_free(counts);
 	return table;
 }
 
@@ -312,9 +388,9 @@ compare_lengths(const void *a, const void *b)
 }
 
 static struct index_affixes
-make_affixes(struct arena *arena, const struct condition *conditions, size_t n)
+make_affixes(struct filling *f, const struct condition *conditions, size_t n)
 {
-	uint32_t *lengths = arena_array(arena, n, sizeof(*lengths));
+	uint32_t *lengths = arena_array(f->arena, n, sizeof(*lengths));
 	struct index_affixes affixes = { .lengths = lengths };
 
 	if (n == 0)
@@ -325,49 +401,55 @@ make_affixes(struct arena *arena, const struct condition *conditions, size_t n)
 	for (size_t i = 0; i < n; i++)
 		if (i == 0 || lengths[i] != lengths[affixes.n - 1])
 			lengths[affixes.n++] = lengths[i];
-	affixes.table = make_table(arena, conditions, n);
+	affixes.table = make_table(f, conditions, n);
 	return affixes;
 }
 
 /* -- ranges ----------------------------------------------------------------- */
 
-static int
-compare_values(const void *a, const void *b)
+/* The stretch of a scale in which a number is; no greater number is in one before. */
+static inline uint32_t
+find_stretch(const struct index_scale *scale, struct value v)
 {
-	return value_cmp(*(const struct value *)a, *(const struct value *)b);
+	double d = v.tag == VALUE_INT ? (double)v.i : value_to_double(v);
+
+	d = (d - scale->least) * scale->factor;
+	d = d > 0 ? d : 0;
+	return (uint32_t)(d < scale->last ? d : scale->last);
 }
 
-/* As find_place(), among integers: nobody could foresee which half it is, so that
- * there are no branches to go wrong. */
-static uint32_t
-find_integer(const struct value *bounds, uint32_t n, int64_t v)
+/* As find_place(), among `n` integers from `from` on: nobody could foresee which half it
+ * is, so that there are no branches to go wrong. */
+static inline uint32_t
+find_integer(const struct index_bound *bounds, uint32_t from, uint32_t n,
+    int64_t v)
 {
-	const struct value *from = bounds;
-	uint32_t left = n, low;
+	while (n > 1) {
+		uint32_t half = n / 2;
 
-	while (left > 1) {
-		uint32_t half = left / 2;
-
-		from += half & -(uint32_t)(from[half - 1].i < v);
-		left -= half;
+		from += half & -(uint32_t)(bounds[from + half - 1].v.i < v);
+		n -= half;
 	}
-	low = (uint32_t)(from - bounds) + (from->i < v);
-	return 2 * low + (low < n && bounds[low].i == v);
+	return 2 * from + (bounds[from].v.i <= v) + (bounds[from].v.i < v);
 }
 
 /* Where a value stands among the bounds: 2 i + 1 is the i-th of them, and the even
  * numbers are what lies between. */
-static uint32_t
+static inline uint32_t
 find_place(const struct code_index *index, struct value v)
 {
-	const struct value *bounds = index->bounds;
+	const struct index_bound *bounds = index->bounds;
 	uint32_t low = 0, high = index->n_bounds;
 
+	if (index->scale.firsts != NULL && value_is_number(v)) {
+		low = index->scale.firsts[find_stretch(&index->scale, v)];
+		high = low + index->scale.width;
+	}
 	if (index->integers && v.tag == VALUE_INT)
-		return find_integer(bounds, high, v.i);
+		return find_integer(bounds, low, high - low, v.i);
 	while (low < high) {
 		uint32_t middle = low + (high - low) / 2;
-		int order = value_cmp(bounds[middle], v);
+		int order = value_cmp(bounds[middle].v, v);
 
 		if (order == 0)
 			return 2 * middle + 1;
@@ -377,6 +459,59 @@ find_place(const struct code_index *index, struct value v)
 			high = middle;
 	}
 	return 2 * low;
+}
+
+/* There are as many stretches as bounds. Where these crowd in a few, the search is as
+ * long as it would be without. */
+static struct index_scale
+make_scale(struct arena *arena, const struct index_bound *bounds, uint32_t n)
+{
+	struct index_scale scale = { .last = n - 1 };
+	uint32_t *firsts;
+
+	if (n < 2 || !value_is_number(bounds[0].v) ||
+	    !value_is_number(bounds[n - 1].v))
+		return scale;
+	scale.least = value_to_double(bounds[0].v);
+	scale.factor = n / (value_to_double(bounds[n - 1].v) - scale.least);
+	if (!isnormal(scale.factor))
+		return scale;
+	firsts = arena_array(arena, n, sizeof(*firsts));
+	for (uint32_t stretch = 0, i = 0; stretch < n; stretch++) {
+		firsts[stretch] = i;
+		while (i < n && find_stretch(&scale, bounds[i].v) <= stretch)
+			i++;
+		scale.width = MAX(scale.width, i - firsts[stretch]);
+	}
+	for (uint32_t stretch = 0; stretch < n; stretch++)
+		firsts[stretch] = MIN(firsts[stretch], n - scale.width);
+	scale.firsts = firsts;
+	return scale;
+}
+
+/* The different values of the conditions, in order, without blocks. */
+static struct index_bound *
+make_bounds(struct filling *f, const struct condition *conditions, size_t n)
+{
+	struct code_index *index = f->index;
+	struct value *values = mem_calloc(n + 1, sizeof(*values));
+	struct index_bound *bounds;
+
+	for (size_t i = 0; i < n; i++)
+		values[i] = conditions[i].value;
+	index->n_bounds = value_set_from(values, n).len;
+	bounds = arena_array(f->arena, index->n_bounds + 1, sizeof(*bounds));
+	index->integers = true;
+	for (uint32_t i = 0; i <= index->n_bounds; i++) {
+		bounds[i] = (struct index_bound){ values[i],
+			{ no_blocks, no_blocks } };
+		if (i < index->n_bounds && values[i].tag != VALUE_INT)
+			index->integers = false;
+	}
+	mem_free(values);
+	index->bounds = bounds;
+	index->scale = make_scale(f->arena, bounds, index->n_bounds);
+	return bounds;
 }
 
 /* The places from `first` to `last` for which a block's conditions hold; returns
@@ -391,62 +526,139 @@ find_range(const struct code_index *index, const struct condition *conditions,
 	*last = 2 * index->n_bounds;
 	for (; i < n && conditions[i].block == conditions[0].block; i++) {
 		uint32_t place = find_place(index, conditions[i].value);
-		enum test test = conditions[i].test;
+		enum index_test test = conditions[i].test;
 
-		if (test == ABOVE || test == FROM)
-			*first = MAX(*first, place + (test == ABOVE));
+		if (test == INDEX_ABOVE || test == INDEX_FROM)
+			*first = MAX(*first, place + (test == INDEX_ABOVE));
 		else
-			*last = MIN(*last, place - (test == BELOW));
+			*last = MIN(*last, place - (test == INDEX_BELOW));
 	}
 	return i;
 }
 
 /* False where the ranges overlap so much that their lists would be too long. */
 static bool
-make_ranges(struct arena *arena, struct code_index *index,
-    const struct condition *conditions, size_t n)
+make_ranges(struct filling *f, const struct condition *conditions, size_t n)
 {
-	struct value *bounds = arena_array(arena, n, sizeof(*bounds));
-	uint32_t first, last, *counts, **lists;
-	size_t total = 0;
+	struct index_bound *bounds = make_bounds(f, conditions, n);
+	uint32_t first, last;
 
-	for (size_t i = 0; i < n; i++)
-		bounds[i] = conditions[i].value;
-	qsort(bounds, n, sizeof(*bounds), compare_values);
-	index->integers = true;
-	for (size_t i = 0; i < n; i++) {
-		index->integers = index->integers && bounds[i].tag == VALUE_INT;
-		if (i == 0 || !value_eq(bounds[i], bounds[index->n_bounds - 1]))
-			bounds[index->n_bounds++] = bounds[i];
-	}
-	index->bounds = bounds;
-	for (size_t i = 0; i < n;) {
-		i += find_range(index, conditions + i, n - i, &first, &last);
-		total += first <= last ? last - first + 1 : 0;
-	}
-	if (total > SPREAD * n)
-		return false;
-	counts = mem_calloc(2 * index->n_bounds + 1, sizeof(*counts));
-	lists = arena_array(arena, 2 * index->n_bounds + 1, sizeof(*lists));
-	for (size_t i = 0; i < n;) {
-		i += find_range(index, conditions + i, n - i, &first, &last);
-		for (; first <= last; first++)
-			counts[first]++;
-	}
-	for (uint32_t i = 0; i <= 2 * index->n_bounds; i++) {
-		lists[i] = new_list(arena, counts[i]);
-		counts[i] = 0;
-	}
 	for (size_t i = 0; i < n;) {
 		uint32_t block = conditions[i].block;
 
-		i += find_range(index, conditions + i, n - i, &first, &last);
+		i += find_range(f->index, conditions + i, n - i, &first, &last);
 		for (; first <= last; first++)
-			lists[first][counts[first]++] = block;
+			list_add(f, &bounds[first / 2].blocks[first % 2], block);
+		if (f->listed.n > SPREAD * n)
+			return false;
 	}
-	mem_free(counts);
-	index->between = (const uint32_t *const *)lists;
 	return true;
+}
+
+/* -- rows ------------------------------------------------------------------- */
+
+static bool
+is_same_path(const struct ir_func *func, const struct ir_stmt *a,
+    const struct ir_stmt *b)
+{
+	if (b == NULL || a->op != b->op || a->n_args != b->n_args)
+		return false;
+	for (unsigned i = 0; i < a->n_args; i++) {
+		struct value key = func->constants[~a->args[i]];
+
+		if (key.tag != VALUE_STRING ||
+		    !value_eq(key, func->constants[~b->args[i]]))
+			return false;
+	}
+	return true;
+}
+
+/* Is the pattern the beginning that was found of it and a star, with one delimiter at
+ * most? */
+static bool
+is_beginning(struct value pattern, struct value delimiters, struct index_row *row)
+{
+	if (row->test != INDEX_BEGINS || pattern.len != row->key.len + 1 ||
+	    pattern.text[row->key.len] != '*' || delimiters.len > 1)
+		return false;
+	if (delimiters.tag == VALUE_NULL)
+		return true;
+	row->stop = delimiters.len == 0 ? '.' : delimiters.items[0].text[0];
+	return row->stop != '\0';
+}
+
+/* Do the statements before the last one say just the `n` conditions that were found of
+ * them? A test gives one at most, unless it is a membership. */
+static bool
+says_no_more(const struct reader *r, const struct code_index *index,
+    const struct ir_block *block, size_t n, struct index_row *row)
+{
+	const struct ir_stmt *last = &block->stmts[block->n - 1], *glob = NULL;
+	size_t tests = 0;
+
+	for (const struct ir_stmt *stmt = block->stmts; stmt < last; stmt++) {
+		if (stmt->op == IR_INPUT || stmt->op == IR_DATA) {
+			if (!is_same_path(r->func, stmt, index->path))
+				return false;
+			continue;
+		}
+		tests++;
+		if (stmt->op == IR_EQUAL)
+			continue;
+		if (stmt->op != IR_CALL_BUILTIN || stmt[1].op != IR_NOT_FALSE ||
+		    stmt[1].a != stmt->target ||
+		    strcmp(stmt->builtin->name, "internal.member_2") == 0)
+			return false;
+		if (strcmp(stmt->builtin->name, "glob.match") == 0)
+			glob = stmt;
+		stmt++;
+	}
+	return tests == n && (glob == NULL ||
+	    is_beginning(r->func->constants[~glob->args[0]],
+		r->func->constants[~glob->args[1]], row));
+}
+
+/* Makes a row of the block that has these conditions on the document, if it is one.
+ * Nothing stands before the blocks, so the first that gives a value meets no other. */
+static bool
+make_row(const struct reader *r, const struct code_index *index,
+    const struct condition *conditions, size_t n, struct index_row *row)
+{
+	const struct ir_block *block;
+	const struct ir_stmt *last;
+
+	*row = (struct index_row){ 0 };
+	if (n == 0 || index->first != 0)
+		return false;
+	for (size_t i = 0; n > 1 && i < n; i++)
+		if (conditions[i].test < INDEX_ABOVE)
+			return false;
+	block = r->func->body->stmts[conditions[0].block].block;
+	last = &block->stmts[block->n - 1];
+	row->key = conditions[0].value;
+	row->test = (uint8_t)conditions[0].test;
+	if ((last->op != IR_RETURN && last->op != IR_ASSIGN_ONCE) ||
+	    !ir_is_constant(last->a) || !says_no_more(r, index, block, n, row))
+		return false;
+	row->result = r->func->constants[~last->a];
+	row->target = last->op == IR_RETURN ? -1 : last->target;
+	return true;
+}
+
+/* Where each has a line of its own, with its key. */
+static const struct index_row *
+keep_rows(struct arena *arena, const struct index_row *rows, size_t n)
+{
+	char *room = arena_array(arena, n + 1, sizeof(*rows));
+	struct index_row *kept = memcpy(room + -(uintptr_t)room % ARENA_LINE,
+	    rows, n * sizeof(*rows));
+
+	for (struct index_row *row = kept; row < kept + n; row++)
+		if (row->key.tag == VALUE_STRING && row->key.len > 0 &&
+		    row->key.len <= INDEX_ROW_TEXT)
+			row->key.text = memcpy(row->text, row->key.text,
+			    row->key.len);
+	return kept;
 }
 
 /* -- making one ------------------------------------------------------------- */
@@ -505,13 +717,13 @@ sort_block(struct sorted *sorted, const struct condition *conditions, size_t n,
 	bool equal = false;
 
 	for (size_t i = 0; i < n; i++) {
-		if (conditions[i].test == EQUAL) {
+		if (conditions[i].test == INDEX_EQUAL) {
 			vec_push(&sorted->equal, conditions[i]);
 			equal = true;
 		}
-		if (conditions[i].test == BEGINS)
+		if (conditions[i].test == INDEX_BEGINS)
 			begins = &conditions[i];
-		if (conditions[i].test == ENDS)
+		if (conditions[i].test == INDEX_ENDS)
 			ends = &conditions[i];
 	}
 	if (equal)
@@ -540,20 +752,25 @@ copy_list(struct arena *arena, const uint32_t *blocks, size_t n)
 static bool
 fill(struct code_index *index, struct sorted *sorted, struct arena *arena)
 {
+	struct filling f = { .index = index, .arena = arena };
 	uint32_t *all = new_list(arena, index->n);
 
 	if (sorted->others.n > index->n / 2 ||
-	    !make_ranges(arena, index, sorted->ranges.items, sorted->ranges.n))
+	    !make_ranges(&f, sorted->ranges.items, sorted->ranges.n)) {
+		vec_fini(&f.listed);
 		return false;
+	}
 	for (uint32_t i = 0; i < index->n; i++)
 		all[i] = i;
 	index->all = all;
 	index->others = copy_list(arena, sorted->others.items,
 	    sorted->others.n);
-	index->equal = make_table(arena, sorted->equal.items, sorted->equal.n);
-	index->begins = make_affixes(arena, sorted->begins.items,
-	    sorted->begins.n);
-	index->ends = make_affixes(arena, sorted->ends.items, sorted->ends.n);
+	index->seed = hash_bytes("", 0);
+	index->equal = make_table(&f, sorted->equal.items, sorted->equal.n);
+	index->begins = make_affixes(&f, sorted->begins.items, sorted->begins.n);
+	index->ends = make_affixes(&f, sorted->ends.items, sorted->ends.n);
+	make_lists(&f);
+	vec_fini(&f.listed);
 	index->places = arena_array(arena, index->n + 1,
 	    sizeof(*index->places));
 	return true;
@@ -565,7 +782,8 @@ sort_and_fill(const struct reader *r, uint32_t document,
 {
 	struct sorted sorted = { 0 };
 	VEC(struct condition) own = { 0 }; /* the block's */
-	size_t at = 0;
+	struct index_row *rows = mem_calloc(index->n, sizeof(*rows));
+	size_t at = 0, n_rows = 0;
 	bool ok;
 
 	for (uint32_t block = 0; block < index->n; block++) {
@@ -576,8 +794,12 @@ sort_and_fill(const struct reader *r, uint32_t document,
 			if (r->conditions.items[at].document == document)
 				vec_push(&own, r->conditions.items[at]);
 		sort_block(&sorted, own.items, own.n, block);
+		n_rows += make_row(r, index, own.items, own.n, &rows[block]);
 	}
 	ok = fill(index, &sorted, r->arena);
+	if (ok && n_rows > 0)
+		index->rows = keep_rows(r->arena, rows, index->n);
+	mem_free(rows);
 	vec_fini(&own);
 	vec_fini(&sorted.equal);
 	vec_fini(&sorted.begins);
@@ -617,29 +839,36 @@ index_make(const struct ir_func *func, struct arena *arena)
 
 /* -- using it --------------------------------------------------------------- */
 
-static void
-lead(struct index_lists *lists, unsigned *n, const uint32_t *blocks)
-{
-	if (blocks != NULL && *n < INDEX_LISTS)
-		lists->at[*n] = blocks;
-	if (blocks != NULL)
-		(*n)++;
-}
-
-static void
-find_affixes(const struct index_affixes *affixes, struct str text, bool last,
+/* Adds a list, unless it is empty; `n` counts those that find no room, too. */
+static inline void
+lead(const struct code_index *index, const struct index_list *list,
     struct index_lists *lists, unsigned *n)
 {
+	if (list->first == INDEX_END)
+		return;
+	if (*n < INDEX_LISTS)
+		lists->at[*n] = list->second == INDEX_END ?
+		    &list->first :
+		    &index->lists[list->first];
+	(*n)++;
+}
+
+static inline void
+find_affixes(const struct code_index *index, bool last, struct str text,
+    struct index_lists *lists, unsigned *n)
+{
+	const struct index_affixes *affixes = last ? &index->ends :
+						     &index->begins;
+
 	for (uint32_t i = 0; i < affixes->n; i++) {
 		uint32_t len = affixes->lengths[i];
-		struct value part;
+		uint64_t hash;
 
 		if (len > text.len)
 			return;
-		part = value_string(str_from(text.p +
-			(last ? text.len - len : 0),
-		    len));
-		lead(lists, n, find_entry(&affixes->table, part)->blocks);
+		hash = hash_text(index->seed,
+		    last ? text.p + text.len - len : text.p, len);
+		lead(index, &find_entry(&affixes->table, hash)->blocks, lists, n);
 	}
 }
 
@@ -648,23 +877,73 @@ index_find(const struct code_index *index, struct value v,
     struct index_lists *ret)
 {
 	bool affixes = index->begins.n > 0 || index->ends.n > 0;
-	unsigned n = 0;
+	uint64_t bulk = value_is_collection(v) ? value_bulk(v) :
+						 1 + v.len / sizeof(v);
+	unsigned n = index->others[0] != INDEX_END;
 
-	*ret = (struct index_lists){ 0 };
-	lead(ret, &n, index->others);
+	*ret = (struct index_lists){ { n > 0 ? index->others : NULL } };
 	if (!value_defined(v))
 		return;
-	if (value_bulk(v) < INDEX_BULK_MAX &&
-	    (!affixes || v.tag == VALUE_STRING)) {
+	if (bulk < INDEX_BULK_MAX && (!affixes || v.tag == VALUE_STRING)) {
+		uint32_t place;
+
 		if (index->equal.mask > 1)
-			lead(ret, &n, find_entry(&index->equal, v)->blocks);
-		find_affixes(&index->begins, value_str(v), false, ret, &n);
-		find_affixes(&index->ends, value_str(v), true, ret, &n);
-		if (index->n_bounds > 0)
-			lead(ret, &n, index->between[find_place(index, v)]);
+			lead(index,
+			    &find_entry(&index->equal, hash_value(index->seed, v))
+				 ->blocks,
+			    ret, &n);
+		find_affixes(index, false, value_str(v), ret, &n);
+		find_affixes(index, true, value_str(v), ret, &n);
+		if (index->n_bounds > 0) {
+			place = find_place(index, v);
+			lead(index, &index->bounds[place / 2].blocks[place % 2],
+			    ret, &n);
+		}
 		if (n <= INDEX_LISTS)
 			return;
 	}
 	/* Who would err about it has to run, and so does all that is large. */
 	*ret = (struct index_lists){ { index->all } };
+}
+
+/* The row that holds for the value, if its lists have no other block. */
+static inline const struct index_row *
+find_row(const struct code_index *index, struct value v,
+    const struct index_lists *lists)
+{
+	const uint32_t *list = lists->at[0];
+	const struct index_row *row;
+	uint32_t len;
+
+	if (index->rows == NULL || list == NULL || lists->at[1] != NULL ||
+	    list[1] != INDEX_END || !value_defined(index->rows[*list].result))
+		return NULL;
+	row = &index->rows[*list];
+	/* Bounds lead to what holds, hashes only to what may. */
+	if (row->test >= INDEX_ABOVE)
+		return row;
+	if (row->test == INDEX_EQUAL)
+		return value_eq(v, row->key) ? row : NULL;
+	len = row->key.len;
+	if (len > v.len || (len > 0 &&
+	    memcmp(v.text + (row->test == INDEX_ENDS ? v.len - len : 0),
+		row->key.text, len) != 0))
+		return NULL;
+	return row->stop != '\0' &&
+		memchr(v.text + len, row->stop, v.len - len) != NULL ?
+	    NULL :
+	    row;
+}
+
+const struct index_row *
+index_choose(const struct code_index *index, struct value v,
+    struct index_lists *ret)
+{
+	const struct index_row *row;
+
+	index_find(index, v, ret);
+	row = find_row(index, v, ret);
+	if (row != NULL)
+		ret->at[0] = NULL;
+	return row;
 }

@@ -6,7 +6,14 @@
  * compare the same path of the input or of data, or the same argument, with
  * constants, it decides: the constants are in tables, and what it is leads to lists
  * of blocks, which then run in their order. A rule may be tried in vain, for the
- * block compares again; none is left out that might hold, or might err. */
+ * block compares again; none is left out that might hold, or might err.
+ *
+ * Of thousands of rules little is in the nearest caches, so the time is that of the
+ * lines which are read one after the other. A table has hashes instead of constants,
+ * and a list of one block stands in its entry: that is one line. A number is first
+ * found in a table by its size, which makes two. The code of a rule and its constants
+ * would be four more; so a rule that says no more than a row of a table would, a constant
+ * for a condition on the document, is one line too, which is read instead. */
 #pragma once
 
 #include "rego/plan/ir.h"
@@ -18,14 +25,35 @@ enum {
 };
 #define INDEX_END UINT32_MAX /* of a list */
 
-/* Blocks by a constant. */
+/* Blocks, up to INDEX_END: here if they are one or none, else elsewhere. */
+struct index_list {
+	uint32_t first; /* or where they stand in `lists` of the index */
+	uint32_t second; /* INDEX_END, unless they do */
+};
+
+/* Blocks by the hash of a constant. */
 struct index_entry {
-	struct value key; /* undefined = free */
-	const uint32_t *blocks;
+	uint32_t check; /* one half of it; the other says where it stands */
+	struct index_list blocks; /* none = free */
 };
 struct index_table {
 	struct index_entry *entries;
 	uint32_t mask; /* entries, less one */
+};
+
+/* The blocks that hold between the bound before and this one, and for this one. */
+struct index_bound {
+	struct value v;
+	struct index_list blocks[2];
+};
+
+/* Bounds that are all numbers, by equal stretches from the least to the greatest. */
+struct index_scale {
+	double least, factor;
+	/* Of each, the first of `width` bounds that have all of its own among them.
+	 * NULL = there is no scale. */
+	const uint32_t *firsts;
+	uint32_t last, width;
 };
 
 /* Texts that the document begins or ends with, by their lengths. */
@@ -35,6 +63,31 @@ struct index_affixes {
 	uint32_t n; /* 0 = there are none */
 };
 
+/* How a document has to be for a block to hold. EQUAL is one of several where it
+ * is looked for in a collection. */
+enum index_test {
+	INDEX_EQUAL,
+	INDEX_BEGINS,
+	INDEX_ENDS,
+	INDEX_ABOVE,
+	INDEX_FROM,
+	INDEX_BELOW,
+	INDEX_UP_TO,
+};
+
+enum { INDEX_ROW_TEXT = 24 };
+
+/* All that a block says. */
+struct index_row {
+	struct value result; /* undefined = it is no row */
+	struct value key; /* of the tests that are no orders */
+	int32_t target; /* the local that gets the result; -1 = it is returned */
+	uint8_t test; /* enum index_test */
+	char stop; /* what must not follow the beginning, or NUL */
+	char text[INDEX_ROW_TEXT]; /* of the key, if it fits */
+};
+_Static_assert(sizeof(struct index_row) == ARENA_LINE, "a row is one line");
+
 struct code_index {
 	const struct ir_stmt *path; /* of the document; NULL = an argument */
 	ir_operand argument;
@@ -43,12 +96,13 @@ struct code_index {
 	const uint32_t *others; /* those that do not compare it */
 	struct index_table equal;
 	struct index_affixes begins, ends;
-	/* The blocks that hold for what is less than the first bound, that bound,
-	 * what is between it and the next one... */
-	const struct value *bounds;
+	const struct index_bound *bounds; /* one more is above all */
 	uint32_t n_bounds;
 	bool integers; /* all of them are */
-	const uint32_t *const *between;
+	struct index_scale scale;
+	uint64_t seed; /* of the hashes */
+	uint32_t *lists;
+	const struct index_row *rows; /* by block; NULL = none is one */
 	int32_t *places; /* the instructions of the blocks, and behind them */
 };
 
@@ -68,12 +122,22 @@ struct code_index *index_make(const struct ir_func *func, struct arena *arena);
 void index_find(const struct code_index *index, struct value v,
     struct index_lists *ret);
 
+/* The same; but where that is one row, which holds, it returns this, and the lists are
+ * empty. Else NULL. */
+const struct index_row *index_choose(const struct code_index *index,
+    struct value v, struct index_lists *ret);
+
 /* The next block, or INDEX_END. */
 static inline uint32_t
 index_next(struct index_lists *lists)
 {
 	uint32_t next = INDEX_END;
 
+	if (lists->at[0] != NULL && lists->at[1] == NULL) { /* mostly */
+		next = *lists->at[0];
+		lists->at[0] += next != INDEX_END;
+		return next;
+	}
 	for (unsigned i = 0; i < INDEX_LISTS && lists->at[i] != NULL; i++)
 		next = MIN(next, *lists->at[i]);
 	for (unsigned i = 0; i < INDEX_LISTS && lists->at[i] != NULL; i++)

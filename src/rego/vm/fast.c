@@ -386,6 +386,7 @@ vm_fast(struct vm *vm, struct frame *frame, const struct code *code)
 	const struct ir_func *func;
 	struct caller *caller;
 	const struct code_index *index;
+	const struct index_row *row;
 	struct loop *loop;
 	double above, below;
 	int64_t x, y;
@@ -404,6 +405,7 @@ do_RETURN:
 	a = AT(in->a);
 	if (!value_defined(*a))
 		FAIL;
+give: /* the value at `a` */
 	if (depth == 0) {
 		frame->result = *a;
 		return VM_RETURN;
@@ -464,9 +466,17 @@ do_TURN:
 	FAIL;
 
 do_CHOOSE:
-	index_find(frame->func->code->index,
+	index = frame->func->code->index;
+	row = index_choose(index,
 	    in->how ? *AT(in->a) : read_document(vm, frame, in),
 	    (struct index_lists *)TO(in->b));
+	if (row != NULL) {
+		CHECK(vm_step(vm));
+		a = &row->result;
+		if (row->target < 0)
+			goto give;
+		locals[row->target] = *a;
+	}
 do_OTHER:
 	CHECK(vm_step(vm));
 	index = frame->func->code->index;

@@ -2,6 +2,7 @@
 plan_tests = \
 	tests/unit/rego/test_code \
 	tests/unit/rego/test_hint \
+	tests/unit/rego/test_index \
 	tests/unit/rego/test_join \
 	tests/unit/rego/test_reads \
 	tests/unit/rego/test_rego \
@@ -16,6 +17,10 @@ tests_unit_rego_test_code_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_test_vm_SOURCES = tests/unit/rego/test_vm.c
 tests_unit_rego_test_vm_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_rego_test_vm_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+
+tests_unit_rego_test_index_SOURCES = tests/unit/rego/test_index.c
+tests_unit_rego_test_index_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_rego_test_index_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 
 tests_unit_rego_test_join_SOURCES = tests/unit/rego/test_join.c
 tests_unit_rego_test_join_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
