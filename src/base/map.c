@@ -26,13 +26,13 @@ hash_draw_key(void)
 	}
 }
 
-static uint64_t
+static inline uint64_t
 rotl(uint64_t x, unsigned n)
 {
 	return x << n | x >> (64 - n);
 }
 
-static void
+static inline void
 sip_round(uint64_t v[4])
 {
 	v[0] += v[1];
@@ -71,8 +71,9 @@ hash_bytes(const void *p, size_t len)
 	sip_round(v);
 	v[0] ^= last;
 	v[2] ^= 0xff;
-	for (i = 0; i < 3; i++)
-		sip_round(v);
+	sip_round(v);
+	sip_round(v);
+	sip_round(v);
 	return v[0] ^ v[1] ^ v[2] ^ v[3];
 }
 

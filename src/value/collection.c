@@ -5,10 +5,12 @@
 
 enum {
 	INSERTION_MAX = 16, /* shorter runs are sorted by insertion */
+	RADIX_MIN = 64, /* longer ones by their bytes, where they have some */
 	/* Sets of so many are looked through for what repeats, if some of the first
 	 * ones do. */
 	REPEATED_MIN = 1024,
 	REPEATED_SEEN = 256,
+	REPEATED_TRIES = 8, /* slots for one of them */
 };
 
 /* -- extent: 11 bits of depth above 13 of bulk, in `flags` and `extent` --- */
@@ -215,7 +217,8 @@ sort_merge(struct value *v, size_t half, size_t n, size_t w, struct value *tmp)
 			from = &tmp[left++ * w];
 		else
 			from = &v[right++ * w];
-		memmove(&v[out++ * w], from, w * sizeof(*v));
+		v[out * w] = from[0];
+		v[out++ * w + w - 1] = from[w - 1];
 	}
 	memcpy(&v[out * w], &tmp[left * w], (half - left) * w * sizeof(*v));
 }
@@ -234,6 +237,102 @@ sort_part(struct value *v, size_t n, size_t w, struct value *tmp)
 	sort_merge(v, half, n, w, tmp);
 }
 
+/* An element by its number, and eight bytes that begin to tell its order. */
+struct rank {
+	uint64_t bytes;
+	uint32_t at;
+};
+
+/* How many bytes all begin with; false unless all are strings, or all int64. */
+static bool
+find_common(const struct value *v, size_t n, size_t w, size_t *ret)
+{
+	size_t common = v->len;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct value *key = &v[i * w];
+		size_t same = 0;
+
+		if (key->tag != v->tag)
+			return false;
+		while (v->tag == VALUE_STRING && same < MIN(common, key->len) &&
+		    key->text[same] == v->text[same])
+			same++;
+		common = same;
+	}
+	*ret = common;
+	return v->tag == VALUE_STRING || v->tag == VALUE_INT;
+}
+
+static inline uint64_t
+rank_bytes(const struct value *key, size_t common)
+{
+	uint64_t bytes = 0;
+
+	if (key->tag == VALUE_INT)
+		return (uint64_t)key->i ^ UINT64_C(1) << 63;
+	for (size_t i = 0; i < MIN(key->len - common, sizeof(bytes)); i++)
+		bytes |= (uint64_t)(unsigned char)key->text[common + i]
+		    << (56 - 8 * i);
+	return bytes;
+}
+
+/* By one byte after the other from the last, of those that have `differing` bits, between
+ * two arrays; returns the one that has them then. */
+static struct rank *
+sort_ranks(struct rank *from, struct rank *to, size_t n, uint64_t differing)
+{
+	for (unsigned shift = 0; shift < 64; shift += 8) {
+		uint32_t places[UINT8_MAX + 1], sum = 0;
+		struct rank *other = from;
+
+		if ((uint8_t)(differing >> shift) == 0)
+			continue;
+		memset(places, 0, sizeof(places));
+		for (size_t i = 0; i < n; i++)
+			places[(uint8_t)(from[i].bytes >> shift)]++;
+		for (size_t i = 0; i < ARRAY_LEN(places); i++) {
+			uint32_t count = places[i];
+
+			places[i] = sum;
+			sum += count;
+		}
+		for (size_t i = 0; i < n; i++)
+			to[places[(uint8_t)(from[i].bytes >> shift)]++] = from[i];
+		from = to;
+		to = other;
+	}
+	return from;
+}
+
+/* Half of all comparisons go another way than foreseen, so none are made but among those
+ * whose ranks are the same. `tmp` holds all elements. */
+static void
+sort_radix(struct value *v, size_t n, size_t w, size_t common, struct value *tmp)
+{
+	struct rank *room = mem_alloc(2 * n * sizeof(*room)), *ranks;
+	uint64_t differing = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		room[i] = (struct rank){ rank_bytes(&v[i * w], common),
+			(uint32_t)i };
+		differing |= room[i].bytes ^ room[0].bytes;
+	}
+	ranks = sort_ranks(room, room + n, n, differing);
+	memcpy(tmp, v, n * w * sizeof(*v));
+	for (size_t i = 0; i < n; i++) {
+		v[i * w] = tmp[ranks[i].at * w];
+		v[i * w + w - 1] = tmp[ranks[i].at * w + w - 1];
+	}
+	for (size_t i = 0, end = 1; i < n; i = end++) {
+		while (end < n && ranks[end].bytes == ranks[i].bytes)
+			end++;
+		if (end - i > 1)
+			sort_part(v + i * w, end - i, w, tmp);
+	}
+	mem_free(room);
+}
+
 /* How many from the first on are in order and all different. */
 static size_t
 count_sorted(const struct value *v, size_t n, size_t w)
@@ -250,23 +349,81 @@ count_sorted(const struct value *v, size_t n, size_t w)
 static bool
 sort_values(struct value *v, size_t n, size_t w)
 {
+	size_t sorted = count_sorted(v, n, w), common;
 	struct value *tmp;
 
-	if (count_sorted(v, n, w) == n)
+	if (sorted == n)
 		return true;
 	if (n <= INSERTION_MAX) {
 		sort_insertion(v, n, w);
 		return false;
 	}
-	tmp = mem_calloc(n / 2, w * sizeof(*v));
-	sort_part(v, n, w, tmp);
+	tmp = mem_alloc(n * w * sizeof(*v));
+	if (n - sorted >= RADIX_MIN && find_common(v, n, w, &common)) {
+		sort_radix(v, n, w, common, tmp);
+	} else {
+		sort_part(v + sorted * w, n - sorted, w, tmp);
+		sort_merge(v, sorted, n, w, tmp);
+	}
 	mem_free(tmp);
 	return false;
 }
 
-/* Drops what stood before already, and returns how many are left. Of many rows made to
- * few groups that takes less than to sort them all; where hardly any repeats of the first
- * ones behind those that are sorted, it is given up. */
+/* Two words that are all of a short string or an int64, with its tag and length; of
+ * others they are a hash. */
+struct digest {
+	uint64_t first, last;
+};
+
+static inline bool
+is_digested_whole(const struct value *v)
+{
+	return v->tag == VALUE_INT ||
+	    (v->tag == VALUE_STRING && v->len <= sizeof(struct digest));
+}
+
+static ALWAYS_INLINE struct digest
+digest_of(const struct value *v)
+{
+	const unsigned char *p = (const unsigned char *)v->text;
+	struct digest d = { 0 };
+	uint32_t first, last;
+
+	if (!is_digested_whole(v)) {
+		d.first = value_hash(*v);
+	} else if (v->tag == VALUE_INT) {
+		d.first = (uint64_t)v->i;
+	} else if (v->len >= sizeof(d.first)) {
+		memcpy(&d.first, p, sizeof(d.first));
+		memcpy(&d.last, p + v->len - sizeof(d.last), sizeof(d.last));
+	} else if (v->len >= sizeof(first)) {
+		memcpy(&first, p, sizeof(first));
+		memcpy(&last, p + v->len - sizeof(last), sizeof(last));
+		d.first = (uint64_t)last << 32 | first;
+	} else if (v->len > 0) {
+		d.first = (uint64_t)p[0] << 16 | p[v->len / 2] << 8 | p[v->len - 1];
+	}
+	return d;
+}
+
+/* Is `v`, whose digest is `d`, surely the other one? */
+static inline bool
+is_repeated(const struct value *v, struct digest d, const struct value *other)
+{
+	struct digest theirs;
+
+	if (!is_digested_whole(v))
+		return value_eq(*v, *other);
+	if (v->tag != other->tag || v->len != other->len)
+		return false;
+	theirs = digest_of(other);
+	return d.first == theirs.first && d.last == theirs.last;
+}
+
+/* Drops most of what stood before already, and returns how many are left. Of many rows
+ * made to few groups that takes less than to sort them all; where hardly any repeats of
+ * the first ones behind those that are sorted, it is given up. One that finds no slot at
+ * once is left to the sort, so that it is of no use to make many of one hash. */
 static size_t
 drop_repeated(struct value *items, size_t n, size_t sorted)
 {
@@ -275,17 +432,21 @@ drop_repeated(struct value *items, size_t n, size_t sorted)
 
 	while (mask < 2 * n)
 		mask = 2 * mask + 1;
-	slots = mem_calloc(mask + 1, sizeof(*slots));
+	slots = mem_calloc(mask + 1 + REPEATED_TRIES, sizeof(*slots));
 	for (size_t i = 0; i < n; i++) {
-		size_t at = value_hash(items[i]) & mask;
+		struct digest d = digest_of(&items[i]);
+		uint32_t *slot =
+		    &slots[rng_mix(d.first + 31 * d.last + items[i].len) & mask];
+		uint32_t *end = slot + REPEATED_TRIES;
 
-		while (slots[at] != 0 &&
-		    !value_eq(items[slots[at] - 1], items[i]))
-			at = (at + 1) & mask;
-		if (slots[at] != 0)
+		while (slot < end && *slot != 0 &&
+		    !is_repeated(&items[i], d, &items[*slot - 1]))
+			slot++;
+		if (slot < end && *slot != 0)
 			continue;
 		items[out++] = items[i];
-		slots[at] = (uint32_t)out;
+		if (slot < end)
+			*slot = (uint32_t)out;
 		if (i >= sorted + REPEATED_SEEN &&
 		    i + 1 - out < REPEATED_SEEN / 16) {
 			memmove(&items[out], &items[i + 1],

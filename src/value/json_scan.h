@@ -12,7 +12,7 @@
 #include <emmintrin.h>
 #endif
 
-#include "base/macros.h"
+#include "base/base.h"
 
 enum { JSON_PAD = 32 };
 

@@ -35,14 +35,43 @@ value_type_name(struct value v)
 	return names[v.tag];
 }
 
-/* Not a part of value_cmp(), which mostly needs no call and nothing to be saved. */
+/* Four bytes as a number that has their order. */
+static inline uint64_t
+four_bytes(const char *text)
+{
+	const unsigned char *p = (const unsigned char *)text;
+
+	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 | (uint32_t)p[2] << 8 |
+	    p[3];
+}
+
+/* Not a part of value_cmp(), which mostly needs no call and nothing to be saved. Up to
+ * eight bytes are two pieces that overlap, for which memcmp() would take longer. */
 static __attribute__((noinline)) int
 string_cmp(struct value a, struct value b)
 {
 	uint32_t n = MIN(a.len, b.len);
-	int c = a.text == b.text || n == 0 ? 0 : memcmp(a.text, b.text, n);
+	uint64_t x = 0, y = 0;
 
-	return c != 0 ? c : (a.len > b.len) - (a.len < b.len);
+	if (n > sizeof(x)) {
+		int c = a.text == b.text ? 0 : memcmp(a.text, b.text, n);
+
+		if (c != 0)
+			return c;
+	} else if (n >= 4) {
+		x = four_bytes(a.text) << 32 | four_bytes(a.text + n - 4);
+		y = four_bytes(b.text) << 32 | four_bytes(b.text + n - 4);
+	} else {
+		for (uint32_t i = 0; i < n; i++) {
+			x = x << 8 | (unsigned char)a.text[i];
+			y = y << 8 | (unsigned char)b.text[i];
+		}
+	}
+	if (x == y) {
+		x = a.len;
+		y = b.len;
+	}
+	return (x > y) - (x < y);
 }
 
 static int

@@ -7,10 +7,10 @@
  * many, whose comparison then fails as it would have without an index. */
 #include "rego/vm/inner.h"
 
-enum { JOINS_FIRST = 16, JOINS_MAX = 4096 };
+enum { JOINS_FIRST = 16, JOINS_MAX = 4096, JOIN_AHEAD = 32 };
 
 /* An element that has keys of this hash. Entries with the same low bits are a
- * list, by element; entry 0 is the end of all. */
+ * list, by element, and stand together; entry 0 is the end of all. */
 struct join_entry {
 	uint64_t hash;
 	uint32_t element, next;
@@ -130,15 +130,17 @@ static struct index *
 find_index(struct joins *joins, const struct frame *frame,
     const struct ir_join *join)
 {
-	struct index wanted = { .join = join }, *slot;
+	struct index wanted, *slot; /* most of it is not needed */
 
+	wanted.join = join;
 	for (uint32_t i = 0; i < join->n_fixed; i++)
 		wanted.fixed[i] = frame_get(frame, join->fixed[i]);
 	grow(joins);
 	slot = find_slot(joins, &wanted);
 	if (slot->join != NULL)
 		return slot;
-	*slot = wanted;
+	*slot = (struct index){ .join = join };
+	memcpy(slot->fixed, wanted.fixed, join->n_fixed * sizeof(*slot->fixed));
 	joins->n++;
 	return NULL;
 }
@@ -199,26 +201,36 @@ join_keys(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 	return true;
 }
 
-/* Threads the entries into lists, from the last to the first, so that a list
- * has its elements in order. */
+/* Sorts the entries into lists, from the last to the first, so that a list has its
+ * elements in order. */
 static void
 make_lists(struct index *index, struct join_notes *notes)
 {
-	uint32_t n = 1, *lists;
+	struct join_entry *entries = notes->entries.items, *noted;
+	uint32_t n = (uint32_t)notes->entries.n, mask = 0, *lists, *ends;
 
-	while (n < notes->entries.n)
-		n *= 2;
-	lists = arena_zalloc(notes->arena, n * sizeof(*lists));
-	for (uint32_t i = (uint32_t)notes->entries.n; i-- > 1;) {
-		struct join_entry *entry = &notes->entries.items[i];
-		uint32_t *first = &lists[entry->hash & (n - 1)];
+	while (mask < n - 1)
+		mask = 2 * mask + 1;
+	lists = arena_zalloc(notes->arena, (mask + 1) * sizeof(*lists));
+	ends = mem_calloc(mask + 1, sizeof(*ends));
+	noted = memcpy(mem_alloc(n * sizeof(*noted)), entries,
+	    n * sizeof(*noted));
+	for (uint32_t i = 1; i < n; i++)
+		ends[noted[i].hash & mask]++;
+	for (uint32_t i = 0, end = 1; i <= mask; i++)
+		ends[i] = end += ends[i];
+	for (uint32_t i = n; i-- > 1;) {
+		uint32_t list = noted[i].hash & mask, at = --ends[list];
 
-		entry->next = *first;
-		*first = i;
+		entries[at] = noted[i];
+		entries[at].next = lists[list];
+		lists[list] = at;
 	}
-	index->entries = notes->entries.items;
+	mem_free(noted);
+	mem_free(ends);
+	index->entries = entries;
 	index->lists = lists;
-	index->mask = n - 1;
+	index->mask = mask;
 }
 
 static bool
@@ -290,6 +302,28 @@ run_common(struct vm *vm, struct frame *frame, const struct ir_join *join,
 	return how != VM_HALT;
 }
 
+/* The elements of a list are anywhere in memory. Here the first ones are asked for
+ * together, with their first and last keys; in their turns each would wait for
+ * its own, line after line. A call of it gcc would drop, as one that does nothing. */
+static ALWAYS_INLINE void
+fetch_ahead(const struct scan *scan, struct value source)
+{
+	const struct join_entry *entry = &scan->entries[scan->next];
+
+	for (int i = 0; scan->next != 0 && i < JOIN_AHEAD; i++, entry++) {
+		const struct value *v = source.tag == VALUE_OBJECT ?
+		    &source.pairs[entry->element].val :
+		    &source.items[entry->element];
+
+		if (v->tag == VALUE_OBJECT && v->len > 0) {
+			__builtin_prefetch(v->pairs[0].key.text);
+			__builtin_prefetch(v->pairs[v->len - 1].key.text);
+		}
+		if (entry->next == 0)
+			break;
+	}
+}
+
 bool
 join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
     struct value source, struct scan *scan)
@@ -325,6 +359,7 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		return false;
 	scan->entries = index->entries;
 	scan->next = index->lists[scan->hash & index->mask];
+	fetch_ahead(scan, source);
 	return true;
 }
 

@@ -148,6 +148,86 @@ large_objects_sort_stably_and_the_last_value_wins(void **state)
 		    object.pairs[i].key) < 0);
 }
 
+/* Strings with `common` bytes before a few that differ, or else integers; one in `odd`
+ * is neither. */
+static struct value
+draw_key(struct arena *arena, struct rng *rng, int common, uint64_t odd)
+{
+	static const char bytes[] = "\0a\x7f";
+	size_t len = (size_t)MAX(common, 0);
+	char *text = memset(arena_alloc(arena, len + 24), 'x', len);
+
+	if (rng_below(rng, odd) == 0)
+		return value_decimal(10 * (int64_t)rng_below(rng, 9), 1);
+	if (common < 0)
+		return value_int(((int64_t)rng_below(rng, 64) - 32) *
+		    (INT64_C(1) << 8 * rng_below(rng, 8)));
+	for (uint64_t n = rng_below(rng, 12); n > 0; n--) {
+		if (rng_below(rng, 4) > 0) {
+			text[len++] = bytes[rng_below(rng, 3)];
+			continue;
+		}
+		memcpy(text + len, "\xc3\xa4", 2);
+		len += 2;
+	}
+	return value_string(str_from(text, len));
+}
+
+static void
+strings_have_the_order_of_their_bytes(void **state)
+{
+	struct rng rng;
+
+	rng_seed(&rng, 1);
+	for (int i = 0; i < 20000; i++) {
+		struct value a = draw_key(*state, &rng, i % 8, UINT64_MAX);
+		struct value b = draw_key(*state, &rng, i % 8, UINT64_MAX);
+		int order = str_cmp(value_str(a), value_str(b));
+
+		assert_int_equal(value_cmp(a, b) < 0, order < 0);
+		assert_int_equal(value_cmp(a, b) > 0, order > 0);
+	}
+}
+
+/* Each key is there with the last of its values, and nothing else is. */
+static void
+many_keys_of_one_type_are_sorted_by_their_bytes(void **state)
+{
+	struct rng rng;
+
+	rng_seed(&rng, 2);
+	for (int round = 0; round < 60; round++) {
+		size_t n = 20 + rng_below(&rng, 3000), last = 0;
+		struct value *keys = arena_array(*state, n, sizeof(*keys));
+		struct value_pair *pairs = arena_array(*state, n, sizeof(*pairs));
+		struct value object, set;
+
+		for (size_t i = 0; i < n; i++) {
+			keys[i] = draw_key(*state, &rng, round % 4 * 6 - 6,
+			    round % 5 == 0 ? 100 : UINT64_MAX);
+			pairs[i] = (struct value_pair){ keys[i],
+				value_int((int64_t)i) };
+		}
+		object = value_object_from(pairs, n);
+		set = value_set_from(arena_memdup(*state, keys, n * sizeof(*keys)),
+		    n);
+		assert_int_equal(set.len, object.len);
+		for (uint32_t i = 0; i < set.len; i++) {
+			assert_true(value_eq(set.items[i], pairs[i].key));
+			assert_int_equal(set.items[i].tag, pairs[i].key.tag);
+			assert_true(i == 0 ||
+			    value_cmp(set.items[i - 1], set.items[i]) < 0);
+		}
+		for (size_t i = 0; i < n; i++) {
+			struct value v = value_get(object, keys[i]);
+
+			assert_true(v.tag == VALUE_INT && v.i >= (int64_t)i);
+			last += v.i == (int64_t)i;
+		}
+		assert_int_equal(last, object.len);
+	}
+}
+
 static void
 once_means_one_value_for_a_key(void **state)
 {
@@ -300,6 +380,8 @@ main(void)
 		TEST(sets_are_sorted_and_keep_the_first_spelling),
 		TEST(large_sets_have_each_member_once),
 		TEST(large_objects_sort_stably_and_the_last_value_wins),
+		TEST(strings_have_the_order_of_their_bytes),
+		TEST(many_keys_of_one_type_are_sorted_by_their_bytes),
 		TEST(once_means_one_value_for_a_key),
 		TEST(get_follows_each_kind_of_collection),
 		TEST(merge_is_recursive_and_the_first_wins),
