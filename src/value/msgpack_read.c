@@ -136,7 +136,14 @@ read_map(struct msgpack_reader *r, uint64_t n, struct value *ret)
 	return OK;
 }
 
-/* The payload of a set is one array that fills it. */
+static bool
+is_array_head(unsigned char c)
+{
+	return (c & 0xf0) == 0x90 || c == 0xdc || c == 0xdd;
+}
+
+/* The payload of a set is one array that fills it. That is asked first, since only the
+ * array counts as a level: sets right in sets would have no limit. */
 static MUST_CHECK enum err
 read_set(struct msgpack_reader *r, uint64_t len, struct value *ret)
 {
@@ -145,12 +152,12 @@ read_set(struct msgpack_reader *r, uint64_t len, struct value *ret)
 	size_t n;
 	enum err e;
 
+	if (len > 0 && !is_array_head(*r->at))
+		return fail(r, ERR_SYNTAX, "a set is not made of an array");
 	r->end = r->at + len;
 	e = msgpack_read_one(r, &v);
 	if (e == OK && r->at != r->end)
 		e = fail(r, ERR_SYNTAX, "a set's length is wrong");
-	if (e == OK && v.tag != VALUE_ARRAY)
-		e = fail(r, ERR_SYNTAX, "a set is not made of an array");
 	r->end = end;
 	if (e != OK)
 		return e;

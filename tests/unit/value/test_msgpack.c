@@ -426,6 +426,25 @@ limits_hold(void **state)
 	buf_fini(&deep);
 }
 
+static void
+sets_right_in_sets_are_refused_at_once(void **state)
+{
+	enum { LEVELS = 300000, HEAD = 6 };
+	struct buf deep = { 0 };
+	struct value v;
+
+	for (uint32_t i = LEVELS; i-- > 0;) {
+		buf_add_byte(&deep, (char)0xc9);
+		for (int shift = 24; shift >= 0; shift -= 8)
+			buf_add_byte(&deep, (char)((HEAD * i + 1) >> shift));
+		buf_add_byte(&deep, 1);
+	}
+	buf_add_byte(&deep, (char)0x90);
+	assert_int_equal(read_twice(*state, buf_str(&deep), &v, NULL),
+	    ERR_SYNTAX);
+	buf_fini(&deep);
+}
+
 /* The library that msgpack-c comes as holds 32 levels. */
 static void
 rows_nest_as_deep_as_their_limit(void **state)
@@ -462,6 +481,7 @@ main(void)
 		TEST(others_numbers_are_understood),
 		TEST(hostile_bytes_are_refused),
 		TEST(limits_hold),
+		TEST(sets_right_in_sets_are_refused_at_once),
 		TEST(rows_nest_as_deep_as_their_limit),
 	};
 
