@@ -5,7 +5,11 @@
  * than to read all at once, the next inputs are, until one query has had many in a row. */
 #include "libregent/inner.h"
 
-enum { WARY_INPUTS = 32 };
+enum {
+	WARY_INPUTS = 32,
+	/* Of less JSON, what is passed over saves less than to keep it takes. */
+	JSON_SOME_MIN = 512,
+};
 
 struct input_reads *
 input_reads_new(const struct rego_query *query)
@@ -56,7 +60,8 @@ enum err
 input_read(struct input *input, enum input_format format, struct str bytes,
     struct value *ret, struct diag *diag)
 {
-	bool some = input->reads != NULL && input->wary == 0;
+	bool some = input->reads != NULL && input->wary == 0 &&
+	    (format != INPUT_JSON || bytes.len >= JSON_SOME_MIN);
 	enum err e;
 
 	input_forget(input);

@@ -57,6 +57,7 @@ struct reader {
 	char *begin, *end; /* the copy; JSON_PAD zeros stand at `end` */
 	unsigned depth, depth_max;
 	bool any_number;
+	bool learns; /* shapes */
 	bool roomy; /* the arena's budget is enough for any text so long */
 	/* The stack. Below `limit` there is room for a key and a level. */
 	struct value *bottom, *limit;
@@ -414,7 +415,7 @@ learn_key(struct reader *r, const char *p, const char *end, size_t key_len,
 	size_t len = (size_t)(end - p);
 	struct shape_step *step;
 
-	if (link == &r->loose.next || len > SHAPE_TEXT)
+	if (link == &r->loose.next || len > SHAPE_TEXT || !r->learns)
 		return &r->loose;
 	step = shapes_add(r->shapes);
 	if (step != NULL) {
@@ -717,7 +718,9 @@ read_collection(struct reader *r, char *p, bool some)
 		if (some && at.step != NULL && at.step->unwanted) {
 			at.bulk -= at.top[-1].len / EXTENT_UNIT;
 			at.top -= 2; /* as if it were behind the one before */
-			p = json_skip(p, r->depth_max - r->depth);
+			p = *p == '"' && *(end = json_text_end(p + 1)) == '"' ?
+			    end + 1 :
+			    json_skip(p, r->depth_max - r->depth);
 		} else if (LIKELY((end = read_plain(p, &at)) != NULL)) {
 			p = end;
 		} else if (*p == '{' || *p == '[') {
@@ -803,6 +806,8 @@ value_parts_from_json(struct arena *arena, struct str text,
 	r.level = (struct level *)(void *)stack;
 	*r.level = (struct level){ .parts = &around };
 	r.shapes = (void *)arena_hints(arena, ARENA_HINTS_JSON);
+	r.learns = r.shapes->used || text.len >= SHAPE_WORTH;
+	r.shapes->used = true;
 	r.loose.next = NULL;
 	r.loose.end = NULL;
 	r.error = OK;

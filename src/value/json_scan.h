@@ -14,7 +14,10 @@
 
 #include "base/base.h"
 
-enum { JSON_PAD = 32 };
+enum {
+	JSON_PAD = 64,
+	JSON_SAME = 32, /* bytes that json_same() may compare */
+};
 
 #define LIKELY(x) __builtin_expect(!!(x), 1)
 
@@ -55,6 +58,21 @@ json_text_end_plain(char *p)
 	return p;
 }
 
+/* A bit for each of 64 bytes that is one of these. */
+static inline uint64_t
+json_special_block_plain(const char *p)
+{
+	uint64_t bits = 0;
+
+	for (unsigned i = 0; i < 64; i++) {
+		unsigned char c = (unsigned char)p[i];
+
+		bits |= (uint64_t)(c < 0x20 || c >= 0x80 || c == '"' || c == '\\')
+		    << i;
+	}
+	return bits;
+}
+
 /* The first byte that is no white space. */
 static inline char *
 json_space_end_plain(char *p)
@@ -64,7 +82,7 @@ json_space_end_plain(char *p)
 	return p;
 }
 
-/* Do two texts of JSON_PAD bytes begin alike? `bits` are the lowest ones, one for
+/* Do two texts of JSON_SAME bytes begin alike? `bits` are the lowest ones, one for
  * each byte that counts. */
 static inline bool
 json_same_plain(const char *a, const char *b, uint32_t bits)
@@ -102,6 +120,19 @@ json_special_bits(__m128i x)
 	return (unsigned)_mm_movemask_epi8(
 	    _mm_or_si128(_mm_cmpgt_epi8(_mm_set1_epi8(' ' + 1), turned),
 		_mm_cmpeq_epi8(x, _mm_set1_epi8('\\'))));
+}
+
+static ALWAYS_INLINE uint64_t
+json_special_block(const char *p)
+{
+	uint64_t bits = 0;
+
+#pragma GCC unroll 4
+	for (unsigned i = 0; i < 64; i += 16)
+		bits |= (uint64_t)json_special_bits(_mm_loadu_si128(
+			    (const __m128i *)(const void *)(p + i)))
+		    << i;
+	return bits;
 }
 
 static inline bool
@@ -147,6 +178,12 @@ static inline bool
 json_same(const char *a, const char *b, uint32_t bits)
 {
 	return json_same_plain(a, b, bits);
+}
+
+static inline uint64_t
+json_special_block(const char *p)
+{
+	return json_special_block_plain(p);
 }
 
 static inline bool

@@ -14,11 +14,14 @@
 #include "value/value.h"
 
 enum {
-	SHAPE_TEXT = JSON_PAD, /* bytes of a step at most */
+	SHAPE_TEXT = JSON_SAME, /* bytes of a step at most */
 	SHAPE_KEYS = SHAPE_TEXT, /* of an object whose order is kept */
 	SHAPE_STEPS = 512,
 	SHAPE_FIRSTS_BITS = 7,
 	SHAPE_OTHERS = 8, /* steps that are tried for one key */
+	/* Many an arena has one text only; nothing is learnt of a first one that has
+	 * fewer bytes. */
+	SHAPE_WORTH = 2048,
 	/* Keys that find no room, until all is forgotten to make some. */
 	SHAPE_MISSES = 4 * SHAPE_STEPS,
 };
@@ -44,6 +47,7 @@ struct shape_step {
 struct shapes {
 	struct shape_step *firsts[1 << SHAPE_FIRSTS_BITS];
 	uint32_t n, misses;
+	bool used; /* for a text before */
 	struct shape_step steps[SHAPE_STEPS];
 };
 _Static_assert(offsetof(struct shapes, steps) <= ARENA_HINT_BYTES,
@@ -105,6 +109,6 @@ shapes_expire(struct shapes *shapes)
 {
 	if (shapes->misses < SHAPE_MISSES)
 		return false;
-	memset(shapes, 0, offsetof(struct shapes, steps));
+	memset(shapes, 0, offsetof(struct shapes, used));
 	return true;
 }

@@ -33,28 +33,40 @@ skip_escape(char *p)
 	return p + 6;
 }
 
-/* At what is no plain text in a string. */
-static __attribute__((noinline)) char *
-skip_specials(char *p)
+/* Which of 64 bytes are no plain text. Where a string ends is then a few steps away,
+ * instead of the twenty that it takes from its bytes to their bits; and the next block
+ * does not depend on that. */
+struct block {
+	char *begin;
+	uint64_t specials;
+};
+
+static ALWAYS_INLINE char *
+text_end(struct block *b, char *p)
 {
-	while (*p != '"') {
+	size_t at = (size_t)(p - b->begin);
+
+	if (LIKELY(at < 64 && b->specials >> at != 0))
+		return p + (unsigned)__builtin_ctzll(b->specials >> at);
+	b->begin = at < 64 ? b->begin + 64 : p;
+	while ((b->specials = json_special_block(b->begin)) == 0)
+		b->begin += 64;
+	return b->begin + (unsigned)__builtin_ctzll(b->specials);
+}
+
+/* At its first quote. */
+static ALWAYS_INLINE char *
+skip_string(struct block *b, char *p)
+{
+	for (p++; !LIKELY(*(p = text_end(b, p)) == '"');) {
 		if ((unsigned char)*p < ' ')
 			return NULL;
 		if (*p == '\\' && (p = skip_escape(p)) == NULL)
 			return NULL;
 		while ((unsigned char)*p >= 0x80)
 			p++;
-		p = json_text_end(p);
 	}
 	return p + 1;
-}
-
-/* At its first quote. */
-static ALWAYS_INLINE char *
-skip_string(char *p)
-{
-	p = json_text_end(p + 1);
-	return LIKELY(*p == '"') ? p + 1 : skip_specials(p);
 }
 
 /* One at least. */
@@ -95,9 +107,9 @@ skip_scalar(char *p)
 
 /* With its colon. */
 static ALWAYS_INLINE char *
-skip_key(char *p)
+skip_key(struct block *b, char *p)
 {
-	if (!LIKELY(*p == '"') || (p = skip_string(p)) == NULL)
+	if (!LIKELY(*p == '"') || (p = skip_string(b, p)) == NULL)
 		return NULL;
 	if (!LIKELY(*p == ':') && *(p = json_past_space(p)) != ':')
 		return NULL;
@@ -121,18 +133,19 @@ skip_between(char *p, uint64_t *levels)
 char *
 json_skip(char *p, unsigned depth)
 {
+	struct block block = { p, json_special_block(p) };
 	uint64_t levels = 1;
 	uint64_t full = UINT64_C(1) << MIN(depth, (unsigned)SKIP_DEPTH);
 
 	for (;;) {
 		p = json_past_space(p);
 		if ((levels & 1) != 0 && levels != 1) {
-			if ((p = skip_key(p)) == NULL)
+			if ((p = skip_key(&block, p)) == NULL)
 				return NULL;
 			p = json_past_space(p);
 		}
 		if (*p == '"') {
-			p = skip_string(p);
+			p = skip_string(&block, p);
 		} else if (*p == '{' || *p == '[') {
 			bool object = *p == '{';
 

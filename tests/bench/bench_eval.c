@@ -19,10 +19,9 @@
  *					hand for a struct: one line, hand NS
  *
  * Decoded is from input value to result value; json is from JSON text to JSON
- * text, read as libregent does: all is validated, and what the query can read is
- * kept. The inputs are all different, since a repeated one flatters; the best
- * of several rounds counts. Times are the processor's, but for threads, who
- * could wait for each other. */
+ * text: all of it is validated, and what the query can read is kept. The inputs
+ * are all different, since a repeated one flatters; the best of several rounds
+ * counts. Times are the processor's, but for threads, who could wait for each other. */
 #include <dlfcn.h>
 #include <math.h>
 #include <pthread.h>

@@ -1,6 +1,6 @@
 /* Any bytes as JSON: what is accepted comes back equal from its own text, and
- * that text is a fixed point. A second time, when the shapes of its objects are known, it
- * comes to the same. */
+ * that text is a fixed point. It comes to the same while the shapes of its objects
+ * are learnt, and when they are known. */
 #include <assert.h>
 
 #include "value/value.h"
@@ -32,6 +32,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	enum err e;
 
 	e = value_from_json(arena, text, NULL, &v, &diag);
+	read_again(arena, text, v, &diag);
 	read_again(arena, text, v, &diag);
 	if (e == OK) {
 		value_to_json(v, JSON_COMPACT, &first);

@@ -56,10 +56,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	for (int json = 0; json < 2; json++) {
 		struct value whole = read_parts(arena, bytes, json, NULL, &all);
 
-		for (int i = 0; i < TREES; i++) {
-			struct value v = read_parts(arena, bytes, json, trees[i],
+		/* The second time, shapes are known. */
+		for (int i = 0; i < (json ? 2 : 1) * TREES; i++) {
+			const struct value_parts *parts = trees[i % TREES];
+			struct value v = read_parts(arena, bytes, json, parts,
 			    &some);
-			struct value wanted = parts_of(arena, whole, trees[i]);
+			struct value wanted = parts_of(arena, whole, parts);
 
 			assert(all.code == some.code);
 			assert(all.row == some.row && all.col == some.col);

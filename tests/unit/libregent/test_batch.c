@@ -364,15 +364,18 @@ another_query_sees_all_of_the_input(void **state)
 		struct regent_query *a = ask("package p", "input.a", NULL);
 
 		for (int i = 0; i < 100; i++) {
-			char text[sizeof(json)];
+			char text[1024]; /* JSON that is short is read whole */
+			enum regent_status status;
 
-			memcpy(text, turn % 2 ? packed : json,
-			    turn % 2 ? sizeof(packed) : sizeof(json));
-			assert_int_equal(turn % 2 ?
-			    regent_eval_set_input_msgpack(eval, text,
-				sizeof(packed) - 1) :
-			    regent_eval_set_input_json(eval, text,
-				sizeof(json) - 1), REGENT_OK);
+			memset(text, ' ', sizeof(text));
+			if (turn % 2 == 0)
+				status = regent_eval_set_input_json(eval,
+				    memcpy(text, json, strlen(json)), sizeof(text));
+			else
+				status = regent_eval_set_input_msgpack(eval,
+				    memcpy(text, packed, strlen(packed)),
+				    strlen(packed));
+			assert_int_equal(status, REGENT_OK);
 			memset(text, 0, sizeof(text));
 			expect_int(eval, a, 1);
 		}

@@ -9,7 +9,7 @@
 #include "base/base.h"
 #include "value/json_scan.h"
 
-enum { TEXTS = 200000, LEN_MAX = 40 };
+enum { TEXTS = 200000, LEN_MAX = 70 };
 
 /* Up to LEN_MAX bytes that are mostly of one kind, a NUL, and what one may read. */
 static char *
@@ -39,6 +39,7 @@ text_ends_at_the_same_byte(void **state)
 		char *p = draw(&rng, "abcxyz !#[]^_~09", text);
 
 		assert_ptr_equal(json_text_end(p), json_text_end_plain(p));
+		assert_true(json_special_block(p) == json_special_block_plain(p));
 	}
 }
 
@@ -101,10 +102,10 @@ static void
 texts_begin_alike_up_to_their_first_difference(void **state)
 {
 	UNUSED(state);
-	for (unsigned len = 1; len <= JSON_PAD; len++) {
-		for (unsigned at = 0; at < JSON_PAD; at++) {
-			uint32_t bits = UINT32_MAX >> (JSON_PAD - len);
-			char a[JSON_PAD] = { 0 }, b[JSON_PAD] = { 0 };
+	for (unsigned len = 1; len <= JSON_SAME; len++) {
+		for (unsigned at = 0; at < JSON_SAME; at++) {
+			uint32_t bits = UINT32_MAX >> (JSON_SAME - len);
+			char a[JSON_SAME] = { 0 }, b[JSON_SAME] = { 0 };
 
 			b[at] = 1;
 			assert_int_equal(json_same(a, b, bits), at >= len);

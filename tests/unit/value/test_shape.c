@@ -75,6 +75,8 @@ a_shape_is_learnt_once(void **state)
 	struct arena *arena = arena_new();
 
 	UNUSED(state);
+	read_text(arena, STR("{\"first\":0}"));
+	assert_int_equal(shapes_of(arena)->n, 0);
 	read_text(arena, STR("[{\"b\":1,\"a\":2},{\"b\":3,\"c\":4}]"));
 	/* Three keys, and two orders. */
 	assert_int_equal(shapes_of(arena)->n, 5);
