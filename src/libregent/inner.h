@@ -99,7 +99,8 @@ MUST_CHECK enum err input_read(struct input *input, enum input_format format,
 /* The next one comes from elsewhere. */
 void input_forget(struct input *input);
 /* Makes `*v`, which is the last one, enough for a query. */
-void input_renew(struct input *input, struct input_reads *reads, struct value *v);
+void input_renew(struct input *input, struct input_reads *reads,
+    struct value *v);
 
 /* -- slots.c ------------------------------------------------------------------ */
 

@@ -30,7 +30,8 @@ void
 input_reads_unref(struct input_reads *reads)
 {
 	if (reads != NULL &&
-	    atomic_fetch_sub_explicit(&reads->refs, 1, memory_order_acq_rel) == 1)
+	    atomic_fetch_sub_explicit(&reads->refs, 1, memory_order_acq_rel) ==
+		1)
 		arena_free(reads->arena);
 }
 
@@ -53,7 +54,8 @@ decode(struct input *input, struct str bytes, const struct value_parts *parts,
 {
 	return input->format == INPUT_JSON ?
 	    value_parts_from_json(input->arena, bytes, NULL, parts, ret, diag) :
-	    value_parts_from_msgpack(input->arena, bytes, NULL, parts, ret, diag);
+	    value_parts_from_msgpack(input->arena, bytes, NULL, parts, ret,
+		diag);
 }
 
 enum err
@@ -96,5 +98,6 @@ input_renew(struct input *input, struct input_reads *reads, struct value *v)
 	input_reads_unref(input->reads);
 	input->reads = reads;
 	if (reads != NULL)
-		atomic_fetch_add_explicit(&reads->refs, 1, memory_order_relaxed);
+		atomic_fetch_add_explicit(&reads->refs, 1,
+		    memory_order_relaxed);
 }

@@ -298,7 +298,8 @@ sort_ranks(struct rank *from, struct rank *to, size_t n, uint64_t differing)
 			sum += count;
 		}
 		for (size_t i = 0; i < n; i++)
-			to[places[(uint8_t)(from[i].bytes >> shift)]++] = from[i];
+			to[places[(uint8_t)(from[i].bytes >> shift)]++] =
+			    from[i];
 		from = to;
 		to = other;
 	}
@@ -308,7 +309,8 @@ sort_ranks(struct rank *from, struct rank *to, size_t n, uint64_t differing)
 /* Half of all comparisons go another way than foreseen, so none are made but among those
  * whose ranks are the same. `tmp` holds all elements. */
 static void
-sort_radix(struct value *v, size_t n, size_t w, size_t common, struct value *tmp)
+sort_radix(struct value *v, size_t n, size_t w, size_t common,
+    struct value *tmp)
 {
 	struct rank *room = mem_alloc(2 * n * sizeof(*room)), *ranks;
 	uint64_t differing = 0;
@@ -401,7 +403,8 @@ digest_of(const struct value *v)
 		memcpy(&last, p + v->len - sizeof(last), sizeof(last));
 		d.first = (uint64_t)last << 32 | first;
 	} else if (v->len > 0) {
-		d.first = (uint64_t)p[0] << 16 | p[v->len / 2] << 8 | p[v->len - 1];
+		d.first = (uint64_t)p[0] << 16 | p[v->len / 2] << 8 |
+		    p[v->len - 1];
 	}
 	return d;
 }
@@ -436,7 +439,8 @@ drop_repeated(struct value *items, size_t n, size_t sorted)
 	for (size_t i = 0; i < n; i++) {
 		struct digest d = digest_of(&items[i]);
 		uint32_t *slot =
-		    &slots[rng_mix(d.first + 31 * d.last + items[i].len) & mask];
+		    &slots[rng_mix(d.first + 31 * d.last + items[i].len) &
+			mask];
 		uint32_t *end = slot + REPEATED_TRIES;
 
 		while (slot < end && *slot != 0 &&

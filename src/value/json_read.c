@@ -47,9 +47,9 @@ struct level {
 	size_t begin; /* in the text */
 	unsigned depth; /* of the deepest of its elements */
 };
-enum { LEVEL_VALUES = sizeof(struct level) / sizeof(struct value) };
-_Static_assert(sizeof(struct level) % sizeof(struct value) == 0,
-    "a level takes the room of some values");
+enum { LEVEL_VALUES = 3 };
+_Static_assert(sizeof(struct level) <= LEVEL_VALUES * sizeof(struct value),
+    "a level has room on the stack");
 
 struct reader {
 	struct arena *arena;
@@ -352,7 +352,8 @@ read_plain(char *p, struct place *at)
 		end = json_digits_end(fraction, &u);
 		if (!LIKELY(end != fraction && end - p <= DIGITS_KEPT + 1))
 			return NULL;
-		*at->top = number_counted((int64_t)u, (unsigned)(end - fraction));
+		*at->top = number_counted((int64_t)u,
+		    (unsigned)(end - fraction));
 	} else {
 		if (!LIKELY(end - p <= INT64_DIGITS && u <= INT64_MAX))
 			return NULL;
@@ -372,7 +373,7 @@ level_around(struct level *level)
 static inline struct value *
 level_items(struct level *level)
 {
-	return (struct value *)(void *)(level + 1);
+	return (struct value *)(void *)level + LEVEL_VALUES;
 }
 
 /* Returns where the top is then. */
@@ -380,14 +381,14 @@ static __attribute__((noinline)) struct value *
 grow(struct reader *r, struct value *top)
 {
 	size_t n = (size_t)(top - r->bottom);
-	size_t level = (size_t)(level_items(r->level) - r->bottom);
+	size_t level = (size_t)((char *)r->level - (char *)r->bottom);
 	struct value *items = mem_realloc(r->heap, 2 * n * sizeof(*items));
 
 	if (r->heap == NULL)
 		memcpy(items, r->bottom, n * sizeof(*items));
 	r->heap = r->bottom = items;
 	r->limit = items + 2 * n - LEVEL_VALUES;
-	r->level = (struct level *)(void *)(items + level) - 1;
+	r->level = (struct level *)(void *)((char *)items + level);
 	return items + n;
 }
 
@@ -470,7 +471,8 @@ read_new_key(struct reader *r, char *p, struct shape_step **link,
 	r->loose.part = 0;
 	r->loose.unwanted = false;
 	if (parts != NULL) {
-		r->loose.part = (uint16_t)value_parts_find(parts, value_str(*ret));
+		r->loose.part = (uint16_t)value_parts_find(parts,
+		    value_str(*ret));
 		r->loose.unwanted = r->loose.part == parts->n && !parts->others;
 	}
 	r->step = plain ? learn_key(r, p, end, ret->len, link) : &r->loose;
@@ -581,7 +583,8 @@ parts_next(const struct reader *r, const struct place *at)
 
 	if (parts == NULL)
 		return NULL;
-	return parts->members[at->step != NULL ? at->step->part : parts->n].parts;
+	return parts->members[at->step != NULL ? at->step->part : parts->n]
+	    .parts;
 }
 
 /* At its bracket. */
@@ -600,7 +603,8 @@ open_level(struct reader *r, char *p, const struct value_parts *parts,
 		.parts = parts,
 		.begin = (size_t)(p - r->begin) };
 	r->level = level;
-	*at = (struct place){ level_items(level), *p == '{' ? &r->loose : NULL };
+	*at = (struct place){ level_items(level),
+		*p == '{' ? &r->loose : NULL };
 	make_room(r, at);
 	return json_past_space(p + 1);
 }
@@ -611,9 +615,9 @@ take_level(struct reader *r, const struct place *at, void *items, size_t n)
 {
 	const void *from = level_items(r->level);
 	struct extent extent = { r->level->depth, at->bulk + n };
-	struct value v = { .tag = VALUE_OBJECT,
-		.len = (uint32_t)(n / 2),
-		.items = items };
+	struct value v = {
+		.tag = VALUE_OBJECT, .len = (uint32_t)(n / 2), .items = items
+	};
 
 	if (at->step == NULL) {
 		v.tag = VALUE_ARRAY;

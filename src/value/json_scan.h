@@ -67,7 +67,8 @@ json_special_block_plain(const char *p)
 	for (unsigned i = 0; i < 64; i++) {
 		unsigned char c = (unsigned char)p[i];
 
-		bits |= (uint64_t)(c < 0x20 || c >= 0x80 || c == '"' || c == '\\')
+		bits |=
+		    (uint64_t)(c < 0x20 || c >= 0x80 || c == '"' || c == '\\')
 		    << i;
 	}
 	return bits;
@@ -95,8 +96,9 @@ json_same_plain(const char *a, const char *b, uint32_t bits)
 static inline uint32_t
 json_same_bytes(const char *a, const char *b)
 {
-	return (uint32_t)_mm_movemask_epi8(
-	    _mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(const void *)a),
+	return (uint32_t)
+	    _mm_movemask_epi8(_mm_cmpeq_epi8(_mm_loadu_si128((const __m128i
+						     *)(const void *)a),
 		_mm_loadu_si128((const __m128i *)(const void *)b)));
 }
 
@@ -117,8 +119,10 @@ json_special_bits(__m128i x)
 {
 	__m128i turned = _mm_xor_si128(x, _mm_set1_epi8('"' ^ ' '));
 
-	return (unsigned)_mm_movemask_epi8(
-	    _mm_or_si128(_mm_cmpgt_epi8(_mm_set1_epi8(' ' + 1), turned),
+	return (unsigned)
+	    _mm_movemask_epi8(_mm_or_si128(_mm_cmpgt_epi8(_mm_set1_epi8(' ' +
+							      1),
+					       turned),
 		_mm_cmpeq_epi8(x, _mm_set1_epi8('\\'))));
 }
 
@@ -129,8 +133,9 @@ json_special_block(const char *p)
 
 #pragma GCC unroll 4
 	for (unsigned i = 0; i < 64; i += 16)
-		bits |= (uint64_t)json_special_bits(_mm_loadu_si128(
-			    (const __m128i *)(const void *)(p + i)))
+		bits |= (uint64_t)
+			    json_special_bits(_mm_loadu_si128((const __m128i
+				    *)(const void *)(p + i)))
 		    << i;
 	return bits;
 }

@@ -26,12 +26,26 @@ read_head(struct msgpack_reader *r)
 	/* From 0xc0 on: how many bytes a scalar has, or else the length. */
 	static const struct {
 		uint8_t kind, size;
-	} heads[32] = { [0x00] = { SCALAR }, [0x02] = { SCALAR },
-		[0x03] = { SCALAR }, [0x0a] = { FLOAT, 4 }, { FLOAT, 8 },
-		{ SCALAR, 1 }, { SCALAR, 2 }, { SCALAR, 4 }, { SCALAR, 8 },
-		{ SCALAR, 1 }, { SCALAR, 2 }, { SCALAR, 4 }, { SCALAR, 8 },
-		[0x19] = { STRING, 1 }, { STRING, 2 }, { STRING, 4 },
-		{ ARRAY, 2 }, { ARRAY, 4 }, { MAP, 2 }, { MAP, 4 } };
+	} heads[32] = { [0x00] = { SCALAR },
+		[0x02] = { SCALAR },
+		[0x03] = { SCALAR },
+		[0x0a] = { FLOAT, 4 },
+		{ FLOAT, 8 },
+		{ SCALAR, 1 },
+		{ SCALAR, 2 },
+		{ SCALAR, 4 },
+		{ SCALAR, 8 },
+		{ SCALAR, 1 },
+		{ SCALAR, 2 },
+		{ SCALAR, 4 },
+		{ SCALAR, 8 },
+		[0x19] = { STRING, 1 },
+		{ STRING, 2 },
+		{ STRING, 4 },
+		{ ARRAY, 2 },
+		{ ARRAY, 4 },
+		{ MAP, 2 },
+		{ MAP, 4 } };
 	unsigned c = r->at < r->end ? *r->at++ : 0xc1, size;
 	struct head head = { OTHER };
 
@@ -100,7 +114,8 @@ is_new(struct keys *keys, uint32_t i, uint32_t n, struct str key)
 		mark += (unsigned char)key.p[key.len / 2] * 11u +
 		    (unsigned char)key.p[key.len - 1];
 	bit = UINT64_C(1) << mark % 64;
-	for (uint32_t k = 0; (keys->marks[mark / 64 % 4] & bit) != 0 && k < i; k++)
+	for (uint32_t k = 0; (keys->marks[mark / 64 % 4] & bit) != 0 && k < i;
+	     k++)
 		if (keys->seen[k].len == key.len && str_eq(keys->seen[k], key))
 			return false;
 	keys->marks[mark / 64 % 4] |= bit;
@@ -190,8 +205,9 @@ walk_array(struct msgpack_reader *r, uint32_t n,
 	    (kept > 0 && (items = room_for(r, n, sizeof(*items))) == NULL))
 		return false;
 	for (uint32_t i = 0; i < n; i++)
-		if (!(kept > 0 ? walk(r, parts->members[parts->n].parts, &items[i]) :
-				 pass(r)))
+		if (!(kept > 0 ?
+			    walk(r, parts->members[parts->n].parts, &items[i]) :
+			    pass(r)))
 			return false;
 	r->depth--;
 	if (ret != NULL)
@@ -246,7 +262,8 @@ value_parts_from_msgpack(struct arena *arena, struct str bytes,
 	struct msgpack_reader r;
 	struct value v;
 
-	if (parts == NULL || msgpack_begin(&r, arena, bytes, limits, NULL) != OK ||
+	if (parts == NULL ||
+	    msgpack_begin(&r, arena, bytes, limits, NULL) != OK ||
 	    !walk(&r, parts, &v) || r.at != r.end)
 		return value_from_msgpack(arena, bytes, limits, ret, diag);
 	*ret = v;

@@ -315,8 +315,9 @@ enum err
 msgpack_begin(struct msgpack_reader *r, struct arena *arena, struct str bytes,
     const struct msgpack_limits *limits, struct diag *diag)
 {
-	const unsigned char *begin =
-	    (const unsigned char *)(bytes.len == 0 ? "" : bytes.p);
+	const unsigned char *begin = (const unsigned char *)(bytes.len == 0 ?
+		"" :
+		bytes.p);
 
 	if (limits == NULL)
 		limits = &msgpack_limits_default;

@@ -41,8 +41,8 @@ four_bytes(const char *text)
 {
 	const unsigned char *p = (const unsigned char *)text;
 
-	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 | (uint32_t)p[2] << 8 |
-	    p[3];
+	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 |
+	    (uint32_t)p[2] << 8 | p[3];
 }
 
 /* Not a part of value_cmp(), which mostly needs no call and nothing to be saved. Up to

@@ -23,13 +23,15 @@ value_parts_new(struct arena *arena, const struct value_part *members, size_t n,
 	assert(n <= VALUE_PARTS_MAX);
 	for (size_t i = 0; i < n; i++) {
 		own[i] = members[i];
-		own[i].key.p = arena_memdup(arena, own[i].key.p, own[i].key.len);
+		own[i].key.p = arena_memdup(arena, own[i].key.p,
+		    own[i].key.len);
 	}
 	qsort(own, n, sizeof(*own), by_key);
 	own[n] = (struct value_part){ .parts = others != NULL ? others->parts :
 								NULL };
 	for (size_t i = 0; i < n; i++)
-		stamp = rng_mix(stamp ^ hash_bytes(own[i].key.p, own[i].key.len));
+		stamp = rng_mix(stamp ^
+		    hash_bytes(own[i].key.p, own[i].key.len));
 	*parts = (struct value_parts){ own, (uint32_t)n, others != NULL,
 		stamp << 1 | 1 };
 	return parts;

@@ -27,7 +27,8 @@ struct value_parts {
 /* A node in `arena`, which copies its `n` members, whose keys differ, but borrows what
  * is below them. `others` is NULL where no others are wanted. */
 const struct value_parts *value_parts_new(struct arena *arena,
-    const struct value_part *members, size_t n, const struct value_part *others);
+    const struct value_part *members, size_t n,
+    const struct value_part *others);
 /* Which of the members has this key; `n` for the others. */
 uint32_t value_parts_find(const struct value_parts *parts, struct str key);
 

@@ -130,8 +130,8 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 		.plain = how.plain,
 		.batch = batches[strict],
 	};
-	enum err e = rego_prepare(policy, text(asked, "query"), &options, &query,
-	    &errors);
+	enum err e = rego_prepare(policy, text(asked, "query"), &options,
+	    &query, &errors);
 
 	if (e == OK && how.batch)
 		eval.input = input_read(query, eval.input, arena);

@@ -92,7 +92,8 @@ find_document(const struct reader *r, ir_operand operand, uint32_t *ret)
 }
 
 static void
-add(struct reader *r, ir_operand operand, enum index_test test, struct value value)
+add(struct reader *r, ir_operand operand, enum index_test test,
+    struct value value)
 {
 	uint32_t document;
 
@@ -159,7 +160,8 @@ add_glob(struct reader *r, ir_operand operand, struct value pattern,
 	    strchr("*?", text.p[text.len - 1 - end]) == NULL)
 		end++;
 	if (begin > 0)
-		add(r, operand, INDEX_BEGINS, value_string(str_from(text.p, begin)));
+		add(r, operand, INDEX_BEGINS,
+		    value_string(str_from(text.p, begin)));
 	else if (end > 0)
 		add(r, operand, INDEX_ENDS,
 		    value_string(str_from(text.p + text.len - end, end)));
@@ -173,8 +175,9 @@ read_builtin(struct reader *r, const struct ir_stmt *stmt, bool tested)
 	static const struct {
 		const char *name;
 		enum index_test test;
-	} orders[] = { { "gt", INDEX_ABOVE }, { "gte", INDEX_FROM }, { "lt", INDEX_BELOW },
-		{ "lte", INDEX_UP_TO }, { "equal", INDEX_EQUAL } };
+	} orders[] = { { "gt", INDEX_ABOVE }, { "gte", INDEX_FROM },
+		{ "lt", INDEX_BELOW }, { "lte", INDEX_UP_TO },
+		{ "equal", INDEX_EQUAL } };
 	const struct value *constants = r->func->constants;
 	const char *name = stmt->builtin->name;
 	const ir_operand *args = stmt->args;
@@ -548,7 +551,8 @@ make_ranges(struct filling *f, const struct condition *conditions, size_t n)
 
 		i += find_range(f->index, conditions + i, n - i, &first, &last);
 		for (; first <= last; first++)
-			list_add(f, &bounds[first / 2].blocks[first % 2], block);
+			list_add(f, &bounds[first / 2].blocks[first % 2],
+			    block);
 		if (f->listed.n > SPREAD * n)
 			return false;
 	}
@@ -576,7 +580,8 @@ is_same_path(const struct ir_func *func, const struct ir_stmt *a,
 /* Is the pattern the beginning that was found of it and a star, with one delimiter at
  * most? */
 static bool
-is_beginning(struct value pattern, struct value delimiters, struct index_row *row)
+is_beginning(struct value pattern, struct value delimiters,
+    struct index_row *row)
 {
 	if (row->test != INDEX_BEGINS || pattern.len != row->key.len + 1 ||
 	    pattern.text[row->key.len] != '*' || delimiters.len > 1)
@@ -613,9 +618,10 @@ says_no_more(const struct reader *r, const struct code_index *index,
 			glob = stmt;
 		stmt++;
 	}
-	return tests == n && (glob == NULL ||
-	    is_beginning(r->func->constants[~glob->args[0]],
-		r->func->constants[~glob->args[1]], row));
+	return tests == n &&
+	    (glob == NULL ||
+		is_beginning(r->func->constants[~glob->args[0]],
+		    r->func->constants[~glob->args[1]], row));
 }
 
 /* Makes a row of the block that has these conditions on the document, if it is one.
@@ -767,7 +773,8 @@ fill(struct code_index *index, struct sorted *sorted, struct arena *arena)
 	    sorted->others.n);
 	index->seed = hash_bytes("", 0);
 	index->equal = make_table(&f, sorted->equal.items, sorted->equal.n);
-	index->begins = make_affixes(&f, sorted->begins.items, sorted->begins.n);
+	index->begins = make_affixes(&f, sorted->begins.items,
+	    sorted->begins.n);
 	index->ends = make_affixes(&f, sorted->ends.items, sorted->ends.n);
 	make_lists(&f);
 	vec_fini(&f.listed);
@@ -868,7 +875,8 @@ find_affixes(const struct code_index *index, bool last, struct str text,
 			return;
 		hash = hash_text(index->seed,
 		    last ? text.p + text.len - len : text.p, len);
-		lead(index, &find_entry(&affixes->table, hash)->blocks, lists, n);
+		lead(index, &find_entry(&affixes->table, hash)->blocks, lists,
+		    n);
 	}
 }
 
@@ -889,7 +897,8 @@ index_find(const struct code_index *index, struct value v,
 
 		if (index->equal.mask > 1)
 			lead(index,
-			    &find_entry(&index->equal, hash_value(index->seed, v))
+			    &find_entry(&index->equal,
+				hash_value(index->seed, v))
 				 ->blocks,
 			    ret, &n);
 		find_affixes(index, false, value_str(v), ret, &n);
@@ -925,9 +934,10 @@ find_row(const struct code_index *index, struct value v,
 	if (row->test == INDEX_EQUAL)
 		return value_eq(v, row->key) ? row : NULL;
 	len = row->key.len;
-	if (len > v.len || (len > 0 &&
-	    memcmp(v.text + (row->test == INDEX_ENDS ? v.len - len : 0),
-		row->key.text, len) != 0))
+	if (len > v.len ||
+	    (len > 0 &&
+		memcmp(v.text + (row->test == INDEX_ENDS ? v.len - len : 0),
+		    row->key.text, len) != 0))
 		return NULL;
 	return row->stop != '\0' &&
 		memchr(v.text + len, row->stop, v.len - len) != NULL ?

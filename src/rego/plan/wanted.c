@@ -286,7 +286,8 @@ way_of(struct search *s, ir_operand key, struct str *ret)
 {
 	*ret = (struct str){ 0 };
 	escape(s, key);
-	if (!ir_is_constant(key) || s->func->constants[~key].tag != VALUE_STRING)
+	if (!ir_is_constant(key) ||
+	    s->func->constants[~key].tag != VALUE_STRING)
 		return ANY;
 	*ret = value_str(s->func->constants[~key]);
 	return MEMBER;
@@ -328,7 +329,8 @@ read_call(struct search *s, const struct ir_stmt *stmt)
 	assert(stmt->n_args == stmt->func->n_args);
 	for (unsigned i = 0; i < stmt->n_args; i++) {
 		if (stmt->func->kind == IR_FUNCTION)
-			add_same(s, holder_read(s, stmt->args[i]), &ends[1 + i]);
+			add_same(s, holder_read(s, stmt->args[i]),
+			    &ends[1 + i]);
 		else
 			escape(s, stmt->args[i]);
 	}
@@ -344,8 +346,9 @@ read_builtin(struct search *s, const struct ir_stmt *stmt)
 		enum way way; /* as far as it looks into its operand */
 	} modest[] = { { "count", ANY }, { "is_array", SAME },
 		{ "is_boolean", SAME }, { "is_null", SAME },
-		{ "is_number", SAME }, { "is_object", SAME }, { "is_set", SAME },
-		{ "is_string", SAME }, { "type_name", SAME } };
+		{ "is_number", SAME }, { "is_object", SAME },
+		{ "is_set", SAME }, { "is_string", SAME },
+		{ "type_name", SAME } };
 	const char *name = stmt->builtin->name;
 	const ir_operand *args = stmt->args;
 
@@ -391,7 +394,8 @@ read_other(struct search *s, const struct ir_stmt *stmt)
 		escape(s, stmt->a);
 	if (strchr(fields, 'b') != NULL)
 		escape(s, stmt->b);
-	for (unsigned i = 0; strchr(fields, 'l') != NULL && i < stmt->n_args; i++)
+	for (unsigned i = 0; strchr(fields, 'l') != NULL && i < stmt->n_args;
+	     i++)
 		escape(s, stmt->args[i]);
 	if (strchr(fields, 'w') != NULL)
 		read_with(s, stmt->with);
@@ -436,7 +440,8 @@ read_stmt(struct search *s, const struct ir_stmt *stmt)
 		break;
 	case IR_IS_ARRAY_OF:
 	case IR_IS_OBJECT_OF:
-		add_edge(s, holder_read(s, stmt->a), ANY, (struct str){ 0 }, NULL);
+		add_edge(s, holder_read(s, stmt->a), ANY, (struct str){ 0 },
+		    NULL);
 		break;
 	case IR_SCAN:
 	case IR_NOT_FALSE:

@@ -370,7 +370,8 @@ another_query_sees_all_of_the_input(void **state)
 			memset(text, ' ', sizeof(text));
 			if (turn % 2 == 0)
 				status = regent_eval_set_input_json(eval,
-				    memcpy(text, json, strlen(json)), sizeof(text));
+				    memcpy(text, json, strlen(json)),
+				    sizeof(text));
 			else
 				status = regent_eval_set_input_msgpack(eval,
 				    memcpy(text, packed, strlen(packed)),

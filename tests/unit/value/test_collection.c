@@ -199,7 +199,8 @@ many_keys_of_one_type_are_sorted_by_their_bytes(void **state)
 	for (int round = 0; round < 60; round++) {
 		size_t n = 20 + rng_below(&rng, 3000), last = 0;
 		struct value *keys = arena_array(*state, n, sizeof(*keys));
-		struct value_pair *pairs = arena_array(*state, n, sizeof(*pairs));
+		struct value_pair *pairs = arena_array(*state, n,
+		    sizeof(*pairs));
 		struct value object, set;
 
 		for (size_t i = 0; i < n; i++) {
@@ -209,7 +210,8 @@ many_keys_of_one_type_are_sorted_by_their_bytes(void **state)
 				value_int((int64_t)i) };
 		}
 		object = value_object_from(pairs, n);
-		set = value_set_from(arena_memdup(*state, keys, n * sizeof(*keys)),
+		set = value_set_from(arena_memdup(*state, keys,
+					 n * sizeof(*keys)),
 		    n);
 		assert_int_equal(set.len, object.len);
 		for (uint32_t i = 0; i < set.len; i++) {

@@ -19,8 +19,8 @@ struct fixture {
 static const struct value_parts *
 draw_parts(struct fixture *f, unsigned depth)
 {
-	static const char *const keys[] = { "k3", "k0", "k1", "", "k4", "\xc3\xa4",
-		"a key of twenty-nine bytes ..." };
+	static const char *const keys[] = { "k3", "k0", "k1", "", "k4",
+		"\xc3\xa4", "a key of twenty-nine bytes ..." };
 	struct value_part members[ARRAY_LEN(keys)], others = { 0 };
 	size_t n = 0;
 
@@ -96,14 +96,19 @@ what_is_read_is_what_is_wanted_and_no_more(void **state)
 			const struct value_parts *parts = k == 3 ?
 			    NULL :
 			    f->trees[(i + k / 2) % TREES];
-			struct value wanted = parts_of(f->d.arena, whole, parts);
+			struct value wanted = parts_of(f->d.arena, whole,
+			    parts);
 
 			arena_reset(f->arena);
 			assert_int_equal(value_parts_from_json(f->arena,
-			    buf_str(&f->d.text), NULL, parts, &v, NULL), OK);
+					     buf_str(&f->d.text), NULL, parts,
+					     &v, NULL),
+			    OK);
 			expect_same(v, wanted);
 			assert_int_equal(value_parts_from_msgpack(f->arena,
-			    buf_str(&packed), NULL, parts, &v, NULL), OK);
+					     buf_str(&packed), NULL, parts, &v,
+					     NULL),
+			    OK);
 			expect_same(v, wanted);
 		}
 	}
@@ -146,7 +151,7 @@ what_is_wrong_in_any_part_is_the_same_error(void **state)
 		spoil(&f->d.rng, &packed, false);
 		arena_reset(f->arena);
 		refused += value_from_json(f->arena, buf_str(&f->d.text), &json,
-		    &v[0], &all[0]) != OK;
+			       &v[0], &all[0]) != OK;
 		IGNORED(value_parts_from_json(f->arena, buf_str(&f->d.text),
 		    &json, parts, &w[0], &some[0]));
 		IGNORED(value_from_msgpack(f->arena, buf_str(&packed), &pack,
@@ -167,23 +172,29 @@ static void
 what_is_rare_is_left_to_the_reader_of_all(void **state)
 {
 	struct fixture *f = *state;
-	const struct value_parts *none = value_parts_new(f->kept, NULL, 0, NULL);
+	const struct value_parts *none = value_parts_new(f->kept, NULL, 0,
+	    NULL);
 	struct buf deep = { 0 };
 	struct value v;
 
 	assert_int_equal(value_parts_from_json(f->arena, STR("[1e00001]"), NULL,
-	    none, &v, NULL), OK);
+			     none, &v, NULL),
+	    OK);
 	assert_int_equal(value_parts_from_json(f->arena, STR("[1e99999]"), NULL,
-	    none, &v, NULL), ERR_SYNTAX);
+			     none, &v, NULL),
+	    ERR_SYNTAX);
 	for (int i = 0; i < 200; i++)
 		buf_add_byte(&deep, i < 100 ? '[' : ']');
 	assert_int_equal(value_parts_from_json(f->arena, buf_str(&deep), NULL,
-	    none, &v, NULL), OK);
+			     none, &v, NULL),
+	    OK);
 	/* {1: 2}, and {"a": 1, "a": 2} */
 	assert_int_equal(value_parts_from_msgpack(f->arena, STR("\x81\x01\x02"),
-	    NULL, none, &v, NULL), OK);
+			     NULL, none, &v, NULL),
+	    OK);
 	assert_int_equal(value_parts_from_msgpack(f->arena,
-	    STR("\x82\xa1\x61\x01\xa1\x61\x02"), NULL, none, &v, NULL),
+			     STR("\x82\xa1\x61\x01\xa1\x61\x02"), NULL, none,
+			     &v, NULL),
 	    ERR_SYNTAX);
 	buf_fini(&deep);
 }

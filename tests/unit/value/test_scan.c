@@ -39,7 +39,8 @@ text_ends_at_the_same_byte(void **state)
 		char *p = draw(&rng, "abcxyz !#[]^_~09", text);
 
 		assert_ptr_equal(json_text_end(p), json_text_end_plain(p));
-		assert_true(json_special_block(p) == json_special_block_plain(p));
+		assert_true(json_special_block(p) ==
+		    json_special_block_plain(p));
 	}
 }
 
@@ -89,7 +90,8 @@ the_same_bytes_are_special(void **state)
 
 			text[at] = (char)c;
 			memcpy(x, text, sizeof(x));
-			assert_int_equal(json_has_specials(x[0], x[1]), special);
+			assert_int_equal(json_has_specials(x[0], x[1]),
+			    special);
 			assert_int_equal(json_has_specials_plain(x[0], x[1]),
 			    special);
 			assert_ptr_equal(json_text_end(text),
@@ -109,7 +111,8 @@ texts_begin_alike_up_to_their_first_difference(void **state)
 
 			b[at] = 1;
 			assert_int_equal(json_same(a, b, bits), at >= len);
-			assert_int_equal(json_same_plain(a, b, bits), at >= len);
+			assert_int_equal(json_same_plain(a, b, bits),
+			    at >= len);
 		}
 	}
 }
@@ -122,7 +125,8 @@ main(void)
 		cmocka_unit_test(white_space_ends_at_the_same_byte),
 		cmocka_unit_test(digits_are_the_same_number),
 		cmocka_unit_test(the_same_bytes_are_special),
-		cmocka_unit_test(texts_begin_alike_up_to_their_first_difference),
+		cmocka_unit_test(
+		    texts_begin_alike_up_to_their_first_difference),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -80,7 +80,8 @@ a_shape_is_learnt_once(void **state)
 	read_text(arena, STR("[{\"b\":1,\"a\":2},{\"b\":3,\"c\":4}]"));
 	/* Three keys, and two orders. */
 	assert_int_equal(shapes_of(arena)->n, 5);
-	read_text(arena, STR("[{\"b\":\"x\",\"a\":[]},{\"b\":null,\"c\":0.5}]"));
+	read_text(arena,
+	    STR("[{\"b\":\"x\",\"a\":[]},{\"b\":null,\"c\":0.5}]"));
 	assert_int_equal(shapes_of(arena)->n, 5);
 	arena_free(arena);
 }
@@ -89,7 +90,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(texts_are_their_values_whatever_was_read_before),
+		cmocka_unit_test(
+		    texts_are_their_values_whatever_was_read_before),
 		cmocka_unit_test(a_shape_is_learnt_once),
 	};
 
