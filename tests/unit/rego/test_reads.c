@@ -81,6 +81,8 @@ paths_are_followed_as_far_as_they_go(void **state)
 		{ "r := input.a\nq := r.b", "{a{b}}" },
 		{ "f(x) := x.b\nq := f(input.a).c", "{a{b{c}}}" },
 		{ "r := input.a\nr := input.b\nq := r.c", "{a b}" },
+		{ "r := input.a if input.x else := input.b\nr := input.c\nq := r.d",
+		    "{a b c x{}}" },
 		{ "q := object.get(input.a, \"b\", input.c).d", "{a{b{d}} c{d}}" },
 		{ "q := [count(input.a), is_object(input.b)]", "{a{*{}} b{}}" },
 		{ "q := json.marshal(input.a)", "{a}" },

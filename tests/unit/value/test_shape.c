@@ -86,6 +86,31 @@ a_shape_is_learnt_once(void **state)
 	arena_free(arena);
 }
 
+/* The first step is that of "z", and then of another key, which must not learn what
+ * follows "z". */
+static void
+shapes_may_be_forgotten_inside_of_an_object(void **state)
+{
+	struct arena *arena = arena_new();
+	const struct shape_step *first = shapes_of(arena)->steps;
+	struct buf text = { 0 };
+	struct value v;
+
+	UNUSED(state);
+	buf_add_c(&text, "{\"z\":[");
+	for (int i = 0; i < SHAPE_STEPS / 2 + SHAPE_MISSES + 10; i++)
+		buf_printf(&text, "{\"%d\":0},", i);
+	buf_add_c(&text, "0],\"y\":1}");
+	read_text(arena, buf_str(&text));
+	assert_int_not_equal(first->text[1], 'z');
+	buf_clear(&text);
+	buf_printf(&text, "{%.*s0,\"y\":1}", first->len, first->text);
+	v = read_text(arena, buf_str(&text));
+	assert_true(value_eq(v.pairs[1].key, value_string_c("y")));
+	buf_fini(&text);
+	arena_free(arena);
+}
+
 int
 main(void)
 {
@@ -93,6 +118,7 @@ main(void)
 		cmocka_unit_test(
 		    texts_are_their_values_whatever_was_read_before),
 		cmocka_unit_test(a_shape_is_learnt_once),
+		cmocka_unit_test(shapes_may_be_forgotten_inside_of_an_object),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
