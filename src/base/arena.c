@@ -28,6 +28,7 @@ enum { ARENA_GAP = 0 };
 enum {
 	ARENA_BLOCK_MIN = 4096,
 	ARENA_BLOCK_MAX = MEM_HUGE, /* one fault of a page for all of it */
+	ARENA_LARGE = MEM_HUGE / 2, /* expected bytes that are worth such a block */
 };
 
 struct arena_block {
@@ -67,12 +68,19 @@ block_free(struct arena_block *block)
 struct arena *
 arena_new(void)
 {
-	struct arena *arena = mem_zalloc(sizeof(*arena));
+	struct arena *arena = mem_alloc(sizeof(*arena));
 
-	arena->next_size = ARENA_BLOCK_MIN;
-	/* Where pieces of no bytes are. */
-	arena->at = arena->end = (char *)arena;
+	/* Pieces of no bytes are where it is itself. */
+	*arena = (struct arena){ .at = (char *)arena, .end = (char *)arena,
+		.next_size = ARENA_BLOCK_MIN };
 	return arena;
+}
+
+void
+arena_expect(struct arena *arena, size_t bytes)
+{
+	if (bytes >= ARENA_LARGE)
+		arena->next_size = ARENA_BLOCK_MAX;
 }
 
 static __attribute__((noinline)) void
@@ -145,13 +153,26 @@ arena_alloc_alone(struct arena *arena, size_t size)
 	return block_data(block);
 }
 
-static void *
-arena_alloc_slow(struct arena *arena, size_t size)
+/* Takes `rounded` bytes of the shared block, which has them. */
+static inline void *
+arena_cut(struct arena *arena, size_t size, size_t rounded)
+{
+	void *p = arena->at;
+
+	arena->at += rounded;
+	UNPOISON(p, size);
+	UNUSED(size);
+	return p;
+}
+
+/* Not inlined, so that arena_alloc needs no frame. */
+static __attribute__((noinline)) void *
+arena_alloc_slow(struct arena *arena, size_t size, size_t rounded)
 {
 	struct arena_block *block;
 
-	if (size > arena->next_size / 2)
-		return arena_alloc_alone(arena, size);
+	if (rounded > arena->next_size / 2)
+		return arena_alloc_alone(arena, rounded);
 	block = block_new(arena->next_size - ARENA_ALIGN);
 	block->next = arena->blocks;
 	arena->blocks = block;
@@ -159,7 +180,7 @@ arena_alloc_slow(struct arena *arena, size_t size)
 	arena->end = arena->at + block->size;
 	if (arena->next_size < ARENA_BLOCK_MAX)
 		arena->next_size *= 2;
-	return NULL;
+	return arena_cut(arena, size, rounded);
 }
 
 /* What a piece takes. */
@@ -190,18 +211,11 @@ void *
 arena_alloc(struct arena *arena, size_t size)
 {
 	size_t rounded = room_of(size);
-	void *p;
 
 	arena->bytes += rounded;
-	if ((size_t)(arena->end - arena->at) < rounded) {
-		p = arena_alloc_slow(arena, rounded);
-		if (p != NULL)
-			return p;
-	}
-	p = arena->at;
-	arena->at += rounded;
-	UNPOISON(p, size);
-	return p;
+	if ((size_t)(arena->end - arena->at) < rounded)
+		return arena_alloc_slow(arena, size, rounded);
+	return arena_cut(arena, size, rounded);
 }
 
 void *
@@ -213,8 +227,10 @@ arena_zalloc(struct arena *arena, size_t size)
 void *
 arena_array(struct arena *arena, size_t n, size_t size)
 {
-	assert(size == 0 || n <= SIZE_MAX / 2 / size);
-	return arena_alloc(arena, n * size);
+	size_t bytes;
+
+	MUST(!__builtin_mul_overflow(n, size, &bytes));
+	return arena_alloc(arena, bytes);
 }
 
 void *

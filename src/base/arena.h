@@ -41,6 +41,9 @@ struct arena {
 
 struct arena *arena_new(void);
 void arena_free(struct arena *arena); /* NULL is fine */
+/* Tells about how many bytes will be taken, so that an arena that is going to be large
+ * need not get there by small blocks: each of their pages is a fault. */
+void arena_expect(struct arena *arena, size_t bytes);
 /* Forgets everything allocated; keeps one block for reuse. */
 void arena_reset(struct arena *arena);
 

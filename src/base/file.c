@@ -37,8 +37,10 @@ file_read_fd(int fd, const char *path, size_t max, struct buf *buf,
 	for (;;) {
 		ssize_t n;
 
-		buf_reserve(buf, FILE_CHUNK);
-		n = read(fd, buf->data + buf->len, FILE_CHUNK);
+		if (buf->len == buf->cap)
+			buf_reserve(buf, FILE_CHUNK);
+		n = read(fd, buf->data + buf->len,
+		    MIN(buf->cap - buf->len, (size_t)FILE_CHUNK));
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0) {

@@ -155,11 +155,12 @@ map_rebuild(struct map *map)
 void *
 map_put(struct map *map, struct str key, void *data)
 {
-	struct map_entry *e = map_find(map, key);
-	uint64_t hash;
+	uint64_t hash = hash_bytes(key.p, key.len);
+	size_t at = map->n == 0 ? 0 : map->slots[map_slot(map, key, hash)];
 
 	assert(key.p != NULL);
-	if (e != NULL) {
+	if (at != 0) {
+		struct map_entry *e = &map->entries[at - 1];
 		void *old = e->data;
 
 		e->data = data;
@@ -168,7 +169,6 @@ map_put(struct map *map, struct str key, void *data)
 	}
 	if (map->n_slots == 0 || map->n_entries + 1 > map->n_slots * 3 / 4)
 		map_rebuild(map);
-	hash = hash_bytes(key.p, key.len);
 	map->entries[map->n_entries] = (struct map_entry){ key, data, hash };
 	map->slots[map_slot(map, key, hash)] = (uint32_t)++map->n_entries;
 	map->n++;

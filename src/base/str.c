@@ -50,9 +50,9 @@ str_is_word(struct str s)
 {
 	for (size_t i = 0; i < s.len; i++)
 		if (!((s.p[i] | 0x20) >= 'a' && (s.p[i] | 0x20) <= 'z') &&
-		    s.p[i] != '_' && (i == 0 || !ascii_is_digit(s.p[i])))
+		    s.p[i] != '_' && !ascii_is_digit(s.p[i]))
 			return false;
-	return s.len > 0;
+	return s.len > 0 && !ascii_is_digit(s.p[0]);
 }
 
 bool
@@ -152,7 +152,8 @@ buf_add(struct buf *buf, const void *p, size_t len)
 {
 	if (len == 0)
 		return;
-	buf_reserve(buf, len);
+	if (buf->cap - buf->len < len)
+		buf_reserve(buf, len);
 	memcpy(buf->data + buf->len, p, len);
 	buf->len += len;
 }
@@ -172,7 +173,9 @@ buf_add_c(struct buf *buf, const char *s)
 void
 buf_add_byte(struct buf *buf, char c)
 {
-	buf_add(buf, &c, 1);
+	if (buf->len == buf->cap)
+		buf_reserve(buf, 1);
+	buf->data[buf->len++] = c;
 }
 
 void

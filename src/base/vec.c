@@ -1,7 +1,6 @@
 /* Growth of vectors. */
 #include "base/vec.h"
 
-#include <assert.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -10,7 +9,9 @@ enum { VEC_FIRST = 4 };
 static size_t
 vec_next_cap(size_t cap, size_t item_size)
 {
-	assert(cap <= SIZE_MAX / 4 / item_size);
+	size_t bytes;
+
+	MUST(!__builtin_mul_overflow(cap, 4 * item_size, &bytes));
 	return cap == 0 ? VEC_FIRST : cap * 2;
 }
 

@@ -29,6 +29,20 @@ pieces_are_aligned_and_do_not_overlap(void **state)
 }
 
 static void
+one_that_expects_much_takes_it_at_once(void **state)
+{
+	struct arena *arena = arena_new();
+	uint64_t taken = mem_count();
+
+	UNUSED(state);
+	arena_expect(arena, MEM_HUGE);
+	for (int i = 0; i < 1000; i++)
+		memset(arena_alloc(arena, 1000), 1, 1000);
+	assert_int_equal(mem_count() - taken, 1);
+	arena_free(arena);
+}
+
+static void
 large_pieces_get_their_own_block(void **state)
 {
 	struct arena *arena = arena_new();
@@ -161,6 +175,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(pieces_are_aligned_and_do_not_overlap),
+		cmocka_unit_test(one_that_expects_much_takes_it_at_once),
 		cmocka_unit_test(large_pieces_get_their_own_block),
 		cmocka_unit_test(large_blocks_are_used_again),
 		cmocka_unit_test(only_the_last_piece_grows_where_it_stands),
