@@ -66,11 +66,13 @@ struct ast_term {
 	enum ast_term_kind kind;
 	bool is_raw; /* a `raw` string or template, or a number without the 0
 		      * before its point */
+	bool is_constant; /* the compiler's: a collection of constants, in order,
+			   * which its stages need not look into */
 	const struct ast_loc *loc; /* may be that of other nodes, too */
-	union {
+	union { /* the first is whole, so that an initialiser zeroes all */
+		struct ast_list list;
 		struct value scalar;
 		struct str var;
-		struct ast_list list;
 		struct {
 			struct ast_pair *pairs;
 			size_t n;
@@ -122,24 +124,27 @@ struct ast_expr {
 	enum ast_expr_kind kind;
 	unsigned index; /* position in its body, as written */
 	const struct ast_loc *loc; /* as a term's */
-	bool negated;
-	bool generated; /* made by a compile stage */
-	bool from_assignment; /* was `:=` before the compiler made it `=` */
+	bool negated : 1;
+	bool generated : 1; /* made by a compile stage */
+	bool from_assignment : 1; /* was `:=` before the compiler made it `=` */
+	bool of_logic : 1; /* EXPR_NOT_BODY: made of `and` or `or`, its body has
+			    * just one for each operand */
+	bool commented : 1; /* a part of a template, with a comment beside it */
 	bool explicit_body; /* EXPR_NOT_BODY: written with braces */
-	bool of_logic; /* EXPR_NOT_BODY: made of `and` or `or`, its body has
-			* just one for each operand */
-	bool commented; /* a part of a template, with a comment beside it */
 	unsigned n_with;
 	struct ast_with *with;
-	union {
-		struct ast_term *term;
+	union { /* as a term's */
 		struct ast_list call;
+		struct ast_term *term;
 		struct ast_list symbols;
 		struct ast_every *every;
 		struct ast_body body;
 		struct ast_logic logic;
 	};
 };
+
+_Static_assert(sizeof(struct ast_term) <= 32 && sizeof(struct ast_expr) <= 48,
+    "most of a policy's memory is these");
 
 /* A rule's head. The parser always fills `ref`; `name` is its first variable
  * where that is all of it.
@@ -190,6 +195,7 @@ struct ast_rule {
 	struct ast_annotations annotations; /* its document's, and its own */
 	struct ast_annotations own; /* of rule scope, right above it */
 	uint32_t number; /* the compiler's, in its graph of rules */
+	unsigned has; /* the compiler's: what its stages will find in it */
 };
 
 struct ast_import {

@@ -1,6 +1,8 @@
 /* From source text to tokens. */
 #include "rego/syntax/lexer.h"
 
+#include <limits.h>
+
 #include "base/ascii.h"
 
 /* What may stand behind a backslash. */
@@ -18,6 +20,13 @@ token_text(enum token token)
 	return token_texts[token];
 }
 
+/* ASCII but for NUL: nothing is wrong with it, and it is a column. */
+static inline bool
+is_plain(unsigned char c)
+{
+	return c != 0 && c < 0x80;
+}
+
 /* Looks at the code point that comes next: whatever token is under way is
  * illegal by it, as in OPA, whose scanner has read that far. */
 static void
@@ -28,8 +37,7 @@ lexer_judge(struct lexer *lexer)
 	uint32_t rune;
 	unsigned n;
 
-	if (left == 0 || lexer->at < lexer->judged ||
-	    (*p != 0 && (unsigned char)*p < 0x80))
+	if (left == 0 || lexer->at < lexer->judged || is_plain((unsigned char)*p))
 		return;
 	n = utf8_decode(p, left, &rune);
 	lexer->judged = lexer->at + n;
@@ -67,25 +75,62 @@ lexer_at_end(const struct lexer *lexer)
 }
 
 /* Columns count code points, as OPA's do. */
-static void
+static inline void
 lexer_advance(struct lexer *lexer)
 {
-	unsigned char c = lexer_peek(lexer, 0);
+	unsigned char c = lexer_peek(lexer, 0), next = lexer_peek(lexer, 1);
 
 	lexer->at++;
-	lexer_judge(lexer);
+	if (!is_plain(next))
+		lexer_judge(lexer);
 	if (c == '\n') {
 		lexer->row++;
 		lexer->col = 1;
-	} else if ((lexer_peek(lexer, 0) & 0xc0) != 0x80) {
+	} else if ((next & 0xc0) != 0x80) {
 		lexer->col++;
 	}
 }
 
-static bool
+/* What runs of bytes are made of. All of them are plain, and no newlines. */
+enum {
+	OF_LINE = 1,
+	OF_STRING = 2, /* needs no thought between quotes of either kind */
+	OF_WORD = 4,
+};
+
+#define IS_LETTER(c) ((((c) | 0x20) >= 'a' && ((c) | 0x20) <= 'z') || (c) == '_')
+#define RUNS_OF(c) \
+	((c) == 0 || (c) == '\n' ? 0 : \
+	    (c) == '"' || (c) == '\\' || (c) == '`' ? OF_LINE : \
+	    IS_LETTER(c) || ((c) >= '0' && (c) <= '9') ? \
+		OF_LINE | OF_STRING | OF_WORD : OF_LINE | OF_STRING)
+#define RUNS_4(c) RUNS_OF(c), RUNS_OF(c + 1), RUNS_OF(c + 2), RUNS_OF(c + 3)
+#define RUNS_16(c) RUNS_4(c), RUNS_4(c + 4), RUNS_4(c + 8), RUNS_4(c + 12)
+#define RUNS_64(c) RUNS_16(c), RUNS_16(c + 16), RUNS_16(c + 32), RUNS_16(c + 48)
+
+static const unsigned char runs[UCHAR_MAX + 1] = { RUNS_64(0), RUNS_64(64) };
+
+/* Goes over the bytes of a run, OF_*: only the last of them can have something
+ * behind it that is to be judged. */
+static inline void
+lexer_advance_over(struct lexer *lexer, unsigned run)
+{
+	size_t end = lexer->at;
+
+	while (end < lexer->text.len &&
+	    (runs[(unsigned char)lexer->text.p[end]] & run) != 0)
+		end++;
+	if (end == lexer->at)
+		return;
+	lexer->col += (unsigned)(end - 1 - lexer->at);
+	lexer->at = end - 1;
+	lexer_advance(lexer);
+}
+
+static inline bool
 is_letter(unsigned char c)
 {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
+	return IS_LETTER(c);
 }
 
 static void
@@ -123,9 +168,7 @@ scan_number(struct lexer *lexer, struct lex_token *token)
 	if (is_letter(lexer_peek(lexer, 0))) {
 		token->also[1] = token->error;
 		token->error = "illegal number format";
-		while (is_letter(lexer_peek(lexer, 0)) ||
-		    ascii_is_digit(lexer_peek(lexer, 0)))
-			lexer_advance(lexer);
+		lexer_advance_over(lexer, OF_WORD);
 	}
 	if (token->error != NULL)
 		token->kind = TOKEN_ILLEGAL;
@@ -136,8 +179,10 @@ scan_string(struct lexer *lexer, struct lex_token *token)
 {
 	token->kind = TOKEN_STRING;
 	for (;;) {
-		unsigned char c = lexer_peek(lexer, 0);
+		unsigned char c;
 
+		lexer_advance_over(lexer, OF_STRING);
+		c = lexer_peek(lexer, 0);
 		if (lexer_at_end(lexer) || c == '\n') {
 			token->kind = TOKEN_ILLEGAL;
 			token->error = "non-terminated string";
@@ -163,8 +208,10 @@ scan_raw_string(struct lexer *lexer, struct lex_token *token)
 {
 	token->kind = TOKEN_STRING;
 	for (;;) {
-		unsigned char c = lexer_peek(lexer, 0);
+		unsigned char c;
 
+		lexer_advance_over(lexer, OF_STRING);
+		c = lexer_peek(lexer, 0);
 		if (lexer_at_end(lexer)) {
 			token->kind = TOKEN_ILLEGAL;
 			token->error = "non-terminated string";
@@ -241,78 +288,74 @@ keyword_bit(enum token token)
 	}
 }
 
+/* With texts that are known here, a comparison is one of numbers. */
+static enum token
+token_of_word(struct str word)
+{
+#define X(id, text) \
+	if (token_is_word(TOKEN_##id) && str_eq(word, STR(text))) \
+		return TOKEN_##id;
+#include "rego/syntax/token.def"
+#undef X
+	return TOKEN_IDENT;
+}
+
 enum token
 lexer_keyword(struct str word, unsigned keywords)
 {
-	for (enum token i = TOKEN_PACKAGE; i < TOKEN__COUNT; i++) {
-		unsigned bit = keyword_bit(i);
+	enum token token = token_of_word(word);
+	unsigned bit = keyword_bit(token);
 
-		/* Most differ at once, which needs no call. */
-		if (word.len > 1 && word.p[0] == token_texts[i][0] &&
-		    word.p[1] == token_texts[i][1] &&
-		    str_eq_c(word, token_texts[i]))
-			return bit == 0 || (bit & keywords) != 0 ? i :
-								   TOKEN_IDENT;
-	}
-	return TOKEN_IDENT;
+	return bit == 0 || (bit & keywords) != 0 ? token : TOKEN_IDENT;
 }
 
 static void
 scan_word(struct lexer *lexer, struct lex_token *token)
 {
-	while (is_letter(lexer_peek(lexer, 0)) ||
-	    ascii_is_digit(lexer_peek(lexer, 0)))
-		lexer_advance(lexer);
+	lexer_advance_over(lexer, OF_WORD);
 	token->kind = lexer_keyword(str_from(lexer->text.p + token->offset,
 	    lexer->at - token->offset), lexer->keywords);
 }
 
-/* X(first, second, alone, both): `both` is the token of the two characters,
- * `alone` that of the first one. */
+/* By a character: its token, and that of it with a `=` behind. */
 static const struct {
-	char first, second;
-	enum token alone, both;
-} signs[] = {
-	{ '[', 0, TOKEN_LBRACK, TOKEN_ILLEGAL },
-	{ ']', 0, TOKEN_RBRACK, TOKEN_ILLEGAL },
-	{ '{', 0, TOKEN_LBRACE, TOKEN_ILLEGAL },
-	{ '}', 0, TOKEN_RBRACE, TOKEN_ILLEGAL },
-	{ '(', 0, TOKEN_LPAREN, TOKEN_ILLEGAL },
-	{ ')', 0, TOKEN_RPAREN, TOKEN_ILLEGAL },
-	{ ',', 0, TOKEN_COMMA, TOKEN_ILLEGAL },
-	{ ':', '=', TOKEN_COLON, TOKEN_ASSIGN },
-	{ ';', 0, TOKEN_SEMICOLON, TOKEN_ILLEGAL },
-	{ '.', 0, TOKEN_DOT, TOKEN_ILLEGAL },
-	{ '+', 0, TOKEN_ADD, TOKEN_ILLEGAL },
-	{ '-', 0, TOKEN_SUB, TOKEN_ILLEGAL },
-	{ '*', 0, TOKEN_MUL, TOKEN_ILLEGAL },
-	{ '/', 0, TOKEN_QUO, TOKEN_ILLEGAL },
-	{ '%', 0, TOKEN_REM, TOKEN_ILLEGAL },
-	{ '&', 0, TOKEN_AND, TOKEN_ILLEGAL },
-	{ '|', 0, TOKEN_OR, TOKEN_ILLEGAL },
-	{ '=', '=', TOKEN_UNIFY, TOKEN_EQUAL },
-	{ '<', '=', TOKEN_LT, TOKEN_LTE },
-	{ '>', '=', TOKEN_GT, TOKEN_GTE },
-	{ '!', '=', TOKEN_ILLEGAL, TOKEN_NEQ },
+	enum token alone, with_equals;
+} signs[UCHAR_MAX + 1] = {
+	['['] = { TOKEN_LBRACK },
+	[']'] = { TOKEN_RBRACK },
+	['{'] = { TOKEN_LBRACE },
+	['}'] = { TOKEN_RBRACE },
+	['('] = { TOKEN_LPAREN },
+	[')'] = { TOKEN_RPAREN },
+	[','] = { TOKEN_COMMA },
+	[':'] = { TOKEN_COLON, TOKEN_ASSIGN },
+	[';'] = { TOKEN_SEMICOLON },
+	['.'] = { TOKEN_DOT },
+	['+'] = { TOKEN_ADD },
+	['-'] = { TOKEN_SUB },
+	['*'] = { TOKEN_MUL },
+	['/'] = { TOKEN_QUO },
+	['%'] = { TOKEN_REM },
+	['&'] = { TOKEN_AND },
+	['|'] = { TOKEN_OR },
+	['='] = { TOKEN_UNIFY, TOKEN_EQUAL },
+	['<'] = { TOKEN_LT, TOKEN_LTE },
+	['>'] = { TOKEN_GT, TOKEN_GTE },
+	['!'] = { TOKEN_ILLEGAL, TOKEN_NEQ },
 };
+_Static_assert(TOKEN_ILLEGAL == 0, "what the table leaves out is illegal");
 
 static void
 scan_sign(struct lexer *lexer, struct lex_token *token)
 {
 	unsigned char c = lexer_peek(lexer, 0);
-	size_t i;
 
-	token->kind = TOKEN_ILLEGAL;
+	token->kind = signs[c].alone;
 	lexer_advance(lexer);
-	for (i = 0; i < ARRAY_LEN(signs); i++) {
-		if ((unsigned char)signs[i].first != c)
-			continue;
-		token->kind = signs[i].alone;
-		if (signs[i].second != 0 &&
-		    lexer_peek(lexer, 0) == (unsigned char)signs[i].second) {
-			token->kind = signs[i].both;
-			lexer_advance(lexer);
-		}
+	if (signs[c].with_equals != TOKEN_ILLEGAL &&
+	    lexer_peek(lexer, 0) == '=') {
+		token->kind = signs[c].with_equals;
+		lexer_advance(lexer);
 	}
 	if (token->kind != TOKEN_ILLEGAL)
 		return;
@@ -325,20 +368,27 @@ scan_sign(struct lexer *lexer, struct lex_token *token)
 		    "regular space instead";
 }
 
-/* Ends a token, which is illegal where something bad was met in it. */
-static struct lex_token
-lexer_end(struct lexer *lexer, struct lex_token token)
+static void
+lexer_begin(const struct lexer *lexer, struct lex_token *token)
 {
-	token.end = lexer->at;
-	token.lit = str_from(lexer->text.p + token.offset,
-	    token.end - token.offset);
+	token->offset = lexer->at;
+	token->row = lexer->row;
+	token->col = lexer->col;
+}
+
+/* Ends a token, which is illegal where something bad was met in it. */
+static inline void
+lexer_end(struct lexer *lexer, struct lex_token *token)
+{
+	token->end = lexer->at;
+	token->lit = str_from(lexer->text.p + token->offset,
+	    token->end - token->offset);
 	if (lexer->bad != NULL) {
-		token.kind = TOKEN_ILLEGAL;
-		token.also[0] = token.error == NULL ? NULL : lexer->bad;
-		token.error = token.error == NULL ? lexer->bad : token.error;
+		token->kind = TOKEN_ILLEGAL;
+		token->also[0] = token->error == NULL ? NULL : lexer->bad;
+		token->error = token->error == NULL ? lexer->bad : token->error;
 		lexer->bad = NULL;
 	}
-	return token;
 }
 
 static void
@@ -348,8 +398,10 @@ skip_comment(struct lexer *lexer,
 	struct lex_token comment = { .offset = lexer->at, .row = lexer->row,
 		.col = lexer->col };
 
-	while (!lexer_at_end(lexer) && lexer_peek(lexer, 0) != '\n')
+	while (!lexer_at_end(lexer) && lexer_peek(lexer, 0) != '\n') {
 		lexer_advance(lexer);
+		lexer_advance_over(lexer, OF_LINE);
+	}
 	comment.end = lexer->at;
 	comment.lit = str_from(lexer->text.p + comment.offset,
 	    comment.end - comment.offset);
@@ -357,64 +409,92 @@ skip_comment(struct lexer *lexer,
 		on_comment(arg, &comment);
 }
 
-struct lex_token
-lexer_next(struct lexer *lexer,
-    void (*on_comment)(void *arg, const struct lex_token *comment), void *arg)
+static inline bool
+is_blank(unsigned char c)
 {
-	struct lex_token token = { 0 };
-	unsigned char c;
-
-	while (!lexer_at_end(lexer)) {
-		if (lexer->bad != NULL)
-			return lexer_end(lexer, token);
-		token.offset = lexer->at;
-		token.row = lexer->row;
-		token.col = lexer->col;
-		c = lexer_peek(lexer, 0);
-		if (c == '#') {
-			skip_comment(lexer, on_comment, arg);
-			token.after_comment = true;
-			token.space_before = true;
-			continue;
-		}
-		if (c != ' ' && c != '\t' && c != '\r' && c != '\n')
-			break;
-		token.space_before = true;
-		if (c == '\n')
-			token.newline_before = true;
-		lexer_advance(lexer);
-	}
-	token.offset = lexer->at;
-	token.row = lexer->row;
-	token.col = lexer->col;
-	c = lexer_peek(lexer, 0);
-	if (lexer_at_end(lexer)) {
-		token.kind = TOKEN_EOF;
-	} else if (is_letter(c)) {
-		scan_word(lexer, &token);
-	} else if (ascii_is_digit(c)) {
-		scan_number(lexer, &token);
-	} else if (c == '"') {
-		lexer_advance(lexer);
-		scan_string(lexer, &token);
-	} else if (c == '`') {
-		lexer_advance(lexer);
-		scan_raw_string(lexer, &token);
-	} else if (c == '$' &&
-	    (lexer_peek(lexer, 1) == '"' || lexer_peek(lexer, 1) == '`')) {
-		scan_template_start(lexer, &token);
-	} else {
-		scan_sign(lexer, &token);
-	}
-	return lexer_end(lexer, token);
+	return c == ' ' || c == '\t' || c == '\r';
 }
 
-struct lex_token
-lexer_next_template(struct lexer *lexer, bool raw)
+static inline void
+skip_to_last_blank(struct lexer *lexer)
 {
-	struct lex_token token = { .offset = lexer->at, .row = lexer->row,
-		.col = lexer->col };
+	size_t last = lexer->at;
 
-	scan_template(lexer, raw, &token);
-	return lexer_end(lexer, token);
+	while (last + 1 < lexer->text.len &&
+	    is_blank((unsigned char)lexer->text.p[last + 1]))
+		last++;
+	lexer->col += (unsigned)(last - lexer->at);
+	lexer->at = last;
+}
+
+/* Goes to where the next token begins. False where something bad stands behind
+ * a blank or in a comment: then that is the token. */
+static bool
+skip_space(struct lexer *lexer, struct lex_token *token,
+    void (*on_comment)(void *arg, const struct lex_token *comment), void *arg)
+{
+	while (!lexer_at_end(lexer)) {
+		unsigned char c = lexer_peek(lexer, 0);
+
+		if (lexer->bad != NULL)
+			return false;
+		if (!is_blank(c) && c != '\n' && c != '#')
+			break;
+		if (is_blank(c))
+			skip_to_last_blank(lexer);
+		lexer_begin(lexer, token);
+		token->space_before = true;
+		token->newline_before |= c == '\n';
+		token->after_comment |= c == '#';
+		if (c == '#')
+			skip_comment(lexer, on_comment, arg);
+		else
+			lexer_advance(lexer);
+	}
+	return true;
+}
+
+static void
+scan_token(struct lexer *lexer, struct lex_token *token)
+{
+	unsigned char c = lexer_peek(lexer, 0);
+
+	lexer_begin(lexer, token);
+	if (lexer_at_end(lexer)) {
+		token->kind = TOKEN_EOF;
+	} else if (is_letter(c)) {
+		scan_word(lexer, token);
+	} else if (ascii_is_digit(c)) {
+		scan_number(lexer, token);
+	} else if (c == '"') {
+		lexer_advance(lexer);
+		scan_string(lexer, token);
+	} else if (c == '`') {
+		lexer_advance(lexer);
+		scan_raw_string(lexer, token);
+	} else if (c == '$' &&
+	    (lexer_peek(lexer, 1) == '"' || lexer_peek(lexer, 1) == '`')) {
+		scan_template_start(lexer, token);
+	} else {
+		scan_sign(lexer, token);
+	}
+}
+
+void
+lexer_next(struct lexer *lexer, struct lex_token *ret,
+    void (*on_comment)(void *arg, const struct lex_token *comment), void *arg)
+{
+	*ret = (struct lex_token){ 0 };
+	if (skip_space(lexer, ret, on_comment, arg))
+		scan_token(lexer, ret);
+	lexer_end(lexer, ret);
+}
+
+void
+lexer_next_template(struct lexer *lexer, bool raw, struct lex_token *ret)
+{
+	*ret = (struct lex_token){ 0 };
+	lexer_begin(lexer, ret);
+	scan_template(lexer, raw, ret);
+	lexer_end(lexer, ret);
 }

@@ -49,11 +49,11 @@ struct lexer {
 void lexer_init(struct lexer *lexer, struct str text, unsigned keywords);
 /* The next token. Comments are skipped; each is told to `on_comment` (which
  * may be NULL). */
-struct lex_token lexer_next(struct lexer *lexer,
+void lexer_next(struct lexer *lexer, struct lex_token *ret,
     void (*on_comment)(void *arg, const struct lex_token *comment), void *arg);
 /* The token that goes on with a template string behind the '}' of an
  * expression in it. */
-struct lex_token lexer_next_template(struct lexer *lexer, bool raw);
+void lexer_next_template(struct lexer *lexer, bool raw, struct lex_token *ret);
 /* The token of a word, with LEX_* bits of the keywords that are on. */
 enum token lexer_keyword(struct str word, unsigned keywords);
 /* How OPA names the token in errors. */

@@ -697,8 +697,12 @@ annotation_read(struct arena *arena, const struct ast_comment *first,
 
 		if (s.len > 0 && s.p[0] == ' ')
 			s.p++, s.len--;
-		buf_printf(&text, STR_FMT "\n", STR_ARG(s));
-		buf_printf(&whole, "\n# " STR_FMT, STR_ARG(s));
+		/* Of a NUL the lexer has told already. */
+		s.len = strnlen(s.p, s.len);
+		buf_add_str(&text, s);
+		buf_add_byte(&text, '\n');
+		buf_add_c(&whole, "\n# ");
+		buf_add_str(&whole, s);
 	}
 	r.a->loc = first->loc;
 	r.a->loc.text = str_from(arena_strndup(arena, whole.data, whole.len),

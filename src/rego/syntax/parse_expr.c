@@ -142,7 +142,7 @@ hint_every(struct parser *p, const struct ast_expr *expr,
 /* -- some and every ------------------------------------------------------- */
 
 static struct ast_expr *
-parse_some_in(struct parser *p, struct ast_loc loc, struct ast_term *call)
+parse_some_in(struct parser *p, struct ast_term *call)
 {
 	struct ast_expr *expr;
 
@@ -151,17 +151,17 @@ parse_some_in(struct parser *p, struct ast_loc loc, struct ast_term *call)
 		    "expected `x in xs` or `x, y in xs` expression");
 		return NULL;
 	}
-	expr = expr_new(p, EXPR_SOME, loc);
+	expr = ast_new_expr(p->arena, EXPR_SOME);
 	expr->symbols.items = arena_memdup(p->arena, &call, sizeof(call));
 	expr->symbols.n = 1;
 	return parse_with(p, expr) ? expr : NULL;
 }
 
+/* The caller gives it its place. */
 static struct ast_expr *
 parse_some(struct parser *p)
 {
 	VEC(struct ast_term *) symbols = { 0 };
-	struct ast_loc loc = parser_loc(p);
 	struct parser_mark mark = parser_mark(p);
 	struct ast_expr *expr;
 	struct ast_term *term;
@@ -169,7 +169,7 @@ parse_some(struct parser *p)
 	parser_scan(p);
 	term = parse_infix(p);
 	if (term != NULL && term->kind == TERM_CALL)
-		return parse_some_in(p, loc, term);
+		return parse_some_in(p, term);
 	parser_back(p, &mark);
 	if (p->version == REGO_V0 && would_be_in(p))
 		hint_import(p, "in", "some x in xs");
@@ -182,7 +182,7 @@ parse_some(struct parser *p)
 		avec_push(p->arena, &symbols, parse_var(p));
 		parser_scan(p);
 	} while (p->tok.kind == TOKEN_COMMA);
-	expr = expr_new(p, EXPR_SOME, loc);
+	expr = ast_new_expr(p->arena, EXPR_SOME);
 	expr->symbols.items = symbols.items;
 	expr->symbols.n = symbols.n;
 	return expr;
@@ -230,16 +230,27 @@ parse_every(struct parser *p)
 
 /* -- plain expressions ---------------------------------------------------- */
 
+/* An expression that stands where the term does. */
+static struct ast_expr *
+expr_at(struct parser *p, enum ast_expr_kind kind, const struct ast_term *term)
+{
+	struct ast_expr *expr = ast_new_expr(p->arena, kind);
+
+	expr->loc = term->loc;
+	return expr;
+}
+
 static struct ast_expr *
 expr_from_term(struct parser *p, struct ast_term *term)
 {
 	struct ast_expr *expr;
 
 	if (term->kind == TERM_CALL) {
-		expr = expr_new(p, EXPR_CALL, *term->loc);
+		expr = expr_at(p, EXPR_CALL, term);
 		expr->call = term->list;
+		p->spare = term;
 	} else {
-		expr = expr_new(p, EXPR_TERM, *term->loc);
+		expr = expr_at(p, EXPR_TERM, term);
 		expr->term = term;
 	}
 	return expr;
@@ -248,18 +259,15 @@ expr_from_term(struct parser *p, struct ast_term *term)
 static struct ast_expr *
 parse_assignment(struct parser *p, struct ast_term *lhs)
 {
-	struct ast_loc loc = parser_loc(p);
-	struct ast_term *op = term_new(p, TERM_REF, loc), *name, *rhs;
+	struct ast_term *op = operator_term(p, token_text(p->tok.kind), NULL);
+	struct ast_term *rhs;
 	struct ast_expr *expr;
 
-	name = term_var(p, str_from_c(token_text(p->tok.kind)), loc);
-	op->list.items = arena_memdup(p->arena, &name, sizeof(name));
-	op->list.n = 1;
 	parser_scan(p);
 	rhs = parse_infix(p);
 	if (rhs == NULL)
 		return NULL;
-	expr = expr_new(p, EXPR_CALL, *lhs->loc);
+	expr = expr_at(p, EXPR_CALL, lhs);
 	expr->call.items = arena_memdup(p->arena,
 	    (struct ast_term *[]){ op, lhs, rhs }, 3 * sizeof(op));
 	expr->call.n = 3;

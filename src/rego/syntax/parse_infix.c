@@ -28,13 +28,12 @@ operator_term(struct parser *p, const char *name, const char *second)
 {
 	struct ast_loc loc = parser_loc(p);
 	struct ast_term *ref = term_new(p, TERM_REF, loc);
-	struct term_vec parts = { 0 };
 
-	avec_push(p->arena, &parts, term_var(p, str_from_c(name), loc));
+	ref->list.items = arena_array(p->arena, 2, sizeof(*ref->list.items));
+	ref->list.items[ref->list.n++] = term_var(p, str_from_c(name), loc);
 	if (second != NULL)
-		avec_push(p->arena, &parts,
-		    term_string(p, str_from_c(second), loc));
-	ref->list = term_vec_list(&parts);
+		ref->list.items[ref->list.n++] = term_string(p,
+		    str_from_c(second), loc);
 	return ref;
 }
 

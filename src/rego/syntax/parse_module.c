@@ -259,7 +259,7 @@ reclassify(struct parser *p)
 	if (p->tok.kind != TOKEN_IDENT)
 		return;
 	lexer.at = p->tok.offset;
-	again = lexer_next(&lexer, NULL, NULL);
+	lexer_next(&lexer, &again, NULL, NULL);
 	p->tok.kind = again.kind;
 }
 
@@ -614,6 +614,7 @@ parse_source(struct arena *arena, const char *file, struct str text,
 {
 	struct ast_module *module = arena_zalloc(arena, sizeof(*module));
 	struct ast_loc start = { .file = file };
+	struct parser_depths depths;
 	struct parser p;
 	bool goes_on = true;
 	enum err e = check_size(text, file, errors);
@@ -622,9 +623,10 @@ parse_source(struct arena *arena, const char *file, struct str text,
 		e = check_features(how, errors);
 	if (e != OK)
 		return e;
-	parser_init(&p, arena, file, text, how->version);
+	parser_init(&p, &depths, arena, file, text, how->version);
 	p.features = how->features;
 	p.also_v1 = how->also_v1;
+	p.trials = arena_new();
 	module->file = file;
 	module->version = how->version;
 	module->not_keyword = how->version == REGO_V2;
@@ -636,6 +638,7 @@ parse_source(struct arena *arena, const char *file, struct str text,
 		goes_on = skip_statement(&p, module);
 	while (goes_on && !p.exhausted && p.tok.kind != TOKEN_EOF)
 		goes_on = parse_statement(&p, module);
+	arena_free(p.trials);
 	if (module->version != REGO_V0 || p.also_v1)
 		check_v1(&p, module);
 	module->comments = p.comments.items;
@@ -713,6 +716,7 @@ parse_query_how(struct arena *arena, const char *file, struct str text,
     struct rego_errors *errors)
 {
 	struct ast_body body = { 0 };
+	struct parser_depths depths;
 	struct parser p;
 	enum err e = check_size(text, file, errors);
 
@@ -720,7 +724,7 @@ parse_query_how(struct arena *arena, const char *file, struct str text,
 		e = check_features(how, errors);
 	if (e != OK)
 		return e;
-	parser_init(&p, arena, file, text, how->version);
+	parser_init(&p, &depths, arena, file, text, how->version);
 	p.features = how->features;
 	p.not_keyword = how->not_keyword || how->version == REGO_V2;
 	if (!parse_query_text(&p, how->one_statement, &body) &&
@@ -737,12 +741,13 @@ parse_term_text(struct arena *arena, struct str text, struct ast_term **ret,
     struct rego_errors *errors)
 {
 	struct ast_term *term;
+	struct parser_depths depths;
 	struct parser p;
 	enum err e = check_size(text, NULL, errors);
 
 	if (e != OK)
 		return e;
-	parser_init(&p, arena, NULL, text, REGO_V1);
+	parser_init(&p, &depths, arena, NULL, text, REGO_V1);
 	term = parse_infix(&p);
 	if ((term == NULL || p.tok.kind != TOKEN_EOF) && p.errors.list.n == 0)
 		parser_illegal_token(&p);

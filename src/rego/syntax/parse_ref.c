@@ -117,7 +117,10 @@ parse_ref(struct parser *p, struct ast_term *head, size_t offset)
 	if (head->kind == TERM_SCALAR || head->kind == TERM_TEMPLATE)
 		parser_error(p, head->loc, "illegal ref (head cannot be %s)",
 		    term_kind_name(head));
-	avec_push(p->arena, &parts, head);
+	/* Most have two parts. */
+	parts.cap = 2;
+	parts.items = arena_array(p->arena, parts.cap, sizeof(*parts.items));
+	parts.items[parts.n++] = head;
 	do {
 		if (p->tok.kind == TOKEN_LPAREN) {
 			term = ref_term(p, &parts, offset, p->last_end);

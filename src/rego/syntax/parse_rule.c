@@ -57,30 +57,38 @@ parse_head_term(struct parser *p)
 	return head;
 }
 
+static const char *
+head_name(struct parser *p, const struct ast_head *head)
+{
+	return print_term_kept(p->arena, head->ref);
+}
+
 static void
-parse_head_key(struct parser *p, struct ast_head *head, const char *name)
+parse_head_key(struct parser *p, struct ast_head *head)
 {
 	if (head->has_args)
 		parser_illegal(p, "the contains keyword can only be used with "
 		    "multi-value rule definitions (e.g., %s contains <VALUE> "
-		    "{ ... })", name);
+		    "{ ... })", head_name(p, head));
 	parser_scan(p);
 	head->contains = head->contains_word = true;
 	head->key = parse_infix(p);
 	if (head->key == NULL)
 		parser_illegal(p, "expected rule key term (e.g., %s contains "
-		    "<VALUE> { ... })", name);
+		    "<VALUE> { ... })", head_name(p, head));
 }
 
 static void
-parse_head_value(struct parser *p, struct ast_head *head, bool is_default,
-    const char *name)
+parse_head_value(struct parser *p, struct ast_head *head, bool is_default)
 {
+	const char *name;
+
 	head->assign = p->tok.kind == TOKEN_ASSIGN;
 	parser_scan(p);
 	head->value = parse_infix(p);
 	if (head->value != NULL)
 		return;
+	name = head_name(p, head);
 	if (head->assign && head->args.n > 0)
 		parser_illegal(p, "expected function value term (e.g., %s(...)"
 		    " := <VALUE> { ... })", name);
@@ -94,14 +102,12 @@ parse_head_value(struct parser *p, struct ast_head *head, bool is_default,
 }
 
 /* A head without its key or value, which is an error, is a head. */
-
 static bool
 parse_head(struct parser *p, struct ast_head *head, bool is_default)
 {
 	struct ast_loc loc = parser_loc(p);
 	size_t offset = p->tok.offset;
 	struct ast_term *term = parse_head_term(p);
-	struct buf name = { 0 };
 
 	*head = (struct ast_head){ .loc = loc };
 	if (term == NULL) {
@@ -109,20 +115,15 @@ parse_head(struct parser *p, struct ast_head *head, bool is_default)
 		return false;
 	}
 	if (!head_from_term(p, head, term)) {
-		if (term->kind == TERM_CALL) {
-			print_term(term->list.items[0], &name);
+		if (term->kind == TERM_CALL)
 			parser_illegal(p, "rule head ref %s invalid",
-			    buf_cstr(&name));
-			buf_fini(&name);
-		}
+			    print_term_kept(p->arena, term->list.items[0]));
 		return false;
 	}
-	print_term(head->ref, &name);
 	if (p->tok.kind == TOKEN_CONTAINS)
-		parse_head_key(p, head, buf_cstr(&name));
+		parse_head_key(p, head);
 	else if (p->tok.kind == TOKEN_UNIFY || p->tok.kind == TOKEN_ASSIGN)
-		parse_head_value(p, head, is_default, buf_cstr(&name));
-	buf_fini(&name);
+		parse_head_value(p, head, is_default);
 	head->loc = parser_span(p, loc, offset, p->last_end);
 	if (head->value == NULL && !head->contains_word &&
 	    (head->ref->list.n != 2 || head->has_args)) {
@@ -265,24 +266,28 @@ body_of(struct parser *p, struct ast_expr *expr)
 	return body;
 }
 
+static bool
+reads_no_set(struct parser *p)
+{
+	const struct ast_expr *expr = parse_literal(p);
+
+	return expr != NULL &&
+	    !(expr->kind == EXPR_TERM && expr->term->kind == TERM_SET);
+}
+
 /* After `if`: one expression, or a body in braces. A set in braces can never
  * be false, so `if { x }` is a body. */
 static bool
 parse_if_body(struct parser *p, struct ast_body *ret)
 {
-	bool brace = p->tok.kind == TOKEN_LBRACE;
-	struct parser_mark mark = parser_mark(p);
-	struct ast_expr *expr = parse_literal(p);
+	struct ast_expr *expr;
 
-	if (expr != NULL && !(brace && expr->kind == EXPR_TERM &&
-	    expr->term->kind == TERM_SET)) {
+	if (p->tok.kind == TOKEN_LBRACE && !parser_try(p, reads_no_set))
+		return parse_braced(p, ret);
+	expr = parse_literal(p);
+	if (expr != NULL)
 		*ret = body_of(p, expr);
-		return true;
-	}
-	if (!brace || p->exhausted)
-		return false;
-	parser_back(p, &mark);
-	return parse_braced(p, ret);
+	return expr != NULL;
 }
 
 /* A head like `head`, whose wildcards get names of their own. */
@@ -300,8 +305,8 @@ copy_head(struct parser *p, const struct ast_head *head, struct ast_loc loc)
 		    head->args.items[i], sizeof(*arg));
 
 		if (arg->kind == TERM_VAR && arg->var.p[0] == '$')
-			arg->var = str_from_c(arena_printf(p->arena, "$%u",
-			    p->wildcards++));
+			arg->var = ast_numbered(p->arena, STR("$"),
+			    p->wildcards++, STR(""));
 		copy.args.items[i] = arg;
 	}
 	return copy;

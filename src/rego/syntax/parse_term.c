@@ -37,7 +37,7 @@ parse_term_list(struct parser *p, enum token end, struct term_vec *terms)
 struct ast_term *
 list_term(struct parser *p, enum ast_term_kind kind, const struct term_vec *terms)
 {
-	struct ast_term *term = term_new(p, kind, parser_loc(p));
+	struct ast_term *term = ast_new_term(p->arena, kind);
 
 	term->list = term_vec_list(terms);
 	return term;
@@ -75,7 +75,7 @@ parse_comprehension(struct parser *p, enum ast_term_kind kind, enum token end,
 	parser_scan(p);
 	if (!parse_body(p, end, &body))
 		return NULL;
-	term = term_new(p, kind, parser_loc(p));
+	term = ast_new_term(p->arena, kind);
 	term->comp = arena_zalloc(p->arena, sizeof(*term->comp));
 	term->comp->key = key;
 	term->comp->term = head;
@@ -190,7 +190,7 @@ parse_object(struct parser *p, struct ast_term *key, bool may_comprehend)
 		parser_illegal(p, "non-terminated object");
 		return NULL;
 	}
-	object = term_new(p, TERM_OBJECT, parser_loc(p));
+	object = ast_new_term(p->arena, TERM_OBJECT);
 	object->object.pairs = pairs.items;
 	object->object.n = pairs.n;
 	return object;
@@ -205,7 +205,7 @@ parse_set_or_object(struct parser *p)
 
 	parser_scan(p);
 	if (p->tok.kind == TOKEN_RBRACE)
-		return term_new(p, TERM_OBJECT, parser_loc(p));
+		return ast_new_term(p->arena, TERM_OBJECT);
 	if (p->tok.kind == TOKEN_COMMA) {
 		may_comprehend = false;
 		parser_scan(p);

@@ -7,7 +7,7 @@
 
 #include "rego/syntax/visit.h"
 
-enum { LOCS_AT_ONCE = 64 };
+enum { LOCS_AT_ONCE = 16 };
 
 unsigned
 parser_words(enum rego_version version)
@@ -18,8 +18,8 @@ parser_words(enum rego_version version)
 }
 
 void
-parser_init(struct parser *p, struct arena *arena, const char *file,
-    struct str text, enum rego_version version)
+parser_init(struct parser *p, struct parser_depths *chained, struct arena *arena,
+    const char *file, struct str text, enum rego_version version)
 {
 	*p = (struct parser){ .arena = arena, .file = file, .text = text,
 		.version = version };
@@ -28,8 +28,8 @@ parser_init(struct parser *p, struct arena *arena, const char *file,
 	p->faults = p->errors;
 	p->steps_left = (uint64_t)text.len * PARSE_STEPS_PER_BYTE + 10000;
 	p->not_keyword = version == REGO_V2;
-	p->chained = arena_zalloc(arena,
-	    (PARSE_DEPTH_MAX + 1) * sizeof(*p->chained));
+	p->chained = chained->at;
+	p->chained[0] = 0;
 	lexer_init(&p->lexer, text, parser_words(version));
 	parser_scan(p);
 }
@@ -52,7 +52,8 @@ parser_on_comment(void *arg, const struct lex_token *token)
 	size_t n = p->comments.n;
 
 	/* Going back scans a comment again. */
-	if (n != 0 && p->comments.items[n - 1].loc.offset >= token->offset)
+	if (p->trying ||
+	    (n != 0 && p->comments.items[n - 1].loc.offset >= token->offset))
 		return;
 	comment.text = str_from(token->lit.p + 1, token->lit.len - 1);
 	while (comment.text.len > 0 &&
@@ -61,34 +62,41 @@ parser_on_comment(void *arg, const struct lex_token *token)
 	avec_push(p->arena, &p->comments, comment);
 }
 
-/* Makes `tok` the current token. */
 static void
-parser_take(struct parser *p, struct lex_token tok)
+tell_illegal(struct parser *p)
 {
-	p->last_end = p->tok.end;
-	p->tok = tok;
+	struct ast_loc loc = parser_loc(p);
+
+	for (size_t i = 0; i < ARRAY_LEN(p->tok.also); i++)
+		if (p->tok.also[i] != NULL)
+			parser_error(p, &loc, "%s", p->tok.also[i]);
+	parser_error(p, &loc, "%s", p->tok.error);
+}
+
+/* Counts the token that has just become the current one. */
+static void
+parser_took(struct parser *p)
+{
 	if (p->steps_left > 0)
 		p->steps_left--;
-	if (p->tok.kind == TOKEN_ILLEGAL && p->tok.error != NULL) {
-		struct ast_loc loc = parser_loc(p);
-
-		for (size_t i = 0; i < ARRAY_LEN(p->tok.also); i++)
-			if (p->tok.also[i] != NULL)
-				parser_error(p, &loc, "%s", p->tok.also[i]);
-		parser_error(p, &loc, "%s", p->tok.error);
-	}
+	if (p->tok.kind == TOKEN_ILLEGAL && p->tok.error != NULL)
+		tell_illegal(p);
 }
 
 void
 parser_scan(struct parser *p)
 {
-	parser_take(p, lexer_next(&p->lexer, parser_on_comment, p));
+	p->last_end = p->tok.end;
+	lexer_next(&p->lexer, &p->tok, parser_on_comment, p);
+	parser_took(p);
 }
 
 void
 parser_scan_template(struct parser *p, bool raw)
 {
-	parser_take(p, lexer_next_template(&p->lexer, raw));
+	p->last_end = p->tok.end;
+	lexer_next_template(&p->lexer, raw, &p->tok);
+	parser_took(p);
 }
 
 struct parser_mark
@@ -114,32 +122,42 @@ parser_back(struct parser *p, const struct parser_mark *mark)
 }
 
 bool
-parser_enter(struct parser *p)
+parser_try(struct parser *p, bool (*reads)(struct parser *p))
 {
-	struct ast_loc loc;
+	const struct parser before = *p;
+	unsigned chained = p->chained[p->depth];
+	uint64_t steps_left;
+	bool yes;
+
+	assert(!p->trying);
+	p->trying = true;
+	p->arena = p->trials;
+	p->errors = (struct rego_errors){ .arena = p->trials,
+		.limit = SIZE_MAX, .parse_limit = SIZE_MAX };
+	p->last_loc = NULL;
+	p->n_locs = 0;
+	yes = reads(p) || p->exhausted;
+	steps_left = yes ? before.steps_left : p->steps_left;
+	*p = before;
+	p->steps_left = steps_left;
+	p->chained[p->depth] = chained;
+	arena_reset(p->trials);
+	return yes;
+}
+
+void
+parser_exhaust(struct parser *p)
+{
+	struct ast_loc loc = parser_loc(p);
 
 	if (p->exhausted)
-		return false;
-	if (p->depth < PARSE_DEPTH_MAX && p->steps_left > 0) {
-		p->chained[++p->depth] = 0;
-		return true;
-	}
-	loc = parser_loc(p);
+		return;
 	if (p->depth >= PARSE_DEPTH_MAX)
 		parser_error(p, &loc, "max parsing recursion depth exceeded");
 	else
 		parser_error(p, &loc, "the text is ambiguous in too many "
 		    "places to be parsed: use parentheses around unions");
 	p->exhausted = true;
-	return false;
-}
-
-void
-parser_leave(struct parser *p)
-{
-	unsigned inside = p->chained[p->depth--];
-
-	p->chained[p->depth] = MAX(p->chained[p->depth], inside);
 }
 
 bool
@@ -154,24 +172,6 @@ parser_chain(struct parser *p)
 	return false;
 }
 
-struct ast_loc
-parser_loc(const struct parser *p)
-{
-	/* The end of the text has the column of the byte before it. */
-	unsigned col = p->tok.col - (p->tok.kind == TOKEN_EOF);
-
-	return (struct ast_loc){ p->file, p->tok.row, col, p->tok.offset,
-		p->tok.lit };
-}
-
-struct ast_loc
-parser_span(const struct parser *p, struct ast_loc loc, size_t from, size_t to)
-{
-	assert(from <= to && to <= p->text.len);
-	loc.text = str_from(p->text.p + from, to - from);
-	return loc;
-}
-
 void
 parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 {
@@ -182,6 +182,11 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 		p->hint = NULL;
 	if (p->exhausted || p->template_failed)
 		return;
+	if (p->trying) { /* nobody will read it */
+		avec_push(p->trials, &p->errors.list, (struct rego_error){ 0 });
+		p->hint = NULL;
+		return;
+	}
 	va_start(ap, fmt);
 	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
@@ -226,7 +231,7 @@ parser_illegal(struct parser *p, const char *fmt, ...)
 	char note[256];
 	va_list ap;
 
-	if (p->tok.kind == TOKEN_ILLEGAL) {
+	if (p->tok.kind == TOKEN_ILLEGAL || p->trying) {
 		parser_error(p, &loc, "illegal token");
 		return;
 	}
@@ -262,9 +267,11 @@ loc_new(struct parser *p, struct ast_loc loc)
 struct ast_term *
 term_new(struct parser *p, enum ast_term_kind kind, struct ast_loc loc)
 {
-	struct ast_term *term = ast_new_term(p->arena, kind);
+	struct ast_term *term = p->spare != NULL ? p->spare :
+	    arena_alloc(p->arena, sizeof(*term));
 
-	term->loc = loc_new(p, loc);
+	p->spare = NULL;
+	*term = (struct ast_term){ .kind = kind, .loc = loc_new(p, loc) };
 	return term;
 }
 
@@ -301,8 +308,7 @@ parse_var(struct parser *p)
 	struct str name = p->tok.lit;
 
 	if (str_eq_c(name, "_"))
-		name = str_from_c(arena_printf(p->arena, "$%u",
-		    p->wildcards++));
+		name = ast_numbered(p->arena, STR("$"), p->wildcards++, STR(""));
 	return term_var(p, name, parser_loc(p));
 }
 

@@ -1,9 +1,12 @@
 /* What the parser's files share: its state, and the productions. */
 #pragma once
 
+#include <assert.h>
+
 #include "rego/syntax/features.h"
 #include "rego/syntax/lexer.h"
 #include "rego/syntax/parse.h"
+#include "rego/syntax/visit.h"
 
 struct parser {
 	struct arena *arena;
@@ -23,6 +26,8 @@ struct parser {
 	unsigned *chained;
 	uint64_t steps_left;
 	bool exhausted; /* a limit ended it: no further errors */
+	bool trying; /* what is read now is thrown away: see parser_try */
+	struct arena *trials; /* for that; modules only */
 	const char *hint; /* told with the next error, or NULL */
 	bool template_failed; /* its error is told, and no consequence of it */
 	struct rego_errors errors; /* n goes back with parser_back */
@@ -34,6 +39,12 @@ struct parser {
 	/* Places stand together, apart from the nodes. */
 	struct ast_loc *last_loc, *locs; /* room for `n_locs` more */
 	unsigned n_locs;
+	struct ast_term *spare; /* one that nothing refers to any more, or NULL */
+};
+
+/* Room for `chained`, of which little is ever touched: it needs no zeros. */
+struct parser_depths {
+	unsigned at[PARSE_DEPTH_MAX + 1];
 };
 
 /* Where the parser stood, to go back to. */
@@ -50,8 +61,9 @@ struct parser_mark {
 
 /* LEX_*: the keywords of the version. */
 unsigned parser_words(enum rego_version version);
-void parser_init(struct parser *p, struct arena *arena, const char *file,
-    struct str text, enum rego_version version);
+void parser_init(struct parser *p, struct parser_depths *chained,
+    struct arena *arena, const char *file, struct str text,
+    enum rego_version version);
 /* Is it allowed by the features? */
 bool parser_may(const struct parser *p, enum feature feature);
 void parser_scan(struct parser *p);
@@ -59,18 +71,56 @@ void parser_scan(struct parser *p);
 void parser_scan_template(struct parser *p, bool raw);
 struct parser_mark parser_mark(const struct parser *p);
 void parser_back(struct parser *p, const struct parser_mark *mark);
+/* What `reads` says of the text that comes next, or true if it meets a limit, which
+ * the caller will meet again. Nothing is left of it but the steps of a vain try. */
+bool parser_try(struct parser *p, bool (*reads)(struct parser *p));
+/* Tells which limit has ended it. */
+void parser_exhaust(struct parser *p);
+
 /* False (and an error) when nested too deeply or too much work. */
-MUST_CHECK bool parser_enter(struct parser *p);
-void parser_leave(struct parser *p);
+static inline MUST_CHECK bool
+parser_enter(struct parser *p)
+{
+	if (p->exhausted || p->depth >= PARSE_DEPTH_MAX || p->steps_left == 0) {
+		parser_exhaust(p);
+		return false;
+	}
+	p->chained[++p->depth] = 0;
+	return true;
+}
+
+static inline void
+parser_leave(struct parser *p)
+{
+	unsigned inside = p->chained[p->depth--];
+
+	p->chained[p->depth] = MAX(p->chained[p->depth], inside);
+}
+
 /* What has been read becomes an operand, `a + b` in `a + b + c`. False (and an
  * error) where too many operators stand above each other. */
 MUST_CHECK bool parser_chain(struct parser *p);
 
 /* The current token's place. */
-struct ast_loc parser_loc(const struct parser *p);
+static inline struct ast_loc
+parser_loc(const struct parser *p)
+{
+	/* The end of the text has the column of the byte before it. */
+	unsigned col = p->tok.col - (p->tok.kind == TOKEN_EOF);
+
+	return (struct ast_loc){ p->file, p->tok.row, col, p->tok.offset,
+		p->tok.lit };
+}
+
 /* `loc` with the text from its offset to where the last token ended. */
-struct ast_loc parser_span(const struct parser *p, struct ast_loc loc,
-    size_t from, size_t to);
+static inline struct ast_loc
+parser_span(const struct parser *p, struct ast_loc loc, size_t from, size_t to)
+{
+	assert(from <= to && to <= p->text.len);
+	loc.text = str_from(p->text.p + from, to - from);
+	return loc;
+}
+
 void parser_error(struct parser *p, const struct ast_loc *loc,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
 void parser_fault(struct parser *p, const struct ast_loc *loc,
@@ -102,7 +152,7 @@ term_vec_list(const struct term_vec *terms)
 	return (struct ast_list){ terms->items, terms->n };
 }
 
-/* An array, set or call of the terms; its place is the current token's. */
+/* An array, set or call of the terms; it has no place yet. */
 struct ast_term *list_term(struct parser *p, enum ast_term_kind kind,
     const struct term_vec *terms);
 /* The ref that an operator is: `plus`, or `internal.member_2`. */

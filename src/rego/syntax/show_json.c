@@ -19,10 +19,10 @@ is_full(const struct writer *w)
 	return w->max != 0 && w->out->len > w->max;
 }
 
-static void
+static inline void
 write_c(struct writer *w, const char *s)
 {
-	buf_add_c(w->out, s);
+	buf_add_str(w->out, str_from_c(s));
 }
 
 static void
@@ -170,7 +170,9 @@ write_term(struct writer *w, const struct ast_term *term)
 {
 	write_c(w, "{");
 	write_place(w, term->loc);
-	buf_printf(w->out, "\"type\":\"%s\",\"value\":", type_name(term));
+	write_c(w, "\"type\":\"");
+	write_c(w, type_name(term));
+	write_c(w, "\",\"value\":");
 	switch (term->kind) {
 	case TERM_SCALAR:
 		if (term->scalar.tag == VALUE_NULL) /* Go's empty struct */

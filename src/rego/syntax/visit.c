@@ -1,10 +1,31 @@
 #include "rego/syntax/visit.h"
 
+/* Most terms are leaves, and cost no more than the callback. */
+static inline void
+walk_term(struct ast_visitor *visitor, struct ast_term *term)
+{
+	if (visitor->term == NULL) {
+		if (ast_is_constant(term))
+			return;
+	} else if ((visitor->no_constants && ast_is_constant(term)) ||
+	    visitor->term(visitor, term)) {
+		return;
+	}
+	if (term->kind != TERM_SCALAR && term->kind != TERM_VAR)
+		ast_walk_inside(visitor, term);
+}
+
+static inline void
+walk_list(struct ast_visitor *visitor, const struct ast_list *list)
+{
+	for (size_t i = 0; i < list->n; i++)
+		walk_term(visitor, list->items[i]);
+}
+
 void
 ast_walk_list(struct ast_visitor *visitor, const struct ast_list *list)
 {
-	for (size_t i = 0; i < list->n; i++)
-		ast_walk_term(visitor, list->items[i]);
+	walk_list(visitor, list);
 }
 
 void
@@ -18,12 +39,12 @@ ast_walk_inside(struct ast_visitor *visitor, struct ast_term *term)
 	case TERM_ARRAY:
 	case TERM_SET:
 	case TERM_CALL:
-		ast_walk_list(visitor, &term->list);
+		walk_list(visitor, &term->list);
 		break;
 	case TERM_OBJECT:
 		for (size_t i = 0; i < term->object.n; i++) {
-			ast_walk_term(visitor, term->object.pairs[i].key);
-			ast_walk_term(visitor, term->object.pairs[i].val);
+			walk_term(visitor, term->object.pairs[i].key);
+			walk_term(visitor, term->object.pairs[i].val);
 		}
 		break;
 	case TERM_OBJECT_COMP:
@@ -44,9 +65,7 @@ ast_walk_inside(struct ast_visitor *visitor, struct ast_term *term)
 void
 ast_walk_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	if (visitor->term != NULL && visitor->term(visitor, term))
-		return;
-	ast_walk_inside(visitor, term);
+	walk_term(visitor, term);
 }
 
 void
@@ -57,7 +76,7 @@ ast_walk_expr_terms(struct ast_visitor *visitor, struct ast_expr *expr)
 		ast_walk_term(visitor, expr->term);
 		break;
 	case EXPR_CALL:
-		ast_walk_list(visitor, &expr->call);
+		walk_list(visitor, &expr->call);
 		break;
 	case EXPR_SOME:
 		ast_walk_list(visitor, &expr->symbols);
@@ -99,7 +118,8 @@ ast_walk_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	if (visitor->expr != NULL && visitor->expr(visitor, expr))
 		return;
 	ast_walk_expr_terms(visitor, expr);
-	ast_walk_withs(visitor, expr);
+	if (expr->n_with > 0)
+		ast_walk_withs(visitor, expr);
 }
 
 void
@@ -134,21 +154,38 @@ const struct ast_loc ast_nowhere;
 struct ast_term *
 ast_new_term(struct arena *arena, enum ast_term_kind kind)
 {
-	struct ast_term *term = arena_zalloc(arena, sizeof(*term));
+	struct ast_term *term = arena_alloc(arena, sizeof(*term));
 
-	term->kind = kind;
-	term->loc = &ast_nowhere;
+	*term = (struct ast_term){ .kind = kind, .loc = &ast_nowhere };
 	return term;
 }
 
 struct ast_expr *
 ast_new_expr(struct arena *arena, enum ast_expr_kind kind)
 {
-	struct ast_expr *expr = arena_zalloc(arena, sizeof(*expr));
+	struct ast_expr *expr = arena_alloc(arena, sizeof(*expr));
 
-	expr->kind = kind;
-	expr->loc = &ast_nowhere;
+	*expr = (struct ast_expr){ .kind = kind, .loc = &ast_nowhere };
 	return expr;
+}
+
+struct str
+ast_numbered(struct arena *arena, struct str before, unsigned number,
+    struct str behind)
+{
+	size_t digits = 1, len;
+	char *name;
+
+	for (unsigned rest = number; rest >= 10; rest /= 10)
+		digits++;
+	len = before.len + digits + behind.len;
+	name = arena_alloc(arena, len + 1);
+	memcpy(name, before.p, before.len);
+	for (size_t i = digits; i > 0; i--, number /= 10)
+		name[before.len + i - 1] = (char)('0' + number % 10);
+	memcpy(name + before.len + digits, behind.p, behind.len);
+	name[len] = '\0';
+	return str_from(name, len);
 }
 
 static struct ast_list

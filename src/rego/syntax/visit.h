@@ -11,6 +11,9 @@ struct ast_visitor {
 	bool (*body)(struct ast_visitor *visitor, struct ast_body *body);
 	bool (*with)(struct ast_visitor *visitor, struct ast_with *with);
 	void *ctx;
+	/* `term` has no interest in scalars, nor in what `is_constant`: it may
+	 * be spared them. */
+	bool no_constants;
 };
 
 void ast_walk_term(struct ast_visitor *visitor, struct ast_term *term);
@@ -26,6 +29,13 @@ void ast_walk_body(struct ast_visitor *visitor, struct ast_body *body);
 void ast_walk_head(struct ast_visitor *visitor, struct ast_head *head);
 /* Head and body of this rule, without its elses. */
 void ast_walk_rule(struct ast_visitor *visitor, struct ast_rule *rule);
+
+/* A scalar, or a collection that the compiler has found to hold only constants. */
+static inline bool
+ast_is_constant(const struct ast_term *term)
+{
+	return term->kind == TERM_SCALAR || term->is_constant;
+}
 
 /* Of a template string's parts: is it text, or a scalar? */
 static inline bool
@@ -61,6 +71,10 @@ bool term_is_ground(const struct ast_term *term);
 extern const struct ast_loc ast_nowhere;
 struct ast_term *ast_new_term(struct arena *arena, enum ast_term_kind kind);
 struct ast_expr *ast_new_expr(struct arena *arena, enum ast_expr_kind kind);
+
+/* A name for a variable: `before`, the number's digits, `behind`, and a NUL. */
+struct str ast_numbered(struct arena *arena, struct str before, unsigned number,
+    struct str behind);
 
 /* A term of the list, for as long as it is looked at. */
 static inline struct ast_term

@@ -221,6 +221,21 @@ the_tree_has_sets_and_keys_in_order(void **state)
 	arena_free(arena);
 }
 
+static void
+a_nul_in_a_block_is_no_mistake_of_yaml(void **state)
+{
+	const struct str text = STR("# METADATA\n# title: a\0b\npackage t\n");
+	struct rego_errors errors = { .arena = arena_new() };
+	struct ast_module *module;
+
+	UNUSED(state);
+	assert_int_equal(parse_annotated(errors.arena, "t.rego", text, REGO_V1,
+	    &module, &errors), ERR_SYNTAX);
+	for (size_t i = 0; i < errors.list.n; i++)
+		assert_null(strstr(errors.list.items[i].text, "yaml"));
+	arena_free(errors.arena);
+}
+
 int
 main(void)
 {
@@ -229,6 +244,7 @@ main(void)
 		cmocka_unit_test(every_field_is_read),
 		cmocka_unit_test(mappings_are_merged),
 		cmocka_unit_test(mistakes_have_a_place_and_a_cause),
+		cmocka_unit_test(a_nul_in_a_block_is_no_mistake_of_yaml),
 		cmocka_unit_test(aliases_do_not_multiply),
 		cmocka_unit_test(the_tree_has_sets_and_keys_in_order),
 	};

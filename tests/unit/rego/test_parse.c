@@ -64,6 +64,8 @@ static const struct {
 	{ REGO_V1, "package t\np := $`\\n\\{\n{{1} with input as 2}` + $\"\"",
 	    "package t\np := plus($\"\\\\n\\{\\n{{1} with input as 2}\", "
 	    "$\"\") if { true }\n" },
+	{ REGO_V1, "package t\np if {_} == {x | x := _}",
+	    "package t\np = true if { {_} == {x | x := _} }\n" },
 	{ REGO_V2, "package t\np if a or not {b; c}",
 	    "package t\np = true if { a or not {b; c} }\n" },
 	{ REGO_V1, KEYWORDS "p if a or b and not c or d",
@@ -114,6 +116,13 @@ static const struct {
 	{ REGO_V1, "package t\np := 01", "t.rego:2: rego_parse_error: "
 	    "unexpected number token: expected number without leading zero" },
 	{ REGO_V1, "package t\np := \"a", "non-terminated string" },
+	{ REGO_V1, "package t\np := \"abc\xff\"", "illegal utf-8 character" },
+	{ REGO_V1, "package t\np := abc\xff", "illegal utf-8 character" },
+	{ REGO_V1, "package t\n# abc\xff\np := 1", "illegal utf-8 character" },
+	{ REGO_V1, "package t\np if { 1.a }", "t.rego:2: rego_parse_error: "
+	    "expected fraction" },
+	{ REGO_V1, "package t\np if { \"a\"[0]: 1 }", "illegal ref (head cannot "
+	    "be string)" },
 	{ REGO_V1, "package t\np := [1, 2", "expected \",\" or \"]\"" },
 	{ REGO_V0, "package t\np { }", "found empty body" },
 	{ REGO_V1, "package t\np := 1e999999999", "number too big" },
