@@ -92,24 +92,6 @@ parse_sources(struct arena *arena, const struct rego_source *sources, size_t n,
 	return result;
 }
 
-/* The path of a rule up to where it has a variable; `*ret_package` bytes of
- * it are the package's. */
-static const char *
-rule_path(struct arena *arena, const struct ast_rule *rule, size_t *ret_package)
-{
-	const struct ast_term *package = rule->module->package;
-	const struct ast_term *ref = rule->head.ref;
-	struct buf path = { 0 };
-	const char *copy;
-
-	plan_print_path(&package->list, 0, &path);
-	*ret_package = path.len;
-	plan_print_path(&ref->list, 1, &path);
-	copy = arena_strndup(arena, path.data, path.len);
-	buf_fini(&path);
-	return copy;
-}
-
 static bool
 is_keyed(const struct ast_rule *rule)
 {
@@ -121,29 +103,45 @@ is_keyed(const struct ast_rule *rule)
 	return false;
 }
 
+/* `path` has the path of its package, and is left so. The rule's goes up to where it
+ * has a variable. */
+static struct rego_rule_info
+rule_info(struct arena *arena, const struct ast_rule *rule, const char *package,
+    struct buf *path)
+{
+	struct rego_rule_info info = { .package = package, .file = rule->loc.file,
+		.row = rule->loc.row, .col = rule->loc.col,
+		.keyed = is_keyed(rule) };
+	size_t len = path->len;
+
+	plan_print_path(&rule->head.ref->list, 1, path);
+	info.path = arena_strndup(arena, path->data, path->len);
+	info.name = info.path + len + (info.path[len] == '.');
+	path->len = len;
+	return info;
+}
+
 static void
 list_rules(struct rego_policy *policy)
 {
 	const struct compiled *compiled = policy->compiled;
+	struct arena *arena = policy->arena;
+	const char *package = NULL;
+	struct buf path = { 0 };
 
-	policy->rules = arena_array(policy->arena, compiled->n_rules,
+	policy->rules = arena_array(arena, compiled->n_rules,
 	    sizeof(*policy->rules));
 	for (size_t i = 0; i < compiled->n_rules; i++) {
 		const struct ast_rule *rule = compiled->rules[i];
-		size_t package;
-		const char *path = rule_path(policy->arena, rule, &package);
 
-		policy->rules[i] = (struct rego_rule_info){
-			.path = path,
-			.package = arena_strndup(policy->arena, path, package),
-			.name = path[package] == '.' ? path + package + 1 :
-						       path + package,
-			.file = rule->loc.file,
-			.row = rule->loc.row,
-			.col = rule->loc.col,
-			.keyed = is_keyed(rule),
-		};
+		if (i == 0 || rule->module != compiled->rules[i - 1]->module) {
+			buf_clear(&path);
+			plan_print_path(&rule->module->package->list, 0, &path);
+			package = arena_strndup(arena, path.data, path.len);
+		}
+		policy->rules[i] = rule_info(arena, rule, package, &path);
 	}
+	buf_fini(&path);
 }
 
 bool
@@ -171,13 +169,26 @@ rego_builtin_fits(const struct rego_builtin *builtin)
 	}
 }
 
+static struct arena *
+arena_for(const struct rego_source *sources, size_t n)
+{
+	enum { POLICY_PER_BYTE = 32 }; /* bytes of a policy for one of its text */
+	struct arena *arena = arena_new();
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < n; i++)
+		bytes += sources[i].text.len;
+	arena_expect(arena, bytes * POLICY_PER_BYTE);
+	return arena;
+}
+
 enum err
 rego_compile(const struct rego_source *sources, size_t n,
     const struct rego_options *options, struct rego_policy **ret,
     struct rego_errors *errors)
 {
 	static const struct rego_options defaults;
-	struct arena *arena = arena_new();
+	struct arena *arena = arena_for(sources, n);
 	struct rego_policy *policy = arena_zalloc(arena, sizeof(*policy));
 	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
 	size_t from = errors->list.n;
@@ -196,7 +207,8 @@ rego_compile(const struct rego_source *sources, size_t n,
 		    errors);
 	if (e == OK)
 		e = plan_init(&policy->plan, policy->compiled, errors);
-	if (e == OK && !policy->compiled->options.trace)
+	if (e == OK && !policy->compiled->options.trace &&
+	    !policy->compiled->options.only_check)
 		code_make(&policy->plan.program, arena);
 	if (parsed)
 		phase_done(options, REGO_MODULE_COMPILE);
@@ -524,6 +536,7 @@ rego_prepare(struct rego_policy *policy, struct str query,
 	bool parsed;
 	enum err e;
 
+	assert(!policy->compiled->options.only_check);
 	if (options == NULL)
 		options = &policy->compiled->options;
 	query.p = arena_strndup(arena, query.p, query.len);

@@ -2,7 +2,8 @@
  *
  * A `rego_policy` is immutable once compiled and may be shared by any number
  * of threads; each evaluation has its own arena and leaves nothing behind.
- * There is no global state but time zones that were read once.
+ * There is no global state but what is made once: time zones, and the builtins by
+ * their names.
  *
  * The folders have an order, which a house test (tests/house/house.py) keeps;
  * each may include those before it:

@@ -2,7 +2,7 @@
 #include "rego/builtin/builtin.h"
 
 #include <assert.h>
-#include <stdlib.h>
+#include <pthread.h>
 
 #include "rego/builtin/support.h"
 
@@ -89,19 +89,52 @@ static const struct builtin table[] = {
 #undef N
 };
 
-static int
-compare_name(const void *key, const void *row)
-{
-	const struct builtin *b = row;
+/* The compiler asks for each call in several of its stages, and for each variable.
+ * The table is ours, so that a plain hash does. */
+enum { NAME_SLOTS = 1024 };
+_Static_assert(ARRAY_LEN(table) < NAME_SLOTS / 2, "slots stay free");
 
-	return str_cmp(*(const struct str *)key, str_from_c(b->name));
+static struct slot {
+	const struct builtin *builtin; /* NULL = free */
+	size_t len; /* of its name */
+} by_name[NAME_SLOTS];
+
+/* The slot that has the name, or the free one where it would go. */
+static struct slot *
+slot_of(struct str name)
+{
+	size_t at = name.len;
+
+	if (name.len > 0)
+		at += 7 * (size_t)(unsigned char)name.p[0] +
+		    53 * (size_t)(unsigned char)name.p[name.len / 2] +
+		    199 * (size_t)(unsigned char)name.p[name.len - 1];
+	for (;; at++) {
+		struct slot *slot = &by_name[at % NAME_SLOTS];
+
+		if (slot->builtin == NULL ||
+		    str_eq(name, str_from(slot->builtin->name, slot->len)))
+			return slot;
+	}
+}
+
+static void
+fill_slots(void)
+{
+	for (size_t i = 0; i < ARRAY_LEN(table); i++) {
+		struct str name = str_from_c(table[i].name);
+
+		*slot_of(name) = (struct slot){ &table[i], name.len };
+	}
 }
 
 const struct builtin *
 builtin_find(struct str name)
 {
-	return bsearch(&name, table, ARRAY_LEN(table), sizeof(table[0]),
-	    compare_name);
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	MUST(pthread_once(&once, fill_slots) == 0);
+	return slot_of(name)->builtin;
 }
 
 bool

@@ -241,6 +241,7 @@ term_of(struct compiler *c, struct value v, const struct ast_loc *loc)
 	struct ast_term *term = make_true(c, loc);
 
 	term->scalar = v;
+	term->is_constant = v.tag == VALUE_ARRAY || v.tag == VALUE_OBJECT;
 	if (v.tag == VALUE_ARRAY) {
 		term->kind = TERM_ARRAY;
 		term->list.n = v.len;
@@ -302,7 +303,7 @@ rewrite_rule(struct compiler *c, struct ast_rule *rule)
 	struct calls calls = { .c = c };
 	struct ast_visitor find = { .expr = note_call, .ctx = &calls };
 	struct ast_visitor replace = { .expr = replace_call, .ctx = &calls };
-	struct ast_body body = { 0 };
+	struct exprs out = { 0 };
 
 	ast_walk_rule(&find, rule);
 	for (enum call_kind k = 0; k < CALL__COUNT; k++) {
@@ -314,13 +315,14 @@ rewrite_rule(struct compiler *c, struct ast_rule *rule)
 		    chain_value(c, rule) : rule_value(c, rule),
 		    calls.first[k]->loc));
 		calls.var[k] = eq->call.items[1]->var;
-		body_append(c, &body, eq);
+		exprs_add(c, &out, eq);
 	}
 	if (!has_calls(&calls))
 		return;
 	ast_walk_rule(&replace, rule);
-	body_extend_all(c, &body, &rule->body);
-	rule->body = body;
+	for (size_t i = 0; i < rule->body.n; i++)
+		exprs_add(c, &out, rule->body.exprs[i]);
+	body_set(c, &rule->body, &out);
 }
 
 void

@@ -97,10 +97,10 @@ expr_eq(struct compiler *c, struct ast_term *left, struct ast_term *right,
     const struct ast_loc *loc)
 {
 	struct ast_expr *expr = expr_new(c, EXPR_CALL, loc);
-	struct ast_term *call[3] = { make_operator(c, STR("eq"), loc), left,
-		right };
 
-	expr->call = make_list(c, call, 3);
+	if (c->eq == NULL)
+		c->eq = make_operator(c, STR("eq"), NULL);
+	expr->call = make_list(c, (struct ast_term *[]){ c->eq, left, right }, 3);
 	return expr;
 }
 
@@ -115,20 +115,24 @@ expr_capture(struct compiler *c, struct ast_term *term)
 }
 
 void
-body_append(struct compiler *c, struct ast_body *body, struct ast_expr *expr)
+body_set(struct compiler *c, struct ast_body *body, const struct exprs *exprs)
 {
-	struct ast_expr **exprs = body->exprs;
+	size_t n = exprs->list.n;
 
-	/* Room grows in powers of two, so that appending stays linear. */
-	if ((body->n & (body->n - 1)) == 0) {
-		exprs = arena_array(c->arena, MAX(body->n * 2, (size_t)1),
-		    sizeof(*exprs));
-		for (size_t i = 0; i < body->n; i++)
-			exprs[i] = body->exprs[i];
-		body->exprs = exprs;
+	if (n > body->n)
+		body->exprs = arena_array(c->arena, n, sizeof(*body->exprs));
+	body->n = n;
+	for (size_t i = 0; i < n; i++) {
+		body->exprs[i] = exprs->list.items[i];
+		body->exprs[i]->index = (unsigned)i;
 	}
-	expr->index = (unsigned)body->n;
-	exprs[body->n++] = expr;
+}
+
+struct ast_body
+body_of_expr(struct compiler *c, struct ast_expr *expr)
+{
+	expr->index = 0;
+	return (struct ast_body){ arena_memdup(c->arena, &expr, sizeof(expr)), 1 };
 }
 
 static bool
@@ -140,40 +144,23 @@ is_lone_true(const struct ast_body *body)
 }
 
 void
-body_extend_all(struct compiler *c, struct ast_body *body,
-    const struct ast_body *by)
+body_extend_all(struct compiler *c, struct ast_body *body, const struct exprs *by)
 {
-	struct ast_body copy = { 0 };
+	struct exprs all = { 0 };
 
-	if (by->n == 0)
+	if (by->list.n == 0)
 		return;
-	/* The parser's array may be full at any length: copy it. */
-	if (!is_lone_true(body)) {
-		for (size_t i = 0; i < body->n; i++)
-			body_append(c, &copy, body->exprs[i]);
-	}
-	for (size_t i = 0; i < by->n; i++)
-		body_append(c, &copy, by->exprs[i]);
-	*body = copy;
+	for (size_t i = is_lone_true(body); i < body->n; i++)
+		exprs_add(c, &all, body->exprs[i]);
+	for (size_t i = 0; i < by->list.n; i++)
+		exprs_add(c, &all, by->list.items[i]);
+	body_set(c, body, &all);
 }
 
 void
 body_extend(struct compiler *c, struct ast_body *body, struct ast_expr *expr)
 {
-	body_extend_all(c, body, &(struct ast_body){ &expr, 1 });
-}
-
-bool
-expr_is(const struct ast_expr *expr, const char *operator)
-{
-	const struct ast_term *ref;
-
-	if (expr->kind != EXPR_CALL)
-		return false;
-	ref = expr->call.items[0];
-	return ref->kind == TERM_REF && ref->list.n == 1 &&
-	    ref->list.items[0]->kind == TERM_VAR &&
-	    str_eq_c(ref->list.items[0]->var, operator);
+	body_extend_all(c, body, &(struct exprs){ { &expr, 1, 1 } });
 }
 
 bool
@@ -189,6 +176,24 @@ expr_is_assign(const struct ast_expr *expr)
 }
 
 void
+expr_to_eq(struct ast_expr *expr)
+{
+	struct ast_list *name = &expr->call.items[0]->list;
+
+	name->items[0]->var = STR("eq");
+	name->n = 1;
+}
+
+void
+root_var_to_ref(struct compiler *c, struct ast_term *term)
+{
+	struct ast_term *var = arena_memdup(c->arena, term, sizeof(*term));
+
+	term->kind = TERM_REF;
+	term->list = make_list(c, &var, 1);
+}
+
+void
 root_vars(struct compiler *c, struct var_set *set)
 {
 	(void)var_set_add(c->scratch, set, STR("data"));
@@ -201,12 +206,6 @@ term_is_root_doc(const struct ast_term *term)
 	return term->kind == TERM_REF && term->list.n == 1 &&
 	    term->list.items[0]->kind == TERM_VAR &&
 	    var_is_root(term->list.items[0]->var);
-}
-
-bool
-term_is_scalar(const struct ast_term *term)
-{
-	return term->kind == TERM_SCALAR;
 }
 
 static bool
@@ -225,8 +224,11 @@ bool
 term_is_constant(const struct ast_term *term)
 {
 	bool open = false;
-	struct ast_visitor visitor = { .term = find_open, .ctx = &open };
+	struct ast_visitor visitor = { .term = find_open, .ctx = &open,
+		.no_constants = true };
 
+	if (ast_is_constant(term))
+		return true;
 	ast_walk_term(&visitor, (struct ast_term *)term);
 	return !open;
 }
@@ -245,7 +247,8 @@ bool
 term_has_eval(struct ast_term *term)
 {
 	bool found = false;
-	struct ast_visitor visitor = { .term = find_eval, .ctx = &found };
+	struct ast_visitor visitor = { .term = find_eval, .ctx = &found,
+		.no_constants = true };
 
 	if (term != NULL)
 		ast_walk_term(&visitor, term);
@@ -305,48 +308,31 @@ term_eq(const struct ast_term *a, const struct ast_term *b)
 struct str
 var_text(struct compiler *c, struct str var)
 {
-	const struct var_entry *e = var_set_get(&c->rewritten, var);
+	const struct renamed_vars all = { { c->gen.names, c->other_gen.names } };
 
-	return e == NULL ? var : e->to;
-}
-
-/* The number of a generated variable, or -1. */
-static long
-generated_number(const struct compiler *c, struct str var)
-{
-	struct str prefix = str_from_c(c->gen.prefix);
-	long number = 0;
-
-	if (!str_starts_with(var, prefix) || var.len < prefix.len + 3 ||
-	    var.len > prefix.len + 12)
-		return -1;
-	for (size_t i = prefix.len; i < var.len - 2; i++) {
-		if (var.p[i] < '0' || var.p[i] > '9')
-			return -1;
-		number = number * 10 + (var.p[i] - '0');
-	}
-	return number;
+	return renamed_var(&all, var);
 }
 
 void
 subject_set(struct compiler *c, struct str var, const struct ast_term *term)
 {
-	long number = generated_number(c, var);
+	size_t number;
 
-	if (number < 0 || number >= (long)c->gen.next || c->in_added)
+	if (!var_gen_number(&c->gen.names, var, &number) ||
+	    number >= c->gen.next || c->in_added)
 		return;
-	while (c->subjects.n <= (size_t)number)
-		avec_push(c->arena, &c->subjects, NULL);
+	while (c->subjects.n <= number)
+		vec_push(&c->subjects, NULL);
 	c->subjects.items[number] = term;
 }
 
 const struct ast_term *
 subject_of(const struct compiler *c, struct str var)
 {
-	long number = generated_number(c, var);
+	size_t number;
 
-	return c->show_subjects && number >= 0 &&
-		(size_t)number < c->subjects.n ?
+	return c->show_subjects && var_gen_number(&c->gen.names, var, &number) &&
+		number < c->subjects.n ?
 	    c->subjects.items[number] :
 	    NULL;
 }

@@ -2,14 +2,6 @@
  * ones, wrong numbers of arguments, and builtins that v1 has dropped. */
 #include "rego/compile/compiler.h"
 
-static const struct builtin *
-builtin_of(struct compiler *c, const struct ast_term *operator)
-{
-	struct str name = operator_name(c->scratch, operator);
-
-	return name.len == 0 ? NULL : builtin_find_in(&c->compiled->own, name);
-}
-
 /* -- void calls ----------------------------------------------------------- */
 
 static bool
@@ -20,7 +12,7 @@ void_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (term->kind != TERM_CALL)
 		return false;
-	builtin = builtin_of(c, term->list.items[0]);
+	builtin = compile_builtin(c, term->list.items[0]);
 	if (builtin != NULL && (builtin->flags & BUILTIN_VOID))
 		compile_error(c, REGO_TYPE, term->loc, "%s used as value",
 		    ref_text(c, term));
@@ -55,20 +47,20 @@ static bool
 erase_in_body(struct ast_visitor *visitor, struct ast_body *body)
 {
 	struct compiler *c = visitor->ctx;
-	struct ast_body out = { 0 };
+	struct exprs out = { 0 };
 	bool any = false;
 
 	for (size_t i = 0; i < body->n; i++)
 		any |= expr_is(body->exprs[i], "print");
 	for (size_t i = 0; any && i < body->n; i++) {
 		if (!expr_is(body->exprs[i], "print"))
-			body_append(c, &out, body->exprs[i]);
+			exprs_add(c, &out, body->exprs[i]);
 	}
-	if (any && out.n == 0)
-		body_append(c, &out,
+	if (any && out.list.n == 0)
+		exprs_add(c, &out,
 		    expr_of_term(c, make_true(c, body->exprs[0]->loc)));
 	if (any)
-		*body = out;
+		body_set(c, body, &out);
 	return false;
 }
 
@@ -117,7 +109,6 @@ print_argument(struct compiler *c, struct ast_term *arg,
 	struct var_set vars = { 0 };
 	struct ast_term *comp = make_true(c, arg->loc);
 	struct ast_term *var;
-	struct ast_body body = { 0 };
 
 	vars_of_term(c->scratch, &vars, VARS_SAFETY, arg);
 	VAR_SET_EACH(e, &vars) {
@@ -127,10 +118,9 @@ print_argument(struct compiler *c, struct ast_term *arg,
 			    STR_ARG(var_text(c, e->var)));
 	}
 	var = make_var(c, var_gen_new(&c->gen), arg->loc);
-	body_append(c, &body, expr_eq(c, var, arg, arg->loc));
 	comp->kind = TERM_SET_COMP;
 	comp->comp = arena_zalloc(c->arena, sizeof(*comp->comp));
-	comp->comp->body = body;
+	comp->comp->body = body_of_expr(c, expr_eq(c, var, arg, arg->loc));
 	comp->comp->term = make_var(c, var->var, arg->loc);
 	return comp;
 }
@@ -240,7 +230,7 @@ arity_error(struct compiler *c, const struct ast_expr *expr, int arity,
     size_t given)
 {
 	const struct ast_term *operator= expr->call.items[0];
-	const struct builtin *builtin = builtin_of(c, operator);
+	const struct builtin *builtin = compile_builtin(c, operator);
 	const char *name = ref_text(c, operator);
 
 	if (builtin == NULL) {
@@ -258,7 +248,7 @@ is_replaced_here(struct compiler *c, const struct ast_expr *expr,
     const struct builtin *builtin)
 {
 	for (size_t i = 0; i < expr->n_with; i++)
-		if (builtin_of(c, expr->with[i].target) == builtin)
+		if (compile_builtin(c, expr->with[i].target) == builtin)
 			return true;
 	return false;
 }
@@ -286,9 +276,9 @@ check_call(struct ast_visitor *visitor, struct ast_expr *expr)
 		return false;
 	operator= expr->call.items[0];
 	given = expr->call.n - 1;
-	builtin = builtin_of(c, operator);
+	builtin = compile_builtin(c, operator);
 	if (builtin != NULL && (builtin->flags & BUILTIN_DEPRECATED))
-		c->has |= HAS_DEPRECATED;
+		compile_note(c, HAS_DEPRECATED);
 	check_offline(c, expr, builtin);
 	if (builtin != NULL && (builtin->flags & BUILTIN_VARIADIC))
 		return false;
@@ -330,7 +320,8 @@ undefined_funcs_rule(struct compiler *c, struct ast_rule *rule)
 void
 stage_undefined_funcs(struct compiler *c, struct ast_module *module)
 {
-	compile_each_rule(c, module, undefined_funcs_rule);
+	if (!c->options->partial)
+		compile_each_rule(c, module, undefined_funcs_rule);
 }
 
 /* -- deprecated builtins -------------------------------------------------- */
@@ -343,7 +334,7 @@ deprecated_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 
 	if (expr->kind != EXPR_CALL)
 		return false;
-	builtin = builtin_of(c, expr->call.items[0]);
+	builtin = compile_builtin(c, expr->call.items[0]);
 	if (builtin != NULL && (builtin->flags & BUILTIN_DEPRECATED))
 		compile_complain(c, REGO_TYPE, expr->loc,
 		    "deprecated built-in function calls in expression: %s",

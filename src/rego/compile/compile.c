@@ -8,41 +8,39 @@
 struct stage {
 	compile_module_fn *module; /* for each module, by file name, or */
 	void (*all)(struct compiler *c);
-	unsigned needs; /* HAS_*: passed over without it; 0 = nothing */
+	unsigned needs; /* HAS_*: rules without any of them are passed over */
 };
 
 /* The order is OPA's, and much of it is needed: names are resolved before
  * locals shadow them; calls are hoisted before heads and comprehensions are
  * freed of refs; safety looks at `==` before it becomes `=`. */
 static const struct stage stages[] = {
-	{ .all = stage_input_schema },
 	{ .module = stage_normalise },
-	{ .module = stage_resolve_refs },
-	{ .module = stage_head_refs },
+	{ .all = stage_input_schema },
+	{ .all = stage_resolve_refs },
+	{ .module = stage_head_refs, .needs = HAS_HEAD_REF },
 	{ .module = stage_root_overrides },
 	{ .module = stage_imports },
 	{ .all = stage_rule_tree },
 	{ .module = stage_local_vars },
 	{ .module = stage_templates, .needs = HAS_TEMPLATES },
-	{ .module = stage_void_calls },
+	{ .module = stage_void_calls, .needs = HAS_VOID | HAS_TEMPLATES },
 	{ .module = stage_print_calls, .needs = HAS_PRINT },
 	{ .module = stage_expr_terms },
 	{ .all = stage_annotations },
 	{ .module = stage_metadata_calls, .needs = HAS_METADATA },
-	{ .module = stage_comp_terms },
-	{ .module = stage_refs_in_head },
+	{ .module = stage_comp_terms, .needs = HAS_COMPS },
+	{ .module = stage_refs_in_head, .needs = HAS_HEAD_TERMS },
 	{ .module = stage_with_values, .needs = HAS_WITH },
 	{ .all = stage_rule_conflicts },
-	{ .module = stage_undefined_funcs, .needs = HAS_ALL },
-	{ .module = stage_safety_heads },
-	{ .module = stage_safety_bodies, .needs = HAS_ALL },
-	{ .module = stage_equals },
+	{ .module = stage_undefined_funcs },
+	{ .module = stage_safety_heads, .needs = HAS_HEAD_REF | HAS_HEAD_TERMS },
+	{ .module = stage_safety_bodies },
 	{ .module = stage_dynamic_terms },
-	{ .module = stage_test_values, .needs = HAS_TEST_VALUES },
+	{ .module = stage_test_values },
 	{ .all = stage_recursion },
 	{ .all = stage_types },
 	{ .module = stage_deprecated, .needs = HAS_DEPRECATED },
-	{ .all = stage_paths },
 	{ .all = stage_data_conflicts },
 };
 
@@ -103,16 +101,26 @@ compile_complain_details(struct compiler *c, enum rego_code code,
 }
 
 void
-compile_enter_rule(struct compiler *c, const struct ast_rule *rule)
+compile_enter_rule(struct compiler *c, struct ast_rule *rule)
 {
 	bool added = rule != NULL && rule->added;
-	struct var_gen gen = c->gen;
+	struct var_gen gen;
 
+	c->rule = rule;
 	if (added == c->in_added)
 		return;
+	gen = c->gen;
 	c->gen = c->other_gen;
 	c->other_gen = gen;
 	c->in_added = added;
+}
+
+void
+compile_note(struct compiler *c, unsigned has)
+{
+	c->has |= has;
+	if (c->rule != NULL)
+		c->rule->has |= has;
 }
 
 void
@@ -122,12 +130,26 @@ compile_each_rule(struct compiler *c, struct ast_module *module,
 	for (size_t i = 0; i < module->n_rules; i++) {
 		struct ast_rule *rule = module->rules[i];
 
+		if (c->needs != 0 && (rule->has & c->needs) == 0)
+			continue;
 		compile_enter_rule(c, rule);
 		for (; rule != NULL; rule = rule->else_rule)
 			fn(c, rule);
 		arena_reset(c->scratch);
 	}
 	compile_enter_rule(c, NULL);
+}
+
+const struct renamed_vars *
+compile_end(struct compiler *c)
+{
+	const struct renamed_vars all = { { var_gen_end(&c->gen),
+	    var_gen_end(&c->other_gen) } };
+
+	vec_fini(&c->subjects);
+	arena_free(c->scratch);
+	arena_free(c->passing);
+	return arena_memdup(c->arena, &all, sizeof(all));
 }
 
 static int
@@ -184,34 +206,6 @@ sort_modules(struct compiled *compiled)
 	}
 }
 
-static bool
-note_term(struct ast_visitor *visitor, struct ast_term *term)
-{
-	struct compiler *c = visitor->ctx;
-
-	if (term->kind == TERM_TEMPLATE)
-		c->has |= HAS_TEMPLATES;
-	if (term->kind != TERM_VAR)
-		return false;
-	if (var_is_generated(term->var))
-		(void)var_set_add(c->arena, &c->gen.used, term->var);
-	else if (str_eq(term->var, STR("print")))
-		c->has |= HAS_PRINT;
-	else if (str_eq(term->var, STR("rego")))
-		c->has |= HAS_METADATA;
-	return false;
-}
-
-static bool
-note_with(struct ast_visitor *visitor, struct ast_with *with)
-{
-	struct compiler *c = visitor->ctx;
-
-	UNUSED(with);
-	c->has |= HAS_WITH;
-	return false;
-}
-
 bool
 compile_body_fits(struct compiler *c, const struct ast_body *body)
 {
@@ -222,55 +216,27 @@ compile_body_fits(struct compiler *c, const struct ast_body *body)
 	return false;
 }
 
-static bool
-check_body(struct ast_visitor *visitor, struct ast_body *body)
-{
-	return !compile_body_fits(visitor->ctx, body);
-}
-
-/* Notes which names are taken and what there is, and checks the limits that the
- * stages rely on. */
 static void
-note_used(struct compiler *c, struct ast_rule *rule)
+run_stage(struct compiler *c, const struct stage *stage)
 {
-	struct ast_visitor visitor = { .term = note_term, .with = note_with,
-		.body = check_body, .ctx = c };
-
-	if (rule->module->package->list.n + rule->head.ref->list.n >
-	    COMPILE_PATH_MAX)
-		compile_error(c, REGO_COMPILE, &rule->head.loc,
-		    "path has more than %d parts", COMPILE_PATH_MAX);
-	ast_walk_rule(&visitor, rule);
+	c->needs = stage->needs;
+	if (stage->all != NULL) {
+		stage->all(c);
+		return;
+	}
+	for (size_t m = 0; m < c->compiled->n_modules; m++) {
+		c->module = c->compiled->modules[m];
+		stage->module(c, c->module);
+	}
+	c->module = NULL;
 }
 
 static void
 run(struct compiler *c)
 {
-	struct compiled *compiled = c->compiled;
-
-	for (size_t m = 0; m < compiled->n_modules; m++) {
-		struct ast_module *module = compiled->modules[m];
-
-		if (module->package->list.n > COMPILE_PATH_MAX)
-			compile_error(c, REGO_COMPILE, module->package->loc,
-			    "path has more than %d parts", COMPILE_PATH_MAX);
-		else
-			compile_each_rule(c, module, note_used);
-	}
-	c->other_gen.used = c->gen.used;
-	for (size_t i = 0; i < ARRAY_LEN(stages) && !c->fatal; i++) {
-		if ((stages[i].needs & ~c->has) != 0)
-			continue;
-		if (stages[i].all != NULL) {
-			stages[i].all(c);
-			continue;
-		}
-		for (size_t m = 0; m < compiled->n_modules; m++) {
-			c->module = compiled->modules[m];
-			stages[i].module(c, c->module);
-		}
-		c->module = NULL;
-	}
+	for (size_t i = 0; i < ARRAY_LEN(stages) && !c->fatal; i++)
+		if (stages[i].needs == 0 || compile_has(c, stages[i].needs))
+			run_stage(c, &stages[i]);
 }
 
 /* Where the caller declares none, it takes and gives anything. */
@@ -332,10 +298,8 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 		.options = options,
 		.errors = errors,
 		.n_errors = errors->list.n,
-		.has = (options->partial ? 0 : HAS_ALL) |
-		    (options->test_values ? HAS_TEST_VALUES : 0),
-		.gen = { .arena = arena, .prefix = "__local" },
-		.other_gen = { .arena = arena, .prefix = "__locala" },
+		.gen = { .arena = arena, .names.prefix = STR("__local") },
+		.other_gen = { .arena = arena, .names.prefix = STR("__locala") },
 	};
 
 	compiled->arena = arena;
@@ -349,14 +313,11 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 		compiled->modules[i] = modules[i];
 	sort_modules(compiled);
 	run(&c);
-	arena_free(c.scratch);
-	arena_free(c.passing);
+	compiled->renamed = compile_end(&c);
 	if (errors->list.n > c.n_errors) {
 		sort_errors(&c);
 		return ERR_SYNTAX;
 	}
-	compiled->renamed = arena_memdup(arena, &c.rewritten,
-	    sizeof(c.rewritten));
 	*ret = compiled;
 	return OK;
 }

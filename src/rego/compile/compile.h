@@ -38,8 +38,8 @@ struct rule_node {
 };
 
 /* Variables that the compiler made, and what the user called them. */
-struct var_set;
-struct str renamed_var(const struct var_set *renamed, struct str var);
+struct renamed_vars;
+struct str renamed_var(const struct renamed_vars *renamed, struct str var);
 struct rule_graph;
 struct type;
 struct type_node;
@@ -55,13 +55,17 @@ struct compiled {
 	struct type_node *types; /* the compiler's: what rules make */
 	const struct type *input; /* what a schema says of it, or NULL */
 	struct rego_options options;
-	const struct var_set *renamed;
+	const struct renamed_vars *renamed;
 	struct annotation_set annotations;
 	struct builtin_set own; /* builtins of the caller's */
 };
 
 /* Are they written the same? */
 bool term_eq(const struct ast_term *a, const struct ast_term *b);
+
+/* The operator's name as a builtin has it: "count", "io.jwt.decode". Empty where it
+ * is no ref of names. */
+struct str operator_name(struct arena *arena, const struct ast_term *ref);
 
 /* What a rule makes. */
 enum rule_kind { RULE_SINGLE_VALUE, RULE_MULTI_VALUE };
@@ -106,7 +110,7 @@ struct compiled_query {
 	struct str *exprs;
 	struct ast_loc *expr_locs; /* with the text of each */
 	size_t n_exprs;
-	const struct var_set *renamed;
+	const struct renamed_vars *renamed;
 };
 
 /* Compiles an ad-hoc query against modules; it is rewritten in place. Both

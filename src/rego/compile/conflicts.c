@@ -41,17 +41,17 @@ static void
 add_conflict(struct conflict *conflict, struct ast_rule *rule)
 {
 	struct compiler *c = conflict->c;
-	struct ast_list path = rule_path(c, rule);
+	struct ast_list path = rule_path(c->scratch, rule);
 	size_t at = 0, n = 0;
 
 	for (size_t i = 0; i < conflict->found.n; i++) {
-		struct ast_list its = rule_path(c, conflict->found.items[i]);
+		struct ast_list its = rule_path(c->scratch, conflict->found.items[i]);
 
 		if (is_prefix(&its, &path))
 			return;
 	}
 	for (size_t i = 0; i < conflict->found.n; i++) {
-		struct ast_list its = rule_path(c, conflict->found.items[i]);
+		struct ast_list its = rule_path(c->scratch, conflict->found.items[i]);
 
 		if (!is_prefix(&path, &its))
 			conflict->found.items[n++] = conflict->found.items[i];
@@ -59,7 +59,7 @@ add_conflict(struct conflict *conflict, struct ast_rule *rule)
 	conflict->found.n = n;
 	avec_push(c->scratch, &conflict->found, rule);
 	for (at = conflict->found.n - 1; at > 0; at--) {
-		struct ast_list its = rule_path(c,
+		struct ast_list its = rule_path(c->scratch,
 		    conflict->found.items[at - 1]);
 
 		if (path_cmp(&its, &path) <= 0)
@@ -87,7 +87,7 @@ rules_below(struct conflict *conflict, const struct rule_node *node)
 static const char *
 path_text(struct compiler *c, const struct ast_rule *rule)
 {
-	struct ast_list path = rule_path(c, rule);
+	struct ast_list path = rule_path(c->scratch, rule);
 
 	return list_text(c, &path, path.n);
 }
@@ -208,7 +208,7 @@ check_node(struct compiler *c, const struct rule_node *node)
 {
 	struct census census = take_census(node);
 	struct conflict conflict = { .c = c };
-	const char *name = path_text(c, node->rules[node->n_rules - 1]);
+	const struct ast_rule *last = node->rules[node->n_rules - 1];
 
 	if (census.any_ground && node->n_children > 0)
 		rules_below(&conflict, node);
@@ -217,14 +217,15 @@ check_node(struct compiler *c, const struct rule_node *node)
 		rules_below(&conflict, node);
 	}
 	if (conflict.found.n > 0)
-		report_conflict(c, node, &conflict, name);
-	else if ((census.single && census.multi && kinds_meet(node)) || census.arities_differ ||
+		report_conflict(c, node, &conflict, path_text(c, last));
+	else if ((census.single && census.multi && kinds_meet(node)) ||
+	    census.arities_differ ||
 	    (census.complete > 0 && census.partial > 0) ||
 	    (census.sets && census.objects_of_sets))
 		compile_error(c, REGO_TYPE, &node->rules[0]->loc,
-		    "conflicting rules %s found", name);
+		    "conflicting rules %s found", path_text(c, last));
 	else if (census.defaults > 1)
-		report_defaults(c, node, name);
+		report_defaults(c, node, path_text(c, last));
 }
 
 static void
@@ -284,7 +285,7 @@ check_packages(struct compiler *c, const struct ast_module *module,
 {
 	for (size_t i = 0; i < module->n_rules; i++) {
 		const struct ast_rule *rule = module->rules[i];
-		struct ast_list path = rule_path(c, rule);
+		struct ast_list path = rule_path(c->scratch, rule);
 
 		if (ground_prefix(&path) < path.n)
 			continue;

@@ -5,13 +5,6 @@
 #include "rego/compile/compiler.h"
 #include "rego/syntax/order.h"
 
-static void
-append_all(struct compiler *c, struct ast_body *to, const struct ast_body *from)
-{
-	for (size_t i = 0; i < from->n; i++)
-		body_append(c, to, from->exprs[i]);
-}
-
 /* -- refs in the heads' refs ---------------------------------------------- */
 
 /* May the head have such a ref, as far as capabilities say? Version 1 has all
@@ -63,6 +56,8 @@ head_refs_rule(struct compiler *c, struct ast_rule *rule)
 		if (part->kind == TERM_VAR || part->kind == TERM_SCALAR)
 			continue;
 		capture = expr_capture(c, part);
+		/* One of its own, since locals have not got their names yet. */
+		capture->call.items[0] = make_operator(c, STR("eq"), part->loc);
 		ref->items[i] = capture->call.items[1];
 		if (i + 1 == ref->n && rule->head.key != NULL &&
 		    term_eq(rule->head.key, part))
@@ -81,10 +76,10 @@ stage_head_refs(struct compiler *c, struct ast_module *module)
 /* -- nested calls --------------------------------------------------------- */
 
 static struct ast_term *hoist_term(struct compiler *c, struct ast_term *term,
-    struct ast_body *support);
+    struct exprs *support);
 
 static struct ast_term *
-hoist_call(struct compiler *c, struct ast_term *term, struct ast_body *support)
+hoist_call(struct compiler *c, struct ast_term *term, struct exprs *support)
 {
 	struct ast_term *output;
 	struct ast_expr *expr;
@@ -95,16 +90,16 @@ hoist_call(struct compiler *c, struct ast_term *term, struct ast_body *support)
 	output = make_var(c, var_gen_new(&c->gen), term->loc);
 	expr = expr_of_term(c, term);
 	expr->kind = EXPR_CALL;
-	expr->call = make_list(c, term->list.items, term->list.n);
+	expr->call = term->list;
 	list_append(c, &expr->call, output);
 	expr->generated = true;
-	body_append(c, support, expr);
+	exprs_add(c, support, expr);
 	return output;
 }
 
 /* `[1, 2][i]` becomes `l = [1, 2]` and `l[i]`. */
 static void
-hoist_ref(struct compiler *c, struct ast_term *term, struct ast_body *support)
+hoist_ref(struct compiler *c, struct ast_term *term, struct exprs *support)
 {
 	struct ast_term *head;
 	struct ast_expr *capture;
@@ -124,7 +119,7 @@ hoist_ref(struct compiler *c, struct ast_term *term, struct ast_body *support)
 	    head->kind == TERM_REF)
 		return;
 	capture = expr_capture(c, head);
-	body_append(c, support, capture);
+	exprs_add(c, support, capture);
 	subject_set(c, capture->call.items[1]->var,
 	    ast_copy_term(c->arena, head));
 	term->list.items[0] = make_var(c, capture->call.items[1]->var,
@@ -134,7 +129,7 @@ hoist_ref(struct compiler *c, struct ast_term *term, struct ast_body *support)
 static void
 hoist_in_comp(struct compiler *c, struct ast_comp *comp)
 {
-	struct ast_body support = { 0 };
+	struct exprs support = { 0 };
 
 	if (comp->key != NULL)
 		comp->key = hoist_term(c, comp->key, &support);
@@ -144,8 +139,10 @@ hoist_in_comp(struct compiler *c, struct ast_comp *comp)
 }
 
 static struct ast_term *
-hoist_term(struct compiler *c, struct ast_term *term, struct ast_body *support)
+hoist_term(struct compiler *c, struct ast_term *term, struct exprs *support)
 {
+	if (term->is_constant)
+		return term;
 	switch (term->kind) {
 	case TERM_SCALAR:
 	case TERM_VAR:
@@ -187,21 +184,20 @@ hoist_term(struct compiler *c, struct ast_term *term, struct ast_body *support)
 /* Hoists a term of `expr`; what comes out is evaluated in the same world. */
 static struct ast_term *
 hoist_operand(struct compiler *c, const struct ast_expr *expr,
-    struct ast_term *term, struct ast_body *out)
+    struct ast_term *term, struct exprs *out)
 {
-	struct ast_body support = { 0 };
+	size_t from = out->list.n;
 
-	term = hoist_term(c, term, &support);
-	for (size_t i = 0; i < support.n; i++) {
-		support.exprs[i]->with = expr->with;
-		support.exprs[i]->n_with = expr->n_with;
+	term = hoist_term(c, term, out);
+	for (size_t i = from; i < out->list.n; i++) {
+		out->list.items[i]->with = expr->with;
+		out->list.items[i]->n_with = expr->n_with;
 	}
-	append_all(c, out, &support);
 	return term;
 }
 
 static void
-hoist_every(struct compiler *c, struct ast_expr *expr, struct ast_body *out)
+hoist_every(struct compiler *c, struct ast_expr *expr, struct exprs *out)
 {
 	struct ast_every *every = expr->every;
 	struct ast_expr *capture = expr_capture(c, every->domain);
@@ -212,13 +208,13 @@ hoist_every(struct compiler *c, struct ast_expr *expr, struct ast_body *out)
 	    every->domain->loc);
 	capture->call.items[2] = hoist_operand(c, capture,
 	    capture->call.items[2], out);
-	body_append(c, out, capture);
+	exprs_add(c, out, capture);
 	expr_terms_body(c, &every->body);
-	body_append(c, out, expr);
+	exprs_add(c, out, expr);
 }
 
 static void
-hoist_expr(struct compiler *c, struct ast_expr *expr, struct ast_body *out)
+hoist_expr(struct compiler *c, struct ast_expr *expr, struct exprs *out)
 {
 	for (size_t i = 0; i < expr->n_with; i++)
 		expr->with[i].value = hoist_term(c, expr->with[i].value, out);
@@ -242,24 +238,24 @@ hoist_expr(struct compiler *c, struct ast_expr *expr, struct ast_body *out)
 	case EXPR_SOME:
 		break;
 	}
-	body_append(c, out, expr);
+	exprs_add(c, out, expr);
 }
 
 void
 expr_terms_body(struct compiler *c, struct ast_body *body)
 {
-	struct ast_body out = { 0 };
+	struct exprs out = { 0 };
 
 	for (size_t i = 0; i < body->n; i++)
 		hoist_expr(c, body->exprs[i], &out);
-	*body = out;
+	body_set(c, body, &out);
 }
 
 static void
 expr_terms_rule(struct compiler *c, struct ast_rule *rule)
 {
 	struct ast_head *head = &rule->head;
-	struct ast_body support = { 0 };
+	struct exprs support = { 0 };
 
 	for (size_t i = 0; i < head->args.n; i++)
 		head->args.items[i] = hoist_term(c, head->args.items[i],
@@ -308,7 +304,8 @@ comp_term(struct ast_visitor *visitor, struct ast_term *term)
 void
 comp_terms_body(struct compiler *c, struct ast_body *body)
 {
-	struct ast_visitor visitor = { .term = comp_term, .ctx = c };
+	struct ast_visitor visitor = { .term = comp_term, .ctx = c,
+		.no_constants = true };
 
 	ast_walk_body(&visitor, body);
 }
@@ -316,7 +313,8 @@ comp_terms_body(struct compiler *c, struct ast_body *body)
 static void
 comp_terms_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .term = comp_term, .ctx = c };
+	struct ast_visitor visitor = { .term = comp_term, .ctx = c,
+		.no_constants = true };
 
 	ast_walk_rule(&visitor, rule);
 }
@@ -349,30 +347,16 @@ stage_refs_in_head(struct compiler *c, struct ast_module *module)
 static bool
 equal_to_eq(struct ast_visitor *visitor, struct ast_expr *expr)
 {
+	UNUSED(visitor);
 	if (expr_is(expr, "equal") && expr->call.n == 3)
-		expr->call.items[0] = make_operator(visitor->ctx, STR("eq"),
-		    expr->call.items[0]->loc);
+		expr_to_eq(expr);
 	return false;
-}
-
-static void
-equals_rule(struct compiler *c, struct ast_rule *rule)
-{
-	struct ast_visitor visitor = { .expr = equal_to_eq, .ctx = c };
-
-	ast_walk_rule(&visitor, rule);
-}
-
-void
-stage_equals(struct compiler *c, struct ast_module *module)
-{
-	compile_each_rule(c, module, equals_rule);
 }
 
 void
 equals_body(struct compiler *c, struct ast_body *body)
 {
-	struct ast_visitor visitor = { .expr = equal_to_eq, .ctx = c };
+	struct ast_visitor visitor = { .expr = equal_to_eq };
 
 	if (c->options->partial_query)
 		ast_walk_body(&visitor, body);
@@ -382,21 +366,23 @@ equals_body(struct compiler *c, struct ast_body *body)
 
 static struct ast_term *
 capture_dynamic(struct compiler *c, const struct ast_expr *expr,
-    struct ast_term *term, struct ast_body *out)
+    struct ast_term *term, struct exprs *out)
 {
 	struct ast_expr *capture = expr_capture(c, term);
 
 	capture->with = expr->with;
 	capture->n_with = expr->n_with;
-	body_append(c, out, capture);
+	exprs_add(c, out, capture);
 	subject_set(c, capture->call.items[1]->var, term);
 	return make_var(c, capture->call.items[1]->var, term->loc);
 }
 
 static struct ast_term *
 dynamic_one(struct compiler *c, const struct ast_expr *expr,
-    struct ast_term *term, struct ast_body *out)
+    struct ast_term *term, struct exprs *out)
 {
+	if (term->is_constant)
+		return term;
 	switch (term->kind) {
 	case TERM_SCALAR:
 	case TERM_VAR:
@@ -437,7 +423,7 @@ dynamic_one(struct compiler *c, const struct ast_expr *expr,
 /* Here a ref or comprehension may stay, but not what is inside of it. */
 static struct ast_term *
 dynamic_inside(struct compiler *c, const struct ast_expr *expr,
-    struct ast_term *term, struct ast_body *out)
+    struct ast_term *term, struct exprs *out)
 {
 	if (term->kind == TERM_REF) {
 		for (size_t i = 1; i < term->list.n; i++)
@@ -453,7 +439,7 @@ dynamic_inside(struct compiler *c, const struct ast_expr *expr,
 }
 
 static void
-dynamic_expr(struct compiler *c, struct ast_expr *expr, struct ast_body *out)
+dynamic_expr(struct compiler *c, struct ast_expr *expr, struct exprs *out)
 {
 	bool eq = expr_is_eq(expr);
 
@@ -483,22 +469,25 @@ dynamic_expr(struct compiler *c, struct ast_expr *expr, struct ast_body *out)
 	case EXPR_SOME:
 		break;
 	}
-	body_append(c, out, expr);
+	exprs_add(c, out, expr);
 }
 
 void
 dynamic_terms_body(struct compiler *c, struct ast_body *body)
 {
-	struct ast_body out = { 0 };
+	struct exprs out = { 0 };
 
 	for (size_t i = 0; i < body->n; i++)
 		dynamic_expr(c, body->exprs[i], &out);
-	*body = out;
+	body_set(c, body, &out);
 }
 
 static void
 dynamic_terms_rule(struct compiler *c, struct ast_rule *rule)
 {
+	struct ast_visitor equals = { .expr = equal_to_eq };
+
+	ast_walk_rule(&equals, rule);
 	dynamic_terms_body(c, &rule->body);
 }
 
@@ -515,7 +504,7 @@ stage_dynamic_terms(struct compiler *c, struct ast_module *module)
 static void
 test_values_body(struct compiler *c, struct ast_body *body)
 {
-	struct ast_body out = { 0 };
+	struct exprs out = { 0 };
 
 	for (size_t i = 0; i < body->n; i++) {
 		struct ast_expr *expr = body->exprs[i];
@@ -529,9 +518,9 @@ test_values_body(struct compiler *c, struct ast_body *body)
 		}
 		if (plain && expr->kind == EXPR_EVERY)
 			test_values_body(c, &expr->every->body);
-		body_append(c, &out, expr);
+		exprs_add(c, &out, expr);
 	}
-	*body = out;
+	body_set(c, body, &out);
 }
 
 static void
@@ -544,5 +533,6 @@ test_values_rule(struct compiler *c, struct ast_rule *rule)
 void
 stage_test_values(struct compiler *c, struct ast_module *module)
 {
-	compile_each_rule(c, module, test_values_rule);
+	if (c->options->test_values)
+		compile_each_rule(c, module, test_values_rule);
 }

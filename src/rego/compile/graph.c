@@ -16,6 +16,7 @@ struct walk {
 	const struct ast_list *ref; /* for this ref */
 	const struct known_vars *known;
 	const struct var_set *bound; /* by the expressions before */
+	bool open; /* a ref had a part that is no scalar */
 	VEC(struct rule_edge) found;
 };
 
@@ -174,6 +175,20 @@ follow_ref(struct walk *g, const struct ast_list *ref)
 	follow(g, g->compiled->root, 1);
 }
 
+/* As long as there are only refs that mean the same whatever variables hold. */
+static bool
+collect_plain_refs(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct walk *g = visitor->ctx;
+
+	if (term->kind != TERM_REF || !ast_is_var(term->list.items[0], "data"))
+		return g->open;
+	g->open |= ground_prefix(&term->list) < term->list.n;
+	if (!g->open)
+		follow_ref(g, &term->list);
+	return true;
+}
+
 static bool
 collect_refs(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -201,8 +216,9 @@ number_rules(struct compiler *c, struct rule_graph *graph)
 		struct ast_rule *rule = compiled->rules[i];
 
 		for (; rule != NULL; rule = rule->else_rule) {
+			rule->has = compiled->rules[i]->has;
 			rule->number = (uint32_t)graph->n;
-			rule->path = rule_path(c, rule);
+			rule->path = rule_path(c->arena, rule);
 			graph->nodes[graph->n++].rule = rule;
 		}
 	}
@@ -221,10 +237,25 @@ was_in_head(const struct ast_rule *rule, const struct ast_expr *expr)
 	    str_eq(expr->call.items[1]->var, value->var);
 }
 
+/* Most rules need no look at their variables. False where this one does. */
+static bool
+add_plain_edges(struct walk *g, struct ast_rule *rule)
+{
+	struct ast_visitor visitor = { .term = collect_plain_refs, .ctx = g,
+		.no_constants = true };
+	static const struct known_vars none;
+
+	g->known = &none;
+	g->open = false;
+	ast_walk_body(&visitor, &rule->body);
+	return !g->open;
+}
+
 static void
 add_edges(struct compiler *c, struct walk *g, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .term = collect_refs, .ctx = g };
+	struct ast_visitor visitor = { .term = collect_refs, .ctx = g,
+		.no_constants = true };
 	struct known_vars known = { 0 };
 	struct var_set bound = { 0 };
 
@@ -287,7 +318,11 @@ graph_make(struct compiler *c)
 		g.found.items = NULL;
 		g.found.n = g.found.cap = 0;
 		g.search++;
-		add_edges(c, &g, g.node->rule);
+		if (!add_plain_edges(&g, g.node->rule)) {
+			g.found.n = 0;
+			g.search++;
+			add_edges(c, &g, g.node->rule);
+		}
 		g.node->edges.items = g.found.items;
 		g.node->edges.n = g.found.n;
 		g.node->edges.cap = g.found.cap;
@@ -305,7 +340,8 @@ place_cmp(const void *a, const void *b)
 	const struct ast_rule *y = *(struct ast_rule *const *)b;
 	int order = 0;
 
-	if (x->loc.file != NULL && y->loc.file != NULL)
+	if (x->loc.file != y->loc.file && x->loc.file != NULL &&
+	    y->loc.file != NULL)
 		order = strcmp(x->loc.file, y->loc.file);
 	if (order == 0)
 		order = (x->loc.row > y->loc.row) - (x->loc.row < y->loc.row);
@@ -325,7 +361,8 @@ sorted_dependencies(const struct rule_graph *graph,
 
 	for (size_t i = 0; i < n; i++)
 		rules[i] = graph->nodes[node->edges.items[i].to].rule;
-	qsort(rules, n, sizeof(*rules), place_cmp);
+	if (n > 1)
+		qsort(rules, n, sizeof(*rules), place_cmp);
 	return rules;
 }
 
@@ -443,7 +480,8 @@ graph_replaced(struct compiler *c, struct arena *arena)
 	g.search = 1;
 	g.known = &none;
 	for (size_t i = 0; i < graph->n; i++)
-		ast_walk_rule(&visitor, graph->nodes[i].rule);
+		if (graph->nodes[i].rule->has & HAS_WITH)
+			ast_walk_rule(&visitor, graph->nodes[i].rule);
 	for (size_t i = 0; i < g.found.n; i++)
 		replaced[g.found.items[i].to] = true;
 	return replaced;

@@ -88,7 +88,7 @@ insert(struct locals *l, struct str var, struct str gen, enum occurrence occ)
 
 	*d = (struct declaration){ .gen = gen, .occ = occ, .count = 1 };
 	if (!str_eq(var, gen))
-		var_set_add(l->c->arena, &l->c->rewritten, gen)->to = var;
+		var_gen_stands_for(&l->c->gen, gen, var);
 }
 
 static void PRINTF_LIKE(3, 4)
@@ -252,7 +252,7 @@ static struct ast_visitor
 local_visitor(struct locals *l)
 {
 	return (struct ast_visitor){ .term = local_term, .with = local_with,
-		.ctx = l };
+		.ctx = l, .no_constants = true };
 }
 
 /* -- expressions ---------------------------------------------------------- */
@@ -304,7 +304,6 @@ static void
 local_assign(struct locals *l, struct ast_expr *expr)
 {
 	struct ast_visitor visitor = local_visitor(l);
-	const struct ast_loc *loc = expr->call.items[0]->loc;
 
 	if (expr->negated) {
 		local_error(l, expr->loc,
@@ -315,7 +314,7 @@ local_assign(struct locals *l, struct ast_expr *expr)
 	for (size_t i = 0; i < expr->n_with; i++)
 		ast_walk_term(&visitor, expr->with[i].value);
 	assign_to(l, expr->call.items[1]);
-	expr->call.items[0] = make_operator(l->c, STR("eq"), loc);
+	expr_to_eq(expr);
 	expr->from_assignment = true;
 }
 
@@ -358,14 +357,17 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	} else {
 		parts[0] = in;
 		parts[1] = key;
-		ref = make_operator(c, STR("eq"), in->loc);
+		ref = ast_new_term(c->arena, TERM_REF);
+		ref->loc = in->loc;
 		ref->list = make_list(c, parts, 2);
 	}
 	expr->kind = EXPR_CALL;
 	expr->call = make_list(c,
-	    (struct ast_term *[]){
-		make_operator(c, STR("eq"), expr->loc), val, ref },
-	    3);
+	    (struct ast_term *[]){ call->items[0], val, ref }, 3);
+	if (ast_is_var(call->items[0]->list.items[0], "internal"))
+		expr_to_eq(expr);
+	else /* a rule or an import has that name, and others share the path */
+		expr->call.items[0] = make_operator(c, STR("eq"), expr->loc);
 	/* Whatever its `with` needs: that is asked for later. */
 	alone = *expr;
 	alone.n_with = 0;
@@ -552,13 +554,14 @@ place_of_assignment(struct locals *l, const struct ast_body *body,
 	return body->exprs[0]->loc;
 }
 
-/* `places` finds declarations: made before the body was rewritten. */
+/* `written` has the declarations as they were before the body was rewritten. */
 static void
 check_unused(struct locals *l, const struct ast_body *body,
-    const struct ast_loc *const *places, const struct var_set *used)
+    const struct ast_body *written, const struct var_set *used)
 {
 	struct scope *scope = l->scope;
 	struct var_set in_body = { 0 };
+	bool collected = false;
 
 	if (l->failed || l->complained)
 		return;
@@ -577,57 +580,60 @@ check_unused(struct locals *l, const struct ast_body *body,
 	}
 	if (l->complained)
 		return;
-	vars_of_body(l->c->scratch, &in_body, 0, (struct ast_body *)body);
 	for (size_t i = 0; i < scope->list.n; i++) {
 		const struct declaration *d = &scope->list.items[i];
 		struct str var = scope->names.entries[i].var;
 
 		if (d->occ != OCC_DECLARED || var_is_generated(var) ||
-		    var_set_has(&in_body, d->gen) || var_set_has(used, var) ||
-		    var_set_has(used, d->gen))
+		    var_set_has(used, var) || var_set_has(used, d->gen))
+			continue;
+		if (!collected)
+			vars_of_body(l->c->scratch, &in_body, 0, body);
+		collected = true;
+		if (var_set_has(&in_body, d->gen))
 			continue;
 		l->complained = true;
-		compile_complain(l->c, REGO_COMPILE, places[i],
+		compile_complain(l->c, REGO_COMPILE,
+		    place_of_declaration(l, written, var, d->gen),
 		    "declared var " STR_FMT " unused", STR_ARG(var));
 	}
+}
+
+/* The first expression of a body, and all of its `some`. */
+static struct ast_body
+declarations_of(struct compiler *c, const struct ast_body *body)
+{
+	struct exprs copies = { 0 };
+
+	for (size_t i = 0; i < body->n; i++) {
+		struct ast_expr copy = *body->exprs[i];
+
+		if (copy.kind != EXPR_SOME && i > 0)
+			continue;
+		if (copy.kind != EXPR_SOME)
+			copy = (struct ast_expr){ .kind = EXPR_SOME,
+				.loc = copy.loc };
+		exprs_add(c, &copies, arena_memdup(c->scratch, &copy, sizeof(copy)));
+	}
+	return (struct ast_body){ copies.list.items, copies.list.n };
 }
 
 static void
 local_body(struct locals *l, struct ast_body *body, const struct var_set *used)
 {
 	struct compiler *c = l->c;
-	struct ast_body before = *body, after = { 0 };
-	struct ast_expr *copies = arena_array(c->scratch, before.n,
-	    sizeof(*copies));
-	struct ast_body written = { .n = before.n };
-	const struct ast_loc **places;
+	struct ast_body written = declarations_of(c, body);
+	struct exprs left = { 0 };
 
-	written.exprs = arena_array(c->scratch, before.n,
-	    sizeof(*written.exprs));
-	for (size_t i = 0; i < before.n; i++) {
-		copies[i] = *before.exprs[i];
-		written.exprs[i] = &copies[i];
-		if (copies[i].kind != EXPR_SOME)
-			copies[i] = (struct ast_expr){ .kind = EXPR_SOME,
-				.loc = copies[i].loc };
+	for (size_t i = 0; i < body->n; i++) {
+		if (local_expr(l, body->exprs[i]))
+			exprs_add(c, &left, body->exprs[i]);
 	}
-	for (size_t i = 0; i < before.n; i++) {
-		if (local_expr(l, before.exprs[i]))
-			body_append(c, &after, before.exprs[i]);
-	}
-	if (after.n == 0)
-		body_append(c, &after,
-		    expr_of_term(c, make_true(c, before.exprs[0]->loc)));
-	places = arena_array(c->scratch, l->scope->list.n, sizeof(*places));
-	for (size_t i = 0; i < l->scope->list.n; i++) {
-		const struct declaration *d = &l->scope->list.items[i];
-
-		places[i] = d->occ != OCC_DECLARED ? NULL :
-		    place_of_declaration(l, &written,
-			l->scope->names.entries[i].var, d->gen);
-	}
-	*body = after;
-	check_unused(l, body, places, used);
+	if (left.list.n == 0)
+		exprs_add(c, &left,
+		    expr_of_term(c, make_true(c, body->exprs[0]->loc)));
+	body_set(c, body, &left);
+	check_unused(l, body, &written, used);
 }
 
 void
@@ -739,6 +745,12 @@ rename_builtin_names(struct locals *l, struct ast_rule *rule)
 	const struct str *names;
 
 	vars_of_body(c->scratch, &vars, VARS_SAFETY, &rule->body);
+	VAR_SET_EACH(e, &vars) {
+		if (builtin_find(e->var) == NULL)
+			var_set_remove(&vars, e->var);
+	}
+	if (vars.n_live == 0)
+		return;
 	declared_vars(c->scratch, &rule->body, &in_body);
 	for (size_t i = 0; i < rule->body.n; i++) {
 		struct ast_expr *expr = rule->body.exprs[i];
@@ -752,8 +764,7 @@ rename_builtin_names(struct locals *l, struct ast_rule *rule)
 	}
 	names = var_set_sorted(c->scratch, &vars);
 	for (size_t i = 0; i < vars.n_live; i++)
-		if (builtin_find(names[i]) != NULL &&
-		    !var_set_has(&in_body, names[i]) &&
+		if (!var_set_has(&in_body, names[i]) &&
 		    !var_set_has(&in_with, names[i]) &&
 		    declared(l, names[i]) == NULL)
 			insert(l, names[i], var_gen_new(&c->gen), OCC_SEEN);
@@ -805,8 +816,10 @@ local_rule(struct compiler *c, struct ast_rule *rule, bool is_else,
 	struct locals l = { .c = c, .scope = &scope,
 		.args = is_else ? rule_args : NULL };
 	struct ast_visitor args = { .term = local_argument, .ctx = &l };
-	struct ast_visitor nested = { .term = nested_head, .ctx = &l };
-	struct ast_visitor rename = { .term = rename_head, .ctx = &l };
+	struct ast_visitor nested = { .term = nested_head, .ctx = &l,
+		.no_constants = true };
+	struct ast_visitor rename = { .term = rename_head, .ctx = &l,
+		.no_constants = true };
 	struct var_set used = { 0 };
 
 	ast_walk_list(&args, &rule->head.args);

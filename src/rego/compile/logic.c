@@ -25,10 +25,7 @@ not_of(struct compiler *c, struct ast_body body, bool braces,
 static struct ast_expr *
 not_one(struct compiler *c, struct ast_expr *expr)
 {
-	struct ast_body body = { 0 };
-
-	body_append(c, &body, expr);
-	return not_of(c, body, true, expr);
+	return not_of(c, body_of_expr(c, expr), true, expr);
 }
 
 void
@@ -36,6 +33,7 @@ logic_to_not(struct compiler *c, struct ast_expr *expr)
 {
 	const struct ast_logic logic = expr->logic;
 	struct ast_body all = { 0 };
+	struct exprs failures = { 0 };
 
 	for (size_t i = 0; i < logic.n; i++) {
 		const struct ast_operand *operand = &logic.operands[i];
@@ -46,14 +44,12 @@ logic_to_not(struct compiler *c, struct ast_expr *expr)
 			fails = not_one(c, fails);
 			fails->of_logic = true;
 		}
-		body_append(c, &all, fails);
+		exprs_add(c, &failures, fails);
 	}
+	body_set(c, &all, &failures);
 	if (expr->kind == EXPR_AND) {
-		struct ast_body one = { 0 };
-
-		body_append(c, &one, not_of(c, all, true, expr));
-		one.exprs[0]->of_logic = true;
-		all = one;
+		all = body_of_expr(c, not_of(c, all, true, expr));
+		all.exprs[0]->of_logic = true;
 	}
 	expr->kind = EXPR_NOT_BODY;
 	expr->explicit_body = true;

@@ -18,6 +18,7 @@ src_rego_librego_la_SOURCES += \
 	src/rego/compile/logic.c \
 	src/rego/compile/narrow.c \
 	src/rego/compile/narrow.h \
+	src/rego/compile/normalise.c \
 	src/rego/compile/options.h \
 	src/rego/compile/origin.c \
 	src/rego/compile/outputs.c \

@@ -40,6 +40,9 @@ struct rego_options {
 	bool test_values; /* keep what test rules compare apart, to be shown */
 	bool trace; /* evaluations can tell what they do, see rego/plan/trace.h */
 	bool print; /* keep print() calls; without it they are erased */
+	/* Only errors are of interest: the policy tells of its rules, but keeps no
+	 * plan, and no query may be prepared against it. */
+	bool only_check;
 	bool host; /* let policies call what only a host can do */
 	/* Unless NULL, a call of what asks other machines is an error, and this its
 	 * text, with the builtin's name behind it. */

@@ -38,11 +38,12 @@ output_term(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 static void
-outputs_of_terms(struct compiler *c, struct ast_expr *expr,
+outputs_of_terms(struct arena *arena, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret)
 {
-	struct outputs o = { c->scratch, safe, ret };
-	struct ast_visitor visitor = { .term = output_term, .ctx = &o };
+	struct outputs o = { arena, safe, ret };
+	struct ast_visitor visitor = { .term = output_term, .ctx = &o,
+		.no_constants = true };
 
 	if (expr->kind == EXPR_EVERY)
 		ast_walk_term(&visitor, expr->every->domain);
@@ -54,11 +55,11 @@ static void
 outputs_of_eq(struct compiler *c, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret)
 {
-	struct var_set basis = { 0 }, left = { 0 }, unified = { 0 };
 	struct arena *passing = c->passing;
+	struct var_set basis = var_set_copy(passing, safe);
+	struct var_set left = { 0 }, unified = { 0 };
 
-	outputs_of_terms(c, expr, safe, &basis);
-	var_set_add_all(passing, &basis, safe);
+	outputs_of_terms(passing, expr, safe, &basis);
 	/* What `:=` binds cannot make its right side safe. */
 	if (expr->from_assignment) {
 		vars_of_term(passing, &left, 0, expr->call.items[1]);
@@ -69,7 +70,9 @@ outputs_of_eq(struct compiler *c, struct ast_expr *expr,
 	    &unified);
 	var_set_add_all(passing, &basis, &unified);
 	VAR_SET_EACH(e, &basis) {
-		if (!var_set_has(safe, e->var))
+		size_t at = (size_t)(e - basis.entries);
+
+		if (at >= safe->n || !safe->entries[at].live)
 			(void)var_set_add(c->scratch, ret, e->var);
 	}
 	arena_reset(passing);
@@ -88,7 +91,7 @@ outputs_of_call(struct compiler *c, struct ast_expr *expr,
 
 	if (arity < 0)
 		return;
-	outputs_of_terms(c, expr, safe, &outputs);
+	outputs_of_terms(c->scratch, expr, safe, &outputs);
 	if ((size_t)arity + 1 < operands.n) {
 		operands.n = (size_t)arity + 1;
 		vars_of_list(c->scratch, &inputs, skip, &operands, 1);
@@ -121,5 +124,5 @@ outputs_of_expr(struct compiler *c, struct ast_expr *expr,
 	else if (expr->kind == EXPR_CALL)
 		outputs_of_call(c, expr, safe, ret);
 	else
-		outputs_of_terms(c, expr, safe, ret);
+		outputs_of_terms(c->scratch, expr, safe, ret);
 }

@@ -42,7 +42,6 @@ capture_value(struct compiler *c, struct ast_expr *expr, struct str name)
 	struct ast_term *var = make_var(c, name, expr->loc);
 	struct ast_term *parts[3];
 	const struct builtin *builtin;
-	struct str operator;
 	int arity;
 
 	if (expr->kind == EXPR_TERM) {
@@ -55,8 +54,7 @@ capture_value(struct compiler *c, struct ast_expr *expr, struct str name)
 	}
 	if (expr->kind != EXPR_CALL)
 		return NULL;
-	operator = operator_name(c->scratch, expr->call.items[0]);
-	builtin = operator.len == 0 ? NULL : builtin_find_in(&c->compiled->own, operator);
+	builtin = compile_builtin(c, expr->call.items[0]);
 	arity = compile_arity(c, expr->call.items[0]);
 	if (arity < 0 || (size_t)arity + 1 != expr->call.n ||
 	    (builtin != NULL && (builtin->flags & BUILTIN_VOID)))
@@ -81,7 +79,7 @@ capture_values(struct compiler *c, struct ast_body *body,
     struct compiled_query *query, struct ast_body *written)
 {
 	bool check = iterates(body) || body->n > 1;
-	struct ast_body out = { 0 };
+	struct exprs out = { 0 };
 
 	written->exprs = arena_array(c->arena, body->n,
 	    sizeof(*written->exprs));
@@ -89,7 +87,7 @@ capture_values(struct compiler *c, struct ast_body *body,
 	query->expr_locs = arena_array(c->arena, body->n,
 	    sizeof(struct ast_loc));
 	for (size_t i = 0; i < body->n; i++)
-		body_append(c, &out, body->exprs[i]);
+		exprs_add(c, &out, body->exprs[i]);
 	for (size_t i = 0; i < body->n; i++) {
 		struct ast_expr *expr = body->exprs[i], *test;
 		struct ast_term *var;
@@ -102,7 +100,7 @@ capture_values(struct compiler *c, struct ast_body *body,
 		if (expr->negated || expr_is(expr, "assign") ||
 		    expr_is(expr, "eq"))
 			continue;
-		name = str_from_c(arena_printf(c->arena, "$term%zu", i + 1));
+		name = ast_numbered(c->arena, STR("$term"), (unsigned)i + 1, STR(""));
 		var = capture_value(c, expr, name);
 		if (var == NULL)
 			continue;
@@ -111,9 +109,9 @@ capture_values(struct compiler *c, struct ast_body *body,
 			continue;
 		test = expr_of_term(c, make_var(c, name, expr->loc));
 		test->generated = true;
-		body_append(c, &out, test);
+		exprs_add(c, &out, test);
 	}
-	*body = out;
+	body_set(c, body, &out);
 }
 
 /* Results show the expressions in the order in which they are evaluated, and
@@ -180,20 +178,23 @@ safety_stage(struct compiler *c, struct ast_body *body)
 	safety_body(c, body, &safe, "");
 }
 
-static query_stage_fn *const query_stages[] = {
-	local_vars_body,
-	templates_body,
-	void_calls_body,
-	print_stage,
-	expr_terms_body,
-	comp_terms_body,
-	with_values_body,
-	undefined_funcs_body,
-	safety_stage,
-	equals_body,
-	dynamic_terms_body,
-	types_body,
-	deprecated_body,
+static const struct {
+	query_stage_fn *fn;
+	unsigned needs; /* HAS_*: passed over without any of them */
+} query_stages[] = {
+	{ local_vars_body },
+	{ templates_body, HAS_TEMPLATES },
+	{ void_calls_body },
+	{ print_stage, HAS_PRINT },
+	{ expr_terms_body },
+	{ comp_terms_body, HAS_COMPS },
+	{ with_values_body, HAS_WITH },
+	{ undefined_funcs_body },
+	{ safety_stage },
+	{ equals_body },
+	{ dynamic_terms_body },
+	{ types_body },
+	{ deprecated_body },
 };
 
 enum err
@@ -214,7 +215,7 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 		.errors = errors,
 		.n_errors = errors->list.n,
 		.is_query = true,
-		.gen = { .arena = arena, .prefix = "__localq" },
+		.gen = { .arena = arena, .names.prefix = STR("__localq") },
 	};
 
 	if (body.n == 0)
@@ -229,15 +230,15 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 			capture_values(&c, &body, &query, &written);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(query_stages) && !c.fatal; i++)
-		query_stages[i](&c, &body);
+		if (query_stages[i].needs == 0 ||
+		    compile_has(&c, query_stages[i].needs))
+			query_stages[i].fn(&c, &body);
 	note_vars(&c, &body, &query);
 	order_exprs(&c, &body, &written, &query);
-	arena_free(c.scratch);
-	arena_free(c.passing);
+	query.renamed = compile_end(&c);
 	if (errors->list.n > c.n_errors)
 		return ERR_SYNTAX;
 	query.body = body;
-	query.renamed = arena_memdup(arena, &c.rewritten, sizeof(c.rewritten));
 	*ret = query;
 	return OK;
 }

@@ -1,168 +1,52 @@
 /* Imports and names: makes every ref absolute. */
 #include "rego/compile/compiler.h"
-#include "rego/syntax/order.h"
-
-/* -- one form for what may be written in several -------------------------- */
-
-static void
-root_var_to_ref(struct compiler *c, struct ast_term *term)
-{
-	struct ast_term *var = arena_memdup(c->arena, term, sizeof(*term));
-
-	term->kind = TERM_REF;
-	term->list = make_list(c, &var, 1);
-}
-
-struct normalise {
-	struct compiler *c;
-	bool not_keyword;
-};
-
-static bool
-normalise_term(struct ast_visitor *visitor, struct ast_term *term)
-{
-	struct normalise *n = visitor->ctx;
-
-	if (term->kind == TERM_VAR && var_is_root(term->var)) {
-		root_var_to_ref(n->c, term);
-		return true;
-	}
-	if (term->kind == TERM_SET || term->kind == TERM_OBJECT) {
-		ast_walk_inside(visitor, term);
-		ast_term_sort(n->c->scratch, term);
-		return true;
-	}
-	if (term->kind != TERM_REF)
-		return false;
-	for (size_t i = 0; i < term->list.n; i++) {
-		if (i > 0 || term->list.items[i]->kind != TERM_VAR)
-			ast_walk_term(visitor, term->list.items[i]);
-	}
-	return true;
-}
-
-/* Where future.keywords.not is imported, `not x` scopes all that x expands
- * to: it becomes a body of its own. */
-static void
-negation_to_body(struct compiler *c, struct ast_expr *expr)
-{
-	struct ast_expr *inner = arena_memdup(c->arena, expr, sizeof(*expr));
-
-	inner->negated = false;
-	inner->with = NULL;
-	inner->n_with = 0;
-	inner->index = 0;
-	expr->negated = false;
-	expr->kind = EXPR_NOT_BODY;
-	expr->explicit_body = false;
-	expr->body = (struct ast_body){ 0 };
-	body_append(c, &expr->body, inner);
-}
-
-static bool
-normalise_expr(struct ast_visitor *visitor, struct ast_expr *expr)
-{
-	struct normalise *n = visitor->ctx;
-
-	if (expr->negated && n->not_keyword)
-		negation_to_body(n->c, expr);
-	if (expr->kind != EXPR_SOME || expr->symbols.items[0]->kind != TERM_VAR)
-		return false;
-	ast_walk_withs(visitor, expr);
-	return true;
-}
-
-void
-normalise_body(struct compiler *c, struct ast_body *body, bool not_keyword)
-{
-	struct normalise n = { c, not_keyword || c->options->not_keyword };
-	struct ast_visitor visitor = { .term = normalise_term,
-		.expr = normalise_expr, .ctx = &n };
-
-	ast_walk_body(&visitor, body);
-}
-
-/* The stages change terms in place, and the parser lets heads share them:
- * those of an else and of a further body with their rule, a key with the
- * ref's last part. */
-static void
-unshare_head(struct compiler *c, struct ast_head *head)
-{
-	head->ref = ast_copy_term(c->arena, head->ref);
-	head->args = make_list(c, head->args.items, head->args.n);
-	for (size_t i = 0; i < head->args.n; i++)
-		head->args.items[i] = ast_copy_term(c->arena,
-		    head->args.items[i]);
-	if (head->key != NULL)
-		head->key = ast_copy_term(c->arena, head->key);
-	if (head->value != NULL && !term_is_constant(head->value))
-		head->value = ast_copy_term(c->arena, head->value);
-}
-
-static void
-normalise_rule(struct compiler *c, struct ast_rule *rule)
-{
-	struct normalise n = { c,
-		c->module->not_keyword || c->options->not_keyword };
-	struct ast_visitor visitor = { .term = normalise_term,
-		.expr = normalise_expr, .ctx = &n };
-
-	unshare_head(c, &rule->head);
-	rule->module = c->module;
-	ast_walk_rule(&visitor, rule);
-}
-
-void
-stage_normalise(struct compiler *c, struct ast_module *module)
-{
-	compile_each_rule(c, module, normalise_rule);
-}
 
 /* -- what is declared in a body ------------------------------------------- */
 
-struct declared {
-	struct arena *arena;
-	struct var_set *set;
-};
-
-static bool
-declared_term(struct ast_visitor *visitor, struct ast_term *term)
+/* Terms declare nothing outside of themselves. */
+static void
+declared_by(struct arena *arena, const struct ast_expr *expr, struct var_set *set)
 {
-	UNUSED(visitor);
-	return ast_is_comp(term);
-}
-
-static bool
-declared_expr(struct ast_visitor *visitor, struct ast_expr *expr)
-{
-	struct declared *d = visitor->ctx;
-
-	if (expr_is_assign(expr)) {
-		vars_of_term(d->arena, d->set, 0, expr->call.items[1]);
-	} else if (expr->kind == EXPR_SOME) {
+	switch (expr->kind) {
+	case EXPR_CALL:
+		if (expr_is_assign(expr))
+			vars_of_term(arena, set, 0, expr->call.items[1]);
+		break;
+	case EXPR_SOME:
 		for (size_t i = 0; i < expr->symbols.n; i++) {
-			struct ast_term *symbol = expr->symbols.items[i];
+			const struct ast_term *symbol = expr->symbols.items[i];
 
 			if (symbol->kind == TERM_VAR) {
-				vars_of_term(d->arena, d->set, 0, symbol);
+				vars_of_term(arena, set, 0, symbol);
 				continue;
 			}
 			for (size_t a = 1; a + 1 < symbol->list.n; a++)
-				vars_of_term(d->arena, d->set, 0,
+				vars_of_term(arena, set, 0,
 				    symbol->list.items[a]);
 		}
+		break;
+	case EXPR_EVERY:
+		declared_vars(arena, &expr->every->body, set);
+		break;
+	case EXPR_NOT_BODY:
+		declared_vars(arena, &expr->body, set);
+		break;
+	case EXPR_AND:
+	case EXPR_OR:
+		for (size_t i = 0; i < expr->logic.n; i++)
+			declared_vars(arena, &expr->logic.operands[i].body, set);
+		break;
+	case EXPR_TERM:
+		break;
 	}
-	return false;
 }
 
 void
-declared_vars(struct arena *arena, struct ast_body *body, struct var_set *set)
+declared_vars(struct arena *arena, const struct ast_body *body,
+    struct var_set *set)
 {
-	struct declared d = { arena, set };
-	struct ast_visitor visitor = { .term = declared_term,
-		.expr = declared_expr, .ctx = &d };
-
-	ast_walk_body(&visitor, body);
+	for (size_t i = 0; i < body->n; i++)
+		declared_by(arena, body->exprs[i], set);
 }
 
 /* -- resolving ------------------------------------------------------------ */
@@ -278,10 +162,33 @@ resolve_list(struct resolve *r, const struct ast_list *list)
 }
 
 static void
-resolve_term(struct resolve *r, struct ast_term *term)
+resolve_comp(struct resolve *r, struct ast_comp *comp)
 {
 	struct ignore scope = { .outer = r->ignore };
 
+	declared_vars(r->c->scratch, &comp->body, &scope.vars);
+	r->ignore = &scope;
+	if (comp->key != NULL)
+		resolve_term(r, comp->key);
+	resolve_term(r, comp->term);
+	resolve_body(r, &comp->body);
+	r->ignore = scope.outer;
+}
+
+static void
+note_void(struct compiler *c, const struct ast_term *operator)
+{
+	const struct builtin *builtin = compile_builtin(c, operator);
+
+	if (builtin != NULL && (builtin->flags & BUILTIN_VOID))
+		compile_note(c, HAS_VOID);
+}
+
+static void
+resolve_term(struct resolve *r, struct ast_term *term)
+{
+	if (term->is_constant)
+		return;
 	switch (term->kind) {
 	case TERM_SCALAR:
 		break;
@@ -293,8 +200,11 @@ resolve_term(struct resolve *r, struct ast_term *term)
 		break;
 	case TERM_ARRAY:
 	case TERM_SET:
+		resolve_list(r, &term->list);
+		break;
 	case TERM_CALL:
 		resolve_list(r, &term->list);
+		note_void(r->c, term->list.items[0]);
 		break;
 	case TERM_OBJECT:
 		for (size_t i = 0; i < term->object.n; i++) {
@@ -305,13 +215,7 @@ resolve_term(struct resolve *r, struct ast_term *term)
 	case TERM_ARRAY_COMP:
 	case TERM_SET_COMP:
 	case TERM_OBJECT_COMP:
-		declared_vars(r->c->scratch, &term->comp->body, &scope.vars);
-		r->ignore = &scope;
-		if (term->comp->key != NULL)
-			resolve_term(r, term->comp->key);
-		resolve_term(r, term->comp->term);
-		resolve_body(r, &term->comp->body);
-		r->ignore = scope.outer;
+		resolve_comp(r, term->comp);
 		break;
 	case TERM_TEMPLATE:
 		resolve_body(r, &term->parts);
@@ -342,6 +246,8 @@ resolve_expr(struct resolve *r, struct ast_expr *expr)
 		break;
 	case EXPR_CALL:
 		resolve_list(r, &expr->call);
+		if (expr_is_assign(expr) && term_is_root_doc(expr->call.items[1]))
+			compile_note(r->c, HAS_OVERRIDE);
 		break;
 	case EXPR_SOME:
 		if (expr->symbols.items[0]->kind == TERM_CALL)
@@ -458,34 +364,34 @@ import_is_language(const struct ast_import *import)
 }
 
 static void
-add_names(struct compiler *c, const struct ast_module *module,
+add_names(struct arena *arena, const struct ast_module *module,
     struct var_set *names)
 {
 	for (size_t i = 0; i < module->n_rules; i++)
-		(void)var_set_add(c->arena, names,
+		(void)var_set_add(arena, names,
 		    module->rules[i]->head.ref->list.items[0]->var);
 }
 
-/* All packages' rules are visible to all of the package's modules. */
-static void
-collect_packages(struct compiler *c)
+/* For each module the names of its package's rules, in whatever module these are. */
+static const struct var_set **
+collect_packages(struct compiler *c, struct arena *arena)
 {
 	const struct compiled *compiled = c->compiled;
 	struct var_set packages = { 0 }; /* by their paths' texts */
-	struct var_set *names = arena_zalloc(c->arena,
-	    compiled->n_modules * sizeof(*names));
+	const struct var_set **names = arena_array(arena, compiled->n_modules,
+	    sizeof(*names));
 
-	c->names = arena_array(c->arena, compiled->n_modules,
-	    sizeof(c->names[0]));
 	for (size_t m = 0; m < compiled->n_modules; m++) {
 		const struct ast_module *module = compiled->modules[m];
-		struct str path = str_from_c(ref_text(c, module->package));
-		size_t at = (size_t)(var_set_add(c->arena, &packages, path) -
-		    packages.entries);
+		struct var_entry *package = var_set_add(arena, &packages,
+		    str_from_c(ref_text(c, module->package)));
 
-		add_names(c, module, &names[at]);
-		c->names[m] = &names[at];
+		if (package->data == NULL)
+			package->data = arena_zalloc(arena, sizeof(struct var_set));
+		add_names(arena, module, package->data);
+		names[m] = package->data;
 	}
+	return names;
 }
 
 static void
@@ -531,27 +437,38 @@ complain_unused(struct resolve *r, struct ast_module *module)
 	}
 }
 
-void
-stage_resolve_refs(struct compiler *c, struct ast_module *module)
+static void
+resolve_module(struct compiler *c, struct ast_module *module,
+    const struct var_set *names)
 {
-	struct resolve r = { .c = c };
-	size_t m = 0;
+	struct resolve r = { .c = c, .names = names };
 
-	if (c->names == NULL)
-		collect_packages(c);
-	while (c->compiled->modules[m] != module)
-		m++;
-	r.names = c->names[m];
 	collect_imports(&r, module);
 	for (size_t i = 0; i < module->n_rules; i++) {
 		struct ast_rule *rule = module->rules[i];
 
+		compile_enter_rule(c, rule);
 		for (; rule != NULL; rule = rule->else_rule)
 			resolve_rule(&r, rule);
 		arena_reset(c->scratch);
 	}
+	compile_enter_rule(c, NULL);
 	if (c->options->strict)
 		complain_unused(&r, module);
+}
+
+void
+stage_resolve_refs(struct compiler *c)
+{
+	struct arena *arena = arena_new();
+	const struct var_set **names = collect_packages(c, arena);
+
+	for (size_t m = 0; m < c->compiled->n_modules; m++) {
+		c->module = c->compiled->modules[m];
+		resolve_module(c, c->module, names[m]);
+	}
+	c->module = NULL;
+	arena_free(arena);
 }
 
 void
@@ -564,7 +481,7 @@ resolve_query(struct compiler *c, struct ast_body *body)
 
 	for (size_t m = 0; m < compiled->n_modules; m++)
 		if (term_eq(compiled->modules[m]->package, c->module->package))
-			add_names(c, compiled->modules[m], &names);
+			add_names(c->scratch, compiled->modules[m], &names);
 	collect_imports(&r, c->module);
 	declared_vars(c->scratch, body, &scope.vars);
 	r.ignore = &scope;
@@ -630,7 +547,8 @@ override_rule(struct compiler *c, struct ast_rule *rule)
 {
 	struct ast_visitor visitor = { .expr = override_expr, .ctx = c };
 
-	ast_walk_rule(&visitor, rule);
+	if (compile_has(c, HAS_OVERRIDE))
+		ast_walk_rule(&visitor, rule);
 }
 
 void

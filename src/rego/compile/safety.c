@@ -35,6 +35,7 @@ unsafe_of(struct safety *s, struct ast_expr *expr)
 struct closures {
 	struct arena *arena;
 	struct var_set *set;
+	bool found;
 };
 
 static bool
@@ -44,6 +45,7 @@ closure_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (!ast_is_comp(term))
 		return false;
+	closures->found = true;
 	vars_of_term(closures->arena, closures->set, 0, term);
 	return true;
 }
@@ -53,6 +55,7 @@ closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
 	struct closures *closures = visitor->ctx;
 
+	closures->found |= expr->kind == EXPR_EVERY || expr->kind == EXPR_NOT_BODY;
 	if (expr->kind == EXPR_EVERY) {
 		ast_walk_term(visitor, expr->every->domain);
 		vars_of_body(closures->arena, closures->set, 0,
@@ -66,140 +69,179 @@ closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	return false;
 }
 
-static void
+/* False where it has none. */
+static bool
 vars_in_closures(struct arena *arena, struct ast_expr *expr,
     struct var_set *set)
 {
-	struct closures closures = { arena, set };
+	struct closures closures = { arena, set, false };
 	struct ast_visitor visitor = { .term = closure_term,
-		.expr = closure_expr, .ctx = &closures };
+		.expr = closure_expr, .ctx = &closures, .no_constants = true };
 
 	ast_walk_expr(&visitor, expr);
+	return closures.found;
 }
 
 /* -- placing -------------------------------------------------------------- */
 
+/* An expression that waits for its place. */
+struct candidate {
+	struct ast_expr *expr;
+	struct var_set vars; /* outside of its closures */
+	struct var_set closed; /* inside of them */
+	struct var_set unsafe; /* what it still needs */
+	bool has_closures, done;
+	/* Once it was tried in vain: all of its variables, and one more than how
+	 * many of them were safe. As long as there are no more, it need not be
+	 * tried again. */
+	struct var_set all;
+	size_t tried;
+};
+
 struct placing {
-	struct ast_body *body;
-	struct ast_body placed;
-	struct var_set body_vars;
+	struct candidate *candidates; /* as written */
+	size_t n;
+	VEC(struct candidate *) placed;
+	const struct var_set *outer;
 	struct var_set safe;
-	struct var_set *unsafe; /* for each expression of `body` */
-	bool *done;
-	/* For each: all of its variables, and one more than how many of them
-	 * were safe when it was tried. As long as there are no more, it need
-	 * not be tried again. */
-	struct var_set *vars;
-	size_t *tried;
+	struct var_set body_vars; /* only where there are closures */
+	bool has_closures;
 };
 
 enum { SAFETY_SKIP = VARS_SAFETY | VARS_PROMOTE_NOT };
+
+static void
+placing_init(struct placing *p, struct compiler *c, const struct ast_body *body,
+    const struct var_set *outer)
+{
+	struct arena *scratch = c->scratch;
+
+	*p = (struct placing){ .n = body->n, .outer = outer };
+	p->candidates = arena_zalloc(scratch, p->n * sizeof(*p->candidates));
+	for (size_t i = 0; i < p->n; i++) {
+		struct candidate *it = &p->candidates[i];
+
+		it->expr = body->exprs[i];
+		it->has_closures = compile_has(c, HAS_ANY_COMPS | HAS_BODIES) &&
+		    vars_in_closures(scratch, it->expr, &it->closed);
+		p->has_closures |= it->has_closures;
+		vars_of_expr(scratch, &it->vars, SAFETY_SKIP, it->expr);
+		it->unsafe = var_set_copy(scratch, &it->vars);
+		VAR_SET_EACH(e, &it->vars) {
+			if (!var_set_has(outer, e->var))
+				continue;
+			(void)var_set_add(scratch, &p->safe, e->var);
+			var_set_remove(&it->unsafe, e->var);
+		}
+	}
+	for (size_t i = 0; p->has_closures && i < p->n; i++)
+		var_set_add_all(scratch, &p->body_vars, &p->candidates[i].vars);
+}
 
 /* What closures in it need of the body's own variables becomes what the
  * expression needs. True where that is just what it binds: it closes over
  * itself, and cannot be placed. */
 static bool
-closes_over_itself(struct safety *s, struct placing *p, size_t i,
-    const struct var_set *outer, const struct var_set *outputs)
+closes_over_itself(struct arena *scratch, const struct placing *p,
+    struct candidate *it, const struct var_set *outputs)
 {
-	struct arena *scratch = s->c->scratch;
-	struct var_set closed = { 0 }, needed = { 0 };
+	struct var_set needed = { 0 };
 
-	vars_in_closures(scratch, p->body->exprs[i], &closed);
-	VAR_SET_EACH(e, &closed) {
+	VAR_SET_EACH(e, &it->closed) {
 		if (var_set_has(&p->body_vars, e->var) &&
-		    !var_set_has(outer, e->var))
+		    !var_set_has(p->outer, e->var))
 			(void)var_set_add(scratch, &needed, e->var);
 	}
 	if (needed.n_live == 0)
 		return false;
 	if (var_set_eq(&needed, outputs))
 		return true;
-	p->unsafe[i] = needed;
+	it->unsafe = needed;
 	return false;
 }
 
+/* Is all that it needs bound, before it or by itself? What it binds is safe then. */
 static bool
-try_place(struct safety *s, struct placing *p, size_t i,
-    const struct var_set *outer)
+fits_now(struct compiler *c, struct placing *p, struct candidate *it)
 {
-	struct compiler *c = s->c;
-	struct ast_expr *expr = p->body->exprs[i];
 	struct var_set outputs = { 0 };
-	size_t n_safe = 1;
 
-	VAR_SET_EACH(e, &p->vars[i])
-	n_safe += var_set_has(&p->safe, e->var);
-	if (n_safe == p->tried[i])
+	outputs_of_expr(c, it->expr, &p->safe, &outputs);
+	if (closes_over_itself(c->scratch, p, it, &outputs))
 		return false;
-	p->tried[i] = n_safe;
-	outputs_of_expr(c, expr, &p->safe, &outputs);
-	if (closes_over_itself(s, p, i, outer, &outputs))
-		return false;
-	VAR_SET_EACH(e, &p->unsafe[i]) {
+	VAR_SET_EACH(e, &it->unsafe) {
 		if (var_set_has(&outputs, e->var) ||
 		    var_set_has(&p->safe, e->var))
-			var_set_remove(&p->unsafe[i], e->var);
+			var_set_remove(&it->unsafe, e->var);
 	}
-	if (p->unsafe[i].n_live > 0)
+	if (it->unsafe.n_live > 0)
 		return false;
-	p->done[i] = true;
-	body_append(c, &p->placed, expr);
 	var_set_add_all(c->scratch, &p->safe, &outputs);
 	return true;
 }
 
-static void safety_in_closures(struct safety *s, struct ast_body *placed,
-    const struct var_set *outer);
+static size_t
+count_safe(const struct placing *p, const struct candidate *it)
+{
+	size_t n = 0;
+
+	VAR_SET_EACH(e, &it->all)
+	n += var_set_has(&p->safe, e->var);
+	return n;
+}
+
+static bool
+try_place(struct compiler *c, struct placing *p, struct candidate *it)
+{
+	if (it->done || it->tried == 1 + count_safe(p, it))
+		return false;
+	it->done = fits_now(c, p, it);
+	if (it->done) {
+		avec_push(c->scratch, &p->placed, it);
+		return true;
+	}
+	if (it->tried == 0)
+		vars_of_expr(c->scratch, &it->all, 0, it->expr);
+	it->tried = 1 + count_safe(p, it);
+	return false;
+}
+
+static void safety_in_closures(struct safety *s, const struct placing *p);
 
 /* Reorders `body` where all of it is safe; notes in `s->unsafe` what is not. */
 static void
 reorder(struct safety *s, struct ast_body *body, const struct var_set *outer)
 {
 	struct compiler *c = s->c;
-	struct placing p = { .body = body };
 	size_t n_before = s->unsafe.n;
+	struct exprs order = { 0 };
 	bool progress = true;
+	struct placing p;
 
 	if (!compile_body_fits(c, body))
 		return;
-	vars_of_body(c->scratch, &p.body_vars, SAFETY_SKIP, body);
-	VAR_SET_EACH(e, &p.body_vars) {
-		if (var_set_has(outer, e->var))
-			(void)var_set_add(c->scratch, &p.safe, e->var);
-	}
-	p.unsafe = arena_zalloc(c->scratch, body->n * sizeof(*p.unsafe));
-	p.done = arena_zalloc(c->scratch, body->n * sizeof(*p.done));
-	p.vars = arena_zalloc(c->scratch, body->n * sizeof(*p.vars));
-	p.tried = arena_zalloc(c->scratch, body->n * sizeof(*p.tried));
-	for (size_t i = 0; i < body->n; i++) {
-		struct var_set vars = { 0 };
-
-		vars_of_expr(c->scratch, &p.vars[i], 0, body->exprs[i]);
-		vars_of_expr(c->scratch, &vars, SAFETY_SKIP, body->exprs[i]);
-		VAR_SET_EACH(e, &vars) {
-			if (!var_set_has(&p.safe, e->var))
-				(void)var_set_add(c->scratch, &p.unsafe[i],
-				    e->var);
-		}
-	}
-	while (progress) {
+	placing_init(&p, c, body, outer);
+	while (progress && p.placed.n < p.n) {
 		progress = false;
-		for (size_t i = 0; i < body->n; i++) {
-			if (!p.done[i] && try_place(s, &p, i, outer))
-				progress = true;
-		}
+		for (size_t i = 0; i < p.n; i++)
+			progress |= try_place(c, &p, &p.candidates[i]);
 	}
-	for (size_t i = 0; i < body->n; i++) {
-		if (p.unsafe[i].n_live > 0)
-			var_set_add_all(c->scratch,
-			    unsafe_of(s, body->exprs[i]), &p.unsafe[i]);
-		else if (!p.done[i])
-			body_append(c, &p.placed, body->exprs[i]);
+	for (size_t i = 0; i < p.n; i++) {
+		struct candidate *it = &p.candidates[i];
+
+		if (it->unsafe.n_live > 0)
+			var_set_add_all(c->scratch, unsafe_of(s, it->expr),
+			    &it->unsafe);
+		else if (!it->done)
+			avec_push(c->scratch, &p.placed, it);
 	}
-	safety_in_closures(s, &p.placed, outer);
-	if (s->unsafe.n == n_before)
-		*body = p.placed;
+	if (p.has_closures)
+		safety_in_closures(s, &p);
+	if (s->unsafe.n > n_before)
+		return;
+	for (size_t i = 0; i < p.placed.n; i++)
+		exprs_add(c, &order, p.placed.items[i]->expr);
+	body_set(c, body, &order);
 }
 
 /* -- closures ------------------------------------------------------------- */
@@ -263,22 +305,21 @@ safety_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 
 /* A closure sees what is bound outside and by the expressions before. */
 static void
-safety_in_closures(struct safety *s, struct ast_body *placed,
-    const struct var_set *outer)
+safety_in_closures(struct safety *s, const struct placing *p)
 {
 	struct arena *scratch = s->c->scratch;
-	struct var_set globals = { 0 };
+	struct var_set globals = var_set_copy(scratch, p->outer);
 	struct ast_visitor visitor = { .term = safety_term,
-		.expr = safety_expr, .ctx = s };
+		.expr = safety_expr, .ctx = s, .no_constants = true };
 
-	var_set_add_all(scratch, &globals, outer);
-	for (size_t i = 0; i < placed->n; i++) {
-		if (i > 0)
-			vars_of_expr(scratch, &globals, SAFETY_SKIP,
-			    placed->exprs[i - 1]);
+	for (size_t i = 0; i < p->placed.n; i++) {
+		const struct candidate *it = p->placed.items[i];
+
 		s->globals = &globals;
-		s->current = placed->exprs[i];
-		ast_walk_expr(&visitor, placed->exprs[i]);
+		s->current = it->expr;
+		if (it->has_closures)
+			ast_walk_expr(&visitor, it->expr);
+		var_set_add_all(scratch, &globals, &it->vars);
 	}
 }
 
@@ -430,7 +471,8 @@ safety_body_rule(struct compiler *c, struct ast_rule *rule)
 void
 stage_safety_bodies(struct compiler *c, struct ast_module *module)
 {
-	compile_each_rule(c, module, safety_body_rule);
+	if (!c->options->partial)
+		compile_each_rule(c, module, safety_body_rule);
 }
 
 static void
@@ -439,17 +481,22 @@ safety_head_rule(struct compiler *c, struct ast_rule *rule)
 	struct ast_head *head = &rule->head;
 	struct var_set bound = { 0 }, vars = { 0 };
 
-	vars_of_body(c->scratch, &bound, VARS_SAFETY, &rule->body);
-	vars_of_list(c->scratch, &bound, 0, &head->args, 0);
 	vars_of_list(c->scratch, &vars, 0, &head->ref->list, 1);
 	if (head->key != NULL)
 		vars_of_term(c->scratch, &vars, 0, head->key);
 	if (head->value != NULL)
 		vars_of_term(c->scratch, &vars, 0, head->value);
+	if (vars.n == 0)
+		return;
+	vars_of_body(c->scratch, &bound, VARS_SAFETY, &rule->body);
+	vars_of_list(c->scratch, &bound, 0, &head->args, 0);
 	VAR_SET_EACH(e, &vars) {
-		struct str name = var_text(c, e->var);
+		struct str name;
 
-		if (!var_set_has(&bound, e->var) && !var_is_generated(name))
+		if (var_set_has(&bound, e->var))
+			continue;
+		name = var_text(c, e->var);
+		if (!var_is_generated(name))
 			compile_error(c, REGO_UNSAFE_VAR, e->loc,
 			    "var " STR_FMT " is unsafe%s",
 			    STR_ARG(var_is_wildcard(name) ? STR("_") : name),

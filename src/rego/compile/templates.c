@@ -101,7 +101,6 @@ part_set(struct templates *t, struct ast_expr *part)
 {
 	struct compiler *c = t->c;
 	struct ast_term *term = part_term(c, part), *var, *set;
-	struct ast_body body = { 0 };
 	struct ast_expr *capture;
 
 	if (term == NULL)
@@ -119,10 +118,9 @@ part_set(struct templates *t, struct ast_expr *part)
 	capture = expr_eq(c, var, term, term->loc);
 	capture->with = part->with;
 	capture->n_with = part->n_with;
-	body_append(c, &body, capture);
 	set->kind = TERM_SET_COMP;
 	set->comp = arena_zalloc(c->arena, sizeof(*set->comp));
-	set->comp->body = body;
+	set->comp->body = body_of_expr(c, capture);
 	set->comp->term = make_var(c, var->var, term->loc);
 	return set;
 }
@@ -237,7 +235,7 @@ static struct ast_visitor
 templates_visitor(struct templates *t)
 {
 	return (struct ast_visitor){ .term = template_term,
-		.expr = template_expr, .ctx = t };
+		.expr = template_expr, .ctx = t, .no_constants = true };
 }
 
 /* `*ret_safe` becomes what is bound in the body and outside of it. */
@@ -259,25 +257,11 @@ templates_in_body(struct compiler *c, struct ast_body *body,
 		ast_walk_expr(&visitor, body->exprs[i]);
 }
 
-static bool
-find_template(struct ast_visitor *visitor, struct ast_term *term)
-{
-	bool *found = visitor->ctx;
-
-	*found |= term->kind == TERM_TEMPLATE;
-	return *found;
-}
-
 void
 templates_body(struct compiler *c, struct ast_body *body)
 {
-	bool found = false;
-	struct ast_visitor find = { .term = find_template, .ctx = &found };
 	struct var_set roots = { 0 }, safe = { 0 };
 
-	ast_walk_body(&find, body);
-	if (!found)
-		return;
 	root_vars(c, &roots);
 	templates_in_body(c, body, &roots, &safe);
 }
@@ -285,15 +269,10 @@ templates_body(struct compiler *c, struct ast_body *body)
 static void
 templates_rule(struct compiler *c, struct ast_rule *rule)
 {
-	bool found = false;
-	struct ast_visitor find = { .term = find_template, .ctx = &found };
 	struct var_set outer = { 0 }, safe = { 0 };
 	struct templates t = { c, &safe };
 	struct ast_visitor visitor = templates_visitor(&t);
 
-	ast_walk_rule(&find, rule);
-	if (!found)
-		return;
 	root_vars(c, &outer);
 	vars_of_list(c->scratch, &outer, 0, &rule->head.args, 0);
 	templates_in_body(c, &rule->body, &outer, &safe);

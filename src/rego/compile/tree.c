@@ -2,20 +2,24 @@
 #include "rego/compile/compiler.h"
 
 struct ast_list
-rule_path(struct compiler *c, const struct ast_rule *rule)
+rule_path(struct arena *arena, const struct ast_rule *rule)
 {
 	const struct ast_list *package = &rule->module->package->list;
 	const struct ast_list *ref = &rule->head.ref->list;
 	struct ast_list path = { .n = package->n + ref->n };
 
-	path.items = arena_array(c->arena, path.n, sizeof(path.items[0]));
+	path.items = arena_array(arena, path.n, sizeof(path.items[0]));
 	for (size_t i = 0; i < package->n; i++)
 		path.items[i] = package->items[i];
 	for (size_t i = 0; i < ref->n; i++)
 		path.items[package->n + i] = ref->items[i];
-	if (ref->items[0]->kind == TERM_VAR)
-		path.items[package->n] = make_string(c, ref->items[0]->var,
-		    ref->items[0]->loc);
+	if (ref->items[0]->kind == TERM_VAR) {
+		struct ast_term *name = ast_new_term(arena, TERM_SCALAR);
+
+		name->scalar = value_string(ref->items[0]->var);
+		name->loc = ref->items[0]->loc;
+		path.items[package->n] = name;
+	}
 	return path;
 }
 
@@ -134,32 +138,19 @@ stage_rule_tree(struct compiler *c)
 			    module->package->list.n);
 		for (size_t i = 0; i < module->n_rules; i++) {
 			struct ast_rule *rule = module->rules[i];
-			struct ast_list path = rule_path(c, rule);
+			struct ast_list path = rule_path(c->scratch, rule);
 
 			node_add_rule(c,
 			    node_make(c, &path, ground_prefix(&path)), rule);
 			compiled->rules[compiled->n_rules++] = rule;
 		}
+		arena_reset(c->scratch);
 	}
 	at = child_position(compiled->root, value_string_c("system"), &found);
 	if (found) {
 		system = compiled->root->children[at];
 		system->hidden = true;
 	}
-}
-
-static void
-set_path(struct compiler *c, struct ast_rule *rule)
-{
-	rule->path = rule_path(c, rule);
-}
-
-/* The heads are final now: notes every rule's absolute path. */
-void
-stage_paths(struct compiler *c)
-{
-	for (size_t m = 0; m < c->compiled->n_modules; m++)
-		compile_each_rule(c, c->compiled->modules[m], set_path);
 }
 
 const struct rule_node *
@@ -204,15 +195,20 @@ compile_rules_exact(struct compiler *c, const struct ast_term *ref)
 	return node != NULL && node->n_rules > 0 ? node : NULL;
 }
 
+const struct builtin *
+compile_builtin(struct compiler *c, const struct ast_term *operator)
+{
+	struct str name = operator_name(c->scratch, operator);
+
+	return name.len == 0 ? NULL : builtin_find_in(&c->compiled->own, name);
+}
+
 int
 compile_arity(struct compiler *c, const struct ast_term *operator)
 {
-	struct str name = operator_name(c->scratch, operator);
-	const struct builtin *builtin = NULL;
+	const struct builtin *builtin = compile_builtin(c, operator);
 	const struct rule_node *node;
 
-	if (name.len > 0)
-		builtin = builtin_find_in(&c->compiled->own, name);
 	if (builtin != NULL && (builtin->flags & BUILTIN_HOST) != 0 &&
 	    !c->compiled->options.host)
 		return -1;

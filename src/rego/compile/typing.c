@@ -18,7 +18,6 @@ typing_init(struct typing *t, struct compiler *c)
 void
 typing_fini(struct typing *t)
 {
-	map_fini(&t->builtins);
 	map_fini(&t->relaxed);
 	arena_free(t->arena);
 }
@@ -157,22 +156,24 @@ check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule,
     struct type_errors *all)
 {
 	struct type_errors errors = { 0 };
+	struct type_env *around = rules;
 	const struct type_env *env;
 	const struct type *type;
 
-	struct type_env *annotated = type_env_new(t, rules);
-
 	t->work = 0;
 	typing_input(t, rule);
-	typing_annotations(t, annotated, rule, &errors);
-	keep_first(t, all, &errors);
-	errors.list.n = 0;
-	env = typing_body(t, annotated, &rule->body, &errors);
+	if (t->scopes != 0) {
+		around = type_env_new(t, rules);
+		typing_annotations(t, around, rule, &errors);
+		keep_first(t, all, &errors);
+		errors.list.n = 0;
+	}
+	env = typing_body(t, around, &rule->body, &errors);
 	if (errors.list.n > 0) {
 		/* Those that refer to it shall not fail, too. */
 		keep_first(t, all, &errors);
-		type_node_put(t->arena, rules->tree, &rule->path, rule->path.n,
-		    &type_any);
+		type_node_put(t->rules_arena, rules->tree, &rule->path,
+		    rule->path.n, &type_any);
 		return;
 	}
 	type = rule_type(t, env, rule);
@@ -189,7 +190,7 @@ stage_types(struct compiler *c)
 {
 	struct rule_graph *graph = c->compiled->graph;
 	struct type_errors errors = { 0 };
-	struct type_env *rules;
+	struct type_env rules = { 0 };
 	struct ast_rule **order;
 	struct typing t;
 
@@ -197,15 +198,22 @@ stage_types(struct compiler *c)
 	t.input = c->compiled->input;
 	if (c->has & HAS_WITH)
 		t.replaced = graph_replaced(c, t.arena);
-	rules = type_env_new(&t, NULL);
+	t.scopes = typing_scopes(c);
+	t.rules_arena = c->options->only_check ? t.arena : c->arena;
+	rules.tree = rules.vars = type_tree_new(t.rules_arena);
 	order = graph_order(graph, t.arena);
 	for (size_t i = 0; i < graph->n; i++) {
-		check_rule(&t, rules, order[i], &errors);
+		c->rule = order[i];
+		check_rule(&t, &rules, order[i], &errors);
 		arena_reset(c->scratch);
 	}
+	c->rule = NULL;
 	report(&t, &errors);
 	/* For the queries of the policy, which come later. */
-	c->compiled->types = type_node_copy(c->arena, rules->tree);
+	if (!c->options->only_check) {
+		type_tree_keep(c->arena, rules.tree);
+		c->compiled->types = rules.tree;
+	}
 	typing_fini(&t);
 }
 

@@ -14,8 +14,9 @@
 struct type_node {
 	struct value key; /* VALUE_UNDEF: a variable */
 	const struct type *type; /* NULL: only what is below is known */
-	struct var_set keys; /* of the children, in the same order: */
-	VEC(struct type_node *) children;
+	const struct type *extent; /* type_node_extent(); NULL = not made yet */
+	struct var_set children; /* by names for their keys; `data` is the node */
+	bool is_top; /* its children are variables, and called as these are */
 };
 
 struct type_env {
@@ -34,10 +35,16 @@ enum {
 /* One run over rules, or over a query. */
 struct typing {
 	struct compiler *c;
-	struct arena *arena; /* of types and environments */
-	struct map builtins; /* name -> struct type, of those called so far */
+	struct arena *arena; /* of types; environments are in the compiler's scratch */
+	struct arena *rules_arena; /* of the tree of rules, which queries need later */
+	struct var_set builtins; /* called so far; `data` is the type */
 	const struct type *input; /* by a schema, or NULL */
 	bool input_of_package; /* that schema is its package's */
+	const struct ast_module *input_for; /* whose package it was chosen for */
+	/* The annotations of a module's package and of those around it. */
+	VEC(const struct ast_annotation *) around;
+	const struct ast_module *around_of;
+	unsigned scopes; /* typing_scopes() */
 	const struct type **schemas; /* by the options' places; NULL = not
 				      * read so far */
 	const struct type **inputs; /* the same of `inputs` */
@@ -63,20 +70,22 @@ void typing_fini(struct typing *t);
 
 /* -- environments (typing_env.c) ------------------------------------------- */
 
+struct type_node *type_tree_new(struct arena *arena);
+/* One that lasts until the next rule is checked. */
 struct type_env *type_env_new(struct typing *t, const struct type_env *next);
 struct type_node *type_node_child(const struct type_node *node,
     const struct ast_term *key);
 /* Sets the type at a path, as it is. */
 void type_node_put(struct arena *arena, struct type_node *node,
     const struct ast_list *path, size_t n, const struct type *type);
-/* Adds a type to those that stand at a path, and to the objects above it. */
+/* Adds a type to those that stand at a path, and to the objects above it. Of the tree
+ * of rules only. */
 void type_node_insert(struct typing *t, struct type_node *node,
     const struct ast_list *path, size_t n, const struct type *type);
 void type_env_put_var(struct typing *t, const struct type_env *env,
     const struct ast_term *var, const struct type *type);
 /* All that the node and those below it have, as one type. */
-const struct type *type_node_extent(struct typing *t,
-    const struct type_node *node);
+const struct type *type_node_extent(struct typing *t, struct type_node *node);
 const struct type *type_of_term(struct typing *t, const struct type_env *env,
     const struct ast_term *term);
 const struct type *type_of_ref(struct typing *t, const struct type_env *env,
@@ -84,9 +93,8 @@ const struct type *type_of_ref(struct typing *t, const struct type_env *env,
 /* The JSON value of a constant, for keys. False where there is none. */
 bool type_key_of(struct typing *t, const struct ast_term *term,
     struct value *ret);
-/* A copy for as long as the result of the compilation lives. */
-struct type_node *type_node_copy(struct arena *arena,
-    const struct type_node *node);
+/* Gives a tree copies of its types, in the arena that it lives in itself. */
+void type_tree_keep(struct arena *arena, struct type_node *tree);
 
 /* -- unification (typing_unify.c) ------------------------------------------ */
 
@@ -96,6 +104,10 @@ bool typing_unify_term(struct typing *t, const struct type_env *env,
     const struct ast_term *term, const struct type *type, bool add);
 bool typing_unify_terms(struct typing *t, const struct type_env *env,
     const struct ast_term *a, const struct ast_term *b);
+/* The same where their types are at hand. */
+bool typing_unify_typed(struct typing *t, const struct type_env *env,
+    const struct ast_term *a, const struct type *type_a,
+    const struct ast_term *b, const struct type *type_b);
 
 /* -- refs (typing_refs.c) --------------------------------------------------- */
 
@@ -107,6 +119,8 @@ void typing_refs(struct typing *t, const struct type_env *env,
 
 /* What the input of the package is that the rule stands in, if the options say it. */
 void typing_input(struct typing *t, const struct ast_rule *rule);
+/* A bit for each scope in which an annotation says what a document is. */
+unsigned typing_scopes(const struct compiler *c);
 /* Gives what the rule's annotations say of documents to `env`. */
 void typing_annotations(struct typing *t, struct type_env *env,
     const struct ast_rule *rule, struct type_errors *errors);

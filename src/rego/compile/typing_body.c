@@ -38,7 +38,7 @@ static const struct type **
 operand_types(struct typing *t, const struct type_env *env,
     const struct ast_list *call)
 {
-	const struct type **types = arena_array(t->arena, call->n,
+	const struct type **types = arena_array(t->c->scratch, call->n,
 	    sizeof(*types));
 
 	for (size_t i = 1; i < call->n; i++)
@@ -154,7 +154,7 @@ check_eq(struct typing *t, const struct type_env *env,
 	const struct type *left = type_of_term(t, env, a);
 	const struct type *right = type_of_term(t, env, b);
 
-	if (typing_unify_terms(t, env, a, b))
+	if (typing_unify_typed(t, env, a, left, b, right))
 		return true;
 	*ret = match_error(t, expr->loc, left, right);
 	return false;
@@ -222,13 +222,14 @@ check_withs(struct typing *t, const struct type_env *env,
 	for (size_t i = 0; i < expr->n_with; i++) {
 		const struct ast_with *with = &expr->with[i];
 		const struct type *target = type_of_term(t, env, with->target);
-		const struct type *value = type_of_term(t, env, with->value);
-		const struct type **have;
+		const struct type *value, **have;
 		struct buf details = { 0 }, json = { 0 };
 
-		if (target == NULL || value == NULL ||
-		    target->kind != TYPE_FUNCTION ||
-		    value->kind != TYPE_FUNCTION || type_unifies(target, value))
+		if (target == NULL || target->kind != TYPE_FUNCTION)
+			continue;
+		value = type_of_term(t, env, with->value);
+		if (value == NULL || value->kind != TYPE_FUNCTION ||
+		    type_unifies(target, value))
 			continue;
 		have = arena_array(t->arena, value->function.n, sizeof(*have));
 		*ret = (struct type_error){ .loc = &with->loc };
@@ -259,6 +260,8 @@ relaxed_rules(struct typing *t, const struct ast_term *target, bool function)
 	uint32_t *rules;
 	size_t n;
 
+	if (!ast_is_var(target->list.items[0], "data"))
+		return NULL;
 	buf_add_byte(&key, function ? 'f' : 'v');
 	buf_add_c(&key, ref_text(t->c, target));
 	tree = map_get(&t->relaxed, buf_str(&key));
@@ -266,8 +269,8 @@ relaxed_rules(struct typing *t, const struct ast_term *target, bool function)
 		buf_fini(&key);
 		return tree->children.n == 0 ? NULL : tree;
 	}
-	tree = arena_zalloc(t->arena, sizeof(*tree));
-	rules = graph_affected(t->c, t->arena, &target->list, &n);
+	tree = type_tree_new(t->arena);
+	rules = graph_affected(t->c, t->c->scratch, &target->list, &n);
 	for (size_t i = 0; i < n; i++) {
 		const struct ast_list *path =
 		    &t->c->compiled->graph->nodes[rules[i]].rule->path;
@@ -286,12 +289,11 @@ relaxed_rules(struct typing *t, const struct ast_term *target, bool function)
 }
 
 static struct type_env *
-env_inside(struct typing *t, const struct type_env *next)
+env_inside(struct typing *t, const struct type_env *next, struct type_node *tree)
 {
-	struct type_env *env = type_env_new(t, next);
+	const struct type_env env = { tree, next->vars, next };
 
-	env->vars = next->vars;
-	return env;
+	return arena_memdup(t->c->scratch, &env, sizeof(env));
 }
 
 /* What a replaced document may be: what it was, or what replaces it. */
@@ -302,7 +304,7 @@ replaced_type(struct typing *t, const struct type_env *env,
 	const struct ast_list *ref = &with->target->list;
 	const struct type *value, *type = NULL;
 
-	if (ground_prefix(ref) < ref->n || target == NULL)
+	if (ground_prefix(ref) < ref->n || target == NULL || type_is_any(target))
 		return &type_any;
 	value = type_of_term(t, env, with->value);
 	if (value != NULL)
@@ -322,7 +324,6 @@ env_with(struct typing *t, const struct type_env *env,
 		const struct ast_with *with = &expr->with[i];
 		const struct type *target;
 		struct type_node *relaxed;
-		struct type_env *layer;
 		bool function;
 
 		if (with->target->kind != TERM_REF)
@@ -330,26 +331,17 @@ env_with(struct typing *t, const struct type_env *env,
 		target = type_of_term(t, env, with->target);
 		function = target != NULL && target->kind == TYPE_FUNCTION;
 		relaxed = relaxed_rules(t, with->target, function);
-		if (relaxed != NULL) {
-			layer = env_inside(t, inner);
-			layer->tree = relaxed;
-			inner = layer;
-		}
+		if (relaxed != NULL)
+			inner = env_inside(t, inner, relaxed);
 		if (function)
 			continue;
 		if (replaced == NULL)
-			replaced = arena_zalloc(t->arena, sizeof(*replaced));
-		type_node_put(t->arena, replaced, &with->target->list,
+			replaced = type_tree_new(t->c->scratch);
+		type_node_put(t->c->scratch, replaced, &with->target->list,
 		    ground_prefix(&with->target->list),
 		    replaced_type(t, env, with, target));
 	}
-	if (replaced != NULL) {
-		struct type_env *layer = env_inside(t, inner);
-
-		layer->tree = replaced;
-		inner = layer;
-	}
-	return inner;
+	return replaced == NULL ? inner : env_inside(t, inner, replaced);
 }
 
 /* -- expressions ---------------------------------------------------------- */
@@ -405,10 +397,11 @@ check_in_body(struct typing *t, const struct type_env *env,
 	struct type_errors inside = { 0 };
 	struct closures closures = { t, inner, &inside };
 	struct ast_visitor visitor = { .term = check_closure,
-		.ctx = &closures };
+		.ctx = &closures, .no_constants = true };
 	struct type_error error = { 0 };
 
-	ast_walk_expr(&visitor, expr);
+	if (compile_has(t->c, HAS_ANY_COMPS))
+		ast_walk_expr(&visitor, expr);
 	typing_refs(t, inner, expr, &inside);
 	for (size_t i = 0; i < inside.list.n; i++)
 		add_error(t, errors, inside.list.items[i]);

@@ -3,50 +3,51 @@
 
 #include "rego/syntax/parse.h"
 
+struct type_node *
+type_tree_new(struct arena *arena)
+{
+	struct type_node *tree = arena_zalloc(arena, sizeof(*tree));
+
+	tree->is_top = true;
+	return tree;
+}
+
 struct type_env *
 type_env_new(struct typing *t, const struct type_env *next)
 {
-	struct type_env *env = arena_zalloc(t->arena, sizeof(*env));
+	struct type_env *env = arena_alloc(t->c->scratch, sizeof(*env));
 
-	env->tree = arena_zalloc(t->arena, sizeof(*env->tree));
-	env->vars = env->tree;
+	env->tree = env->vars = type_tree_new(t->c->scratch);
 	env->next = next;
 	return env;
 }
 
 /* -- trees ---------------------------------------------------------------- */
 
-/* Where names are made, which is near for all but long ones. */
-struct key_text {
-	char near[64];
-	struct buf far;
-};
-
-/* A name for a key among the children, maybe made in `text`. Strings are
- * themselves; others begin with a byte that no string has. False for a key
- * that is neither a scalar nor a variable. */
-static bool
-key_name(const struct ast_term *key, struct key_text *text, struct str *ret)
+/* A name for a key among the children of a node; false for a key that it cannot
+ * have. Most are their own; the others are made in `text`, and begin with a byte
+ * that no string has. */
+static inline bool
+key_name(const struct type_node *node, const struct ast_term *key,
+    struct buf *text, struct str *ret)
 {
-	if (key->kind == TERM_VAR && key->var.len < sizeof(text->near)) {
-		text->near[0] = '\xfe';
-		memcpy(text->near + 1, key->var.p, key->var.len);
-		*ret = str_from(text->near, key->var.len + 1);
-		return true;
+	if (node->is_top) {
+		*ret = key->var;
+		return key->kind == TERM_VAR;
 	}
 	if (key->kind == TERM_VAR) {
-		buf_add_byte(&text->far, '\xfe');
-		buf_add_str(&text->far, key->var);
+		buf_add_byte(text, '\xfe');
+		buf_add_str(text, key->var);
 	} else if (key->kind != TERM_SCALAR) {
 		return false;
 	} else if (key->scalar.tag == VALUE_STRING) {
 		*ret = value_str(key->scalar);
 		return true;
 	} else {
-		buf_add_byte(&text->far, '\xff');
-		value_to_rego(key->scalar, &text->far);
+		buf_add_byte(text, '\xff');
+		value_to_rego(key->scalar, text);
 	}
-	*ret = buf_str(&text->far);
+	*ret = buf_str(text);
 	return true;
 }
 
@@ -54,36 +55,38 @@ struct type_node *
 type_node_child(const struct type_node *node, const struct ast_term *key)
 {
 	const struct var_entry *e = NULL;
-	struct key_text text;
+	struct buf text = { 0 };
 	struct str name;
 
-	if (node->children.n == 0)
-		return NULL;
-	text.far = (struct buf){ 0 };
-	if (key_name(key, &text, &name))
-		e = var_set_get(&node->keys, name);
-	buf_fini(&text.far);
-	return e == NULL ? NULL : node->children.items[e - node->keys.entries];
+	if (node->children.n > 0 && key_name(node, key, &text, &name))
+		e = var_set_get(&node->children, name);
+	if (text.len > 0)
+		buf_fini(&text);
+	return e == NULL ? NULL : e->data;
 }
 
+/* The child, which is made if need be, and which the caller is going to change. */
 static struct type_node *
 add_child(struct arena *arena, struct type_node *node,
     const struct ast_term *key)
 {
-	struct type_node *child = type_node_child(node, key);
-	struct key_text text;
+	struct type_node *child;
+	struct buf text = { 0 };
+	struct var_entry *e;
 	struct str name;
 
-	text.far = (struct buf){ 0 };
-	if (child != NULL || !key_name(key, &text, &name))
-		return child;
-	child = arena_zalloc(arena, sizeof(*child));
-	child->key = key->kind == TERM_SCALAR ? key->scalar : VALUE_UNDEF;
-	if (key->kind == TERM_VAR || text.far.len > 0)
+	node->extent = NULL;
+	if (!key_name(node, key, &text, &name))
+		return NULL;
+	if (text.len > 0) {
 		name.p = arena_strndup(arena, name.p, name.len);
-	(void)var_set_add(arena, &node->keys, name);
-	avec_push(arena, &node->children, child);
-	buf_fini(&text.far);
+		buf_fini(&text);
+	}
+	e = var_set_add(arena, &node->children, name);
+	if (e->data != NULL)
+		return e->data;
+	e->data = child = arena_zalloc(arena, sizeof(*child));
+	child->key = key->kind == TERM_SCALAR ? key->scalar : VALUE_UNDEF;
 	return child;
 }
 
@@ -103,7 +106,7 @@ void
 type_env_put_var(struct typing *t, const struct type_env *env,
     const struct ast_term *var, const struct type *type)
 {
-	add_child(t->arena, env->vars, var)->type = type;
+	add_child(t->c->scratch, env->vars, var)->type = type;
 }
 
 static const struct type *
@@ -222,7 +225,7 @@ absorb(struct typing *t, struct type_node *top, const struct type_node *node,
     struct value *keys, size_t n)
 {
 	for (size_t i = 0; i < node->children.n && n < COMPILE_PATH_MAX; i++) {
-		const struct type_node *child = node->children.items[i];
+		const struct type_node *child = node->children.entries[i].data;
 		const struct type *object = type_unwrap(top->type);
 
 		if (object->kind != TYPE_OBJECT)
@@ -245,7 +248,7 @@ type_node_insert(struct typing *t, struct type_node *node,
 	for (size_t i = 0; i < n; i++) {
 		const struct type *object;
 
-		node = add_child(t->arena, node, path->items[i]);
+		node = add_child(t->rules_arena, node, path->items[i]);
 		if (node == NULL)
 			return;
 		object = type_unwrap(node->type);
@@ -265,57 +268,48 @@ type_node_insert(struct typing *t, struct type_node *node,
 }
 
 const struct type *
-type_node_extent(struct typing *t, const struct type_node *node)
+type_node_extent(struct typing *t, struct type_node *node)
 {
+	const struct type *extent;
 	struct type_prop *props;
 	size_t n = 0;
 
 	if (node->type != NULL)
 		return node->type;
+	if (node->extent != NULL)
+		return node->extent;
 	props = arena_array(t->arena, node->children.n, sizeof(*props));
 	for (size_t i = 0; i < node->children.n; i++) {
-		const struct type_node *child = node->children.items[i];
+		struct type_node *child = node->children.entries[i].data;
 
 		if (!value_defined(child->key) || child->key.tag == VALUE_NULL)
 			continue;
 		props[n].key = child->key;
 		props[n++].type = type_node_extent(t, child);
 	}
-	return type_object_open(t->arena, props, n, &type_string, &type_any);
+	extent = type_object_open(t->arena, props, n, &type_string, &type_any);
+	if (!t->c->is_query) /* queries share the tree, in any thread */
+		node->extent = extent;
+	return extent;
 }
 
-struct copying {
-	struct arena *arena;
-	struct map types;
-};
-
-static struct type_node *
-copy_node(struct copying *copying, const struct type_node *node)
+/* Recursion is as deep as the longest path of a rule. */
+static void
+keep_types(struct arena *arena, struct map *copies, struct type_node *node)
 {
-	struct arena *arena = copying->arena;
-	struct type_node *copy = arena_zalloc(arena, sizeof(*copy));
-
-	copy->key = value_copy(arena, node->key);
-	copy->type = type_copy(arena, &copying->types, node->type);
-	for (size_t i = 0; i < node->children.n; i++) {
-		struct str name = node->keys.entries[i].var;
-
-		name.p = arena_strndup(arena, name.p, name.len);
-		(void)var_set_add(arena, &copy->keys, name);
-		avec_push(arena, &copy->children,
-		    copy_node(copying, node->children.items[i]));
-	}
-	return copy;
+	node->type = type_copy(arena, copies, node->type);
+	node->extent = NULL;
+	VAR_SET_EACH(e, &node->children)
+	keep_types(arena, copies, e->data);
 }
 
-struct type_node *
-type_node_copy(struct arena *arena, const struct type_node *node)
+void
+type_tree_keep(struct arena *arena, struct type_node *tree)
 {
-	struct copying copying = { .arena = arena };
-	struct type_node *copy = copy_node(&copying, node);
+	struct map copies = { 0 };
 
-	map_fini(&copying.types);
-	return copy;
+	keep_types(arena, &copies, tree);
+	map_fini(&copies);
 }
 
 /* -- types of terms ------------------------------------------------------- */
@@ -447,23 +441,17 @@ static const struct type *
 builtin_type(struct typing *t, const struct ast_list *ref, size_t n)
 {
 	struct ast_term operator= ast_ref_of(*ref);
-	const struct builtin *builtin = NULL;
-	const struct type *type;
-	struct str name, key;
+	const struct builtin *builtin;
+	struct var_entry *known;
 
 	operator.list.n = n;
-	name = operator_name(t->arena, &operator);
-	if (name.len > 0)
-		builtin = builtin_find_in(&t->c->compiled->own, name);
+	builtin = compile_builtin(t->c, &operator);
 	if (builtin == NULL)
 		return NULL;
-	key = str_from_c(builtin->name);
-	type = map_get(&t->builtins, key);
-	if (type == NULL) {
-		type = typing_of_builtin(t, builtin);
-		(void)map_put(&t->builtins, key, (void *)type);
-	}
-	return type;
+	known = var_set_add(t->arena, &t->builtins, str_from_c(builtin->name));
+	if (known->data == NULL)
+		known->data = (void *)typing_of_builtin(t, builtin);
+	return known->data;
 }
 
 /* What follows the first `i` parts of a ref that has type `type` there. */
@@ -490,14 +478,13 @@ select_parts(struct typing *t, const struct type *type,
 
 /* False: this environment does not know. */
 static bool
-find_ref(struct typing *t, const struct type_node *node,
+find_ref(struct typing *t, struct type_node *node,
     const struct ast_list *ref, size_t n, const struct type **ret)
 {
 	size_t i = 1;
 
 	for (; i < n; i++) {
-		const struct type_node *child = type_node_child(node,
-		    ref->items[i]);
+		struct type_node *child = type_node_child(node, ref->items[i]);
 
 		if (child != NULL &&
 		    (node->type != NULL || term_is_constant(ref->items[i]))) {
@@ -523,7 +510,7 @@ type_of_ref(struct typing *t, const struct type_env *env,
 	const struct type *type;
 
 	for (; env != NULL; env = env->next) {
-		const struct type_node *node = type_node_child(env->tree, head);
+		struct type_node *node = type_node_child(env->tree, head);
 
 		if (node != NULL && find_ref(t, node, ref, n, &type))
 			return type;

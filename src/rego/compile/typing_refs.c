@@ -275,9 +275,11 @@ keys_of_node(struct arena *arena, const struct type_node *node)
 	    sizeof(*keys));
 	size_t n = 0;
 
-	for (size_t i = 0; i < node->children.n; i++) {
-		if (value_defined(node->children.items[i]->key))
-			keys[n++] = node->children.items[i]->key;
+	VAR_SET_EACH(e, &node->children) {
+		const struct type_node *child = e->data;
+
+		if (value_defined(child->key))
+			keys[n++] = child->key;
 	}
 	return value_set_from(keys, n);
 }
@@ -427,7 +429,7 @@ check_package_part(struct ref_check *r, const struct type_node *node, size_t i)
 }
 
 static bool
-check_variable_part(struct ref_check *r, const struct type_node *node, size_t i)
+check_variable_part(struct ref_check *r, struct type_node *node, size_t i)
 {
 	const struct ast_term *part = r->ref->items[i];
 	const struct type *keys, *have;
@@ -467,10 +469,10 @@ check_unknown(struct ref_check *r)
  * not have it, the ref is followed anew in the next environment. */
 static void
 check_nodes(struct ref_check *r, const struct type_env *env,
-    const struct type_node *node, size_t i)
+    struct type_node *node, size_t i)
 {
 	while (i < r->ref->n) {
-		const struct type_node *child;
+		struct type_node *child;
 
 		if (!check_package_part(r, node, i) ||
 		    !check_variable_part(r, node, i))
@@ -495,31 +497,22 @@ check_nodes(struct ref_check *r, const struct type_env *env,
 		check_unknown(r);
 }
 
-static void
-check_ref(struct ref_check *r, const struct ast_list *ref)
-{
-	const struct type *type = type_of_ref(r->t, r->env, ref, ref->n);
-
-	r->ref = ref;
-	if (type != NULL && type->kind == TYPE_FUNCTION)
-		unsupported_part(r, ref->n - 1, type);
-	else
-		check_nodes(r, r->env, r->env->tree, 0);
-}
-
 static bool
 visit_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct ref_check *r = visitor->ctx;
 	const struct type *type;
 
-	if (ast_is_comp(term))
-		return true;
 	if (term->kind != TERM_REF)
-		return false;
-	type = type_of_ref(r->t, r->env, &term->list, term->list.n);
-	check_ref(r, &term->list);
-	return type != NULL && type->kind == TYPE_FUNCTION;
+		return ast_is_comp(term);
+	r->ref = &term->list;
+	type = type_of_ref(r->t, r->env, r->ref, r->ref->n);
+	if (type != NULL && type->kind == TYPE_FUNCTION) {
+		unsupported_part(r, r->ref->n - 1, type);
+		return true;
+	}
+	check_nodes(r, r->env, r->env->tree, 0);
+	return false;
 }
 
 static bool
@@ -536,7 +529,7 @@ static void
 check_terms(struct ref_check *r, struct ast_expr *expr)
 {
 	struct ast_visitor visitor = { .term = visit_term,
-		.expr = visit_expr, .ctx = r };
+		.expr = visit_expr, .ctx = r, .no_constants = true };
 
 	if (expr->kind != EXPR_CALL) {
 		ast_walk_expr_terms(&visitor, expr);
@@ -552,7 +545,7 @@ typing_refs(struct typing *t, const struct type_env *env, struct ast_expr *expr,
 {
 	struct ref_check r = { t, env, errors, NULL };
 	struct ast_visitor visitor = { .term = visit_term,
-		.expr = visit_expr, .ctx = &r };
+		.expr = visit_expr, .ctx = &r, .no_constants = true };
 
 	ast_walk_expr(&visitor, expr);
 }

@@ -47,16 +47,19 @@ void
 typing_input(struct typing *t, const struct ast_rule *rule)
 {
 	const struct rego_options *options = t->c->options;
+	const char *package;
 
-	if (options->n_inputs == 0 || t->c->compiled->input != NULL)
+	if (options->n_inputs == 0 || t->c->compiled->input != NULL ||
+	    t->input_for == rule->module)
 		return;
+	t->input_for = rule->module;
+	package = ref_text(t->c, rule->module->package);
 	if (t->inputs == NULL)
 		t->inputs = arena_zalloc(t->arena,
 		    options->n_inputs * sizeof(*t->inputs));
 	t->input = NULL;
 	for (size_t i = 0; i < options->n_inputs; i++) {
-		if (strcmp(ref_text(t->c, rule->module->package),
-		    options->inputs[i].package) != 0)
+		if (strcmp(package, options->inputs[i].package) != 0)
 			continue;
 		if (t->inputs[i] == NULL)
 			MUST(schema_to_type(t->arena, options->inputs[i].schema,
@@ -190,8 +193,52 @@ apply(struct typing *t, struct type_env *env, const struct ast_rule *rule,
 		if (path->n > 1)
 			type = override(t, type_of_ref(t, env, path, 1),
 			    path->items + 1, path->n - 1, type);
-		type_node_put(t->arena, env->tree, path, 1, type);
+		type_node_put(t->c->scratch, env->tree, path, 1, type);
 	}
+}
+
+/* Schemas by name count only where the options have some. */
+static bool
+has_schema(const struct compiler *c, const struct ast_annotation *annotation)
+{
+	for (size_t i = 0; i < annotation->n_schemas; i++)
+		if (annotation->schemas[i].schema == NULL ||
+		    c->options->n_schemas > 0)
+			return true;
+	return false;
+}
+
+unsigned
+typing_scopes(const struct compiler *c)
+{
+	unsigned scopes = 0;
+
+	for (size_t m = 0; m < c->compiled->n_modules; m++) {
+		const struct ast_annotations *all =
+		    &c->compiled->modules[m]->annotations;
+
+		for (size_t i = 0; i < all->n; i++)
+			if (has_schema(c, all->items[i]))
+				scopes |= 1u << all->items[i]->scope;
+	}
+	return scopes;
+}
+
+static void
+renew_around(struct typing *t, const struct ast_module *module)
+{
+	const struct annotation_set *set = &t->c->compiled->annotations;
+	const struct ast_list *package = &module->package->list;
+	struct ast_annotations outer;
+
+	if (t->around_of == module)
+		return;
+	t->around_of = module;
+	t->around.n = 0;
+	outer = annotations_of_subpackages(t->c->scratch, set, package);
+	for (size_t i = 0; i < outer.n; i++)
+		avec_push(t->arena, &t->around, outer.items[i]);
+	avec_push(t->arena, &t->around, annotation_of_package(set, package));
 }
 
 void
@@ -199,17 +246,13 @@ typing_annotations(struct typing *t, struct type_env *env,
     const struct ast_rule *rule, struct type_errors *errors)
 {
 	const struct annotation_set *set = &t->c->compiled->annotations;
-	const struct ast_list *package = &rule->module->package->list;
 	struct ast_list path = { rule->path.items, ground_prefix(&rule->path) };
-	struct ast_annotations around;
 
-	if (set->packages.n == 0 && set->paths.n == 0 && rule->own.n == 0)
-		return;
-	around = annotations_of_subpackages(t->arena, set, package);
-	for (size_t i = 0; i < around.n; i++)
-		apply(t, env, rule, around.items[i], errors);
-	apply(t, env, rule, annotation_of_package(set, package), errors);
-	apply(t, env, rule, annotation_of_document(set, &path), errors);
+	renew_around(t, rule->module);
+	for (size_t i = 0; i < t->around.n; i++)
+		apply(t, env, rule, t->around.items[i], errors);
+	if ((t->scopes & ~(1u << SCOPE_RULE | 1u << SCOPE_PACKAGE)) != 0)
+		apply(t, env, rule, annotation_of_document(set, &path), errors);
 	for (size_t i = 0; i < rule->own.n; i++)
 		apply(t, env, rule, rule->own.items[i], errors);
 }

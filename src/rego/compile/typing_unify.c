@@ -219,7 +219,15 @@ typing_unify_terms(struct typing *t, const struct type_env *env,
     const struct ast_term *a, const struct ast_term *b)
 {
 	const struct type *type_a = type_of_term(t, env, a);
-	const struct type *type_b = type_of_term(t, env, b);
+
+	return typing_unify_typed(t, env, a, type_a, b, type_of_term(t, env, b));
+}
+
+bool
+typing_unify_typed(struct typing *t, const struct type_env *env,
+    const struct ast_term *a, const struct type *type_a,
+    const struct ast_term *b, const struct type *type_b)
+{
 	bool unknown_a = type_is_unknown(type_a);
 	bool unknown_b = type_is_unknown(type_b);
 	bool known, unifies;

@@ -1,101 +1,124 @@
 #include "rego/compile/vars.h"
 
+#include <assert.h>
+#include <limits.h>
 #include <stdlib.h>
 
 #include "rego/compile/compile.h"
 
-enum { VARS_HASH_FROM = 12 };
+enum { VARS_HASH_FROM = 32, VARS_SLOTS_FIRST = 128 };
 
+/* Tells most of a few names apart, without a look at all of their bytes: those
+ * that the compiler made differ where they end. */
+static inline uint32_t
+glance(struct str var)
+{
+	uint32_t word;
+
+	if (var.len >= 6)
+		memcpy(&word, var.p + var.len - 6, sizeof(word));
+	else if (var.len > 0)
+		word = (uint32_t)(unsigned char)var.p[0] << 24 |
+		    (uint32_t)(unsigned char)var.p[var.len / 2] << 16 |
+		    (uint32_t)(unsigned char)var.p[var.len - 1] << 8;
+	else
+		word = 0;
+	return word + (uint32_t)var.len;
+}
+
+static inline bool
+is_entry_of(const struct var_entry *e, struct str var, uint32_t hash)
+{
+	return e->hash == hash && e->var.len == var.len &&
+	    (e->var.p == var.p || str_eq(e->var, var));
+}
+
+/* The slot that has the name, or the free one where it would go. */
+static uint32_t *
+slot_of(const struct var_set *set, struct str var, uint32_t hash)
+{
+	uint32_t mask = set->n_slots - 1, at = hash & mask;
+
+	while (set->slots[at] != 0 &&
+	    !is_entry_of(&set->entries[set->slots[at] - 1], var, hash))
+		at = (at + 1) & mask;
+	return &set->slots[at];
+}
+
+/* Among many names the hash is one that nobody can make collide. */
 static void
 rehash(struct arena *arena, struct var_set *set)
 {
-	set->n_slots = set->n_slots == 0 ? 64 : set->n_slots * 2;
+	bool first = set->n_slots == 0;
+
+	set->n_slots = first ? VARS_SLOTS_FIRST : set->n_slots * 2;
 	set->slots = arena_zalloc(arena, set->n_slots * sizeof(*set->slots));
-	for (size_t i = 0; i < set->n; i++) {
-		struct str var = set->entries[i].var;
-		size_t at = hash_bytes(var.p, var.len) & (set->n_slots - 1);
+	for (uint32_t i = 0; i < set->n; i++) {
+		struct var_entry *e = &set->entries[i];
 
-		while (set->slots[at] != 0)
-			at = (at + 1) & (set->n_slots - 1);
-		set->slots[at] = (uint32_t)i + 1;
+		if (first)
+			e->hash = (uint32_t)hash_bytes(e->var.p, e->var.len);
+		*slot_of(set, e->var, e->hash) = i + 1;
 	}
-}
-
-/* Of two names, most of which the compiler made: they differ where they end. */
-static inline bool
-same_var(struct str a, struct str b)
-{
-	uint64_t x, y;
-
-	if (a.len != b.len)
-		return false;
-	if (a.p == b.p)
-		return true;
-	if (a.len < sizeof(x))
-		return str_eq(a, b);
-	memcpy(&x, a.p + a.len - sizeof(x), sizeof(x));
-	memcpy(&y, b.p + b.len - sizeof(y), sizeof(y));
-	return x == y && str_eq(a, b);
 }
 
 /* Also finds entries that were removed. */
-static struct var_entry *
-find(const struct var_set *set, struct str var)
+static inline struct var_entry *
+find(const struct var_set *set, struct str var, uint32_t *ret_hash)
 {
+	uint32_t at;
+
 	if (set->n_slots == 0) {
-		for (size_t i = 0; i < set->n; i++) {
-			if (same_var(set->entries[i].var, var))
-				return &set->entries[i];
-		}
+		*ret_hash = glance(var);
+		for (at = 0; at < set->n; at++)
+			if (is_entry_of(&set->entries[at], var, *ret_hash))
+				return &set->entries[at];
 		return NULL;
 	}
-	size_t at = hash_bytes(var.p, var.len) & (set->n_slots - 1);
-
-	for (; set->slots[at] != 0; at = (at + 1) & (set->n_slots - 1)) {
-		struct var_entry *e = &set->entries[set->slots[at] - 1];
-
-		if (same_var(e->var, var))
-			return e;
-	}
-	return NULL;
+	*ret_hash = (uint32_t)hash_bytes(var.p, var.len);
+	at = *slot_of(set, var, *ret_hash);
+	return at == 0 ? NULL : &set->entries[at - 1];
 }
 
 struct var_entry *
 var_set_get(const struct var_set *set, struct str var)
 {
-	struct var_entry *e = find(set, var);
+	uint32_t hash;
+	struct var_entry *e = set->n_live == 0 ? NULL : find(set, var, &hash);
 
 	return e != NULL && e->live ? e : NULL;
+}
+
+static void
+grow(struct arena *arena, struct var_set *set)
+{
+	size_t cap = set->cap;
+
+	assert(cap < UINT32_MAX / 4);
+	set->entries = avec_grow(arena, set->entries, &cap,
+	    sizeof(*set->entries));
+	set->cap = (uint32_t)cap;
 }
 
 struct var_entry *
 var_set_add(struct arena *arena, struct var_set *set, struct str var)
 {
-	struct var_entry *e = find(set, var);
+	uint32_t hash;
+	struct var_entry *e = find(set, var, &hash);
+	bool is_new = e == NULL;
 
-	if (e != NULL) {
-		if (!e->live) {
-			*e = (struct var_entry){ .var = var, .live = true };
-			set->n_live++;
-		}
+	if (!is_new && e->live)
 		return e;
-	}
-	if (set->n == set->cap)
-		set->entries = avec_grow(arena, set->entries, &set->cap,
-		    sizeof(*set->entries));
-	e = &set->entries[set->n++];
-	*e = (struct var_entry){ .var = var, .live = true };
+	if (is_new && set->n == set->cap)
+		grow(arena, set);
+	if (is_new)
+		e = &set->entries[set->n++];
+	*e = (struct var_entry){ .var = var, .hash = hash, .live = true };
 	set->n_live++;
-	if (set->n_slots == 0 ? set->n > VARS_HASH_FROM :
-	    set->n * 2 > set->n_slots) {
+	if (set->n > MAX(set->n_slots / 2, (uint32_t)VARS_HASH_FROM))
 		rehash(arena, set);
-	} else if (set->n_slots != 0) {
-		size_t at = hash_bytes(var.p, var.len) & (set->n_slots - 1);
-
-		while (set->slots[at] != 0)
-			at = (at + 1) & (set->n_slots - 1);
-		set->slots[at] = (uint32_t)set->n;
-	}
+	else if (is_new && set->n_slots != 0)
+		*slot_of(set, var, hash) = set->n;
 	return e;
 }
 
@@ -119,8 +142,22 @@ var_set_add_all(struct arena *arena, struct var_set *set,
 
 		if (own->loc == NULL)
 			own->loc = e->loc;
-		own->to = e->to;
 	}
+}
+
+struct var_set
+var_set_copy(struct arena *arena, const struct var_set *from)
+{
+	struct var_set copy = *from;
+
+	copy.entries = arena_array(arena, from->cap, sizeof(*copy.entries));
+	if (from->n > 0)
+		memcpy(copy.entries, from->entries,
+		    from->n * sizeof(*copy.entries));
+	if (from->n_slots > 0)
+		copy.slots = arena_memdup(arena, from->slots,
+		    from->n_slots * sizeof(*copy.slots));
+	return copy;
 }
 
 static int
@@ -166,67 +203,90 @@ struct collect {
 	unsigned skip;
 };
 
-static void
-walk_operator(struct ast_visitor *visitor, struct ast_term *operator)
+/* This is the commonest of all walks: so it is one of its own, without callbacks. */
+static void collect_inside(const struct collect *c, const struct ast_term *term);
+static void collect_expr(const struct collect *c, const struct ast_expr *expr);
+
+static inline void
+collect_term(const struct collect *c, const struct ast_term *term)
 {
-	struct collect *c = visitor->ctx;
-
-	if ((c->skip & VARS_SKIP_CALL_HEAD) && operator->kind == TERM_REF) {
-		for (size_t i = 1; i < operator->list.n; i++)
-			ast_walk_term(visitor, operator->list.items[i]);
-	} else {
-		ast_walk_term(visitor, operator);
-	}
-}
-
-static void
-walk_ref_tail(struct ast_visitor *visitor, struct ast_term *ref)
-{
-	for (size_t i = 1; i < ref->list.n; i++)
-		ast_walk_term(visitor, ref->list.items[i]);
-}
-
-static bool
-collect_term(struct ast_visitor *visitor, struct ast_term *term)
-{
-	struct collect *c = visitor->ctx;
-
-	switch (term->kind) {
-	case TERM_VAR: {
+	if (term->kind == TERM_VAR) {
 		struct var_entry *e = var_set_add(c->arena, c->set, term->var);
 
 		if (e->loc == NULL)
 			e->loc = term->loc;
-		return true;
+	} else if (!ast_is_constant(term)) {
+		collect_inside(c, term);
 	}
+}
+
+static void
+collect_list(const struct collect *c, const struct ast_list *list, size_t from)
+{
+	for (size_t i = from; i < list->n; i++)
+		collect_term(c, list->items[i]);
+}
+
+static void
+collect_body(const struct collect *c, const struct ast_body *body)
+{
+	for (size_t i = 0; i < body->n; i++)
+		collect_expr(c, body->exprs[i]);
+}
+
+static void
+collect_call(const struct collect *c, const struct ast_list *call)
+{
+	const struct ast_term *operator= call->items[0];
+
+	if ((c->skip & VARS_SKIP_CALL_HEAD) && operator->kind == TERM_REF)
+		collect_list(c, &operator->list, 1);
+	else
+		collect_term(c, operator);
+	collect_list(c, call, 1);
+}
+
+static void
+collect_inside(const struct collect *c, const struct ast_term *term)
+{
+	switch (term->kind) {
 	case TERM_REF:
-		if (!(c->skip & VARS_SKIP_REF_HEAD))
-			return false;
-		walk_ref_tail(visitor, term);
-		return true;
+		collect_list(c, &term->list,
+		    (c->skip & VARS_SKIP_REF_HEAD) != 0);
+		break;
 	case TERM_CALL:
-		walk_operator(visitor, term->list.items[0]);
-		for (size_t i = 1; i < term->list.n; i++)
-			ast_walk_term(visitor, term->list.items[i]);
-		return true;
+		collect_call(c, &term->list);
+		break;
 	case TERM_OBJECT:
-		if (!(c->skip & VARS_SKIP_OBJECT_KEYS))
-			return false;
-		for (size_t i = 0; i < term->object.n; i++)
-			ast_walk_term(visitor, term->object.pairs[i].val);
-		return true;
+		for (size_t i = 0; i < term->object.n; i++) {
+			if (!(c->skip & VARS_SKIP_OBJECT_KEYS))
+				collect_term(c, term->object.pairs[i].key);
+			collect_term(c, term->object.pairs[i].val);
+		}
+		break;
 	case TERM_SET:
-		return (c->skip & VARS_SKIP_SETS) != 0;
+	case TERM_ARRAY:
+		if (term->kind == TERM_ARRAY || !(c->skip & VARS_SKIP_SETS))
+			collect_list(c, &term->list, 0);
+		break;
 	case TERM_ARRAY_COMP:
 	case TERM_SET_COMP:
 	case TERM_OBJECT_COMP:
+		if (c->skip & VARS_SKIP_CLOSURES)
+			break;
+		if (term->comp->key != NULL)
+			collect_term(c, term->comp->key);
+		collect_term(c, term->comp->term);
+		collect_body(c, &term->comp->body);
+		break;
 	case TERM_TEMPLATE:
-		return (c->skip & VARS_SKIP_CLOSURES) != 0;
+		if (!(c->skip & VARS_SKIP_CLOSURES))
+			collect_body(c, &term->parts);
+		break;
 	case TERM_SCALAR:
-	case TERM_ARRAY:
+	case TERM_VAR:
 		break;
 	}
-	return false;
 }
 
 /* Is it bound by an expression that a stage took out of the negated one, or
@@ -256,7 +316,7 @@ binds_directly(const struct ast_expr *expr, struct str var)
 /* Of an implicit `not` counts what nothing in it binds for another of its
  * expressions. */
 static void
-collect_implicit_not(struct collect *c, struct ast_body *body)
+collect_implicit_not(const struct collect *c, const struct ast_body *body)
 {
 	struct var_set all = { 0 };
 
@@ -281,7 +341,7 @@ collect_implicit_not(struct collect *c, struct ast_body *body)
 /* What is written without braces counts: behind `not`, or as an operand of
  * `and` or `or`. */
 static void
-collect_promoted(struct collect *c, struct ast_expr *expr)
+collect_promoted(const struct collect *c, const struct ast_expr *expr)
 {
 	if (!expr->of_logic) {
 		if (!expr->explicit_body)
@@ -292,114 +352,100 @@ collect_promoted(struct collect *c, struct ast_expr *expr)
 		collect_promoted(c, expr->body.exprs[i]);
 }
 
-static bool
-collect_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+/* Functions may stand on both sides of a `with`: they are no variables. */
+static void
+collect_with(const struct collect *c, const struct ast_with *with)
 {
-	struct collect *c = visitor->ctx;
+	bool heads = !(c->skip & VARS_SKIP_CALL_HEAD);
+
+	if (heads)
+		collect_term(c, with->target);
+	else if (with->target->kind == TERM_REF)
+		collect_list(c, &with->target->list, 1);
+	if (heads || with->value->kind != TERM_REF)
+		collect_term(c, with->value);
+	else
+		collect_list(c, &with->value->list, 1);
+}
+
+static void
+collect_expr(const struct collect *c, const struct ast_expr *expr)
+{
+	bool closures = !(c->skip & VARS_SKIP_CLOSURES);
 
 	switch (expr->kind) {
+	case EXPR_TERM:
+		collect_term(c, expr->term);
+		break;
 	case EXPR_CALL:
-		walk_operator(visitor, expr->call.items[0]);
-		for (size_t i = 1; i < expr->call.n; i++)
-			ast_walk_term(visitor, expr->call.items[i]);
-		ast_walk_withs(visitor, expr);
-		return true;
+		collect_call(c, &expr->call);
+		break;
+	case EXPR_SOME:
+		collect_list(c, &expr->symbols, 0);
+		break;
 	case EXPR_EVERY:
-		if (!(c->skip & VARS_SKIP_CLOSURES))
-			return false;
-		ast_walk_term(visitor, expr->every->domain);
-		return true;
+		if (!closures) { /* nor does its `with` count then */
+			collect_term(c, expr->every->domain);
+			return;
+		}
+		if (expr->every->key != NULL)
+			collect_term(c, expr->every->key);
+		collect_term(c, expr->every->value);
+		collect_term(c, expr->every->domain);
+		collect_body(c, &expr->every->body);
+		break;
 	case EXPR_NOT_BODY:
-		if (!(c->skip & VARS_SKIP_CLOSURES))
-			return false;
-		if (c->skip & VARS_PROMOTE_NOT)
+		if (closures)
+			collect_body(c, &expr->body);
+		else if (c->skip & VARS_PROMOTE_NOT)
 			collect_promoted(c, expr);
-		ast_walk_withs(visitor, expr);
-		return true;
+		break;
 	case EXPR_AND:
 	case EXPR_OR:
-		if (!(c->skip & VARS_SKIP_CLOSURES))
-			return false;
-		ast_walk_withs(visitor, expr);
-		return true;
-	case EXPR_TERM:
-	case EXPR_SOME:
+		for (size_t i = 0; closures && i < expr->logic.n; i++)
+			collect_body(c, &expr->logic.operands[i].body);
 		break;
 	}
-	return false;
+	for (size_t i = 0; i < expr->n_with; i++)
+		collect_with(c, &expr->with[i]);
 }
-
-/* Functions may stand on both sides of a `with`: they are no variables. */
-static bool
-collect_with(struct ast_visitor *visitor, struct ast_with *with)
-{
-	struct collect *c = visitor->ctx;
-
-	if (!(c->skip & VARS_SKIP_CALL_HEAD))
-		return false;
-	if (with->target->kind == TERM_REF)
-		walk_ref_tail(visitor, with->target);
-	if (with->value->kind == TERM_REF)
-		walk_ref_tail(visitor, with->value);
-	else
-		ast_walk_term(visitor, with->value);
-	return true;
-}
-
-#define COLLECT(arena_, set_, skip_) \
-	struct collect collect_ = { arena_, set_, skip_ }; \
-	struct ast_visitor visitor = { .term = collect_term, \
-		.expr = collect_expr, .with = collect_with, \
-		.ctx = &collect_ }
 
 void
 vars_of_term(struct arena *arena, struct var_set *set, unsigned skip,
-    struct ast_term *term)
+    const struct ast_term *term)
 {
-	COLLECT(arena, set, skip);
-
-	ast_walk_term(&visitor, term);
+	collect_term(&(struct collect){ arena, set, skip }, term);
 }
 
 void
 vars_of_list(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_list *list, size_t from)
 {
-	COLLECT(arena, set, skip);
-
-	for (size_t i = from; i < list->n; i++)
-		ast_walk_term(&visitor, list->items[i]);
+	collect_list(&(struct collect){ arena, set, skip }, list, from);
 }
 
 void
 vars_of_expr(struct arena *arena, struct var_set *set, unsigned skip,
-    struct ast_expr *expr)
+    const struct ast_expr *expr)
 {
-	COLLECT(arena, set, skip);
-
-	ast_walk_expr(&visitor, expr);
+	collect_expr(&(struct collect){ arena, set, skip }, expr);
 }
 
 void
 vars_of_body(struct arena *arena, struct var_set *set, unsigned skip,
-    struct ast_body *body)
+    const struct ast_body *body)
 {
-	COLLECT(arena, set, skip);
-
-	ast_walk_body(&visitor, body);
+	collect_body(&(struct collect){ arena, set, skip }, body);
 }
 
 void
 vars_of_with(struct arena *arena, struct var_set *set, unsigned skip,
-    struct ast_with *with)
+    const struct ast_with *with)
 {
-	COLLECT(arena, set, skip);
-
-	if (!collect_with(&visitor, with)) {
-		ast_walk_term(&visitor, with->target);
-		ast_walk_term(&visitor, with->value);
-	}
+	collect_with(&(struct collect){ arena, set, skip }, with);
 }
+
+/* -- new ones ------------------------------------------------------------- */
 
 struct str
 var_gen_new(struct var_gen *gen)
@@ -407,16 +453,63 @@ var_gen_new(struct var_gen *gen)
 	struct str var;
 
 	do {
-		var = str_from_c(arena_printf(gen->arena, "%s%u__", gen->prefix,
-		    gen->next++));
+		var = ast_numbered(gen->arena, gen->names.prefix,
+		    gen->next++, STR("__"));
 	} while (var_set_has(&gen->used, var));
 	return var;
 }
 
-struct str
-renamed_var(const struct var_set *renamed, struct str var)
+bool
+var_gen_number(const struct var_names *names, struct str var, size_t *ret)
 {
-	const struct var_entry *e = var_set_get(renamed, var);
+	struct str prefix = names->prefix, digits;
+	uint64_t number;
 
-	return e == NULL ? var : e->to;
+	if (var.len < prefix.len + 3 || !str_starts_with(var, prefix) ||
+	    !str_ends_with(var, STR("__")))
+		return false;
+	digits = str_from(var.p + prefix.len, var.len - prefix.len - 2);
+	if ((digits.len > 1 && digits.p[0] == '0') ||
+	    !str_to_u64(digits, &number) || number > UINT_MAX)
+		return false;
+	*ret = (size_t)number;
+	return true;
+}
+
+void
+var_gen_stands_for(struct var_gen *gen, struct str var, struct str written)
+{
+	size_t number;
+
+	MUST(var_gen_number(&gen->names, var, &number));
+	while (gen->names.written.n <= number)
+		vec_push(&gen->names.written, (struct str){ 0 });
+	gen->names.written.items[number] = written;
+}
+
+struct var_names
+var_gen_end(struct var_gen *gen)
+{
+	struct var_names kept = gen->names;
+
+	if (kept.written.n > 0)
+		kept.written.items = arena_memdup(gen->arena, kept.written.items,
+		    kept.written.n * sizeof(*kept.written.items));
+	kept.written.cap = kept.written.n;
+	vec_fini(&gen->names.written);
+	return kept;
+}
+
+struct str
+renamed_var(const struct renamed_vars *renamed, struct str var)
+{
+	for (size_t i = 0; i < ARRAY_LEN(renamed->of); i++) {
+		const struct var_names *names = &renamed->of[i];
+		size_t at;
+
+		if (names->written.n > 0 && var_gen_number(names, var, &at) &&
+		    at < names->written.n && names->written.items[at].len > 0)
+			return names->written.items[at];
+	}
+	return var;
 }

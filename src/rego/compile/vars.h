@@ -5,8 +5,12 @@
 
 struct var_entry {
 	struct str var;
-	struct str to; /* for maps: what it stands for */
-	const struct ast_loc *loc; /* where it was seen first, or NULL */
+	union { /* all entries of a set use the same one */
+		const struct ast_loc *loc; /* where it was seen first, or NULL */
+		void *data;
+		size_t number;
+	};
+	uint32_t hash;
 	bool live;
 };
 
@@ -14,10 +18,9 @@ struct var_entry {
  * in whatever arena the calls are given. Names are borrowed. */
 struct var_set {
 	struct var_entry *entries;
-	size_t n, cap; /* with those removed */
-	size_t n_live;
+	uint32_t n, cap; /* with those removed */
+	uint32_t n_live, n_slots;
 	uint32_t *slots; /* entry + 1, once there are many */
-	size_t n_slots;
 };
 
 struct var_entry *var_set_get(const struct var_set *set, struct str var);
@@ -32,6 +35,8 @@ struct var_entry *var_set_add(struct arena *arena, struct var_set *set,
 void var_set_remove(struct var_set *set, struct str var);
 void var_set_add_all(struct arena *arena, struct var_set *set,
     const struct var_set *from);
+/* One that has the same entries at the same places. */
+struct var_set var_set_copy(struct arena *arena, const struct var_set *from);
 /* Is every variable of `a` in `b`? */
 bool var_set_within(const struct var_set *a, const struct var_set *b);
 bool var_set_eq(const struct var_set *a, const struct var_set *b);
@@ -58,15 +63,15 @@ enum vars_skip {
 };
 
 void vars_of_term(struct arena *arena, struct var_set *set, unsigned skip,
-    struct ast_term *term);
+    const struct ast_term *term);
 void vars_of_list(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_list *list, size_t from);
 void vars_of_expr(struct arena *arena, struct var_set *set, unsigned skip,
-    struct ast_expr *expr);
+    const struct ast_expr *expr);
 void vars_of_body(struct arena *arena, struct var_set *set, unsigned skip,
-    struct ast_body *body);
+    const struct ast_body *body);
 void vars_of_with(struct arena *arena, struct var_set *set, unsigned skip,
-    struct ast_with *with);
+    const struct ast_with *with);
 
 static inline bool
 var_is_wildcard(struct str var)
@@ -77,7 +82,9 @@ var_is_wildcard(struct str var)
 static inline bool
 var_is_generated(struct str var)
 {
-	return str_starts_with(var, STR("__local"));
+	const struct str prefix = STR("__local");
+
+	return var.len >= prefix.len && memcmp(var.p, prefix.p, prefix.len) == 0;
 }
 
 static inline bool
@@ -86,12 +93,28 @@ var_is_root(struct str var)
 	return str_eq(var, STR("data")) || str_eq(var, STR("input"));
 }
 
+/* What the user called the variables of a generator. */
+struct var_names {
+	struct str prefix; /* "__local", "__locala" or "__localq" */
+	VEC(struct str) written; /* by number; empty = it stands for none */
+};
+
 /* Makes variables that nothing else uses. */
 struct var_gen {
 	struct arena *arena;
-	const char *prefix; /* "__local" or "__localq" */
+	struct var_names names;
 	unsigned next;
 	struct var_set used; /* names that look generated already */
 };
 
+struct renamed_vars {
+	struct var_names of[2]; /* the compiler's generators */
+};
+
 struct str var_gen_new(struct var_gen *gen);
+/* The number in a name of the generator's form; false for any other. */
+bool var_gen_number(const struct var_names *names, struct str var, size_t *ret);
+/* Notes what the user called one that it has made. */
+void var_gen_stands_for(struct var_gen *gen, struct str var, struct str written);
+/* Ends it: those notes move from the heap to its arena. */
+struct var_names var_gen_end(struct var_gen *gen);

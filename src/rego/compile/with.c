@@ -12,17 +12,6 @@ begins_with(const struct ast_term *term, const char *root)
 	    str_eq_c(term->list.items[0]->var, root);
 }
 
-static const struct builtin *
-builtin_named(struct compiler *c, const struct ast_term *term)
-{
-	struct str name;
-
-	if (term->kind != TERM_REF && term->kind != TERM_VAR)
-		return NULL;
-	name = operator_name(c->scratch, term);
-	return name.len == 0 ? NULL : builtin_find_in(&c->compiled->own, name);
-}
-
 /* A builtin that is one variable becomes a ref, as others are. */
 static void
 builtin_to_ref(struct compiler *c, struct ast_term *term)
@@ -35,7 +24,7 @@ static bool
 is_function_value(struct compiler *c, const struct ast_term *value)
 {
 	return compiled_find(c->compiled, value) != NULL ||
-	    builtin_named(c, value) != NULL;
+	    compile_builtin(c, value) != NULL;
 }
 
 static bool
@@ -110,7 +99,7 @@ check_with(struct compiler *c, struct ast_with *with)
 	const struct builtin *builtin;
 
 	builtin_to_ref(c, with->value);
-	builtin = builtin_named(c, with->target);
+	builtin = compile_builtin(c, with->target);
 	if (begins_with(with->target, "data"))
 		return with_data(c, with);
 	if (begins_with(with->target, "input") ||
@@ -130,7 +119,7 @@ static bool
 with_body(struct ast_visitor *visitor, struct ast_body *body)
 {
 	struct compiler *c = visitor->ctx;
-	struct ast_body out = { 0 };
+	struct exprs out = { 0 };
 	bool any = false;
 
 	for (size_t i = 0; i < body->n; i++)
@@ -150,12 +139,12 @@ with_body(struct ast_visitor *visitor, struct ast_body *body)
 			capture = expr_capture(c, with->value);
 			with->value = make_var(c, capture->call.items[1]->var,
 			    with->value->loc);
-			body_append(c, &out, capture);
+			exprs_add(c, &out, capture);
 		}
-		body_append(c, &out, expr);
+		exprs_add(c, &out, expr);
 	}
 	if (any)
-		*body = out;
+		body_set(c, body, &out);
 	return false;
 }
 

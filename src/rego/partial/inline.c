@@ -241,7 +241,7 @@ rename_term(struct ast_visitor *visitor, struct ast_term *term)
 	    NULL;
 
 	if (e != NULL)
-		term->var = e->to;
+		term->var = *(const struct str *)e->data;
 	return false;
 }
 
@@ -257,12 +257,15 @@ new_names(struct partial *p, struct ast_rule *rule)
 	if (rule->head.value != NULL)
 		vars_of_term(p->arena, &names, 0, rule->head.value);
 	vars_of_body(p->arena, &names, VARS_SKIP_CALL_HEAD, &rule->body);
-	VAR_SET_EACH(e, &names)
-	e->to = var_is_root(e->var) || builtin_find(e->var) != NULL ?
-	    e->var :
-	    str_from_c(arena_printf(p->arena,
-		var_is_wildcard(e->var) ? "$rule%u" : "__local_rule%u__",
-		p->n_vars++));
+	VAR_SET_EACH(e, &names) {
+		struct str name = e->var;
+
+		if (!var_is_root(name) && builtin_find(name) == NULL)
+			name = str_from_c(arena_printf(p->arena,
+			    var_is_wildcard(name) ? "$rule%u" : "__local_rule%u__",
+			    p->n_vars++));
+		e->data = arena_memdup(p->arena, &name, sizeof(name));
+	}
 	return names;
 }
 

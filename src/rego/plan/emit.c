@@ -9,13 +9,15 @@ void
 planner_init(struct planner *p, const struct plan *plan, struct arena *arena,
     struct rego_errors *errors)
 {
-	*p = (struct planner){ .plan = plan, .arena = arena, .errors = errors };
+	*p = (struct planner){ .plan = plan, .arena = arena,
+		.scratch = arena_new(), .errors = errors };
 }
 
 void
 planner_fini(struct planner *p)
 {
-	map_fini(&p->vars);
+	arena_free(p->scratch);
+	vec_fini(&p->constants);
 	vec_fini(&p->bound);
 	for (size_t i = 0; i < p->open.n; i++)
 		vec_fini(&p->open.items[i].stmts);
@@ -70,8 +72,7 @@ void
 func_begin(struct planner *p, struct ir_func *func)
 {
 	p->func = func;
-	p->constants.items = NULL;
-	p->constants.n = p->constants.cap = 0;
+	p->constants.n = 0;
 	assert(p->nest == 0);
 	func->body = block_begin(p);
 	p->loc = func->loc;
@@ -83,11 +84,12 @@ void
 func_end(struct planner *p)
 {
 	scope_end(p, (struct scope){ 0 });
-	p->func->constants = p->constants.items;
+	p->func->constants = arena_memdup(p->arena, p->constants.items,
+	    p->constants.n * sizeof(*p->constants.items));
 	p->func->n_constants = (uint32_t)p->constants.n;
 	plan_joins(p, p->func->body);
-	map_fini(&p->vars);
-	p->vars = (struct map){ 0 };
+	p->vars = (struct var_set){ 0 };
+	arena_reset(p->scratch);
 }
 
 int32_t
@@ -106,7 +108,7 @@ new_local(struct planner *p)
 ir_operand
 new_constant(struct planner *p, struct value v)
 {
-	avec_push(p->arena, &p->constants, v);
+	vec_push(&p->constants, v);
 	return ~(ir_operand)(p->constants.n - 1);
 }
 
@@ -188,11 +190,8 @@ scope_begin(struct planner *p)
 void
 scope_end(struct planner *p, struct scope scope)
 {
-	while (p->bound.n > scope.n_bound) {
-		struct binding *binding = vec_pop(&p->bound);
-
-		map_delete(&p->vars, binding->name);
-	}
+	while (p->bound.n > scope.n_bound)
+		var_set_remove(&p->vars, vec_pop(&p->bound).name);
 	while (p->nest > scope.nest)
 		block_end(p);
 	p->n_locals = scope.n_locals;
@@ -201,23 +200,19 @@ scope_end(struct planner *p, struct scope scope)
 bool
 var_get(struct planner *p, struct str name, ir_operand *ret)
 {
-	const struct binding *binding = map_get(&p->vars, name);
+	const struct var_entry *e = var_set_get(&p->vars, name);
 
-	if (binding == NULL)
+	if (e == NULL)
 		return false;
-	*ret = binding->operand;
+	*ret = p->bound.items[e->number].operand;
 	return true;
 }
 
 void
 var_bind(struct planner *p, struct str name, ir_operand operand)
 {
-	struct binding *binding = arena_alloc(p->arena, sizeof(*binding));
-
-	binding->name = name;
-	binding->operand = operand;
-	map_put(&p->vars, name, binding);
-	vec_push(&p->bound, binding);
+	var_set_add(p->scratch, &p->vars, name)->number = p->bound.n;
+	vec_push(&p->bound, ((struct binding){ name, operand }));
 }
 
 ir_operand

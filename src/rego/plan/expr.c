@@ -269,7 +269,8 @@ plan_plain(struct planner *p, const struct ast_expr *expr)
 static void
 plan_negated(struct planner *p, const struct ast_expr *expr)
 {
-	struct ast_expr *inner = arena_memdup(p->arena, expr, sizeof(*expr));
+	struct ast_expr *inner = arena_memdup(is_traced(p) ? p->arena :
+	    p->scratch, expr, sizeof(*expr));
 	struct ast_body body = { .exprs = &inner, .n = 1 };
 	struct scope scope = not_begin(p);
 	unsigned position = p->position;

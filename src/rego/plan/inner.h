@@ -9,6 +9,7 @@
  * error. */
 #pragma once
 
+#include "rego/compile/vars.h"
 #include "rego/plan/plan.h"
 
 /* A block that still grows. Its statements go to the arena once it ends. */
@@ -17,10 +18,16 @@ struct open_block {
 	VEC(struct ir_stmt) stmts; /* heap; room that later blocks use again */
 };
 
+struct binding {
+	struct str name;
+	ir_operand operand;
+};
+
 /* What is being planned: one function. */
 struct planner {
 	const struct plan *plan;
 	struct arena *arena;
+	struct arena *scratch; /* reset after each function */
 	struct rego_errors *errors;
 	bool failed;
 
@@ -29,17 +36,12 @@ struct planner {
 	VEC(struct open_block) open; /* heap; the first `nest` are */
 	unsigned nest; /* blocks around and including the current one */
 	const struct ast_loc *loc; /* of what is planned now */
-	VEC(struct value) constants; /* in the arena */
-	struct map vars; /* name -> struct binding */
-	VEC(struct binding *) bound; /* heap, innermost scope last */
+	VEC(struct value) constants; /* heap */
+	VEC(struct binding) bound; /* heap, innermost scope last */
+	struct var_set vars; /* in `scratch`; `number` is the place in `bound` */
 	unsigned position; /* of the expression in its body */
 	const struct ast_body *body; /* which is this one */
-	const struct var_set *renamed; /* variables of the query, or NULL */
-};
-
-struct binding {
-	struct str name;
-	ir_operand operand;
+	const struct renamed_vars *renamed; /* of the query, or NULL */
 };
 
 /* A place to come back to: the block, the variables known in it, and the
@@ -101,7 +103,7 @@ bool term_constant(struct planner *p, const struct ast_term *term,
 bool term_needs_vars(struct planner *p, const struct ast_term *term);
 /* The same, operands of refs included. */
 bool term_has_unseen(struct planner *p, const struct ast_term *term);
-/* "a.b.c" of a ref of names; false where it is no such ref. */
+/* "a.b.c" of a ref of names, until the function ends; false where it is no such ref. */
 bool term_dotted(struct planner *p, const struct ast_term *term,
     struct str *ret);
 

@@ -147,31 +147,35 @@ add(struct chain *c, const struct ir_stmt *stmt)
 	return true;
 }
 
-/* Follows the chain; `*c` is what it is at the last comparison, behind which
- * nothing helps. False where there is none. */
-static bool
-follow(struct chain *c, const struct ir_block *block)
+/* Follows the chain for `most` statements at most; returns how many there are up to
+ * the last comparison, behind which nothing helps. */
+static uint32_t
+follow(struct chain *c, const struct ir_stmt *scan, uint32_t most)
 {
-	struct chain at = *c;
-	bool found = false;
+	const struct ir_block *block = scan->block;
+	uint32_t n = 0, helpful = 0;
 
-	for (uint32_t i = 0; i < block->n; i++) {
+	c->n_common = c->n_own = 0;
+	c->locals[0] = scan->target;
+	c->locals[1] = scan->b;
+	c->n_locals = 2;
+	c->join = (struct ir_join){ 0 };
+	IGNORED(fix(c, scan->a));
+	for (uint32_t i = 0; i < block->n && n < most; i++) {
 		const struct ir_stmt *stmt = &block->stmts[i];
 
 		/* What stands behind a scan is done whatever it finds. */
-		if ((stmt->op == IR_SCAN && i + 1 < block->n) ||
-		    !add(&at, stmt))
+		if ((stmt->op == IR_SCAN && i + 1 < block->n) || !add(c, stmt))
 			break;
-		if (stmt->op == IR_EQUAL && reads_own(&at, stmt)) {
-			*c = at;
-			found = true;
-		}
+		n++;
+		if (stmt->op == IR_EQUAL && reads_own(c, stmt))
+			helpful = n;
 		if (stmt->op == IR_SCAN) {
 			block = stmt->block;
 			i = UINT32_MAX;
 		}
 	}
-	return found;
+	return helpful;
 }
 
 /* The element's statements from `from` on: those behind a scan are its block.
@@ -214,13 +218,13 @@ static const struct ir_join *
 join_of(struct planner *p, const struct ir_stmt *scan,
     const struct ir_stmt *before)
 {
-	struct chain chain = { .locals = { scan->target, scan->b },
-		.n_locals = 2 };
+	struct chain chain;
+	uint32_t helpful = follow(&chain, scan, UINT32_MAX);
 	struct ir_join *join;
 
-	IGNORED(fix(&chain, scan->a));
-	if (!follow(&chain, scan->block))
+	if (helpful == 0)
 		return NULL;
+	IGNORED(follow(&chain, scan, helpful));
 	join = arena_memdup(p->arena, &chain.join, sizeof(chain.join));
 	join->lasts = p->func->kind != IR_QUERY && join->n_fixed == 1 &&
 	    before != NULL && before->op == IR_DATA &&

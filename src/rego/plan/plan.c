@@ -117,7 +117,6 @@ func_new(struct plan *plan, int32_t id, enum ir_func_kind kind)
 	func->node = id;
 	if (kind == IR_FUNCTION)
 		func->n_args = node_n_args(node);
-	func->name = node_name(plan, node);
 	func->loc = &node->rules[0]->head.loc;
 	return func;
 }
@@ -132,26 +131,39 @@ funcs_of_node(struct plan *plan, int32_t id, struct ir_func **funcs,
 	if (node->n_rules == 0)
 		return 0;
 	funcs[0] = func_new(plan, id, node_kind(node));
+	funcs[0]->name = node_name(plan, node);
 	if (funcs[0]->kind != IR_PARTIAL)
 		return 1;
 	funcs[1] = func_new(plan, id, IR_KEYED);
+	funcs[1]->name = funcs[0]->name;
 	funcs[1]->n_args = 1 + node_names(plan->arena, node, names);
 	funcs[0]->keyed = funcs[1];
 	funcs[1]->whole = funcs[0];
 	return 2;
 }
 
+/* A policy that is only checked is planned all the same, since that can fail: but
+ * each function is forgotten at once. */
 static enum err
 plan_funcs(struct plan *plan, struct rego_errors *errors)
 {
+	struct arena *passing = plan->compiled->options.only_check ? arena_new() :
+								     NULL;
 	struct planner planner;
 	bool failed;
 
-	planner_init(&planner, plan, plan->arena, errors);
-	for (size_t i = 0; i < plan->program.n_funcs && !planner.failed; i++)
-		plan_rules(&planner, plan->program.funcs[i]);
+	planner_init(&planner, plan, passing != NULL ? passing : plan->arena,
+	    errors);
+	for (size_t i = 0; i < plan->program.n_funcs && !planner.failed; i++) {
+		struct ir_func *func = plan->program.funcs[i], copy = *func;
+
+		plan_rules(&planner, passing != NULL ? &copy : func);
+		if (passing != NULL)
+			arena_reset(passing);
+	}
 	failed = planner.failed;
 	planner_fini(&planner);
+	arena_free(passing);
 	return failed ? ERR_SYNTAX : OK;
 }
 

@@ -75,6 +75,8 @@ term_open(struct planner *p, const struct ast_term *term, bool in_refs)
 {
 	ir_operand operand;
 
+	if (term->is_constant)
+		return false;
 	switch (term->kind) {
 	case TERM_VAR:
 		return !str_eq_c(term->var, "input") &&
@@ -124,31 +126,8 @@ term_has_unseen(struct planner *p, const struct ast_term *term)
 bool
 term_dotted(struct planner *p, const struct ast_term *term, struct str *ret)
 {
-	struct buf name = { 0 };
-	bool dotted = true;
-
-	if (term->kind == TERM_VAR) {
-		*ret = term->var;
-		return true;
-	}
-	if (term->kind != TERM_REF || term->list.items[0]->kind != TERM_VAR)
-		return false;
-	buf_add_str(&name, term->list.items[0]->var);
-	for (size_t i = 1; dotted && i < term->list.n; i++) {
-		const struct ast_term *part = term->list.items[i];
-
-		dotted = part->kind == TERM_SCALAR &&
-		    part->scalar.tag == VALUE_STRING;
-		if (!dotted)
-			break;
-		buf_add_byte(&name, '.');
-		buf_add_str(&name, value_str(part->scalar));
-	}
-	if (dotted)
-		*ret = str_from(arena_strndup(p->arena, name.data, name.len),
-		    name.len);
-	buf_fini(&name);
-	return dotted;
+	*ret = operator_name(p->scratch, term);
+	return ret->len > 0;
 }
 
 static ir_operand

@@ -124,9 +124,9 @@ emit_mark(struct planner *p, struct ir_mark *mark)
 	ir_operand *operands = arena_array(p->arena, n, sizeof(*operands));
 
 	for (size_t i = 0; i < n; i++) {
-		names[i] = shown(p, p->bound.items[i]->name);
-		raw[i] = p->bound.items[i]->name;
-		operands[i] = p->bound.items[i]->operand;
+		names[i] = shown(p, p->bound.items[i].name);
+		raw[i] = p->bound.items[i].name;
+		operands[i] = p->bound.items[i].operand;
 	}
 	mark->vars = names;
 	mark->raw = raw;

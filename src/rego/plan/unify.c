@@ -57,7 +57,7 @@ struct pair {
 	const struct ast_term *a, *b;
 };
 struct work {
-	VEC(struct pair) pairs;
+	VEC(struct pair) pairs; /* in the planner's scratch */
 };
 
 static bool
@@ -101,7 +101,7 @@ split(struct planner *p, struct work *work, struct pair pair)
 		if (a->list.n != b->list.n)
 			emit_fail(p);
 		for (size_t i = 0; i < MIN(a->list.n, b->list.n); i++)
-			vec_push(&work->pairs,
+			avec_push(p->scratch, &work->pairs,
 			    ((struct pair){
 				a->list.items[i], b->list.items[i] }));
 		return;
@@ -115,7 +115,7 @@ split(struct planner *p, struct work *work, struct pair pair)
 		if (other == NULL)
 			emit_fail(p);
 		else
-			vec_push(&work->pairs,
+			avec_push(p->scratch, &work->pairs,
 			    ((struct pair){ own->val, other }));
 	}
 }
@@ -179,9 +179,8 @@ plan_unify(struct planner *p, const struct ast_term *a,
 {
 	struct work work = { 0 };
 
-	vec_push(&work.pairs, ((struct pair){ a, b }));
+	avec_push(p->scratch, &work.pairs, ((struct pair){ a, b }));
 	while (!p->failed && work.pairs.n > 0)
 		if (!step(p, &work))
 			step_unknown(p, &work);
-	vec_fini(&work.pairs);
 }

@@ -482,6 +482,9 @@ type_or(struct arena *arena, const struct type *a, const struct type *b)
 
 /* -- copies --------------------------------------------------------------- */
 
+/* Smaller types are copied again sooner than they are looked for. */
+enum { COPY_SHARED_FROM = 6 };
+
 static struct type_list
 copy_list(struct arena *arena, struct map *copies, struct type_list list)
 {
@@ -540,18 +543,21 @@ copy_function(struct arena *arena, struct map *copies, const struct type *t,
 const struct type *
 type_copy(struct arena *arena, struct map *copies, const struct type *t)
 {
-	const struct type **key;
 	struct type *copy;
+	bool shared;
 
 	/* The one for all values is known by its address. */
 	if (t == NULL || t->kind <= TYPE_STRING || t == &type_any)
 		return t;
-	copy = map_get(copies, str_from((const char *)&t, sizeof(t)));
+	shared = t->size > COPY_SHARED_FROM || t->kind == TYPE_RECURSIVE;
+	copy = shared ? map_get(copies, str_from((const char *)&t, sizeof(t))) :
+			NULL;
 	if (copy != NULL)
 		return copy;
 	copy = arena_memdup(arena, t, sizeof(*t));
-	key = arena_memdup(arena, &t, sizeof(t));
-	(void)map_put(copies, str_from((const char *)key, sizeof(t)), copy);
+	if (shared)
+		(void)map_put(copies, str_from(arena_memdup(arena, &t, sizeof(t)),
+		    sizeof(t)), copy);
 	switch (t->kind) {
 	case TYPE_NULL:
 	case TYPE_BOOLEAN:

@@ -121,7 +121,7 @@ const struct type *type_of_decl(struct arena *arena, const char *decl);
 bool type_decl_fits(const char *decl, unsigned arity);
 
 /* A copy that borrows nothing; `copies` remembers what is copied already, so
- * that parts stay shared. It starts zeroed and ends with map_fini. */
+ * that large parts stay shared. It starts zeroed and ends with map_fini. */
 const struct type *type_copy(struct arena *arena, struct map *copies,
     const struct type *t);
 

@@ -5,6 +5,7 @@
 #include <cmocka.h>
 
 #include "rego/compile/compile.h"
+#include "rego/compile/vars.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 
@@ -253,6 +254,33 @@ queries_have_errors_too(void **state)
 	    "1:1: rego_type_error: undefined function data.t.g\n");
 }
 
+/* At each size, since small sets are searched in another way than large ones. */
+static void
+sets_of_variables_keep_their_order_and_copies_their_own(void **state)
+{
+	struct arena *arena = arena_new();
+	struct var_set set = { 0 };
+
+	UNUSED(state);
+	for (unsigned n = 0; n < 300; n++) {
+		struct str name = ast_numbered(arena, STR("v"), n, STR("_same_end"));
+		struct var_set copy = var_set_copy(arena, &set);
+
+		(void)var_set_add(arena, &copy, name);
+		assert_false(var_set_has(&set, name));
+		(void)var_set_add(arena, &set, name);
+		var_set_remove(&set, name);
+		assert_false(var_set_has(&set, name));
+		assert_true(var_set_has(&copy, name));
+		(void)var_set_add(arena, &set, name);
+		assert_int_equal(set.n_live, n + 1);
+		for (unsigned i = 0; i <= n; i++)
+			assert_ptr_equal(var_set_get(&set, copy.entries[i].var),
+			    &set.entries[i]);
+	}
+	arena_free(arena);
+}
+
 int
 main(void)
 {
@@ -265,6 +293,7 @@ main(void)
 		cmocka_unit_test(modules_know_each_other),
 		cmocka_unit_test(queries_catch_the_values_of_their_expressions),
 		cmocka_unit_test(queries_have_errors_too),
+		cmocka_unit_test(sets_of_variables_keep_their_order_and_copies_their_own),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

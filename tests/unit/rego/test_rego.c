@@ -560,7 +560,7 @@ fuel_may_end_at_any_step_of_a_builtin(void **state)
 	arena_free(arena);
 }
 
-/* A module of a head, n times a part, and a tail. */
+/* A module of a head, n times a part, and a tail; also where it is only checked. */
 static void
 assert_refused(const char *head, const char *part, int n, const char *tail,
     const char *want)
@@ -575,9 +575,14 @@ assert_refused(const char *head, const char *part, int n, const char *tail,
 		buf_add_c(&text, part);
 	buf_add_c(&text, tail);
 	source.text = buf_str(&text);
-	assert_int_equal(rego_compile(&source, 1, NULL, &policy, &errors),
-	    ERR_SYNTAX);
-	assert_string_equal(errors.list.items[0].text, want);
+	for (int only_check = 0; only_check <= 1; only_check++) {
+		const struct rego_options options = { .only_check = only_check };
+
+		errors = (struct rego_errors){ .arena = errors.arena };
+		assert_int_equal(rego_compile(&source, 1, &options, &policy,
+		    &errors), ERR_SYNTAX);
+		assert_string_equal(errors.list.items[0].text, want);
+	}
 	buf_fini(&text);
 	arena_free(errors.arena);
 }
