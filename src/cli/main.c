@@ -104,6 +104,7 @@ main(int argc, char **argv)
 	enum exit_code code;
 
 	file_open_standard();
+	mem_settle();
 	if (n > 0 && strcmp(words[0], "--version") == 0)
 		command = command_find((const char *[]){ "version" }, 1, &used);
 	if (n == 0 || is_help(words[0]))

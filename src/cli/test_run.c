@@ -12,6 +12,9 @@
 enum {
 	TEST_PARALLEL_MAX = 256,
 	TEST_AHEAD_MAX = 1024, /* results that wait to be told */
+	/* The main thread looks for results so often: to wake it for each would take
+	 * longer than most tests do. */
+	TEST_TELL_MS = 20,
 	TEST_STACK_BYTES = 16 << 20,
 };
 
@@ -33,7 +36,8 @@ begin(const struct run *run, const struct test_case *test,
 	done->asked.arena = done->arena;
 	done->host = run->host;
 	done->host.asked = &done->asked;
-	trace_log_init(&done->log, done->arena, true);
+	if (test_is_traced(run->options))
+		trace_log_init(&done->log, done->arena, true);
 }
 
 static struct rego_eval
@@ -287,23 +291,25 @@ work(void *data)
 		atomic_store(&worker->cancel, false);
 		worker->deadline = clock_mono_ns() +
 		    timeout_of(pool->run->options);
-		IGNORED(pthread_cond_broadcast(&pool->changed));
 		IGNORED(pthread_mutex_unlock(&pool->lock));
 		run_plain(pool->run, done, &worker->cancel);
 		IGNORED(pthread_mutex_lock(&pool->lock));
 		worker->deadline = 0;
 		done->ready = true;
-		IGNORED(pthread_cond_broadcast(&pool->changed));
 	}
+	IGNORED(pthread_cond_broadcast(&pool->changed));
 	IGNORED(pthread_mutex_unlock(&pool->lock));
 	return NULL;
 }
 
-/* Ends what has no time left. When the next one will; 0 = none. */
+/* Ends what has no time left. When to look again: before the time of a test that
+ * begins meanwhile is over. */
 static int64_t
 end_late(struct pool *pool)
 {
-	int64_t now = clock_mono_ns(), next = 0;
+	int64_t now = clock_mono_ns();
+	int64_t next = now + MIN(TEST_TELL_MS * NS_PER_MS,
+	    timeout_of(pool->run->options));
 
 	for (size_t i = 0; i < pool->n_workers; i++) {
 		struct worker *worker = &pool->workers[i];
@@ -312,7 +318,7 @@ end_late(struct pool *pool)
 			continue;
 		if (worker->deadline <= now)
 			atomic_store(&worker->cancel, true);
-		else if (next == 0 || worker->deadline < next)
+		else if (worker->deadline < next)
 			next = worker->deadline;
 	}
 	return next;

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "rego/compile/vars.h"
 #include "rego/yaml/yaml.h"
 
 /* What all files of one path share. */
@@ -268,7 +269,7 @@ static void
 read_file(struct loader *l, const char *path, size_t depth)
 {
 	struct load *load = l->load;
-	const char *key;
+	struct str key;
 
 	if (!is_known(path)) {
 		if (depth == 0)
@@ -277,14 +278,15 @@ read_file(struct loader *l, const char *path, size_t depth)
 			    "data in .json, .yaml or .yml", path);
 		return;
 	}
-	key = file_key(l, path);
-	for (size_t i = 0; i < load->files.n; i++)
-		if (strcmp(load->files.items[i], key) == 0)
-			return;
-	avec_push(l->arena, &load->files, key);
-	if (load->files.n <= LOAD_FILES_MAX)
+	key = str_from_c(file_key(l, path));
+	if (load->files == NULL)
+		load->files = arena_zalloc(l->arena, sizeof(*load->files));
+	if (var_set_has(load->files, key))
+		return;
+	(void)var_set_add(l->arena, load->files, key);
+	if (load->files->n <= LOAD_FILES_MAX)
 		read_text(l, path);
-	else if (load->files.n == LOAD_FILES_MAX + 1)
+	else if (load->files->n == LOAD_FILES_MAX + 1)
 		rego_error_add(l->errors, REGO_OK, NULL,
 		    "%s: more than %d files", path, LOAD_FILES_MAX);
 }
@@ -301,11 +303,23 @@ is_ignored(const struct loader *l, const char *path, bool folder, size_t depth)
 	return l->load->only_rego && !folder && !has_ending(name, ".rego");
 }
 
-/* Names of a folder's entries, sorted; NULL if it cannot be read. */
-static const char **
+struct entry {
+	const char *name;
+	unsigned char type; /* DT_* */
+};
+
+static int
+entry_cmp(const void *a, const void *b)
+{
+	return strcmp(((const struct entry *)a)->name,
+	    ((const struct entry *)b)->name);
+}
+
+/* A folder's entries, sorted; NULL if it cannot be read. */
+static const struct entry *
 entries(struct loader *l, const char *path, size_t *ret_n)
 {
-	VEC(const char *) names = { 0 };
+	VEC(struct entry) names = { 0 };
 	DIR *dir = opendir(path);
 	const struct dirent *entry;
 
@@ -317,11 +331,11 @@ entries(struct loader *l, const char *path, size_t *ret_n)
 	while (names.n <= LOAD_FILES_MAX && (entry = readdir(dir)) != NULL)
 		if (strcmp(entry->d_name, ".") != 0 &&
 		    strcmp(entry->d_name, "..") != 0)
-			avec_push(l->arena, &names,
-			    arena_strdup(l->arena, entry->d_name));
+			avec_push(l->arena, &names, ((struct entry){
+			    arena_strdup(l->arena, entry->d_name), entry->d_type }));
 	IGNORED(closedir(dir));
 	if (names.n > 0)
-		qsort(names.items, names.n, sizeof(*names.items), str_sort_c);
+		qsort(names.items, names.n, sizeof(*names.items), entry_cmp);
 	*ret_n = names.n;
 	return names.items;
 }
@@ -334,21 +348,26 @@ place_errors(struct loader *l)
 		avec_push(l->arena, &l->load->faults, l->load->sources.n);
 }
 
+/* `type` is what its folder says it is, which mostly spares a question. */
 static void
-read_path(struct loader *l, const char *path, size_t depth)
+read_path(struct loader *l, const char *path, unsigned char type, size_t depth)
 {
+	bool folder = type == DT_DIR;
+	const struct entry *names;
 	struct stat info;
-	const char **names;
 	size_t n;
 
-	if (stat(path, &info) != 0) {
-		rego_error_add(l->errors, REGO_OK, NULL, "stat %s: %s", path,
-		    load_errno_text(l->arena, errno));
-		return;
+	if (type != DT_DIR && type != DT_REG) {
+		if (stat(path, &info) != 0) {
+			rego_error_add(l->errors, REGO_OK, NULL, "stat %s: %s",
+			    path, load_errno_text(l->arena, errno));
+			return;
+		}
+		folder = S_ISDIR(info.st_mode);
 	}
-	if (is_ignored(l, path, S_ISDIR(info.st_mode), depth))
+	if (is_ignored(l, path, folder, depth))
 		return;
-	if (!S_ISDIR(info.st_mode)) {
+	if (!folder) {
 		read_file(l, path, depth);
 		place_errors(l);
 		return;
@@ -364,7 +383,7 @@ read_path(struct loader *l, const char *path, size_t depth)
 	names = entries(l, path, &n);
 	for (size_t i = 0; names != NULL && i < n; i++)
 		read_path(l, load_clean_path(l->arena, arena_printf(l->arena,
-		    "%s/%s", path, names[i])), depth + 1);
+		    "%s/%s", path, names[i].name)), names[i].type, depth + 1);
 	if (depth > 0)
 		l->n_place--;
 }
@@ -401,7 +420,7 @@ load_path(struct arena *arena, const char *path, enum rego_version version,
 
 	path = load_split(path, &l.prefix);
 	l.prefix.p = arena_strndup(arena, l.prefix.p, l.prefix.len);
-	read_path(&l, path, 0);
+	read_path(&l, path, DT_UNKNOWN, 0);
 	place_errors(&l);
 	return errors->list.n == n_errors ? OK : ERR_SYNTAX;
 }

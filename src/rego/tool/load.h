@@ -15,6 +15,8 @@ struct load_data {
 	struct value doc; /* an object, its place in data around it */
 };
 
+struct var_set;
+
 /* What was read, in the order found. Starts zeroed but for what says how. */
 struct load {
 	/* Names of files and folders, below the paths given, that are left
@@ -25,7 +27,7 @@ struct load {
 
 	VEC(struct rego_source) sources;
 	VEC(struct load_data) docs;
-	VEC(const char *) files; /* each with its place */
+	struct var_set *files; /* their names, each with its place; NULL = none */
 	/* For each error: how many sources had been read before it. */
 	VEC(size_t) faults;
 	struct value data; /* all docs merged, an object; UNDEF without any */

@@ -157,8 +157,7 @@ all_cases(struct arena *arena, struct value passed, struct value paths)
 	for (uint32_t i = 0; paths.tag == VALUE_SET && i < paths.len; i++)
 		cases = value_merge(arena, cases,
 		    failed_case(arena, paths.items[i]));
-	/* A copy: what was evaluated borrows from policy and data. */
-	return value_copy(arena, value_to_json_value(arena, cases));
+	return value_to_json_value(arena, cases);
 }
 
 /* -- running -------------------------------------------------------------- */
@@ -244,6 +243,7 @@ test_run(struct arena *arena, struct rego_policy *policy,
 	struct rego_errors builtin = { .arena = arena, .limit = SIZE_MAX };
 	struct rego_eval own = *eval;
 	struct buf output = { 0 };
+	struct arena *work;
 
 	/* The first error of a builtin is the test's, but ends nothing: what is
 	 * printed and traced is all of the evaluation. */
@@ -255,14 +255,20 @@ test_run(struct arena *arena, struct rego_policy *policy,
 		return result;
 	}
 	own.print = &output;
-	result.outcome = judge(arena, policy, test, &own, &result);
+	/* Results may wait long to be told. What was evaluated for them is not kept,
+	 * unless a trace has seen it. */
+	work = eval->trace == NULL ? arena_new() : arena;
+	result.outcome = judge(work, policy, test, &own, &result);
+	result.cases = value_copy(arena, result.cases);
+	if (work != arena)
+		arena_free(work);
 	if (builtin.list.n > 0 && result.outcome != TEST_ERROR) {
 		result.outcome = TEST_ERROR;
 		result.cases = VALUE_UNDEF;
 		avec_push(arena, &result.errors.list, builtin.list.items[0]);
 	}
-	result.output = str_from(arena_strndup(arena, output.data, output.len),
-	    output.len);
+	result.output = output.len == 0 ? STR("") :
+	    str_from(arena_strndup(arena, output.data, output.len), output.len);
 	buf_fini(&output);
 	return result;
 }
