@@ -37,7 +37,7 @@ VALUE_LIBS = src/value/libvalue.la $(MPFR_LIBS) $(GMP_LIBS) $(BASE_LIBS)
 ROW_LIBS = src/row/librow.la $(VALUE_LIBS)
 REGO_LIBS = src/rego/librego.la $(YAML_LIBS) $(VALUE_LIBS)
 FETCH_LIBS = src/fetch/libfetch.la $(REGO_LIBS)
-BUNDLE_LIBS = src/bundle/libbundle.la $(ARCHIVE_LIBS) $(REGO_LIBS)
+BUNDLE_LIBS = src/bundle/libbundle.la $(REGO_LIBS)
 SIGNAL_LIBS = src/signal/libsignal.la $(VALUE_LIBS)
 DECIDE_LIBS = src/decide/libdecide.la src/row/librow.la $(SIGNAL_LIBS)
 PIPELINE_LIBS = src/pipeline/libpipeline.la src/decide/libdecide.la \
@@ -55,18 +55,17 @@ CLUSTER_LIBS = src/cluster/libcluster.la src/net/libnet.la \
 STATE_LIBS = src/state/libstate.la src/store/libstore.la src/wire/libwire.la \
 	$(LMDB_LIBS) $(ROW_LIBS)
 HTTP_LIBS = src/http/libhttp.la src/net/libnet.la src/wire/libwire.la \
-	$(MICROHTTPD_LIBS) $(CURL_LIBS) $(UV_LIBS) $(NNG_LIBS) $(REGO_LIBS)
+	$(UV_LIBS) $(NNG_LIBS) $(REGO_LIBS)
 LEDGER_LIBS = src/ledger/libledger.la $(HTTP_LIBS)
 GRPC_LIBS = src/grpc/libgrpc.la $(NGHTTP2_LIBS) src/pki/libpki.la \
 	$(TLS_LIBS) $(HTTP_LIBS)
 OPA_LIBS = src/opa/libopa.la src/ledger/libledger.la src/http/libhttp.la src/net/libnet.la \
-	src/pki/libpki.la src/wire/libwire.la $(MICROHTTPD_LIBS) $(CURL_LIBS) \
-	$(UV_LIBS) $(NNG_LIBS) $(TLS_LIBS) $(BUNDLE_LIBS)
+	src/pki/libpki.la src/wire/libwire.la $(UV_LIBS) $(NNG_LIBS) \
+	$(TLS_LIBS) $(BUNDLE_LIBS)
 SOURCE_LIBS = src/source/libsource.la src/row/librow.la \
 	src/http/libhttp.la \
 	src/signal/libsignal.la src/net/libnet.la src/wire/libwire.la \
-	$(SNAPPY_LIBS) $(MICROHTTPD_LIBS) $(CURL_LIBS) $(UV_LIBS) $(NNG_LIBS) \
-	$(VALUE_LIBS)
+	$(SNAPPY_LIBS) $(UV_LIBS) $(NNG_LIBS) $(VALUE_LIBS)
 CONTROLLER_LIBS = src/controller/libcontroller.la \
 	src/history/libhistory.la $(ZSTD_LIBS) \
 	src/daemon/libdaemon.la src/opa/libopa.la src/ledger/libledger.la \
@@ -76,16 +75,15 @@ CONTROLLER_LIBS = src/controller/libcontroller.la \
 	src/pipeline/libpipeline.la src/decide/libdecide.la \
 	src/signal/libsignal.la src/bundle/libbundle.la src/rego/librego.la \
 	src/net/libnet.la src/store/libstore.la src/wire/libwire.la \
-	$(MICROHTTPD_LIBS) $(CURL_LIBS) $(RAFT_LIBS) $(UV_LIBS) $(NNG_LIBS) \
-	$(LMDB_LIBS) $(ARCHIVE_LIBS) $(YAML_LIBS) $(ROW_LIBS)
+	$(RAFT_LIBS) $(UV_LIBS) $(NNG_LIBS) $(LMDB_LIBS) $(YAML_LIBS) $(ROW_LIBS)
 AGENT_LIBS = src/agent/libagent.la src/daemon/libdaemon.la \
 	src/circuit/libcircuit.la src/source/libsource.la src/opa/libopa.la \
 	src/ledger/libledger.la src/grpc/libgrpc.la $(NGHTTP2_LIBS) \
 	src/http/libhttp.la \
 	src/pipeline/libpipeline.la src/bundle/libbundle.la \
-	$(ARCHIVE_LIBS) src/decide/libdecide.la \
+	src/decide/libdecide.la \
 	src/signal/libsignal.la src/net/libnet.la src/wire/libwire.la \
-	src/rego/librego.la $(SNAPPY_LIBS) $(MICROHTTPD_LIBS) $(CURL_LIBS) \
+	src/rego/librego.la $(SNAPPY_LIBS) \
 	$(UV_LIBS) $(NNG_LIBS) $(YAML_LIBS) $(ROW_LIBS)
 DAEMON_LIBS = src/daemon/libdaemon.la $(UV_LIBS) $(REGO_LIBS)
 

@@ -16,6 +16,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/hash.h \
 	src/base/jws.c \
 	src/base/jws.h \
+	src/base/library.c \
+	src/base/library.h \
 	src/base/limit.def \
 	src/base/limit.h \
 	src/base/log.c \

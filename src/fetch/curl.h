@@ -6,19 +6,20 @@
 #include <curl/curl.h>
 
 #include "base/base.h"
+#include "base/library.h"
 
 #define CURL_FUNCTIONS(X) \
-	X(easy_cleanup) X(easy_getinfo) X(easy_init) X(easy_setopt) \
-	X(easy_strerror) X(easy_unescape) X(free) X(getdate) X(global_init) \
-	X(multi_add_handle) X(multi_cleanup) X(multi_info_read) X(multi_init) \
-	X(multi_perform) X(multi_poll) X(multi_remove_handle) \
-	X(slist_append) X(slist_free_all) \
-	X(url) X(url_cleanup) X(url_dup) X(url_get) X(url_set)
+	X(curl_, easy_cleanup) X(curl_, easy_getinfo) X(curl_, easy_init) \
+	X(curl_, easy_setopt) X(curl_, easy_strerror) X(curl_, easy_unescape) \
+	X(curl_, free) X(curl_, getdate) X(curl_, global_init) \
+	X(curl_, multi_add_handle) X(curl_, multi_cleanup) \
+	X(curl_, multi_info_read) X(curl_, multi_init) X(curl_, multi_perform) \
+	X(curl_, multi_poll) X(curl_, multi_remove_handle) X(curl_, slist_append) \
+	X(curl_, slist_free_all) X(curl_, url) X(curl_, url_cleanup) \
+	X(curl_, url_dup) X(curl_, url_get) X(curl_, url_set)
 
 struct curl {
-#define X(name) __typeof__(curl_##name) *name;
-	CURL_FUNCTIONS(X)
-#undef X
+	CURL_FUNCTIONS(LIBRARY_POINTER)
 };
 
 /* NULL, with the reason, where the machine has none. */

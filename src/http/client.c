@@ -5,13 +5,12 @@
  * stack: so they may do anything with the client, freeing it included. */
 #include <arpa/inet.h>
 #include <assert.h>
-#include <curl/curl.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <strings.h>
 #include <unistd.h>
 
 #include "http/client.h"
+#include "http/foreign.h"
 #include "http/origin.h"
 
 enum {
@@ -95,14 +94,14 @@ call_detach(struct http_call *call)
 	else
 		client->calls = call->next;
 	client->n_calls--;
-	IGNORED(curl_multi_remove_handle(client->multi, call->easy) != 0);
+	IGNORED(curl.multi_remove_handle(client->multi, call->easy) != 0);
 }
 
 static void
 call_free(struct http_call *call)
 {
-	curl_easy_cleanup(call->easy);
-	curl_slist_free_all(call->headers);
+	curl.easy_cleanup(call->easy);
+	curl.slist_free_all(call->headers);
 	buf_fini(&call->body);
 	buf_fini(&call->content_type);
 	buf_fini(&call->etag);
@@ -142,7 +141,7 @@ call_report(struct http_call *call, CURLcode code)
 	};
 	long status = 0;
 
-	IGNORED(curl_easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE,
+	IGNORED(curl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE,
 	    &status) != CURLE_OK);
 	reply.status = (unsigned)status;
 	if (reply.e == ERR_LIMIT)
@@ -154,7 +153,7 @@ call_report(struct http_call *call, CURLcode code)
 		    "be reached from here", call->refused));
 	if (reply.text[0] == '\0' && reply.e != OK)
 		reply.text = call->text[0] != '\0' ? call->text :
-		    curl_easy_strerror(code);
+		    curl.easy_strerror(code);
 	call->fn(call->owner, &reply);
 }
 
@@ -168,12 +167,12 @@ client_deliver(struct http_client *client)
 	assert(!client->delivering);
 	client->delivering = true;
 	while (!client->closing &&
-	    (message = curl_multi_info_read(client->multi, &left)) != NULL) {
+	    (message = curl.multi_info_read(client->multi, &left)) != NULL) {
 		CURLcode code = message->data.result;
 		struct http_call *call = NULL;
 
 		assert(message->msg == CURLMSG_DONE);
-		IGNORED(curl_easy_getinfo(message->easy_handle,
+		IGNORED(curl.easy_getinfo(message->easy_handle,
 		    CURLINFO_PRIVATE, &call) != CURLE_OK);
 		assert(call != NULL);
 		call_detach(call); /* its callback may free the client */
@@ -190,7 +189,7 @@ client_act(struct http_client *client, curl_socket_t fd, int flags)
 {
 	int running;
 
-	MUST(curl_multi_socket_action(client->multi, fd, flags, &running) ==
+	MUST(curl.multi_socket_action(client->multi, fd, flags, &running) ==
 	    CURLM_OK);
 	client_deliver(client);
 }
@@ -228,7 +227,7 @@ watch_new(struct http_client *client, curl_socket_t fd)
 	}
 	watch->poll.data = watch;
 	client->handles++;
-	IGNORED(curl_multi_assign(client->multi, fd, watch) != CURLM_OK);
+	IGNORED(curl.multi_assign(client->multi, fd, watch) != CURLM_OK);
 	return watch;
 }
 
@@ -332,20 +331,30 @@ url_is_http(const char *url)
 	    strncmp(url, "https://", 8) == 0;
 }
 
+static CURLU *
+url_new(void)
+{
+	CURLU *url;
+
+	foreign_need_client();
+	url = curl.url();
+	assert(url != NULL);
+	return url;
+}
+
 void
 http_url_plain(const char *url, struct buf *plain, struct buf *all)
 {
 	static const CURLUPart names[] = { CURLUPART_SCHEME, CURLUPART_HOST,
 		CURLUPART_PORT, CURLUPART_PATH, CURLUPART_QUERY };
 	char *parts[ARRAY_LEN(names)] = { NULL };
-	CURLU *parsed = curl_url();
+	CURLU *parsed = url_new();
 	bool good;
 
-	assert(parsed != NULL);
-	good = curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
+	good = curl.url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
 	/* Only the query may be missing. */
 	for (size_t i = 0; good && i < ARRAY_LEN(names); i++)
-		good = curl_url_get(parsed, names[i], &parts[i],
+		good = curl.url_get(parsed, names[i], &parts[i],
 		    CURLU_DEFAULT_PORT) == CURLUE_OK ||
 		    names[i] == CURLUPART_QUERY;
 	if (good)
@@ -356,24 +365,23 @@ http_url_plain(const char *url, struct buf *plain, struct buf *all)
 	if (good && parts[4] != NULL)
 		buf_printf(all, "?%s", parts[4]);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
-		curl_free(parts[i]);
-	curl_url_cleanup(parsed);
+		curl.free(parts[i]);
+	curl.url_cleanup(parsed);
 }
 
 bool
 http_url_is_local(const char *url)
 {
-	CURLU *parts = curl_url();
+	CURLU *parts = url_new();
 	char *host = NULL;
 	bool local;
 
-	assert(parts != NULL);
 	local = url_is_http(url) &&
-	    curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+	    curl.url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	    curl.url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
 	    origin_is_here(str_from_c(host));
-	curl_free(host);
-	curl_url_cleanup(parts);
+	curl.free(host);
+	curl.url_cleanup(parts);
 	return local;
 }
 
@@ -410,14 +418,13 @@ http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
 {
 	struct sockaddr_in v4 = { .sin_family = AF_INET };
 	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6 };
-	CURLU *parts = curl_url();
+	CURLU *parts = url_new();
 	char *host = NULL;
 	enum err e = OK;
 	bool allowed = true;
 
-	assert(parts != NULL);
-	if (curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
+	if (curl.url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	    curl.url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
 		size_t len = strlen(host);
 
 		if (host[0] == '[' && host[len - 1] == ']') {
@@ -435,8 +442,8 @@ http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
 		e = err_set(diag, ERR_DENIED, "%s may not be reached from "
 		    "here: a controller's pull-networks says what may",
 		    host[0] == '[' ? host + 1 : host);
-	curl_free(host);
-	curl_url_cleanup(parts);
+	curl.free(host);
+	curl.url_cleanup(parts);
 	return e;
 }
 
@@ -444,7 +451,7 @@ http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
 
 /* An option that curl knows; no memory stops the process. */
 #define SET(call, option, value) \
-	MUST(curl_easy_setopt((call)->easy, option, value) == CURLE_OK)
+	MUST(curl.easy_setopt((call)->easy, option, value) == CURLE_OK)
 
 static void
 call_set_body(struct http_call *call, const struct http_ask *ask)
@@ -548,7 +555,7 @@ call_set_headers(struct http_call *call, const struct http_ask *ask)
 
 	for (header = ask->headers; header != NULL && *header != NULL;
 	    header++) {
-		struct curl_slist *list = curl_slist_append(call->headers,
+		struct curl_slist *list = curl.slist_append(call->headers,
 		    *header);
 
 		assert(list != NULL);
@@ -595,9 +602,9 @@ http_call(struct http_client *client, const struct http_ask *ask,
 	call->client = client;
 	call->fn = ask->fn;
 	call->owner = ask->owner;
-	call->easy = curl_easy_init();
+	call->easy = curl.easy_init();
 	assert(call->easy != NULL);
-	if (curl_easy_setopt(call->easy, CURLOPT_URL, ask->url) != CURLE_OK) {
+	if (curl.easy_setopt(call->easy, CURLOPT_URL, ask->url) != CURLE_OK) {
 		call_free(call);
 		return err_set(diag, ERR_INVAL, "%.200s: not a URL", ask->url);
 	}
@@ -614,7 +621,7 @@ http_call(struct http_client *client, const struct http_ask *ask,
 	client->calls = call;
 	client->n_calls++;
 	/* Starts it by a timer: nothing is called back from in here. */
-	MUST(curl_multi_add_handle(client->multi, call->easy) == CURLM_OK);
+	MUST(curl.multi_add_handle(client->multi, call->easy) == CURLM_OK);
 	if (ret != NULL)
 		*ret = call;
 	return OK;
@@ -622,24 +629,17 @@ http_call(struct http_client *client, const struct http_ask *ask,
 
 /* -- the client ----------------------------------------------------------- */
 
-static void
-curl_start(void)
-{
-	MUST(curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK);
-}
-
 #define SET_MULTI(client, option, value) \
-	MUST(curl_multi_setopt((client)->multi, option, value) == CURLM_OK)
+	MUST(curl.multi_setopt((client)->multi, option, value) == CURLM_OK)
 
 struct http_client *
 http_client_new(uv_loop_t *loop)
 {
-	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	struct http_client *client = mem_zalloc(sizeof(*client));
 
-	MUST(pthread_once(&once, curl_start) == 0);
+	foreign_need_client();
 	client->loop = loop;
-	client->multi = curl_multi_init();
+	client->multi = curl.multi_init();
 	assert(client->multi != NULL);
 	SET_MULTI(client, CURLMOPT_SOCKETFUNCTION, on_socket);
 	SET_MULTI(client, CURLMOPT_SOCKETDATA, client);
@@ -662,7 +662,7 @@ http_client_free(struct http_client *client)
 	while (client->calls != NULL)
 		http_call_cancel(client->calls);
 	/* Closes idle connections, whose watches go with them. */
-	IGNORED(curl_multi_cleanup(client->multi) != CURLM_OK);
+	IGNORED(curl.multi_cleanup(client->multi) != CURLM_OK);
 	uv_close((uv_handle_t *)&client->timer, timer_closed);
 }
 

@@ -12,6 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "http/foreign.h"
 #include "http/tls.h"
 #include "net/net.h"
 
@@ -32,7 +33,7 @@ struct lobby {
 static int
 socket_of(struct MHD_Connection *connection)
 {
-	return MHD_get_connection_info(connection,
+	return mhd.get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
@@ -66,7 +67,7 @@ lobby_sweep(struct lobby *lobby)
 	while (lobby != NULL && lobby->greeting.n > 0) {
 		struct MHD_Connection *connection =
 		    lobby->greeting.items[--lobby->greeting.n];
-		void *session = MHD_get_connection_info(connection,
+		void *session = mhd.get_connection_info(connection,
 		    MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
 		struct epoll_event event = { .data.ptr = connection,
 			.events = EPOLLRDHUP |
@@ -79,7 +80,7 @@ lobby_sweep(struct lobby *lobby)
 			IGNORED(shutdown(socket_of(connection), SHUT_RDWR));
 			continue;
 		}
-		MHD_suspend_connection(connection);
+		mhd.suspend_connection(connection);
 		vec_push(&lobby->waiting, connection);
 	}
 }
@@ -96,7 +97,7 @@ lobby_admit(struct lobby *lobby, const struct epoll_event *event)
 	MUST(epoll_ctl(lobby->fd, EPOLL_CTL_DEL, fd, NULL) == 0);
 	list_remove(lobby->waiting.items, &lobby->waiting.n, connection);
 	vec_push(&lobby->greeting, connection);
-	MHD_resume_connection(connection);
+	mhd.resume_connection(connection);
 }
 
 static void lobby_ready(uv_poll_t *poll, int status, int events);
@@ -172,7 +173,7 @@ lobby_free(struct lobby *lobby)
 		return;
 	for (size_t i = 0; i < lobby->waiting.n; i++) {
 		IGNORED(shutdown(socket_of(lobby->waiting.items[i]), SHUT_RDWR));
-		MHD_resume_connection(lobby->waiting.items[i]);
+		mhd.resume_connection(lobby->waiting.items[i]);
 	}
 	uv_close((uv_handle_t *)&lobby->poll, lobby_closed);
 	uv_close((uv_handle_t *)&lobby->timer, lobby_closed);

@@ -10,6 +10,8 @@ src_http_libhttp_la_SOURCES = \
 	src/http/door.h \
 	src/http/export.c \
 	src/http/export.h \
+	src/http/foreign.c \
+	src/http/foreign.h \
 	src/http/gzip.c \
 	src/http/gzip.h \
 	src/http/http.h \

@@ -5,6 +5,7 @@
  * libmicrohttpd until the connection is gone. Who lets go last frees it. */
 #include "http/stream.h"
 
+#include "http/foreign.h"
 #include "http/visitor.h"
 
 struct http_stream {
@@ -34,7 +35,7 @@ stream_wake(struct http_stream *stream)
 	if (!stream->suspended)
 		return;
 	stream->suspended = false;
-	MHD_resume_connection(stream->connection);
+	mhd.resume_connection(stream->connection);
 }
 
 static void
@@ -95,7 +96,7 @@ stream_read(void *arg, uint64_t position, char *to, size_t max)
 	if (n == 0) {
 		visitor_is(stream->connection, VISIT_ANSWERING);
 		stream->suspended = true;
-		MHD_suspend_connection(stream->connection);
+		mhd.suspend_connection(stream->connection);
 		return 0;
 	}
 	visitor_is(stream->connection, VISIT_WRITING);
@@ -126,7 +127,7 @@ struct MHD_Response *
 stream_response(struct http_stream *stream, struct str first)
 {
 	buf_add_str(&stream->bytes, first);
-	return MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK,
+	return mhd.create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK,
 	    stream_read, stream, stream_gone);
 }
 

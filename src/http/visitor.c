@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 
 #include "base/limit.h"
+#include "http/foreign.h"
 #include "http/http.h"
 #include "http/tls.h"
 #include "net/net.h"
@@ -28,7 +29,7 @@ struct visitor {
 static struct visitor *
 visitor_of(struct MHD_Connection *connection)
 {
-	return MHD_get_connection_info(connection,
+	return mhd.get_connection_info(connection,
 	    MHD_CONNECTION_INFO_SOCKET_CONTEXT)
 	    ->socket_context;
 }
@@ -121,7 +122,7 @@ visitors_poll(const struct visitors *visitors)
 static void
 name_from(struct MHD_Connection *connection, struct sockaddr_storage *ret)
 {
-	const struct sockaddr *from = MHD_get_connection_info(connection,
+	const struct sockaddr *from = mhd.get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
 
 	if (from->sa_family == AF_INET)
@@ -136,7 +137,7 @@ visitor_comes(struct visitors *visitors, struct MHD_Connection *connection,
 {
 	struct visitor *visitor = mem_zalloc(sizeof(*visitor));
 
-	visitor->fd = MHD_get_connection_info(connection,
+	visitor->fd = mhd.get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CONNECTION_FD)
 			  ->connect_fd;
 	visitor->since_ns = clock_mono_ns();
@@ -145,7 +146,7 @@ visitor_comes(struct visitors *visitors, struct MHD_Connection *connection,
 	if (tls != NULL) {
 		visitor->tls = tls_ref(tls);
 		tls_begin(visitor->tls,
-		    MHD_get_connection_info(connection,
+		    mhd.get_connection_info(connection,
 			MHD_CONNECTION_INFO_GNUTLS_SESSION)
 			->tls_session);
 	}

@@ -42,6 +42,26 @@ def run(folder, *args):
                           capture_output=True, timeout=120)
 
 
+def test_libraries_are_loaded_only_where_they_are_needed(folder):
+    def loaded(*args):
+        done = subprocess.run([REGENT, *args], cwd=folder, text=True,
+                              capture_output=True, timeout=120,
+                              env={**os.environ, "LD_DEBUG": "files"})
+        return set(re.findall(r"file=lib(archive|curl|gnutls|microhttpd)\b",
+                              done.stderr))
+
+    assert loaded("test", "bench.rego") == set()
+    assert loaded("build", "bench.rego") == {"archive"}
+
+
+def test_links_in_folders_are_followed_and_files_read_once(folder):
+    (folder / "all").mkdir()
+    (folder / "all" / "link.rego").symlink_to("../bench.rego")
+    assert "PASS: 1/3" in run(folder, "all", "all/link.rego").stdout
+    (folder / "all" / "gone.rego").symlink_to("nowhere")
+    assert "stat all/gone.rego: no such file" in run(folder, "all").stderr
+
+
 @pytest.mark.parametrize("options", [[], ["-v"], ["-f", "json"],
                                      ["--var-values"]])
 def test_the_outcome_is_the_same_however_many_run_at_a_time(folder, options):

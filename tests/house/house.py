@@ -58,7 +58,7 @@ DOORS = {"rego": {"rego/rego.h", "rego/tool.h"},
          "http": {"http/http.h", "http/keys.def", "http/metric.def"},
          "value": {"value/value.h", "value/parts.h", "value/stack.h"},
          "base": {"base/base.h", "base/ascii.h", "base/limit.h",
-                  "base/jws.h", "base/limit.def", "base/name.h",
+                  "base/jws.h", "base/library.h", "base/limit.def", "base/name.h",
                   "base/err.def", "base/proto.h"}}
 # A system header, or a folder of them, that only these folders may include.
 PRIVATE = {"lmdb.h": "store", "raft.h": "cluster", "microhttpd.h": "http", "nghttp2": "grpc",
@@ -76,7 +76,7 @@ WORDS = [
      r"|(pin|force)_(target|circuit)|(PIN|FORCE)_(TARGET|CIRCUIT)|pin"),
     ("look", None, r"look|looks|looker|lookup",
      r"(gate|local|ticks|circuit|regent_circuit)_look|look(_at|_value)?"
-     r"|MHD_.*"),
+     r"|MHD_.*|lookup_connection_value(_n)?"),
     ("timeline", ["wire", "net", "cluster", "controller", "cli"],
      r"generation|generations", r""),
     ("member", ["wire", "cluster", "controller", "state", "cli"],

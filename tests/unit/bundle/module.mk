@@ -7,7 +7,7 @@ TESTS += $(bundle_tests)
 
 tests_unit_bundle_test_bundle_SOURCES = tests/unit/bundle/test_bundle.c
 tests_unit_bundle_test_bundle_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_bundle_test_bundle_LDADD = $(BUNDLE_LIBS) $(TEST_LIBS)
+tests_unit_bundle_test_bundle_LDADD = $(BUNDLE_LIBS) $(ARCHIVE_LIBS) $(TEST_LIBS)
 
 tests_unit_bundle_test_signature_SOURCES = \
 	tests/unit/bundle/test_signature.c

@@ -10,7 +10,7 @@ http_tests = \
 	tests/unit/http/test_tokens
 check_PROGRAMS += $(http_tests)
 TESTS += $(http_tests)
-http_test_libs = src/http/libhttp.la src/net/libnet.la $(MICROHTTPD_LIBS) $(CURL_LIBS) $(UV_LIBS) \
+http_test_libs = src/http/libhttp.la src/net/libnet.la $(UV_LIBS) \
 	$(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_http_test_client_LDADD = $(http_test_libs)
 tests_unit_http_test_export_LDADD = $(http_test_libs)
@@ -26,5 +26,4 @@ check_PROGRAMS += tests/fuzz/fuzz_promql
 TESTS += tests/fuzz/fuzz_promql
 tests_fuzz_fuzz_promql_SOURCES = tests/fuzz/fuzz_promql.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_promql_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_promql_LDADD = src/http/libhttp.la $(MICROHTTPD_LIBS) \
-	$(CURL_LIBS) $(UV_LIBS) $(VALUE_LIBS)
+tests_fuzz_fuzz_promql_LDADD = src/http/libhttp.la $(UV_LIBS) $(VALUE_LIBS)

@@ -1,0 +1,42 @@
+/* Loading shared libraries. */
+#include "base/library.h"
+
+#include <dlfcn.h>
+#include <pthread.h>
+#include <string.h>
+
+static enum err
+load(struct library *library, struct diag *diag)
+{
+	void *handle = dlopen(library->file, RTLD_NOW | RTLD_LOCAL);
+
+	if (handle == NULL)
+		return err_set(diag, ERR_NOTFOUND, "cannot load %s", dlerror());
+	for (size_t i = 0; library->names[i] != NULL; i++) {
+		void *function = dlsym(handle, library->names[i]);
+
+		if (function == NULL) {
+			IGNORED(dlclose(handle) != 0);
+			return err_set(diag, ERR_NOTFOUND, "%s has no %s",
+			    library->file, library->names[i]);
+		}
+		memcpy((char *)library->pointers + i * sizeof(function),
+		    &function, sizeof(function));
+	}
+	atomic_store(&library->loaded, true);
+	return OK;
+}
+
+enum err
+library_load(struct library *library, struct diag *diag)
+{
+	static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+	enum err e;
+
+	if (atomic_load(&library->loaded))
+		return OK;
+	MUST(pthread_mutex_lock(&mutex) == 0);
+	e = atomic_load(&library->loaded) ? OK : load(library, diag);
+	MUST(pthread_mutex_unlock(&mutex) == 0);
+	return e;
+}
