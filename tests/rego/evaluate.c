@@ -10,7 +10,8 @@
  * makes the requests and compares.
  *
  * With --plain the byte code is not used; with --batch the evaluations of a line are one, or
- * two where some are strict, and have only the parts of their inputs that they can read.
+ * two where some are strict, and have only the parts of their inputs that they can read;
+ * those of every other line know what is steady, too.
  * For c_agrees there are three more ways, all without print(): --silent; --write FOLDER,
  * which writes the policy of the N-th line to FOLDER/N.c, too; and --compiled FILE.so, which
  * runs what was made of that. */
@@ -117,6 +118,7 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	struct value fuel = field(request, "fuel");
 	struct buf printed = { 0 };
 	struct rego_query *query = NULL;
+	struct rego_steady *steady = NULL;
 	struct rego_results results;
 	bool strict = field(asked, "strict").tag == VALUE_TRUE;
 	struct rego_eval eval = {
@@ -133,6 +135,8 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	enum err e = rego_prepare(policy, text(asked, "query"), &options,
 	    &query, &errors);
 
+	if (e == OK && how.batch && how.line % 2 == 0)
+		eval.steady = steady = rego_steady_new(policy, eval.data);
 	if (e == OK && how.batch)
 		eval.input = input_read(query, eval.input, arena);
 	if (e != OK || rego_eval(query, &eval, arena, &results, &errors) != OK)
@@ -140,6 +144,7 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	else
 		show_results(&results, out);
 	show_printed(buf_str(&printed), out);
+	rego_steady_free(steady);
 	rego_query_free(query);
 	buf_fini(&printed);
 	arena_free(arena);

@@ -5,240 +5,12 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "rego/code/conditions.h"
+
 enum {
-	HELD_MAX = 16, /* locals of a block whose documents are known */
-	GLOB_MAX = 200, /* bytes of a pattern */
 	SPREAD = 16, /* entries for each range that all lists may have */
 	SPARSE = 4, /* entries of a table for each constant, at least */
 };
-
-struct condition {
-	uint32_t document, block;
-	enum index_test test;
-	struct value value;
-};
-
-/* Arguments of the function are documents; paths are numbered behind them. */
-struct document {
-	uint32_t id;
-	const struct ir_stmt *path; /* that reads it; NULL of an argument */
-	uint32_t distinct; /* conditions about it */
-};
-
-struct reader {
-	const struct ir_func *func;
-	struct arena *arena;
-	struct map paths; /* by name, a struct document */
-	VEC(struct condition) conditions; /* heap; by block */
-	uint32_t block;
-	struct {
-		ir_operand local;
-		uint32_t document;
-	} held[HELD_MAX];
-	unsigned n_held;
-};
-
-/* -- what blocks ask first -------------------------------------------------- */
-
-void
-index_name_path(const struct ir_func *func, const struct ir_stmt *path,
-    struct buf *out)
-{
-	buf_clear(out);
-	buf_add_byte(out, path->op == IR_INPUT ? 'i' : 'd');
-	for (unsigned i = 0; i < path->n_args; i++) {
-		buf_add_byte(out, '\n');
-		value_to_rego(func->constants[~path->args[i]], out);
-	}
-}
-
-static void
-hold(struct reader *r, const struct ir_stmt *path)
-{
-	struct buf name = { 0 };
-	struct document *document;
-
-	if (r->n_held == HELD_MAX)
-		return;
-	index_name_path(r->func, path, &name);
-	document = map_get(&r->paths, buf_str(&name));
-	if (document == NULL) {
-		document = arena_zalloc(r->arena, sizeof(*document));
-		document->id = r->func->n_args + (uint32_t)r->paths.n;
-		document->path = path;
-		map_put(&r->paths,
-		    str_from(arena_strndup(r->arena, name.data, name.len),
-			name.len),
-		    document);
-	}
-	buf_fini(&name);
-	r->held[r->n_held].local = path->target;
-	r->held[r->n_held++].document = document->id;
-}
-
-static bool
-find_document(const struct reader *r, ir_operand operand, uint32_t *ret)
-{
-	*ret = (uint32_t)operand;
-	if (ir_is_constant(operand) || *ret < r->func->n_args)
-		return !ir_is_constant(operand);
-	for (unsigned i = 0; i < r->n_held; i++) {
-		if (r->held[i].local == operand) {
-			*ret = r->held[i].document;
-			return true;
-		}
-	}
-	return false;
-}
-
-static void
-add(struct reader *r, ir_operand operand, enum index_test test,
-    struct value value)
-{
-	uint32_t document;
-
-	if (find_document(r, operand, &document))
-		vec_push(&r->conditions,
-		    ((struct condition){ document, r->block, test, value }));
-}
-
-/* Of an order, either side may be the constant. */
-static void
-add_order(struct reader *r, ir_operand a, ir_operand b, enum index_test test)
-{
-	static const enum index_test turned[] = {
-		[INDEX_EQUAL] = INDEX_EQUAL,
-		[INDEX_ABOVE] = INDEX_BELOW,
-		[INDEX_FROM] = INDEX_UP_TO,
-		[INDEX_BELOW] = INDEX_ABOVE,
-		[INDEX_UP_TO] = INDEX_FROM,
-	};
-
-	if (ir_is_constant(b))
-		add(r, a, test, r->func->constants[~b]);
-	else if (ir_is_constant(a))
-		add(r, b, turned[test], r->func->constants[~a]);
-}
-
-static void
-add_members(struct reader *r, ir_operand operand, struct value in)
-{
-	for (uint32_t i = 0; value_is_collection(in) && i < in.len; i++)
-		add(r, operand, INDEX_EQUAL,
-		    in.tag == VALUE_OBJECT ? in.pairs[i].val : in.items[i]);
-}
-
-/* Is each of the delimiters one byte? */
-static bool
-are_plain(struct value delimiters)
-{
-	for (uint32_t i = 0;
-	     delimiters.tag == VALUE_ARRAY && i < delimiters.len; i++)
-		if (delimiters.items[i].tag != VALUE_STRING ||
-		    delimiters.items[i].len != 1)
-			return false;
-	return delimiters.tag == VALUE_ARRAY || delimiters.tag == VALUE_NULL;
-}
-
-/* What a text that the pattern fits begins with, or else ends with. */
-static void
-add_glob(struct reader *r, ir_operand operand, struct value pattern,
-    struct value delimiters)
-{
-	struct str text = value_str(pattern);
-	size_t begin = 0, end = 0;
-
-	if (pattern.tag != VALUE_STRING || text.len > GLOB_MAX ||
-	    !are_plain(delimiters))
-		return;
-	for (size_t i = 0; i < text.len; i++)
-		if (strchr("[]{}\\!,", text.p[i]) != NULL)
-			return; /* it might be wrong */
-	while (begin < text.len && strchr("*?", text.p[begin]) == NULL)
-		begin++;
-	while (end < text.len &&
-	    strchr("*?", text.p[text.len - 1 - end]) == NULL)
-		end++;
-	if (begin > 0)
-		add(r, operand, INDEX_BEGINS,
-		    value_string(str_from(text.p, begin)));
-	else if (end > 0)
-		add(r, operand, INDEX_ENDS,
-		    value_string(str_from(text.p + text.len - end, end)));
-}
-
-/* A builtin whose result only has to be true, where `tested`. False where it may
- * err, so that what stands behind it decides nothing. */
-static bool
-read_builtin(struct reader *r, const struct ir_stmt *stmt, bool tested)
-{
-	static const struct {
-		const char *name;
-		enum index_test test;
-	} orders[] = { { "gt", INDEX_ABOVE }, { "gte", INDEX_FROM },
-		{ "lt", INDEX_BELOW }, { "lte", INDEX_UP_TO },
-		{ "equal", INDEX_EQUAL } };
-	const struct value *constants = r->func->constants;
-	const char *name = stmt->builtin->name;
-	const ir_operand *args = stmt->args;
-
-	for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
-		if (strcmp(name, orders[i].name) != 0)
-			continue;
-		if (tested)
-			add_order(r, args[0], args[1], orders[i].test);
-		return true;
-	}
-	if (strcmp(name, "neq") == 0)
-		return true;
-	if (strcmp(name, "internal.member_2") == 0) {
-		if (tested && ir_is_constant(args[1]))
-			add_members(r, args[0], constants[~args[1]]);
-		return true;
-	}
-	if (!tested || stmt->n_args < 2 || !ir_is_constant(args[1]))
-		return false;
-	if (strcmp(name, "startswith") == 0 &&
-	    constants[~args[1]].tag == VALUE_STRING)
-		add(r, args[0], INDEX_BEGINS, constants[~args[1]]);
-	else if (strcmp(name, "endswith") == 0 &&
-	    constants[~args[1]].tag == VALUE_STRING)
-		add(r, args[0], INDEX_ENDS, constants[~args[1]]);
-	else if (strcmp(name, "glob.match") == 0 && ir_is_constant(args[0]))
-		add_glob(r, args[2], constants[~args[0]], constants[~args[1]]);
-	return false;
-}
-
-static void
-read_block(struct reader *r, const struct ir_block *block)
-{
-	r->n_held = 0;
-	for (uint32_t i = 0; i < block->n; i++) {
-		const struct ir_stmt *stmt = &block->stmts[i], *next = stmt + 1;
-
-		switch ((enum ir_op)stmt->op) {
-		case IR_INPUT:
-		case IR_DATA:
-			hold(r, stmt);
-			break;
-		case IR_EQUAL:
-			add_order(r, stmt->a, stmt->b, INDEX_EQUAL);
-			break;
-		case IR_DOT:
-		case IR_NOT_FALSE:
-		case IR_IS_NAME:
-			break;
-		case IR_CALL_BUILTIN:
-			if (!read_builtin(r, stmt,
-				i + 1 < block->n && next->op == IR_NOT_FALSE &&
-				    next->a == stmt->target))
-				return;
-			break;
-		default:
-			return;
-		}
-	}
-}
 
 /* -- tables ----------------------------------------------------------------- */
 
@@ -634,7 +406,7 @@ make_row(const struct reader *r, const struct code_index *index,
 	const struct ir_stmt *last;
 
 	*row = (struct index_row){ 0 };
-	if (n == 0 || index->first != 0)
+	if (n == 0 || index->first != 0 || index->by_keys)
 		return false;
 	for (size_t i = 0; n > 1 && i < n; i++)
 		if (conditions[i].test < INDEX_ABOVE)
@@ -705,7 +477,7 @@ choose(struct reader *r, struct document *ret)
 	mem_free(distinct);
 	map_fini(&known);
 	buf_fini(&name);
-	return ret->distinct >= INDEX_MIN;
+	return ret->distinct >= (r->by_keys ? INDEX_KEYS_MIN : INDEX_MIN);
 }
 
 /* Conditions by what finds them. */
@@ -816,23 +588,16 @@ sort_and_fill(const struct reader *r, uint32_t document,
 	return ok;
 }
 
-struct code_index *
-index_make(const struct ir_func *func, struct arena *arena)
+/* `index` says which blocks these are, and by what they are to be found. */
+static struct code_index *
+make_of(const struct ir_func *func, struct code_index index, struct arena *arena)
 {
-	const struct ir_block *body = func->body;
-	struct code_index index = { .first = 0 }, *made = NULL;
-	struct reader r = { .func = func, .arena = arena };
+	struct reader r = { .func = func, .arena = arena, .by_keys = index.by_keys };
+	struct code_index *made = NULL;
 	struct document document;
 
-	while (index.first < body->n && body->stmts[index.first].op != IR_BLOCK)
-		index.first++;
-	while (index.first + index.n < body->n &&
-	    body->stmts[index.first + index.n].op == IR_BLOCK)
-		index.n++;
-	if (index.n < INDEX_MIN)
-		return NULL;
 	for (; r.block < index.n; r.block++)
-		read_block(&r, body->stmts[index.first + r.block].block);
+		conditions_read(&r, func->body->stmts[index.first + r.block].block);
 	if (choose(&r, &document)) {
 		index.path = document.path;
 		index.argument = (ir_operand)document.id;
@@ -842,6 +607,24 @@ index_make(const struct ir_func *func, struct arena *arena)
 	map_fini(&r.paths);
 	vec_fini(&r.conditions);
 	return made;
+}
+
+struct code_index *
+index_make(const struct ir_func *func, struct arena *arena)
+{
+	const struct ir_block *body = func->body;
+	struct code_index index = { .first = 0 }, *made;
+
+	while (index.first < body->n && body->stmts[index.first].op != IR_BLOCK)
+		index.first++;
+	while (index.first + index.n < body->n &&
+	    body->stmts[index.first + index.n].op == IR_BLOCK)
+		index.n++;
+	made = index.n < INDEX_MIN ? NULL : make_of(func, index, arena);
+	index.by_keys = true;
+	return made != NULL || index.n < INDEX_KEYS_MIN ?
+	    made :
+	    make_of(func, index, arena);
 }
 
 /* -- using it --------------------------------------------------------------- */
@@ -880,6 +663,26 @@ find_affixes(const struct code_index *index, bool last, struct str text,
 	}
 }
 
+/* False where all blocks have to run, or might as well. */
+static bool
+find_keys(const struct code_index *index, struct value v,
+    struct index_lists *lists, unsigned n)
+{
+	if (v.tag != VALUE_OBJECT || v.len > index->n)
+		return v.tag != VALUE_OBJECT && v.tag != VALUE_SET;
+	for (uint32_t i = 0; i < v.len && n <= INDEX_LISTS; i++) {
+		struct value key = v.pairs[i].key;
+
+		if (key.tag != VALUE_STRING)
+			continue;
+		if (value_bulk(key) >= INDEX_BULK_MAX)
+			return false;
+		lead(index, &find_entry(&index->equal,
+		    hash_value(index->seed, key))->blocks, lists, &n);
+	}
+	return n <= INDEX_LISTS;
+}
+
 void
 index_find(const struct code_index *index, struct value v,
     struct index_lists *ret)
@@ -890,9 +693,10 @@ index_find(const struct code_index *index, struct value v,
 	unsigned n = index->others[0] != INDEX_END;
 
 	*ret = (struct index_lists){ { n > 0 ? index->others : NULL } };
-	if (!value_defined(v))
+	if (!value_defined(v) || (index->by_keys && find_keys(index, v, ret, n)))
 		return;
-	if (bulk < INDEX_BULK_MAX && (!affixes || v.tag == VALUE_STRING)) {
+	if (!index->by_keys && bulk < INDEX_BULK_MAX &&
+	    (!affixes || v.tag == VALUE_STRING)) {
 		uint32_t place;
 
 		if (index->equal.mask > 1)

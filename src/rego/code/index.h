@@ -6,7 +6,8 @@
  * compare the same path of the input or of data, or the same argument, with
  * constants, it decides: the constants are in tables, and what it is leads to lists
  * of blocks, which then run in their order. A rule may be tried in vain, for the
- * block compares again; none is left out that might hold, or might err.
+ * block compares again; none is left out that might hold, or might err. Where the blocks
+ * ask for different keys of one object instead, those that it has decide.
  *
  * Of thousands of rules little is in the nearest caches, so the time is that of the
  * lines which are read one after the other. A table has hashes instead of constants,
@@ -20,6 +21,7 @@
 
 enum {
 	INDEX_MIN = 8, /* blocks for which an index pays */
+	INDEX_KEYS_MIN = 32, /* keys, likewise: each of an object is looked for */
 	INDEX_LISTS = 8, /* that one value leads to */
 	INDEX_BULK_MAX = 64, /* of a value that is looked for */
 };
@@ -91,6 +93,7 @@ _Static_assert(sizeof(struct index_row) == ARENA_LINE, "a row is one line");
 struct code_index {
 	const struct ir_stmt *path; /* of the document; NULL = an argument */
 	ir_operand argument;
+	bool by_keys; /* `equal` has keys that the document must have */
 	uint32_t first, n; /* statements of the function's body */
 	const uint32_t *all; /* blocks */
 	const uint32_t *others; /* those that do not compare it */

@@ -80,7 +80,7 @@ slot_of(const struct maker *m, const struct ir_stmt *stmt)
 	index_name_path(m->func, stmt, &name);
 	path = map_get(m->paths, buf_str(&name));
 	buf_fini(&name);
-	return path->slot;
+	return path != NULL ? path->slot : CODE_NO_SLOT; /* an index may ask for more */
 }
 
 /* -- instructions ---------------------------------------------------------- */

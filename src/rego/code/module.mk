@@ -2,6 +2,8 @@
 src_rego_librego_la_SOURCES += \
 	src/rego/code/code.def \
 	src/rego/code/code.h \
+	src/rego/code/conditions.c \
+	src/rego/code/conditions.h \
 	src/rego/code/direct.c \
 	src/rego/code/draft.c \
 	src/rego/code/draft.h \

@@ -272,30 +272,6 @@ of_many_rules_all_are_found_that_hold(void **state)
 	arena_free(arena);
 }
 
-/* All that a turn does is paid for, be it much. */
-static void
-the_turns_of_a_loop_are_paid_for(void **state)
-{
-	struct rego_query *query =
-	    prepare("package t\n"
-		    "p := [1 | some x in numbers.range(1, 200)\n"
-		    "\tsome y in numbers.range(1, 200); x + y > 500]\n",
-		"data.t.p");
-	uint64_t used = 0;
-	struct buf out = { 0 };
-
-	UNUSED(state);
-	evaluate(query, (struct rego_eval){ .fuel_used = &used }, &out);
-	assert_string_equal(buf_cstr(&out), "[]");
-	assert_in_range(used, 200 * 200, 200 * 200 * 10);
-	buf_clear(&out);
-	evaluate(query, (struct rego_eval){ .limits = { .fuel = 20000 } },
-	    &out);
-	assert_non_null(strstr(buf_cstr(&out), "more than 20000 steps"));
-	rego_query_free(query);
-	buf_fini(&out);
-}
-
 static bool
 has_code(const struct rego_query *query, const char *text)
 {
@@ -324,6 +300,67 @@ assert_same(const struct rego_query *query, struct rego_eval eval)
 	assert_string_equal(buf_cstr(&fast), buf_cstr(&plain));
 	buf_fini(&fast);
 	buf_fini(&plain);
+}
+
+static void
+of_many_rules_those_begin_whose_keys_are_there(void **state)
+{
+	static const char *const inputs[] = { "{\"user\":1,\"f\":{\"k7\":true}}",
+		"{\"f\":{\"k7\":true}}", "{\"user\":1,\"f\":[1]}", "3",
+		"{\"user\":1,\"f\":{\"k0\":false,\"k1\":0,\"x\":1,\"k19999\":{}}}",
+		"{\"user\":1,\"f\":{\"k1\":1,\"k2\":1,\"k3\":1,\"k4\":1,\"k5\":1,"
+		"\"k6\":1,\"k7\":1,\"k8\":1,\"k9\":1,\"k10\":1}}" };
+	struct arena *arena = arena_new();
+	struct buf module = { 0 }, out = { 0 };
+	struct rego_query *query;
+
+	UNUSED(state);
+	buf_add_c(&module, "package t\nq := x if x := p with input.f as {\"k3\"}\n"
+	    "p contains 5000 if not input.user\n");
+	for (int i = 0; i < 5000; i++)
+		buf_printf(&module, i % 2 == 0 ?
+		    "p contains %d if { input.user; input.f.k%d }\n" :
+		    "p contains %d if { input.f.k%d; input.user }\n", i, i);
+	query = prepare(buf_cstr(&module), "[data.t.p, data.t.q]");
+	assert_true(has_code(query, " choose "));
+	for (size_t i = 0; i < ARRAY_LEN(inputs); i++) {
+		struct rego_eval eval = { 0 };
+
+		assert_int_equal(value_from_json(arena, str_from_c(inputs[i]),
+		    &json_limits_default, &eval.input, NULL), OK);
+		assert_same(query, eval);
+		if (i == 0)
+			evaluate(query, eval, &out);
+	}
+	assert_string_equal(buf_cstr(&out), "[{7}, {3}]");
+	rego_query_free(query);
+	buf_fini(&module);
+	buf_fini(&out);
+	arena_free(arena);
+}
+
+/* All that a turn does is paid for, be it much. */
+static void
+the_turns_of_a_loop_are_paid_for(void **state)
+{
+	struct rego_query *query =
+	    prepare("package t\n"
+		    "p := [1 | some x in numbers.range(1, 200)\n"
+		    "\tsome y in numbers.range(1, 200); x + y > 500]\n",
+		"data.t.p");
+	uint64_t used = 0;
+	struct buf out = { 0 };
+
+	UNUSED(state);
+	evaluate(query, (struct rego_eval){ .fuel_used = &used }, &out);
+	assert_string_equal(buf_cstr(&out), "[]");
+	assert_in_range(used, 200 * 200, 200 * 200 * 10);
+	buf_clear(&out);
+	evaluate(query, (struct rego_eval){ .limits = { .fuel = 20000 } },
+	    &out);
+	assert_non_null(strstr(buf_cstr(&out), "more than 20000 steps"));
+	rego_query_free(query);
+	buf_fini(&out);
 }
 
 static void
@@ -448,6 +485,7 @@ main(void)
 		cmocka_unit_test(both_evaluators_say_the_same),
 		cmocka_unit_test(a_conflict_names_the_values_in_both),
 		cmocka_unit_test(of_many_rules_all_are_found_that_hold),
+		cmocka_unit_test(of_many_rules_those_begin_whose_keys_are_there),
 		cmocka_unit_test(the_turns_of_a_loop_are_paid_for),
 		cmocka_unit_test(doubles_say_what_exact_numbers_do),
 		cmocka_unit_test(spliced_rules_are_rules_still),
