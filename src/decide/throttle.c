@@ -291,8 +291,8 @@ begin_trial(struct machine *m, double answered, const char *why)
 	double limit = MAX(answered / 2, at_least(wanted));
 
 	say_new(m, BREAKER_TRIAL, limit, 100 * limit / wanted,
-	    arena_printf(m->arena, "%s; %.3g %% fail: do fewer, if half of what "
-	    "is answered passes?", why, 100 * m->breaker->was));
+	    arena_printf(m->arena, "%s; %.3g %% fail: fewer calls pass, to see "
+	    "whether that helps", why, 100 * m->breaker->was));
 }
 
 /* The same, where calls pass. */

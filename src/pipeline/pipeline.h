@@ -264,7 +264,7 @@ enum {
 /* Adds what was said of a target, by the version that decides and the one on its way. */
 void pipeline_compare(struct row_compared *sums, const struct pipeline_said *now,
     const struct pipeline_said *then);
-/* The same of a circuit that was closed: would it be open now? */
+/* The same of a circuit that was closed: would it deny calls now, all or some? */
 void pipeline_compare_circuit(struct row_compared *sums,
     const struct pipeline_result *now, const struct pipeline_result *then);
 /* A tick of targets is over, which lasted so long. */

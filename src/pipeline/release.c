@@ -130,7 +130,8 @@ pipeline_compare_circuit(struct row_compared *sums,
 	if (!has_answered(then))
 		sums->failed++;
 	else
-		sums->opened += then->opened && !now->opened;
+		sums->opened += then->state != ROW_CLOSED &&
+		    now->state == ROW_CLOSED;
 }
 
 void

@@ -191,7 +191,7 @@ class Standin:
             return {"decision": {"time": at * 10**9, "version": 14, "trace": [
                 "policy open (139 calls)", "quorum 4 of 6 agents agree"],
                 "reason": "4 agents see it"}}
-        step = [s for s in target_steps(key) if FROM + s[0] <= at][-1]
+        step = [s for s in target_steps(key) if FROM + s[0] <= max(at, FROM)][-1]
         held = [f"{step[4]} {step[2]} (circuit payments is open)"] if step[4] else []
         kept = {} if step[4] else {"input": {"metrics": {
             "p99_latency_ms": 1180.2, "error_rate": .006, "request_rate": 139}}}
@@ -220,6 +220,7 @@ class Standin:
         most = [differs(PAYMENTS, "02:41", 1, 0, 1), differs(CHECKOUT, "01:20", 7, 4, 540)]
         return {"eu": {"active": 14, "since": clock("02:34"),
                        "rollout": {"version": 15, "step": "shadow", "course": "going",
+                                   "release": {"shadow_s": 3600, "canary_s": 600},
                                    "compared": {"periods": periods, "most": most}},
                        "versions": [
             version(15, clock("00:00"), "fewer replicas at night"),

@@ -215,11 +215,19 @@ def test_what_a_version_in_shadow_would_have_done_last_night(night, chromium):
     chromium.sees("Version 15 of eu runs in shadow")
     chromium.click(".needs a[href='#/policies/eu']")
     chromium.sees("version 15 would have decided otherwise 900 of 2,160 times (41.7 %)")
-    chromium.sees("01:00 to 02:30: fewer replicas. It asked for 7 in all, version 14 for "
-                  "10 (30 % fewer).", ".spells")
+    chromium.sees("01:00 to 02:30: fewer replicas. On average it asked for 7 in all, "
+                  "version 14 for 10 (30 % fewer).", ".spells")
     chromium.sees(f"{PAYMENTS}\t02:41\tdenies calls\tlets all pass\t1", ".found table")
     chromium.sees(f"{CHECKOUT}\t01:20\t7\t4\t540", ".found table")
     chromium.sees("From version 14 to 15")
+    chromium.sees("it decides for a few in 60 min, by itself")
+    chromium.sees("regent rollout abort --region eu")
+
+
+def test_a_link_to_last_evening_opens_a_time_line_that_has_it(night, chromium):
+    chromium.run(f"location.hash = '/{CHECKOUT}@2026-12-20T21:30:00Z'")
+    chromium.sees("24 h", "[data-span][aria-pressed=true]")
+    chromium.sees("21:30:00", ".lead")
 
 
 def test_no_link_puts_words_into_a_command(night, chromium):

@@ -134,6 +134,8 @@ const timed = (history, from) =>
 const SPANS = { 120: 30, 600: 120, 3600: 600, 10800: 1800 }, SPAN_MAX = 10800;
 const ALL_SPANS = { ...SPANS, 86400: 14400, 604800: 86400 }; /* of one object, whose older decisions are asked for */
 const fitting = since => +(Object.keys(SPANS).find(s => time() - since < s) ?? SPAN_MAX);
+/* The span that a time of long ago needs to be seen; else 0. */
+const reaching = at => time() - at < SPAN_MAX || !at ? 0 : +(Object.keys(ALL_SPANS).find(s => time() - at < s) ?? 604800);
 const spanName = s => s < 3600 ? `${s / 60} min` : s < 172800 ? `${s / 3600} h` : `${s / 86400} days`;
 
 const px = v => v.toFixed(1);
@@ -414,6 +416,7 @@ let chosen = 0; /* how far its time line reaches; 0 = as far as something is kno
 const limits = new Map; /* by region and version: not every explanation has them */
 
 async function loadObject(key, at) {
+	if (reaching(at) > chosen && view?.data?.at !== at) chosen = reaching(at);
 	const to = Math.ceil(time()), reach = Math.max(SPAN_MAX, chosen), from = to - reach;
 	const span = `from=${from}&to=${to}&points=${POINTS}`;
 	const [past, why] = await Promise.all([ask(`history/${pathOf(key)}?${span}`).catch(e => ({ error: e })),
@@ -622,7 +625,7 @@ function viewPolicies({ names, region, r, active, shown, base, two, files }) {
 	const rest = r.versions.filter(v => v !== shown), [a, b] = two, back = r.versions.find(v => active && v.version < active.version);
 	return html`<section class="head"><h1>${active ? `Version ${active.version}` : 'No version'} decides in ${region}</h1>
 <p>${active && `Since ${when(r.since)}${active.note ? `: “${active.note}”` : ''}, by ${active.by}.`}</p>${viewRollout(region, r.rollout)}
-<div class="cmds">${back && html`${cmd(`regent bundle rollback --region ${region}`)}${may(region) && button('rollback', region)}
+<div class="cmds">${back && !isOn(r.rollout) && html`${cmd(`regent bundle rollback --region ${region}`)}${may(region) && button('rollback', region)}
 <span class="dim">lets what decided before decide again</span>`}</div></section>
 <div class="bar1">${names.map(k => html`<button data-href="#/policies/${k}" aria-pressed="${k === region}">${k}</button>`)}</div>
 <div class="two"><ol class="vers">${r.versions.map(v => html`<li class="${v === shown && 'sel'}">

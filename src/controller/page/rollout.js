@@ -8,7 +8,16 @@ function viewRollout(region, o) {
 	if (!o || o.course === 'done') return null;
 	const does = { replay: 'decides the last hours again', shadow: 'runs in shadow beside it: it is asked, and nothing comes of it',
 		canary: 'decides for a few, as a canary' }[o.step];
-	return html`<p>${isOn(o) ? `Version ${o.version} ${does}.` : `Version ${o.version} stopped at ${o.step}: ${o.reason}.`}</p>`;
+	return isOn(o) ? html`<p>Version ${o.version} ${does}. ${comesNext(o)}</p>
+<div class="cmds">${cmd(`regent rollout abort --region ${region}`)}<span class="dim">takes it back</span></div>` :
+		html`<p>Version ${o.version} stopped at ${o.step}: ${o.reason}.</p>`;
+}
+
+function comesNext({ step, course, release: r, compared: c }) {
+	if (course === 'waiting') return 'It goes on when somebody resumes it.';
+	const left = r?.[step + '_s'] - (c?.seconds ?? 0);
+	return step === 'replay' || isNaN(left) ? '' :
+		`Unless a rule stops it, it decides for ${step === 'shadow' && r.canary_s !== 0 ? 'a few' : 'all'} in ${span(left)}, by itself.`;
 }
 
 function rolloutTag(o, version) {
@@ -23,7 +32,7 @@ function spells(periods, was) {
 	return html`<ol class="spells">${all.slice(-6).map(([from, to, word]) => {
 		const mean = what => total(periods.filter(p => p.from >= from && p.from < to), what);
 		const [now, then] = [mean('now'), mean('then')].map(n => n / mean('ticks'));
-		return html`<li><b>${when(from)} to ${when(to)}: ${word} replicas</b>. It asked for ${+then.toFixed(1)} in all, version ${was} for
+		return html`<li><b>${when(from)} to ${when(to)}: ${word} replicas</b>. On average it asked for ${+then.toFixed(1)} in all, version ${was} for
 ${+now.toFixed(1)}${now > 0 && ` (${Math.round(Math.abs(then / now - 1) * 100)} % ${word})`}.`;
 	})}${periods.some(p => !way(p)) && html`<li class="dim">${all.length ? 'At other times' : 'All the time'} about as many replicas in all.`}</ol>`;
 }

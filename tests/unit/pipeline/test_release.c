@@ -123,12 +123,28 @@ the_region_has_rules_of_its_own(void **state)
 	world_fini(&w);
 }
 
+static void
+a_circuit_that_lets_a_share_through_counts_as_opened(void **state)
+{
+	const struct pipeline_result closed = { .state = ROW_CLOSED };
+	const struct pipeline_result some = { .state = ROW_HALF_OPEN };
+	struct row_compared sums = { .circuits = 0 };
+
+	UNUSED(state);
+	pipeline_compare_circuit(&sums, &some, &some);
+	pipeline_compare_circuit(&sums, &some, &closed);
+	assert_int_equal(sums.opened, 0);
+	pipeline_compare_circuit(&sums, &closed, &some);
+	assert_int_equal(sums.opened, 1);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(who_only_looks_on_decides_nothing),
 		cmocka_unit_test(limits_are_right_without_a_word),
+		cmocka_unit_test(a_circuit_that_lets_a_share_through_counts_as_opened),
 		cmocka_unit_test(the_region_has_rules_of_its_own),
 	};
 

@@ -260,8 +260,8 @@ static const struct {
 	    "[[\"closed\",\"failed\",\"open is \\\"wide\\\"\"]]" },
 	/* As many fail, however few pass; and the policy's own share. */
 	{ MACHINE("", "a.reason", RATES("[0.2 | some _ in numbers.range(1, "
-	    "20)]", "")), "[\"the only agent sees it; 20.2 % fail: do fewer, if "
-	    "half of what is answered passes?\",\"denying calls does not "
+	    "20)]", "")), "[\"the only agent sees it; 20.2 % fail: fewer calls "
+	    "pass, to see whether that helps\",\"denying calls does not "
 	    "help: 16.7 % fail with 40.2 % of the calls, 20.2 % with all; not "
 	    "tried again for 10 min\"]" },
 	{ "[[a.state, a.share] | some a in regent.pipeline({\"kind\": "
