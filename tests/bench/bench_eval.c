@@ -79,37 +79,27 @@ struct bench {
 	struct arena *kept, *arena;
 	struct rego_query *query;
 	const struct value_parts *reads; /* of its inputs */
-	struct rego_batch *batch; /* or NULL */
+	struct rego_eval eval; /* but for the input the same for all */
 	struct str *lines;
 	struct value *inputs;
 	size_t n;
-	struct value data;
 	struct buf out;
 	const char *compiled; /* a library, or NULL */
 };
 
 static bool
-evaluate(struct bench *b, struct value input, struct value *ret)
-{
-	struct rego_errors errors = { .arena = b->arena };
-	struct rego_eval eval = {
-		.input = input, .data = b->data, .batch = b->batch
-	};
-
-	return rego_eval_value(b->query, &eval, b->arena, ret, &errors) == OK;
-}
-
-static bool
 once(struct bench *b, size_t i, bool json)
 {
-	struct value input = b->inputs[i], v;
+	struct rego_errors errors = { .arena = b->arena };
+	struct value v;
 
 	arena_reset(b->arena);
+	b->eval.input = b->inputs[i];
 	if (json &&
 	    value_parts_from_json(b->arena, b->lines[i], &json_limits_default,
-		b->reads, &input, NULL) != OK)
+		b->reads, &b->eval.input, NULL) != OK)
 		return false;
-	if (!evaluate(b, input, &v))
+	if (rego_eval_value(b->query, &b->eval, b->arena, &v, &errors) != OK)
 		return false;
 	buf_clear(&b->out);
 	if (json && value_defined(v))
@@ -373,7 +363,7 @@ prepare(struct bench *b, const char *file, struct str module, const char *query,
 	if (e == OK)
 		b->reads = rego_query_reads(b->query, b->kept);
 	if (e == OK && batch)
-		b->batch = rego_batch_new(policy);
+		b->eval.batch = rego_batch_new(policy);
 	rego_policy_unref(policy);
 	if (e != OK) {
 		rego_errors_format(&errors, &text);
@@ -394,7 +384,7 @@ read_data(struct bench *b, const char *file)
 	ok = file_read(file, FILE_MAX, &text, NULL) == OK &&
 	    value_from_json(b->kept,
 		str_from(arena_strndup(b->kept, text.data, text.len), text.len),
-		&json_limits_default, &b->data, NULL) == OK;
+		&json_limits_default, &b->eval.data, NULL) == OK;
 	buf_fini(&text);
 	return ok;
 }
@@ -419,7 +409,7 @@ run(struct bench *b, char **args, const char *what)
 		ok = ok && strcmp(what, "--threads") == 0 && measure_threads(b);
 	if (!ok)
 		fprintf(stderr, "bench_eval: failed\n");
-	rego_batch_free(b->batch);
+	rego_batch_free(b->eval.batch);
 	rego_query_free(b->query);
 	buf_fini(&module);
 	buf_fini(&inputs);
