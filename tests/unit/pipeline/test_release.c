@@ -67,6 +67,7 @@ judged(struct world *w, struct pipeline_said now, struct pipeline_said then,
 	struct row_rollout rollout;
 
 	row_rollout_read(ROW_WRITE(w->arena, rollout,
+			     .by = value_string_c("ann"),
 			     .step = row_word_value(ROW_WORDS_step,
 				 ROW_STEP_SHADOW)),
 	    &rollout);
@@ -113,13 +114,13 @@ the_region_has_rules_of_its_own(void **state)
 	UNUSED(state);
 	world_init(&w,
 	    "package regent.release\n"
-	    "deny contains sprintf(\"%d differ at %s\", "
-	    "[input.compared.differ, input.step]) if "
+	    "deny contains sprintf(\"%d differ at %s, by %s\", "
+	    "[input.compared.differ, input.step, input.by]) if "
 	    "input.compared.differ > 0",
 	    "{}", ROW);
 	assert_null(judged(&w, WANTS(10), WANTS(10), 3));
 	assert_string_equal(judged(&w, WANTS(10), WANTS(9), 3),
-	    "30 differ at shadow");
+	    "30 differ at shadow, by ann");
 	world_fini(&w);
 }
 
