@@ -265,6 +265,7 @@ enter_first(struct vm *vm, const struct ir_func *rule)
 {
 	const struct code *code = rule->code->spliced;
 	struct frame frame = { vm->stack_at, rule->constants, rule };
+	int how;
 
 	vm->depth = 1;
 	if (!vm_refuel(vm))
@@ -272,13 +273,12 @@ enter_first(struct vm *vm, const struct ir_func *rule)
 	if (rule->code->native != NULL && vm->native)
 		return native_enter(vm, rule, NULL, &vm->value);
 	vm->stack_at += code->n_locals;
-	if (vm_fast(vm, &frame, code) != VM_HALT) {
+	how = vm_fast(vm, &frame, code);
+	if (how == VM_RETURN) /* else it may be that of a rule which it called */
 		vm->value = frame.result;
-		return true;
-	}
-	if (vm->conflict == &frame)
+	if (how == VM_HALT && vm->conflict == &frame)
 		conflicts_list(vm, &frame);
-	return false;
+	return how != VM_HALT;
 }
 
 /* Runs the query; `vm` has its limits, `rows` and `errors`. */

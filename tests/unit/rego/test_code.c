@@ -44,68 +44,75 @@ evaluate(const struct rego_query *query, struct rego_eval eval, struct buf *out)
 	arena_free(arena);
 }
 
+static const struct {
+	const char *rules, *value;
+} values[] = {
+	/* A `with` inside of a `not` is left by a break through both. */
+	{ "p if not q with input as 1\nq if input == 1\n",
+	    "undefined" },
+	{ "p if not q with input as 2\nq if input == 1\n", "true" },
+	{ "p := [x | some x in [1, 2, 3]; not q(x) with input as 2]\n"
+	  "q(x) if x == input\n",
+	    "[1, 3]" },
+	/* What a rule that it called returns from a `with`, or from a scan of
+	 * rules, is not the value of one that has none. */
+	{ "p if { q; input.admin }\nq if input == 1 with input as 1\n",
+	    "undefined" },
+	{ "p if not q\nq if data.t.r[_]\nr.a := true\n", "undefined" },
+	{ "p if { f(1); input.admin }\nf(x) if input == x with input as 1\n",
+	    "undefined" },
+	/* Loops within loops, of which the inner ones are empty. */
+	{ "p := [[x, y] | some x in [[], [1], [2, 3]]; some y in x]\n",
+	    "[[[1], 1], [[2, 3], 2], [[2, 3], 3]]" },
+	{ "p if every x in [[1], [2, 3]] { some y in x; y > 1 }\n",
+	    "undefined" },
+	/* A builtin that is replaced, in a function that was called. */
+	{ "p := [f(1), x] if x := f(1) with ceil as 7\nf(n) := ceil(n)\n",
+	    "[1, 7]" },
+	/* What is undefined is remembered, too. */
+	{ "p := [q, q]\nq := object.get({}, \"a\", 0) if not input.a.b\n"
+	  "q := 1 if input.a.b\n",
+	    "[0, 0]" },
+	/* Keys that are equal, though not the same. */
+	{ "p := {1: x, 1.0: y} if { x := count([1]); y := count([]) }\n",
+	    "{1: 0}" },
+	{ "p := x if { x := 2 > 1; x }\n", "true" },
+	{ "p := [object.get(x, \"a\", 0), object.get(x, \"b\", 7),\n"
+	  "\tobject.get(x, [\"c\", \"d\"], 0), object.get(x, 1, x.a)] if {\n"
+	  "\tx := {\"a\": 5, \"c\": {\"d\": count([1])}}\n}\n",
+	    "[5, 7, 1, 5]" },
+	{ "p := [f(x) | some x in [null, true, false, 1, 2.5, \"a\", [], {}, "
+	  "set()]]\n"
+	  "f(x) := [is_null(x), is_boolean(x), is_number(x), "
+	  "is_string(x), is_array(x), is_object(x), is_set(x)]\n",
+	    NULL },
+	/* Patterns that are compiled before, or cannot be. */
+	{ "p := [regex.match(\"^a+$\", x) | some x in [\"aa\", \"b\"]]\n",
+	    "[true, false]" },
+	{ "p := regex.replace(\"aXbX\", \"X\", \"-\")\n", "\"a-b-\"" },
+	{ "p if regex.match(\"(\", \"a\")\n", "undefined" },
+	/* The least of operands, which need no array, and of others. */
+	{ "p if { x := 0 > 1; min([x, true]) }\n", "undefined" },
+	{ "p := [min([x, 3]), max([x, [4]]), max([x, y[0]])] if {\n"
+	  "\tx := count([1, 2])\n\ty := [[5], x]\n}\n",
+	    "[2, [4], [5]]" },
+};
+
 static void
 both_evaluators_say_the_same(void **state)
 {
-	static const struct {
-		const char *rules, *value;
-	} cases[] = {
-		/* A `with` inside of a `not` is left by a break through both. */
-		{ "p if not q with input as 1\nq if input == 1\n",
-		    "undefined" },
-		{ "p if not q with input as 2\nq if input == 1\n", "true" },
-		{ "p := [x | some x in [1, 2, 3]; not q(x) with input as 2]\n"
-		  "q(x) if x == input\n",
-		    "[1, 3]" },
-		/* Loops within loops, of which the inner ones are empty. */
-		{ "p := [[x, y] | some x in [[], [1], [2, 3]]; some y in x]\n",
-		    "[[[1], 1], [[2, 3], 2], [[2, 3], 3]]" },
-		{ "p if every x in [[1], [2, 3]] { some y in x; y > 1 }\n",
-		    "undefined" },
-		/* A builtin that is replaced, in a function that was called. */
-		{ "p := [f(1), x] if x := f(1) with ceil as 7\nf(n) := ceil(n)\n",
-		    "[1, 7]" },
-		/* What is undefined is remembered, too. */
-		{ "p := [q, q]\nq := object.get({}, \"a\", 0) if not input.a.b\n"
-		  "q := 1 if input.a.b\n",
-		    "[0, 0]" },
-		/* Keys that are equal, though not the same. */
-		{ "p := {1: x, 1.0: y} if { x := count([1]); y := count([]) }\n",
-		    "{1: 0}" },
-		{ "p := x if { x := 2 > 1; x }\n", "true" },
-		{ "p := [object.get(x, \"a\", 0), object.get(x, \"b\", 7),\n"
-		  "\tobject.get(x, [\"c\", \"d\"], 0), object.get(x, 1, x.a)] if {\n"
-		  "\tx := {\"a\": 5, \"c\": {\"d\": count([1])}}\n}\n",
-		    "[5, 7, 1, 5]" },
-		{ "p := [f(x) | some x in [null, true, false, 1, 2.5, \"a\", [], {}, "
-		  "set()]]\n"
-		  "f(x) := [is_null(x), is_boolean(x), is_number(x), "
-		  "is_string(x), is_array(x), is_object(x), is_set(x)]\n",
-		    NULL },
-		/* Patterns that are compiled before, or cannot be. */
-		{ "p := [regex.match(\"^a+$\", x) | some x in [\"aa\", \"b\"]]\n",
-		    "[true, false]" },
-		{ "p := regex.replace(\"aXbX\", \"X\", \"-\")\n", "\"a-b-\"" },
-		{ "p if regex.match(\"(\", \"a\")\n", "undefined" },
-		/* The least of operands, which need no array, and of others. */
-		{ "p if { x := 0 > 1; min([x, true]) }\n", "undefined" },
-		{ "p := [min([x, 3]), max([x, [4]]), max([x, y[0]])] if {\n"
-		  "\tx := count([1, 2])\n\ty := [[5], x]\n}\n",
-		    "[2, [4], [5]]" },
-	};
-
 	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(values); i++) {
 		struct buf module = { 0 }, fast = { 0 }, plain = { 0 };
 		struct rego_query *query;
 
-		buf_printf(&module, "package t\n%s", cases[i].rules);
+		buf_printf(&module, "package t\n%s", values[i].rules);
 		query = prepare(buf_cstr(&module), "data.t.p");
 		evaluate(query, (struct rego_eval){ 0 }, &fast);
 		evaluate(query, (struct rego_eval){ .plain = true }, &plain);
 		assert_string_equal(buf_cstr(&fast), buf_cstr(&plain));
-		if (cases[i].value != NULL)
-			assert_string_equal(buf_cstr(&fast), cases[i].value);
+		if (values[i].value != NULL)
+			assert_string_equal(buf_cstr(&fast), values[i].value);
 		rego_query_free(query);
 		buf_fini(&module);
 		buf_fini(&fast);
