@@ -16,7 +16,10 @@
 #include "http/tls.h"
 #include "net/net.h"
 
-enum { UNREAD_MAX = 1 << 20 }; /* bytes that are dropped at once */
+enum {
+	UNREAD_MAX = 1 << 20, /* bytes that are dropped at once */
+	RECORD_HANDSHAKE = 22, /* its first byte, while that is in the clear */
+};
 
 struct lobby {
 	void (*run)(void *server);
@@ -90,9 +93,13 @@ lobby_admit(struct lobby *lobby, const struct epoll_event *event)
 {
 	struct MHD_Connection *connection = event->data.ptr;
 	int fd = socket_of(connection);
+	unsigned char first;
 
-	/* Who has left, or was sent away, is not worth an answer. */
-	if ((event->events & EPOLLRDHUP) != 0)
+	/* Who says no more can end no handshake that needs an answer. But the last word of
+	 * one is encrypted, and a question may stand behind it. */
+	if ((event->events & EPOLLRDHUP) != 0 &&
+	    recv(fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 &&
+	    first == RECORD_HANDSHAKE)
 		IGNORED(recv(fd, NULL, UNREAD_MAX, MSG_TRUNC | MSG_DONTWAIT));
 	MUST(epoll_ctl(lobby->fd, EPOLL_CTL_DEL, fd, NULL) == 0);
 	list_remove(lobby->waiting.items, &lobby->waiting.n, connection);

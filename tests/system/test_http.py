@@ -120,6 +120,26 @@ def test_who_falls_silent_in_a_handshake_costs_nothing(fleet, places):
         assert busy(fleet.any(), 1) < 0.3
 
 
+def test_who_closes_his_side_behind_the_question_is_answered(fleet, places):
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    heard, said = ssl.MemoryBIO(), ssl.MemoryBIO()
+    session = tls.wrap_bio(heard, said)
+    with socket.create_connection(("127.0.0.1", places[0].port), 20 * SLOW) as sock:
+        while True:
+            try:
+                session.do_handshake()
+                break
+            except ssl.SSLWantReadError:
+                sock.sendall(said.read())
+                heard.write(sock.recv(1 << 16))
+        session.write(b"GET /health HTTP/1.0\r\n\r\n")
+        sock.send(said.read(), socket.MSG_MORE)  # goes with the end
+        sock.shutdown(socket.SHUT_WR)
+        heard.write(sock.makefile("rb").read())
+    assert session.read().startswith(b"HTTP/1.1 ")
+
+
 def test_keys_that_take_long_to_check_are_refused(fleet, places, tmp_path):
     def heard(*words):
         return subprocess.run(
