@@ -191,6 +191,7 @@ read_file(struct arena *arena, const char *path, struct value *config,
 {
 	struct str text = { 0 };
 	enum err e = read_text(arena, path, &text, diag);
+	VEC(struct value_pair) sections = { 0 };
 	struct value v = VALUE_NIL;
 
 	if (e == OK && text.len > 0)
@@ -201,7 +202,11 @@ read_file(struct arena *arena, const char *path, struct value *config,
 	if (v.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL, "%s: expected an object, got %s",
 		    path, value_type_name(v));
-	*config = value_to_json_value(arena, v);
+	v = value_to_json_value(arena, v);
+	for (uint32_t i = 0; i < v.len; i++)
+		if (v.pairs[i].val.tag != VALUE_NULL) /* a section that says nothing */
+			avec_push(arena, &sections, v.pairs[i]);
+	*config = value_object_sorted(sections.items, sections.n);
 	return name_services(arena, config, diag);
 }
 

@@ -222,7 +222,10 @@ read_bundle(struct reader *r, const char *name, struct value said,
 		return e;
 	resource = r->origin.resource;
 	if (str_starts_with(str_from_c(resource), STR("file://"))) {
-		add_bundle(r->arena, config, name, resource + strlen("file://"),
+		const char *path = load_url_path(r->arena, str_from_c(resource));
+
+		add_bundle(r->arena, config, name,
+		    path != NULL ? path : resource + strlen("file://"),
 		    (struct str){ 0 });
 		return OK;
 	}

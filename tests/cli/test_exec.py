@@ -100,6 +100,13 @@ def test_decisions_are_logged_as_the_policies_say(folder):
     assert second["error"] == "opa_undefined_error: p/allow decision was undefined"
 
 
+def test_empty_sections_say_nothing_and_files_are_urls(folder, tmp_path):
+    (tmp_path / "c.yaml").write_text("bundles:\nservices:\ndecision_logs:\n")
+    assert results(run(folder, f"exec -c {tmp_path}/c.yaml --decision p/allow in --set "
+                       f"bundles.a.resource=file://localhost{folder}/b%75n")) == \
+        [True, None, None]
+
+
 def test_no_decision_of_many_is_lost(folder, tmp_path):
     for i in range(60):
         (tmp_path / f"{i}.json").write_text(json.dumps({"x": 1, "y": "y" * 100000}))

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/ascii.h"
 #include "rego/compile/vars.h"
 #include "rego/yaml/yaml.h"
 
@@ -393,6 +394,35 @@ load_guard(const struct load *load, struct rego_options *how)
 {
 	how->data = load->data;
 	how->data_last = load->bundles;
+}
+
+const char *
+load_url_path(struct arena *arena, struct str uri)
+{
+	char *path;
+	size_t n = 0;
+
+	if (!str_starts_with(uri, STR("file:///")) &&
+	    !str_starts_with(uri, STR("file://localhost/")))
+		return NULL;
+	path = arena_alloc(arena, uri.len);
+	for (size_t i = (size_t)str_find(uri, STR("/"), strlen("file://"));
+	    i < uri.len; i++) {
+		char c = uri.p[i];
+
+		if (c == '%' && i + 2 < uri.len &&
+		    ascii_hex(uri.p[i + 1]) >= 0 &&
+		    ascii_hex(uri.p[i + 2]) >= 0) {
+			c = (char)(ascii_hex(uri.p[i + 1]) * 16 +
+			    ascii_hex(uri.p[i + 2]));
+			i += 2;
+		}
+		if (c == '\0')
+			return NULL;
+		path[n++] = c;
+	}
+	path[n] = '\0';
+	return path;
 }
 
 const char *

@@ -60,6 +60,9 @@ const char *load_clean_path(struct arena *arena, const char *path);
 /* What the system said, as OPA has it: "no such file or directory". */
 const char *load_errno_text(struct arena *arena, int number);
 
+/* The path of a file: URL of this machine, without its escapes; else NULL. */
+const char *load_url_path(struct arena *arena, struct str uri);
+
 /* JSON, or else YAML. */
 MUST_CHECK enum err load_input(struct arena *arena, struct str text,
     struct value *ret, struct diag *diag);

@@ -203,7 +203,7 @@ initialize(struct lsp *lsp, struct value params, const char **error)
 	if (all.tag == VALUE_ARRAY && all.len > 0)
 		root = value_object_find(all.items[0], "uri");
 	if (root != NULL && root->tag == VALUE_STRING)
-		path = lsp_path(arena, value_str(*root));
+		path = load_url_path(arena, value_str(*root));
 	lsp->root = path == NULL ? NULL : mem_memdup0(path, strlen(path));
 	lsp->ready = true;
 	lsp_read(lsp);
@@ -241,7 +241,7 @@ take_text(struct lsp *lsp, struct value params, struct value text)
 	struct value uri = value_path_c(params, keys);
 	const char *path = uri.tag != VALUE_STRING ?
 	    NULL :
-	    lsp_path(lsp->arena, value_str(uri));
+	    load_url_path(lsp->arena, value_str(uri));
 	struct lsp_file *file, new = { 0 };
 
 	if (path == NULL || text.tag != VALUE_STRING)

@@ -22,7 +22,7 @@ find_file(struct lsp *lsp, struct value params, size_t *ret_offset)
 	const struct value *position = value_object_find(params, "position");
 	const char *path = uri.tag != VALUE_STRING ?
 	    NULL :
-	    lsp_path(lsp->arena, value_str(uri));
+	    load_url_path(lsp->arena, value_str(uri));
 	const struct lsp_file *file = path == NULL ? NULL : lsp_file(lsp, path);
 
 	if (file != NULL)

@@ -50,8 +50,6 @@ size_t lsp_offset(const struct lsp *lsp, struct str text,
 /* `len` bytes of the text in line `row` (from 1), from byte `offset` of all of it on. */
 struct value lsp_range(const struct lsp *lsp, struct arena *arena,
     struct str text, unsigned row, size_t offset, size_t len);
-/* "file:///a%20b" as a path, in the arena; NULL where it is none. */
-const char *lsp_path(struct arena *arena, struct str uri);
 const char *lsp_uri(struct arena *arena, const char *path);
 
 /* -- lsp_files.c ------------------------------------------------------------ */

@@ -94,33 +94,6 @@ lsp_range(const struct lsp *lsp, struct arena *arena, struct str text,
 /* -- URIs ------------------------------------------------------------------- */
 
 const char *
-lsp_path(struct arena *arena, struct str uri)
-{
-	char *path;
-	size_t n = 0;
-
-	if (!str_starts_with(uri, STR("file:///")))
-		return NULL;
-	path = arena_alloc(arena, uri.len);
-	for (size_t i = strlen("file://"); i < uri.len; i++) {
-		char c = uri.p[i];
-
-		if (c == '%' && i + 2 < uri.len &&
-		    ascii_hex(uri.p[i + 1]) >= 0 &&
-		    ascii_hex(uri.p[i + 2]) >= 0) {
-			c = (char)(ascii_hex(uri.p[i + 1]) * 16 +
-			    ascii_hex(uri.p[i + 2]));
-			i += 2;
-		}
-		if (c == '\0')
-			return NULL;
-		path[n++] = c;
-	}
-	path[n] = '\0';
-	return path;
-}
-
-const char *
 lsp_uri(struct arena *arena, const char *path)
 {
 	struct buf uri = { 0 };
