@@ -315,8 +315,8 @@ of_many_rules_those_begin_whose_keys_are_there(void **state)
 	static const char *const inputs[] = { "{\"user\":1,\"f\":{\"k7\":true}}",
 		"{\"f\":{\"k7\":true}}", "{\"user\":1,\"f\":[1]}", "3",
 		"{\"user\":1,\"f\":{\"k0\":false,\"k1\":0,\"x\":1,\"k19999\":{}}}",
-		"{\"user\":1,\"f\":{\"k1\":1,\"k2\":1,\"k3\":1,\"k4\":1,\"k5\":1,"
-		"\"k6\":1,\"k7\":1,\"k8\":1,\"k9\":1,\"k10\":1}}" };
+		("{\"user\":1,\"f\":{\"k1\":1,\"k2\":1,\"k3\":1,\"k4\":1,\"k5\":1,"
+		 "\"k6\":1,\"k7\":1,\"k8\":1,\"k9\":1,\"k10\":1}}") };
 	struct arena *arena = arena_new();
 	struct buf module = { 0 }, out = { 0 };
 	struct rego_query *query;
