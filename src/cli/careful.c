@@ -5,8 +5,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/time.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/limit.h"
 #include "cli/inputs.h"
 
 /* What the controller's trial.c found. */
@@ -68,6 +71,26 @@ has_reader(const struct careful_options *careful)
 	return !careful->yes && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 }
 
+/* Does it take longer to compile than a controller allows? Nothing stops a compiler: so a
+ * process of its own finds out. */
+static bool
+takes_too_long(const struct bundle *bundle)
+{
+	const struct itimerval limit = { .it_value.tv_sec = LIMIT_VET_S };
+	const struct rego_options how = { .print = true, .host = true,
+		.only_check = true };
+	struct rego_policy *policy;
+	int status = 0;
+	pid_t pid = fork();
+
+	if (pid == 0) {
+		IGNORED(setitimer(ITIMER_PROF, &limit, NULL));
+		_exit(rego_compile(bundle->sources, bundle->n_policies, &how,
+		    &policy, &(struct rego_errors){ .arena = arena_new() }) != OK);
+	}
+	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFSIGNALED(status);
+}
+
 enum exit_code
 careful_names(const struct careful_options *careful,
     const struct client_options *options, struct arena *arena,
@@ -78,7 +101,8 @@ careful_names(const struct careful_options *careful,
 	struct bundle bundle;
 	enum exit_code code;
 
-	if (bundle_read_archive_how(arena, archive, &how, &bundle, NULL) != OK)
+	if (bundle_read_archive_how(arena, archive, &how, &bundle, NULL) != OK ||
+	    takes_too_long(&bundle))
 		return EXIT_OK; /* the controller says why */
 	code = inputs_misspelt(arena, options, region, &bundle, &found);
 	if (code == EXIT_OK && found.len != 0) {

@@ -157,8 +157,8 @@ def test_agents_make_no_regions(dev):
 def test_a_bundle_that_takes_long_to_compile_is_refused(dev, tmp_path):
     body = "\n".join(f"\ta{i} = a{i + 1}" for i in range(9000))
     (tmp_path / "x.rego").write_text("package zz\n\n" + "\n".join(
-        f"x{n} if {{\n{body}\n\ta9000 = 1\n}}\n" for n in range(20)))
-    # What is to decide at once `regent` compiles, too: here the controller's word counts.
+        f"x{n} if {{\n{body}\n\ta9000 = 1\n}}\n" for n in range(60)))
+    # `regent` compiles it, too, for misspelt names: and gives up as soon.
     answer = dev.any().regent("bundle", "push", str(tmp_path), "--region",
-                              "zz", "--no-activate", timeout="100s")
+                              "zz", timeout="100s")
     assert answer.code != OK and "to compile" in answer.err, answer
