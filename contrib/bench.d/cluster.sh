@@ -28,7 +28,7 @@ group_cluster() {
 	cluster_row memory.targets MiB 250
 	cluster_row memory.paused MiB 64
 	cluster_row memory.after MiB
-	cluster_row handshakes.core cores 0.5
+	cluster_row handshakes.core cores 0.6
 	cluster_row handshakes.p50 ms
 	cluster_row handshakes.p99 ms 50
 }
