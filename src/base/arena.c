@@ -130,9 +130,8 @@ arena_hints_first(struct arena *arena, enum arena_hints whose)
 	size_t size = whose == ARENA_HINTS_JSON ? ARENA_JSON_HINT_BYTES :
 						  ARENA_HINT_BYTES;
 
-	if (arena->hints[whose] == NULL)
-		arena->hints[whose] = memset(mem_alloc(size), 0,
-		    ARENA_HINT_BYTES);
+	assert(arena->hints[whose] == NULL);
+	arena->hints[whose] = memset(mem_alloc(size), 0, ARENA_HINT_BYTES);
 	return arena->hints[whose];
 }
 

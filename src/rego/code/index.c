@@ -76,13 +76,6 @@ make_lists(struct filling *f)
 	}
 }
 
-static inline uint64_t
-mix(uint64_t hash, uint64_t more)
-{
-	hash = (hash ^ more) * UINT64_C(0x9e3779b97f4a7c15);
-	return hash ^ hash >> 32;
-}
-
 /* Nobody but the policy chooses what stands in a table, so this can be simpler than
  * hash_bytes(). The last piece overlaps the one before. */
 static inline uint64_t
@@ -94,7 +87,7 @@ hash_text(uint64_t seed, const char *p, size_t len)
 	if (len >= sizeof(x)) {
 		for (size_t i = 0; i + sizeof(x) < len; i += sizeof(x)) {
 			memcpy(&x, p + i, sizeof(x));
-			hash = mix(mix(hash, x), seed);
+			hash = index_mix(index_mix(hash, x), seed);
 		}
 		memcpy(&x, p + len - sizeof(x), sizeof(x));
 	} else if (len >= sizeof(first)) {
@@ -105,7 +98,7 @@ hash_text(uint64_t seed, const char *p, size_t len)
 		for (size_t i = 0; i < len; i++)
 			x = x << 8 | (unsigned char)p[i];
 	}
-	return mix(mix(hash, x), seed * (2 * len + 1));
+	return index_mix(index_mix(hash, x), seed * (2 * len + 1));
 }
 
 static inline uint64_t
@@ -116,7 +109,7 @@ hash_value(uint64_t seed, struct value v)
 	if (v.tag == VALUE_STRING)
 		return hash_text(seed, v.text, v.len);
 	if (v.tag == VALUE_INT || value_to_int64(v, &i))
-		return mix(mix(seed, (uint64_t)i), 0);
+		return index_mix(index_mix(seed, (uint64_t)i), 0);
 	return value_hash(v);
 }
 

@@ -114,6 +114,14 @@ struct index_lists {
 	const uint32_t *at[INDEX_LISTS];
 };
 
+/* One step of the hashes by which indexes of rules, and of collections, find things. */
+static inline uint64_t
+index_mix(uint64_t hash, uint64_t more)
+{
+	hash = (hash ^ more) * UINT64_C(0x9e3779b97f4a7c15);
+	return hash ^ hash >> 32;
+}
+
 /* What a path of a document is known by. */
 void index_name_path(const struct ir_func *func, const struct ir_stmt *path,
     struct buf *out);

@@ -573,9 +573,10 @@ build_bulk(const struct value *item)
 }
 
 /* An array of `n` items, or an object: key, value, key..., whose keys are in order and
- * differ. Borrows them. `bulk`: n, and what each adds. */
+ * differ. Borrows them. */
 bool build_nested(struct vm *vm, bool object, const struct value *items,
     uint32_t n, struct value *ret);
+/* The same, at once where it is flat. `bulk`: n, and what each item adds. */
 static inline bool
 build_sorted(struct vm *vm, bool object, const struct value *items, uint32_t n,
     uint64_t bulk, struct value *ret)

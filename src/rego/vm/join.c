@@ -5,6 +5,7 @@
  *
  * An index has hashes only. Where two keys share one, an element has a turn too
  * many, whose comparison then fails as it would have without an index. */
+#include "rego/code/index.h"
 #include "rego/vm/inner.h"
 
 enum { JOINS_FIRST = 16, JOINS_MAX = 4096, JOIN_AHEAD = 32 };
@@ -52,13 +53,6 @@ join_excuses(struct vm *vm)
 
 /* -- finding an index ------------------------------------------------------ */
 
-static uint64_t
-mix(uint64_t hash, uint64_t more)
-{
-	hash = (hash ^ more) * UINT64_C(0x9e3779b97f4a7c15);
-	return hash ^ hash >> 32;
-}
-
 static struct index *
 find_slot(const struct joins *joins, const struct index *wanted)
 {
@@ -66,7 +60,7 @@ find_slot(const struct joins *joins, const struct index *wanted)
 	uint64_t hash = (uint64_t)(uintptr_t)join;
 
 	for (uint32_t i = 0; i < join->n_fixed; i++)
-		hash = mix(hash, (uint64_t)wanted->fixed[i].i);
+		hash = index_mix(hash, (uint64_t)wanted->fixed[i].i);
 	for (;; hash++) {
 		struct index *slot = &joins->slots[hash & (joins->cap - 1)];
 		uint32_t same = 0;
@@ -174,7 +168,7 @@ hash_keys(struct vm *vm, const struct frame *frame, const ir_operand *keys,
 			steps += key.len / VM_TEXT_FREE;
 		if (steps > 0 && !vm->ctx.spend(&vm->ctx, steps))
 			return false;
-		hash = mix(hash, value_hash(key));
+		hash = index_mix(hash, value_hash(key));
 	}
 	*ret = hash;
 	return true;

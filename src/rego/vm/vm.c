@@ -183,7 +183,7 @@ vm_ctx(struct vm *vm)
 	return ctx;
 }
 
-/* In pieces that are a store each: of more compilers make a loop that begins slowly. */
+/* In three pieces: of one long memset() compilers make a loop that begins slowly. */
 static inline void
 zero(struct vm *vm)
 {
@@ -290,6 +290,7 @@ run(struct vm *vm, const struct ir_func *query)
 	    query->code->rule :
 	    NULL;
 	struct value first[VM_STACK_FIRST];
+	const struct value *known;
 	struct value ignored;
 
 	vm_begin(vm, first);
@@ -299,8 +300,9 @@ run(struct vm *vm, const struct ir_func *query)
 		vm->expr_loc = NULL;
 		vm->traced_calls = NULL;
 		IGNORED(!vm_enter(vm, query, NULL, &ignored));
-	} else if (vm->eval->steady != NULL && vm_known(vm, rule) != NULL) {
-		vm->value = *vm_known(vm, rule);
+	} else if (vm->eval->steady != NULL &&
+	    (known = vm_known(vm, rule)) != NULL) {
+		vm->value = *known;
 		IGNORED(!vm_whole(vm, vm->value));
 	} else if (vm->quiet && vm->depth_limit > CODE_SPLICE_DEPTH &&
 		rule->code->spliced->n_locals <= VM_STACK_FIRST ?
