@@ -106,6 +106,7 @@ struct regent_run {
 	unsigned *depth, depth_max;
 	uintptr_t stack_end;
 	const struct regent_cell *input;
+	const struct regent_cell *slots; /* of it: see regent_slot() */
 	const struct regent_cell *fields; /* of an input that is an object */
 	uint32_t n_fields;
 	struct regent_room *room;
@@ -115,6 +116,11 @@ struct regent_run {
 
 typedef struct regent_cell regent_rule(struct regent_run *run,
     const struct regent_cell *args);
+
+/* A rule that needs no evaluation around it. Below zero where *ret has its result; else the
+ * number of the instruction at which the library goes on, with the `locals`. */
+typedef int regent_straight(const struct regent_cell *slots,
+    struct regent_cell *locals, struct regent_room *room, struct regent_cell *ret);
 
 struct regent_calls {
 	bool (*refuel)(struct regent_run *run);
@@ -144,6 +150,7 @@ struct regent_compiled {
 	const unsigned char *bundle;
 	size_t bundle_len;
 	regent_rule *const *rules; /* by number; NULL = the library has it */
+	regent_straight *const *straights; /* likewise */
 	size_t n_rules;
 };
 
@@ -153,6 +160,10 @@ struct regent_compiled {
 #define REGENT_DOUBT 1e-14
 
 #define REGENT_TAG(t) ((struct regent_cell){ REGENT_HEAD(t, 0, 0, 0), { 0 } })
+/* A variable that need not be read. */
+#define REGENT_LOCAL(name) \
+	struct regent_cell name = REGENT_TAG(REGENT_CELL_NONE); \
+	(void)name
 
 REGENT_INLINE bool
 regent_is_none(struct regent_cell v)
@@ -203,6 +214,31 @@ REGENT_INLINE bool
 regent_is_small(struct regent_cell v)
 {
 	return regent_tag(v) < REGENT_CELL_ARRAY && regent_len(v) < REGENT_CELL_SMALL;
+}
+
+REGENT_INLINE bool
+regent_is_short_text(struct regent_cell v)
+{
+	return (v.head & ~REGENT_HEAD(0, 0, 0, REGENT_CELL_SMALL - 1)) ==
+	    REGENT_HEAD(REGENT_CELL_STRING, 0, 0, 0);
+}
+
+/* Is it an array or a set of a few elements? */
+REGENT_INLINE bool
+regent_is_few(struct regent_cell v)
+{
+	return regent_len(v) <= REGENT_CELL_FEW &&
+	    (regent_tag(v) == REGENT_CELL_ARRAY || regent_tag(v) == REGENT_CELL_SET);
+}
+
+/* Is it a small scalar, or a collection of not many of those? */
+REGENT_INLINE bool
+regent_is_flat(struct regent_cell v)
+{
+	if (regent_tag(v) < REGENT_CELL_ARRAY)
+		return regent_tag(v) != REGENT_CELL_NONE && regent_is_small(v);
+	return (v.head & REGENT_HEAD(0, 0xff, 0, 0)) == 0 &&
+	    regent_extent(v) < REGENT_CELL_FLAT + REGENT_CELL_SMALL;
 }
 
 REGENT_INLINE bool
@@ -270,6 +306,37 @@ regent_is_text(struct regent_cell v, struct regent_cell text)
 	    (regent_len(text) == 0 || memcmp(v.of.text, text.of.text, regent_len(text)) == 0);
 }
 
+/* Is it one of so many constant strings? */
+REGENT_INLINE bool
+regent_is_among(struct regent_cell v, const struct regent_cell *texts, unsigned n)
+{
+	REGENT_EACH
+	for (unsigned i = 0; i < n; i++)
+		if (regent_is_text(v, texts[i]))
+			return true;
+	return false;
+}
+
+/* Of an array or a set. */
+static inline bool
+regent_has_text(struct regent_cell in, struct regent_cell text)
+{
+	for (uint32_t i = 0; i < regent_len(in); i++)
+		if (regent_is_text(in.of.items[i], text))
+			return true;
+	return false;
+}
+
+/* Of two strings. */
+REGENT_INLINE bool
+regent_has_affix(bool last, struct regent_cell v, struct regent_cell affix)
+{
+	return regent_len(affix) <= regent_len(v) &&
+	    (regent_len(affix) == 0 ||
+		memcmp(v.of.text + (last ? regent_len(v) - regent_len(affix) : 0),
+		    affix.of.text, regent_len(affix)) == 0);
+}
+
 /* Of small scalars. */
 REGENT_INLINE bool
 regent_is_same(struct regent_run *run, struct regent_cell a,
@@ -305,6 +372,14 @@ regent_get(struct regent_run *run, struct regent_cell of,
 	return found != NULL ? *found : run->calls->get(run, of, key, place);
 }
 
+/* What the reader of the input has found under a path; false where it has not. */
+REGENT_INLINE bool
+regent_slot(const struct regent_run *run, unsigned slot, struct regent_cell *ret)
+{
+	*ret = run->slots[slot];
+	return regent_tag(*ret) != REGENT_CELL_NONE;
+}
+
 /* What the input has under a key, or else it goes on elsewhere. */
 #define REGENT_FIELD(v, key, place, elsewhere) \
 	do { \
@@ -320,36 +395,48 @@ regent_get(struct regent_run *run, struct regent_cell of,
 			goto elsewhere; \
 	} while (0)
 
-/* An array, or an object: key, value, key..., with the keys in order. */
-REGENT_INLINE struct regent_cell
-regent_make(struct regent_run *run, bool object, const struct regent_cell *args,
-    unsigned n, uint64_t bulk)
+/* An array, or an object: key, value, key..., with the keys in order. False where it is not
+ * flat, or there is no room at hand. */
+REGENT_INLINE bool
+regent_make_flat(struct regent_room *room, bool object, const struct regent_cell *args,
+    unsigned n, uint64_t bulk, struct regent_cell *ret)
 {
-	struct regent_room *room = run->room;
-	struct regent_cell v, *items = (struct regent_cell *)(void *)room->at;
-	const size_t size = n * sizeof(v);
+	struct regent_cell *items = (struct regent_cell *)(void *)room->at;
+	const size_t size = n * sizeof(*items);
 
 	if (!REGENT_MOSTLY(bulk < REGENT_CELL_SMALL - 1 &&
-		(size_t)(room->end - room->at) > size &&
-		room->bytes + size <= room->budget))
-		return run->calls->make(run, object, args, n);
+		(size_t)(room->end - room->at) > size))
+		return false;
 	room->at += size;
 	room->bytes += size;
 	REGENT_EACH
 	for (unsigned i = 0; i < n; i++)
 		items[i] = args[i];
-	v.head = REGENT_HEAD(object ? REGENT_CELL_OBJECT : REGENT_CELL_ARRAY, 0,
+	ret->head = REGENT_HEAD(object ? REGENT_CELL_OBJECT : REGENT_CELL_ARRAY, 0,
 	    REGENT_CELL_FLAT + bulk + 1, n >> object);
-	v.of.items = items;
-	return v;
+	ret->of.items = items;
+	return true;
 }
 
-/* What an item of it adds to its `bulk`: a collection too much to be made here. */
-REGENT_INLINE uint64_t
-regent_bulk(struct regent_cell v)
+/* The same of any, within the budget. */
+REGENT_INLINE struct regent_cell
+regent_make(struct regent_run *run, bool object, const struct regent_cell *args,
+    unsigned n, uint64_t bulk)
 {
-	return regent_tag(v) < REGENT_CELL_ARRAY ?
-	    1 + regent_len(v) / sizeof(v) : REGENT_CELL_SMALL;
+	struct regent_cell v;
+
+	if (REGENT_MOSTLY(run->room->bytes + n * sizeof(v) <= run->room->budget) &&
+	    regent_make_flat(run->room, object, args, n, bulk, &v))
+		return v;
+	return run->calls->make(run, object, args, n);
+}
+
+/* What an item adds to that `bulk`, besides one: too much, unless it is a scalar. */
+REGENT_INLINE uint64_t
+regent_more_bulk(struct regent_cell v)
+{
+	return REGENT_MOSTLY((uint8_t)(regent_tag(v) - 1) < REGENT_CELL_STRING) ?
+	    regent_len(v) / sizeof(v) : REGENT_CELL_SMALL;
 }
 
 /* -- loops ---------------------------------------------------------------- */
@@ -412,8 +499,7 @@ static inline struct regent_cell
 regent_member(struct regent_run *run, unsigned rule, unsigned at,
     struct regent_cell v, struct regent_cell in)
 {
-	if (!regent_is_small(v) || regent_len(in) > REGENT_CELL_FEW ||
-	    (regent_tag(in) != REGENT_CELL_ARRAY && regent_tag(in) != REGENT_CELL_SET))
+	if (!regent_is_small(v) || !regent_is_few(in))
 		return regent_leave(run, rule, at, v, in);
 	for (uint32_t i = 0; i < regent_len(in); i++)
 		if (regent_is_same(run, in.of.items[i], v))
@@ -425,13 +511,9 @@ REGENT_INLINE struct regent_cell
 regent_affix(struct regent_run *run, unsigned rule, unsigned at, bool last,
     struct regent_cell v, struct regent_cell affix)
 {
-	if (regent_tag(v) != REGENT_CELL_STRING || regent_tag(affix) != REGENT_CELL_STRING ||
-	    regent_len(v) >= REGENT_CELL_SMALL || regent_len(affix) >= REGENT_CELL_SMALL)
+	if (!regent_is_short_text(v) || !regent_is_short_text(affix))
 		return regent_leave(run, rule, at, v, affix);
-	return regent_bool(regent_len(affix) <= regent_len(v) &&
-	    (regent_len(affix) == 0 ||
-		memcmp(v.of.text + (last ? regent_len(v) - regent_len(affix) : 0),
-		    affix.of.text, regent_len(affix)) == 0));
+	return regent_bool(regent_has_affix(last, v, affix));
 }
 
 static inline struct regent_cell
@@ -442,22 +524,29 @@ regent_equal(struct regent_run *run, unsigned rule, unsigned at,
 					   regent_leave(run, rule, at, a, b);
 }
 
-/* Of add, subtract and multiply. */
-REGENT_INLINE struct regent_cell
-regent_arith(struct regent_run *run, unsigned rule, unsigned at, unsigned op,
-    struct regent_cell a, struct regent_cell b)
+/* Adds, subtracts or multiplies; false for other operations, and for what are no integers
+ * that are certain to fit. */
+REGENT_INLINE bool
+regent_sum(unsigned op, struct regent_cell a, struct regent_cell b, int64_t *ret)
 {
 	const uint64_t half = UINT64_C(1) << (op == 2 ? 31 : 62);
 
 	if (op > 2 || !regent_is_int(a) || !regent_is_int(b) ||
-	    (((uint64_t)a.of.i + half) | ((uint64_t)b.of.i + half)) >= 2 * half) {
-		const struct regent_cell args[] = { a, b };
+	    (((uint64_t)a.of.i + half) | ((uint64_t)b.of.i + half)) >= 2 * half)
+		return false;
+	*ret = op == 0 ? a.of.i + b.of.i : op == 1 ? a.of.i - b.of.i : a.of.i * b.of.i;
+	return true;
+}
 
-		return run->calls->step(run, rule, at, args);
-	}
-	return regent_int(op == 0 ? a.of.i + b.of.i :
-		op == 1		  ? a.of.i - b.of.i :
-				    a.of.i * b.of.i);
+REGENT_INLINE struct regent_cell
+regent_arith(struct regent_run *run, unsigned rule, unsigned at, unsigned op,
+    struct regent_cell a, struct regent_cell b)
+{
+	int64_t x;
+
+	if (regent_sum(op, a, b, &x))
+		return regent_int(x);
+	return run->calls->step(run, rule, at, (const struct regent_cell[]){ a, b });
 }
 
 /* Products and quotients that are only rounded or compared are no more than doubles,
@@ -516,6 +605,12 @@ regent_extreme(struct regent_run *run, bool greatest,
 			v = items[i];
 	}
 	return v;
+}
+
+REGENT_INLINE int64_t
+regent_extreme_int(bool greatest, int64_t a, int64_t b)
+{
+	return (greatest ? b > a : b < a) ? b : a;
 }
 
 /* The same of two. */

@@ -248,7 +248,7 @@ regent_eval_run(struct regent_eval *eval, const struct regent_query *query)
 	enum err e;
 
 	forget_results(eval);
-	input_renew(&eval->input, query->reads, &eval->how.input);
+	input_renew(&eval->input, query->reads, &eval->how);
 	how = eval->how;
 	if (!value_defined(how.data))
 		how.data = query->policy->data;

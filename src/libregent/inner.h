@@ -56,6 +56,7 @@ struct input_reads {
 	atomic_uint refs;
 	struct arena *arena; /* this lives in it too */
 	const struct value_parts *parts;
+	size_t n_slots;
 };
 
 struct regent_query {
@@ -89,6 +90,7 @@ struct input {
 	/* Of an input of which only those parts were read; else `bytes.p` is NULL. */
 	struct str bytes;
 	enum input_format format;
+	struct value slots[VALUE_SLOTS]; /* of such a one */
 };
 
 void input_init(struct input *input);
@@ -98,9 +100,9 @@ MUST_CHECK enum err input_read(struct input *input, enum input_format format,
     struct str bytes, struct value *ret, struct diag *diag);
 /* The next one comes from elsewhere. */
 void input_forget(struct input *input);
-/* Makes `*v`, which is the last one, enough for a query. */
+/* Makes that of `eval`, which is the last one, enough for a query, and gives it its slots. */
 void input_renew(struct input *input, struct input_reads *reads,
-    struct value *v);
+    struct rego_eval *eval);
 
 /* -- slots.c ------------------------------------------------------------------ */
 

@@ -5,11 +5,7 @@
  * than to read all at once, the next inputs are, until one query has had many in a row. */
 #include "libregent/inner.h"
 
-enum {
-	WARY_INPUTS = 32,
-	/* Of less JSON, what is passed over saves less than to keep it takes. */
-	JSON_SOME_MIN = 512,
-};
+enum { WARY_INPUTS = 32 };
 
 struct input_reads *
 input_reads_new(const struct rego_query *query)
@@ -19,6 +15,7 @@ input_reads_new(const struct rego_query *query)
 
 	atomic_init(&reads->refs, 1);
 	reads->arena = arena;
+	reads->n_slots = rego_query_n_slots(query);
 	reads->parts = rego_query_reads(query, arena);
 	if (reads->parts != NULL)
 		return reads;
@@ -53,17 +50,17 @@ decode(struct input *input, struct str bytes, const struct value_parts *parts,
     struct value *ret, struct diag *diag)
 {
 	return input->format == INPUT_JSON ?
-	    value_parts_from_json(input->arena, bytes, NULL, parts, ret, diag) :
+	    value_parts_from_json(input->arena, bytes, NULL, parts, ret,
+		input->slots, diag) :
 	    value_parts_from_msgpack(input->arena, bytes, NULL, parts, ret,
-		diag);
+		input->slots, diag);
 }
 
 enum err
 input_read(struct input *input, enum input_format format, struct str bytes,
     struct value *ret, struct diag *diag)
 {
-	bool some = input->reads != NULL && input->wary == 0 &&
-	    (format != INPUT_JSON || bytes.len >= JSON_SOME_MIN);
+	bool some = input->reads != NULL && input->wary == 0;
 	enum err e;
 
 	input_forget(input);
@@ -84,11 +81,9 @@ input_forget(struct input *input)
 	input->bytes.p = NULL;
 }
 
-void
-input_renew(struct input *input, struct input_reads *reads, struct value *v)
+static void
+change_query(struct input *input, struct input_reads *reads, struct value *v)
 {
-	if (reads == input->reads)
-		return;
 	/* They were found to be valid, and the arena has no budget. */
 	if (input->bytes.p != NULL)
 		MUST(decode(input, input->bytes, NULL, v, NULL) == OK);
@@ -97,7 +92,16 @@ input_renew(struct input *input, struct input_reads *reads, struct value *v)
 		input->wary = WARY_INPUTS;
 	input_reads_unref(input->reads);
 	input->reads = reads;
-	if (reads != NULL)
-		atomic_fetch_add_explicit(&reads->refs, 1,
-		    memory_order_relaxed);
+	if (reads == NULL)
+		return;
+	atomic_fetch_add_explicit(&reads->refs, 1, memory_order_relaxed);
+	memset(input->slots, 0, reads->n_slots * sizeof(*input->slots));
+}
+
+void
+input_renew(struct input *input, struct input_reads *reads, struct rego_eval *eval)
+{
+	if (reads != input->reads)
+		change_query(input, reads, &eval->input);
+	eval->slots = input->bytes.p != NULL ? input->slots : NULL;
 }

@@ -16,7 +16,7 @@
 #include "rego/syntax/print.h"
 #include "rego/compile/cases.h"
 #include "rego/types/types.h"
-#include "rego/vm/vm.h"
+#include "rego/vm/straight.h"
 #include "rego/syntax/visit.h"
 #include "rego/why/why.h"
 
@@ -33,6 +33,7 @@ struct rego_query {
 	struct arena *arena; /* this query lives in it too */
 	struct compiled_query compiled;
 	struct ir_func *func;
+	const struct straight *straight; /* of the one rule that it asks for, or NULL */
 };
 
 /* Copies what errors from number `from` on still borrow, and adds hints. */
@@ -462,12 +463,25 @@ rego_policy_attach(struct rego_policy *policy,
 			continue;
 		code = arena_memdup(policy->arena, func->code, sizeof(*code));
 		code->native = compiled->rules[i];
+		code->native_straight = compiled->straights[i];
 		func->code = code;
 	}
 	return OK;
 }
 
 /* -- queries -------------------------------------------------------------- */
+
+static void
+make_code(const struct ir_program *program, struct rego_query *query,
+    struct arena *arena)
+{
+	const struct ir_func *rule;
+
+	code_make_query(query->func, arena);
+	rule = query->func->code->rule;
+	if (rule != NULL && query->compiled.n_exprs > 0)
+		query->straight = straight_make(program, rule, arena);
+}
 
 /* A query is in the version that all modules are in, else in v1. */
 static enum rego_version
@@ -559,7 +573,7 @@ rego_prepare(struct rego_policy *policy, struct str query,
 		e = plan_query(&policy->plan, arena, &prepared->compiled,
 		    &prepared->func, errors);
 	if (e == OK && !policy->compiled->options.trace)
-		code_make_query(prepared->func, arena);
+		make_code(&policy->plan.program, prepared, arena);
 	if (parsed)
 		phase_done(options, REGO_QUERY_COMPILE);
 	if (e != OK) {
@@ -604,6 +618,12 @@ rego_query_reads(const struct rego_query *query, struct arena *arena)
 	return wanted_find(&query->policy->plan.program, query->func, arena);
 }
 
+size_t
+rego_query_n_slots(const struct rego_query *query)
+{
+	return query->policy->plan.program.inputs.n + 1;
+}
+
 void
 rego_query_print(const struct rego_query *query, struct buf *out)
 {
@@ -617,6 +637,8 @@ rego_query_print_code(const struct rego_query *query, struct buf *out)
 	const struct ir_program *program = &query->policy->plan.program;
 
 	code_print(query->func, out);
+	if (query->straight != NULL)
+		straight_print(query->straight, out);
 	for (size_t i = 0; i < program->n_funcs; i++)
 		code_print(program->funcs[i], out);
 }
@@ -714,8 +736,9 @@ rego_eval(const struct rego_query *query, const struct rego_eval *eval,
 	return OK;
 }
 
-enum err
-rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
+/* Apart, so that straight rules do not wait for its frame. */
+static __attribute__((noinline)) enum err
+eval_value(const struct rego_query *query, const struct rego_eval *eval,
     struct arena *arena, struct value *ret, struct rego_errors *errors)
 {
 	size_t from = errors->list.n;
@@ -729,6 +752,16 @@ rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
 	else /* where there is no expression, it is a variable's */
 		*ret = query->compiled.n_exprs == 0 ? VALUE_UNDEF : v;
 	return e;
+}
+
+enum err
+rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
+    struct arena *arena, struct value *ret, struct rego_errors *errors)
+{
+	if (query->straight != NULL &&
+	    LIKELY(straight_answer(query->straight, eval, arena, ret)))
+		return OK;
+	return eval_value(query, eval, arena, ret, errors);
 }
 
 void

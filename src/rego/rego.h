@@ -123,6 +123,8 @@ struct ast_loc rego_query_expr(const struct rego_query *query, size_t i);
  * query needs, so it pays for those who ask often. */
 const struct value_parts *rego_query_reads(const struct rego_query *query,
     struct arena *arena);
+/* How many `slots` an evaluation of it has; VALUE_SLOTS are enough for any. */
+size_t rego_query_n_slots(const struct rego_query *query);
 /* Its plan and that of all rules as text, with the source beside it. */
 void rego_query_print(const struct rego_query *query, struct buf *out);
 /* The byte code of both, likewise. */

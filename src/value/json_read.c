@@ -790,7 +790,7 @@ read_text(struct reader *r, const struct json_limits *limits, bool some)
 enum err
 value_parts_from_json(struct arena *arena, struct str text,
     const struct json_limits *limits, const struct value_parts *parts,
-    struct value *ret, struct diag *diag)
+    struct value *ret, struct value *ret_slots, struct diag *diag)
 {
 	/* The document is the element of a level around all. */
 	const struct value_part document = { .parts = parts };
@@ -822,6 +822,8 @@ value_parts_from_json(struct arena *arena, struct str text,
 		*ret = *level_items(r.level);
 	if (r.heap != NULL)
 		mem_free(r.heap);
+	if (parts != NULL && ret_slots != NULL)
+		value_parts_place(parts, done ? ret : &VALUE_UNDEF, ret_slots);
 	if (!done && r.error == OK)
 		return value_from_json(arena, text, limits, ret, diag);
 	return r.error;
@@ -831,5 +833,5 @@ enum err
 value_from_json(struct arena *arena, struct str text,
     const struct json_limits *limits, struct value *ret, struct diag *diag)
 {
-	return value_parts_from_json(arena, text, limits, NULL, ret, diag);
+	return value_parts_from_json(arena, text, limits, NULL, ret, NULL, diag);
 }

@@ -19,8 +19,6 @@ enum {
 	JSON_SAME = 32, /* bytes that json_same() may compare */
 };
 
-#define LIKELY(x) __builtin_expect(!!(x), 1)
-
 /* Not 0 if one of eight bytes is a quote, a backslash, a control character or not
  * ASCII. */
 static inline uint64_t

@@ -257,14 +257,17 @@ walk_map(struct msgpack_reader *r, uint32_t n, const struct value_parts *parts,
 enum err
 value_parts_from_msgpack(struct arena *arena, struct str bytes,
     const struct msgpack_limits *limits, const struct value_parts *parts,
-    struct value *ret, struct diag *diag)
+    struct value *ret, struct value *ret_slots, struct diag *diag)
 {
 	struct msgpack_reader r;
 	struct value v;
+	bool done = parts != NULL &&
+	    msgpack_begin(&r, arena, bytes, limits, NULL) == OK &&
+	    walk(&r, parts, &v) && r.at == r.end;
 
-	if (parts == NULL ||
-	    msgpack_begin(&r, arena, bytes, limits, NULL) != OK ||
-	    !walk(&r, parts, &v) || r.at != r.end)
+	if (parts != NULL && ret_slots != NULL)
+		value_parts_place(parts, done ? &v : &VALUE_UNDEF, ret_slots);
+	if (!done)
 		return value_from_msgpack(arena, bytes, limits, ret, diag);
 	*ret = v;
 	return OK;

@@ -59,3 +59,32 @@ value_parts_find(const struct value_parts *parts, struct str key)
 	}
 	return parts->n;
 }
+
+/* Members and pairs are in one order, so where there are as many of both no key is looked
+ * at. Recursion ends with the tree. */
+void
+value_parts_place(const struct value_parts *parts, const struct value *v,
+    struct value *slots)
+{
+	bool known = v->tag == VALUE_OBJECT ? !parts->others :
+	    v->tag != VALUE_SET && (value_defined(*v) || value_is_missing(*v));
+	const struct value nothing = known ? VALUE_MISSING : VALUE_UNDEF;
+	const struct value_part *member = parts->members, *end = member + parts->n;
+	const struct value_pair *pair = v->pairs;
+	uint32_t left = v->tag == VALUE_OBJECT && known ? v->len : 0;
+	bool all = left == parts->n;
+
+	for (; member < end; member++) {
+		const struct value *found = &nothing;
+
+		if (all || (left > 0 && str_eq(value_str(pair->key), member->key))) {
+			found = &pair++->val;
+			left--;
+		}
+		if (member->slot == VALUE_NO_SLOT)
+			continue;
+		slots[member->slot] = *found;
+		if (member->parts != NULL)
+			value_parts_place(member->parts, found, slots);
+	}
+}

@@ -2,8 +2,8 @@
  *
  *	bench_eval --inputs		writes the inputs, one a line
  *	bench_eval POLICY.rego QUERY INPUTS [DATA]
- *					measures; two lines come out: decoded
- *					NS, and json NS
+ *					measures; three lines come out: decoded
+ *					NS, tree NS, and json NS
  *	bench_eval --batch POLICY.rego QUERY INPUTS [DATA]
  *					the same, with all inputs as one batch
  *	bench_eval --results POLICY.rego QUERY INPUTS [DATA]
@@ -18,8 +18,9 @@
  *	bench_eval --hand INPUTS	measures what proto.rego says, written in C by
  *					hand for a struct: one line, hand NS
  *
- * Decoded is from input value to result value; json is from JSON text to JSON
- * text: all of it is validated, and what the query can read is kept. The inputs
+ * Json is from JSON text to JSON text: all of it is validated, and what the query can read
+ * is kept, with its slots. Decoded is from there to the result value, as hand is from a
+ * struct. Tree is the same from all of the input as a value, without slots. The inputs
  * are all different, since a repeated one flatters; the best of several rounds
  * counts. Times are the processor's, but for threads, who could wait for each other. */
 #include <dlfcn.h>
@@ -34,8 +35,8 @@
 
 enum {
 	INPUTS = 4096,
-	ROUNDS = 7,
-	HAND_ROUNDS = 200,
+	ROUNDS = 7, /* at least, */
+	MEASURE_NS = 50 * 1000 * 1000, /* and for so long */
 	THREADS = 2,
 	SLICES = 15, /* for each number of threads, */
 	PASSES = 8, /* which goes so often over all inputs */
@@ -75,35 +76,50 @@ write_inputs(void)
 
 /* -- measuring ------------------------------------------------------------ */
 
+struct decoded {
+	struct value input;
+	struct value *slots;
+};
+
 struct bench {
 	struct arena *kept, *arena;
 	struct rego_query *query;
 	const struct value_parts *reads; /* of its inputs */
 	struct rego_eval eval; /* but for the input the same for all */
 	struct str *lines;
-	struct value *inputs;
+	struct value *inputs; /* whole */
+	struct decoded *decoded; /* the same, as they are read for the query */
+	struct value *slots; /* of the one that is being read */
 	size_t n;
 	struct buf out;
 	const char *compiled; /* a library, or NULL */
 };
 
-static bool
-once(struct bench *b, size_t i, bool json)
+/* What an evaluation begins with. */
+enum way { DECODED, TREE, JSON };
+
+static ALWAYS_INLINE bool
+once(struct bench *b, size_t i, enum way way)
 {
 	struct rego_errors errors = { .arena = b->arena };
 	struct value v;
 
 	arena_reset(b->arena);
-	b->eval.input = b->inputs[i];
-	if (json &&
+	b->eval.input = way == TREE ? b->inputs[i] : b->decoded[i].input;
+	b->eval.slots = way == TREE ? NULL :
+	    way == JSON		    ? b->slots :
+				      b->decoded[i].slots;
+	if (way == JSON &&
 	    value_parts_from_json(b->arena, b->lines[i], &json_limits_default,
-		b->reads, &b->eval.input, NULL) != OK)
+		b->reads, &b->eval.input, b->slots, NULL) != OK)
 		return false;
 	if (rego_eval_value(b->query, &b->eval, b->arena, &v, &errors) != OK)
 		return false;
-	buf_clear(&b->out);
-	if (json && value_defined(v))
-		value_to_json(v, JSON_COMPACT, &b->out);
+	if (way == JSON) {
+		buf_clear(&b->out);
+		if (value_defined(v))
+			value_to_json(v, JSON_COMPACT, &b->out);
+	}
 	return true;
 }
 
@@ -117,22 +133,29 @@ cpu_ns(void)
 	return (double)t.tv_sec * 1e9 + (double)t.tv_nsec;
 }
 
+/* Is another round due? */
 static bool
-measure(struct bench *b, const char *name, bool json)
+goes_on(int round, double begin_ns)
 {
-	double best = 0;
+	return round < ROUNDS || cpu_ns() - begin_ns < MEASURE_NS;
+}
 
-	for (int round = 0; round < ROUNDS; round++) {
+static ALWAYS_INLINE bool
+measure(struct bench *b, const char *name, enum way way)
+{
+	double best = 0, begin = cpu_ns();
+
+	for (int round = 0; goes_on(round, begin); round++) {
 		double ns = cpu_ns();
 
 		for (size_t i = 0; i < b->n; i++)
-			if (!once(b, i, json))
+			if (!once(b, i, way))
 				return false;
 		ns = (cpu_ns() - ns) / (double)b->n;
 		if (round == 0 || ns < best)
 			best = ns;
 	}
-	printf("%s %.0f\n", name, best);
+	printf("%s %.1f\n", name, best);
 	return true;
 }
 
@@ -152,7 +175,7 @@ run_passes(void *arg)
 	bool ok = true;
 
 	for (size_t i = 0; ok && i < PASSES * own.n; i++)
-		ok = once(&own, i % own.n, false);
+		ok = once(&own, i % own.n, DECODED);
 	r->ok = ok;
 	return NULL;
 }
@@ -208,7 +231,7 @@ static bool
 write_results(struct bench *b)
 {
 	for (size_t i = 0; i < b->n; i++) {
-		if (!once(b, i, true))
+		if (!once(b, i, JSON))
 			return false;
 		printf("%s\n", buf_cstr(&b->out));
 	}
@@ -276,11 +299,12 @@ measure_hand(struct bench *b)
 {
 	struct hand_input *inputs = arena_array(b->kept, b->n, sizeof(*inputs));
 	volatile int64_t sum = 0;
-	double best = 0;
+	double best = 0, first;
 
 	for (size_t i = 0; i < b->n; i++)
 		inputs[i] = hand_read(b->inputs[i]);
-	for (int round = 0; round < HAND_ROUNDS; round++) {
+	first = cpu_ns();
+	for (int round = 0; goes_on(round, first); round++) {
 		int64_t begin = clock_mono_ns();
 		double ns;
 
@@ -319,6 +343,24 @@ read_inputs(struct bench *b, struct str text)
 		at += len + 1;
 	}
 	return b->n > 0;
+}
+
+/* As the query has them decoded. */
+static bool
+decode_inputs(struct bench *b)
+{
+	size_t n = rego_query_n_slots(b->query);
+	struct value *slots = arena_zalloc(b->kept, (b->n + 1) * n * sizeof(*slots));
+
+	b->slots = slots + b->n * n;
+	b->decoded = arena_array(b->kept, b->n, sizeof(*b->decoded));
+	for (size_t i = 0; i < b->n; i++) {
+		b->decoded[i].slots = slots + i * n;
+		if (value_parts_from_json(b->kept, b->lines[i], &json_limits_default,
+		    b->reads, &b->decoded[i].input, b->decoded[i].slots, NULL) != OK)
+			return false;
+	}
+	return true;
 }
 
 static MUST_CHECK enum err
@@ -400,9 +442,11 @@ run(struct bench *b, char **args, const char *what)
 	ok = file_read(args[0], FILE_MAX, &module, NULL) == OK &&
 	    file_read(args[2], FILE_MAX, &inputs, NULL) == OK &&
 	    read_inputs(b, buf_str(&inputs)) && read_data(b, args[3]) &&
-	    prepare(b, args[0], buf_str(&module), args[1], batch);
+	    prepare(b, args[0], buf_str(&module), args[1], batch) &&
+	    decode_inputs(b);
 	if (ok && (what == NULL || batch))
-		ok = measure(b, "decoded", false) && measure(b, "json", true);
+		ok = measure(b, "decoded", DECODED) && measure(b, "tree", TREE) &&
+		    measure(b, "json", JSON);
 	else if (ok && strcmp(what, "--results") == 0)
 		ok = write_results(b);
 	else

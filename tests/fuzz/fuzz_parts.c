@@ -4,7 +4,7 @@
 
 #include "../unit/value/parts_of.h"
 
-enum { TREES = 5 };
+enum { TREES = 5, SLOTS = 4 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -15,10 +15,13 @@ make_trees(struct arena *arena, const struct value_parts *ret[TREES])
 	struct value_part members[2] = { { STR("a") }, { STR("") } };
 
 	ret[0] = value_parts_new(arena, NULL, 0, NULL);
+	members[0].slot = 1;
 	ret[1] = value_parts_new(arena, members, 1, NULL);
+	members[0].slot = 2;
 	members[0].parts = members[1].parts = ret[1];
 	ret[2] = value_parts_new(arena, members, 2, NULL);
 	ret[3] = value_parts_new(arena, NULL, 0, &members[0]);
+	members[0].slot = 3;
 	members[0].parts = ret[3];
 	members[1].parts = ret[2];
 	ret[4] = value_parts_new(arena, members, 1, &members[1]);
@@ -32,15 +35,16 @@ read_parts(struct arena *arena, struct str bytes, bool json,
 	const struct json_limits shallow = { 1 << 20, 3 };
 	const struct msgpack_limits few = { 1 << 20, 3, 20 };
 	bool limited = bytes.len % 4 == 0;
-	struct value v = VALUE_UNDEF;
+	struct value v = VALUE_UNDEF, slots[SLOTS] = { 0 };
 
 	*diag = (struct diag){ 0 };
 	if (json)
 		IGNORED(value_parts_from_json(arena, bytes,
-		    limited ? &shallow : NULL, parts, &v, diag));
+		    limited ? &shallow : NULL, parts, &v, slots, diag));
 	else
 		IGNORED(value_parts_from_msgpack(arena, bytes,
-		    limited ? &few : NULL, parts, &v, diag));
+		    limited ? &few : NULL, parts, &v, slots, diag));
+	assert(diag->code != OK || slots_are_of(slots, v, parts, false));
 	return v;
 }
 

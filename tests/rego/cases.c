@@ -269,19 +269,21 @@ repeats(struct trial *t, const struct rego_query *query,
 	return ok;
 }
 
-/* What is left of it for the query. MessagePack has all that a value may be. */
-static struct value
-input_read(struct trial *t, const struct rego_query *query, struct value input)
+/* Leaves of it what the query needs. MessagePack has all that a value may be. */
+static void
+input_read(struct trial *t, const struct rego_query *query, struct rego_eval *eval)
 {
+	struct value *slots = arena_zalloc(t->arena,
+	    rego_query_n_slots(query) * sizeof(*slots));
 	struct buf packed = { 0 };
 
-	if (!value_defined(input))
-		return input;
-	value_to_msgpack(input, &packed);
+	if (!value_defined(eval->input))
+		return;
+	value_to_msgpack(eval->input, &packed);
 	IGNORED(value_parts_from_msgpack(t->arena, buf_str(&packed), NULL,
-	    rego_query_reads(query, t->arena), &input, NULL));
+	    rego_query_reads(query, t->arena), &eval->input, slots, NULL));
+	eval->slots = slots;
 	buf_fini(&packed);
-	return input;
 }
 
 /* Others take from the first what is not determined by anything else. */
@@ -309,7 +311,7 @@ repeats_in_all_ways(struct trial *t, const struct rego_policy *policy,
 	ok = ok && repeats(t, query, &eval, "one that knows what is steady", first);
 	rego_steady_free(steady);
 	eval.steady = NULL;
-	eval.input = input_read(t, query, eval.input);
+	input_read(t, query, &eval);
 	return ok && repeats(t, query, &eval, "a part of the input", first);
 }
 

@@ -15,7 +15,7 @@ made small.
     --count N       evaluations (10000)
     --only WORD     only requests that use this builtin or construct
     --show N        differences shown (10)
-    --family NAME   only calls, or only language
+    --family NAME   only calls, or only language; or straight, which is not among the usual
     --capabilities FILE  of opa (default ../../../shared/opa/capabilities.json)
     --rows          for contrib/bench: `NAME VALUE` lines alone
     --least N       evaluations of each builtin and construct that are wanted
@@ -37,6 +37,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import differ_builtins  # noqa: E402
 import differ_calls  # noqa: E402
 import differ_language  # noqa: E402
+import differ_straight  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 UNSTABLE_TRIES = 60  # to see whether opa answers the same each time
@@ -284,7 +285,7 @@ def make_all(options):
         calls = rng.random() < 0.6 if options.family is None else \
             options.family == "calls"
         request = differ_calls.make(one, pick, kinds, pick_old) if calls else \
-            differ_language.make(one)
+            (differ_straight if options.family == "straight" else differ_language).make(one)
         if options.only and not any(options.only in e[3]
                                     for e in request["evals"]):
             continue
@@ -377,7 +378,7 @@ def main():
     parser.add_argument("--count", type=int, default=10000)
     parser.add_argument("--only")
     parser.add_argument("--show", type=int, default=10)
-    parser.add_argument("--family", choices=["calls", "language"])
+    parser.add_argument("--family", choices=["calls", "language", "straight"])
     parser.add_argument("--capabilities", default=os.path.join(
         HERE, "../../../shared/opa/capabilities.json"))
     parser.add_argument("--rows", action="store_true")

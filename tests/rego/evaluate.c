@@ -10,8 +10,8 @@
  * makes the requests and compares.
  *
  * With --plain the byte code is not used; with --batch the evaluations of a line are one, or
- * two where some are strict, and have only the parts of their inputs that they can read;
- * those of every other line know what is steady, too.
+ * two where some are strict, and those of every other line know what is steady. With that, and
+ * with --slots, they have only the parts of their inputs that they can read, and their slots.
  * For c_agrees there are three more ways, all without print(): --silent; --write FOLDER,
  * which writes the policy of the N-th line to FOLDER/N.c, too; and --compiled FILE.so, which
  * runs what was made of that. */
@@ -30,7 +30,7 @@ enum {
 #define NOW_NS INT64_C(1700000000123456789) /* as in opa_evaluate.go */
 
 static struct {
-	bool plain, batch, silent;
+	bool plain, batch, slots, silent;
 	const char *folder; /* or NULL */
 	void *compiled; /* or NULL */
 	unsigned line;
@@ -92,20 +92,18 @@ show_printed(struct str printed, struct buf *out)
 	buf_add(out, printed.p, printed.len - 1);
 }
 
-/* What is left of it for the query. */
-static struct value
-input_read(const struct rego_query *query, struct value input,
-    struct arena *arena)
+/* Leaves of it what the query needs. */
+static void
+input_read(const struct rego_query *query, struct rego_eval *eval, struct arena *arena)
 {
+	struct value *slots = arena_zalloc(arena, rego_query_n_slots(query) * sizeof(*slots));
 	struct buf json = { 0 };
 
-	if (!value_defined(input))
-		return input;
-	value_to_json(input, JSON_COMPACT, &json);
+	value_to_json(eval->input, JSON_COMPACT, &json);
 	MUST(value_parts_from_json(arena, buf_str(&json), NULL,
-		 rego_query_reads(query, arena), &input, NULL) == OK);
+		 rego_query_reads(query, arena), &eval->input, slots, NULL) == OK);
+	eval->slots = slots;
 	buf_fini(&json);
-	return input;
 }
 
 static void
@@ -137,8 +135,8 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 
 	if (e == OK && how.batch && how.line % 2 == 0)
 		eval.steady = steady = rego_steady_new(policy, eval.data);
-	if (e == OK && how.batch)
-		eval.input = input_read(query, eval.input, arena);
+	if (e == OK && how.slots && value_defined(eval.input))
+		input_read(query, &eval, arena);
 	if (e != OK || rego_eval(query, &eval, arena, &results, &errors) != OK)
 		show_errors(&errors, out);
 	else
@@ -244,6 +242,7 @@ main(int argc, char **argv)
 	static const struct option options[] = {
 		{ "plain", no_argument, NULL, 'p' },
 		{ "batch", no_argument, NULL, 'b' },
+		{ "slots", no_argument, NULL, 'l' },
 		{ "silent", no_argument, NULL, 's' },
 		{ "write", required_argument, NULL, 'w' },
 		{ "compiled", required_argument, NULL, 'c' },
@@ -256,7 +255,8 @@ main(int argc, char **argv)
 			return 2;
 		how.plain |= option == 'p';
 		how.batch |= option == 'b';
-		how.silent |= option != 'p' && option != 'b';
+		how.slots |= option == 'b' || option == 'l';
+		how.silent |= option == 's' || option == 'w' || option == 'c';
 		if (option == 'w')
 			how.folder = optarg;
 		if (option == 'c')

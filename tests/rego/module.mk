@@ -63,7 +63,7 @@ tests_rego_evaluate_SOURCES = tests/rego/evaluate.c tests/rego/lines.h
 tests_rego_evaluate_LDADD = $(REGO_LIBS)
 EXTRA_DIST += tests/rego/differ.md tests/rego/differ.py tests/rego/differ_builtins.py \
 	tests/rego/differ_calls.py tests/rego/differ_language.py \
-	tests/rego/differ_values.py contrib/bench.d/opa_evaluate.go
+	tests/rego/differ_straight.py tests/rego/differ_values.py contrib/bench.d/opa_evaluate.go
 
 # Evaluations by the byte code, and without it.
 dist_check_SCRIPTS += tests/rego/plain_agrees

@@ -20,12 +20,15 @@
  *	  exactly only where these leave a doubt: see product.c.
  *	- What can never hold or be reached is left out: see draft.c.
  *	- Short rules that few ask for stand in the code of these: see splice.c.
- *	- A path of the input or of data that is read more than once has a slot
- *	  beside the results of rules, and is looked up once in an evaluation.
+ *	- Paths of the input have slots, into which its reader has put what they lead to:
+ *	  see value/parts.h. Where none has, keys are first looked for where they stood.
+ *	- A long path of the input, or one of data, that is read more than once is
+ *	  remembered beside the results of rules, and looked up once in an evaluation.
  *	- Of many rules that ask for different values of one document, only those
  *	  begin that may hold: see index.h.
  *	- A rule runs in the same loop as who calls it, and so does a function that
  *	  is brief; what it came to is not remembered then.
+ *	- A rule with neither loops nor calls needs no evaluation around it: see straight.h.
  *	- Regular expressions that stand in the policy are compiled with it.
  *	- Steps are counted in calls and turns of loops, for all that these do.
  *
@@ -74,15 +77,17 @@ struct code_instr {
 		      * EXTREME, AFFIX: the last, not the first; of loops: is
 		      * the key wanted? */
 	bool test; /* false fails, too */
-	uint8_t count; /* steps of a TURN; factors of a product that multiply */
+	/* Steps of a TURN; factors of a product that multiply; the slot of a path of the
+	 * input. */
+	uint8_t count;
 	/* In bytes: of locals from the first one; of constants, which are below
 	 * zero, from behind the last one; to another instruction from here. */
 	int32_t target, a, b;
 	int32_t fail;
 	/* Where a key was found the last time is known by a number: `a` of INPUT and
 	 * CHOOSE, `n` of FIELD, DOT and GET. */
-	int32_t n; /* a slot; the local of a loop's state; of one that skips: which
-		    * of the next instructions follows it */
+	int32_t n; /* where a path is remembered; the local of a loop's state; of one that
+		    * skips: which of the next instructions follows it */
 	const struct ir_stmt *stmt;
 };
 _Static_assert(sizeof(struct code_instr) == 32, "two in a line of the cache");
@@ -112,6 +117,7 @@ struct code {
 	const struct code_index *index; /* of its rules, or NULL */
 	const struct ir_func *rule; /* of a query that asks for no more */
 	regent_rule *native; /* that was compiled, or NULL */
+	regent_straight *native_straight; /* its straight form, likewise */
 	/* The same with short rules in it, or this one. It may run where nothing replaces
 	 * rules, nobody sees how often they are evaluated, and CODE_SPLICE_DEPTH more
 	 * calls are allowed. The function has its constants behind its own. */

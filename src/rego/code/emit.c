@@ -71,8 +71,8 @@ write_text(struct str text, struct buf *out)
 }
 
 /* As fits() has seen it. */
-static void
-write_constant(struct value v, struct buf *out)
+void
+emit_constant(struct value v, struct buf *out)
 {
 	uint32_t n = v.tag == VALUE_OBJECT ? 2 * v.len : v.len;
 
@@ -90,7 +90,7 @@ write_constant(struct value v, struct buf *out)
 	} else {
 		buf_add_c(out, "{ .items = (const struct regent_cell[]){ ");
 		for (uint32_t i = 0; i < n; i++) {
-			write_constant(v.items[i], out);
+			emit_constant(v.items[i], out);
 			buf_add_c(out, ", ");
 		}
 		buf_add_byte(out, '}');
@@ -145,7 +145,7 @@ write_constants(const struct emitter *e, struct buf *out)
 		buf_printf(out,
 		    "static const struct regent_cell k%u_%u = ", e->func->id,
 		    i);
-		write_constant(e->func->constants[i], out);
+		emit_constant(e->func->constants[i], out);
 		buf_add_c(out, ";\n");
 	}
 }
@@ -223,6 +223,31 @@ emit_func(struct emitter *e, struct buf *out)
 	mem_free(e->loops);
 }
 
+/* Of those functions that have a straight form, and the table of them. */
+static void
+emit_straights(const struct ir_program *program, const bool *marked, struct buf *out)
+{
+	struct arena *arena = arena_new();
+	struct buf table = { 0 };
+
+	for (size_t i = 0; i < program->n_funcs; i++) {
+		const struct straight *straight = !marked[i] ? NULL :
+		    straight_make(program, program->funcs[i], arena);
+
+		if (straight != NULL) {
+			buf_add_byte(out, '\n');
+			write_name(program->funcs[i]->name, out);
+			emit_straight(straight, (unsigned)i, out);
+			buf_printf(&table, "\t[%zu] = straight_%zu,\n", i, i);
+		}
+		arena_reset(arena);
+	}
+	buf_printf(out, "\nstatic regent_straight *const straights[] = {\n%s"
+	    "\t[%zu] = NULL,\n};\n", buf_cstr(&table), program->n_funcs);
+	buf_fini(&table);
+	arena_free(arena);
+}
+
 void
 emit_rules(const struct ir_program *program, const bool *marked,
     struct buf *out)
@@ -245,6 +270,7 @@ emit_rules(const struct ir_program *program, const bool *marked,
 		if (marked[i])
 			buf_printf(out, "\t[%zu] = rule_%zu,\n", i, i);
 	buf_printf(out, "\t[%zu] = NULL,\n};\n", program->n_funcs);
+	emit_straights(program, marked, out);
 }
 
 /* -- files ---------------------------------------------------------------- */
@@ -287,7 +313,7 @@ emit_file(const struct ir_program *program, const bool *marked,
 	    "\n};\n\nextern const struct regent_compiled %s;\n"
 	    "const struct regent_compiled %s = {\n"
 	    "\tREGENT_VERSION,\n\t\"%s\",\n"
-	    "\tbundle,\n\tsizeof(bundle),\n\trules,\n\t%zu,\n};\n",
+	    "\tbundle,\n\tsizeof(bundle),\n\trules,\n\tstraights,\n\t%zu,\n};\n",
 	    name, name, digest, program->n_funcs);
 }
 

@@ -9,7 +9,8 @@
  * be written in C: `ret` has room for all functions of the program. */
 void emit_choose(const struct ir_program *program, int32_t node, bool *ret);
 
-/* Appends the marked functions, rule_NUMBER each, and `rules`, the table of them. */
+/* Appends the marked functions, rule_NUMBER each, and `rules`, the table of them; then
+ * the same of their straight forms. */
 void emit_rules(const struct ir_program *program, const bool *marked,
     struct buf *out);
 

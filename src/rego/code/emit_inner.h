@@ -1,8 +1,8 @@
 /* What the files that write C share. */
 #pragma once
 
-#include "rego/code/code.h"
 #include "rego/code/emit.h"
+#include "rego/code/straight.h"
 
 struct emitter {
 	const struct ir_program *program;
@@ -16,3 +16,7 @@ struct emitter {
 
 /* Appends the instruction to the body, and notes what it uses. */
 void emit_instr(struct emitter *e, const struct code_instr *in);
+/* Appends straight_RULE(), with its constants before it. */
+void emit_straight(const struct straight *straight, unsigned rule, struct buf *out);
+/* Appends the initialiser of a constant of a function that can be written. */
+void emit_constant(struct value v, struct buf *out);

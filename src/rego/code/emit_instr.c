@@ -146,6 +146,8 @@ emit_input(struct emitter *e, const struct code_instr *in)
 		return;
 	}
 	e->read[target] = true;
+	buf_printf(&e->body, "\tif (!regent_slot(run, %u, &l%d)) {\n", in->count,
+	    (int)target);
 	buf_printf(&e->body, "\tREGENT_FIELD(l%d, ", (int)target);
 	write_operand(e, stmt->args[0]);
 	buf_printf(&e->body, ", %d, ", (int)place);
@@ -156,6 +158,7 @@ emit_input(struct emitter *e, const struct code_instr *in)
 		write_get(e, target, stmt->args[i], place + (int32_t)i);
 		end_target(e, in, false);
 	}
+	buf_add_c(&e->body, "\t}\n");
 }
 
 static void
@@ -417,8 +420,10 @@ write_make(struct emitter *e, const struct code_instr *in)
 	    few ? "regent_make" : "run->calls->make", in->op == CODE_MAKE_OBJECT);
 	write_list(e, stmt->args, stmt->n_args);
 	buf_printf(&e->body, ", %u", stmt->n_args);
+	if (few)
+		buf_printf(&e->body, ", %u", stmt->n_args);
 	for (unsigned i = 0; few && i < stmt->n_args; i++) {
-		buf_add_c(&e->body, i == 0 ? ", regent_bulk(" : " + regent_bulk(");
+		buf_add_c(&e->body, " + regent_more_bulk(");
 		write_operand(e, stmt->args[i]);
 		buf_add_byte(&e->body, ')');
 	}

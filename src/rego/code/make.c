@@ -4,6 +4,7 @@
 #include "rego/code/draft.h"
 #include "rego/code/index.h"
 #include "rego/code/patterns.h"
+#include "value/parts.h"
 
 /* Several uses of one path of a document. */
 struct path {
@@ -16,6 +17,7 @@ typedef int32_t label;
 
 struct maker {
 	struct arena *arena;
+	struct ir_program *program; /* NULL = that of a query, which is immutable */
 	struct map *paths; /* by root and keys; NULL = none have slots */
 	struct map *patterns; /* of the policy, or NULL */
 	const struct ir_func *func;
@@ -81,6 +83,32 @@ slot_of(const struct maker *m, const struct ir_stmt *stmt)
 	path = map_get(m->paths, buf_str(&name));
 	buf_fini(&name);
 	return path != NULL ? path->slot : CODE_NO_SLOT; /* an index may ask for more */
+}
+
+/* The slot (value/parts.h) of a path, which may be NULL; a new one unless it has one.
+ * VALUE_NO_SLOT where it is none of the input by strings, or all are taken. */
+static uint8_t
+input_slot_of(const struct maker *m, const struct ir_stmt *path)
+{
+	struct ir_program *program = m->program;
+	uint8_t slot = VALUE_NO_SLOT;
+
+	if (program == NULL || path == NULL || path->op != IR_INPUT)
+		return VALUE_NO_SLOT;
+	for (unsigned i = 0; i < path->n_args; i++) {
+		struct ir_input input = { m->func->constants[~path->args[i]], slot };
+
+		if (input.key.tag != VALUE_STRING)
+			return VALUE_NO_SLOT;
+		slot = ir_input_find(program, input.parent, value_str(input.key));
+		if (slot != VALUE_NO_SLOT)
+			continue;
+		if (program->inputs.n == VALUE_SLOTS - 1)
+			return VALUE_NO_SLOT;
+		avec_push(m->arena, &program->inputs, input);
+		slot = (uint8_t)program->inputs.n;
+	}
+	return slot;
 }
 
 /* -- instructions ---------------------------------------------------------- */
@@ -307,6 +335,7 @@ add_path(struct maker *m, const struct ir_stmt *stmt)
 	    m->func->constants[~stmt->args[0]] : VALUE_UNDEF;
 
 	instr->n = slot_of(m, stmt);
+	instr->count = input_slot_of(m, stmt);
 	if (key.tag != VALUE_STRING || key.len < 2 || key.len > 16)
 		return;
 	instr->op = key.len < 4 ? CODE_FIELD_2 :
@@ -481,6 +510,7 @@ add_rules(struct maker *m)
 
 	instr->how = path == NULL;
 	instr->n = path != NULL ? slot_of(m, path) : CODE_NO_SLOT;
+	instr->count = input_slot_of(m, path);
 	instr->a = m->draft.index->argument;
 	instr->b = lists;
 	for (uint32_t i = 0; i < m->draft.index->n; i++) {
@@ -684,9 +714,8 @@ void
 code_make(struct ir_program *program, struct arena *arena)
 {
 	struct map paths = { 0 };
-	struct maker m = {
-		.arena = arena, .paths = &paths, .patterns = &program->patterns
-	};
+	struct maker m = { .arena = arena, .program = program, .paths = &paths,
+		.patterns = &program->patterns };
 	const struct map_entry *entry;
 
 	for (size_t i = 0; i < program->n_funcs; i++) {

@@ -11,6 +11,7 @@ src_rego_librego_la_SOURCES += \
 	src/rego/code/emit.h \
 	src/rego/code/emit_inner.h \
 	src/rego/code/emit_instr.c \
+	src/rego/code/emit_straight.c \
 	src/rego/code/index.c \
 	src/rego/code/index.h \
 	src/rego/code/make.c \
@@ -19,4 +20,8 @@ src_rego_librego_la_SOURCES += \
 	src/rego/code/print.c \
 	src/rego/code/product.c \
 	src/rego/code/reads.c \
-	src/rego/code/splice.c
+	src/rego/code/splice.c \
+	src/rego/code/straight.c \
+	src/rego/code/straight.def \
+	src/rego/code/straight.h \
+	src/rego/code/straight_trim.c

@@ -9,7 +9,8 @@
 #include <ctype.h>
 #include <stdio.h>
 
-#include "rego/code/code.h"
+#include "rego/code/straight.h"
+#include "value/parts.h"
 
 enum { PRINT_COLUMN = 72 }; /* where the source begins */
 
@@ -57,6 +58,14 @@ print_product(const struct ir_func *func, const struct code_instr *instr,
 }
 
 static void
+end_line(struct buf *out)
+{
+	while (out->data[out->len - 1] == ' ')
+		out->len--;
+	buf_add_byte(out, '\n');
+}
+
+static void
 print_instr(const struct ir_func *func, uint32_t i,
     const struct ast_loc **shown, struct buf *out)
 {
@@ -83,9 +92,7 @@ print_instr(const struct ir_func *func, uint32_t i,
 		ir_print_source(instr->stmt->loc, begin + PRINT_COLUMN, shown,
 		    out);
 	}
-	while (out->data[out->len - 1] == ' ')
-		out->len--;
-	buf_add_byte(out, '\n');
+	end_line(out);
 }
 
 void
@@ -101,4 +108,68 @@ code_print(const struct ir_func *func, struct buf *out)
 	    code->n_locals, code->steps);
 	for (uint32_t i = 0; i < code->n; i++)
 		print_instr(func, i, &shown, out);
+}
+
+/* -- straight rules -------------------------------------------------------- */
+
+/* Recursion ends at IR_PATH_MAX. */
+static void
+print_slot(const struct ir_program *program, unsigned slot, struct buf *out)
+{
+	if (slot == VALUE_NO_SLOT) {
+		buf_add_c(out, "input");
+		return;
+	}
+	print_slot(program, program->inputs.items[slot - 1].parent, out);
+	buf_add_byte(out, '[');
+	value_to_rego(program->inputs.items[slot - 1].key, out);
+	buf_add_byte(out, ']');
+}
+
+static void
+print_straight_operand(const struct straight *straight, struct straight_operand operand,
+    struct buf *out)
+{
+	unsigned number = straight_number(operand.at);
+
+	buf_add_byte(out, ' ');
+	if (operand.base == STRAIGHT_LOCAL)
+		buf_printf(out, "L%u", number);
+	else if (operand.base == STRAIGHT_SLOT)
+		print_slot(straight->program, number, out);
+	else if (value_defined(straight->constants[number]))
+		value_to_rego(straight->constants[number], out);
+	else
+		buf_add_c(out, "undefined");
+}
+
+void
+straight_print(const struct straight *straight, struct buf *out)
+{
+	static const char *const straight_names[] = {
+#define X(NAME, name, reads, text) #name,
+#include "rego/code/straight.def"
+#undef X
+	};
+
+	buf_add_c(out, "straight\n");
+	for (uint32_t i = 0; i < straight->n; i++) {
+		const struct straight_instr *in = &straight->instrs[i];
+		struct straight_operand pair[2];
+		unsigned n;
+		const struct straight_operand *reads = straight_reads(in, pair, &n);
+
+		if (!straight_jumps(in)) {
+			buf_printf(out, "%4u %s\n", i, straight_names[in->op]);
+			continue;
+		}
+		buf_printf(out, "%4u %-12s -> %-3u", i, straight_names[in->op], in->fail);
+		for (unsigned k = 0; k < n; k++)
+			print_straight_operand(straight, reads[k], out);
+		if (in->op == STRAIGHT_TEXT || in->op == STRAIGHT_OTHER_TEXT)
+			print_straight_operand(straight, in->b, out);
+		if (straight_writes(in))
+			buf_printf(out, " -> L%u", straight_number(in->target));
+		end_line(out);
+	}
 }

@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "value/parts.h"
+
 struct op_info {
 	const char *name, *fields;
 };
@@ -62,4 +64,16 @@ ir_node_at(const struct ir_program *program, const char *path)
 		path += len + (path[len] == '/');
 	}
 	return node;
+}
+
+uint8_t
+ir_input_find(const struct ir_program *program, uint8_t parent, struct str key)
+{
+	for (size_t i = parent; i < program->inputs.n; i++) {
+		const struct ir_input *input = &program->inputs.items[i];
+
+		if (input->parent == parent && str_eq(value_str(input->key), key))
+			return (uint8_t)(i + 1);
+	}
+	return VALUE_NO_SLOT;
 }

@@ -271,6 +271,12 @@ struct ir_with {
 	bool bad_path; /* one has a part that is no name: an error when run */
 };
 
+/* A path of the input that has a slot (value/parts.h): a key below the path of another. */
+struct ir_input {
+	struct value key; /* a string */
+	uint8_t parent; /* VALUE_NO_SLOT = the input itself */
+};
+
 /* A planned policy. Immutable. */
 struct ir_program {
 	const struct ir_node *nodes; /* nodes[0] is `data` */
@@ -280,6 +286,7 @@ struct ir_program {
 	size_t n_slots; /* results that are remembered: the functions' first */
 	struct value empty; /* what data is where there is none */
 	struct map patterns; /* of struct builtin_ctx; see code_free() */
+	VEC(struct ir_input) inputs; /* those of the slots from 1 on */
 };
 
 /* "ASSIGN_ONCE" */
@@ -289,6 +296,9 @@ const char *ir_op_fields(enum ir_op op);
 /* The child of a node with this key, or IR_NODE_NONE. */
 int32_t ir_node_child(const struct ir_program *program, int32_t node,
     struct value key);
+/* The slot of a key below the path of another one, or VALUE_NO_SLOT. */
+uint8_t ir_input_find(const struct ir_program *program, uint8_t parent,
+    struct str key);
 /* The node of "a/b", or IR_NODE_NONE. */
 int32_t ir_node_at(const struct ir_program *program, const char *path);
 /* A function or a program as text (see ir_print.c), for people and tests; with

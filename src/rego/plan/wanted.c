@@ -25,6 +25,7 @@ struct path {
 	struct path *members, *next; /* those with a key, as a list */
 	struct path *any; /* every member or element, or NULL */
 	unsigned depth;
+	uint8_t slot; /* known when its parts are made */
 	bool whole;
 };
 
@@ -162,6 +163,9 @@ path_parts(struct search *s, struct path *path, struct arena *arena)
 
 		if (path->any != NULL)
 			path_merge(s, m, path->any);
+		if (path == &s->input || path->slot != VALUE_NO_SLOT)
+			m->slot = ir_input_find(s->program, path->slot, m->key);
+		member.slot = m->slot;
 		member.parts = path_parts(s, m, arena);
 		avec_push(s->arena, &members, member);
 	}

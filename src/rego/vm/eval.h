@@ -31,6 +31,9 @@ void rego_steady_free(struct rego_steady *steady); /* NULL is fine */
 /* One evaluation's inputs. Zeroed = no input, empty data, defaults. */
 struct rego_eval {
 	struct value input; /* VALUE_UNDEF = no input */
+	/* NULL, or rego_query_n_slots(): what the reader of `input` has written, who was given
+	 * rego_query_reads() of the same query. All others are undefined. */
+	const struct value *slots;
 	struct value data; /* base documents: an object, or VALUE_UNDEF */
 	int64_t now_ns; /* what time.now_ns() says */
 	uint64_t seed;

@@ -4,7 +4,7 @@
  * that has to be told, or may be large enough to be paid for, is left to the
  * functions that the plain evaluator has for it: so both say the same. */
 #include "rego/code/index.h"
-#include "rego/vm/inner.h"
+#include "rego/vm/small.h"
 
 /* The state of a loop, behind the locals. */
 struct loop {
@@ -32,56 +32,11 @@ _Static_assert(sizeof(struct caller) <= CODE_CALL_LOCALS * sizeof(struct value),
 /* -- what is small and plain ------------------------------------------------ */
 
 static inline bool
-is_small_scalar(struct value v)
-{
-	return v.tag < VALUE_ARRAY && v.len < VM_TEXT_FREE;
-}
-
-/* As compiled rules see it: they and this evaluator have the same short ways. */
-static inline struct regent_cell
-cell_at(const struct value *v)
-{
-	return *(const struct regent_cell *)(const void *)v;
-}
-
-static inline int
-compare(struct value a, struct value b)
-{
-	if (a.tag == VALUE_INT && b.tag == VALUE_INT)
-		return (a.i > b.i) - (a.i < b.i);
-	return value_cmp(a, b);
-}
-
-/* `how`: enum code_order. */
-static inline bool
-is_in_order(unsigned how, int64_t x, int64_t y)
-{
-	return (how >> ((x >= y) + (x > y)) & 1) != 0;
-}
-
-static inline bool
-find_sum(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
-{
-	return op == VALUE_ADD ? !__builtin_add_overflow(a, b, ret) :
-	    op == VALUE_SUB    ? !__builtin_sub_overflow(a, b, ret) :
-				 op == VALUE_MUL && !__builtin_mul_overflow(a, b, ret);
-}
-
-static inline bool
 is_equal(struct value a, struct value b)
 {
 	if (a.tag == VALUE_STRING && b.tag == VALUE_STRING)
 		return a.len == b.len && is_same_text(a.text, b.text, a.len);
 	return compare(a, b) == 0;
-}
-
-/* Is it what a search for the least or the greatest keeps, instead of `best`? */
-static inline bool
-is_extreme(struct value v, struct value best, bool greatest)
-{
-	int order = compare(v, best);
-
-	return greatest ? order >= 0 : order <= 0;
 }
 
 static bool
@@ -132,24 +87,6 @@ is_key(const struct value *v, const struct value *key, size_t size)
 	return memcmp(v, key, offsetof(struct value, text)) == 0 &&
 	    memcmp(v->text, key->text, size) == 0 &&
 	    memcmp(v->text + last, key->text + last, size) == 0;
-}
-
-static inline bool
-is_member(const struct value *v, const struct value *in)
-{
-	for (uint32_t i = 0; i < in->len; i++)
-		if (v->tag == VALUE_STRING ? is_text(&in->items[i], v) :
-					     compare(in->items[i], *v) == 0)
-			return true;
-	return false;
-}
-
-static inline bool
-has_affix(const struct value *v, const struct value *affix, bool last)
-{
-	return affix->len <= v->len &&
-	    is_same_text(v->text + (last ? v->len - affix->len : 0), affix->text,
-		affix->len);
 }
 
 struct value
@@ -350,9 +287,17 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 		in += in->n; \
 		GO; \
 	} while (0)
+#define FROM_SLOT \
+	do { \
+		if (value_defined(slots[in->count])) { \
+			*TO(in->target) = slots[in->count]; \
+			NEXT; \
+		} \
+	} while (0)
 /* The key stands where it stood the last time, mostly. */
 #define FIELD(size) \
 	do { \
+		FROM_SLOT; \
 		next = places[in->n]; \
 		if (next >= n_fields || \
 		    !is_key(&fields[next].key, CONSTANT(in->a), size)) \
@@ -378,6 +323,7 @@ vm_fast(struct vm *vm, struct frame *frame, const struct code *code)
 	const struct code_instr *in = code->instrs;
 	const struct value *constants = code->constants, *a, *b;
 	struct value *locals = frame->locals, *to;
+	const struct value *slots = vm->world->slots;
 	const struct value_pair *fields = vm->world->input.pairs;
 	const uint32_t n_fields =
 	    vm->world->input.tag == VALUE_OBJECT ? vm->world->input.len : 0;
@@ -467,8 +413,9 @@ do_TURN:
 
 do_CHOOSE:
 	index = frame->func->code->index;
+	a = in->how ? AT(in->a) : &slots[in->count];
 	row = index_choose(index,
-	    in->how ? *AT(in->a) : read_document(vm, frame, in),
+	    in->how || value_defined(*a) ? *a : read_document(vm, frame, in),
 	    (struct index_lists *)TO(in->b));
 	if (row != NULL) {
 		CHECK(vm_step(vm));
@@ -495,6 +442,7 @@ search_field:
 	*to = member_search(vm->world->input, *CONSTANT(in->a), &places[in->n]);
 	DONE;
 do_INPUT:
+	FROM_SLOT;
 	a = in->n == CODE_NO_SLOT ? find_input(vm, in, constants) : NULL;
 	if (a != NULL) {
 		to = TO(in->target);
@@ -598,13 +546,11 @@ do_COUNT:
 do_MEMBER:
 	a = AT(in->a);
 	b = AT(in->b);
-	if (!is_small_scalar(*a) || b->len > CODE_FEW ||
-	    (b->tag != VALUE_ARRAY && b->tag != VALUE_SET))
+	if (!is_among_few(a, b))
 		goto do_BUILTIN;
 	SAY(is_member(a, b));
 do_TYPE:
-	a = AT(in->a);
-	SAY(a->tag >= in->how >> 4 && a->tag <= (in->how & 15));
+	SAY(is_of_type(AT(in->a), in->how));
 do_GET:
 	a = AT(in->a);
 	b = AT(in->b);
@@ -619,8 +565,7 @@ do_GET:
 do_AFFIX:
 	a = AT(in->a);
 	b = AT(in->b);
-	if (a->tag != VALUE_STRING || b->tag != VALUE_STRING ||
-	    (a->len | b->len) >= VM_TEXT_FREE)
+	if (!are_small_texts(a, b))
 		goto do_BUILTIN;
 	SAY(has_affix(a, b, in->how));
 

@@ -9,6 +9,7 @@
 
 #include "rego/code/code.h"
 #include "rego/vm/vm.h"
+#include "value/parts.h"
 
 enum {
 	VM_HALT = -1,
@@ -65,6 +66,7 @@ struct world {
 	struct world *parent;
 	struct world *bare; /* this one without mocks, made when needed */
 	struct value input;
+	const struct value *slots; /* of it, or vm_no_slots */
 	struct value data; /* what replaces it merged over what is stored */
 	struct value replaced; /* what replaces data, or undefined */
 	const struct merge *merges; /* where the two are really merged */
@@ -261,6 +263,26 @@ member(const struct value *v, const struct value *key, uint8_t *place)
 
 /* -- vm.c ------------------------------------------------------------------ */
 
+static inline uint64_t
+vm_fuel_limit(const struct rego_eval *eval)
+{
+	return eval->limits.fuel != 0 ? eval->limits.fuel : REGO_FUEL_DEFAULT;
+}
+
+static inline size_t
+vm_memory_limit(const struct rego_eval *eval)
+{
+	return eval->limits.memory != 0 ? eval->limits.memory :
+					  REGO_MEMORY_DEFAULT;
+}
+
+static inline bool
+vm_is_cancelled(const struct rego_eval *eval)
+{
+	return eval->cancel != NULL &&
+	    atomic_load_explicit(eval->cancel, memory_order_relaxed);
+}
+
 /* Records an error; always false. */
 bool vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc,
     const char *fmt, ...) PRINTF_LIKE(4, 5);
@@ -321,6 +343,20 @@ struct value vm_document(struct vm *vm, const struct ir_func *func,
     const struct code_instr *in);
 
 /* -- native.c -------------------------------------------------------------- */
+
+/* An arena as compiled rules see it. */
+static inline struct regent_room *
+native_room(struct arena *arena)
+{
+#ifdef HAS_ADDRESS_SANITIZER
+	static struct regent_room none; /* as arena_take() says */
+
+	UNUSED(arena);
+	return &none;
+#else
+	return (void *)arena;
+#endif
+}
 
 /* Runs a compiled rule: as vm_enter(), which has counted it. */
 bool native_enter(struct vm *vm, const struct ir_func *func,
@@ -430,6 +466,8 @@ void conflicts_add(struct conflicts *conflicts, const struct ast_loc *loc,
     struct value v);
 
 /* -- world.c --------------------------------------------------------------- */
+
+extern const struct value vm_no_slots[VALUE_SLOTS]; /* all are undefined */
 
 struct world *world_new(struct vm *vm, struct world *parent);
 /* The current world with the replacements of a `with` in it. */

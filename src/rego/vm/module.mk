@@ -12,8 +12,11 @@ src_rego_librego_la_SOURCES += \
 	src/rego/vm/join.c \
 	src/rego/vm/native.c \
 	src/rego/vm/nondet.c \
+	src/rego/vm/small.h \
 	src/rego/vm/stack.c \
 	src/rego/vm/steady.c \
+	src/rego/vm/straight.c \
+	src/rego/vm/straight.h \
 	src/rego/vm/trace.c \
 	src/rego/vm/vm.c \
 	src/rego/vm/vm.h \

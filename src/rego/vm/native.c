@@ -227,19 +227,6 @@ next(struct regent_lists *lists)
 static const struct regent_calls calls = { refuel, get, order, step, make,
 	call, again, remember, choose, next };
 
-static struct regent_room *
-room_of(const struct vm *vm)
-{
-#ifdef HAS_ADDRESS_SANITIZER
-	static struct regent_room none; /* as arena_take() says */
-
-	UNUSED(vm);
-	return &none;
-#else
-	return (void *)vm->arena;
-#endif
-}
-
 bool
 native_enter(struct vm *vm, const struct ir_func *func,
     const struct value *args, struct value *ret)
@@ -253,9 +240,10 @@ native_enter(struct vm *vm, const struct ir_func *func,
 		.depth_max = vm->depth_limit - CODE_SPLICE_DEPTH,
 		.stack_end = (uintptr_t)vm->c_stack - VM_NATIVE_STACK,
 		.input = (const void *)input,
+		.slots = (const void *)vm->world->slots,
 		.fields = (const void *)input->pairs,
 		.n_fields = input->tag == VALUE_OBJECT ? input->len : 0,
-		.room = room_of(vm),
+		.room = native_room(vm->arena),
 		.places = vm->places,
 		.memo = (const void *)&vm->world->memo,
 	};

@@ -39,24 +39,11 @@ vm_fail_limit(struct vm *vm, const char *fmt, ...)
 	return false;
 }
 
-static uint64_t
-fuel_limit(const struct rego_eval *eval)
-{
-	return eval->limits.fuel != 0 ? eval->limits.fuel : REGO_FUEL_DEFAULT;
-}
-
 static bool
 fail_fuel(struct vm *vm)
 {
 	return vm_fail_limit(vm, "evaluation stopped: more than %llu steps",
-	    (unsigned long long)fuel_limit(vm->eval));
-}
-
-static size_t
-memory_limit(const struct rego_eval *eval)
-{
-	return eval->limits.memory != 0 ? eval->limits.memory :
-					  REGO_MEMORY_DEFAULT;
+	    (unsigned long long)vm_fuel_limit(vm->eval));
 }
 
 static bool
@@ -64,16 +51,7 @@ fail_memory(struct vm *vm)
 {
 	return vm_fail_limit(vm,
 	    "evaluation stopped: more than %zu bytes of memory",
-	    memory_limit(vm->eval));
-}
-
-static bool
-is_cancelled(const struct vm *vm)
-{
-	const atomic_bool *cancel = vm->eval->cancel;
-
-	return cancel != NULL &&
-	    atomic_load_explicit(cancel, memory_order_relaxed);
+	    vm_memory_limit(vm->eval));
 }
 
 static bool
@@ -87,7 +65,7 @@ fail_cancelled(struct vm *vm)
 inline bool
 vm_refuel(struct vm *vm)
 {
-	if (is_cancelled(vm))
+	if (vm_is_cancelled(vm->eval))
 		return fail_cancelled(vm);
 	if (arena_over(vm->arena))
 		return fail_memory(vm);
@@ -112,7 +90,7 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 
 	if (vm->failure != OK)
 		return false;
-	if (is_cancelled(vm))
+	if (vm_is_cancelled(vm->eval))
 		return fail_cancelled(vm);
 	if (arena_over(vm->arena))
 		return fail_memory(vm);
@@ -201,13 +179,13 @@ vm_init(struct vm *vm, const struct ir_program *program,
 {
 	const struct value *data = value_defined(eval->data) ? &eval->data :
 							       &program->empty;
-	size_t memory = memory_limit(eval);
+	size_t memory = vm_memory_limit(eval);
 
 	zero(vm);
 	vm->program = program;
 	vm->eval = eval;
 	vm->arena = arena;
-	vm->fuel = fuel_limit(eval);
+	vm->fuel = vm_fuel_limit(eval);
 	vm->slice = 1;
 	vm->fast = !eval->plain;
 	vm->quiet = eval->builtin_errors == NULL;
@@ -221,6 +199,7 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	vm->ctx.print = eval->print;
 	vm->stored = vm->outermost.data = *data;
 	vm->outermost.input = eval->input;
+	vm->outermost.slots = eval->slots != NULL ? eval->slots : vm_no_slots;
 	vm->world = &vm->outermost;
 	/* All that evaluations leave behind: where keys stood. */
 	_Static_assert(CODE_PLACES + IR_PATH_MAX <= ARENA_HINT_BYTES,
@@ -255,7 +234,7 @@ vm_end(struct vm *vm)
 		batch_end(vm->eval->batch);
 	arena_set_budget(vm->arena, 0);
 	if (vm->eval->fuel_used != NULL)
-		*vm->eval->fuel_used += fuel_limit(vm->eval) - vm->fuel;
+		*vm->eval->fuel_used += vm_fuel_limit(vm->eval) - vm->fuel;
 	return vm->failure;
 }
 

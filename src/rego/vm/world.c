@@ -3,6 +3,8 @@
 
 #include "rego/vm/inner.h"
 
+const struct value vm_no_slots[VALUE_SLOTS];
+
 struct world *
 world_new(struct vm *vm, struct world *parent)
 {
@@ -10,6 +12,7 @@ world_new(struct vm *vm, struct world *parent)
 
 	world->parent = parent;
 	world->input = parent->input;
+	world->slots = parent->slots;
 	world->data = parent->data;
 	world->replaced = parent->replaced;
 	world->merges = parent->merges;
@@ -126,6 +129,7 @@ world_with(struct vm *vm, const struct frame *frame, const struct ir_with *with)
 		case IR_WITH_INPUT:
 			world->input = patch(vm, world->input, target->path,
 			    target->n_path, by);
+			world->slots = vm_no_slots;
 			break;
 		case IR_WITH_DATA:
 			replace_data(vm, world, target, by);

@@ -6,6 +6,7 @@ plan_tests = \
 	tests/unit/rego/test_join \
 	tests/unit/rego/test_reads \
 	tests/unit/rego/test_rego \
+	tests/unit/rego/test_straight \
 	tests/unit/rego/test_vm
 check_PROGRAMS += $(plan_tests)
 TESTS += $(plan_tests)
@@ -13,6 +14,10 @@ TESTS += $(plan_tests)
 tests_unit_rego_test_code_SOURCES = tests/unit/rego/test_code.c
 tests_unit_rego_test_code_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_rego_test_code_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+
+tests_unit_rego_test_straight_SOURCES = tests/unit/rego/test_straight.c
+tests_unit_rego_test_straight_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_rego_test_straight_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 
 tests_unit_rego_test_vm_SOURCES = tests/unit/rego/test_vm.c
 tests_unit_rego_test_vm_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

@@ -200,13 +200,13 @@ answer(struct arena *arena, const struct rego_query *query, struct str text,
     const struct value_parts *parts, bool strict)
 {
 	struct rego_errors errors = { .arena = arena };
-	struct rego_eval eval = { .strict_errors = strict };
-	struct value v = VALUE_UNDEF;
+	struct value slots[VALUE_SLOTS] = { 0 }, v = VALUE_UNDEF;
+	struct rego_eval eval = { .slots = slots, .strict_errors = strict };
 	struct buf out = { 0 };
 	const char *said;
 
 	assert_int_equal(value_parts_from_json(arena, text, NULL, parts,
-	    &eval.input, NULL), OK);
+	    &eval.input, slots, NULL), OK);
 	if (rego_eval_value(query, &eval, arena, &v, &errors) != OK)
 		rego_errors_format(&errors, &out);
 	else if (value_defined(v))

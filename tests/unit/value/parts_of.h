@@ -35,3 +35,26 @@ parts_of(struct arena *arena, struct value v, const struct value_parts *parts)
 	}
 	return value_object_sorted(pairs, n);
 }
+
+/* Does each slot have what `v` has there, or nothing where that may not be known? Recursion
+ * ends with the tree. */
+static inline bool
+slots_are_of(const struct value *slots, struct value v, const struct value_parts *parts,
+    bool known)
+{
+	for (uint32_t i = 0; parts != NULL && i < parts->n; i++) {
+		const struct value_part *member = &parts->members[i];
+		struct value slot = slots[member->slot];
+		struct value want = value_get(v, value_string(member->key));
+		bool sure = known && v.tag != VALUE_SET &&
+		    (v.tag != VALUE_OBJECT || !parts->others);
+
+		if (member->slot == VALUE_NO_SLOT)
+			continue;
+		if (value_defined(slot) || value_is_missing(slot) ? !value_eq(slot, want) : sure)
+			return false;
+		if (!slots_are_of(slots, want, member->parts, sure))
+			return false;
+	}
+	return true;
+}

@@ -14,10 +14,12 @@ struct fixture {
 	struct drawing d;
 	struct arena *kept, *arena;
 	const struct value_parts *trees[TREES];
+	uint8_t last_slot; /* of the tree that is being drawn */
+	struct value slots[VALUE_SLOTS];
 };
 
 static const struct value_parts *
-draw_parts(struct fixture *f, unsigned depth)
+draw_parts(struct fixture *f, unsigned depth, bool slotted)
 {
 	static const char *const keys[] = { "k3", "k0", "k1", "", "k4",
 		"\xc3\xa4", "a key of twenty-nine bytes ..." };
@@ -26,11 +28,14 @@ draw_parts(struct fixture *f, unsigned depth)
 
 	if (depth == TREE_DEPTH || (depth > 0 && rng_below(&f->d.rng, 4) == 0))
 		return NULL;
-	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+		uint8_t slot = slotted && i != 2 ? ++f->last_slot : VALUE_NO_SLOT;
+
 		if (rng_below(&f->d.rng, 3) == 0)
 			members[n++] = (struct value_part){ str_from_c(keys[i]),
-				draw_parts(f, depth + 1) };
-	others.parts = draw_parts(f, depth + 1);
+				draw_parts(f, depth + 1, slot != VALUE_NO_SLOT), slot };
+	}
+	others.parts = draw_parts(f, depth + 1, false);
 	return value_parts_new(f->kept, members, n,
 	    rng_below(&f->d.rng, 3) == 0 ? &others : NULL);
 }
@@ -44,8 +49,10 @@ setup(void **state)
 	f->kept = arena_new();
 	f->arena = arena_new();
 	rng_seed(&f->d.rng, 1);
-	for (size_t i = 0; i < TREES; i++)
-		f->trees[i] = draw_parts(f, 0);
+	for (size_t i = 0; i < TREES; i++) {
+		f->last_slot = VALUE_NO_SLOT;
+		f->trees[i] = draw_parts(f, 0, true);
+	}
 	*state = f;
 	return 0;
 }
@@ -102,14 +109,16 @@ what_is_read_is_what_is_wanted_and_no_more(void **state)
 			arena_reset(f->arena);
 			assert_int_equal(value_parts_from_json(f->arena,
 					     buf_str(&f->d.text), NULL, parts,
-					     &v, NULL),
+					     &v, f->slots, NULL),
 			    OK);
 			expect_same(v, wanted);
+			assert_true(slots_are_of(f->slots, v, parts, true));
 			assert_int_equal(value_parts_from_msgpack(f->arena,
 					     buf_str(&packed), NULL, parts, &v,
-					     NULL),
+					     f->slots, NULL),
 			    OK);
 			expect_same(v, wanted);
+			assert_true(slots_are_of(f->slots, v, parts, true));
 		}
 	}
 	buf_fini(&packed);
@@ -153,11 +162,11 @@ what_is_wrong_in_any_part_is_the_same_error(void **state)
 		refused += value_from_json(f->arena, buf_str(&f->d.text), &json,
 			       &v[0], &all[0]) != OK;
 		IGNORED(value_parts_from_json(f->arena, buf_str(&f->d.text),
-		    &json, parts, &w[0], &some[0]));
+		    &json, parts, &w[0], NULL, &some[0]));
 		IGNORED(value_from_msgpack(f->arena, buf_str(&packed), &pack,
 		    &v[1], &all[1]));
 		IGNORED(value_parts_from_msgpack(f->arena, buf_str(&packed),
-		    &pack, parts, &w[1], &some[1]));
+		    &pack, parts, &w[1], NULL, &some[1]));
 		for (int k = 0; k < 2; k++) {
 			expect_same_diag(&all[k], &some[k]);
 			assert_true(value_eq(parts_of(f->arena, v[k], parts),
@@ -178,23 +187,23 @@ what_is_rare_is_left_to_the_reader_of_all(void **state)
 	struct value v;
 
 	assert_int_equal(value_parts_from_json(f->arena, STR("[1e00001]"), NULL,
-			     none, &v, NULL),
+			     none, &v, NULL, NULL),
 	    OK);
 	assert_int_equal(value_parts_from_json(f->arena, STR("[1e99999]"), NULL,
-			     none, &v, NULL),
+			     none, &v, NULL, NULL),
 	    ERR_SYNTAX);
 	for (int i = 0; i < 200; i++)
 		buf_add_byte(&deep, i < 100 ? '[' : ']');
 	assert_int_equal(value_parts_from_json(f->arena, buf_str(&deep), NULL,
-			     none, &v, NULL),
+			     none, &v, NULL, NULL),
 	    OK);
 	/* {1: 2}, and {"a": 1, "a": 2} */
 	assert_int_equal(value_parts_from_msgpack(f->arena, STR("\x81\x01\x02"),
-			     NULL, none, &v, NULL),
+			     NULL, none, &v, NULL, NULL),
 	    OK);
 	assert_int_equal(value_parts_from_msgpack(f->arena,
 			     STR("\x82\xa1\x61\x01\xa1\x61\x02"), NULL, none,
-			     &v, NULL),
+			     &v, NULL, NULL),
 	    ERR_SYNTAX);
 	buf_fini(&deep);
 }

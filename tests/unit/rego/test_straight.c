@@ -1,0 +1,224 @@
+/* Straight rules: which are, and when they leave an evaluation to the byte code. That they
+ * say what the plain evaluator does is for tests/rego/plain_agrees. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "rego/rego.h"
+
+enum { SOME_MEMORY = 4 << 20, LITTLE_MEMORY = 64 << 10 };
+
+struct trial {
+	struct arena *arena;
+	struct rego_query *query;
+	struct rego_eval eval;
+	struct value slots[VALUE_SLOTS];
+	struct buf out;
+};
+
+static struct trial *
+trial_new(const char *rules)
+{
+	struct trial *t = mem_zalloc(sizeof(*t));
+	struct rego_errors errors = { .arena = t->arena = arena_new() };
+	struct rego_source source = { "test.rego",
+		str_from_c(arena_printf(t->arena, "package t\n%s\n", rules)), REGO_V1 };
+	struct rego_policy *policy;
+
+	assert_int_equal(rego_compile(&source, 1, NULL, &policy, &errors), OK);
+	assert_int_equal(rego_prepare(policy, STR("data.t.p"), NULL, &t->query, &errors), OK);
+	rego_policy_unref(policy);
+	return t;
+}
+
+static void
+trial_free(struct trial *t)
+{
+	rego_query_free(t->query);
+	arena_free(t->arena);
+	buf_fini(&t->out);
+	mem_free(t);
+}
+
+static void
+read_input(struct trial *t, const char *json)
+{
+	t->eval.slots = t->slots;
+	assert_int_equal(value_parts_from_json(t->arena, str_from_c(json), NULL,
+	    rego_query_reads(t->query, t->arena), &t->eval.input, t->slots, NULL), OK);
+}
+
+/* The value or the errors as text. */
+static const char *
+evaluate(struct trial *t)
+{
+	struct arena *arena = arena_new();
+	struct rego_errors errors = { .arena = arena };
+	struct value v;
+
+	buf_clear(&t->out);
+	if (rego_eval_value(t->query, &t->eval, arena, &v, &errors) != OK)
+		rego_errors_format(&errors, &t->out);
+	else if (value_defined(v))
+		value_to_rego(v, &t->out);
+	arena_free(arena);
+	return buf_cstr(&t->out);
+}
+
+/* What follows the line `straight` in the listing; NULL where there is none. */
+static const char *
+listing(struct trial *t)
+{
+	const char *found;
+
+	buf_clear(&t->out);
+	rego_query_print_code(t->query, &t->out);
+	found = strstr(buf_cstr(&t->out), "\nstraight\n");
+	return found != NULL ? found + strlen("\nstraight\n") : NULL;
+}
+
+static void
+slots_and_constants_are_operands(void **state)
+{
+	struct trial *t = trial_new("default p := false\n"
+	    "p if { input.user.role in {\"a\", \"b\"}; not busy }\n"
+	    "busy if 0.5 <= input.load\n");
+	const char *want = "   0 text         -> 4   input[\"user\"][\"role\"] {\"a\", \"b\"}\n"
+			   "   1 above        -> 3   input[\"load\"] 0.5\n"
+			   "   2 jump         -> 4\n"
+			   "   3 return       -> 4   true\n"
+			   "   4 return       -> 5   false\n"
+			   "   5 end\n";
+
+	UNUSED(state);
+	assert_memory_equal(listing(t), want, strlen(want));
+	trial_free(t);
+}
+
+static void
+loops_calls_and_data_are_not_straight(void **state)
+{
+	static const char *const rules[] = { "p if input.a[_] == 1", "p := upper(input.a)",
+		"p if data.a == input.a", "p if input.a with input as {}", "p := input",
+		"p contains input.a" };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+		struct trial *t = trial_new(rules[i]);
+
+		assert_null(listing(t));
+		trial_free(t);
+	}
+}
+
+static void
+errors_are_those_of_the_byte_code(void **state)
+{
+	struct trial *t = trial_new("p := input.a / input.b\np := 1 if input.one");
+
+	UNUSED(state);
+	assert_non_null(listing(t));
+	read_input(t, "{\"a\": 1, \"b\": 0}");
+	assert_string_equal(evaluate(t), "");
+	t->eval.strict_errors = true;
+	assert_non_null(strstr(evaluate(t), "divide by zero"));
+	read_input(t, "{\"a\": 2, \"b\": 2, \"one\": true}");
+	assert_string_equal(evaluate(t), "1");
+	read_input(t, "{\"a\": 4, \"b\": 2, \"one\": true}");
+	assert_non_null(strstr(evaluate(t), "eval_conflict_error"));
+	trial_free(t);
+}
+
+/* The user is wanted as a whole, so its reader says nothing of the name. */
+static void
+a_slot_that_says_nothing_is_not_a_missing_member(void **state)
+{
+	struct trial *t = trial_new("default p := 0\np := input.user if input.user.name == \"a\"");
+
+	UNUSED(state);
+	assert_non_null(listing(t));
+	read_input(t, "{\"user\": {\"name\": \"a\"}}");
+	assert_string_equal(evaluate(t), "{\"name\": \"a\"}");
+	trial_free(t);
+}
+
+static void
+slots_are_not_read_where_the_input_is_replaced(void **state)
+{
+	struct trial *t = trial_new("p := [q, x, q] if x := q with input.a as 2\nq := input.a");
+
+	UNUSED(state);
+	read_input(t, "{\"a\": 1}");
+	assert_string_equal(evaluate(t), "[1, 2, 1]");
+	trial_free(t);
+}
+
+static void
+limits_hold_as_for_any_rule(void **state)
+{
+	struct trial *t = trial_new("p := [input.a, q]\nq := input.a");
+	struct value *zeros = arena_alloc(t->arena, SOME_MEMORY);
+	struct value_pair pair = { value_string_c("a"), value_int(1) };
+	atomic_bool cancel = true;
+	uint64_t fuel[2] = { 0 };
+
+	UNUSED(state);
+	t->eval.input = value_object_sorted(&pair, 1);
+	for (int fast = 0; fast < 2; fast++) {
+		t->eval.plain = !fast;
+		t->eval.fuel_used = &fuel[fast];
+		assert_string_equal(evaluate(t), "[1, 1]");
+	}
+	assert_int_equal(fuel[0], fuel[1]);
+	t->eval.limits.depth = 1;
+	assert_non_null(strstr(evaluate(t), "calls deep"));
+	t->eval.limits.depth = 0;
+	t->eval.cancel = &cancel;
+	assert_non_null(strstr(evaluate(t), "cancelled"));
+	t->eval.cancel = NULL;
+	for (size_t i = 0; i < SOME_MEMORY / sizeof(*zeros); i++)
+		zeros[i] = value_int(0);
+	for (int little = 0; little < 2; little++) {
+		t->eval.limits.memory = little ? LITTLE_MEMORY : SOME_MEMORY;
+		pair.val = value_array(zeros, t->eval.limits.memory / sizeof(*zeros));
+		t->eval.input = value_object_sorted(&pair, 1);
+		assert_non_null(strstr(evaluate(t), "bytes of memory"));
+	}
+	trial_free(t);
+}
+
+static void
+paths_behind_the_last_slot_are_read_too(void **state)
+{
+	struct buf rules = { 0 };
+	struct trial *t;
+
+	UNUSED(state);
+	for (int i = 0; i < 2 * VALUE_SLOTS; i++)
+		buf_printf(&rules, "a%d := input.k%d\n", i, i);
+	buf_add_c(&rules, "p := [input.k1, input.last.one]");
+	t = trial_new(buf_cstr(&rules));
+	assert_int_equal(rego_query_n_slots(t->query), VALUE_SLOTS);
+	read_input(t, "{\"k1\": 1, \"last\": {\"one\": 2}}");
+	assert_string_equal(evaluate(t), "[1, 2]");
+	trial_free(t);
+	buf_fini(&rules);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(slots_and_constants_are_operands),
+		cmocka_unit_test(loops_calls_and_data_are_not_straight),
+		cmocka_unit_test(errors_are_those_of_the_byte_code),
+		cmocka_unit_test(a_slot_that_says_nothing_is_not_a_missing_member),
+		cmocka_unit_test(slots_are_not_read_where_the_input_is_replaced),
+		cmocka_unit_test(limits_hold_as_for_any_rule),
+		cmocka_unit_test(paths_behind_the_last_slot_are_read_too),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
