@@ -55,6 +55,7 @@ enum {
 	REGENT_CELL_FLAT = 1 << 13, /* extent of a collection of scalars, plus its bulk */
 	REGENT_MEMO = 64, /* results on a page */
 	REGENT_LISTS = 8,
+	REGENT_LISTS_FEW = 32,
 };
 
 /* A byte for the tag, one for flags, two for the extent and four for the length. They are
@@ -88,6 +89,7 @@ struct regent_page {
 /* Which rules of many may hold. */
 struct regent_lists {
 	const void *at[REGENT_LISTS];
+	uint32_t few[REGENT_LISTS_FEW];
 };
 
 /* Where values that are made go. */

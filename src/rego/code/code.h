@@ -62,7 +62,7 @@ enum {
 	CODE_NO_SLOT = -1,
 	CODE_LOOP_LOCALS = 3, /* that the state of a loop takes */
 	CODE_CALL_LOCALS = 2, /* that a rule's caller takes */
-	CODE_LISTS_LOCALS = 4, /* that the choice of rules takes */
+	CODE_LISTS_LOCALS = 12, /* that the choice of rules takes */
 	CODE_PLACES = 1024, /* of keys */
 	CODE_STATEMENTS = 8, /* that are one step */
 	CODE_FEW = 16, /* elements of a collection that costs next to nothing */

@@ -70,10 +70,12 @@ make_lists(struct filling *f)
 			continue;
 		if (list->second != 0) {
 			used += list->second + 1;
+			f->index->longest = MAX(f->index->longest, list->second);
 			*list = (struct index_list){ used - 1, 0 };
 		}
 		lists[--list->first] = f->listed.items[i].block;
 	}
+	f->index->n_lists = used;
 }
 
 /* Nobody but the policy chooses what stands in a table, so this can be simpler than
@@ -434,17 +436,34 @@ keep_rows(struct arena *arena, const struct index_row *rows, size_t n)
 
 /* -- making one ------------------------------------------------------------- */
 
-/* The document about which there are the most different conditions; false where
- * they are few. */
-static bool
-choose(struct reader *r, struct document *ret)
+static int
+by_distinct(const void *a, const void *b)
+{
+	const struct document *x = a, *y = b;
+
+	if (x->distinct != y->distinct)
+		return x->distinct < y->distinct ? 1 : -1;
+	return (x->id > y->id) - (x->id < y->id);
+}
+
+/* All documents, on the heap: those first about which there are the most different
+ * conditions. One without any ends them. */
+static struct document *
+rank(struct reader *r)
 {
 	struct map known = { 0 };
 	struct buf name = { 0 };
-	uint32_t n = r->func->n_args + (uint32_t)r->paths.n, best = 0;
-	uint32_t *distinct = mem_calloc(n + 1, sizeof(*distinct));
+	uint32_t n = r->func->n_args + (uint32_t)r->paths.n;
+	struct document *documents = mem_calloc(n + 1, sizeof(*documents));
 	const struct map_entry *entry;
 
+	for (uint32_t i = 0; i < r->func->n_args; i++)
+		documents[i].id = i;
+	for (size_t i = 0; (entry = map_next(&r->paths, &i)) != NULL;) {
+		const struct document *document = entry->data;
+
+		documents[document->id] = *document;
+	}
 	for (size_t i = 0; i < r->conditions.n; i++) {
 		const struct condition *c = &r->conditions.items[i];
 
@@ -457,20 +476,12 @@ choose(struct reader *r, struct document *ret)
 		    str_from(arena_strndup(r->arena, name.data, name.len),
 			name.len),
 		    r);
-		if (++distinct[c->document] > distinct[best])
-			best = c->document;
+		documents[c->document].distinct++;
 	}
-	*ret = (struct document){ .id = best, .distinct = distinct[best] };
-	for (size_t i = 0; (entry = map_next(&r->paths, &i)) != NULL;) {
-		const struct document *document = entry->data;
-
-		if (document->id == best)
-			ret->path = document->path;
-	}
-	mem_free(distinct);
+	qsort(documents, n, sizeof(*documents), by_distinct);
 	map_fini(&known);
 	buf_fini(&name);
-	return ret->distinct >= (r->by_keys ? INDEX_KEYS_MIN : INDEX_MIN);
+	return documents;
 }
 
 /* Conditions by what finds them. */
@@ -519,15 +530,15 @@ copy_list(struct arena *arena, const uint32_t *blocks, size_t n)
 	return list;
 }
 
-/* Fills the tables of the index from what was sorted; false where none pays. */
+/* Fills the tables of the index from what was sorted; false where they would be too
+ * large. */
 static bool
 fill(struct code_index *index, struct sorted *sorted, struct arena *arena)
 {
 	struct filling f = { .index = index, .arena = arena };
 	uint32_t *all = new_list(arena, index->n);
 
-	if (sorted->others.n > index->n / 2 ||
-	    !make_ranges(&f, sorted->ranges.items, sorted->ranges.n)) {
+	if (!make_ranges(&f, sorted->ranges.items, sorted->ranges.n)) {
 		vec_fini(&f.listed);
 		return false;
 	}
@@ -536,6 +547,7 @@ fill(struct code_index *index, struct sorted *sorted, struct arena *arena)
 	index->all = all;
 	index->others = copy_list(arena, sorted->others.items,
 	    sorted->others.n);
+	index->n_others = (uint32_t)sorted->others.n;
 	index->seed = hash_bytes("", 0);
 	index->equal = make_table(&f, sorted->equal.items, sorted->equal.n);
 	index->begins = make_affixes(&f, sorted->begins.items,
@@ -549,7 +561,7 @@ fill(struct code_index *index, struct sorted *sorted, struct arena *arena)
 }
 
 static bool
-sort_and_fill(const struct reader *r, uint32_t document,
+sort_and_fill(const struct reader *r, uint32_t document, bool with_rows,
     struct code_index *index)
 {
 	struct sorted sorted = { 0 };
@@ -566,7 +578,7 @@ sort_and_fill(const struct reader *r, uint32_t document,
 			if (r->conditions.items[at].document == document)
 				vec_push(&own, r->conditions.items[at]);
 		sort_block(&sorted, own.items, own.n, block);
-		n_rows += make_row(r, index, own.items, own.n, &rows[block]);
+		n_rows += with_rows && make_row(r, index, own.items, own.n, &rows[block]);
 	}
 	ok = fill(index, &sorted, r->arena);
 	if (ok && n_rows > 0)
@@ -581,22 +593,61 @@ sort_and_fill(const struct reader *r, uint32_t document,
 	return ok;
 }
 
+/* Gives the index those by the paths among the documents that follow its own. */
+static void
+add_sieves(const struct reader *r, const struct document *documents,
+    struct code_index *index)
+{
+	struct code_index *sieves = arena_array(r->arena, SIEVES_MAX, sizeof(*sieves));
+
+	for (size_t i = 0; i < SIEVES_MAX && documents[i].distinct > 1; i++) {
+		struct code_index *sieve = &sieves[index->n_sieves];
+
+		*sieve = (struct code_index){ .path = documents[i].path,
+			.first = index->first, .n = index->n };
+		if (sieve->path == NULL || !sort_and_fill(r, documents[i].id, false, sieve))
+			continue;
+		sieve_prepare(sieve, r->arena);
+		index->n_sieves++;
+	}
+	index->sieves = sieves;
+}
+
+/* False where none pays. */
+static bool
+make_by(const struct reader *r, const struct document *documents,
+    struct code_index *index)
+{
+	bool many = documents->distinct >= (r->by_keys ? INDEX_KEYS_MIN : INDEX_MIN);
+	bool may_sift = !r->by_keys && documents->distinct > 1 &&
+	    index->n >= SIEVE_BLOCKS_MIN && index->n <= SIEVE_BLOCKS_MAX;
+
+	index->path = documents->path;
+	index->argument = (ir_operand)documents->id;
+	if ((!many && !may_sift) || !sort_and_fill(r, documents->id, true, index))
+		return false;
+	if (may_sift && index->longest + index->n_others >= SIEVE_CROWD)
+		add_sieves(r, documents + 1, index);
+	if (index->n_sieves == 0)
+		return many && index->n_others <= index->n / 2;
+	sieve_prepare(index, r->arena);
+	return true;
+}
+
 /* `index` says which blocks these are, and by what they are to be found. */
 static struct code_index *
 make_of(const struct ir_func *func, struct code_index index, struct arena *arena)
 {
 	struct reader r = { .func = func, .arena = arena, .by_keys = index.by_keys };
 	struct code_index *made = NULL;
-	struct document document;
+	struct document *documents;
 
 	for (; r.block < index.n; r.block++)
 		conditions_read(&r, func->body->stmts[index.first + r.block].block);
-	if (choose(&r, &document)) {
-		index.path = document.path;
-		index.argument = (ir_operand)document.id;
-		if (sort_and_fill(&r, document.id, &index))
-			made = arena_memdup(arena, &index, sizeof(index));
-	}
+	documents = rank(&r);
+	if (make_by(&r, documents, &index))
+		made = arena_memdup(arena, &index, sizeof(index));
+	mem_free(documents);
 	map_fini(&r.paths);
 	vec_fini(&r.conditions);
 	return made;
@@ -621,6 +672,14 @@ index_make(const struct ir_func *func, struct arena *arena)
 }
 
 /* -- using it --------------------------------------------------------------- */
+
+/* To that list alone, or to none. */
+static inline void
+lead_to(const uint32_t *list, struct index_lists *lists)
+{
+	memset(lists->at, 0, sizeof(lists->at));
+	lists->at[0] = list;
+}
 
 /* Adds a list, unless it is empty; `n` counts those that find no room, too. */
 static inline void
@@ -685,7 +744,7 @@ index_find(const struct code_index *index, struct value v,
 						 1 + v.len / sizeof(v);
 	unsigned n = index->others[0] != INDEX_END;
 
-	*ret = (struct index_lists){ { n > 0 ? index->others : NULL } };
+	lead_to(n > 0 ? index->others : NULL, ret);
 	if (!value_defined(v) || (index->by_keys && find_keys(index, v, ret, n)))
 		return;
 	if (!index->by_keys && bulk < INDEX_BULK_MAX &&
@@ -709,7 +768,7 @@ index_find(const struct code_index *index, struct value v,
 			return;
 	}
 	/* Who would err about it has to run, and so does all that is large. */
-	*ret = (struct index_lists){ { index->all } };
+	lead_to(index->all, ret);
 }
 
 /* The row that holds for the value, if its lists have no other block. */

@@ -7,7 +7,8 @@
  * constants, it decides: the constants are in tables, and what it is leads to lists
  * of blocks, which then run in their order. A rule may be tried in vain, for the
  * block compares again; none is left out that might hold, or might err. Where the blocks
- * ask for different keys of one object instead, those that it has decide.
+ * ask for different keys of one object instead, those that it has decide. Where
+ * one document leaves many, others are asked too: see sieve.c.
  *
  * Of thousands of rules little is in the nearest caches, so the time is that of the
  * lines which are read one after the other. A table has hashes instead of constants,
@@ -24,6 +25,12 @@ enum {
 	INDEX_KEYS_MIN = 32, /* keys, likewise: each of an object is looked for */
 	INDEX_LISTS = 8, /* that one value leads to */
 	INDEX_BULK_MAX = 64, /* of a value that is looked for */
+	INDEX_FEW = 32, /* blocks that sieves may leave, with the end of their list */
+
+	SIEVES_MAX = 5, /* documents besides the first */
+	SIEVE_BLOCKS_MIN = 32,
+	SIEVE_BLOCKS_MAX = 1 << 16,
+	SIEVE_CROWD = 6, /* blocks that the first leaves, from which on they pay */
 };
 #define INDEX_END UINT32_MAX /* of a list */
 
@@ -90,6 +97,12 @@ struct index_row {
 };
 _Static_assert(sizeof(struct index_row) == ARENA_LINE, "a row is one line");
 
+/* A long list, with a bit for each block. */
+struct index_set {
+	const uint32_t *list;
+	const void *bits;
+};
+
 struct code_index {
 	const struct ir_stmt *path; /* of the document; NULL = an argument */
 	ir_operand argument;
@@ -97,6 +110,7 @@ struct code_index {
 	uint32_t first, n; /* statements of the function's body */
 	const uint32_t *all; /* blocks */
 	const uint32_t *others; /* those that do not compare it */
+	uint32_t n_others;
 	struct index_table equal;
 	struct index_affixes begins, ends;
 	const struct index_bound *bounds; /* one more is above all */
@@ -105,13 +119,19 @@ struct code_index {
 	struct index_scale scale;
 	uint64_t seed; /* of the hashes */
 	uint32_t *lists;
+	size_t n_lists; /* numbers in all of them, with their ends */
+	uint32_t longest; /* of those; 0 where none has several blocks */
 	const struct index_row *rows; /* by block; NULL = none is one */
 	int32_t *places; /* the instructions of the blocks, and behind them */
+	const struct code_index *sieves; /* of the same blocks by other paths */
+	uint32_t n_sieves;
+	VEC(struct index_set) sets; /* by list; only where there are sieves, and of these */
 };
 
 /* The lists that a value leads to; the rest is NULL. */
 struct index_lists {
 	const uint32_t *at[INDEX_LISTS];
+	uint32_t few[INDEX_FEW]; /* the one that sieves have left */
 };
 
 /* One step of the hashes by which indexes of rules, and of collections, find things. */
@@ -137,6 +157,14 @@ void index_find(const struct code_index *index, struct value v,
  * empty. Else NULL. */
 const struct index_row *index_choose(const struct code_index *index,
     struct value v, struct index_lists *ret);
+
+/* Gives an index that has sieves, or is one, its sets. */
+void sieve_prepare(struct code_index *index, struct arena *arena);
+/* Have they so many blocks that sieves pay? */
+bool sieve_pays(const struct index_lists *lists);
+/* Leaves of the lists what the documents of the sieves lead to as well, where that is few. */
+void sieve_sift(const struct code_index *index, const struct value *values,
+    struct index_lists *lists);
 
 /* The next block, or INDEX_END. */
 static inline uint32_t

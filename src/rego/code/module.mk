@@ -20,6 +20,7 @@ src_rego_librego_la_SOURCES += \
 	src/rego/code/print.c \
 	src/rego/code/product.c \
 	src/rego/code/reads.c \
+	src/rego/code/sieve.c \
 	src/rego/code/splice.c \
 	src/rego/code/straight.c \
 	src/rego/code/straight.def \

@@ -161,6 +161,24 @@ vm_document(struct vm *vm, const struct ir_func *func,
 
 /* -- rules ------------------------------------------------------------------ */
 
+void
+vm_sift(struct vm *vm, const struct ir_func *func, struct index_lists *lists)
+{
+	const struct code_index *index = func->code->index;
+	uint32_t steps = index->n_sieves * (1 + index->n / VM_SIFT_FREE);
+	struct value values[SIEVES_MAX];
+
+	if (!sieve_pays(lists))
+		return;
+	for (uint32_t i = 0; i < index->n_sieves; i++)
+		values[i] = vm_document(vm, func, &(struct code_instr){
+		    .a = (int32_t)(CODE_PLACES / 2 + i * IR_PATH_MAX),
+		    .n = CODE_NO_SLOT,
+		    .stmt = index->sieves[i].path });
+	sieve_sift(index, values, lists);
+	vm->slice -= MIN(steps, vm->slice - 1); /* the next step sees to the limits */
+}
+
 /* May the function run in the caller's own frame? All others are called by C. */
 static inline bool
 can_enter(const struct vm *vm, const struct ir_func *func)
@@ -424,6 +442,8 @@ do_CHOOSE:
 			goto give;
 		locals[row->target] = *a;
 	}
+	if (index->n_sieves > 0)
+		vm_sift(vm, frame->func, (struct index_lists *)TO(in->b));
 do_OTHER:
 	CHECK(vm_step(vm));
 	index = frame->func->code->index;

@@ -28,6 +28,7 @@ enum {
 	VM_BULK_FREE = 4096, /* values that one step pays for */
 	VM_TEXT_FREE = 256, /* bytes of text, likewise */
 	VM_DIGITS_FREE = 64, /* of a number, likewise */
+	VM_SIFT_FREE = 1024, /* blocks in a sieve, likewise */
 	VM_JOIN_MIN = 16, /* elements for which an index pays */
 
 	/* A local that is being built; never seen outside of the evaluator. */
@@ -98,6 +99,7 @@ struct scan {
 	uint64_t hash; /* of the keys that are wanted */
 };
 
+struct index_lists;
 struct joins;
 struct join_notes;
 
@@ -341,6 +343,8 @@ vm_may_splice(const struct vm *vm)
 /* What a path of constants leads to: that of a DATA, an INPUT or a CHOOSE. */
 struct value vm_document(struct vm *vm, const struct ir_func *func,
     const struct code_instr *in);
+/* Leaves of the lists what the sieves of the function's index lead to as well. */
+void vm_sift(struct vm *vm, const struct ir_func *func, struct index_lists *lists);
 
 /* -- native.c -------------------------------------------------------------- */
 

@@ -210,10 +210,13 @@ choose(struct regent_run *run, unsigned rule, unsigned at,
 	struct vm *vm = run->vm;
 	const struct ir_func *func = func_of(vm, rule);
 	const struct code_instr *in = &func->code->spliced->instrs[at];
+	struct index_lists *lists = (void *)ret;
 
 	index_find(func->code->index,
 	    in->how ? value_in(cell) : vm_document(vm, func, in),
-	    (struct index_lists *)(void *)ret);
+	    lists);
+	if (func->code->index->n_sieves > 0)
+		vm_sift(vm, func, lists);
 }
 
 static unsigned

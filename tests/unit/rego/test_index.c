@@ -6,9 +6,10 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "rego/code/index.h"
 #include "rego/rego.h"
 
-enum { TABLES = 500, RULES_MAX = 24, INPUTS = 60 };
+enum { TABLES = 500, CROWDS = 60, RULES_MAX = 24, INPUTS = 60 };
 
 /* `@` is the document, `#` a number, `$` a text without its quotes. */
 static const char *const texts[] = { "@ == \"$\"", "\"$\" = @",
@@ -64,16 +65,29 @@ write_pattern(struct writing *w, const char *pattern)
 	}
 }
 
+/* Of the module that was written. */
+static struct rego_query *
+prepare(const struct writing *w, struct arena *arena)
+{
+	struct rego_errors errors = { .arena = arena };
+	struct rego_source source = { "p.rego", .version = REGO_V1 };
+	struct rego_policy *policy;
+	struct rego_query *query;
+
+	source.text = buf_str(&w->text);
+	assert_int_equal(rego_compile(&source, 1, NULL, &policy, &errors), OK);
+	assert_int_equal(rego_prepare(policy, STR("data.p.q"), NULL, &query,
+	    &errors), OK);
+	rego_policy_unref(policy);
+	return query;
+}
+
 static struct rego_query *
 draw_table(struct writing *w, struct arena *arena, bool of_texts)
 {
 	bool function = rng_below(&w->rng, 3) == 0;
 	bool constant = rng_below(&w->rng, 3) == 0;
 	uint64_t n = 8 + rng_below(&w->rng, RULES_MAX);
-	struct rego_errors errors = { .arena = arena };
-	struct rego_source source = { "p.rego", .version = REGO_V1 };
-	struct rego_policy *policy;
-	struct rego_query *query;
 
 	buf_clear(&w->text);
 	buf_add_c(&w->text, function ? "package p\nq := f(input.x)\n" :
@@ -88,12 +102,7 @@ draw_table(struct writing *w, struct arena *arena, bool of_texts)
 		    of_texts ? PICK(&w->rng, texts) : PICK(&w->rng, numbers));
 		buf_add_c(&w->text, " }\n");
 	}
-	source.text = buf_str(&w->text);
-	assert_int_equal(rego_compile(&source, 1, NULL, &policy, &errors), OK);
-	assert_int_equal(rego_prepare(policy, STR("data.p.q"), NULL, &query,
-	    &errors), OK);
-	rego_policy_unref(policy);
-	return query;
+	return prepare(w, arena);
 }
 
 static const char *
@@ -153,11 +162,111 @@ tables_answer_as_their_rules_do(void **state)
 	arena_free(arena);
 }
 
+/* Rules that ask about some of these documents, each for one of a few values. */
+static const char *const asked[] = { "input.a", "input.b.c", "input.d", "data.e", "input.f" };
+static const char *const first_tests[] = { "@ == #", "@ in {#, #}", "@ > #; @ <= #", "@ < #" };
+static const char *const last_tests[] = { "startswith(@, \"$\")", "endswith(@, \"$\")",
+	"@ == \"$\"" };
+
+static void
+write_crowd(struct writing *w)
+{
+	uint64_t n = SIEVE_BLOCKS_MIN + rng_below(&w->rng, 400);
+	uint64_t values = 2 + rng_below(&w->rng, 12), often = 1 + rng_below(&w->rng, 8);
+
+	buf_clear(&w->text);
+	buf_add_c(&w->text, "package p\nq := sum(r) + count(r)\n");
+	for (uint64_t i = 0; i < n; i++) {
+		buf_printf(&w->text, "r contains %d if { ", (int)(i * i));
+		for (size_t k = 0; k < ARRAY_LEN(asked); k++) {
+			w->document = asked[k];
+			w->near = (int)rng_below(&w->rng, values);
+			if (rng_below(&w->rng, often + 1) == 0)
+				continue;
+			write_pattern(w, k + 1 < ARRAY_LEN(asked) ?
+			    first_tests[rng_below(&w->rng, 1 + k)] : PICK(&w->rng, last_tests));
+			buf_add_c(&w->text, "; ");
+		}
+		buf_add_c(&w->text, "true }\n");
+	}
+}
+
+static struct value
+draw_value(struct writing *w, const char *pattern, struct arena *arena)
+{
+	struct value v;
+
+	buf_clear(&w->text);
+	w->near = (int)rng_below(&w->rng, 6);
+	write_pattern(w, pattern);
+	assert_int_equal(value_from_json(arena, buf_str(&w->text), NULL, &v, NULL), OK);
+	return v;
+}
+
+static void
+sieves_leave_all_rules_that_hold(void **state)
+{
+	static const char *const inputs[] = {
+		"{\"d\": #, \"a\": #, \"b\": {\"c\": #}, \"f\": \"$$\"}",
+		"{\"a\": #, \"b\": {\"c\": #}, \"d\": #, \"f\": \"$\"}",
+		"{\"a\": #, \"d\": #}", "{\"b\": {\"c\": #}, \"a\": [#], \"d\": #, \"f\": #}" };
+	struct arena *arena = arena_new();
+	struct writing w = { 0 };
+	int answers = 0;
+
+	UNUSED(state);
+	rng_seed(&w.rng, 1);
+	for (int i = 0; i < CROWDS; i++, arena_reset(arena)) {
+		struct rego_query *query;
+
+		write_crowd(&w);
+		query = prepare(&w, arena);
+		for (int k = 0; k < INPUTS; k++) {
+			struct rego_eval eval = { .strict_errors = k % 2,
+				.input = draw_value(&w, PICK(&w.rng, inputs), arena),
+				.data = draw_value(&w, "{\"e\": #}", arena) };
+			const char *chosen = answer(arena, query, &eval);
+
+			eval.plain = true;
+			assert_string_equal(chosen, answer(arena, query, &eval));
+			answers += strcmp(chosen, "0") != 0;
+		}
+		rego_query_free(query);
+	}
+	assert_in_range(answers, CROWDS * INPUTS / 4, CROWDS * INPUTS);
+	buf_fini(&w.text);
+	arena_free(arena);
+}
+
+/* By any one of its documents there are 400 to try, and each takes a step. */
+static void
+of_a_crowd_few_rules_begin(void **state)
+{
+	struct arena *arena = arena_new();
+	struct writing w = { 0 };
+	struct rego_eval eval = { .limits = { .fuel = 40 } };
+	struct rego_query *query;
+
+	UNUSED(state);
+	buf_add_c(&w.text, "package p\n");
+	for (int i = 0; i < 20 * 20 * 20; i++)
+		buf_printf(&w.text, "q := %d if { input.a == %d; input.b == %d; input.c == %d }\n",
+		    i, i / 400, i / 20 % 20, i % 20);
+	query = prepare(&w, arena);
+	eval.input = draw_value(&w, "{\"a\": 19, \"b\": 19, \"c\": 17}", arena);
+	assert_string_equal(answer(arena, query, &eval), "7997");
+	rego_query_free(query);
+	buf_fini(&w.text);
+	arena_free(arena);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(tables_answer_as_their_rules_do),
+		cmocka_unit_test(sieves_leave_all_rules_that_hold),
+		cmocka_unit_test(of_a_crowd_few_rules_begin),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
