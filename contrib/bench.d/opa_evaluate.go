@@ -45,6 +45,8 @@ type request struct {
 	Version int             `json:"version"`
 	Data    json.RawMessage `json:"data"`
 	Evals   []eval          `json:"evals"`
+	// Each rule is tried, also those that the index would pass over.
+	Unindexed bool `json:"unindexed"`
 }
 
 type printer struct{ text *strings.Builder }
@@ -145,7 +147,12 @@ func evaluate(c *ast.Compiler, r request, e eval) (answer string) {
 		}
 		options = append(options, rego.ParsedInput(input))
 	}
-	results, err := rego.New(options...).Eval(ctx)
+	var results rego.ResultSet
+	prepared, err := rego.New(options...).PrepareForEval(ctx)
+	if err == nil {
+		results, err = prepared.Eval(ctx, rego.EvalRuleIndexing(!r.Unindexed),
+			rego.EvalTime(time.Unix(0, nowNS)))
+	}
 	if err != nil {
 		answer = failure(err)
 	} else {

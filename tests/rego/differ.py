@@ -53,9 +53,9 @@ def line_of(request):
         "" if doc is None else '"input":%s,' % doc, json.dumps(query),
         "true" if strict else "false")
         for query, doc, strict, _ in request["evals"]]
-    return '{"modules":%s,"version":%d,"data":%s,"evals":[%s]}\n' % (
+    return '{"modules":%s,"version":%d,"data":%s,"evals":[%s]%s}\n' % (
         json.dumps(request["modules"]), request["version"], request["data"],
-        ",".join(evals))
+        ",".join(evals), ',"unindexed":true' if request.get("unindexed") else "")
 
 
 class Driver:
@@ -148,6 +148,12 @@ def only_strict(options, request, i):
     return agree(a[0], b[0], 0)
 
 
+def only_indexed(options, request, i):
+    """Do they agree where opa tries each rule?"""
+    a, b = both(options, [dict(request, evals=[request["evals"][i]], unindexed=True)])
+    return agree(a[0], b[0], 0)
+
+
 NUMBER = re.compile(r"-?\d+(\.\d+)?([eE][-+]?\d+)?")
 
 
@@ -184,6 +190,8 @@ def why_kept(options, request, i, ours, theirs):
         return "spelling of equal results"
     if only_strict(options, request, i):
         return "first error of a strict evaluation"
+    if "conflict" in ours and only_indexed(options, request, i):
+        return "conflicts that opa's index hides"
     return None
 
 
