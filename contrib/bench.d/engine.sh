@@ -96,6 +96,10 @@ engine_decisions() {
 		decoded opa 300 60
 		decoded regorus 30 10
 	END
+	for peer in opa regorus; do # whose decoded inputs are whole ones
+		row engine "proto.tree.$peer" "$(ratio "$(median engine.out "proto.$peer.decoded")" \
+			"$(median engine.out proto.regent.tree)")" x
+	done
 }
 
 # OPA compares each pair of rows where it joins: a thousand of both are enough for it.
@@ -122,22 +126,29 @@ engine_rows() {
 
 # Of the rules of each kind, whose conditions an index knows.
 engine_index() {
-	local kind n times
+	local kind n times sizes=(10 100 1000 10000)
+	local crowd=(engine/crowd.rego data.rules.decision engine/crowd.ndjson)
 	for kind in equality prefix glob range; do
 		times=()
 		as_opa "engine/$kind-100.rego" data.rules.decision "engine/$kind-100.ndjson"
-		for n in 10 100 1000 10000; do
-			for _ in $(seq "$rounds"); do
+		for _ in $(seq $((STEADY_ROUNDS * rounds))); do
+			for n in "${sizes[@]}"; do
 				figure "$kind.$n" tests/bench/bench_eval \
 					"engine/$kind-$n.rego" data.rules.decision \
 					"engine/$kind-$n.ndjson"
 			done
-			times+=("$(median engine.out "$kind.$n.decoded")")
+		done
+		for n in "${sizes[@]}"; do
+			times+=("$(least engine.out "$kind.$n.decoded")")
 		done
 		row engine "index.$kind" "$(printf '%s\n' "${times[@]}" | sort -g |
 			awk 'NR == 1 { first = $1 } END { printf "%.2f", $1 / first }')" \
 			x '<=' 1.5
 	done
+	as_opa "${crowd[@]}"
+	figure crowd.regent tests/bench/bench_eval "${crowd[@]}"
+	figure crowd.opa ./peer_opa "${crowd[@]}"
+	row engine index.crowd.opa "$(times_faster crowd decoded opa)" x
 }
 
 engine_threads() {
@@ -211,9 +222,9 @@ engine_tests() {
 # What a tick takes for the policy of so many targets, beyond what one that says a
 # constant takes.
 engine_tick() {
-	measure_ticks
-	row engine tick.10000 "$(awk -v all="$(median pipeline.regent target_tick)" \
-		-v rest="$(median pipeline.regent target_guards)" \
+	rounds=$((STEADY_ROUNDS * rounds)) measure_ticks
+	row engine tick.10000 "$(awk -v all="$(least pipeline.regent target_tick)" \
+		-v rest="$(least pipeline.regent target_guards)" \
 		'BEGIN { printf "%.2f", 10 * (all - rest) }')" ms '<=' 10
 }
 

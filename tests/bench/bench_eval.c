@@ -38,8 +38,8 @@ enum {
 	ROUNDS = 7, /* at least, */
 	MEASURE_NS = 50 * 1000 * 1000, /* and for so long */
 	THREADS = 2,
-	SLICES = 15, /* for each number of threads, */
-	PASSES = 8, /* which goes so often over all inputs */
+	SLICES = 60, /* for each number of threads, */
+	PASSES = 32, /* which goes so often over all inputs */
 	FILE_MAX = 64 << 20,
 	INPUTS_MAX = 1 << 20,
 };

@@ -2,7 +2,8 @@
 """Policies of many rules, and what they are asked.
 
 	rules.py FOLDER		writes there KIND-N.rego and KIND-N.ndjson, rules of
-				which each input meets one; rows-N.ndjson, for joins
+				which each input meets one, and crowd.rego, whose rules ask
+				about three documents; rows-N.ndjson, for joins
 				and groups; and modules/, a large bundle"""
 
 import json
@@ -35,6 +36,18 @@ def write_rules(folder, kind, size):
             i = draw.randrange(size)
             path = f"/{i:05}" + ("" if kind == "equality" else f"/{draw.randrange(10**6):06}")
             print(json.dumps({"path": path, "n": i * 10 + draw.randrange(9)}), file=out)
+
+
+def write_crowd(folder):
+    """A rule for each combination of three documents, in no order."""
+    ask = [{"method": f"m{i % 10}", "resource": f"r{i // 10 % 40}", "role": f"o{i // 400}"}
+           for i in range(SIZES[-1])]
+    draw.shuffle(ask)
+    rules = "".join(f"\ndecision := {i} if {{\n" + "".join(
+        f'\tinput.{key} == "{v}"\n' for key, v in one.items()) + "}\n" for i, one in enumerate(ask))
+    (folder / "crowd.rego").write_text(f"package rules\n{rules}")
+    (folder / "crowd.ndjson").write_text("".join(
+        json.dumps(one) + "\n" for one in draw.sample(ask, INPUTS)))
 
 
 def write_rows(folder, size):
@@ -73,6 +86,7 @@ def main():
             write_rules(folder, kind, size)
     for size in ROWS:
         write_rows(folder, size)
+    write_crowd(folder)
     (folder / "modules").mkdir(exist_ok=True)
     for m in range(MODULES):
         (folder / "modules" / f"m{m}.rego").write_text(
