@@ -47,7 +47,7 @@ cluster() {
 }
 
 # Whom listeners ask: they have ports from $at on, and who is asked those behind them.
-ASKED=(alone regent policy opa)
+ASKED=(alone regent policy opa floor)
 
 start_envoy() {
 	local i
@@ -55,23 +55,24 @@ start_envoy() {
 		echo 'static_resources:'
 		echo '  listeners:'
 		listener "$at"
-		for i in 1 2 3; do listener $((at + i)) "${ASKED[i]}"; done
+		for i in 1 2 3 4; do listener $((at + i)) "${ASKED[i]}"; done
 		echo '  clusters:'
-		for i in 1 2 3; do cluster "${ASKED[i]}" $((at + 4 + i)); done
+		for i in 1 2 3 4; do cluster "${ASKED[i]}" $((at + 4 + i)); done
 	} >"$data/envoy.yaml"
 	start "$data/envoy.log" "$peers"/envoy-* --concurrency 1 \
 		--disable-hot-restart -l warn -c "$data/envoy.yaml"
 	envoy=$!
-	for i in 0 1 2 3; do
+	for i in "${!ASKED[@]}"; do
 		until_ok 60 "waited for Envoy and ${ASKED[i]}" \
 			tests/bench/bench_http $((at + i)) /pay 1 10 1
 	done
 }
 
 # Regent answers by a circuit, which is what it is there for, and by the same policy as
-# OPA's library.
+# OPA's library. The floor is a server that does nothing: most of what is added to a request
+# is Envoy's own, which makes a call of gRPC and is woken once more.
 integrations_authz() {
-	local i name path=/pay pids
+	local i name pids ports before=()
 	start_regent
 	at=$(free_ports) || exit 2
 	push_policy "$top"/{tests/bench/authz,policies/{scaling/scaling,lib/thresholds}}.rego
@@ -86,17 +87,22 @@ integrations_authz() {
 	start "$data/opa.log" ./peer_authz "127.0.0.1:$((at + 7))" \
 		"$top/tests/bench/authz.rego" data.envoy.authz.allow
 	pids+=("$!")
+	start "$data/floor.log" tests/bench/yes_grpc $((at + 8))
+	pids+=("$!")
 	start_envoy
-	pids[0]=$envoy
-	: >authz.out
-	for _ in $(seq "$rounds"); do
-		for i in 0 1 2 3; do
-			name=${ASKED[i]}
-			load authz.out "$name" "${pids[i]}" $((at + i)) $path 16 0 "$seconds"
-			load authz.out "$name.steady" "${pids[i]}" $((at + i)) $path 16 200 \
-				"$seconds"
-		done
-	done
+	pids[0]=$envoy ports=$(seq -s , "$at" $((at + 4)))
+	for i in "${!ASKED[@]}"; do before[i]=$(ran "${pids[i]}"); done
+	tests/bench/bench_http "$ports" /pay 16 0 $((rounds * seconds)) >load.out ||
+		fail "the load failed"
+	for i in "${!ASKED[@]}"; do
+		echo "${ASKED[i]}.cpu $(ratio $(($(ran "${pids[i]}") - before[i])) \
+			$((1000 * $(median load.out "$i.requests"))))"
+	done >authz.out
+	tests/bench/bench_http "$ports" /pay 16 200 $((rounds * seconds)) >load.out ||
+		fail "the steady load failed"
+	for i in "${!ASKED[@]}"; do
+		sed -n "s/^$i\./${ASKED[i]}.steady./p" load.out
+	done >>authz.out
 	stop_all
 	for name in "${ASKED[@]:1}"; do
 		row integrations "authz.$name.cpu" "$(median authz.out "$name.cpu")" \
@@ -112,17 +118,16 @@ integrations_authz() {
 				"$(median authz.out "$name.steady.$i")" ms
 		done
 	done
-	row integrations authz.p50.added "$(added p50)" ms '<=' 0.3
-	row integrations authz.p99.added "$(added p99)" ms '<=' 1
+	row integrations authz.p50.added "$(added regent p50)" ms '<=' 0.3
+	row integrations authz.p99.added "$(added regent p99)" ms '<=' 1
+	row integrations authz.floor.p50.added "$(added floor p50)" ms
+	row integrations authz.floor.p99.added "$(added floor p99)" ms
 }
 
-# added KEY: to what Envoy takes alone. Most of it is Envoy's own, which makes a call of
-# gRPC and is woken once more: on a virtual machine of two cores a server that sends the
-# same bytes to everybody added 0.37 to 0.42 ms, and an agent 0.45. An agent takes one read and
-# one write for it, and a Unix socket (grpc-address: unix:PATH) changes nothing.
+# added NAME KEY: to what Envoy takes alone.
 added() {
-	awk -v a="$(median authz.out "regent.steady.$1")" \
-		-v b="$(median authz.out "alone.steady.$1")" \
+	awk -v a="$(median authz.out "$1.steady.$2")" \
+		-v b="$(median authz.out "alone.steady.$2")" \
 		'BEGIN { printf "%.3f", a - b }'
 }
 
@@ -190,7 +195,7 @@ group_integrations() {
 	local at envoy peers=$build/peers
 	PEERS=$peers "$top/contrib/peers" envoy opa || fail "a peer is missing"
 	prepare regent regentd regent-agent tests/bench/bench_commits \
-		tests/bench/bench_http
+		tests/bench/bench_http tests/bench/yes_grpc
 	prepare_go authz
 	integrations_authz
 	integrations_data

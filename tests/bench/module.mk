@@ -53,6 +53,10 @@ EXTRA_DIST += tests/bench/authz.rego tests/bench/go/authz/main.go \
 tests_bench_bench_http_SOURCES = tests/bench/bench_http.c $(operator)
 tests_bench_bench_http_LDADD = $(WIRE_LIBS) $(PKI_LIBS)
 
+check_PROGRAMS += tests/bench/yes_grpc
+tests_bench_yes_grpc_SOURCES = tests/bench/yes_grpc.c
+tests_bench_yes_grpc_LDADD = $(BASE_LIBS)
+
 check_PROGRAMS += tests/bench/bench_replay
 EXTRA_DIST += tests/bench/replay.json
 tests_bench_bench_replay_SOURCES = tests/bench/bench_replay.c
