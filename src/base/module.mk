@@ -16,6 +16,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/hash.h \
 	src/base/jws.c \
 	src/base/jws.h \
+	src/base/libcurl.c \
+	src/base/libcurl.h \
 	src/base/library.c \
 	src/base/library.h \
 	src/base/limit.def \
@@ -42,4 +44,4 @@ src_base_libbase_la_SOURCES = \
 	src/base/utf8.h \
 	src/base/vec.c \
 	src/base/vec.h
-src_base_libbase_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS)
+src_base_libbase_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS) $(CURL_CFLAGS)

@@ -4,8 +4,6 @@ src_fetch_libfetch_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS) $(CURL_CFLAGS)
 src_fetch_libfetch_la_SOURCES = \
 	src/fetch/cache.c \
 	src/fetch/cache.h \
-	src/fetch/curl.c \
-	src/fetch/curl.h \
 	src/fetch/fetch.c \
 	src/fetch/fetch.h \
 	src/fetch/request.c \

@@ -21,7 +21,6 @@ enum {
 /* One exchange with a server. */
 struct exchange {
 	const struct sending *sending;
-	const struct curl *curl;
 	CURLU *url;
 	const char *socket; /* a Unix socket, or NULL */
 	const char *method;
@@ -57,11 +56,8 @@ lines_new(void)
 void
 lines_free(struct lines *lines)
 {
-	struct diag diag;
-
 	if (lines->idle != NULL)
-		IGNORED(curl_find(&diag)->multi_cleanup(lines->idle) !=
-		    CURLM_OK);
+		IGNORED(libcurl.multi_cleanup(lines->idle) != CURLM_OK);
 	IGNORED(pthread_mutex_destroy(&lines->lock));
 	mem_free(lines);
 }
@@ -101,10 +97,10 @@ url_part(const struct exchange *x, CURLUPart part)
 	const char *ret = "";
 	char *text;
 
-	if (x->curl->url_get(x->url, part, &text, 0) != CURLUE_OK)
+	if (libcurl.url_get(x->url, part, &text, 0) != CURLUE_OK)
 		return ret;
 	ret = arena_strdup(x->arena, text);
-	x->curl->free(text);
+	libcurl.free(text);
 	return ret;
 }
 
@@ -129,15 +125,15 @@ take_socket(struct exchange *x)
 			    query.len > 0 ? "&" : "", STR_ARG(one));
 			continue;
 		}
-		socket = x->curl->easy_unescape(NULL, one.p + 7,
+		socket = libcurl.easy_unescape(NULL, one.p + 7,
 		    (int)one.len - 7, &len);
 		if (x->socket == NULL && socket != NULL)
 			x->socket = arena_strdup(x->arena, socket);
-		x->curl->free(socket);
+		libcurl.free(socket);
 	}
-	MUST(x->curl->url_set(x->url, CURLUPART_SCHEME, "http", 0) ==
+	MUST(libcurl.url_set(x->url, CURLUPART_SCHEME, "http", 0) ==
 	    CURLUE_OK);
-	MUST(x->curl->url_set(x->url, CURLUPART_QUERY,
+	MUST(libcurl.url_set(x->url, CURLUPART_QUERY,
 		 query.len > 0 ? buf_cstr(&query) : NULL, 0) == CURLUE_OK);
 	buf_fini(&query);
 }
@@ -148,7 +144,7 @@ set_url(struct exchange *x, const char *url, struct diag *diag)
 {
 	const char *scheme;
 
-	if (x->curl->url_set(x->url, CURLUPART_URL, url,
+	if (libcurl.url_set(x->url, CURLUPART_URL, url,
 		CURLU_URLENCODE | CURLU_PATH_AS_IS |
 		    CURLU_NON_SUPPORT_SCHEME) != CURLUE_OK)
 		return err_set(diag, ERR_EVAL, "not a URL: \"%.200s\"", url);
@@ -167,7 +163,7 @@ static const char *
 shown_url(struct exchange *x)
 {
 	if (url_part(x, CURLUPART_PASSWORD)[0] != '\0')
-		IGNORED(x->curl->url_set(x->url, CURLUPART_PASSWORD, "***",
+		IGNORED(libcurl.url_set(x->url, CURLUPART_PASSWORD, "***",
 			    0) != CURLUE_OK);
 	return url_part(x, CURLUPART_URL);
 }
@@ -272,12 +268,12 @@ drop_headers(struct exchange *x)
 
 /* An option that it knows; no memory stops the process. */
 #define SET(x, option, value) \
-	MUST((x)->curl->easy_setopt((x)->easy, option, value) == CURLE_OK)
+	MUST(libcurl.easy_setopt((x)->easy, option, value) == CURLE_OK)
 
 static void
 add_header(struct exchange *x, const char *line)
 {
-	x->headers = x->curl->slist_append(x->headers, line);
+	x->headers = libcurl.slist_append(x->headers, line);
 	MUST(x->headers != NULL);
 }
 
@@ -404,9 +400,9 @@ set_server_name(struct exchange *x, struct curl_slist **ret)
 	if (name == NULL || name[0] == '\0' || strcmp(name, host) == 0 ||
 	    strcmp(url_part(x, CURLUPART_SCHEME), "https") != 0)
 		return;
-	if (x->curl->url_set(x->url, CURLUPART_HOST, name, 0) != CURLUE_OK)
+	if (libcurl.url_set(x->url, CURLUPART_HOST, name, 0) != CURLUE_OK)
 		return;
-	*ret = x->curl->slist_append(NULL,
+	*ret = libcurl.slist_append(NULL,
 	    arena_printf(x->arena, "::%s:%s", host, port));
 	MUST(*ret != NULL);
 	SET(x, CURLOPT_CONNECT_TO, *ret);
@@ -463,22 +459,22 @@ perform(struct exchange *x)
 	CURLMsg *message;
 
 	if (multi == NULL)
-		multi = x->curl->multi_init();
+		multi = libcurl.multi_init();
 	MUST(multi != NULL);
-	MUST(x->curl->multi_add_handle(multi, x->easy) == CURLM_OK);
+	MUST(libcurl.multi_add_handle(multi, x->easy) == CURLM_OK);
 	while (running > 0 && !is_cancelled(x->sending->call)) {
-		MUST(x->curl->multi_perform(multi, &running) == CURLM_OK);
+		MUST(libcurl.multi_perform(multi, &running) == CURLM_OK);
 		if (running > 0)
-			IGNORED(x->curl->multi_poll(multi, NULL, 0, WAIT_MS,
+			IGNORED(libcurl.multi_poll(multi, NULL, 0, WAIT_MS,
 				    NULL) != CURLM_OK);
 	}
-	message = x->curl->multi_info_read(multi, &left);
+	message = libcurl.multi_info_read(multi, &left);
 	if (message != NULL)
 		code = message->data.result;
-	IGNORED(x->curl->multi_remove_handle(multi, x->easy) != CURLM_OK);
+	IGNORED(libcurl.multi_remove_handle(multi, x->easy) != CURLM_OK);
 	multi = lines_swap(x->sending->lines, multi);
 	if (multi != NULL) /* another thread's came back before */
-		IGNORED(x->curl->multi_cleanup(multi) != CURLM_OK);
+		IGNORED(libcurl.multi_cleanup(multi) != CURLM_OK);
 	return code;
 }
 
@@ -506,7 +502,7 @@ static MUST_CHECK enum err
 fail(struct exchange *x, CURLcode code, struct diag *diag)
 {
 	const char *text = x->text[0] != '\0' ? x->text :
-						x->curl->easy_strerror(code);
+						libcurl.easy_strerror(code);
 
 	if (is_cancelled(x->sending->call))
 		return err_set(diag, ERR_CANCELLED, "cancelled");
@@ -538,8 +534,8 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 	x->list.n = x->head_bytes = 0;
 	x->text[0] = '\0';
 	x->headers = NULL;
-	x->easy = x->curl->easy_init();
-	x->url = x->curl->url_dup(real);
+	x->easy = libcurl.easy_init();
+	x->url = libcurl.url_dup(real);
 	MUST(x->easy != NULL && x->url != NULL);
 	set_ways(x);
 	set_headers(x);
@@ -552,7 +548,7 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 	if (code != CURLE_OK) {
 		e = fail(x, code, diag);
 	} else {
-		IGNORED(x->curl->easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE,
+		IGNORED(libcurl.easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE,
 			    &status) != CURLE_OK);
 		drop_headers(x);
 		*ret = (struct rego_reply){ .status = (unsigned)status,
@@ -564,10 +560,10 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 					     buf_str(&x->body).p, x->body.len),
 			    x->body.len) };
 	}
-	x->curl->easy_cleanup(x->easy);
-	x->curl->slist_free_all(x->headers);
-	x->curl->slist_free_all(connect_to);
-	x->curl->url_cleanup(x->url);
+	libcurl.easy_cleanup(x->easy);
+	libcurl.slist_free_all(x->headers);
+	libcurl.slist_free_all(connect_to);
+	libcurl.url_cleanup(x->url);
 	x->url = real;
 	buf_fini(&x->body);
 	return e;
@@ -598,13 +594,12 @@ follow(struct exchange *x, const struct rego_reply *reply, bool *ret_again,
 }
 
 static MUST_CHECK enum err
-try_once(const struct sending *sending, const struct curl *curl,
-    struct rego_reply *ret, struct diag *diag)
+try_once(const struct sending *sending, struct rego_reply *ret,
+    struct diag *diag)
 {
 	const struct request *request = sending->request;
 	struct exchange x = { .sending = sending,
-		.curl = curl,
-		.url = curl->url(),
+		.url = libcurl.url(),
 		.method = request->method,
 		.arena = sending->call->arena };
 	bool again = true;
@@ -625,7 +620,7 @@ try_once(const struct sending *sending, const struct curl *curl,
 		if (e == OK)
 			e = follow(&x, ret, &again, diag);
 	}
-	curl->url_cleanup(x.url);
+	libcurl.url_cleanup(x.url);
 	return e;
 }
 
@@ -655,16 +650,16 @@ send_request(const struct sending *sending, struct rego_reply *ret,
 {
 	uint64_t retries = MIN(sending->request->retries,
 	    (uint64_t)FETCH_RETRIES_MAX);
-	const struct curl *curl = curl_find(diag);
 	enum err e;
 
-	if (curl == NULL)
-		return ERR_EVAL;
-	e = try_once(sending, curl, ret, diag);
+	if (libcurl_start(NULL) != OK)
+		return err_set(diag, ERR_EVAL,
+		    "this machine has no libcurl: install libcurl4");
+	e = try_once(sending, ret, diag);
 	for (uint64_t i = 0; i < retries && (e == ERR_IO || e == ERR_TIMEOUT);
 	     i++) {
 		wait_before(i, sending->call);
-		e = try_once(sending, curl, ret, diag);
+		e = try_once(sending, ret, diag);
 	}
 	return e;
 }

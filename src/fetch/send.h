@@ -1,7 +1,7 @@
 /* Sending a request of http.send: an inner header of this folder. */
 #pragma once
 
-#include "fetch/curl.h"
+#include "base/libcurl.h"
 #include "fetch/request.h"
 
 /* Connections that may be used again: one thread's at a time. */

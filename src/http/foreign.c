@@ -1,7 +1,6 @@
 /* Loading the libraries that speak HTTP. */
 #include "http/foreign.h"
 
-#include <pthread.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -11,11 +10,9 @@ enum { STATUS_NO_LIBRARY = 127 }; /* as of the dynamic linker */
 
 #define MHD_FILE "libmicrohttpd.so.12"
 
-struct foreign_curl curl;
 struct foreign_mhd mhd;
 struct foreign_gnutls gnutls;
 
-LIBRARY(libcurl, "libcurl.so.4", curl, CURL_FUNCTIONS);
 LIBRARY(libmhd, MHD_FILE, mhd, MHD_FUNCTIONS);
 /* Sessions are libmicrohttpd's: so it must be the GnuTLS that this brings. */
 LIBRARY(libgnutls, MHD_FILE, gnutls, GNUTLS_FUNCTIONS);
@@ -28,24 +25,15 @@ foreign_load_server(struct diag *diag)
 	return e != OK ? e : library_load(&libgnutls, diag);
 }
 
-static void
-start_client(void)
-{
-	struct diag diag = { 0 };
-
-	if (library_load(&libcurl, &diag) != OK) {
-		fprintf(stderr, "%s\n", diag.text);
-		_exit(STATUS_NO_LIBRARY);
-	}
-	MUST(curl.global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK);
-}
-
 void
 foreign_need_client(void)
 {
-	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	struct diag diag = { 0 };
 
-	MUST(pthread_once(&once, start_client) == 0);
+	if (libcurl_start(&diag) != OK) {
+		fprintf(stderr, "%s\n", diag.text);
+		_exit(STATUS_NO_LIBRARY);
+	}
 }
 
 enum err
@@ -53,5 +41,5 @@ http_load_libraries(struct diag *diag)
 {
 	enum err e = foreign_load_server(diag);
 
-	return e != OK ? e : library_load(&libcurl, diag);
+	return e != OK ? e : libcurl_load(diag);
 }

@@ -1,23 +1,13 @@
-/* The functions of libcurl, libmicrohttpd and GnuTLS that this folder calls. They are
- * loaded for the first client, or the first server: see base/library.h. */
+/* The functions of libmicrohttpd and GnuTLS that this folder calls. They are loaded for
+ * the first server, and libcurl for the first client: see base/library.h. */
 #pragma once
 
-#include <curl/curl.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
 #include <microhttpd.h>
 
+#include "base/libcurl.h"
 #include "base/library.h"
-
-#define CURL_FUNCTIONS(X) \
-	X(curl_, easy_cleanup) X(curl_, easy_getinfo) X(curl_, easy_init) \
-	X(curl_, easy_setopt) X(curl_, easy_strerror) X(curl_, free) \
-	X(curl_, global_init) X(curl_, multi_add_handle) X(curl_, multi_assign) \
-	X(curl_, multi_cleanup) X(curl_, multi_info_read) X(curl_, multi_init) \
-	X(curl_, multi_remove_handle) X(curl_, multi_setopt) \
-	X(curl_, multi_socket_action) X(curl_, slist_append) \
-	X(curl_, slist_free_all) X(curl_, url) X(curl_, url_cleanup) \
-	X(curl_, url_get) X(curl_, url_set)
 
 #define MHD_FUNCTIONS(X) \
 	X(MHD_, add_response_header) X(MHD_, create_response_from_buffer) \
@@ -41,9 +31,6 @@
 	X(gnutls_, x509_crt_get_pk_rsa_raw) X(gnutls_, x509_crt_import) \
 	X(gnutls_, x509_crt_init)
 
-extern struct foreign_curl {
-	CURL_FUNCTIONS(LIBRARY_POINTER)
-} curl;
 extern struct foreign_mhd {
 	MHD_FUNCTIONS(LIBRARY_POINTER)
 } mhd;
@@ -53,6 +40,6 @@ extern struct foreign_gnutls {
 
 /* Fills `mhd` and `gnutls`. */
 MUST_CHECK enum err foreign_load_server(struct diag *diag);
-/* Fills `curl`. A program whose machine has none ends, as it would at its start if it
+/* Starts libcurl. A program whose machine has none ends, as it would at its start if it
  * were linked with it. */
 void foreign_need_client(void);
