@@ -138,10 +138,11 @@ set_one(struct arena *arena, const char **at, bool of_file,
 	*at += **at == ',';
 	if (of_file && configuration_file(arena, text.p, &text, diag) != OK)
 		return ERR_INVAL;
+	text = utf8_mended(arena, text);
 	v = of_file ? value_string(text) : value_of(text);
 	while (n > 0)
 		v = value_object_with(arena, VALUE_UNDEF,
-		    value_string(parts[--n]), v);
+		    value_string(utf8_mended(arena, parts[--n])), v);
 	*config = value_merge(arena, v, *config);
 	return OK;
 }

@@ -46,3 +46,11 @@ tests_unit_cli_test_screen_SOURCES = tests/unit/cli/test_screen.c \
 	src/cli/screen.c
 tests_unit_cli_test_screen_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_cli_test_screen_LDADD = $(WIRE_LIBS) $(TEST_LIBS)
+
+check_PROGRAMS += tests/fuzz/fuzz_set
+TESTS += tests/fuzz/fuzz_set
+tests_fuzz_fuzz_set_SOURCES = tests/fuzz/fuzz_set.c src/cli/configuration.c \
+	$(FUZZ_MAIN)
+tests_fuzz_fuzz_set_CFLAGS = $(AM_CFLAGS)
+tests_fuzz_fuzz_set_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_set_LDADD = $(REGO_LIBS)

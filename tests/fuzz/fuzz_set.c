@@ -1,0 +1,58 @@
+/* What --set says: whatever bytes come, there is a document that JSON can hold and that
+ * stays as it is when all is said again, or a reason. Each line is one --set. */
+#include <stdlib.h>
+
+#include "cli/configuration.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+enum { LINES_MAX = 8 };
+
+static void
+must(bool holds)
+{
+	if (!holds)
+		abort();
+}
+
+static void
+check_json(struct arena *arena, struct value config)
+{
+	struct buf json = { 0 };
+	struct value read;
+
+	value_to_json(config, JSON_COMPACT, &json);
+	must(value_from_json(arena, buf_str(&json), &json_limits_default, &read,
+	    NULL) == OK);
+	must(value_eq(read, config));
+	buf_fini(&json);
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct arena *arena = arena_new();
+	char *text = arena_strndup(arena, (const char *)data, size), *rest;
+	const char *lines[2 * LINES_MAX];
+	struct configuration_options options = { .set.items = lines };
+	struct value config, again;
+	struct diag diag = { 0 };
+	size_t n = 0;
+
+	for (char *line = strtok_r(text, "\n", &rest);
+	    line != NULL && n < LINES_MAX; line = strtok_r(NULL, "\n", &rest))
+		lines[n++] = line;
+	options.set.n = n;
+	if (configuration_read(arena, &options, &config, &diag) == OK) {
+		must(config.tag == VALUE_OBJECT);
+		check_json(arena, config);
+		memcpy(lines + n, lines, n * sizeof(*lines));
+		options.set.n = 2 * n;
+		must(configuration_read(arena, &options, &again, &diag) == OK);
+		must(value_eq(again, config));
+	} else {
+		must(diag.text[0] != '\0');
+	}
+	arena_free(arena);
+	return 0;
+}
