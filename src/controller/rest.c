@@ -183,6 +183,22 @@ list(struct state_view *view, struct str who, struct arena *arena,
 	return e;
 }
 
+bool
+rest_has_bundle(struct controller *c)
+{
+	struct choice choice = { 0 };
+	struct state_view *view;
+	struct arena *arena;
+
+	if (state_view_open(c->state, &view, NULL) != OK)
+		return false;
+	arena = arena_new();
+	IGNORED(list(view, STR(""), arena, &choice, NULL));
+	arena_free(arena);
+	state_view_close(view);
+	return choice.n > 0;
+}
+
 /* The region that the request names. Where only one decides a policy's input may have a
  * region of its own. */
 static struct str

@@ -13,6 +13,8 @@ struct net_pool *rest_logger(const struct controller *c);
 /* Logs one, on that thread. */
 void rest_log(struct controller *c, struct str region,
     const struct opa_decision *decision);
+/* Is one active, in any region? */
+bool rest_has_bundle(struct controller *c);
 /* A handler of http: all that the API has. */
 void rest_serve(void *owner, const struct http_request *request,
     struct http_answer *answer);

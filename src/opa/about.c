@@ -2,21 +2,57 @@
 #include "opa/inner.h"
 #include "regent/version.h"
 
-/* What is waited for is the first bundle, which OPA's `bundle` plugin brings. */
+/* Who answers has what it needs: programs that wait for a bundle answer by themselves. */
 void
 about_health(struct exchange *x)
 {
+	reply_object(x);
+}
+
+static bool
+excludes(const struct exchange *x, const char *plugin)
+{
+	for (size_t i = 0; i < x->params.n; i++)
+		if (str_eq_c(x->params.items[i].name, "exclude-plugin") &&
+		    str_eq_c(x->params.items[i].value, plugin))
+			return true;
+	return false;
+}
+
+/* In OPA it is the plugin `bundle` that brings the first one. */
+const char *
+opa_health_unbundled(const struct http_request *request)
+{
+	struct exchange x = { .arena = arena_new() };
+	struct str query = str_from_c(http_target(request));
 	const char *why = NULL;
 
-	if (x->world->waits && ask_flag(x, "bundles"))
+	IGNORED(ask_cut(&query, '?').len);
+	ask_read_params(&x, query);
+	if (ask_flag(&x, "bundles") || ask_flag(&x, "bundle"))
 		why = "one or more bundles are not activated";
-	else if (x->world->waits && ask_flag(x, "plugins"))
+	else if (ask_flag(&x, "plugins") && !excludes(&x, "bundle"))
 		why = "one or more plugins are not up";
-	if (why != NULL)
-		reply_text(x, "error", str_from_c(why));
-	reply_object(x);
-	if (why != NULL)
-		x->answer->status = 500;
+	arena_free(x.arena);
+	return why;
+}
+
+void
+opa_serve_health(const struct http_request *request, const char *why,
+    struct value details, struct http_answer *answer)
+{
+	struct arena *arena = arena_new();
+	struct value said = value_defined(details) ? details :
+						     value_object_from(NULL, 0);
+
+	if (why != NULL && http_query(request, "live") == NULL) {
+		answer->status = 500;
+		said = value_object_with(arena, said, value_string_c("error"),
+		    value_string_c(why));
+	}
+	value_to_json(said, JSON_COMPACT, &answer->body);
+	buf_add_byte(&answer->body, '\n');
+	arena_free(arena);
 }
 
 static void

@@ -71,6 +71,7 @@ def server(request, tmp_path_factory):
         write(policies, file, text)
     if name in ("controller", "agent"):
         with running(0) as fleet:
+            assert http_get(fleet.any().http, "/health?bundles")[0] == 500
             fleet.ask_json("bundle", "push", policies, "--region", "eu")
             asked = fleet.agent("a1", "eu") if name == "agent" else fleet.any()
             yield Server(name, asked.http, False)

@@ -113,6 +113,10 @@ without_a_policy_the_health_says_so(void **state)
 	ask(&scene, "GET", "/health?bundles", "");
 	assert_int_equal(scene.status, 500);
 	assert_non_null(strstr(scene.body, "bundles are not activated"));
+	ask(&scene, "GET", "/health?plugins=true", "");
+	assert_int_equal(scene.status, 500);
+	ask(&scene, "GET", "/health?plugins&exclude-plugin=bundle", "");
+	assert_string_equal(scene.body, "{}\n");
 	ask(&scene, "POST", "/v1/data/shop/allow", "{\"input\":{}}");
 	assert_int_equal(scene.status, 200);
 	assert_null(strstr(scene.body, "result"));
