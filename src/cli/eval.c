@@ -13,7 +13,8 @@ struct eval_options {
 	const char *package;
 	struct option_list imports;
 	bool stdin_input, stdin_query, fail, fail_defined, strict_errors,
-	    show_errors, strict, metrics, dump_ir, dump_code, why, partial;
+	    show_errors, strict, metrics, instrument, dump_ir, dump_code, why,
+	    partial;
 	struct option_list unknowns, whole;
 	unsigned format, target, explain;
 	bool var_values, profile, coverage, no_index, no_early_exit;
@@ -88,7 +89,9 @@ static const struct option eval_table[] = {
 	    NULL },
 	{ "metrics", 0, OPTION_FLAG, AT(metrics), NULL,
 	    "tells how long the parts of the work took", NULL },
-	{ "instrument", 0, OPTION_FLAG, AT(metrics), NULL, NULL, NULL },
+	{ "instrument", 0, OPTION_FLAG, AT(instrument), NULL,
+	    "the same, with each call of a builtin and each document that is read",
+	    NULL },
 	{ "count", 0, OPTION_NUMBER, AT(count), "N",
 	    "does it so many times; metrics and profile tell how the times are "
 	    "distributed",
@@ -270,6 +273,7 @@ cover_further(struct evaluation *ev)
 		if (!ev->cover.wanted[i])
 			continue;
 		eval.trace = &ev->cover.sets[i].sink;
+		eval.meter = NULL;
 		eval.print = NULL;
 		eval.builtin_errors = NULL;
 		IGNORED(rego_eval(ev->query, &eval, ev->call->arena, &results,
@@ -416,6 +420,8 @@ run_query(struct evaluation *ev)
 	enum err e;
 
 	begin_eval(ev);
+	if (ev->options->instrument)
+		stopwatch_instrument(&ev->watch, &ev->eval);
 	stopwatch_start(&ev->watch);
 	e = rego_eval(ev->query, &ev->eval, ev->call->arena, &ev->results,
 	    &ev->errors);
@@ -490,7 +496,7 @@ add_parts(struct evaluation *ev, struct report *report)
 {
 	const struct eval_options *options = ev->options;
 
-	if (options->metrics || is_profiled(options))
+	if (options->metrics || options->instrument || is_profiled(options))
 		report->parts[report->n_parts++] = stopwatch_report(&ev->watch,
 		    ev->call->arena);
 	if (ev->query == NULL && options->coverage) {

@@ -91,7 +91,7 @@ answer(struct exchange *x, const struct compile *compile)
 	}
 	reply_member(x, "result");
 	tool_rest_json(&rest, "support", &x->json);
-	reply_metrics(x, false, false);
+	reply_metrics(x);
 	reply_object(x);
 }
 

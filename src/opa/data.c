@@ -46,7 +46,8 @@ data_answer(struct exchange *x, struct value input, bool warn)
 	tell_provenance(x);
 	if (value_defined(result) || ask_explain(x) == TRACE_FULL)
 		ask_tell(x, &ask);
-	reply_metrics(x, true, ask.hit);
+	stopwatch_count(&x->watch, "server_query_cache_hit", ask.hit);
+	reply_metrics(x);
 	if (value_defined(result))
 		reply_value(x, "result", result);
 	if (warn) {

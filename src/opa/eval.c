@@ -208,6 +208,8 @@ ask_run(struct exchange *x, struct ask *ask)
 	if (x->quick)
 		eval.limits = (struct rego_limits){ .fuel = OPA_QUICK_FUEL,
 			.memory = ask_room(x) };
+	if (!ask->plain && ask_flag(x, "instrument"))
+		stopwatch_instrument(&x->watch, &eval);
 	stopwatch_start(&x->watch);
 	e = rego_eval(ask->prepared, &eval, x->arena, &ask->results, &errors);
 	stopwatch_lap(&x->watch, "rego_query_eval");

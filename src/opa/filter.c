@@ -225,7 +225,7 @@ answer(struct exchange *x, const struct filter *filter,
 		write_result(result, filter->several ? of_several : of_filter,
 		    &x->json);
 	}
-	reply_metrics(x, false, false);
+	reply_metrics(x);
 	reply_object(x);
 	x->answer->content_type = filter->several ?
 	    SEVERAL :

@@ -138,7 +138,7 @@ void reply_value(struct exchange *x, const char *name, struct value v);
 void reply_make_id(char id[OPA_ID_SIZE]);
 /* The decision's. */
 const char *reply_id(struct exchange *x);
-void reply_metrics(struct exchange *x, bool cached, bool hit);
+void reply_metrics(struct exchange *x);
 /* Answers 200 with the members; or the value that was appended alone. */
 void reply_object(struct exchange *x);
 void reply_json(struct exchange *x);
@@ -158,7 +158,7 @@ struct ask {
 	struct value input;
 	bool strict; /* errors of builtins end it */
 	bool adhoc; /* a client's own, so what is wrong in it is his */
-	bool plain; /* nobody wants it explained */
+	bool plain; /* nobody wants it explained or measured */
 	/* Filled. */
 	struct rego_results results;
 	struct rego_query *prepared;

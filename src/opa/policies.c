@@ -131,7 +131,7 @@ replace(struct exchange *x, struct arena *arena, struct rego_source *sources,
 		return;
 	}
 	world_change(x->opa, x->world, &change);
-	reply_metrics(x, false, false);
+	reply_metrics(x);
 	reply_object(x);
 }
 

@@ -17,7 +17,7 @@ query_answer(struct exchange *x, struct str query, struct value input)
 	}
 	if (ask_run(x, &ask)) {
 		ask_tell(x, &ask);
-		reply_metrics(x, false, false);
+		reply_metrics(x);
 		results = arena_array(x->arena, ask.results.n,
 		    sizeof(*results));
 		for (size_t i = 0; i < ask.results.n; i++)

@@ -30,22 +30,14 @@ reply_value(struct exchange *x, const char *name, struct value v)
 }
 
 void
-reply_metrics(struct exchange *x, bool cached, bool hit)
+reply_metrics(struct exchange *x)
 {
-	struct report_part part;
-
 	if (!ask_flag(x, "metrics") && !ask_flag(x, "instrument"))
 		return;
 	stopwatch_part(&x->watch, "server_handler",
 	    clock_mono_ns() - x->began_ns);
-	part = stopwatch_report(&x->watch, x->arena);
 	reply_member(x, "metrics");
-	if (cached) {
-		buf_printf(&x->json, "{\"counter_server_query_cache_hit\":%d,",
-		    hit);
-		part.json = str_from(part.json.p + 1, part.json.len - 1);
-	}
-	buf_add_str(&x->json, part.json);
+	buf_add_str(&x->json, stopwatch_report(&x->watch, x->arena).json);
 }
 
 void

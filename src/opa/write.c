@@ -265,7 +265,7 @@ commit(struct exchange *x, struct arena *arena, struct value data)
 		reply_status(x, 204);
 		return;
 	}
-	reply_metrics(x, false, false);
+	reply_metrics(x);
 	reply_object(x);
 }
 

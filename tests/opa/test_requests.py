@@ -1,12 +1,13 @@
 """regent run --server answers as opa does: as it was recorded, and beside the real one
 where there is one (OPA names it, or PATH has it)."""
+import json
 import os
 import shutil
 import time
 
 import pytest
 
-from lines import START_MAX_S, answers, ask, serve, tables
+from lines import START_MAX_S, Connection, answers, ask, serve, tables
 
 REGENT = os.path.join(os.environ["builddir"], "regent")
 OPA = os.environ.get("OPA") or shutil.which("opa")
@@ -58,6 +59,27 @@ def test_events_beside_opa(name, table):
     theirs = []
     answers(OPA, table, theirs)
     check_events(table, theirs)
+
+
+def test_instruments_count_what_was_done(tmp_path):
+    table = {"args": "run --server a.rego", "files": {"a.rego": [
+        "package a", "p if { q; q; count(input.b) }", "q if upper(input.a)"]}}
+    process, path = serve(REGENT, table, str(tmp_path))
+    try:
+        link = Connection(path)
+        link.request("POST", "/v1/data/a/p?instrument", '{"input": {"a": "", "b": []}}')
+        metrics = json.load(link.getresponse())["metrics"]
+    finally:
+        process.kill()
+        process.wait()
+    assert list(metrics) == sorted(metrics)
+    assert metrics["counter_eval_op_virtual_cache_hit"] == 1
+    assert metrics["counter_eval_op_virtual_cache_miss"] == 2
+    for name in "builtin_call", "resolve":
+        times = metrics[f"histogram_eval_op_{name}"]
+        assert times["count"] == 2 and times["min"] <= times["median"] <= times["max"]
+        assert times["min"] + times["max"] == metrics[f"timer_eval_op_{name}_ns"] \
+            <= metrics["timer_rego_query_eval_ns"]
 
 
 def until_it_says(path, due):

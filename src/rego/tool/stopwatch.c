@@ -5,6 +5,26 @@
 
 #include "rego/tool/times.h"
 
+struct instruments {
+	struct rego_meter meter;
+	struct times times[REGO_OP__COUNT];
+	int64_t total_ns[REGO_OP__COUNT];
+};
+
+/* One line of a report. */
+struct figure {
+	const char *name; /* "timer_rego_query_eval_ns" */
+	uint64_t n;
+	const struct times_figures *histogram; /* instead, or NULL */
+};
+
+struct figures {
+	struct arena *arena;
+	VEC(struct figure) list;
+};
+
+/* -- measuring -------------------------------------------------------------- */
+
 void
 stopwatch_start(struct stopwatch *watch)
 {
@@ -24,6 +44,34 @@ stopwatch_lap(struct stopwatch *watch, const char *name)
 {
 	stopwatch_part(watch, name, clock_mono_ns() - watch->since);
 	watch->since = clock_mono_ns();
+}
+
+void
+stopwatch_count(struct stopwatch *watch, const char *name, uint64_t n)
+{
+	struct stopwatch_tally tally = { name, n };
+
+	avec_push(watch->arena, &watch->tallies, tally);
+}
+
+static void
+took(struct rego_meter *meter, enum rego_op op, int64_t ns)
+{
+	struct instruments *all = CONTAINER_OF(meter, struct instruments, meter);
+
+	times_add(&all->times[op], (uint64_t)ns);
+	all->total_ns[op] += ns;
+}
+
+void
+stopwatch_instrument(struct stopwatch *watch, struct rego_eval *eval)
+{
+	watch->instruments = arena_zalloc(watch->arena,
+	    sizeof(*watch->instruments));
+	watch->instruments->meter = (struct rego_meter){ .now_ns = clock_mono_ns,
+		.took = took };
+	eval->meter = &watch->instruments->meter;
+	eval->plain = true;
 }
 
 void
@@ -51,10 +99,12 @@ stopwatch_add_run(struct stopwatch *watch, const struct stopwatch *run)
 	watch->many = true;
 }
 
+/* -- several runs ----------------------------------------------------------- */
+
 static const char *
-lap_name(const struct lap *lap, struct arena *arena)
+timer_name(const char *name, struct arena *arena)
 {
-	return arena_printf(arena, "timer_%s_ns", lap->name);
+	return arena_printf(arena, "timer_%s_ns", name);
 }
 
 static int
@@ -78,15 +128,18 @@ next_figures(const struct stopwatch *watch, size_t *i)
 }
 
 static struct report_part
-report_many(const struct stopwatch *watch, struct arena *arena)
+report_many(struct stopwatch *watch, struct arena *arena)
 {
 	VEC(struct times_figures) all = { 0 };
 	struct table table = { .arena = arena };
 	struct buf json = { 0 }, pretty = { 0 };
 
+	if (watch->laps.n > 0)
+		qsort(watch->laps.items, watch->laps.n, sizeof(struct lap),
+		    compare_laps);
 	table_column(&table, STR("Metric"));
 	for (size_t i = 0; i < watch->laps.n;) {
-		const char *name = lap_name(&watch->laps.items[i], arena);
+		const char *name = timer_name(watch->laps.items[i].name, arena);
 		struct times_figures figures = next_figures(watch, &i);
 
 		table_cell(&table, str_from_c(name));
@@ -100,31 +153,137 @@ report_many(const struct stopwatch *watch, struct arena *arena)
 	return report_part_new(arena, "aggregated_metrics", &json, &pretty);
 }
 
+/* -- one run ---------------------------------------------------------------- */
+
+static void
+add_timer(struct figures *all, const char *name, int64_t ns)
+{
+	struct figure timer = { .name = timer_name(name, all->arena),
+		.n = (uint64_t)ns };
+
+	avec_push(all->arena, &all->list, timer);
+}
+
+static void
+add_counter(struct figures *all, const char *name, uint64_t n)
+{
+	struct figure counter = { .n = n,
+		.name = arena_printf(all->arena, "counter_%s", name) };
+
+	avec_push(all->arena, &all->list, counter);
+}
+
+static void
+add_histogram(struct figures *all, const char *name, struct times *times)
+{
+	struct times_figures figures = times_figures(times);
+	struct figure histogram = {
+		.name = arena_printf(all->arena, "histogram_%s", name),
+		.histogram = arena_memdup(all->arena, &figures, sizeof(figures)),
+	};
+
+	avec_push(all->arena, &all->list, histogram);
+}
+
+/* As in OPA, what never happened is not named. */
+static void
+add_instruments(struct figures *all, struct instruments *instruments)
+{
+	static const char *const names[REGO_OP__COUNT] = {
+		[REGO_OP_BUILTIN_CALL] = "eval_op_builtin_call",
+		[REGO_OP_RESOLVE] = "eval_op_resolve",
+	};
+	const struct rego_meter *meter = &instruments->meter;
+
+	if (meter->rules_known > 0)
+		add_counter(all, "eval_op_virtual_cache_hit", meter->rules_known);
+	if (meter->rules_new > 0)
+		add_counter(all, "eval_op_virtual_cache_miss", meter->rules_new);
+	for (size_t op = 0; op < REGO_OP__COUNT; op++) {
+		if (instruments->times[op].n == 0)
+			continue;
+		add_histogram(all, names[op], &instruments->times[op]);
+		add_timer(all, names[op], instruments->total_ns[op]);
+	}
+}
+
+static int
+compare_figures(const void *a, const void *b)
+{
+	return strcmp(((const struct figure *)a)->name,
+	    ((const struct figure *)b)->name);
+}
+
+static struct figures
+all_figures(struct stopwatch *watch, struct arena *arena)
+{
+	struct figures all = { .arena = arena };
+
+	for (size_t i = 0; i < watch->laps.n; i++)
+		add_timer(&all, watch->laps.items[i].name,
+		    watch->laps.items[i].ns);
+	for (size_t i = 0; i < watch->tallies.n; i++)
+		add_counter(&all, watch->tallies.items[i].name,
+		    watch->tallies.items[i].n);
+	if (watch->instruments != NULL)
+		add_instruments(&all, watch->instruments);
+	if (all.list.n > 0)
+		qsort(all.list.items, all.list.n, sizeof(struct figure),
+		    compare_figures);
+	return all;
+}
+
+static void
+figures_json(const struct figures *all, struct buf *out)
+{
+	buf_add_byte(out, '{');
+	for (size_t i = 0; i < all->list.n; i++) {
+		const struct figure *figure = &all->list.items[i];
+
+		buf_printf(out, "%s\"%s\":", i > 0 ? "," : "", figure->name);
+		if (figure->histogram != NULL)
+			times_json(figure->histogram, all->arena, out);
+		else
+			buf_printf(out, "%llu", (unsigned long long)figure->n);
+	}
+	buf_add_byte(out, '}');
+}
+
+/* The names, or the values. A histogram has a row for each of its figures. */
+static void
+figures_column(const struct figures *all, bool names, struct table *table)
+{
+	table_column(table, names ? STR("Metric") : STR("Value"));
+	for (size_t i = 0; i < all->list.n; i++) {
+		const struct figure *figure = &all->list.items[i];
+		const struct times_figures *histogram = figure->histogram;
+
+		if (histogram == NULL)
+			table_cell(table, str_from_c(names ? figure->name :
+			    arena_printf(all->arena, "%llu",
+				(unsigned long long)figure->n)));
+		for (size_t k = 0; histogram != NULL && k < TIMES__FIGURES; k++)
+			table_cell(table, str_from_c(names ?
+			    arena_printf(all->arena, "%s_%s", figure->name,
+				times_names[k]) :
+			    arena_printf(all->arena, "%.15g",
+				histogram->values[k])));
+	}
+}
+
 struct report_part
 stopwatch_report(struct stopwatch *watch, struct arena *arena)
 {
 	struct table table = { .arena = arena };
 	struct buf json = { 0 }, pretty = { 0 };
-	const struct lap *laps = watch->laps.items;
-	size_t n = watch->laps.n;
+	struct figures all;
 
-	if (n > 0)
-		qsort(watch->laps.items, n, sizeof(*laps), compare_laps);
 	if (watch->many)
 		return report_many(watch, arena);
-	table_column(&table, STR("Metric"));
-	for (size_t i = 0; i < n; i++) {
-		const char *name = lap_name(&laps[i], arena);
-
-		table_cell(&table, str_from_c(name));
-		buf_printf(&json, "%s\"%s\":%lld", i > 0 ? "," : "{", name,
-		    (long long)laps[i].ns);
-	}
-	buf_add_c(&json, n > 0 ? "}" : "{}");
-	table_column(&table, STR("Value"));
-	for (size_t i = 0; i < n; i++)
-		table_cell(&table, str_from_c(arena_printf(arena, "%lld",
-		    (long long)laps[i].ns)));
+	all = all_figures(watch, arena);
+	figures_json(&all, &json);
+	figures_column(&all, true, &table);
+	figures_column(&all, false, &table);
 	table_print(&table, &pretty);
 	return report_part_new(arena, "metrics", &json, &pretty);
 }

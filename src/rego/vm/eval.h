@@ -28,6 +28,20 @@ void rego_batch_free(struct rego_batch *batch); /* NULL is fine */
 struct rego_steady;
 void rego_steady_free(struct rego_steady *steady); /* NULL is fine */
 
+enum rego_op {
+	REGO_OP_BUILTIN_CALL,
+	REGO_OP_RESOLVE, /* a path of the input or of base documents is read */
+	REGO_OP__COUNT
+};
+
+/* Who measures an evaluation brings the clock: the engine has none. */
+struct rego_meter {
+	int64_t (*now_ns)(void);
+	void (*took)(struct rego_meter *meter, enum rego_op op, int64_t ns);
+	/* Rules that were asked for by name: whose value was there, and others. */
+	uint64_t rules_known, rules_new;
+};
+
 /* One evaluation's inputs. Zeroed = no input, empty data, defaults. */
 struct rego_eval {
 	struct value input; /* VALUE_UNDEF = no input */
@@ -53,6 +67,7 @@ struct rego_eval {
 	struct value *nondet_used;
 	const struct rego_host *host; /* NULL = its builtins are errors */
 	const struct rego_trace *trace; /* NULL, or whom it is told */
+	struct rego_meter *meter; /* NULL, or with `plain`: byte code tells nothing */
 	uint64_t *fuel_used; /* NULL, or the steps made are added to it */
 	/* NULL, or the batch it belongs to, which results borrow from. Whoever gives
 	 * one has the same `data` and `strict_errors` each time, and neither `trace`

@@ -426,7 +426,9 @@ vm_exec(struct vm *vm, struct frame *frame, const struct ir_block *block)
 		int how;
 
 		CHECK(vm_step(vm));
-		how = vm_exec_one(vm, frame, &block->stmts[i]);
+		how = vm->eval->meter == NULL ?
+		    vm_exec_one(vm, frame, &block->stmts[i]) :
+		    meter_exec_one(vm, frame, &block->stmts[i]);
 		if (how != VM_NEXT)
 			return how;
 	}

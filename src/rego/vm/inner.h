@@ -548,6 +548,12 @@ vm_known(const struct vm *vm, const struct ir_func *rule)
 	return steady != NULL ? batch_kept(steady, rule->id) : known;
 }
 
+/* -- meter.c --------------------------------------------------------------- */
+
+/* As vm_exec_one(), of an evaluation that has a meter. */
+int meter_exec_one(struct vm *vm, struct frame *frame,
+    const struct ir_stmt *stmt);
+
 /* -- doc.c ----------------------------------------------------------------- */
 
 /* A place in data: a base document (or undefined), and the node of the rule

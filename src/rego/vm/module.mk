@@ -10,6 +10,7 @@ src_rego_librego_la_SOURCES += \
 	src/rego/vm/fast.c \
 	src/rego/vm/inner.h \
 	src/rego/vm/join.c \
+	src/rego/vm/meter.c \
 	src/rego/vm/native.c \
 	src/rego/vm/nondet.c \
 	src/rego/vm/small.h \

@@ -1,0 +1,37 @@
+/* Evaluations that are measured: what a statement took, told to the caller's meter. */
+#include "rego/vm/inner.h"
+
+static int
+exec_timed(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
+    enum rego_op op)
+{
+	struct rego_meter *meter = vm->eval->meter;
+	int64_t since = meter->now_ns();
+	int how = vm_exec_one(vm, frame, stmt);
+
+	meter->took(meter, op, meter->now_ns() - since);
+	return how;
+}
+
+static void
+count_rule(struct vm *vm, const struct ir_func *func)
+{
+	const struct ir_func *rule = func->kind == IR_KEYED ? func->whole : func;
+
+	if (vm_known(vm, rule) != NULL)
+		vm->eval->meter->rules_known++;
+	else
+		vm->eval->meter->rules_new++;
+}
+
+int
+meter_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
+{
+	if (stmt->op == IR_CALL_BUILTIN)
+		return exec_timed(vm, frame, stmt, REGO_OP_BUILTIN_CALL);
+	if (stmt->op == IR_INPUT || stmt->op == IR_DATA)
+		return exec_timed(vm, frame, stmt, REGO_OP_RESOLVE);
+	if (stmt->op == IR_CALL && stmt->func->kind != IR_FUNCTION)
+		count_rule(vm, stmt->func);
+	return vm_exec_one(vm, frame, stmt);
+}
