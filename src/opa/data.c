@@ -48,8 +48,10 @@ data_answer(struct exchange *x, struct value input, bool warn)
 		ask_tell(x, &ask);
 	stopwatch_count(&x->watch, "server_query_cache_hit", ask.hit);
 	reply_metrics(x);
-	if (value_defined(result))
+	if (value_defined(result)) {
 		reply_value(x, "result", result);
+		labels_tell(x, &ask.labels);
+	}
 	if (warn) {
 		reply_member(x, "warning");
 		buf_add_c(&x->json, "{\"code\":\"api_usage_warning\","

@@ -160,6 +160,28 @@ check_bulk(struct exchange *x, const struct ask *ask)
 	return bulk <= max;
 }
 
+/* What the client wants to know of the evaluation itself, but for an explanation. */
+static bool
+wants(const struct exchange *x, const struct ask *ask, const char *flag)
+{
+	return !ask->plain && ask_flag(x, flag);
+}
+
+static void
+observe(struct exchange *x, struct ask *ask, struct rego_eval *eval)
+{
+	trace_log_init(&ask->log, x->arena,
+	    ask->explained && !ask_flag(x, "pretty"));
+	if (ask->explained)
+		eval->trace = &ask->log.sink;
+	if (wants(x, ask, "rule_labels"))
+		labels_init(&ask->labels, x->arena, ask->prepared, eval);
+	if (wants(x, ask, "instrument"))
+		stopwatch_instrument(&x->watch, eval);
+	if (eval->trace == NULL) /* else it is by another policy */
+		eval->steady = x->world->steady;
+}
+
 bool
 ask_run(struct exchange *x, struct ask *ask)
 {
@@ -182,12 +204,12 @@ ask_run(struct exchange *x, struct ask *ask)
 	enum err e = OK;
 
 	ask->explained = !ask->plain && ask_explain(x) != TRACE_OFF;
-	how.trace = ask->explained;
+	how.trace = ask->explained || wants(x, ask, "rule_labels");
 	how.watch = &watch;
 	how.offline = ask->adhoc ? ASK_OFFLINE : NULL;
 	how.query_v0 = x->opa->config.version == REGO_V0;
 	how.query_v2 = x->opa->config.version == REGO_V2;
-	ask->kept = !ask->adhoc && !ask->explained;
+	ask->kept = !ask->adhoc && !how.trace;
 	stopwatch_start(&x->watch);
 	if (ask->kept)
 		ask->prepared = world_find(x->world, ask->query);
@@ -199,17 +221,10 @@ ask_run(struct exchange *x, struct ask *ask)
 		    &ask->prepared, &errors);
 	if (e != OK)
 		return fail_prepare(x, ask, &errors);
-	trace_log_init(&ask->log, x->arena,
-	    ask->explained && !ask_flag(x, "pretty"));
-	if (ask->explained) /* by another policy */
-		eval.trace = &ask->log.sink;
-	else
-		eval.steady = x->world->steady;
+	observe(x, ask, &eval);
 	if (x->quick)
 		eval.limits = (struct rego_limits){ .fuel = OPA_QUICK_FUEL,
 			.memory = ask_room(x) };
-	if (!ask->plain && ask_flag(x, "instrument"))
-		stopwatch_instrument(&x->watch, &eval);
 	stopwatch_start(&x->watch);
 	e = rego_eval(ask->prepared, &eval, x->arena, &ask->results, &errors);
 	stopwatch_lap(&x->watch, "rego_query_eval");
@@ -223,6 +238,7 @@ void
 ask_fini(struct ask *ask)
 {
 	trace_log_fini(&ask->log);
+	labels_fini(&ask->labels);
 	if (!ask->kept)
 		rego_query_free(ask->prepared);
 }

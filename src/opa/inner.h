@@ -153,6 +153,23 @@ void reply_fail_text(struct exchange *x, unsigned status, const char *code,
 
 /* -- evaluating ------------------------------------------------------------- */
 
+/* The labels of the rules that held, each set of them once. */
+struct labels {
+	struct rego_trace sink;
+	const struct rego_trace *next; /* who is told as well, or NULL */
+	struct arena *arena;
+	const struct rego_query *query;
+	struct map seen; /* rules, by their addresses */
+	VEC(struct value) list;
+};
+
+/* In place: it becomes the trace of `eval`, an evaluation of `query`. */
+void labels_init(struct labels *labels, struct arena *arena,
+    const struct rego_query *query, struct rego_eval *eval);
+void labels_fini(struct labels *labels); /* zeroed is fine */
+/* "rule_labels", where there are any. */
+void labels_tell(struct exchange *x, const struct labels *labels);
+
 struct ask {
 	struct str query;
 	struct value input;
@@ -167,6 +184,7 @@ struct ask {
 	bool unread; /* it cannot be parsed, and was no question */
 	bool explained;
 	struct trace_log log;
+	struct labels labels;
 };
 
 /* Why queries that clients write may ask no other machine: they would do so in the

@@ -12,6 +12,7 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/event.c \
 	src/opa/filter.c \
 	src/opa/inner.h \
+	src/opa/labels.c \
 	src/opa/mask.c \
 	src/opa/opa.h \
 	src/opa/policies.c \

@@ -26,6 +26,7 @@ query_answer(struct exchange *x, struct str query, struct value input)
 		    value_array(results, ask.results.n);
 		if (ask.results.n > 0)
 			reply_value(x, "result", result);
+		labels_tell(x, &ask.labels);
 		reply_object(x);
 	}
 	if (!ask.unread)

@@ -327,6 +327,26 @@ rego_policy_filter(const struct rego_policy *policy, const char *path,
 	return (struct rego_filter_info){ unknowns.items, unknowns.n, mask };
 }
 
+struct value
+rego_query_labels(const struct rego_query *query, const struct ast_rule *rule,
+    struct arena *arena)
+{
+	struct annotation_chain chain = annotation_chain(arena,
+	    &query->policy->compiled->annotations, rule);
+	struct value labels = VALUE_UNDEF;
+
+	while (chain.n > 0) {
+		const struct ast_annotation *said = chain.items[--chain.n].annotation;
+
+		if (said == NULL || !value_defined(said->labels))
+			continue;
+		for (uint32_t i = 0; i < said->labels.len; i++)
+			labels = value_object_with(arena, labels,
+			    said->labels.pairs[i].key, said->labels.pairs[i].val);
+	}
+	return labels;
+}
+
 bool
 rego_policy_has_path(const struct rego_policy *policy, const char *path)
 {

@@ -117,6 +117,10 @@ void rego_query_free(struct rego_query *query); /* NULL is fine */
 /* The expressions that its results have values for: place and text. */
 size_t rego_query_n_exprs(const struct rego_query *query);
 struct ast_loc rego_query_expr(const struct rego_query *query, size_t i);
+/* The labels that annotations give a rule of its policy, as a trace names it: an object,
+ * where those nearer to the rule win, or UNDEF. */
+struct value rego_query_labels(const struct rego_query *query,
+    const struct ast_rule *rule, struct arena *arena);
 /* The parts of an input that it can read, for value_parts_from_json(): with these alone
  * rego_eval() and rego_eval_value() say what they say with all. NULL = all, as of a policy
  * that is traced; else in `arena`. It takes about as long as to plan the rules that the
