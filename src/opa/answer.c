@@ -69,7 +69,7 @@ find(struct exchange *x, struct str path)
 		known = true;
 		if (!matches_method(&routes[i], x->request->method))
 			continue;
-		x->packs = routes[i].packs;
+		x->answer->varies = routes[i].packs;
 		if (routes[i].fn != NULL)
 			return &routes[i];
 		reply_status(x, 405);
@@ -134,7 +134,8 @@ answer_request(struct opa *opa, const struct opa_request *request,
 		.answer = answer, .cancel = cancel, .arena = arena_new(),
 		.began_ns = clock_mono_ns(), .world = world_now(opa),
 		.body_max = opa->config.body_max == 0 ? (size_t)OPA_BODY_MAX :
-		    opa->config.body_max, .quick = quick };
+		    opa->config.body_max, .quick = quick,
+		.judged = opa->config.authorizes };
 	struct str path = request->target;
 	const char *query = path.len == 0 ? NULL : memchr(path.p, '?', path.len);
 	const struct route *route;

@@ -172,6 +172,24 @@ ask_document(struct exchange *x, struct value *ret, struct diag *diag)
 	    yaml ? "body.yaml" : "body.json", body, ret, diag);
 }
 
+const struct value *
+ask_member(const struct exchange *x, struct value object, const char *name)
+{
+	const struct value *found = value_object_find(object, name);
+	size_t len = strlen(name);
+
+	if (found != NULL || object.tag != VALUE_OBJECT || x->judged)
+		return found;
+	for (uint32_t i = 0; i < object.len; i++) {
+		const struct value *key = &object.pairs[i].key;
+
+		if (key->tag == VALUE_STRING && key->len == len &&
+		    strncasecmp(key->text, name, len) == 0)
+			return &object.pairs[i].val;
+	}
+	return NULL;
+}
+
 struct str
 opa_named(struct arena *arena, const struct opa_request *request,
     const char *name)
@@ -195,7 +213,7 @@ opa_named(struct arena *arena, const struct opa_request *request,
 	    ask_document(&x, &body, &diag) != OK)
 		return STR("");
 	/* In webhooks the body is the input itself. */
-	found = value_object_find(body, "input");
+	found = ask_member(&x, body, "input");
 	found = value_object_find(found != NULL ? *found : body, name);
 	return found != NULL && found->tag == VALUE_STRING ?
 	    value_str(*found) : STR("");

@@ -11,7 +11,7 @@ enum err
 compile_texts(struct exchange *x, struct value object, const char *name,
     const char *const **ret, size_t *ret_n, struct diag *diag)
 {
-	const struct value *list = value_object_find(object, name);
+	const struct value *list = ask_member(x, object, name);
 	const char **texts;
 
 	if (list == NULL || list->tag == VALUE_NULL)
@@ -44,7 +44,7 @@ read_body(struct exchange *x, struct compile *ret, struct diag *diag)
 	if (e == OK)
 		e = compile_texts(x, body, "unknowns", &ret->how.refs,
 		    &ret->how.n_refs, diag);
-	options = e == OK ? value_object_find(body, "options") : NULL;
+	options = e == OK ? ask_member(x, body, "options") : NULL;
 	if (options != NULL)
 		e = compile_texts(x, *options, "disableInlining",
 		    &ret->how.whole, &ret->how.n_whole, diag);

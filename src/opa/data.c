@@ -100,7 +100,7 @@ data_post(struct exchange *x)
 		    "body contains malformed input document: %s", diag.text);
 		return;
 	}
-	found = value_object_find(body, "input");
+	found = ask_member(x, body, "input");
 	if (found != NULL && found->tag != VALUE_NULL)
 		input = *found;
 	stopwatch_lap(&x->watch, "rego_input_parse");

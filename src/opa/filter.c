@@ -21,8 +21,8 @@ static MUST_CHECK enum err
 read_options(struct exchange *x, struct value options, struct filter *ret,
     struct diag *diag)
 {
-	const struct value *mask = value_object_find(options, "maskRule");
-	const struct value *mappings = value_object_find(options,
+	const struct value *mask = ask_member(x, options, "maskRule");
+	const struct value *mappings = ask_member(x, options,
 	    "targetSQLTableMappings");
 	enum err e = compile_texts(x, options, "disableInlining",
 	    &ret->how.whole, &ret->how.n_whole, diag);
@@ -61,8 +61,8 @@ read_body(struct exchange *x, struct filter *ret, struct diag *diag)
 	if (body.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL, "expected an object, got %s",
 		    value_type_name(body));
-	input = value_object_find(body, "input");
-	options = value_object_find(body, "options");
+	input = ask_member(x, body, "input");
+	options = ask_member(x, body, "options");
 	if (input != NULL && input->tag != VALUE_NULL)
 		ret->input = *input;
 	e = compile_texts(x, body, "unknowns", &ret->how.refs, &ret->how.n_refs,

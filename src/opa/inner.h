@@ -100,7 +100,7 @@ struct exchange {
 	char id[OPA_ID_SIZE]; /* of the decision, once it was asked for */
 	struct value error; /* that was answered, for the decision log; or UNDEF */
 	struct buf json; /* the answer's members so far */
-	bool packs; /* a long answer, for those who accept that */
+	bool judged; /* by data.system.authz */
 	bool quick; /* what takes long is left to others */
 	bool left; /* so it was: there is no answer */
 };
@@ -129,6 +129,10 @@ MUST_CHECK enum err ask_body(struct exchange *x, struct str *ret,
 /* The same as a value, of JSON or YAML; UNDEF where it is empty. */
 MUST_CHECK enum err ask_document(struct exchange *x, struct value *ret,
     struct diag *diag);
+/* A member of it, or NULL. As in Go, whose clients count on that, "Input" is "input" too:
+ * unless a policy has judged the body, which would not have seen it so. */
+const struct value *ask_member(const struct exchange *x, struct value object,
+    const char *name);
 
 /* Begins a member of the answer's object; its value is appended to x->json. */
 void reply_member(struct exchange *x, const char *name);

@@ -110,6 +110,7 @@ struct opa_request {
 struct opa_answer {
 	unsigned status;
 	const char *content_type; /* NULL = none */
+	bool varies; /* a long one is packed for those who accept that */
 	bool packed; /* the body is gzip */
 	struct buf body;
 	struct buf printed; /* by print() in policies */

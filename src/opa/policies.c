@@ -150,11 +150,14 @@ policies_put(struct exchange *x)
 
 	if (old != NULL && is_owned(x, old))
 		return;
+	stopwatch_start(&x->watch);
 	if (ask_body(x, &body, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
 		return;
 	}
+	stopwatch_lap(&x->watch, "server_read_bytes");
 	if (old != NULL && str_eq(old->text, body)) {
+		reply_metrics(x);
 		reply_object(x);
 		return;
 	}

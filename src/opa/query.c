@@ -74,13 +74,13 @@ query_read(struct exchange *x, struct value *ret_body, struct str *ret_query,
 	if (body.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL, "expected an object, got %s",
 		    value_type_name(body));
-	query = value_object_find(body, "query");
+	query = ask_member(x, body, "query");
 	if (query != NULL && query->tag != VALUE_STRING)
 		return err_set(diag, ERR_INVAL,
 		    "query: expected a string, "
 		    "got %s",
 		    value_type_name(*query));
-	input = value_object_find(body, "input");
+	input = ask_member(x, body, "input");
 	*ret_body = body;
 	*ret_query = query == NULL ? STR("") : value_str(*query);
 	*ret_input = input == NULL || input->tag == VALUE_NULL ? VALUE_UNDEF :

@@ -99,7 +99,7 @@ reply_end(struct exchange *x, unsigned status, bool pretty)
 		buf_add_str(&answer->body, buf_str(&x->json));
 	buf_add_byte(&answer->body, '\n');
 	buf_clear(&x->json);
-	if (x->packs && answer->body.len >= OPA_GZIP_MIN &&
+	if (answer->varies && answer->body.len >= OPA_GZIP_MIN &&
 	    str_find(ask_header(x->request, "Accept-Encoding"), STR("gzip"),
 	    0) >= 0) {
 		gzip_pack(&answer->body);

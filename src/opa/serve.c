@@ -60,7 +60,7 @@ job_tell(struct job *job, struct http_answer *ret)
 	*ret = (struct http_answer){ .status = job->answer.status,
 		.content_type = job->answer.content_type,
 		.encoding = job->answer.packed ? "gzip" : NULL,
-		.fields = vary,
+		.fields = job->answer.varies ? vary : NULL,
 		.body = job->answer.body };
 	if (job->answer.printed.len > 0)
 		log_info("print: " STR_FMT,

@@ -377,9 +377,9 @@ struct operation {
 };
 
 static struct str
-text_of(struct value operation, const char *name)
+text_of(const struct exchange *x, struct value operation, const char *name)
 {
-	const struct value *v = value_object_find(operation, name);
+	const struct value *v = ask_member(x, operation, name);
 
 	return v == NULL || v->tag != VALUE_STRING ? STR("") : value_str(*v);
 }
@@ -405,8 +405,8 @@ plain(struct arena *arena, struct str part)
 static bool
 read_operation(struct exchange *x, struct value from, struct operation *ret)
 {
-	const struct value *v = value_object_find(from, "value");
-	struct str op = text_of(from, "op"), path = text_of(from, "path");
+	const struct value *v = ask_member(x, from, "value");
+	struct str op = text_of(x, from, "op"), path = text_of(x, from, "path");
 	size_t i = OP_ADD;
 
 	if (str_eq_c(op, "replace"))
