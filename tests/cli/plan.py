@@ -47,6 +47,11 @@ def from_json(value):
     return value
 
 
+def hashed(key):
+    """Arrays may be keys."""
+    return to_json(key) if isinstance(key, list) else key
+
+
 def copied(value):
     """Values never change, but while they are made."""
     return type(value)(value) if isinstance(value, (list, dict)) else value
@@ -54,7 +59,7 @@ def copied(value):
 
 def look(source, key):
     if isinstance(source, dict):
-        return source.get(key) if isinstance(key, str) else None
+        return source.get(hashed(key)) if isinstance(key, (str, list)) else None
     if isinstance(source, Set):
         return key if any(same(key, item) for item in source) else None
     if isinstance(source, list) and isinstance(key, int) and not isinstance(key, bool):
@@ -238,7 +243,7 @@ class Machine:
             l[s["set"]].append(value)
 
     def ObjectInsertStmt(self, s, l):
-        l[s["object"]][self.value(s["key"], l)] = self.value(s["value"], l)
+        l[s["object"]][hashed(self.value(s["key"], l))] = self.value(s["value"], l)
 
     def ObjectInsertOnceStmt(self, s, l):
         key, value = self.value(s["key"], l), self.value(s["value"], l)

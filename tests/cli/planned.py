@@ -88,10 +88,56 @@ after := [x, input.z] if x := input.z with input.z as 5 with data.roles as 1
 inside := [[x, y] | some x in input.q; y := [sign(x), limit] with input.a as true]
 
 member := [x | some x in ["ab", "b", "c"]; names[x]]
+
+as_if := [[x | x := allow with denied as true], [x | x := h with sizes as {"a": 1, "u": 2}], limit]
+
+as_package := [x, y, deep.er.r] if {
+	x := whole with data.p.deep as {"er": 1}
+	y := whole with data.p.deep.er.r as input.q
+}
+
+mocked := [x, y, z, signs] if {
+	x := signs with sign as same
+	y := signs with same as input.z with sign as count(input.q)
+	z := limit with count as max
+}
+
+louder(x) := sign(x) + count(input.q)
+
+within := x if x := signs with sign as louder with count as 10
+
+nested_mocks := x if x := mocked with max as 0 with limit as input.k
+
+picked := data.shops[input.user].open
+
+open := {name: hours | hours := data.shops[name].open}
+
+everything := {[a, b, v] | v := data.shops[a][b]}
+
+shop := {name: all | all := data.shops[name]}
+
+closed := x if x := open with data.shops.ann as {"open": 0} with data.shops.bob.open as 1
+
+tree[x].above contains y if {
+	some x in input.names
+	some y in input.q
+}
+
+tree[x].size := count(x) if some x in input.names
+
+tree.fixed.size := 0
+
+either[k] := 1 if some k in input.names
+
+either[k] := 2 if k := input.k
 """
+SHOPS = {"ann": "open := 8\n\nsells.tea := input.z\n\nprice(x) := x\n",
+         "bob": "open := 9 if input.a\n\nsells contains 1\n"}
 NAMES = ["allow", "denied", "limit", "names", "sizes", "g", "h", "replaced", "twice", "two", "given",
          "all_ok", "some_not", "all_long", "pairs", "obj", "deep/er/r", "whole", "found", "nested",
-         "deep", "signs", "largest", "absent", "after", "inside", "member"]
+         "deep", "signs", "largest", "absent", "after", "inside", "member", "as_if", "as_package",
+         "mocked", "within", "nested_mocks", "picked", "open", "everything", "shop", "closed",
+         "tree", "either", "tree/ab/size", "sizes/a"]
 INPUTS = [
     {"method": "GET", "user": "ann", "names": ["ab", "ac"], "b": [1, 2, 3], "a": False, "k": "u",
      "sizes": {"a": {"x": 1}, "u": {"x": 5}}, "q": [1, 2], "z": 1},
@@ -110,14 +156,19 @@ def build(folder):
     (folder / "p").mkdir()
     (folder / "b").mkdir()
     (folder / "p" / "p.rego").write_text(POLICY, encoding="utf-8")
+    for name, rules in SHOPS.items():
+        (folder / "p" / f"{name}.rego").write_text(f"package shops.{name}\n\n{rules}",
+                                                   encoding="utf-8")
     (folder / "p" / "data.json").write_text(json.dumps(
-        {"roles": {"ann": [{"level": 3}], "bob": [{"level": 9}]}, "p": {"deep": {"base": 1}}}),
+        {"roles": {"ann": [{"level": 3}], "bob": [{"level": 9}]}, "p": {"deep": {"base": 1}},
+         "shops": {"ann": {"town": "Ulm"}, "cy": {"open": 7}}}),
         encoding="utf-8")
     done = run(folder, "build", "-t", "plan", "-o", "b.tar.gz",
                *(word for name in NAMES for word in ("-e", f"p/{name}")), "p")
     assert done.returncode == 0, done
     with tarfile.open(folder / "b.tar.gz") as bundle:
-        for name in ("plan.json", "data.json", "p/p.rego"):
+        for name in ("plan.json", "data.json", "p/p.rego",
+                     *(f"p/{name}.rego" for name in SHOPS)):
             (folder / "b" / name).parent.mkdir(exist_ok=True)
             (folder / "b" / name).write_bytes(bundle.extractfile(name).read())
     return [json.loads((folder / "b" / name).read_bytes()) for name in ("plan.json", "data.json")]

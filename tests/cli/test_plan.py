@@ -1,4 +1,8 @@
 """Plans that `build -t plan` writes say what the policies do: plan.py runs them."""
+import json
+import tarfile
+
+import pytest
 from plan import Machine
 from planned import INPUTS, NAMES, answers, build, run
 
@@ -19,21 +23,26 @@ def test_data_that_an_engine_has_where_a_rule_stands_wins(tmp_path):
         {"er": {"r": 9}, "s": [1]}
 
 
+@pytest.mark.parametrize("rules", [
+    't.a := {"x": 1}\n\nt[k].y := 2 if k := "a"',
+    't.a contains 1\n\nt[k].y := 2 if k := "a"',
+    't[k].y := 1 if k := "a"\n\nt[k].y := 2 if k := "a"'])
+def test_rules_that_contradict_each_other_in_a_tree_do_so_in_its_plan(tmp_path, rules):
+    (tmp_path / "q.rego").write_text(f"package q\n\n{rules}\n", encoding="utf-8")
+    assert run(tmp_path, "build", "-t", "plan", "-e", "q/t", "q.rego").returncode == 0
+    with tarfile.open(tmp_path / "bundle.tar.gz") as bundle:
+        plan = json.load(bundle.extractfile("plan.json"))
+    with pytest.raises(AssertionError, match="a conflict"):
+        Machine(plan).run("q/t", {})
+
+
 def test_what_has_no_plan_is_told_with_its_place(tmp_path):
     folder = tmp_path
-    (folder / "q.rego").write_text("""package q
-
-a if b with b as true
-
-b if input.x
-
-c := data.r[input.x]
-""", encoding="utf-8")
-    (folder / "r.rego").write_text("package r\n\nx := 1\n\ny := 2\n", encoding="utf-8")
-    for name, text in (("a", "q.rego:3: rego_compile_error: a plan cannot say a `with`"),
-                       ("c", "q.rego:7: rego_compile_error: a plan cannot say a variable among"),
+    (folder / "q.rego").write_text("package q\n\na if b with input[1] as 2\n\nb if input.x\n",
+                                   encoding="utf-8")
+    for name, text in (("a", "q.rego:3: rego_compile_error: a plan cannot say this `with`"),
                        ("d", "entrypoint q/d does not refer to a rule")):
-        done = run(folder, "build", "-t", "plan", "-e", f"q/{name}", "q.rego", "r.rego")
+        done = run(folder, "build", "-t", "plan", "-e", f"q/{name}", "q.rego")
         assert done.returncode == 1 and text in done.stdout + done.stderr, done
     for words, text in ((["-t", "plan"], "at least one entrypoint"),
                         (["-t", "wasm", "-e", "q/b"], "there is no wasm")):

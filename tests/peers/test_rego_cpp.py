@@ -9,7 +9,7 @@ import pytest
 sys.path.insert(0, os.path.join(peers.TOP, "tests", "cli"))
 import planned  # noqa: E402  pylint: disable=wrong-import-position
 
-SETS = ("names", "pairs")  # rego-cpp has their members in any order
+SETS = ("names", "pairs", "everything")  # rego-cpp has their members in any order
 
 
 @pytest.fixture(scope="module", name="regopy")

@@ -3,11 +3,42 @@
 #include "rego/tool/capabilities.h"
 #include "rego/tool/export_inner.h"
 
+/* Takes it off a path such as "a/b"; false behind the last. */
+static bool
+next_part(struct str *path, struct str *ret)
+{
+	size_t len = 0;
+
+	while (path->len > 0 && path->p[0] == '/')
+		*path = str_from(path->p + 1, path->len - 1);
+	while (len < path->len && path->p[len] != '/')
+		len++;
+	*ret = str_from(path->p, len);
+	*path = str_from(path->p + len, path->len - len);
+	return len > 0;
+}
+
+/* The node of an entry point, or IR_NODE_NONE. Its path may go on below a rule: *ret_rest is
+ * then what stands behind that. */
+static int32_t
+find_entry(const struct ir_program *program, struct str path, struct str *ret_rest)
+{
+	int32_t node = 0;
+	struct str part;
+
+	while (node >= 0 && program->nodes[node].func == NULL &&
+	    next_part(&path, &part))
+		node = ir_node_child(program, node, value_string(part));
+	*ret_rest = path;
+	return node;
+}
+
 /* {"name", "blocks"}: what the document has is the member `result` of the one result. */
 static void
 write_plan(struct exporter *x, const char *entry, struct buf *out)
 {
-	int32_t node = ir_node_at(x->program, entry);
+	struct str rest, key;
+	int32_t node = find_entry(x->program, str_from_c(entry), &rest);
 	const struct ir_func *func = node < 0 ? NULL :
 						x->program->nodes[node].func;
 	struct buf text = { 0 };
@@ -25,16 +56,13 @@ write_plan(struct exporter *x, const char *entry, struct buf *out)
 	x->out = &text;
 	x->loc = NULL;
 	if (func != NULL)
-		export_call(x, func, "", value = export_new(x));
+		export_rule(x, func, value = export_new(x));
 	else
 		value = export_extent(x, node);
-	result = export_new(x);
-	export_stmt(x, "MakeObjectStmt", "\"target\":%u", result);
-	export_stmt(x, "ObjectInsertStmt",
-	    "\"key\":%s,\"value\":%s,"
-	    "\"object\":%u",
-	    export_value(x, value_string_c("result")), export_local(x, value),
-	    result);
+	while (next_part(&rest, &key))
+		export_dot(x, value, export_value(x, value_string(key)), value);
+	result = export_place_value(x, value_object_from(NULL, 0));
+	export_insert(x, export_value(x, value_string_c("result")), value, result);
 	export_stmt(x, "ResultSetAddStmt", "\"value\":%u", result);
 	buf_add_c(out, "{\"name\":");
 	value_to_json(value_string_c(entry), 0, out);
@@ -47,7 +75,7 @@ static void
 write_path(const struct exporter *x, int32_t node, struct buf *out)
 {
 	if (node <= 0) {
-		buf_add_c(out, "[\"g0\"");
+		buf_printf(out, "[\"g%u\"", export_setting_number(x->setting));
 		return;
 	}
 	write_path(x, x->program->nodes[node].parent, out);
@@ -56,22 +84,28 @@ write_path(const struct exporter *x, int32_t node, struct buf *out)
 }
 
 static void
-write_func(struct exporter *x, const struct ir_func *func, struct buf *out)
+write_func(struct exporter *x, struct export_func called, struct buf *out)
 {
+	const struct ir_func *func = called.func;
+	uint32_t n_values = export_n_values(called.setting), ret = 0;
+	uint32_t *values = arena_array(x->arena, n_values, sizeof(*values));
 	struct buf text = { 0 };
-	uint32_t ret = 0;
 
+	for (uint32_t i = 0; i < n_values; i++)
+		values[i] = export_new(x);
 	x->func = func;
 	x->loc = func->loc;
+	x->setting = called.setting;
+	x->values = values;
 	x->out = &text;
 	export_body(x, &ret);
 	buf_add_c(out, "{\"name\":");
-	value_to_json(value_string_c(arena_printf(x->arena, "g0.%s",
-			  func->name)),
-	    0, out);
+	value_to_json(value_string_c(called.name), 0, out);
 	buf_add_c(out, ",\"params\":[0,1");
 	for (uint32_t i = 0; i < func->n_args; i++)
 		buf_printf(out, ",%u", x->first + i);
+	for (uint32_t i = 0; i < n_values; i++)
+		buf_printf(out, ",%u", values[i]);
 	buf_printf(out,
 	    "],\"return\":%u,\"blocks\":[{\"stmts\":[%s]},"
 	    "{\"stmts\":[",
@@ -169,5 +203,6 @@ tool_export(const struct rego_source *sources, size_t n,
 	export_all(&x, entries, n_entries, out);
 	map_fini(&x.strings.places);
 	map_fini(&x.files.places);
+	map_fini(&x.names.places);
 	return x.failed ? ERR_SYNTAX : OK;
 }

@@ -5,9 +5,8 @@
 #include "rego/rego.h"
 
 /* Appends the plan of the documents at `entries`, such as "authz/allow", and of all rules
- * that they need. ERR_SYNTAX with `errors` where the modules do not compile, or a rule has
- * what cannot be said in one: a `with` that replaces rules or functions, a variable among the
- * names of rules, in a reference or in a rule's own. */
+ * that they need. ERR_SYNTAX with `errors` where the modules do not compile, or have more
+ * `with`s or blocks in blocks than a plan has room for. */
 MUST_CHECK enum err tool_export(const struct rego_source *sources, size_t n,
     const struct rego_options *options, const char *const *entries,
     size_t n_entries, struct buf *out, struct rego_errors *errors);

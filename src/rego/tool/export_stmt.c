@@ -18,9 +18,11 @@
 
 enum { LEVELS_MAX = IR_NEST_MAX + 1, WORLDS_MAX = 64, NO_LOCAL = 0 };
 
-/* Locals with the documents as they are outside of a `with`. */
+/* How it is outside of a `with`. */
 struct around {
-	uint32_t input, data;
+	uint32_t input, data; /* locals with the documents */
+	const struct export_setting *setting;
+	const uint32_t *values;
 };
 
 struct walk {
@@ -33,34 +35,11 @@ struct walk {
 	bool returned; /* before its end */
 	bool *asked; /* by our locals: it matters that there is no value yet */
 	uint8_t *builds; /* by our locals: what was begun there */
-	int32_t *cursors; /* the same: the node of the rule tree */
 };
 
 static void write_block(struct walk *w, const struct ir_block *block);
 
 /* -- blocks ----------------------------------------------------------------- */
-
-static const char *
-take(struct exporter *x, struct buf *text)
-{
-	const char *ret = arena_strndup(x->arena, buf_str(text).p, text->len);
-
-	buf_fini(text);
-	return ret;
-}
-
-/* Statements that were written aside become a block, behind which it goes on. */
-static void
-add_block(struct exporter *x, const char *text)
-{
-	export_stmt(x, "BlockStmt", "\"blocks\":[{\"stmts\":[%s]}]", text);
-}
-
-static void
-write_reset(struct exporter *x, uint32_t local)
-{
-	export_stmt(x, "ResetLocalStmt", "\"target\":%u", local);
-}
 
 static void
 write_true(struct exporter *x, uint32_t local)
@@ -74,26 +53,25 @@ static const char *
 inner(struct walk *w, const struct ir_block *block)
 {
 	struct exporter *x = w->x;
-	struct buf text = { 0 }, *around = x->out;
 	const struct ast_loc *loc = x->loc;
+	struct export_aside aside;
 
 	if (w->n + 1 >= LEVELS_MAX) {
 		export_refuse(x, "so many blocks in blocks");
 		return "";
 	}
 	w->left[w->n++] = NO_LOCAL;
-	x->out = &text;
+	export_begin(x, &aside);
 	write_block(w, block);
 	w->n--;
-	x->out = around;
 	x->loc = loc;
-	return take(x, &text);
+	return export_end(x, &aside);
 }
 
 static void
 look_at(struct walk *w, size_t level)
 {
-	export_stmt(w->x, "IsUndefinedStmt", "\"source\":%u", w->left[level]);
+	export_undefined(w->x, w->left[level]);
 }
 
 /* Before a block that may be left by a break: so far it is not. */
@@ -101,7 +79,7 @@ static void
 begin_level(struct walk *w, size_t level)
 {
 	if (w->left[level] != NO_LOCAL)
-		write_reset(w->x, w->left[level]);
+		export_reset(w->x, w->left[level]);
 }
 
 /* Behind a block: if one around it was left, this one is left as well. */
@@ -129,7 +107,27 @@ static void
 write_inner(struct walk *w, const char *text)
 {
 	begin_level(w, w->n);
-	add_block(w->x, text);
+	export_block(w->x, text);
+	follow_breaks(w);
+}
+
+/* Each turn begins with the statements `first`. */
+static void
+write_loop(struct walk *w, const struct ir_stmt *s, uint32_t source, uint32_t key,
+    uint32_t value, const char *first)
+{
+	struct exporter *x = w->x;
+	const char *parts[] = { first, inner(w, s->block) };
+	struct export_aside turn;
+
+	/* No element is looked at once the loop was left. */
+	export_begin(x, &turn);
+	begin_level(w, w->n);
+	follow_breaks(w);
+	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+		buf_printf(x->out, "%s%s",
+		    x->out->len > 0 && parts[i][0] != '\0' ? "," : "", parts[i]);
+	export_scan(x, source, key, value, export_end(x, &turn));
 	follow_breaks(w);
 }
 
@@ -137,41 +135,25 @@ static void
 write_scan(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	uint32_t source = export_place(x, s->a);
-	const char *text = inner(w, s->block);
-	struct buf before = { 0 }, *around = x->out;
 
-	/* No element is looked at once the loop was left. */
-	x->out = &before;
-	begin_level(w, w->n);
-	follow_breaks(w);
-	x->out = around;
-	export_stmt(x, "ScanStmt",
-	    "\"source\":%u,\"key\":%u,\"value\":%u,"
-	    "\"block\":{\"stmts\":[%s%s%s]}",
-	    source, export_own(x, s->target),
-	    export_own(x, s->b), buf_cstr(&before),
-	    before.len > 0 && text[0] != '\0' ? "," : "", text);
-	buf_fini(&before);
-	follow_breaks(w);
+	write_loop(w, s, export_place(x, s->a), export_own(x, s->target),
+	    export_own(x, s->b), "");
+}
+
+static void
+write_cursor_scan(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+	uint32_t keys = export_cursor_keys(x, s->a);
+	struct export_aside step;
+
+	export_begin(x, &step);
+	export_cursor_step(x, s->a, s->target, s->b);
+	write_loop(w, s, keys, export_new(x), export_own(x, s->target),
+	    export_end(x, &step));
 }
 
 /* -- worlds ----------------------------------------------------------------- */
-
-/* Also where there is no value. */
-static void
-write_copy(struct exporter *x, uint32_t from, uint32_t to)
-{
-	struct buf text = { 0 }, *around = x->out;
-
-	write_reset(x, to);
-	x->out = &text;
-	export_stmt(x, "IsDefinedStmt", "\"source\":%u", from);
-	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
-	    export_local(x, from), to);
-	x->out = around;
-	add_block(x, take(x, &text));
-}
 
 static void
 write_replaced(struct exporter *x, uint32_t document, const char *path,
@@ -183,39 +165,44 @@ write_replaced(struct exporter *x, uint32_t document, const char *path,
 	    document, path, value, block);
 }
 
-/* The rest of the `with`s, and then the block in all of them. */
+/* The path of a target, as numbers of strings. */
+static const char *
+target_path(struct exporter *x, const struct ir_with_target *t)
+{
+	const char *path = "";
+
+	for (uint32_t i = 0; i < t->n_path; i++)
+		path = arena_printf(x->arena, "%s%s%zu", path, i > 0 ? "," : "",
+		    export_number(x, &x->strings, value_str(t->path[i])));
+	return path;
+}
+
+/* The rest of the targets that are documents, and then the block in all of them. */
 static const char *
 write_targets(struct walk *w, const struct ir_stmt *s, uint32_t i)
 {
 	struct exporter *x = w->x;
 	const struct ir_with_target *t = s->with->targets + i;
-	struct buf text = { 0 }, path = { 0 }, *around = x->out;
+	struct export_aside aside;
 	const char *block, *value;
 
 	if (i == s->with->n)
 		return inner(w, s->block);
-	if (t->kind == IR_WITH_MOCK ||
-	    (t->kind == IR_WITH_DATA && t->node >= 0)) {
-		export_refuse(x, "a `with` that replaces rules or functions");
-		return "";
-	}
-	x->out = &text;
+	if (t->kind == IR_WITH_MOCK)
+		return write_targets(w, s, i + 1);
+	export_begin(x, &aside);
 	value = export_operand(x, t->value);
-	for (uint32_t k = 0; k < t->n_path; k++)
-		buf_printf(&path, "%s%zu", k > 0 ? "," : "",
-		    export_number(x, &x->strings, value_str(t->path[k])));
 	block = write_targets(w, s, i + 1);
 	write_replaced(x, t->kind == IR_WITH_INPUT ? EXPORT_INPUT : EXPORT_DATA,
-	    take(x, &path), value, block);
-	x->out = around;
-	return take(x, &text);
+	    target_path(x, t), value, block);
+	return export_end(x, &aside);
 }
 
 static void
 write_with(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	struct around world;
+	struct around world = { .setting = x->setting, .values = x->values };
 	const char *text;
 
 	if (w->n_worlds == WORLDS_MAX || s->with->bad_path) {
@@ -224,12 +211,35 @@ write_with(struct walk *w, const struct ir_stmt *s)
 	}
 	world.input = export_new(x);
 	world.data = export_new(x);
-	write_copy(x, EXPORT_INPUT, world.input);
-	write_copy(x, EXPORT_DATA, world.data);
+	export_copy(x, EXPORT_INPUT, world.input);
+	export_copy(x, EXPORT_DATA, world.data);
+	for (uint32_t i = 0; i < s->with->n; i++)
+		export_replace(x, &s->with->targets[i]);
 	w->worlds[w->n_worlds++] = world;
 	text = write_targets(w, s, 0);
 	w->n_worlds--;
+	x->setting = world.setting;
+	x->values = world.values;
 	write_inner(w, text);
+}
+
+/* The block's statements, in the setting around the last `with`. */
+static const char *
+inner_restored(struct walk *w, const struct ir_block *block)
+{
+	struct exporter *x = w->x;
+	const struct export_setting *setting = x->setting;
+	const uint32_t *values = x->values;
+	const struct around world = w->worlds[--w->n_worlds];
+	const char *text;
+
+	x->setting = world.setting;
+	x->values = world.values;
+	text = inner(w, block);
+	x->setting = setting;
+	x->values = values;
+	w->worlds[w->n_worlds++] = world;
+	return text;
 }
 
 /* There may be no input, and a WithStmt needs a value: it gets any, and then the right one. */
@@ -237,86 +247,21 @@ static void
 write_restore(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	const struct around world = w->worlds[--w->n_worlds];
-	const char *block = inner(w, s->block);
-	struct buf text = { 0 }, *around = x->out;
+	const char *block = inner_restored(w, s->block);
+	const struct around *world = &w->worlds[w->n_worlds - 1];
+	struct export_aside aside;
 
-	w->worlds[w->n_worlds++] = world;
-	x->out = &text;
-	write_copy(x, world.input, EXPORT_INPUT);
-	write_replaced(x, EXPORT_DATA, "", export_local(x, world.data), block);
-	block = take(x, &text);
+	export_begin(x, &aside);
+	export_copy(x, world->input, EXPORT_INPUT);
+	write_replaced(x, EXPORT_DATA, "", export_local(x, world->data), block);
+	block = export_end(x, &aside);
+	export_begin(x, &aside);
 	write_replaced(x, EXPORT_INPUT, "", export_value(x, value_bool(true)),
 	    block);
-	x->out = around;
-	write_inner(w, take(x, &text));
+	write_inner(w, export_end(x, &aside));
 }
 
-/* -- calls and documents ------------------------------------------------------ */
-
-void
-export_call(struct exporter *x, const struct ir_func *func, const char *args,
-    uint32_t result)
-{
-	struct buf name = { 0 };
-	size_t i = 0;
-
-	while (i < x->funcs.n && x->funcs.items[i] != func)
-		i++;
-	if (i == x->funcs.n)
-		avec_push(x->arena, &x->funcs, func);
-	value_to_json(value_string_c(arena_printf(x->arena, "g0.%s",
-			  func->name)),
-	    0, &name);
-	export_stmt(x, "CallStmt",
-	    "\"func\":%s,\"args\":[%s,%s%s%s],"
-	    "\"result\":%u",
-	    buf_cstr(&name), export_local(x, EXPORT_INPUT),
-	    export_local(x, EXPORT_DATA), args[0] != '\0' ? "," : "", args,
-	    result);
-	export_stmt(x, "IsDefinedStmt", "\"source\":%u", result);
-	buf_fini(&name);
-}
-
-static const char *
-operands(struct exporter *x, const struct ir_stmt *s)
-{
-	struct buf text = { 0 };
-
-	for (uint32_t i = 0; i < s->n_args; i++)
-		buf_printf(&text, "%s%s", i > 0 ? "," : "",
-		    export_operand(x, s->args[i]));
-	return take(x, &text);
-}
-
-/* What has one thing under a key is asked for all, and the key is looked up in that. */
-static void
-write_call(struct exporter *x, const struct ir_stmt *s)
-{
-	const struct ir_func *func = s->func;
-	uint32_t target = export_own(x, s->target);
-
-	if (func->kind == IR_KEYED)
-		export_call(x, func->whole, "", target);
-	else
-		export_call(x, func, operands(x, s), target);
-}
-
-static void
-write_builtin(struct exporter *x, const struct ir_stmt *s)
-{
-	size_t i = 0;
-
-	while (i < x->builtins.n && x->builtins.items[i] != s->builtin)
-		i++;
-	if (i == x->builtins.n)
-		avec_push(x->arena, &x->builtins, s->builtin);
-	export_stmt(x, "CallStmt",
-	    "\"func\":\"%s\",\"args\":[%s],\"result\":%u", s->builtin->name,
-	    operands(x, s), export_own(x, s->target));
-	export_stmt(x, "IsDefinedStmt", "\"source\":%u",
-	    export_own(x, s->target));
-}
+/* -- documents -------------------------------------------------------------- */
 
 /* A document, or what it has under the operands. */
 static void
@@ -325,82 +270,12 @@ write_document(struct exporter *x, uint32_t document, const struct ir_stmt *s)
 	uint32_t target = export_own(x, s->target);
 
 	if (s->n_args == 0) {
-		export_stmt(x, "IsDefinedStmt", "\"source\":%u", document);
-		export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
-		    export_local(x, document), target);
+		export_defined(x, document);
+		export_assign(x, document, target);
 	}
-	for (uint32_t i = 0; i < s->n_args; i++) {
-		const char *key = export_operand(x, s->args[i]);
-
-		export_stmt(x, "DotStmt",
-		    "\"source\":%s,\"key\":%s,"
-		    "\"target\":%u",
-		    export_local(x, i == 0 ? document : target), key, target);
-	}
-}
-
-/* The base document below a node, merged into what its rules say: where both have
- * a value, it wins. */
-static void
-add_base(struct exporter *x, int32_t node, uint32_t whole)
-{
-	struct buf text = { 0 }, *around = x->out;
-	VEC(struct value) path = { 0 };
-	uint32_t base = export_new(x);
-
-	x->out = &text;
-	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
-	    export_local(x, EXPORT_DATA), base);
-	for (int32_t at = node; at > 0; at = x->program->nodes[at].parent)
-		avec_push(x->arena, &path, x->program->nodes[at].key);
-	while (path.n > 0) {
-		const char *key = export_value(x, vec_pop(&path));
-
-		export_stmt(x, "DotStmt",
-		    "\"source\":%s,\"key\":%s,"
-		    "\"target\":%u",
-		    export_local(x, base), key, base);
-	}
-	export_stmt(x, "IsObjectStmt", "\"source\":%s", export_local(x, base));
-	export_stmt(x, "ObjectMergeStmt", "\"a\":%u,\"b\":%u,\"target\":%u",
-	    base, whole, whole);
-	x->out = around;
-	add_block(x, take(x, &text));
-}
-
-/* As deep as the rule tree. */
-uint32_t
-export_extent(struct exporter *x, int32_t node)
-{
-	const struct ir_node *n = &x->program->nodes[node];
-	uint32_t whole = export_new(x);
-
-	export_stmt(x, "MakeObjectStmt", "\"target\":%u", whole);
-	for (uint32_t i = 0; i < n->n_children; i++) {
-		const struct ir_node *child =
-		    &x->program->nodes[n->children[i]];
-		struct buf text = { 0 }, *around = x->out;
-		uint32_t value;
-
-		if (child->hidden ||
-		    (child->func != NULL && child->func->kind == IR_FUNCTION))
-			continue;
-		x->out = &text;
-		if (child->func != NULL) {
-			value = export_new(x);
-			export_call(x, child->func, "", value);
-		} else {
-			value = export_extent(x, n->children[i]);
-		}
-		export_stmt(x, "ObjectInsertStmt",
-		    "\"key\":%s,\"value\":%s,"
-		    "\"object\":%u",
-		    export_value(x, child->key), export_local(x, value), whole);
-		x->out = around;
-		add_block(x, take(x, &text));
-	}
-	add_base(x, node, whole);
-	return whole;
+	for (uint32_t i = 0; i < s->n_args; i++)
+		export_dot(x, i == 0 ? document : target,
+		    export_operand(x, s->args[i]), target);
 }
 
 /* -- tests and collections ---------------------------------------------------- */
@@ -411,18 +286,18 @@ write_is_collection(struct exporter *x, const char *source)
 {
 	static const char *const kinds[] = { "IsArrayStmt", "IsObjectStmt",
 		"IsSetStmt" };
-	struct buf text = { 0 }, *around = x->out;
 	uint32_t is = export_new(x);
 
-	write_reset(x, is);
+	export_reset(x, is);
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
-		x->out = &text;
+		struct export_aside block;
+
+		export_begin(x, &block);
 		export_stmt(x, kinds[i], "\"source\":%s", source);
 		write_true(x, is);
-		x->out = around;
-		add_block(x, take(x, &text));
+		export_end_block(x, &block);
 	}
-	export_stmt(x, "IsDefinedStmt", "\"source\":%u", is);
+	export_defined(x, is);
 }
 
 static void
@@ -435,8 +310,7 @@ write_size(struct exporter *x, const struct ir_stmt *s, const char *kind)
 	export_stmt(x, kind, "\"source\":%s", source);
 	export_stmt(x, "LenStmt", "\"source\":%s,\"target\":%u", source,
 	    length);
-	export_stmt(x, "EqualStmt", "\"a\":%s,\"b\":%s",
-	    export_local(x, length), wanted);
+	export_equal(x, export_local(x, length), wanted);
 }
 
 static void
@@ -464,13 +338,9 @@ write_collection(struct exporter *x, const struct ir_stmt *s)
 			export_stmt(x, "SetAddStmt", "\"value\":%s,\"set\":%u",
 			    first, target);
 		else
-			export_stmt(x, "ArrayAppendStmt",
-			    "\"value\":%s,"
-			    "\"array\":%u",
-			    first, target);
+			export_append(x, first, target);
 	}
-	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
-	    export_local(x, target), export_own(x, s->target));
+	export_assign(x, target, export_own(x, s->target));
 }
 
 static void
@@ -505,8 +375,7 @@ write_builder(struct walk *w, const struct ir_stmt *s)
 		export_stmt(x, "SetAddStmt", "\"value\":%s,\"set\":%u", a,
 		    target);
 	else
-		export_stmt(x, "ArrayAppendStmt", "\"value\":%s,\"array\":%u",
-		    a, target);
+		export_append(x, a, target);
 }
 
 /* -- statements --------------------------------------------------------------- */
@@ -517,8 +386,7 @@ write_comparison(struct exporter *x, const struct ir_stmt *s)
 	const char *a = export_operand(x, s->a);
 
 	if (s->op == IR_EQUAL)
-		export_stmt(x, "EqualStmt", "\"a\":%s,\"b\":%s", a,
-		    export_operand(x, s->b));
+		export_equal(x, a, export_operand(x, s->b));
 	else if (s->op == IR_NOT_FALSE)
 		export_stmt(x, "NotEqualStmt", "\"a\":%s,\"b\":%s", a,
 		    export_value(x, value_bool(false)));
@@ -581,21 +449,24 @@ write_value(struct walk *w, const struct ir_stmt *s)
 	case IR_INSERT:
 		write_builder(w, s);
 		break;
+	case IR_BEGIN_TREE:
+		export_tree_begin(x, s);
+		break;
+	case IR_INSERT_PATH:
+	case IR_INSERT_SET:
+		export_tree_insert(x, s);
+		break;
 	case IR_DOC:
-		w->cursors[s->target] = s->node;
+		export_cursor_begin(x, s);
+		break;
+	case IR_DOC_DOT:
+		export_cursor_step(x, s->a, s->b, s->target);
 		break;
 	case IR_DOC_VALUE:
-		if (w->cursors[s->a] != IR_NODE_NONE) {
-			export_stmt(x, "AssignVarStmt",
-			    "\"source\":%s,"
-			    "\"target\":%u",
-			    export_local(x, export_extent(x, w->cursors[s->a])),
-			    export_own(x, s->target));
-			break;
-		}
-		/* fall through */
-	default:
-		export_refuse(x, "a variable among the names of rules");
+		export_cursor_value(x, s);
+		break;
+	default: /* of queries, indexes and traces, which have no plan */
+		export_refuse(x, ir_op_name((enum ir_op)s->op));
 	}
 }
 
@@ -628,6 +499,9 @@ write_stmt(struct walk *w, const struct ir_stmt *s)
 	case IR_SCAN:
 		write_scan(w, s);
 		break;
+	case IR_DOC_SCAN:
+		write_cursor_scan(w, s);
+		break;
 	case IR_WITH:
 		write_with(w, s);
 		break;
@@ -635,10 +509,8 @@ write_stmt(struct walk *w, const struct ir_stmt *s)
 		write_restore(w, s);
 		break;
 	case IR_CALL:
-		write_call(x, s);
-		break;
 	case IR_CALL_BUILTIN:
-		write_builtin(x, s);
+		export_call(x, s);
 		break;
 	case IR_INPUT:
 		write_document(x, EXPORT_INPUT, s);
@@ -653,18 +525,15 @@ write_stmt(struct walk *w, const struct ir_stmt *s)
 		write_comparison(x, s);
 		break;
 	case IR_IS_DEFINED:
-		export_stmt(x, "IsDefinedStmt", "\"source\":%u",
-		    export_place(x, s->a));
+		export_defined(x, export_place(x, s->a));
 		break;
 	case IR_IS_UNDEFINED:
-		export_stmt(x, "IsUndefinedStmt", "\"source\":%u",
-		    export_place(x, s->a));
+		export_undefined(x, export_place(x, s->a));
 		if (w->returned) /* an else, or what does not matter any more */
-			export_stmt(x, "IsUndefinedStmt", "\"source\":%u",
-			    w->ret);
+			export_undefined(x, w->ret);
 		break;
 	case IR_RESET:
-		write_reset(x, export_own(x, s->target));
+		export_reset(x, export_own(x, s->target));
 		break;
 	case IR_IS_COLLECTION:
 		write_is_collection(x, export_operand(x, s->a));
@@ -689,27 +558,26 @@ export_body(struct exporter *x, uint32_t *ret)
 	const struct ir_block *body = x->func->body;
 	const struct ir_stmt *last = &body->stmts[body->n - 1];
 	uint32_t n = x->func->n_locals + 1;
-	struct buf text = { 0 }, *around = x->out;
+	struct export_aside aside;
+	const char *text;
 
 	assert(last->op == IR_RETURN);
 	x->first = x->n_locals;
 	x->n_locals += x->func->n_locals;
 	w.asked = arena_zalloc(x->arena, n * sizeof(*w.asked));
 	w.builds = arena_zalloc(x->arena, n);
-	w.cursors = arena_array(x->arena, n, sizeof(*w.cursors));
-	for (uint32_t i = 0; i < n; i++)
-		w.cursors[i] = IR_NODE_NONE;
+	x->cursors = arena_array(x->arena, n, sizeof(*x->cursors));
 	w.ret = ir_is_constant(last->a) || (uint32_t)last->a < x->func->n_args ?
 	    export_new(x) :
 	    export_own(x, last->a);
-	x->out = &text;
+	export_begin(x, &aside);
 	write_block(&w, body);
-	x->out = around;
-	write_reset(x, w.ret);
+	text = export_end(x, &aside);
+	export_reset(x, w.ret);
 	for (uint32_t i = x->func->n_args; i < n; i++)
 		if (w.asked[i] && x->first + i != w.ret)
-			write_reset(x, x->first + i);
+			export_reset(x, x->first + i);
 	begin_level(&w, 0);
-	add_block(x, take(x, &text));
+	export_block(x, text);
 	*ret = w.ret;
 }

@@ -46,9 +46,8 @@ export_local(struct exporter *x, uint32_t local)
 	    local);
 }
 
-/* A local that has the value. */
-static uint32_t
-make(struct exporter *x, struct value v)
+uint32_t
+export_place_value(struct exporter *x, struct value v)
 {
 	static const char *const add[] = {
 		[VALUE_ARRAY] = "ArrayAppendStmt", [VALUE_SET] = "SetAddStmt"
@@ -110,7 +109,7 @@ export_value(struct exporter *x, struct value v)
 		return v.tag == VALUE_TRUE ?
 		    "{\"type\":\"bool\",\"value\":true}" :
 		    "{\"type\":\"bool\",\"value\":false}";
-	return export_local(x, make(x, v));
+	return export_local(x, export_place_value(x, v));
 }
 
 const char *
@@ -124,8 +123,9 @@ export_operand(struct exporter *x, ir_operand operand)
 uint32_t
 export_place(struct exporter *x, ir_operand operand)
 {
-	return ir_is_constant(operand) ? make(x, x->func->constants[~operand]) :
-					 export_own(x, operand);
+	return ir_is_constant(operand) ?
+	    export_place_value(x, x->func->constants[~operand]) :
+	    export_own(x, operand);
 }
 
 void
@@ -138,4 +138,111 @@ export_refuse(struct exporter *x, const char *why)
 		    "%s",
 		    why);
 	x->failed = true;
+}
+
+/* -- blocks ----------------------------------------------------------------- */
+
+void
+export_begin(struct exporter *x, struct export_aside *aside)
+{
+	*aside = (struct export_aside){ .around = x->out };
+	x->out = &aside->text;
+}
+
+const char *
+export_end(struct exporter *x, struct export_aside *aside)
+{
+	const char *ret = arena_strdup(x->arena, buf_cstr(&aside->text));
+
+	buf_fini(&aside->text);
+	x->out = aside->around;
+	return ret;
+}
+
+void
+export_block(struct exporter *x, const char *stmts)
+{
+	if (stmts[0] != '\0')
+		export_stmt(x, "BlockStmt", "\"blocks\":[{\"stmts\":[%s]}]", stmts);
+}
+
+void
+export_end_block(struct exporter *x, struct export_aside *aside)
+{
+	export_block(x, export_end(x, aside));
+}
+
+/* -- statements that are often needed ----------------------------------------- */
+
+void
+export_reset(struct exporter *x, uint32_t local)
+{
+	export_stmt(x, "ResetLocalStmt", "\"target\":%u", local);
+}
+
+void
+export_defined(struct exporter *x, uint32_t local)
+{
+	export_stmt(x, "IsDefinedStmt", "\"source\":%u", local);
+}
+
+void
+export_undefined(struct exporter *x, uint32_t local)
+{
+	export_stmt(x, "IsUndefinedStmt", "\"source\":%u", local);
+}
+
+void
+export_equal(struct exporter *x, const char *a, const char *b)
+{
+	export_stmt(x, "EqualStmt", "\"a\":%s,\"b\":%s", a, b);
+}
+
+void
+export_assign(struct exporter *x, uint32_t from, uint32_t to)
+{
+	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
+	    export_local(x, from), to);
+}
+
+void
+export_copy(struct exporter *x, uint32_t from, uint32_t to)
+{
+	struct export_aside block;
+
+	export_reset(x, to);
+	export_begin(x, &block);
+	export_defined(x, from);
+	export_assign(x, from, to);
+	export_end_block(x, &block);
+}
+
+void
+export_dot(struct exporter *x, uint32_t source, const char *key, uint32_t target)
+{
+	export_stmt(x, "DotStmt", "\"source\":%s,\"key\":%s,\"target\":%u",
+	    export_local(x, source), key, target);
+}
+
+void
+export_append(struct exporter *x, const char *value, uint32_t array)
+{
+	export_stmt(x, "ArrayAppendStmt", "\"value\":%s,\"array\":%u", value, array);
+}
+
+void
+export_insert(struct exporter *x, const char *key, uint32_t value,
+    uint32_t object)
+{
+	export_stmt(x, "ObjectInsertStmt", "\"key\":%s,\"value\":%s,\"object\":%u",
+	    key, export_local(x, value), object);
+}
+
+void
+export_scan(struct exporter *x, uint32_t source, uint32_t key, uint32_t value,
+    const char *stmts)
+{
+	export_stmt(x, "ScanStmt",
+	    "\"source\":%u,\"key\":%u,\"value\":%u,\"block\":{\"stmts\":[%s]}",
+	    source, key, value, stmts);
 }

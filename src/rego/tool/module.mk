@@ -8,6 +8,8 @@ src_rego_librego_la_SOURCES += \
 	src/rego/tool/deps.h \
 	src/rego/tool/export.c \
 	src/rego/tool/export.h \
+	src/rego/tool/export_call.c \
+	src/rego/tool/export_doc.c \
 	src/rego/tool/export_inner.h \
 	src/rego/tool/export_stmt.c \
 	src/rego/tool/export_text.c \
