@@ -676,7 +676,9 @@ add_text_node(const struct trace_event *event, struct buf *out)
 static void
 add_node(const struct trace_event *event, struct buf *out)
 {
-	if (event->node == TRACE_NODE_RULE && event->rule != NULL)
+	if (event->op == TRACE_NOTE)
+		buf_add_c(out, "null");
+	else if (event->node == TRACE_NODE_RULE && event->rule != NULL)
 		show_json_rule(event->rule, out);
 	else if (event->node == TRACE_NODE_EXPR && event->expr != NULL)
 		show_json_expr(event->expr, out);
@@ -729,7 +731,8 @@ trace_rest_json(const struct trace_items *items, size_t max, struct buf *out)
 		    "\"parent_id\":%llu,\"type\":\"%s\",\"node\":",
 		    i > 0 ? "," : "", op_names[event->op][0] | 0x20,
 		    op_names[event->op] + 1, (unsigned long long)event->query,
-		    (unsigned long long)event->parent, types[event->node]);
+		    (unsigned long long)event->parent,
+		    event->op == TRACE_NOTE ? "" : types[event->node]);
 		add_node(event->op == TRACE_INDEX && last != NULL ? last : event,
 		    out);
 		if (event->op == TRACE_EVAL)
