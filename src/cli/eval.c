@@ -14,7 +14,7 @@ struct eval_options {
 	struct option_list imports;
 	bool stdin_input, stdin_query, fail, fail_defined, strict_errors,
 	    show_errors, strict, metrics, instrument, dump_ir, dump_code, why,
-	    partial;
+	    partial, for_now;
 	struct option_list unknowns, whole;
 	unsigned format, target, explain;
 	bool var_values, profile, coverage, no_index, no_early_exit;
@@ -110,7 +110,6 @@ static const struct option eval_table[] = {
 #define UNUSED_TEXT(name, letter) \
 	POLICY_UNUSED(name, letter, struct eval_options, unused)
 	UNUSED_FLAG("shallow-inlining"),
-	UNUSED_FLAG("nondeterminstic-builtins"),
 	UNUSED_FLAG("optimize-store-for-read-speed"),
 	UNUSED_TEXT("pretty-limit", 0), /* opa cuts nothing for it either */
 	UNUSED_TEXT("entrypoint", 'e'),
@@ -126,6 +125,8 @@ static const struct option eval_table[] = {
 	    NULL },
 	{ "disable-inlining", 0, OPTION_LIST, AT(whole), "REF",
 	    "a rule that stays one in what is left; may be repeated", NULL },
+	{ "nondeterminstic-builtins", 0, OPTION_FLAG, AT(for_now), NULL,
+	    "with --partial: the time and chance are known, too", NULL },
 	{ "why", 0, OPTION_FLAG, AT(why), NULL,
 	    "says which conditions of a rule hold or fail, with their "
 	    "values, instead of the result",
@@ -573,6 +574,7 @@ tell_rest(struct evaluation *ev)
 		.n_refs = options->unknowns.n,
 		.whole = options->whole.items,
 		.n_whole = options->whole.n,
+		.for_now = options->for_now,
 		.input = ev->eval.input,
 		.data = ev->eval.data };
 	struct arena *arena = ev->call->arena;

@@ -37,7 +37,7 @@ compile_texts(struct exchange *x, struct value object, const char *name,
 static MUST_CHECK enum err
 read_body(struct exchange *x, struct compile *ret, struct diag *diag)
 {
-	const struct value *options;
+	const struct value *options, *for_now;
 	struct value body;
 	enum err e = query_read(x, &body, &ret->query, &ret->how.input, diag);
 
@@ -45,10 +45,12 @@ read_body(struct exchange *x, struct compile *ret, struct diag *diag)
 		e = compile_texts(x, body, "unknowns", &ret->how.refs,
 		    &ret->how.n_refs, diag);
 	options = e == OK ? ask_member(x, body, "options") : NULL;
-	if (options != NULL)
-		e = compile_texts(x, *options, "disableInlining",
-		    &ret->how.whole, &ret->how.n_whole, diag);
-	return e;
+	if (options == NULL)
+		return e;
+	for_now = ask_member(x, *options, "nondeterministicBuiltins");
+	ret->how.for_now = for_now != NULL && for_now->tag == VALUE_TRUE;
+	return compile_texts(x, *options, "disableInlining", &ret->how.whole,
+	    &ret->how.n_whole, diag);
 }
 
 enum err

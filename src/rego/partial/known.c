@@ -148,6 +148,17 @@ document_is_known(struct partial *p, const struct ast_list *ref)
 	    partial_each_rule(p, ref, rule_is_known, NULL);
 }
 
+/* Other machines, and the functions of an application, are never asked. */
+static bool
+result_is_known(const struct partial *p, const struct builtin *builtin)
+{
+	unsigned flags = builtin->flags & (BUILTIN_NONDET | BUILTIN_HOST);
+
+	return builtin_is_steady(builtin) ||
+	    (p->how->now_ns != 0 && flags == BUILTIN_NONDET &&
+		builtin->fn != NULL && builtin->own == NULL);
+}
+
 /* Of a ref that names no builtin: true. */
 static bool
 call_is_known(struct partial *p, const struct ast_term *ref)
@@ -159,7 +170,7 @@ call_is_known(struct partial *p, const struct ast_term *ref)
 	print_term(ref, &name);
 	builtin = builtin_find_in(&p->plan->compiled->own, buf_str(&name));
 	known = builtin == NULL ||
-	    (builtin_is_steady(builtin) &&
+	    (result_is_known(p, builtin) &&
 		!(p->in_world && var_set_has(&p->replaced, buf_str(&name))));
 	buf_fini(&name);
 	return known;
@@ -287,6 +298,8 @@ partial_init(struct partial *p, const struct plan *plan,
 	struct ast_visitor visitor = { .with = note_target, .ctx = p };
 
 	*p = (struct partial){ .plan = plan, .how = how, .arena = arena };
+	p->eval.now_ns = how->now_ns;
+	p->eval.seed = how->seed;
 	p->eval.input = how->input;
 	p->eval.data = how->data;
 	p->eval.cancel = how->cancel;

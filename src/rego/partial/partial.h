@@ -46,6 +46,10 @@ struct partial_how {
 	size_t n_whole;
 	/* As an evaluation's, or NULL: what is left is kept. */
 	const atomic_bool *cancel;
+	/* What is left is for this moment alone: so the time and chance are known, as in an
+	 * evaluation with these. 0 = it is for any. */
+	int64_t now_ns;
+	uint64_t seed;
 	struct value input; /* what is known of it */
 	struct value data; /* base documents */
 	/* Paths such as "a/b", an array: what is not below one of them is

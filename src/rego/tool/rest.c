@@ -211,6 +211,8 @@ tool_rest(const struct rego_query *query, struct str text,
 		.data = how->data,
 		.n_unknowns = how->refs != NULL ? how->n_refs : 1,
 		.n_whole = how->n_whole,
+		.now_ns = how->for_now ? clock_wall_ns() : 0,
+		.seed = how->for_now ? rng_os_u64() : 0,
 		.cancel = how->cancel };
 	struct rego_errors unsaid = { .arena = arena };
 	struct partial_answer answer;

@@ -22,6 +22,7 @@ struct tool_unknowns {
 	const char *const *whole; /* rules that stay rules: "data.a.b" */
 	size_t n_whole;
 	struct value input, data; /* what is known */
+	bool for_now; /* the time and chance are known, too */
 	const atomic_bool *cancel; /* as an evaluation's, or NULL */
 };
 
