@@ -508,7 +508,7 @@ class Story:
 
     def chapter_without_controllers(self):
         def newest():
-            health = [self.agent(name, "GET", "/health?details")[1] or {}
+            health = [self.agent(name, "GET", "/health")[1] or {}
                       for name in self.agents]
             return {str(h.get("feed", {}).get("revision")) for h in health}
         self.wait(lambda: len(newest()) == 1 and "None" not in newest(), 10)

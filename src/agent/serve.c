@@ -216,37 +216,33 @@ serve_is_well(const struct agent *agent)
 	return copy_revision(agent->copy) != 0 || agent->synced;
 }
 
-static struct value
-health_details(struct agent *agent, const struct http_request *request,
-    struct arena *arena)
-{
-	bool strange = request->role == HTTP_ANYBODY;
-
-	if (http_query(request, "details") == NULL)
-		return VALUE_UNDEF;
-	return wire_object(arena, (struct wire_field[]){
-	    { "healthy", value_bool(serve_is_well(agent)) },
-	    /* Strangers hear no more. */
-	    { strange ? NULL : "agent", value_string_c(agent->config->id) },
-	    { "region", value_string_c(agent->config->region) },
-	    { "feed", feed_status(agent, arena) },
-	    { "policy", policy_status(agent, arena) },
-	    { NULL, VALUE_UNDEF } });
-}
-
+/* With ?live any answer is good: a restart brings no state. */
 static void
 serve_health(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
 	struct agent *agent = owner;
 	struct arena *arena = arena_new();
-	const char *why = policy_now(agent) == NULL ?
-	    opa_health_unbundled(request) : NULL;
+	bool healthy = serve_is_well(agent);
+	bool strange = request->role == HTTP_ANYBODY;
 
-	if (why == NULL && !serve_is_well(agent))
-		why = "no state to obey: no controller was heard yet";
-	opa_serve_health(request, why, health_details(agent, request, arena),
-	    answer);
+	/* So OPA's clients ask whether there is a policy. */
+	if (opa_asks_health(request)) {
+		arena_free(arena);
+		opa_serve_health(request, policy_now(agent) != NULL, answer);
+		answer_count(agent, answer);
+		return;
+	}
+	if (!healthy && http_query(request, "live") == NULL)
+		answer->status = 503;
+	answer_value(answer, wire_object(arena, (struct wire_field[]){
+	    { "healthy", value_bool(healthy) },
+	    /* Strangers hear no more. */
+	    { strange ? NULL : "agent", value_string_c(agent->config->id) },
+	    { "region", value_string_c(agent->config->region) },
+	    { "feed", feed_status(agent, arena) },
+	    { "policy", policy_status(agent, arena) },
+	    { NULL, VALUE_UNDEF } }));
 	answer_count(agent, answer);
 	arena_free(arena);
 }
@@ -275,7 +271,7 @@ static const struct http_route serve_routes[] = {
 	OPA_ROUTES(HTTP_VIEWER, rest_serve),
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics, "OpenMetrics." },
 	{ "GET", "/health", HTTP_ANYBODY, serve_health,
-	    "200 as soon as there is a state to obey; ?details says how it stands." },
+	    "200 as soon as there is a state to obey." },
 };
 
 /* Applications of all users ask here, as they may on loopback: a socket's file

@@ -31,36 +31,28 @@ web_is_well(const struct controller *c)
 	    contact < (int64_t)(3 * c->config->election_ms);
 }
 
-static struct value
-health_details(const struct controller *c, const struct http_request *request,
-    struct arena *arena)
-{
-	if (http_query(request, "details") == NULL)
-		return VALUE_UNDEF;
-	return wire_object(arena, (struct wire_field[]){
-	    { "healthy", value_bool(web_is_well(c)) },
-	    { "leader", wire_u64(arena, cluster_leader(c->cluster)) },
-	    { "leader_contact_ms",
-		value_int(cluster_leader_contact_ms(c->cluster)) },
-	    { "revision", wire_u64(arena, c->applied_revision) },
-	    { "stale_ms", value_int(cluster_age_ms(c->cluster)) },
-	    { NULL, VALUE_UNDEF } });
-}
-
+/* With ?live any answer is good: a restart brings no leader. */
 static void
 serve_health(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
 	struct controller *c = owner;
-	struct arena *arena = arena_new();
-	const char *why = opa_health_unbundled(request);
+	bool well = web_is_well(c);
 
-	if (why != NULL && rest_has_bundle(c))
-		why = NULL;
-	if (why == NULL && !web_is_well(c))
-		why = "no leader: nothing can be written or decided";
-	opa_serve_health(request, why, health_details(c, request, arena), answer);
-	arena_free(arena);
+	if (opa_asks_health(request)) {
+		opa_serve_health(request, rest_has_bundle(c), answer);
+		return;
+	}
+	if (!well && http_query(request, "live") == NULL)
+		answer->status = 503;
+	buf_printf(&answer->body, "{\"healthy\":%s,\"leader\":%llu,"
+	    "\"leader_contact_ms\":%lld,\"revision\":%llu,"
+	    "\"stale_ms\":%lld%s}\n", well ? "true" : "false",
+	    (unsigned long long)cluster_leader(c->cluster),
+	    (long long)cluster_leader_contact_ms(c->cluster),
+	    (unsigned long long)c->applied_revision,
+	    (long long)cluster_age_ms(c->cluster), well ? "" :
+	    ",\"why\":\"no leader: nothing can be written or decided\"");
 }
 
 static const struct http_route web_routes[] = {
@@ -86,7 +78,7 @@ static const struct http_route web_routes[] = {
 	{ "POST", "/v1/enrol", HTTP_ANYBODY, enrol_serve,
 	    "An agent's request for a certificate, signed by a token." },
 	{ "GET", "/health", HTTP_ANYBODY, serve_health,
-	    "200 while a leader is heard; with ?live always; ?details says more." },
+	    "200 while a leader is heard; with ?live always." },
 };
 
 /* Members, and people who have a role in any region, may look. */

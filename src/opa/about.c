@@ -20,8 +20,8 @@ excludes(const struct exchange *x, const char *plugin)
 }
 
 /* In OPA it is the plugin `bundle` that brings the first one. */
-const char *
-opa_health_unbundled(const struct http_request *request)
+static const char *
+why_unbundled(const struct http_request *request)
 {
 	struct exchange x = { .arena = arena_new() };
 	struct str query = str_from_c(http_target(request));
@@ -37,22 +37,30 @@ opa_health_unbundled(const struct http_request *request)
 	return why;
 }
 
-void
-opa_serve_health(const struct http_request *request, const char *why,
-    struct value details, struct http_answer *answer)
+bool
+opa_asks_health(const struct http_request *request)
 {
-	struct arena *arena = arena_new();
-	struct value said = value_defined(details) ? details :
-						     value_object_from(NULL, 0);
+	static const char *const names[] = { "bundles", "bundle", "plugins",
+		"exclude-plugin" };
 
-	if (why != NULL && http_query(request, "live") == NULL) {
-		answer->status = 500;
-		said = value_object_with(arena, said, value_string_c("error"),
-		    value_string_c(why));
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		if (http_query(request, names[i]) != NULL)
+			return true;
+	return false;
+}
+
+void
+opa_serve_health(const struct http_request *request, bool has_bundle,
+    struct http_answer *answer)
+{
+	const char *why = has_bundle ? NULL : why_unbundled(request);
+
+	if (why == NULL) {
+		buf_add_c(&answer->body, "{}\n");
+		return;
 	}
-	value_to_json(said, JSON_COMPACT, &answer->body);
-	buf_add_byte(&answer->body, '\n');
-	arena_free(arena);
+	answer->status = 500;
+	buf_printf(&answer->body, "{\"error\":\"%s\"}\n", why);
 }
 
 static void

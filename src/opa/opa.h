@@ -180,13 +180,11 @@ void opa_server_free(struct opa_server *server);
 /* An error in OPA's form, as a handler of http answers at once. */
 void opa_serve_refusal(struct http_answer *answer, unsigned status,
     const char *code, const char *fmt, ...) PRINTF_LIKE(4, 5);
-/* What is wrong, for this request to /health, as long as there is no bundle; NULL where it
- * does not ask about that. */
-const char *opa_health_unbundled(const struct http_request *request);
-/* Answers /health as OPA does: 200, or 500 with `why` unless that is NULL. With ?live any
- * answer is good: a restart would not help. `details` (or UNDEF) are more members. */
-void opa_serve_health(const struct http_request *request, const char *why,
-    struct value details, struct http_answer *answer);
+/* Has a request to /health any of OPA's parameters? Without, a daemon tells how it stands. */
+bool opa_asks_health(const struct http_request *request);
+/* Answers such a one as OPA does: {}, or 500 where it asks for a bundle that is not there. */
+void opa_serve_health(const struct http_request *request, bool has_bundle,
+    struct http_answer *answer);
 /* Answers as a handler of http does, later. `opa` (NULL = it is picked, for `who`)
  * outlives the server. */
 void opa_serve(struct opa_server *server, struct opa *opa, struct str who,

@@ -162,7 +162,7 @@ def envoy(tmp_path_factory):
             it.wait()
             until(lambda: agent.look("payments").get("settings"), 60,
                   "the policy's settings have come")
-            until(lambda: agent.health()["policy"]["ready"], 60,
+            until(lambda: agent.get("/health")["policy"]["ready"], 60,
                   "the agent has the policy")
             yield it
         finally:

@@ -70,7 +70,7 @@ def alive_and_not_ready(words, port, log, env=None):
         until(lambda: process.poll() is not None or
               health(port, "/health?live") == 200, 30, said)
         assert process.poll() is None, said()
-        assert health(port, "/health") == 500
+        assert health(port, "/health") == 503
     finally:
         process.kill()
         process.wait(30)

@@ -423,12 +423,8 @@ class Agent(Process):
         status, text = http_get(self.http, path)
         return json.loads(text) if status in (200, 503) else {}
 
-    def health(self):
-        """How it stands, well or not."""
-        return self.get("/health?details&live")
-
     def feed(self):
-        return self.health().get("feed", {})
+        return self.get("/health").get("feed", {})
 
     def circuit(self, name):
         """May I call?"""

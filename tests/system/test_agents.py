@@ -382,7 +382,7 @@ def test_an_agent_starts_from_its_disk_without_any_controller(make_fleet):
     agents[1].kill()
     for agent in agents:
         agent.start()
-        until(lambda a=agent: a.health().get("healthy"), 30,
+        until(lambda a=agent: a.get("/health").get("healthy"), 30,
               f"{agent.name} starts alone")
         assert agent.circuit("shut")["reason"] == "forced open"
         assert agent.circuit("good")["allow"] is False
@@ -515,7 +515,7 @@ def test_an_agent_that_never_heard_of_anything_waits(make_fleet):
     fleet = make_fleet(0)
     fleet.any().stop()
     agent = fleet.agent("w1-1", "w1")
-    health = until(lambda: agent.health(), 30, "it answers")
+    health = until(lambda: agent.get("/health"), 30, "it answers")
     assert health["healthy"] is False
     assert agent.circuit("pay") == {}
     assert agent.runs()

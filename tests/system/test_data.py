@@ -333,9 +333,9 @@ def test_a_request_is_judged_by_documents_on_the_agent_too(tmp_path):
                        stdin='["guest"]')
         until(lambda: allows(agent, "guest"), 30, "the region's own is seen")
         assert not allows(agent, "batch")
-        until(lambda: agent.health()["policy"]["current"], 30,
+        until(lambda: agent.get("/health")["policy"]["current"], 30,
               "nothing is missing")
-        assert agent.health()["policy"]["documents"] == 1
+        assert agent.get("/health")["policy"]["documents"] == 1
         until(lambda: agent.feed().get("in_sync"), 30, "it has all")
         agent.stop()
         for controller in fleet.controllers.values():
@@ -355,7 +355,7 @@ def test_what_is_too_much_for_an_agent_leaves_the_circuits_answer(tmp_path):
             fleet.ask_json("data", "put", f"big/{i}", "-", stdin=text)
         until(lambda: agent.metric("regent_agent_policy_refused") == 1, 30,
               "it says so")
-        assert "the policy is not asked" in agent.health()[
+        assert "the policy is not asked" in agent.get("/health")[
             "policy"]["why"]
         assert not allows(agent, "batch")
         fleet.ask_json("data", "delete", "big/3")

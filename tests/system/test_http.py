@@ -78,8 +78,8 @@ def test_who_shows_nothing_hears_whether_it_is_well(fleet, places):
         status, text, _ = place.ask("/metrics")
         assert status == 401 and "certificate or a token" in text
         assert place.status("/metrics", "z" * 20) == 401
-    assert "feed" not in places[1].ask("/health?details")[1]
-    assert "feed" in places[1].ask("/health?details", VIEWER)[1]
+    assert "feed" not in places[1].ask("/health")[1]
+    assert "feed" in places[1].ask("/health", VIEWER)[1]
     with pytest.raises((http.client.HTTPException, OSError)):
         connection = http.client.HTTPConnection("127.0.0.1", places[0].port,
                                                 timeout=20 * SLOW)

@@ -429,8 +429,7 @@ def test_metrics_are_openmetrics(dev):
 
 def test_health_tells_a_leader_and_other_paths_do_not_exist(dev):
     port = dev.any().http
-    assert http_get(port, "/health") == (200, "{}\n")
-    status, text = http_get(port, "/health?details")
+    status, text = http_get(port, "/health")
     assert status == 200 and json.loads(text)["healthy"] is True
     assert http_get(port, "/nowhere")[0] == 404
     assert http_get(port, "/health", "POST", "x")[0] in (404, 405)

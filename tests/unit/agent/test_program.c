@@ -168,7 +168,7 @@ it_obeys_answers_and_ends_in_time(void **state)
 	assert_true(str_eq_c(wire_str_or(answer, "circuit", STR("")), CIRCUIT));
 	assert_true(str_eq_c(wire_str_or(answer, "state", STR("")), "open"));
 	assert_false(wire_bool_or(answer, "allow", true));
-	answer = ask(&p, GET("/health?details"));
+	answer = ask(&p, GET("/health"));
 	assert_true(wire_bool_or(answer, "healthy", false));
 	answer = ask(&p, "POST /v1/outcomes HTTP/1.1\r\nHost: x\r\n"
 	    "Connection: close\r\nContent-Length: 53\r\n\r\n"
