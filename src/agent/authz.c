@@ -15,7 +15,10 @@
 
 #define PATH "/v1/authz"
 
-enum { DENIED = 503 /* by a circuit */ };
+enum {
+	DENIED = 503, /* by a circuit */
+	ANSWER_USUAL = 256, /* bytes */
+};
 
 struct authz {
 	struct map unknown; /* names that were logged */
@@ -200,6 +203,7 @@ answer_call(struct grpc_call *call, const struct opa_ruling *ruling)
 {
 	struct buf out = { 0 };
 
+	buf_reserve(&out, ANSWER_USUAL);
 	envoy_write(ruling, &out);
 	grpc_answer(call, buf_str(&out));
 	buf_fini(&out);
@@ -358,6 +362,8 @@ authz_close(struct agent *agent)
 		return;
 	net_pool_close(agent->deciders);
 	agent->deciders = NULL;
+	arena_free(agent->spare_arena);
+	agent->spare_arena = NULL;
 	for (size_t i = 0; (e = map_next(&agent->authz->unknown, &i)) != NULL;)
 		mem_free(e->data);
 	map_fini(&agent->authz->unknown);

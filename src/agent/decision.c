@@ -10,6 +10,7 @@
 enum {
 	DECISION_THREADS = 2,
 	DECISION_QUEUE_MAX = 256, /* requests that wait for one */
+	SPARE_BYTES_MAX = 64 << 10, /* that an arena has had, which is kept */
 };
 
 bool
@@ -22,18 +23,29 @@ decision_is_due(const struct agent *agent)
 struct decision *
 decision_new(struct agent *agent)
 {
+	struct arena *arena = agent->spare_arena != NULL ? agent->spare_arena : arena_new();
 	struct decision *decision = mem_zalloc(sizeof(*decision));
 
+	agent->spare_arena = NULL;
 	decision->agent = agent;
-	decision->arena = arena_new();
+	decision->arena = arena;
 	return decision;
 }
 
 void
 decision_free(struct decision *decision)
 {
+	struct agent *agent = decision->agent;
+	struct arena *arena = decision->arena;
+
 	compiled_unref(decision->policy);
-	arena_free(decision->arena);
+	if (arena != NULL && agent->spare_arena == NULL &&
+	    arena_bytes(arena) <= SPARE_BYTES_MAX) {
+		arena_reset(arena);
+		agent->spare_arena = arena;
+	} else {
+		arena_free(arena);
+	}
 	mem_free(decision);
 }
 

@@ -147,6 +147,7 @@ struct agent {
 	struct authz *authz;
 	struct runtime *runtime;
 	struct net_pool *deciders; /* NULL until a proxy asks the policy */
+	struct arena *spare_arena; /* of its last question, for the next; or NULL */
 	unsigned authz_skips; /* so many questions are for them at once */
 	struct rest *rest;
 	struct map locals; /* circuit key -> struct local */

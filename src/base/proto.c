@@ -103,12 +103,26 @@ proto_pair(struct str message, struct str *ret_key, struct str *ret_value)
 	return !in.broken;
 }
 
+/* Returns how many bytes it has. */
+static size_t
+write_number(char *to, uint64_t n)
+{
+	size_t len = 0;
+
+	for (; n >= 0x80; n >>= 7)
+		to[len++] = (char)(n | 0x80);
+	to[len] = (char)n;
+	return len + 1;
+}
+
 void
 proto_add_number(struct buf *out, uint64_t n)
 {
-	for (; n >= 0x80; n >>= 7)
-		buf_add_byte(out, (char)(n | 0x80));
-	buf_add_byte(out, (char)n);
+	enum { BYTES_MAX = 10 };
+
+	if (out->cap - out->len < BYTES_MAX)
+		buf_reserve(out, BYTES_MAX);
+	out->len += write_number(out->data + out->len, n);
 }
 
 void
@@ -151,9 +165,10 @@ proto_end(struct buf *out, size_t begun)
 
 	for (n = len; n >= 0x80; n >>= 7)
 		more++;
-	buf_reserve(out, more);
-	memmove(out->data + begun + more, out->data + begun, len);
-	out->len = begun - 1;
-	proto_add_number(out, len);
-	out->len += len;
+	if (more > 0) {
+		buf_reserve(out, more);
+		memmove(out->data + begun + more, out->data + begun, len);
+		out->len += more;
+	}
+	write_number(out->data + begun - 1, len);
 }

@@ -23,6 +23,7 @@ enum {
 	PREFIX = 5, /* bytes before each message */
 	WINDOW = 1 << 20, /* bytes that a client may send without waiting */
 	WRITE_BYTES = 64 << 10, /* that are handed out at once, or little more */
+	HEADERS_USUAL = 128, /* bytes of those that are kept */
 	TEXT_MAX = 512, /* bytes of what a status says */
 };
 
@@ -71,7 +72,7 @@ struct call {
 	bool responded; /* the answer's headers are on their way */
 	bool ended; /* for its method */
 	enum grpc_status status;
-	char text[TEXT_MAX];
+	char *text; /* what it says, or NULL; heap */
 	struct call *next, **link;
 };
 
@@ -100,6 +101,8 @@ header(const char *name, const char *value)
 		strlen(value), NGHTTP2_NV_FLAG_NONE };
 }
 
+#define ANSWER_HEADERS header(":status", "200"), header("content-type", "application/grpc")
+
 /* A header has printable characters, and the rest as %XX. */
 static void
 write_text(const char *text, struct buf *out)
@@ -117,14 +120,13 @@ submit_status(struct call *call)
 {
 	nghttp2_session *h2 = call->session->h2;
 	struct buf text = { 0 };
-	char status[8];
-	nghttp2_nv all[4] = { header(":status", "200"),
-		header("content-type", "application/grpc") };
+	const char status[] = { (char)('0' + call->status / 10),
+		(char)('0' + call->status % 10), '\0' };
+	nghttp2_nv all[4] = { ANSWER_HEADERS };
 	size_t n = 2;
 
-	IGNORED(snprintf(status, sizeof(status), "%d", (int)call->status));
-	write_text(call->text, &text);
-	all[n++] = header("grpc-status", status);
+	write_text(call->text != NULL ? call->text : "", &text);
+	all[n++] = header("grpc-status", status + (status[0] == '0'));
 	if (text.len != 0)
 		all[n++] = header("grpc-message", buf_cstr(&text));
 	/* Where these fail the stream has ended, and the call with it. */
@@ -174,8 +176,7 @@ static void
 call_resume(struct call *call)
 {
 	struct grpc_session *session = call->session;
-	const nghttp2_nv headers[] = { header(":status", "200"),
-		header("content-type", "application/grpc") };
+	const nghttp2_nv headers[] = { ANSWER_HEADERS };
 	const nghttp2_data_provider provider = { .source.ptr = call,
 		.read_callback = read_answer };
 
@@ -208,6 +209,7 @@ call_send(struct call *call, struct str message)
 	if (session->unread == 0)
 		session->moved_ns = clock_mono_ns();
 	session->unread += PREFIX + len;
+	buf_reserve(&call->out, PREFIX + len);
 	buf_add(&call->out, prefix, PREFIX);
 	buf_add_str(&call->out, message);
 	return OK;
@@ -220,7 +222,8 @@ call_end(struct call *call, enum grpc_status status, const char *text)
 	assert(!call->ended);
 	call->ended = true;
 	call->status = status;
-	IGNORED(snprintf(call->text, sizeof(call->text), "%s", text));
+	if (*text != '\0')
+		call->text = mem_memdup0(text, strnlen(text, TEXT_MAX - 1));
 	call->session->partial -= call->in.len;
 	buf_fini(&call->in);
 	call->since_ns = 0;
@@ -543,8 +546,10 @@ on_begin(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	if (frame->hd.type != NGHTTP2_HEADERS ||
 	    frame->headers.cat != NGHTTP2_HCAT_REQUEST)
 		return 0;
-	call = mem_zalloc(sizeof(*call));
-	call->session = session;
+	/* Not zeroed by the allocator, whose quick way is for malloc() alone. */
+	call = mem_alloc(sizeof(*call));
+	*call = (struct call){ .session = session };
+	buf_reserve(&call->headers, HEADERS_USUAL);
 	call->stream = frame->hd.stream_id;
 	call->shown.owner = session->owner.door->config.owner;
 	call->shown.deadline_ns = INT64_MAX;
@@ -655,6 +660,7 @@ call_free(struct call *call)
 	buf_fini(&call->headers);
 	buf_fini(&call->in);
 	buf_fini(&call->out);
+	mem_free(call->text);
 	mem_free(call);
 }
 
