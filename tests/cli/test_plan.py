@@ -48,3 +48,29 @@ def test_what_has_no_plan_is_told_with_its_place(tmp_path):
                         (["-t", "wasm", "-e", "q/b"], "there is no wasm")):
         done = run(folder, "build", *words, "q.rego")
         assert done.returncode != 0 and text in done.stdout + done.stderr, done
+
+
+def build_rules(folder, rules):
+    (folder / "q.rego").write_text("\n".join(["package q", *rules, ""]), encoding="utf-8")
+    return run(folder, "build", "-t", "plan", "-e", "q/p", "q.rego")
+
+
+def test_what_is_replaced_again_and_again_is_written_once(tmp_path):
+    rules = ["a := 1", "f(_) := 2", "r0 := a + f(0)", "p := [r1, r20]"] + [
+        f"r{i} := y if {{ x := r{i - 1} with a as {i}; y := r{i - 1} with f as x }}"
+        for i in range(1, 21)]
+    assert build_rules(tmp_path, rules).returncode == 0
+    build_rules(tmp_path, [*rules[:3], "p := [r1, r4]", *rules[4:8]])
+    with tarfile.open(tmp_path / "bundle.tar.gz") as bundle:
+        plan = json.load(bundle.extractfile("plan.json"))
+    assert Machine(plan).run("q/p", {}) == \
+        json.loads(run(tmp_path, "eval", "-d", "q.rego", "-f", "raw", "data.q.p").stdout)
+
+
+@pytest.mark.parametrize("rules, text", [
+    (["p if input " + "with input.a as 1 " * 100000], "this `with`"),
+    ([f"u.k{i} := {i}" for i in range(2000)] +
+     ["p := [%s]" % ", ".join(["data.q.u[input.x]"] * 500)], "so much")], ids=["with", "names"])
+def test_what_would_be_huge_is_refused(tmp_path, rules, text):
+    done = build_rules(tmp_path, rules)
+    assert done.returncode == 1 and f"a plan cannot say {text}" in done.stdout + done.stderr

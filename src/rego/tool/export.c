@@ -164,6 +164,8 @@ export_all(struct exporter *x, const char *const *entries, size_t n,
 	for (size_t i = 0; i < x->funcs.n && !x->failed; i++) {
 		buf_add_c(&funcs, i > 0 ? "," : "");
 		write_func(x, x->funcs.items[i], &funcs);
+		if (funcs.len > EXPORT_BYTES_MAX)
+			export_refuse(x, EXPORT_TOO_MUCH);
 	}
 	if (!x->failed) {
 		write_static(x, out);
@@ -200,6 +202,7 @@ tool_export(const struct rego_source *sources, size_t n,
 	if (e != OK)
 		return e;
 	x.program = &plan.program;
+	x.arena_max = arena_bytes(arena) + EXPORT_MEMORY_MAX;
 	export_all(&x, entries, n_entries, out);
 	map_fini(&x.strings.places);
 	map_fini(&x.files.places);

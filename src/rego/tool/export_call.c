@@ -76,20 +76,29 @@ find_mock(const struct exporter *x, const struct ir_func *func,
 	return setting;
 }
 
+/* What is replaced again in the same way makes no new setting: a chain of rules that each do
+ * so would have one for each way through it. */
 void
 export_replace(struct exporter *x, const struct ir_with_target *target)
 {
 	size_t n = export_n_values(x->setting);
+	const struct export_setting *mock;
 	uint32_t *values;
 
-	if (target->kind == IR_WITH_MOCK || target->node >= 0)
-		x->setting = setting_with(x, x->setting, target);
-	if (!has_value(target))
+	if (target->kind != IR_WITH_MOCK) {
+		if (target->node >= 0 && !export_is_replaced(x, target->node))
+			x->setting = setting_with(x, x->setting, target);
+		return;
+	}
+	mock = find_mock(x, target->func, target->builtin);
+	if (mock == NULL || !same_target(mock->target, target))
+		mock = x->setting = setting_with(x, x->setting, target);
+	if (!has_value(target) || x->failed)
 		return;
 	values = arena_array(x->arena, n + 1, sizeof(*values));
 	for (size_t i = 0; i < n; i++)
 		values[i] = x->values[i];
-	values[n] = export_place(x, target->value);
+	values[mock->n_values - 1] = export_place(x, target->value);
 	x->values = values;
 }
 

@@ -4,6 +4,13 @@
 #include "rego/plan/plan.h"
 #include "rego/tool/export.h"
 
+enum {
+	EXPORT_BYTES_MAX = 16 << 20, /* of its functions: a file of a bundle has no more */
+	EXPORT_MEMORY_MAX = 256 << 20, /* bytes: a block is copied for each around it */
+};
+
+#define EXPORT_TOO_MUCH "so much: it would be too large"
+
 struct export_text {
 	struct map places; /* number + 1 by text */
 	VEC(struct str) list;
@@ -33,6 +40,7 @@ struct export_cursor {
 
 struct exporter {
 	struct arena *arena;
+	size_t arena_max; /* bytes */
 	const struct ir_program *program;
 	struct rego_errors *errors;
 	bool failed;

@@ -17,6 +17,7 @@
 #include "rego/tool/export_inner.h"
 
 enum { LEVELS_MAX = IR_NEST_MAX + 1, WORLDS_MAX = 64, NO_LOCAL = 0 };
+enum { TARGETS_MAX = 256 }; /* of one `with` */
 
 /* How it is outside of a `with`. */
 struct around {
@@ -169,15 +170,17 @@ write_replaced(struct exporter *x, uint32_t document, const char *path,
 static const char *
 target_path(struct exporter *x, const struct ir_with_target *t)
 {
-	const char *path = "";
+	struct export_aside path;
 
+	export_begin(x, &path);
 	for (uint32_t i = 0; i < t->n_path; i++)
-		path = arena_printf(x->arena, "%s%s%zu", path, i > 0 ? "," : "",
+		buf_printf(x->out, "%s%zu", i > 0 ? "," : "",
 		    export_number(x, &x->strings, value_str(t->path[i])));
-	return path;
+	return export_end(x, &path);
 }
 
-/* The rest of the targets that are documents, and then the block in all of them. */
+/* The rest of the targets that are documents, and then the block in all of them. Recursion
+ * ends at TARGETS_MAX. */
 static const char *
 write_targets(struct walk *w, const struct ir_stmt *s, uint32_t i)
 {
@@ -205,7 +208,7 @@ write_with(struct walk *w, const struct ir_stmt *s)
 	struct around world = { .setting = x->setting, .values = x->values };
 	const char *text;
 
-	if (w->n_worlds == WORLDS_MAX || s->with->bad_path) {
+	if (w->n_worlds == WORLDS_MAX || s->with->n > TARGETS_MAX || s->with->bad_path) {
 		export_refuse(x, "this `with`");
 		return;
 	}

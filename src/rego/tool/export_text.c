@@ -27,6 +27,10 @@ export_stmt(struct exporter *x, const char *type, const char *fmt, ...)
 	unsigned end = loc->col + (unsigned)loc->text.len;
 	va_list ap;
 
+	if (x->out->len > EXPORT_BYTES_MAX || arena_bytes(x->arena) > x->arena_max)
+		export_refuse(x, EXPORT_TOO_MUCH);
+	if (x->failed)
+		return;
 	if (x->out->len > 0)
 		buf_add_byte(x->out, ',');
 	buf_printf(x->out, "{\"type\":\"%s\",\"stmt\":{", type);
@@ -133,10 +137,8 @@ export_refuse(struct exporter *x, const char *why)
 {
 	if (!x->failed)
 		rego_error_add(x->errors, REGO_COMPILE,
-		    x->loc != NULL ? x->loc : x->func->loc,
-		    "a plan cannot say "
-		    "%s",
-		    why);
+		    x->loc != NULL || x->func == NULL ? x->loc : x->func->loc,
+		    "a plan cannot say %s", why);
 	x->failed = true;
 }
 
