@@ -76,8 +76,7 @@ regent_eval_reset(struct regent_eval *eval)
 {
 	forget_results(eval);
 	end_batch(eval);
-	input_forget(&eval->input);
-	arena_reset(eval->input.arena);
+	input_begin(&eval->input);
 	eval->host = (struct rego_host){ 0 };
 	eval->how = (struct rego_eval){ .cancel = &eval->cancel,
 		.host = &eval->host };
@@ -130,8 +129,7 @@ regent_eval_set_input_slots(struct regent_eval *eval,
 {
 	if (!slots_fit(slots, values, n))
 		return REGENT_INVALID;
-	input_forget(&eval->input);
-	arena_reset(eval->input.arena);
+	input_begin(&eval->input);
 	eval->how.input = slots_value(eval->input.arena, slots, values);
 	return REGENT_OK;
 }

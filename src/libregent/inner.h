@@ -85,6 +85,8 @@ enum input_format { INPUT_JSON, INPUT_MSGPACK };
 /* The inputs of one evaluation, one after the other. */
 struct input {
 	struct arena *arena; /* of the last one that was read or made */
+	struct arena *before; /* of the one that the last results may borrow from */
+	bool lent; /* that is the last one: it was evaluated */
 	struct input_reads *reads; /* of the last query: one reference, or NULL */
 	unsigned wary; /* inputs that are to be read whole first */
 	/* Of an input of which only those parts were read; else `bytes.p` is NULL. */
@@ -95,6 +97,8 @@ struct input {
 
 void input_init(struct input *input);
 void input_fini(struct input *input);
+/* Empties `arena` for the next one. */
+void input_begin(struct input *input);
 /* Reads the next one, as much of it as the last query has needed. */
 MUST_CHECK enum err input_read(struct input *input, enum input_format format,
     struct str bytes, struct value *ret, struct diag *diag);

@@ -35,7 +35,7 @@ input_reads_unref(struct input_reads *reads)
 void
 input_init(struct input *input)
 {
-	*input = (struct input){ .arena = arena_new() };
+	*input = (struct input){ .arena = arena_new(), .before = arena_new() };
 }
 
 void
@@ -43,6 +43,7 @@ input_fini(struct input *input)
 {
 	input_reads_unref(input->reads);
 	arena_free(input->arena);
+	arena_free(input->before);
 }
 
 static MUST_CHECK enum err
@@ -56,6 +57,20 @@ decode(struct input *input, struct str bytes, const struct value_parts *parts,
 		input->slots, diag);
 }
 
+void
+input_begin(struct input *input)
+{
+	struct arena *last = input->arena;
+
+	input_forget(input);
+	if (input->lent) {
+		input->arena = input->before;
+		input->before = last;
+		input->lent = false;
+	}
+	arena_reset(input->arena);
+}
+
 enum err
 input_read(struct input *input, enum input_format format, struct str bytes,
     struct value *ret, struct diag *diag)
@@ -63,8 +78,7 @@ input_read(struct input *input, enum input_format format, struct str bytes,
 	bool some = input->reads != NULL && input->wary == 0;
 	enum err e;
 
-	input_forget(input);
-	arena_reset(input->arena);
+	input_begin(input);
 	input->wary -= input->wary > 0;
 	input->format = format;
 	e = decode(input, bytes, some ? input->reads->parts : NULL, ret, diag);
@@ -103,5 +117,6 @@ input_renew(struct input *input, struct input_reads *reads, struct rego_eval *ev
 {
 	if (reads != input->reads)
 		change_query(input, reads, &eval->input);
+	input->lent = true;
 	eval->slots = input->bytes.p != NULL ? input->slots : NULL;
 }

@@ -459,6 +459,27 @@ messagepack_goes_in_and_comes_out(void **state)
 }
 
 static void
+a_result_outlives_its_input(void **state)
+{
+	static const char *const inputs[] = { "{\"a\": \"one\"}", "{\"a\": \"two\"}" };
+	struct regent_query *query = ask("package p\nx := input.a", "data.p.x");
+	struct regent_eval *eval = regent_eval_new();
+
+	(void)state;
+	for (int round = 0; round < 3; round++) {
+		for (int i = 0; i < 3; i++) {
+			assert_int_equal(regent_eval_set_input_json(eval, inputs[i > 0],
+			    strlen(inputs[i > 0])), REGENT_OK);
+			if (i == 0)
+				assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
+		}
+		assert_json(regent_eval_result(eval), "\"one\"");
+	}
+	regent_eval_free(eval);
+	regent_query_free(query);
+}
+
+static void
 an_input_that_does_not_parse_is_no_input(void **state)
 {
 	struct regent_query *query = ask("package p\nx := input", "data.p.x");
@@ -858,6 +879,7 @@ main(void)
 		cmocka_unit_test(values_are_made_and_read_back),
 		cmocka_unit_test(what_is_no_value_is_refused),
 		cmocka_unit_test(messagepack_goes_in_and_comes_out),
+		cmocka_unit_test(a_result_outlives_its_input),
 		cmocka_unit_test(an_input_that_does_not_parse_is_no_input),
 		cmocka_unit_test(slots_make_the_input_from_values),
 		cmocka_unit_test(slots_that_cannot_be_are_refused),
