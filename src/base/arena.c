@@ -218,6 +218,29 @@ arena_alloc(struct arena *arena, size_t size)
 }
 
 void *
+arena_alloc_aside(struct arena *arena, size_t size)
+{
+	size_t rounded = ((size + sizeof(void *) - 1) & ~(sizeof(void *) - 1)) +
+	    ARENA_GAP;
+
+	if ((size_t)(arena->end - arena->at) < rounded)
+		return arena_alloc(arena, size);
+	arena->bytes += rounded;
+	arena->end -= rounded;
+	UNPOISON(arena->end, size);
+	return arena->end;
+}
+
+size_t
+arena_bytes_from(const struct arena *arena, const void *piece)
+{
+	uintptr_t from = (uintptr_t)piece, to = (uintptr_t)arena->at;
+
+	return from >= (uintptr_t)block_data(arena->blocks) && from <= to ?
+	    to - from : 0;
+}
+
+void *
 arena_zalloc(struct arena *arena, size_t size)
 {
 	return memset(arena_alloc(arena, size), 0, size);

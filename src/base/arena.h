@@ -49,6 +49,12 @@ void arena_reset(struct arena *arena);
 
 /* Aligned to ARENA_ALIGN, not initialised. Never NULL. */
 void *arena_alloc(struct arena *arena, size_t size);
+/* A small piece that is seldom read, aligned for pointers only. It comes from the other
+ * end of the block, so that those that are read often stand close to each other. */
+void *arena_alloc_aside(struct arena *arena, size_t size);
+/* The bytes from a piece on up to the end of the last one that was not put aside; 0
+ * where a new block was begun since. */
+size_t arena_bytes_from(const struct arena *arena, const void *piece);
 /* Makes a piece larger where it stands, if it was the last and there is room;
  * else false. What is added is not initialised. */
 bool arena_extend(struct arena *arena, void *p, size_t size, size_t more);

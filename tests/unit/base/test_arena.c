@@ -170,6 +170,26 @@ hints_outlive_resets(void **state)
 	arena_free(arena);
 }
 
+static void
+pieces_aside_do_not_stand_between_the_others(void **state)
+{
+	struct arena *arena = arena_new();
+	char *first = arena_alloc(arena, 16);
+	size_t bytes = arena_bytes_from(arena, first);
+
+	UNUSED(state);
+	memset(arena_alloc_aside(arena, 40), 1, 40);
+	assert_int_equal(arena_bytes_from(arena, first), bytes);
+	assert_ptr_equal(arena_alloc(arena, 16), first + bytes);
+	for (size_t i = 1; i < 1000; i++) {
+		assert_int_equal((uintptr_t)memset(arena_alloc_aside(arena, i), 1, i) %
+		    sizeof(void *), 0);
+		assert_int_equal((uintptr_t)arena_alloc(arena, 1) % ARENA_ALIGN, 0);
+	}
+	assert_int_equal(arena_bytes_from(arena, first), 0);
+	arena_free(arena);
+}
+
 int
 main(void)
 {
@@ -179,6 +199,7 @@ main(void)
 		cmocka_unit_test(large_pieces_get_their_own_block),
 		cmocka_unit_test(large_blocks_are_used_again),
 		cmocka_unit_test(only_the_last_piece_grows_where_it_stands),
+		cmocka_unit_test(pieces_aside_do_not_stand_between_the_others),
 		cmocka_unit_test(a_reset_forgets_everything),
 		cmocka_unit_test(hints_outlive_resets),
 		cmocka_unit_test(a_budget_is_told_and_never_fails),
