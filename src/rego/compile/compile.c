@@ -100,8 +100,11 @@ compile_complain_details(struct compiler *c, enum rego_code code,
 	va_end(ap);
 }
 
-void
-compile_enter_rule(struct compiler *c, struct ast_rule *rule)
+/* Before a stage changes the rule: one that a tool has added gets variables other
+ * than `__local0__`, ..., so that those of all others are called as without it. NULL
+ * where the work on rules is done. */
+static void
+enter_rule(struct compiler *c, struct ast_rule *rule)
 {
 	bool added = rule != NULL && rule->added;
 	struct var_gen gen;
@@ -123,21 +126,55 @@ compile_note(struct compiler *c, unsigned has)
 		c->rule->has |= has;
 }
 
+static bool
+is_needed(const struct compiler *c, const struct ast_rule *rule)
+{
+	return c->needs == 0 || (rule->has & c->needs) != 0;
+}
+
+void
+compile_foresee(const struct compiler *c, struct ast_rule *const *at,
+    struct ast_rule *const *end)
+{
+	enum { AHEAD = 4 }; /* of a rule so far away only the beginning */
+
+	if (end - at > AHEAD)
+		__builtin_prefetch(&at[AHEAD]->extent);
+	if (end - at > 1 && is_needed(c, at[1]))
+		ast_foresee(at[1]);
+}
+
+void
+compile_each_chain(struct compiler *c, struct ast_module *module,
+    compile_chain_fn *fn, void *ctx)
+{
+	struct ast_rule **end = c->compiled->rules + c->compiled->n_rules;
+
+	for (size_t i = 0; i < module->n_rules; i++) {
+		compile_foresee(c, &module->rules[i], end);
+		if (!is_needed(c, module->rules[i]))
+			continue;
+		enter_rule(c, module->rules[i]);
+		fn(c, module->rules[i], ctx);
+		arena_reset(c->scratch);
+	}
+	enter_rule(c, NULL);
+}
+
+static void
+each_branch(struct compiler *c, struct ast_rule *rule, void *ctx)
+{
+	compile_rule_fn **fn = ctx;
+
+	for (; rule != NULL; rule = rule->else_rule)
+		(*fn)(c, rule);
+}
+
 void
 compile_each_rule(struct compiler *c, struct ast_module *module,
     compile_rule_fn *fn)
 {
-	for (size_t i = 0; i < module->n_rules; i++) {
-		struct ast_rule *rule = module->rules[i];
-
-		if (c->needs != 0 && (rule->has & c->needs) == 0)
-			continue;
-		compile_enter_rule(c, rule);
-		for (; rule != NULL; rule = rule->else_rule)
-			fn(c, rule);
-		arena_reset(c->scratch);
-	}
-	compile_enter_rule(c, NULL);
+	compile_each_chain(c, module, each_branch, &fn);
 }
 
 const struct renamed_vars *
@@ -203,6 +240,28 @@ sort_modules(struct compiled *compiled)
 		    at--)
 			compiled->modules[at] = compiled->modules[at - 1];
 		compiled->modules[at] = module;
+	}
+}
+
+/* The rules of each module become a part of the list of all, so that a stage sees which
+ * come next. */
+static void
+list_rules(struct compiled *compiled)
+{
+	size_t n = 0;
+
+	for (size_t m = 0; m < compiled->n_modules; m++)
+		n += compiled->modules[m]->n_rules;
+	compiled->rules = arena_array(compiled->arena, n,
+	    sizeof(*compiled->rules));
+	for (size_t m = 0; m < compiled->n_modules; m++) {
+		struct ast_module *module = compiled->modules[m];
+		struct ast_rule **own = compiled->rules + compiled->n_rules;
+
+		for (size_t i = 0; i < module->n_rules; i++)
+			own[i] = module->rules[i];
+		module->rules = own;
+		compiled->n_rules += module->n_rules;
 	}
 }
 
@@ -312,6 +371,7 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 	for (size_t i = 0; i < n; i++)
 		compiled->modules[i] = modules[i];
 	sort_modules(compiled);
+	list_rules(compiled);
 	run(&c);
 	compiled->renamed = compile_end(&c);
 	if (errors->list.n > c.n_errors) {

@@ -63,22 +63,26 @@ bool compile_body_fits(struct compiler *c, const struct ast_body *body);
 /* A stage works on one module, or on all of them at once. */
 typedef void compile_module_fn(struct compiler *c, struct ast_module *module);
 typedef void compile_rule_fn(struct compiler *c, struct ast_rule *rule);
+typedef void compile_chain_fn(struct compiler *c, struct ast_rule *first,
+    void *ctx);
 
-/* Before a stage changes the rule: one that a tool has added gets variables
- * other than `__local0__`, ..., so that those of all others are called as without
- * it. NULL where the work on rules is done. */
-void compile_enter_rule(struct compiler *c, struct ast_rule *rule);
-/* Notes what the rule that was entered has, itself or in one of its elses. */
+/* Notes what the rule that a stage is at has, itself or in one of its elses. */
 void compile_note(struct compiler *c, unsigned has);
-/* Has it one of these? Where none was entered: has anything that is compiled? */
+/* Has it one of these? Where it is at none: has anything that is compiled? */
 static inline bool
 compile_has(const struct compiler *c, unsigned has)
 {
 	return ((c->rule != NULL ? c->rule->has : c->has) & has) != 0;
 }
 
-/* Calls `fn` for each rule of the module that has what the stage needs, and for
- * each of its elses. */
+/* Who goes through a list of rules that stops before `end` calls it at each: see
+ * ast_foresee(). */
+void compile_foresee(const struct compiler *c, struct ast_rule *const *at,
+    struct ast_rule *const *end);
+/* Calls `fn` for each rule of the module that has what the stage needs. */
+void compile_each_chain(struct compiler *c, struct ast_module *module,
+    compile_chain_fn *fn, void *ctx);
+/* The same, and for each of its elses. */
 void compile_each_rule(struct compiler *c, struct ast_module *module,
     compile_rule_fn *fn);
 

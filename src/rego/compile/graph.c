@@ -314,6 +314,8 @@ graph_make(struct compiler *c)
 	number_rules(c, graph);
 	g = walk_of(c->compiled, c->arena, graph->n);
 	for (size_t i = 0; i < graph->n; i++) {
+		if (i + 1 < graph->n)
+			ast_foresee(graph->nodes[i + 1].rule);
 		g.node = &graph->nodes[i];
 		g.found.items = NULL;
 		g.found.n = g.found.cap = 0;

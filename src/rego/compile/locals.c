@@ -835,29 +835,27 @@ local_rule(struct compiler *c, struct ast_rule *rule, bool is_else,
 	note_unused_args(&l, unused, &used);
 }
 
+static void
+local_chain(struct compiler *c, struct ast_rule *first, void *ctx)
+{
+	struct var_set unused = { 0 };
+	struct scope args = { 0 };
+
+	UNUSED(ctx);
+	if (c->options->strict)
+		vars_of_list(c->scratch, &unused, 0, &first->head.args, 0);
+	for (struct ast_rule *r = first; r != NULL; r = r->else_rule)
+		local_rule(c, r, r != first, &args, &unused);
+	VAR_SET_EACH(e, &unused) {
+		if (!var_is_wildcard(e->var))
+			compile_complain(c, REGO_COMPILE, &first->head.loc,
+			    "unused argument " STR_FMT ". (hint: use"
+			    " _ (wildcard variable) instead)", STR_ARG(e->var));
+	}
+}
+
 void
 stage_local_vars(struct compiler *c, struct ast_module *module)
 {
-	for (size_t i = 0; i < module->n_rules; i++) {
-		struct ast_rule *first = module->rules[i];
-		struct var_set unused = { 0 };
-		struct scope args = { 0 };
-
-		compile_enter_rule(c, first);
-		if (c->options->strict)
-			vars_of_list(c->scratch, &unused, 0, &first->head.args,
-			    0);
-		for (struct ast_rule *r = first; r != NULL; r = r->else_rule)
-			local_rule(c, r, r != first, &args, &unused);
-		VAR_SET_EACH(e, &unused) {
-			if (!var_is_wildcard(e->var))
-				compile_complain(c, REGO_COMPILE,
-				    &first->head.loc,
-				    "unused argument " STR_FMT ". (hint: use"
-				    " _ (wildcard variable) instead)",
-				    STR_ARG(e->var));
-		}
-		arena_reset(c->scratch);
-	}
-	compile_enter_rule(c, NULL);
+	compile_each_chain(c, module, local_chain, NULL);
 }

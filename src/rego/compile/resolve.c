@@ -438,21 +438,21 @@ complain_unused(struct resolve *r, struct ast_module *module)
 }
 
 static void
+resolve_chain(struct compiler *c, struct ast_rule *rule, void *ctx)
+{
+	UNUSED(c);
+	for (; rule != NULL; rule = rule->else_rule)
+		resolve_rule(ctx, rule);
+}
+
+static void
 resolve_module(struct compiler *c, struct ast_module *module,
     const struct var_set *names)
 {
 	struct resolve r = { .c = c, .names = names };
 
 	collect_imports(&r, module);
-	for (size_t i = 0; i < module->n_rules; i++) {
-		struct ast_rule *rule = module->rules[i];
-
-		compile_enter_rule(c, rule);
-		for (; rule != NULL; rule = rule->else_rule)
-			resolve_rule(&r, rule);
-		arena_reset(c->scratch);
-	}
-	compile_enter_rule(c, NULL);
+	compile_each_chain(c, module, resolve_chain, &r);
 	if (c->options->strict)
 		complain_unused(&r, module);
 }

@@ -121,15 +121,11 @@ stage_rule_tree(struct compiler *c)
 {
 	struct compiled *compiled = c->compiled;
 	struct rule_node *system;
-	size_t n = 0;
 	bool found;
 	size_t at;
 
 	compiled->root = arena_zalloc(c->arena, sizeof(*compiled->root));
 	compiled->root->key = value_string_c("data");
-	for (size_t m = 0; m < compiled->n_modules; m++)
-		n += compiled->modules[m]->n_rules;
-	compiled->rules = arena_array(c->arena, n, sizeof(*compiled->rules));
 	for (size_t m = 0; m < compiled->n_modules; m++) {
 		struct ast_module *module = compiled->modules[m];
 
@@ -142,7 +138,6 @@ stage_rule_tree(struct compiler *c)
 
 			node_add_rule(c,
 			    node_make(c, &path, ground_prefix(&path)), rule);
-			compiled->rules[compiled->n_rules++] = rule;
 		}
 		arena_reset(c->scratch);
 	}

@@ -203,6 +203,7 @@ stage_types(struct compiler *c)
 	rules.tree = rules.vars = type_tree_new(t.rules_arena);
 	order = graph_order(graph, t.arena);
 	for (size_t i = 0; i < graph->n; i++) {
+		compile_foresee(c, &order[i], &order[graph->n]);
 		c->rule = order[i];
 		check_rule(&t, &rules, order[i], &errors);
 		arena_reset(c->scratch);

@@ -142,6 +142,16 @@ funcs_of_node(struct plan *plan, int32_t id, struct ir_func **funcs,
 	return 2;
 }
 
+static void
+foresee(const struct plan *plan, const struct ir_func *func)
+{
+	enum { RULES_MAX = 8 };
+	const struct rule_node *node = plan->tree[func->node];
+
+	for (size_t i = 0; i < MIN(node->n_rules, (size_t)RULES_MAX); i++)
+		ast_foresee(node->rules[i]);
+}
+
 /* A policy that is only checked is planned all the same, since that can fail: but
  * each function is forgotten at once. */
 static enum err
@@ -157,6 +167,8 @@ plan_funcs(struct plan *plan, struct rego_errors *errors)
 	for (size_t i = 0; i < plan->program.n_funcs && !planner.failed; i++) {
 		struct ir_func *func = plan->program.funcs[i], copy = *func;
 
+		if (i + 1 < plan->program.n_funcs)
+			foresee(plan, plan->program.funcs[i + 1]);
 		plan_rules(&planner, passing != NULL ? &copy : func);
 		if (passing != NULL)
 			arena_reset(passing);

@@ -180,12 +180,16 @@ struct ast_annotations {
 	size_t n;
 };
 
+enum { AST_EXTENT_MAX = 16 << 10 };
+
 struct ast_rule {
 	struct ast_loc loc;
-	bool is_default;
-	bool has_if; /* the `if` keyword was there (v1 checks need it) */
-	bool generated_body; /* nobody wrote the body `true` */
-	bool added; /* nobody wrote the rule: a tool needs it */
+	bool is_default : 1;
+	bool has_if : 1; /* the `if` keyword was there (v1 checks need it) */
+	bool generated_body : 1; /* nobody wrote the body `true` */
+	bool added : 1; /* nobody wrote the rule: a tool needs it */
+	uint16_t extent; /* bytes from here on that are its nodes: ast_foresee() */
+	unsigned has; /* the compiler's: what its stages will find in it */
 	struct ast_head head;
 	struct ast_body body;
 	struct ast_rule *else_rule; /* NULL = end of the chain; its head has
@@ -195,7 +199,6 @@ struct ast_rule {
 	struct ast_annotations annotations; /* its document's, and its own */
 	struct ast_annotations own; /* of rule scope, right above it */
 	uint32_t number; /* the compiler's, in its graph of rules */
-	unsigned has; /* the compiler's: what its stages will find in it */
 };
 
 struct ast_import {

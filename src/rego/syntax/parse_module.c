@@ -11,6 +11,8 @@ module_add_rule(struct parser *p, struct ast_module *module,
 {
 	size_t n = module->n_rules;
 
+	rule->extent = (uint16_t)MIN(arena_bytes_from(p->arena, rule),
+	    (size_t)AST_EXTENT_MAX);
 	/* Doubles at each power of two. */
 	if ((n & (n - 1)) == 0) {
 		struct ast_rule **grown = arena_array(p->arena,

@@ -7,8 +7,6 @@
 
 #include "rego/syntax/visit.h"
 
-enum { LOCS_AT_ONCE = 16 };
-
 unsigned
 parser_words(enum rego_version version)
 {
@@ -135,7 +133,6 @@ parser_try(struct parser *p, bool (*reads)(struct parser *p))
 	p->errors = (struct rego_errors){ .arena = p->trials,
 		.limit = SIZE_MAX, .parse_limit = SIZE_MAX };
 	p->last_loc = NULL;
-	p->n_locs = 0;
 	yes = reads(p) || p->exhausted;
 	steps_left = yes ? before.steps_left : p->steps_left;
 	*p = before;
@@ -254,12 +251,7 @@ loc_new(struct parser *p, struct ast_loc loc)
 {
 	if (p->last_loc != NULL && loc_eq(p->last_loc, &loc))
 		return p->last_loc;
-	if (p->n_locs == 0) {
-		p->n_locs = LOCS_AT_ONCE;
-		p->locs = arena_array(p->arena, p->n_locs, sizeof(loc));
-	}
-	p->n_locs--;
-	p->last_loc = p->locs++;
+	p->last_loc = arena_alloc_aside(p->arena, sizeof(loc));
 	*p->last_loc = loc;
 	return p->last_loc;
 }

@@ -36,9 +36,7 @@ struct parser {
 	unsigned faulty_row; /* where the statement before is that has the
 			      * last of these, or 0 */
 	VEC(struct ast_comment) comments; /* in order, each once */
-	/* Places stand together, apart from the nodes. */
-	struct ast_loc *last_loc, *locs; /* room for `n_locs` more */
-	unsigned n_locs;
+	struct ast_loc *last_loc; /* that was made, or NULL */
 	struct ast_term *spare; /* one that nothing refers to any more, or NULL */
 };
 

@@ -149,6 +149,20 @@ ast_walk_rule(struct ast_visitor *visitor, struct ast_rule *rule)
 	ast_walk_body(visitor, &rule->body);
 }
 
+static void
+prefetch(const char *p, size_t len)
+{
+	for (size_t at = 0; at < len; at += ARENA_LINE)
+		__builtin_prefetch(p + at);
+}
+
+void
+ast_foresee(const struct ast_rule *rule)
+{
+	prefetch((const char *)rule, rule->extent);
+	prefetch(rule->loc.text.p, MIN(rule->loc.text.len, rule->extent));
+}
+
 const struct ast_loc ast_nowhere;
 
 struct ast_term *

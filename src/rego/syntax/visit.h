@@ -30,6 +30,11 @@ void ast_walk_head(struct ast_visitor *visitor, struct ast_head *head);
 /* Head and body of this rule, without its elses. */
 void ast_walk_rule(struct ast_visitor *visitor, struct ast_rule *rule);
 
+/* Has the processor fetch the rule's nodes and text while it works on another rule. A
+ * large policy does not fit into its cache, and a walk that waits for one node after the
+ * other takes several times as long as what it does with them. */
+void ast_foresee(const struct ast_rule *rule);
+
 /* A scalar, or a collection that the compiler has found to hold only constants. */
 static inline bool
 ast_is_constant(const struct ast_term *term)
