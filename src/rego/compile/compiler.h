@@ -6,8 +6,7 @@
 #include "rego/compile/vars.h"
 
 enum {
-	COMPILE_BODY_MAX = 10000, /* expressions: what is bound where takes
-				  * time by their square */
+	COMPILE_BODY_MAX = 10000, /* expressions */
 	COMPILE_PATH_MAX = 500, /* parts of a package and a rule's ref */
 };
 

@@ -51,14 +51,42 @@ outputs_of_terms(struct arena *arena, struct ast_expr *expr,
 		ast_walk_expr(&visitor, expr);
 }
 
+/* Is the left side a variable that gets a value which is known, and has no variables
+ * to run through? Most equations are like that. */
+static bool
+binds_only_left(const struct ast_expr *expr, const struct var_set *safe)
+{
+	const struct ast_term *right = expr->call.items[2];
+
+	if (expr->call.items[1]->kind != TERM_VAR || expr->n_with > 0)
+		return false;
+	if (right->kind != TERM_REF)
+		return ast_is_constant(right) || ast_is_comp(right);
+	return ground_prefix(&right->list) == right->list.n &&
+	    right->list.items[0]->kind == TERM_VAR &&
+	    !term_eq(right->list.items[0], expr->call.items[1]) &&
+	    var_set_has(safe, right->list.items[0]->var);
+}
+
 static void
 outputs_of_eq(struct compiler *c, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret)
 {
 	struct arena *passing = c->passing;
-	struct var_set basis = var_set_copy(passing, safe);
-	struct var_set left = { 0 }, unified = { 0 };
+	struct var_set own = { 0 }, basis = { 0 }, left = { 0 }, unified = { 0 };
 
+	if (binds_only_left(expr, safe)) {
+		if (!var_set_has(safe, expr->call.items[1]->var))
+			(void)var_set_add(c->scratch, ret,
+			    expr->call.items[1]->var);
+		return;
+	}
+	/* Of all that are safe, which may be many, only its own matter. */
+	vars_of_list(passing, &own, VARS_SKIP_CLOSURES, &expr->call, 1);
+	VAR_SET_EACH(e, &own) {
+		if (var_set_has(safe, e->var))
+			(void)var_set_add(passing, &basis, e->var);
+	}
 	outputs_of_terms(passing, expr, safe, &basis);
 	/* What `:=` binds cannot make its right side safe. */
 	if (expr->from_assignment) {
@@ -70,9 +98,7 @@ outputs_of_eq(struct compiler *c, struct ast_expr *expr,
 	    &unified);
 	var_set_add_all(passing, &basis, &unified);
 	VAR_SET_EACH(e, &basis) {
-		size_t at = (size_t)(e - basis.entries);
-
-		if (at >= safe->n || !safe->entries[at].live)
+		if (!var_set_has(safe, e->var))
 			(void)var_set_add(c->scratch, ret, e->var);
 	}
 	arena_reset(passing);

@@ -3,7 +3,12 @@
  *
  * An expression is placed as soon as what was placed before binds what it
  * needs; of several the first as written. So the order changes as little as
- * possible, and always in the same way. */
+ * possible, and always in the same way.
+ *
+ * To be exact, the order is that of rounds through the body, each of which places
+ * what fits when it comes to it. There may be as many rounds as expressions, so they
+ * are not gone through: one that did not fit is due again when a variable of it gets
+ * safe, in this round if it stands further on, else in the next. */
 #include "rego/compile/compiler.h"
 
 struct unsafe_expr {
@@ -14,20 +19,25 @@ struct unsafe_expr {
 struct safety {
 	struct compiler *c;
 	VEC(struct unsafe_expr) unsafe;
-	struct var_set *globals; /* what closures see */
-	struct ast_expr *current;
+	struct var_set places; /* in `unsafe`, by the expressions' addresses */
+	struct var_set outer; /* what is bound around the body that is looked at */
+	VEC(struct str) added; /* to `outer`, for the closures that it is in */
+	struct ast_expr *current; /* whose closures are looked at */
 };
 
 static struct var_set *
 unsafe_of(struct safety *s, struct ast_expr *expr)
 {
-	for (size_t i = 0; i < s->unsafe.n; i++) {
-		if (s->unsafe.items[i].expr == expr)
-			return &s->unsafe.items[i].vars;
-	}
-	avec_push(s->c->scratch, &s->unsafe,
-	    (struct unsafe_expr){ .expr = expr });
-	return &vec_last(&s->unsafe).vars;
+	struct arena *scratch = s->c->scratch;
+	struct str key = str_from(arena_memdup(scratch, &expr, sizeof(expr)),
+	    sizeof(expr));
+	size_t at = (size_t)(var_set_add(scratch, &s->places, key) -
+	    s->places.entries);
+
+	if (at == s->unsafe.n)
+		avec_push(scratch, &s->unsafe,
+		    (struct unsafe_expr){ .expr = expr });
+	return &s->unsafe.items[at].vars;
 }
 
 /* -- variables that closures need ----------------------------------------- */
@@ -89,18 +99,25 @@ struct candidate {
 	struct ast_expr *expr;
 	struct var_set vars; /* outside of its closures */
 	struct var_set closed; /* inside of them */
-	struct var_set unsafe; /* what it still needs */
-	bool has_closures, done;
-	/* Once it was tried in vain: all of its variables, and one more than how
-	 * many of them were safe. As long as there are no more, it need not be
-	 * tried again. */
-	struct var_set all;
-	size_t tried;
+	struct var_set unsafe; /* what it still needs, once it was tried */
+	bool has_closures, tried, due, done;
 };
 
+/* One of the candidates that have a variable which is not safe yet. */
+struct waiting {
+	struct candidate *it;
+	struct waiting *next;
+};
+
+/* A turn says when a candidate is tried: its round times the length of the body, and
+ * its place there. */
 struct placing {
+	struct compiler *c;
 	struct candidate *candidates; /* as written */
 	size_t n;
+	size_t turn;
+	VEC(size_t) due; /* turns behind the first round: a heap, the next first */
+	struct var_set awaited; /* `data` is a struct waiting */
 	VEC(struct candidate *) placed;
 	const struct var_set *outer;
 	struct var_set safe;
@@ -116,7 +133,7 @@ placing_init(struct placing *p, struct compiler *c, const struct ast_body *body,
 {
 	struct arena *scratch = c->scratch;
 
-	*p = (struct placing){ .n = body->n, .outer = outer };
+	*p = (struct placing){ .c = c, .n = body->n, .outer = outer };
 	p->candidates = arena_zalloc(scratch, p->n * sizeof(*p->candidates));
 	for (size_t i = 0; i < p->n; i++) {
 		struct candidate *it = &p->candidates[i];
@@ -126,16 +143,80 @@ placing_init(struct placing *p, struct compiler *c, const struct ast_body *body,
 		    vars_in_closures(scratch, it->expr, &it->closed);
 		p->has_closures |= it->has_closures;
 		vars_of_expr(scratch, &it->vars, SAFETY_SKIP, it->expr);
-		it->unsafe = var_set_copy(scratch, &it->vars);
 		VAR_SET_EACH(e, &it->vars) {
-			if (!var_set_has(outer, e->var))
-				continue;
-			(void)var_set_add(scratch, &p->safe, e->var);
-			var_set_remove(&it->unsafe, e->var);
+			if (var_set_has(outer, e->var))
+				(void)var_set_add(scratch, &p->safe, e->var);
 		}
 	}
 	for (size_t i = 0; p->has_closures && i < p->n; i++)
 		var_set_add_all(scratch, &p->body_vars, &p->candidates[i].vars);
+}
+
+static void
+due_add(struct placing *p, size_t turn)
+{
+	size_t at = p->due.n;
+
+	avec_push(p->c->scratch, &p->due, turn);
+	for (; at > 0 && p->due.items[(at - 1) / 2] > turn; at = (at - 1) / 2)
+		p->due.items[at] = p->due.items[(at - 1) / 2];
+	p->due.items[at] = turn;
+}
+
+static size_t
+due_take(struct placing *p)
+{
+	size_t *heap = p->due.items, first = heap[0], last = vec_pop(&p->due);
+	size_t at = 0;
+
+	for (size_t child = 1; child < p->due.n; child = 2 * at + 1) {
+		child += child + 1 < p->due.n && heap[child + 1] < heap[child];
+		if (heap[child] > last)
+			break;
+		heap[at] = heap[child];
+		at = child;
+	}
+	heap[at] = last;
+	return first;
+}
+
+/* Of any of its variables it may depend whether it fits. */
+static void
+await_vars(struct placing *p, struct candidate *it)
+{
+	struct arena *scratch = p->c->scratch;
+	struct var_set all = { 0 };
+
+	vars_of_expr(scratch, &all, 0, it->expr);
+	VAR_SET_EACH(e, &all) {
+		struct var_entry *awaited;
+
+		if (var_set_has(&p->safe, e->var))
+			continue;
+		awaited = var_set_add(scratch, &p->awaited, e->var);
+		awaited->data = arena_memdup(scratch,
+		    &(struct waiting){ it, awaited->data },
+		    sizeof(struct waiting));
+	}
+}
+
+static void
+make_safe(struct placing *p, struct str var)
+{
+	struct var_entry *awaited = var_set_get(&p->awaited, var);
+
+	(void)var_set_add(p->c->scratch, &p->safe, var);
+	if (awaited == NULL)
+		return;
+	for (struct waiting *w = awaited->data; w != NULL; w = w->next) {
+		size_t turn = p->turn - p->turn % p->n +
+		    (size_t)(w->it - p->candidates);
+
+		if (!w->it->done && !w->it->due)
+			due_add(p, turn > p->turn ? turn : turn + p->n);
+		w->it->due = true;
+	}
+	awaited->data = NULL;
 }
 
 /* What closures in it need of the body's own variables becomes what the
@@ -160,72 +241,74 @@ closes_over_itself(struct arena *scratch, const struct placing *p,
 	return false;
 }
 
-/* Is all that it needs bound, before it or by itself? What it binds is safe then. */
 static bool
-fits_now(struct compiler *c, struct placing *p, struct candidate *it)
+is_bound(const struct placing *p, const struct var_set *outputs, struct str var)
 {
-	struct var_set outputs = { 0 };
+	return var_set_has(outputs, var) || var_set_has(&p->safe, var);
+}
 
-	outputs_of_expr(c, it->expr, &p->safe, &outputs);
-	if (closes_over_itself(c->scratch, p, it, &outputs))
+/* Is all that it needs bound, before it or by itself? `outputs` is what it binds. */
+static bool
+fits_now(struct placing *p, struct candidate *it, struct var_set *outputs)
+{
+	struct arena *scratch = p->c->scratch;
+	bool first = !it->tried;
+
+	/* It needs nothing, and has nothing that it could bind. */
+	if (first && !it->has_closures && var_set_within(&it->vars, &p->safe))
+		return true;
+	outputs_of_expr(p->c, it->expr, &p->safe, outputs);
+	VAR_SET_EACH(e, &it->vars) {
+		if (first && (it->has_closures ? !var_set_has(p->outer, e->var) :
+		    !is_bound(p, outputs, e->var)))
+			(void)var_set_add(scratch, &it->unsafe, e->var);
+	}
+	if (closes_over_itself(scratch, p, it, outputs))
 		return false;
 	VAR_SET_EACH(e, &it->unsafe) {
-		if (var_set_has(&outputs, e->var) ||
-		    var_set_has(&p->safe, e->var))
+		if (is_bound(p, outputs, e->var))
 			var_set_remove(&it->unsafe, e->var);
 	}
-	if (it->unsafe.n_live > 0)
-		return false;
-	var_set_add_all(c->scratch, &p->safe, &outputs);
-	return true;
+	return it->unsafe.n_live == 0;
 }
 
-static size_t
-count_safe(const struct placing *p, const struct candidate *it)
+static void
+take_turn(struct placing *p, size_t turn)
 {
-	size_t n = 0;
+	struct candidate *it = &p->candidates[turn < p->n ? turn : turn % p->n];
+	struct var_set outputs = { 0 };
 
-	VAR_SET_EACH(e, &it->all)
-	n += var_set_has(&p->safe, e->var);
-	return n;
-}
-
-static bool
-try_place(struct compiler *c, struct placing *p, struct candidate *it)
-{
-	if (it->done || it->tried == 1 + count_safe(p, it))
-		return false;
-	it->done = fits_now(c, p, it);
+	p->turn = turn;
+	it->due = false;
+	it->done = fits_now(p, it, &outputs);
 	if (it->done) {
-		avec_push(c->scratch, &p->placed, it);
-		return true;
+		avec_push(p->c->scratch, &p->placed, it);
+		VAR_SET_EACH(e, &outputs)
+		make_safe(p, e->var);
+	} else if (!it->tried) {
+		await_vars(p, it);
 	}
-	if (it->tried == 0)
-		vars_of_expr(c->scratch, &it->all, 0, it->expr);
-	it->tried = 1 + count_safe(p, it);
-	return false;
+	it->tried = true;
 }
 
 static void safety_in_closures(struct safety *s, const struct placing *p);
 
 /* Reorders `body` where all of it is safe; notes in `s->unsafe` what is not. */
 static void
-reorder(struct safety *s, struct ast_body *body, const struct var_set *outer)
+reorder(struct safety *s, struct ast_body *body)
 {
 	struct compiler *c = s->c;
 	size_t n_before = s->unsafe.n;
 	struct exprs order = { 0 };
-	bool progress = true;
 	struct placing p;
 
 	if (!compile_body_fits(c, body))
 		return;
-	placing_init(&p, c, body, outer);
-	while (progress && p.placed.n < p.n) {
-		progress = false;
-		for (size_t i = 0; i < p.n; i++)
-			progress |= try_place(c, &p, &p.candidates[i]);
-	}
+	placing_init(&p, c, body, &s->outer);
+	for (size_t i = 0; i < p.n; i++)
+		take_turn(&p, i);
+	while (p.due.n > 0)
+		take_turn(&p, due_take(&p));
 	for (size_t i = 0; i < p.n; i++) {
 		struct candidate *it = &p.candidates[i];
 
@@ -247,12 +330,22 @@ reorder(struct safety *s, struct ast_body *body, const struct var_set *outer)
 /* -- closures ------------------------------------------------------------- */
 
 static void
+add_outer(struct safety *s, const struct var_set *vars)
+{
+	VAR_SET_EACH(e, vars) {
+		if (var_set_has(&s->outer, e->var))
+			continue;
+		(void)var_set_add(s->c->scratch, &s->outer, e->var);
+		avec_push(s->c->scratch, &s->added, e->var);
+	}
+}
+
+static void
 safety_closure(struct safety *s, struct ast_body *body,
     const struct ast_comp *comp)
 {
 	struct arena *scratch = s->c->scratch;
 	struct var_set terms = { 0 }, bound = { 0 };
-	struct var_set *globals = s->globals;
 
 	if (comp != NULL) {
 		if (comp->key != NULL)
@@ -262,12 +355,11 @@ safety_closure(struct safety *s, struct ast_body *body,
 	}
 	VAR_SET_EACH(e, &terms) {
 		if (!var_set_has(&bound, e->var) &&
-		    !var_set_has(globals, e->var))
+		    !var_set_has(&s->outer, e->var))
 			(void)var_set_add(scratch, unsafe_of(s, s->current),
 			    e->var);
 	}
-	reorder(s, body, globals);
-	s->globals = globals;
+	reorder(s, body);
 }
 
 static bool
@@ -290,9 +382,12 @@ safety_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	struct ast_expr *current = s->current;
 
 	if (expr->kind == EXPR_EVERY) {
+		struct var_set own = { 0 };
+
 		ast_walk_term(visitor, expr->every->domain);
-		vars_of_term(s->c->scratch, s->globals, 0, expr->every->key);
-		vars_of_term(s->c->scratch, s->globals, 0, expr->every->value);
+		vars_of_term(s->c->scratch, &own, 0, expr->every->key);
+		vars_of_term(s->c->scratch, &own, 0, expr->every->value);
+		add_outer(s, &own);
 		safety_closure(s, &expr->every->body, NULL);
 	} else if (expr->kind == EXPR_NOT_BODY) {
 		safety_closure(s, &expr->body, NULL);
@@ -307,20 +402,20 @@ safety_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static void
 safety_in_closures(struct safety *s, const struct placing *p)
 {
-	struct arena *scratch = s->c->scratch;
-	struct var_set globals = var_set_copy(scratch, p->outer);
+	size_t n_added = s->added.n;
 	struct ast_visitor visitor = { .term = safety_term,
 		.expr = safety_expr, .ctx = s, .no_constants = true };
 
 	for (size_t i = 0; i < p->placed.n; i++) {
 		const struct candidate *it = p->placed.items[i];
 
-		s->globals = &globals;
 		s->current = it->expr;
 		if (it->has_closures)
 			ast_walk_expr(&visitor, it->expr);
-		var_set_add_all(scratch, &globals, &it->vars);
+		add_outer(s, &it->vars);
 	}
+	while (s->added.n > n_added)
+		var_set_remove(&s->outer, vec_pop(&s->added));
 }
 
 /* -- errors --------------------------------------------------------------- */
@@ -427,9 +522,9 @@ void
 safety_body(struct compiler *c, struct ast_body *body,
     const struct var_set *safe, const char *scope)
 {
-	struct safety s = { .c = c };
+	struct safety s = { .c = c, .outer = var_set_copy(c->scratch, safe) };
 
-	reorder(&s, body, safe);
+	reorder(&s, body);
 	if (s.unsafe.n > 0)
 		report(&s, scope);
 }
@@ -459,11 +554,10 @@ static void
 safety_body_rule(struct compiler *c, struct ast_rule *rule)
 {
 	struct safety s = { .c = c };
-	struct var_set safe = { 0 };
 
-	root_vars(c, &safe);
-	vars_of_list(c->scratch, &safe, 0, &rule->head.args, 0);
-	reorder(&s, &rule->body, &safe);
+	root_vars(c, &s.outer);
+	vars_of_list(c->scratch, &s.outer, 0, &rule->head.args, 0);
+	reorder(&s, &rule->body);
 	if (s.unsafe.n > 0)
 		report(&s, rule_scope(c, rule));
 }

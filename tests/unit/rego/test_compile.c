@@ -2,6 +2,7 @@
 #include <stddef.h>
 #include <setjmp.h>
 #include <stdint.h>
+#include <time.h>
 #include <cmocka.h>
 
 #include "rego/compile/compile.h"
@@ -98,6 +99,52 @@ mistakes_are_told_as_opa_tells_them(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++)
 		check(&mistakes[i]);
+}
+
+/* The first round places d, which lets e follow at once; b has to wait for the second,
+ * and so a for the third. */
+static void
+bodies_are_ordered_round_by_round(void **state)
+{
+	UNUSED(state);
+	check(&(struct example){
+	    "p if { a = b; b = d; c = b; d = 1; e = d; f = a }",
+	    "p = true if { d = 1; e = d; b = d; c = b; a = b; f = a }\n", "" });
+}
+
+/* Each round places one expression: to go through them all took seconds. */
+static void
+a_long_body_that_stands_backwards_is_ordered_at_once(void **state)
+{
+	enum { N = 9800 };
+	struct arena *arena = arena_new();
+	struct rego_errors errors = { .arena = arena };
+	const struct compiled *compiled;
+	struct buf text = { 0 };
+	clock_t spent[2];
+
+	UNUSED(state);
+	for (int backwards = 0; backwards < 2; backwards++) {
+		buf_clear(&text);
+		buf_add_c(&text, "package t\np if {\n");
+		for (int i = 0; i < N; i++) {
+			int k = backwards ? N - 1 - i : i;
+
+			buf_printf(&text, k == 0 ? "a%d = %d\n" : "a%d = a%d\n",
+			    k, k - 1);
+		}
+		buf_add_c(&text, "}\n");
+		spent[backwards] = clock();
+		compiled = compile_text(arena, buf_cstr(&text), "", &errors);
+		spent[backwards] = clock() - spent[backwards];
+	}
+	assert_non_null(compiled);
+	for (unsigned i = 0; i < N; i++)
+		assert_int_equal(compiled->rules[0]->body.exprs[i]->loc->row,
+		    2 + N - i);
+	assert_true(spent[1] < 10 * spent[0] + CLOCKS_PER_SEC / 5);
+	buf_fini(&text);
+	arena_free(arena);
 }
 
 static void
@@ -287,6 +334,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(modules_become_what_the_planner_needs),
 		cmocka_unit_test(mistakes_are_told_as_opa_tells_them),
+		cmocka_unit_test(bodies_are_ordered_round_by_round),
+		cmocka_unit_test(a_long_body_that_stands_backwards_is_ordered_at_once),
 		cmocka_unit_test(errors_stop_at_the_limit),
 		cmocka_unit_test(all_errors_of_syntax_are_told),
 		cmocka_unit_test(the_rule_tree_is_ordered_and_found_by_ref),
