@@ -152,34 +152,17 @@ arena_alloc_alone(struct arena *arena, size_t size)
 	return block_data(block);
 }
 
-/* Takes `rounded` bytes of the shared block, which has them. */
-static inline void *
-arena_cut(struct arena *arena, size_t size, size_t rounded)
+static void
+arena_add_block(struct arena *arena)
 {
-	void *p = arena->at;
+	struct arena_block *block = block_new(arena->next_size - ARENA_ALIGN);
 
-	arena->at += rounded;
-	UNPOISON(p, size);
-	UNUSED(size);
-	return p;
-}
-
-/* Not inlined, so that arena_alloc needs no frame. */
-static __attribute__((noinline)) void *
-arena_alloc_slow(struct arena *arena, size_t size, size_t rounded)
-{
-	struct arena_block *block;
-
-	if (rounded > arena->next_size / 2)
-		return arena_alloc_alone(arena, rounded);
-	block = block_new(arena->next_size - ARENA_ALIGN);
 	block->next = arena->blocks;
 	arena->blocks = block;
 	arena->at = block_data(block);
 	arena->end = arena->at + block->size;
 	if (arena->next_size < ARENA_BLOCK_MAX)
 		arena->next_size *= 2;
-	return arena_cut(arena, size, rounded);
 }
 
 /* What a piece takes. */
@@ -207,14 +190,19 @@ arena_extend(struct arena *arena, void *p, size_t size, size_t more)
 }
 
 void *
-arena_alloc(struct arena *arena, size_t size)
+arena_alloc_slow(struct arena *arena, size_t size)
 {
 	size_t rounded = room_of(size);
+	bool fits = (size_t)(arena->end - arena->at) >= rounded;
 
 	arena->bytes += rounded;
-	if ((size_t)(arena->end - arena->at) < rounded)
-		return arena_alloc_slow(arena, size, rounded);
-	return arena_cut(arena, size, rounded);
+	if (!fits && rounded > arena->next_size / 2)
+		return arena_alloc_alone(arena, rounded);
+	if (!fits)
+		arena_add_block(arena);
+	UNPOISON(arena->at, size);
+	arena->at += rounded;
+	return arena->at - rounded;
 }
 
 void *
@@ -238,31 +226,6 @@ arena_bytes_from(const struct arena *arena, const void *piece)
 
 	return from >= (uintptr_t)block_data(arena->blocks) && from <= to ?
 	    to - from : 0;
-}
-
-void *
-arena_zalloc(struct arena *arena, size_t size)
-{
-	return memset(arena_alloc(arena, size), 0, size);
-}
-
-void *
-arena_array(struct arena *arena, size_t n, size_t size)
-{
-	size_t bytes;
-
-	MUST(!__builtin_mul_overflow(n, size, &bytes));
-	return arena_alloc(arena, bytes);
-}
-
-void *
-arena_memdup(struct arena *arena, const void *p, size_t len)
-{
-	void *copy = arena_alloc(arena, len);
-
-	if (len != 0)
-		memcpy(copy, p, len);
-	return copy;
 }
 
 char *

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "base/macros.h"
 
@@ -47,8 +48,50 @@ void arena_expect(struct arena *arena, size_t bytes);
 /* Forgets everything allocated; keeps one block for reuse. */
 void arena_reset(struct arena *arena);
 
+/* What arena_alloc() does where the block is full, or a sanitizer looks on. */
+void *arena_alloc_slow(struct arena *arena, size_t size);
+
 /* Aligned to ARENA_ALIGN, not initialised. Never NULL. */
-void *arena_alloc(struct arena *arena, size_t size);
+static inline void *
+arena_alloc(struct arena *arena, size_t size)
+{
+	size_t rounded = (size + ARENA_ALIGN - 1) & ~(size_t)(ARENA_ALIGN - 1);
+	char *p = arena->at;
+
+#ifdef HAS_ADDRESS_SANITIZER
+	return arena_alloc_slow(arena, size);
+#endif
+	if (rounded < size || (size_t)(arena->end - p) < rounded)
+		return arena_alloc_slow(arena, size);
+	arena->at += rounded;
+	arena->bytes += rounded;
+	return p;
+}
+
+static inline void *
+arena_zalloc(struct arena *arena, size_t size)
+{
+	return memset(arena_alloc(arena, size), 0, size);
+}
+
+/* n * size with the overflow checked (it stops the process). */
+static inline void *
+arena_array(struct arena *arena, size_t n, size_t size)
+{
+	size_t bytes;
+
+	MUST(!__builtin_mul_overflow(n, size, &bytes));
+	return arena_alloc(arena, bytes);
+}
+
+static inline void *
+arena_memdup(struct arena *arena, const void *p, size_t len)
+{
+	void *copy = arena_alloc(arena, len);
+
+	return len == 0 ? copy : memcpy(copy, p, len);
+}
+
 /* A small piece that is seldom read, aligned for pointers only. It comes from the other
  * end of the block, so that those that are read often stand close to each other. */
 void *arena_alloc_aside(struct arena *arena, size_t size);
@@ -58,10 +101,6 @@ size_t arena_bytes_from(const struct arena *arena, const void *piece);
 /* Makes a piece larger where it stands, if it was the last and there is room;
  * else false. What is added is not initialised. */
 bool arena_extend(struct arena *arena, void *p, size_t size, size_t more);
-void *arena_zalloc(struct arena *arena, size_t size);
-/* n * size with the overflow checked (it stops the process). */
-void *arena_array(struct arena *arena, size_t n, size_t size);
-void *arena_memdup(struct arena *arena, const void *p, size_t len);
 /* A copy with a NUL behind it. */
 char *arena_strndup(struct arena *arena, const char *s, size_t len);
 char *arena_strdup(struct arena *arena, const char *s);
