@@ -6,7 +6,7 @@
 
 #include "rego/compile/compile.h"
 
-enum { VARS_HASH_FROM = 32, VARS_SLOTS_FIRST = 128 };
+enum { VARS_FIRST = 4, VARS_HASH_FROM = 32, VARS_SLOTS_FIRST = 128 };
 
 /* Tells most of a few names apart, without a look at all of their bytes: those
  * that the compiler made differ where they end. */
@@ -26,11 +26,34 @@ glance(struct str var)
 	return word + (uint32_t)var.len;
 }
 
-static inline bool
+static inline uint64_t
+sign_of(uint32_t hash)
+{
+	const uint32_t golden = 0x9e3779b1; /* spreads all bits to the highest */
+
+	return (uint64_t)1 << (hash * golden >> 26);
+}
+
+/* Names are too short for a call of memcmp() to pay. */
+static ALWAYS_INLINE bool
+same_bytes(const char *a, const char *b, size_t len)
+{
+	enum { WORD = 4 };
+
+	if (len < WORD)
+		return len == 0 || (a[0] == b[0] && a[len / 2] == b[len / 2] &&
+		    a[len - 1] == b[len - 1]);
+	for (size_t at = 0; at < len - WORD; at += WORD)
+		if (memcmp(a + at, b + at, WORD) != 0)
+			return false;
+	return memcmp(a + len - WORD, b + len - WORD, WORD) == 0;
+}
+
+static ALWAYS_INLINE bool
 is_entry_of(const struct var_entry *e, struct str var, uint32_t hash)
 {
 	return e->hash == hash && e->var.len == var.len &&
-	    (e->var.p == var.p || str_eq(e->var, var));
+	    (e->var.p == var.p || same_bytes(e->var.p, var.p, var.len));
 }
 
 /* The slot that has the name, or the free one where it would go. */
@@ -62,19 +85,24 @@ rehash(struct arena *arena, struct var_set *set)
 	}
 }
 
-/* Also finds entries that were removed. */
-static inline struct var_entry *
-find(const struct var_set *set, struct str var, uint32_t *ret_hash)
+/* These two also find entries that were removed. */
+static ALWAYS_INLINE struct var_entry *
+find_in_few(const struct var_set *set, struct str var, uint32_t hash)
+{
+	if ((set->signs & sign_of(hash)) == 0)
+		return NULL;
+	/* Who is asked for was mostly added a short while ago. */
+	for (uint32_t at = set->n; at-- > 0;)
+		if (is_entry_of(&set->entries[at], var, hash))
+			return &set->entries[at];
+	return NULL;
+}
+
+static __attribute__((noinline)) struct var_entry *
+find_in_many(const struct var_set *set, struct str var, uint32_t *ret_hash)
 {
 	uint32_t at;
 
-	if (set->n_slots == 0) {
-		*ret_hash = glance(var);
-		for (at = 0; at < set->n; at++)
-			if (is_entry_of(&set->entries[at], var, *ret_hash))
-				return &set->entries[at];
-		return NULL;
-	}
 	*ret_hash = (uint32_t)hash_bytes(var.p, var.len);
 	at = *slot_of(set, var, *ret_hash);
 	return at == 0 ? NULL : &set->entries[at - 1];
@@ -83,9 +111,13 @@ find(const struct var_set *set, struct str var, uint32_t *ret_hash)
 struct var_entry *
 var_set_get(const struct var_set *set, struct str var)
 {
+	struct var_entry *e;
 	uint32_t hash;
-	struct var_entry *e = set->n_live == 0 ? NULL : find(set, var, &hash);
 
+	if (set->n_live == 0)
+		return NULL;
+	e = set->n_slots == 0 ? find_in_few(set, var, glance(var)) :
+				find_in_many(set, var, &hash);
 	return e != NULL && e->live ? e : NULL;
 }
 
@@ -100,11 +132,12 @@ grow(struct arena *arena, struct var_set *set)
 	set->cap = (uint32_t)cap;
 }
 
-struct var_entry *
-var_set_add(struct arena *arena, struct var_set *set, struct str var)
+static __attribute__((noinline)) struct var_entry *
+add_slowly(struct arena *arena, struct var_set *set, struct str var)
 {
-	uint32_t hash;
-	struct var_entry *e = find(set, var, &hash);
+	uint32_t hash = glance(var);
+	struct var_entry *e = set->n_slots == 0 ? find_in_few(set, var, hash) :
+						  find_in_many(set, var, &hash);
 	bool is_new = e == NULL;
 
 	if (!is_new && e->live)
@@ -117,8 +150,31 @@ var_set_add(struct arena *arena, struct var_set *set, struct str var)
 	set->n_live++;
 	if (set->n > MAX(set->n_slots / 2, (uint32_t)VARS_HASH_FROM))
 		rehash(arena, set);
-	else if (is_new && set->n_slots != 0)
+	else if (set->n_slots == 0)
+		set->signs |= sign_of(hash);
+	else if (is_new)
 		*slot_of(set, var, hash) = set->n;
+	return e;
+}
+
+/* Mostly the set is small, and its signs say that the name is new. */
+struct var_entry *
+var_set_add(struct arena *arena, struct var_set *set, struct str var)
+{
+	uint32_t hash = glance(var);
+	struct var_entry *e;
+
+	if (set->cap == 0) {
+		set->cap = VARS_FIRST;
+		set->entries = arena_array(arena, VARS_FIRST, sizeof(*e));
+	}
+	if (set->n >= MIN(set->cap, (uint32_t)VARS_HASH_FROM) ||
+	    (set->signs & sign_of(hash)) != 0)
+		return add_slowly(arena, set, var);
+	set->signs |= sign_of(hash);
+	set->n_live++;
+	e = &set->entries[set->n++];
+	*e = (struct var_entry){ .var = var, .hash = hash, .live = true };
 	return e;
 }
 

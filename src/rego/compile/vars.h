@@ -20,7 +20,10 @@ struct var_set {
 	struct var_entry *entries;
 	uint32_t n, cap; /* with those removed */
 	uint32_t n_live, n_slots;
-	uint32_t *slots; /* entry + 1, once there are many */
+	union {
+		uint64_t signs; /* of a few: a bit for each, by its hash */
+		uint32_t *slots; /* of many, which have `n_slots`: entry + 1 */
+	};
 };
 
 struct var_entry *var_set_get(const struct var_set *set, struct str var);
