@@ -11,17 +11,16 @@
 
 /* -- the set -------------------------------------------------------------- */
 
-/* The first `n` parts of a path as a text. */
+/* Of the first `n` parts of a path. */
 static struct str
-path_text(struct arena *arena, const struct ast_list *path, size_t n)
+path_key(struct arena *arena, const struct ast_list *path, size_t n)
 {
-	struct ast_term ref = ast_ref_of((struct ast_list){ path->items, n });
-	struct buf text = { 0 };
+	struct buf key = { 0 };
 	struct str copy;
 
-	print_term(&ref, &text);
-	copy = str_from(arena_strndup(arena, text.data, text.len), text.len);
-	buf_fini(&text);
+	print_key(&(struct ast_list){ path->items, n }, &key);
+	copy = str_from(arena_strndup(arena, key.data, key.len), key.len);
+	buf_fini(&key);
 	return copy;
 }
 
@@ -58,7 +57,7 @@ add_to_maps(struct arena *arena, struct map *packages, struct map *paths,
 
 	if (a->scope == SCOPE_RULE)
 		return;
-	path = path_text(arena, &a->path, a->path.n);
+	path = path_key(arena, &a->path, a->path.n);
 	other = map_get(map, path);
 	if (other == NULL)
 		map_put(map, path, a);
@@ -87,13 +86,12 @@ annotation_set_build(struct arena *arena, struct ast_module *const *modules,
 static struct ast_annotation *
 find(const struct annotation_list *list, const struct ast_list *path, size_t n)
 {
-	struct ast_term ref = ast_ref_of((struct ast_list){ path->items, n });
 	struct annotation_entry key, *found;
 	struct buf text = { 0 };
 
 	if (list->n == 0)
 		return NULL;
-	print_term(&ref, &text);
+	print_key(&(struct ast_list){ path->items, n }, &text);
 	key.path = buf_str(&text);
 	found = bsearch(&key, list->items, list->n, sizeof(key), entry_cmp);
 	buf_fini(&text);

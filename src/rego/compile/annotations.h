@@ -4,7 +4,7 @@
 #include "rego/syntax/annotations.h"
 
 struct annotation_entry {
-	struct str path; /* "data.a.b" */
+	struct str path; /* print_key() */
 	struct ast_annotation *annotation;
 };
 

@@ -198,14 +198,11 @@ static size_t
 count_path(struct arena *arena, struct map *seen,
     const struct ast_module *module, const struct ast_head *head, size_t n)
 {
-	struct ast_term ref = *head->ref;
 	struct buf path = { 0 };
 	size_t *number;
 
-	ref.list.n = n;
-	print_term(module->package, &path);
-	buf_add_byte(&path, ' ');
-	print_term(&ref, &path);
+	print_key(&module->package->list, &path);
+	print_key(&(struct ast_list){ head->ref->list.items, n }, &path);
 	number = map_get(seen, buf_str(&path));
 	if (number == NULL) {
 		number = arena_zalloc(arena, sizeof(*number));

@@ -43,6 +43,23 @@ print_ref(const struct ast_list *ref, struct buf *out)
 	}
 }
 
+/* Parts begin with bytes that UTF-8 does not have. */
+void
+print_key(const struct ast_list *path, struct buf *out)
+{
+	for (size_t i = 0; i < path->n; i++) {
+		const struct ast_term *part = path->items[i];
+		bool text = part->kind == TERM_SCALAR &&
+		    part->scalar.tag == VALUE_STRING;
+
+		buf_add_byte(out, text ? '\xff' : '\xfe');
+		if (text)
+			buf_add_str(out, value_str(part->scalar));
+		else
+			print_term(part, out);
+	}
+}
+
 static void
 print_object(const struct ast_term *term, struct buf *out)
 {

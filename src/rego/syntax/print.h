@@ -18,3 +18,6 @@ void print_module(const struct ast_module *module, struct buf *out);
 
 /* A term's text, in the arena. */
 const char *print_term_kept(struct arena *arena, const struct ast_term *term);
+/* Appends what tells the parts of a ref from others as their text does, but is made
+ * sooner, and not for people. */
+void print_key(const struct ast_list *path, struct buf *out);
