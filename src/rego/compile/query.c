@@ -197,6 +197,35 @@ static const struct {
 	{ deprecated_body },
 };
 
+/* Is it the names that lead to a rule which is no function, and to no other on the way?
+ * Each test is asked for so, and most decisions: the stages would find nothing to do. */
+static bool
+names_a_rule(const struct compiled *compiled, const struct ast_body *body)
+{
+	const struct ast_expr *expr = body->exprs[0];
+	const struct rule_node *node;
+
+	if (body->n != 1 || expr->kind != EXPR_TERM || expr->negated ||
+	    expr->n_with > 0)
+		return false;
+	node = compiled_find(compiled, expr->term);
+	if (node == NULL || node->n_rules == 0 || node->rules[0]->head.has_args)
+		return false;
+	for (; node->parent != NULL; node = node->parent)
+		if (node->key.tag != VALUE_STRING || node->parent->n_rules > 0)
+			return false;
+	return true;
+}
+
+static void
+run_stages(struct compiler *c, struct ast_body *body)
+{
+	for (size_t i = 0; i < ARRAY_LEN(query_stages) && !c->fatal; i++)
+		if (query_stages[i].needs == 0 ||
+		    compile_has(c, query_stages[i].needs))
+			query_stages[i].fn(c, body);
+}
+
 enum err
 compile_query(struct arena *arena, const struct compiled *compiled,
     struct ast_module *context, struct ast_body body,
@@ -205,6 +234,7 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 {
 	struct compiled_query query = { 0 };
 	struct ast_body written = { 0 };
+	bool ready = false;
 	struct compiler c = {
 		.arena = arena,
 		.scratch = arena_new(),
@@ -226,13 +256,12 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 		if (context != NULL)
 			resolve_query(&c, &body);
 		root_overrides_body(&c, &body);
+		ready = names_a_rule(compiled, &body);
 		if (!options->partial_query)
 			capture_values(&c, &body, &query, &written);
 	}
-	for (size_t i = 0; i < ARRAY_LEN(query_stages) && !c.fatal; i++)
-		if (query_stages[i].needs == 0 ||
-		    compile_has(&c, query_stages[i].needs))
-			query_stages[i].fn(&c, &body);
+	if (!ready)
+		run_stages(&c, &body);
 	note_vars(&c, &body, &query);
 	order_exprs(&c, &body, &written, &query);
 	query.renamed = compile_end(&c);
