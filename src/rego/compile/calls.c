@@ -312,7 +312,8 @@ undefined_funcs_body(struct compiler *c, struct ast_body *body)
 static void
 undefined_funcs_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .expr = check_call, .ctx = c };
+	struct ast_visitor visitor = { .expr = check_call, .ctx = c,
+		.no_terms = !compile_has(c, HAS_ANY_COMPS) };
 
 	ast_walk_rule(&visitor, rule);
 }

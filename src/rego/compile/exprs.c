@@ -485,7 +485,8 @@ dynamic_terms_body(struct compiler *c, struct ast_body *body)
 static void
 dynamic_terms_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct ast_visitor equals = { .expr = equal_to_eq };
+	struct ast_visitor equals = { .expr = equal_to_eq,
+		.no_terms = !compile_has(c, HAS_ANY_COMPS) };
 
 	ast_walk_rule(&equals, rule);
 	dynamic_terms_body(c, &rule->body);

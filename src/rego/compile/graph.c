@@ -481,9 +481,13 @@ graph_replaced(struct compiler *c, struct arena *arena)
 
 	g.search = 1;
 	g.known = &none;
-	for (size_t i = 0; i < graph->n; i++)
-		if (graph->nodes[i].rule->has & HAS_WITH)
-			ast_walk_rule(&visitor, graph->nodes[i].rule);
+	for (size_t i = 0; i < graph->n; i++) {
+		struct ast_rule *rule = graph->nodes[i].rule;
+
+		visitor.no_terms = (rule->has & HAS_ANY_COMPS) == 0;
+		if (rule->has & HAS_WITH)
+			ast_walk_rule(&visitor, rule);
+	}
 	for (size_t i = 0; i < g.found.n; i++)
 		replaced[g.found.items[i].to] = true;
 	return replaced;

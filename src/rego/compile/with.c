@@ -159,7 +159,8 @@ with_values_body(struct compiler *c, struct ast_body *body)
 static void
 with_values_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .body = with_body, .ctx = c };
+	struct ast_visitor visitor = { .body = with_body, .ctx = c,
+		.no_terms = !compile_has(c, HAS_ANY_COMPS) };
 
 	ast_walk_rule(&visitor, rule);
 }

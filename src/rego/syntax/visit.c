@@ -5,7 +5,7 @@ static inline void
 walk_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	if (visitor->term == NULL) {
-		if (ast_is_constant(term))
+		if (visitor->no_terms || ast_is_constant(term))
 			return;
 	} else if ((visitor->no_constants && ast_is_constant(term)) ||
 	    visitor->term(visitor, term)) {
@@ -76,7 +76,8 @@ ast_walk_expr_terms(struct ast_visitor *visitor, struct ast_expr *expr)
 		ast_walk_term(visitor, expr->term);
 		break;
 	case EXPR_CALL:
-		walk_list(visitor, &expr->call);
+		if (!visitor->no_terms)
+			walk_list(visitor, &expr->call);
 		break;
 	case EXPR_SOME:
 		ast_walk_list(visitor, &expr->symbols);
@@ -134,6 +135,8 @@ ast_walk_body(struct ast_visitor *visitor, struct ast_body *body)
 void
 ast_walk_head(struct ast_visitor *visitor, struct ast_head *head)
 {
+	if (visitor->no_terms)
+		return;
 	ast_walk_term(visitor, head->ref);
 	ast_walk_list(visitor, &head->args);
 	if (head->key != NULL)

@@ -14,6 +14,8 @@ struct ast_visitor {
 	/* `term` has no interest in scalars, nor in what `is_constant`: it may
 	 * be spared them. */
 	bool no_constants;
+	/* There is no `term`, and no term has a body in it: the walk keeps out of them. */
+	bool no_terms;
 };
 
 void ast_walk_term(struct ast_visitor *visitor, struct ast_term *term);
