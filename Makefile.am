@@ -31,8 +31,8 @@ regentinclude_HEADERS = include/regent/circuit.h include/regent/compiled.h \
 	include/regent/rego.h include/regent/version.h
 
 # What to link for a folder: its library, and those below it.
-BASE_LIBS = src/base/libbase.la $(CRYPTO_LIBS) -lpthread -lm
-PKI_LIBS = src/pki/libpki.la $(TLS_LIBS) $(BASE_LIBS)
+BASE_LIBS = src/base/libbase.la -lpthread -lm
+PKI_LIBS = src/pki/libpki.la $(BASE_LIBS)
 VALUE_LIBS = src/value/libvalue.la $(MPFR_LIBS) $(GMP_LIBS) $(BASE_LIBS)
 ROW_LIBS = src/row/librow.la $(VALUE_LIBS)
 REGO_LIBS = src/rego/librego.la $(YAML_LIBS) $(VALUE_LIBS)
@@ -58,10 +58,10 @@ HTTP_LIBS = src/http/libhttp.la src/net/libnet.la src/wire/libwire.la \
 	$(UV_LIBS) $(NNG_LIBS) $(REGO_LIBS)
 LEDGER_LIBS = src/ledger/libledger.la $(HTTP_LIBS)
 GRPC_LIBS = src/grpc/libgrpc.la $(NGHTTP2_LIBS) src/pki/libpki.la \
-	$(TLS_LIBS) $(HTTP_LIBS)
+	$(HTTP_LIBS)
 OPA_LIBS = src/opa/libopa.la src/ledger/libledger.la src/http/libhttp.la src/net/libnet.la \
 	src/pki/libpki.la src/wire/libwire.la $(UV_LIBS) $(NNG_LIBS) \
-	$(TLS_LIBS) $(BUNDLE_LIBS)
+	$(BUNDLE_LIBS)
 SOURCE_LIBS = src/source/libsource.la src/row/librow.la \
 	src/http/libhttp.la \
 	src/signal/libsignal.la src/net/libnet.la src/wire/libwire.la \

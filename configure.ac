@@ -72,7 +72,7 @@ PKG_CHECK_MODULES([ARCHIVE], [libarchive])
 PKG_CHECK_MODULES([EDIT], [libedit])
 PKG_CHECK_MODULES([CURSES], [ncursesw])
 PKG_CHECK_MODULES([UV], [libuv])
-dnl Its TLS is GnuTLS's. Of it, libcurl and libarchive only the headers are used:
+dnl Its TLS is GnuTLS's. Of it, libcurl, libarchive and OpenSSL only the headers are used:
 dnl src/base/library.h.
 PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd gnutls])
 PKG_CHECK_MODULES([NGHTTP2], [libnghttp2 >= 1.50.0])

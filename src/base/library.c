@@ -2,7 +2,10 @@
 #include "base/library.h"
 
 #include <dlfcn.h>
+#include <errno.h>
 #include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static enum err
@@ -12,7 +15,8 @@ load(struct library *library, struct diag *diag)
 
 	if (handle == NULL)
 		return err_set(diag, ERR_NOTFOUND, "cannot load %s", dlerror());
-	for (size_t i = 0; library->names[i] != NULL; i++) {
+	for (size_t i = 0; library->names != NULL && library->names[i] != NULL;
+	    i++) {
 		void *function = dlsym(handle, library->names[i]);
 
 		if (function == NULL) {
@@ -23,6 +27,7 @@ load(struct library *library, struct diag *diag)
 		memcpy((char *)library->pointers + i * sizeof(function),
 		    &function, sizeof(function));
 	}
+	library->handle = handle;
 	atomic_store(&library->loaded, true);
 	return OK;
 }
@@ -39,4 +44,25 @@ library_load(struct library *library, struct diag *diag)
 	e = atomic_load(&library->loaded) ? OK : load(library, diag);
 	MUST(pthread_mutex_unlock(&mutex) == 0);
 	return e;
+}
+
+void *
+library_find(struct library *library, const char *name, _Atomic(void *) *kept)
+{
+	struct diag diag = { 0 };
+	int error = errno; /* which the caller may be about to tell of */
+	void *found;
+
+	if (library_load(library, &diag) != OK) {
+		fprintf(stderr, "%s\n", diag.text);
+		abort();
+	}
+	found = dlsym(library->handle, name);
+	if (found == NULL) {
+		fprintf(stderr, "%s has no %s\n", library->file, name);
+		abort();
+	}
+	atomic_store(kept, found);
+	errno = error;
+	return found;
 }

@@ -8,8 +8,10 @@
  *	static struct { ZIP_FUNCTIONS(LIBRARY_POINTER) } zip;
  *	LIBRARY(libzip, "libzip.so.4", zip, ZIP_FUNCTIONS);
  *
- * After library_load(&libzip, diag), zip.open() is zip_open(). No tool sees that a
- * program needs such a library: deploy/debian/control names each. */
+ * After library_load(&libzip, diag), zip.open() is zip_open(). Where the library's own
+ * macros call its functions, they keep their names: see LIBRARY_LATE.
+ *
+ * No tool sees that a program needs such a library: deploy/debian/control names each. */
 #pragma once
 
 #include <stdatomic.h>
@@ -19,8 +21,9 @@
 
 struct library {
 	const char *file;
-	const char *const *names; /* of its functions; NULL behind the last */
+	const char *const *names; /* of its functions, NULL behind the last; or NULL */
 	void *pointers; /* a struct that has one for each, in their order */
+	void *handle; /* once it is loaded */
 	atomic_bool loaded;
 };
 
@@ -28,8 +31,24 @@ struct library {
 #define LIBRARY_NAME(prefix, name) #prefix #name,
 #define LIBRARY(name, file, pointers, FUNCTIONS) \
 	static const char *const name##_names[] = { FUNCTIONS(LIBRARY_NAME) NULL }; \
-	static struct library name = { file, name##_names, &(pointers), false }
+	static struct library name = { file, name##_names, &(pointers) }
 
 /* Fills the pointers, once, whichever threads ask; the library stays. ERR_NOTFOUND where
  * it or one of the functions is not to be had, which is tried again the next time. */
 MUST_CHECK enum err library_load(struct library *library, struct diag *diag);
+
+/* The address of a function or variable, which `*kept` has afterwards. Loads the library
+ * if need be, and stops the process where that fails, as the dynamic linker would. */
+void *library_find(struct library *library, const char *name,
+    _Atomic(void *) *kept);
+
+/* What the library calls so, with its type, found when it is first used in this place.
+ * Behind the library's header, `#define zip_open LIBRARY_LATE(libzip, zip_open)`. */
+#define LIBRARY_LATE(library, name) \
+	(*({ \
+		static _Atomic(void *) late_kept; \
+		void *late_found = late_kept; \
+\
+		(__typeof__(name) *)(late_found != NULL ? late_found : \
+		    library_find(&(library), #name, &late_kept)); \
+	}))

@@ -32,6 +32,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/name.c \
 	src/base/name.def \
 	src/base/name.h \
+	src/base/openssl.c \
+	src/base/openssl.h \
 	src/base/proto.c \
 	src/base/proto.h \
 	src/base/rng.c \
@@ -44,4 +46,4 @@ src_base_libbase_la_SOURCES = \
 	src/base/utf8.h \
 	src/base/vec.c \
 	src/base/vec.h
-src_base_libbase_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS) $(CURL_CFLAGS)
+src_base_libbase_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS) $(CURL_CFLAGS) $(TLS_CFLAGS)

@@ -1,6 +1,5 @@
 /* The hash of a bundle's file, as signatures list it. */
-#include <openssl/evp.h>
-
+#include "base/openssl.h"
 #include "bundle/files.h"
 #include "rego/tool.h"
 

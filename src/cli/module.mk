@@ -125,7 +125,7 @@ regent_CFLAGS = $(AM_CFLAGS) $(EDIT_CFLAGS) $(CURSES_CFLAGS) \
 	$(UV_CFLAGS)
 regent_LDADD = $(EDIT_LIBS) $(CURSES_LIBS) src/loop/libloop.la src/circuit/libcircuit.la \
 	src/fetch/libfetch.la $(OPA_LIBS) \
-	src/pki/libpki.la $(TLS_LIBS) \
+	src/pki/libpki.la \
 	src/state/libstate.la \
 	src/wire/libwire.la $(PIPELINE_LIBS)
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/openssl.h"
 #include "http/http.h"
 
 enum { STATUS_NO_LIBRARY = 127 }; /* as of the dynamic linker */
@@ -41,5 +42,7 @@ http_load_libraries(struct diag *diag)
 {
 	enum err e = foreign_load_server(diag);
 
+	if (e == OK)
+		e = library_load(&libssl, diag);
 	return e != OK ? e : libcurl_load(diag);
 }

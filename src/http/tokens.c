@@ -4,7 +4,7 @@
  * of any token. */
 #include "http/tokens.h"
 
-#include <openssl/crypto.h>
+#include "base/openssl.h"
 
 struct token {
 	unsigned char digest[SHA256_SIZE];

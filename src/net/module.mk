@@ -1,7 +1,7 @@
 noinst_LTLIBRARIES += src/net/libnet.la
 src_net_libnet_la_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS) $(TLS_CFLAGS)
 # Whoever has streams has what they may need.
-src_net_libnet_la_LIBADD = src/pki/libpki.la $(TLS_LIBS)
+src_net_libnet_la_LIBADD = src/pki/libpki.la
 src_net_libnet_la_SOURCES = \
 	src/net/address.c \
 	src/net/address.h \

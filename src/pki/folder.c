@@ -3,8 +3,6 @@
  * All that one load gave is one `struct credentials`, replaced as a whole. TLS
  * sessions that began with the old ones keep what they need of them. */
 #include <assert.h>
-#include <openssl/err.h>
-#include <openssl/x509v3.h>
 #include <stdio.h>
 
 #include "pki/inner.h"

@@ -1,11 +1,8 @@
 /* Inside pki: what its files share about certificates. */
 #pragma once
 
-#include <openssl/evp.h>
-#include <openssl/ssl.h>
-#include <openssl/x509.h>
-
 #include "pki/pki.h"
+#include "pki/tls.h"
 
 enum { PKI_PATH_BYTES = 4096 };
 

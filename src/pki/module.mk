@@ -10,4 +10,5 @@ src_pki_libpki_la_SOURCES = \
 	src/pki/pki.h \
 	src/pki/proxy.c \
 	src/pki/session.c \
+	src/pki/tls.h \
 	src/pki/verify.c

@@ -1,7 +1,4 @@
 /* Certificates and keys as files have them. */
-#include <openssl/err.h>
-#include <openssl/pem.h>
-
 #include "pki/inner.h"
 
 const char *

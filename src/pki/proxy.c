@@ -1,8 +1,5 @@
 /* Front proxies: clients of an authority of others, known by the common name that it
  * gave them. */
-#include <openssl/err.h>
-#include <openssl/x509v3.h>
-
 #include "pki/inner.h"
 
 struct pki_proxy {

@@ -3,7 +3,6 @@
  * Who the other side is gets decided within the handshake, so that whoever is
  * refused hears it as TLS says such things. */
 #include <assert.h>
-#include <openssl/err.h>
 
 #include "pki/inner.h"
 

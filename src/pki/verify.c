@@ -8,8 +8,6 @@
  * no such constraint: its own of URIs end with the host. */
 #include <assert.h>
 #include <limits.h>
-#include <openssl/err.h>
-#include <openssl/x509v3.h>
 #include <time.h>
 
 #include "pki/inner.h"

@@ -59,7 +59,7 @@ DOORS = {"rego": {"rego/rego.h", "rego/tool.h"},
          "value": {"value/value.h", "value/parts.h", "value/stack.h"},
          "base": {"base/base.h", "base/ascii.h", "base/limit.h",
                   "base/jws.h", "base/libcurl.h", "base/library.h", "base/limit.def", "base/name.h",
-                  "base/err.def", "base/proto.h"}}
+                  "base/err.def", "base/openssl.h", "base/proto.h"}}
 # A system header, or a folder of them, that only these folders may include.
 PRIVATE = {"lmdb.h": "store", "raft.h": "cluster", "microhttpd.h": "http", "nghttp2": "grpc",
            "curl/curl.h": "base", "gnutls": "http", "yaml.h": "rego", "msgpack.h": "value",

@@ -3,9 +3,7 @@
  *
  * A digest of the request, as all agree to write it, is signed with a key that is
  * derived from the secret for one day, region and service. */
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
-
+#include "base/openssl.h"
 #include "rego/builtin/time.h"
 #include "rego/builtin/uri.h"
 

@@ -1,9 +1,6 @@
 /* Private keys in PEM: what Go's types are as JSON, and as JSON Web Keys. */
-#include <openssl/core_names.h>
-#include <openssl/err.h>
-#include <openssl/evp.h>
-
 #include "base/jws.h"
+#include "base/openssl.h"
 #include "rego/builtin/encoding.h"
 #include "rego/builtin/x509.h"
 

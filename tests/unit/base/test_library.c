@@ -51,12 +51,26 @@ what_is_missing_is_named_each_time(void **state)
 	}
 }
 
+static struct library late = { .file = "libm.so.6" };
+#define fdim LIBRARY_LATE(late, fdim)
+
+static void
+a_late_function_loads_its_library_when_it_is_called(void **state)
+{
+	UNUSED(state);
+	assert_false(late.loaded);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal((int)fdim(5, i), 5 - i);
+	assert_true(late.loaded);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_pointer_gets_the_function_of_its_name),
 		cmocka_unit_test(what_is_missing_is_named_each_time),
+		cmocka_unit_test(a_late_function_loads_its_library_when_it_is_called),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,7 +4,7 @@ TESTS += $(grpc_tests) tests/fuzz/fuzz_grpc
 tests_unit_grpc_test_server_SOURCES = tests/unit/grpc/test_server.c \
 	tests/unit/grpc/client.h tests/unit/pki/made.h
 tests_unit_grpc_test_server_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(NGHTTP2_CFLAGS)
-tests_unit_grpc_test_server_LDADD = $(GRPC_LIBS) $(TEST_LIBS)
+tests_unit_grpc_test_server_LDADD = $(GRPC_LIBS) $(TLS_LIBS) $(CRYPTO_LIBS) $(TEST_LIBS)
 tests_unit_grpc_test_session_SOURCES = tests/unit/grpc/test_session.c \
 	tests/unit/grpc/client.h
 tests_unit_grpc_test_session_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(NGHTTP2_CFLAGS)

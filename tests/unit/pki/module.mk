@@ -10,7 +10,7 @@ TESTS += tests/unit/pki/test_identity tests/unit/pki/test_pki \
 tests_unit_pki_test_enrol_SOURCES = tests/unit/pki/test_enrol.c \
 	tests/unit/pki/made.h
 tests_unit_pki_test_enrol_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_pki_test_enrol_LDADD = $(PKI_LIBS) $(TEST_LIBS)
+tests_unit_pki_test_enrol_LDADD = $(PKI_LIBS) $(CRYPTO_LIBS) $(TEST_LIBS)
 
 tests_unit_pki_test_identity_SOURCES = tests/unit/pki/test_identity.c
 tests_unit_pki_test_identity_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
