@@ -373,6 +373,8 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 	sort_modules(compiled);
 	list_rules(compiled);
 	run(&c);
+	if (options->only_check) /* nothing will be traced */
+		c.gen.names.written.n = c.other_gen.names.written.n = 0;
 	compiled->renamed = compile_end(&c);
 	if (errors->list.n > c.n_errors) {
 		sort_errors(&c);

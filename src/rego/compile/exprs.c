@@ -374,7 +374,7 @@ capture_dynamic(struct compiler *c, const struct ast_expr *expr,
 	capture->n_with = expr->n_with;
 	exprs_add(c, out, capture);
 	subject_set(c, capture->call.items[1]->var, term);
-	return make_var(c, capture->call.items[1]->var, term->loc);
+	return capture->call.items[1]; /* no later stage changes a variable */
 }
 
 static struct ast_term *

@@ -213,12 +213,14 @@ number_rules(struct compiler *c, struct rule_graph *graph)
 	graph->nodes = arena_zalloc(c->arena, graph->n * sizeof(*graph->nodes));
 	graph->n = 0;
 	for (size_t i = 0; i < compiled->n_rules; i++) {
-		struct ast_rule *rule = compiled->rules[i];
+		struct ast_rule *first = compiled->rules[i];
 
-		for (; rule != NULL; rule = rule->else_rule) {
-			rule->has = compiled->rules[i]->has;
+		for (struct ast_rule *rule = first; rule != NULL;
+		    rule = rule->else_rule) {
+			rule->has = first->has;
 			rule->number = (uint32_t)graph->n;
-			rule->path = rule_path(c->arena, rule);
+			rule->path = rule != first && rule->head.ref == first->head.ref ?
+			    first->path : rule_path(c->arena, rule);
 			graph->nodes[graph->n++].rule = rule;
 		}
 	}
@@ -309,26 +311,27 @@ void
 graph_make(struct compiler *c)
 {
 	struct rule_graph *graph = arena_zalloc(c->arena, sizeof(*graph));
+	struct arena *arena = arena_new();
 	struct walk g;
 
 	number_rules(c, graph);
-	g = walk_of(c->compiled, c->arena, graph->n);
+	g = walk_of(c->compiled, arena, graph->n);
 	for (size_t i = 0; i < graph->n; i++) {
 		if (i + 1 < graph->n)
 			ast_foresee(graph->nodes[i + 1].rule);
 		g.node = &graph->nodes[i];
-		g.found.items = NULL;
-		g.found.n = g.found.cap = 0;
+		g.found.n = 0;
 		g.search++;
 		if (!add_plain_edges(&g, g.node->rule)) {
 			g.found.n = 0;
 			g.search++;
 			add_edges(c, &g, g.node->rule);
 		}
-		g.node->edges.items = g.found.items;
+		g.node->edges.items = arena_memdup(c->arena, g.found.items,
+		    g.found.n * sizeof(*g.found.items));
 		g.node->edges.n = g.found.n;
-		g.node->edges.cap = g.found.cap;
 	}
+	arena_free(arena);
 	reverse_edges(c, graph);
 	c->compiled->graph = graph;
 }

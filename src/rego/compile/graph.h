@@ -12,7 +12,10 @@ struct rule_edge {
 /* A rule (each else is one of its own) and those it may depend on. */
 struct rule_dependencies {
 	struct ast_rule *rule; /* whose `number` is its place in the graph */
-	VEC(struct rule_edge) edges;
+	struct {
+		const struct rule_edge *items;
+		size_t n;
+	} edges;
 };
 
 /* Immutable once it is made. */

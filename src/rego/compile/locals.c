@@ -362,8 +362,9 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 		ref->list = make_list(c, parts, 2);
 	}
 	expr->kind = EXPR_CALL;
-	expr->call = make_list(c,
-	    (struct ast_term *[]){ call->items[0], val, ref }, 3);
+	call->items[1] = val;
+	call->items[2] = ref;
+	expr->call = (struct ast_list){ call->items, 3 };
 	if (ast_is_var(call->items[0]->list.items[0], "internal"))
 		expr_to_eq(expr);
 	else /* a rule or an import has that name, and others share the path */
@@ -741,13 +742,13 @@ static void
 rename_builtin_names(struct locals *l, struct ast_rule *rule)
 {
 	struct compiler *c = l->c;
-	struct var_set vars = { 0 }, in_body = { 0 }, in_with = { 0 };
+	struct var_set all = { 0 }, vars = { 0 }, in_body = { 0 }, in_with = { 0 };
 	const struct str *names;
 
-	vars_of_body(c->scratch, &vars, VARS_SAFETY, &rule->body);
-	VAR_SET_EACH(e, &vars) {
-		if (builtin_find(e->var) == NULL)
-			var_set_remove(&vars, e->var);
+	vars_of_body(c->scratch, &all, VARS_SAFETY, &rule->body);
+	VAR_SET_EACH(e, &all) {
+		if (builtin_find(e->var) != NULL)
+			(void)var_set_add(c->scratch, &vars, e->var);
 	}
 	if (vars.n_live == 0)
 		return;

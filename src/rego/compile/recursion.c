@@ -7,6 +7,7 @@
 
 struct cycles {
 	struct compiler *c;
+	struct arena *arena; /* of the search */
 	struct rule_dependencies *nodes; /* of the graph */
 	size_t n;
 	uint32_t *seen; /* by node: the search that has seen it */
@@ -168,8 +169,8 @@ static bool *
 may_be_on_cycle(struct cycles *g, struct frame *path)
 {
 	enum { NEW, OPEN, ENDS, CYCLIC };
-	unsigned char *state = arena_zalloc(g->c->arena, g->n + 1);
-	bool *left = arena_zalloc(g->c->arena, g->n + 1);
+	unsigned char *state = arena_zalloc(g->arena, g->n + 1);
+	bool *left = arena_zalloc(g->arena, g->n + 1);
 
 	for (size_t start = 0; start < g->n; start++) {
 		size_t n = 0;
@@ -207,18 +208,19 @@ may_be_on_cycle(struct cycles *g, struct frame *path)
 void
 stage_recursion(struct compiler *c)
 {
-	struct cycles g = { .c = c };
+	struct cycles g = { .c = c, .arena = arena_new() };
 	struct frame *path;
 	const bool *left;
 
 	graph_make(c);
 	g.nodes = c->compiled->graph->nodes;
 	g.n = c->compiled->graph->n;
-	g.seen = arena_zalloc(c->arena, g.n * sizeof(*g.seen));
-	path = arena_array(c->arena, g.n + 1, sizeof(*path));
+	g.seen = arena_zalloc(g.arena, g.n * sizeof(*g.seen));
+	path = arena_array(g.arena, g.n + 1, sizeof(*path));
 	left = may_be_on_cycle(&g, path);
 	for (size_t i = 0; i < g.n && !c->errors->limit_reached; i++) {
 		if (left[i])
 			check_rule(&g, i, path);
 	}
+	arena_free(g.arena);
 }

@@ -199,7 +199,7 @@ stage_types(struct compiler *c)
 	if (c->has & HAS_WITH)
 		t.replaced = graph_replaced(c, t.arena);
 	t.scopes = typing_scopes(c);
-	t.rules_arena = c->options->only_check ? t.arena : c->arena;
+	t.rules_arena = c->options->only_check ? arena_new() : c->arena;
 	rules.tree = rules.vars = type_tree_new(t.rules_arena);
 	order = graph_order(graph, t.arena);
 	for (size_t i = 0; i < graph->n; i++) {
@@ -210,8 +210,9 @@ stage_types(struct compiler *c)
 	}
 	c->rule = NULL;
 	report(&t, &errors);
-	/* For the queries of the policy, which come later. */
-	if (!c->options->only_check) {
+	if (c->options->only_check) {
+		arena_free(t.rules_arena);
+	} else { /* for the queries of the policy, which come later */
 		type_tree_keep(c->arena, rules.tree);
 		c->compiled->types = rules.tree;
 	}

@@ -85,8 +85,10 @@ add_child(struct arena *arena, struct type_node *node,
 	e = var_set_add(arena, &node->children, name);
 	if (e->data != NULL)
 		return e->data;
-	e->data = child = arena_zalloc(arena, sizeof(*child));
-	child->key = key->kind == TERM_SCALAR ? key->scalar : VALUE_UNDEF;
+	/* So the list of children stays the last piece, and can grow where it is. */
+	e->data = child = arena_alloc_aside(arena, sizeof(*child));
+	*child = (struct type_node){
+		.key = key->kind == TERM_SCALAR ? key->scalar : VALUE_UNDEF };
 	return child;
 }
 

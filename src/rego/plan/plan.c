@@ -131,7 +131,8 @@ funcs_of_node(struct plan *plan, int32_t id, struct ir_func **funcs,
 	if (node->n_rules == 0)
 		return 0;
 	funcs[0] = func_new(plan, id, node_kind(node));
-	funcs[0]->name = node_name(plan, node);
+	if (!plan->compiled->options.only_check)
+		funcs[0]->name = node_name(plan, node);
 	if (funcs[0]->kind != IR_PARTIAL)
 		return 1;
 	funcs[1] = func_new(plan, id, IR_KEYED);

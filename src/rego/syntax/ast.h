@@ -161,9 +161,9 @@ struct ast_head {
 	struct str name; /* empty where the ref has more than one part */
 	struct ast_term *ref; /* TERM_REF, as written, without the package */
 	struct ast_list args;
-	bool has_args; /* f() has args but none of them */
 	struct ast_term *key; /* the member of a partial set, or see above */
 	struct ast_term *value; /* `true` where none is written */
+	bool has_args; /* f() has args but none of them */
 	bool assign; /* := */
 	bool shows_name; /* OPA's tree names it, though it has two parts */
 	bool generated_value; /* nobody wrote the value `true` */
