@@ -66,7 +66,8 @@ check_run(const struct call *call)
 		.kept = &bundles,
 		.only_rego = !options->bundle, .roots = POLICY_ROOTS_MERGED };
 	struct rego_options how = { .strict = options->strict, .only_check = true,
-		.print = true, .host = true, .errors_max = options->max_errors };
+		.borrow = true, .print = true, .host = true,
+		.errors_max = options->max_errors };
 	struct rego_errors errors = { .arena = call->arena,
 		.limit = options->max_errors };
 	struct rego_policy *policy = NULL;

@@ -112,7 +112,7 @@ test_compile_options(const struct run *run)
 	const struct test_options *options = run->options;
 
 	return (struct rego_options){ .strict = options->strict,
-		.print = !options->bench, .host = true,
+		.print = !options->bench, .host = true, .borrow = true,
 		.trace = test_is_traced(options) && !options->bench,
 		.test_values = options->var_values && !options->bench,
 		.errors_max = options->max_errors,

@@ -67,6 +67,21 @@ features_of(const struct rego_capabilities *capabilities)
 	return capabilities != NULL ? &capabilities->features : NULL;
 }
 
+static const struct rego_source *
+copy_sources(struct arena *arena, const struct rego_source *sources, size_t n)
+{
+	struct rego_source *copies = arena_memdup(arena, sources,
+	    n * sizeof(*sources));
+
+	for (size_t i = 0; i < n; i++) {
+		copies[i].file = arena_strdup(arena, sources[i].file);
+		copies[i].text.p = arena_strndup(arena, sources[i].text.p,
+		    sources[i].text.len);
+	}
+	return copies;
+}
+
+/* The modules borrow the sources. */
 static enum err
 parse_sources(struct arena *arena, const struct rego_source *sources, size_t n,
     const struct rego_capabilities *capabilities, struct ast_module **modules,
@@ -75,17 +90,12 @@ parse_sources(struct arena *arena, const struct rego_source *sources, size_t n,
 	enum err result = OK;
 
 	for (size_t i = 0; i < n; i++) {
-		const char *file = arena_strdup(arena, sources[i].file);
-		struct str text = str_from(arena_strndup(arena,
-					       sources[i].text.p,
-					       sources[i].text.len),
-		    sources[i].text.len);
 		const struct parse_how how = { .version = sources[i].version,
 			.also_v1 = sources[i].also_v1,
 			.annotated = true,
 			.features = features_of(capabilities) };
-		enum err e = parse_source(arena, file, text, &how, &modules[i],
-		    errors);
+		enum err e = parse_source(arena, sources[i].file,
+		    sources[i].text, &how, &modules[i], errors);
 
 		if (e != OK)
 			result = e;
@@ -196,16 +206,19 @@ rego_compile(const struct rego_source *sources, size_t n,
 	bool parsed;
 	enum err e;
 
-	e = parse_sources(arena, sources, n,
-	    options != NULL ? options->capabilities : NULL, modules, errors);
+	if (options == NULL)
+		options = &defaults;
+	if (!options->borrow)
+		sources = copy_sources(arena, sources, n);
+	e = parse_sources(arena, sources, n, options->capabilities, modules,
+	    errors);
 	parsed = e == OK;
 	phase_done(options, REGO_MODULE_PARSE);
-	if (e == OK && options != NULL && options->tests)
+	if (e == OK && options->tests)
 		cases_prepare(arena, modules, n);
 	if (e == OK)
-		e = compile_modules(arena, modules, n,
-		    options != NULL ? options : &defaults, &policy->compiled,
-		    errors);
+		e = compile_modules(arena, modules, n, options,
+		    &policy->compiled, errors);
 	if (e == OK)
 		e = plan_init(&policy->plan, policy->compiled, errors);
 	if (e == OK && !policy->compiled->options.trace &&
@@ -233,7 +246,7 @@ rego_check_syntax(const struct rego_source *sources, size_t n,
 	size_t from = errors->list.n;
 	enum err e;
 
-	e = parse_sources(arena, sources, n, capabilities,
+	e = parse_sources(arena, copy_sources(arena, sources, n), n, capabilities,
 	    arena_array(arena, n, sizeof(struct ast_module *)), errors);
 	own_errors(errors, from);
 	arena_free(arena);
@@ -251,7 +264,8 @@ rego_read_package(const struct rego_source *source,
 	struct buf text = { 0 };
 	enum err e;
 
-	e = parse_sources(arena, source, 1, capabilities, &module, errors);
+	e = parse_sources(arena, copy_sources(arena, source, 1), 1, capabilities,
+	    &module, errors);
 	if (e == OK) {
 		print_term(module->package, &text);
 		*ret = arena_strndup(errors->arena, text.data, text.len);

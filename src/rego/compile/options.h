@@ -43,6 +43,7 @@ struct rego_options {
 	/* Only errors are of interest: the policy tells of its rules, but keeps no
 	 * plan, and no query may be prepared against it. */
 	bool only_check;
+	bool borrow; /* the sources outlive the policy, which need not copy them */
 	bool host; /* let policies call what only a host can do */
 	/* Unless NULL, a call of what asks other machines is an error, and this its
 	 * text, with the builtin's name behind it. */
