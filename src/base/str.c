@@ -48,11 +48,17 @@ str_is_below(struct str path, struct str folder)
 bool
 str_is_word(struct str s)
 {
-	for (size_t i = 0; i < s.len; i++)
-		if (!((s.p[i] | 0x20) >= 'a' && (s.p[i] | 0x20) <= 'z') &&
-		    s.p[i] != '_' && !ascii_is_digit(s.p[i]))
-			return false;
-	return s.len > 0 && !ascii_is_digit(s.p[0]);
+	/* A bit for each byte of ASCII: the digits; the letters and _. */
+	static const uint64_t of_words[4] = { 0x03ff000000000000,
+		0x07fffffe87fffffe };
+	uint64_t all = 1;
+
+	for (size_t i = 0; i < s.len; i++) {
+		unsigned char c = (unsigned char)s.p[i];
+
+		all &= of_words[c / 64] >> c % 64;
+	}
+	return all != 0 && s.len > 0 && !ascii_is_digit(s.p[0]);
 }
 
 bool
