@@ -50,6 +50,17 @@ only_reads(const struct ir_stmt *stmt)
 	}
 }
 
+/* The fields are too few for strchr(). */
+static bool
+has_field(const struct ir_stmt *stmt, char field)
+{
+	const char *fields = ir_op_fields(stmt->op);
+
+	while (*fields != '\0' && *fields != field)
+		fields++;
+	return *fields != '\0';
+}
+
 static bool
 is_own(const struct chain *c, ir_operand operand)
 {
@@ -62,10 +73,8 @@ is_own(const struct chain *c, ir_operand operand)
 static bool
 reads_own(const struct chain *c, const struct ir_stmt *stmt)
 {
-	const char *fields = ir_op_fields(stmt->op);
-
-	if ((strchr(fields, 'a') != NULL && is_own(c, stmt->a)) ||
-	    (strchr(fields, 'b') != NULL && is_own(c, stmt->b)))
+	if ((has_field(stmt, 'a') && is_own(c, stmt->a)) ||
+	    (has_field(stmt, 'b') && is_own(c, stmt->b)))
 		return true;
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		if (is_own(c, stmt->args[i]))
@@ -93,10 +102,8 @@ fix(struct chain *c, ir_operand operand)
 static bool
 fix_all(struct chain *c, const struct ir_stmt *stmt)
 {
-	const char *fields = ir_op_fields(stmt->op);
-
-	if ((strchr(fields, 'a') != NULL && !fix(c, stmt->a)) ||
-	    (strchr(fields, 'b') != NULL && !fix(c, stmt->b)))
+	if ((has_field(stmt, 'a') && !fix(c, stmt->a)) ||
+	    (has_field(stmt, 'b') && !fix(c, stmt->b)))
 		return false;
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		if (!fix(c, stmt->args[i]))
@@ -140,7 +147,7 @@ add(struct chain *c, const struct ir_stmt *stmt)
 	if (!fix_all(c, stmt))
 		return false;
 	c->own[c->n_own++] = *stmt;
-	if (strchr(ir_op_fields(stmt->op), 't') != NULL)
+	if (has_field(stmt, 't'))
 		c->locals[c->n_locals++] = stmt->target;
 	if (stmt->op == IR_SCAN)
 		c->locals[c->n_locals++] = stmt->b;
