@@ -1,4 +1,7 @@
-/* From source text to tokens. */
+/* From source text to tokens.
+ *
+ * A token's end is found by its bytes alone. Rows, columns and what no text may hold
+ * are looked at afterwards, by lexer_account(): for nearly all tokens that is a sum. */
 #include "rego/syntax/lexer.h"
 
 #include <limits.h>
@@ -74,57 +77,108 @@ lexer_at_end(const struct lexer *lexer)
 	return lexer->at >= lexer->text.len;
 }
 
-/* Columns count code points, as OPA's do. */
 static inline void
 lexer_advance(struct lexer *lexer)
 {
-	unsigned char c = lexer_peek(lexer, 0), next = lexer_peek(lexer, 1);
-
 	lexer->at++;
-	if (!is_plain(next))
-		lexer_judge(lexer);
-	if (c == '\n') {
-		lexer->row++;
-		lexer->col = 1;
-	} else if ((next & 0xc0) != 0x80) {
-		lexer->col++;
+}
+
+/* Goes over the bytes from `from` on once more. Columns count code points, as OPA's do. */
+static void
+lexer_account_each(struct lexer *lexer, size_t from)
+{
+	size_t to = lexer->at;
+
+	for (lexer->at = from; lexer->at < to;) {
+		unsigned char c = lexer_peek(lexer, 0), next = lexer_peek(lexer, 1);
+
+		lexer->at++;
+		if (!is_plain(next))
+			lexer_judge(lexer);
+		if (c == '\n') {
+			lexer->row++;
+			lexer->col = 1;
+		} else if ((next & 0xc0) != 0x80) {
+			lexer->col++;
+		}
 	}
 }
 
-/* What runs of bytes are made of. All of them are plain, and no newlines. */
+/* Only a little beyond where it stands: the parser may go back, and ask again. */
+static void
+lexer_renew_plain(struct lexer *lexer, size_t from)
+{
+	enum { AHEAD = 256 };
+	const uint64_t ones = UINT64_MAX / 0xff;
+	size_t at = from, end = MIN(lexer->at + AHEAD, lexer->text.len);
+	uint64_t word;
+
+	for (; end - at >= sizeof(word); at += sizeof(word)) {
+		memcpy(&word, lexer->text.p + at, sizeof(word));
+		if (((word | (word - ones)) & 0x80 * ones) != 0)
+			break;
+	}
+	while (at < end && is_plain((unsigned char)lexer->text.p[at]))
+		at++;
+	lexer->plain = at;
+}
+
+/* Of the bytes that it has passed since `from`, of which none is a newline. */
+static inline void
+lexer_account(struct lexer *lexer, size_t from)
+{
+	if (lexer->at >= lexer->plain)
+		lexer_renew_plain(lexer, from);
+	if (lexer->at < lexer->plain)
+		lexer->col += (unsigned)(lexer->at - from);
+	else
+		lexer_account_each(lexer, from);
+}
+
+/* The same where some may be. */
+static void
+lexer_account_rows(struct lexer *lexer, size_t from)
+{
+	size_t to = lexer->at;
+	const char *newline;
+
+	while ((newline = memchr(lexer->text.p + from, '\n', to - from)) != NULL) {
+		lexer->at = (size_t)(newline - lexer->text.p);
+		lexer_account(lexer, from);
+		from = ++lexer->at;
+		lexer_account_each(lexer, from - 1);
+	}
+	lexer->at = to;
+	lexer_account(lexer, from);
+}
+
+/* What runs of bytes are made of. None of them is a newline. */
 enum {
-	OF_LINE = 1,
-	OF_STRING = 2, /* needs no thought between quotes of either kind */
-	OF_WORD = 4,
+	OF_STRING = 1, /* needs no thought between quotes of either kind */
+	OF_WORD = 2,
 };
 
 #define IS_LETTER(c) ((((c) | 0x20) >= 'a' && ((c) | 0x20) <= 'z') || (c) == '_')
 #define RUNS_OF(c) \
-	((c) == 0 || (c) == '\n' ? 0 : \
-	    (c) == '"' || (c) == '\\' || (c) == '`' ? OF_LINE : \
-	    IS_LETTER(c) || ((c) >= '0' && (c) <= '9') ? \
-		OF_LINE | OF_STRING | OF_WORD : OF_LINE | OF_STRING)
+	((c) == '\n' || (c) == '"' || (c) == '\\' || (c) == '`' ? 0 : \
+	    IS_LETTER(c) || ((c) >= '0' && (c) <= '9') ? OF_STRING | OF_WORD : \
+							 OF_STRING)
 #define RUNS_4(c) RUNS_OF(c), RUNS_OF(c + 1), RUNS_OF(c + 2), RUNS_OF(c + 3)
 #define RUNS_16(c) RUNS_4(c), RUNS_4(c + 4), RUNS_4(c + 8), RUNS_4(c + 12)
 #define RUNS_64(c) RUNS_16(c), RUNS_16(c + 16), RUNS_16(c + 32), RUNS_16(c + 48)
 
 static const unsigned char runs[UCHAR_MAX + 1] = { RUNS_64(0), RUNS_64(64) };
 
-/* Goes over the bytes of a run, OF_*: only the last of them can have something
- * behind it that is to be judged. */
-static inline void
+/* Goes over the bytes of a run, OF_*. */
+static ALWAYS_INLINE void
 lexer_advance_over(struct lexer *lexer, unsigned run)
 {
-	size_t end = lexer->at;
+	const unsigned char *p = (const unsigned char *)lexer->text.p;
+	size_t at = lexer->at, len = lexer->text.len;
 
-	while (end < lexer->text.len &&
-	    (runs[(unsigned char)lexer->text.p[end]] & run) != 0)
-		end++;
-	if (end == lexer->at)
-		return;
-	lexer->col += (unsigned)(end - 1 - lexer->at);
-	lexer->at = end - 1;
-	lexer_advance(lexer);
+	while (at < len && (runs[p[at]] & run) != 0)
+		at++;
+	lexer->at = at;
 }
 
 static inline bool
@@ -397,11 +451,12 @@ skip_comment(struct lexer *lexer,
 {
 	struct lex_token comment = { .offset = lexer->at, .row = lexer->row,
 		.col = lexer->col };
+	const char *newline = memchr(lexer->text.p + lexer->at, '\n',
+	    lexer->text.len - lexer->at);
 
-	while (!lexer_at_end(lexer) && lexer_peek(lexer, 0) != '\n') {
-		lexer_advance(lexer);
-		lexer_advance_over(lexer, OF_LINE);
-	}
+	lexer->at = newline != NULL ? (size_t)(newline - lexer->text.p) :
+				      lexer->text.len;
+	lexer_account(lexer, comment.offset);
 	comment.end = lexer->at;
 	comment.lit = str_from(lexer->text.p + comment.offset,
 	    comment.end - comment.offset);
@@ -415,16 +470,27 @@ is_blank(unsigned char c)
 	return c == ' ' || c == '\t' || c == '\r';
 }
 
+/* Goes over blanks and newlines, as far as there is nothing to judge behind them. */
 static inline void
-skip_to_last_blank(struct lexer *lexer)
+skip_plain_space(struct lexer *lexer, struct lex_token *token)
 {
-	size_t last = lexer->at;
+	size_t at = lexer->at, from = at;
 
-	while (last + 1 < lexer->text.len &&
-	    is_blank((unsigned char)lexer->text.p[last + 1]))
-		last++;
-	lexer->col += (unsigned)(last - lexer->at);
-	lexer->at = last;
+	for (; at + 1 < lexer->plain; at++) {
+		unsigned char c = (unsigned char)lexer->text.p[at];
+
+		if (c > ' ' || (c != '\n' && !is_blank(c)))
+			break;
+		if (c == '\n') {
+			token->newline_before = true;
+			lexer->row++;
+			lexer->col = 1;
+			from = at + 1;
+		}
+	}
+	token->space_before |= at != lexer->at;
+	lexer->col += (unsigned)(at - from);
+	lexer->at = at;
 }
 
 /* Goes to where the next token begins. False where something bad stands behind
@@ -434,22 +500,24 @@ skip_space(struct lexer *lexer, struct lex_token *token,
     void (*on_comment)(void *arg, const struct lex_token *comment), void *arg)
 {
 	while (!lexer_at_end(lexer)) {
-		unsigned char c = lexer_peek(lexer, 0);
+		unsigned char c;
 
 		if (lexer->bad != NULL)
 			return false;
-		if (!is_blank(c) && c != '\n' && c != '#')
+		skip_plain_space(lexer, token);
+		c = (unsigned char)lexer->text.p[lexer->at];
+		if (c > '#' || (!is_blank(c) && c != '\n' && c != '#'))
 			break;
-		if (is_blank(c))
-			skip_to_last_blank(lexer);
 		lexer_begin(lexer, token);
 		token->space_before = true;
 		token->newline_before |= c == '\n';
 		token->after_comment |= c == '#';
-		if (c == '#')
+		if (c == '#') {
 			skip_comment(lexer, on_comment, arg);
-		else
+		} else {
 			lexer_advance(lexer);
+			lexer_account_rows(lexer, token->offset);
+		}
 	}
 	return true;
 }
@@ -478,6 +546,10 @@ scan_token(struct lexer *lexer, struct lex_token *token)
 	} else {
 		scan_sign(lexer, token);
 	}
+	if (c == '`' || c == '$')
+		lexer_account_rows(lexer, token->offset);
+	else
+		lexer_account(lexer, token->offset);
 }
 
 void
@@ -496,5 +568,6 @@ lexer_next_template(struct lexer *lexer, bool raw, struct lex_token *ret)
 	*ret = (struct lex_token){ 0 };
 	lexer_begin(lexer, ret);
 	scan_template(lexer, raw, ret);
+	lexer_account_rows(lexer, ret->offset);
 	lexer_end(lexer, ret);
 }

@@ -42,6 +42,7 @@ struct lexer {
 	size_t at;
 	unsigned row, col;
 	unsigned keywords; /* LEX_* bits that are on */
+	size_t plain; /* up to here all is ASCII but NUL, as far as it is known */
 	size_t judged; /* up to here it was looked for what is bad */
 	const char *bad; /* what no source text may hold was met, or NULL */
 };
