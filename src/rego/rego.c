@@ -512,7 +512,7 @@ make_code(const struct ir_program *program, struct rego_query *query,
 	const struct ir_func *rule;
 
 	code_make_query(query->func, arena);
-	rule = query->func->code->rule;
+	rule = query->func->code != NULL ? query->func->code->rule : NULL;
 	if (rule != NULL && query->compiled.n_exprs > 0)
 		query->straight = straight_make(program, rule, arena);
 }

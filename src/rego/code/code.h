@@ -128,7 +128,7 @@ struct code {
 bool code_is_brief(const struct code *code);
 /* Gives all functions of a program their code, which lives in `arena`. */
 void code_make(struct ir_program *program, struct arena *arena);
-/* The same for a query against it. */
+/* The same for a query against it. What is `seldom`, or asks only for that, gets none. */
 void code_make_query(struct ir_func *query, struct arena *arena);
 /* Frees what a program has outside of the arena. */
 void code_free(struct ir_program *program);

@@ -722,7 +722,8 @@ code_make(struct ir_program *program, struct arena *arena)
 		const struct ir_func *func = program->funcs[i];
 
 		m.func = func;
-		count_paths(&m, func->body, func->n_args > 0 ? 2 : 1);
+		if (!func->seldom)
+			count_paths(&m, func->body, func->n_args > 0 ? 2 : 1);
 	}
 	for (size_t i = 0; (entry = map_next(&paths, &i)) != NULL;) {
 		struct path *path = entry->data;
@@ -731,7 +732,8 @@ code_make(struct ir_program *program, struct arena *arena)
 					      CODE_NO_SLOT;
 	}
 	for (size_t i = 0; i < program->n_funcs; i++)
-		make_func(&m, program->funcs[i]);
+		if (!program->funcs[i]->seldom)
+			make_func(&m, program->funcs[i]);
 	maker_fini(&m);
 	map_fini(&paths);
 	splice_all(program, arena);
@@ -741,8 +743,10 @@ void
 code_make_query(struct ir_func *query, struct arena *arena)
 {
 	struct maker m = { .arena = arena };
+	const struct ir_func *rule = rule_of_query(query);
 
-	make_func(&m, query);
+	if (rule == NULL || !rule->seldom)
+		make_func(&m, query);
 	maker_fini(&m);
 }
 

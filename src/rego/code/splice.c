@@ -73,7 +73,7 @@ choose_calls(const struct splicer *s, const struct ir_func *func, bool *ret)
 	const struct code *code = func->code;
 	uint32_t room = SPLICE_INSTRS_MAX, loops = 0;
 
-	if (func->n_args > 0 || code->index != NULL ||
+	if (code == NULL || func->n_args > 0 || code->index != NULL ||
 	    code->n > SPLICE_INSTRS_MAX)
 		return false;
 	for (uint32_t i = 0; i < code->n; i++) {
@@ -275,7 +275,7 @@ splice_all(struct ir_program *program, struct arena *arena)
 	for (size_t i = 0; i < program->n_funcs; i++) {
 		const struct code *code = program->funcs[i]->code;
 
-		for (uint32_t k = 0; k < code->n; k++)
+		for (uint32_t k = 0; code != NULL && k < code->n; k++)
 			if (code->instrs[k].op == CODE_RULE)
 				s.callers[code->instrs[k].stmt->func->id]++;
 	}

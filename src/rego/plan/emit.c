@@ -57,6 +57,19 @@ block_begin(struct planner *p)
 }
 
 static void
+note_often(struct planner *p, const struct ir_block *block)
+{
+	for (uint32_t i = 0; i < block->n; i++) {
+		const struct ir_stmt *stmt = &block->stmts[i];
+
+		if (stmt->op == IR_CALL)
+			p->plan->program.funcs[stmt->func->id]->seldom = false;
+		else if (stmt->op == IR_SCAN && p->func->kind != IR_KEYED)
+			p->func->seldom = false;
+	}
+}
+
+static void
 block_end(struct planner *p)
 {
 	struct open_block *open = innermost(p);
@@ -64,6 +77,8 @@ block_end(struct planner *p)
 	open->block->n = (uint32_t)open->stmts.n;
 	open->block->stmts = arena_memdup(p->arena, open->stmts.items,
 	    open->stmts.n * sizeof(*open->stmts.items));
+	if (p->plan->compiled->options.tests && p->func->kind != IR_QUERY)
+		note_often(p, open->block);
 	open->stmts.n = 0;
 	p->nest--;
 }

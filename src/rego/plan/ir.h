@@ -231,6 +231,7 @@ struct ir_func {
 	const char *name; /* "data.pkg.rule", for errors and the printer */
 	const struct value *constants;
 	uint32_t n_constants;
+	bool seldom; /* it would take longer to make its code than to run without */
 	struct ir_block *body;
 	const struct ast_loc *loc;
 	const struct ir_index *index; /* of traced policies only */

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "rego/compile/cases.h"
 #include "rego/plan/inner.h"
 #include "rego/syntax/print.h"
 
@@ -118,6 +119,9 @@ func_new(struct plan *plan, int32_t id, enum ir_func_kind kind)
 	if (kind == IR_FUNCTION)
 		func->n_args = node_n_args(node);
 	func->loc = &node->rules[0]->head.loc;
+	/* Until a call of it is planned, or a loop in the test. */
+	func->seldom = plan->compiled->options.tests && (kind == IR_KEYED ||
+	    (node->key.tag == VALUE_STRING && cases_is_test(value_str(node->key))));
 	return func;
 }
 
