@@ -282,7 +282,7 @@ check_call(struct ast_visitor *visitor, struct ast_expr *expr)
 	check_offline(c, expr, builtin);
 	if (builtin != NULL && (builtin->flags & BUILTIN_VARIADIC))
 		return false;
-	arity = compile_arity(c, operator);
+	arity = compile_arity_of(c, operator, builtin);
 	if (arity < 0) {
 		compile_error(c, REGO_TYPE, expr->loc, "undefined function %s",
 		    ref_text(c, operator));

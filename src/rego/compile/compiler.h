@@ -252,6 +252,9 @@ const struct builtin *compile_builtin(struct compiler *c,
     const struct ast_term *operator);
 /* Operands that a function or builtin takes; -1 where there is none. */
 int compile_arity(struct compiler *c, const struct ast_term *operator);
+/* The same for who knows what compile_builtin() says. */
+int compile_arity_of(struct compiler *c, const struct ast_term *operator,
+    const struct builtin *builtin);
 /* Reports a call of a builtin with too many or too few operands. */
 void typing_arity_error(struct compiler *c, const struct ast_expr *expr,
     const struct builtin *builtin);

@@ -76,6 +76,10 @@ child_make(struct compiler *c, struct rule_node *node, struct value key)
 		return node->children[at];
 	child = arena_zalloc(c->arena, sizeof(*child));
 	child->key = key;
+	/* Each ref is compared with some: in their modules they are far apart. */
+	if (key.tag == VALUE_STRING && key.len > 0)
+		child->key = value_string(str_from(memcpy(arena_alloc_aside(c->arena,
+		    key.len), key.text, key.len), key.len));
 	child->parent = node;
 	if ((node->n_children & (node->n_children - 1)) == 0) {
 		children = arena_array(c->arena,
@@ -193,15 +197,27 @@ compile_rules_exact(struct compiler *c, const struct ast_term *ref)
 const struct builtin *
 compile_builtin(struct compiler *c, const struct ast_term *operator)
 {
-	struct str name = operator_name(c->scratch, operator);
+	const struct builtin_set *own = &c->compiled->own;
+	struct str name;
 
-	return name.len == 0 ? NULL : builtin_find_in(&c->compiled->own, name);
+	/* None of the table has such a name, which would be long to put together. */
+	if (own->n == 0 && own->capabilities == NULL && operator->kind == TERM_REF &&
+	    ast_is_var(operator->list.items[0], "data"))
+		return NULL;
+	name = operator_name(c->scratch, operator);
+	return name.len == 0 ? NULL : builtin_find_in(own, name);
 }
 
 int
 compile_arity(struct compiler *c, const struct ast_term *operator)
 {
-	const struct builtin *builtin = compile_builtin(c, operator);
+	return compile_arity_of(c, operator, compile_builtin(c, operator));
+}
+
+int
+compile_arity_of(struct compiler *c, const struct ast_term *operator,
+    const struct builtin *builtin)
+{
 	const struct rule_node *node;
 
 	if (builtin != NULL && (builtin->flags & BUILTIN_HOST) != 0 &&

@@ -188,6 +188,7 @@ check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule,
 void
 stage_types(struct compiler *c)
 {
+	enum { POLICY_PER_TYPES = 8 }; /* bytes of one for a byte of the other */
 	struct rule_graph *graph = c->compiled->graph;
 	struct type_errors errors = { 0 };
 	struct type_env rules = { 0 };
@@ -195,6 +196,8 @@ stage_types(struct compiler *c)
 	struct typing t;
 
 	typing_init(&t, c);
+	if (!c->options->only_check)
+		arena_expect(t.arena, arena_bytes(c->arena) / POLICY_PER_TYPES);
 	t.input = c->compiled->input;
 	if (c->has & HAS_WITH)
 		t.replaced = graph_replaced(c, t.arena);
