@@ -90,6 +90,7 @@ regent_SOURCES = \
 	src/cli/spec.c \
 	src/cli/status.c \
 	src/cli/tables.c \
+	src/cli/terminal.h \
 	src/cli/test.c \
 	src/cli/test_run.c \
 	src/cli/test_tell.c \
@@ -123,7 +124,7 @@ src/cli/texts.c: $(topics) $(dist_pipeline_schema_DATA) \
 
 regent_CFLAGS = $(AM_CFLAGS) $(EDIT_CFLAGS) $(CURSES_CFLAGS) \
 	$(UV_CFLAGS)
-regent_LDADD = $(EDIT_LIBS) $(CURSES_LIBS) src/loop/libloop.la src/circuit/libcircuit.la \
+regent_LDADD = src/loop/libloop.la src/circuit/libcircuit.la \
 	src/fetch/libfetch.la $(OPA_LIBS) \
 	src/pki/libpki.la \
 	src/state/libstate.la \
