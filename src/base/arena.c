@@ -28,6 +28,7 @@ enum { ARENA_GAP = 0 };
 enum {
 	ARENA_BLOCK_MIN = 4096,
 	ARENA_BLOCK_MAX = MEM_HUGE, /* one fault of a page for all of it */
+	ARENA_BLOCK_SPARE = MEM_HUGE / 8,
 	ARENA_LARGE = MEM_HUGE / 2, /* expected bytes that are worth such a block */
 };
 
@@ -72,7 +73,7 @@ arena_new(void)
 
 	/* Pieces of no bytes are where it is itself. */
 	*arena = (struct arena){ .at = (char *)arena, .end = (char *)arena,
-		.next_size = ARENA_BLOCK_MIN };
+		.next_size = ARENA_BLOCK_MIN, .size_max = ARENA_BLOCK_MAX };
 	return arena;
 }
 
@@ -80,7 +81,14 @@ void
 arena_expect(struct arena *arena, size_t bytes)
 {
 	if (bytes >= ARENA_LARGE)
-		arena->next_size = ARENA_BLOCK_MAX;
+		arena->next_size = arena->size_max;
+}
+
+void
+arena_spare(struct arena *arena)
+{
+	arena->size_max = ARENA_BLOCK_SPARE;
+	arena->next_size = MIN(arena->next_size, arena->size_max);
 }
 
 static __attribute__((noinline)) void
@@ -161,7 +169,7 @@ arena_add_block(struct arena *arena)
 	arena->blocks = block;
 	arena->at = block_data(block);
 	arena->end = arena->at + block->size;
-	if (arena->next_size < ARENA_BLOCK_MAX)
+	if (arena->next_size < arena->size_max)
 		arena->next_size *= 2;
 }
 

@@ -33,7 +33,7 @@ struct arena {
 	size_t bytes;
 	size_t budget;
 	struct arena_block *blocks; /* newest first; the head is the shared one */
-	size_t next_size;
+	uint32_t next_size, size_max; /* of shared blocks */
 	uint8_t *hints[ARENA_HINTS]; /* NULL until somebody asks */
 	/* Two that are made one after the other are often of two threads, which
 	 * would wait for each other to write in one line of the cache. */
@@ -45,6 +45,9 @@ void arena_free(struct arena *arena); /* NULL is fine */
 /* Tells about how many bytes will be taken, so that an arena that is going to be large
  * need not get there by small blocks: each of their pages is a fault. */
 void arena_expect(struct arena *arena, size_t bytes);
+/* It gets no large blocks, of which all counts as used from the first byte on: for where
+ * memory matters more than a few faults. */
+void arena_spare(struct arena *arena);
 /* Forgets everything allocated; keeps one block for reuse. */
 void arena_reset(struct arena *arena);
 

@@ -80,6 +80,7 @@ check_run(const struct call *call)
 	if (policy_capabilities(call->arena, &options->policy,
 	    &how.capabilities, &diag) != OK)
 		return command_usage(&command_check, "%s", diag.text);
+	arena_spare(call->arena);
 	paths.capabilities = how.capabilities;
 	policy_options.compatible[REGO_V0] &= !options->both;
 	if (options->bundle)

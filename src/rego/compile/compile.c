@@ -361,6 +361,8 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 		.other_gen = { .arena = arena, .names.prefix = STR("__locala") },
 	};
 
+	if (options->only_check) /* so it can use what stages give back */
+		arena_spare(arena);
 	compiled->arena = arena;
 	compiled->options = *options;
 	compiled->own = own_builtins(arena, options);

@@ -196,13 +196,16 @@ stage_types(struct compiler *c)
 	struct typing t;
 
 	typing_init(&t, c);
-	if (!c->options->only_check)
-		arena_expect(t.arena, arena_bytes(c->arena) / POLICY_PER_TYPES);
 	t.input = c->compiled->input;
 	if (c->has & HAS_WITH)
 		t.replaced = graph_replaced(c, t.arena);
 	t.scopes = typing_scopes(c);
 	t.rules_arena = c->options->only_check ? arena_new() : c->arena;
+	if (c->options->only_check) {
+		arena_spare(t.arena);
+		arena_spare(t.rules_arena);
+	}
+	arena_expect(t.arena, arena_bytes(c->arena) / POLICY_PER_TYPES);
 	rules.tree = rules.vars = type_tree_new(t.rules_arena);
 	order = graph_order(graph, t.arena);
 	for (size_t i = 0; i < graph->n; i++) {
