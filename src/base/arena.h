@@ -95,8 +95,8 @@ arena_memdup(struct arena *arena, const void *p, size_t len)
 	return len == 0 ? copy : memcpy(copy, p, len);
 }
 
-/* A small piece that is seldom read, aligned for pointers only. It comes from the other
- * end of the block, so that those that are read often stand close to each other. */
+/* A small piece, aligned for pointers only. It comes from the other end of the block, and
+ * so does not stand between pieces that are read together. */
 void *arena_alloc_aside(struct arena *arena, size_t size);
 /* The bytes from a piece on up to the end of the last one that was not put aside; 0
  * where a new block was begun since. */

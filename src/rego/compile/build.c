@@ -50,12 +50,19 @@ make_operator(struct compiler *c, struct str name, const struct ast_loc *loc)
 	return ref;
 }
 
+/* Aside, because there no room is lost to alignment. */
+static struct ast_term **
+list_new(struct compiler *c, size_t n)
+{
+	return arena_alloc_aside(c->arena, n * sizeof(struct ast_term *));
+}
+
 struct ast_list
 make_list(struct compiler *c, struct ast_term *const *items, size_t n)
 {
 	struct ast_list list = { .n = n };
 
-	list.items = arena_array(c->arena, n, sizeof(list.items[0]));
+	list.items = list_new(c, n);
 	for (size_t i = 0; i < n; i++)
 		list.items[i] = items[i];
 	return list;
@@ -64,8 +71,7 @@ make_list(struct compiler *c, struct ast_term *const *items, size_t n)
 void
 list_append(struct compiler *c, struct ast_list *list, struct ast_term *item)
 {
-	struct ast_term **items = arena_array(c->arena, list->n + 1,
-	    sizeof(*items));
+	struct ast_term **items = list_new(c, list->n + 1);
 
 	for (size_t i = 0; i < list->n; i++)
 		items[i] = list->items[i];
@@ -120,7 +126,8 @@ body_set(struct compiler *c, struct ast_body *body, const struct exprs *exprs)
 	size_t n = exprs->list.n;
 
 	if (n > body->n)
-		body->exprs = arena_array(c->arena, n, sizeof(*body->exprs));
+		body->exprs = arena_alloc_aside(c->arena,
+		    n * sizeof(*body->exprs));
 	body->n = n;
 	for (size_t i = 0; i < n; i++) {
 		body->exprs[i] = exprs->list.items[i];

@@ -78,23 +78,24 @@ stage_head_refs(struct compiler *c, struct ast_module *module)
 static struct ast_term *hoist_term(struct compiler *c, struct ast_term *term,
     struct exprs *support);
 
+/* The term becomes the variable that has the call's result. */
 static struct ast_term *
 hoist_call(struct compiler *c, struct ast_term *term, struct exprs *support)
 {
-	struct ast_term *output;
 	struct ast_expr *expr;
 
 	for (size_t i = 1; i < term->list.n; i++)
 		term->list.items[i] = hoist_term(c, term->list.items[i],
 		    support);
-	output = make_var(c, var_gen_new(&c->gen), term->loc);
 	expr = expr_of_term(c, term);
 	expr->kind = EXPR_CALL;
 	expr->call = term->list;
-	list_append(c, &expr->call, output);
+	*term = (struct ast_term){ .kind = TERM_VAR, .loc = term->loc,
+		.var = var_gen_new(&c->gen) };
+	list_append(c, &expr->call, term);
 	expr->generated = true;
 	exprs_add(c, support, expr);
-	return output;
+	return term;
 }
 
 /* `[1, 2][i]` becomes `l = [1, 2]` and `l[i]`. */

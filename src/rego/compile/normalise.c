@@ -137,9 +137,9 @@ normalise_body(struct compiler *c, struct ast_body *body, bool not_keyword)
 
 /* -- rules ---------------------------------------------------------------- */
 
-/* The stages change terms in place, and the parser lets heads share them:
- * those of an else and of a further body with their rule, a key with the
- * ref's last part. */
+/* The stages change terms in place, and the parser lets heads share some: the ref
+ * and arguments of an else or a further body with their rule, a key with the ref's
+ * last part. */
 static void
 unshare_head(struct compiler *c, struct ast_head *head)
 {
@@ -149,10 +149,6 @@ unshare_head(struct compiler *c, struct ast_head *head)
 	for (size_t i = 0; i < head->args.n; i++)
 		head->args.items[i] = ast_copy_term(c->arena,
 		    head->args.items[i]);
-	if (head->key != NULL)
-		head->key = ast_copy_term(c->arena, head->key);
-	if (head->value != NULL && !term_is_constant(head->value))
-		head->value = ast_copy_term(c->arena, head->value);
 }
 
 static void

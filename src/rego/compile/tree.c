@@ -8,7 +8,7 @@ rule_path(struct arena *arena, const struct ast_rule *rule)
 	const struct ast_list *ref = &rule->head.ref->list;
 	struct ast_list path = { .n = package->n + ref->n };
 
-	path.items = arena_array(arena, path.n, sizeof(path.items[0]));
+	path.items = arena_alloc_aside(arena, path.n * sizeof(path.items[0]));
 	for (size_t i = 0; i < package->n; i++)
 		path.items[i] = package->items[i];
 	for (size_t i = 0; i < ref->n; i++)
