@@ -1,10 +1,10 @@
 # tests/rego: OPA's conformance cases, which are not part of the project.
 #
-#	make check-rego CASES=/abs/dir [FORMAT=/abs/dir] [COMPILE=/abs/dir]
+#	make check-rego CASES=/abs/dir [FORMAT=/abs/dir] [ERRORS=/abs/dir]
 #	    [C_SAMPLE=300] [C_SEED=1]
 #
 # All cases run all ways (see cases.c), and those of C_SAMPLE policies (0 = all) as C.
-# FORMAT has the cases of the formatter, COMPILE those of compile errors:
+# FORMAT has the cases of the formatter, ERRORS those of compile errors:
 # without them the folders `format` and `compile` beside CASES, where there are
 # some.
 noinst_PROGRAMS += tests/rego/cases tests/rego/format
@@ -25,7 +25,7 @@ check-rego: tests/rego/cases tests/rego/format
 	test -n "$$format" || format=$(CASES)/../format; \
 	if test -d "$$format"; then echo tests/rego/format "$$format"; \
 	    tests/rego/format "$$format"; fi
-	@compile=$${COMPILE:-$(COMPILE)}; \
+	@compile=$${ERRORS:-$(ERRORS)}; \
 	test -n "$$compile" || compile=$(CASES)/../compile; \
 	if test -d "$$compile"; then echo tests/rego/cases "$$compile"; \
 	    tests/rego/cases "$$compile"; fi
