@@ -1,6 +1,7 @@
 /* Policies and queries of applications, and builtins that they bring. */
 #include <regent/compiled.h>
 
+#include "base/openssl.h"
 #include "bundle/bundle.h"
 #include "libregent/inner.h"
 
@@ -172,6 +173,15 @@ check_roots(const struct bundle *bundle, const struct rego_policy *policy,
 	return ERR_SYNTAX;
 }
 
+static enum regent_status
+making_fail(struct making *making, enum err e, const struct diag *diag,
+    const char *file)
+{
+	errors_give_diag(diag, file, making->errors);
+	arena_free(making->arena);
+	return e == ERR_IO || e == ERR_NOTFOUND ? REGENT_IO : REGENT_SYNTAX;
+}
+
 /* Compiles; gives the arena to the policy, or frees it. */
 static enum regent_status
 making_end(struct making *making, struct regent_policy **ret)
@@ -182,8 +192,13 @@ making_end(struct making *making, struct regent_policy **ret)
 		.parse_limit = making->options.errors_max != 0 ?
 		    making->options.errors_max : REGO_ERRORS_MAX };
 	struct regent_policy *policy = arena_zalloc(arena, sizeof(*policy));
-	enum err e;
+	struct diag diag = { 0 };
+	/* Now that can be an error: later it would stop the application, which may have left
+	 * its libraries behind by then, as one does that changes its root. */
+	enum err e = library_load(&libssl, &diag);
 
+	if (e != OK)
+		return making_fail(making, e, &diag, NULL);
 	making->how.data = making->data;
 	e = rego_compile(making->sources, making->n_sources, &making->how,
 	    &policy->compiled, &errors);
@@ -201,15 +216,6 @@ making_end(struct making *making, struct regent_policy **ret)
 	policy->print = making->options.print;
 	*ret = policy;
 	return REGENT_OK;
-}
-
-static enum regent_status
-making_fail(struct making *making, enum err e, const struct diag *diag,
-    const char *file)
-{
-	errors_give_diag(diag, file, making->errors);
-	arena_free(making->arena);
-	return e == ERR_IO || e == ERR_NOTFOUND ? REGENT_IO : REGENT_SYNTAX;
 }
 
 enum regent_status
