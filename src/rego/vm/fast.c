@@ -92,6 +92,8 @@ is_key(const struct value *v, const struct value *key, size_t size)
 struct value
 member_search(struct value v, struct value key, uint8_t *place)
 {
+	if (v.tag == VALUE_ARRAY && key.tag == VALUE_INT)
+		return (uint64_t)key.i < v.len ? v.items[key.i] : VALUE_UNDEF;
 	if (v.tag != VALUE_OBJECT || v.len > VM_FEW_KEYS)
 		return value_get(v, key);
 	for (uint32_t i = 0; i < v.len; i++) {
