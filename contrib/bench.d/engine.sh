@@ -108,14 +108,14 @@ engine_rows() {
 	for what in joined:1000 grouped:10000; do
 		of_opa=${what#*:} what=${what%:*}
 		as_opa "$policy" "data.rows.$what" "engine/rows-$of_opa.ndjson"
-		for n in 1000 10000; do
-			for _ in $(seq "$rounds"); do
+		for _ in $(seq "$rounds"); do
+			for n in 1000 10000; do
 				figure "$what.$n" tests/bench/bench_eval "$policy" \
 					"data.rows.$what" "engine/rows-$n.ndjson"
 			done
+			figure "$what.opa" ./peer_opa "$policy" "data.rows.$what" \
+				"engine/rows-$of_opa.ndjson"
 		done
-		figure "$what.opa" ./peer_opa "$policy" "data.rows.$what" \
-			"engine/rows-$of_opa.ndjson"
 		row engine "$what.opa" "$(ratio "$(median engine.out "$what.opa.decoded")" \
 			"$(median engine.out "$what.$of_opa.decoded")")" x '>=' 10
 		row engine "$what.growth" "$(ratio \
@@ -152,8 +152,10 @@ engine_index() {
 }
 
 engine_threads() {
-	figure threads tests/bench/bench_eval --threads "$top/tests/bench/proto.rego" \
-		data.proto.out proto.ndjson
+	for _ in $(seq "$rounds"); do
+		figure threads tests/bench/bench_eval --threads "$top/tests/bench/proto.rego" \
+			data.proto.out proto.ndjson
+	done
 	row engine threads "$(ratio "$(median engine.out threads.two)" \
 		"$(median engine.out threads.one)")" x '>=' 1.9
 }
@@ -201,7 +203,8 @@ engine_tests() {
 	rm -rf libraries/policies && cp -r "$top/policies" libraries/policies &&
 		find libraries/policies -name '*_pipeline_test.rego' -delete
 	for name in policies regal kubernetes google opa conftest; do
-		for _ in $(seq "$rounds"); do # some tests fail, of both alike
+		# Runs are short, so there are more. Some tests fail, of both alike.
+		for _ in $(seq $((STEADY_ROUNDS * rounds))); do
 			spent "$name.regent" ./regent test --ignore '*.yaml' --ignore '*.json' \
 				"libraries/$name"
 			spent "$name.opa" "$opa" test --ignore '*.yaml' --ignore '*.json' \
@@ -230,7 +233,9 @@ engine_tick() {
 
 engine_json() {
 	prepare tests/bench/bench_value
-	tests/bench/bench_value --rows >value.regent || fail "bench_value failed"
+	for _ in $(seq "$rounds"); do
+		tests/bench/bench_value --rows || fail "bench_value failed"
+	done >value.regent
 	row engine json_in "$(median value.regent json_in)" MB/s '>=' 1000
 }
 
