@@ -100,6 +100,8 @@ struct candidate {
 	struct var_set vars; /* outside of its closures */
 	struct var_set closed; /* inside of them */
 	struct var_set unsafe; /* what it still needs, once it was tried */
+	struct var_set needed; /* by its closures, of the body's own */
+	bool needs_those; /* `unsafe` is what is left of them */
 	bool has_closures, tried, due, done;
 };
 
@@ -113,6 +115,7 @@ struct waiting {
  * its place there. */
 struct placing {
 	struct compiler *c;
+	struct arena *trial; /* NULL until one is tried again */
 	struct candidate *candidates; /* as written */
 	size_t n;
 	size_t turn;
@@ -226,19 +229,37 @@ static bool
 closes_over_itself(struct arena *scratch, const struct placing *p,
     struct candidate *it, const struct var_set *outputs)
 {
-	struct var_set needed = { 0 };
-
 	VAR_SET_EACH(e, &it->closed) {
-		if (var_set_has(&p->body_vars, e->var) &&
+		if (!it->tried && var_set_has(&p->body_vars, e->var) &&
 		    !var_set_has(p->outer, e->var))
-			(void)var_set_add(scratch, &needed, e->var);
+			(void)var_set_add(scratch, &it->needed, e->var);
 	}
-	if (needed.n_live == 0)
+	if (it->needed.n_live == 0)
 		return false;
-	if (var_set_eq(&needed, outputs))
+	if (var_set_eq(&it->needed, outputs))
 		return true;
-	it->unsafe = needed;
+	if (!it->needs_those)
+		it->unsafe = (struct var_set){ 0 };
+	it->needs_those = true;
+	var_set_add_all(scratch, &it->unsafe, &it->needed);
 	return false;
+}
+
+/* One with many variables may be tried again for each: so what that takes lives only until
+ * the next one is. */
+static void
+find_outputs(struct placing *p, const struct candidate *it, struct var_set *ret)
+{
+	struct arena *scratch = p->c->scratch;
+
+	if (it->tried) {
+		if (p->trial == NULL)
+			p->trial = arena_new();
+		arena_reset(p->trial);
+		p->c->scratch = p->trial;
+	}
+	outputs_of_expr(p->c, it->expr, &p->safe, ret);
+	p->c->scratch = scratch;
 }
 
 static bool
@@ -257,7 +278,7 @@ fits_now(struct placing *p, struct candidate *it, struct var_set *outputs)
 	/* It needs nothing, and has nothing that it could bind. */
 	if (first && !it->has_closures && var_set_within(&it->vars, &p->safe))
 		return true;
-	outputs_of_expr(p->c, it->expr, &p->safe, outputs);
+	find_outputs(p, it, outputs);
 	VAR_SET_EACH(e, &it->vars) {
 		if (first && (it->has_closures ? !var_set_has(p->outer, e->var) :
 		    !is_bound(p, outputs, e->var)))
@@ -309,6 +330,7 @@ reorder(struct safety *s, struct ast_body *body)
 		take_turn(&p, i);
 	while (p.due.n > 0)
 		take_turn(&p, due_take(&p));
+	arena_free(p.trial);
 	for (size_t i = 0; i < p.n; i++) {
 		struct candidate *it = &p.candidates[i];
 

@@ -2,6 +2,7 @@
 #include <stddef.h>
 #include <setjmp.h>
 #include <stdint.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <cmocka.h>
 
@@ -143,6 +144,34 @@ a_long_body_that_stands_backwards_is_ordered_at_once(void **state)
 		assert_int_equal(compiled->rules[0]->body.exprs[i]->loc->row,
 		    2 + N - i);
 	assert_true(spent[1] < 10 * spent[0] + CLOCKS_PER_SEC / 5);
+	buf_fini(&text);
+	arena_free(arena);
+}
+
+/* The first expression is tried again behind each of the others. */
+static void
+to_wait_for_many_variables_takes_little_memory(void **state)
+{
+	enum { N = 2000, KB_MAX = 100 << 10 };
+	struct arena *arena = arena_new();
+	struct rego_errors errors = { .arena = arena };
+	struct rusage before, after;
+	struct buf text = { 0 };
+
+	UNUSED(state);
+	buf_add_c(&text, "package t\np if {\ncount([");
+	for (int i = 0; i < N; i++)
+		buf_printf(&text, "a%d, ", i);
+	buf_add_c(&text, "0]) > 0\n");
+	for (int i = 0; i < N; i++)
+		buf_printf(&text, "a%d = a%d\n", i, i + 1);
+	buf_printf(&text, "a%d = 1\n}\n", N);
+	assert_int_equal(getrusage(RUSAGE_SELF, &before), 0);
+	assert_non_null(compile_text(arena, buf_cstr(&text), "", &errors));
+	assert_int_equal(getrusage(RUSAGE_SELF, &after), 0);
+#ifndef HAS_ADDRESS_SANITIZER /* which keeps what is freed */
+	assert_in_range(after.ru_maxrss - before.ru_maxrss, 0, KB_MAX);
+#endif
 	buf_fini(&text);
 	arena_free(arena);
 }
@@ -336,6 +365,7 @@ main(void)
 		cmocka_unit_test(mistakes_are_told_as_opa_tells_them),
 		cmocka_unit_test(bodies_are_ordered_round_by_round),
 		cmocka_unit_test(a_long_body_that_stands_backwards_is_ordered_at_once),
+		cmocka_unit_test(to_wait_for_many_variables_takes_little_memory),
 		cmocka_unit_test(errors_stop_at_the_limit),
 		cmocka_unit_test(all_errors_of_syntax_are_told),
 		cmocka_unit_test(the_rule_tree_is_ordered_and_found_by_ref),
