@@ -155,9 +155,11 @@ def test_agents_make_no_regions(dev):
 
 
 def test_a_bundle_that_takes_long_to_compile_is_refused(dev, tmp_path):
-    body = "\n".join(f"\ta{i} = a{i + 1}" for i in range(9000))
+    # Each variable gets its value by the next one: that takes time by their square.
+    names = [f"a{i}" for i in range(12000)]
+    body = f"[{', '.join(names)}] = [{', '.join(names[1:])}, 1]"
     (tmp_path / "x.rego").write_text("package zz\n\n" + "\n".join(
-        f"x{n} if {{\n{body}\n\ta9000 = 1\n}}\n" for n in range(60)))
+        f"x{n} if {body}\n" for n in range(30)))
     # `regent` compiles it, too, for misspelt names: and gives up as soon.
     answer = dev.any().regent("bundle", "push", str(tmp_path), "--region",
                               "zz", timeout="100s")
