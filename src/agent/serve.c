@@ -222,17 +222,17 @@ serve_health(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
 	struct agent *agent = owner;
-	struct arena *arena = arena_new();
 	bool healthy = serve_is_well(agent);
 	bool strange = request->role == HTTP_ANYBODY;
+	struct arena *arena;
 
 	/* So OPA's clients ask whether there is a policy. */
 	if (opa_asks_health(request)) {
-		arena_free(arena);
 		opa_serve_health(request, policy_now(agent) != NULL, answer);
 		answer_count(agent, answer);
 		return;
 	}
+	arena = arena_new();
 	if (!healthy && http_query(request, "live") == NULL)
 		answer->status = 503;
 	answer_value(answer, wire_object(arena, (struct wire_field[]){

@@ -137,26 +137,10 @@ arena_over(const struct arena *arena)
 	return arena->budget != 0 && arena->bytes > arena->budget;
 }
 
-/* A few bytes, a multiple of ARENA_ALIGN, where they are at hand. Else NULL: then
- * arena_alloc() knows more. */
-static inline void *
-arena_take_any(struct arena *arena, size_t size)
-{
-	char *p = arena->at;
-
-#ifdef HAS_ADDRESS_SANITIZER
-	return NULL; /* only arena_alloc() tells it where pieces end */
-#endif
-	if ((size_t)(arena->end - p) < size)
-		return NULL;
-	arena->at += size;
-	arena->bytes += size;
-	return p;
-}
-
-/* The same within a budget that is set, of which arena_room() knows more. */
+/* A few bytes, a multiple of ARENA_ALIGN, within a budget that is set. Else NULL: then
+ * arena_room() knows more. */
 static inline void *
 arena_take(struct arena *arena, size_t size)
 {
-	return arena->bytes + size > arena->budget ? NULL : arena_take_any(arena, size);
+	return arena->bytes + size > arena->budget ? NULL : arena_alloc(arena, size);
 }

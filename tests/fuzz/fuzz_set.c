@@ -1,19 +1,10 @@
 /* What --set says: whatever bytes come, there is a document that JSON can hold and that
  * stays as it is when all is said again, or a reason. Each line is one --set. */
-#include <stdlib.h>
-
 #include "cli/configuration.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { LINES_MAX = 8 };
-
-static void
-must(bool holds)
-{
-	if (!holds)
-		abort();
-}
 
 static void
 check_json(struct arena *arena, struct value config)
@@ -22,9 +13,9 @@ check_json(struct arena *arena, struct value config)
 	struct value read;
 
 	value_to_json(config, JSON_COMPACT, &json);
-	must(value_from_json(arena, buf_str(&json), &json_limits_default, &read,
+	MUST(value_from_json(arena, buf_str(&json), &json_limits_default, &read,
 	    NULL) == OK);
-	must(value_eq(read, config));
+	MUST(value_eq(read, config));
 	buf_fini(&json);
 }
 
@@ -44,14 +35,14 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		lines[n++] = line;
 	options.set.n = n;
 	if (configuration_read(arena, &options, &config, &diag) == OK) {
-		must(config.tag == VALUE_OBJECT);
+		MUST(config.tag == VALUE_OBJECT);
 		check_json(arena, config);
 		memcpy(lines + n, lines, n * sizeof(*lines));
 		options.set.n = 2 * n;
-		must(configuration_read(arena, &options, &again, &diag) == OK);
-		must(value_eq(again, config));
+		MUST(configuration_read(arena, &options, &again, &diag) == OK);
+		MUST(value_eq(again, config));
 	} else {
-		must(diag.text[0] != '\0');
+		MUST(diag.text[0] != '\0');
 	}
 	arena_free(arena);
 	return 0;

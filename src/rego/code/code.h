@@ -92,6 +92,13 @@ struct code_instr {
 };
 _Static_assert(sizeof(struct code_instr) == 32, "two in a line of the cache");
 
+/* One of an instruction, which counts bytes, as the IR has it. */
+static inline ir_operand
+code_operand(int32_t bytes)
+{
+	return bytes / (int32_t)sizeof(struct value);
+}
+
 /* Does it go on at `n` where all is well? */
 static inline bool
 code_skips(const struct code_instr *in)

@@ -88,8 +88,7 @@ follow(struct flow *flow, uint32_t i)
 		flow->reached[in->n] = true;
 	if (in->op == CODE_SCAN)
 		note_written(flow, in->b);
-	if (in->op != CODE_RESET &&
-	    strchr(ir_op_fields((enum ir_op)in->stmt->op), 't') != NULL)
+	if (in->op != CODE_RESET && ir_has_field(in->stmt, 't'))
 		note_written(flow, in->target);
 	if (code_skips(in))
 		note_written(flow, in->target);

@@ -4,13 +4,6 @@
 
 /* -- operands ------------------------------------------------------------- */
 
-/* Of an instruction they count bytes: see struct code_instr. */
-static ir_operand
-operand_of(int32_t bytes)
-{
-	return bytes / (int32_t)sizeof(struct value);
-}
-
 static void
 write_operand(struct emitter *e, ir_operand operand)
 {
@@ -27,7 +20,7 @@ write_operand(struct emitter *e, ir_operand operand)
 static void
 begin_target(struct emitter *e, const struct code_instr *in)
 {
-	ir_operand target = operand_of(in->target);
+	ir_operand target = code_operand(in->target);
 
 	e->written[target] = true;
 	buf_printf(&e->body, "\tl%d = ", (int)target);
@@ -57,7 +50,7 @@ write_fail(struct emitter *e, const struct code_instr *in)
 static void
 write_some(struct emitter *e, const struct code_instr *in, bool test)
 {
-	ir_operand target = operand_of(in->target);
+	ir_operand target = code_operand(in->target);
 
 	e->read[target] = true;
 	buf_printf(&e->body, "\t%s(l%d, ",
@@ -101,9 +94,9 @@ write_step(struct emitter *e, const struct code_instr *in,
 static void
 write_pair(struct emitter *e, const struct code_instr *in)
 {
-	write_operand(e, operand_of(in->a));
+	write_operand(e, code_operand(in->a));
 	buf_add_c(&e->body, ", ");
-	write_operand(e, operand_of(in->b));
+	write_operand(e, code_operand(in->b));
 }
 
 /* A function of the header, with what it needs to leave the rest to the library. */
@@ -137,7 +130,7 @@ emit_input(struct emitter *e, const struct code_instr *in)
 {
 	const struct ir_stmt *stmt = in->stmt;
 	int32_t place = in->op == CODE_INPUT ? in->a : in->n;
-	ir_operand target = operand_of(in->target);
+	ir_operand target = code_operand(in->target);
 
 	if (stmt->n_args == 0) {
 		begin_target(e, in);
@@ -188,7 +181,7 @@ emit_call(struct emitter *e, const struct code_instr *in)
 static void
 write_element(struct emitter *e, const struct code_instr *in)
 {
-	ir_operand state = operand_of(in->n), item = operand_of(in->b);
+	ir_operand state = code_operand(in->n), item = code_operand(in->b);
 
 	e->loops[state] = true;
 	if (in->how) {
@@ -204,11 +197,11 @@ write_element(struct emitter *e, const struct code_instr *in)
 static void
 emit_loop(struct emitter *e, const struct code_instr *in)
 {
-	int state = (int)operand_of(in->n);
+	int state = (int)code_operand(in->n);
 
 	if (in->op == CODE_SCAN) {
 		buf_printf(&e->body, "\ts%d = ", state);
-		write_operand(e, operand_of(in->a));
+		write_operand(e, code_operand(in->a));
 		buf_printf(&e->body,
 		    ";\n\ti%d = 0;\n"
 		    "\tif (regent_tag(s%d) < REGENT_CELL_ARRAY || regent_len(s%d) == 0)\n"
@@ -243,7 +236,7 @@ emit_choose_rule(struct emitter *e, const struct code_instr *in)
 	buf_printf(&e->body, "\trun->calls->choose(run, %u, %u, ", e->func->id,
 	    number_of(e, in));
 	if (in->how)
-		write_operand(e, operand_of(in->a));
+		write_operand(e, code_operand(in->a));
 	else
 		buf_add_c(&e->body, "REGENT_TAG(REGENT_CELL_NONE)");
 	buf_add_c(&e->body,
@@ -268,11 +261,11 @@ static void
 write_skip(struct emitter *e, const struct code_instr *in)
 {
 	if (in->test) {
-		e->read[operand_of(in->target)] = true;
+		e->read[code_operand(in->target)] = true;
 		buf_printf(&e->body,
 		    "\t\tif (regent_tag(l%d) == REGENT_CELL_FALSE)\n"
 		    "\t\t\tgoto ",
-		    (int)operand_of(in->target));
+		    (int)code_operand(in->target));
 		write_fail(e, in);
 		buf_add_c(&e->body, ";\n");
 	}
@@ -296,8 +289,8 @@ emit_extreme(struct emitter *e, const struct code_instr *in)
 		buf_printf(&e->body, ", %u", stmt->n_args);
 	}
 	buf_printf(&e->body, ");\n\tif (regent_tag(l%d) != REGENT_CELL_NONE) {\n",
-	    (int)operand_of(in->target));
-	e->read[operand_of(in->target)] = true;
+	    (int)code_operand(in->target));
+	e->read[code_operand(in->target)] = true;
 	write_skip(e, in);
 }
 
@@ -345,7 +338,7 @@ static bool
 is_text(const struct emitter *e, int32_t bytes)
 {
 	return bytes < 0 &&
-	    e->func->constants[~operand_of(bytes)].tag == VALUE_STRING;
+	    e->func->constants[~code_operand(bytes)].tag == VALUE_STRING;
 }
 
 /* Is it compared with a string of the policy? That is all that compilers need to see
@@ -362,9 +355,9 @@ write_is_text(struct emitter *e, const struct code_instr *in)
 	bool first = is_text(e, in->a);
 
 	buf_add_c(&e->body, "regent_is_text(");
-	write_operand(e, operand_of(first ? in->b : in->a));
+	write_operand(e, code_operand(first ? in->b : in->a));
 	buf_add_c(&e->body, ", ");
-	write_operand(e, operand_of(first ? in->a : in->b));
+	write_operand(e, code_operand(first ? in->a : in->b));
 	buf_add_byte(&e->body, ')');
 }
 
@@ -385,7 +378,7 @@ write_compare(struct emitter *e, const struct code_instr *in)
 static bool
 are_texts(const struct emitter *e, int32_t bytes)
 {
-	struct value v = bytes < 0 ? e->func->constants[~operand_of(bytes)] :
+	struct value v = bytes < 0 ? e->func->constants[~code_operand(bytes)] :
 				     VALUE_UNDEF;
 
 	if ((v.tag != VALUE_ARRAY && v.tag != VALUE_SET) || v.len > CODE_FEW)
@@ -399,15 +392,10 @@ are_texts(const struct emitter *e, int32_t bytes)
 static void
 write_among(struct emitter *e, const struct code_instr *in)
 {
-	uint32_t n = e->func->constants[~operand_of(in->b)].len;
-
-	buf_add_c(&e->body, "regent_bool(");
-	for (uint32_t i = 0; i < n; i++) {
-		buf_add_c(&e->body, "regent_is_text(");
-		write_pair(e, in);
-		buf_printf(&e->body, ".of.items[%u])%s", i,
-		    i + 1 < n ? " || " : ")");
-	}
+	buf_add_c(&e->body, "regent_bool(regent_is_among(");
+	write_pair(e, in);
+	buf_printf(&e->body, ".of.items, %u))",
+	    e->func->constants[~code_operand(in->b)].len);
 }
 
 static void
@@ -457,11 +445,11 @@ write_value(struct emitter *e, const struct code_instr *in)
 	case CODE_TYPE:
 		buf_printf(&e->body, "regent_is_type(%d, %d, ", in->how >> 4,
 		    in->how & 15);
-		write_operand(e, operand_of(in->a));
+		write_operand(e, code_operand(in->a));
 		buf_add_byte(&e->body, ')');
 		break;
 	case CODE_DOT:
-		write_get(e, operand_of(in->a), operand_of(in->b), in->n);
+		write_get(e, code_operand(in->a), code_operand(in->b), in->n);
 		break;
 	case CODE_MAKE_ARRAY:
 	case CODE_MAKE_OBJECT:
@@ -515,7 +503,7 @@ static void
 emit_test(struct emitter *e, const struct code_instr *in, const char *tag)
 {
 	buf_add_c(&e->body, "\tif (regent_tag(");
-	write_operand(e, operand_of(in->a));
+	write_operand(e, code_operand(in->a));
 	buf_printf(&e->body, ") %s)\n\t\tgoto ", tag);
 	write_fail(e, in);
 	buf_add_c(&e->body, ";\n");
@@ -524,10 +512,10 @@ emit_test(struct emitter *e, const struct code_instr *in, const char *tag)
 static void
 emit_return(struct emitter *e, const struct code_instr *in)
 {
-	if (operand_of(in->a) >= 0)
+	if (code_operand(in->a) >= 0)
 		emit_test(e, in, "== REGENT_CELL_NONE");
 	buf_add_c(&e->body, "\treturn ");
-	write_operand(e, operand_of(in->a));
+	write_operand(e, code_operand(in->a));
 	buf_add_c(&e->body, ";\n");
 }
 
@@ -535,7 +523,7 @@ static void
 emit_assign(struct emitter *e, const struct code_instr *in)
 {
 	begin_target(e, in);
-	write_operand(e, operand_of(in->a));
+	write_operand(e, code_operand(in->a));
 	buf_add_c(&e->body, ";\n");
 }
 
@@ -553,14 +541,14 @@ emit_jump(struct emitter *e, const struct code_instr *in)
 static void
 emit_assign_once(struct emitter *e, const struct code_instr *in)
 {
-	int target = (int)operand_of(in->target);
+	int target = (int)code_operand(in->target);
 
 	e->read[target] = true;
 	buf_printf(&e->body,
 	    "\tif (regent_tag(l%d) != REGENT_CELL_NONE &&\n"
 	    "\t    run->calls->order(l%d, ",
 	    target, target);
-	write_operand(e, operand_of(in->a));
+	write_operand(e, code_operand(in->a));
 	buf_add_c(&e->body,
 	    ") != 0)\n"
 	    "\t\treturn REGENT_TAG(REGENT_CELL_AGAIN);\n");

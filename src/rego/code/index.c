@@ -673,14 +673,6 @@ index_make(const struct ir_func *func, struct arena *arena)
 
 /* -- using it --------------------------------------------------------------- */
 
-/* To that list alone, or to none. */
-static inline void
-lead_to(const uint32_t *list, struct index_lists *lists)
-{
-	memset(lists->at, 0, sizeof(lists->at));
-	lists->at[0] = list;
-}
-
 /* Adds a list, unless it is empty; `n` counts those that find no room, too. */
 static inline void
 lead(const struct code_index *index, const struct index_list *list,
@@ -744,7 +736,7 @@ index_find(const struct code_index *index, struct value v,
 						 1 + v.len / sizeof(v);
 	unsigned n = index->others[0] != INDEX_END;
 
-	lead_to(n > 0 ? index->others : NULL, ret);
+	index_lead_to(n > 0 ? index->others : NULL, ret);
 	if (!value_defined(v) || (index->by_keys && find_keys(index, v, ret, n)))
 		return;
 	if (!index->by_keys && bulk < INDEX_BULK_MAX &&
@@ -768,7 +760,7 @@ index_find(const struct code_index *index, struct value v,
 			return;
 	}
 	/* Who would err about it has to run, and so does all that is large. */
-	lead_to(index->all, ret);
+	index_lead_to(index->all, ret);
 }
 
 /* The row that holds for the value, if its lists have no other block. */

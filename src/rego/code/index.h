@@ -166,6 +166,14 @@ bool sieve_pays(const struct index_lists *lists);
 void sieve_sift(const struct code_index *index, const struct value *values,
     struct index_lists *lists);
 
+/* Makes it the only one of the lists; NULL leaves none. */
+static inline void
+index_lead_to(const uint32_t *list, struct index_lists *lists)
+{
+	memset(lists->at, 0, sizeof(lists->at));
+	lists->at[0] = list;
+}
+
 /* The next block, or INDEX_END. */
 static inline uint32_t
 index_next(struct index_lists *lists)

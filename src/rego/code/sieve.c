@@ -112,8 +112,7 @@ take_few(const pair *set, size_t n, struct index_lists *lists)
 			}
 	}
 	lists->few[taken] = INDEX_END;
-	memset(lists->at, 0, sizeof(lists->at));
-	lists->at[0] = lists->few;
+	index_lead_to(lists->few, lists);
 }
 
 bool

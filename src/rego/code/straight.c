@@ -39,7 +39,7 @@ operand_of(ir_operand operand)
 static struct straight_operand
 operand_at(int32_t bytes)
 {
-	return operand_of(bytes / (int32_t)sizeof(struct value));
+	return operand_of(code_operand(bytes));
 }
 
 static struct straight_operand

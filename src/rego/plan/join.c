@@ -50,17 +50,6 @@ only_reads(const struct ir_stmt *stmt)
 	}
 }
 
-/* The fields are too few for strchr(). */
-static bool
-has_field(const struct ir_stmt *stmt, char field)
-{
-	const char *fields = ir_op_fields(stmt->op);
-
-	while (*fields != '\0' && *fields != field)
-		fields++;
-	return *fields != '\0';
-}
-
 static bool
 is_own(const struct chain *c, ir_operand operand)
 {
@@ -73,8 +62,8 @@ is_own(const struct chain *c, ir_operand operand)
 static bool
 reads_own(const struct chain *c, const struct ir_stmt *stmt)
 {
-	if ((has_field(stmt, 'a') && is_own(c, stmt->a)) ||
-	    (has_field(stmt, 'b') && is_own(c, stmt->b)))
+	if ((ir_has_field(stmt, 'a') && is_own(c, stmt->a)) ||
+	    (ir_has_field(stmt, 'b') && is_own(c, stmt->b)))
 		return true;
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		if (is_own(c, stmt->args[i]))
@@ -102,8 +91,8 @@ fix(struct chain *c, ir_operand operand)
 static bool
 fix_all(struct chain *c, const struct ir_stmt *stmt)
 {
-	if ((has_field(stmt, 'a') && !fix(c, stmt->a)) ||
-	    (has_field(stmt, 'b') && !fix(c, stmt->b)))
+	if ((ir_has_field(stmt, 'a') && !fix(c, stmt->a)) ||
+	    (ir_has_field(stmt, 'b') && !fix(c, stmt->b)))
 		return false;
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		if (!fix(c, stmt->args[i]))
@@ -147,7 +136,7 @@ add(struct chain *c, const struct ir_stmt *stmt)
 	if (!fix_all(c, stmt))
 		return false;
 	c->own[c->n_own++] = *stmt;
-	if (has_field(stmt, 't'))
+	if (ir_has_field(stmt, 't'))
 		c->locals[c->n_locals++] = stmt->target;
 	if (stmt->op == IR_SCAN)
 		c->locals[c->n_locals++] = stmt->b;

@@ -392,20 +392,17 @@ read_with(struct search *s, const struct ir_with *with)
 static void
 read_other(struct search *s, const struct ir_stmt *stmt)
 {
-	const char *fields = ir_op_fields(stmt->op);
-
-	if (strchr(fields, 'a') != NULL)
+	if (ir_has_field(stmt, 'a'))
 		escape(s, stmt->a);
-	if (strchr(fields, 'b') != NULL)
+	if (ir_has_field(stmt, 'b'))
 		escape(s, stmt->b);
-	for (unsigned i = 0; strchr(fields, 'l') != NULL && i < stmt->n_args;
-	     i++)
+	for (unsigned i = 0; ir_has_field(stmt, 'l') && i < stmt->n_args; i++)
 		escape(s, stmt->args[i]);
-	if (strchr(fields, 'w') != NULL)
+	if (ir_has_field(stmt, 'w'))
 		read_with(s, stmt->with);
-	if (strchr(fields, 'd') != NULL)
+	if (ir_has_field(stmt, 'd'))
 		reach_document(s, stmt->node);
-	if (strchr(fields, 't') != NULL && stmt->block == NULL &&
+	if (ir_has_field(stmt, 't') && stmt->block == NULL &&
 	    (stmt->op != IR_CALL_BUILTIN ||
 		(stmt->builtin->flags & BUILTIN_VOID) == 0))
 		holder_written(s, stmt->target);

@@ -271,13 +271,6 @@ vm_fuel_limit(const struct rego_eval *eval)
 	return eval->limits.fuel != 0 ? eval->limits.fuel : REGO_FUEL_DEFAULT;
 }
 
-static inline size_t
-vm_memory_limit(const struct rego_eval *eval)
-{
-	return eval->limits.memory != 0 ? eval->limits.memory :
-					  REGO_MEMORY_DEFAULT;
-}
-
 static inline bool
 vm_is_cancelled(const struct rego_eval *eval)
 {
@@ -353,7 +346,7 @@ static inline struct regent_room *
 native_room(struct arena *arena)
 {
 #ifdef HAS_ADDRESS_SANITIZER
-	static struct regent_room none; /* as arena_take() says */
+	static struct regent_room none; /* only arena_alloc() tells it where pieces end */
 
 	UNUSED(arena);
 	return &none;

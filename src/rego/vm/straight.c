@@ -277,7 +277,7 @@ INSTRUCTION(either)
 
 	if (a->tag != VALUE_INT || b->tag != VALUE_INT)
 		return slowly(r, in);
-	put(target_of(r, in), value_int(in->how ? MAX(a->i, b->i) : MIN(a->i, b->i)));
+	put(target_of(r, in), value_int(regent_extreme_int(in->how, a->i, b->i)));
 	return in + 1;
 }
 
@@ -320,11 +320,11 @@ INSTRUCTION(near_compare)
 static ALWAYS_INLINE const struct straight_instr *
 make(struct straight_run *r, const struct straight_instr *in, bool object)
 {
-	struct value *items = arena_take_any(r->arena,
+	struct value *items = arena_alloc(r->arena,
 	    ((size_t)in->n_args << object) * sizeof(*items));
-	uint64_t bulk;
+	uint64_t bulk = gather(r, in, object, items);
 
-	if (items == NULL || (bulk = gather(r, in, object, items)) >= VALUE_FLAT_MAX)
+	if (bulk >= VALUE_FLAT_MAX)
 		return slowly(r, in);
 	put(target_of(r, in), value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items,
 	    in->n_args, (unsigned)bulk));

@@ -46,12 +46,19 @@ fail_fuel(struct vm *vm)
 	    (unsigned long long)vm_fuel_limit(vm->eval));
 }
 
+static size_t
+memory_limit(const struct rego_eval *eval)
+{
+	return eval->limits.memory != 0 ? eval->limits.memory :
+					  REGO_MEMORY_DEFAULT;
+}
+
 static bool
 fail_memory(struct vm *vm)
 {
 	return vm_fail_limit(vm,
 	    "evaluation stopped: more than %zu bytes of memory",
-	    vm_memory_limit(vm->eval));
+	    memory_limit(vm->eval));
 }
 
 static bool
@@ -179,7 +186,7 @@ vm_init(struct vm *vm, const struct ir_program *program,
 {
 	const struct value *data = value_defined(eval->data) ? &eval->data :
 							       &program->empty;
-	size_t memory = vm_memory_limit(eval);
+	size_t memory = memory_limit(eval);
 
 	zero(vm);
 	vm->program = program;
