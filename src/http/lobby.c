@@ -40,13 +40,35 @@ socket_of(struct MHD_Connection *connection)
 	    MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-static void
+/* Was it there? */
+static bool
 list_remove(struct MHD_Connection **list, size_t *n,
     const struct MHD_Connection *connection)
 {
 	for (size_t i = 0; i < *n; i++)
-		if (list[i] == connection)
+		if (list[i] == connection) {
 			list[i] = list[--*n];
+			return true;
+		}
+	return false;
+}
+
+static void
+drop_unread(int fd)
+{
+	IGNORED(recv(fd, NULL, UNREAD_MAX, MSG_TRUNC | MSG_DONTWAIT));
+}
+
+/* libmicrohttpd has it again; false where it had it all the time. */
+static bool
+lobby_release(struct lobby *lobby, struct MHD_Connection *connection)
+{
+	if (!list_remove(lobby->waiting.items, &lobby->waiting.n, connection))
+		return false;
+	MUST(epoll_ctl(lobby->fd, EPOLL_CTL_DEL, socket_of(connection),
+		 NULL) == 0);
+	mhd.resume_connection(connection);
+	return true;
 }
 
 void
@@ -60,8 +82,18 @@ void
 lobby_goes(struct lobby *lobby, struct MHD_Connection *connection)
 {
 	if (lobby != NULL)
-		list_remove(lobby->greeting.items, &lobby->greeting.n,
-		    connection);
+		IGNORED(list_remove(lobby->greeting.items, &lobby->greeting.n,
+		    connection));
+}
+
+void
+lobby_dismiss(struct lobby *lobby, struct MHD_Connection *connection)
+{
+	if (lobby == NULL)
+		return;
+	if (lobby_release(lobby, connection) ||
+	    list_remove(lobby->greeting.items, &lobby->greeting.n, connection))
+		drop_unread(socket_of(connection));
 }
 
 void
@@ -100,11 +132,9 @@ lobby_admit(struct lobby *lobby, const struct epoll_event *event)
 	if ((event->events & EPOLLRDHUP) != 0 &&
 	    recv(fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 &&
 	    first == RECORD_HANDSHAKE)
-		IGNORED(recv(fd, NULL, UNREAD_MAX, MSG_TRUNC | MSG_DONTWAIT));
-	MUST(epoll_ctl(lobby->fd, EPOLL_CTL_DEL, fd, NULL) == 0);
-	list_remove(lobby->waiting.items, &lobby->waiting.n, connection);
+		drop_unread(fd);
+	MUST(lobby_release(lobby, connection));
 	vec_push(&lobby->greeting, connection);
-	mhd.resume_connection(connection);
 }
 
 static void lobby_ready(uv_poll_t *poll, int status, int events);

@@ -19,5 +19,8 @@ void lobby_free(struct lobby *lobby);
 /* A connection begins, and ends. */
 void lobby_comes(struct lobby *lobby, struct MHD_Connection *connection);
 void lobby_goes(struct lobby *lobby, struct MHD_Connection *connection);
+/* Its socket was shut: it waits for no turn. Newcomers come faster than turns, and
+ * would find all places taken by those who have to go. */
+void lobby_dismiss(struct lobby *lobby, struct MHD_Connection *connection);
 /* After each run: who is not through with his handshake waits for his next turn. */
 void lobby_sweep(struct lobby *lobby);

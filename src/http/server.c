@@ -40,7 +40,6 @@ struct http_server {
 	struct MHD_Daemon *daemon;
 	struct http_door door;
 	struct tls *tls; /* NULL = in the clear */
-	struct lobby *lobby; /* likewise */
 	uv_poll_t poll;
 	uv_timer_t timer;
 	uv_idle_t soon;
@@ -253,9 +252,9 @@ http_connection(void *arg, struct MHD_Connection *connection, void **context,
 	if (code == MHD_CONNECTION_NOTIFY_STARTED) {
 		*context = visitor_comes(&server->visitors, connection,
 		    server->tls);
-		lobby_comes(server->lobby, connection);
+		lobby_comes(server->visitors.lobby, connection);
 	} else {
-		lobby_goes(server->lobby, connection);
+		lobby_goes(server->visitors.lobby, connection);
 		visitor_goes(&server->visitors, *context);
 	}
 }
@@ -659,7 +658,7 @@ http_run(struct http_server *server, int64_t questions_ms)
 	visitors_go_on(&server->visitors);
 	IGNORED(mhd.run(server->daemon));
 	server->running = false;
-	lobby_sweep(server->lobby);
+	lobby_sweep(server->visitors.lobby);
 	if (server->held != NULL)
 		http_run_soon(server);
 	for (; server->held != NULL; server->held = server->held->next_held)
@@ -791,7 +790,8 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	if (e == OK && server->door.secure)
 		e = tls_new(config->door.pki, &server->tls, diag);
 	if (e == OK && server->door.secure)
-		e = lobby_new(loop, http_greet, server, &server->lobby, diag);
+		e = lobby_new(loop, http_greet, server,
+		    &server->visitors.lobby, diag);
 	if (e == OK)
 		e = http_start(server, fd, diag);
 	if (e != OK)
@@ -852,8 +852,8 @@ http_server_free(struct http_server *server)
 	if (server == NULL)
 		return;
 	server->stopping = true;
-	lobby_free(server->lobby);
-	server->lobby = NULL;
+	lobby_free(server->visitors.lobby);
+	server->visitors.lobby = NULL;
 	if (server->handles == 0) {
 		http_release(server);
 		return;

@@ -10,12 +10,15 @@
 #include "base/limit.h"
 #include "http/foreign.h"
 #include "http/http.h"
+#include "http/lobby.h"
 #include "http/tls.h"
 #include "net/net.h"
 
 enum { READ_MS = 1000 }; /* a reader of answers takes some of it in that time */
 
 struct visitor {
+	const struct visitors *among;
+	struct MHD_Connection *connection;
 	int fd; /* libmicrohttpd's */
 	struct sockaddr_storage from;
 	enum visit visit;
@@ -60,6 +63,7 @@ static void
 visitor_end(struct visitor *visitor)
 {
 	IGNORED(shutdown(visitor->fd, SHUT_RDWR));
+	lobby_dismiss(visitor->among->lobby, visitor->connection);
 	visitor->since_ns = INT64_MAX; /* once is enough */
 }
 
@@ -137,6 +141,8 @@ visitor_comes(struct visitors *visitors, struct MHD_Connection *connection,
 {
 	struct visitor *visitor = mem_zalloc(sizeof(*visitor));
 
+	visitor->among = visitors;
+	visitor->connection = connection;
 	visitor->fd = mhd.get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CONNECTION_FD)
 			  ->connect_fd;

@@ -6,6 +6,7 @@
 
 #include "http/seats.h"
 
+struct lobby;
 struct tls;
 struct visitor;
 
@@ -13,6 +14,7 @@ struct visitors { /* of a server */
 	unsigned places, n;
 	unsigned host_places; /* of one other machine; 0 = all */
 	struct crowd crowd;
+	struct lobby *lobby; /* NULL = in the clear */
 	struct visitor *newest;
 	uint64_t round; /* in which each has one question answered */
 	bool overtime; /* a run has ended before the round did */

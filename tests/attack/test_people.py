@@ -1,6 +1,7 @@
 """Who has a role keeps nobody else out, nor does a machine."""
 import http.client
 import os
+import signal
 import socket
 import ssl
 
@@ -12,13 +13,20 @@ STREAMS, SESSIONS = 16, 64  # HTTP_STREAMS_MAX, ADMIN_SESSIONS_MAX
 CONNECTIONS = 256  # HTTP_CONNECTIONS_MAX, GRPC_CONNECTIONS_MAX
 
 
-def tls_to(port, pki):
+def connect(port):
+    return socket.create_connection(("127.0.0.1", port), 20 * SLOW)
+
+
+def tls_on(sock, pki):
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
     tls.load_cert_chain(os.path.join(pki, "cert.pem"),
                         os.path.join(pki, "key.pem"))
-    return tls.wrap_socket(socket.create_connection(
-        ("127.0.0.1", port), 20 * SLOW))
+    return tls.wrap_socket(sock)
+
+
+def tls_to(port, pki):
+    return tls_on(connect(port), pki)
 
 
 class Session(wire.Admin):
@@ -74,9 +82,25 @@ def test_who_is_silent_makes_room_for_others_of_his_machine(fleet):
     """As where many stand behind one address."""
     ann = fleet.issue("operator/ann")
     for port in (fleet.page, fleet.grpc):
-        silent = [socket.create_connection(("127.0.0.1", port), 20 * SLOW)
-                  for _ in range(CONNECTIONS + 50)]
+        silent = [connect(port) for _ in range(CONNECTIONS + 50)]
         tls_to(port, ann).close()
+        for sock in silent:
+            sock.close()
+
+
+def test_so_he_does_for_one_who_came_in_the_same_instant(fleet):
+    """Those who have to go must be gone as fast as others come."""
+    ann, member = fleet.issue("operator/ann"), fleet.any()
+    for port in (fleet.page, fleet.grpc):
+        silent = [connect(port) for _ in range(CONNECTIONS // 2)]
+        tls_to(port, ann).close()  # they were all seen
+        member.send(signal.SIGSTOP)
+        try:
+            silent += [connect(port) for _ in range(100)]
+            last = connect(port)
+        finally:
+            member.send(signal.SIGCONT)
+        tls_on(last, ann).close()
         for sock in silent:
             sock.close()
 
