@@ -237,6 +237,18 @@ find_offer(struct past *past, const char *digest, struct buf *ret)
 	return found;
 }
 
+void
+past_keep(struct past *past, const char *digest)
+{
+	struct buf json = { 0 };
+	struct diag diag = { 0 };
+
+	/* What fails here is tried again, and said, once a record names it. */
+	if (!history_has(past->history, digest) && find_offer(past, digest, &json))
+		IGNORED(history_keep(past->history, digest, buf_str(&json), &diag));
+	buf_fini(&json);
+}
+
 /* The documents that some region sees, if they are these. */
 static enum err
 find_documents(struct state_view *view, const char *digest, struct buf *ret,

@@ -34,6 +34,9 @@ struct past {
 /* A tick decides by these documents, which the state may have no more once a decision names
  * them: they are remembered for a while. Any thread. */
 void past_offer(struct past *past, const char *digest, struct value documents);
+/* The tick has decided by them: they go to the disk before it says so, for no other member
+ * may have seen them, and this one may be killed. On a worker. */
+void past_keep(struct past *past, const char *digest);
 /* What the state, or that memory, still has of what decisions name: a bundle's archive, or
  * documents as JSON; empty where it has neither. Any thread. */
 MUST_CHECK enum err past_find(struct controller *c, const char *digest,

@@ -21,6 +21,7 @@ struct region {
 	bool quiet; /* it does not decide: the log need not know */
 	struct share shares[TICK_KINDS];
 	bool told_slow;
+	bool taped; /* the job in hand made a decision that the history keeps */
 };
 
 /* -- on the worker: policies -------------------------------------------------------- */
@@ -218,6 +219,7 @@ decide_in_turn(struct walk *walk, struct region *region, struct value row,
 	decide_one(walk, &region->rollout, row, key, arena);
 	spent_ns = clock_thread_ns() - begin_ns;
 	region->spent_ns += spent_ns;
+	region->taped |= value_defined(vec_last(&job->outcomes).tape);
 	if (alone || !share_spend(share, key, spent_ns, clock_mono_ns()) ||
 	    region->told_slow)
 		return;
@@ -242,6 +244,20 @@ note_spent(struct job *job)
 		region->spent_ns = 0;
 		if (region->job == job->number)
 			avec_push(job->arena, &job->spent, spent);
+	}
+}
+
+static void
+keep_documents(const struct job *job)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&job->ticker->regions, &i)) != NULL;) {
+		struct region *region = entry->data;
+
+		if (region->taped && region->past != NULL)
+			past_keep(region->past, region->external);
+		region->taped = false;
 	}
 }
 
@@ -315,6 +331,7 @@ decide_all(struct job *job, struct state_view *view, struct diag *diag)
 	    decide_row, &walk, diag);
 	if (e == OK && job->tick_ns != 0) {
 		note_spent(job);
+		keep_documents(job);
 		if (targets)
 			judge_rollouts(job, view, tick);
 	}

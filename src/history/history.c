@@ -177,6 +177,7 @@ named_put(struct history *history, const char *digest, uint64_t bytes)
 			    named) != NULL);
 	}
 	named->bytes = bytes;
+	named->fresh = true;
 }
 
 static void
@@ -215,6 +216,7 @@ history_open(const char *dir, const struct history_options *options,
 	history->options.max_bytes = MAX(options->max_bytes, UINT64_C(1) << 20);
 	history->fd = -1;
 	MUST(pthread_mutex_init(&history->lock, NULL) == 0);
+	MUST(pthread_mutex_init(&history->keeping, NULL) == 0);
 	history_named_path(history, "", path);
 	e = file_make_dirs(path, diag);
 	if (e != OK) {
@@ -248,6 +250,7 @@ history_close(struct history *history)
 	chapter_fini(&history->written);
 	buf_fini(&history->waiting);
 	MUST(pthread_mutex_destroy(&history->lock) == 0);
+	MUST(pthread_mutex_destroy(&history->keeping) == 0);
 	mem_free(history->dir);
 	mem_free(history);
 }
@@ -383,6 +386,19 @@ history_lacks(struct history *history, char ret[SHA256_HEX_SIZE])
 	return found;
 }
 
+bool
+history_has(struct history *history, const char *digest)
+{
+	const struct named *named;
+	bool has;
+
+	MUST(pthread_mutex_lock(&history->lock) == 0);
+	named = map_get(&history->named, str_from_c(digest));
+	has = named != NULL && named->bytes != 0;
+	MUST(pthread_mutex_unlock(&history->lock) == 0);
+	return has;
+}
+
 enum err
 history_keep(struct history *history, const char *digest, struct str bytes,
     struct diag *diag)
@@ -391,6 +407,7 @@ history_keep(struct history *history, const char *digest, struct str bytes,
 	struct buf file = { 0 };
 	enum err e = OK;
 
+	MUST(pthread_mutex_lock(&history->keeping) == 0);
 	if (bytes.len != 0 && bytes.len <= HISTORY_NAMED_MAX) {
 		buf_add_u32(&file, (uint32_t)bytes.len);
 		pack_add(bytes, &file);
@@ -402,6 +419,7 @@ history_keep(struct history *history, const char *digest, struct str bytes,
 		named_put(history, digest, file.len);
 		MUST(pthread_mutex_unlock(&history->lock) == 0);
 	}
+	MUST(pthread_mutex_unlock(&history->keeping) == 0);
 	buf_fini(&file);
 	return e;
 }

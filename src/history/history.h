@@ -105,7 +105,9 @@ MUST_CHECK enum err history_work(struct history *history, int64_t now_ns,
     struct diag *diag);
 /* Something that records name and that is not here yet; false where there is nothing. */
 bool history_lacks(struct history *history, char ret[SHA256_HEX_SIZE]);
-/* Keeps it; empty bytes = nobody has it any more, and it is not asked for again. */
+bool history_has(struct history *history, const char *digest);
+/* Keeps it; empty bytes = nobody has it any more, and it is not asked for again. What no
+ * record names yet outlasts one history_work(), also behind history_open(). */
 MUST_CHECK enum err history_keep(struct history *history, const char *digest,
     struct str bytes, struct diag *diag);
 

@@ -91,6 +91,7 @@ MUST_CHECK enum err chapter_unpack(struct str file,
 
 struct named {
 	uint64_t bytes; /* of the file; 0 = nobody has it any more */
+	bool fresh; /* the record that names it may be on its way */
 	char digest[SHA256_HEX_SIZE];
 };
 
@@ -102,6 +103,7 @@ struct history {
 	struct buf waiting;
 	struct chapter written; /* what waits */
 	int fd; /* the chapter that is written; -1 = none */
+	pthread_mutex_t keeping; /* two must not write one file; taken before `lock` */
 	pthread_mutex_t lock; /* of what follows */
 	VEC(struct chapter *) chapters; /* the oldest first */
 	struct map named; /* digest -> struct named */

@@ -107,8 +107,12 @@ sweep_named(struct history *history, uint64_t max_bytes)
 
 	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;) {
 		struct named *named = e->data;
+		bool fresh = named->fresh;
 
+		named->fresh = false;
 		if (named_by(history, e->key) == 0) {
+			if (fresh)
+				continue;
 			drop_named(history, named);
 			IGNORED(map_delete(&history->named, e->key) == NULL);
 			mem_free(named);

@@ -101,6 +101,27 @@ def test_so_they_are_though_each_member_was_away_for_long(make_fleet, tmp_path):
         assert count(member) > before
 
 
+def test_documents_outlive_the_leader_that_alone_saw_them(make_fleet, tmp_path):
+    fleet = make_fleet(1, "--scaling-interval", "1000")
+    member = fleet.any()
+    write(str(tmp_path), "scaling.rego", RESTLESS)
+    fleet.ask_json("bundle", "push", str(tmp_path), "--region", "eu")
+    fleet.ask_json("target", "put", WEB, "-", stdin=SPEC)
+
+    def newest():
+        member.ask_json("data", "put", "time", "-", stdin=str(time.time()))
+        return member.regent("decisions", "--limit", "1", "--json").out
+
+    for _ in range(3):
+        before = newest()
+        until(lambda before=before: newest() != before, 60, "something is decided")
+        newest()
+        member.kill()
+        member.start()
+        fleet.leader()
+    assert count(member) >= 3
+
+
 def test_the_history_of_a_target(fleet):
     shown = fleet.any().regent("history", "target", WEB)
     assert "REASON" in shown.out.splitlines()[0], shown

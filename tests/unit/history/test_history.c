@@ -340,6 +340,25 @@ what_records_name_stays_as_long_as_they_do(void **state)
 }
 
 static void
+what_is_kept_before_its_record_waits_for_it(void **state)
+{
+	struct place *place = *state;
+	char digest[SHA256_HEX_SIZE];
+	struct diag diag = { 0 };
+
+	sha256_hex("early", 5, digest);
+	assert_false(history_has(place->history, digest));
+	assert_int_equal(history_keep(place->history, digest, STR("early"), &diag),
+	    OK);
+	work(place, 1);
+	again(place, &roomy);
+	work(place, 2);
+	assert_true(history_has(place->history, digest));
+	work(place, 3);
+	assert_false(history_has(place->history, digest));
+}
+
+static void
 what_nobody_has_is_not_asked_for_again(void **state)
 {
 	struct place *place = *state;
@@ -390,6 +409,7 @@ main(void)
 		T(an_entry_that_is_applied_again_is_there_once),
 		T(the_oldest_goes_by_age_and_by_room),
 		T(what_records_name_stays_as_long_as_they_do),
+		T(what_is_kept_before_its_record_waits_for_it),
 		T(what_nobody_has_is_not_asked_for_again),
 		T(a_damaged_chapter_is_left_out),
 	};
