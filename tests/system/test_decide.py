@@ -9,8 +9,7 @@ import time
 
 import pytest
 from conftest import running
-from fleet import (OK, POLICIES, QUICK, SLOW, HttpServer, make_bundle, until,
-                   write)
+from fleet import OK, POLICIES, QUICK, HttpServer, make_bundle, until, write
 
 SETTINGS = {"window_s": 10, "short_window_s": 5, "down_window_s": 0,
             "cool_down_s": 0, "drop_s": 0, "up_replicas": 1, "up_percent": 0,
@@ -110,10 +109,16 @@ def test_what_was_pushed_decides_and_is_obeyed(fleet, tmp_path):
 
 # -- the operator wins --------------------------------------------------------
 
-# Takes its time, so that a command often comes while it decides.
+# Takes its time, so that a command often comes while it decides. It reads the input,
+# or it would be computed once, at its activation; and its time is that of a hash, which
+# a faster engine does not shorten.
 PONDERS = """package scaling
 
-desired_replicas := {} if count([1 | some i in numbers.range(1, {})]) > 0
+desired_replicas := {} if every i in numbers.range(1, {}) {{
+	crypto.sha256(concat("", [json.marshal([i, count(input)]), ballast])) != ""
+}}
+
+ballast := concat("", ["0123456789" | some _ in numbers.range(1, 10000)])
 """
 
 
@@ -122,7 +127,7 @@ def test_a_rollback_wins_against_decisions_on_their_way(fleet, tmp_path):
     for version, desired in ((1, 3), (2, 7)):
         folder = str(tmp_path / str(version))
         write(folder, "scaling/scaling.rego",
-              PONDERS.format(desired, int(150000 / SLOW)))
+              PONDERS.format(desired, 60))
         push(fleet, folder, "r1", *(["--no-activate"] if version == 2 else []))
     for key in keys:
         put(fleet, "target", key, min=1, max=9, service="web",
@@ -158,6 +163,8 @@ def test_a_rollback_wins_against_decisions_on_their_way(fleet, tmp_path):
     for row in rows:
         then = max(a for a in activations if a[0] < row["revision"])
         assert (row["activation"], row["version"]) == then, row
+    for key in keys:  # or they ponder beside the other tests
+        fleet.ask_json("target", "delete", key)
 
 
 def test_a_force_wins_against_a_policy_that_would_open(fleet, tmp_path):
