@@ -263,6 +263,8 @@ def test_the_screen_shows_all_and_forces_a_circuit(fleet):
         screen.type(key)
         screen.wait_for(question)
         screen.type(answers)
+        # Of a question that follows another, curses writes only what differs.
+        screen.wait_for("q quit")
         until(lambda: mode() == then, 30, f"it is {then}")
     screen.type("q")
     assert screen.ends() == 0
