@@ -38,8 +38,9 @@ enum {
 	ROUNDS = 7, /* at least, */
 	MEASURE_NS = 50 * 1000 * 1000, /* and for so long */
 	THREADS = 2,
-	SLICES = 60, /* for each number of threads, */
-	PASSES = 32, /* which goes so often over all inputs */
+	SLICES = 10, /* for each number of threads, */
+	/* each so long: a thread may need a millisecond to get a processor. */
+	SLICE_NS = 100 * 1000 * 1000,
 	FILE_MAX = 64 << 20,
 	INPUTS_MAX = 1 << 20,
 };
@@ -164,6 +165,8 @@ measure(struct bench *b, const char *name, enum way way)
 struct runner {
 	struct bench own; /* has an arena of its own */
 	pthread_t thread;
+	int64_t until_ns;
+	size_t done; /* evaluations */
 	bool ok;
 };
 
@@ -172,10 +175,13 @@ run_passes(void *arg)
 {
 	struct runner *r = arg;
 	struct bench own = r->own; /* the other runner's is beside it */
+	size_t done = 0;
 	bool ok = true;
 
-	for (size_t i = 0; ok && i < PASSES * own.n; i++)
-		ok = once(&own, i % own.n, DECODED);
+	for (; ok && clock_mono_ns() < r->until_ns; done += own.n)
+		for (size_t i = 0; ok && i < own.n; i++)
+			ok = once(&own, i, DECODED);
+	r->done = done;
 	r->ok = ok;
 	return NULL;
 }
@@ -185,20 +191,22 @@ static double
 slice(struct runner *runners, size_t n)
 {
 	int64_t begin = clock_mono_ns();
+	size_t done = 0;
 	bool ok = true;
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n; i++) {
+		runners[i].until_ns = begin + SLICE_NS;
 		if (pthread_create(&runners[i].thread, NULL, run_passes,
 			&runners[i]) != 0)
 			abort();
+	}
 	for (size_t i = 0; i < n; i++) {
 		if (pthread_join(runners[i].thread, NULL) != 0)
 			abort();
 		ok = ok && runners[i].ok;
+		done += runners[i].done;
 	}
-	return !ok ? 0 :
-		     (double)(n * PASSES * runners[0].own.n) * 1e9 /
-		(double)(clock_mono_ns() - begin);
+	return ok ? (double)done * 1e9 / (double)(clock_mono_ns() - begin) : 0;
 }
 
 static bool
