@@ -213,20 +213,6 @@ arena_alloc_slow(struct arena *arena, size_t size)
 	return arena->at - rounded;
 }
 
-void *
-arena_alloc_aside(struct arena *arena, size_t size)
-{
-	size_t rounded = ((size + sizeof(void *) - 1) & ~(sizeof(void *) - 1)) +
-	    ARENA_GAP;
-
-	if ((size_t)(arena->end - arena->at) < rounded)
-		return arena_alloc(arena, size);
-	arena->bytes += rounded;
-	arena->end -= rounded;
-	UNPOISON(arena->end, size);
-	return arena->end;
-}
-
 size_t
 arena_bytes_from(const struct arena *arena, const void *piece)
 {
@@ -278,15 +264,6 @@ size_t
 arena_bytes(const struct arena *arena)
 {
 	return arena->bytes;
-}
-
-bool
-arena_room(const struct arena *arena, size_t size)
-{
-	if (arena->budget == 0)
-		return true;
-	return arena->bytes <= arena->budget &&
-	    size <= arena->budget - arena->bytes;
 }
 
 bool

@@ -97,7 +97,21 @@ arena_memdup(struct arena *arena, const void *p, size_t len)
 
 /* A small piece, aligned for pointers only. It comes from the other end of the block, and
  * so does not stand between pieces that are read together. */
-void *arena_alloc_aside(struct arena *arena, size_t size);
+static inline void *
+arena_alloc_aside(struct arena *arena, size_t size)
+{
+	size_t rounded = (size + sizeof(void *) - 1) & ~(sizeof(void *) - 1);
+
+#ifdef HAS_ADDRESS_SANITIZER
+	return arena_alloc_slow(arena, size);
+#endif
+	if (rounded < size || (size_t)(arena->end - arena->at) < rounded)
+		return arena_alloc_slow(arena, size);
+	arena->bytes += rounded;
+	arena->end -= rounded;
+	return arena->end;
+}
+
 /* The bytes from a piece on up to the end of the last one that was not put aside; 0
  * where a new block was begun since. */
 size_t arena_bytes_from(const struct arena *arena, const void *piece);
@@ -128,7 +142,15 @@ arena_set_budget(struct arena *arena, size_t bytes)
 	arena->budget = bytes;
 }
 /* Would `size` more bytes stay within the budget? */
-bool arena_room(const struct arena *arena, size_t size);
+static inline bool
+arena_room(const struct arena *arena, size_t size)
+{
+	if (arena->budget == 0)
+		return true;
+	return arena->bytes <= arena->budget &&
+	    size <= arena->budget - arena->bytes;
+}
+
 /* Would `size` bytes, if there were nothing else? */
 bool arena_fits(const struct arena *arena, size_t size);
 static inline bool

@@ -201,5 +201,6 @@ mem_memdup0(const void *p, size_t len)
 void
 mem_free(void *p)
 {
-	free(p);
+	if (p != NULL) /* half of them are, and the call is a far one */
+		free(p);
 }

@@ -154,34 +154,9 @@ buf_reserve(struct buf *buf, size_t more)
 }
 
 void
-buf_add(struct buf *buf, const void *p, size_t len)
-{
-	if (len == 0)
-		return;
-	if (buf->cap - buf->len < len)
-		buf_reserve(buf, len);
-	memcpy(buf->data + buf->len, p, len);
-	buf->len += len;
-}
-
-void
-buf_add_str(struct buf *buf, struct str s)
-{
-	buf_add(buf, s.p, s.len);
-}
-
-void
 buf_add_c(struct buf *buf, const char *s)
 {
 	buf_add(buf, s, strlen(s));
-}
-
-void
-buf_add_byte(struct buf *buf, char c)
-{
-	if (buf->len == buf->cap)
-		buf_reserve(buf, 1);
-	buf->data[buf->len++] = c;
 }
 
 void

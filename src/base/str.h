@@ -76,10 +76,7 @@ struct buf {
 void buf_fini(struct buf *buf);
 void buf_clear(struct buf *buf); /* keeps the memory */
 void buf_reserve(struct buf *buf, size_t more);
-void buf_add(struct buf *buf, const void *p, size_t len);
-void buf_add_str(struct buf *buf, struct str s);
 void buf_add_c(struct buf *buf, const char *s);
-void buf_add_byte(struct buf *buf, char c);
 void buf_printf(struct buf *buf, const char *fmt, ...) PRINTF_LIKE(2, 3);
 void buf_vprintf(struct buf *buf, const char *fmt, va_list ap)
     PRINTF_LIKE(2, 0);
@@ -88,6 +85,31 @@ const char *buf_cstr(struct buf *buf);
 /* Gives the bytes (NUL behind them) to the caller, who frees them with
  * mem_free; the buffer is empty afterwards. */
 char *buf_take(struct buf *buf);
+
+static inline void
+buf_add(struct buf *buf, const void *p, size_t len)
+{
+	if (len == 0)
+		return;
+	if (buf->cap - buf->len < len)
+		buf_reserve(buf, len);
+	memcpy(buf->data + buf->len, p, len);
+	buf->len += len;
+}
+
+static inline void
+buf_add_str(struct buf *buf, struct str s)
+{
+	buf_add(buf, s.p, s.len);
+}
+
+static inline void
+buf_add_byte(struct buf *buf, char c)
+{
+	if (buf->len == buf->cap)
+		buf_reserve(buf, 1);
+	buf->data[buf->len++] = c;
+}
 
 static inline struct str
 buf_str(const struct buf *buf)

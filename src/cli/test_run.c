@@ -15,6 +15,7 @@ enum {
 	/* The main thread looks for results so often: to wake it for each would take
 	 * longer than most tests do. */
 	TEST_TELL_MS = 20,
+	TEST_TELL_BYTES = 64 << 10, /* are printed at once, at most */
 	TEST_STACK_BYTES = 16 << 20,
 };
 
@@ -230,12 +231,17 @@ finish(struct run *run, struct test_done *done)
 		count(run, done);
 		test_tell(run, done);
 	}
-	/* With coverage nothing is said of tests if one cannot be run. */
-	if (!test_is_covering(run->options))
-		command_print(&run->out);
 	trace_log_fini(&done->log);
 	arena_free(done->arena);
 	done->arena = NULL;
+}
+
+/* What was told of tests. With coverage nothing is, if one cannot be run. */
+static void
+print_told(struct run *run)
+{
+	if (!test_is_covering(run->options))
+		command_print(&run->out);
 }
 
 /* -- several at a time ---------------------------------------------------- */
@@ -369,6 +375,12 @@ tell_in_order(struct pool *pool)
 		IGNORED(pthread_mutex_lock(&pool->lock));
 		pool->told++;
 		IGNORED(pthread_cond_broadcast(&pool->changed));
+		if (pool->told < pool->n && done[1].ready &&
+		    pool->run->out.len < TEST_TELL_BYTES)
+			continue;
+		IGNORED(pthread_mutex_unlock(&pool->lock));
+		print_told(pool->run);
+		IGNORED(pthread_mutex_lock(&pool->lock));
 	}
 	IGNORED(pthread_mutex_unlock(&pool->lock));
 }
@@ -426,5 +438,6 @@ test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 			    policy_deadline(timeout_of(run->options)));
 		IGNORED(policy_deadline(0));
 		finish(run, &done[i]);
+		print_told(run);
 	}
 }

@@ -570,6 +570,24 @@ parse_context(struct arena *arena, const struct rego_options *options,
 	return e;
 }
 
+/* Of one that is compiled; it is ready then. */
+static enum err
+plan_prepared(struct rego_policy *policy, struct rego_query *query,
+    struct arena *arena, struct rego_errors *errors)
+{
+	enum err e = plan_query(&policy->plan, arena, &query->compiled,
+	    &query->func, errors);
+
+	if (e != OK)
+		return e;
+	if (!policy->compiled->options.trace)
+		make_code(&policy->plan.program, query, arena);
+	rego_policy_ref(policy);
+	query->policy = policy;
+	query->arena = arena;
+	return OK;
+}
+
 enum err
 rego_prepare(struct rego_policy *policy, struct str query,
     const struct rego_options *options, struct rego_query **ret,
@@ -604,10 +622,7 @@ rego_prepare(struct rego_policy *policy, struct str query,
 		e = compile_query(arena, policy->compiled, context, body,
 		    options, &prepared->compiled, errors);
 	if (e == OK)
-		e = plan_query(&policy->plan, arena, &prepared->compiled,
-		    &prepared->func, errors);
-	if (e == OK && !policy->compiled->options.trace)
-		make_code(&policy->plan.program, prepared, arena);
+		e = plan_prepared(policy, prepared, arena, errors);
 	if (parsed)
 		phase_done(options, REGO_QUERY_COMPILE);
 	if (e != OK) {
@@ -615,11 +630,29 @@ rego_prepare(struct rego_policy *policy, struct str query,
 		arena_free(arena);
 		return e;
 	}
-	rego_policy_ref(policy);
-	prepared->policy = policy;
-	prepared->arena = arena;
 	*ret = prepared;
 	return OK;
+}
+
+enum err
+rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
+    struct rego_errors *errors)
+{
+	const struct compiled *compiled = policy->compiled;
+	struct str path = str_from_c(rego_policy_rule(policy, i).path);
+	struct arena *arena = arena_new();
+	struct rego_query *prepared = arena_zalloc(arena, sizeof(*prepared));
+	struct rego_errors unsaid = { .arena = arena };
+
+	/* A trace tells where in the query's text it is. */
+	if (!compiled->options.trace && compile_rule_query(arena, compiled,
+	    compiled->rules[i], path, &prepared->compiled) &&
+	    plan_prepared(policy, prepared, arena, &unsaid) == OK) {
+		*ret = prepared;
+		return OK;
+	}
+	arena_free(arena);
+	return rego_prepare(policy, path, NULL, ret, errors);
 }
 
 void

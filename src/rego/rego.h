@@ -113,6 +113,9 @@ MUST_CHECK enum err rego_policy_fold(const struct rego_policy *policy,
 MUST_CHECK enum err rego_prepare(struct rego_policy *policy, struct str query,
     const struct rego_options *options, struct rego_query **ret,
     struct rego_errors *errors);
+/* The same for the path of rego_policy_rule(), in a third of the time. */
+MUST_CHECK enum err rego_prepare_rule(struct rego_policy *policy, size_t i,
+    struct rego_query **ret, struct rego_errors *errors);
 void rego_query_free(struct rego_query *query); /* NULL is fine */
 /* The expressions that its results have values for: place and text. */
 size_t rego_query_n_exprs(const struct rego_query *query);

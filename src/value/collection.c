@@ -153,6 +153,20 @@ value_array(const struct value *items, size_t n)
 }
 
 struct value
+value_array_longer(struct value array, const struct value *items)
+{
+	struct extent extent = { value_depth(array) - 1, extent_bulk(array) - 1 };
+
+	/* Of large ones both are rounded. */
+	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH - 1 ||
+	    extent.bulk + 1 >= EXTENT_SMALL_BULK)
+		return value_array(items, (size_t)array.len + 1);
+	extent_add(&extent, items[array.len++]);
+	array.items = items;
+	return extent_close(array, extent);
+}
+
+struct value
 value_set_sorted(const struct value *items, size_t n)
 {
 	assert(n <= UINT32_MAX);
@@ -169,16 +183,6 @@ value_object_sorted(const struct value_pair *pairs, size_t n)
 	    n == 0 ? NULL : &pairs[0].key, 2 * n);
 }
 
-/* As value_cmp() has it. Most keys are texts, and most of those differ at once. */
-static inline int
-key_cmp(struct value a, struct value b)
-{
-	if (a.tag == VALUE_STRING && b.tag == VALUE_STRING && a.len != 0 &&
-	    b.len != 0 && a.text[0] != b.text[0])
-		return (unsigned char)a.text[0] - (unsigned char)b.text[0];
-	return value_cmp(a, b);
-}
-
 /* -- sorting: stable, on values (a set) or pairs (an object) -------------- */
 
 /* An element is `w` values, ordered by the first of them. */
@@ -189,7 +193,7 @@ sort_insertion(struct value *v, size_t n, size_t w)
 		struct value key = v[i * w], val = v[i * w + w - 1];
 		size_t at = i;
 
-		while (at > 0 && key_cmp(v[(at - 1) * w], key) > 0)
+		while (at > 0 && value_key_cmp(v[(at - 1) * w], key) > 0)
 			at--;
 		if (at == i)
 			continue;
@@ -207,13 +211,13 @@ sort_merge(struct value *v, size_t half, size_t n, size_t w, struct value *tmp)
 {
 	size_t left = 0, right = half, out = 0;
 
-	if (key_cmp(v[(half - 1) * w], v[half * w]) <= 0)
+	if (value_key_cmp(v[(half - 1) * w], v[half * w]) <= 0)
 		return;
 	memcpy(tmp, v, half * w * sizeof(*v));
 	while (left < half && right < n) {
 		const struct value *from;
 
-		if (key_cmp(tmp[left * w], v[right * w]) <= 0)
+		if (value_key_cmp(tmp[left * w], v[right * w]) <= 0)
 			from = &tmp[left++ * w];
 		else
 			from = &v[right++ * w];
@@ -341,7 +345,7 @@ count_sorted(const struct value *v, size_t n, size_t w)
 {
 	size_t i = MIN(n, 1);
 
-	while (i < n && key_cmp(v[(i - 1) * w], v[i * w]) < 0)
+	while (i < n && value_key_cmp(v[(i - 1) * w], v[i * w]) < 0)
 		i++;
 	return i;
 }
@@ -533,7 +537,7 @@ value_object_get(struct value object, struct value key)
 		return NULL;
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
-		int c = key_cmp(object.pairs[mid].key, key);
+		int c = value_key_cmp(object.pairs[mid].key, key);
 
 		if (c == 0)
 			return &object.pairs[mid].val;
@@ -561,7 +565,7 @@ set_find(struct value set, struct value item)
 		return NULL;
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
-		int c = key_cmp(set.items[mid], item);
+		int c = value_key_cmp(set.items[mid], item);
 
 		if (c == 0)
 			return &set.items[mid];
@@ -661,7 +665,7 @@ value_object_with(struct arena *arena, struct value object, struct value key,
 	size_t i = 0, n;
 	int c = 1;
 
-	while (i < len && (c = key_cmp(object.pairs[i].key, key)) < 0) {
+	while (i < len && (c = value_key_cmp(object.pairs[i].key, key)) < 0) {
 		pairs[i] = object.pairs[i];
 		i++;
 	}

@@ -46,18 +46,23 @@ four_bytes(const char *text)
 }
 
 /* Not a part of value_cmp(), which mostly needs no call and nothing to be saved. Up to
- * eight bytes are two pieces that overlap, for which memcmp() would take longer. */
+ * sixteen bytes are two pieces that overlap, for which memcmp() would take longer. */
 static __attribute__((noinline)) int
 string_cmp(struct value a, struct value b)
 {
 	uint32_t n = MIN(a.len, b.len);
 	uint64_t x = 0, y = 0;
 
-	if (n > sizeof(x)) {
+	if (n > 2 * sizeof(x)) {
 		int c = a.text == b.text ? 0 : memcmp(a.text, b.text, n);
 
 		if (c != 0)
 			return c;
+	} else if (n > sizeof(x)) {
+		size_t at = memcmp(a.text, b.text, sizeof(x)) != 0 ? 0 : n - sizeof(x);
+
+		x = four_bytes(a.text + at) << 32 | four_bytes(a.text + at + 4);
+		y = four_bytes(b.text + at) << 32 | four_bytes(b.text + at + 4);
 	} else if (n >= 4) {
 		x = four_bytes(a.text) << 32 | four_bytes(a.text + n - 4);
 		y = four_bytes(b.text) << 32 | four_bytes(b.text + n - 4);

@@ -48,8 +48,8 @@ write_quoted(struct str s, struct buf *out)
 {
 	buf_add_byte(out, '"');
 	for (size_t i = 0; i < s.len;) {
-		uint32_t rune;
-		unsigned len = utf8_decode(s.p + i, s.len - i, &rune);
+		uint32_t rune = (unsigned char)s.p[i];
+		unsigned len = rune < 0x80 ? 1 : utf8_decode(s.p + i, s.len - i, &rune);
 
 		if (rune == UTF8_REPLACEMENT && len == 1)
 			buf_printf(out, "\\x%02x", (unsigned char)s.p[i]);

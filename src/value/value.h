@@ -141,6 +141,17 @@ value_eq(struct value a, struct value b)
 {
 	return value_cmp(a, b) == 0;
 }
+
+/* As value_cmp() has it. Most keys are texts, and most of those differ at once. */
+static inline int
+value_key_cmp(struct value a, struct value b)
+{
+	if (a.tag == VALUE_STRING && b.tag == VALUE_STRING && a.len != 0 &&
+	    b.len != 0 && a.text[0] != b.text[0])
+		return (unsigned char)a.text[0] - (unsigned char)b.text[0];
+	return value_cmp(a, b);
+}
+
 /* Equal values have equal hashes (1, 1.0 and 1e0 too). Seeded per process. */
 uint64_t value_hash(struct value v);
 
@@ -168,6 +179,9 @@ value_is_flat(struct value v)
 }
 /* Borrows `items` (in an arena, never changed afterwards). */
 struct value value_array(const struct value *items, size_t n);
+/* The same for `items` that are those of `array` and one more, of which only that one is
+ * looked at. */
+struct value value_array_longer(struct value array, const struct value *items);
 /* Sorts and dedupes `items` in place (the first of equal ones stays) and
  * borrows them. */
 struct value value_set_from(struct value *items, size_t n);

@@ -5,7 +5,10 @@
 
 /* -- walk ------------------------------------------------------------------ */
 
-enum { WALK_DEEP = 16 }; /* paths that have room for more keys */
+enum {
+	WALK_DEEP = 16, /* paths that have room for more keys */
+	WALK_FIRST = 1024, /* results for which there is room from the start, at most */
+};
 
 struct walker {
 	struct builtin_ctx *ctx;
@@ -16,12 +19,13 @@ struct walker {
 	VEC(struct value) results; /* pairs of path and value */
 };
 
-static bool walk(struct walker *w, size_t n, struct value v);
+static bool walk(struct walker *w, struct value path, struct value v);
 
-/* The value under `key` of one that `n` keys lead to. */
+/* The value under `key` of one that the keys `before` lead to. */
 static bool
-walk_into(struct walker *w, size_t n, struct value key, struct value v)
+walk_into(struct walker *w, struct value before, struct value key, struct value v)
 {
+	size_t n = before.len;
 	struct value *path;
 
 	if (w->written != n || w->room == n) {
@@ -35,12 +39,12 @@ walk_into(struct walker *w, size_t n, struct value key, struct value v)
 	}
 	w->path[n] = key;
 	w->written = n + 1;
-	return walk(w, n + 1, v);
+	return walk(w, value_array_longer(before, w->path), v);
 }
 
 /* Adds [path, v], then what is in v. False = a limit was hit. */
 static bool
-walk(struct walker *w, size_t n, struct value v)
+walk(struct walker *w, struct value path, struct value v)
 {
 	struct value *items = builtin_items(w->ctx, 2);
 	bool go = true;
@@ -48,15 +52,15 @@ walk(struct walker *w, size_t n, struct value v)
 
 	if (items == NULL)
 		return false;
-	items[0] = value_array(w->path, n);
+	items[0] = path;
 	items[1] = v;
 	vec_push(&w->results, value_array(items, 2));
 	for (i = 0; go && v.tag == VALUE_ARRAY && i < v.len; i++)
-		go = walk_into(w, n, value_int((int64_t)i), v.items[i]);
+		go = walk_into(w, path, value_int((int64_t)i), v.items[i]);
 	for (i = 0; go && v.tag == VALUE_OBJECT && i < v.len; i++)
-		go = walk_into(w, n, v.pairs[i].key, v.pairs[i].val);
+		go = walk_into(w, path, v.pairs[i].key, v.pairs[i].val);
 	for (i = 0; go && v.tag == VALUE_SET && i < v.len; i++)
-		go = walk_into(w, n, v.items[i], v.items[i]);
+		go = walk_into(w, path, v.items[i], v.items[i]);
 	return go;
 }
 
@@ -68,7 +72,9 @@ builtin_walk(struct builtin_ctx *ctx, const struct value *args,
 	enum builtin_status status = BUILTIN_HALT;
 	struct value *items;
 
-	if (walk(&w, 0, args[0])) {
+	w.results.cap = (size_t)MIN(value_bulk(args[0]), (uint64_t)WALK_FIRST);
+	w.results.items = mem_alloc(w.results.cap * sizeof(*items));
+	if (walk(&w, value_array(NULL, 0), args[0])) {
 		items = builtin_items(ctx, w.results.n);
 		if (items != NULL) {
 			memcpy(items, w.results.items,

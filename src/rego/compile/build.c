@@ -171,12 +171,6 @@ body_extend(struct compiler *c, struct ast_body *body, struct ast_expr *expr)
 }
 
 bool
-expr_is_eq(const struct ast_expr *expr)
-{
-	return expr_is(expr, "eq") && expr->call.n == 3;
-}
-
-bool
 expr_is_assign(const struct ast_expr *expr)
 {
 	return expr_is(expr, "assign") && expr->call.n == 3;

@@ -22,6 +22,7 @@
 #include "rego/syntax/error.h"
 #include "rego/builtin/builtin.h"
 #include "rego/compile/capabilities.h"
+#include "rego/compile/guess.h"
 #include "rego/compile/options.h"
 #include "rego/syntax/ast.h"
 
@@ -34,6 +35,7 @@ struct rule_node {
 	size_t n_rules;
 	struct rule_node **children; /* by value_cmp of their keys */
 	size_t n_children;
+	struct guesses guesses;
 	bool hidden; /* data.system: not seen when data is iterated */
 };
 
@@ -120,3 +122,7 @@ MUST_CHECK enum err compile_query(struct arena *arena,
     const struct compiled *compiled, struct ast_module *context,
     struct ast_body body, const struct rego_options *options,
     struct compiled_query *ret, struct rego_errors *errors);
+/* What that makes of `path`, which is the text of the rule's. False where the rule is a
+ * function, or its path has more than names. */
+bool compile_rule_query(struct arena *arena, const struct compiled *compiled,
+    const struct ast_rule *rule, struct str path, struct compiled_query *ret);

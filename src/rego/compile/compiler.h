@@ -226,7 +226,12 @@ expr_is(const struct ast_expr *expr, const char *operator)
 }
 
 /* `a = b` and `a := b` with exactly two operands. */
-bool expr_is_eq(const struct ast_expr *expr);
+static inline bool
+expr_is_eq(const struct ast_expr *expr)
+{
+	return expr_is(expr, "eq") && expr->call.n == 3;
+}
+
 bool expr_is_assign(const struct ast_expr *expr);
 /* Makes `=` of the operator that a call has as the parser has made it. */
 void expr_to_eq(struct ast_expr *expr);

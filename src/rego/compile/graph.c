@@ -356,19 +356,16 @@ place_cmp(const void *a, const void *b)
 	    (x->number < y->number);
 }
 
-/* The rules that one depends on, by their places. */
-static struct ast_rule **
-sorted_dependencies(const struct rule_graph *graph,
-    const struct rule_dependencies *node, struct arena *arena)
+/* Mostly they are in order already. */
+static void
+sort_by_place(struct ast_rule **rules, size_t n)
 {
-	size_t n = node->edges.n;
-	struct ast_rule **rules = arena_array(arena, n, sizeof(*rules));
+	size_t i = 1;
 
-	for (size_t i = 0; i < n; i++)
-		rules[i] = graph->nodes[node->edges.items[i].to].rule;
-	if (n > 1)
+	while (i < n && place_cmp(&rules[i - 1], &rules[i]) < 0)
+		i++;
+	if (i < n)
 		qsort(rules, n, sizeof(*rules), place_cmp);
-	return rules;
 }
 
 struct order_step {
@@ -376,6 +373,22 @@ struct order_step {
 	struct ast_rule **next; /* what it depends on, not yet looked at */
 	size_t n;
 };
+
+/* The rules that one depends on and that are not entered yet, by their places. */
+static struct order_step
+step_into(const struct rule_graph *graph, struct ast_rule *rule,
+    const bool *entered, struct arena *arena)
+{
+	const struct rule_dependencies *node = &graph->nodes[rule->number];
+	struct order_step step = { .rule = rule,
+		.next = arena_array(arena, node->edges.n, sizeof(*step.next)) };
+
+	for (size_t i = 0; i < node->edges.n; i++)
+		if (!entered[node->edges.items[i].to])
+			step.next[step.n++] = graph->nodes[node->edges.items[i].to].rule;
+	sort_by_place(step.next, step.n);
+	return step;
+}
 
 /* Appends what `start` depends on and then itself. Each rule is entered once,
  * so that there are never more steps than rules. */
@@ -391,13 +404,8 @@ order_from(const struct rule_graph *graph, struct arena *arena,
 		struct order_step *top;
 
 		if (enter != NULL) {
-			const struct rule_dependencies *node =
-			    &graph->nodes[enter->number];
-
 			entered[enter->number] = true;
-			steps[n++] = (struct order_step){ enter,
-				sorted_dependencies(graph, node, arena),
-				node->edges.n };
+			steps[n++] = step_into(graph, enter, entered, arena);
 			enter = NULL;
 		}
 		top = &steps[n - 1];
@@ -426,7 +434,7 @@ graph_order(const struct rule_graph *graph, struct arena *arena)
 
 	for (size_t i = 0; i < graph->n; i++)
 		rules[i] = graph->nodes[i].rule;
-	qsort(rules, graph->n, sizeof(*rules), place_cmp);
+	sort_by_place(rules, graph->n);
 	for (size_t i = 0; i < graph->n; i++)
 		n = order_from(graph, arena, rules[i], steps, entered, order,
 		    n);

@@ -14,6 +14,7 @@ src_rego_librego_la_SOURCES += \
 	src/rego/compile/exprs.c \
 	src/rego/compile/graph.c \
 	src/rego/compile/graph.h \
+	src/rego/compile/guess.h \
 	src/rego/compile/locals.c \
 	src/rego/compile/logic.c \
 	src/rego/compile/narrow.c \

@@ -271,3 +271,25 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 	*ret = query;
 	return OK;
 }
+
+bool
+compile_rule_query(struct arena *arena, const struct compiled *compiled,
+    const struct ast_rule *rule, struct str path, struct compiled_query *ret)
+{
+	const struct ast_loc all = { .file = "", .row = 1, .col = 1, .text = path };
+	struct compiler c = { .arena = arena };
+	struct ast_term *ref = ast_new_term(arena, TERM_REF);
+	struct ast_loc *loc = arena_memdup(arena, &all, sizeof(all));
+	struct ast_expr *expr;
+	struct ast_body body = { &expr, 1 };
+
+	ref->list = rule->path;
+	ref->loc = loc;
+	expr = expr_of_term(&c, ref);
+	if (!names_a_rule(compiled, &body))
+		return false;
+	body.exprs = arena_memdup(arena, &expr, sizeof(expr));
+	*ret = (struct compiled_query){ .body = body, .expr_locs = loc, .n_exprs = 1,
+		.exprs = &capture_value(&c, expr, STR("$term1"))->var };
+	return true;
+}

@@ -40,9 +40,9 @@ child_position(const struct rule_node *node, struct value key, bool *found)
 	size_t low = 0, high = node->n_children;
 
 	*found = false;
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-		int order = value_cmp(node->children[mid]->key, key);
+	for (size_t mid = guess_place(node->guesses, key, high); low < high;
+	    mid = low + (high - low) / 2) {
+		int order = value_key_cmp(node->children[mid]->key, key);
 
 		if (order == 0) {
 			*found = true;
@@ -96,11 +96,10 @@ child_make(struct compiler *c, struct rule_node *node, struct value key)
 }
 
 static struct rule_node *
-node_make(struct compiler *c, const struct ast_list *path, size_t n)
+node_make(struct compiler *c, struct rule_node *node, const struct ast_list *path,
+    size_t from, size_t to)
 {
-	struct rule_node *node = c->compiled->root;
-
-	for (size_t i = 1; i < n; i++)
+	for (size_t i = from; i < to; i++)
 		node = child_make(c, node, path->items[i]->scalar);
 	return node;
 }
@@ -120,6 +119,31 @@ node_add_rule(struct compiler *c, struct rule_node *node, struct ast_rule *rule)
 	rules[node->n_rules++] = rule;
 }
 
+/* Recursion is as deep as the longest path of a rule. */
+static void
+make_guesses(struct arena *arena, struct rule_node *node)
+{
+	enum { PLACES_PER_CHILD = 4, HASH_BITS = 32 };
+	size_t n = node->n_children;
+	unsigned bits = 0;
+	uint16_t *places;
+
+	for (size_t i = 0; i < n; i++)
+		make_guesses(arena, node->children[i]);
+	if (n < GUESS_FROM || n > GUESS_UP_TO)
+		return;
+	while ((size_t)1 << bits < n * PLACES_PER_CHILD)
+		bits++;
+	places = arena_array(arena, (size_t)1 << bits, sizeof(*places));
+	for (size_t i = 0; i < (size_t)1 << bits; i++)
+		places[i] = (uint16_t)(n / 2);
+	node->guesses = (struct guesses){ places, HASH_BITS - bits };
+	for (size_t i = 0; i < n; i++)
+		if (node->children[i]->key.tag == VALUE_STRING)
+			places[guess_hash(value_str(node->children[i]->key)) >>
+			    node->guesses.shift] = (uint16_t)i;
+}
+
 void
 stage_rule_tree(struct compiler *c)
 {
@@ -132,19 +156,20 @@ stage_rule_tree(struct compiler *c)
 	compiled->root->key = value_string_c("data");
 	for (size_t m = 0; m < compiled->n_modules; m++) {
 		struct ast_module *module = compiled->modules[m];
+		const struct ast_list *names = &module->package->list;
+		struct rule_node *package = node_make(c, compiled->root, names, 1,
+		    names->n);
 
-		if (module->n_rules == 0)
-			(void)node_make(c, &module->package->list,
-			    module->package->list.n);
 		for (size_t i = 0; i < module->n_rules; i++) {
 			struct ast_rule *rule = module->rules[i];
 			struct ast_list path = rule_path(c->scratch, rule);
 
-			node_add_rule(c,
-			    node_make(c, &path, ground_prefix(&path)), rule);
+			node_add_rule(c, node_make(c, package, &path, names->n,
+			    ground_prefix(&path)), rule);
 		}
 		arena_reset(c->scratch);
 	}
+	make_guesses(c->arena, compiled->root);
 	at = child_position(compiled->root, value_string_c("system"), &found);
 	if (found) {
 		system = compiled->root->children[at];

@@ -75,6 +75,10 @@ struct type_node *type_tree_new(struct arena *arena);
 struct type_env *type_env_new(struct typing *t, const struct type_env *next);
 struct type_node *type_node_child(const struct type_node *node,
     const struct ast_term *key);
+/* Where these parts of a path lead, which is made if need be. NULL behind a composite key:
+ * nothing leads there. */
+struct type_node *type_node_make(struct arena *arena, struct type_node *node,
+    const struct ast_list *path, size_t from, size_t to);
 /* Sets the type at a path, as it is. */
 void type_node_put(struct arena *arena, struct type_node *node,
     const struct ast_list *path, size_t n, const struct type *type);

@@ -250,6 +250,32 @@ check_withs(struct typing *t, const struct type_env *env,
 	return true;
 }
 
+/* Takes these rules for anything, but for a function that is `replaced` itself. */
+static void
+relax(struct typing *t, struct type_node *tree, const uint32_t *rules, size_t n,
+    const struct ast_term *replaced)
+{
+	const struct ast_module *module = NULL;
+	struct type_node *package = NULL, *node;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct ast_rule *rule = t->c->compiled->graph->nodes[rules[i]].rule;
+		struct ast_term ref = ast_ref_of(rule->path);
+		size_t in_package = rule->module->package->list.n;
+
+		if (replaced != NULL && term_eq(&ref, replaced))
+			continue;
+		if (rule->module != module) /* mostly it is the same */
+			package = type_node_make(t->arena, tree, &rule->path, 0,
+			    in_package);
+		module = rule->module;
+		node = type_node_make(t->arena, package, &rule->path, in_package,
+		    ground_prefix(&rule->path));
+		if (node != NULL)
+			node->type = &type_any;
+	}
+}
+
 /* The rules that a replaced document changes, taken for anything; NULL where
  * there are none. The same for all that replace it. */
 static struct type_node *
@@ -271,16 +297,7 @@ relaxed_rules(struct typing *t, const struct ast_term *target, bool function)
 	}
 	tree = type_tree_new(t->arena);
 	rules = graph_affected(t->c, t->c->scratch, &target->list, &n);
-	for (size_t i = 0; i < n; i++) {
-		const struct ast_list *path =
-		    &t->c->compiled->graph->nodes[rules[i]].rule->path;
-		struct ast_term ref = ast_ref_of(*path);
-
-		if (function && term_eq(&ref, target))
-			continue;
-		type_node_put(t->arena, tree, path, ground_prefix(path),
-		    &type_any);
-	}
+	relax(t, tree, rules, n, function ? target : NULL);
 	(void)map_put(&t->relaxed,
 	    str_from(arena_strndup(t->arena, key.data, key.len), key.len),
 	    tree);

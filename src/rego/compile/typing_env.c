@@ -51,17 +51,32 @@ key_name(const struct type_node *node, const struct ast_term *key,
 	return true;
 }
 
-struct type_node *
-type_node_child(const struct type_node *node, const struct ast_term *key)
+static __attribute__((noinline)) const struct var_entry *
+find_by_made_name(const struct type_node *node, const struct ast_term *key)
 {
 	const struct var_entry *e = NULL;
 	struct buf text = { 0 };
 	struct str name;
 
-	if (node->children.n > 0 && key_name(node, key, &text, &name))
+	if (key_name(node, key, &text, &name))
 		e = var_set_get(&node->children, name);
-	if (text.len > 0)
-		buf_fini(&text);
+	buf_fini(&text);
+	return e;
+}
+
+struct type_node *
+type_node_child(const struct type_node *node, const struct ast_term *key)
+{
+	const struct var_entry *e;
+
+	if (node->children.n == 0)
+		return NULL;
+	if (node->is_top)
+		e = key->kind == TERM_VAR ? var_set_get(&node->children, key->var) : NULL;
+	else if (key->kind == TERM_SCALAR && key->scalar.tag == VALUE_STRING)
+		e = var_set_get(&node->children, value_str(key->scalar));
+	else
+		e = find_by_made_name(node, key);
 	return e == NULL ? NULL : e->data;
 }
 
@@ -92,16 +107,22 @@ add_child(struct arena *arena, struct type_node *node,
 	return child;
 }
 
+struct type_node *
+type_node_make(struct arena *arena, struct type_node *node,
+    const struct ast_list *path, size_t from, size_t to)
+{
+	for (size_t i = from; i < to && node != NULL; i++)
+		node = add_child(arena, node, path->items[i]);
+	return node;
+}
+
 void
 type_node_put(struct arena *arena, struct type_node *node,
     const struct ast_list *path, size_t n, const struct type *type)
 {
-	for (size_t i = 0; i < n; i++) {
-		node = add_child(arena, node, path->items[i]);
-		if (node == NULL) /* a composite key: nothing leads to it */
-			return;
-	}
-	node->type = type;
+	node = type_node_make(arena, node, path, 0, n);
+	if (node != NULL)
+		node->type = type;
 }
 
 void

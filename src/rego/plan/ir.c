@@ -35,10 +35,10 @@ ir_node_child(const struct ir_program *program, int32_t node, struct value key)
 	const struct ir_node *at = &program->nodes[node];
 	uint32_t low = 0, high = at->n_children;
 
-	while (low < high) {
-		uint32_t middle = low + (high - low) / 2;
+	for (uint32_t middle = (uint32_t)guess_place(at->guesses, key, high);
+	    low < high; middle = low + (high - low) / 2) {
 		int32_t child = at->children[middle];
-		int order = value_cmp(program->nodes[child].key, key);
+		int order = value_key_cmp(program->nodes[child].key, key);
 
 		if (order == 0)
 			return child;

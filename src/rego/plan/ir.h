@@ -34,6 +34,7 @@
 #pragma once
 
 #include "rego/builtin/builtin.h"
+#include "rego/compile/guess.h"
 #include "rego/syntax/ast.h"
 #include "rego/plan/trace.h"
 #include "value/value.h"
@@ -246,6 +247,7 @@ struct ir_node {
 	int32_t end;
 	const struct ir_func *func; /* NULL = a package, or part of a path */
 	const int32_t *children; /* by key */
+	struct guesses guesses;
 	uint32_t n_children;
 	bool hidden; /* data.system */
 };

@@ -43,6 +43,7 @@ number_nodes(struct plan *plan, struct ir_node *nodes,
 		.parent = parent,
 		.hidden = from->hidden,
 		.children = children,
+		.guesses = n == 0 ? (struct guesses){ 0 } : from->guesses,
 		.n_children = (uint32_t)n,
 	};
 	for (size_t i = 0; i < n; i++) {
@@ -95,16 +96,27 @@ print_path(const struct rule_node *node, struct buf *out)
 	print_part(node->key, 1, out);
 }
 
+/* The path of the node that was the parent last: most have that of the one before. */
+struct naming {
+	const struct rule_node *parent;
+	struct buf path;
+};
+
 /* "data.a.b", as OPA prints refs. */
 static const char *
-node_name(struct plan *plan, const struct rule_node *node)
+node_name(struct plan *plan, const struct rule_node *node, struct naming *last)
 {
-	struct buf name = { 0 };
 	const char *copy;
+	size_t len;
 
-	print_path(node, &name);
-	copy = arena_strndup(plan->arena, name.data, name.len);
-	buf_fini(&name);
+	if (last->parent != node->parent) {
+		buf_clear(&last->path);
+		print_path(last->parent = node->parent, &last->path);
+	}
+	len = last->path.len;
+	print_part(node->key, 1, &last->path);
+	copy = arena_strndup(plan->arena, last->path.data, last->path.len);
+	last->path.len = len;
 	return copy;
 }
 
@@ -128,7 +140,7 @@ func_new(struct plan *plan, int32_t id, enum ir_func_kind kind)
 /* The functions of a node; returns how many. */
 static size_t
 funcs_of_node(struct plan *plan, int32_t id, struct ir_func **funcs,
-    struct names *names)
+    struct names *names, struct naming *naming)
 {
 	const struct rule_node *node = plan->tree[id];
 
@@ -136,7 +148,7 @@ funcs_of_node(struct plan *plan, int32_t id, struct ir_func **funcs,
 		return 0;
 	funcs[0] = func_new(plan, id, node_kind(node));
 	if (!plan->compiled->options.only_check)
-		funcs[0]->name = node_name(plan, node);
+		funcs[0]->name = node_name(plan, node, naming);
 	if (funcs[0]->kind != IR_PARTIAL)
 		return 1;
 	funcs[1] = func_new(plan, id, IR_KEYED);
@@ -193,6 +205,7 @@ plan_init(struct plan *ret, const struct compiled *compiled,
 	size_t n = count_nodes(compiled->root), n_funcs = 0;
 	struct ir_node *nodes = arena_zalloc(arena, n * sizeof(*nodes));
 	struct names names = { 0 };
+	struct naming naming = { 0 };
 	struct ir_func **funcs;
 	int32_t next = 0;
 
@@ -201,12 +214,13 @@ plan_init(struct plan *ret, const struct compiled *compiled,
 	funcs = arena_array(arena, 2 * n, sizeof(*funcs));
 	for (size_t i = 0; i < n; i++) {
 		size_t more = funcs_of_node(&plan, (int32_t)i, funcs + n_funcs,
-		    &names);
+		    &names, &naming);
 
 		nodes[i].func = more > 0 ? funcs[n_funcs] : NULL;
 		for (; more > 0; more--, n_funcs++)
 			funcs[n_funcs]->id = (uint32_t)n_funcs;
 	}
+	buf_fini(&naming.path);
 	plan.names = value_set_from(names.list.items, names.list.n);
 	plan.program = (struct ir_program){ nodes, n, funcs, n_funcs, n_funcs,
 		value_object_from(NULL, 0) };

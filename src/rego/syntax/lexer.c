@@ -4,6 +4,7 @@
  * are looked at afterwards, by lexer_account(): for nearly all tokens that is a sum. */
 #include "rego/syntax/lexer.h"
 
+#include <endian.h>
 #include <limits.h>
 
 #include "base/ascii.h"
@@ -363,9 +364,38 @@ lexer_keyword(struct str word, unsigned keywords)
 	return bit == 0 || (bit & keywords) != 0 ? token : TOKEN_IDENT;
 }
 
+/* Of eight bytes the highest bit of each that is from `low` to `high`, all ASCII. */
+static inline uint64_t
+bytes_between(uint64_t word, unsigned char low, unsigned char high)
+{
+	const uint64_t ones = UINT64_MAX / 0xff;
+
+	return (word + (0x80u - low) * ones) & ~(word + (0x7fu - high) * ones) &
+	    0x80 * ones;
+}
+
+/* Goes over most of a word, eight bytes at a time: where a loop over each ends, no
+ * processor foresees. */
+static inline void
+lexer_stride_over_word(struct lexer *lexer)
+{
+	const uint64_t ones = UINT64_MAX / 0xff;
+	uint64_t word, others = 0;
+
+	while (others == 0 && lexer->at + sizeof(word) <= lexer->plain) {
+		memcpy(&word, lexer->text.p + lexer->at, sizeof(word));
+		word = le64toh(word);
+		others = 0x80 * ones ^ (bytes_between(word | 0x20 * ones, 'a', 'z') |
+		    bytes_between(word, '0', '9') | bytes_between(word, '_', '_'));
+		lexer->at += others == 0 ? sizeof(word) :
+					   (size_t)__builtin_ctzll(others) / CHAR_BIT;
+	}
+}
+
 static void
 scan_word(struct lexer *lexer, struct lex_token *token)
 {
+	lexer_stride_over_word(lexer);
 	lexer_advance_over(lexer, OF_WORD);
 	token->kind = lexer_keyword(str_from(lexer->text.p + token->offset,
 	    lexer->at - token->offset), lexer->keywords);

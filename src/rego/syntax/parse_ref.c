@@ -9,12 +9,6 @@ parser_at_ref_word(const struct parser *p)
 	    parser_may(p, FEATURE_KEYWORDS_IN_REFS);
 }
 
-bool
-term_is_root(const struct ast_term *term)
-{
-	return ast_is_var(term, "input") || ast_is_var(term, "data");
-}
-
 /* A call's arguments, from its '(' on; the token behind ')' is current. */
 static struct ast_term *
 parse_call(struct parser *p, struct ast_term *operator, size_t offset)

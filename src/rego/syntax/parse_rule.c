@@ -275,6 +275,22 @@ reads_no_set(struct parser *p)
 	    !(expr->kind == EXPR_TERM && expr->term->kind == TERM_SET);
 }
 
+/* Most bodies begin as no term in braces can: `{ some x`, `{ x :=`. An operand of `and`
+ * can, though. */
+static bool
+begins_a_body(const struct parser *p)
+{
+	struct lexer ahead = p->lexer;
+	struct lex_token first, second;
+
+	if (parser_has_logic(p))
+		return false;
+	lexer_next(&ahead, &first, NULL, NULL);
+	lexer_next(&ahead, &second, NULL, NULL);
+	return first.kind == TOKEN_IDENT ? second.kind == TOKEN_ASSIGN :
+	    first.kind == TOKEN_SOME && second.kind == TOKEN_IDENT;
+}
+
 /* After `if`: one expression, or a body in braces. A set in braces can never
  * be false, so `if { x }` is a body. */
 static bool
@@ -282,7 +298,8 @@ parse_if_body(struct parser *p, struct ast_body *ret)
 {
 	struct ast_expr *expr;
 
-	if (p->tok.kind == TOKEN_LBRACE && !parser_try(p, reads_no_set))
+	if (p->tok.kind == TOKEN_LBRACE &&
+	    (begins_a_body(p) || !parser_try(p, reads_no_set)))
 		return parse_braced(p, ret);
 	expr = parse_literal(p);
 	if (expr != NULL)

@@ -29,7 +29,7 @@ parse_number(struct parser *p)
 {
 	struct ast_loc loc = parser_loc(p);
 	struct ast_term *term;
-	struct diag diag = { 0 };
+	struct diag diag;
 	struct buf text = { 0 };
 	bool dot = false;
 	enum err e = ERR_SYNTAX;
@@ -50,11 +50,16 @@ parse_number(struct parser *p)
 	} else if (!dot && has_leading_zero(p->tok.lit)) {
 		parser_illegal(p, "expected number without leading zero");
 	} else {
-		buf_add_str(&text, p->tok.lit);
-		e = value_number_parse(p->arena, buf_str(&text), &term->scalar,
-		    &diag);
+		struct str all = p->tok.lit;
+
+		if (text.len > 0) {
+			buf_add_str(&text, all);
+			all = buf_str(&text);
+		}
+		e = value_number_parse(p->arena, all, &term->scalar, &diag);
 		loc = parser_loc(p);
-		if (e == ERR_LIMIT && has_endless_exponent(buf_cstr(&text)))
+		if (e == ERR_LIMIT &&
+		    has_endless_exponent(arena_strndup(p->arena, all.p, all.len)))
 			parser_illegal(p, "invalid float");
 		else if (e == ERR_LIMIT)
 			parser_error(p, &loc, "number too big");

@@ -97,14 +97,6 @@ parser_scan_template(struct parser *p, bool raw)
 	parser_took(p);
 }
 
-struct parser_mark
-parser_mark(const struct parser *p)
-{
-	return (struct parser_mark){ p->lexer, p->tok, p->last_end,
-		p->wildcards, p->errors.list.n, p->hint, p->template_failed,
-		p->chained[p->depth] };
-}
-
 void
 parser_back(struct parser *p, const struct parser_mark *mark)
 {
@@ -237,52 +229,6 @@ parser_illegal(struct parser *p, const char *fmt, ...)
 	va_end(ap);
 	parser_error(p, &loc, "unexpected %s %s: %s", token_text(p->tok.kind),
 	    token_is_word(p->tok.kind) ? "keyword" : "token", note);
-}
-
-static bool
-loc_eq(const struct ast_loc *a, const struct ast_loc *b)
-{
-	return a->offset == b->offset && a->text.p == b->text.p &&
-	    a->text.len == b->text.len && a->row == b->row && a->col == b->col;
-}
-
-const struct ast_loc *
-loc_new(struct parser *p, struct ast_loc loc)
-{
-	if (p->last_loc != NULL && loc_eq(p->last_loc, &loc))
-		return p->last_loc;
-	p->last_loc = arena_alloc_aside(p->arena, sizeof(loc));
-	*p->last_loc = loc;
-	return p->last_loc;
-}
-
-struct ast_term *
-term_new(struct parser *p, enum ast_term_kind kind, struct ast_loc loc)
-{
-	struct ast_term *term = p->spare != NULL ? p->spare :
-	    arena_alloc(p->arena, sizeof(*term));
-
-	p->spare = NULL;
-	*term = (struct ast_term){ .kind = kind, .loc = loc_new(p, loc) };
-	return term;
-}
-
-struct ast_term *
-term_var(struct parser *p, struct str name, struct ast_loc loc)
-{
-	struct ast_term *term = term_new(p, TERM_VAR, loc);
-
-	term->var = name;
-	return term;
-}
-
-struct ast_term *
-term_string(struct parser *p, struct str text, struct ast_loc loc)
-{
-	struct ast_term *term = term_new(p, TERM_SCALAR, loc);
-
-	term->scalar = value_string(text);
-	return term;
 }
 
 struct ast_term *

@@ -67,7 +67,14 @@ bool parser_may(const struct parser *p, enum feature feature);
 void parser_scan(struct parser *p);
 /* Behind the '}' of an expression in a template string. */
 void parser_scan_template(struct parser *p, bool raw);
-struct parser_mark parser_mark(const struct parser *p);
+static inline struct parser_mark
+parser_mark(const struct parser *p)
+{
+	return (struct parser_mark){ p->lexer, p->tok, p->last_end,
+		p->wildcards, p->errors.list.n, p->hint, p->template_failed,
+		p->chained[p->depth] };
+}
+
 void parser_back(struct parser *p, const struct parser_mark *mark);
 /* What `reads` says of the text that comes next, or true if it meets a limit, which
  * the caller will meet again. Nothing is left of it but the steps of a vain try. */
@@ -127,14 +134,55 @@ void parser_fault(struct parser *p, const struct ast_loc *loc,
 void parser_illegal(struct parser *p, const char *fmt, ...) PRINTF_LIKE(2, 3);
 void parser_illegal_token(struct parser *p);
 
-/* The place of a node. Neighbours that have the same one share it. */
-const struct ast_loc *loc_new(struct parser *p, struct ast_loc loc);
-struct ast_term *term_new(struct parser *p, enum ast_term_kind kind,
-    struct ast_loc loc);
-struct ast_term *term_var(struct parser *p, struct str name,
-    struct ast_loc loc);
-struct ast_term *term_string(struct parser *p, struct str text,
-    struct ast_loc loc);
+static inline bool
+loc_eq(const struct ast_loc *a, const struct ast_loc *b)
+{
+	return a->offset == b->offset && a->text.p == b->text.p &&
+	    a->text.len == b->text.len && a->row == b->row && a->col == b->col;
+}
+
+/* The place of a node. Neighbours that have the same one share it. Inline, as are the next
+ * ones: a place that is passed to a function is written in parts and read as a whole, for
+ * which processors stall. */
+static ALWAYS_INLINE const struct ast_loc *
+loc_new(struct parser *p, struct ast_loc loc)
+{
+	if (p->last_loc != NULL && loc_eq(p->last_loc, &loc))
+		return p->last_loc;
+	p->last_loc = arena_alloc_aside(p->arena, sizeof(loc));
+	*p->last_loc = loc;
+	return p->last_loc;
+}
+
+static ALWAYS_INLINE struct ast_term *
+term_new(struct parser *p, enum ast_term_kind kind, struct ast_loc loc)
+{
+	struct ast_term *term = p->spare != NULL ? p->spare :
+	    arena_alloc(p->arena, sizeof(*term));
+
+	p->spare = NULL;
+	*term = (struct ast_term){ .kind = kind, .loc = loc_new(p, loc) };
+	return term;
+}
+
+static ALWAYS_INLINE struct ast_term *
+term_var(struct parser *p, struct str name, struct ast_loc loc)
+{
+	struct ast_term *term = term_new(p, TERM_VAR, loc);
+
+	term->var = name;
+	return term;
+}
+
+static ALWAYS_INLINE struct ast_term *
+term_string(struct parser *p, struct str text, struct ast_loc loc)
+{
+	struct ast_term *term = term_new(p, TERM_SCALAR, loc);
+
+	term->scalar = value_string(text);
+	return term;
+}
+
 struct ast_term *term_true(struct parser *p, struct ast_loc loc);
 /* `_` becomes "$0", "$1"... */
 struct ast_term *parse_var(struct parser *p);
@@ -160,7 +208,11 @@ struct ast_term *operator_term(struct parser *p, const char *name,
 struct ast_term *call_term(struct parser *p, struct ast_loc loc, size_t offset,
     struct ast_term *const *terms, size_t n);
 /* Is it the variable `input` or `data`? */
-bool term_is_root(const struct ast_term *term);
+static inline bool
+term_is_root(const struct ast_term *term)
+{
+	return ast_is_var(term, "input") || ast_is_var(term, "data");
+}
 
 /* Productions: NULL (or an empty body) with an error on failure. */
 struct ast_term *parse_term(struct parser *p);

@@ -58,10 +58,12 @@ static enum builtin_status
 tree_value(struct builtin_ctx *ctx, const struct ast_module *module,
     struct value *ret)
 {
+	enum { TREE_JSON_FIRST = 8 << 10 }; /* bytes: a few rules have so many */
 	const struct show_options options = { .max = TREE_JSON_MAX };
 	struct buf json = { 0 };
 	enum builtin_status status = BUILTIN_HALT;
 
+	buf_reserve(&json, TREE_JSON_FIRST);
 	if (!show_json(module, &options, &json) ||
 	    !arena_room(ctx->arena, json.len))
 		status = builtin_no_room(ctx);

@@ -330,7 +330,9 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 	write_c(w, "{");
 	if (expr->generated)
 		write_c(w, "\"generated\":true,");
-	buf_printf(w->out, "\"index\":%u,", expr->index);
+	write_c(w, "\"index\":");
+	write_value(w, value_int(expr->index));
+	write_c(w, ",");
 	write_place(w, expr->loc);
 	if (expr->negated)
 		write_c(w, "\"negated\":true,");
@@ -451,7 +453,9 @@ write_field(struct writer *w, const char *name, struct str s)
 {
 	if (s.len == 0)
 		return;
-	buf_printf(w->out, "\"%s\":", name);
+	write_c(w, "\"");
+	write_c(w, name);
+	write_c(w, "\":");
 	write_str(w, s);
 	write_c(w, ",");
 }

@@ -74,7 +74,8 @@ test_find(struct arena *arena, const struct rego_policy *policy)
 	struct map seen = { 0 };
 
 	for (size_t i = 0; i < rego_policy_n_rules(policy); i++) {
-		struct test_case test = { .rule = rego_policy_rule(policy, i) };
+		struct test_case test = { .rule = rego_policy_rule(policy, i),
+			.number = i };
 		struct str name, path;
 
 		cut_keys(arena, &test.rule);
@@ -162,14 +163,19 @@ all_cases(struct arena *arena, struct value passed, struct value paths)
 
 /* -- running -------------------------------------------------------------- */
 
+/* Of the test, or of what else has that path. */
 static enum err
-value_at(struct arena *arena, struct rego_policy *policy, const char *path,
-    const struct rego_eval *eval, struct value *ret, struct rego_errors *errors)
+value_at(struct arena *arena, struct rego_policy *policy,
+    const struct test_case *test, const char *path, const struct rego_eval *eval,
+    struct value *ret, struct rego_errors *errors)
 {
+	bool is_rule = test->number < rego_policy_n_rules(policy) &&
+	    path == rego_policy_rule(policy, test->number).path;
 	struct rego_query *query;
 	enum err e;
 
-	e = rego_prepare(policy, str_from_c(path), NULL, &query, errors);
+	e = is_rule ? rego_prepare_rule(policy, test->number, &query, errors) :
+		      rego_prepare(policy, str_from_c(path), NULL, &query, errors);
 	if (e != OK)
 		return e;
 	e = rego_eval_value(query, eval, arena, ret, errors);
@@ -212,7 +218,8 @@ run_cases(struct arena *arena, struct rego_policy *policy,
 	}
 	silent.print = NULL;
 	silent.trace = NULL;
-	e = value_at(arena, policy, path, &silent, &paths, &result->errors);
+	e = value_at(arena, policy, test, path, &silent, &paths,
+	    &result->errors);
 	if (e == OK)
 		result->cases = all_cases(arena, passed, paths);
 	return e;
@@ -225,7 +232,7 @@ judge(struct arena *arena, struct rego_policy *policy,
 {
 	struct value value;
 
-	if (value_at(arena, policy, test->rule.path, eval, &value,
+	if (value_at(arena, policy, test, test->rule.path, eval, &value,
 	    &result->errors) != OK)
 		return TEST_ERROR;
 	if (!test->rule.keyed)

@@ -14,6 +14,7 @@ enum {
 
 struct test_case {
 	struct rego_rule_info rule;
+	size_t number; /* of that rule in its policy */
 	const char *name; /* "test_x", "test_x#01" */
 	bool skip; /* todo_test_x */
 };

@@ -195,12 +195,6 @@ type_of_value(struct arena *arena, struct value v)
 
 /* -- order ---------------------------------------------------------------- */
 
-const struct type *
-type_unwrap(const struct type *t)
-{
-	return t != NULL && t->kind == TYPE_RECURSIVE ? t->recursive.type : t;
-}
-
 static int
 lists_cmp(const struct type_list *a, const struct type_list *b)
 {

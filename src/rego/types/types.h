@@ -130,7 +130,12 @@ const struct type *type_copy(struct arena *arena, struct map *copies,
 /* A total order; names of operands do not count. */
 int type_cmp(const struct type *a, const struct type *b);
 /* The type that a recursive one stands for; any other as it is. */
-const struct type *type_unwrap(const struct type *t);
+static inline const struct type *
+type_unwrap(const struct type *t)
+{
+	return t != NULL && t->kind == TYPE_RECURSIVE ? t->recursive.type : t;
+}
+
 bool type_is_any(const struct type *t);
 /* NULL, or a part of it is. The members of unions are not looked at. */
 bool type_is_unknown(const struct type *t);

@@ -199,12 +199,29 @@ yaml_row(struct str text, const struct str path[], size_t n)
 
 /* -- values --------------------------------------------------------------- */
 
+/* Most mappings are so small that a look at each pair of keys is quicker than a map. */
+static bool
+has_few_different_keys(const struct yaml_node *mapping)
+{
+	enum { FEW = 16 };
+	struct nodes before = { .items = mapping->items };
+
+	if (mapping->n > 2 * FEW)
+		return false;
+	for (; before.n < mapping->n; before.n += 2)
+		if (has_key(&before, mapping->items[before.n]->text))
+			return false;
+	return true;
+}
+
 bool
 yaml_node_twice(const struct yaml_node *mapping, struct buf *errors)
 {
 	struct map seen = { 0 };
 	bool twice = false;
 
+	if (has_few_different_keys(mapping))
+		return false;
 	for (size_t i = 0; i < mapping->n; i += 2) {
 		struct yaml_node *key = mapping->items[i];
 		const struct yaml_node *first;

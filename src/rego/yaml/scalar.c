@@ -10,7 +10,8 @@
 
 /* A plain scalar that is neither a text nor a number with digits. */
 static const struct word {
-	const char *text, *tag;
+	char text[sizeof("false")];
+	const char *tag;
 	uint8_t value; /* a tag of value, VALUE_UNDEFINED: no JSON number */
 } words[] = {
 	{ "", "!!null", VALUE_NULL }, { "~", "!!null", VALUE_NULL },
@@ -36,8 +37,13 @@ static const struct word {
 static bool
 read_word(struct str text, struct yaml_scalar *ret)
 {
+	char padded[sizeof(words[0].text)] = "";
+
+	if (text.len >= sizeof(padded) || memchr(text.p, '\0', text.len) != NULL)
+		return false;
+	memcpy(padded, text.p, text.len);
 	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
-		if (!str_eq_c(text, words[i].text))
+		if (memcmp(padded, words[i].text, sizeof(padded)) != 0)
 			continue;
 		ret->tag = words[i].tag;
 		ret->value = (struct value){ .tag = words[i].value };

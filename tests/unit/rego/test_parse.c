@@ -66,6 +66,12 @@ static const struct {
 	    "$\"\") if { true }\n" },
 	{ REGO_V1, "package t\np if {_} == {x | x := _}",
 	    "package t\np = true if { {_} == {x | x := _} }\n" },
+	{ REGO_V2, "package t\np if { x := 1; x } and b",
+	    "package t\np = true if { { x := 1; x } and b }\n" },
+	/* Words end at the neighbours of their letters, wherever in eight bytes. */
+	{ REGO_V1, "package t\np := [AZ_az09[a], azAZ_09z/b, {azAZ_09zz:c}]\nq := 12345678",
+	    "package t\np := [AZ_az09[a], div(azAZ_09z, b), {azAZ_09zz: c}] if { true }\n"
+	    "q := 12345678 if { true }\n" },
 	{ REGO_V2, "package t\np if a or not {b; c}",
 	    "package t\np = true if { a or not {b; c} }\n" },
 	{ REGO_V1, KEYWORDS "p if a or b and not c or d",

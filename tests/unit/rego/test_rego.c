@@ -845,6 +845,64 @@ what_uses_no_chance_keeps_nothing(void **state)
 	arena_free(arena);
 }
 
+static void
+answer(struct rego_query *query, struct buf *out)
+{
+	struct arena *arena = arena_new();
+	struct rego_errors errors = { .arena = arena };
+	struct value v;
+
+	rego_query_print(query, out);
+	if (rego_eval_value(query, &(struct rego_eval){ 0 }, arena, &v, &errors) != OK)
+		rego_errors_format(&errors, out);
+	else if (value_defined(v))
+		value_to_rego(v, out);
+	rego_query_free(query);
+	arena_free(arena);
+}
+
+static void
+a_rule_is_asked_for_as_by_its_path(void **state)
+{
+	struct rego_policy *policy = compile("package t[\"a-b\"]\n"
+	    "a := 1\nb if false\nc := 1\nc := 2\nd contains 1\ne[x] := 1 if x := 2\n"
+	    "f.g.h := 3\ni[1] := 2\ndefault j := 4\nk[x] := 1 if x := \"y\"\nk.z := 2");
+	struct rego_errors errors = { .arena = arena_new() };
+
+	UNUSED(state);
+	for (size_t i = 0; i < rego_policy_n_rules(policy); i++) {
+		struct buf got = { 0 }, want = { 0 };
+		struct rego_query *query;
+
+		assert_int_equal(rego_prepare_rule(policy, i, &query, &errors), OK);
+		answer(query, &got);
+		answer(prepare(policy, rego_policy_rule(policy, i).path), &want);
+		assert_string_equal(buf_cstr(&got), buf_cstr(&want));
+		buf_fini(&got);
+		buf_fini(&want);
+	}
+	arena_free(errors.arena);
+	rego_policy_unref(policy);
+}
+
+/* They differ where the guess does not look. */
+static void
+rules_whose_names_have_one_hash_are_found(void **state)
+{
+	struct buf module = { 0 };
+
+	UNUSED(state);
+	buf_add_c(&module, "package t\n");
+	for (int i = 10; i < 60; i++)
+		buf_printf(&module, "same%d_in_the_middle_and_end := %d\n", i, i);
+	assert_run((struct setup){ .module = buf_cstr(&module),
+	    .query = "[data.t.same10_in_the_middle_and_end, "
+		     "data.t.same59_in_the_middle_and_end, "
+		     "sum([data.t[sprintf(`same%d_in_the_middle_and_end`, [i])] | "
+		     "i := numbers.range(0, 99)[_]])]" }, "[10, 59, 1725] {}");
+	buf_fini(&module);
+}
+
 int
 main(void)
 {
@@ -880,6 +938,8 @@ main(void)
 		cmocka_unit_test(rules_are_listed_with_their_places),
 		cmocka_unit_test(
 		    a_base_document_on_the_path_of_a_rule_is_found),
+		cmocka_unit_test(a_rule_is_asked_for_as_by_its_path),
+		cmocka_unit_test(rules_whose_names_have_one_hash_are_found),
 		cmocka_unit_test(a_plan_prints_as_text),
 		cmocka_unit_test(terms_are_parsed_as_values),
 		cmocka_unit_test(what_chance_said_can_be_kept_and_given_again),

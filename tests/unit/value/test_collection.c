@@ -180,8 +180,8 @@ strings_have_the_order_of_their_bytes(void **state)
 
 	rng_seed(&rng, 1);
 	for (int i = 0; i < 20000; i++) {
-		struct value a = draw_key(*state, &rng, i % 8, UINT64_MAX);
-		struct value b = draw_key(*state, &rng, i % 8, UINT64_MAX);
+		struct value a = draw_key(*state, &rng, i % 18, UINT64_MAX);
+		struct value b = draw_key(*state, &rng, i % 18, UINT64_MAX);
 		int order = str_cmp(value_str(a), value_str(b));
 
 		assert_int_equal(value_cmp(a, b) < 0, order < 0);
@@ -372,6 +372,22 @@ what_json_nests_deeply_is_measured_well(void **state)
 	buf_fini(&text);
 }
 
+static void
+a_longer_array_measures_what_a_new_one_does(void **state)
+{
+	struct value items[700], array = value_array(NULL, 0);
+
+	for (size_t n = 1; n <= ARRAY_LEN(items); n++) {
+		items[n - 1] = n == 600 ? read_json(*state, "[[[[[[[[[1]]]]]]]]]") :
+		    n % 50 == 0		? read_json(*state, "[[1], 2]") :
+					  value_int(1);
+		array = value_array_longer(array, items);
+		assert_int_equal(array.len, n);
+		assert_int_equal(value_bulk(array), value_bulk(value_array(items, n)));
+		assert_int_equal(value_depth(array), value_depth(value_array(items, n)));
+	}
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -392,6 +408,7 @@ main(void)
 		TEST(bulk_and_depth_are_of_all_that_is_inside),
 		TEST(bulk_is_never_less_than_it_is_and_stays_at_its_most),
 		TEST(bulk_of_what_is_only_deep_stays_small),
+		TEST(a_longer_array_measures_what_a_new_one_does),
 		TEST(what_json_nests_deeply_is_measured_well),
 	};
 
