@@ -25,8 +25,8 @@ static const struct option test_table[] = {
 	{ "count", 0, OPTION_NUMBER, AT(count), "N",
 	    "runs each test so many times, until one fails", NULL },
 	{ "parallel", 'p', OPTION_NUMBER, AT(parallel), "N",
-	    "runs so many tests at a time (0: as many as there are "
-	    "processors)", NULL },
+	    "runs so many tests at a time (0: one, and after 20 ms as many as "
+	    "there are processors)", NULL },
 	{ "bench", 0, OPTION_FLAG, AT(bench), NULL,
 	    "measures how long the tests that pass take", NULL },
 	{ "benchmem", 0, OPTION_FLAG, AT(bench_memory), NULL,

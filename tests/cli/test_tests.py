@@ -152,3 +152,16 @@ def test_the_shell_reads_files_again_when_they_changed(folder):
         rest = process.stdout.read()
         assert process.wait(timeout=60) == 0
         assert (price + rest).endswith("\n2\n")
+
+
+@pytest.mark.parametrize("parallel", ["0", "1"])
+def test_each_has_its_own_time_behind_errors_and_slow_ones(folder, parallel):
+    """The first ones share a timer, and threads take over from them."""
+    done = run(folder, "many.rego", "slow.rego", "bench.rego", "-p", parallel, "--timeout",
+               "1s", "-r", "conflict|slow|quick|fast|test_1$")
+    assert done.stdout.count("eval_cancel_error") == 1, done.stdout
+    assert "PASS: 3/5\nERROR: 2/5" in done.stdout, done.stdout
+    (folder / "again.rego").write_text(
+        (folder / "slow.rego").read_text().replace("package slow", "package again"))
+    done = run(folder, "again.rego", "slow.rego", "-p", parallel, "--timeout", "500ms")
+    assert "PASS: 2/4\nERROR: 2/4" in done.stdout, done.stdout
