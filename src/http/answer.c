@@ -12,6 +12,18 @@ http_answer_init(struct http_answer *answer)
 }
 
 void
+http_allow(struct http_answer *answer, const char *methods)
+{
+	struct http_field *fields;
+
+	if (answer->arena == NULL)
+		answer->arena = arena_new();
+	fields = arena_zalloc(answer->arena, 2 * sizeof(*fields));
+	fields[0] = (struct http_field){ "Allow", arena_strdup(answer->arena, methods) };
+	answer->fields = fields;
+}
+
+void
 http_fail(struct http_answer *answer, unsigned status, const char *fmt, ...)
 {
 	char text[512];

@@ -143,6 +143,8 @@ unsigned http_server_port(const struct http_server *server);
 
 /* Answers as a handler's answer starts. */
 void http_answer_init(struct http_answer *answer);
+/* Says which methods are allowed, "GET, PUT", as a 405 must. It has no other fields. */
+void http_allow(struct http_answer *answer, const char *methods);
 /* Answers `status` with {"error": TEXT}, escaped. */
 void http_fail(struct http_answer *answer, unsigned status, const char *fmt,
     ...) PRINTF_LIKE(3, 4);

@@ -207,10 +207,35 @@ may(const struct http_server *server, const struct http_route *route,
 }
 
 static void
+no_route(const struct http_server *server, const struct http_request *request,
+    struct http_answer *answer)
+{
+	const char *rest;
+	struct buf methods = { 0 };
+
+	for (size_t i = 0; i < server->config.n_routes; i++) {
+		const struct http_route *route = &server->config.routes[i];
+
+		if (route_matches(route, request->path, &rest))
+			buf_printf(&methods, "%s%s%s", methods.len > 0 ? ", " : "",
+			    route->method,
+			    method_matches(route, MHD_HTTP_METHOD_HEAD) ? ", HEAD" : "");
+	}
+	if (methods.len == 0) {
+		http_fail(answer, MHD_HTTP_NOT_FOUND, "no such path: %s",
+		    request->path);
+		return;
+	}
+	http_fail(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "%s does not take %s",
+	    request->path, request->method);
+	http_allow(answer, buf_cstr(&methods));
+	buf_fini(&methods);
+}
+
+static void
 http_dispatch(struct http_server *server, struct http_request *request,
     struct http_answer *answer)
 {
-	bool known_path = false;
 	size_t i;
 
 	if (strlen(request->path) > HTTP_PATH_MAX) {
@@ -228,19 +253,13 @@ http_dispatch(struct http_server *server, struct http_request *request,
 
 		if (!route_matches(route, request->path, &request->rest))
 			continue;
-		known_path = true;
 		if (!method_matches(route, request->method))
 			continue;
 		if (may(server, route, request, answer))
 			route->fn(server->door.config.owner, request, answer);
 		return;
 	}
-	if (known_path)
-		http_fail(answer, MHD_HTTP_METHOD_NOT_ALLOWED,
-		    "%s does not take %s", request->path, request->method);
-	else
-		http_fail(answer, MHD_HTTP_NOT_FOUND, "no such path: %s",
-		    request->path);
+	no_route(server, request, answer);
 }
 
 static void

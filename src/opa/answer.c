@@ -1,4 +1,6 @@
 /* From a request to its answer: which function it is for, and who may ask. */
+#include <stdio.h>
+
 #include "opa/inner.h"
 
 struct route {
@@ -57,6 +59,16 @@ matches_method(const struct route *route, struct str method)
 	    str_eq_c(method, route->method);
 }
 
+/* For where no route takes the request. */
+static void
+allow(struct opa_answer *answer, const char *method)
+{
+	size_t len = strlen(answer->allow);
+
+	IGNORED(snprintf(answer->allow + len, sizeof(answer->allow) - len, "%s%s",
+	    len > 0 ? ", " : "", method));
+}
+
 /* NULL where there is none, and an answer. */
 static const struct route *
 find(struct exchange *x, struct str path)
@@ -67,8 +79,10 @@ find(struct exchange *x, struct str path)
 		if (!matches_path(&routes[i], path, &x->path))
 			continue;
 		known = true;
-		if (!matches_method(&routes[i], x->request->method))
+		if (!matches_method(&routes[i], x->request->method)) {
+			allow(x->answer, routes[i].method);
 			continue;
+		}
 		x->answer->varies = routes[i].packs;
 		if (routes[i].fn != NULL)
 			return &routes[i];

@@ -31,7 +31,8 @@ query_answer(struct exchange *x, struct str query, struct value input)
 	}
 	if (!ask.unread)
 		event_log(x, &(struct opa_decision){ .query = query,
-		    .input = input, .result = result });
+		    .input = input, .result = result,
+		    .rule_labels = labels_value(&ask.labels) });
 	ask_fini(&ask);
 }
 

@@ -111,6 +111,8 @@ def ask(path, request):
         answer = text.decode("utf-8", "replace")
         if answer.lstrip().startswith("<"):
             answer = "(page)"
+    if request.get("allow"):  # opa names HEAD, too, and refuses it
+        answer = sorted(set(response.getheader("Allow").split(", ")) - {"HEAD"})
     return {"status": response.status, "answer": answer}
 
 
