@@ -15,7 +15,6 @@
 #include "base/mem.h"
 
 #ifdef HAS_ADDRESS_SANITIZER
-#include <sanitizer/asan_interface.h>
 #define POISON(p, n) ASAN_POISON_MEMORY_REGION(p, n)
 #define UNPOISON(p, n) ASAN_UNPOISON_MEMORY_REGION(p, n)
 enum { ARENA_GAP = 16 };

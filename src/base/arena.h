@@ -12,6 +12,10 @@
 
 #include "base/macros.h"
 
+#ifdef HAS_ADDRESS_SANITIZER
+#include <sanitizer/asan_interface.h>
+#endif
+
 enum {
 	ARENA_ALIGN = 16,
 	ARENA_LINE = 64, /* bytes of the cache */
@@ -103,12 +107,15 @@ arena_alloc_aside(struct arena *arena, size_t size)
 	size_t rounded = (size + sizeof(void *) - 1) & ~(sizeof(void *) - 1);
 
 #ifdef HAS_ADDRESS_SANITIZER
-	return arena_alloc_slow(arena, size);
+	rounded += ARENA_ALIGN; /* stays poisoned */
 #endif
 	if (rounded < size || (size_t)(arena->end - arena->at) < rounded)
 		return arena_alloc_slow(arena, size);
 	arena->bytes += rounded;
 	arena->end -= rounded;
+#ifdef HAS_ADDRESS_SANITIZER
+	ASAN_UNPOISON_MEMORY_REGION(arena->end, size);
+#endif
 	return arena->end;
 }
 

@@ -420,48 +420,24 @@ parallel_of(const struct test_options *options, size_t n)
 	    (uint64_t)TEST_PARALLEL_MAX);
 }
 
-/* Runs tests in this thread for a short while, at least one, and says how many. They have
- * one timer and are printed together: each of these takes as long as most tests do. */
-static size_t
-run_a_while(struct run *run, const struct test_case *const *tests,
-    struct test_done *done, size_t n)
-{
-	int64_t timeout = timeout_of(run->options);
-	int64_t while_ns = MIN(TEST_TELL_MS * NS_PER_MS, timeout / 100);
-	int64_t until = clock_mono_ns() + while_ns;
-	const atomic_bool *cancel = policy_deadline(
-	    MIN(timeout, INT64_MAX - while_ns) + while_ns);
-	bool timed = !run->options->bench;
-	size_t i = 0;
-
-	do {
-		begin(run, tests[i], &done[i]);
-		if (run->options->bench)
-			bench_one(run, &done[i]);
-		else
-			run_plain(run, &done[i], cancel);
-		/* What has an error runs again, and takes the timer for that. */
-		timed = timed && done[i].result.outcome != TEST_ERROR;
-		finish(run, &done[i]);
-	} while (++i < n && timed && clock_mono_ns() < until);
-	IGNORED(policy_deadline(0));
-	print_told(run);
-	return i;
-}
-
 void
 test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 {
 	struct test_done *done = arena_zalloc(run->call->arena,
 	    n * sizeof(*done));
-	size_t at = 0, parallel;
+	size_t parallel = parallel_of(run->options, n);
 
-	/* Most suites are over before threads would pay. */
-	if (n > 0 && run->options->parallel == 0)
-		at = run_a_while(run, tests, done, n);
-	parallel = at < n ? parallel_of(run->options, n - at) : 0;
-	if (parallel > 1 && run_pool(run, tests + at, done + at, n - at, parallel))
+	if (parallel > 1 && run_pool(run, tests, done, n, parallel))
 		return;
-	while (at < n)
-		at += run_a_while(run, tests + at, done + at, n - at);
+	for (size_t i = 0; i < n; i++) {
+		begin(run, tests[i], &done[i]);
+		if (run->options->bench)
+			bench_one(run, &done[i]);
+		else
+			run_plain(run, &done[i],
+			    policy_deadline(timeout_of(run->options)));
+		IGNORED(policy_deadline(0));
+		finish(run, &done[i]);
+		print_told(run);
+	}
 }

@@ -60,7 +60,7 @@ data_answer(struct exchange *x, struct value input, bool warn)
 	reply_object(x);
 out:
 	event_log(x, &(struct opa_decision){ .path = x->path, .input = input,
-	    .result = result, .rule_labels = labels_value(&ask.labels) });
+	    .result = result});
 	ask_fini(&ask);
 }
 
@@ -154,7 +154,6 @@ webhook(struct exchange *x, struct str path)
 		reply_json(x);
 	}
 	decision.input = ask.input;
-	decision.rule_labels = labels_value(&ask.labels);
 	event_log(x, &decision);
 	ask_fini(&ask);
 }

@@ -174,7 +174,7 @@ observe(struct exchange *x, struct ask *ask, struct rego_eval *eval)
 	    ask->explained && !ask_flag(x, "pretty"));
 	if (ask->explained)
 		eval->trace = &ask->log.sink;
-	if (ask->labelled)
+	if (wants(x, ask, "rule_labels"))
 		labels_init(&ask->labels, x->arena, ask->prepared, eval);
 	if (wants(x, ask, "instrument"))
 		stopwatch_instrument(&x->watch, eval);
@@ -204,9 +204,7 @@ ask_run(struct exchange *x, struct ask *ask)
 	enum err e = OK;
 
 	ask->explained = !ask->plain && ask_explain(x) != TRACE_OFF;
-	ask->labelled = x->world->labelled && !ask->plain &&
-	    (x->opa->config.log.ledger != NULL || ask_flag(x, "rule_labels"));
-	how.trace = ask->explained || ask->labelled;
+	how.trace = ask->explained || wants(x, ask, "rule_labels");
 	how.watch = &watch;
 	how.offline = ask->adhoc ? ASK_OFFLINE : NULL;
 	how.query_v0 = x->opa->config.version == REGO_V0;

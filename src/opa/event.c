@@ -107,8 +107,6 @@ event_of(struct exchange *x, const struct opa_decision *decision)
 	put_text(&fields, "query", decision->query);
 	put(&fields, "input", decision->input);
 	put(&fields, "result", decision->result);
-	if (value_defined(decision->result))
-		put(&fields, "rule_labels", decision->rule_labels);
 	put(&fields, "error", decision->error != NULL ?
 	    value_string_c(decision->error) : x->error);
 	put_text(&fields, "requested_by", x->request->from);

@@ -30,7 +30,6 @@ struct world {
 	size_t n_bundles;
 	bool waits;
 	struct rego_policy *policy;
-	bool labelled; /* its annotations have labels */
 	/* Of a world that was loaded; changes leave it behind. */
 	const struct rego_steady *steady;
 	struct rego_steady *own_steady; /* the same, or NULL */
@@ -172,8 +171,6 @@ struct labels {
 void labels_init(struct labels *labels, struct arena *arena,
     const struct rego_query *query, struct rego_eval *eval);
 void labels_fini(struct labels *labels); /* zeroed is fine */
-/* An array, or UNDEF where there are none. */
-struct value labels_value(const struct labels *labels);
 /* "rule_labels", where there are any. */
 void labels_tell(struct exchange *x, const struct labels *labels);
 
@@ -189,7 +186,7 @@ struct ask {
 	bool kept; /* by the world */
 	bool hit; /* it was prepared before */
 	bool unread; /* it cannot be parsed, and was no question */
-	bool explained, labelled;
+	bool explained;
 	struct trace_log log;
 	struct labels labels;
 };

@@ -1,6 +1,5 @@
-/* What annotations say of the rules that held in an evaluation, for ?rule_labels and the
- * decision log. Only a traced one tells which these are, so policies without labels pay
- * nothing for it. */
+/* ?rule_labels: what annotations say of the rules that held in an evaluation. Only a traced
+ * one tells which these are, so the others pay nothing for it. */
 #include "opa/inner.h"
 
 static void
@@ -52,16 +51,10 @@ labels_fini(struct labels *labels)
 	map_fini(&labels->seen);
 }
 
-struct value
-labels_value(const struct labels *labels)
-{
-	return labels->list.n == 0 ? VALUE_UNDEF :
-	    value_array(labels->list.items, labels->list.n);
-}
-
 void
 labels_tell(struct exchange *x, const struct labels *labels)
 {
-	if (labels->list.n > 0 && ask_flag(x, "rule_labels"))
-		reply_value(x, "rule_labels", labels_value(labels));
+	if (labels->list.n > 0)
+		reply_value(x, "rule_labels",
+		    value_array(labels->list.items, labels->list.n));
 }

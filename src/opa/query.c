@@ -31,8 +31,7 @@ query_answer(struct exchange *x, struct str query, struct value input)
 	}
 	if (!ask.unread)
 		event_log(x, &(struct opa_decision){ .query = query,
-		    .input = input, .result = result,
-		    .rule_labels = labels_value(&ask.labels) });
+		    .input = input, .result = result });
 	ask_fini(&ask);
 }
 

@@ -55,7 +55,6 @@ world_new(struct held *held, struct rego_policy *policy)
 	atomic_init(&world->refs, 1);
 	world->held = held;
 	world->policy = policy;
-	world->labelled = policy != NULL && rego_policy_has_labels(policy);
 	world->data = value_object_from(NULL, 0);
 	world->arena = arena_new();
 	MUST(pthread_mutex_init(&world->tracing, NULL) == 0);

@@ -341,20 +341,6 @@ rego_policy_filter(const struct rego_policy *policy, const char *path,
 	return (struct rego_filter_info){ unknowns.items, unknowns.n, mask };
 }
 
-bool
-rego_policy_has_labels(const struct rego_policy *policy)
-{
-	for (size_t m = 0; m < policy->compiled->n_modules; m++) {
-		const struct ast_annotations *all =
-		    &policy->compiled->modules[m]->annotations;
-
-		for (size_t i = 0; i < all->n; i++)
-			if (value_defined(all->items[i]->labels))
-				return true;
-	}
-	return false;
-}
-
 struct value
 rego_query_labels(const struct rego_query *query, const struct ast_rule *rule,
     struct arena *arena)

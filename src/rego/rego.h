@@ -120,8 +120,6 @@ void rego_query_free(struct rego_query *query); /* NULL is fine */
 /* The expressions that its results have values for: place and text. */
 size_t rego_query_n_exprs(const struct rego_query *query);
 struct ast_loc rego_query_expr(const struct rego_query *query, size_t i);
-/* Has any annotation labels? */
-bool rego_policy_has_labels(const struct rego_policy *policy);
 /* The labels that annotations give a rule of its policy, as a trace names it: an object,
  * where those nearer to the rule win, or UNDEF. */
 struct value rego_query_labels(const struct rego_query *query,
