@@ -261,7 +261,8 @@ struct pool {
 	struct test_done *done;
 	size_t n, next, told;
 	struct worker workers[TEST_PARALLEL_MAX];
-	size_t n_workers;
+	size_t n_workers, parallel;
+	int64_t all_from; /* until then there is one worker; 0 = there are all */
 	pthread_mutex_t lock; /* of all above but for what is done */
 	pthread_cond_t changed;
 };
@@ -330,21 +331,14 @@ end_late(struct pool *pool)
 	return next;
 }
 
-/* False where not one thread can be had. */
-static bool
-start(struct pool *pool, size_t n)
+/* With the lock: until there are so many, or no more threads can be had. */
+static void
+add_workers(struct pool *pool, size_t n)
 {
-	pthread_condattr_t clock;
 	pthread_attr_t attr;
 
-	IGNORED(pthread_mutex_init(&pool->lock, NULL));
-	IGNORED(pthread_condattr_init(&clock));
-	IGNORED(pthread_condattr_setclock(&clock, CLOCK_MONOTONIC));
-	IGNORED(pthread_cond_init(&pool->changed, &clock));
-	IGNORED(pthread_condattr_destroy(&clock));
 	IGNORED(pthread_attr_init(&attr));
 	IGNORED(pthread_attr_setstacksize(&attr, TEST_STACK_BYTES));
-	IGNORED(pthread_mutex_lock(&pool->lock));
 	while (pool->n_workers < n) {
 		struct worker *worker = &pool->workers[pool->n_workers];
 
@@ -354,8 +348,26 @@ start(struct pool *pool, size_t n)
 			break;
 		pool->n_workers++;
 	}
-	IGNORED(pthread_mutex_unlock(&pool->lock));
 	IGNORED(pthread_attr_destroy(&attr));
+}
+
+/* False where not one thread can be had. Most suites are over before a second one would
+ * pay, so it comes later, unless it was asked for. */
+static bool
+start(struct pool *pool)
+{
+	pthread_condattr_t clock;
+
+	IGNORED(pthread_mutex_init(&pool->lock, NULL));
+	IGNORED(pthread_condattr_init(&clock));
+	IGNORED(pthread_condattr_setclock(&clock, CLOCK_MONOTONIC));
+	IGNORED(pthread_cond_init(&pool->changed, &clock));
+	IGNORED(pthread_condattr_destroy(&clock));
+	if (pool->run->options->parallel == 0)
+		pool->all_from = clock_mono_ns() + TEST_TELL_MS * NS_PER_MS;
+	IGNORED(pthread_mutex_lock(&pool->lock));
+	add_workers(pool, pool->all_from != 0 ? 1 : pool->parallel);
+	IGNORED(pthread_mutex_unlock(&pool->lock));
 	return pool->n_workers > 0;
 }
 
@@ -366,6 +378,11 @@ tell_in_order(struct pool *pool)
 	while (pool->told < pool->n) {
 		struct test_done *done = &pool->done[pool->told];
 
+		if (pool->all_from != 0 && pool->next < pool->n &&
+		    clock_mono_ns() >= pool->all_from) {
+			pool->all_from = 0;
+			add_workers(pool, pool->parallel);
+		}
 		if (!done->ready) {
 			wait_change(pool, end_late(pool));
 			continue;
@@ -396,7 +413,8 @@ run_pool(struct run *run, const struct test_case *const *tests,
 	pool->tests = tests;
 	pool->done = done;
 	pool->n = n;
-	started = start(pool, parallel);
+	pool->parallel = parallel;
+	started = start(pool);
 	if (started)
 		tell_in_order(pool);
 	for (size_t i = 0; i < pool->n_workers; i++)

@@ -3,6 +3,7 @@ and benchmarks."""
 import os
 import re
 import signal
+import socket
 import subprocess
 
 import pytest
@@ -156,7 +157,6 @@ def test_the_shell_reads_files_again_when_they_changed(folder):
 
 @pytest.mark.parametrize("parallel", ["0", "1"])
 def test_each_has_its_own_time_behind_errors_and_slow_ones(folder, parallel):
-    """The first ones share a timer, and threads take over from them."""
     done = run(folder, "many.rego", "slow.rego", "bench.rego", "-p", parallel, "--timeout",
                "1s", "-r", "conflict|slow|quick|fast|test_1$")
     assert done.stdout.count("eval_cancel_error") == 1, done.stdout
@@ -165,3 +165,20 @@ def test_each_has_its_own_time_behind_errors_and_slow_ones(folder, parallel):
         (folder / "slow.rego").read_text().replace("package slow", "package again"))
     done = run(folder, "again.rego", "slow.rego", "-p", parallel, "--timeout", "500ms")
     assert "PASS: 2/4\nERROR: 2/4" in done.stdout, done.stdout
+
+
+@pytest.mark.skipif(os.cpu_count() < 2, reason="one processor")
+def test_one_that_waits_keeps_no_other_waiting(folder):
+    """Neither is answered before both have asked."""
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        ask = f'{{"method": "get", "url": "http://127.0.0.1:{server.getsockname()[1]}"}}'
+        (folder / "wait.rego").write_text(
+            f"package wait\ntest_a if http.send({ask})\ntest_b if http.send({ask})\n")
+        process = subprocess.Popen([REGENT, "test", "wait.rego"], cwd=folder, text=True,
+                                   stdout=subprocess.PIPE)
+        server.settimeout(30)
+        for client in [server.accept()[0] for _ in "ab"]:
+            with client:
+                client.recv(4096)
+                client.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+        assert "PASS: 2/2" in process.communicate(timeout=30)[0]
