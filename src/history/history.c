@@ -389,12 +389,14 @@ history_lacks(struct history *history, char ret[SHA256_HEX_SIZE])
 bool
 history_has(struct history *history, const char *digest)
 {
-	const struct named *named;
+	struct named *named;
 	bool has;
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	named = map_get(&history->named, str_from_c(digest));
 	has = named != NULL && named->bytes != 0;
+	if (has)
+		named->fresh = true;
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	return has;
 }

@@ -105,6 +105,7 @@ MUST_CHECK enum err history_work(struct history *history, int64_t now_ns,
     struct diag *diag);
 /* Something that records name and that is not here yet; false where there is nothing. */
 bool history_lacks(struct history *history, char ret[SHA256_HEX_SIZE]);
+/* Is it here? Then it stays as if it were kept now. */
 bool history_has(struct history *history, const char *digest);
 /* Keeps it; empty bytes = nobody has it any more, and it is not asked for again. What no
  * record names yet outlasts one history_work(), also behind history_open(). */

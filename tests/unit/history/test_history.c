@@ -355,6 +355,9 @@ what_is_kept_before_its_record_waits_for_it(void **state)
 	work(place, 2);
 	assert_true(history_has(place->history, digest));
 	work(place, 3);
+	assert_true(history_has(place->history, digest));
+	work(place, 4);
+	work(place, 5);
 	assert_false(history_has(place->history, digest));
 }
 
