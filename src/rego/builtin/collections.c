@@ -210,10 +210,11 @@ enum builtin_status
 builtin_array_slice(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	int64_t from, to, len = args[0].len;
+	int64_t from, to = 0, len = args[0].len;
 
+	/* Behind the end OPA does not look at where it stops. */
 	if (!builtin_int(ctx, 2, args[1], &from) ||
-	    !builtin_int(ctx, 3, args[2], &to))
+	    (from < len && !builtin_int(ctx, 3, args[2], &to)))
 		return BUILTIN_TYPE_ERROR;
 	to = MAX(0, MIN(to, len));
 	from = MAX(0, MIN(from, to));
