@@ -40,6 +40,7 @@ struct decision {
 	atomic_bool cancel;
 	/* The policy's: */
 	struct compiled *policy;
+	struct opa *logged; /* whose log has it; NULL = none */
 	int64_t now_ns;
 	bool quick; /* it runs on the loop */
 	enum err e;

@@ -46,6 +46,10 @@ static const struct config_key agent_keys[] = {
 	KEY("authz-decision", TEXT, authz_decision, "", 0, 0, "",
 	    "What the region's policy says of each such request, as OPA's "
 	    "plugin for Envoy has it: envoy/authz/allow; empty for nothing."),
+	KEY("authorization", BOOL, authorization, "false", 0, 0, "",
+	    "The bundle's data.system.authz.allow judges each request to OPA's "
+	    "REST API, as with OPA's --authorization=basic; a bearer token is "
+	    "input.identity. Without a bundle none is answered."),
 	KEY("http-tokens", TEXT, http_tokens, "", 0, 0, "",
 	    "The file with tokens for applications on other machines, ROLE "
 	    "TOKEN in each line: a viewer looks, a caller asks and reports; "

@@ -6,6 +6,7 @@
  * short: as for OPA's clients (opa.h). There is no deadline here, since the proxy has its
  * own, and an evaluation has limits. */
 #include "agent/authz.h"
+#include "agent/rest.h"
 
 enum {
 	DECISION_THREADS = 2,
@@ -53,7 +54,7 @@ static void
 decision_run(void *data)
 {
 	struct decision *d = data;
-	struct value input, result = VALUE_UNDEF;
+	struct value input = VALUE_UNDEF, result = VALUE_UNDEF;
 
 	if (d->message.len != 0)
 		d->attributes = envoy_attributes(d->arena, d->message);
@@ -64,6 +65,11 @@ decision_run(void *data)
 		    &d->diag);
 	if (d->e == OK)
 		d->e = opa_envoy_answer(d->arena, result, &d->ruling, &d->diag);
+	if (d->logged != NULL)
+		opa_log_decision(d->logged, &(struct opa_decision){
+		    .path = str_from_c(d->agent->config->authz_decision),
+		    .input = input, .result = result, .at_ns = d->now_ns,
+		    .error = d->e == OK ? NULL : d->diag.text });
 }
 
 static void
@@ -78,7 +84,9 @@ decision_quickly(struct decision *decision)
 {
 	struct agent *agent = decision->agent;
 
-	if (decision->message.len > OPA_QUICK_BODY || policy_now(agent) == NULL)
+	/* What is logged asks two more policies, and writes. */
+	if (decision->message.len > OPA_QUICK_BODY || policy_now(agent) == NULL ||
+	    rest_logged(agent) != NULL)
 		return false;
 	if (agent->authz_skips > 0) {
 		agent->authz_skips--;
@@ -121,6 +129,7 @@ decision_ask(struct decision *decision, struct diag *diag)
 	decision->now_ns = clock_wall_ns();
 	if (decision->policy == NULL)
 		return err_set(diag, ERR_NOTFOUND, "there is no policy yet");
+	decision->logged = rest_logged(agent);
 	if (agent->deciders == NULL)
 		agent->deciders = net_pool_new(&agent->loop, DECISION_THREADS,
 		    DECISION_QUEUE_MAX);

@@ -58,6 +58,7 @@ struct agent_config {
 	struct config_texts authz_routes; /* "HOST/PREFIX=CIRCUIT" */
 	const char *envoy_runtime_file; /* "" or NULL = none is written */
 	struct config_texts envoy_clusters; /* "CLUSTER=CIRCUIT" */
+	bool authorization; /* data.system.authz.allow judges the REST API */
 	const char *authz_decision; /* "" = policies have no say there */
 	const char *http_tokens; /* "" = none */
 	struct config_texts http_hosts;

@@ -72,6 +72,16 @@ count(void *owner, const struct http_answer *answer)
 	answer_count(owner, answer);
 }
 
+struct opa *
+rest_logged(struct agent *agent)
+{
+	if (agent->rest == NULL || agent->rest->ledger == NULL)
+		return NULL;
+	if (agent->rest->served != policy_now(agent))
+		renew(agent);
+	return agent->rest->opa;
+}
+
 void
 rest_serve(void *owner, const struct http_request *request,
     struct http_answer *answer)
@@ -92,6 +102,8 @@ rest_open(struct agent *agent, struct diag *diag)
 		.body_max = HTTP_BODY_MAX,
 		.query_max = LIMIT_QUERY_BYTES,
 		.decision_ids = true,
+		.authorizes = agent->config->authorization,
+		.identifies = true,
 		.log = { .id = agent->config->id,
 		    .region = agent->config->region } };
 	struct ledger_config log = agent->config->log;

@@ -71,6 +71,11 @@ static const struct config_key controller_keys[] = {
 	    "Let everybody on this machine read the policies and documents of "
 	    "all regions there, by OPA's REST API, as --dev does. Else that "
 	    "takes a certificate or user with a role, or a token."),
+	KEY("authorization", BOOL, authorization, "false", 0, 0, "",
+	    "The bundle's data.system.authz.allow judges each request to OPA's "
+	    "REST API, as with OPA's --authorization=basic; a bearer token is "
+	    "input.identity. Roles are asked first, and alone for "
+	    "writes of documents."),
 	KEY("prometheus-url", TEXT, prometheus_url, "", 0, 0, "",
 	    "The server that the queries of targets are asked of: "
 	    "http://HOST:PORT; empty for none."),

@@ -24,6 +24,7 @@ struct controller_config {
 	struct config_texts http_hosts;
 	const char *front_proxy; /* a file; "" = none */
 	const char *front_proxy_name;
+	bool authorization; /* data.system.authz.allow judges the REST API */
 	bool http_data; /* for everybody on this machine */
 	const char *prometheus_url; /* "" = none */
 	struct config_texts pull_networks; /* none = all but the special ones */

@@ -109,6 +109,8 @@ place_opa(struct rest *rest, const char *region)
 		.body_max = HTTP_BODY_MAX,
 		.query_max = LIMIT_QUERY_BYTES,
 		.decision_ids = true,
+		.authorizes = rest->c->config->authorization,
+		.identifies = true,
 		.log = { .ledger = rest->c->ledger, .id = rest->id,
 		    .region = region } };
 

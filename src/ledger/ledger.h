@@ -64,7 +64,8 @@ void ledger_lose(struct ledger *ledger, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 /* For the manuals of programs that have a ledger: what it does, and policies for it. */
 #define LEDGER_MANUAL \
-	"With --decision-log each answer of OPA's REST API is an event as OPA logs it: " \
+	"With --decision-log each answer of OPA's REST API, and of an agent's " \
+	"authz-decision, is an event as OPA logs it: " \
 	"decision_id, labels, bundles, path or query, input, result or error, " \
 	"requested_by, timestamp and metrics. A query is logged as the client wrote it; " \
 	"nd_builtin_cache, rule_labels and req_id are never there. A collector gets arrays " \

@@ -137,7 +137,7 @@ bool opa_ask_quickly(struct opa *opa, const struct opa_request *request,
 /* What somebody has decided by these policies, for the log. */
 struct opa_decision {
 	struct str path, query; /* "a/allow"; one of them, the other is "" */
-	struct value input, result, rule_labels; /* or UNDEF */
+	struct value input, result; /* or UNDEF */
 	int64_t at_ns; /* 0 = now */
 	const char *id; /* NULL = a new one */
 	const char *error; /* why there is no result, or NULL */

@@ -262,3 +262,21 @@ hidden := ["/input/password", "/input/card"]
 def test_what_is_not_configured_here_is_refused(words, cause):
     answer = run_regent("run", "--server", "--set", words)
     assert answer.code == USAGE and cause in answer.err, answer
+
+
+def test_what_the_policy_says_to_a_proxy_is_logged_and_masked(make_fleet, tmp_path):
+    fleet, log = make_fleet(0), tmp_path / "events"
+    bundle = make_bundle(str(tmp_path / "bundle"), {
+        "proxy.rego": 'package proxy\ndefault allow := false\n'
+                      'allow if input.parsed_path == ["pay"]\n',
+        "log.rego": 'package system.log\nmask contains "/input/attributes"\n'})
+    fleet.ask_json("bundle", "push", bundle, "--region", "eu")
+    agent = fleet.agent("node", "eu", "--authz-decision", "proxy/allow",
+                        "--decision-log", str(log))
+    until(lambda: http_get(agent.http, "/v1/authz/pay")[0] == 200, 30, "it may pay")
+    assert http_get(agent.http, "/v1/authz/other")[0] == 403
+    until(lambda: log.exists() and '"other"' in log.read_text(), 30, "it is logged")
+    *_, allowed, denied = map(json.loads, log.read_text().splitlines())
+    assert (allowed["path"], allowed["result"]) == ("proxy/allow", True)
+    assert (denied["input"]["parsed_path"], denied["result"]) == (["other"], False)
+    assert denied["erased"] == ["/input/attributes"]

@@ -7,10 +7,12 @@ import socket
 import ssl
 import subprocess
 import time
+import urllib.error
+import urllib.request
 
 import pytest
 from conftest import running
-from fleet import SLOW, computed, free_port, http_get, program, until, write
+from fleet import SLOW, computed, free_port, http_get, make_bundle, program, until, write
 from flood import Handshakes, client_hello
 
 VIEWER, CALLER = "looks-" + "x" * 20, "calls-" + "y" * 20
@@ -317,3 +319,27 @@ def test_without_certificates_nobody_elsewhere_is_served(tmp_path):
          "--admin-socket", str(tmp_path / "sock")],
         capture_output=True, text=True, timeout=60 * SLOW)
     assert done.returncode == 1 and "--pki" in done.stderr, done.stderr
+
+
+def test_the_bundle_says_who_may_ask(make_fleet, tmp_path):
+    fleet = make_fleet(1, "--http-data", "--authorization")
+    agent = fleet.agent("node", "eu", "--authorization")
+
+    def status(port, token):
+        request = urllib.request.Request(f"http://127.0.0.1:{port}/v1/data/a/x",
+                                         b"{}", {"Authorization": f"Bearer {token}"})
+        try:
+            with urllib.request.urlopen(request, timeout=60) as answer:
+                return answer.status
+        except urllib.error.HTTPError as error:
+            return error.code
+
+    until(lambda: http_get(agent.http, "/health")[0], 30, "it listens")
+    assert status(agent.http, "ann") == 500  # nobody says who may
+    fleet.ask_json("bundle", "push", make_bundle(str(tmp_path), {
+        "a.rego": "package a\nx := 1\n",
+        "authz.rego": 'package system.authz\ndefault allow := false\n'
+                      'allow if input.identity == "ann"\n'}), "--region", "eu")
+    for port in (agent.http, fleet.any().http):
+        until(lambda port=port: status(port, "ann") == 200, 30, "ann may")
+        assert status(port, "bob") == 401
