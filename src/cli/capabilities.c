@@ -59,8 +59,8 @@ const struct command command_capabilities = {
 	.args_min = 0,
 	.args_max = 0,
 	.summary = "prints what the engine can do",
-	.about = "Without an option it names the versions of OPA whose "
-	    "capabilities are known.",
+	.about = "Without an option it names the newest version of OPA whose "
+	    "capabilities are known; --version takes each from v0.17.0 on.",
 	.options = capabilities_table,
 	.options_size = sizeof(struct capabilities_options),
 	.run = capabilities_run,
