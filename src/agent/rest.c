@@ -72,14 +72,18 @@ count(void *owner, const struct http_answer *answer)
 	answer_count(owner, answer);
 }
 
-struct opa *
-rest_logged(struct agent *agent)
+static struct opa *
+opa_now(struct agent *agent)
 {
-	if (agent->rest == NULL || agent->rest->ledger == NULL)
-		return NULL;
 	if (agent->rest->served != policy_now(agent))
 		renew(agent);
 	return agent->rest->opa;
+}
+
+struct opa *
+rest_logged(struct agent *agent)
+{
+	return agent->rest == NULL || agent->rest->ledger == NULL ? NULL : opa_now(agent);
 }
 
 void
@@ -88,10 +92,7 @@ rest_serve(void *owner, const struct http_request *request,
 {
 	struct agent *agent = owner;
 
-	if (agent->rest->served != policy_now(agent))
-		renew(agent);
-	opa_serve(agent->rest->server, agent->rest->opa, STR(""), request,
-	    answer);
+	opa_serve(agent->rest->server, opa_now(agent), STR(""), request, answer);
 }
 
 enum err

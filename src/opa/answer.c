@@ -59,14 +59,19 @@ matches_method(const struct route *route, struct str method)
 	    str_eq_c(method, route->method);
 }
 
-/* For where no route takes the request. */
+/* The methods that the path has routes for. */
 static void
-allow(struct opa_answer *answer, const char *method)
+list_allowed(struct opa_answer *answer, struct str path)
 {
-	size_t len = strlen(answer->allow);
+	struct str rest;
 
-	IGNORED(snprintf(answer->allow + len, sizeof(answer->allow) - len, "%s%s",
-	    len > 0 ? ", " : "", method));
+	for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
+		size_t len = strlen(answer->allow);
+
+		if (routes[i].fn != NULL && matches_path(&routes[i], path, &rest))
+			IGNORED(snprintf(answer->allow + len, sizeof(answer->allow) - len,
+			    "%s%s", len > 0 ? ", " : "", routes[i].method));
+	}
 }
 
 /* NULL where there is none, and an answer. */
@@ -79,16 +84,16 @@ find(struct exchange *x, struct str path)
 		if (!matches_path(&routes[i], path, &x->path))
 			continue;
 		known = true;
-		if (!matches_method(&routes[i], x->request->method)) {
-			allow(x->answer, routes[i].method);
+		if (!matches_method(&routes[i], x->request->method))
 			continue;
-		}
 		x->answer->varies = routes[i].packs;
 		if (routes[i].fn != NULL)
 			return &routes[i];
+		list_allowed(x->answer, path);
 		reply_status(x, 405);
 		return NULL;
 	}
+	list_allowed(x->answer, path);
 	x->answer->status = known ? 405 : 404;
 	x->answer->content_type = "text/plain; charset=utf-8";
 	buf_add_c(&x->answer->body,

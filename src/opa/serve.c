@@ -62,7 +62,7 @@ job_tell(struct job *job, struct http_answer *ret)
 		.encoding = job->answer.packed ? "gzip" : NULL,
 		.fields = job->answer.varies ? vary : NULL,
 		.body = job->answer.body };
-	if (job->answer.status == 405 && job->answer.allow[0] != '\0')
+	if (job->answer.allow[0] != '\0')
 		http_allow(ret, job->answer.allow);
 	if (job->answer.printed.len > 0)
 		log_info("print: " STR_FMT,

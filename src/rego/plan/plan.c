@@ -43,7 +43,7 @@ number_nodes(struct plan *plan, struct ir_node *nodes,
 		.parent = parent,
 		.hidden = from->hidden,
 		.children = children,
-		.guesses = n == 0 ? (struct guesses){ 0 } : from->guesses,
+		.guesses = from->guesses,
 		.n_children = (uint32_t)n,
 	};
 	for (size_t i = 0; i < n; i++) {
