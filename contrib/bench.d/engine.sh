@@ -156,8 +156,7 @@ engine_threads() {
 		figure threads tests/bench/bench_eval --threads "$top/tests/bench/proto.rego" \
 			data.proto.out proto.ndjson
 	done
-	row engine threads "$(ratio "$(median engine.out threads.two)" \
-		"$(median engine.out threads.one)")" x '>=' 1.9
+	row engine threads "$(median engine.out threads.times)" x '>=' 1.9
 }
 
 engine_compile() {

@@ -9,9 +9,9 @@
  *	bench_eval --results POLICY.rego QUERY INPUTS [DATA]
  *					writes the results, one a line
  *	bench_eval --threads POLICY.rego QUERY INPUTS [DATA]
- *					measures how many decoded ones a second
- *					there are: one RATE, and two RATE, with
- *					so many threads on the same policy
+ *					measures how many more decoded ones two
+ *					threads on the same policy make than
+ *					one: lines times RATIO, one for each try
  *	bench_eval --compiled FILE.so POLICY.rego QUERY INPUTS
  *					measures with what `regent build -t c` made of
  *					the policy, built as proto_rules
@@ -27,6 +27,7 @@
 #include <math.h>
 #include <pthread.h>
 #include <regent/compiled.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -38,9 +39,9 @@ enum {
 	ROUNDS = 7, /* at least, */
 	MEASURE_NS = 50 * 1000 * 1000, /* and for so long */
 	THREADS = 2,
-	SLICES = 10, /* for each number of threads, */
+	SLICES = 15, /* of two threads, and of each alone, */
 	/* each so long: a thread may need a millisecond to get a processor. */
-	SLICE_NS = 100 * 1000 * 1000,
+	SLICE_NS = 50 * 1000 * 1000,
 	FILE_MAX = 64 << 20,
 	INPUTS_MAX = 1 << 20,
 };
@@ -162,9 +163,14 @@ measure(struct bench *b, const char *name, enum way way)
 
 /* -- threads -------------------------------------------------------------- */
 
+/* A virtual processor may be half of a core, of which another guest takes the other half
+ * now and then, for about a second. So two threads are compared with what each does alone
+ * right afterwards, on the processor that it had. The best time of each would compare
+ * the luck of having one whole core with that of having two. */
 struct runner {
 	struct bench own; /* has an arena of its own */
 	pthread_t thread;
+	int processor; /* where it ran last */
 	int64_t until_ns;
 	size_t done; /* evaluations */
 	bool ok;
@@ -181,9 +187,26 @@ run_passes(void *arg)
 	for (; ok && clock_mono_ns() < r->until_ns; done += own.n)
 		for (size_t i = 0; ok && i < own.n; i++)
 			ok = once(&own, i, DECODED);
+	r->processor = sched_getcpu();
 	r->done = done;
 	r->ok = ok;
 	return NULL;
+}
+
+static void
+runner_start(struct runner *r, bool as_before)
+{
+	pthread_attr_t attr;
+	cpu_set_t one;
+
+	MUST(pthread_attr_init(&attr) == 0);
+	if (as_before) {
+		CPU_ZERO(&one);
+		CPU_SET((size_t)r->processor, &one);
+		MUST(pthread_attr_setaffinity_np(&attr, sizeof(one), &one) == 0);
+	}
+	MUST(pthread_create(&r->thread, &attr, run_passes, r) == 0);
+	MUST(pthread_attr_destroy(&attr) == 0);
 }
 
 /* How many evaluations a second so many threads make; 0 if one failed. */
@@ -196,13 +219,10 @@ slice(struct runner *runners, size_t n)
 
 	for (size_t i = 0; i < n; i++) {
 		runners[i].until_ns = begin + SLICE_NS;
-		if (pthread_create(&runners[i].thread, NULL, run_passes,
-			&runners[i]) != 0)
-			abort();
+		runner_start(&runners[i], n == 1);
 	}
 	for (size_t i = 0; i < n; i++) {
-		if (pthread_join(runners[i].thread, NULL) != 0)
-			abort();
+		MUST(pthread_join(runners[i].thread, NULL) == 0);
 		ok = ok && runners[i].ok;
 		done += runners[i].done;
 	}
@@ -213,21 +233,21 @@ static bool
 measure_threads(const struct bench *b)
 {
 	struct runner runners[THREADS];
-	double best[THREADS] = { 0 };
 	bool ok = true;
 
 	for (size_t i = 0; i < THREADS; i++) {
 		runners[i].own = *b;
 		runners[i].own.arena = arena_new();
 	}
-	for (int i = 0; ok && i < SLICES; i++)
-		for (size_t n = 0; n < THREADS; n++) {
-			double rate = slice(runners, n + 1);
+	for (int round = 0; ok && round < SLICES; round++) {
+		double together = slice(runners, THREADS), alone = 0;
 
-			ok = ok && rate > 0;
-			best[n] = MAX(best[n], rate);
-		}
-	printf("one %.0f\ntwo %.0f\n", best[0], best[1]);
+		ok = together > 0;
+		for (size_t i = 0; ok && i < THREADS; i++)
+			alone += slice(&runners[i], 1) / THREADS;
+		if (ok)
+			printf("times %.3f\n", together / alone);
+	}
 	for (size_t i = 0; i < THREADS; i++) {
 		arena_free(runners[i].own.arena);
 		buf_fini(&runners[i].own.out);
