@@ -173,6 +173,7 @@ struct regex {
 	struct str *names;
 	size_t n_groups;
 	struct str prefix; /* each match begins with it */
+	bool literal; /* and is no more than that */
 	bool anchored; /* at the begin of the text */
 	bool asserts; /* it has assertions */
 

@@ -315,7 +315,8 @@ run(struct search *s)
 	uint64_t work = 0;
 	size_t width;
 
-	if (s->n_places > 0 && (initial = places_take(s)) == NULL)
+	s->failed = !machine_ready(s);
+	if (s->failed || (s->n_places > 0 && (initial = places_take(s)) == NULL))
 		return;
 	if (initial != NULL)
 		memset(initial, 0xff, re->n_places * sizeof(*initial));
@@ -347,6 +348,8 @@ run(struct search *s)
 		s->at += width;
 	}
 	places_give(re, initial);
+	queue_clear(re, &re->now);
+	queue_clear(re, &re->next);
 }
 
 enum err
@@ -362,11 +365,12 @@ regex_search(struct regex *regex, struct str text, size_t from,
 	assert(from <= text.len);
 	assert(text.len < REGEX_NONE);
 	s.before = rune_before(text, from);
-	if (!machine_ready(&s))
-		return ERR_LIMIT;
-	run(&s);
-	queue_clear(regex, &regex->now);
-	queue_clear(regex, &regex->next);
+	/* Most searches end before they need the machine. */
+	if (skip(&s)) {
+		s.found = regex->literal && n == 0;
+		if (!s.found)
+			run(&s);
+	}
 	if (s.failed)
 		return ERR_LIMIT;
 	*ret_found = s.found;

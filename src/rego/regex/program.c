@@ -192,6 +192,7 @@ find_prefix(struct regex *regex)
 			buf_add(&prefix, bytes, utf8_encode(inst->arg, bytes));
 		inst = &regex->insts[inst->out];
 	}
+	regex->literal = inst->op == INST_MATCH;
 	regex->prefix = str_from(arena_memdup(regex->arena,
 	    buf_str(&prefix).p, prefix.len), prefix.len);
 	buf_fini(&prefix);

@@ -684,6 +684,7 @@ annotation_read(struct arena *arena, const struct ast_comment *first,
     const char **ret_error, struct ast_loc *ret_loc)
 {
 	struct reader r = { .arena = arena, .rest = rest, .n_rest = n };
+	struct arena *scratch = arena_new();
 	struct yaml_node *root = NULL;
 	struct buf text = { 0 }, whole = { 0 };
 	const char *error = NULL;
@@ -713,7 +714,7 @@ annotation_read(struct arena *arena, const struct ast_comment *first,
 		e = ERR_SYNTAX;
 		goto out;
 	}
-	e = yaml_node_read(arena, buf_str(&text), &root, &error);
+	e = yaml_node_read(arena, scratch, buf_str(&text), &root, &error);
 	if (e == OK && root != NULL)
 		take_fields(&r, root);
 	if (e == OK && r.errors.len > 0) {
@@ -735,5 +736,6 @@ out:
 	buf_fini(&r.errors);
 	buf_fini(&text);
 	buf_fini(&whole);
+	arena_free(scratch);
 	return e;
 }

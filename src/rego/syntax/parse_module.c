@@ -530,6 +530,7 @@ hand_over(const struct rego_errors *from, struct rego_errors *to)
 static enum err
 finish(struct parser *p, struct rego_errors *errors)
 {
+	vec_fini(&p->comments);
 	if (p->errors.list.n == 0 && p->faults.list.n == 0)
 		return OK;
 	hand_over(p->errors.list.n != 0 ? &p->errors : &p->faults, errors);
@@ -643,7 +644,8 @@ parse_source(struct arena *arena, const char *file, struct str text,
 	arena_free(p.trials);
 	if (module->version != REGO_V0 || p.also_v1)
 		check_v1(&p, module);
-	module->comments = p.comments.items;
+	module->comments = arena_memdup(arena, p.comments.items,
+	    p.comments.n * sizeof(*module->comments));
 	module->n_comments = p.comments.n;
 	module->annotated = how->annotated;
 	if (how->annotated)

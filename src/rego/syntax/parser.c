@@ -57,7 +57,7 @@ parser_on_comment(void *arg, const struct lex_token *token)
 	while (comment.text.len > 0 &&
 	    comment.text.p[comment.text.len - 1] == '\r')
 		comment.text.len--;
-	avec_push(p->arena, &p->comments, comment);
+	vec_push(&p->comments, comment);
 }
 
 static void

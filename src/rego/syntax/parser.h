@@ -35,7 +35,7 @@ struct parser {
 				    * where all of them can be */
 	unsigned faulty_row; /* where the statement before is that has the
 			      * last of these, or 0 */
-	VEC(struct ast_comment) comments; /* in order, each once */
+	VEC(struct ast_comment) comments; /* in order, each once; on the heap */
 	struct ast_loc *last_loc; /* that was made, or NULL */
 	struct ast_term *spare; /* one that nothing refers to any more, or NULL */
 };

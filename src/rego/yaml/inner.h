@@ -29,6 +29,7 @@ struct yaml_reader {
 	/* Whoever reads says these. */
 	const struct yaml_maker *maker;
 	struct arena *arena;
+	struct arena *nodes; /* for the maker of those */
 	struct diag *diag;
 	const char *file; /* NULL where nobody asks for places */
 	bool go; /* as Go's library reads, and in its words */

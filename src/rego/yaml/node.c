@@ -18,7 +18,7 @@ enum { YAML_MERGED_PAIRS_MAX = 1000 };
 static struct yaml_node *
 node_new(struct yaml_reader *r, enum yaml_kind kind, const char *tag)
 {
-	struct yaml_node *node = arena_zalloc(r->arena, sizeof(*node));
+	struct yaml_node *node = arena_zalloc(r->nodes, sizeof(*node));
 
 	node->kind = kind;
 	node->line = (unsigned)r->event.start_mark.line + 1;
@@ -97,8 +97,8 @@ merge(struct yaml_reader *r, const struct yaml_node *from, bool listed,
 	for (size_t i = 0; i < from->n; i += 2) {
 		if (has_key(to, from->items[i]->text))
 			continue;
-		avec_push(r->arena, to, from->items[i]);
-		avec_push(r->arena, to, from->items[i + 1]);
+		avec_push(r->nodes, to, from->items[i]);
+		avec_push(r->nodes, to, from->items[i + 1]);
 	}
 	return OK;
 }
@@ -128,9 +128,9 @@ make_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
 		if (e != OK)
 			return e;
 		if (merged)
-			avec_push(r->arena, &merges, item.node);
+			avec_push(r->nodes, &merges, item.node);
 		else
-			avec_push(r->arena, ret, item.node);
+			avec_push(r->nodes, ret, item.node);
 	}
 	for (size_t i = 0; e == OK && i < merges.n; i++)
 		e = merge(r, merges.items[i], false, ret);
@@ -152,13 +152,13 @@ make_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
 }
 
 enum err
-yaml_node_read(struct arena *arena, struct str text, struct yaml_node **ret,
-    const char **ret_error)
+yaml_node_read(struct arena *arena, struct arena *scratch, struct str text,
+    struct yaml_node **ret, const char **ret_error)
 {
 	static const struct yaml_maker nodes = { make_scalar, make_collection };
 	struct diag diag = { 0 };
 	struct yaml_reader r = { .maker = &nodes, .arena = arena,
-		.diag = &diag, .go = true };
+		.nodes = scratch, .diag = &diag, .go = true };
 	union yaml_made made = { .node = NULL };
 	enum err e = yaml_read_text(&r, text, &made);
 
@@ -177,7 +177,7 @@ yaml_row(struct str text, const struct str path[], size_t n)
 	const char *error;
 	unsigned row = 0;
 
-	if (yaml_node_read(arena, text, &node, &error) != OK)
+	if (yaml_node_read(arena, arena, text, &node, &error) != OK)
 		node = NULL;
 	for (size_t i = 0; node != NULL; i++) {
 		const struct yaml_node *mapping = node;

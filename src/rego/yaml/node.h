@@ -17,9 +17,10 @@ struct yaml_node {
 };
 
 /* Reads the first document of the text; `*ret` is NULL where there is none.
+ * The nodes are in `scratch`, their texts and values in `arena`, which may be the same.
  * ERR_SYNTAX with yaml.v3's message, "yaml: line 2: ...", in `arena`. */
-MUST_CHECK enum err yaml_node_read(struct arena *arena, struct str text,
-    struct yaml_node **ret, const char **ret_error);
+MUST_CHECK enum err yaml_node_read(struct arena *arena, struct arena *scratch,
+    struct str text, struct yaml_node **ret, const char **ret_error);
 
 /* Adds "line 3: mapping key ... already defined at line 2" for each key that
  * stands there twice; true where there were some. */
