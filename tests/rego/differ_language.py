@@ -591,6 +591,13 @@ FIND = [
     "row := R[_]; row.t == [k]; v := row.v", "row := R[_]; row.k == k; row.v == input.n; v := row.v",
     "some j, row in R; row.k == k; not S[j].k == k; v := row.v",
     "row := R[_]; some tag in row.t; S[_].k == tag; row.k == k; v := tag",
+    "row := R[_]; not row.v == 1; row.k == k; v := row.v",
+    "row := R[_]; not row.v == input.i; row.t[input.i] == k; v := row.v",
+    "row := R[_]; v := [t | t := row.t[_]]; row.k == lower(k)",
+    "row := R[_]; every t in row.t { t == 1 }; [row.k, row.v] == [k, input.n]; v := row.v",
+    "row := R[_]; v := count([1 | S[_].k == row.k]); v == k",
+    "row := R[_]; v := {row.k: t | t := row.t[_]}; row.k == k",
+    "some j, row in R; S[j].v > 0; not upper(row.k) == \"A\"; row.k == k; v := j",
 ]
 
 

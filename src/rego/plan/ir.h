@@ -74,7 +74,8 @@ ir_is_constant(ir_operand operand)
 
 struct ir_stmt {
 	uint8_t op; /* enum ir_op */
-	bool passes_on; /* ASSIGN_ONCE of what another one has made */
+	bool passes_on : 1; /* ASSIGN_ONCE of what another one has made */
+	bool is_joined : 1; /* CALL_BUILTIN of what a scan with a join runs through */
 	uint16_t n_args;
 	int32_t target;
 	ir_operand a, b;
@@ -112,6 +113,7 @@ struct ir_join {
 	/* What the keys depend on besides the element: the collection first. */
 	ir_operand fixed[IR_JOIN_MAX];
 	uint32_t n_fixed;
+	bool wide; /* its keys need more than reading: rules, `not`, comprehensions */
 	bool calls; /* builtins, which `with` may replace */
 	/* The collection is a base document, which alone decides the keys, and the scan
 	 * stands in the policy: the index holds as long as the data does. */

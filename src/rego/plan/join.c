@@ -8,7 +8,11 @@
  * What is read here is the chain of statements that the scan's block begins
  * with, as long as these only read and compare. To run them too often or too
  * seldom changes nothing but time: so an index never changes a result, its
- * order, or an error. The block itself stays as it is, and compares again. */
+ * order, or an error. The block itself stays as it is, and compares again.
+ *
+ * A wide chain has other statements, too, which may end in an error. They stand before
+ * its first key, in a scan that nothing leaves early: so the scan that came before the
+ * index has run them for each element, with the same operands, and none did. */
 #include "rego/plan/inner.h"
 
 enum { CHAIN_MAX = 64 };
@@ -21,6 +25,11 @@ struct chain {
 	uint32_t n_locals;
 	ir_operand keys[IR_JOIN_MAX];
 	struct ir_join join;
+	bool may_widen;
+	int32_t outer; /* the last local of what stands around the scan's block */
+	/* The first one that blocks in the chain use for a while: it loses what a common
+	 * statement behind them has put there. */
+	int32_t borrowed;
 };
 
 /* Statements that tell nobody, and whose errors can be excused. */
@@ -48,6 +57,45 @@ only_reads(const struct ir_stmt *stmt)
 	default:
 		return false;
 	}
+}
+
+/* Those that a wide chain may have besides. */
+static bool
+changes_only_locals(const struct ir_stmt *stmt)
+{
+	switch ((enum ir_op)stmt->op) {
+	case IR_BLOCK:
+	case IR_NOT:
+	case IR_CALL:
+	case IR_RESET:
+	case IR_ASSIGN:
+	case IR_IS_UNDEFINED:
+	case IR_BEGIN_ARRAY:
+	case IR_BEGIN_SET:
+	case IR_BEGIN_OBJECT:
+	case IR_APPEND:
+	case IR_INSERT:
+	case IR_FINISH:
+		return true;
+	default:
+		return false;
+	}
+}
+
+/* Can a block that is `depth` inside of a scan's end the scan? Recursion ends at
+ * IR_NEST_MAX. */
+static bool
+leaves_scan(const struct ir_block *block, uint32_t depth)
+{
+	for (uint32_t i = 0; i < block->n; i++) {
+		const struct ir_stmt *stmt = &block->stmts[i];
+
+		if (stmt->op == IR_RETURN || stmt->op == IR_RESULT ||
+		    (stmt->op == IR_BREAK && stmt->n > depth) ||
+		    (stmt->block != NULL && leaves_scan(stmt->block, depth + 1)))
+			return true;
+	}
+	return false;
 }
 
 static bool
@@ -79,6 +127,8 @@ fix(struct chain *c, ir_operand operand)
 
 	if (ir_is_constant(operand) || is_own(c, operand))
 		return true;
+	if (operand >= c->borrowed)
+		return false;
 	for (uint32_t i = 0; i < join->n_fixed; i++)
 		if (join->fixed[i] == operand)
 			return true;
@@ -117,13 +167,62 @@ add_key(struct chain *c, const struct ir_stmt *stmt)
 	return true;
 }
 
+/* Notes what it writes as the element's; false where that is more than its own. */
+static bool
+own_targets(struct chain *c, const struct ir_stmt *stmt)
+{
+	if (c->n_locals + 2 > ARRAY_LEN(c->locals) ||
+	    (ir_has_field(stmt, 't') && stmt->target <= c->outer))
+		return false;
+	if (ir_has_field(stmt, 't'))
+		c->locals[c->n_locals++] = stmt->target;
+	if (stmt->op == IR_SCAN)
+		c->locals[c->n_locals++] = stmt->b;
+	return true;
+}
+
+/* Of a statement of a wide chain, with all that is in it; `*ret_first` is lowered to
+ * the first local that is new there. Recursion ends at IR_NEST_MAX. */
+static bool
+fix_inside(struct chain *c, const struct ir_stmt *stmt, int32_t *ret_first)
+{
+	bool can = (only_reads(stmt) || changes_only_locals(stmt) ||
+	    stmt->op == IR_BREAK) && fix_all(c, stmt) && own_targets(c, stmt);
+	uint32_t n_locals = c->n_locals;
+
+	for (uint32_t i = 0; can && stmt->block != NULL && i < stmt->block->n; i++) {
+		const struct ir_stmt *inner = &stmt->block->stmts[i];
+
+		if (ir_has_field(inner, 't') && !is_own(c, inner->target))
+			*ret_first = MIN(*ret_first, inner->target);
+		can = fix_inside(c, inner, ret_first);
+	}
+	c->n_locals = n_locals;
+	return can;
+}
+
+static bool
+widen(struct chain *c, const struct ir_stmt *stmt)
+{
+	int32_t first = c->borrowed;
+
+	if (!c->may_widen || c->join.n_wanted > 0 || !changes_only_locals(stmt) ||
+	    !fix_inside(c, stmt, &first))
+		return false;
+	c->borrowed = first;
+	c->join.wide = true;
+	c->own[c->n_own++] = *stmt;
+	return true;
+}
+
 /* One more statement; false where the chain ends before it. */
 static bool
 add(struct chain *c, const struct ir_stmt *stmt)
 {
-	if (!only_reads(stmt) || c->n_common == CHAIN_MAX ||
-	    c->n_own == CHAIN_MAX)
+	if (c->n_common == CHAIN_MAX || c->n_own == CHAIN_MAX)
 		return false;
+	if (!only_reads(stmt))
+		return widen(c, stmt);
 	if (stmt->op == IR_CALL_BUILTIN)
 		c->join.calls = true;
 	if (!reads_own(c, stmt)) {
@@ -133,13 +232,9 @@ add(struct chain *c, const struct ir_stmt *stmt)
 	}
 	if (add_key(c, stmt))
 		return true;
-	if (!fix_all(c, stmt))
+	if (!fix_all(c, stmt) || !own_targets(c, stmt))
 		return false;
 	c->own[c->n_own++] = *stmt;
-	if (ir_has_field(stmt, 't'))
-		c->locals[c->n_locals++] = stmt->target;
-	if (stmt->op == IR_SCAN)
-		c->locals[c->n_locals++] = stmt->b;
 	return true;
 }
 
@@ -155,6 +250,8 @@ follow(struct chain *c, const struct ir_stmt *scan, uint32_t most)
 	c->locals[0] = scan->target;
 	c->locals[1] = scan->b;
 	c->n_locals = 2;
+	c->outer = MAX(scan->target, scan->b);
+	c->borrowed = INT32_MAX;
 	c->join = (struct ir_join){ 0 };
 	IGNORED(fix(c, scan->a));
 	for (uint32_t i = 0; i < block->n && n < most; i++) {
@@ -214,17 +311,26 @@ static const struct ir_join *
 join_of(struct planner *p, const struct ir_stmt *scan,
     const struct ir_stmt *before)
 {
+	bool of_data = p->func->kind != IR_QUERY && before != NULL &&
+	    before->op == IR_DATA && before->target == scan->a;
 	struct chain chain;
-	uint32_t helpful = follow(&chain, scan, UINT32_MAX);
 	struct ir_join *join;
+	uint32_t helpful, wide;
 
+	chain.may_widen = false;
+	helpful = follow(&chain, scan, UINT32_MAX);
+	/* One without a key does little, unless it is made once for all. */
+	if (chain.join.n_wanted == 0 && (helpful == 0 || !of_data)) {
+		chain.may_widen = true;
+		wide = follow(&chain, scan, UINT32_MAX);
+		chain.may_widen = chain.join.n_wanted > 0 && !leaves_scan(scan->block, 0);
+		helpful = chain.may_widen ? wide : helpful;
+	}
 	if (helpful == 0)
 		return NULL;
 	IGNORED(follow(&chain, scan, helpful));
 	join = arena_memdup(p->arena, &chain.join, sizeof(chain.join));
-	join->lasts = p->func->kind != IR_QUERY && join->n_fixed == 1 &&
-	    before != NULL && before->op == IR_DATA &&
-	    before->target == scan->a;
+	join->lasts = of_data && join->n_fixed == 1 && !join->wide;
 	join->keys = keys_block(p, &chain, 0);
 	if (chain.n_common > 0)
 		join->common = common_block(p, &chain);
@@ -240,7 +346,11 @@ plan_joins(struct planner *p, struct ir_block *block)
 
 		if (stmt->block != NULL)
 			plan_joins(p, stmt->block);
-		if (stmt->op == IR_SCAN)
-			stmt->join = join_of(p, stmt, i > 0 ? stmt - 1 : NULL);
+		if (stmt->op != IR_SCAN)
+			continue;
+		stmt->join = join_of(p, stmt, i > 0 ? stmt - 1 : NULL);
+		if (stmt->join != NULL && i > 0 && stmt[-1].op == IR_CALL_BUILTIN &&
+		    stmt[-1].target == stmt->a)
+			stmt[-1].is_joined = builtin_is_steady(stmt[-1].builtin);
 	}
 }

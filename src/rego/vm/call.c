@@ -487,5 +487,7 @@ vm_call_builtin(struct vm *vm, const struct frame *frame,
 		if (mock != NULL)
 			return call_mock(vm, mock, args, stmt->loc, ret);
 	}
+	if (stmt->is_joined)
+		return join_source(vm, stmt, args, ret);
 	return vm_run_builtin(vm, stmt->builtin, args, stmt->loc, ret);
 }

@@ -379,6 +379,9 @@ struct joins *joins_new(struct arena *arena);
 /* Begins a scan that has a join. */
 bool join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
     struct value source, struct scan *scan);
+/* As vm_run_builtin(), of a call that `is_joined`. */
+bool join_source(struct vm *vm, const struct ir_stmt *call, const struct value *args,
+    struct value *ret);
 /* Makes the index of a scan of the function whose join lasts, for the batch. */
 bool join_prepare(struct vm *vm, const struct ir_func *func,
     const struct ir_stmt *scan);

@@ -8,7 +8,7 @@
 #include "rego/code/index.h"
 #include "rego/vm/inner.h"
 
-enum { JOINS_FIRST = 16, JOINS_MAX = 4096, JOIN_AHEAD = 32 };
+enum { JOINS_FIRST = 16, JOINS_MAX = 4096, JOIN_AHEAD = 32, JOIN_SOURCES = 4 };
 
 /* An element that has keys of this hash. Entries with the same low bits are a
  * list, by element, and stand together; entry 0 is the end of all. */
@@ -21,10 +21,18 @@ struct join_entry {
 struct index {
 	const struct ir_join *join; /* NULL = free */
 	struct value fixed[IR_JOIN_MAX];
+	const struct world *world; /* of a wide join, else NULL */
 	bool useless; /* a builtin fails, or there is no room */
 	struct join_entry *entries; /* NULL = not made yet */
 	const uint32_t *lists; /* the first entry of each */
 	uint32_t mask; /* lists, less one */
+};
+
+/* What a builtin gave to a scan. The same operands get the same memory again, so that it
+ * is the same collection. */
+struct source {
+	const struct ir_stmt *call;
+	struct value args[BUILTIN_ARGS_MAX], result;
 };
 
 /* By hash, in the arena. When there are too many all are forgotten: most will
@@ -33,6 +41,8 @@ struct joins {
 	struct arena *arena; /* of all that belongs to them */
 	struct index *slots;
 	uint32_t n, cap; /* cap: a power of two */
+	struct source sources[JOIN_SOURCES];
+	uint32_t n_sources; /* that there were; the oldest makes room */
 };
 
 struct join_notes {
@@ -70,7 +80,8 @@ find_slot(const struct joins *joins, const struct index *wanted)
 		while (slot->join == join && same < join->n_fixed &&
 		    is_same(slot->fixed[same], wanted->fixed[same]))
 			same++;
-		if (slot->join == join && same == join->n_fixed)
+		if (slot->join == join && same == join->n_fixed &&
+		    slot->world == wanted->world)
 			return slot;
 	}
 }
@@ -121,19 +132,20 @@ grow(struct joins *joins)
 
 /* The index of this scan; NULL where it begins for the first time. */
 static struct index *
-find_index(struct joins *joins, const struct frame *frame,
+find_index(const struct vm *vm, struct joins *joins, const struct frame *frame,
     const struct ir_join *join)
 {
 	struct index wanted, *slot; /* most of it is not needed */
 
 	wanted.join = join;
+	wanted.world = join->wide ? vm->world : NULL;
 	for (uint32_t i = 0; i < join->n_fixed; i++)
 		wanted.fixed[i] = frame_get(frame, join->fixed[i]);
 	grow(joins);
 	slot = find_slot(joins, &wanted);
 	if (slot->join != NULL)
 		return slot;
-	*slot = (struct index){ .join = join };
+	*slot = (struct index){ .join = join, .world = wanted.world };
 	memcpy(slot->fixed, wanted.fixed, join->n_fixed * sizeof(*slot->fixed));
 	joins->n++;
 	return NULL;
@@ -231,7 +243,7 @@ static bool
 make_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
     struct value source, struct arena *arena, struct index *index)
 {
-	struct join_notes notes = { .arena = arena };
+	struct join_notes notes = { .arena = arena }, *outer = vm->notes;
 	int how = 0;
 
 	avec_push(arena, &notes.entries, ((struct join_entry){ 0 }));
@@ -242,7 +254,7 @@ make_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		scan_element(frame, stmt, source, i);
 		how = vm_exec(vm, frame, index->join->keys);
 	}
-	vm->notes = NULL;
+	vm->notes = outer;
 	if (how == VM_HALT)
 		return false;
 	index->useless = notes.failed;
@@ -267,8 +279,8 @@ join_prepare(struct vm *vm, const struct ir_func *func,
 	    !value_is_collection(*source) || source->len < VM_JOIN_MIN)
 		return vm->failure == OK;
 	/* The first time that only notes it. */
-	IGNORED(find_index(joins, &frame, scan->join) != NULL);
-	index = find_index(joins, &frame, scan->join);
+	IGNORED(find_index(vm, joins, &frame, scan->join) != NULL);
+	index = find_index(vm, joins, &frame, scan->join);
 	return index == NULL ||
 	    make_index(vm, &frame, scan, *source, joins->arena, index);
 }
@@ -282,7 +294,7 @@ static bool
 run_common(struct vm *vm, struct frame *frame, const struct ir_join *join,
     bool *ret_known, bool *ret_holds)
 {
-	struct join_notes notes = { 0 };
+	struct join_notes notes = { 0 }, *outer = vm->notes;
 	int how;
 
 	*ret_known = *ret_holds = true;
@@ -290,7 +302,7 @@ run_common(struct vm *vm, struct frame *frame, const struct ir_join *join,
 		return true;
 	vm->notes = &notes;
 	how = vm_exec(vm, frame, join->common);
-	vm->notes = NULL;
+	vm->notes = outer;
 	*ret_known = !notes.failed;
 	*ret_holds = how == 1;
 	return how != VM_HALT;
@@ -318,6 +330,26 @@ fetch_ahead(const struct scan *scan, struct value source)
 	}
 }
 
+/* The keys of a wide one may make other indexes, which move this one, and use the locals
+ * of what is common. NULL = VM_HALT. */
+static struct index *
+make_wanted(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
+    struct value source, struct index *index)
+{
+	struct joins *joins = joins_for(vm, stmt->join);
+	struct index made = *index;
+	bool known, holds;
+
+	if (!make_index(vm, frame, stmt, source, joins->arena, &made) ||
+	    (made.join->wide && !run_common(vm, frame, made.join, &known, &holds)))
+		return NULL;
+	grow(joins);
+	index = find_slot(joins, &made);
+	joins->n += index->join == NULL;
+	*index = made;
+	return index;
+}
+
 bool
 join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
     struct value source, struct scan *scan)
@@ -333,7 +365,7 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		return true;
 	if (!run_common(vm, frame, join, &known, &holds))
 		return false;
-	if (!known)
+	if (!known || (!holds && join->wide))
 		return true;
 	if (!holds) {
 		scan->entries = &end;
@@ -341,11 +373,12 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 	}
 	index = find_steady(vm, source, join);
 	if (index == NULL)
-		index = find_index(joins_for(vm, join), frame, join);
+		index = find_index(vm, joins_for(vm, join), frame, join);
 	if (index == NULL || index->useless)
 		return true;
-	if (index->entries == NULL &&
-	    !make_index(vm, frame, stmt, source, joins_for(vm, join)->arena, index))
+	if (index->entries == NULL)
+		index = make_wanted(vm, frame, stmt, source, index);
+	if (index == NULL)
 		return false;
 	if (index->useless)
 		return true;
@@ -354,6 +387,32 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 	scan->entries = index->entries;
 	scan->next = index->lists[scan->hash & index->mask];
 	fetch_ahead(scan, source);
+	return true;
+}
+
+bool
+join_source(struct vm *vm, const struct ir_stmt *call, const struct value *args,
+    struct value *ret)
+{
+	size_t size = call->n_args * sizeof(*args);
+	struct source *source;
+
+	for (size_t i = 0; vm->joins != NULL && i < JOIN_SOURCES; i++) {
+		source = &vm->joins->sources[i];
+		if (source->call == call && memcmp(source->args, args, size) == 0) {
+			*ret = source->result;
+			return true;
+		}
+	}
+	if (!vm_run_builtin(vm, call->builtin, args, call->loc, ret))
+		return false;
+	if (!value_is_collection(*ret) || ret->len < VM_JOIN_MIN)
+		return true;
+	if (vm->joins == NULL)
+		vm->joins = joins_new(vm->arena);
+	source = &vm->joins->sources[vm->joins->n_sources++ % JOIN_SOURCES];
+	*source = (struct source){ .call = call, .result = *ret };
+	memcpy(source->args, args, size);
 	return true;
 }
 

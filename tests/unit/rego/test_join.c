@@ -98,6 +98,17 @@ static const char *const linear[] = {
 	"upper(a.k)]",
 	"p := [b.v | a := data.rows[_]; b := data.rows[_]; [b.k, b.v] == "
 	"[a.k, a.v]]",
+	/* More than reading stands before the key, or makes it. */
+	"p := [b.v | a := data.rows[_]; b := data.rows[_]; not b.gone; b.k == a.k]",
+	"p := [b.v | k := data.rows[_].k; b := data.rows[_]; live(b); b.k == k]\n"
+	"live(row) if row.v % 2 == 0",
+	"p := [b.v | k := data.rows[_].k; b := data.rows[_]; owner(b) == k]\n"
+	"owner(row) := [b.k | b := data.rows[_]; b.v == row.v][0]",
+	"p := [n | k := data.rows[_].k; b := data.rows[_]; n := {t | t := b.t[_]}; "
+	"every t in b.t { t != 3 }; not gone[b.v]; b.k == k]\ngone contains 4",
+	/* A builtin makes the rows. */
+	"p := [path | k := data.rows[_].k; walk(data.rows, [path, b]); b.k == k]",
+	"p := [b.v | k := data.rows[_].k; b := array.reverse(data.rows)[_]; b.k == k]",
 };
 
 static void
@@ -146,6 +157,19 @@ static const char *const same[] = {
 	"row.k == k; v := to_number(row.k)]",
 	"p := [v | some k in [1, 2]; row := data.rows[_]; row.x == "
 	"to_number(row.k); row.v == k; v := row.v]",
+	/* So they do of rules that stand before the key: whatever the first scan did. */
+	"f(row) := x if { some x in [1, 2]; row.v == 30 }\n"
+	"p := [b.v | some k in [\"k0\", \"k1\"]; b := data.rows[_]; not f(b); b.k == k]",
+	"f(row) := x if { some x in [1, 2]; row.v == 30 }\n"
+	"has(k) if { b := data.rows[_]; not f(b); b.k == k }\n"
+	"p := [has(\"k0\"), has(\"k1\"), has(\"k2\")]",
+	"f(row) := x if { some x in [1, 2]; row.v == 30 }\n"
+	"p := [b.v | a := data.rows[_]; b := data.rows[_]; not f(b); b.k == a.none]",
+	"p := [b.v | a := data.rows[_]; b := data.rows[_]; not b.gone; "
+	"b.t[a.v % 2] == a.k]",
+	"f(k) := [b.v | b := data.rows[_]; not b.v == input; b.k == k]\n"
+	"p := [x | some n in [1, 2, 9]; some k in [\"k0\", \"k1\"]; "
+	"x := [f(k), f(\"k1\"), f(\"k0\")] with input as n]",
 	/* Other worlds have other documents, and other builtins. */
 	"f(k) := [v | some v; data.rows[v].k == k]\n"
 	"p := [f(\"k1\"), f(\"k1\"), [x | x := f(\"k1\") with data.rows as "
