@@ -186,6 +186,9 @@ def test_a_name_is_changed_wherever_it_is(folder):
         for new in "if", "a b", "first", "x y":
             assert "code" in editor.at("rename", "shop.rego", 12, 6, newName=new)
         assert "code" in editor.at("rename", "shop.rego", 13, 3, newName="z")
+        # A variable would hide the rule, or the rule a builtin or an import.
+        for new in "x", "count", "t", "input":
+            assert "code" in editor.at("rename", "shop.rego", 9, 1, newName=new), new
         editor.open("lib/times.rego")
         editor.change("lib/times.rego", "\n" + LIB + "x := ")
         error = editor.at("rename", "shop.rego", 6, 8, newName="closed")

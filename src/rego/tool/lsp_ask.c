@@ -219,30 +219,60 @@ lsp_rename_range(struct lsp *lsp, struct value params, const char **error)
 	return place == NULL ? VALUE_NIL : range_of(lsp, place);
 }
 
-/* Would it then be the name of something else, too? */
+/* As it stands at that place. */
+static struct str
+name_there(struct lsp *lsp, const struct name_place *at, struct str name)
+{
+	return str_from_c(arena_printf(lsp->arena,
+	    at->quoted ? "\"" STR_FMT "\"" : STR_FMT, STR_ARG(name)));
+}
+
+static struct str
+renamed(struct lsp *lsp, const struct rego_source *source, struct str key,
+    struct str name)
+{
+	struct buf text = { 0 };
+	struct str ret;
+	size_t from = 0;
+
+	for (size_t i = 0; i < lsp->names.list.n; i++) {
+		const struct name_place *at = &lsp->names.list.items[i];
+
+		if (!str_eq(at->key, key) || strcmp(at->file, source->file) != 0 ||
+		    at->offset < from)
+			continue;
+		buf_add(&text, source->text.p + from, at->offset - from);
+		buf_add_str(&text, name_there(lsp, at, name));
+		from = at->offset + at->len;
+	}
+	buf_add(&text, source->text.p + from, source->text.len - from);
+	ret = str_from(arena_strndup(lsp->arena, text.data, text.len), text.len);
+	buf_fini(&text);
+	return ret;
+}
+
+/* Would it then be the name of something else, too, or hidden by one? The names are read
+ * again: the same places as before must stand for it, and no others. */
 static bool
 is_taken(struct lsp *lsp, const struct name_place *place, struct str name)
 {
-	const struct names *names = &lsp->names;
-	size_t end = place->key.len;
-	struct str key;
+	const struct name_place *before = lsp->names.list.items;
+	size_t n;
+	struct rego_source *sources = lsp_sources(lsp, lsp->arena, true, &n);
+	const struct name_place *now;
+	struct names after;
 
-	while (end > 0 && strchr(".:[", place->key.p[end - 1]) == NULL)
-		end--;
-	key = str_from_c(arena_printf(lsp->arena, "%.*s" STR_FMT, (int)end,
-	    place->key.p, STR_ARG(name)));
-	for (size_t i = 0; i < names->list.n; i++) {
-		const struct name_place *other = &names->list.items[i];
-
-		if (str_eq(other->key, key) ||
-		    (place->kind == NAMES_LOCAL &&
-			other->rule.p == place->rule.p &&
-			str_eq(str_from(lsp_text(lsp, other->file).p +
-				       other->offset,
-				   other->len),
-			    name)))
+	for (size_t i = 0; i < n; i++)
+		sources[i].text = renamed(lsp, &sources[i], place->key, name);
+	names_read(lsp->arena, sources, n, &after);
+	if (after.list.n != lsp->names.list.n)
+		return true;
+	now = &after.list.items[place - before];
+	for (size_t i = 0; i < after.list.n; i++)
+		if (after.list.items[i].kind != before[i].kind ||
+		    str_eq(after.list.items[i].key, now->key) !=
+		    str_eq(before[i].key, place->key))
 			return true;
-	}
 	return false;
 }
 
@@ -293,14 +323,13 @@ lsp_rename(struct lsp *lsp, struct value params, const char **error)
 	}
 	for (size_t i = 0; i < names->list.n; i++) {
 		const struct name_place *at = &names->list.items[i];
-		struct value text = value_string_c(arena_printf(lsp->arena,
-		    at->quoted ? "\"" STR_FMT "\"" : STR_FMT, STR_ARG(name)));
 
 		if (str_eq(at->key, place->key))
 			avec_push(lsp->arena, &edits,
 			    LSP_OBJECT(lsp->arena,
 				LSP_FIELD("range", range_of(lsp, at)),
-				LSP_FIELD("newText", text)));
+				LSP_FIELD("newText",
+				    value_string(name_there(lsp, at, name)))));
 		/* The last of its file? */
 		if (edits.n > 0 &&
 		    (i + 1 == names->list.n ||

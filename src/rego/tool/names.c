@@ -170,11 +170,14 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (term->kind == TERM_REF)
 		head = term->list.items[0];
-	if (head->kind != TERM_VAR ||
-	    (term->kind == TERM_REF && note_builtin(r, term)))
+	if (head->kind != TERM_VAR)
 		return false;
 	if (!map_has(&r->declared, head->var))
 		path = meaning(r, head->var, &alias);
+	/* A rule or an import hides a builtin of its name, but no operator. */
+	if (term->kind == TERM_REF && (path.len == 0 ||
+	    !str_eq(head->loc->text, head->var)) && note_builtin(r, term))
+		return true;
 	if (path.len == 0)
 		note_local(r, head);
 	else
