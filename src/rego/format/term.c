@@ -119,6 +119,7 @@ void
 group_leading_minus(struct writer *w, const struct ast_expr *expr)
 {
 	const struct ast_term *lead = NULL;
+	char text[VALUE_NUMBER_TEXT];
 
 	expr = expr->negated ? NULL : leading_expr(expr);
 	if (expr == NULL || expr->negated)
@@ -131,7 +132,7 @@ group_leading_minus(struct writer *w, const struct ast_expr *expr)
 		lead = leading_operand(&lead->list);
 	if (lead != NULL && lead->kind == TERM_SCALAR &&
 	    value_is_number(lead->scalar) &&
-	    value_cmp(lead->scalar, value_int(0)) < 0)
+	    value_number_text(lead->scalar, text).p[0] == '-') /* -0, too */
 		w->group_term = lead;
 }
 
