@@ -18,9 +18,9 @@ enum {
 
 struct bench_options {
 	struct policy_options policy;
-	struct option_list data, bundles, imports;
+	struct option_list data, bundles, imports, unknowns;
 	const char *input, *package;
-	bool stdin_input, stdin_query, fail, memory, metrics, served;
+	bool stdin_input, stdin_query, fail, memory, metrics, served, partial;
 	unsigned format, target;
 	uint64_t count;
 	const char *schema;
@@ -31,7 +31,6 @@ static const char *const bench_formats[] = { "pretty", "json", "gobench",
 	NULL };
 static const char *const bench_targets[] = { "rego", NULL };
 
-#define NO_PARTIAL "whole evaluations are measured; try eval -p --metrics"
 #define NO_CONFIG "--e2e measures a server that needs none"
 
 #define AT(field) offsetof(struct bench_options, field)
@@ -65,8 +64,10 @@ static const struct option bench_table[] = {
 	    "an undefined result is an error (true)", NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
 	    bench_targets },
-	POLICY_REFUSED("partial", 'p', NO_PARTIAL),
-	POLICY_REFUSED("unknowns", 'u', NO_PARTIAL),
+	{ "partial", 'p', OPTION_FLAG, AT(partial), NULL,
+	    "measures partial evaluation", NULL },
+	{ "unknowns", 'u', OPTION_LIST, AT(unknowns), "REF",
+	    "what is unknown to it (input); may be repeated", NULL },
 	{ "e2e", 0, OPTION_FLAG, AT(served), NULL,
 	    "measures what a server takes, that is asked over HTTP", NULL },
 	POLICY_REFUSED("config-file", 'c', NO_CONFIG),
@@ -96,6 +97,7 @@ struct bench {
 	struct rego_errors errors;
 	struct rego_policy *policy;
 	struct rego_query *query;
+	struct str text; /* of the query */
 	struct rego_eval eval;
 	struct arena *arena; /* of one evaluation */
 	struct value request; /* of --e2e: as http.send has it */
@@ -144,7 +146,7 @@ paths_of(const struct bench_options *options)
 }
 
 static MUST_CHECK enum err
-prepare(struct bench *b, struct str *ret_query)
+prepare(struct bench *b)
 {
 	const struct bench_options *options = b->options;
 	enum rego_version version =
@@ -154,13 +156,14 @@ prepare(struct bench *b, struct str *ret_query)
 		.imports = options->imports.items,
 		.n_imports = options->imports.n,
 		.capabilities = b->capabilities,
+		.partial_query = options->partial,
 		.query_v0 = version == REGO_V0,
 		.query_v2 = version == REGO_V2 };
 	struct load load = { 0 };
 	enum err e;
 
 	paths.capabilities = b->capabilities;
-	e = read_texts(b, ret_query);
+	e = read_texts(b, &b->text);
 	if (e == OK)
 		e = policy_schemas(b->call->arena, options->schema, &how,
 		    &b->errors);
@@ -171,7 +174,7 @@ prepare(struct bench *b, struct str *ret_query)
 		e = rego_compile(load.sources.items, load.sources.n, &how,
 		    &b->policy, &b->errors);
 	if (e == OK)
-		e = rego_prepare(b->policy, *ret_query, &how, &b->query,
+		e = rego_prepare(b->policy, b->text, &how, &b->query,
 		    &b->errors);
 	if (e == OK)
 		b->eval.data = load.data;
@@ -179,17 +182,22 @@ prepare(struct bench *b, struct str *ret_query)
 }
 
 static enum err
-evaluate(void *data, uint64_t *ret_bytes)
+evaluate(void *data, struct measured *so_far)
 {
 	struct bench *b = data;
-	struct rego_results results;
+	const struct tool_unknowns how = { .refs = b->options->unknowns.items,
+		.n_refs = b->options->unknowns.n };
+	struct rego_results results = { 0 };
+	struct tool_rest rest = { 0 };
 	enum err e;
 
 	arena_reset(b->arena);
 	b->eval.now_ns = clock_wall_ns();
-	e = rego_eval(b->query, &b->eval, b->arena, &results, &b->errors);
-	*ret_bytes += arena_bytes(b->arena);
-	if (e == OK && results.n == 0 && b->options->fail) {
+	e = b->options->partial ?
+	    tool_rest(b->query, b->text, &how, &b->eval, b->arena, &rest, &b->errors) :
+	    rego_eval(b->query, &b->eval, b->arena, &results, &b->errors);
+	so_far->bytes += arena_bytes(b->arena);
+	if (e == OK && results.n + rest.queries.list.n == 0 && b->options->fail) {
 		rego_error_add(&b->errors, REGO_OK, NULL, "undefined result");
 		e = ERR_EVAL;
 	}
@@ -230,14 +238,41 @@ start_server(const struct bench *b, const char *socket)
 	    &watch));
 }
 
+/* data.a.b, and no more. */
+static bool
+is_document(struct str query)
+{
+	bool names = str_starts_with(query, STR("data."));
+
+	for (size_t at = 0; names && at < query.len;) {
+		ptrdiff_t dot = str_find(query, STR("."), at);
+		size_t end = dot < 0 ? query.len : (size_t)dot;
+
+		names = str_is_word(str_from(query.p + at, end - at));
+		at = end + 1;
+	}
+	return names;
+}
+
+static struct value
+unknowns_of(const struct bench *b)
+{
+	const struct option_list *list = &b->options->unknowns;
+	struct value *items = arena_array(b->call->arena, list->n, sizeof(*items));
+
+	for (size_t i = 0; i < list->n; i++)
+		items[i] = value_string_c(list->items[i]);
+	return value_array(items, list->n);
+}
+
 /* {"method", "url", ...}: a document by its path, any other query as a text. */
 static struct value
-request_of(const struct bench *b, struct str query, const char *socket)
+request_of(const struct bench *b, const char *socket)
 {
 	struct arena *arena = b->call->arena;
-	bool document = str_starts_with(query, STR("data."));
-	char *path = arena_strndup(arena, query.p, query.len);
-	struct value_pair body[2], request[4];
+	bool document = !b->options->partial && is_document(b->text);
+	char *path = arena_strndup(arena, b->text.p, b->text.len);
+	struct value_pair body[3], request[4];
 	struct buf text = { 0 };
 	size_t n = 0;
 
@@ -249,7 +284,10 @@ request_of(const struct bench *b, struct str query, const char *socket)
 			b->eval.input };
 	if (!document)
 		body[n++] = (struct value_pair){ value_string_c("query"),
-			value_string(query) };
+			value_string(b->text) };
+	if (b->options->unknowns.n > 0)
+		body[n++] = (struct value_pair){ value_string_c("unknowns"),
+			unknowns_of(b) };
 	value_to_json(value_object_from(body, n), 0, &text);
 	request[0] = (struct value_pair){ value_string_c("method"),
 		value_string_c("POST") };
@@ -260,16 +298,39 @@ request_of(const struct bench *b, struct str query, const char *socket)
 		value_int(0) };
 	request[3] = (struct value_pair){ value_string_c("url"),
 		value_string_c(arena_printf(arena,
-		    "unix://localhost/v1/%s?socket=%s",
-		    document ? path : "query", socket)) };
+		    "unix://localhost/v1/%s?socket=%s%s",
+		    document ? path : b->options->partial ? "compile" : "query",
+		    socket, b->options->metrics ? "&metrics" : "")) };
 	buf_fini(&text);
 	return value_object_sorted(arena_memdup(arena, request,
 				       sizeof(request)),
 	    ARRAY_LEN(request));
 }
 
+/* What the server has measured itself, and whether there is a result. */
 static enum err
-ask(void *data, uint64_t *ret_bytes)
+take_reply(struct bench *b, struct str body, struct measured *so_far)
+{
+	struct value answer = VALUE_UNDEF, metrics, result;
+	int64_t n;
+
+	IGNORED(value_from_json(b->arena, body, &json_limits_default, &answer, NULL));
+	metrics = value_get(answer, value_string_c("metrics"));
+	for (size_t i = 0; metrics.tag == VALUE_OBJECT && i < metrics.len; i++)
+		if (value_to_int64(metrics.pairs[i].val, &n))
+			measure_add(so_far, b->call->arena,
+			    value_str(metrics.pairs[i].key), (uint64_t)n);
+	result = value_get(answer, value_string_c("result"));
+	if (b->options->partial)
+		result = value_get(result, value_string_c("queries"));
+	if (value_defined(result) || !b->options->fail)
+		return OK;
+	rego_error_add(&b->errors, REGO_OK, NULL, "undefined result");
+	return ERR_EVAL;
+}
+
+static enum err
+ask(void *data, struct measured *so_far)
 {
 	struct bench *b = data;
 	const struct rego_net *net = b->eval.host->net;
@@ -283,12 +344,8 @@ ask(void *data, uint64_t *ret_bytes)
 	else if (reply.status != 200)
 		rego_error_add(&b->errors, REGO_OK, NULL, STR_FMT,
 		    STR_ARG(reply.body));
-	else if (b->options->fail &&
-	    str_find(reply.body, STR("\"result\""), 0) < 0)
-		rego_error_add(&b->errors, REGO_OK, NULL, "undefined result");
 	else
-		return OK;
-	*ret_bytes += arena_bytes(b->arena);
+		return take_reply(b, reply.body, so_far);
 	return ERR_EVAL;
 }
 
@@ -297,7 +354,7 @@ static MUST_CHECK enum err
 await_server(struct bench *b, pid_t pid)
 {
 	int64_t until = clock_mono_ns() + START_MAX_S * NS_PER_S;
-	uint64_t bytes;
+	struct measured unused = { 0 };
 	int status;
 
 	while (access(buf_cstr(&b->socket), F_OK) != 0) {
@@ -311,7 +368,7 @@ await_server(struct bench *b, pid_t pid)
 					  NS_PER_MS },
 		    NULL));
 	}
-	return ask(b, &bytes);
+	return ask(b, &unused);
 }
 
 static MUST_CHECK enum err
@@ -319,8 +376,8 @@ run_all(struct bench *b)
 {
 	const struct bench_options *options = b->options;
 	const struct measure_how how = { .memory = options->memory,
-		.histogram = options->metrics ? "timer_rego_query_eval_ns" :
-						NULL };
+		.histogram = !options->metrics ? NULL :
+		    options->partial ? "timer_rego_partial_eval_ns" : MEASURE_TIMER };
 	struct buf out = { 0 };
 	struct measured measured;
 	enum err e = OK;
@@ -338,7 +395,7 @@ run_all(struct bench *b)
 }
 
 static MUST_CHECK enum err
-run_served(struct bench *b, struct str query)
+run_served(struct bench *b)
 {
 	char folder[] = "/tmp/regent-bench.XXXXXX";
 	enum err e;
@@ -350,7 +407,7 @@ run_served(struct bench *b, struct str query)
 		return ERR_IO;
 	}
 	buf_printf(&b->socket, "%s/socket", folder);
-	b->request = request_of(b, query, buf_cstr(&b->socket));
+	b->request = request_of(b, buf_cstr(&b->socket));
 	pid = start_server(b, buf_cstr(&b->socket));
 	e = pid < 0 ? ERR_IO : await_server(b, pid);
 	if (e == OK)
@@ -390,20 +447,19 @@ bench_run(const struct call *call)
 		.eval.seed = rng_os_u64() };
 	enum exit_code code = EXIT_OK;
 	struct diag diag = { 0 };
-	struct str query;
 	enum err e;
 
 	if (policy_capabilities(call->arena, &options->policy,
 	    &b.capabilities, &diag) != OK)
 		return command_usage(&command_bench, "%s", diag.text);
-	b.eval.host = policy_host(b.capabilities);
+	b.eval.host = policy_host(b.capabilities, 0);
 	if (options->stdin_query == (call->n_args == 1))
 		return command_usage(&command_bench,
 		    "specify query argument or --stdin");
 	b.arena = arena_new();
-	e = prepare(&b, &query);
+	e = prepare(&b);
 	if (e == OK)
-		e = options->served ? run_served(&b, query) : run_all(&b);
+		e = options->served ? run_served(&b) : run_all(&b);
 	if (e != OK)
 		code = tell_errors(&b);
 	rego_query_free(b.query);

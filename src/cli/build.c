@@ -41,8 +41,9 @@ static const struct option build_table[] = {
 	{ "follow-symlinks", 0, OPTION_FLAG, AT(links), NULL,
 	    "reads the files that links in a bundle's folder lead to", NULL },
 	{ "optimize", 'O', OPTION_NUMBER, AT(optimize), "LEVEL",
-	    "1 or more: what the entry points read of the data stands as "
-	    "values in the policies",
+	    "1: what the entry points read of the data stands as values in the "
+	    "policies; 2: rules also take in those that they name, and have a "
+	    "body for each key of the data that the input may choose",
 	    NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "TARGET",
 	    "plan adds what programs in other languages run: /plan.json; "
@@ -358,6 +359,7 @@ optimize(struct builder *b)
 {
 	const struct rego_options options = compile_options(b);
 	struct tool_optimize how = { .options = &options,
+		.level = (unsigned)MIN(b->options->optimize, UINT64_C(2)),
 		.data = b->data,
 		.entries = b->options->entrypoints.items,
 		.n_entries = b->options->entrypoints.n };

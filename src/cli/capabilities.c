@@ -44,7 +44,7 @@ capabilities_run(const struct call *call)
 	} else if (options->version != NULL || options->current)
 		tool_capabilities(options->v0 ? REGO_V0 : REGO_V1, &out);
 	else
-		buf_add_c(&out, TOOL_CAPABILITIES_VERSION "\n");
+		tool_capabilities_versions(&out);
 	if (e == OK)
 		command_print(&out);
 	else
@@ -59,8 +59,8 @@ const struct command command_capabilities = {
 	.args_min = 0,
 	.args_max = 0,
 	.summary = "prints what the engine can do",
-	.about = "Without an option it names the newest version of OPA whose "
-	    "capabilities are known; --version takes each from v0.17.0 on.",
+	.about = "Without an option it lists the versions of OPA whose capabilities "
+	    "are known, the newest last; --version takes their patch releases, too.",
 	.options = capabilities_table,
 	.options_size = sizeof(struct capabilities_options),
 	.run = capabilities_run,

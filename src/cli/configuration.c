@@ -229,3 +229,20 @@ configuration_read(struct arena *arena,
 		*ret = config;
 	return e;
 }
+
+enum err
+configuration_take_cache(struct arena *arena, struct value *config, size_t *ret_bytes,
+    struct diag *diag)
+{
+	static const char *const path[] = { "caching", "inter_query_builtin_cache",
+		"max_size_bytes", NULL };
+	struct value max = value_path_c(*config, path);
+
+	if (value_defined(max) && (max.tag != VALUE_INT || max.i < 0))
+		return err_set(diag, ERR_INVAL, "%s/%s/%s: expected a number of bytes",
+		    path[0], path[1], path[2]);
+	*ret_bytes = value_defined(max) ? (size_t)max.i : 0;
+	*config = value_object_with(arena, *config, value_string_c(path[0]),
+	    value_object_from(NULL, 0));
+	return OK;
+}

@@ -26,6 +26,11 @@ MUST_CHECK enum err configuration_read(struct arena *arena,
     const struct configuration_options *options, struct value *ret,
     struct diag *diag);
 
+/* Takes `caching` out of a configuration: the bytes of answers that http.send keeps, or 0.
+ * Its other keys say when OPA tidies its caches. ERR_INVAL. */
+MUST_CHECK enum err configuration_take_cache(struct arena *arena, struct value *config,
+    size_t *ret_bytes, struct diag *diag);
+
 /* What a file holds, without the blanks and newlines around it. */
 MUST_CHECK enum err configuration_file(struct arena *arena, const char *path,
     struct str *ret, struct diag *diag);

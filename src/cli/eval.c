@@ -14,7 +14,7 @@ struct eval_options {
 	struct option_list imports;
 	bool stdin_input, stdin_query, fail, fail_defined, strict_errors,
 	    show_errors, strict, metrics, instrument, dump_ir, dump_code, why,
-	    partial, for_now;
+	    partial, shallow, for_now;
 	struct option_list unknowns, whole;
 	unsigned format, target, explain;
 	bool var_values, profile, coverage, no_index, no_early_exit;
@@ -109,7 +109,6 @@ static const struct option eval_table[] = {
 #define UNUSED_FLAG(name) POLICY_UNUSED_FLAG(name, struct eval_options, unused)
 #define UNUSED_TEXT(name, letter) \
 	POLICY_UNUSED(name, letter, struct eval_options, unused)
-	UNUSED_FLAG("shallow-inlining"),
 	UNUSED_FLAG("optimize-store-for-read-speed"),
 	UNUSED_TEXT("pretty-limit", 0), /* opa cuts nothing for it either */
 	UNUSED_TEXT("entrypoint", 'e'),
@@ -124,9 +123,11 @@ static const struct option eval_table[] = {
 	    "what is unknown, such as input.user (input); may be repeated",
 	    NULL },
 	{ "disable-inlining", 0, OPTION_LIST, AT(whole), "REF",
-	    "a rule that stays one in what is left; may be repeated", NULL },
+	    "a document that what is left goes on naming; may be repeated", NULL },
+	{ "shallow-inlining", 0, OPTION_FLAG, AT(shallow), NULL,
+	    "the same of all rules that read something unknown", NULL },
 	{ "nondeterminstic-builtins", 0, OPTION_FLAG, AT(for_now), NULL,
-	    "with --partial: the time and chance are known, too", NULL },
+	    "with --partial: the time, chance and http.send are known, too", NULL },
 	{ "why", 0, OPTION_FLAG, AT(why), NULL,
 	    "says which conditions of a rule hold or fail, with their "
 	    "values, instead of the result",
@@ -153,6 +154,7 @@ struct evaluation {
 	struct rego_asked asked; /* of host */
 	struct buf printed;
 	struct rego_results results;
+	struct tool_rest rest; /* instead of these, with --partial */
 	struct stopwatch watch;
 	struct trace_log log;
 	struct profile profile;
@@ -418,15 +420,26 @@ begin_eval(struct evaluation *ev)
 static enum err
 run_query(struct evaluation *ev)
 {
+	const struct eval_options *options = ev->options;
+	const struct tool_unknowns how = { .refs = options->unknowns.items,
+		.n_refs = options->unknowns.n,
+		.whole = options->whole.items,
+		.n_whole = options->whole.n,
+		.shallow = options->shallow,
+		.for_now = options->for_now };
+	struct arena *arena = ev->call->arena;
 	enum err e;
 
 	begin_eval(ev);
-	if (ev->options->instrument)
+	if (options->instrument)
 		stopwatch_instrument(&ev->watch, &ev->eval);
 	stopwatch_start(&ev->watch);
-	e = rego_eval(ev->query, &ev->eval, ev->call->arena, &ev->results,
-	    &ev->errors);
-	stopwatch_lap(&ev->watch, "rego_query_eval");
+	e = options->partial ?
+	    tool_rest(ev->query, ev->text, &how, &ev->eval, arena, &ev->rest,
+		&ev->errors) :
+	    rego_eval(ev->query, &ev->eval, arena, &ev->results, &ev->errors);
+	stopwatch_lap(&ev->watch,
+	    options->partial ? "rego_partial_eval" : "rego_query_eval");
 	profile_end(&ev->profile);
 	return e;
 }
@@ -439,10 +452,10 @@ evaluate(struct evaluation *ev)
 	if (e != OK)
 		return e;
 	e = run_query(ev);
-	if (e == OK && ev->options->coverage &&
+	if (e == OK && ev->options->coverage && !ev->options->partial &&
 	    (!ev->options->strict_errors || ev->builtin_errors.list.n == 0))
 		cover_further(ev);
-	if (!is_traced(ev->options) &&
+	if (!is_traced(ev->options) && !ev->options->partial &&
 	    (e == ERR_EVAL || ev->builtin_errors.list.n > 0))
 		add_stacks(ev);
 	IGNORED(policy_deadline(0));
@@ -519,6 +532,20 @@ add_parts(struct evaluation *ev, struct report *report)
 		report->parts[report->n_parts++] = coverage(ev);
 }
 
+static struct report_part
+rest_part(struct evaluation *ev)
+{
+	struct buf json = { 0 }, pretty = { 0 };
+
+	if (ev->options->format == REPORT_JSON)
+		tool_rest_json(&ev->rest, "modules", &json);
+	else if (ev->options->format == FORMAT_SOURCE)
+		tool_rest_source(&ev->rest, &pretty);
+	else
+		tool_rest_table(&ev->rest, ev->call->arena, &pretty);
+	return report_part_new(ev->call->arena, "partial", &json, &pretty);
+}
+
 static enum exit_code
 tell(struct evaluation *ev, bool failed)
 {
@@ -526,14 +553,18 @@ tell(struct evaluation *ev, bool failed)
 	struct report report = { .errors = &ev->errors, .query = ev->query,
 		.results = ev->results, .arena = ev->call->arena };
 	struct buf out = { 0 }, errors = { 0 };
-	bool defined = ev->results.n > 0;
+	bool defined = ev->results.n > 0 || ev->rest.queries.list.n > 0;
 
 	join_errors(ev);
-	add_parts(ev, &report);
+	if (options->partial && !failed)
+		report.instead = rest_part(ev);
+	if (options->format != FORMAT_SOURCE)
+		add_parts(ev, &report);
 	report_write(&report,
 	    options->format == FORMAT_SOURCE ? REPORT_PRETTY : options->format,
 	    &out, &errors);
-	if (!failed && !defined && options->format == REPORT_PRETTY)
+	if (!failed && !defined && options->format == REPORT_PRETTY &&
+	    !options->partial)
 		add_hint(ev, &errors);
 	command_print(&out);
 	command_complain(&errors);
@@ -541,7 +572,7 @@ tell(struct evaluation *ev, bool failed)
 	buf_fini(&errors);
 	if (failed)
 		return EXIT_ERROR;
-	if ((options->fail && !defined) || (options->fail_defined && defined))
+	if ((options->fail && !defined) || (options->fail_defined && ev->results.n > 0))
 		return EXIT_FAILED;
 	return EXIT_OK;
 }
@@ -564,42 +595,6 @@ tell_about(struct evaluation *ev)
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_OK;
-}
-
-static enum exit_code
-tell_rest(struct evaluation *ev)
-{
-	const struct eval_options *options = ev->options;
-	const struct tool_unknowns how = { .refs = options->unknowns.items,
-		.n_refs = options->unknowns.n,
-		.whole = options->whole.items,
-		.n_whole = options->whole.n,
-		.for_now = options->for_now,
-		.input = ev->eval.input,
-		.data = ev->eval.data };
-	struct arena *arena = ev->call->arena;
-	struct tool_rest rest;
-	struct buf out = { 0 }, json = { 0 };
-
-	if (tool_rest(ev->query, ev->text, &how, arena, &rest, &ev->errors) !=
-	    OK)
-		return tell(ev, true);
-	if (options->format == FORMAT_SOURCE) {
-		tool_rest_source(&rest, &out);
-	} else if (options->format == REPORT_PRETTY) {
-		tool_rest_table(&rest, arena, &out);
-	} else {
-		buf_add_c(&json, "{\"partial\":");
-		tool_rest_json(&rest, "modules", &json);
-		buf_add_byte(&json, '}');
-		report_indent(buf_str(&json), &out);
-		buf_add_byte(&out, '\n');
-	}
-	command_print(&out);
-	buf_fini(&json);
-	buf_fini(&out);
-	return options->fail && rest.queries.list.n == 0 ? EXIT_FAILED :
-							   EXIT_OK;
 }
 
 /* Do the options go together? */
@@ -646,7 +641,7 @@ check_options(const struct call *call, struct evaluation *ev)
 	if (policy_capabilities(call->arena, &options->policy,
 	    &ev->capabilities, &diag) != OK)
 		return command_usage(&command_eval, "%s", diag.text);
-	ev->host = *policy_host(ev->capabilities);
+	ev->host = *policy_host(ev->capabilities, 0);
 	return EXIT_OK;
 }
 
@@ -684,7 +679,8 @@ run_again(struct evaluation *first)
 	ev.capabilities = first->capabilities;
 	ev.eval.input = first->eval.input;
 	ev.host = first->host;
-	e = compile(&ev, first->text);
+	ev.text = first->text;
+	e = compile(&ev, ev.text);
 	if (e == OK)
 		e = run_query(&ev);
 	IGNORED(policy_deadline(0));
@@ -702,8 +698,7 @@ static enum exit_code
 eval_run(const struct call *call)
 {
 	const struct eval_options *options = call->options;
-	bool about = options->dump_ir || options->dump_code || options->why ||
-	    options->partial;
+	bool about = options->dump_ir || options->dump_code || options->why;
 	struct evaluation ev;
 	enum exit_code code;
 	enum err e;
@@ -719,7 +714,7 @@ eval_run(const struct call *call)
 	if (e == ERR_INVAL && ev.errors.list.n == 0)
 		code = EXIT_ERROR; /* told already */
 	else if (e == OK && about)
-		code = options->partial ? tell_rest(&ev) : tell_about(&ev);
+		code = tell_about(&ev);
 	else
 		code = tell(&ev, e != OK);
 	evaluation_fini(&ev);

@@ -433,7 +433,7 @@ prepare(struct executor *x, struct rego_errors *errors)
 		rego_error_add(errors, REGO_OK, NULL, "%s", diag.text);
 		return ERR_INVAL;
 	}
-	x->host = policy_host(how.capabilities);
+	x->host = policy_host(how.capabilities, x->config.cache_bytes);
 	paths.capabilities = how.capabilities;
 	e = policy_read(x->call->arena, &paths, &load, errors);
 	if (e != OK)

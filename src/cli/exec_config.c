@@ -3,8 +3,8 @@
 
 enum { DOWNLOAD_MS = 300 * 1000 };
 
-#define KNOWN "bundles, their services, default_decision, labels and " \
-	"decision_logs on the console"
+#define KNOWN "bundles, their services, default_decision, labels, caching " \
+	"and decision_logs on the console"
 
 /* What a bundle and its service say. */
 struct origin {
@@ -259,6 +259,8 @@ read_log(struct arena *arena, struct value all, struct exec_config *config,
 	for (size_t i = 0; i < ARRAY_LEN(ours); i++)
 		all = value_object_with(arena, all, value_string_c(ours[i]),
 		    value_object_from(NULL, 0));
+	if (configuration_take_cache(arena, &all, &config->cache_bytes, diag) != OK)
+		return ERR_INVAL;
 	return logging_read(arena, all, KNOWN, &config->ledger, &config->log,
 	    diag);
 }

@@ -11,6 +11,7 @@ struct exec_config {
 	VEC(struct str) archives;
 	struct ledger_config ledger;
 	struct opa_log log;
+	size_t cache_bytes; /* of http.send; 0 = as usual */
 };
 
 /* Reads it, and gets the bundles that services have, each within `timeout_ns` (0 = some

@@ -1,13 +1,15 @@
 /* Benchmarks: the loop, and how its outcome is told. */
 #include "cli/measure.h"
 
-enum { N_MAX = 1000000000 }; /* as in Go */
+enum {
+	N_MAX = 1000000000, /* as in Go */
+	FIGURES_MAX = MEASURE_SERIES_MAX * TIMES__FIGURES,
+};
 
 /* -- measuring ------------------------------------------------------------ */
 
 static MUST_CHECK enum err
-measure_n(enum err (*once)(void *data, uint64_t *ret_bytes), void *data,
-    uint64_t n, struct measured *m)
+measure_n(measure_fn *once, void *data, uint64_t n, struct measured *m)
 {
 	uint64_t allocs = mem_count();
 	enum err e = OK;
@@ -17,7 +19,7 @@ measure_n(enum err (*once)(void *data, uint64_t *ret_bytes), void *data,
 		int64_t start = clock_mono_ns();
 		uint64_t ns;
 
-		e = once(data, &m->bytes);
+		e = once(data, m);
 		ns = (uint64_t)(clock_mono_ns() - start);
 		m->total_ns += ns;
 		times_add(&m->times, ns);
@@ -27,8 +29,7 @@ measure_n(enum err (*once)(void *data, uint64_t *ret_bytes), void *data,
 }
 
 enum err
-measure(enum err (*once)(void *data, uint64_t *ret_bytes), void *data,
-    struct measured *ret)
+measure(measure_fn *once, void *data, struct measured *ret)
 {
 	uint64_t n = 1;
 
@@ -45,6 +46,20 @@ measure(enum err (*once)(void *data, uint64_t *ret_bytes), void *data,
 	}
 }
 
+void
+measure_add(struct measured *m, struct arena *arena, struct str name, uint64_t value)
+{
+	size_t i = 0;
+
+	while (i < m->n_series && !str_eq_c(name, m->series[i].name))
+		i++;
+	if (i == MEASURE_SERIES_MAX)
+		return;
+	if (i == m->n_series)
+		m->series[m->n_series++].name = arena_strndup(arena, name.p, name.len);
+	times_add(&m->series[i].times, value);
+}
+
 /* -- telling -------------------------------------------------------------- */
 
 struct figure {
@@ -53,10 +68,10 @@ struct figure {
 };
 
 static size_t
-distribution(struct measured *m, const char *name, struct arena *arena,
+distribution(struct times *times, const char *name, struct arena *arena,
     struct figure out[TIMES__FIGURES])
 {
-	struct times_figures figures = times_figures(&m->times);
+	struct times_figures figures = times_figures(times);
 
 	for (size_t i = 0; i < TIMES__FIGURES; i++)
 		out[i] = (struct figure){ arena_printf(arena,
@@ -171,7 +186,7 @@ print_pretty(const struct measured *m, const struct measure_how *how,
     const struct figure *figures, size_t n, struct arena *arena,
     struct buf *out)
 {
-	struct row rows[TIMES__FIGURES + 4];
+	struct row rows[FIGURES_MAX + 4];
 	size_t n_rows = 0, names = 0, texts = 0;
 
 #define ROW(what, ...) \
@@ -205,11 +220,16 @@ measure_print(struct measured *measured, const struct measure_how *how,
     enum measure_format format, const char *name, struct arena *arena,
     struct buf *out)
 {
-	struct figure figures[TIMES__FIGURES];
-	size_t n = how->histogram == NULL ?
-	    timer(measured, how, arena, figures) :
-	    distribution(measured, how->histogram, arena, figures);
+	struct figure figures[FIGURES_MAX];
+	size_t n = 0;
 
+	if (how->histogram == NULL)
+		n = timer(measured, how, arena, figures);
+	else if (measured->n_series == 0)
+		n = distribution(&measured->times, how->histogram, arena, figures);
+	for (size_t i = 0; how->histogram != NULL && i < measured->n_series; i++)
+		n += distribution(&measured->series[i].times, measured->series[i].name,
+		    arena, figures + n);
 	switch (format) {
 	case MEASURE_JSON:
 		print_json(measured, how, figures, n, arena, out);

@@ -16,15 +16,29 @@ struct measure_how {
 };
 #define MEASURE_TIMER "timer_rego_query_eval_ns"
 
+enum { MEASURE_SERIES_MAX = 8 };
+
+/* Of something that what is measured tells of itself. */
+struct measure_series {
+	const char *name;
+	struct times times;
+};
+
 struct measured {
 	uint64_t total_ns, bytes, allocs;
 	struct times times; /* as many as it was done */
+	/* Where there are any, their distributions are told instead of that of `times`. */
+	struct measure_series series[MEASURE_SERIES_MAX];
+	size_t n_series;
 };
 
-/* Does it until it took a second in all. `once` does it, and adds to
- * `*ret_bytes` what memory it needed; what it fails with ends the measuring. */
-MUST_CHECK enum err measure(enum err (*once)(void *data, uint64_t *ret_bytes),
-    void *data, struct measured *ret);
+/* Does it once, and adds to `bytes` what memory it needed. */
+typedef enum err measure_fn(void *data, struct measured *so_far);
+/* Does it until it took a second in all; what it fails with ends the measuring. */
+MUST_CHECK enum err measure(measure_fn *once, void *data, struct measured *ret);
+/* One more value of a series. A new one's name is copied to `arena`. */
+void measure_add(struct measured *measured, struct arena *arena, struct str name,
+    uint64_t value);
 
 /* Appends it as compact JSON, without how its times are distributed. */
 void measure_json(const struct measured *measured,

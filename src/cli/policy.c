@@ -70,7 +70,7 @@ policy_capabilities(struct arena *arena, const struct policy_options *options,
 }
 
 const struct rego_host *
-policy_host(const struct rego_capabilities *capabilities)
+policy_host(const struct rego_capabilities *capabilities, size_t cache_bytes)
 {
 	static struct fetch *fetch;
 	static struct rego_host host;
@@ -78,6 +78,8 @@ policy_host(const struct rego_capabilities *capabilities)
 	fetch_free(fetch);
 	fetch = fetch_new(capabilities != NULL ? capabilities->hosts :
 						 VALUE_UNDEF);
+	if (cache_bytes != 0)
+		fetch_set_cache(fetch, cache_bytes);
 	host.net = fetch_net(fetch);
 	return &host;
 }

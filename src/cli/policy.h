@@ -119,9 +119,10 @@ MUST_CHECK enum err policy_capabilities(struct arena *arena,
     struct diag *diag);
 
 /* Lets policies ask other machines, those that the capabilities (NULL = all) allow. It
- * lives until the next call, or as long as the process. */
-const struct rego_host *
-policy_host(const struct rego_capabilities *capabilities);
+ * lives until the next call, or as long as the process. It keeps `cache_bytes` of answers;
+ * 0 = as many as usual. */
+const struct rego_host *policy_host(const struct rego_capabilities *capabilities,
+    size_t cache_bytes);
 
 /* Gives the schemas at `path` (NULL = none) to the options. */
 MUST_CHECK enum err policy_schemas(struct arena *arena, const char *path,

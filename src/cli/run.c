@@ -63,7 +63,27 @@ static const struct option run_table[] = {
 	UNUSED_FLAG("disable-telemetry"),
 	UNUSED_FLAG("skip-known-schema-check"),
 	UNUSED_FLAG("optimize-store-for-read-speed"),
+	UNUSED_FLAG("pprof"),
 #undef UNUSED_FLAG
+	POLICY_UNUSED("log-level-request", 0, struct run_options, unused),
+	POLICY_UNUSED("ready-timeout", 0, struct run_options, unused),
+	POLICY_UNUSED("shutdown-grace-period", 0, struct run_options, unused),
+	POLICY_REFUSED("shutdown-wait-period", 0, "the server ends when it is told "
+	    "to: wait before that, as in a preStop hook"),
+#define BY_PKI(name) \
+	POLICY_REFUSED(name, 0, "TLS is that of --pki FOLDER: see regent help access")
+	BY_PKI("tls-cert-file"),
+	BY_PKI("tls-private-key-file"),
+	BY_PKI("tls-ca-cert-file"),
+	BY_PKI("tls-cert-refresh-period"),
+	BY_PKI("tls-cipher-suites"),
+	BY_PKI("min-tls-version"),
+#undef BY_PKI
+	POLICY_REFUSED("diagnostic-addr", 0, "/health and /metrics are at each --addr"),
+	POLICY_REFUSED("h2c", 0, "the server speaks HTTP/1.1"),
+	POLICY_REFUSED("unix-socket-perm", 0, "put the socket in a folder that only "
+	    "its clients may enter"),
+	POLICY_REFUSED("watch-config", 0, "the configuration is read once"),
 	{ 0 },
 };
 #undef AT
@@ -483,7 +503,7 @@ run_shell(struct shell *shell)
 	shell->session = session_new(&load,
 	    compatible_version(options->policy.compatible));
 	session_set_json(shell->session, options->format == RUN_JSON);
-	session_set_net(shell->session, policy_host(NULL)->net);
+	session_set_net(shell->session, policy_host(NULL, 0)->net);
 	if (session_check(shell->session, &errors) != OK) {
 		session_free(shell->session);
 		return tell_errors("initialization error: ", &errors, false);

@@ -314,20 +314,22 @@ serve_run(const struct call *call, const struct serve_options *options,
 	struct opa_config config = { .version = version,
 		.decision_ids = options->decision_ids,
 		.identifies = options->authentication != 0,
-		.net = policy_host(NULL)->net,
 		.authorizes = options->authorization != 0 };
 	struct serving s = { .call = call, .options = options, .read = read,
 		.watch = watch };
 	struct ledger_config log;
 	struct value said;
+	size_t cache_bytes;
 	enum exit_code code;
 	struct diag diag = { 0 };
 
 	log_init("regent", LOG_TEXT, LOG_INFO);
-	if (configuration_read(call->arena, &options->config, &said, &diag) !=
-	    OK || logging_read(call->arena, said, "labels, decision_logs, and "
-	    "the service that gets them", &log, &config.log, &diag) != OK)
+	if (configuration_read(call->arena, &options->config, &said, &diag) != OK ||
+	    configuration_take_cache(call->arena, &said, &cache_bytes, &diag) != OK ||
+	    logging_read(call->arena, said, "labels, caching, decision_logs, and "
+		"the service that gets them", &log, &config.log, &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
+	config.net = policy_host(NULL, cache_bytes)->net;
 	s.metrics = metrics_new();
 	metric_set(s.metrics, METRIC_INFO, "regent", REGENT_VERSION, 1);
 	log.metrics = s.metrics;

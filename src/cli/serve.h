@@ -36,7 +36,7 @@ extern const char *const serve_authorizations[];
 	{ "decision-ids", 0, OPTION_FLAG, offsetof(type, field.decision_ids), \
 	    NULL, "gives each answer of the server a decision_id", NULL }, \
 	CONFIGURATION_OPTIONS(type, field.config, \
-	    "where the server's decision_logs go", \
+	    "where the server's decision_logs go, and its caching", \
 	    "decision_logs.console=true"), \
 	{ "pki", 0, OPTION_TEXT, offsetof(type, field.pki), "FOLDER", \
 	    "certificate and key, with which other machines are served", NULL }, \

@@ -256,7 +256,7 @@ compile(struct run *run, struct rego_errors *errors)
 		    "data.circuit_breaker", &run->tester, errors);
 	if (e == OK) {
 		run->host = loop_tester_host(run->tester);
-		run->host.net = policy_host(run->capabilities)->net;
+		run->host.net = policy_host(run->capabilities, 0)->net;
 	}
 	return e;
 }

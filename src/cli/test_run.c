@@ -99,7 +99,7 @@ struct measuring {
 };
 
 static enum err
-evaluate(void *data, uint64_t *ret_bytes)
+evaluate(void *data, struct measured *so_far)
 {
 	struct measuring *m = data;
 	struct rego_results results;
@@ -107,7 +107,7 @@ evaluate(void *data, uint64_t *ret_bytes)
 
 	arena_reset(m->arena);
 	e = rego_eval(m->query, &m->eval, m->arena, &results, &m->errors);
-	*ret_bytes += arena_bytes(m->arena);
+	so_far->bytes += arena_bytes(m->arena);
 	return e;
 }
 

@@ -5,12 +5,10 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "fetch/fetch.h"
-
 struct cache {
 	pthread_mutex_t lock;
 	struct map kept; /* struct kept by the request's text */
-	size_t bytes;
+	size_t bytes, bytes_max;
 };
 
 struct kept {
@@ -22,10 +20,11 @@ struct kept {
 };
 
 struct cache *
-cache_new(void)
+cache_new(size_t bytes_max)
 {
 	struct cache *cache = mem_zalloc(sizeof(*cache));
 
+	cache->bytes_max = bytes_max;
 	MUST(pthread_mutex_init(&cache->lock, NULL) == 0);
 	return cache;
 }
@@ -51,7 +50,7 @@ make_room(struct cache *cache, size_t bytes)
 		struct map_entry *entry;
 		size_t i = 0;
 
-		while (cache->bytes + bytes > FETCH_CACHE_MAX &&
+		while (cache->bytes + bytes > cache->bytes_max &&
 		    (entry = map_next(&cache->kept, &i)) != NULL) {
 			const struct kept *kept = entry->data;
 
@@ -130,9 +129,13 @@ keep(struct cache *cache, struct str key, const struct rego_reply *reply,
 	kept->bytes = arena_bytes(arena);
 	IGNORED(pthread_mutex_lock(&cache->lock));
 	drop(cache, key);
-	make_room(cache, kept->bytes);
-	cache->bytes += kept->bytes;
-	IGNORED(map_put(&cache->kept, kept->key, kept) != NULL);
+	if (kept->bytes <= cache->bytes_max) {
+		make_room(cache, kept->bytes);
+		cache->bytes += kept->bytes;
+		IGNORED(map_put(&cache->kept, kept->key, kept) != NULL);
+	} else {
+		arena_free(arena);
+	}
 	IGNORED(pthread_mutex_unlock(&cache->lock));
 }
 

@@ -4,7 +4,7 @@
 #include "fetch/send.h"
 
 struct cache; /* for any number of threads */
-struct cache *cache_new(void);
+struct cache *cache_new(size_t bytes_max);
 void cache_free(struct cache *cache);
 
 /* Answers a request from what is kept, or else sends it, and keeps the answer where the

@@ -81,11 +81,18 @@ fetch_new(struct value hosts)
 
 	fetch->hosts = hosts;
 	fetch->lines = lines_new();
-	fetch->cache = cache_new();
+	fetch->cache = cache_new(FETCH_CACHE_MAX);
 	fetch->net = (struct rego_net){
 		.send = fetch_send, .addresses = fetch_addresses, .ctx = fetch
 	};
 	return fetch;
+}
+
+void
+fetch_set_cache(struct fetch *fetch, size_t bytes)
+{
+	cache_free(fetch->cache);
+	fetch->cache = cache_new(bytes);
 }
 
 void

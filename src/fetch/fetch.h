@@ -16,7 +16,7 @@ enum {
 	FETCH_HEAD_MAX = 64 << 10, /* bytes of an answer's headers */
 	FETCH_REDIRECTS_MAX = 50,
 	FETCH_RETRIES_MAX = 1000,
-	FETCH_CACHE_MAX = 64 << 20, /* bytes of answers that are kept */
+	FETCH_CACHE_MAX = 64 << 20, /* default: bytes of answers that are kept */
 	FETCH_TIMEOUT_MS = 5000, /* default: for all of a request */
 };
 
@@ -25,5 +25,7 @@ struct fetch; /* for any number of threads */
 /* `hosts`: the only ones that may be asked, an array of texts that outlives it, as
  * allow_net of OPA's capabilities has them; UNDEF = any. */
 struct fetch *fetch_new(struct value hosts);
+/* So many bytes of answers are kept. Before it is used. */
+void fetch_set_cache(struct fetch *fetch, size_t bytes);
 void fetch_free(struct fetch *fetch); /* NULL is fine */
 const struct rego_net *fetch_net(const struct fetch *fetch);

@@ -115,7 +115,7 @@ fail_eval(struct exchange *x, const struct ask *ask,
 
 	/* Where it was is known to an evaluation that is traced. */
 	how.trace = true;
-	if (errors->list.n > 0 &&
+	if (errors->list.n > 0 && ask->unknowns == NULL &&
 	    errors->list.items[0].code != REGO_EVAL_CANCEL &&
 	    world_policy(x->world, &how, &policy, &own) == OK)
 		trace_add_stacks(policy, ask->query, &how, eval, errors, NULL);
@@ -182,6 +182,19 @@ observe(struct exchange *x, struct ask *ask, struct rego_eval *eval)
 		eval->steady = x->world->steady;
 }
 
+static bool
+find_rest(struct exchange *x, struct ask *ask, const struct rego_eval *eval)
+{
+	struct rego_errors errors = { .arena = x->arena };
+	enum err e = tool_rest(ask->prepared, ask->query, ask->unknowns, eval,
+	    x->arena, &ask->rest, &errors);
+
+	stopwatch_lap(&x->watch, "rego_partial_eval");
+	if (e == ERR_INVAL || e == ERR_SYNTAX) /* of the unknowns */
+		return fail_prepare(x, ask, &errors);
+	return e == OK || fail_eval(x, ask, eval, &errors);
+}
+
 bool
 ask_run(struct exchange *x, struct ask *ask)
 {
@@ -209,7 +222,8 @@ ask_run(struct exchange *x, struct ask *ask)
 	how.offline = ask->adhoc ? ASK_OFFLINE : NULL;
 	how.query_v0 = x->opa->config.version == REGO_V0;
 	how.query_v2 = x->opa->config.version == REGO_V2;
-	ask->kept = !ask->adhoc && !how.trace;
+	how.partial_query = ask->unknowns != NULL;
+	ask->kept = !ask->adhoc && !how.trace && !how.partial_query;
 	stopwatch_start(&x->watch);
 	if (ask->kept)
 		ask->prepared = world_find(x->world, ask->query);
@@ -226,6 +240,8 @@ ask_run(struct exchange *x, struct ask *ask)
 		eval.limits = (struct rego_limits){ .fuel = OPA_QUICK_FUEL,
 			.memory = ask_room(x) };
 	stopwatch_start(&x->watch);
+	if (ask->unknowns != NULL)
+		return find_rest(x, ask, &eval);
 	e = rego_eval(ask->prepared, &eval, x->arena, &ask->results, &errors);
 	stopwatch_lap(&x->watch, "rego_query_eval");
 	eval.trace = NULL;

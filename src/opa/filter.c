@@ -137,7 +137,12 @@ find_masks(struct exchange *x, const struct filter *filter, struct value *ret)
 	if (good && ask.results.n > 0 && ask.results.list[0].n_exprs > 0)
 		*ret = value_copy(x->arena, ask.results.list[0].exprs[0]);
 	ask_fini(&ask);
-	return good;
+	if (!good || !value_defined(*ret) || ret->tag == VALUE_OBJECT)
+		return good;
+	/* Without masks all columns would be shown. */
+	reply_fail(x, 500, "internal_error", NULL, "convert masks: %s is %s, "
+	    "and no object", filter->mask, value_type_name(*ret));
+	return false;
 }
 
 /* {"query", "masks"}; nothing where no row passes. */
@@ -188,8 +193,8 @@ write_result(struct value object, const char *const *names, struct buf *out)
 }
 
 static void
-answer(struct exchange *x, const struct filter *filter,
-    const struct tool_rest *rest, struct value masks)
+answer(struct exchange *x, const struct filter *filter, const struct ask *ask,
+    struct value masks)
 {
 	struct value_pair *pairs = arena_array(x->arena, FILTER__COUNT,
 	    sizeof(*pairs));
@@ -203,7 +208,7 @@ answer(struct exchange *x, const struct filter *filter,
 		    &filter_kinds[filter->targets[i]];
 		bool sql = strcmp(kind->target, "sql") == 0;
 
-		e = add_filter(x, filter, rest, filter->targets[i], masks,
+		e = add_filter(x, filter, &ask->rest, filter->targets[i], masks,
 		    &result, &diag);
 		if (value_defined(result))
 			pairs[n++] = (struct value_pair){
@@ -225,6 +230,7 @@ answer(struct exchange *x, const struct filter *filter,
 		write_result(result, filter->several ? of_several : of_filter,
 		    &x->json);
 	}
+	ask_tell(x, ask);
 	reply_metrics(x);
 	reply_object(x);
 	x->answer->content_type = filter->several ?
@@ -233,6 +239,20 @@ answer(struct exchange *x, const struct filter *filter,
 	event_log(x,
 	    &(struct opa_decision){
 		.path = x->path, .input = filter->input, .result = result });
+}
+
+static void
+translate(struct exchange *x, const struct filter *filter, struct ask *ask)
+{
+	struct rego_errors errors = { .arena = x->arena };
+	struct value masks;
+
+	if (filter_check(&ask->rest, filter->targets, filter->n, filter->mappings,
+	    &errors) != OK)
+		reply_fail(x, 400, "evaluation_error", &errors,
+		    "error(s) occurred while evaluating query");
+	else if (find_masks(x, filter, &masks))
+		answer(x, filter, ask, masks);
 }
 
 /* A rule's name alone is one of the filter's package. */
@@ -251,13 +271,10 @@ void
 filter_post(struct exchange *x)
 {
 	static const char *const nothing = "";
-	struct filter filter = { .how = { .data = x->world->data,
-				     .cancel = x->cancel } };
-	struct rego_errors errors = { .arena = x->arena };
+	struct filter filter = { .how.for_now = true };
+	struct ask ask = { .adhoc = true, .unknowns = &filter.how };
 	struct rego_filter_info said;
-	struct tool_rest rest;
-	struct value masks;
-	struct str query, path;
+	struct str path;
 	struct diag diag = { 0 };
 
 	if (read_body(x, &filter, &diag) != OK) {
@@ -267,7 +284,7 @@ filter_post(struct exchange *x)
 		    diag.text);
 		return;
 	}
-	if (!ask_path_query(x, x->path, &query, &path))
+	if (!ask_path_query(x, x->path, &ask.query, &path))
 		return;
 	if (read_targets(x, &filter, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
@@ -283,16 +300,8 @@ filter_post(struct exchange *x)
 		filter.how.n_refs = said.n_unknowns;
 	filter.mask = filter.mask == NULL ? said.mask :
 					    whole_path(x, filter.mask, path);
-	filter.how.input = filter.input;
-	if (compile_rest(x, query, &filter.how, &rest, &errors) != OK) {
-		reply_fail(x, 400, "invalid_parameter", &errors,
-		    "error(s) occurred while compiling query");
-		return;
-	}
-	if (filter_check(&rest, filter.targets, filter.n, filter.mappings,
-		&errors) != OK)
-		reply_fail(x, 400, "evaluation_error", &errors,
-		    "error(s) occurred while evaluating query");
-	else if (find_masks(x, &filter, &masks))
-		answer(x, &filter, &rest, masks);
+	ask.input = filter.input;
+	if (ask_run(x, &ask))
+		translate(x, &filter, &ask);
+	ask_fini(&ask);
 }

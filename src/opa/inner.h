@@ -180,8 +180,10 @@ struct ask {
 	bool strict; /* errors of builtins end it */
 	bool adhoc; /* a client's own, so what is wrong in it is his */
 	bool plain; /* nobody wants it explained or measured */
+	const struct tool_unknowns *unknowns; /* NULL = all is known */
 	/* Filled. */
 	struct rego_results results;
+	struct tool_rest rest; /* instead of these, where something is unknown */
 	struct rego_query *prepared;
 	bool kept; /* by the world */
 	bool hit; /* it was prepared before */
@@ -232,10 +234,6 @@ exchange_fn compile_post, filter_post;
 MUST_CHECK enum err compile_texts(struct exchange *x, struct value object,
     const char *name, const char *const **ret, size_t *ret_n,
     struct diag *diag);
-/* What is left of a query of the client's. */
-MUST_CHECK enum err compile_rest(struct exchange *x, struct str text,
-    const struct tool_unknowns *unknowns, struct tool_rest *ret,
-    struct rego_errors *errors);
 /* The members of a request's body that ask for something; UNDEF without input. */
 MUST_CHECK enum err query_read(struct exchange *x, struct value *ret_body,
     struct str *ret_query, struct value *ret_input, struct diag *diag);

@@ -710,11 +710,16 @@ rego_query_print_code(const struct rego_query *query, struct buf *out)
 		code_print(program->funcs[i], out);
 }
 
-void
+enum err
 rego_query_rest(const struct rego_query *query, const struct partial_how *how,
-    struct arena *arena, struct partial_answer *ret)
+    struct arena *arena, struct partial_answer *ret, struct rego_errors *errors)
 {
-	partial_query(&query->policy->plan, how, &query->compiled, arena, ret);
+	size_t from = errors->list.n;
+	enum err e = partial_query(&query->policy->plan, how, &query->compiled,
+	    arena, ret, errors);
+
+	own_errors(errors, from);
+	return e;
 }
 
 /* -- evaluation ----------------------------------------------------------- */

@@ -137,10 +137,10 @@ void rego_query_print(const struct rego_query *query, struct buf *out);
 /* The byte code of both, likewise. */
 void rego_query_print_code(const struct rego_query *query, struct buf *out);
 
-/* What is left of a query that was prepared with `partial_query`. */
-void rego_query_rest(const struct rego_query *query,
+/* What is left of a query that was prepared with `partial_query`. Fails as rego_eval(). */
+MUST_CHECK enum err rego_query_rest(const struct rego_query *query,
     const struct partial_how *how, struct arena *arena,
-    struct partial_answer *ret);
+    struct partial_answer *ret, struct rego_errors *errors);
 
 /* One solution: the values of the query's expressions and its bindings. */
 struct rego_result {

@@ -216,8 +216,9 @@ def test_names_have_addresses():
     assert set(json.loads(done.stdout)) & {"127.0.0.1", "::1"}, done
 
 
-def test_answers_are_kept_between_evaluations(server, tmp_path):
-    """A server's evaluations are many."""
+@pytest.mark.parametrize("room", [0, 10])
+def test_answers_are_kept_between_evaluations(server, tmp_path, room):
+    """A server's evaluations are many. With so little room nothing is kept."""
     base = f"http://127.0.0.1:{server.server_port}"
     (tmp_path / "p.rego").write_text(f"""package p
 plain := http.send({{"method": "get", "url": "{base}/fresh"}}).status_code
@@ -227,7 +228,8 @@ forced := http.send({{"method": "get", "url": "{base}/x", "force_cache": true,
     "force_cache_duration_seconds": 600}}).status_code
 """, encoding="utf-8")
     path = tmp_path / "s"
-    with subprocess.Popen([REGENT, "run", "--server", "--addr", f"unix://{path}",
+    with subprocess.Popen([REGENT, "run", "--server", "--addr", f"unix://{path}", "--set",
+                           f"caching.inter_query_builtin_cache.max_size_bytes={room}",
                            str(tmp_path / "p.rego")], stderr=subprocess.DEVNULL) as own:
         try:
             for _ in range(600):
@@ -241,7 +243,7 @@ forced := http.send({{"method": "get", "url": "{base}/x", "force_cache": true,
                     said = send(server, "unix://localhost/v1/data/p/" + name + "?socket=" +
                                 str(path).replace("/", "%2F"))
                     assert said["body"] == {"result": want}
-                assert len(server.asked) == times, name
+                assert len(server.asked) == (2 if room else times), name
             said = send(server, "unix://localhost/v1/query?socket=" + str(path),
                         ', "method": "post", "body": {"query": "http.send({})"}')
             assert said["status_code"] == 400
@@ -259,12 +261,31 @@ test_it if http.send({{"method": "get",
     assert done.returncode == 0 and len(server.asked) == 1, done
 
 
+def test_partial_evaluation_tells_of_itself_and_asks_where_it_may(server):
+    asked = f'http.send({{"method": "get", "url": "http://127.0.0.1:{server.server_port}/x"}})'
+    words = "eval", "-p", "--metrics", "--explain", "full"
+    told = json.loads(regent(*words, f"input.a = {asked}.status_code").stdout)
+    assert "Save" in {event["Op"] for event in told["explanation"]} and not server.asked
+    assert told["metrics"]["timer_rego_partial_eval_ns"] > 0
+    done = regent(*words, "-f", "source", "--nondeterminstic-builtins",
+                  f"input.a = {asked}.status_code")
+    assert done.stdout == "# Query 1\ninput.a = 200\n\n", done
+    done = regent("eval", "-p", "--strict-builtin-errors", "input.a = 1 / 0")
+    assert done.returncode == 2 and "divide by zero" in done.stdout, done
+
+
 def test_a_server_is_measured_as_it_is_asked(tmp_path):
     (tmp_path / "p.rego").write_text("package p\nx := input.y + 1\n", encoding="utf-8")
     (tmp_path / "i.json").write_text('{"y": 1}', encoding="utf-8")
     words = "bench", "--e2e", "-d", str(tmp_path / "p.rego"), "-f", "json"
     done = regent(*words, "-i", str(tmp_path / "i.json"), "data.p.x")
-    assert done.returncode == 0 and json.loads(done.stdout)["N"] > 0, done
+    told = json.loads(done.stdout)
+    evaluated, handled = (told["Extra"][f"histogram_timer_{name}_ns_median"]
+                          for name in ("rego_query_eval", "server_handler"))
+    assert 0 < evaluated < handled, done
+    for more in ["-i", str(tmp_path / "i.json"), "data.p.x == 2"], ["-p", "data.p.x == 2"]:
+        done = regent(*words, "--metrics=false", *more)
+        assert done.returncode == 0 and json.loads(done.stdout)["N"] > 0, done
     done = regent(*words, "data.p.x")
     assert done.returncode == 1 and "undefined result" in done.stdout, done
 

@@ -34,6 +34,7 @@ READERS = [
     "src/rego", "src/bundle",  # schemas, manifests, signatures: as opa has them
     "src/opa",  # what OPA's clients send
     "src/fetch/request.c",  # what policies write for http.send
+    "src/cli/bench.c",  # answers of OPA's API
     "src/http/promql.c",  # answers of Prometheus
     "src/signal/report.c",  # buckets of agents, checked number by number
     "src/decide/memory.c",  # of guards and circuits, beside what writes it

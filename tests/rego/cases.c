@@ -3,12 +3,13 @@
  *	cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways]
  *	    [--write FOLDER | --compiled FILE.so] DIR...
  *
- * With --ways every case is run eight ways, which must agree: as byte code, with the
+ * With --ways every case is run ten ways, which must agree: as byte code, with the
  * non-determinism cache; by the plain evaluator, at another time and with other random
  * numbers but for those of the first (the same to the byte); likewise as two of a batch;
  * with only the parts of the input that the query reads; instrumented, as for --explain,
  * profiles and coverage; as with --not-keyword; with its modules as `regent fmt` writes
- * them; and as `regent build -O 1` does, which evaluates what depends on the data only.
+ * them; as `regent build -O 1` and `-O 2` do, which evaluate what depends on the data only;
+ * and by what partial evaluation leaves of its query (rest.h).
  *
  * For c_cases, --write puts each case's policy into the folder as C, and --compiled runs
  * those cases whose policies the library has, with these; it skips the others.
@@ -34,6 +35,7 @@
 #include "rego/format/format.h"
 #include "rego/rego.h"
 #include "rego/tool.h"
+#include "rest.h"
 
 enum {
 	CASE_FILE_MAX = 16 << 20, /* bytes */
@@ -55,9 +57,18 @@ struct options {
 	void *compiled; /* the library, or NULL */
 };
 
-enum way { WAY_USUAL, WAY_TRACED, WAY_NOT_KEYWORD, WAY_FORMATTED, WAY_OPTIMIZED };
+enum way {
+	WAY_USUAL,
+	WAY_TRACED,
+	WAY_NOT_KEYWORD,
+	WAY_FORMATTED,
+	WAY_OPTIMIZED,
+	WAY_INLINED,
+	WAY_PARTIAL,
+};
 static const char *const way_names[] = { "as it is", "instrumented",
-	"read with the keyword not", "formatted", "optimized" };
+	"read with the keyword not", "formatted", "optimized", "inlined",
+	"partially evaluated" };
 
 struct tally {
 	unsigned passed, failed, skipped;
@@ -79,6 +90,8 @@ struct trial {
 	enum rego_version version;
 	struct value spec; /* the case's object */
 	enum way way;
+	const struct rego_source *sources; /* as they were compiled */
+	size_t n_sources;
 	bool skipped; /* its policy is none of the compiled ones */
 	struct rego_errors errors; /* of compiling or evaluating */
 	struct buf why; /* why it failed */
@@ -361,6 +374,18 @@ evaluate(struct trial *t, const struct rego_policy *policy,
 	return ok;
 }
 
+static bool
+evaluate_in_parts(struct trial *t, struct rego_policy *policy)
+{
+	struct rest_trial rest = { t->arena, t->sources, t->n_sources, options_of(t),
+		.eval = { .data = field(t, "data"), .now_ns = clock_wall_ns(),
+			.limits = { .fuel = FUEL_MAX } },
+		.why = &t->why };
+
+	return read_input(t, &rest.eval.input) != OK ||
+	    rest_agrees(&rest, policy, text(t, "query"));
+}
+
 /* The source as `regent fmt` writes it, where it can be read. A text that would
  * mean something else is refused, and then the case fails. */
 static MUST_CHECK enum err
@@ -394,6 +419,7 @@ optimize(struct trial *t, struct rego_source *sources, size_t n,
 	static const char *const all = "";
 	const struct value root = value_string_c("");
 	const struct tool_optimize how = { .options = options,
+		.level = t->way == WAY_INLINED ? 2 : 1,
 		.data = field(t, "data"),
 		.roots = value_array(&root, 1),
 		.entries = &all,
@@ -428,9 +454,11 @@ compile(struct trial *t, struct rego_policy **ret)
 			return ERR_INVAL;
 	}
 	/* What is evaluated before ends no evaluation. */
-	if (t->way == WAY_OPTIMIZED && !flag(t, "strict_error") && n > 0 &&
-	    optimize(t, sources, n, &options) != OK)
+	if ((t->way == WAY_OPTIMIZED || t->way == WAY_INLINED) && n > 0 &&
+	    !flag(t, "strict_error") && optimize(t, sources, n, &options) != OK)
 		return ERR_INVAL;
+	t->sources = arena_memdup(t->arena, sources, n * sizeof(*sources));
+	t->n_sources = n;
 	return rego_compile(sources, n, &options, ret, &t->errors);
 }
 
@@ -546,6 +574,8 @@ run_way(struct trial *t)
 	    rego_prepare(policy, text(t, "query"), &options, &query,
 	    &t->errors) != OK)
 		ok = check_error(t);
+	else if (t->way == WAY_PARTIAL)
+		ok = evaluate_in_parts(t, policy);
 	else
 		ok = evaluate(t, policy, query);
 	rego_query_free(query);

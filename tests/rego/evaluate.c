@@ -12,6 +12,7 @@
  * With --plain the byte code is not used; with --batch the evaluations of a line are one, or
  * two where some are strict, and those of every other line know what is steady. With that, and
  * with --slots, they have only the parts of their inputs that they can read, and their slots.
+ * With --partial an answer also says where what is left of its query says something else.
  * For c_agrees there are three more ways, all without print(): --silent; --write FOLDER,
  * which writes the policy of the N-th line to FOLDER/N.c, too; and --compiled FILE.so, which
  * runs what was made of that. */
@@ -21,6 +22,7 @@
 
 #include "rego/rego.h"
 #include "lines.h"
+#include "rest.h"
 
 enum {
 	LINE_MAX_BYTES = 64 << 20,
@@ -30,10 +32,12 @@ enum {
 #define NOW_NS INT64_C(1700000000123456789) /* as in opa_evaluate.go */
 
 static struct {
-	bool plain, batch, slots, silent;
+	bool plain, batch, slots, silent, partial;
 	const char *folder; /* or NULL */
 	void *compiled; /* or NULL */
 	unsigned line;
+	struct rego_source sources[MODULES_MAX]; /* of that line */
+	size_t n_sources;
 } how;
 
 static struct value
@@ -106,6 +110,24 @@ input_read(const struct rego_query *query, struct rego_eval *eval, struct arena 
 	buf_fini(&json);
 }
 
+/* Of whether it holds, and of its value. */
+static void
+show_rests(struct rego_policy *policy, struct str query, const struct rego_eval *eval,
+    struct arena *arena, struct buf *out)
+{
+	struct buf why = { 0 };
+	struct rest_trial t = { arena, how.sources, how.n_sources, .eval = *eval,
+		.why = &why };
+
+	t.eval.print = NULL;
+	if (!rest_agrees(&t, policy, query) || !rest_agrees(&t, policy,
+	    str_from_c(arena_printf(arena, "value = " STR_FMT, STR_ARG(query))))) {
+		buf_clear(out);
+		buf_add_str(out, buf_str(&why));
+	}
+	buf_fini(&why);
+}
+
 static void
 evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
     struct value request, struct value asked, struct buf *out)
@@ -142,6 +164,8 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	else
 		show_results(&results, out);
 	show_printed(buf_str(&printed), out);
+	if (e == OK && how.partial && !strict)
+		show_rests(policy, text(asked, "query"), &eval, arena, out);
 	rego_steady_free(steady);
 	rego_query_free(query);
 	buf_fini(&printed);
@@ -155,7 +179,7 @@ compile(struct value request, struct rego_policy **ret,
 	struct value modules = field(request, "modules");
 	struct value version = field(request, "version");
 	struct rego_options options = { .print = !how.silent };
-	struct rego_source sources[MODULES_MAX] = { 0 };
+	struct rego_source *sources = how.sources;
 	size_t n = 0;
 
 	if (modules.tag != VALUE_ARRAY || version.tag != VALUE_INT)
@@ -165,6 +189,7 @@ compile(struct value request, struct rego_policy **ret,
 		sources[n].text = value_str(modules.items[n]);
 		sources[n].version = (enum rego_version)version.i;
 	}
+	how.n_sources = n;
 	return rego_compile(sources, n, &options, ret, errors);
 }
 
@@ -244,6 +269,7 @@ main(int argc, char **argv)
 		{ "batch", no_argument, NULL, 'b' },
 		{ "slots", no_argument, NULL, 'l' },
 		{ "silent", no_argument, NULL, 's' },
+		{ "partial", no_argument, NULL, 'P' },
 		{ "write", required_argument, NULL, 'w' },
 		{ "compiled", required_argument, NULL, 'c' },
 		{ 0 },
@@ -254,6 +280,7 @@ main(int argc, char **argv)
 		if (option == '?')
 			return 2;
 		how.plain |= option == 'p';
+		how.partial |= option == 'P';
 		how.batch |= option == 'b';
 		how.slots |= option == 'b' || option == 'l';
 		how.silent |= option == 's' || option == 'w' || option == 'c';

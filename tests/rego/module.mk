@@ -8,7 +8,7 @@
 # without them the folders `format` and `compile` beside CASES, where there are
 # some.
 noinst_PROGRAMS += tests/rego/cases tests/rego/format
-tests_rego_cases_SOURCES = tests/rego/cases.c tests/rego/folders.def
+tests_rego_cases_SOURCES = tests/rego/cases.c tests/rego/folders.def tests/rego/rest.h
 tests_rego_cases_LDADD = $(FETCH_LIBS)
 tests_rego_format_SOURCES = tests/rego/format.c
 tests_rego_format_LDADD = $(REGO_LIBS)
@@ -59,7 +59,7 @@ EXTRA_DIST += tests/rego/mutate.py contrib/bench.d/opa_errors.go
 
 # Evaluations, by us and by the real opa: see differ.py.
 noinst_PROGRAMS += tests/rego/evaluate
-tests_rego_evaluate_SOURCES = tests/rego/evaluate.c tests/rego/lines.h
+tests_rego_evaluate_SOURCES = tests/rego/evaluate.c tests/rego/lines.h tests/rego/rest.h
 tests_rego_evaluate_LDADD = $(REGO_LIBS)
 EXTRA_DIST += tests/rego/differ.md tests/rego/differ.py tests/rego/differ_builtins.py \
 	tests/rego/differ_calls.py tests/rego/differ_language.py \

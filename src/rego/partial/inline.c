@@ -1,390 +1,189 @@
-/* Conditions of rules in the place of what names these rules.
+/* The bodies of rules in the place of what names these rules.
  *
- * That says the same only where several solutions are none too many: of rules that
- * all have one constant value, of one rule that has one solution, of members of a
- * set. And what names the rule must need its value: `default` does not, but for a
- * `false` where somebody asks whether it holds. `not` a rule denies each of its
- * conditions, where every body is one equation alone: `not f(input.x)` would also say
- * that there is an x. */
+ * That says the same where the ref goes as far as each rule's value or member: what is
+ * put together of several rules is there even without any. And what names them must need
+ * one of them: `default` and `else` hold where others do not.
+ *
+ * Two rules that have different values at once are an error, and in their place two
+ * ways. Of a query that is accepted, as in OPA; rules take in only those that cannot be
+ * such. */
 #include "rego/partial/inner.h"
 
-/* An expression that names a document, taken apart. */
+/* What names rules. */
 struct mention {
-	const struct rule_node *node;
-	struct ast_list args; /* of a function */
-	struct ast_term *member; /* asked for, of a set */
+	const struct ast_expr *expr;
+	const struct partial_side *side; /* NULL for a call */
+	const struct ast_list *ref;
+	struct ast_list args; /* of a call */
 	struct ast_term *result; /* what the value equals; NULL = it holds */
-	bool denied; /* none of its bodies holds */
+	struct partial_rules rules;
 };
 
-struct step {
-	struct ast_body body;
-	size_t at; /* expressions before it are done */
-};
+/* -- which rules ------------------------------------------------------------------ */
 
-struct inliner {
-	struct partial *p;
-	VEC(struct step) todo;
-};
-
-/* -- which documents ------------------------------------------------------------ */
-
-const struct rule_node *
-partial_document(struct partial *p, const struct ast_list *ref,
-    size_t *ret_used)
-{
-	const struct ast_term term = ast_ref_of(*ref);
-	const struct rule_node *node = compiled_walk(p->plan->compiled, &term,
-	    ret_used);
-	const struct ast_list path = { ref->items, *ret_used };
-
-	if (node == NULL || node->n_rules == 0 || node->n_children > 0 ||
-	    partial_is_unknown(p, &path))
-		return NULL;
-	for (size_t i = 0; i < node->n_rules; i++)
-		if (node->rules[i]->else_rule != NULL ||
-		    node->rules[i]->path.n != *ret_used)
-			return NULL;
-	return node;
-}
-
-/* Of all rules but the default. */
+/* Can the default's value be what is asked for? */
 static bool
-same_constant(const struct rule_node *node)
+default_counts(struct partial *p, const struct mention *m,
+    const struct ast_rule *rule)
 {
-	const struct ast_term *first = NULL;
+	struct value v, other;
 
-	for (size_t i = 0; i < node->n_rules; i++) {
-		const struct ast_term *value = node->rules[i]->head.value;
-
-		if (node->rules[i]->is_default)
-			continue;
-		if (value->kind != TERM_SCALAR ||
-		    (first != NULL && !value_eq(value->scalar, first->scalar)))
-			return false;
-		first = value;
-	}
-	return true;
-}
-
-/* A default does not count where another value is asked for. */
-static bool
-counts(const struct mention *m, const struct ast_rule *rule)
-{
-	const struct ast_term *value = rule->head.value;
-
-	if (m->result == NULL && value->kind == TERM_SCALAR &&
-	    value->scalar.tag == VALUE_FALSE)
-		return false;
-	return !rule->is_default || m->result == NULL ||
-	    m->result->kind != TERM_SCALAR || value->kind != TERM_SCALAR ||
-	    value_eq(m->result->scalar, value->scalar);
-}
-
-struct runs {
-	const struct var_set *bound;
-	bool many;
-};
-
-/* A variable in a ref that nothing has bound runs through all there is. */
-static bool
-find_runs(struct ast_visitor *visitor, struct ast_term *term)
-{
-	struct runs *r = visitor->ctx;
-
-	if (ast_is_comp(term))
+	if (!partial_value(p, rule->head.value, &v))
 		return true;
-	for (size_t i = 1; term->kind == TERM_REF && i < term->list.n; i++)
-		r->many |= !term_is_ground(term->list.items[i]) &&
-		    (term->list.items[i]->kind != TERM_VAR ||
-			!var_set_has(r->bound, term->list.items[i]->var));
-	return false;
-}
-
-static bool
-has_one_solution(struct partial *p, const struct ast_rule *rule)
-{
-	struct var_set bound = { 0 };
-	struct runs runs = { .bound = &bound };
-	struct ast_visitor visitor = { .term = find_runs, .ctx = &runs };
-
-	vars_of_list(p->arena, &bound, 0, &rule->head.args, 0);
-	for (size_t i = 0; i < rule->body.n; i++) {
-		struct ast_expr *expr = rule->body.exprs[i];
-
-		if (expr->kind == EXPR_CALL && expr->call.n > 2 &&
-		    partial_is_relation(p, expr))
-			return false;
-		if (!expr->negated &&
-		    (expr->kind == EXPR_TERM || expr->kind == EXPR_CALL))
-			ast_walk_expr(&visitor, expr);
-		vars_of_expr(p->arena, &bound, VARS_SAFETY, expr);
-	}
-	return !runs.many;
-}
-
-static bool
-can_inline(struct partial *p, const struct mention *m)
-{
-	const struct rule_node *node = m->node;
-
-	for (size_t i = 0; i < node->n_rules; i++)
-		if ((node->rules[i]->is_default && counts(m, node->rules[i])) ||
-		    node->rules[i]->head.args.n != m->args.n ||
-		    (node->rules[i]->head.value == NULL) != (m->member != NULL))
-			return false;
-	return m->member != NULL || same_constant(node) ||
-	    (node->n_rules == 1 && has_one_solution(p, node->rules[0]));
-}
-
-/* -- taking expressions apart ------------------------------------------------------ */
-
-static bool
-reads_document(struct partial *p, struct ast_term *ref, struct mention *m)
-{
-	struct ast_expr expr = {
-		.kind = EXPR_TERM, .loc = &ast_nowhere, .term = ref
-	};
-	size_t used;
-	bool reads;
-
-	if (ref->kind != TERM_REF || !ast_is_var(ref->list.items[0], "data") ||
-	    partial_is_known(p, &expr, NULL, &reads))
-		return false;
-	m->node = partial_document(p, &ref->list, &used);
-	if (m->node == NULL || used + 1 < ref->list.n ||
-	    partial_is_whole(p, &ref->list))
-		return false;
-	m->member = used < ref->list.n ? ref->list.items[used] : NULL;
-	return can_inline(p, m);
-}
-
-static bool
-calls_function(struct partial *p, const struct ast_expr *expr,
-    struct mention *m)
-{
-	struct ast_term *operator= expr->call.items[0];
-	size_t used, n;
-
-	if (!ast_is_var(operator->list.items[0], "data"))
-		return false;
-	m->node = partial_document(p, &operator->list, &used);
-	if (m->node == NULL ||
-	    used != operator->list.n || partial_is_whole(p, &operator->list))
-		return false;
-	n = m->node->rules[0]->head.args.n;
-	m->args = (struct ast_list){ expr->call.items + 1, n };
-	if (expr->call.n == n + 2)
-		m->result = expr->call.items[n + 1];
-	return can_inline(p, m);
-}
-
-/* Is every body one equation without variables? */
-static bool
-denies(struct partial *p, const struct ast_expr *expr, struct mention *m)
-{
-	if (expr->kind != EXPR_TERM || !reads_document(p, expr->term, m) ||
-	    m->member != NULL)
-		return false;
-	for (size_t i = 0; i < m->node->n_rules; i++) {
-		struct ast_rule *rule = m->node->rules[i];
-		const struct ast_term *value = rule->head.value;
-		struct var_set vars = { 0 };
-
-		if (rule->is_default)
-			continue;
-		vars_of_body(p->arena, &vars, VARS_SKIP_CALL_HEAD, &rule->body);
-		VAR_SET_EACH(e, &vars)
-		if (!var_is_root(e->var))
-			return false;
-		if (rule->body.n != 1 || value->kind != TERM_SCALAR ||
-		    value->scalar.tag == VALUE_FALSE ||
-		    !partial_is_eq(rule->body.exprs[0]) ||
-		    rule->body.exprs[0]->negated ||
-		    rule->body.exprs[0]->n_with > 0)
+	for (size_t i = rule->path.n; i < m->ref->n && value_defined(v); i++) {
+		if (partial_value(p, m->ref->items[i], &other))
+			v = value_get(v, other);
+		else if (value_is_collection(v) && v.len > 0)
+			return true;
+		else
 			return false;
 	}
-	m->denied = true;
+	if (m->result == NULL || !value_defined(v))
+		return value_defined(v) && v.tag != VALUE_FALSE;
+	return !partial_value(p, m->result, &other) || value_eq(v, other);
+}
+
+/* False where the rule cannot be taken in. */
+static bool
+add_rule(struct partial *p, struct mention *m, struct ast_rule *rule)
+{
+	bool is_function = rule->head.args.n > 0;
+
+	if (is_function && m->side != NULL)
+		return m->ref->n >= rule->path.n; /* it has no value, but its package */
+	if (rule->else_rule != NULL ||
+	    m->ref->n < rule->path.n + (rule_kind(rule) == RULE_MULTI_VALUE))
+		return false;
+	if (rule->is_default)
+		return !default_counts(p, m, rule);
+	avec_push(p->arena, &m->rules, rule);
 	return true;
 }
 
+/* Of the node that the first `i` parts of the ref lead to, and of those below it.
+ * Recursion is as deep as the longest path of a rule. */
 static bool
-mentions(struct partial *p, const struct ast_expr *expr, struct mention *m)
+add_rules(struct partial *p, struct mention *m, const struct rule_node *node,
+    size_t i)
 {
-	*m = (struct mention){ 0 };
-	if (expr->n_with > 0)
-		return false;
-	if (expr->negated)
-		return denies(p, expr, m);
-	if (expr->kind == EXPR_TERM)
-		return reads_document(p, expr->term, m);
-	if (expr->kind != EXPR_CALL)
-		return false;
-	if (!partial_is_eq(expr))
-		return calls_function(p, expr, m);
-	for (size_t side = 1; side <= 2; side++) {
-		m->result = expr->call.items[3 - side];
-		if (reads_document(p, expr->call.items[side], m))
-			return true;
+	bool can = partial_spend(p, node->n_rules + 1);
+	struct value key;
+
+	for (size_t k = 0; can && k < node->n_rules; k++)
+		can = add_rule(p, m, node->rules[k]);
+	if (!can || i == m->ref->n)
+		return can && node->n_children == 0 && node->n_rules > 0;
+	if (partial_value(p, m->ref->items[i], &key)) {
+		node = rule_node_child(node, key);
+		return node == NULL || add_rules(p, m, node, i + 1);
 	}
-	return false;
+	for (size_t k = 0; can && k < node->n_children; k++)
+		can = node->children[k]->hidden ||
+		    add_rules(p, m, node->children[k], i + 1);
+	return can;
 }
 
-/* -- putting conditions in ----------------------------------------------------------- */
-
 static bool
-rename_term(struct ast_visitor *visitor, struct ast_term *term)
+cannot_conflict(const struct partial_rules *rules)
 {
-	const struct var_set *names = visitor->ctx;
-	const struct var_entry *e = term->kind == TERM_VAR ?
-	    var_set_get(names, term->var) :
-	    NULL;
+	for (size_t i = 0; i < rules->n; i++) {
+		const struct ast_term *value = rules->items[i]->head.value;
+		const struct ast_term *first = rules->items[0]->head.value;
 
-	if (e != NULL)
-		term->var = *(const struct str *)e->data;
-	return false;
+		if (rules->items[i]->path.n != rules->items[0]->path.n ||
+		    (value == NULL) != (first == NULL) || (value != NULL &&
+		    (value->kind != TERM_SCALAR || !term_eq(value, first))))
+			return false;
+	}
+	return true;
 }
 
-/* A rule's variables with names that nothing else has. */
-static struct var_set
-new_names(struct partial *p, struct ast_rule *rule)
+/* -- their bodies ----------------------------------------------------------------- */
+
+/* The equations between what is asked for and a rule's head: those that are sure to
+ * need nothing of the body go before it, where they spare most of its ways. */
+struct matches {
+	struct ast_body before, behind;
+};
+
+static void
+match(struct partial *p, const struct mention *m, struct ast_term *asked,
+    struct ast_term *own, struct matches *ret)
 {
-	struct var_set names = { 0 };
+	bool early = asked->kind == TERM_SCALAR &&
+	    (own->kind == TERM_VAR || own->kind == TERM_SCALAR);
 
-	vars_of_list(p->arena, &names, 0, &rule->head.args, 0);
-	if (rule->head.key != NULL)
-		vars_of_term(p->arena, &names, 0, rule->head.key);
-	if (rule->head.value != NULL)
-		vars_of_term(p->arena, &names, 0, rule->head.value);
-	vars_of_body(p->arena, &names, VARS_SKIP_CALL_HEAD, &rule->body);
-	VAR_SET_EACH(e, &names) {
-		struct str name = e->var;
-
-		if (!var_is_root(name) && builtin_find(name) == NULL)
-			name = str_from_c(arena_printf(p->arena,
-			    var_is_wildcard(name) ? "$rule%u" : "__local_rule%u__",
-			    p->n_vars++));
-		e->data = arena_memdup(p->arena, &name, sizeof(name));
-	}
-	return names;
+	partial_add(early ? &ret->before : &ret->behind,
+	    partial_equation(p, m->expr, asked, own));
 }
 
 static void
-add(struct ast_body *body, struct ast_expr *expr)
+put_in(struct partial *p, const struct mention *m, const struct ast_rule *rule,
+    struct partial_ways *ret)
 {
-	body->exprs[body->n++] = expr;
-}
+	size_t at = rule->path.n, room = at + m->args.n + 2;
+	struct matches all = {
+		{ arena_array(p->arena, room, sizeof(struct ast_expr *)), 0 },
+		{ arena_array(p->arena, room, sizeof(struct ast_expr *)), 0 } };
+	struct ast_term *value = rule->head.value;
+	struct ast_body *way = partial_way(p, ret, room + rule->body.n);
 
-static struct ast_expr *
-holds(struct partial *p, struct ast_term *term)
-{
-	struct ast_expr *expr = ast_new_expr(p->arena, EXPR_TERM);
-
-	expr->term = term;
-	return expr;
-}
-
-/* The body with the rule's conditions in the place of the expression `at`. */
-static struct ast_body
-put_in(struct partial *p, const struct ast_body *body, size_t at,
-    const struct mention *m, struct ast_rule *rule)
-{
-	struct var_set names = new_names(p, rule);
-	struct ast_visitor visitor = { .term = rename_term, .ctx = &names };
-	struct ast_body inner = ast_copy_body(p->arena, &rule->body);
-	struct ast_body ret = { 0 };
-	const struct ast_term *given = m->member != NULL ? rule->head.key :
-							   rule->head.value;
-	struct ast_term *value = ast_copy_term(p->arena, given);
-
-	ret.exprs = arena_array(p->arena, body->n + inner.n + m->args.n + 2,
-	    sizeof(*ret.exprs));
-	ast_walk_body(&visitor, &inner);
-	ast_walk_term(&visitor, value);
-	for (size_t i = 0; i < at; i++)
-		add(&ret, body->exprs[i]);
-	for (size_t i = 0; i < m->args.n; i++) {
-		struct ast_term *arg = ast_copy_term(p->arena,
-		    rule->head.args.items[i]);
-
-		ast_walk_term(&visitor, arg);
-		add(&ret, partial_equation(p->arena, arg, m->args.items[i]));
+	for (size_t i = 0; i < m->args.n; i++)
+		partial_add(&all.before, partial_equation(p, m->expr,
+		    rule->head.args.items[i], m->args.items[i]));
+	for (size_t i = 1; i < at; i++)
+		if (rule->path.items[i]->kind != TERM_SCALAR ||
+		    !term_eq(rule->path.items[i], m->ref->items[i]))
+			match(p, m, m->ref->items[i], rule->path.items[i], &all);
+	if (rule_kind(rule) == RULE_MULTI_VALUE) {
+		value = rule->head.key;
+		match(p, m, m->ref->items[at++], value, &all);
 	}
-	for (size_t i = 0; i < inner.n; i++)
-		add(&ret, inner.exprs[i]);
-	if (m->member != NULL)
-		add(&ret, partial_equation(p->arena, m->member, value));
-	add(&ret,
-	    m->result != NULL ? partial_equation(p->arena, m->result, value) :
-				holds(p, value));
-	for (size_t i = at + 1; i < body->n; i++)
-		add(&ret, body->exprs[i]);
-	return ret;
+	value = partial_ref(p, value, m->ref, at);
+	partial_add_all(way, &all.before);
+	partial_add_all(way, &rule->body);
+	partial_add_all(way, &all.behind);
+	partial_add(way, m->side != NULL ? partial_instead(p, m->side, value) :
+	    m->result != NULL ? partial_equation(p, m->expr, m->result, value) :
+				partial_holds(p, m->expr, value));
 }
 
-/* The body with each of the rules' conditions denied instead of the expression `at`. */
-static struct ast_body
-put_denials(struct partial *p, const struct ast_body *body, size_t at,
-    const struct mention *m)
+static bool
+inline_rules(struct partial *p, struct mention *m, struct partial_ways *ret)
 {
-	struct ast_body ret = { arena_array(p->arena,
-				    body->n + m->node->n_rules,
-				    sizeof(*ret.exprs)),
-		0 };
-
-	for (size_t i = 0; i < at; i++)
-		add(&ret, body->exprs[i]);
-	for (size_t i = 0; i < m->node->n_rules; i++) {
-		struct ast_body inner;
-
-		if (m->node->rules[i]->is_default)
-			continue;
-		inner = ast_copy_body(p->arena, &m->node->rules[i]->body);
-		inner.exprs[0]->negated = true;
-		add(&ret, inner.exprs[0]);
-	}
-	for (size_t i = at + 1; i < body->n; i++)
-		add(&ret, body->exprs[i]);
-	return ret;
+	if (!p->how->inlines || p->kept.n > PARTIAL_EXPRS_MAX ||
+	    arena_bytes(p->arena) - p->bytes_before > PARTIAL_INLINED_MAX ||
+	    !ast_is_var(m->ref->items[0], "data") || partial_is_whole(p, m->ref) ||
+	    !partial_is_virtual(p, m->ref) ||
+	    !add_rules(p, m, p->plan->compiled->root, 1) ||
+	    (p->errors == NULL && !cannot_conflict(&m->rules)) ||
+	    !partial_ways_fit(p, ret, m->rules.n))
+		return false;
+	for (size_t i = 0; i < m->rules.n; i++)
+		put_in(p, m, partial_fresh_rule(p, m->rules.items[i]), ret);
+	p->folded = true;
+	return true;
 }
 
-struct partial_bodies
-partial_inline(struct partial *p, const struct ast_body *body)
+bool
+partial_inline_ref(struct partial *p, const struct partial_side *side,
+    struct partial_ways *ret)
 {
-	struct inliner in = { .p = p };
-	struct partial_bodies done = { 0 };
-	struct step first = { .body = *body };
+	struct mention m = { .expr = side->expr, .side = side,
+		.ref = &side->term->list, .result = side->other };
 
-	avec_push(p->arena, &in.todo, first);
-	while (in.todo.n > 0) {
-		struct step step = vec_pop(&in.todo);
-		struct mention m;
+	return inline_rules(p, &m, ret);
+}
 
-		while (step.at < step.body.n &&
-		    !mentions(p, step.body.exprs[step.at], &m))
-			step.at++;
-		if (step.at == step.body.n ||
-		    in.todo.n + done.n + m.node->n_rules >
-			PARTIAL_QUERIES_MAX ||
-		    step.body.n > PARTIAL_EXPRS_MAX) {
-			avec_push(p->arena, &done, step.body);
-			continue;
-		}
-		if (m.denied) {
-			step.body = put_denials(p, &step.body, step.at, &m);
-			avec_push(p->arena, &in.todo, step);
-			continue;
-		}
-		/* The last one is looked at first. */
-		for (size_t i = m.node->n_rules; i-- > 0;) {
-			struct step next = { .at = step.at };
+bool
+partial_inline_call(struct partial *p, const struct ast_expr *expr,
+    struct partial_ways *ret)
+{
+	const struct ast_list *call = &expr->call;
+	struct mention m = { .expr = expr, .ref = &call->items[0]->list,
+		.args = { call->items + 1, call->n - 1 } };
 
-			if (m.node->rules[i]->is_default)
-				continue;
-			next.body = put_in(p, &step.body, step.at, &m,
-			    m.node->rules[i]);
-			avec_push(p->arena, &in.todo, next);
-		}
-	}
-	return done;
+	if (partial_has_output(p, expr))
+		m.result = m.args.items[--m.args.n];
+	return inline_rules(p, &m, ret);
 }

@@ -19,35 +19,80 @@ refs_meet(const struct ast_list *a, const struct ast_list *b)
 	return true;
 }
 
+/* Recursion is as deep as the longest path of a rule. */
 static bool
-each_of_node(struct partial *p, const struct rule_node *node, bool below,
-    partial_rule_fn *fn, void *ctx)
+each_below(const struct rule_node *node, partial_node_fn *fn, void *ctx)
 {
-	for (size_t i = 0; i < node->n_rules; i++)
-		if (!fn(p, node->rules[i], ctx))
-			return false;
-	for (size_t i = 0; below && i < node->n_children; i++)
-		if (!each_of_node(p, node->children[i], true, fn, ctx))
-			return false;
-	return true;
+	bool goes_on = fn(node, ctx);
+
+	for (size_t i = 0; goes_on && i < node->n_children; i++)
+		goes_on = each_below(node->children[i], fn, ctx);
+	return goes_on;
 }
 
 bool
-partial_each_rule(struct partial *p, const struct ast_list *ref,
-    partial_rule_fn *fn, void *ctx)
+partial_each_node(const struct partial *p, const struct ast_list *ref,
+    partial_node_fn *fn, void *ctx)
 {
 	const struct rule_node *node = p->plan->compiled->root;
 
-	for (size_t i = 1; i < ref->n; i++) {
-		if (ref->items[i]->kind != TERM_SCALAR)
-			break;
-		if (!each_of_node(p, node, false, fn, ctx))
+	for (size_t i = 1; i < ref->n && ref->items[i]->kind == TERM_SCALAR; i++) {
+		if (node->n_rules > 0 && !fn(node, ctx))
 			return false;
 		node = rule_node_child(node, ref->items[i]->scalar);
 		if (node == NULL)
 			return true;
 	}
-	return each_of_node(p, node, true, fn, ctx);
+	return each_below(node, fn, ctx);
+}
+
+struct reach {
+	const struct partial *p;
+	struct partial_rules found;
+	bool *seen; /* by the rules' numbers */
+};
+
+static bool
+reach_node(const struct rule_node *node, void *ctx)
+{
+	struct reach *r = ctx;
+
+	for (size_t i = 0; i < node->n_rules; i++) {
+		if (r->seen[node->rules[i]->number])
+			break;
+		r->seen[node->rules[i]->number] = true;
+		avec_push(r->p->arena, &r->found, node->rules[i]);
+	}
+	return true;
+}
+
+static bool
+reach_term(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct reach *r = visitor->ctx;
+
+	if (term->kind == TERM_REF && ast_is_var(term->list.items[0], "data"))
+		IGNORED(partial_each_node(r->p, &term->list, reach_node, r));
+	return false;
+}
+
+struct partial_rules
+partial_reach(const struct partial *p, const struct ast_list *refs, size_t n,
+    struct ast_body *body)
+{
+	struct reach r = { .p = p, .seen = arena_zalloc(p->arena, p->n_rules) };
+	struct ast_visitor visitor = { .term = reach_term, .ctx = &r,
+		.no_constants = true };
+
+	for (size_t i = 0; i < n; i++)
+		IGNORED(partial_each_node(p, &refs[i], reach_node, &r));
+	if (body != NULL)
+		ast_walk_body(&visitor, body);
+	for (size_t i = 0; i < r.found.n; i++)
+		for (struct ast_rule *rule = r.found.items[i]; rule != NULL;
+		    rule = rule->else_rule)
+			ast_walk_rule(&visitor, rule);
+	return r.found;
 }
 
 /* Is it the root's document, or below it? */
@@ -70,7 +115,7 @@ is_below(const struct ast_list *ref, struct str root)
 
 /* Is all of the document here? */
 static bool
-is_whole(const struct partial *p, const struct ast_list *ref)
+is_here(const struct partial *p, const struct ast_list *ref)
 {
 	struct value roots = p->how->roots, key;
 	bool below = false;
@@ -82,7 +127,7 @@ is_whole(const struct partial *p, const struct ast_list *ref)
 	if (!below || ref->n < 2 || ref->items[1]->kind != TERM_SCALAR)
 		return false;
 	key = ref->items[1]->scalar;
-	return value_defined(value_get(p->how->data, key)) ||
+	return value_defined(value_get(p->eval.data, key)) ||
 	    rule_node_child(p->plan->compiled->root, key) != NULL;
 }
 
@@ -90,20 +135,19 @@ is_whole(const struct partial *p, const struct ast_list *ref)
 
 struct reader {
 	struct partial *p;
-	const struct var_set *open;
+	bool on_the_way; /* its variables are those of the way that is gone */
 	bool unknown, reads;
 };
 
 static struct ast_visitor reading(struct reader *reader);
 
 static bool
-rule_is_known(struct partial *p, struct ast_rule *rule, void *ctx)
+rule_is_known(struct partial *p, struct ast_rule *rule)
 {
 	uint8_t *state = &p->rules[p->in_world][rule->number];
 	struct reader reader = { .p = p };
 	struct ast_visitor visitor = reading(&reader);
 
-	UNUSED(ctx);
 	if (*state == PARTIAL_UNSEEN && p->depth < PARTIAL_DEPTH_MAX) {
 		*state = PARTIAL_WITHIN;
 		p->depth++;
@@ -113,6 +157,16 @@ rule_is_known(struct partial *p, struct ast_rule *rule, void *ctx)
 		*state = reader.unknown ? PARTIAL_UNKNOWN : PARTIAL_KNOWN;
 	}
 	return *state == PARTIAL_KNOWN;
+}
+
+static bool
+node_is_known(const struct rule_node *node, void *ctx)
+{
+	bool known = true;
+
+	for (size_t i = 0; known && i < node->n_rules; i++)
+		known = rule_is_known(ctx, node->rules[i]);
+	return known;
 }
 
 /* -- expressions --------------------------------------------------------------- */
@@ -137,26 +191,46 @@ partial_is_whole(const struct partial *p, const struct ast_list *ref)
 	return false;
 }
 
+/* A package without rules is an object, too. */
+static bool
+has_rules(const struct rule_node *node, void *ctx)
+{
+	*(bool *)ctx |= node->n_rules > 0;
+	return node->n_rules > 0 || node->n_children > 0;
+}
+
+bool
+partial_is_virtual(const struct partial *p, const struct ast_list *ref)
+{
+	struct value base = p->eval.data;
+	bool any = false;
+
+	for (size_t i = 1; i < ref->n && ref->items[i]->kind == TERM_SCALAR; i++)
+		base = value_get(base, ref->items[i]->scalar);
+	return !value_defined(base) && !partial_is_unknown(p, ref) &&
+	    is_here(p, ref) && partial_each_node(p, ref, has_rules, &any) && any;
+}
+
 static bool
 document_is_known(struct partial *p, const struct ast_list *ref)
 {
-	if (partial_is_unknown(p, ref))
+	if (partial_is_unknown(p, ref) || partial_is_whole(p, ref))
 		return false;
 	if (str_eq(ref->items[0]->var, STR("input")))
 		return true;
-	return is_whole(p, ref) &&
-	    partial_each_rule(p, ref, rule_is_known, NULL);
+	return is_here(p, ref) && partial_each_node(p, ref, node_is_known, p);
 }
 
-/* Other machines, and the functions of an application, are never asked. */
+/* The functions of an application are never asked. What a query's rules print is left
+ * out. */
 static bool
 result_is_known(const struct partial *p, const struct builtin *builtin)
 {
-	unsigned flags = builtin->flags & (BUILTIN_NONDET | BUILTIN_HOST);
-
-	return builtin_is_steady(builtin) ||
-	    (p->how->now_ns != 0 && flags == BUILTIN_NONDET &&
-		builtin->fn != NULL && builtin->own == NULL);
+	if ((builtin->flags & BUILTIN_VOID) != 0)
+		return p->errors != NULL;
+	return builtin_is_steady(builtin) || (p->how->for_now &&
+	    (builtin->flags & BUILTIN_HOST) == 0 && builtin->fn != NULL &&
+	    builtin->own == NULL);
 }
 
 /* Of a ref that names no builtin: true. */
@@ -176,14 +250,6 @@ call_is_known(struct partial *p, const struct ast_term *ref)
 	return known;
 }
 
-bool
-partial_is_eq(const struct ast_expr *expr)
-{
-	return expr->kind == EXPR_CALL && expr->call.n == 3 &&
-	    expr->call.items[0]->list.n == 1 &&
-	    ast_is_var(expr->call.items[0]->list.items[0], "eq");
-}
-
 /* NULL where the call is of a rule. */
 static const struct builtin *
 called(const struct partial *p, const struct ast_expr *call)
@@ -195,14 +261,6 @@ called(const struct partial *p, const struct ast_expr *call)
 	builtin = builtin_find_in(&p->plan->compiled->own, buf_str(&name));
 	buf_fini(&name);
 	return builtin;
-}
-
-bool
-partial_is_relation(const struct partial *p, const struct ast_expr *call)
-{
-	const struct builtin *builtin = called(p, call);
-
-	return builtin != NULL && (builtin->flags & BUILTIN_RELATION) != 0;
 }
 
 bool
@@ -228,7 +286,7 @@ read_term(struct ast_visitor *visitor, struct ast_term *term)
 	if (r->unknown)
 		return true;
 	if (term->kind == TERM_VAR)
-		r->unknown = r->open != NULL && var_set_has(r->open, term->var);
+		r->unknown = r->on_the_way && partial_is_open(r->p, term->var);
 	if (term->kind != TERM_REF || term->list.items[0]->kind != TERM_VAR)
 		return false;
 	if (var_is_root(term->list.items[0]->var)) {
@@ -257,15 +315,23 @@ reading(struct reader *reader)
 }
 
 bool
-partial_is_known(struct partial *p, struct ast_expr *expr,
-    const struct var_set *open, bool *ret_reads)
+partial_is_known(struct partial *p, struct ast_expr *expr, bool *ret_reads)
 {
-	struct reader reader = { .p = p, .open = open };
+	struct reader reader = { .p = p, .on_the_way = true };
 	struct ast_visitor visitor = reading(&reader);
 
 	ast_walk_expr(&visitor, expr);
-	*ret_reads = reader.reads;
+	if (ret_reads != NULL)
+		*ret_reads = reader.reads;
 	return !reader.unknown;
+}
+
+bool
+partial_term_is_known(struct partial *p, struct ast_term *term)
+{
+	struct ast_expr expr = { .kind = EXPR_TERM, .loc = &ast_nowhere, .term = term };
+
+	return partial_is_known(p, &expr, NULL);
 }
 
 /* -- what there is in all worlds ------------------------------------------------ */
@@ -292,27 +358,40 @@ note_target(struct ast_visitor *visitor, struct ast_with *with)
 
 void
 partial_init(struct partial *p, const struct plan *plan,
-    const struct partial_how *how, struct arena *arena)
+    const struct partial_how *how, struct ast_body *query, struct arena *arena)
 {
 	const struct compiled *compiled = plan->compiled;
 	struct ast_visitor visitor = { .with = note_target, .ctx = p };
+	struct partial_rules rules = { compiled->rules, compiled->n_rules, 0 };
 
-	*p = (struct partial){ .plan = plan, .how = how, .arena = arena };
-	p->eval.now_ns = how->now_ns;
-	p->eval.seed = how->seed;
-	p->eval.input = how->input;
-	p->eval.data = how->data;
-	p->eval.cancel = how->cancel;
-	p->eval.limits.fuel = PARTIAL_FUEL_MAX;
+	*p = (struct partial){ .plan = plan, .how = how, .arena = arena,
+		.eval = how->eval, .in_world = true,
+		.bytes_before = arena_bytes(arena), .scratch = arena_new(),
+		.asking = arena_new() };
+	p->eval.slots = NULL;
+	p->eval.print = NULL;
+	if (p->eval.limits.fuel == 0 || p->eval.limits.fuel > PARTIAL_FUEL_MAX)
+		p->eval.limits.fuel = PARTIAL_FUEL_MAX;
 	for (size_t i = 0; i < how->n_unknowns; i++)
 		avec_push(arena, &p->unknowns, how->unknowns[i]);
-	for (size_t i = 0; i < compiled->n_rules; i++)
-		for (struct ast_rule *rule = compiled->rules[i]; rule != NULL;
-		     rule = rule->else_rule) {
-			ast_walk_rule(&visitor, rule);
+	for (size_t i = 0; i < rules.n; i++)
+		for (struct ast_rule *r = rules.items[i]; r != NULL; r = r->else_rule)
 			p->n_rules++;
-		}
-	p->in_world = true;
-	for (size_t i = 0; i < 2; i++)
+	for (size_t i = 0; i < ARRAY_LEN(p->rules); i++)
 		p->rules[i] = arena_zalloc(arena, p->n_rules);
+	if (query != NULL) {
+		ast_walk_body(&visitor, query);
+		rules = partial_reach(p, NULL, 0, query);
+	}
+	for (size_t i = 0; i < rules.n; i++)
+		for (struct ast_rule *r = rules.items[i]; r != NULL; r = r->else_rule)
+			ast_walk_rule(&visitor, r);
+}
+
+void
+partial_fini(struct partial *p)
+{
+	map_fini(&p->constants);
+	arena_free(p->scratch);
+	arena_free(p->asking);
 }

@@ -4,57 +4,61 @@
  * nothing unknown is a query, which the plain evaluator answers: where it has no
  * solution the body is gone, where it has several there is one body for each, and
  * the values stand in what follows. There is no second evaluator here that could
- * disagree with the first one. All other expressions stay as they are.
+ * disagree with the first one. Any other expression is taken apart as far as that goes:
+ * into the bodies of the rules that it names, the members of its collections, the
+ * opposite of what it denies, a body for each of `every`. What cannot be is kept.
  *
  * Unknown are: the documents that the caller names; in rules also those that a
  * `with` somewhere replaces, so that what is left holds in every world; calls whose
  * result may change (the time, random numbers); what depends on one of these
  * through rules.
  *
- * Left as they are: rules with `else`, defaults, what stands inside of
- * comprehensions, `every` and `not` and reads something unknown, an expression with
- * too many solutions, one whose evaluation ends in an error. Less is saved there,
- * and nothing is wrong. */
+ * Kept are: what needs a rule with `else`, a default, or all of a set or an object;
+ * comprehensions; expressions with `with`; those with too many ways. The rules that
+ * they name are part of a query's answer, and evaluated in the same way. */
 #pragma once
 
-#include <stdatomic.h>
-
 #include "rego/syntax/ast.h"
-#include "value/value.h"
+#include "rego/vm/eval.h"
 
 struct compiled_query;
 struct plan;
 
 enum {
-	PARTIAL_BODIES_MAX = 64, /* that one may become, and */
-	PARTIAL_ROWS_MAX = 1024, /* solutions on the way there */
-	PARTIAL_QUERIES_MAX = 1000, /* that one may become */
-	PARTIAL_EXPRS_MAX = 1000, /* of a query that takes in what rules say */
-	/* Bytes of a value as text; of a larger one the expression stays. */
-	PARTIAL_VALUE_MAX = 4096,
-	/* Rules that depend on each other: what is behind more is unknown. */
+	PARTIAL_BODIES_MAX = 64, /* that one of a rule may become, and */
+	PARTIAL_WAYS_MAX = 1024, /* ways through it meanwhile */
+	PARTIAL_VALUE_MAX = 4096, /* bytes of a value in it; of a larger one the ref stays */
+	PARTIAL_QUERIES_MAX = 10000, /* that a query may become, */
+	PARTIAL_ANSWER_MAX = 16 << 20, /* and bytes of them all */
+	PARTIAL_EXPRS_MAX = 1000, /* of a body, beyond which nothing is taken in */
+	/* Rules that depend on each other: what is behind more is unknown. Also bodies
+	 * within bodies. */
 	PARTIAL_DEPTH_MAX = 200,
-	PARTIAL_ASK_FUEL = 1000, /* steps that planning a question counts for */
+	PARTIAL_STEP_FUEL = 100, /* steps that taking an expression counts for, */
+	PARTIAL_ASK_FUEL = 1000, /* and planning a question */
+	PARTIAL_BYTES_MAX = 512 << 20, /* of the arena, */
+	PARTIAL_INLINED_MAX = 128 << 20, /* and those beyond which nothing is taken in */
 };
-/* Steps of all questions together. */
+/* Steps of all together. */
 #define PARTIAL_FUEL_MAX UINT64_C(200000000)
 
 struct partial_how {
 	const struct ast_list *unknowns; /* refs to documents */
 	size_t n_unknowns;
-	const struct ast_list *whole; /* rules that stay rules */
+	const struct ast_list *whole; /* documents that are named in what is left */
 	size_t n_whole;
-	/* As an evaluation's, or NULL: what is left is kept. */
-	const atomic_bool *cancel;
-	/* What is left is for this moment alone: so the time and chance are known, as in an
-	 * evaluation with these. 0 = it is for any. */
-	int64_t now_ns;
-	uint64_t seed;
-	struct value input; /* what is known of it */
-	struct value data; /* base documents */
+	/* Of the questions: what is known of the input, the base documents, and so on. */
+	struct rego_eval eval;
+	/* What is left is for this moment alone: so the time, chance, and what other
+	 * machines say are known. */
+	bool for_now;
+	bool inlines; /* rules that read something unknown are taken in */
+	/* What is known is written out member by member, where an unknown chooses one or
+	 * `every` asks for all; and `or` is several bodies. */
+	bool enumerates;
 	/* Paths such as "a/b", an array: what is not below one of them is
-	 * unknown, and so is what is not in `data`, for it may come later.
-	 * UNDEF = `data` is all that there is. */
+	 * unknown, and so is what is not in the data, for it may come later.
+	 * UNDEF = the data is all that there is. */
 	struct value roots;
 };
 
@@ -83,18 +87,17 @@ struct partial_module {
 	struct buf text;
 };
 struct partial_answer {
-	VEC(struct str)
-	queries; /* expressions, a line each; an empty one always
-				  * holds */
+	VEC(struct str) queries; /* expressions, a line each; an empty one always holds */
 	VEC(struct ast_body) bodies; /* of which these were written */
-	VEC(struct partial_module)
-	modules; /* rules that these name, as
-					     * data.partial.a.b */
+	VEC(struct partial_module) modules; /* rules that they name, as data.partial.a.b */
+	bool crowded; /* it would have been more than PARTIAL_QUERIES_MAX */
 };
 
-/* Rules that cannot be taken apart are named as they were: who asks what is left
- * needs them, too. The result lives in `arena`, but for what _fini frees. */
-void partial_query(const struct plan *plan, const struct partial_how *how,
-    const struct compiled_query *query, struct arena *arena,
-    struct partial_answer *ret);
+/* What is left needs no more than the unknowns, unless a `with` replaces a document, or a
+ * ref may mean unknown and known ones, or both rules and base documents. The result lives
+ * in `arena`, but for what _fini frees. Fails as an evaluation does, if a question
+ * does. */
+MUST_CHECK enum err partial_query(const struct plan *plan,
+    const struct partial_how *how, const struct compiled_query *query,
+    struct arena *arena, struct partial_answer *ret, struct rego_errors *errors);
 void partial_answer_fini(struct partial_answer *answer);

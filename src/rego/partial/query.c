@@ -2,257 +2,493 @@
 #include "rego/partial/inner.h"
 #include "rego/syntax/print.h"
 
+/* The variables that a body has, and those around it. */
+struct scope {
+	struct var_set vars;
+	const struct scope *outer;
+};
+
 struct residue {
 	struct partial *p;
 	VEC(const struct rule_node *) documents; /* named in what is left */
+	bool *named; /* by the number of a node's first rule */
+	/* Rules for the bodies of `not`, which a query could have only with an import. */
+	struct partial_rules denials;
+	const struct scope *scope;
 	struct var_set written; /* queries */
+	uint64_t bulk; /* of the constants so far */
 	struct partial_answer *ret;
 };
 
 /* -- refs in what is left --------------------------------------------------------- */
 
-/* data.a.b as data.partial.a.b, whose rules are part of the answer. */
-static void
-name_document(struct residue *r, struct ast_list *ref)
+/* data.partial, and behind it the parts of a ref from `from` on. */
+static struct ast_term *
+in_answer(struct partial *p, const struct ast_list *ref, size_t from)
 {
-	struct arena *arena = r->p->arena;
-	struct ast_term *part;
-	struct ast_list longer = { .n = ref->n + 1 };
-	const struct rule_node *node;
+	struct ast_term *term = partial_ref(p, partial_constant(p,
+	    value_string_c("partial")), ref, from);
+
+	return partial_ref(p, partial_var(p, STR("data")), &term->list, 0);
+}
+
+static struct ast_term *
+name_in_answer(struct partial *p, struct str name)
+{
+	struct ast_term *part = partial_constant(p, value_string(name));
+
+	return in_answer(p, &(struct ast_list){ &part, 1 }, 0);
+}
+
+/* Nobody defines it, and it may be of any type. */
+static struct ast_term *
+nothing(struct partial *p)
+{
+	return name_in_answer(p, STR("__nothing__"));
+}
+
+static bool
+name_node(const struct rule_node *node, void *ctx)
+{
+	struct residue *r = ctx;
+
+	if (node->n_rules > 0 && !r->named[node->rules[0]->number]) {
+		r->named[node->rules[0]->number] = true;
+		avec_push(r->p->arena, &r->documents, node);
+	}
+	return true;
+}
+
+/* data.a.b as data.partial.a.b, whose rules are part of the answer. What a `with`
+ * replaces keeps its name. */
+static void
+name_document(struct residue *r, struct ast_term *term)
+{
+	const struct ast_list ref = term->list;
 	bool in_world = r->p->in_world;
-	size_t used, i = 0;
 
 	r->p->in_world = true;
-	node = partial_document(r->p, ref, &used);
+	if (ref.n > 1 && ref.items[1]->kind == TERM_SCALAR &&
+	    partial_is_virtual(r->p, &ref)) {
+		IGNORED(partial_each_node(r->p, &ref, name_node, r));
+		term->list = in_answer(r->p, &ref, 1)->list;
+	}
 	r->p->in_world = in_world;
-	if (node == NULL)
-		return;
-	part = ast_new_term(arena, TERM_SCALAR);
-	part->scalar = value_string_c("partial");
-	longer.items = arena_array(arena, longer.n, sizeof(part));
-	longer.items[0] = ref->items[0];
-	longer.items[1] = part;
-	for (size_t k = 1; k < ref->n; k++)
-		longer.items[k + 1] = ref->items[k];
-	*ref = longer;
-	while (i < r->documents.n && r->documents.items[i] != node)
-		i++;
-	if (i == r->documents.n)
-		avec_push(arena, &r->documents, node);
+}
+
+/* Puts in the value of as much of the ref as is constant, if that is known. */
+static bool
+fold_ref(struct partial *p, struct ast_term *term)
+{
+	struct ast_term prefix = ast_ref_of(term->list);
+	struct value v = term->list.items[0]->scalar;
+	const struct rule_node *node;
+	size_t n = 1;
+
+	while (n < term->list.n && term->list.items[n]->kind == TERM_SCALAR)
+		n++;
+	prefix.list.n = n;
+	if (term->list.items[0]->kind == TERM_SCALAR) {
+		for (size_t i = 1; i < n; i++)
+			v = value_get(v, term->list.items[i]->scalar);
+	} else {
+		node = compiled_find(p->plan->compiled, &prefix);
+		if ((node != NULL && node->n_rules > 0 &&
+		    node->rules[0]->head.has_args) ||
+		    !partial_term_is_known(p, &prefix) ||
+		    !partial_ask_ref(p, &prefix, &v))
+			return false;
+	}
+	if (value_defined(v) && (n == term->list.n ||
+	    (value_is_collection(v) && v.len > 0))) {
+		*term = *partial_ref(p, partial_constant(p, v), &term->list, n);
+		return true;
+	}
+	/* It is still what binds the variables in its keys. */
+	prefix.list = term->list;
+	*term = *partial_ref(p, nothing(p), &prefix.list, n);
+	return true;
 }
 
 static bool
 settle_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct residue *r = visitor->ctx;
-	struct value v;
+	const struct ast_term *head = term->kind == TERM_REF ?
+	    term->list.items[0] : NULL;
 
-	if (term->kind != TERM_REF || term->list.items[0]->kind != TERM_VAR ||
-	    !var_is_root(term->list.items[0]->var))
+	if (head != NULL && (head->kind == TERM_SCALAR ||
+	    (head->kind == TERM_VAR && var_is_root(head->var))) &&
+	    !fold_ref(r->p, term) && ast_is_var(head, "data"))
+		name_document(r, term);
+	if (term->kind == TERM_SCALAR)
+		r->bulk += value_bulk(term->scalar);
+	if (term->kind != TERM_REF)
 		return false;
-	if (partial_constant(r->p, term, &v)) {
-		term->kind = TERM_SCALAR;
-		term->scalar = v;
-		return true;
+	head = term->list.items[0];
+	if (head->kind == TERM_SCALAR)
+		r->bulk += value_bulk(head->scalar);
+	/* What stands for nothing is a ref, and done. */
+	if (head->kind != TERM_SCALAR && head->kind != TERM_REF)
+		ast_walk_term(visitor, term->list.items[0]);
+	ast_walk_list(visitor, &(struct ast_list){ term->list.items + 1,
+	    term->list.n - 1 });
+	return true;
+}
+
+/* -- bodies in what is left ------------------------------------------------------- */
+
+static bool
+is_in_scope(const struct scope *scope, struct str var)
+{
+	while (scope != NULL && !var_set_has(&scope->vars, var))
+		scope = scope->outer;
+	return scope != NULL && !var_is_root(var);
+}
+
+/* `not { ... }` becomes `not data.partial.__not0__(x, y)`. */
+static void
+name_denial(struct residue *r, struct ast_expr *expr)
+{
+	struct partial *p = r->p;
+	struct ast_rule *rule = arena_zalloc(p->arena, sizeof(*rule));
+	struct ast_term *name = partial_var(p, ast_numbered(p->arena, STR("__not"),
+	    (unsigned)r->denials.n, STR("__")));
+	struct var_set vars = { 0 };
+	struct ast_list call = { 0 };
+
+	vars_of_body(p->arena, &vars, VARS_SKIP_CALL_HEAD, &expr->body);
+	call.items = arena_array(p->arena, vars.n + 1, sizeof(*call.items));
+	call.items[call.n++] = name_in_answer(p, name->var);
+	VAR_SET_EACH(e, &vars) {
+		if (is_in_scope(r->scope, e->var))
+			call.items[call.n++] = partial_var(p, e->var);
 	}
-	if (ast_is_var(term->list.items[0], "data"))
-		name_document(r, &term->list);
-	return false;
+	rule->body = expr->body;
+	rule->head = (struct ast_head){ .ref = ast_new_term(p->arena, TERM_REF),
+		.args = { call.items + 1, call.n - 1 }, .has_args = call.n > 1,
+		.value = partial_constant(p, value_bool(true)) };
+	rule->head.ref->list = (struct ast_list){
+		arena_memdup(p->arena, &name, sizeof(name)), 1 };
+	avec_push(p->arena, &r->denials, rule);
+	expr->negated = true;
+	expr->kind = call.n > 1 ? EXPR_CALL : EXPR_TERM;
+	if (call.n > 1)
+		expr->call = call;
+	else
+		expr->term = call.items[0];
 }
 
 static bool
 settle_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
-	struct partial *p = ((struct residue *)visitor->ctx)->p;
-	bool in_world = p->in_world;
+	struct residue *r = visitor->ctx;
+	struct scope scope = { .outer = r->scope };
+	bool in_world = r->p->in_world;
 
-	if (expr->n_with == 0)
-		return false;
-	p->in_world = true;
-	ast_walk_expr_terms(visitor, expr);
-	p->in_world = in_world;
-	ast_walk_withs(visitor, expr);
+	if (expr->kind == EXPR_EVERY) {
+		if (expr->every->key != NULL)
+			vars_of_term(r->p->arena, &scope.vars, 0, expr->every->key);
+		vars_of_term(r->p->arena, &scope.vars, 0, expr->every->value);
+	}
+	r->scope = &scope;
+	r->p->in_world |= expr->n_with > 0;
+	if (expr->kind == EXPR_NOT_BODY)
+		name_denial(r, expr);
+	else
+		ast_walk_expr_terms(visitor, expr);
+	r->p->in_world = in_world;
+	r->scope = scope.outer;
+	for (size_t i = 0; i < expr->n_with; i++)
+		ast_walk_term(visitor, expr->with[i].value);
 	return true;
 }
 
-/* What a `with` replaces keeps its name. */
 static bool
-settle_with(struct ast_visitor *visitor, struct ast_with *with)
+settle_body(struct ast_visitor *visitor, struct ast_body *body)
 {
-	ast_walk_term(visitor, with->value);
+	struct residue *r = visitor->ctx;
+	struct scope scope = { .outer = r->scope };
+
+	vars_of_body(r->p->arena, &scope.vars, VARS_SAFETY, body);
+	r->scope = &scope;
+	for (size_t i = 0; i < body->n; i++)
+		ast_walk_expr(visitor, body->exprs[i]);
+	r->scope = scope.outer;
 	return true;
 }
 
-static void
-settle(struct residue *r, struct partial_case *one)
+/* What is left of a body, which names nothing but unknowns and rules of the answer. */
+static struct partial_cases
+solve(struct residue *r, const struct ast_head *head, const struct ast_body *body)
 {
-	struct ast_visitor visitor = {
-		.term = settle_term,
-		.expr = settle_expr,
-		.with = settle_with,
-		.ctx = r,
-	};
+	struct partial *p = r->p;
+	struct partial_cases cases = partial_solve(p, head, body, PARTIAL_QUERIES_MAX);
+	struct ast_visitor visitor = { .term = settle_term, .expr = settle_expr,
+		.body = settle_body, .ctx = r };
+	struct scope args = { 0 };
 
-	ast_walk_body(&visitor, &one->body);
-	if (one->head.key != NULL)
-		ast_walk_term(&visitor, one->head.key);
-	if (one->head.value != NULL)
-		ast_walk_term(&visitor, one->head.value);
+	vars_of_list(p->arena, &args.vars, 0, &head->args, 0);
+	r->scope = &args;
+	for (size_t i = 0; i < cases.n && p->stopped == OK; i++) {
+		struct ast_head *own = &cases.items[i].head;
+
+		ast_walk_body(&visitor, &cases.items[i].body);
+		ast_walk_term(&visitor, own->value != NULL ? own->value : own->key);
+	}
+	r->scope = NULL;
+	if (p->stopped == OK && r->bulk > PARTIAL_ANSWER_MAX / sizeof(struct value)) {
+		rego_error_add(p->errors, REGO_EVAL_INTERNAL, NULL, "what is left has "
+		    "more than %zu values: make large documents unknown",
+		    PARTIAL_ANSWER_MAX / sizeof(struct value));
+		p->stopped = ERR_LIMIT;
+	}
+	if (p->stopped != OK)
+		cases.n = 0;
+	return cases;
 }
 
 /* -- rules ------------------------------------------------------------------------- */
 
-/* The module of the package in the answer; a new one begins with its name. */
+/* Where the next rule of a package (NULL = of none) is written. */
 static struct buf *
-module_of(struct residue *r, const struct ast_term *package)
+next_rule(struct residue *r, const struct ast_term *package)
 {
-	struct partial_module *module;
-	struct partial_module added = { 0 };
-	struct buf name = { 0 };
+	struct partial_module added = { .package = package == NULL ? "data" :
+	    print_term_kept(r->p->arena, package) };
+	size_t i = 0;
 
-	print_term(package, &name);
-	for (size_t i = 0; i < r->ret->modules.n; i++) {
-		module = &r->ret->modules.items[i];
-		if (str_eq_c(buf_str(&name), module->package)) {
-			buf_fini(&name);
-			return &module->text;
-		}
+	while (i < r->ret->modules.n &&
+	    strcmp(added.package, r->ret->modules.items[i].package) != 0)
+		i++;
+	if (i == r->ret->modules.n) {
+		buf_printf(&added.text, "package partial%s",
+		    added.package + strlen("data"));
+		avec_push(r->p->arena, &r->ret->modules, added);
 	}
-	added.package = arena_strndup(r->p->arena, name.data, name.len);
-	buf_fini(&name);
-	/* Behind `data`. */
-	buf_printf(&added.text, "package partial%s\n", added.package + 4);
-	avec_push(r->p->arena, &r->ret->modules, added);
-	return &vec_last(&r->ret->modules).text;
+	buf_add_c(&r->ret->modules.items[i].text, "\n\n");
+	return &r->ret->modules.items[i].text;
 }
 
 /* It is there, though nothing makes it hold: a set is empty, not undefined. */
 static void
-write_nothing(const struct ast_rule *rule, struct buf *out)
+write_nothing(struct residue *r, const struct ast_rule *rule,
+    const struct ast_term *package)
 {
-	struct ast_term zero = {
-		.kind = TERM_SCALAR, .loc = &ast_nowhere, .scalar = value_int(0)
-	};
-	struct ast_head head = rule->head;
+	struct partial *p = r->p;
+	struct ast_term *var = partial_new_var(p);
+	struct ast_expr *never = partial_equation(p, NULL, var, nothing(p));
+	struct partial_case one = { { &never, 1 }, partial_fresh_rule(p, rule)->head };
+	struct ast_list *ref = &one.head.ref->list;
 
-	if (head.key != NULL)
-		head.key = &zero;
-	if (head.value != NULL)
-		head.value = &zero;
-	head.assign = true;
-	print_head(&head, out);
-	buf_add_c(out, " if false\n");
+	for (size_t i = 1; i < ref->n; i++)
+		if (ref->items[i]->kind != TERM_SCALAR)
+			ref->items[i] = var;
+	for (size_t i = 0; i < one.head.args.n; i++)
+		one.head.args.items[i] = partial_var(p, STR("$"));
+	*(one.head.value != NULL ? &one.head.value : &one.head.key) = var;
+	partial_write(p, &(struct partial_cases){ &one, 1, 1 }, next_rule(r, package));
+}
+
+/* The cases of an `else`, for the arguments that the first rule of its chain has. */
+static struct partial_cases
+solve_else(struct residue *r, const struct ast_rule *first,
+    const struct ast_rule *rule)
+{
+	struct partial *p = r->p;
+	const struct ast_list *args = &first->head.args;
+	struct ast_rule *own = partial_fresh_rule(p, rule);
+	struct ast_body body = { arena_array(p->arena, args->n + own->body.n,
+	    sizeof(*body.exprs)), 0 };
+
+	for (size_t i = 0; i < args->n; i++)
+		partial_add(&body, partial_equation(p, NULL, own->head.args.items[i],
+		    args->items[i]));
+	partial_add_all(&body, &own->body);
+	own->head.args = *args;
+	return solve(r, &own->head, &body);
+}
+
+/* Each case is a link of the chain. False where there is none. */
+static bool
+write_chain(struct residue *r, const struct ast_rule *rule)
+{
+	struct partial *p = r->p;
+	struct ast_expr *always = partial_holds(p, NULL,
+	    partial_constant(p, value_bool(true)));
+	struct ast_rule *first = partial_fresh_rule(p, rule);
+	struct ast_rule *chain = NULL, **end = &chain;
+
+	/* `_` could not be named again. */
+	for (size_t i = 0; i < first->head.args.n; i++)
+		first->head.args.items[i] = partial_new_var(p);
+	for (const struct ast_rule *at = rule; at != NULL; at = at->else_rule) {
+		struct partial_cases cases = solve_else(r, first, at);
+
+		for (size_t i = 0; i < cases.n; i++, end = &(*end)->else_rule) {
+			*end = arena_zalloc(p->arena, sizeof(**end));
+			(*end)->head = cases.items[i].head;
+			(*end)->head.assign = true;
+			(*end)->body = cases.items[i].body.n > 0 ?
+			    cases.items[i].body : (struct ast_body){ &always, 1 };
+		}
+	}
+	if (chain != NULL)
+		print_rule(chain, next_rule(r, rule->module->package));
+	return chain != NULL;
+}
+
+/* It can have no body: comprehensions that the compiler took out go back in. */
+static void
+write_default(struct partial *p, const struct partial_case *one, struct buf *out)
+{
+	struct ast_rule rule = { .is_default = true, .head = one->head };
+	size_t n_trail = p->trail.n;
+	struct partial_side side;
+
+	for (size_t i = 0; i < one->body.n; i++)
+		if (partial_side(one->body.exprs[i], 0, &side) && side.other != NULL &&
+		    side.term->kind == TERM_VAR && partial_is_free(p, side.term->var))
+			partial_bind(p, side.term->var, partial_plug_term(p, side.other));
+	rule.head.value = partial_plug_term(p, rule.head.value);
+	rule.head.assign = true;
+	partial_unbind(p, n_trail);
+	print_rule(&rule, out);
+}
+
+/* False where nothing is left of it. */
+static bool
+write_rule(struct residue *r, const struct ast_rule *rule,
+    const struct ast_term *package)
+{
+	struct partial_cases cases;
+
+	if (rule->else_rule != NULL)
+		return write_chain(r, rule);
+	rule = partial_fresh_rule(r->p, rule);
+	cases = solve(r, &rule->head, &rule->body);
+	if (cases.n > 0 && rule->is_default)
+		write_default(r->p, &cases.items[0], next_rule(r, package));
+	else if (cases.n > 0)
+		partial_write(r->p, &cases, next_rule(r, package));
+	return cases.n > 0;
 }
 
 static void
-write_document(struct residue *r, const struct rule_node *node)
+write_document(struct residue *r, struct ast_rule *const *rules, size_t n)
 {
-	size_t n = 0;
+	const struct ast_module *module = rules[0]->module;
+	bool any = false;
 
-	for (size_t i = 0; i < node->n_rules; i++) {
-		const struct ast_rule *rule = node->rules[i];
-		struct partial_bodies bodies = partial_inline(r->p,
-		    &rule->body);
-		struct buf *out;
+	for (size_t i = 0; i < n; i++)
+		any |= write_rule(r, rules[i],
+		    module == NULL ? NULL : rules[i]->module->package);
+	if (!any)
+		write_nothing(r, rules[0], module == NULL ? NULL : module->package);
+}
 
-		if (rule->is_default) {
-			out = module_of(r, rule->module->package);
-			buf_add_byte(out, '\n');
-			print_rule(rule, out);
-			buf_add_byte(out, '\n');
-			continue;
-		}
-		for (size_t k = 0; k < bodies.n; k++) {
-			struct partial_cases cases;
+/* Each may name more. */
+static void
+write_named(struct residue *r)
+{
+	size_t documents = 0, denials = 0;
 
-			partial_body(r->p, &rule->head, &bodies.items[k],
-			    PARTIAL_QUERIES_MAX, &cases);
-			for (size_t c = 0; c < cases.list.n; c++, n++)
-				settle(r, &cases.list.items[c]);
-			if (cases.list.n == 0)
-				continue;
-			out = module_of(r, rule->module->package);
-			buf_add_byte(out, '\n');
-			partial_write(r->p, &cases, out);
-			buf_add_byte(out, '\n');
+	r->p->in_world = true;
+	while (r->p->stopped == OK &&
+	    (documents < r->documents.n || denials < r->denials.n)) {
+		if (documents < r->documents.n) {
+			const struct rule_node *node = r->documents.items[documents++];
+
+			write_document(r, node->rules, node->n_rules);
+		} else {
+			struct ast_rule *rule = r->denials.items[denials++];
+
+			write_document(r, &rule, 1);
 		}
 	}
-	if (n == 0)
-		write_nothing(node->rules[0],
-		    module_of(r, node->rules[0]->module->package));
+	for (size_t i = 0; i < r->ret->modules.n; i++)
+		buf_add_byte(&r->ret->modules.items[i].text, '\n');
 }
 
 /* -- queries ------------------------------------------------------------------------- */
 
-/* A head that keeps the variables that the results show: those that the query does
- * not declare. */
-static struct ast_head
-query_head(struct arena *arena, const struct query_var *vars, size_t n)
+/* The query with its variables called as they were written. Those that the compiler
+ * made get other names, for it will make these again of what is left. */
+static struct ast_body
+as_written(struct partial *p, const struct compiled_query *query)
 {
-	struct ast_head head = { .loc = ast_nowhere };
+	struct ast_body body;
 
-	head.ref = ast_new_term(arena, TERM_REF);
-	head.ref->list.items = arena_array(arena, n + 1,
-	    sizeof(struct ast_term *));
-	for (size_t i = 0; i <= n; i++) {
-		struct ast_term *var = ast_new_term(arena, TERM_VAR);
+	for (size_t i = 0; i < query->n_vars; i++)
+		partial_bind(p, query->vars[i].var, partial_var(p, query->vars[i].name));
+	body = partial_fresh_body(p, &query->body);
+	for (size_t i = 0; i < body.n; i++)
+		body.exprs[i] = partial_plug(p, body.exprs[i]);
+	partial_unbind(p, 0);
+	return body;
+}
 
-		var->var = i == 0 ? STR("query") : vars[i - 1].var;
-		if (!var_is_generated(var->var))
-			head.ref->list.items[head.ref->list.n++] = var;
-	}
-	head.value = ast_new_term(arena, TERM_SCALAR);
-	head.value->scalar = value_bool(true);
+/* A head that keeps the variables that the results show. */
+static struct ast_head
+query_head(struct partial *p, const struct query_var *vars, size_t n)
+{
+	struct ast_head head = { .ref = ast_new_term(p->arena, TERM_REF),
+		.value = partial_constant(p, value_bool(true)) };
+	struct ast_list *ref = &head.ref->list;
+
+	ref->items = arena_array(p->arena, n + 1, sizeof(*ref->items));
+	ref->items[ref->n++] = partial_var(p, STR("query"));
+	for (size_t i = 0; i < n; i++)
+		ref->items[ref->n++] = partial_var(p, vars[i].name);
 	return head;
 }
 
 static void
-write_query(struct residue *r, struct partial_case *one)
+write_query(struct residue *r, const struct ast_body *body)
 {
 	struct arena *arena = r->p->arena;
 	struct buf text = { 0 };
 	struct str copy;
 
-	settle(r, one);
-	for (size_t i = 0; i < one->body.n; i++) {
-		print_expr(one->body.exprs[i], &text);
-		buf_add_byte(&text, '\n');
-	}
+	partial_write_body(body, "", &text);
 	copy = str_from(arena_strndup(arena, text.data, text.len), text.len);
 	buf_fini(&text);
 	if (var_set_has(&r->written, copy))
 		return;
-	var_set_add(arena, &r->written, copy);
+	(void)var_set_add(arena, &r->written, copy);
 	avec_push(arena, &r->ret->queries, copy);
-	avec_push(arena, &r->ret->bodies, one->body);
+	avec_push(arena, &r->ret->bodies, *body);
 }
 
-void
+enum err
 partial_query(const struct plan *plan, const struct partial_how *how,
     const struct compiled_query *query, struct arena *arena,
-    struct partial_answer *ret)
+    struct partial_answer *ret, struct rego_errors *errors)
 {
 	struct partial p;
-	struct residue r = { .p = &p, .ret = ret };
-	struct ast_head head = query_head(arena, query->vars, query->n_vars);
-	struct partial_bodies bodies;
+	struct partial_answer answer = { 0 };
+	struct residue r = { .p = &p, .ret = &answer };
+	struct ast_body body = query->body;
+	struct partial_cases cases;
+	struct ast_head head;
 
-	*ret = (struct partial_answer){ 0 };
-	partial_init(&p, plan, how, arena);
-	p.enumerates = true;
+	partial_init(&p, plan, how, &body, arena);
+	p.errors = errors;
 	p.in_world = false;
-	bodies = partial_inline(&p, &query->body);
-	for (size_t i = 0; i < bodies.n; i++) {
-		struct partial_cases cases;
-
-		partial_body(&p, &head, &bodies.items[i], PARTIAL_QUERIES_MAX,
-		    &cases);
-		for (size_t k = 0; k < cases.list.n; k++)
-			write_query(&r, &cases.list.items[k]);
-	}
-	p.in_world = true;
-	for (size_t i = 0; i < r.documents.n; i++)
-		write_document(&r, r.documents.items[i]);
+	r.named = arena_zalloc(arena, p.n_rules);
+	body = as_written(&p, query);
+	head = query_head(&p, query->vars, query->n_vars);
+	cases = solve(&r, &head, &body);
+	answer.crowded = p.crowded;
+	for (size_t i = 0; i < cases.n; i++)
+		write_query(&r, &cases.items[i].body);
+	write_named(&r);
+	partial_fini(&p);
+	if (p.stopped == OK)
+		*ret = answer;
+	else
+		partial_answer_fini(&answer);
+	return p.stopped;
 }
 
 void

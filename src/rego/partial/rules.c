@@ -5,33 +5,6 @@
 #include "rego/syntax/annotations.h"
 #include "rego/syntax/print.h"
 
-struct search {
-	struct partial *p;
-	VEC(struct ast_rule *) found;
-	bool *seen; /* by the rules' numbers */
-};
-
-static bool
-find_rule(struct partial *p, struct ast_rule *rule, void *ctx)
-{
-	struct search *s = ctx;
-
-	if (!s->seen[rule->number])
-		avec_push(p->arena, &s->found, rule);
-	s->seen[rule->number] = true;
-	return true;
-}
-
-static bool
-find_behind(struct ast_visitor *visitor, struct ast_term *term)
-{
-	struct search *s = visitor->ctx;
-
-	if (term->kind == TERM_REF && ast_is_var(term->list.items[0], "data"))
-		partial_each_rule(s->p, &term->list, find_rule, s);
-	return false;
-}
-
 /* -- entry points ------------------------------------------------------------------ */
 
 static bool
@@ -62,6 +35,34 @@ partial_entries(const struct plan *plan, struct arena *arena, size_t *ret_n)
 
 /* -- text ------------------------------------------------------------------------ */
 
+static bool
+is_union(const struct ast_expr *expr)
+{
+	return expr->kind == EXPR_CALL &&
+	    ast_is_var(expr->call.items[0]->list.items[0], "or");
+}
+
+void
+partial_write_body(const struct ast_body *body, const char *indent, struct buf *out)
+{
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < body->n; i++) {
+		buf_clear(&text);
+		print_expr(body->exprs[i], &text);
+		/* A sign would go on with the line before. */
+		if (i > 0)
+			buf_add_c(out, text.data[0] == '-' ? ";\n" : "\n");
+		buf_add_c(out, indent);
+		/* `a | b` behind a brace would be a comprehension. */
+		if (i == 0 && is_union(body->exprs[0]))
+			buf_add_c(out, "true; ");
+		buf_add_str(out, buf_str(&text));
+	}
+	buf_add_c(out, body->n > 0 ? "\n" : "");
+	buf_fini(&text);
+}
+
 static void
 write_case(const struct partial_case *one, struct buf *out)
 {
@@ -87,11 +88,7 @@ write_case(const struct partial_case *one, struct buf *out)
 		out->len = at - strlen(" if ");
 	}
 	buf_add_c(out, " if {\n");
-	for (size_t i = 0; i < one->body.n; i++) {
-		buf_add_byte(out, '\t');
-		print_expr(one->body.exprs[i], out);
-		buf_add_byte(out, '\n');
-	}
+	partial_write_body(&one->body, "\t", out);
 	buf_add_byte(out, '}');
 }
 
@@ -102,11 +99,11 @@ partial_write(struct partial *p, const struct partial_cases *cases,
 	struct buf text = { 0 };
 	struct var_set written = { 0 };
 
-	for (size_t i = 0; i < cases->list.n; i++) {
+	for (size_t i = 0; i < cases->n; i++) {
 		struct str one;
 
 		buf_clear(&text);
-		write_case(&cases->list.items[i], &text);
+		write_case(&cases->items[i], &text);
 		one = str_from(arena_strndup(p->arena, text.data, text.len),
 		    text.len);
 		if (var_set_has(&written, one))
@@ -135,6 +132,50 @@ shares_head(const struct ast_rule *rule)
 	return false;
 }
 
+/* What keeps cases from standing in a module. */
+struct obstacles {
+	bool large; /* a value */
+	bool needs_import; /* `not` before a body */
+};
+
+static bool
+find_large(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct obstacles *o = visitor->ctx;
+
+	o->large = o->large || (term->kind == TERM_SCALAR &&
+	    term->loc == &ast_nowhere && partial_is_large(term->scalar));
+	return false;
+}
+
+static bool
+find_not_body(struct ast_visitor *visitor, struct ast_expr *expr)
+{
+	((struct obstacles *)visitor->ctx)->needs_import |= expr->kind == EXPR_NOT_BODY;
+	return false;
+}
+
+/* The ways through its body may be more than those that are left in the end. */
+static struct obstacles
+solve_rule(struct partial *p, const struct ast_rule *rule, struct partial_cases *ret)
+{
+	struct obstacles o = { 0 };
+	struct ast_visitor visitor = { .term = find_large, .expr = find_not_body,
+		.ctx = &o };
+
+	p->folded = false;
+	*ret = partial_solve(p, &rule->head, &rule->body, PARTIAL_WAYS_MAX);
+	if (ret->n > PARTIAL_BODIES_MAX) {
+		p->folded = false;
+		*ret = partial_solve(p, &rule->head, &rule->body, PARTIAL_BODIES_MAX);
+	}
+	for (size_t i = 0; i < ret->n; i++) {
+		ast_walk_head(&visitor, &ret->items[i].head);
+		ast_walk_body(&visitor, &ret->items[i].body);
+	}
+	return o;
+}
+
 static void
 edit_rule(struct partial *p, const struct ast_rule *rule,
     struct partial_edits *ret)
@@ -143,15 +184,23 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 		.start = rule->loc.offset,
 		.end = rule->loc.offset + rule->loc.text.len };
 	struct partial_cases cases;
+	struct obstacles o;
 	struct buf text = { 0 };
 
 	if (rule->is_default || rule->else_rule != NULL || rule->added ||
 	    rule->module->version == REGO_V0 || shares_head(rule))
 		return;
-	partial_body(p, &rule->head, &rule->body, PARTIAL_BODIES_MAX, &cases);
+	rule = partial_fresh_rule(p, rule);
+	o = solve_rule(p, rule, &cases);
+	if (o.large) {
+		p->only_small = true;
+		o = solve_rule(p, rule, &cases);
+		p->only_small = false;
+	}
 	/* Without any solution the document must still be there: others name it,
 	 * and a set is empty, not undefined. */
-	if (!cases.folded || cases.list.n == 0)
+	if (!p->folded || cases.n == 0 || p->stopped != OK ||
+	    (o.needs_import && !rule->module->not_keyword))
 		return;
 	partial_write(p, &cases, &text);
 	edit.text = str_from(arena_strndup(p->arena, text.data, text.len),
@@ -176,20 +225,14 @@ partial_rules(const struct plan *plan, const struct partial_how *how,
     struct partial_edits *ret)
 {
 	struct partial p;
-	struct search s = { .p = &p };
-	struct ast_visitor visitor = { .term = find_behind, .ctx = &s };
+	struct partial_rules rules;
 
-	partial_init(&p, plan, how, arena);
-	s.seen = arena_zalloc(arena, p.n_rules);
-	for (size_t i = 0; i < n_entries; i++)
-		partial_each_rule(&p, &entries[i], find_rule, &s);
-	for (size_t i = 0; i < s.found.n; i++)
-		for (struct ast_rule *rule = s.found.items[i]; rule != NULL;
-		     rule = rule->else_rule)
-			ast_walk_rule(&visitor, rule);
+	partial_init(&p, plan, how, NULL, arena);
+	rules = partial_reach(&p, entries, n_entries, NULL);
 	*ret = (struct partial_edits){ 0 };
-	for (size_t i = 0; i < s.found.n; i++)
-		edit_rule(&p, s.found.items[i], ret);
+	for (size_t i = 0; i < rules.n; i++)
+		edit_rule(&p, rules.items[i], ret);
+	partial_fini(&p);
 	if (ret->list.n > 1)
 		qsort(ret->list.items, ret->list.n, sizeof(*ret->list.items),
 		    edit_cmp);

@@ -6,7 +6,11 @@
  * another world, nor inside of a closure. */
 #include "rego/partial/inner.h"
 
-enum { TIDY_BODY_MAX = 100 }; /* expressions; each is looked at for each */
+enum {
+	TIDY_PAIR_FUEL = 8, /* each expression is looked at for each */
+	TIDY_COPIED_MAX = 16, /* nodes of a term that is put in several places */
+	TIDY_MOVED_MAX = 100, /* and in one: so it is not deeper than parsers read */
+};
 
 /* A variable's places in a body. */
 struct places {
@@ -34,6 +38,17 @@ join(struct places *p, struct ast_list *ref)
 	*ref = joined;
 }
 
+/* In a path of data the number 2 finds the key "2", too. */
+static bool
+reads_otherwise(const struct ast_term *ref, const struct ast_list *keys)
+{
+	for (size_t i = 0; ast_is_var(ref->list.items[0], "data") && i < keys->n; i++)
+		if (keys->items[i]->kind == TERM_SCALAR &&
+		    value_is_number(keys->items[i]->scalar))
+			return true;
+	return false;
+}
+
 static bool
 visit_term(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -45,8 +60,7 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 			term->list.n - 1 };
 
 		p->all++;
-		if (p->term->kind != TERM_REF)
-			p->fixed = true;
+		p->fixed |= p->term->kind != TERM_REF || reads_otherwise(p->term, &rest);
 		ast_walk_list(visitor, &rest);
 		if (p->replace)
 			join(p, &term->list);
@@ -75,17 +89,30 @@ is_firm(const struct ast_term *term, struct str var)
 	return found;
 }
 
+/* Under a `with`, however deep it stands, the term may say something else. */
+static bool
+visit_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+{
+	struct places *p = visitor->ctx;
+	size_t before = p->all;
+
+	if (expr->n_with == 0)
+		return false;
+	ast_walk_expr_terms(visitor, expr);
+	ast_walk_withs(visitor, expr);
+	p->fixed |= p->all > before;
+	return true;
+}
+
 static void
 count_places(struct places *p, struct ast_expr *expr)
 {
-	struct ast_visitor visitor = { .term = visit_term, .ctx = p };
+	struct ast_visitor visitor = { .term = visit_term, .expr = visit_expr,
+		.ctx = p, .no_constants = true };
 	size_t before = p->all;
 
 	ast_walk_expr(&visitor, expr);
-	if (p->all == before)
-		return;
-	p->fixed |= expr->n_with > 0;
-	if (expr->negated || expr->n_with > 0)
+	if (p->all == before || expr->negated || expr->n_with > 0)
 		return;
 	if (expr->kind == EXPR_TERM) {
 		p->firm += is_firm(expr->term, p->var);
@@ -115,6 +142,23 @@ has_wildcard(struct arena *arena, struct ast_term *term)
 	return false;
 }
 
+static bool
+count_node(struct ast_visitor *visitor, struct ast_term *term)
+{
+	UNUSED(term);
+	++*(size_t *)visitor->ctx;
+	return false;
+}
+
+static size_t
+size_of(struct ast_term *term)
+{
+	size_t n = 0;
+
+	ast_walk_term(&(struct ast_visitor){ .term = count_node, .ctx = &n }, term);
+	return n;
+}
+
 /* What the expression says that a variable is, `*ret_var`; NULL = nothing. */
 static struct ast_term *
 carried(struct partial *p, const struct ast_expr *expr, size_t side,
@@ -138,34 +182,80 @@ carried(struct partial *p, const struct ast_expr *expr, size_t side,
 }
 
 static bool
+shares_any(struct arena *arena, const struct ast_expr *expr, const struct var_set *vars)
+{
+	struct var_set own = { 0 };
+
+	vars_of_expr(arena, &own, VARS_SKIP_CALL_HEAD, expr);
+	VAR_SET_EACH(e, &own) {
+		if (var_set_has(vars, e->var))
+			return true;
+	}
+	return false;
+}
+
+/* With the term at `to` instead of `at`, is each of its variables still bound before it
+ * is needed? `inner` has them; those that are bound before either place are taken out. */
+static bool
+stays_safe(struct partial *p, const struct ast_body *body, size_t at, size_t to,
+    struct var_set *inner)
+{
+	struct var_set bound = { 0 };
+
+	if (inner->n_live == 0)
+		return true;
+	vars_of_body(p->scratch, &bound, VARS_SAFETY,
+	    &(struct ast_body){ body->exprs, MIN(at, to) });
+	VAR_SET_EACH(e, inner) {
+		if (var_set_has(&bound, e->var))
+			var_set_remove(inner, e->var);
+	}
+	for (size_t i = at + 1; i <= to && inner->n_live > 0; i++)
+		if (shares_any(p->scratch, body->exprs[i], inner))
+			return false;
+	return to > at || inner->n_live == 0;
+}
+
+static bool
 try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
-    const struct var_set *kept)
+    const struct var_set *kept, const struct var_set *given)
 {
 	struct ast_term *var;
 	struct ast_term *term = carried(p, body->exprs[at], side, &var);
 	struct places places = { .partial = p, .term = term };
 	struct var_set inner = { 0 };
+	size_t first = 0; /* of the variable's other places */
 
 	if (term == NULL || var->kind != TERM_VAR ||
 	    (term->kind != TERM_SCALAR && term->kind != TERM_VAR &&
 		term->kind != TERM_REF && term->kind != TERM_CALL) ||
 	    var_is_root(var->var) || var_set_has(kept, var->var))
 		return false;
-	vars_of_term(p->arena, &inner, 0, term);
+	arena_reset(p->scratch);
+	vars_of_term(p->scratch, &inner, VARS_SKIP_CALL_HEAD, term);
 	if (var_set_has(&inner, var->var))
 		return false;
 	places.var = var->var;
-	for (size_t i = 0; i < body->n; i++)
+	for (size_t i = 0; i < body->n; i++) {
 		if (i != at)
 			count_places(&places, body->exprs[i]);
-	if (places.fixed || places.firm == 0)
+		first += places.all == 0;
+	}
+	if (places.fixed || places.firm == 0 ||
+	    size_of(term) > (places.all > 1 ? TIDY_COPIED_MAX : TIDY_MOVED_MAX))
 		return false;
 	if (places.all > 1 &&
-	    (term->kind == TERM_CALL || has_wildcard(p->arena, term)))
+	    (term->kind == TERM_CALL || has_wildcard(p->scratch, term)))
 		return false;
 	/* A closure needs variables that are bound before it: not by what is only
 	 * true behind it. */
 	if (places.all > places.firm && !term_is_ground(term))
+		return false;
+	VAR_SET_EACH(e, &inner) {
+		if (var_is_root(e->var) || var_set_has(given, e->var))
+			var_set_remove(&inner, e->var);
+	}
+	if (!stays_safe(p, body, at, first, &inner))
 		return false;
 	places.replace = true;
 	for (size_t i = 0; i < body->n; i++)
@@ -176,19 +266,24 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 
 void
 partial_tidy(struct partial *p, struct ast_body *body,
-    const struct var_set *kept)
+    const struct var_set *kept, const struct var_set *given)
 {
-	if (body->n > TIDY_BODY_MAX)
-		return;
-	for (size_t i = 0; i < body->n;) {
-		if (!try_side(p, body, i, 1, kept) &&
-		    !try_side(p, body, i, 2, kept)) {
-			i++;
-			continue;
+	uint64_t cost = (uint64_t)body->n * body->n * TIDY_PAIR_FUEL;
+	size_t before;
+
+	/* It is right without, too: what must be done goes first. */
+	do {
+		before = body->n;
+		if (cost > p->eval.limits.fuel / 2 || !partial_spend(p, cost))
+			return;
+		for (size_t i = 0; i < body->n; i++) {
+			if (!try_side(p, body, i, 1, kept, given) &&
+			    !try_side(p, body, i, 2, kept, given))
+				continue;
+			body->n--;
+			memmove(&body->exprs[i], &body->exprs[i + 1],
+			    (body->n - i) * sizeof(*body->exprs));
+			i--;
 		}
-		for (size_t k = i + 1; k < body->n; k++)
-			body->exprs[k - 1] = body->exprs[k];
-		body->n--;
-		i = 0;
-	}
+	} while (body->n < before);
 }

@@ -16,6 +16,7 @@ enum trace_op {
 	TRACE_FAIL, /* there was none */
 	TRACE_NOTE, /* trace() was called */
 	TRACE_INDEX, /* which rules may hold is known */
+	TRACE_SAVE, /* partial evaluation keeps an expression */
 	/* No events, but where some belong: OPA goes on with what asks for a
 	 * rule inside of it, so what a rule does after its result comes when
 	 * the expression that asked for it is done. */

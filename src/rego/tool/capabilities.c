@@ -299,7 +299,7 @@ tool_capabilities(enum rego_version version, struct buf *out)
 
 /* -- older versions --------------------------------------------------------- */
 
-enum { OLDEST = 17 }; /* 0.17, as a number of version_number() */
+enum { OLDEST = 17, LAST_OF_0 = 70 }; /* 0.17 and 0.70, as version_number() has them */
 
 #define VERSION_NUMBER(major, minor) ((major) * 1000 + (minor))
 
@@ -318,6 +318,19 @@ version_number(const char *text)
 	minor = strtol(end + 1, &end, 10);
 	return *end != '.' || minor < 0 || minor >= 1000 ? -1 :
 	    VERSION_NUMBER(major, minor);
+}
+
+void
+tool_capabilities_versions(struct buf *out)
+{
+	long newest = version_number(TOOL_CAPABILITIES_VERSION);
+
+	for (long number = OLDEST; number <= newest;
+	    number = number == LAST_OF_0 ? VERSION_NUMBER(1, 0) : number + 1)
+		buf_printf(out, "v%ld.%ld.0\n", number / VERSION_NUMBER(1, 0),
+		    number % VERSION_NUMBER(1, 0));
+	if (!str_ends_with(STR(TOOL_CAPABILITIES_VERSION), STR(".0")))
+		buf_add_c(out, TOOL_CAPABILITIES_VERSION "\n");
 }
 
 static bool
@@ -373,7 +386,8 @@ tool_capabilities_of(const char *version, struct buf *out)
 	size_t n, there = 0, language = 0;
 	const struct builtin *all = builtin_all(&n);
 
-	if (number < OLDEST || number > version_number(TOOL_CAPABILITIES_VERSION))
+	if (number < OLDEST || number > version_number(TOOL_CAPABILITIES_VERSION) ||
+	    (number > LAST_OF_0 && number < VERSION_NUMBER(1, 0)))
 		return false;
 	arena = arena_new();
 	items = arena_array(arena, n, sizeof(*items));

@@ -14,6 +14,8 @@ void tool_capabilities(enum rego_version version, struct buf *out);
 /* Those of another version of OPA, "v0.45.0"; false where it is older than 0.17, or newer
  * than TOOL_CAPABILITIES_VERSION. */
 bool tool_capabilities_of(const char *version, struct buf *out);
+/* Appends these versions, a line each: the first release of each, and the newest. */
+void tool_capabilities_versions(struct buf *out);
 /* A builtin's declaration, as they have it. */
 struct value tool_builtin_decl(struct arena *arena,
     const struct builtin *builtin);

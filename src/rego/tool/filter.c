@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "rego/compile/compile.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
@@ -130,6 +131,7 @@ struct checking {
 	const enum filter_target *targets;
 	size_t n;
 	struct value mappings;
+	const struct tool_rest *rest;
 	struct rego_errors *errors;
 	const struct ast_expr *expr; /* that is looked at */
 };
@@ -224,15 +226,29 @@ is_short(struct value mappings, const struct ast_term *name)
 	return false;
 }
 
-/* Constant names behind `input`? */
 static bool
-is_path(const struct ast_term *term)
+is_below(const struct ast_list *ref, const struct ast_list *above)
 {
+	struct ast_term a = ast_ref_of(*ref), b = ast_ref_of(*above);
+
+	a.list.n = MIN(ref->n, above->n);
+	return term_eq(&a, &b);
+}
+
+/* Constant names behind `input`, of something unknown? What else is left of the input is
+ * no column. */
+static bool
+is_path(const struct checking *c, const struct ast_term *term)
+{
+	bool unknown = false;
+
+	for (size_t i = 0; i < c->rest->n_unknowns; i++)
+		unknown |= is_below(&term->list, &c->rest->unknowns[i]);
 	for (size_t i = 1; i < term->list.n; i++)
 		if (term->list.items[i]->kind != TERM_SCALAR ||
 		    term->list.items[i]->scalar.tag != VALUE_STRING)
 			return false;
-	return is_input(term);
+	return unknown && is_input(term);
 }
 
 static bool
@@ -246,7 +262,7 @@ check_operand(struct checking *c, const char *name, const struct ast_term *term)
 		return false;
 	}
 	if (term->kind != TERM_REF ||
-	    (is_path(term) &&
+	    (is_path(c, term) &&
 		(n == 3 ||
 		    (n == 2 && is_short(c->mappings, term->list.items[1])))))
 		return true;
@@ -340,19 +356,43 @@ check_expr(struct checking *c, const struct ast_expr *expr)
 	}
 }
 
+/* Errors call rules as their policies do. */
+static bool
+name_as_written(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct ast_list *ref = &term->list;
+
+	UNUSED(visitor);
+	if (term->kind != TERM_REF || ref->n < 3 || !ast_is_var(ref->items[0], "data") ||
+	    ref->items[1]->kind != TERM_SCALAR ||
+	    !value_eq(ref->items[1]->scalar, value_string_c("partial")))
+		return false;
+	ref->items[1] = ref->items[0];
+	*ref = (struct ast_list){ ref->items + 1, ref->n - 1 };
+	return false;
+}
+
 enum err
 filter_check(struct tool_rest *rest, const enum filter_target *targets,
     size_t n, struct value mappings, struct rego_errors *errors)
 {
-	struct checking c = { targets, n, mappings, errors, NULL };
+	struct checking c = { targets, n, mappings, rest, errors, NULL };
 	size_t before = errors->list.n;
 
 	for (size_t i = 0; i < rest->queries.list.n; i++) {
 		struct ast_body *body = &rest->queries.list.items[i].body;
 
+		ast_walk_body(&(struct ast_visitor){ .term = name_as_written }, body);
 		put_columns(body);
 		for (size_t k = 0; k < body->n; k++)
 			check_expr(&c, body->exprs[k]);
+	}
+	if (errors->list.n > before && rest->crowded) {
+		errors->list.n = before;
+		errors->limit_reached = false;
+		refuse_at(&c, NULL, "more than %d conditions of which one must "
+		    "hold: say `column in list` where `some` runs through one",
+		    PARTIAL_QUERIES_MAX);
 	}
 	return errors->list.n == before ? OK : ERR_INVAL;
 }

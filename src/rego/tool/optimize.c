@@ -90,7 +90,9 @@ find_edits(struct optimizer *o, const struct rego_policy *policy,
 	const struct ast_list unknown = { &head, 1 };
 	const struct partial_how known = { .unknowns = &unknown,
 		.n_unknowns = 1,
-		.data = how->data,
+		.eval.data = how->data,
+		.inlines = how->level > 1,
+		.enumerates = how->level > 1,
 		.roots = how->roots };
 	const char *missing;
 	enum err e = rego_policy_fold(policy, &known, how->entries,

@@ -8,6 +8,9 @@ enum { OPTIMIZE_TRIES_MAX = 8 }; /* each leaves out what does not compile */
 
 struct tool_optimize {
 	const struct rego_options *options;
+	/* From 2 on rules take in those that they name, and have a body for each member
+	 * of the data that something unknown may choose. */
+	unsigned level;
 	struct value data, roots; /* of the bundle, and its manifest */
 	const char *const *entries; /* "a/b"; annotations name others */
 	size_t n_entries;

@@ -246,6 +246,8 @@ report_json(const struct report *report, struct buf *out)
 	}
 	if (report->results.n > 0)
 		buf_add_byte(&json, ']');
+	if (report->instead.name != NULL)
+		add_part_json(&report->instead, &json);
 	for (size_t i = 0; i < report->n_parts; i++)
 		add_part_json(&report->parts[i], &json);
 	buf_add_byte(&json, '}');
@@ -372,6 +374,8 @@ report_pretty(const struct report *report, struct buf *out, struct buf *err)
 	add_parts(report, true, out);
 	if (report->errors->list.n > 0)
 		report_errors(report->errors, false, err);
+	else if (report->instead.name != NULL)
+		buf_add_str(out, report->instead.pretty);
 	else
 		results_pretty(report, out);
 	add_parts(report, false, out);

@@ -26,6 +26,7 @@ struct report {
 	const struct rego_errors *errors;
 	const struct rego_query *query; /* NULL where there are no results */
 	struct rego_results results;
+	struct report_part instead; /* of results, if it has a name */
 	struct report_part parts[REPORT_PARTS_MAX]; /* in order of the JSON */
 	size_t n_parts;
 	size_t limit; /* bytes of a value in a table; 0 = all of it */

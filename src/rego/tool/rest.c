@@ -159,38 +159,56 @@ read_refs(struct arena *arena, const char *const *texts, size_t n,
 	return OK;
 }
 
-/* Constants are where documents of any type were, and the type checker may refuse
- * what can never hold. */
+/* Queries come behind the modules, by their files' names. */
 static MUST_CHECK enum err
-check_answer(struct arena *arena, const struct partial_answer *answer,
+compile_answer(const struct partial_answer *answer, const struct rego_options *how,
     struct rego_errors *errors)
 {
-	static const struct rego_options how = { .partial = true };
-	size_t n = answer->queries.n + answer->modules.n;
+	struct arena *arena = errors->arena;
+	size_t n = answer->modules.n + 1;
 	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
 	struct compiled *compiled;
+	struct buf queries = { 0 };
 	enum err e = OK;
 
-	for (size_t i = 0; i < n && e == OK; i++) {
-		struct str text = i < answer->queries.n ?
-		    str_from_c(arena_printf(arena,
-			BODY_BEGIN "true\n" STR_FMT "}\n",
-			STR_ARG(answer->queries.items[i]))) :
-		    buf_str(&answer->modules.items[i - answer->queries.n].text);
+	for (size_t i = 0; i < answer->modules.n && e == OK; i++)
+		e = parse_module(arena, arena_printf(arena, "module%09zu.rego", i),
+		    buf_str(&answer->modules.items[i].text), REGO_V1, &modules[i], errors);
+	buf_add_c(&queries, "package rest\n");
+	for (size_t i = 0; i < answer->queries.n; i++)
+		if (answer->queries.items[i].len > 0)
+			buf_printf(&queries, "rest if {\n" STR_FMT "}\n",
+			    STR_ARG(answer->queries.items[i]));
+	if (e == OK)
+		e = parse_module(arena, "queries.rego", keep(arena, &queries), REGO_V1,
+		    &modules[n - 1], errors);
+	buf_fini(&queries);
+	return e == OK ? compile_modules(arena, modules, n, how, &compiled, errors) : e;
+}
 
-		e = parse_module(arena, arena_printf(arena, "rest%zu.rego", i),
-		    text, REGO_V1, &modules[i], errors);
+/* Constants are where documents of any type were, and the type checker may refuse what can
+ * never hold. Functions that it names need not be part of it. */
+static MUST_CHECK enum err
+check_answer(const struct partial_answer *answer)
+{
+	struct rego_errors errors = { .arena = arena_new() };
+	enum err e = compile_answer(answer, &(struct rego_options){ 0 }, &errors);
+
+	if (e != OK && str_starts_with(str_from_c(errors.list.items[0].text),
+	    STR("undefined function"))) {
+		errors = (struct rego_errors){ .arena = errors.arena };
+		e = compile_answer(answer, &(struct rego_options){ .partial = true },
+		    &errors);
 	}
-	return e == OK ?
-	    compile_modules(arena, modules, n, &how, &compiled, errors) :
-	    e;
+	arena_free(errors.arena);
+	return e;
 }
 
 static MUST_CHECK enum err
 read_answer(struct arena *arena, const struct partial_answer *answer,
     struct tool_rest *ret, struct rego_errors *errors)
 {
-	enum err e = check_answer(arena, answer, errors);
+	enum err e = check_answer(answer);
 
 	for (size_t i = 0; i < answer->queries.n && e == OK; i++)
 		e = read_query(arena, answer->queries.items[i],
@@ -203,17 +221,16 @@ read_answer(struct arena *arena, const struct partial_answer *answer,
 
 enum err
 tool_rest(const struct rego_query *query, struct str text,
-    const struct tool_unknowns *how, struct arena *arena, struct tool_rest *ret,
-    struct rego_errors *errors)
+    const struct tool_unknowns *how, const struct rego_eval *eval,
+    struct arena *arena, struct tool_rest *ret, struct rego_errors *errors)
 {
 	static const char *const input = "input";
-	struct partial_how known = { .input = how->input,
-		.data = how->data,
+	struct partial_how known = { .eval = *eval,
 		.n_unknowns = how->refs != NULL ? how->n_refs : 1,
 		.n_whole = how->n_whole,
-		.now_ns = how->for_now ? clock_wall_ns() : 0,
-		.seed = how->for_now ? rng_os_u64() : 0,
-		.cancel = how->cancel };
+		.for_now = how->for_now,
+		.inlines = !how->shallow,
+		.enumerates = true };
 	struct rego_errors unsaid = { .arena = arena };
 	struct partial_answer answer;
 	enum err e = read_refs(arena, how->refs != NULL ? how->refs : &input,
@@ -222,16 +239,17 @@ tool_rest(const struct rego_query *query, struct str text,
 	if (e == OK)
 		e = read_refs(arena, how->whole, how->n_whole, &known.whole,
 		    errors);
+	if (e == OK)
+		e = rego_query_rest(query, &known, arena, &answer, errors);
 	if (e != OK)
 		return e;
-	*ret = (struct tool_rest){ 0 };
-	rego_query_rest(query, &known, arena, &answer);
+	*ret = (struct tool_rest){ .unknowns = known.unknowns,
+		.n_unknowns = known.n_unknowns, .crowded = answer.crowded };
 	e = read_answer(arena, &answer, ret, &unsaid);
 	partial_answer_fini(&answer);
 	if (e == OK)
 		return OK;
-	/* For instance, some words need an import. */
-	*ret = (struct tool_rest){ 0 };
+	ret->queries.list.n = ret->modules.list.n = 0;
 	return read_query(arena,
 	    str_from_c(arena_printf(arena, STR_FMT "\n", STR_ARG(text))),
 	    &(struct ast_body){ 0 }, &ret->queries, errors);

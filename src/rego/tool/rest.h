@@ -14,24 +14,27 @@ struct rest_parts {
 };
 struct tool_rest {
 	struct rest_parts queries, modules;
+	const struct ast_list *unknowns; /* as refs */
+	size_t n_unknowns;
+	bool crowded; /* as a partial_answer */
 };
 
 struct tool_unknowns {
 	const char *const *refs; /* "input.user"; NULL = the whole input */
 	size_t n_refs;
-	const char *const *whole; /* rules that stay rules: "data.a.b" */
+	const char *const *whole; /* documents that stay named: "data.a.b" */
 	size_t n_whole;
-	struct value input, data; /* what is known */
-	bool for_now; /* the time and chance are known, too */
-	const atomic_bool *cancel; /* as an evaluation's, or NULL */
+	bool shallow; /* so do all rules that read something unknown */
+	bool for_now; /* the time, chance and other machines are known, too */
 };
 
 /* Asks for what is left of a query, which was prepared with `partial_query` and is
- * `text`; that is the answer itself where what is left cannot be written. ERR_INVAL
- * or ERR_SYNTAX with `errors` for a ref that is no path of input or data. */
+ * `text`; that is the answer itself where what is left cannot be written. `eval` has
+ * what is known. ERR_INVAL or ERR_SYNTAX with `errors` for a ref that is no path of input
+ * or data; else it fails as rego_eval(). */
 MUST_CHECK enum err tool_rest(const struct rego_query *query, struct str text,
-    const struct tool_unknowns *how, struct arena *arena, struct tool_rest *ret,
-    struct rego_errors *errors);
+    const struct tool_unknowns *how, const struct rego_eval *eval,
+    struct arena *arena, struct tool_rest *ret, struct rego_errors *errors);
 
 /* {"queries": [...], "modules": [...]}, compact, without what is not there;
  * `modules` is their name. */

@@ -23,6 +23,7 @@ static const char *const op_names[] = {
 	[TRACE_FAIL] = "Fail",
 	[TRACE_NOTE] = "Note",
 	[TRACE_INDEX] = "Index",
+	[TRACE_SAVE] = "Save",
 };
 
 /* -- collecting ----------------------------------------------------------- */

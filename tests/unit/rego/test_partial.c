@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "rego/compile/vars.h"
 #include "rego/tool.h"
 
 struct fixture {
@@ -14,6 +15,8 @@ struct fixture {
 	    input; /* without an input that is unknown, else data.late */
 	const char *roots; /* JSON */
 	const char *entry;
+	unsigned level;
+	struct tool_unknowns how;
 	struct rego_errors errors;
 	struct diag diag;
 };
@@ -57,6 +60,7 @@ optimize(struct fixture *f, struct rego_source *source)
 {
 	static const struct rego_options options;
 	const struct tool_optimize how = { .options = &options,
+		.level = f->level,
 		.data = f->data,
 		.roots = json(f, f->roots),
 		.entries = &f->entry,
@@ -161,39 +165,64 @@ an_entry_point_is_needed(void **state)
 }
 
 /* What is left of a query over the module, whose package is t. */
-static void
-assert_rest(struct fixture *f, const char *rules, const char *query,
-    const char *want)
+static enum err
+find_rest(struct fixture *f, const char *rules, const char *query,
+    struct tool_rest *ret)
 {
 	static const struct rego_options options = { .partial_query = true };
+	static const char *const late = "data.late";
 	const struct rego_source source = { .file = "t.rego",
 		.version = REGO_V1,
 		.text = str_from_c(arena_printf(f->arena, "package t\n%s",
 		    rules)) };
-	static const char *const late = "data.late";
-	const struct tool_unknowns how = { .data = f->data,
-		.input = f->input,
-		.refs = value_defined(f->input) ? &late : NULL,
-		.n_refs = 1 };
+	const struct rego_eval eval = { .data = f->data, .input = f->input };
 	struct rego_policy *policy;
 	struct rego_query *prepared;
-	struct tool_rest rest;
-	struct buf out = { 0 };
+	enum err e;
 
-	assert_int_equal(rego_compile(&source, 1, &options, &policy,
-			     &f->errors),
-	    OK);
-	assert_int_equal(rego_prepare(policy, str_from_c(query), &options,
-			     &prepared, &f->errors),
-	    OK);
-	assert_int_equal(tool_rest(prepared, str_from_c(query), &how, f->arena,
-			     &rest, &f->errors),
-	    OK);
-	tool_rest_source(&rest, &out);
-	assert_string_equal(buf_cstr(&out), want);
-	buf_fini(&out);
+	f->how.refs = value_defined(f->input) ? &late : NULL;
+	f->how.n_refs = 1;
+	assert_int_equal(rego_compile(&source, 1, &options, &policy, &f->errors), OK);
+	assert_int_equal(rego_prepare(policy, str_from_c(query), &options, &prepared,
+	    &f->errors), OK);
+	e = tool_rest(prepared, str_from_c(query), &f->how, &eval, f->arena, ret,
+	    &f->errors);
 	rego_query_free(prepared);
 	rego_policy_unref(policy);
+	return e;
+}
+
+/* In `want` the variables that were made are _a, _b... as they come, queries are parted by
+ * ` | `, and modules have a rule a line. */
+static void
+assert_rest(struct fixture *f, const char *rules, const char *query,
+    const char *want)
+{
+	struct tool_rest rest;
+	struct buf all = { 0 }, out = { 0 };
+	struct var_set made = { 0 };
+
+	assert_int_equal(find_rest(f, rules, query, &rest), OK);
+	for (size_t i = 0; i < rest.queries.list.n; i++)
+		buf_printf(&all, "%s" STR_FMT, i > 0 ? " | " : "",
+		    STR_ARG(rest.queries.list.items[i].text.len > 0 ?
+			rest.queries.list.items[i].text : STR("true")));
+	for (size_t i = 0; i < rest.modules.list.n; i++)
+		buf_printf(&all, "\n" STR_FMT, STR_ARG(rest.modules.list.items[i].text));
+	for (const char *at = buf_cstr(&all); *at != '\0'; at++) {
+		if (strncmp(at, "__local", 7) == 0) {
+			struct str name = str_from(at, (size_t)(strstr(at + 2, "__") - at));
+			const struct var_entry *e = var_set_add(f->arena, &made, name);
+
+			buf_printf(&out, "_%c", (char)('a' + (e - made.entries)));
+			at += name.len + 1;
+		} else if (*at != '\n' || (at[1] != '\n' && at[1] != '\0')) {
+			buf_add_byte(&out, *at);
+		}
+	}
+	assert_string_equal(buf_cstr(&out), want);
+	buf_fini(&all);
+	buf_fini(&out);
 }
 
 static void
@@ -205,12 +234,11 @@ a_query_is_left_as_conditions_on_the_unknown(void **state)
 
 	f->data = json(f, "{\"l\": [1, 2]}");
 	assert_rest(f, rules, "data.t.p == true",
-	    "# Query 1\ninput.u = 1\n\n# Query 2\ninput.u = 2\n\n"
-	    "# Query 3\ninput.admin\n\n");
-	assert_rest(f, rules, "1 < 2", "# Query 1\n\n");
+	    "input.u = 1 | input.u = 2 | input.admin");
+	assert_rest(f, rules, "1 < 2", "true");
 	assert_rest(f, rules, "data.l[_] > 2", "");
-	assert_rest(f, "f(x) := x + 1", "y = data.t.f(input.x)",
-	    "# Query 1\ny = input.x + 1\n\n");
+	assert_rest(f, "f(x) := x + 1", "y = data.t.f(input.x)", "y = input.x + 1");
+	assert_rest(f, "", "x := data.l[0]; y := input.y", "y = input.y\nx = 1");
 }
 
 static void
@@ -221,34 +249,114 @@ what_a_with_replaces_is_known_outside_of_it(void **state)
 			    "r if { data.late.x; p }\ns if { data.late.x; q }";
 
 	f->input = json(f, "{\"u\": 1}");
-	assert_rest(f, rules, "data.t.r", "# Query 1\ndata.late.x\n\n");
+	assert_rest(f, rules, "data.t.r", "data.late.x");
 	assert_rest(f, rules, "data.t.s", "");
+	/* Nor does one count that the query does not come to. */
+	assert_rest(f, "default p := 0\np := input.u if data.late.x\n"
+	    "test_p if p with input as {}", "data.t.p",
+	    "data.partial.t.p\npackage partial.t\ndefault p := 0\np := 1 if data.late.x");
 	f->input = VALUE_UNDEF;
 	assert_rest(f, rules, "data.t.q",
-	    "# Query 1\ndata.partial.t.p with input.u as 2\n\n# Module 1\n"
-	    "package partial.t\n\np if input.u = 1\n");
-	f->data = json(f, "{\"l\": {\"a\": 1, \"b\": 2}}");
-	assert_rest(f, "p if data.l[input.k] > 1", "data.t.p",
-	    "# Query 1\ninput.k = \"b\"\n\n");
+	    "data.partial.t.p with input.u as 2\npackage partial.t\np if input.u = 1");
+	f->data = json(f, "{\"n\": 1}");
+	assert_rest(f, "p if input.a == data.n", "data.t.p with data.n as 2",
+	    "data.partial.t.p with data.n as 2\npackage partial.t\np if input.a = data.n");
 }
 
 static void
-a_rule_that_is_denied_or_has_a_default_is_left_as_conditions(void **state)
+a_term_does_not_go_where_it_says_something_else(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_rest(f, "default p := false\np if input.a = 1\np if input.b = 2",
-	    "data.t.p", "# Query 1\ninput.a = 1\n\n# Query 2\ninput.b = 2\n\n");
-	assert_rest(f, "default p := false\np if input.a = 1\np if input.b = 2",
-	    "not data.t.p",
-	    "# Query 1\nnot input.a = 1\nnot input.b = 2\n\n");
-	assert_rest(f, "default p := true\np if input.a = 1", "data.t.p",
-	    "# Query 1\ndata.partial.t.p\n\n# Module 1\npackage partial.t\n\n"
-	    "default p := true\n\np if input.a = 1\n");
+	assert_rest(f, "p if { a := input.a; a > 0\n"
+	    "[1 | a == 2 with input.a as 2] }", "data.t.p",
+	    "_a = input.a\n_a > 0\n[1 | _a = 2 with input.a as 2]");
+	assert_rest(f, "p if { object = input.a; object.get(object, \"k\", 0) }",
+	    "data.t.p", "object.get(input.a, \"k\", 0)");
+	assert_rest(f, "p if { x := input.l[i]; x < i + 1 }", "data.t.p",
+	    "_a = input.l[_b]\n_a < _b + 1");
+	f->data = json(f, "{\"low\": -5}");
+	assert_rest(f, "p if { low := data.low; input.n > 0; low < input.t }",
+	    "data.t.p", "input.n > 0\n(-5) < input.t");
+	assert_rules(f, "p if { low := data.low; input.n > 0; low < input.t }",
+	    "p if {\n\tinput.n > 0;\n\t-5 < input.t\n}");
+}
+
+static void
+known_data_is_written_out_where_an_unknown_chooses(void **state)
+{
+	struct fixture *f = *state;
+
+	f->data = json(f, "{\"l\": {\"a\": 1, \"b\": 2}, \"z\": [1, 1.0, 1]}");
+	assert_rest(f, "p if data.l[input.k] > 1", "data.t.p", "input.k = \"b\"");
+	assert_rest(f, "p if { some x in data.z; input.a = json.marshal(x) }",
+	    "data.t.p", "input.a = \"1\" | input.a = \"1.0\"");
+	assert_rest(f, "", "x = [1 | data.l[input.k]; not data.none]",
+	    "x = [1 | _a = input.k; {\"a\": 1, \"b\": 2}[_a]; "
+	    "not data.partial.__nothing__]");
+}
+
+static void
+collections_are_taken_apart(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_rest(f, "", "[input.a, 2] = [1, x]", "input.a = 1\nx = 2");
+	assert_rest(f, "", "[input.a, 2] = [1, 3]", "");
+	assert_rest(f, "p := {\"a\": input.a, \"b\": 1}", "data.t.p.a > 1", "input.a > 1");
+	assert_rest(f, "p := [input.a, 2]", "data.t.p[i] = 1", "input.a = 1\ni = 0");
+}
+
+static void
+rules_of_all_kinds_are_taken_in(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_rest(f, "p := 1 if input.a\np := 2 if input.b", "x = data.t.p",
+	    "input.a\nx = 1 | input.b\nx = 2");
+	assert_rest(f, "default p := 0\np := 1 if input.a\np := 2 if input.b",
+	    "data.t.p = 2", "input.b");
+	assert_rest(f, "p[k] := 1 if input[k]\np.a := 1 if input.b", "data.t.p.a",
+	    "input.a | input.b");
+	assert_rest(f, "p[k].s contains input.v if k := input.k", "data.t.p.a.s[3]",
+	    "\"a\" = input.k\n3 = input.v");
+	assert_rest(f, "a if input.a\nb if input.b\nf(_) := 1", "data.t[x]",
+	    "input.a\nx = \"a\" | input.b\nx = \"b\"");
+}
+
+static void
+what_is_denied_is_left_as_its_opposite(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_rest(f, "default p := false\np if input.a = 1\np if input.b",
+	    "not data.t.p", "not input.a = 1\nnot input.b");
+	assert_rest(f, "p if { input.a = 1; not input.b = 2 }", "not data.t.p",
+	    "not input.a = 1 | input.b = 2");
+	assert_rest(f, "", "not input.a = data.none", "true");
 	/* This one is true without an a, and its condition denied is not. */
 	assert_rest(f, "p if startswith(input.a, \"x\")", "not data.t.p",
-	    "# Query 1\nnot data.partial.t.p\n\n# Module 1\n"
-	    "package partial.t\n\np if startswith(input.a, \"x\")\n");
+	    "not data.partial.t.p\npackage partial.t\np if startswith(input.a, \"x\")");
+	assert_rest(f, "import future.keywords.not\n"
+	    "p if { a := input.a; not { input.l[_] > a } }", "data.t.p",
+	    "_a = input.a\nnot data.partial.__not0__(_a)\n"
+	    "package partial\n__not0__(_b) if input.l[_] > _b");
+	assert_rest(f, "import future.keywords.or\nimport future.keywords.and\n"
+	    "p if input.a > 1 or input.b and input.c", "data.t.p",
+	    "input.a > 1 | input.b\ninput.c");
+}
+
+static void
+every_has_a_body_for_each_that_is_known(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_rest(f, "p if every k, v in {\"a\": 1, \"b\": 2} { input[k] > v }",
+	    "data.t.p", "input.a > 1\ninput.b > 2");
+	assert_rest(f, "p if every v in [] { input.a > v }", "data.t.p", "true");
+	assert_rest(f, "p if every v in [1, 2] { v > 1; input.a }", "data.t.p", "");
+	f->data = json(f, "{\"n\": 1}");
+	assert_rest(f, "p if every v in data.n { input.a > v }", "data.t.p", "");
 }
 
 static void
@@ -256,21 +364,98 @@ what_needs_all_of_a_rule_names_it(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_rest(f, "p if input.a\np if input.b", "not data.t.p",
-	    "# Query 1\nnot data.partial.t.p\n\n# Module 1\n"
-	    "package partial.t\n\np if input.a\n\np if input.b\n");
+	assert_rest(f, "default p := true\np if input.a = 1", "data.t.p",
+	    "data.partial.t.p\npackage partial.t\ndefault p := true\np if input.a = 1");
 	/* A set that nothing can be in is empty. */
-	assert_rest(f, "s contains 1 if { 1 > 2; input.a }",
-	    "count(data.t.s) > input.n",
-	    "# Query 1\ncount(data.partial.t.s) > input.n\n\n# Module 1\n"
-	    "package partial.t\n\ns contains 0 if false\n");
-	/* Another value would be a conflict. */
-	assert_rest(f, "p := 1 if input.a\np := 2 if input.b", "x = data.t.p",
-	    "# Query 1\nx = data.partial.t.p\n\n# Module 1\n"
-	    "package partial.t\n\np := 1 if input.a\n\n"
-	    "p := 2 if input.b\n");
-	assert_rest(f, "p := 1 if input.a else := 2", "data.t.p > 1",
-	    "# Query 1\ndata.t.p > 1\n\n");
+	assert_rest(f, "s contains 1 if { 1 > 2; input.a }", "count(data.t.s) > input.n",
+	    "count(data.partial.t.s) > input.n\npackage partial.t\n"
+	    "s contains _a if _a = data.partial.__nothing__");
+	f->data = json(f, "{\"n\": 5}");
+	assert_rest(f, "p := 1 if input.a else := 2 if data.n < 0 else := data.n",
+	    "data.t.p > 1",
+	    "data.partial.t.p > 1\npackage partial.t\np := 1 if input.a\nelse := 5");
+	assert_rest(f, "p[k] if some k in input.l\np.a if input.a", "not data.t.p.a",
+	    "not data.partial.t.p.a\npackage partial.t\n"
+	    "p[_a] if _a = input.l[_b]\np[\"a\"] if input.a");
+}
+
+static void
+documents_stay_named_where_that_is_asked_for(void **state)
+{
+	static const char *const n = "data.n";
+	struct fixture *f = *state;
+	const char *rules = "p if input.a > data.n";
+
+	f->data = json(f, "{\"n\": 5}");
+	f->how.shallow = true;
+	assert_rest(f, rules, "data.t.p",
+	    "data.partial.t.p\npackage partial.t\np if input.a > 5");
+	f->how = (struct tool_unknowns){ .whole = &n, .n_whole = 1 };
+	assert_rest(f, rules, "data.t.p", "input.a > data.n");
+}
+
+static void
+an_error_of_what_is_known_is_the_answer(void **state)
+{
+	struct fixture *f = *state;
+	struct tool_rest rest;
+
+	assert_int_equal(find_rest(f, "p := x if some x in [1, 2]",
+	    "input.a = data.t.p", &rest), ERR_EVAL);
+	assert_int_equal(f->errors.list.items[0].code, REGO_EVAL_CONFLICT);
+}
+
+/* In `format`, # is the number of a line, and + that of the next. */
+static const char *
+lines(struct fixture *f, const char *before, const char *format, int n,
+    const char *behind)
+{
+	struct buf text = { 0 };
+	const char *ret;
+
+	buf_add_c(&text, before);
+	for (int i = 0; i < n; i++)
+		for (const char *at = format; *at != '\0'; at++)
+			if (*at == '#' || *at == '+')
+				buf_printf(&text, "%d", i + (*at == '+'));
+			else
+				buf_add_byte(&text, *at);
+	buf_add_c(&text, behind);
+	ret = arena_strdup(f->arena, buf_cstr(&text));
+	buf_fini(&text);
+	return ret;
+}
+
+static void
+what_doubles_with_each_line_has_bounds(void **state)
+{
+	struct fixture *f = *state;
+	struct tool_rest rest;
+
+	assert_int_equal(find_rest(f, lines(f, "p if {\nx0 := input.a\n",
+	    "x+ := input.b[x#][x#]\n", 40, "x40 }"), "data.t.p", &rest), OK);
+	assert_in_range(rest.queries.list.items[0].text.len, 1000, 10000);
+	assert_int_equal(find_rest(f, lines(f, "", "p# if { p+; p+ }\n", 40,
+	    "p40 if input.a"), "data.t.p0", &rest), OK);
+	assert_int_equal(rest.modules.list.n, 1);
+	assert_int_equal(find_rest(f, "p if { some n in numbers.range(0, 10000)\n"
+	    "input.a = n }", "data.t.p", &rest), OK);
+	assert_true(rest.crowded);
+	assert_int_equal(find_rest(f, lines(f, "x0 := [1]\n", "x+ := [x#, x#]\n", 30, ""),
+	    "input.a = data.t.x30", &rest), ERR_LIMIT);
+}
+
+static void
+at_the_second_level_rules_take_in_what_cannot_conflict(void **state)
+{
+	struct fixture *f = *state;
+
+	f->level = 2;
+	f->data = json(f, "{\"l\": {\"a\": 1, \"b\": 2}}");
+	assert_rules(f, "p if data.l[input.k] > 1", "p if input.k = \"b\"");
+	assert_rules(f, "p if q\nq if input.a", "p if input.a\nq if input.a");
+	assert_rules(f, "p if q\nq := 1 if input.a\nq := 2 if input.b",
+	    "p if q\nq := 1 if input.a\nq := 2 if input.b");
 }
 
 int
@@ -285,8 +470,17 @@ main(void)
 		T(an_entry_point_is_needed),
 		T(a_query_is_left_as_conditions_on_the_unknown),
 		T(what_a_with_replaces_is_known_outside_of_it),
-		T(a_rule_that_is_denied_or_has_a_default_is_left_as_conditions),
+		T(a_term_does_not_go_where_it_says_something_else),
+		T(known_data_is_written_out_where_an_unknown_chooses),
+		T(collections_are_taken_apart),
+		T(rules_of_all_kinds_are_taken_in),
+		T(what_is_denied_is_left_as_its_opposite),
+		T(every_has_a_body_for_each_that_is_known),
 		T(what_needs_all_of_a_rule_names_it),
+		T(documents_stay_named_where_that_is_asked_for),
+		T(an_error_of_what_is_known_is_the_answer),
+		T(what_doubles_with_each_line_has_bounds),
+		T(at_the_second_level_rules_take_in_what_cannot_conflict),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,199 @@
+/* `not` and `every`: their bodies are solved by themselves, and what is left of them
+ * is put together. */
+#include "rego/partial/inner.h"
+
+enum { PRODUCT_MAX = 64 }; /* ways that one expression is multiplied out to */
+
+/* Of which one must hold, for each of several things that all must. */
+struct factors {
+	VEC(struct partial_cases) list;
+	size_t n_ways, n_exprs; /* of their product, and of each of its bodies at most */
+};
+
+/* False where they become too many. */
+static bool
+add_factor(struct partial *p, struct factors *all, struct partial_cases factor,
+    const struct partial_ways *ways)
+{
+	size_t longest = 0;
+
+	for (size_t i = 0; i < factor.n; i++)
+		longest = MAX(longest, factor.items[i].body.n);
+	avec_push(p->arena, &all->list, factor);
+	all->n_ways *= factor.n;
+	all->n_exprs += longest;
+	return all->n_ways <= MIN(ways->max, (size_t)PRODUCT_MAX) &&
+	    p->kept.n + all->n_exprs <= PARTIAL_EXPRS_MAX;
+}
+
+static bool
+multiply(struct partial *p, const struct factors *all, struct partial_ways *ret)
+{
+	for (size_t i = 0; i < all->n_ways; i++) {
+		struct ast_body *way = partial_way(p, ret, all->n_exprs);
+		size_t rest = all->n_ways;
+
+		for (size_t k = 0; k < all->list.n; k++) {
+			const struct partial_cases *factor = &all->list.items[k];
+
+			rest /= factor->n;
+			partial_add_all(way, &factor->items[i / rest % factor->n].body);
+		}
+	}
+	ret->settled = true;
+	return true;
+}
+
+/* False where they are nested too deeply. */
+static bool
+solve_inside(struct partial *p, const struct ast_body *body,
+    struct partial_cases *ret)
+{
+	if (p->nested >= PARTIAL_DEPTH_MAX)
+		return false;
+	p->nested++;
+	*ret = partial_solve(p, NULL, body, PARTIAL_EXPRS_MAX);
+	p->nested--;
+	return p->stopped == OK;
+}
+
+/* -- not ---------------------------------------------------------------------------- */
+
+/* What an expression denies; no expressions where it denies nothing. */
+static struct ast_body
+denied(struct partial *p, const struct ast_expr *expr)
+{
+	struct ast_expr *inner;
+
+	if (expr->n_with > 0 || (!expr->negated && expr->kind != EXPR_NOT_BODY))
+		return (struct ast_body){ 0 };
+	if (!expr->negated)
+		return expr->body;
+	inner = arena_memdup(p->arena, expr, sizeof(*expr));
+	inner->negated = false;
+	return (struct ast_body){ arena_memdup(p->arena, &inner, sizeof(inner)), 1 };
+}
+
+/* not { not a; not b } is a, or b: this is how `or` and `and` are compiled. */
+static bool
+deny_denials(struct partial *p, const struct ast_body *body, struct partial_ways *ret)
+{
+	if (body->n > ret->max)
+		return false;
+	for (size_t i = 0; i < body->n; i++)
+		if (denied(p, body->exprs[i]).n == 0)
+			return false;
+	for (size_t i = 0; i < body->n; i++) {
+		struct ast_body inner = denied(p, body->exprs[i]);
+
+		inner = partial_fresh_body(p, &inner);
+		avec_push(p->arena, &ret->list, inner);
+	}
+	return true;
+}
+
+static bool
+is_flat(struct partial *p, const struct ast_term *term, bool ref)
+{
+	if (partial_has_free(p, term))
+		return false;
+	if (term->kind != TERM_REF || !ref)
+		return partial_is_plain(term);
+	for (size_t i = 0; i < term->list.n; i++)
+		if (!partial_is_plain(term->list.items[i]))
+			return false;
+	return true;
+}
+
+/* Does `not` before it say just that it does not hold? `not f(input.x)` also says that
+ * there is an x: the compiler takes such operands out. */
+static bool
+has_opposite(struct partial *p, const struct ast_expr *expr)
+{
+	bool all = expr->n_with == 0;
+
+	if (expr->kind == EXPR_TERM)
+		return all && is_flat(p, expr->term, true);
+	if (expr->kind != EXPR_CALL)
+		return false;
+	for (size_t i = 1; all && i < expr->call.n; i++)
+		all = is_flat(p, expr->call.items[i], partial_is_eq(expr));
+	return all;
+}
+
+/* A body fails where one of its expressions does. False where that cannot be said. */
+static bool
+opposites(struct partial *p, const struct ast_body *body, struct partial_cases *ret)
+{
+	*ret = (struct partial_cases){ 0 };
+	for (size_t i = 0; i < body->n; i++) {
+		const struct partial_case one = { .body = { &body->exprs[i], 1 } };
+
+		if (!has_opposite(p, body->exprs[i]))
+			return false;
+		body->exprs[i]->negated = !body->exprs[i]->negated;
+		avec_push(p->arena, ret, one);
+	}
+	return true;
+}
+
+bool
+partial_not(struct partial *p, const struct ast_expr *expr, struct partial_ways *ret)
+{
+	const struct ast_body body = denied(p, expr);
+	struct factors all = { .n_ways = 1 };
+	struct partial_cases cases, factor;
+
+	if (p->how->enumerates && deny_denials(p, &body, ret))
+		return true;
+	if (!solve_inside(p, &body, &cases))
+		return false;
+	for (size_t i = 0; i < cases.n; i++)
+		if (cases.items[i].body.n == 0)
+			return true; /* it always holds */
+	for (size_t i = 0; i < cases.n; i++)
+		if (!opposites(p, &cases.items[i].body, &factor) ||
+		    !add_factor(p, &all, factor, ret))
+			return false;
+	return multiply(p, &all, ret);
+}
+
+/* -- every -------------------------------------------------------------------------- */
+
+/* Its body for one member, with variables of its own. */
+static struct ast_body
+body_for(struct partial *p, const struct ast_expr *expr, struct ast_pair member)
+{
+	const struct ast_every *every = expr->every;
+	struct ast_body body = { arena_array(p->arena, every->body.n + 2,
+	    sizeof(*body.exprs)), 0 };
+
+	if (every->key != NULL)
+		partial_add(&body, partial_equation(p, expr, every->key, member.key));
+	partial_add(&body, partial_equation(p, expr, every->value, member.val));
+	partial_add_all(&body, &every->body);
+	return partial_fresh_body(p, &body);
+}
+
+bool
+partial_every(struct partial *p, const struct ast_expr *expr,
+    struct partial_ways *ret)
+{
+	const struct ast_term *domain = expr->every->domain;
+	size_t n = partial_n_members(domain);
+	struct factors all = { .n_ways = 1 };
+
+	if (!p->how->enumerates || domain->kind == TERM_VAR ||
+	    !partial_is_plain(domain) || n > PARTIAL_EXPRS_MAX)
+		return false;
+	if (domain->kind == TERM_SCALAR && !value_is_collection(domain->scalar))
+		return true;
+	for (size_t i = 0; i < n && all.n_ways > 0; i++) {
+		struct ast_body body = body_for(p, expr, partial_member(p, domain, i));
+		struct partial_cases cases;
+
+		if (!solve_inside(p, &body, &cases) || !add_factor(p, &all, cases, ret))
+			return false;
+	}
+	return multiply(p, &all, ret);
+}

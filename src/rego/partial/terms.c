@@ -1,0 +1,422 @@
+/* Making terms and expressions, and what variables stand for on the way that is gone.
+ *
+ * Nothing here changes a term that it is given: they are the policy's, or other ways
+ * have them, too. */
+#include "rego/partial/inner.h"
+
+#include <assert.h>
+
+#include "rego/syntax/parse.h"
+
+/* -- making them ---------------------------------------------------------------- */
+
+struct ast_term *
+partial_constant(struct partial *p, struct value v)
+{
+	struct ast_term *term = ast_new_term(p->arena, TERM_SCALAR);
+
+	term->scalar = v;
+	return term;
+}
+
+struct ast_term *
+partial_var(struct partial *p, struct str name)
+{
+	struct ast_term *term = ast_new_term(p->arena, TERM_VAR);
+
+	term->var = name;
+	return term;
+}
+
+struct ast_term *
+partial_new_var(struct partial *p)
+{
+	return partial_var(p, ast_numbered(p->arena, STR("__local_rule"),
+	    p->n_vars++, STR("__")));
+}
+
+struct ast_term *
+partial_ref(struct partial *p, struct ast_term *head, const struct ast_list *ref,
+    size_t from)
+{
+	struct ast_term *term;
+
+	if (from >= ref->n)
+		return head;
+	term = ast_new_term(p->arena, TERM_REF);
+	term->list.items = arena_array(p->arena, 1 + ref->n - from, sizeof(head));
+	term->list.items[term->list.n++] = head;
+	while (from < ref->n)
+		term->list.items[term->list.n++] = ref->items[from++];
+	return term;
+}
+
+static struct ast_expr *
+expr_at(struct partial *p, enum ast_expr_kind kind, const struct ast_expr *at)
+{
+	struct ast_expr *expr = ast_new_expr(p->arena, kind);
+
+	expr->generated = true;
+	if (at != NULL)
+		expr->loc = at->loc;
+	return expr;
+}
+
+struct ast_expr *
+partial_equation(struct partial *p, const struct ast_expr *at, struct ast_term *a,
+    struct ast_term *b)
+{
+	struct ast_expr *expr = expr_at(p, EXPR_CALL, at);
+	struct ast_term *name = partial_var(p, STR("eq"));
+	struct ast_term *terms[] = { ast_new_term(p->arena, TERM_REF), a, b };
+
+	terms[0]->loc = expr->loc;
+	terms[0]->list = (struct ast_list){
+		arena_memdup(p->arena, &name, sizeof(name)), 1 };
+	expr->call = (struct ast_list){
+		arena_memdup(p->arena, terms, sizeof(terms)), ARRAY_LEN(terms) };
+	return expr;
+}
+
+struct ast_expr *
+partial_holds(struct partial *p, const struct ast_expr *at, struct ast_term *term)
+{
+	struct ast_expr *expr = expr_at(p, EXPR_TERM, at);
+
+	expr->term = term;
+	return expr;
+}
+
+bool
+partial_is_eq(const struct ast_expr *expr)
+{
+	return expr->kind == EXPR_CALL && expr->call.n == 3 &&
+	    expr->call.items[0]->list.n == 1 &&
+	    ast_is_var(expr->call.items[0]->list.items[0], "eq");
+}
+
+bool
+partial_side(const struct ast_expr *expr, size_t i, struct partial_side *ret)
+{
+	if (expr->kind == EXPR_TERM && i == 0)
+		*ret = (struct partial_side){ expr, expr->term, NULL };
+	else if (partial_is_eq(expr) && i < 2)
+		*ret = (struct partial_side){ expr, expr->call.items[1 + i],
+			expr->call.items[2 - i] };
+	else
+		return false;
+	return true;
+}
+
+struct ast_expr *
+partial_instead(struct partial *p, const struct partial_side *side,
+    struct ast_term *term)
+{
+	const struct ast_expr *was = side->expr;
+	struct ast_expr *expr;
+
+	if (side->other == NULL)
+		return partial_holds(p, was, term);
+	expr = was->call.items[1] == side->term ?
+	    partial_equation(p, was, term, side->other) :
+	    partial_equation(p, was, side->other, term);
+	expr->call.items[0] = was->call.items[0]; /* errors have its place */
+	return expr;
+}
+
+/* -- looking at them ------------------------------------------------------------ */
+
+/* Recursion is as deep as terms are. */
+static bool
+is_made_of(const struct ast_term *term, bool vars)
+{
+	bool all = true;
+
+	if (term->kind == TERM_OBJECT)
+		for (size_t i = 0; all && i < term->object.n; i++)
+			all = is_made_of(term->object.pairs[i].key, false) &&
+			    is_made_of(term->object.pairs[i].val, vars);
+	else if (term->kind == TERM_ARRAY || term->kind == TERM_SET)
+		for (size_t i = 0; all && i < term->list.n; i++)
+			all = is_made_of(term->list.items[i], vars);
+	else
+		all = term->kind == TERM_SCALAR || (vars && term->kind == TERM_VAR);
+	return all;
+}
+
+bool
+partial_value(struct partial *p, const struct ast_term *term, struct value *ret)
+{
+	return is_made_of(term, false) && term_to_value(p->arena, term, ret) == OK;
+}
+
+bool
+partial_is_plain(const struct ast_term *term)
+{
+	return is_made_of(term, true);
+}
+
+enum value_tag
+partial_shape(const struct ast_term *term)
+{
+	switch (term->kind) {
+	case TERM_SCALAR:
+		return (enum value_tag)term->scalar.tag;
+	case TERM_ARRAY:
+		return VALUE_ARRAY;
+	case TERM_SET:
+		return VALUE_SET;
+	case TERM_OBJECT:
+		return VALUE_OBJECT;
+	default:
+		return (enum value_tag)VALUE_UNDEF.tag;
+	}
+}
+
+size_t
+partial_n_members(const struct ast_term *term)
+{
+	if (term->kind == TERM_SCALAR)
+		return value_is_collection(term->scalar) ? term->scalar.len : 0;
+	if (term->kind == TERM_OBJECT)
+		return term->object.n;
+	return term->kind == TERM_ARRAY || term->kind == TERM_SET ? term->list.n : 0;
+}
+
+struct ast_pair
+partial_member(struct partial *p, const struct ast_term *term, size_t i)
+{
+	struct ast_term *item;
+
+	assert(i < partial_n_members(term));
+	if (term->kind == TERM_OBJECT)
+		return term->object.pairs[i];
+	if (partial_shape(term) == VALUE_OBJECT)
+		return (struct ast_pair){
+			partial_constant(p, term->scalar.pairs[i].key),
+			partial_constant(p, term->scalar.pairs[i].val) };
+	item = term->kind == TERM_SCALAR ?
+	    partial_constant(p, term->scalar.items[i]) : term->list.items[i];
+	return (struct ast_pair){ partial_shape(term) == VALUE_SET ? item :
+	    partial_constant(p, value_int((int64_t)i)), item };
+}
+
+/* -- variables ------------------------------------------------------------------ */
+
+static struct ast_term *
+term_of(const struct var_set *vars, struct str var)
+{
+	const struct var_entry *e = var_set_get(vars, var);
+
+	return e == NULL ? NULL : e->data;
+}
+
+bool
+partial_is_free(const struct partial *p, struct str var)
+{
+	return !var_is_root(var) && term_of(&p->vars, var) == NULL;
+}
+
+bool
+partial_is_open(const struct partial *p, struct str var)
+{
+	const struct ast_term *term = term_of(&p->vars, var);
+
+	return term != NULL && term->kind == TERM_VAR && str_eq(term->var, var);
+}
+
+bool
+partial_has_free(struct partial *p, const struct ast_term *term)
+{
+	struct var_set vars = { 0 };
+
+	arena_reset(p->scratch);
+	vars_of_term(p->scratch, &vars, VARS_SAFETY, term);
+	VAR_SET_EACH(e, &vars) {
+		if (partial_is_free(p, e->var))
+			return true;
+	}
+	return false;
+}
+
+void
+partial_bind(struct partial *p, struct str var, struct ast_term *term)
+{
+	struct var_entry *e = var_set_add(p->arena, &p->vars, var);
+
+	assert(e->data == NULL);
+	e->data = term;
+	avec_push(p->arena, &p->trail, (size_t)(e - p->vars.entries));
+}
+
+void
+partial_open(struct partial *p, const struct var_set *vars)
+{
+	VAR_SET_EACH(e, vars) {
+		if (partial_is_free(p, e->var))
+			partial_bind(p, e->var, partial_var(p, e->var));
+	}
+}
+
+void
+partial_unbind(struct partial *p, size_t n)
+{
+	while (p->trail.n > n)
+		p->vars.entries[vec_pop(&p->trail)].data = NULL;
+}
+
+/* -- putting terms in the place of variables ------------------------------------ */
+
+struct filling {
+	struct arena *arena;
+	const struct var_set *terms; /* `data` is one, or NULL */
+};
+
+/* An operator has no variables, though one may have the name of a builtin. */
+static void
+fill_operands(struct ast_visitor *visitor, const struct ast_list *call)
+{
+	ast_walk_list(visitor, &(struct ast_list){ call->items + 1, call->n - 1 });
+}
+
+static bool
+fill_term(struct ast_visitor *visitor, struct ast_term *term)
+{
+	const struct filling *f = visitor->ctx;
+	const struct ast_term *by;
+
+	if (term->kind == TERM_CALL)
+		fill_operands(visitor, &term->list);
+	if (term->kind != TERM_VAR)
+		return term->kind == TERM_CALL;
+	by = term_of(f->terms, term->var);
+	if (by != NULL && by->kind == TERM_VAR)
+		term->var = by->var;
+	else if (by != NULL)
+		*term = *ast_copy_term(f->arena, by);
+	return true;
+}
+
+static bool
+fill_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+{
+	if (expr->kind != EXPR_CALL)
+		return false;
+	fill_operands(visitor, &expr->call);
+	ast_walk_withs(visitor, expr);
+	return true;
+}
+
+static bool
+fill_with(struct ast_visitor *visitor, struct ast_with *with)
+{
+	ast_walk_term(visitor, with->value);
+	return true;
+}
+
+static struct ast_visitor
+filler(struct filling *f)
+{
+	return (struct ast_visitor){ .term = fill_term, .expr = fill_expr,
+		.with = fill_with, .ctx = f, .no_constants = true };
+}
+
+static struct ast_body
+filled_body(struct partial *p, const struct var_set *terms,
+    const struct ast_body *body)
+{
+	struct filling f = { p->arena, terms };
+	struct ast_visitor visitor = filler(&f);
+	struct ast_body copy = ast_copy_body(p->arena, body);
+
+	ast_walk_body(&visitor, &copy);
+	return copy;
+}
+
+static struct ast_term *
+filled_term(struct partial *p, const struct var_set *terms,
+    const struct ast_term *term)
+{
+	struct filling f = { p->arena, terms };
+	struct ast_visitor visitor = filler(&f);
+	struct ast_term *copy;
+
+	if (term == NULL)
+		return NULL;
+	copy = ast_copy_term(p->arena, term);
+	ast_walk_term(&visitor, copy);
+	return copy;
+}
+
+static struct ast_list
+filled_list(struct partial *p, const struct var_set *terms,
+    const struct ast_list *list, size_t from)
+{
+	struct ast_list copy = { arena_memdup(p->arena, list->items,
+	    list->n * sizeof(*list->items)), list->n };
+
+	for (size_t i = from; i < list->n; i++)
+		copy.items[i] = filled_term(p, terms, list->items[i]);
+	return copy;
+}
+
+struct ast_expr *
+partial_plug(struct partial *p, const struct ast_expr *expr)
+{
+	struct ast_expr *read_only = (struct ast_expr *)expr;
+
+	return filled_body(p, &p->vars, &(struct ast_body){ &read_only, 1 }).exprs[0];
+}
+
+struct ast_term *
+partial_plug_term(struct partial *p, const struct ast_term *term)
+{
+	return filled_term(p, &p->vars, term);
+}
+
+/* Gives each of them that is to have one a new variable as `data`. */
+static void
+name_anew(struct partial *p, struct var_set *vars, bool only_free)
+{
+	VAR_SET_EACH(e, vars) {
+		e->data = NULL;
+		if (only_free ? !partial_is_free(p, e->var) : var_is_root(e->var))
+			continue;
+		e->data = !var_is_wildcard(e->var) ? partial_new_var(p) :
+		    partial_var(p, ast_numbered(p->arena, STR("$rule"),
+			p->n_vars++, STR("")));
+	}
+}
+
+struct ast_body
+partial_fresh_body(struct partial *p, const struct ast_body *body)
+{
+	struct var_set names = { 0 };
+
+	vars_of_body(p->arena, &names, VARS_SKIP_CALL_HEAD, body);
+	name_anew(p, &names, true);
+	return filled_body(p, &names, body);
+}
+
+struct ast_rule *
+partial_fresh_rule(struct partial *p, const struct ast_rule *rule)
+{
+	struct ast_rule *copy = arena_memdup(p->arena, rule, sizeof(*rule));
+	struct ast_head *head = &copy->head;
+	struct ast_term ref = *head->ref;
+	struct var_set names = { 0 };
+
+	/* Those of the head are all in one of these two. */
+	vars_of_list(p->arena, &names, 0, &head->args, 0);
+	vars_of_body(p->arena, &names, VARS_SKIP_CALL_HEAD, &rule->body);
+	name_anew(p, &names, false);
+	ref.list = filled_list(p, &names, &ref.list, 1);
+	head->ref = arena_memdup(p->arena, &ref, sizeof(ref));
+	head->args = filled_list(p, &names, &head->args, 0);
+	head->key = filled_term(p, &names, head->key);
+	head->value = filled_term(p, &names, head->value);
+	copy->path = filled_list(p, &names, &rule->path, 1);
+	copy->body = filled_body(p, &names, &rule->body);
+	copy->else_rule = NULL;
+	return copy;
+}
