@@ -290,7 +290,7 @@ def make_all(options):
     while made < options.count:
         seed = rng.randrange(2**32)
         one = random.Random(seed)
-        calls = rng.random() < 0.6 if options.family is None else \
+        calls = rng.random() < 0.72 if options.family is None else \
             options.family == "calls"
         request = differ_calls.make(one, pick, kinds, pick_old) if calls else \
             (differ_straight if options.family == "straight" else differ_language).make(one)

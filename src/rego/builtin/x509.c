@@ -380,7 +380,7 @@ read_request(struct builtin_ctx *ctx, struct der tbs, struct record *fields)
 	    !der_next_is(tbs, DER_SEQUENCE) ||
 	    !der_any(&tbs, &tag, &subject, &whole))
 		return builtin_fail(ctx, "asn1: structure error");
-	status = distinguished_name(ctx, subject, &name);
+	status = distinguished_name(ctx, subject, true, &name);
 	if (status != BUILTIN_OK)
 		return status;
 	record_set(fields, "Version", value_int(version));

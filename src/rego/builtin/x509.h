@@ -51,9 +51,10 @@ enum builtin_status alternative_names(struct builtin_ctx *ctx, struct der body,
 /* No blanks, no empty labels, no dot at the end; a constraint may begin with one. */
 bool domain_is_valid(struct str s, bool constraint);
 
-/* A name, as Go's pkix.Name. */
+/* A name, as Go's pkix.Name.
+ * With `any`, as in requests, what is none of the plain types of ASN.1 is null. */
 enum builtin_status distinguished_name(struct builtin_ctx *ctx, struct der body,
-    struct value *ret);
+    bool any, struct value *ret);
 /* Which algorithm the identifier names. */
 enum builtin_status signature_kind(struct builtin_ctx *ctx, struct der body,
     int64_t *ret);

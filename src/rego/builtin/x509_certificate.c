@@ -21,7 +21,8 @@ static const struct {
 };
 
 static enum builtin_status
-read_attribute(struct builtin_ctx *ctx, struct der *set, struct record *ret)
+read_attribute(struct builtin_ctx *ctx, struct der *set, bool any,
+    struct record *ret)
 {
 	const char *why = NULL;
 	struct der pair, oid, text;
@@ -37,7 +38,9 @@ read_attribute(struct builtin_ctx *ctx, struct der *set, struct record *ret)
 	if (!der_any(&pair, &tag, &text, NULL))
 		return builtin_fail(ctx,
 		    "x509: invalid RDNSequence: invalid attribute value");
-	if (!der_text(ctx, tag, text, &value, &why))
+	if (any && tag >= DER_CONSTRUCTED)
+		value = VALUE_NIL;
+	else if (!der_text(ctx, tag, text, &value, &why))
 		return builtin_fail(ctx, "x509: invalid RDNSequence: invalid "
 		    "attribute value: %s", why);
 	if (!record_new(ctx, 2, ret))
@@ -48,7 +51,8 @@ read_attribute(struct builtin_ctx *ctx, struct der *set, struct record *ret)
 }
 
 enum builtin_status
-distinguished_name(struct builtin_ctx *ctx, struct der body, struct value *ret)
+distinguished_name(struct builtin_ctx *ctx, struct der body, bool any,
+    struct value *ret)
 {
 	struct list lists[ARRAY_LEN(attributes)] = { 0 }, names = { 0 };
 	struct record name, pair;
@@ -64,7 +68,7 @@ distinguished_name(struct builtin_ctx *ctx, struct der body, struct value *ret)
 		if (!der_take(&body, DER_SET, &set))
 			return builtin_fail(ctx, "x509: invalid RDNSequence");
 		while (set.len > 0) {
-			status = read_attribute(ctx, &set, &pair);
+			status = read_attribute(ctx, &set, any, &pair);
 			if (status != BUILTIN_OK)
 				return status;
 			struct value type = pair.pairs[0].val;
@@ -72,7 +76,8 @@ distinguished_name(struct builtin_ctx *ctx, struct der body, struct value *ret)
 
 			list_add(ctx, &names, record_value(&pair));
 			for (size_t i = 0; i < ARRAY_LEN(attributes); i++) {
-				if (type.len != 4 || type.items[0].i != 2 ||
+				if (text.tag != VALUE_STRING || type.len != 4 ||
+				    type.items[0].i != 2 ||
 				    type.items[1].i != 5 ||
 				    type.items[2].i != 4 ||
 				    type.items[3].i != attributes[i].arc)
@@ -373,7 +378,7 @@ read_name(struct builtin_ctx *ctx, struct der *in, const char *raw,
 
 	if (!der_next_is(*in, DER_SEQUENCE) || !der_any(in, &tag, &body, ret))
 		return builtin_fail(ctx, "x509: malformed issuer");
-	status = distinguished_name(ctx, body, &v);
+	status = distinguished_name(ctx, body, false, &v);
 	record_set(fields, raw, der_base64(ctx, *ret));
 	record_set(fields, name, v);
 	return status;

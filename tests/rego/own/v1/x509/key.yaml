@@ -196,3 +196,16 @@ cases:
     strict_error: true
     want_error_code: eval_builtin_error
     want_error: "crypto.parse_private_keys: x509: the private key is longer than 65536 bytes"
+  - note: x509/a name of a request may have what is no text
+    query: data.t.p = x
+    modules:
+      - |
+        package t
+
+        subject := crypto.x509.parse_certificate_request(data.request).Subject
+
+        p := [subject.CommonName, subject.Organization, subject.Names[1].Value]
+    data:
+      request: MIHpMIGQAgEAMC4xCzAJBgNVBAYTAkRFMREwDwYDVQQKgAhFeCBhbXBsZTEMMAoGA1UEAwwDYS5iMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAERHvFk+fUSYbe9rjKjLblSwegRRbQ7ySn6/k9v6z5GnMg07JoVly5V3nuwnQVVqj1GEzADiQuMfZsGm8bHhFtD6AAMAoGCCqGSM49BAMCA0gAMEUCIQDlzyPFZukNKCtsdzWqAO5QD/mRZvYGOBbQC5zpp6J5VgIgQS2S0GDncKKfLDjJzZKqMY4qJtx8fKIJWoinyJzuSNU=
+    want_result:
+      - x: [a.b, null, null]
