@@ -194,7 +194,7 @@ evaluate(void *data, struct measured *so_far)
 	arena_reset(b->arena);
 	b->eval.now_ns = clock_wall_ns();
 	e = b->options->partial ?
-	    tool_rest(b->query, b->text, &how, &b->eval, b->arena, &rest, &b->errors) :
+	    tool_rest(b->query, &how, &b->eval, b->arena, &rest, &b->errors) :
 	    rego_eval(b->query, &b->eval, b->arena, &results, &b->errors);
 	so_far->bytes += arena_bytes(b->arena);
 	if (e == OK && results.n + rest.queries.list.n == 0 && b->options->fail) {

@@ -435,8 +435,7 @@ run_query(struct evaluation *ev)
 		stopwatch_instrument(&ev->watch, &ev->eval);
 	stopwatch_start(&ev->watch);
 	e = options->partial ?
-	    tool_rest(ev->query, ev->text, &how, &ev->eval, arena, &ev->rest,
-		&ev->errors) :
+	    tool_rest(ev->query, &how, &ev->eval, arena, &ev->rest, &ev->errors) :
 	    rego_eval(ev->query, &ev->eval, arena, &ev->results, &ev->errors);
 	stopwatch_lap(&ev->watch,
 	    options->partial ? "rego_partial_eval" : "rego_query_eval");
@@ -679,8 +678,7 @@ run_again(struct evaluation *first)
 	ev.capabilities = first->capabilities;
 	ev.eval.input = first->eval.input;
 	ev.host = first->host;
-	ev.text = first->text;
-	e = compile(&ev, ev.text);
+	e = compile(&ev, first->text);
 	if (e == OK)
 		e = run_query(&ev);
 	IGNORED(policy_deadline(0));

@@ -186,8 +186,8 @@ static bool
 find_rest(struct exchange *x, struct ask *ask, const struct rego_eval *eval)
 {
 	struct rego_errors errors = { .arena = x->arena };
-	enum err e = tool_rest(ask->prepared, ask->query, ask->unknowns, eval,
-	    x->arena, &ask->rest, &errors);
+	enum err e = tool_rest(ask->prepared, ask->unknowns, eval, x->arena,
+	    &ask->rest, &errors);
 
 	stopwatch_lap(&x->watch, "rego_partial_eval");
 	if (e == ERR_INVAL || e == ERR_SYNTAX) /* of the unknowns */

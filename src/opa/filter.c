@@ -271,7 +271,7 @@ void
 filter_post(struct exchange *x)
 {
 	static const char *const nothing = "";
-	struct filter filter = { .how.for_now = true };
+	struct filter filter = { .how = { .for_now = true, .bare = true } };
 	struct ask ask = { .adhoc = true, .unknowns = &filter.how };
 	struct rego_filter_info said;
 	struct str path;

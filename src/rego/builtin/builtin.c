@@ -89,6 +89,28 @@ static const struct builtin table[] = {
 #undef N
 };
 
+bool
+builtin_may_take(const struct builtin *builtin, unsigned operand, struct value v)
+{
+	static const char *const specs[ARRAY_LEN(table)] = {
+#define X(fn, name, infix, arity, flags, operands, type, help) operands,
+#define N(name, infix, arity, flags, type, help) "",
+#include "rego/builtin/builtin.def"
+#undef X
+#undef N
+	};
+	const char *spec = builtin_find(str_from_c(builtin->name)) == builtin ?
+	    specs[builtin - table] : "";
+	unsigned tags = 0;
+
+	for (unsigned i = 0; *spec != '\0' && i <= operand; spec++)
+		if (*spec == ',')
+			i++;
+		else if (i == operand)
+			tags |= kinds[(unsigned char)*spec].tags;
+	return tags == 0 || (tags >> v.tag & 1) != 0;
+}
+
 /* The compiler asks for each call in several of its stages, and for each variable.
  * The table is ours, so that a plain hash does. */
 enum { NAME_SLOTS = 1024 };

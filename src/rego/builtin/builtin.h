@@ -78,6 +78,8 @@ struct builtin {
 	const struct rego_builtin *own; /* NULL = one of the language */
 };
 
+/* False where that operand, from 0, is an error whatever the others are. */
+bool builtin_may_take(const struct builtin *builtin, unsigned operand, struct value v);
 /* Does a call with the same operands come to the same at any time, and do nothing else? */
 bool builtin_is_steady(const struct builtin *builtin);
 /* NULL where there is none. */

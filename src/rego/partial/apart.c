@@ -138,7 +138,7 @@ side_apart(struct partial *p, const struct partial_side *side,
 	if (term->list.items[0]->kind == TERM_SCALAR)
 		return !value_is_collection(term->list.items[0]->scalar);
 	if (has_shape(term->list.items[0]))
-		return select_member(p, side, ret);
+		return partial_is_plain(term->list.items[0]) && select_member(p, side, ret);
 	return partial_inline_ref(p, side, ret);
 }
 

@@ -83,8 +83,12 @@ struct partial_rules partial_reach(const struct partial *p,
 
 /* Is the last operand of the call its one result? */
 bool partial_has_output(const struct partial *p, const struct ast_expr *call);
+/* Is it a builtin's, which cannot take a constant that it gets? */
+bool partial_is_ill_typed(struct partial *p, const struct ast_expr *call);
 /* May the document be one that is unknown itself? */
 bool partial_is_unknown(const struct partial *p, const struct ast_list *ref);
+/* Is all of it one of the caller's unknowns? */
+bool partial_is_within_unknown(const struct partial *p, const struct ast_list *ref);
 /* Did the caller ask for it to be named in what is left? */
 bool partial_is_whole(const struct partial *p, const struct ast_list *ref);
 /* Do rules alone make the document of data, all of which are here? */
@@ -122,6 +126,8 @@ bool partial_value(struct partial *p, const struct ast_term *term,
     struct value *ret);
 /* Is it made of constants and variables alone? */
 bool partial_is_plain(const struct ast_term *term);
+/* Its nodes; a value is one. */
+size_t partial_size(struct ast_term *term);
 /* What it is, where that is written: VALUE_UNDEF's for a variable or a ref. */
 enum value_tag partial_shape(const struct ast_term *term);
 /* Of what is written as a collection; 0 for all else. */
@@ -226,9 +232,6 @@ void partial_tidy(struct partial *p, struct ast_body *body,
 
 /* -- rules.c --------------------------------------------------------------------- */
 
-/* Appends the expressions, a line each. */
-void partial_write_body(const struct ast_body *body, const char *indent,
-    struct buf *out);
 /* Appends them as rules; those that say the same once. */
 void partial_write(struct partial *p, const struct partial_cases *cases,
     struct buf *out);

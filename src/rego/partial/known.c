@@ -19,6 +19,17 @@ refs_meet(const struct ast_list *a, const struct ast_list *b)
 	return true;
 }
 
+bool
+partial_ref_is_below(const struct ast_list *ref, const struct ast_list *above)
+{
+	bool below = ref->n >= above->n;
+
+	for (size_t i = 0; below && i < above->n; i++)
+		below = (i > 0 && above->items[i]->kind == TERM_VAR) ||
+		    term_eq(ref->items[i], above->items[i]);
+	return below;
+}
+
 /* Recursion is as deep as the longest path of a rule. */
 static bool
 each_below(const struct rule_node *node, partial_node_fn *fn, void *ctx)
@@ -183,6 +194,15 @@ partial_is_unknown(const struct partial *p, const struct ast_list *ref)
 }
 
 bool
+partial_is_within_unknown(const struct partial *p, const struct ast_list *ref)
+{
+	for (size_t i = 0; i < p->how->n_unknowns; i++)
+		if (partial_ref_is_below(ref, &p->how->unknowns[i]))
+			return true;
+	return false;
+}
+
+bool
 partial_is_whole(const struct partial *p, const struct ast_list *ref)
 {
 	for (size_t i = 0; i < p->how->n_whole; i++)
@@ -261,6 +281,22 @@ called(const struct partial *p, const struct ast_expr *call)
 	builtin = builtin_find_in(&p->plan->compiled->own, buf_str(&name));
 	buf_fini(&name);
 	return builtin;
+}
+
+bool
+partial_is_ill_typed(struct partial *p, const struct ast_expr *call)
+{
+	const struct builtin *builtin = called(p, call);
+	struct value v;
+
+	if (builtin == NULL ||
+	    (p->in_world && var_set_has(&p->replaced, str_from_c(builtin->name))))
+		return false;
+	for (unsigned i = 0; i < builtin->arity && i + 1 < call->call.n; i++)
+		if (partial_value(p, call->call.items[i + 1], &v) &&
+		    !builtin_may_take(builtin, i, v))
+			return true;
+	return false;
 }
 
 bool

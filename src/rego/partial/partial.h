@@ -34,6 +34,7 @@ enum {
 	/* Rules that depend on each other: what is behind more is unknown. Also bodies
 	 * within bodies. */
 	PARTIAL_DEPTH_MAX = 200,
+	PARTIAL_BOUND_MAX = 256, /* nodes of a term that stands for a variable */
 	PARTIAL_STEP_FUEL = 100, /* steps that taking an expression counts for, */
 	PARTIAL_ASK_FUEL = 1000, /* and planning a question */
 	PARTIAL_BYTES_MAX = 512 << 20, /* of the arena, */
@@ -56,11 +57,17 @@ struct partial_how {
 	/* What is known is written out member by member, where an unknown chooses one or
 	 * `every` asks for all; and `or` is several bodies. */
 	bool enumerates;
+	/* Only the queries are wanted: they go on naming rules, and what comprehensions
+	 * and `every` read. */
+	bool bare;
 	/* Paths such as "a/b", an array: what is not below one of them is
 	 * unknown, and so is what is not in the data, for it may come later.
 	 * UNDEF = the data is all that there is. */
 	struct value roots;
 };
+
+/* Is the document that one, or a part of it? A variable in `above` is any key. */
+bool partial_ref_is_below(const struct ast_list *ref, const struct ast_list *above);
 
 /* A rule in its source, and the text that says the same. */
 struct partial_edit {
@@ -94,10 +101,16 @@ struct partial_answer {
 };
 
 /* What is left needs no more than the unknowns, unless a `with` replaces a document, or a
- * ref may mean unknown and known ones, or both rules and base documents. The result lives
+ * ref may mean both rules and base documents: then the policy and its data. The result lives
  * in `arena`, but for what _fini frees. Fails as an evaluation does, if a question
  * does. */
 MUST_CHECK enum err partial_query(const struct plan *plan,
     const struct partial_how *how, const struct compiled_query *query,
     struct arena *arena, struct partial_answer *ret, struct rego_errors *errors);
 void partial_answer_fini(struct partial_answer *answer);
+/* Strings are printed with Go's escapes, of which Rego does not read \x01, \a, \v and
+ * \U. */
+void partial_mend_escapes(struct buf *text);
+/* Appends the expressions, a line each, as a query has them. */
+void partial_write_body(const struct ast_body *body, const char *indent,
+    struct buf *out);

@@ -17,6 +17,7 @@ struct residue {
 	const struct scope *scope;
 	struct var_set written; /* queries */
 	uint64_t bulk; /* of the constants so far */
+	bool needs_input; /* that is known: it could not be put in everywhere */
 	struct partial_answer *ret;
 };
 
@@ -59,6 +60,13 @@ name_node(const struct rule_node *node, void *ctx)
 	return true;
 }
 
+static bool
+has_no_rules(const struct rule_node *node, void *ctx)
+{
+	UNUSED(ctx);
+	return node->n_rules == 0;
+}
+
 /* data.a.b as data.partial.a.b, whose rules are part of the answer. What a `with`
  * replaces keeps its name. */
 static void
@@ -72,6 +80,8 @@ name_document(struct residue *r, struct ast_term *term)
 	    partial_is_virtual(r->p, &ref)) {
 		IGNORED(partial_each_node(r->p, &ref, name_node, r));
 		term->list = in_answer(r->p, &ref, 1)->list;
+	} else {
+		r->needs_input |= !partial_each_node(r->p, &ref, has_no_rules, NULL);
 	}
 	r->p->in_world = in_world;
 }
@@ -119,8 +129,12 @@ settle_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (head != NULL && (head->kind == TERM_SCALAR ||
 	    (head->kind == TERM_VAR && var_is_root(head->var))) &&
-	    !fold_ref(r->p, term) && ast_is_var(head, "data"))
-		name_document(r, term);
+	    !r->p->how->bare && !fold_ref(r->p, term)) {
+		if (ast_is_var(head, "data"))
+			name_document(r, term);
+		else
+			r->needs_input |= !partial_is_within_unknown(r->p, &term->list);
+	}
 	if (term->kind == TERM_SCALAR)
 		r->bulk += value_bulk(term->scalar);
 	if (term->kind != TERM_REF)
@@ -218,6 +232,18 @@ settle_body(struct ast_visitor *visitor, struct ast_body *body)
 	return true;
 }
 
+static void
+check_bulk(struct residue *r)
+{
+	size_t max = PARTIAL_ANSWER_MAX / sizeof(struct value);
+
+	if (r->p->stopped != OK || r->bulk <= max)
+		return;
+	rego_error_add(r->p->errors, REGO_EVAL_INTERNAL, NULL, "what is left has more "
+	    "than %zu values: make large documents unknown", max);
+	r->p->stopped = ERR_LIMIT;
+}
+
 /* What is left of a body, which names nothing but unknowns and rules of the answer. */
 static struct partial_cases
 solve(struct residue *r, const struct ast_head *head, const struct ast_body *body)
@@ -237,12 +263,7 @@ solve(struct residue *r, const struct ast_head *head, const struct ast_body *bod
 		ast_walk_term(&visitor, own->value != NULL ? own->value : own->key);
 	}
 	r->scope = NULL;
-	if (p->stopped == OK && r->bulk > PARTIAL_ANSWER_MAX / sizeof(struct value)) {
-		rego_error_add(p->errors, REGO_EVAL_INTERNAL, NULL, "what is left has "
-		    "more than %zu values: make large documents unknown",
-		    PARTIAL_ANSWER_MAX / sizeof(struct value));
-		p->stopped = ERR_LIMIT;
-	}
+	check_bulk(r);
 	if (p->stopped != OK)
 		cases.n = 0;
 	return cases;
@@ -250,12 +271,47 @@ solve(struct residue *r, const struct ast_head *head, const struct ast_body *bod
 
 /* -- rules ------------------------------------------------------------------------- */
 
-/* Where the next rule of a package (NULL = of none) is written. */
-static struct buf *
-next_rule(struct residue *r, const struct ast_term *package)
+static bool
+hides_builtin(struct str name)
 {
-	struct partial_module added = { .package = package == NULL ? "data" :
-	    print_term_kept(r->p->arena, package) };
+	size_t n;
+	const struct builtin *all = builtin_all(&n);
+
+	for (size_t i = 0; i < n; i++)
+		if (strncmp(all[i].name, name.p, name.len) == 0 &&
+		    (all[i].name[name.len] == '\0' || all[i].name[name.len] == '.'))
+			return true;
+	return false;
+}
+
+/* A copy of the rule for the answer; `*ret_package` is where it stands there. Bodies of
+ * other packages come into that, so no rule in it may have a builtin's name: `max` of a.b
+ * is `b.max` of a. */
+static struct ast_rule *
+rule_in_answer(struct residue *r, const struct ast_rule *rule,
+    struct ast_list *ret_package)
+{
+	struct ast_rule *copy = partial_fresh_rule(r->p, rule);
+	struct ast_list *path = &copy->path;
+	size_t all = rule->module == NULL ? 0 : rule->module->package->list.n, n = all;
+
+	while (n > 1 && (hides_builtin(value_str(path->items[n]->scalar)) ||
+	    (n < all && !print_is_name(value_str(path->items[n]->scalar)))))
+		n--;
+	if (n < all)
+		copy->head.ref = partial_ref(r->p, partial_var(r->p,
+		    value_str(path->items[n]->scalar)), path, n + 1);
+	*ret_package = (struct ast_list){ path->items, n };
+	return copy;
+}
+
+/* Where the next rule of a package is written; of none where it has no parts. */
+static struct buf *
+next_rule(struct residue *r, struct ast_list package)
+{
+	struct ast_term ref = ast_ref_of(package);
+	struct partial_module added = { .package = package.n == 0 ? "data" :
+	    print_term_kept(r->p->arena, &ref) };
 	size_t i = 0;
 
 	while (i < r->ret->modules.n &&
@@ -272,13 +328,14 @@ next_rule(struct residue *r, const struct ast_term *package)
 
 /* It is there, though nothing makes it hold: a set is empty, not undefined. */
 static void
-write_nothing(struct residue *r, const struct ast_rule *rule,
-    const struct ast_term *package)
+write_nothing(struct residue *r, const struct ast_rule *rule)
 {
 	struct partial *p = r->p;
 	struct ast_term *var = partial_new_var(p);
 	struct ast_expr *never = partial_equation(p, NULL, var, nothing(p));
-	struct partial_case one = { { &never, 1 }, partial_fresh_rule(p, rule)->head };
+	struct ast_list package;
+	struct partial_case one = { { &never, 1 },
+		rule_in_answer(r, rule, &package)->head };
 	struct ast_list *ref = &one.head.ref->list;
 
 	for (size_t i = 1; i < ref->n; i++)
@@ -305,6 +362,7 @@ solve_else(struct residue *r, const struct ast_rule *first,
 		partial_add(&body, partial_equation(p, NULL, own->head.args.items[i],
 		    args->items[i]));
 	partial_add_all(&body, &own->body);
+	own->head.ref = first->head.ref;
 	own->head.args = *args;
 	return solve(r, &own->head, &body);
 }
@@ -316,7 +374,8 @@ write_chain(struct residue *r, const struct ast_rule *rule)
 	struct partial *p = r->p;
 	struct ast_expr *always = partial_holds(p, NULL,
 	    partial_constant(p, value_bool(true)));
-	struct ast_rule *first = partial_fresh_rule(p, rule);
+	struct ast_list package;
+	struct ast_rule *first = rule_in_answer(r, rule, &package);
 	struct ast_rule *chain = NULL, **end = &chain;
 
 	/* `_` could not be named again. */
@@ -334,7 +393,7 @@ write_chain(struct residue *r, const struct ast_rule *rule)
 		}
 	}
 	if (chain != NULL)
-		print_rule(chain, next_rule(r, rule->module->package));
+		print_rule(chain, next_rule(r, package));
 	return chain != NULL;
 }
 
@@ -358,14 +417,14 @@ write_default(struct partial *p, const struct partial_case *one, struct buf *out
 
 /* False where nothing is left of it. */
 static bool
-write_rule(struct residue *r, const struct ast_rule *rule,
-    const struct ast_term *package)
+write_rule(struct residue *r, const struct ast_rule *rule)
 {
 	struct partial_cases cases;
+	struct ast_list package;
 
 	if (rule->else_rule != NULL)
 		return write_chain(r, rule);
-	rule = partial_fresh_rule(r->p, rule);
+	rule = rule_in_answer(r, rule, &package);
 	cases = solve(r, &rule->head, &rule->body);
 	if (cases.n > 0 && rule->is_default)
 		write_default(r->p, &cases.items[0], next_rule(r, package));
@@ -377,14 +436,14 @@ write_rule(struct residue *r, const struct ast_rule *rule,
 static void
 write_document(struct residue *r, struct ast_rule *const *rules, size_t n)
 {
-	const struct ast_module *module = rules[0]->module;
 	bool any = false;
 
+	/* With a default alone the type checker would know what keys it has not. */
 	for (size_t i = 0; i < n; i++)
-		any |= write_rule(r, rules[i],
-		    module == NULL ? NULL : rules[i]->module->package);
+		any |= write_rule(r, rules[i]) && (!rules[i]->is_default ||
+		    rules[i]->head.value->kind == TERM_SCALAR);
 	if (!any)
-		write_nothing(r, rules[0], module == NULL ? NULL : module->package);
+		write_nothing(r, rules[0]);
 }
 
 /* Each may name more. */
@@ -406,8 +465,10 @@ write_named(struct residue *r)
 			write_document(r, &rule, 1);
 		}
 	}
-	for (size_t i = 0; i < r->ret->modules.n; i++)
+	for (size_t i = 0; i < r->ret->modules.n; i++) {
 		buf_add_byte(&r->ret->modules.items[i].text, '\n');
+		partial_mend_escapes(&r->ret->modules.items[i].text);
+	}
 }
 
 /* -- queries ------------------------------------------------------------------------- */
@@ -443,6 +504,72 @@ query_head(struct partial *p, const struct query_var *vars, size_t n)
 	return head;
 }
 
+struct withs {
+	struct ast_with *items;
+	size_t n, cap;
+};
+
+/* Recursion is as deep as the longest unknown. */
+static void
+add_known(struct partial *p, struct ast_term *ref, struct value v, struct withs *ret)
+{
+	if (!partial_is_unknown(p, &ref->list)) {
+		avec_push(p->arena, ret, ((struct ast_with){ .target = ref,
+		    .value = partial_constant(p, v) }));
+		return;
+	}
+	for (size_t i = 0; v.tag == VALUE_OBJECT && i < v.len &&
+	    !partial_is_within_unknown(p, &ref->list); i++) {
+		struct ast_term *longer = ast_copy_term(p->arena, ref);
+
+		longer->list.items = arena_array(p->arena, ref->list.n + 1, sizeof(ref));
+		memcpy(longer->list.items, ref->list.items, ref->list.n * sizeof(ref));
+		longer->list.items[longer->list.n++] = partial_constant(p, v.pairs[i].key);
+		add_known(p, longer, v.pairs[i].val, ret);
+	}
+}
+
+static bool
+find_document(struct ast_visitor *visitor, struct ast_term *term)
+{
+	*(bool *)visitor->ctx |= term->kind == TERM_VAR && var_is_root(term->var);
+	return false;
+}
+
+/* Who evaluates what is left has the unknowns alone. Where a ref is there for known parts
+ * too, as under a `with` or in `input[key]`, the queries bring these along. */
+static void
+give_input(struct residue *r, const struct partial_cases *cases)
+{
+	struct partial *p = r->p;
+	struct ast_term *input = partial_var(p, STR("input"));
+	struct ast_term root = ast_ref_of((struct ast_list){ &input, 1 });
+	struct withs known = { 0 };
+
+	p->in_world = false;
+	if (value_defined(p->eval.input))
+		add_known(p, ast_copy_term(p->arena, &root), p->eval.input, &known);
+	for (size_t i = 0; i < cases->n && known.n > 0; i++)
+		for (size_t k = 0; k < cases->items[i].body.n && p->stopped == OK; k++) {
+			struct ast_expr *expr = cases->items[i].body.exprs[k];
+			struct withs all = known;
+			bool reads = false;
+
+			ast_walk_expr(&(struct ast_visitor){ .term = find_document,
+			    .ctx = &reads }, expr);
+			if (!reads)
+				continue;
+			all.items = arena_memdup(p->arena, known.items,
+			    (all.cap = known.n) * sizeof(*all.items));
+			for (size_t w = 0; w < expr->n_with; w++)
+				avec_push(p->arena, &all, expr->with[w]);
+			expr->with = all.items;
+			expr->n_with = (unsigned)all.n;
+			r->bulk += value_bulk(p->eval.input);
+			check_bulk(r);
+		}
+}
+
 static void
 write_query(struct residue *r, const struct ast_body *body)
 {
@@ -451,6 +578,7 @@ write_query(struct residue *r, const struct ast_body *body)
 	struct str copy;
 
 	partial_write_body(body, "", &text);
+	partial_mend_escapes(&text);
 	copy = str_from(arena_strndup(arena, text.data, text.len), text.len);
 	buf_fini(&text);
 	if (var_set_has(&r->written, copy))
@@ -480,9 +608,12 @@ partial_query(const struct plan *plan, const struct partial_how *how,
 	head = query_head(&p, query->vars, query->n_vars);
 	cases = solve(&r, &head, &body);
 	answer.crowded = p.crowded;
-	for (size_t i = 0; i < cases.n; i++)
+	if (!how->bare)
+		write_named(&r);
+	if (r.needs_input)
+		give_input(&r, &cases);
+	for (size_t i = 0; i < cases.n && p.stopped == OK; i++)
 		write_query(&r, &cases.items[i].body);
-	write_named(&r);
 	partial_fini(&p);
 	if (p.stopped == OK)
 		*ret = answer;

@@ -1,6 +1,7 @@
 /* Rules: which ones are looked at, and their new text. */
 #include <stdlib.h>
 
+#include "base/ascii.h"
 #include "rego/partial/inner.h"
 #include "rego/syntax/annotations.h"
 #include "rego/syntax/print.h"
@@ -34,6 +35,34 @@ partial_entries(const struct plan *plan, struct arena *arena, size_t *ret_n)
 }
 
 /* -- text ------------------------------------------------------------------------ */
+
+void
+partial_mend_escapes(struct buf *text)
+{
+	struct buf out = { 0 };
+
+	for (const char *at = buf_cstr(text); *at != '\0'; at++) {
+		int digits = at[0] != '\\' ? -1 : at[1] == 'x' ? 2 : at[1] == 'U' ? 8 : 0;
+		uint32_t rune = at[1] == 'a' ? '\a' : at[1] == 'v' ? '\v' : 0;
+		char bytes[UTF8_MAX];
+
+		if (digits < 0) {
+			buf_add_byte(&out, *at);
+			continue;
+		}
+		for (int i = 0; i < digits; i++)
+			rune = rune << 4 | (uint32_t)ascii_hex(at[2 + i]);
+		if (digits == 0 && rune == 0)
+			buf_add(&out, at, 2);
+		else if (rune <= UINT16_MAX)
+			buf_printf(&out, "\\u%04x", rune);
+		else
+			buf_add(&out, bytes, utf8_encode(rune, bytes));
+		at += 1 + digits;
+	}
+	buf_fini(text);
+	*text = out;
+}
 
 static bool
 is_union(const struct ast_expr *expr)
@@ -134,24 +163,49 @@ shares_head(const struct ast_rule *rule)
 
 /* What keeps cases from standing in a module. */
 struct obstacles {
+	const struct compiled *compiled;
+	const struct ast_module *module;
 	bool large; /* a value */
-	bool needs_import; /* `not` before a body */
+	bool foreign; /* words that mean something else there */
 };
 
+/* Does the name mean a rule or an import there, and no builtin? */
 static bool
-find_large(struct ast_visitor *visitor, struct ast_term *term)
+is_hidden(const struct obstacles *o, struct str name)
+{
+	const struct rule_node *package = compiled_find(o->compiled, o->module->package);
+
+	for (size_t i = 0; i < o->module->n_imports; i++) {
+		const struct ast_import *import = &o->module->imports[i];
+		const struct ast_list *path = &import->path->list;
+
+		if (import->alias.len > 0 ? str_eq(import->alias, name) :
+		    import->path->kind == TERM_REF && path->n > 1 &&
+		    !ast_is_var(path->items[0], "future") &&
+		    value_eq(path->items[path->n - 1]->scalar, value_string(name)))
+			return true;
+	}
+	return package != NULL && rule_node_child(package, value_string(name)) != NULL;
+}
+
+static bool
+find_in_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct obstacles *o = visitor->ctx;
 
 	o->large = o->large || (term->kind == TERM_SCALAR &&
 	    term->loc == &ast_nowhere && partial_is_large(term->scalar));
+	o->foreign |= term->kind == TERM_VAR && !var_is_root(term->var) &&
+	    is_hidden(o, term->var);
 	return false;
 }
 
 static bool
-find_not_body(struct ast_visitor *visitor, struct ast_expr *expr)
+find_in_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
-	((struct obstacles *)visitor->ctx)->needs_import |= expr->kind == EXPR_NOT_BODY;
+	struct obstacles *o = visitor->ctx;
+
+	o->foreign |= expr->kind == EXPR_NOT_BODY && !o->module->not_keyword;
 	return false;
 }
 
@@ -159,8 +213,8 @@ find_not_body(struct ast_visitor *visitor, struct ast_expr *expr)
 static struct obstacles
 solve_rule(struct partial *p, const struct ast_rule *rule, struct partial_cases *ret)
 {
-	struct obstacles o = { 0 };
-	struct ast_visitor visitor = { .term = find_large, .expr = find_not_body,
+	struct obstacles o = { p->plan->compiled, rule->module };
+	struct ast_visitor visitor = { .term = find_in_term, .expr = find_in_expr,
 		.ctx = &o };
 
 	p->folded = false;
@@ -170,7 +224,9 @@ solve_rule(struct partial *p, const struct ast_rule *rule, struct partial_cases 
 		*ret = partial_solve(p, &rule->head, &rule->body, PARTIAL_BODIES_MAX);
 	}
 	for (size_t i = 0; i < ret->n; i++) {
-		ast_walk_head(&visitor, &ret->items[i].head);
+		const struct ast_head *head = &ret->items[i].head;
+
+		ast_walk_term(&visitor, head->value != NULL ? head->value : head->key);
 		ast_walk_body(&visitor, &ret->items[i].body);
 	}
 	return o;
@@ -199,10 +255,10 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 	}
 	/* Without any solution the document must still be there: others name it,
 	 * and a set is empty, not undefined. */
-	if (!p->folded || cases.n == 0 || p->stopped != OK ||
-	    (o.needs_import && !rule->module->not_keyword))
+	if (!p->folded || cases.n == 0 || p->stopped != OK || o.foreign)
 		return;
 	partial_write(p, &cases, &text);
+	partial_mend_escapes(&text);
 	edit.text = str_from(arena_strndup(p->arena, text.data, text.len),
 	    text.len);
 	buf_fini(&text);

@@ -101,10 +101,16 @@ binds(struct partial *p, const struct ast_expr *expr)
 	if (expr->negated || expr->n_with > 0)
 		return false;
 	for (size_t i = 0; partial_side(expr, i, &side); i++) {
+		struct value v;
+
 		if (side.other == NULL || side.term->kind != TERM_VAR ||
 		    !partial_is_free(p, side.term->var) ||
 		    !partial_is_plain(side.other) || partial_has_free(p, side.other))
 			continue;
+		if (partial_value(p, side.other, &v))
+			side.other = partial_constant(p, v);
+		else if (partial_size(side.other) > PARTIAL_BOUND_MAX)
+			return false;
 		partial_bind(p, side.term->var, side.other);
 		return true;
 	}
@@ -144,7 +150,7 @@ find_ways(struct search *s, struct ast_expr *expr, struct partial_ways *ret)
 	if (expr->kind == EXPR_EVERY)
 		return partial_every(p, expr, ret);
 	if (expr->kind == EXPR_CALL && !partial_is_eq(expr))
-		return partial_inline_call(p, expr, ret);
+		return partial_is_ill_typed(p, expr) || partial_inline_call(p, expr, ret);
 	return partial_apart(p, expr, ret);
 }
 

@@ -156,6 +156,23 @@ partial_is_plain(const struct ast_term *term)
 	return is_made_of(term, true);
 }
 
+static bool
+count_node(struct ast_visitor *visitor, struct ast_term *term)
+{
+	UNUSED(term);
+	++*(size_t *)visitor->ctx;
+	return false;
+}
+
+size_t
+partial_size(struct ast_term *term)
+{
+	size_t n = 0;
+
+	ast_walk_term(&(struct ast_visitor){ .term = count_node, .ctx = &n }, term);
+	return n;
+}
+
 enum value_tag
 partial_shape(const struct ast_term *term)
 {
@@ -268,7 +285,7 @@ partial_unbind(struct partial *p, size_t n)
 /* -- putting terms in the place of variables ------------------------------------ */
 
 struct filling {
-	struct arena *arena;
+	struct partial *p;
 	const struct var_set *terms; /* `data` is one, or NULL */
 };
 
@@ -279,6 +296,33 @@ fill_operands(struct ast_visitor *visitor, const struct ast_list *call)
 	ast_walk_list(visitor, &(struct ast_list){ call->items + 1, call->n - 1 });
 }
 
+/* Keys may have become the same: then the last one counts, as in an evaluation. */
+static void
+fill_object(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct partial *p = ((const struct filling *)visitor->ctx)->p;
+	struct ast_pair *pairs = term->object.pairs;
+	size_t all = term->object.n;
+	bool constant = true;
+
+	for (size_t i = 0; i < all; i++)
+		constant &= is_made_of(pairs[i].key, false);
+	ast_walk_inside(visitor, term);
+	if (constant || !partial_spend(p, all * all))
+		return;
+	term->object.n = 0;
+	for (size_t i = 0; i < all; i++) {
+		struct value key, later;
+		size_t k = partial_value(p, pairs[i].key, &key) ? i + 1 : all;
+
+		while (k < all && !(partial_value(p, pairs[k].key, &later) &&
+		    value_eq(key, later)))
+			k++;
+		if (k == all)
+			pairs[term->object.n++] = pairs[i];
+	}
+}
+
 static bool
 fill_term(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -287,13 +331,15 @@ fill_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (term->kind == TERM_CALL)
 		fill_operands(visitor, &term->list);
-	if (term->kind != TERM_VAR)
-		return term->kind == TERM_CALL;
-	by = term_of(f->terms, term->var);
+	else if (term->kind == TERM_OBJECT)
+		fill_object(visitor, term);
+	else if (term->kind != TERM_VAR)
+		return false;
+	by = term->kind == TERM_VAR ? term_of(f->terms, term->var) : NULL;
 	if (by != NULL && by->kind == TERM_VAR)
 		term->var = by->var;
-	else if (by != NULL)
-		*term = *ast_copy_term(f->arena, by);
+	else if (by != NULL && partial_spend(f->p, 1))
+		*term = *ast_copy_term(f->p->arena, by);
 	return true;
 }
 
@@ -325,7 +371,7 @@ static struct ast_body
 filled_body(struct partial *p, const struct var_set *terms,
     const struct ast_body *body)
 {
-	struct filling f = { p->arena, terms };
+	struct filling f = { p, terms };
 	struct ast_visitor visitor = filler(&f);
 	struct ast_body copy = ast_copy_body(p->arena, body);
 
@@ -337,7 +383,7 @@ static struct ast_term *
 filled_term(struct partial *p, const struct var_set *terms,
     const struct ast_term *term)
 {
-	struct filling f = { p->arena, terms };
+	struct filling f = { p, terms };
 	struct ast_visitor visitor = filler(&f);
 	struct ast_term *copy;
 

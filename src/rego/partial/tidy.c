@@ -142,23 +142,6 @@ has_wildcard(struct arena *arena, struct ast_term *term)
 	return false;
 }
 
-static bool
-count_node(struct ast_visitor *visitor, struct ast_term *term)
-{
-	UNUSED(term);
-	++*(size_t *)visitor->ctx;
-	return false;
-}
-
-static size_t
-size_of(struct ast_term *term)
-{
-	size_t n = 0;
-
-	ast_walk_term(&(struct ast_visitor){ .term = count_node, .ctx = &n }, term);
-	return n;
-}
-
 /* What the expression says that a variable is, `*ret_var`; NULL = nothing. */
 static struct ast_term *
 carried(struct partial *p, const struct ast_expr *expr, size_t side,
@@ -242,7 +225,7 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 		first += places.all == 0;
 	}
 	if (places.fixed || places.firm == 0 ||
-	    size_of(term) > (places.all > 1 ? TIDY_COPIED_MAX : TIDY_MOVED_MAX))
+	    partial_size(term) > (places.all > 1 ? TIDY_COPIED_MAX : TIDY_MOVED_MAX))
 		return false;
 	if (places.all > 1 &&
 	    (term->kind == TERM_CALL || has_wildcard(p->scratch, term)))

@@ -298,15 +298,18 @@ struct ir_program {
 const char *ir_op_name(enum ir_op op);
 /* The fields column of ir.def. */
 const char *ir_op_fields(enum ir_op op);
-/* Has the statement this one of them? They are too few for strchr(). */
-static inline bool
+/* Has the statement this one of them? */
+static ALWAYS_INLINE bool
 ir_has_field(const struct ir_stmt *stmt, char field)
 {
-	const char *fields = ir_op_fields((enum ir_op)stmt->op);
-
-	while (*fields != '\0' && *fields != field)
-		fields++;
-	return *fields != '\0';
+	switch ((enum ir_op)stmt->op) { /* compilers make a test of a bit of it */
+#define X(name, fields, meaning) \
+	case IR_##name: \
+		return strchr(fields, field) != NULL;
+#include "rego/plan/ir.def"
+#undef X
+	}
+	return false;
 }
 /* The child of a node with this key, or IR_NODE_NONE. */
 int32_t ir_node_child(const struct ir_program *program, int32_t node,

@@ -98,6 +98,23 @@ leaves_scan(const struct ir_block *block, uint32_t depth)
 	return false;
 }
 
+/* Is there a comparison that may be a key, in the block or in the scans that it ends with?
+ * Most have none, which is seen sooner than by following them. */
+static bool
+compares_locals(const struct ir_block *block)
+{
+	while (block != NULL && block->n > 0) {
+		const struct ir_stmt *last = &block->stmts[block->n - 1];
+
+		for (const struct ir_stmt *stmt = block->stmts; stmt <= last; stmt++)
+			if (stmt->op == IR_EQUAL && !ir_is_constant(stmt->a) &&
+			    !ir_is_constant(stmt->b))
+				return true;
+		block = last->op == IR_SCAN ? last->block : NULL;
+	}
+	return false;
+}
+
 static bool
 is_own(const struct chain *c, ir_operand operand)
 {
@@ -320,10 +337,11 @@ join_of(struct planner *p, const struct ir_stmt *scan,
 	chain.may_widen = false;
 	helpful = follow(&chain, scan, UINT32_MAX);
 	/* One without a key does little, unless it is made once for all. */
-	if (chain.join.n_wanted == 0 && (helpful == 0 || !of_data)) {
+	if (chain.join.n_wanted == 0 && (helpful == 0 || !of_data) &&
+	    compares_locals(scan->block) && !leaves_scan(scan->block, 0)) {
 		chain.may_widen = true;
 		wide = follow(&chain, scan, UINT32_MAX);
-		chain.may_widen = chain.join.n_wanted > 0 && !leaves_scan(scan->block, 0);
+		chain.may_widen = chain.join.n_wanted > 0;
 		helpful = chain.may_widen ? wide : helpful;
 	}
 	if (helpful == 0)

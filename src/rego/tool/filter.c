@@ -3,7 +3,6 @@
 
 #include <assert.h>
 
-#include "rego/compile/compile.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
@@ -226,15 +225,6 @@ is_short(struct value mappings, const struct ast_term *name)
 	return false;
 }
 
-static bool
-is_below(const struct ast_list *ref, const struct ast_list *above)
-{
-	struct ast_term a = ast_ref_of(*ref), b = ast_ref_of(*above);
-
-	a.list.n = MIN(ref->n, above->n);
-	return term_eq(&a, &b);
-}
-
 /* Constant names behind `input`, of something unknown? What else is left of the input is
  * no column. */
 static bool
@@ -243,7 +233,7 @@ is_path(const struct checking *c, const struct ast_term *term)
 	bool unknown = false;
 
 	for (size_t i = 0; i < c->rest->n_unknowns; i++)
-		unknown |= is_below(&term->list, &c->rest->unknowns[i]);
+		unknown |= partial_ref_is_below(&term->list, &c->rest->unknowns[i]);
 	for (size_t i = 1; i < term->list.n; i++)
 		if (term->list.items[i]->kind != TERM_SCALAR ||
 		    term->list.items[i]->scalar.tag != VALUE_STRING)
@@ -356,22 +346,6 @@ check_expr(struct checking *c, const struct ast_expr *expr)
 	}
 }
 
-/* Errors call rules as their policies do. */
-static bool
-name_as_written(struct ast_visitor *visitor, struct ast_term *term)
-{
-	struct ast_list *ref = &term->list;
-
-	UNUSED(visitor);
-	if (term->kind != TERM_REF || ref->n < 3 || !ast_is_var(ref->items[0], "data") ||
-	    ref->items[1]->kind != TERM_SCALAR ||
-	    !value_eq(ref->items[1]->scalar, value_string_c("partial")))
-		return false;
-	ref->items[1] = ref->items[0];
-	*ref = (struct ast_list){ ref->items + 1, ref->n - 1 };
-	return false;
-}
-
 enum err
 filter_check(struct tool_rest *rest, const enum filter_target *targets,
     size_t n, struct value mappings, struct rego_errors *errors)
@@ -382,7 +356,6 @@ filter_check(struct tool_rest *rest, const enum filter_target *targets,
 	for (size_t i = 0; i < rest->queries.list.n; i++) {
 		struct ast_body *body = &rest->queries.list.items[i].body;
 
-		ast_walk_body(&(struct ast_visitor){ .term = name_as_written }, body);
 		put_columns(body);
 		for (size_t k = 0; k < body->n; k++)
 			check_expr(&c, body->exprs[k]);
@@ -517,6 +490,10 @@ write_expr(struct writing *w, const struct ast_expr *expr, struct value *ret)
 		says = "ne"; /* than nothing: it is there */
 	else
 		e = operand(w, right, inner);
+	/* An object would be read as the name of a column. */
+	if (e == OK && operation->needs == FILTER_IN && inner->tag != VALUE_ARRAY)
+		return err_set(w->diag, ERR_UNSUPPORTED,
+		    "field operator 'in' requires collection argument");
 	*inner = node(w, "field", says, field_of(w, left), *inner);
 	*ret = expr->negated ?
 	    node(w, "compound", "not", VALUE_UNDEF, value_array(inner, 1)) :

@@ -6,6 +6,7 @@
 #include "rego/format/format.h"
 #include "rego/syntax/order.h"
 #include "rego/syntax/parse.h"
+#include "rego/syntax/print.h"
 #include "rego/syntax/show.h"
 #include "rego/syntax/visit.h"
 #include "rego/tool/table.h"
@@ -29,12 +30,12 @@ layout(struct arena *arena, struct str text, struct buf *out,
 {
 	const struct format_options how = { .oldest = REGO_V1,
 		.newest = REGO_V1 };
-	enum err e = format_source(arena, "rest.rego", text, REGO_V1, &how, out,
-	    errors);
+	struct rego_errors unsaid = { .arena = arena };
+	enum err e = parse_module(arena, "rest.rego", text, REGO_V1, ret_module, errors);
 
-	if (e == OK)
-		e = parse_module(arena, "rest.rego", text, REGO_V1, ret_module,
-		    errors);
+	/* Builtins that only version 0 has are left as they are. */
+	if (format_source(arena, "rest.rego", text, REGO_V1, &how, out, &unsaid) != OK)
+		buf_add_str(out, text);
 	if (e == OK)
 		ast_sort_module(arena, *ret_module);
 	return e;
@@ -161,9 +162,9 @@ read_refs(struct arena *arena, const char *const *texts, size_t n,
 
 /* Queries come behind the modules, by their files' names. */
 static MUST_CHECK enum err
-compile_answer(const struct partial_answer *answer, const struct rego_options *how,
-    struct rego_errors *errors)
+compile_answer(const struct partial_answer *answer, struct rego_errors *errors)
 {
+	static const struct rego_options how = { .partial = true };
 	struct arena *arena = errors->arena;
 	size_t n = answer->modules.n + 1;
 	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
@@ -183,32 +184,124 @@ compile_answer(const struct partial_answer *answer, const struct rego_options *h
 		e = parse_module(arena, "queries.rego", keep(arena, &queries), REGO_V1,
 		    &modules[n - 1], errors);
 	buf_fini(&queries);
-	return e == OK ? compile_modules(arena, modules, n, how, &compiled, errors) : e;
+	return e == OK ? compile_modules(arena, modules, n, &how, &compiled, errors) : e;
 }
 
 /* Constants are where documents of any type were, and the type checker may refuse what can
  * never hold. Functions that it names need not be part of it. */
-static MUST_CHECK enum err
-check_answer(const struct partial_answer *answer)
+static bool
+is_well_typed(const struct partial_answer *answer)
 {
 	struct rego_errors errors = { .arena = arena_new() };
-	enum err e = compile_answer(answer, &(struct rego_options){ 0 }, &errors);
+	enum err e = compile_answer(answer, &errors);
 
-	if (e != OK && str_starts_with(str_from_c(errors.list.items[0].text),
-	    STR("undefined function"))) {
-		errors = (struct rego_errors){ .arena = errors.arena };
-		e = compile_answer(answer, &(struct rego_options){ .partial = true },
-		    &errors);
-	}
 	arena_free(errors.arena);
-	return e;
+	return e == OK;
+}
+
+/* A constant or a call C becomes object.get({"": C}, "", null), which may be anything for
+ * the type checker. */
+static void
+loosen(struct arena *arena, struct ast_term *term)
+{
+	struct rego_errors errors = { .arena = arena };
+	struct ast_term *call;
+	struct value v;
+
+	if (term->kind != TERM_CALL && term_to_value(arena, term, &v) != OK)
+		return;
+	MUST(parse_term_text(arena, STR("object.get({\"\": 0}, \"\", null)"), &call,
+	    &errors) == OK);
+	*call->list.items[1]->object.pairs[0].val = *term;
+	*term = *call;
+}
+
+static void
+loosen_operands(struct ast_visitor *visitor, const struct ast_list *call)
+{
+	for (size_t i = 1; i < call->n; i++) {
+		ast_walk_term(visitor, call->items[i]);
+		loosen(visitor->ctx, call->items[i]);
+	}
+}
+
+static bool
+loosen_term(struct ast_visitor *visitor, struct ast_term *term)
+{
+	if (term->kind == TERM_CALL) {
+		loosen_operands(visitor, &term->list);
+	} else if (term->kind == TERM_REF) {
+		ast_walk_inside(visitor, term);
+		loosen(visitor->ctx, term->list.items[0]);
+	}
+	return term->kind == TERM_CALL || term->kind == TERM_REF;
+}
+
+static bool
+loosen_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+{
+	if (expr->kind == EXPR_CALL)
+		loosen_operands(visitor, &expr->call);
+	return expr->kind == EXPR_CALL;
+}
+
+/* NULL where it cannot be read. */
+static struct ast_module *
+loosen_module(struct arena *arena, struct str text)
+{
+	struct ast_visitor visitor = { .term = loosen_term, .expr = loosen_expr,
+		.ctx = arena };
+	struct rego_errors errors = { .arena = arena };
+	struct ast_module *module;
+
+	if (parse_module(arena, "rest.rego", text, REGO_V1, &module, &errors) != OK)
+		return NULL;
+	for (size_t i = 0; i < module->n_rules; i++)
+		for (struct ast_rule *rule = module->rules[i];
+		    rule != NULL && !rule->is_default; rule = rule->else_rule) {
+			struct ast_term **given = rule->head.contains ?
+			    &rule->head.key : &rule->head.value;
+
+			ast_walk_body(&visitor, &rule->body);
+			*given = ast_copy_term(arena, *given);
+			ast_walk_term(&visitor, *given);
+			loosen(arena, *given);
+		}
+	return module;
+}
+
+static void
+loosen_answer(struct arena *arena, struct partial_answer *answer)
+{
+	struct ast_module *module;
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < answer->queries.n; i++) {
+		struct str *query = &answer->queries.items[i];
+
+		module = query->len == 0 ? NULL : loosen_module(arena, str_from_c(
+		    arena_printf(arena, BODY_BEGIN STR_FMT "}\n", STR_ARG(*query))));
+		if (module == NULL)
+			continue;
+		partial_write_body(&module->rules[0]->body, "", &text);
+		partial_mend_escapes(&text);
+		*query = keep(arena, &text);
+	}
+	for (size_t i = 0; i < answer->modules.n; i++) {
+		struct buf *own = &answer->modules.items[i].text;
+
+		module = loosen_module(arena, keep(arena, own));
+		if (module != NULL)
+			print_module(module, own);
+		partial_mend_escapes(own);
+	}
 }
 
 static MUST_CHECK enum err
 read_answer(struct arena *arena, const struct partial_answer *answer,
     struct tool_rest *ret, struct rego_errors *errors)
 {
-	enum err e = check_answer(answer);
+	enum err e = OK;
 
 	for (size_t i = 0; i < answer->queries.n && e == OK; i++)
 		e = read_query(arena, answer->queries.items[i],
@@ -220,7 +313,7 @@ read_answer(struct arena *arena, const struct partial_answer *answer,
 }
 
 enum err
-tool_rest(const struct rego_query *query, struct str text,
+tool_rest(const struct rego_query *query,
     const struct tool_unknowns *how, const struct rego_eval *eval,
     struct arena *arena, struct tool_rest *ret, struct rego_errors *errors)
 {
@@ -229,6 +322,7 @@ tool_rest(const struct rego_query *query, struct str text,
 		.n_unknowns = how->refs != NULL ? how->n_refs : 1,
 		.n_whole = how->n_whole,
 		.for_now = how->for_now,
+		.bare = how->bare,
 		.inlines = !how->shallow,
 		.enumerates = true };
 	struct rego_errors unsaid = { .arena = arena };
@@ -245,14 +339,15 @@ tool_rest(const struct rego_query *query, struct str text,
 		return e;
 	*ret = (struct tool_rest){ .unknowns = known.unknowns,
 		.n_unknowns = known.n_unknowns, .crowded = answer.crowded };
+	if (!how->bare && !is_well_typed(&answer))
+		loosen_answer(arena, &answer);
 	e = read_answer(arena, &answer, ret, &unsaid);
 	partial_answer_fini(&answer);
 	if (e == OK)
 		return OK;
-	ret->queries.list.n = ret->modules.list.n = 0;
-	return read_query(arena,
-	    str_from_c(arena_printf(arena, STR_FMT "\n", STR_ARG(text))),
-	    &(struct ast_body){ 0 }, &ret->queries, errors);
+	rego_error_add(errors, REGO_EVAL_INTERNAL, NULL, "what is left of the query "
+	    "cannot be written: %s", unsaid.list.items[0].text);
+	return ERR_UNSUPPORTED;
 }
 
 /* -- writing ---------------------------------------------------------------------- */

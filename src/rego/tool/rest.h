@@ -25,14 +25,15 @@ struct tool_unknowns {
 	const char *const *whole; /* documents that stay named: "data.a.b" */
 	size_t n_whole;
 	bool shallow; /* so do all rules that read something unknown */
+	bool bare; /* as a partial_how */
 	bool for_now; /* the time, chance and other machines are known, too */
 };
 
-/* Asks for what is left of a query, which was prepared with `partial_query` and is
- * `text`; that is the answer itself where what is left cannot be written. `eval` has
+/* Asks for what is left of a query, which was prepared with `partial_query`. `eval` has
  * what is known. ERR_INVAL or ERR_SYNTAX with `errors` for a ref that is no path of input
- * or data; else it fails as rego_eval(). */
-MUST_CHECK enum err tool_rest(const struct rego_query *query, struct str text,
+ * or data; ERR_UNSUPPORTED where what is left cannot be written; else it fails as
+ * rego_eval(). */
+MUST_CHECK enum err tool_rest(const struct rego_query *query,
     const struct tool_unknowns *how, const struct rego_eval *eval,
     struct arena *arena, struct tool_rest *ret, struct rego_errors *errors);
 

@@ -248,6 +248,7 @@ make_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 
 	avec_push(arena, &notes.entries, ((struct join_entry){ 0 }));
 	vm->notes = &notes;
+	vm->ctx.print = NULL; /* the first scan has printed it */
 	for (uint32_t i = 0; i < source.len && how != VM_HALT && !notes.failed;
 	     i++) {
 		notes.element = i;
@@ -255,6 +256,7 @@ make_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		how = vm_exec(vm, frame, index->join->keys);
 	}
 	vm->notes = outer;
+	vm->ctx.print = outer == NULL ? vm->eval->print : NULL;
 	if (how == VM_HALT)
 		return false;
 	index->useless = notes.failed;

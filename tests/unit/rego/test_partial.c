@@ -185,8 +185,7 @@ find_rest(struct fixture *f, const char *rules, const char *query,
 	assert_int_equal(rego_compile(&source, 1, &options, &policy, &f->errors), OK);
 	assert_int_equal(rego_prepare(policy, str_from_c(query), &options, &prepared,
 	    &f->errors), OK);
-	e = tool_rest(prepared, str_from_c(query), &f->how, &eval, f->arena, ret,
-	    &f->errors);
+	e = tool_rest(prepared, &f->how, &eval, f->arena, ret, &f->errors);
 	rego_query_free(prepared);
 	rego_policy_unref(policy);
 	return e;
@@ -238,6 +237,8 @@ a_query_is_left_as_conditions_on_the_unknown(void **state)
 	assert_rest(f, rules, "1 < 2", "true");
 	assert_rest(f, rules, "data.l[_] > 2", "");
 	assert_rest(f, "f(x) := x + 1", "y = data.t.f(input.x)", "y = input.x + 1");
+	assert_rest(f, "", "input.a = \"\\u0001\\u0007\\\\x\\udb40\\udc01\"",
+	    "input.a = \"\\u0001\\u0007\\\\x\xf3\xa0\x80\x81\"");
 	assert_rest(f, "", "x := data.l[0]; y := input.y", "y = input.y\nx = 1");
 }
 
@@ -303,6 +304,8 @@ collections_are_taken_apart(void **state)
 
 	assert_rest(f, "", "[input.a, 2] = [1, x]", "input.a = 1\nx = 2");
 	assert_rest(f, "", "[input.a, 2] = [1, 3]", "");
+	assert_rest(f, "p if { k := \"a\"; o := {\"a\": input.a, k: 1}; o.a == 2 }",
+	    "data.t.p", "");
 	assert_rest(f, "p := {\"a\": input.a, \"b\": 1}", "data.t.p.a > 1", "input.a > 1");
 	assert_rest(f, "p := [input.a, 2]", "data.t.p[i] = 1", "input.a = 1\ni = 0");
 }
@@ -395,6 +398,52 @@ documents_stay_named_where_that_is_asked_for(void **state)
 }
 
 static void
+known_input_comes_along_where_it_cannot_be_put_in(void **state)
+{
+	struct fixture *f = *state;
+
+	f->input = json(f, "{\"u\": 1}");
+	assert_rest(f, "default p := 0\np := 1 if { data.late.x; not input.u }\n"
+	    "q if p with input.u as false", "data.t.p; data.t.q",
+	    "data.partial.t.p with input as {\"u\": 1}\n"
+	    "data.partial.t.p with input as {\"u\": 1} with input.u as false\n"
+	    "package partial.t\ndefault p := 0\n"
+	    "p := 1 if {\n\tdata.late.x\n\tnot input.u\n}");
+}
+
+static void
+what_the_type_checker_would_refuse_is_not_left(void **state)
+{
+	struct fixture *f = *state;
+
+	f->data = json(f, "{\"n\": 7}");
+	assert_rest(f, "p if input.a\np if startswith(input.b, data.n)", "data.t.p",
+	    "input.a");
+	assert_rest(f, "p if not startswith(input.b, data.n)", "data.t.p", "_a = input.b");
+	assert_rest(f, "p if { n := data.n; [1 | startswith(input.b, n)] }", "data.t.p",
+	    "[1 | _a = input.b; startswith(_a, object.get({\"\": 7}, \"\", null))]");
+}
+
+static void
+no_rule_hides_a_builtin_of_a_body_that_is_taken_in(void **state)
+{
+	static const struct rego_options options;
+	struct fixture *f = *state;
+	const char *own = "package t\np if data.u.q\nstartswith(_, _) := true";
+	struct rego_source sources[] = { { "t.rego", str_from_c(own), REGO_V1 },
+		{ "u.rego", STR("package u\nq if startswith(input.a, \"a\")"), REGO_V1 } };
+	const struct tool_optimize how = { .options = &options, .level = 2,
+		.entries = &f->entry, .n_entries = 1 };
+
+	assert_int_equal(tool_optimize(f->arena, sources, 2, &how, &f->errors, &f->diag),
+	    OK);
+	assert_string_equal(sources[0].text.p, own);
+	assert_rest(f, "default max := 0\nmax := input.a", "data.t.max > 1",
+	    "data.partial.t.max > 1\npackage partial\n"
+	    "default t[\"max\"] := 0\nt[\"max\"] := input.a");
+}
+
+static void
 an_error_of_what_is_known_is_the_answer(void **state)
 {
 	struct fixture *f = *state;
@@ -441,6 +490,8 @@ what_doubles_with_each_line_has_bounds(void **state)
 	assert_int_equal(find_rest(f, "p if { some n in numbers.range(0, 10000)\n"
 	    "input.a = n }", "data.t.p", &rest), OK);
 	assert_true(rest.crowded);
+	assert_int_equal(find_rest(f, lines(f, "p if {\nx0 := input.a\n",
+	    "x+ := [x#, x#]\n", 40, "x40 = input.b }"), "data.t.p", &rest), OK);
 	assert_int_equal(find_rest(f, lines(f, "x0 := [1]\n", "x+ := [x#, x#]\n", 30, ""),
 	    "input.a = data.t.x30", &rest), ERR_LIMIT);
 }
@@ -478,6 +529,9 @@ main(void)
 		T(every_has_a_body_for_each_that_is_known),
 		T(what_needs_all_of_a_rule_names_it),
 		T(documents_stay_named_where_that_is_asked_for),
+		T(known_input_comes_along_where_it_cannot_be_put_in),
+		T(what_the_type_checker_would_refuse_is_not_left),
+		T(no_rule_hides_a_builtin_of_a_body_that_is_taken_in),
 		T(an_error_of_what_is_known_is_the_answer),
 		T(what_doubles_with_each_line_has_bounds),
 		T(at_the_second_level_rules_take_in_what_cannot_conflict),
