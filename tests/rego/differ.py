@@ -179,6 +179,11 @@ def why_kept(options, request, i, ours, theirs):
     if theirs.startswith("panic"):
         return "opa panics"
     (head, lines), (other, more) = plain(ours), plain(theirs)
+    if "--optimize" in options.ours and (head, other) == ("error rego_type_error", "undefined"):
+        return "keys that are known after -O"
+    if "--optimize" in options.ours and other == "error eval_conflict_error" and \
+            "grouping" in request["evals"][i][3]:
+        return "errors of bodies that cannot hold"
     if head == other and (set(lines) <= set(more) or set(more) <= set(lines)):
         return "early exits"
     text = "\n".join(request["modules"]) + request["evals"][i][0]

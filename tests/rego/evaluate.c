@@ -13,6 +13,8 @@
  * two where some are strict, and those of every other line know what is steady. With that, and
  * with --slots, they have only the parts of their inputs that they can read, and their slots.
  * With --partial an answer also says where what is left of its query says something else.
+ * With --mild no evaluation is strict; with --optimize neither, and the modules are those
+ * that `regent build -O` makes, by turns at level 1 and 2.
  * For c_agrees there are three more ways, all without print(): --silent; --write FOLDER,
  * which writes the policy of the N-th line to FOLDER/N.c, too; and --compiled FILE.so, which
  * runs what was made of that. */
@@ -32,7 +34,7 @@ enum {
 #define NOW_NS INT64_C(1700000000123456789) /* as in opa_evaluate.go */
 
 static struct {
-	bool plain, batch, slots, silent, partial;
+	bool plain, batch, slots, silent, partial, mild, optimize;
 	const char *folder; /* or NULL */
 	void *compiled; /* or NULL */
 	unsigned line;
@@ -140,7 +142,7 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	struct rego_query *query = NULL;
 	struct rego_steady *steady = NULL;
 	struct rego_results results;
-	bool strict = field(asked, "strict").tag == VALUE_TRUE;
+	bool strict = field(asked, "strict").tag == VALUE_TRUE && !how.mild;
 	struct rego_eval eval = {
 		.input = field(asked, "input"),
 		.data = field(request, "data"),
@@ -172,6 +174,19 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	arena_free(arena);
 }
 
+/* Modules that do not compile stay as they are. */
+static void
+optimize(struct value data, const struct rego_options *options, struct arena *arena)
+{
+	static const char *const all = "";
+	const struct tool_optimize wanted = { .options = options,
+		.level = 1 + how.line % 2, .data = data, .entries = &all, .n_entries = 1 };
+	struct rego_errors errors = { .arena = arena };
+	struct diag diag = { 0 };
+
+	IGNORED(tool_optimize(arena, how.sources, how.n_sources, &wanted, &errors, &diag));
+}
+
 static enum err
 compile(struct value request, struct rego_policy **ret,
     struct rego_errors *errors)
@@ -190,6 +205,8 @@ compile(struct value request, struct rego_policy **ret,
 		sources[n].version = (enum rego_version)version.i;
 	}
 	how.n_sources = n;
+	if (how.optimize)
+		optimize(field(request, "data"), &options, errors->arena);
 	return rego_compile(sources, n, &options, ret, errors);
 }
 
@@ -270,6 +287,8 @@ main(int argc, char **argv)
 		{ "slots", no_argument, NULL, 'l' },
 		{ "silent", no_argument, NULL, 's' },
 		{ "partial", no_argument, NULL, 'P' },
+		{ "mild", no_argument, NULL, 'm' },
+		{ "optimize", no_argument, NULL, 'O' },
 		{ "write", required_argument, NULL, 'w' },
 		{ "compiled", required_argument, NULL, 'c' },
 		{ 0 },
@@ -281,6 +300,8 @@ main(int argc, char **argv)
 			return 2;
 		how.plain |= option == 'p';
 		how.partial |= option == 'P';
+		how.optimize |= option == 'O';
+		how.mild |= option == 'O' || option == 'm';
 		how.batch |= option == 'b';
 		how.slots |= option == 'b' || option == 'l';
 		how.silent |= option == 's' || option == 'w' || option == 'c';
