@@ -2,10 +2,10 @@
  *
  * It starts from what is on its disk and needs no controller for that. At the
  * end it says goodbye, so that nobody waits for its reports, and saves. */
-#include "agent/inner.h"
-#include "agent/authz.h"
-#include "agent/rest.h"
-#include "agent/runtime.h"
+#include "agent/internal.h"
+#include "agent/envoy/ext_authz.h"
+#include "agent/api/opa_api.h"
+#include "agent/envoy/rtds.h"
 #include "regent/version.h"
 
 static char *

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "agent/inner.h"
+#include "agent/internal.h"
 #include "regent/version.h"
 
 enum { STATUS_OK = 0, STATUS_FAILED = 1, STATUS_USAGE = 2 };
@@ -78,7 +78,7 @@ run(const struct agent_config *config)
 	while (rounds-- > 0)
 		IGNORED(uv_run(&agent.loop, UV_RUN_NOWAIT));
 	log_info("stopped");
-	/* A thread that nng lost (net/bus.c) must not hold up the end. */
+	/* A thread that nng lost (net/sp/client.c) must not hold up the end. */
 	IGNORED(signal(SIGALRM, leave) == SIG_ERR);
 	IGNORED(alarm(EXIT_S) != 0);
 	return STATUS_OK;

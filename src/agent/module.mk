@@ -1,56 +1,53 @@
-# src/agent: regent-agent
 noinst_LTLIBRARIES += src/agent/libagent.la
-src_agent_libagent_la_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
 src_agent_libagent_la_SOURCES = \
-	src/agent/accesslog.c \
-	src/agent/accesslog.h \
-	src/agent/actuate.c \
+	src/agent/actuator/drift.c \
+	src/agent/actuator/drift.h \
+	src/agent/actuator/exec_hook.c \
+	src/agent/actuator/exec_hook.h \
+	src/agent/actuator/kubernetes_client.c \
+	src/agent/actuator/kubernetes_client.h \
+	src/agent/actuator/kubernetes_scale.c \
+	src/agent/actuator/kubernetes_scale.h \
+	src/agent/actuator/reconciler.c \
 	src/agent/agent.c \
-	src/agent/answer.c \
-	src/agent/ask.c \
-	src/agent/authz.c \
-	src/agent/authz.h \
-	src/agent/config.c \
-	src/agent/contact.c \
-	src/agent/copy.c \
-	src/agent/copy.h \
-	src/agent/decision.c \
-	src/agent/enrol.c \
-	src/agent/envoy.c \
-	src/agent/feed.c \
-	src/agent/flight.c \
-	src/agent/gate.c \
-	src/agent/hook.c \
-	src/agent/hook.h \
-	src/agent/inner.h \
-	src/agent/intake.c \
-	src/agent/intake.h \
-	src/agent/judge.c \
-	src/agent/kube.c \
-	src/agent/kube.h \
-	src/agent/level.c \
-	src/agent/level.h \
-	src/agent/link.c \
-	src/agent/local.c \
-	src/agent/methods.c \
-	src/agent/outcome.c \
-	src/agent/outcome.h \
-	src/agent/policy.c \
-	src/agent/policy.h \
-	src/agent/reports.c \
-	src/agent/rest.c \
-	src/agent/rest.h \
-	src/agent/runtime.c \
-	src/agent/runtime.h \
-	src/agent/serve.c \
-	src/agent/shared.c \
-	src/agent/supply.c \
-	src/agent/word.c \
-	src/agent/workload.c \
-	src/agent/workload.h
+	src/agent/api/opa_api.c \
+	src/agent/api/opa_api.h \
+	src/agent/api/request_policy.c \
+	src/agent/api/response.c \
+	src/agent/breaker/admission.c \
+	src/agent/breaker/inflight.c \
+	src/agent/breaker/local_breaker.c \
+	src/agent/breaker/local_policy.c \
+	src/agent/breaker/mode.c \
+	src/agent/breaker/shm_publisher.c \
+	src/agent/config/config.c \
+	src/agent/envoy/access_log.c \
+	src/agent/envoy/access_log.h \
+	src/agent/envoy/ext_authz.c \
+	src/agent/envoy/ext_authz.h \
+	src/agent/envoy/ext_authz_policy.c \
+	src/agent/envoy/ext_authz_proto.c \
+	src/agent/envoy/rtds.c \
+	src/agent/envoy/rtds.h \
+	src/agent/ingest/collectors.c \
+	src/agent/ingest/push_api.c \
+	src/agent/ingest/push_api.h \
+	src/agent/internal.h \
+	src/agent/server/grpc.c \
+	src/agent/server/http.c \
+	src/agent/state/buckets.c \
+	src/agent/state/buckets.h \
+	src/agent/state/bundle_cache.c \
+	src/agent/state/bundle_cache.h \
+	src/agent/state/connectivity.c \
+	src/agent/state/state_cache.c \
+	src/agent/state/state_cache.h \
+	src/agent/sync/enrollment.c \
+	src/agent/sync/reporter.c \
+	src/agent/sync/rpc_client.c \
+	src/agent/sync/subscription.c
 
 sbin_PROGRAMS += regent-agent
-regent_agent_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
 regent_agent_SOURCES = src/agent/main.c
 regent_agent_LDADD = $(AGENT_LIBS)
 
@@ -61,5 +58,5 @@ regent-agent.8: regent-agent$(EXEEXT)
 
 agent_schemadir = $(pkgdatadir)/schema
 dist_agent_schema_DATA = \
-	src/agent/schema/outcomes.json \
-	src/agent/schema/signals.json
+	src/agent/ingest/schema/outcomes.json \
+	src/agent/ingest/schema/signals.json

@@ -1,4 +1,5 @@
 noinst_LTLIBRARIES += src/base/libbase.la
+src_base_libbase_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS)
 src_base_libbase_la_SOURCES = \
 	src/base/arena.c \
 	src/base/arena.h \
@@ -40,10 +41,16 @@ src_base_libbase_la_SOURCES = \
 	src/base/rng.h \
 	src/base/str.c \
 	src/base/str.h \
+	src/base/suggest.c \
+	src/base/suggest.h \
+	src/base/telemetry.c \
+	src/base/telemetry.def \
+	src/base/telemetry.h \
+	src/base/text_diff.c \
+	src/base/text_diff.h \
 	src/base/tz.c \
 	src/base/tz.h \
 	src/base/utf8.c \
 	src/base/utf8.h \
 	src/base/vec.c \
 	src/base/vec.h
-src_base_libbase_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS) $(CURL_CFLAGS) $(TLS_CFLAGS)

@@ -2,7 +2,7 @@
  *
  * To load it takes as long as all else that `regent test` does for a small policy, and few
  * policies need it. So nothing is linked with it: the first call of one of its functions
- * loads it. A function that the linker misses gets a line here, or in pki/tls.h. */
+ * loads it. A function that the linker misses gets a line here, or in net/pki/tls.h. */
 #pragma once
 
 #include <openssl/bn.h>

@@ -1,6 +1,6 @@
 /* Help, the manual page and completion, all from the table of commands. */
-#include "cli/command.h"
-#include "cli/topics.h"
+#include "cli/core/command.h"
+#include "cli/manual/topics.h"
 
 enum { HELP_COLUMN = 34 /* where an option's explanation begins */ };
 
@@ -58,7 +58,7 @@ example_of(const struct command *command)
 #define X(name, line) \
 	if (command == &command_##name) \
 		return line;
-#include "cli/example.def"
+#include "cli/core/example.def"
 #undef X
 	return NULL;
 }
@@ -82,7 +82,7 @@ add_all(struct buf *out)
 	topic_list(out);
 	buf_add_c(out, "\nExit status:\n");
 #define X(name, status, text) buf_printf(out, "  %-4d %s\n", status, text);
-#include "cli/exit.def"
+#include "cli/core/exit.def"
 #undef X
 	buf_add_c(out, "\nregent COMMAND --help says more of each, and regent help "
 	    "TOPIC.\n");
@@ -206,7 +206,7 @@ help_manual(struct buf *out)
 	buf_printf(out, ".TP\n%d\n", status); \
 	add_roff(text, out); \
 	buf_add_byte(out, '\n');
-#include "cli/exit.def"
+#include "cli/core/exit.def"
 #undef X
 }
 

@@ -1,7 +1,7 @@
 /* regent: finds the command, reads its options, runs it. */
-#include "cli/client.h"
-#include "cli/command.h"
-#include "cli/span.h"
+#include "cli/client/client.h"
+#include "cli/core/command.h"
+#include "cli/admin/multi_cluster.h"
 
 static enum exit_code
 print_help(const struct command *command)

@@ -1,119 +1,116 @@
-# src/cli: the program regent, one file and one row of command.def a command
 bin_PROGRAMS += regent
+regent_LDADD = $(CLI_LIBS)
 regent_SOURCES = \
-	src/cli/apply.c \
-	src/cli/backup.c \
-	src/cli/bench.c \
-	src/cli/build.c \
-	src/cli/capabilities.c \
-	src/cli/careful.c \
-	src/cli/careful.h \
-	src/cli/changes.c \
-	src/cli/chart.c \
-	src/cli/chart.h \
-	src/cli/check.c \
-	src/cli/client.c \
-	src/cli/client.h \
-	src/cli/command.c \
+	src/cli/admin/apply.c \
+	src/cli/admin/apply_diff.c \
+	src/cli/admin/backup.c \
+	src/cli/admin/bundle_diff.c \
+	src/cli/admin/cluster.c \
+	src/cli/admin/confirm.c \
+	src/cli/admin/confirm.h \
+	src/cli/admin/context.c \
+	src/cli/admin/data.c \
+	src/cli/admin/events.c \
+	src/cli/admin/explain.c \
+	src/cli/admin/explain.h \
+	src/cli/admin/history.c \
+	src/cli/admin/manifests.c \
+	src/cli/admin/manifests.h \
+	src/cli/admin/multi_cluster.c \
+	src/cli/admin/multi_cluster.h \
+	src/cli/admin/operate.c \
+	src/cli/admin/operate.h \
+	src/cli/admin/pki.c \
+	src/cli/admin/rollout.c \
+	src/cli/admin/status.c \
+	src/cli/admin/token.c \
+	src/cli/backtest/fail_if.c \
+	src/cli/backtest/replay.c \
+	src/cli/backtest/replay_exact.c \
+	src/cli/backtest/replay_exact.h \
+	src/cli/backtest/report.c \
+	src/cli/backtest/simulate.c \
+	src/cli/client/client.c \
+	src/cli/client/client.h \
+	src/cli/client/connection.c \
+	src/cli/client/connection.h \
+	src/cli/client/context_file.c \
+	src/cli/client/context_file.h \
+	src/cli/client/key_match.c \
+	src/cli/client/key_match.h \
 	src/cli/command.def \
-	src/cli/command.h \
-	src/cli/configuration.c \
-	src/cli/configuration.h \
-	src/cli/context.c \
-	src/cli/contexts.c \
-	src/cli/contexts.h \
-	src/cli/data.c \
-	src/cli/deps.c \
-	src/cli/diff.c \
-	src/cli/diff.h \
-	src/cli/differ.c \
-	src/cli/eval.c \
-	src/cli/example.def \
-	src/cli/exit.def \
-	src/cli/exec.c \
-	src/cli/exec_config.c \
-	src/cli/exec_config.h \
-	src/cli/explain.c \
-	src/cli/explain.h \
-	src/cli/fmt.c \
+	src/cli/core/chart.c \
+	src/cli/core/chart.h \
+	src/cli/core/command.c \
+	src/cli/core/command.h \
+	src/cli/core/escape.c \
+	src/cli/core/example.def \
+	src/cli/core/exit.def \
+	src/cli/core/markup.c \
+	src/cli/core/markup.h \
+	src/cli/core/options.c \
+	src/cli/core/options.h \
+	src/cli/core/terminal.h \
+	src/cli/core/version.c \
 	src/cli/help.c \
-	src/cli/history.c \
-	src/cli/inputs.c \
-	src/cli/inputs.h \
-	src/cli/inspect.c \
-	src/cli/keys.c \
-	src/cli/keys.h \
-	src/cli/link.c \
-	src/cli/link.h \
-	src/cli/logging.c \
-	src/cli/logging.h \
-	src/cli/lsp.c \
 	src/cli/main.c \
-	src/cli/markup.c \
-	src/cli/markup.h \
-	src/cli/measure.c \
-	src/cli/measure.h \
-	src/cli/members.c \
-	src/cli/objects.c \
-	src/cli/objects.h \
-	src/cli/operate.c \
-	src/cli/operate.h \
-	src/cli/options.c \
-	src/cli/options.h \
-	src/cli/oracle.c \
-	src/cli/parse.c \
-	src/cli/pki.c \
-	src/cli/past.c \
-	src/cli/plot.c \
-	src/cli/policy.c \
-	src/cli/policy.h \
-	src/cli/refactor.c \
-	src/cli/replay.c \
-	src/cli/replay.h \
-	src/cli/replay_holds.c \
-	src/cli/replay_policy.c \
-	src/cli/replay_tell.c \
-	src/cli/rollout.c \
-	src/cli/roots.c \
-	src/cli/roots.h \
-	src/cli/run.c \
-	src/cli/screen.c \
-	src/cli/screen.h \
-	src/cli/serve.c \
-	src/cli/serve.h \
-	src/cli/sign.c \
-	src/cli/signing.c \
-	src/cli/signing.h \
-	src/cli/simulate.c \
-	src/cli/span.c \
-	src/cli/span.h \
-	src/cli/spec.c \
-	src/cli/status.c \
-	src/cli/tables.c \
-	src/cli/terminal.h \
-	src/cli/test.c \
-	src/cli/test_run.c \
-	src/cli/test_tell.c \
-	src/cli/testing.h \
-	src/cli/text.c \
-	src/cli/token.c \
-	src/cli/top.c \
-	src/cli/topics.c \
-	src/cli/topics.h \
-	src/cli/version.c \
-	src/cli/watch.c \
-	src/cli/watch.h
+	src/cli/manual/json_schema.c \
+	src/cli/manual/reference_tables.c \
+	src/cli/manual/topics.c \
+	src/cli/manual/topics.h \
+	src/cli/rego/bench.c \
+	src/cli/rego/bench_loop.c \
+	src/cli/rego/bench_loop.h \
+	src/cli/rego/build.c \
+	src/cli/rego/capabilities.c \
+	src/cli/rego/check.c \
+	src/cli/rego/deps.c \
+	src/cli/rego/eval.c \
+	src/cli/rego/exec.c \
+	src/cli/rego/exec_config.c \
+	src/cli/rego/exec_config.h \
+	src/cli/rego/file_watch.c \
+	src/cli/rego/file_watch.h \
+	src/cli/rego/fmt.c \
+	src/cli/rego/input_schemas.c \
+	src/cli/rego/input_schemas.h \
+	src/cli/rego/inspect.c \
+	src/cli/rego/loader.c \
+	src/cli/rego/loader.h \
+	src/cli/rego/lsp.c \
+	src/cli/rego/opa_config.c \
+	src/cli/rego/opa_config.h \
+	src/cli/rego/decision_log_config.c \
+	src/cli/rego/decision_log_config.h \
+	src/cli/rego/oracle.c \
+	src/cli/rego/parse.c \
+	src/cli/rego/refactor.c \
+	src/cli/rego/run.c \
+	src/cli/rego/serve.c \
+	src/cli/rego/serve.h \
+	src/cli/rego/sign.c \
+	src/cli/rego/signing.c \
+	src/cli/rego/signing.h \
+	src/cli/rego/test.c \
+	src/cli/rego/test_report.c \
+	src/cli/rego/test_run.c \
+	src/cli/rego/testing.h \
+	src/cli/tui/plot.c \
+	src/cli/tui/top.c \
+	src/cli/tui/top_render.c \
+	src/cli/tui/top_render.h
+
 nodist_regent_SOURCES = src/cli/texts.c
 
 # The reference: what is written by hand, and the schemas that it describes.
 topic_names = operating policies editors input manifest settings rollout target circuit agents sources \
 	scenarios hook applications cluster access metrics limits errors
-topics = $(topic_names:%=src/cli/topic/%.md)
+topics = $(topic_names:%=src/docs/reference/%.md)
 EXTRA_DIST += $(topics)
 src/cli/texts.c: $(topics) $(dist_pipeline_schema_DATA) \
 		$(dist_agent_schema_DATA) src/cli/module.mk
 	$(AM_V_GEN)$(MKDIR_P) src/cli && { \
-	    echo '#include "cli/topics.h"'; \
+	    echo '#include "cli/manual/topics.h"'; \
 	    echo 'const struct topic_file topic_files[] = {'; \
 	    for file in $(filter-out %.mk,$^); do \
 		echo "{ \"$${file##*/}\", \"\""; \
@@ -122,15 +119,6 @@ src/cli/texts.c: $(topics) $(dist_pipeline_schema_DATA) \
 	    done; \
 	    echo '{ NULL, NULL } };'; } >$@.new && mv $@.new $@
 
-regent_CFLAGS = $(AM_CFLAGS) $(EDIT_CFLAGS) $(CURSES_CFLAGS) \
-	$(UV_CFLAGS)
-regent_LDADD = src/loop/libloop.la src/circuit/libcircuit.la \
-	src/fetch/libfetch.la $(OPA_LIBS) \
-	src/pki/libpki.la \
-	src/state/libstate.la \
-	src/wire/libwire.la $(PIPELINE_LIBS)
-
-# Manual pages, the reference, schemas and completion, by the program itself.
 man1_MANS = regent.1
 man7_MANS = $(topic_names:%=regent-%.7)
 nodist_doc_DATA = reference.html

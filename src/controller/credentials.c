@@ -1,7 +1,7 @@
 /* The member's certificate: who it is for, and what is told of it. */
 #include <inttypes.h>
 
-#include "controller/inner.h"
+#include "controller/internal.h"
 
 enum err
 credentials_read(const struct controller_config *config, struct pki **ret_pki,

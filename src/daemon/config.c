@@ -5,7 +5,7 @@
 
 #include "daemon/daemon.h"
 #include "daemon/help.h"
-#include "rego/tool.h"
+#include "value/yaml/yaml.h"
 #include "value/value.h"
 
 static const struct config_key *

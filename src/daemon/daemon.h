@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#include "pki/pki.h"
+#include "net/pki/pki.h"
 #include "value/value.h"
 
 enum config_type {

@@ -1,5 +1,5 @@
 /* Errors and statuses, as applications see them. */
-#include "libregent/inner.h"
+#include "libregent/internal.h"
 
 struct regent_errors {
 	struct arena *arena; /* these errors live in it too */

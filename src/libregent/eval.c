@@ -1,6 +1,6 @@
 /* Evaluations of applications: input, limits, results, one run after another. */
-#include "fetch/fetch.h"
-#include "libregent/inner.h"
+#include "rego/host/host.h"
+#include "libregent/internal.h"
 
 struct regent_eval {
 	struct input input;

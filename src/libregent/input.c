@@ -3,7 +3,7 @@
  * An input is set before its query is known, so the last one is taken for it, and the
  * bytes are kept: for another query they are read again, whole. Since that takes longer
  * than to read all at once, the next inputs are, until one query has had many in a row. */
-#include "libregent/inner.h"
+#include "libregent/internal.h"
 
 enum { WARY_INPUTS = 32 };
 

@@ -1,19 +1,26 @@
-# libregent: what applications link. The engine's folders are in it as they are,
-# circuits are compiled again; it shows nothing but what libregent.map names.
+# The public C library. It exports only the symbols in libregent.map.
 lib_LTLIBRARIES += libregent.la
-libregent_la_SOURCES = $(circuit_client) \
+libregent_la_SOURCES = \
+	src/api/shm/layout.c \
+	src/api/shm/sampling.c \
+	src/libregent/circuit/client.c \
+	src/libregent/circuit/client.h \
+	src/libregent/circuit/policy_check.c \
+	src/libregent/circuit/response_parser.c \
+	src/libregent/circuit/response_parser.h \
+	src/libregent/circuit/table_view.c \
 	src/libregent/errors.c \
 	src/libregent/eval.c \
-	src/libregent/inner.h \
 	src/libregent/input.c \
+	src/libregent/input_slots.c \
+	src/libregent/internal.h \
 	src/libregent/policy.c \
-	src/libregent/slots.c \
 	src/libregent/value.c
 libregent_la_CFLAGS = $(AM_CFLAGS)
 libregent_la_LIBTOOLFLAGS =
 libregent_la_LDFLAGS = $(AM_LDFLAGS) -version-info 1:0:0 \
 	-Wl,--version-script=$(srcdir)/src/libregent/libregent.map
-libregent_la_LIBADD = src/fetch/libfetch.la $(BUNDLE_LIBS)
+libregent_la_LIBADD = $(BUNDLE_LIBS)
 EXTRA_libregent_la_DEPENDENCIES = src/libregent/libregent.map
 EXTRA_DIST += src/libregent/libregent.map
 
@@ -67,3 +74,13 @@ $(circuit_links):
 	$(AM_V_GEN)echo '.so man3/regent_circuit.3' > $@
 $(rego_links):
 	$(AM_V_GEN)echo '.so man3/regent_rego.3' > $@
+
+# Tests link the circuit client statically to reach its internal functions.
+noinst_LTLIBRARIES += src/libregent/libcircuit.la
+src_libregent_libcircuit_la_SOURCES = \
+	src/libregent/circuit/client.c \
+	src/libregent/circuit/client.h \
+	src/libregent/circuit/policy_check.c \
+	src/libregent/circuit/response_parser.c \
+	src/libregent/circuit/response_parser.h \
+	src/libregent/circuit/table_view.c

@@ -2,8 +2,8 @@
 #include <regent/compiled.h>
 
 #include "base/openssl.h"
-#include "bundle/bundle.h"
-#include "libregent/inner.h"
+#include "opa/bundle/bundle.h"
+#include "libregent/internal.h"
 
 /* -- builtins ----------------------------------------------------------------- */
 

@@ -1,7 +1,7 @@
 /* Values, as applications make and read them. */
 #include <math.h>
 
-#include "libregent/inner.h"
+#include "libregent/internal.h"
 
 /* -- memories ----------------------------------------------------------------- */
 

@@ -7,8 +7,8 @@
 
 #include <uv.h>
 
-#include "net/address.h"
-#include "net/bus.h"
-#include "net/seal.h"
-#include "net/stream.h"
-#include "net/work.h"
+#include "net/io/address.h"
+#include "net/sp/client.h"
+#include "net/sp/secure_session.h"
+#include "net/io/stream.h"
+#include "net/io/worker_pool.h"

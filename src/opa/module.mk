@@ -1,23 +1,50 @@
+# Bundles are a separate library because libregent links them too.
+noinst_LTLIBRARIES += src/opa/libbundle.la
+src_opa_libbundle_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS)
+src_opa_libbundle_la_SOURCES = \
+	src/opa/bundle/archive.c \
+	src/opa/bundle/bundle.c \
+	src/opa/bundle/bundle.h \
+	src/opa/bundle/data.c \
+	src/opa/bundle/digest.c \
+	src/opa/bundle/dir.c \
+	src/opa/bundle/files.c \
+	src/opa/bundle/files.h \
+	src/opa/bundle/manifest.c \
+	src/opa/bundle/manifest.def \
+	src/opa/bundle/patch.c \
+	src/opa/bundle/roots.c \
+	src/opa/bundle/roots.h \
+	src/opa/bundle/sign.c \
+	src/opa/bundle/verify.c
+
 noinst_LTLIBRARIES += src/opa/libopa.la
-src_opa_libopa_la_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
 src_opa_libopa_la_SOURCES = \
-	src/opa/about.c \
-	src/opa/answer.c \
-	src/opa/ask.c \
-	src/opa/authz.c \
-	src/opa/compile.c \
-	src/opa/data.c \
-	src/opa/envoy.c \
-	src/opa/eval.c \
-	src/opa/event.c \
-	src/opa/filter.c \
-	src/opa/inner.h \
-	src/opa/labels.c \
-	src/opa/mask.c \
-	src/opa/opa.h \
-	src/opa/policies.c \
-	src/opa/query.c \
-	src/opa/reply.c \
-	src/opa/serve.c \
-	src/opa/world.c \
-	src/opa/write.c
+	src/opa/decision_log/file_sink.c \
+	src/opa/decision_log/http_sink.c \
+	src/opa/decision_log/internal.h \
+	src/opa/decision_log/keys.def \
+	src/opa/decision_log/logger.c \
+	src/opa/decision_log/logger.h \
+	src/opa/decision_log/spool.c \
+	src/opa/decision_log/spool.h \
+	src/opa/server/authz.c \
+	src/opa/server/compile.c \
+	src/opa/server/data.c \
+	src/opa/server/envoy.c \
+	src/opa/server/eval.c \
+	src/opa/server/filter.c \
+	src/opa/server/health.c \
+	src/opa/server/internal.h \
+	src/opa/server/labels.c \
+	src/opa/server/log_event.c \
+	src/opa/server/mask.c \
+	src/opa/server/opa.h \
+	src/opa/server/policies.c \
+	src/opa/server/query.c \
+	src/opa/server/request.c \
+	src/opa/server/response.c \
+	src/opa/server/router.c \
+	src/opa/server/serve.c \
+	src/opa/server/snapshot.c \
+	src/opa/server/write.c

@@ -5,20 +5,20 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "rego/code/code.h"
-#include "rego/code/emit.h"
+#include "rego/bytecode/bytecode.h"
+#include "rego/bytecode/emit.h"
 #include "rego/compile/capabilities.h"
 #include "rego/compile/compile.h"
 #include "rego/hint.h"
 #include "rego/plan/plan.h"
-#include "rego/plan/wanted.h"
+#include "rego/plan/input_projection.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/compile/cases.h"
 #include "rego/types/types.h"
-#include "rego/vm/straight.h"
+#include "rego/vm/leaf_interp.h"
 #include "rego/syntax/visit.h"
-#include "rego/why/why.h"
+#include "rego/explain/explain.h"
 
 struct rego_policy {
 	atomic_uint refs;

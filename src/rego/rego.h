@@ -5,7 +5,7 @@
  * There is no global state but what is made once: time zones, and the builtins by
  * their names.
  *
- * The folders have an order, which a house test (tests/house/house.py) keeps;
+ * The folders have an order, which a house test (tests/lint/lint.py) keeps;
  * each may include those before it:
  *
  *	yaml regex types	text to values, patterns, types: know no policy
@@ -29,7 +29,7 @@
 #include "rego/syntax/ast.h"
 #include "rego/syntax/error.h"
 #include "rego/vm/eval.h"
-#include "value/parts.h"
+#include "value/projection.h"
 #include "value/value.h"
 
 struct rego_source {

@@ -21,7 +21,7 @@
 #include "value/json_shape.h"
 #include "value/json_skip.h"
 #include "value/number.h"
-#include "value/parts.h"
+#include "value/projection.h"
 
 const struct json_limits json_limits_default = {
 	.bytes = (size_t)256 << 20,

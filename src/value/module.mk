@@ -1,4 +1,5 @@
 noinst_LTLIBRARIES += src/value/libvalue.la
+src_value_libvalue_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS)
 src_value_libvalue_la_SOURCES = \
 	src/value/arith.c \
 	src/value/collection.c \
@@ -11,18 +12,23 @@ src_value_libvalue_la_SOURCES = \
 	src/value/json_skip.h \
 	src/value/json_write.c \
 	src/value/msgpack.h \
-	src/value/msgpack_parts.c \
+	src/value/msgpack_projection.c \
 	src/value/msgpack_read.c \
 	src/value/msgpack_unpack.c \
 	src/value/msgpack_write.c \
 	src/value/number.c \
 	src/value/number.h \
 	src/value/order.c \
-	src/value/parts.c \
-	src/value/parts.h \
+	src/value/projection.c \
+	src/value/projection.h \
 	src/value/real.c \
 	src/value/rego_write.c \
 	src/value/stack.h \
-	src/value/value.h
-src_value_libvalue_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS) $(MSGPACK_CFLAGS) \
-	$(MPFR_CFLAGS) $(GMP_CFLAGS)
+	src/value/value.h \
+	src/value/yaml/internal.h \
+	src/value/yaml/node.c \
+	src/value/yaml/node.h \
+	src/value/yaml/read.c \
+	src/value/yaml/scalar.c \
+	src/value/yaml/yaml.c \
+	src/value/yaml/yaml.h

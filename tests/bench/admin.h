@@ -5,8 +5,8 @@
 
 #include <stdio.h>
 
-#include "cli/link.h"
-#include "wire/wire.h"
+#include "cli/client/connection.h"
+#include "api/wire/wire.h"
 
 enum { BENCH_HEADER = 4 }; /* length of a frame, big-endian */
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "agent/inner.h"
+#include "agent/internal.h"
 
 enum {
 	COUNT_MAX = 5000,

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "pipeline/pipeline.h"
+#include "decision/pipeline/pipeline.h"
 #include "policies.h"
 
 enum {

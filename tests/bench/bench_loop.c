@@ -1,4 +1,4 @@
-/* The closed loop (loop/loop.h): scenarios under one rule and another.
+/* The closed loop (decision/sim/sim.h): scenarios under one rule and another.
  *
  *	bench_loop [OPTION...] POLICIES SCENARIOS.yaml
  *
@@ -23,7 +23,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "loop/loop.h"
+#include "decision/sim/sim.h"
 #include "policies.h"
 
 enum { NAMES_MAX = 16, SEEDS_MAX = 1000, THREADS_MAX = 64 };

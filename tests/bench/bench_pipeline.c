@@ -13,7 +13,7 @@
 #include <time.h>
 
 #include "calibrate.h"
-#include "pipeline/pipeline.h"
+#include "decision/pipeline/pipeline.h"
 #include "policies.h"
 
 enum { ROUNDS = 1000, SLICES = 20, AGENTS = 10, SECONDS = 60, IDLE = 10000, TICKS = 20 };

@@ -17,8 +17,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "history/inner.h"
-#include "loop/loop.h"
+#include "storage/history/internal.h"
+#include "decision/sim/sim.h"
 #include "policies.h"
 
 enum {

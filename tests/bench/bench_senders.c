@@ -11,11 +11,11 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "../unit/source/message.h"
+#include "unit/metrics/collect/message.h"
 #include "rego/tool.h"
-#include "source/otlp.h"
-#include "source/push.h"
-#include "source/remote.h"
+#include "metrics/collect/otlp.h"
+#include "metrics/collect/receiver.h"
+#include "metrics/collect/remote_write.h"
 
 enum {
 	PER_REQUEST = 500,

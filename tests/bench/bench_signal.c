@@ -16,8 +16,8 @@
 #include <unistd.h>
 
 #include "calibrate.h"
-#include "signal/signal.h"
-#include "wire/wire.h"
+#include "metrics/window/window.h"
+#include "api/wire/wire.h"
 
 enum {
 	TARGETS = 10000,

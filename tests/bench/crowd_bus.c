@@ -1,16 +1,16 @@
-/* net/bus.h for bench_agents, instead of src/net/bus.c: a crowd in one process measures the
+/* net/sp/client.h for bench_agents, instead of src/net/sp/client.c: a crowd in one process measures the
  * controllers, so its own part has to cost little. nng takes 10 ms of processor time to
  * greet by TLS, which is nothing on a thousand machines and too much on one.
  *
  * It dials addresses only, and knows no more than agents need. */
-#include "net/bus.h"
+#include "net/sp/client.h"
 
 #include <assert.h>
 
-#include "net/server.h"
-#include "net/stream.h"
-#include "net/subscriber.h"
-#include "net/work.h"
+#include "net/sp/server.h"
+#include "net/io/stream.h"
+#include "net/sp/subscriber.h"
+#include "net/io/worker_pool.h"
 
 enum {
 	REDIAL_MS = 500, /* and up to twice as long */

@@ -1,6 +1,6 @@
 # tests/bench: programs that contrib/bench runs beside their peers
 EXTRA_DIST += tests/bench/policies.h tests/bench/cluster.py
-operator = tests/bench/admin.c tests/bench/admin.h src/cli/link.c src/cli/link.h
+operator = tests/bench/admin.c tests/bench/admin.h src/cli/client/connection.c src/cli/client/connection.h
 calibrate = tests/bench/calibrate.c tests/bench/calibrate.h
 
 check_PROGRAMS += tests/bench/bench_eval
@@ -36,22 +36,22 @@ tests_bench_bench_value_LDADD = $(VALUE_LIBS)
 
 check_PROGRAMS += tests/bench/bench_commits
 tests_bench_bench_commits_SOURCES = tests/bench/bench_commits.c $(operator)
-tests_bench_bench_commits_LDADD = $(WIRE_LIBS) $(PKI_LIBS)
+tests_bench_bench_commits_LDADD = $(API_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += tests/bench/bench_pipeline
 tests_bench_bench_pipeline_SOURCES = tests/bench/bench_pipeline.c \
 	$(calibrate)
-tests_bench_bench_pipeline_LDADD = $(PIPELINE_LIBS)
+tests_bench_bench_pipeline_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/bench_publish
 tests_bench_bench_publish_SOURCES = tests/bench/bench_publish.c $(operator)
-tests_bench_bench_publish_LDADD = $(WIRE_LIBS) $(PKI_LIBS)
+tests_bench_bench_publish_LDADD = $(API_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += tests/bench/bench_http
 EXTRA_DIST += tests/bench/authz.rego tests/bench/go/authz/main.go \
 	tests/bench/scale.py
 tests_bench_bench_http_SOURCES = tests/bench/bench_http.c $(operator)
-tests_bench_bench_http_LDADD = $(WIRE_LIBS) $(PKI_LIBS)
+tests_bench_bench_http_LDADD = $(API_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += tests/bench/yes_grpc
 tests_bench_yes_grpc_SOURCES = tests/bench/yes_grpc.c
@@ -60,12 +60,11 @@ tests_bench_yes_grpc_LDADD = $(BASE_LIBS)
 check_PROGRAMS += tests/bench/bench_replay
 EXTRA_DIST += tests/bench/replay.json
 tests_bench_bench_replay_SOURCES = tests/bench/bench_replay.c
-tests_bench_bench_replay_LDADD = $(LOOP_LIBS) src/history/libhistory.la \
-	$(ZSTD_LIBS) -lm
+tests_bench_bench_replay_LDADD = $(DECISION_LIBS) $(STORAGE_LIBS) -lm
 
 check_PROGRAMS += tests/bench/bench_circuits
 tests_bench_bench_circuits_SOURCES = tests/bench/bench_circuits.c
-tests_bench_bench_circuits_LDADD = $(PIPELINE_LIBS) -lm
+tests_bench_bench_circuits_LDADD = $(DECISION_LIBS) -lm
 
 check_PROGRAMS += tests/bench/bench_calls
 tests_bench_bench_calls_SOURCES = tests/bench/bench_calls.c \
@@ -79,12 +78,12 @@ EXTRA_DIST += tests/bench/sequences.txt tests/bench/java/pom.xml \
 	tests/bench/go/sequences/sequences_test.go \
 	tests/bench/go/sequences/recorded_test.go
 tests_bench_bench_sequences_SOURCES = tests/bench/bench_sequences.c
-tests_bench_bench_sequences_LDADD = $(PIPELINE_LIBS)
+tests_bench_bench_sequences_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/bench_signal
 tests_bench_bench_signal_SOURCES = tests/bench/bench_signal.c \
 	$(calibrate)
-tests_bench_bench_signal_LDADD = $(WIRE_LIBS) $(SIGNAL_LIBS) -lm
+tests_bench_bench_signal_LDADD = $(API_LIBS) $(METRICS_LIBS) -lm
 
 check_PROGRAMS += tests/bench/bench_ask
 EXTRA_DIST += tests/bench/ask.rego
@@ -95,8 +94,8 @@ tests_bench_bench_ask_LDADD = libregent.la $(BASE_LIBS)
 
 check_PROGRAMS += tests/bench/bench_senders
 tests_bench_bench_senders_SOURCES = tests/bench/bench_senders.c \
-	tests/unit/source/message.h
-tests_bench_bench_senders_LDADD = $(SOURCE_LIBS) $(REGO_LIBS)
+	tests/unit/metrics/collect/message.h
+tests_bench_bench_senders_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 
 check_PROGRAMS += tests/bench/bench_agents
 tests_bench_bench_agents_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
@@ -113,7 +112,7 @@ EXTRA_DIST += tests/bench/loop.json tests/bench/scenarios/circuits.yaml \
 	tests/bench/scenarios/harder.yaml \
 	tests/bench/scenarios/scaling.yaml
 tests_bench_bench_loop_SOURCES = tests/bench/bench_loop.c
-tests_bench_bench_loop_LDADD = $(LOOP_LIBS)
+tests_bench_bench_loop_LDADD = $(DECISION_LIBS)
 
 # Clocks that run fast, for day.py. Without DEV_CFLAGS, as tests/chaos/disk.la is.
 check_LTLIBRARIES += tests/bench/haste.la
@@ -126,5 +125,5 @@ tests_bench_haste_la_LDFLAGS = -module -avoid-version -shared -rpath /nowhere
 check_PROGRAMS += tests/bench/fill_past
 EXTRA_DIST += tests/bench/past.py
 tests_bench_fill_past_SOURCES = tests/bench/fill_past.c
-tests_bench_fill_past_LDADD = src/history/libhistory.la $(ZSTD_LIBS) \
-	src/row/librow.la $(SIGNAL_LIBS)
+tests_bench_fill_past_LDADD = $(STORAGE_LIBS) \
+	$(METRICS_LIBS)

@@ -1,7 +1,7 @@
 /* The project's policies as one bundle, for benchmarks. */
 #pragma once
 
-#include "bundle/bundle.h"
+#include "opa/bundle/bundle.h"
 
 /* Reads those below `path`, without the regions, each of which is a bundle's
  * root. All of it lives in `arena`. */

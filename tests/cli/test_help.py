@@ -23,6 +23,6 @@ def test_each_command_has_an_example_that_can_be_typed():
     for name in commands:
         example = re.search(rf"^Example: \\fBregent ({name}\b.*)\\fR$", manual,
                             re.M)
-        assert example, f"{name} has no line in src/cli/example.def"
+        assert example, f"{name} has no line in src/cli/core/example.def"
         code, shown = run(*shlex.split(example[1]), "--help")
         assert code == 0 and f"Example: regent {example[1]}\n" in shown, shown

@@ -1,4 +1,4 @@
-"""contrib/vim: what the words of a policy are shown as."""
+"""contrib/integrations/vim: what the words of a policy are shown as."""
 import os
 import shutil
 import subprocess
@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 VIM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..",
-                   "contrib", "vim")
+                   "contrib", "integrations", "vim")
 TEXT = """\
 # METADATA
 # title: text

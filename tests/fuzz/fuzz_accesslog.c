@@ -1,7 +1,7 @@
 /* What a proxy tells of a request that ended: no bytes may do harm. */
 #include <stdlib.h>
 
-#include "agent/accesslog.h"
+#include "agent/envoy/access_log.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,7 +2,7 @@
  * decision again ends, and comes to the same each time. */
 #include <stdlib.h>
 
-#include "pipeline/pipeline.h"
+#include "decision/pipeline/pipeline.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

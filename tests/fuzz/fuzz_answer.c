@@ -1,7 +1,7 @@
 /* The agent's answer to a question: no bytes may do harm to the application. */
 #include <stdlib.h>
 
-#include "circuit/scan.h"
+#include "libregent/circuit/response_parser.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

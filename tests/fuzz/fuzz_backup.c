@@ -1,6 +1,6 @@
 /* Backups from anywhere: as they are, and as the rows of one whose head and digest
  * are right, so that more than those is read. */
-#include "state/state.h"
+#include "storage/state/state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <stdint.h>
 
-#include "bundle/bundle.h"
-#include "bundle/files.h"
+#include "opa/bundle/bundle.h"
+#include "opa/bundle/files.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

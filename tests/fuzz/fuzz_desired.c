@@ -2,8 +2,8 @@
  * what they say is a key's four parts or refused, and never more than it was. */
 #include <stdlib.h>
 
-#include "controller/desired.h"
-#include "controller/keda.h"
+#include "controller/server/external_metrics.h"
+#include "controller/server/keda.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

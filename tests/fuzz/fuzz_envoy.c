@@ -1,8 +1,8 @@
 /* What a proxy asks by gRPC: no bytes may do harm. */
 #include <stdlib.h>
 
-#include "agent/authz.h"
-#include "agent/runtime.h"
+#include "agent/envoy/ext_authz.h"
+#include "agent/envoy/rtds.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
  * whatever a method keeps is answered, or taken back. */
 #include <stdlib.h>
 
-#include "grpc/session.h"
+#include "net/grpc/session.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

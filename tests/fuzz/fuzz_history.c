@@ -3,7 +3,7 @@
  * ones. What is taken can be packed, and read back. */
 #include <stdlib.h>
 
-#include "history/inner.h"
+#include "storage/history/internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,7 +2,7 @@
  * that the controller's reader accepts. */
 #include <stdlib.h>
 
-#include "agent/intake.h"
+#include "agent/ingest/push_api.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
  * is JSON. */
 #include <stdlib.h>
 
-#include "opa/opa.h"
+#include "opa/server/opa.h"
 
 enum { HEADERS_MAX = 20 };
 

@@ -2,7 +2,7 @@
  * gzip. No bytes may do harm, and what is handed over is plausible. */
 #include "owner.h"
 #include "rego/tool.h"
-#include "source/otlp.h"
+#include "metrics/collect/otlp.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,7 +2,7 @@
  * those of the readers of all, and so are these parts. */
 #include <assert.h>
 
-#include "../unit/value/parts_of.h"
+#include "unit/value/parts_of.h"
 
 enum { TREES = 5, SLOTS = 4 };
 

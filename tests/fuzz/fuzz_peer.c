@@ -4,8 +4,8 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "cluster/codec.h"
-#include "cluster/guard.h"
+#include "storage/raft/codec.h"
+#include "storage/raft/io_shim.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

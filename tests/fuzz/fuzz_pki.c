@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "pki/pki.h"
+#include "net/pki/pki.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

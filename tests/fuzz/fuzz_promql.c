@@ -3,7 +3,8 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "http/http.h"
+#include "metrics/promql/promql.h"
+#include "net/http/http.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

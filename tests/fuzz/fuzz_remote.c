@@ -4,7 +4,7 @@
 
 #include "owner.h"
 #include "rego/tool.h"
-#include "source/remote.h"
+#include "metrics/collect/remote_write.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

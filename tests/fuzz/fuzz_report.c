@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "signal/signal.h"
+#include "metrics/window/window.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "circuit/circuit.h"
-#include "circuit/inner.h"
+#include "api/shm/shm.h"
+#include "api/shm/internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

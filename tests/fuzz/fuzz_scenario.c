@@ -2,7 +2,7 @@
  * and what is refused says why. */
 #include <stdlib.h>
 
-#include "loop/loop.h"
+#include "decision/sim/sim.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
  * plausible. */
 #include "owner.h"
 #include "rego/tool.h"
-#include "source/inner.h"
+#include "metrics/collect/internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "net/seal.h"
+#include "net/sp/secure_session.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

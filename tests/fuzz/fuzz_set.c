@@ -1,6 +1,6 @@
 /* What --set says: whatever bytes come, there is a document that JSON can hold and that
  * stays as it is when all is said again, or a reason. Each line is one --set. */
-#include "cli/configuration.h"
+#include "cli/rego/opa_config.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

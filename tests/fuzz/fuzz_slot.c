@@ -3,7 +3,7 @@
  * What is taken can be read, written, and read back. */
 #include <stdlib.h>
 
-#include "signal/signal.h"
+#include "metrics/window/window.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "ledger/spool.h"
+#include "opa/decision_log/spool.h"
 
 enum { SPOOL_MAX = 64 << 20, TAKEN_AT_ONCE = 100 };
 

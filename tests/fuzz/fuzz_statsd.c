@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "rego/tool.h"
-#include "source/statsd.h"
+#include "metrics/collect/statsd.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,7 +2,7 @@
  * the same message. */
 #include <assert.h>
 
-#include "wire/wire.h"
+#include "api/wire/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
  * rounds of requests. */
 #include <stdlib.h>
 
-#include "agent/workload.h"
+#include "agent/actuator/kubernetes_scale.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

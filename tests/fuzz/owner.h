@@ -4,7 +4,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "source/source.h"
+#include "metrics/collect/collect.h"
 
 static inline void
 must(bool holds)

@@ -34,7 +34,7 @@ class Envoy(Process):
 
     def __init__(self, folder, example, changes, **more):
         super().__init__("envoy", [], os.path.join(folder, "envoy.log"))
-        with open(os.path.join(TOP, "contrib", example),
+        with open(os.path.join(TOP, "contrib", "integrations", "envoy", example),
                   encoding="utf-8") as file:
             text = file.read()
         for old, new in changes.items():

@@ -1,4 +1,4 @@
-"""The ready hooks and observers of contrib/hooks. curl and kubectl are the real ones. Docker
+"""The ready hooks and observers of contrib/integrations/hooks. curl and kubectl are the real ones. Docker
 and systemd run on few machines that test: their stand-ins take and print what Docker 20.10
 with Compose 1.29, and systemd 252, were seen to."""
 import json
@@ -52,7 +52,7 @@ def run(hook, *words, desired=0, path=None):
             "reason": REASON}
     env = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}"}
     return subprocess.run(
-        [os.path.join(TOP, "contrib", "hooks", hook), *words], env=env,
+        [os.path.join(TOP, "contrib", "integrations", "hooks", hook), *words], env=env,
         input=json.dumps(line, separators=(",", ":")) + "\n", text=True,
         stdout=subprocess.PIPE, check=True, timeout=60).stdout
 
@@ -116,7 +116,7 @@ def test_systemd_scales(tmp_path):
 def test_an_agent_scales_by_http(dev):
     server = HttpServer()
     server.body = b'{"replicas": 3}'
-    hook = os.path.join(TOP, "contrib", "hooks", "http")
+    hook = os.path.join(TOP, "contrib", "integrations", "hooks", "http")
     try:
         dev.agent("h1", "eu", "--on-scale", hook, server.url + "scale",
                   "--observe", hook, server.url + "count", hook=())

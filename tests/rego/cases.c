@@ -31,7 +31,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "fetch/fetch.h"
+#include "rego/host/host.h"
 #include "rego/format/format.h"
 #include "rego/rego.h"
 #include "rego/tool.h"

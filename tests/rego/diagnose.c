@@ -3,7 +3,7 @@
  *	{"modules": [TEXT, ...], "version": 0 | 1 | 2, "strict": BOOL}
  *
  * becomes the list of errors, each with code, file, row, col and text; the
- * modules are called 0.rego, 1.rego, ... contrib/bench.d/opa_errors.go does
+ * modules are called 0.rego, 1.rego, ... contrib/lib/bench/opa_errors.go does
  * the same with the real opa, and mutate.py makes the modules and compares. */
 #include "rego/rego.h"
 #include "lines.h"

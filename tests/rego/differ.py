@@ -3,7 +3,7 @@
 
     differ.py [OPTION...] OURS THEIRS
 
-OURS is tests/rego/evaluate, THEIRS contrib/bench.d/opa_evaluate.go, built; or
+OURS is tests/rego/evaluate, THEIRS contrib/lib/bench/opa_evaluate.go, built; or
 "tests/rego/evaluate --plain", which tests the byte code.
 Makes modules, documents and queries in a seeded way, lets both evaluate them,
 and compares what they answer: values as they are printed, that nothing is

@@ -6,7 +6,7 @@
  *
  * becomes one string for each of `evals`: the results as terms of Rego, behind
  * them what was printed; or the codes of the errors.
- * contrib/bench.d/opa_evaluate.go is the same with the real opa, and differ.py
+ * contrib/lib/bench/opa_evaluate.go is the same with the real opa, and differ.py
  * makes the requests and compares.
  *
  * With --plain the byte code is not used; with --batch the evaluations of a line are one, or

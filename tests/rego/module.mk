@@ -9,7 +9,7 @@
 # some.
 noinst_PROGRAMS += tests/rego/cases tests/rego/format
 tests_rego_cases_SOURCES = tests/rego/cases.c tests/rego/folders.def tests/rego/rest.h
-tests_rego_cases_LDADD = $(FETCH_LIBS)
+tests_rego_cases_LDADD = $(REGO_LIBS)
 tests_rego_format_SOURCES = tests/rego/format.c
 tests_rego_format_LDADD = $(REGO_LIBS)
 
@@ -39,7 +39,7 @@ EXTRA_DIST += tests/rego/own
 check_PROGRAMS += tests/rego/policies
 TESTS += tests/rego/policies
 tests_rego_policies_SOURCES = tests/rego/policies.c
-tests_rego_policies_LDADD = $(LOOP_LIBS)
+tests_rego_policies_LDADD = $(DECISION_LIBS)
 
 # What hostile policies and inputs come to.
 check_PROGRAMS += tests/rego/hostile
@@ -55,7 +55,7 @@ TESTS += tests/rego/opa_agrees
 noinst_PROGRAMS += tests/rego/diagnose
 tests_rego_diagnose_SOURCES = tests/rego/diagnose.c tests/rego/lines.h
 tests_rego_diagnose_LDADD = $(REGO_LIBS)
-EXTRA_DIST += tests/rego/mutate.py contrib/bench.d/opa_errors.go
+EXTRA_DIST += tests/rego/mutate.py contrib/lib/bench/opa_errors.go
 
 # Evaluations, by us and by the real opa: see differ.py.
 noinst_PROGRAMS += tests/rego/evaluate
@@ -63,7 +63,7 @@ tests_rego_evaluate_SOURCES = tests/rego/evaluate.c tests/rego/lines.h tests/reg
 tests_rego_evaluate_LDADD = $(REGO_LIBS)
 EXTRA_DIST += tests/rego/differ.md tests/rego/differ.py tests/rego/differ_builtins.py \
 	tests/rego/differ_calls.py tests/rego/differ_language.py \
-	tests/rego/differ_straight.py tests/rego/differ_values.py contrib/bench.d/opa_evaluate.go
+	tests/rego/differ_straight.py tests/rego/differ_values.py contrib/lib/bench/opa_evaluate.go
 
 # Evaluations by the byte code, and without it.
 dist_check_SCRIPTS += tests/rego/plain_agrees

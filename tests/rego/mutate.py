@@ -3,7 +3,7 @@
 
     mutate.py make CASES SEED COUNT > requests     modules, broken in a seeded way
     diagnose < requests > ours                     (tests/rego/diagnose)
-    opa_errors < requests > theirs                 (contrib/bench.d/opa_errors.go)
+    opa_errors < requests > theirs                 (contrib/lib/bench/opa_errors.go)
     mutate.py compare requests ours theirs [-v N]  how much of it is the same
 
 A line of `requests` is a JSON object: the modules, their version, and which

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "loop/loop.h"
+#include "decision/sim/sim.h"
 
 static bool
 is_true(struct rego_policy *policy, const struct bundle *bundle,

@@ -7,7 +7,7 @@
 
 #include "sim.h"
 
-enum { ACKED_TICKS = 10 }; /* as in src/cluster/others.c */
+enum { ACKED_TICKS = 10 }; /* as in src/storage/raft/peer_monitor.c */
 
 static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "a simulated one";
 

@@ -3,9 +3,7 @@ sim_sources = tests/sim/check.c tests/sim/client.c tests/sim/count.def \
 	tests/sim/disk.c tests/sim/event.c tests/sim/fault.c \
 	tests/sim/heap.c tests/sim/net.c tests/sim/node.c tests/sim/history.c \
 	tests/sim/meet.c tests/sim/sim.h tests/sim/store.c
-sim_libs = src/cluster/libcluster.la src/state/libstate.la \
-	src/net/libnet.la src/store/libstore.la src/wire/libwire.la \
-	$(RAFT_LIBS) $(UV_LIBS) $(NNG_LIBS) $(LMDB_LIBS) $(ROW_LIBS)
+sim_libs = $(STORAGE_LIBS)
 
 check_PROGRAMS += tests/sim/sim
 tests_sim_sim_SOURCES = tests/sim/main.c tests/sim/play.c tests/sim/play.h \

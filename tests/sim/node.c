@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/change.h"
+#include "storage/raft/membership_rules.h"
 #include "sim.h"
 
 struct async { /* work of the pool */

@@ -26,9 +26,9 @@
 #include <stdint.h>
 
 #include "base/base.h"
-#include "cluster/guard.h"
-#include "cluster/member.h"
-#include "state/state.h"
+#include "storage/raft/io_shim.h"
+#include "storage/raft/member_file.h"
+#include "storage/state/state.h"
 
 enum {
 	SIM_NODES_MAX = 5,

@@ -57,12 +57,12 @@ clean-local:
 # what the libraries have.
 check_PROGRAMS += tests/system/regentd-next
 EXTRA_DIST += tests/system/next.h
-tests_system_regentd_next_SOURCES = src/controller/regentd.c \
-	src/controller/admin.c \
-	src/controller/commands.c \
-	src/controller/main.c \
-	src/controller/replica.c \
-	src/state/command.c
-tests_system_regentd_next_CFLAGS = $(src_controller_libcontroller_la_CFLAGS) \
+tests_system_regentd_next_SOURCES = src/controller/main.c \
+	src/controller/rpc/admin_server.c \
+	src/controller/handlers/commands.c \
+	src/controller/controller.c \
+	src/controller/replica/replica.c \
+	src/storage/state/command.c
+tests_system_regentd_next_CFLAGS = $(AM_CFLAGS) \
 	-include $(srcdir)/tests/system/next.h
 tests_system_regentd_next_LDADD = $(CONTROLLER_LIBS)

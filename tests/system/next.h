@@ -3,7 +3,7 @@
  * before the few files of regentd that say a version (module.mk). */
 #pragma once
 
-#include "state/state.h"
+#include "storage/state/state.h"
 
 #undef REGENT_VERSION
 #define REGENT_VERSION "99.0.0"

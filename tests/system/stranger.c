@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "net/net.h"
-#include "wire/wire.h"
+#include "api/wire/wire.h"
 
 enum { PATIENCE_MS = 8000 };
 

@@ -1,4 +1,4 @@
-"""The alert rules of contrib/prometheus, and /metrics as Prometheus reads it."""
+"""The alert rules of contrib/integrations/prometheus, and /metrics as Prometheus reads it."""
 import json
 import os
 import re
@@ -9,7 +9,7 @@ import urllib.parse
 import pytest
 from fleet import OK, SOURCE, Process, free_port, http_get, until, write
 
-RULES = os.path.join(SOURCE, "contrib", "prometheus")
+RULES = os.path.join(SOURCE, "contrib", "integrations", "prometheus")
 needs_promtool = pytest.mark.skipif(shutil.which("promtool") is None,
                                     reason="no promtool here")
 needs_prometheus = pytest.mark.skipif(shutil.which("prometheus") is None,
@@ -24,7 +24,7 @@ def read(*parts):
 def metric_table():
     """Sample names and label names of the table: {name: labels}."""
     rows = re.findall(r'^X\(\w+,\s*"(\w+)", (\w+), "([^"]*)"',
-                      read("src", "http", "metric.def"), re.M)
+                      read("src", "base", "telemetry.def"), re.M)
     suffix = {"COUNTER": "_total", "INFO": "_info", "HISTOGRAM": "_bucket"}
     more = {"STATESET": "{name}", "HISTOGRAM": "le"}
     return {name + suffix.get(kind, ""): set(labels.split()) |
@@ -42,7 +42,7 @@ def test_the_table_of_metrics_is_read():
 def test_every_metric_of_the_rules_is_in_the_table():
     table = metric_table()
     expressions = re.findall(r"^\s*expr: (.*)$",
-                             read("contrib", "prometheus",
+                             read("contrib", "integrations", "prometheus",
                                   "regent.rules.yml"), re.M)
     assert len(expressions) >= 15
     for expression in expressions:

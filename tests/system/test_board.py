@@ -23,7 +23,7 @@ open if input.metrics.error_rate > 0.5
 
 
 def read(*parts):
-    with open(os.path.join(SOURCE, "contrib", *parts),
+    with open(os.path.join(SOURCE, "contrib", "integrations", *parts),
               encoding="utf-8") as file:
         return file.read()
 

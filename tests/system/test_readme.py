@@ -53,7 +53,7 @@ def test_every_command_of_the_tour_succeeds(tmp_path):
 
 
 def test_the_schema_of_the_input_has_room_for_gauges(tmp_path):
-    schema = os.path.join(SOURCE, "src/pipeline/schema/scaling-input.json")
+    schema = os.path.join(SOURCE, "src/decision/pipeline/schema/scaling-input.json")
     policy = write(str(tmp_path), "policy.rego", """\
 package scaling
 desired_replicas := ceil(input.metrics.queue_depth / 10)

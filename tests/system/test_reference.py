@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from fleet import BUILD, OK, REFUSED, SLOW, SOURCE, USAGE, free_port, run_regent
 
-TOPIC_FILES = os.path.join(SOURCE, "src/cli/topic")
+TOPIC_FILES = os.path.join(SOURCE, "src/docs/reference")
 TOPICS = sorted(name[:-3] for name in os.listdir(TOPIC_FILES))
 
 
@@ -25,16 +25,16 @@ def said(topic):
 
 
 @pytest.mark.parametrize("topic,table,row", [
-    ("metrics", "http/metric.def", r'^X\(\w+,\s*"(\w+)"'),
+    ("metrics", "base/telemetry.def", r'^X\(\w+,\s*"(\w+)"'),
     ("errors", "base/err.def", r"^X\((\w+),"),
-    ("errors", "cli/exit.def", r"^X\(\w+, (\d+),"),
+    ("errors", "cli/core/exit.def", r"^X\(\w+, (\d+),"),
     ("limits", "base/limit.def", r"^LIMIT\(\w+, (\d+),"),
-    ("manifest", "bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
-    ("target", "state/spec.def", r'^(?:SPEC|CHOICE)\(TARGET, "(\w+)"'),
-    ("circuit", "state/spec.def", r'^(?:SPEC|CHOICE)\(CIRCUIT, "(\w+)"'),
-    ("settings", "decide/setting.def", r"^(?:TARGET|CIRCUIT)\w*\((\w+),"),
-    ("sources", "source/keys.h", r"^\tFIELD\((\w+),"),
-    ("sources", "source/signal.def", r'^X\(\w+, "(\w+)"'),
+    ("manifest", "opa/bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
+    ("target", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(TARGET, "(\w+)"'),
+    ("circuit", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(CIRCUIT, "(\w+)"'),
+    ("settings", "decision/settings/settings.def", r"^(?:TARGET|CIRCUIT)\w*\((\w+),"),
+    ("sources", "metrics/collect/keys.h", r"^\tFIELD\((\w+),"),
+    ("sources", "metrics/collect/signal.def", r'^X\(\w+, "(\w+)"'),
     ("input", "pipeline/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
     ("input", "pipeline/schema/circuit-input.json", r'^ {4}"(\w+)": \{'),
     ("input", "pipeline/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
@@ -60,7 +60,7 @@ def undescribed(schema, path=""):
 
 
 def test_every_field_of_the_schemas_says_what_it_is():
-    for folder in ("pipeline", "agent"):
+    for folder in ("decision/pipeline", "agent/ingest"):
         for name in os.listdir(os.path.join(SOURCE, "src", folder, "schema")):
             schema = json.loads(read("src", folder, "schema", name))
             assert not list(undescribed(schema)), name

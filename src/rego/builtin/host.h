@@ -45,7 +45,7 @@ struct rego_reply {
 	struct str body;
 };
 
-/* Asks other machines, and waits for what they say: see fetch/fetch.h. Any thread
+/* Asks other machines, and waits for what they say: see rego/host/host.h. Any thread
  * may call it. ERR_EVAL is an error of the builtin, and so are ERR_IO and ERR_TIMEOUT,
  * which the network is to blame for; after ERR_CANCELLED the evaluation ends. */
 struct rego_net {

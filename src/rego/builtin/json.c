@@ -1,6 +1,6 @@
 /* JSON text in and out, and YAML text in. */
 #include "rego/builtin/support.h"
-#include "rego/yaml/yaml.h"
+#include "value/yaml/yaml.h"
 
 /* Compact, with <, > and & escaped as Go does. */
 static void

@@ -7,7 +7,7 @@
  * Two rules that have different values at once are an error, and in their place two
  * ways. Of a query that is accepted, as in OPA; rules take in only those that cannot be
  * such. */
-#include "rego/partial/inner.h"
+#include "rego/partial/internal.h"
 
 /* What names rules. */
 struct mention {

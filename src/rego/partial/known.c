@@ -1,6 +1,6 @@
 /* What an expression reads, through rules too. */
 #include "rego/compile/capabilities.h"
-#include "rego/partial/inner.h"
+#include "rego/partial/internal.h"
 #include "rego/syntax/print.h"
 
 /* -- refs --------------------------------------------------------------------- */

@@ -1,6 +1,6 @@
 /* `not` and `every`: their bodies are solved by themselves, and what is left of them
  * is put together. */
-#include "rego/partial/inner.h"
+#include "rego/partial/internal.h"
 
 enum { PRODUCT_MAX = 64 }; /* ways that one expression is multiplied out to */
 

@@ -1,5 +1,5 @@
 /* A query: bodies of which one must hold, and rules that they still name. */
-#include "rego/partial/inner.h"
+#include "rego/partial/internal.h"
 #include "rego/syntax/print.h"
 
 /* The variables that a body has, and those around it. */

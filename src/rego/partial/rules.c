@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "base/ascii.h"
-#include "rego/partial/inner.h"
+#include "rego/partial/internal.h"
 #include "rego/syntax/annotations.h"
 #include "rego/syntax/print.h"
 

@@ -10,7 +10,7 @@
  *    the equation need not be kept.
  * 2. What is kept has no bound variable, and those that were free are open afterwards.
  *    So nothing that comes later changes it. */
-#include "rego/partial/inner.h"
+#include "rego/partial/internal.h"
 #include "rego/syntax/print.h"
 
 struct choice {

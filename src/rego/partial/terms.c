@@ -2,7 +2,7 @@
  *
  * Nothing here changes a term that it is given: they are the policy's, or other ways
  * have them, too. */
-#include "rego/partial/inner.h"
+#include "rego/partial/internal.h"
 
 #include <assert.h>
 

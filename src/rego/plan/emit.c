@@ -3,7 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 
 void
 planner_init(struct planner *p, const struct plan *plan, struct arena *arena,

@@ -1,7 +1,7 @@
 /* Expressions. */
 #include <assert.h>
 
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 
 static void
 plan_expr_term(struct planner *p, const struct ast_term *term)

@@ -6,7 +6,7 @@
  * same rules. It passes over what is behind `and` and `or`, and over variables
  * that stand for each element of a literal, and does not look up keys in
  * collections of data. */
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 
 enum { INDEX_PATH_MAX = 64 };
 

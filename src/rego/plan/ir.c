@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "value/parts.h"
+#include "value/projection.h"
 
 struct op_info {
 	const char *name, *fields;

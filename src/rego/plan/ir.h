@@ -276,7 +276,7 @@ struct ir_with {
 	bool bad_path; /* one has a part that is no name: an error when run */
 };
 
-/* A path of the input that has a slot (value/parts.h): a key below the path of another. */
+/* A path of the input that has a slot (value/projection.h): a key below the path of another. */
 struct ir_input {
 	struct value key; /* a string */
 	uint8_t parent; /* VALUE_NO_SLOT = the input itself */

@@ -13,7 +13,7 @@
  * A wide chain has other statements, too, which may end in an error. They stand before
  * its first key, in a scan that nothing leaves early: so the scan that came before the
  * index has run them for each element, with the same operands, and none did. */
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 
 enum { CHAIN_MAX = 64 };
 

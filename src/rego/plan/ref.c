@@ -3,7 +3,7 @@
  * document; a variable before that is known moves a cursor at run time. */
 #include <assert.h>
 
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 #include "rego/syntax/visit.h"
 
 /* Follows the constant keys of a ref from `data` down the rule tree, up to a

@@ -6,7 +6,7 @@
  * in their refs make an object of objects, together with the rules below. */
 #include <assert.h>
 
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 
 /* -- what stands at a node ------------------------------------------------ */
 

@@ -1,7 +1,7 @@
 /* Terms: constants, variables, literals, comprehensions. */
 #include <assert.h>
 
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 
 static bool list_constant(struct planner *p, const struct ast_list *list,
     struct value **ret);

@@ -1,6 +1,6 @@
 /* Statements that tell what an evaluation does, and what OPA's rule index
  * would leave out: for explanations only, decisions are the same without. */
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
 

@@ -2,7 +2,7 @@
  * the other is a pattern whose variables it binds. */
 #include <assert.h>
 
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 
 static void
 match_array(struct planner *p, ir_operand value, const struct ast_term *pattern)

@@ -10,7 +10,7 @@
  * The values are computed before, in the world around it. */
 #include <assert.h>
 
-#include "rego/plan/inner.h"
+#include "rego/plan/internal.h"
 
 /* What is a function's replacement: another function, or a value. */
 static void

@@ -2,7 +2,7 @@
  * syntax between brackets and behind a backslash. */
 #include <stdlib.h>
 
-#include "rego/regex/inner.h"
+#include "rego/regex/internal.h"
 
 /* -- sets of ranges -------------------------------------------------------- */
 

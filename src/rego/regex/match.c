@@ -2,7 +2,7 @@
  * program that are still possible, in the order of their priority. */
 #include <assert.h>
 
-#include "rego/regex/inner.h"
+#include "rego/regex/internal.h"
 
 enum { STACK_ENTRY = 3, STACK_RESTORE = UINT32_MAX };
 

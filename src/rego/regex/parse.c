@@ -2,7 +2,7 @@
  * alternation began, so that no pattern makes the parser recurse. */
 #include <assert.h>
 
-#include "rego/regex/inner.h"
+#include "rego/regex/internal.h"
 
 enum { INT_READ_MAX = 100000000 };
 

@@ -2,7 +2,7 @@
  * place that follows it, so that nothing but loops is patched. */
 #include <assert.h>
 
-#include "rego/regex/inner.h"
+#include "rego/regex/internal.h"
 
 struct builder {
 	struct arena *arena;

@@ -1,5 +1,5 @@
 /* The whole of a regular expression: from its text to its program. */
-#include "rego/regex/inner.h"
+#include "rego/regex/internal.h"
 
 #include <assert.h>
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "rego/regex/case.h"
-#include "rego/regex/inner.h"
+#include "rego/regex/internal.h"
 
 /* -- categories ------------------------------------------------------------ */
 

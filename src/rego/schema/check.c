@@ -7,7 +7,7 @@
 
 #include "rego/builtin/decimal.h"
 #include "rego/builtin/pattern.h"
-#include "rego/schema/inner.h"
+#include "rego/schema/internal.h"
 
 /* Where in the document, from the inside out. */
 struct place {

@@ -1,7 +1,7 @@
 /* The formats of texts that JSON Schema names, as far as OPA checks them. */
 #include "rego/builtin/address.h"
 #include "rego/builtin/pattern.h"
-#include "rego/schema/inner.h"
+#include "rego/schema/internal.h"
 #include "rego/builtin/uri.h"
 
 /* How a format is checked. */

@@ -1,7 +1,7 @@
 /* Numbers as JSON Schema has them: exact where they are compared, and the texts
  * by which values are equal and errors are written. */
 #include "rego/builtin/decimal.h"
-#include "rego/schema/inner.h"
+#include "rego/schema/internal.h"
 
 /* A number as Go writes the nearest double as JSON. */
 static struct value

@@ -1,7 +1,7 @@
 /* Schemas from values to trees, keyword by keyword. The order is that in which
  * errors are found. */
 #include "rego/builtin/pattern.h"
-#include "rego/schema/inner.h"
+#include "rego/schema/internal.h"
 
 #define VALID_SCHEMA "Valid Schema"
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "base/ascii.h"
-#include "rego/schema/inner.h"
+#include "rego/schema/internal.h"
 
 static const struct {
 	const char *url, *text;

@@ -1,5 +1,5 @@
 /* json.verify_schema and json.match_schema. */
-#include "rego/schema/inner.h"
+#include "rego/schema/internal.h"
 
 /* A schema or a document: a string is JSON text. */
 static enum builtin_status

@@ -3,7 +3,7 @@
  * Types say less than schemas: what keys an object has and of what types they
  * are, nothing of values. A schema that is reached again from inside of itself
  * becomes a recursive type. */
-#include "rego/schema/inner.h"
+#include "rego/schema/internal.h"
 #include "rego/schema/schema.h"
 
 enum { SCHEMA_TYPE_FUEL = 1 << 20 }; /* schemas and bytes of one text */

@@ -7,7 +7,7 @@
 #include "rego/syntax/annotations.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/visit.h"
-#include "rego/yaml/node.h"
+#include "value/yaml/node.h"
 
 enum { TERROR_TEXT_MAX = 10 }; /* bytes of a scalar that an error shows */
 

@@ -1,7 +1,7 @@
 /* Templates from text to a tree. */
 #include <stdarg.h>
 
-#include "rego/template/inner.h"
+#include "rego/template/internal.h"
 
 struct parser {
 	struct builtin_ctx *ctx;

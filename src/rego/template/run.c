@@ -3,7 +3,7 @@
 #include <stdarg.h>
 
 #include "rego/builtin/format.h"
-#include "rego/template/inner.h"
+#include "rego/template/internal.h"
 
 /* A value in a template; undefined = none. */
 struct variable {

@@ -5,7 +5,7 @@
  * SQL is written from that. */
 #pragma once
 
-#include "rego/tool/rest.h"
+#include "rego/tool/residual.h"
 
 enum filter_ability {
 	FILTER_IN = 1, /* x in [...] */

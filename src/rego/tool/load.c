@@ -12,7 +12,7 @@
 
 #include "base/ascii.h"
 #include "rego/compile/vars.h"
-#include "rego/yaml/yaml.h"
+#include "value/yaml/yaml.h"
 
 /* What all files of one path share. */
 struct loader {

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "rego/tool/times.h"
+#include "rego/tool/timing_stats.h"
 
 struct profile_line {
 	const struct ast_loc *loc; /* of the expression seen first */

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "rego/tool/times.h"
+#include "rego/tool/timing_stats.h"
 
 struct instruments {
 	struct rego_meter meter;

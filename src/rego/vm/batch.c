@@ -4,7 +4,7 @@
  * everything but the results of such rules, which were copied out of the evaluation that
  * made them. To all others such a rule is one that was evaluated already. Indexes of the
  * data are kept, too: see join.c. */
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 struct rego_batch {
 	struct arena *arena; /* this batch lives in it too, and what it keeps */

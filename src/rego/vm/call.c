@@ -1,7 +1,7 @@
 /* Calls: rules, functions, builtins, and what `with` puts in their place. */
 #include <assert.h>
 
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 /* Results of functions, by identity of their arguments: the same numbers, the
  * same strings and collections in memory. That never takes two values for

@@ -1,7 +1,7 @@
 /* Which values are in conflict: said only once there is an error, so that it
  * costs nothing before. */
 #include "base/ascii.h"
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 enum {
 	CONFLICTS_MAX = 10, /* values that an error lists */

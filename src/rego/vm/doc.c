@@ -4,7 +4,7 @@
  * members of a base document first, then those that only rules make; a full
  * extent is both merged, and where they clash the base document wins. A cursor
  * on a rule has not evaluated it yet. */
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 enum { INDEX_DIGITS_MAX = 18 }; /* of an array's index as text */
 

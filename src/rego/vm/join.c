@@ -5,8 +5,8 @@
  *
  * An index has hashes only. Where two keys share one, an element has a turn too
  * many, whose comparison then fails as it would have without an index. */
-#include "rego/code/index.h"
-#include "rego/vm/inner.h"
+#include "rego/bytecode/index.h"
+#include "rego/vm/internal.h"
 
 enum { JOINS_FIRST = 16, JOINS_MAX = 4096, JOIN_AHEAD = 32, JOIN_SOURCES = 4 };
 

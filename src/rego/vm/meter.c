@@ -1,5 +1,5 @@
 /* Evaluations that are measured: what a statement took, told to the caller's meter. */
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 static int
 exec_timed(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,

@@ -5,8 +5,8 @@
 #include <assert.h>
 #include <regent/compiled.h>
 
-#include "rego/code/index.h"
-#include "rego/vm/inner.h"
+#include "rego/bytecode/index.h"
+#include "rego/vm/internal.h"
 
 /* -- one memory, two names ------------------------------------------------ */
 

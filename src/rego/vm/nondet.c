@@ -1,6 +1,6 @@
 /* What builtins answered that may answer otherwise another time: taken from an
  * evaluation, and given to a later one that shall repeat it. */
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 struct nondet_result {
 	const struct nondet_result *before;

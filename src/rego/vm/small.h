@@ -2,7 +2,7 @@
  * (fast.c) and straight rules (straight.c) have these ways. */
 #pragma once
 
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 static inline bool
 is_small_scalar(struct value v)

@@ -1,7 +1,7 @@
 /* Tracebacks: what was being evaluated when an evaluation failed. */
 #include "base/ascii.h"
 #include "rego/compile/vars.h"
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 enum { STACK_TEXT_MAX = 80 }; /* characters of an expression, and of a value */
 

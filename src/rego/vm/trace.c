@@ -5,7 +5,7 @@
  * does after its result is held until the caller's expression is done. */
 #include <assert.h>
 
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 /* The expression that is evaluated now. */
 struct traced_expr {

@@ -5,7 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "rego/vm/inner.h"
+#include "rego/vm/internal.h"
 
 bool
 vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc,

@@ -1,4 +1,4 @@
-// What resilience4j answers where the rule of src/loop/client.c was asked; see
+// What resilience4j answers where the rule of src/decision/sim/baseline_breakers.c was asked; see
 // tests/bench/go/sequences/recorded_test.go.
 import io.github.resilience4j.circuitbreaker.CircuitBreaker;
 import io.github.resilience4j.circuitbreaker.CircuitBreakerConfig;

@@ -1,4 +1,4 @@
-# Troubles of a service, and which rule of admission helps. src/loop/scenario.def
+# Troubles of a service, and which rule of admission helps. src/decision/sim/scenario.def
 # has the keys. A service for 350 calls a second in seven instances, ten agents
 # whose callers make 300 and wait for a second; ten minutes count, from the first
 # second of trouble on.

@@ -1,5 +1,5 @@
 # What scales a service: an instance carries 50 calls a second, and should carry
-# 35 (tests/bench/loop.json says it to the policy). src/loop/scenario.def has the
+# 35 (tests/bench/loop.json says it to the policy). src/decision/sim/scenario.def has the
 # keys.
 all:
   length_s: 1800

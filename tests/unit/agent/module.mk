@@ -1,104 +1,101 @@
 agent_tests = \
-	tests/unit/agent/test_accesslog \
-	tests/unit/agent/test_actuate \
-	tests/unit/agent/test_ask \
-	tests/unit/agent/test_authz \
-	tests/unit/agent/test_copy \
-	tests/unit/agent/test_feed \
-	tests/unit/agent/test_flight \
-	tests/unit/agent/test_gate \
-	tests/unit/agent/test_hook \
-	tests/unit/agent/test_intake \
-	tests/unit/agent/test_judge \
-	tests/unit/agent/test_kube \
-	tests/unit/agent/test_level \
-	tests/unit/agent/test_local \
-	tests/unit/agent/test_outcome \
-	tests/unit/agent/test_program \
-	tests/unit/agent/test_rest \
-	tests/unit/agent/test_runtime \
-	tests/unit/agent/test_shared \
-	tests/unit/agent/test_supply \
-	tests/unit/agent/test_workload
+	tests/unit/agent/actuator/test_drift \
+	tests/unit/agent/actuator/test_exec_hook \
+	tests/unit/agent/actuator/test_kubernetes_client \
+	tests/unit/agent/actuator/test_kubernetes_scale \
+	tests/unit/agent/actuator/test_reconciler \
+	tests/unit/agent/api/test_opa_api \
+	tests/unit/agent/api/test_request_policy \
+	tests/unit/agent/breaker/test_admission \
+	tests/unit/agent/breaker/test_inflight \
+	tests/unit/agent/breaker/test_local_breaker \
+	tests/unit/agent/breaker/test_local_policy \
+	tests/unit/agent/breaker/test_shm_publisher \
+	tests/unit/agent/envoy/test_access_log \
+	tests/unit/agent/envoy/test_ext_authz \
+	tests/unit/agent/envoy/test_rtds \
+	tests/unit/agent/ingest/test_collectors \
+	tests/unit/agent/ingest/test_push_api \
+	tests/unit/agent/state/test_buckets \
+	tests/unit/agent/state/test_state_cache \
+	tests/unit/agent/sync/test_subscription \
+	tests/unit/agent/test_program
 check_PROGRAMS += $(agent_tests)
 TESTS += $(agent_tests)
-agent_world = tests/unit/agent/world.c tests/unit/agent/world.h
-agent_test_libs = $(AGENT_LIBS) $(TEST_LIBS)
-tests_unit_agent_test_accesslog_SOURCES = \
-	tests/unit/agent/test_accesslog.c $(agent_world)
-tests_unit_agent_test_accesslog_LDADD = $(agent_test_libs)
-tests_unit_agent_test_runtime_SOURCES = tests/unit/agent/test_runtime.c \
-	$(agent_world)
-tests_unit_agent_test_runtime_LDADD = $(agent_test_libs)
-tests_unit_agent_test_ask_SOURCES = tests/unit/agent/test_ask.c \
-	$(agent_world)
-tests_unit_agent_test_ask_LDADD = $(agent_test_libs)
-tests_unit_agent_test_authz_SOURCES = tests/unit/agent/test_authz.c \
-	$(agent_world)
-tests_unit_agent_test_authz_LDADD = $(agent_test_libs)
-tests_unit_agent_test_rest_SOURCES = tests/unit/agent/test_rest.c \
-	$(agent_world)
-tests_unit_agent_test_rest_LDADD = $(agent_test_libs)
-tests_unit_agent_test_judge_SOURCES = tests/unit/agent/test_judge.c \
-	$(agent_world)
-tests_unit_agent_test_judge_LDADD = $(agent_test_libs)
-tests_unit_agent_test_local_SOURCES = tests/unit/agent/test_local.c \
-	$(agent_world)
-tests_unit_agent_test_local_LDADD = $(agent_test_libs)
-tests_unit_agent_test_feed_SOURCES = tests/unit/agent/test_feed.c \
-	$(agent_world)
-tests_unit_agent_test_feed_LDADD = $(agent_test_libs)
-tests_unit_agent_test_flight_SOURCES = tests/unit/agent/test_flight.c \
-	$(agent_world)
-tests_unit_agent_test_flight_LDADD = $(agent_test_libs)
-tests_unit_agent_test_gate_SOURCES = tests/unit/agent/test_gate.c \
-	$(agent_world)
-tests_unit_agent_test_gate_LDADD = $(agent_test_libs)
-tests_unit_agent_test_kube_LDADD = $(agent_test_libs)
-tests_unit_agent_test_level_LDADD = $(agent_test_libs)
-tests_unit_agent_test_workload_LDADD = $(agent_test_libs)
-tests_unit_agent_test_hook_LDADD = $(agent_test_libs)
-tests_unit_agent_test_intake_SOURCES = tests/unit/agent/test_intake.c \
-	$(agent_world)
-tests_unit_agent_test_intake_LDADD = $(agent_test_libs)
-tests_unit_agent_test_outcome_LDADD = $(agent_test_libs)
-tests_unit_agent_test_actuate_SOURCES = tests/unit/agent/test_actuate.c \
-	$(agent_world)
-tests_unit_agent_test_actuate_LDADD = $(agent_test_libs)
-tests_unit_agent_test_copy_SOURCES = tests/unit/agent/test_copy.c \
-	$(agent_world)
-tests_unit_agent_test_copy_LDADD = $(agent_test_libs)
-tests_unit_agent_test_supply_SOURCES = tests/unit/agent/test_supply.c \
-	$(agent_world)
-tests_unit_agent_test_supply_LDADD = $(agent_test_libs)
+EXTRA_DIST += \
+	tests/unit/agent/fixture.h
+
+tests_unit_agent_actuator_test_drift_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_actuator_test_exec_hook_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_actuator_test_kubernetes_client_LDADD = src/libregent/libcircuit.la \
+	$(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_actuator_test_kubernetes_scale_LDADD = src/libregent/libcircuit.la \
+	$(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_actuator_test_reconciler_SOURCES = \
+	tests/unit/agent/actuator/test_reconciler.c tests/unit/agent/fixture.c
+tests_unit_agent_actuator_test_reconciler_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_api_test_opa_api_SOURCES = tests/unit/agent/api/test_opa_api.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_api_test_opa_api_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_api_test_request_policy_SOURCES = tests/unit/agent/api/test_request_policy.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_api_test_request_policy_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_breaker_test_admission_SOURCES = tests/unit/agent/breaker/test_admission.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_breaker_test_admission_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_breaker_test_inflight_SOURCES = tests/unit/agent/breaker/test_inflight.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_breaker_test_inflight_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_breaker_test_local_breaker_SOURCES = \
+	tests/unit/agent/breaker/test_local_breaker.c tests/unit/agent/fixture.c
+tests_unit_agent_breaker_test_local_breaker_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_breaker_test_local_policy_SOURCES = \
+	tests/unit/agent/breaker/test_local_policy.c tests/unit/agent/fixture.c
+tests_unit_agent_breaker_test_local_policy_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_breaker_test_shm_publisher_SOURCES = \
+	tests/unit/agent/breaker/test_shm_publisher.c tests/unit/agent/fixture.c
+tests_unit_agent_breaker_test_shm_publisher_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_envoy_test_access_log_SOURCES = tests/unit/agent/envoy/test_access_log.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_envoy_test_access_log_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_envoy_test_ext_authz_SOURCES = tests/unit/agent/envoy/test_ext_authz.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_envoy_test_ext_authz_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_envoy_test_rtds_SOURCES = tests/unit/agent/envoy/test_rtds.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_envoy_test_rtds_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_ingest_test_collectors_SOURCES = tests/unit/agent/ingest/test_collectors.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_ingest_test_collectors_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_ingest_test_push_api_SOURCES = tests/unit/agent/ingest/test_push_api.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_ingest_test_push_api_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_state_test_buckets_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_state_test_state_cache_SOURCES = tests/unit/agent/state/test_state_cache.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_state_test_state_cache_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
+tests_unit_agent_sync_test_subscription_SOURCES = tests/unit/agent/sync/test_subscription.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_sync_test_subscription_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
 tests_unit_agent_test_program_SOURCES = tests/unit/agent/test_program.c \
-	$(agent_world)
-tests_unit_agent_test_program_LDADD = $(agent_test_libs)
-tests_unit_agent_test_shared_SOURCES = tests/unit/agent/test_shared.c \
-	$(agent_world)
-tests_unit_agent_test_shared_LDADD = $(agent_test_libs)
+	tests/unit/agent/fixture.c
+tests_unit_agent_test_program_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) $(TEST_LIBS)
 EXTRA_tests_unit_agent_test_program_DEPENDENCIES = regent-agent$(EXEEXT)
-
-check_PROGRAMS += tests/fuzz/fuzz_intake
-TESTS += tests/fuzz/fuzz_intake
-tests_fuzz_fuzz_intake_SOURCES = tests/fuzz/fuzz_intake.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_intake_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_intake_LDADD = $(AGENT_LIBS)
-
-check_PROGRAMS += tests/fuzz/fuzz_envoy
-TESTS += tests/fuzz/fuzz_envoy
-tests_fuzz_fuzz_envoy_SOURCES = tests/fuzz/fuzz_envoy.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_envoy_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_envoy_LDADD = $(AGENT_LIBS)
-
-check_PROGRAMS += tests/fuzz/fuzz_accesslog
-TESTS += tests/fuzz/fuzz_accesslog
-tests_fuzz_fuzz_accesslog_SOURCES = tests/fuzz/fuzz_accesslog.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_accesslog_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_accesslog_LDADD = $(AGENT_LIBS)
-
-check_PROGRAMS += tests/fuzz/fuzz_workload
-TESTS += tests/fuzz/fuzz_workload
-tests_fuzz_fuzz_workload_SOURCES = tests/fuzz/fuzz_workload.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_workload_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_workload_LDADD = $(AGENT_LIBS)

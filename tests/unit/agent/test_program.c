@@ -1,5 +1,5 @@
 /* The program as a process of its own, with controllers of ours. */
-#include "world.h"
+#include "fixture.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -243,7 +243,7 @@ what_it_cannot_be_told_ends_it_at_once(void **state)
 	end(&p);
 }
 
-/* contrib/agent.yaml.example is what --example prints. */
+/* contrib/examples/agent.yaml is what --example prints. */
 static void
 the_example_in_the_tree_is_the_table(void **state)
 {
@@ -251,7 +251,7 @@ the_example_in_the_tree_is_the_table(void **state)
 	struct buf path = { 0 }, kept = { 0 }, made = { 0 };
 
 	UNUSED(state);
-	buf_printf(&path, "%s/contrib/agent.yaml.example",
+	buf_printf(&path, "%s/contrib/examples/agent.yaml",
 	    top == NULL ? "." : top);
 	assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &kept, NULL), OK);
 	config_example(&agent_program, &made);

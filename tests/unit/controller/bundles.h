@@ -3,8 +3,8 @@
 
 #include "member.h"
 
-#include "controller/feed.h"
-#include "controller/vet.h"
+#include "controller/agents/server.h"
+#include "controller/bundles/validate.h"
 
 /* Monitoring was asked nothing. */
 bool

@@ -3,10 +3,10 @@
  * waits until a test lets it go on. One file includes this. */
 #pragma once
 
-#include "../state/common.h"
+#include "unit/storage/state/common.h"
 
-#include "controller/feed.h"
-#include "controller/slots.h"
+#include "controller/agents/server.h"
+#include "controller/windows/persist.h"
 
 enum { WAITING_MAX = 64 };
 

@@ -1,8 +1,8 @@
 /* The member's certificate: only its own is taken, and a new one is soon known
  * everywhere. */
-#include "../pki/made.h"
+#include "unit/net/pki/fixture.h"
 
-#include "controller/inner.h"
+#include "controller/internal.h"
 
 static struct controller c;
 static struct controller_config config;

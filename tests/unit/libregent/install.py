@@ -14,7 +14,7 @@ import tempfile
 HERE = os.path.dirname(os.path.abspath(__file__))
 SOURCE = os.path.abspath(os.path.join(HERE, "..", "..", ".."))
 BUILD = os.path.abspath(os.environ.get("builddir", "."))
-EXAMPLES = os.path.join(SOURCE, "contrib", "example")
+EXAMPLES = os.path.join(SOURCE, "contrib", "examples")
 SHOP = os.path.join(SOURCE, "tests", "unit", "cli", "data", "shop")
 PARTS = ["install-libLTLIBRARIES", "install-regentincludeHEADERS",
          "install-pkgconfigDATA", "install-exec-hook"]
@@ -167,7 +167,7 @@ def examples_build_and_run(prefix):
 
 
 def policies_become_a_part_of_programs(prefix):
-    """As contrib/example/compiled.c says."""
+    """As contrib/examples/compiled.c says."""
     made = os.path.join(prefix.path, "shop.c")
     must(os.path.join(BUILD, "regent"), "build", "-t", "c", "-e", "shop/allow", "-o",
          made, SHOP)

@@ -1,51 +1,49 @@
-check_PROGRAMS += tests/unit/net/test_address
-TESTS += tests/unit/net/test_address
-tests_unit_net_test_address_SOURCES = tests/unit/net/test_address.c
-tests_unit_net_test_address_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_net_test_address_LDADD = src/net/libnet.la $(UV_LIBS) $(BASE_LIBS) $(TEST_LIBS)
+net_tests = \
+	tests/unit/net/grpc/test_server \
+	tests/unit/net/grpc/test_session \
+	tests/unit/net/http/test_bearer_tokens \
+	tests/unit/net/http/test_client \
+	tests/unit/net/http/test_client_quota \
+	tests/unit/net/http/test_egress_allowlist \
+	tests/unit/net/http/test_gzip \
+	tests/unit/net/http/test_server \
+	tests/unit/net/io/test_address \
+	tests/unit/net/io/test_conn_limit \
+	tests/unit/net/io/test_secure \
+	tests/unit/net/io/test_stream \
+	tests/unit/net/io/test_worker_pool \
+	tests/unit/net/pki/test_enrollment \
+	tests/unit/net/pki/test_front_proxy \
+	tests/unit/net/pki/test_identity \
+	tests/unit/net/pki/test_nng \
+	tests/unit/net/pki/test_pki \
+	tests/unit/net/sp/test_client \
+	tests/unit/net/sp/test_secure_session
+check_PROGRAMS += $(net_tests)
+TESTS += $(net_tests)
+EXTRA_DIST += \
+	tests/unit/net/grpc/client.h \
+	tests/unit/net/pki/fixture.h
 
-check_PROGRAMS += tests/unit/net/test_stream
-TESTS += tests/unit/net/test_stream
-tests_unit_net_test_stream_SOURCES = tests/unit/net/test_stream.c
-tests_unit_net_test_stream_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_net_test_stream_LDADD = src/net/libnet.la $(UV_LIBS) $(BASE_LIBS) $(TEST_LIBS)
-
-check_PROGRAMS += tests/unit/net/test_secure
-TESTS += tests/unit/net/test_secure
-tests_unit_net_test_secure_SOURCES = tests/unit/net/test_secure.c \
-	tests/unit/pki/made.h
-tests_unit_net_test_secure_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_net_test_secure_LDADD = src/net/libnet.la $(UV_LIBS) $(NNG_LIBS) \
-	$(BASE_LIBS) $(TEST_LIBS)
-
-check_PROGRAMS += tests/unit/net/test_work
-TESTS += tests/unit/net/test_work
-tests_unit_net_test_work_SOURCES = tests/unit/net/test_work.c
-tests_unit_net_test_work_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_net_test_work_LDADD = src/net/libnet.la $(UV_LIBS) $(BASE_LIBS) $(TEST_LIBS)
-
-check_PROGRAMS += tests/unit/net/test_bus
-TESTS += tests/unit/net/test_bus
-tests_unit_net_test_bus_SOURCES = tests/unit/net/test_bus.c
-tests_unit_net_test_bus_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_net_test_bus_LDADD = src/net/libnet.la $(UV_LIBS) $(NNG_LIBS) \
-	$(BASE_LIBS) $(TEST_LIBS)
-
-check_PROGRAMS += tests/unit/net/test_seal
-TESTS += tests/unit/net/test_seal
-tests_unit_net_test_seal_SOURCES = tests/unit/net/test_seal.c \
-	tests/unit/pki/made.h
-tests_unit_net_test_seal_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_net_test_seal_LDADD = src/net/libnet.la $(UV_LIBS) $(BASE_LIBS) $(TEST_LIBS)
-
-check_PROGRAMS += tests/fuzz/fuzz_seal
-TESTS += tests/fuzz/fuzz_seal
-tests_fuzz_fuzz_seal_SOURCES = tests/fuzz/fuzz_seal.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_seal_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_seal_LDADD = src/net/libnet.la $(UV_LIBS) $(BASE_LIBS)
-
-check_PROGRAMS += tests/unit/net/test_places
-TESTS += tests/unit/net/test_places
-tests_unit_net_test_places_SOURCES = tests/unit/net/test_places.c
-tests_unit_net_test_places_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_net_test_places_LDADD = src/net/libnet.la $(UV_LIBS) $(BASE_LIBS) $(TEST_LIBS)
+tests_unit_net_grpc_test_server_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_grpc_test_server_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=send \
+	-Wl,--wrap=clock_mono_ns,--wrap=pki_session_read
+tests_unit_net_grpc_test_session_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_http_test_bearer_tokens_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_http_test_client_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_http_test_client_quota_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_http_test_egress_allowlist_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_http_test_gzip_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_http_test_server_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_io_test_address_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_io_test_conn_limit_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_io_test_secure_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_io_test_stream_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_io_test_worker_pool_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_pki_test_enrollment_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_pki_test_front_proxy_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_pki_test_identity_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_pki_test_nng_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_pki_test_pki_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_sp_test_client_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_sp_test_secure_session_LDADD = $(NET_LIBS) $(TEST_LIBS)

@@ -2,7 +2,7 @@
  * with. */
 #pragma once
 
-#include "value/parts.h"
+#include "value/projection.h"
 
 static inline struct value
 parts_of(struct arena *arena, struct value v, const struct value_parts *parts)

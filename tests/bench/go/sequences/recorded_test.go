@@ -1,4 +1,4 @@
-// What gobreaker answers where the rule of src/loop/client.c was asked: a closed
+// What gobreaker answers where the rule of src/decision/sim/baseline_breakers.c was asked: a closed
 // loop would have gone the same way with the library in it, if all are the same.
 package sequences
 

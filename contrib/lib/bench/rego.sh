@@ -1,0 +1,139 @@
+# Rego beside the real opa and its cases. Group `rego`: a row for each figure
+# that README.md names. REGO_CASES, REGO_FORMAT and REGO_COMPILE name OPA's cases
+# (default: ../shared/opa/cases and the folders beside it), REGO_CAPABILITIES its
+# capabilities.json; REGO_EVALUATIONS (100000), REGO_BROKEN (20000) how many are
+# compared, REGO_SEED (1) which.
+rego_paths() {
+	rego_cases=${REGO_CASES:-$top/../shared/opa/cases}
+	[ -d "$rego_cases" ] || fail "no Rego cases: REGO_CASES is not set"
+	rego_format=${REGO_FORMAT:-$rego_cases/../format}
+	rego_compile=${REGO_COMPILE:-$rego_cases/../compile}
+	rego_capabilities=${REGO_CAPABILITIES:-$rego_cases/../capabilities.json}
+	rego_seed=${REGO_SEED:-1}
+}
+
+# prepare_opa NAME: builds contrib/lib/bench/opa_NAME.go as $build/opa_NAME.
+prepare_opa() {
+	find_go
+	(cd "$top/tests/bench/go" && "${GO[@]}" build -mod=readonly \
+		-o "$build/opa_$1" "$top/contrib/lib/bench/opa_$1.go") >&2 ||
+		fail "cannot build opa_$1"
+}
+
+# percent PART WHOLE
+percent() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", b ? 100 * a / b : 0 }'; }
+
+# The last line of the runners: N passed, M failed, ...
+rego_cases_rows() {
+	local passed failed
+	tests/rego/cases "$rego_cases" >cases.log 2>&1
+	passed=$(tail -n 1 cases.log | awk '{ print $1 }')
+	row rego cases.passed "$passed" cases '>=' 3087
+	tests/rego/cases --ways "$rego_cases" >ways.log 2>&1
+	failed=$(tail -n 1 ways.log | awk '{ print $1 }')
+	row rego cases.three_ways_differ "$((passed - failed))" cases '<=' 0
+	tests/rego/format "$rego_format" >format.log 2>&1
+	read -r passed failed < <(tail -n 1 format.log |
+		sed 's/.*: //' | awk '{ print $1, $3 }')
+	row rego format "$(percent "$passed" $((passed + failed)))" % '>=' 100
+	tests/rego/cases "$rego_compile" >compile.log 2>&1
+	read -r passed failed < <(tail -n 1 compile.log | awk '{ print $1, $3 }')
+	row rego compile "$(percent "$passed" $((passed + failed)))" % '>=' 100
+}
+
+rego_differences() {
+	local key value
+	prepare_opa evaluate
+	python3 "$top/tests/rego/differ.py" --rows --least 500 \
+		--seed "$rego_seed" --count "${REGO_EVALUATIONS:-100000}" \
+		--capabilities "$rego_capabilities" tests/rego/evaluate \
+		./opa_evaluate >differ.log
+	while read -r key value; do
+		case $key in
+		evaluations) row rego differ.evaluations "$value" evaluations \
+			'>=' "${REGO_EVALUATIONS:-100000}" ;;
+		different) row rego differ.different "$value" evaluations '<=' 0 ;;
+		defined) row rego differ.defined "$value" % '>=' 50 ;;
+		least) row rego differ.least "$value" evaluations '>=' \
+			"$((${REGO_EVALUATIONS:-100000} / 200))" ;;
+		kept) row rego differ.kept "$value" evaluations ;;
+		esac
+	done < <(grep -E '^(evaluations|different|kept|defined|least) ' differ.log)
+	python3 "$top/tests/rego/differ.py" --rows --family straight --seed "$rego_seed" \
+		--count "${REGO_EVALUATIONS:-100000}" --capabilities "$rego_capabilities" \
+		tests/rego/evaluate ./opa_evaluate >differ.log
+	row rego differ.straight "$(median differ.log different)" evaluations '<=' 0
+}
+
+rego_broken() {
+	local codes key
+	prepare_opa errors
+	python3 "$top/tests/rego/mutate.py" make "$rego_cases" "$rego_seed" \
+		"${REGO_BROKEN:-20000}" >broken.requests || fail "no broken modules"
+	tests/rego/diagnose <broken.requests >broken.regent &&
+		./opa_errors <broken.requests >broken.opa ||
+		fail "broken modules broke more than themselves"
+	python3 "$top/tests/rego/mutate.py" compare broken.requests broken.regent \
+		broken.opa >broken.log
+	codes=$(awk '/^codes differ/ { print $4 }' broken.log)
+	row rego broken.codes_differ "$codes" modules '<=' 0
+	for key in place text; do
+		row rego broken.$key "$(awk -v k=$key '$1 == k {
+			printf "%.2f", 100 - 100 * $4 / $6 }' broken.log)" % '>=' \
+			"$([ $key = place ] && echo 99 || echo 97)"
+	done
+}
+
+# Recorded command lines that come out otherwise; those kept on purpose are in
+# the tables themselves.
+rego_lines() {
+	local passed failed
+	builddir=$build "$top/tests/cli/run" -k prints_what >lines.log 2>&1
+	passed=$(grep -oE '[0-9]+ passed' lines.log | tail -n 1 | awk '{ print $1 }')
+	failed=$(grep -oE '[0-9]+ failed' lines.log | tail -n 1 | awk '{ print $1 }')
+	row rego lines.compared "$((${passed:-0} + ${failed:-0}))" lines '>=' 300
+	row rego lines.different "${failed:-0}" lines '<=' 0
+}
+
+rego_size() {
+	local n
+	: >rules.1000
+	: >rules.10000
+	for _ in $(seq $((5 * rounds))); do # they are short
+		for n in 1000 10000; do
+			tests/bench/bench_rego $n >>rules.$n ||
+				fail "bench_rego failed"
+		done
+	done
+	for n in 1000 10000; do
+		row rego rules.$n.time "$(median rules.$n ms)" ms
+		row rego rules.$n.memory "$(median rules.$n kb)" KB
+	done
+	row rego rules.time "$(ratio "$(median rules.10000 ms)" \
+		"$(median rules.1000 ms)")" x '<=' 12
+	row rego rules.memory "$(ratio "$(median rules.10000 kb)" \
+		"$(median rules.1000 kb)")" x '<=' 12
+}
+
+rego_hostile() {
+	local name verdict got
+	tests/rego/hostile >hostile.log 2>&1 # says itself what is wrong
+	while read -r name verdict got; do
+		[[ $verdict == ok || $verdict == wrong ]] || continue
+		[ "$verdict" = ok ] || say "$name: $got"
+		row rego "hostile.$name" "$([ "$verdict" = ok ] && echo 0 || echo 1)" \
+			wrong '<=' 0
+	done <hostile.log
+}
+
+group_rego() {
+	rego_paths
+	prepare regent tests/rego/cases tests/rego/format tests/rego/evaluate \
+		tests/rego/diagnose tests/rego/hostile tests/bench/bench_rego
+	rego_cases_rows
+	rego_lines
+	rego_size
+	rego_hostile
+	rego_broken
+	rego_differences
+}

@@ -1,0 +1,106 @@
+# Part of contrib/deb --test: the packages in $out, in a Debian that has nothing else.
+# shellcheck shell=bash disable=SC2154
+nspawn=(systemd-nspawn -q --console=pipe)
+[ -d /run/systemd/system ] || nspawn+=(--register=no --keep-unit)
+
+# The same packages with a higher version, as an upgrade has them, and with another
+# example of each configuration.
+make_next() {
+	local package example
+	mkdir "$out/next"
+	for package in "$out"/*.deb; do
+		dpkg-deb -R "$package" "$out/next/tree"
+		sed -i 's/^Version: .*/&+next/; s/^\(Depends: libregent1 (= [^)]*\)/\1+next/' \
+			"$out/next/tree/DEBIAN/control"
+		for example in "$out"/next/tree/etc/regent/*; do
+			[ ! -e "$example" ] || echo '# Newer.' >>"$example"
+		done
+		dpkg-deb -Zgzip -b "$out/next/tree" \
+			"$out/next/$(basename "$package")" >/dev/null
+		rm -r "$out/next/tree"
+	done
+}
+
+# Installs, runs, upgrades and removes them where systemd runs and no network is.
+test_machine() {
+	local at=$out/machine/test
+	mkdir "$at" "$at/next"
+	cp "$out"/*.deb "$at"
+	cp "$out"/next/*.deb "$at/next"
+	cp "$top/contrib/lib/deb/machine" "$at"
+	quietly "$out/machine.log" chroot "$out/machine" /bin/sh -c 'apt-get -q update &&
+		apt-get -q -y --no-install-recommends install systemd gcc libc6-dev \
+			pkg-config &&
+		apt-get -q -y --no-install-recommends --download-only install \
+			/test/*.deb' </dev/null || return 1
+	cat >"$out/machine/etc/systemd/system/machine-test.service" <<-EOF
+		[Unit]
+		SuccessAction=exit
+		FailureAction=exit
+		[Service]
+		Type=oneshot
+		ExecStart=/test/machine
+		StandardOutput=file:/test/log
+		StandardError=inherit
+	EOF
+	ln -s ../machine-test.service \
+		"$out/machine/etc/systemd/system/multi-user.target.wants"
+	quietly "$out/machine.log" timeout 600 "${nspawn[@]}" -D "$out/machine" \
+		--private-network --boot || status=1
+	cat "$at/log"
+}
+
+# What deploy/Containerfile says, done without an engine: it has only these words.
+build_image() {
+	local word rest
+	# Without -r, a backslash joins lines; without quotes, names have stars.
+	# shellcheck disable=SC2162,SC2086
+	while read word rest; do
+		case $word in
+		'' | '#'* | FROM | CMD) ;;
+		COPY) (cd "$out" && cp ${rest% *} "$out/image${rest##* }") ;;
+		RUN) chroot "$out/image" /bin/sh -c "$rest" </dev/null ;;
+		USER) user=$rest ;;
+		*) echo "$word: unknown here" && return 1 ;;
+		esac || return 1
+	done <"$top/deploy/Containerfile"
+}
+
+# A controller in that image, as its user, without any capability, and with no
+# network but loopback.
+test_image() {
+	local user=
+	quietly "$out/image.log" build_image || return 1
+	cat >"$out/image/try" <<-'EOF'
+		set -e
+		member="--id 1 --peers 1=127.0.0.1:7414"
+		regentd init $member
+		regentd $member &
+		trap 'kill $!; wait $!' EXIT
+		for i in $(seq 60); do
+			sleep 1
+			! regent cluster status || break
+		done
+		regent cluster status
+	EOF
+	# shellcheck disable=SC2016
+	quietly "$out/image.log" unshare --net --mount /bin/sh -c 'ip link set lo up &&
+		mount -t proc proc "$0/proc" &&
+		exec env -i HOME=/ PATH="$PATH" chroot "$0" "$@"' "$out/image" \
+		setpriv --reuid="${user%:*}" --regid="${user#*:}" --clear-groups \
+		--no-new-privs --bounding-set=-all /bin/sh /try </dev/null || return 1
+	echo "ok: the image runs a controller without root"
+}
+
+status=0
+# Who makes packages for himself has no address to name.
+lintian --allow-root --fail-on error,warning --suppress-tags \
+	bogus-mail-host,bogus-mail-host-in-debian-changelog,root-in-contact \
+	"$out"/*.deb && echo "ok: lintian" || status=1
+make_next
+quietly "$out/image.log" mmdebstrap --variant=minbase bookworm "$out/image" \
+	${MIRROR:+"$MIRROR"}
+cp -a "$out/image" "$out/machine"
+test_machine || status=1
+test_image || status=1
+exit "$status"

@@ -1,0 +1,381 @@
+/* One run of an operator's program.
+ *
+ * Its standard input is a sealed file in memory, complete before the process
+ * is made: a pipe would be empty, or end half-way, where this process dies
+ * between making the other one and writing.
+ *
+ * A run ends when the process has exited and both of its pipes are at their
+ * end, or HOOK_LINGER_MS after its exit: a grandchild that inherited a pipe
+ * must not hold the run open. The callback comes after all handles are
+ * closed, so that the owner may free everything in it. */
+#include "agent/actuator/exec_hook.h"
+
+#include <assert.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "agent/ingest/push_api.h"
+
+enum {
+	HOOK_LINGER_MS = 200,
+	HOOK_CHUNK = 4096,
+};
+
+struct hook {
+	hook_fn *fn;
+	void *owner;
+	uv_process_t process;
+	uv_pipe_t out, errors;
+	uv_timer_t timer;
+	int late; /* an eventfd: the new process found its time over */
+	unsigned handles; /* not yet closed */
+	bool exited, timed_out, too_much, finishing, mute;
+	unsigned open_pipes; /* of out and errors */
+	int status, signal;
+	struct buf output, tail;
+	char chunk[HOOK_CHUNK];
+};
+
+static void
+hook_release(struct hook *hook)
+{
+	buf_fini(&hook->output);
+	buf_fini(&hook->tail);
+	IGNORED(close(hook->late));
+	mem_free(hook);
+}
+
+static bool
+is_late(const struct hook *hook)
+{
+	eventfd_t n;
+
+	return eventfd_read(hook->late, &n) == 0;
+}
+
+static void
+hook_report(struct hook *hook)
+{
+	struct hook_result result = {
+		.status = hook->signal == 0 ? hook->status : -1,
+		.signal = hook->signal,
+		.output = buf_str(&hook->output),
+		.errors = buf_str(&hook->tail),
+	};
+
+	if (is_late(hook))
+		result.e = ERR_CANCELLED;
+	else if (hook->timed_out)
+		result.e = ERR_TIMEOUT;
+	else if (hook->too_much)
+		result.e = ERR_LIMIT;
+	else if (hook->signal != 0)
+		result.e = ERR_IO;
+	else
+		result.e = hook->status == 0 ? OK : ERR_REFUSED;
+	if (hook->fn != NULL)
+		hook->fn(hook->owner, &result);
+	hook_release(hook);
+}
+
+static void
+hook_closed(uv_handle_t *handle)
+{
+	struct hook *hook = handle->data;
+
+	assert(hook->handles > 0);
+	if (--hook->handles == 0)
+		hook_report(hook);
+}
+
+static void
+hook_close(void *handle)
+{
+	if (!uv_is_closing(handle))
+		uv_close(handle, hook_closed);
+}
+
+static void
+hook_finish(struct hook *hook)
+{
+	if (hook->finishing)
+		return;
+	hook->finishing = true;
+	hook_close(&hook->process);
+	hook_close(&hook->out);
+	hook_close(&hook->errors);
+	hook_close(&hook->timer);
+}
+
+void
+hook_kill(struct hook *hook)
+{
+	if (!hook->exited && hook->process.pid > 0)
+		IGNORED(kill(-hook->process.pid, SIGKILL));
+}
+
+static void
+hook_timed_out(uv_timer_t *timer)
+{
+	struct hook *hook = timer->data;
+
+	if (hook->exited) {
+		hook_finish(hook); /* only a lingering pipe was waited for */
+		return;
+	}
+	hook->timed_out = true;
+	hook_kill(hook);
+}
+
+static void
+hook_exited(uv_process_t *process, int64_t status, int signal)
+{
+	struct hook *hook = process->data;
+
+	hook->exited = true;
+	hook->status = (int)status;
+	hook->signal = signal;
+	if (hook->open_pipes == 0)
+		hook_finish(hook);
+	else
+		IGNORED(uv_timer_start(&hook->timer, hook_timed_out,
+		    HOOK_LINGER_MS, 0));
+}
+
+static void
+hook_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+{
+	struct hook *hook = handle->data;
+
+	UNUSED(suggested);
+	*buf = uv_buf_init(hook->chunk, HOOK_CHUNK);
+}
+
+/* Keeps the last HOOK_ERRORS_MAX bytes. */
+static void
+hook_keep_tail(struct hook *hook, const char *p, size_t len)
+{
+	size_t over;
+
+	buf_add(&hook->tail, p, len);
+	if (hook->tail.len <= HOOK_ERRORS_MAX)
+		return;
+	over = hook->tail.len - HOOK_ERRORS_MAX;
+	memmove(hook->tail.data, hook->tail.data + over, HOOK_ERRORS_MAX);
+	hook->tail.len = HOOK_ERRORS_MAX;
+}
+
+static void
+hook_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
+{
+	struct hook *hook = stream->data;
+
+	if (n < 0) {
+		IGNORED(uv_read_stop(stream));
+		if (--hook->open_pipes == 0 && hook->exited)
+			hook_finish(hook);
+		return;
+	}
+	if (stream == (uv_stream_t *)&hook->errors) {
+		hook_keep_tail(hook, buf->base, (size_t)n);
+	} else if (hook->mute) {
+		return;
+	} else if (hook->output.len + (size_t)n <= HOOK_OUTPUT_MAX) {
+		buf_add(&hook->output, buf->base, (size_t)n);
+	} else if (!hook->too_much) {
+		hook->too_much = true;
+		hook_kill(hook);
+	}
+}
+
+static void
+hook_init_handles(struct hook *hook, uv_loop_t *loop)
+{
+	MUST(uv_pipe_init(loop, &hook->out, 0) == 0);
+	MUST(uv_pipe_init(loop, &hook->errors, 0) == 0);
+	MUST(uv_timer_init(loop, &hook->timer) == 0);
+	hook->out.data = hook->errors.data = hook;
+	hook->timer.data = hook->process.data = hook;
+	hook->handles = 4; /* the three, and the process */
+}
+
+/* -- the last look at the clock ------------------------------------------- */
+
+/* What the next fork of this thread is for; libuv has no hook between fork and
+ * exec, so it is the C library that calls hook_in_child. */
+static _Thread_local struct {
+	int64_t until_ns;
+	int late;
+} spawning;
+
+static void
+hook_in_child(void)
+{
+	if (spawning.until_ns == 0 || clock_boot_ns() < spawning.until_ns)
+		return;
+	IGNORED(eventfd_write(spawning.late, 1));
+	_exit(EXIT_FAILURE);
+}
+
+static void
+hook_prepare(void)
+{
+	MUST(pthread_atfork(NULL, NULL, hook_in_child) == 0);
+}
+
+static int
+spawn_until(struct hook *hook, uv_loop_t *loop,
+    const uv_process_options_t *options, int64_t until_ns)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	int rv;
+
+	MUST(pthread_once(&once, hook_prepare) == 0);
+	spawning.until_ns = until_ns;
+	spawning.late = hook->late;
+	rv = uv_spawn(loop, &hook->process, options);
+	spawning.until_ns = 0;
+	return rv;
+}
+
+const char *
+hook_result_text(const struct hook_result *result, char text[HOOK_TEXT_MAX])
+{
+	int n;
+
+	if (result->e == ERR_TIMEOUT)
+		n = snprintf(text, HOOK_TEXT_MAX,
+		    "it took too long and was killed");
+	else if (result->e == ERR_LIMIT)
+		n = snprintf(text, HOOK_TEXT_MAX, "it printed more than %d "
+		    "bytes and was killed", HOOK_OUTPUT_MAX);
+	else if (result->e == ERR_DENIED)
+		n = snprintf(text, HOOK_TEXT_MAX, "Kubernetes did not do it");
+	else if (result->signal != 0)
+		n = snprintf(text, HOOK_TEXT_MAX, "killed by signal %d",
+		    result->signal);
+	else
+		n = snprintf(text, HOOK_TEXT_MAX, "exit status %d",
+		    result->status);
+	assert(n > 0 && n < HOOK_TEXT_MAX);
+	return text;
+}
+
+enum err
+hook_counted(struct arena *arena, struct str output, struct wire_counted *ret,
+    struct diag *diag)
+{
+	static const struct wire_spec fields[] = { WIRE_COUNTED(WIRE_SPEC) };
+	struct wire_counted printed;
+	struct value v;
+	enum err e = value_from_json(arena, output, NULL, &v, diag);
+
+	if (e == OK && v.tag != VALUE_OBJECT)
+		e = err_set(diag, ERR_INVAL, "it is %s", value_type_name(v));
+	if (e == OK)
+		e = wire_check_types(v, fields, ARRAY_LEN(fields), "output",
+		    diag);
+	if (e != OK)
+		return e;
+	wire_counted_read(v, &printed);
+	if (printed.replicas > INTAKE_REPLICAS_MAX || (printed.ready !=
+	    ACTUATOR_UNSAID && printed.ready > INTAKE_REPLICAS_MAX))
+		return err_set(diag, ERR_INVAL, "a number is above %d",
+		    INTAKE_REPLICAS_MAX);
+	*ret = printed;
+	return OK;
+}
+
+/* -- start ---------------------------------------------------------------- */
+
+/* A file in memory that can be read only, from its begin. */
+static enum err
+input_make(struct str input, int *ret_fd, struct diag *diag)
+{
+	int fd = memfd_create("hook-input", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+
+	if (fd >= 0 && pwrite(fd, input.p, input.len, 0) ==
+	    (ssize_t)input.len && fcntl(fd, F_ADD_SEALS, F_SEAL_WRITE |
+	    F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL) == 0) {
+		*ret_fd = fd;
+		return OK;
+	}
+	if (fd >= 0)
+		IGNORED(close(fd));
+	return err_errno(diag, "a hook's standard input");
+}
+
+static int
+hook_spawn(struct hook *hook, uv_loop_t *loop, const struct hook_config *config,
+    int input)
+{
+	char *const *argv = config->argv;
+	uv_stdio_container_t stdio[3] = {
+		{ .flags = UV_INHERIT_FD, .data.fd = input },
+		{ .flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE,
+		    .data.stream = (uv_stream_t *)&hook->out },
+		{ .flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE,
+		    .data.stream = (uv_stream_t *)&hook->errors },
+	};
+	uv_process_options_t options = {
+		.file = argv[0],
+		.args = (char **)(uintptr_t)argv,
+		.exit_cb = hook_exited,
+		.stdio = stdio,
+		.stdio_count = 3,
+		.flags = UV_PROCESS_DETACHED, /* a process group of its own */
+	};
+
+	return spawn_until(hook, loop, &options, config->until_ns);
+}
+
+enum err
+hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
+    struct diag *diag)
+{
+	struct hook *hook;
+	int rv, input, late;
+	enum err e;
+
+	if (config->input.len > HOOK_INPUT_MAX)
+		return err_set(diag, ERR_LIMIT, "%zu bytes are too many for a "
+		    "hook, %d are allowed", config->input.len, HOOK_INPUT_MAX);
+	late = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (late < 0)
+		return err_errno(diag, "a hook's event");
+	e = input_make(config->input, &input, diag);
+	if (e != OK) {
+		IGNORED(close(late));
+		return e;
+	}
+	hook = mem_zalloc(sizeof(*hook));
+	hook->fn = config->fn;
+	hook->owner = config->owner;
+	hook->late = late;
+	hook->mute = config->mute;
+	hook_init_handles(hook, loop);
+	rv = hook_spawn(hook, loop, config, input);
+	IGNORED(close(input));
+	if (rv != 0) {
+		hook->fn = NULL; /* the error is told here, not there */
+		hook_finish(hook);
+		return err_set(diag, ERR_IO, "cannot start %s: %s",
+		    config->argv[0], uv_strerror(rv));
+	}
+	hook->open_pipes = 2;
+	MUST(uv_read_start((uv_stream_t *)&hook->out, hook_alloc, hook_read) ==
+	    0);
+	MUST(uv_read_start((uv_stream_t *)&hook->errors, hook_alloc,
+	    hook_read) == 0);
+	MUST(uv_timer_start(&hook->timer, hook_timed_out,
+	    config->timeout_ms != 0 ? config->timeout_ms : HOOK_TIMEOUT_MS,
+	    0) == 0);
+	*ret = hook;
+	return OK;
+}

@@ -1,0 +1,387 @@
+/* The messages of Envoy's ext_authz, of which these fields matter here:
+ *
+ *	CheckRequest { AttributeContext attributes = 1; }
+ *	AttributeContext { Request request = 4; map context_extensions = 10; }
+ *	Request { HttpRequest http = 2; }
+ *	HttpRequest { string path = 4; string host = 5; }
+ *
+ *	CheckResponse { Status status = 1; Denied denied_response = 2;
+ *		Ok ok_response = 3; Struct dynamic_metadata = 4; }
+ *	Denied { HttpStatus status = 1; repeated HeaderValueOption headers = 2;
+ *		string body = 3; }
+ *	Ok { repeated HeaderValueOption headers = 2; ... as in `lists` }
+ *
+ * All headers of the client's request come with it, secrets too: nothing of a message is
+ * ever logged. An answer without a single byte lets the request pass, so that each one
+ * says what it means. */
+#include <math.h>
+
+#include "agent/envoy/ext_authz.h"
+#include "base/proto.h"
+
+enum {
+	CODE_PERMISSION_DENIED = 7, /* google.rpc.Code */
+	METADATA_DEPTH_MAX = 16,
+};
+
+/* -- requests ------------------------------------------------------------- */
+
+static bool
+read_http(struct str message, struct authz_request *ret)
+{
+	struct proto in = proto_from(message);
+	struct proto_field f;
+
+	while (proto_next(&in, &f))
+		if (f.tag == PROTO_BYTES(4))
+			ret->path = f.bytes;
+		else if (f.tag == PROTO_BYTES(5))
+			ret->host = f.bytes;
+	return !in.broken;
+}
+
+/* One of what the proxy's configuration says of the route. */
+static bool
+read_extension(struct str message, struct authz_request *ret)
+{
+	struct str name, value;
+	bool good = proto_pair(message, &name, &value);
+
+	if (str_eq_c(name, "circuit"))
+		ret->circuit = value;
+	return good;
+}
+
+static bool
+read_attributes(struct str message, struct authz_request *ret)
+{
+	struct proto in = proto_from(message), request;
+	struct proto_field f, http;
+	bool good = true;
+
+	while (good && proto_next(&in, &f)) {
+		if (f.tag == PROTO_BYTES(10))
+			good = read_extension(f.bytes, ret);
+		if (f.tag != PROTO_BYTES(4))
+			continue;
+		request = proto_from(f.bytes);
+		while (good && proto_next(&request, &http))
+			if (http.tag == PROTO_BYTES(2))
+				good = read_http(http.bytes, ret);
+		good = good && !request.broken;
+	}
+	return good && !in.broken;
+}
+
+enum err
+envoy_read(struct str message, struct authz_request *ret, struct diag *diag)
+{
+	struct authz_request request = { { 0 } };
+	struct proto in = proto_from(message);
+	struct proto_field f;
+	bool good = true;
+
+	while (good && proto_next(&in, &f))
+		if (f.tag == PROTO_BYTES(1))
+			good = read_attributes(f.bytes, &request);
+	if (!good || in.broken)
+		return err_set(diag, ERR_SYNTAX, "no CheckRequest");
+	*ret = request;
+	return OK;
+}
+
+/* -- attributes ----------------------------------------------------------- */
+
+/* Of the messages in an AttributeContext, by the names that they have in JSON. */
+enum type { TEXT, NUMBER, MESSAGE, TEXTS, STRUCTS }; /* two are maps */
+
+struct field {
+	unsigned number;
+	const char *name;
+	enum type type;
+	const struct field *inner; /* of messages */
+};
+
+static const struct field socket_address[] = {
+	{ 1, "protocol", NUMBER }, { 2, "address", TEXT },
+	{ 3, "portValue", NUMBER }, { 4, "namedPort", TEXT },
+	{ 5, "resolverName", TEXT }, { 6, "ipv4Compat", NUMBER }, { 0 },
+};
+static const struct field pipe_address[] = {
+	{ 1, "path", TEXT }, { 2, "mode", NUMBER }, { 0 },
+};
+static const struct field any_address[] = {
+	{ 1, "socketAddress", MESSAGE, socket_address },
+	{ 2, "pipe", MESSAGE, pipe_address }, { 0 },
+};
+static const struct field peer[] = {
+	{ 1, "address", MESSAGE, any_address }, { 2, "service", TEXT },
+	{ 3, "labels", TEXTS }, { 4, "principal", TEXT },
+	{ 5, "certificate", TEXT }, { 0 },
+};
+static const struct field timestamp[] = {
+	{ 1, "seconds", NUMBER }, { 2, "nanos", NUMBER }, { 0 },
+};
+static const struct field http[] = {
+	{ 1, "id", TEXT }, { 2, "method", TEXT }, { 3, "headers", TEXTS },
+	{ 4, "path", TEXT }, { 5, "host", TEXT }, { 6, "scheme", TEXT },
+	{ 7, "query", TEXT }, { 8, "fragment", TEXT }, { 9, "size", NUMBER },
+	{ 10, "protocol", TEXT }, { 11, "body", TEXT },
+	/* pack_as_bytes: policies find it where they look for a text. */
+	{ 12, "body", TEXT }, { 0 },
+};
+static const struct field request[] = {
+	{ 1, "time", MESSAGE, timestamp }, { 2, "http", MESSAGE, http }, { 0 },
+};
+static const struct field metadata[] = {
+	{ 1, "filterMetadata", STRUCTS }, { 0 },
+};
+static const struct field tls_session[] = { { 1, "sni", TEXT }, { 0 } };
+static const struct field attributes[] = {
+	{ 1, "source", MESSAGE, peer }, { 2, "destination", MESSAGE, peer },
+	{ 4, "request", MESSAGE, request }, { 10, "contextExtensions", TEXTS },
+	{ 11, "metadataContext", MESSAGE, metadata },
+	{ 12, "tlsSession", MESSAGE, tls_session },
+	{ 13, "routeMetadataContext", MESSAGE, metadata }, { 0 },
+};
+
+static struct value read_struct(struct str message, struct arena *arena,
+    unsigned depth);
+
+/* google.protobuf.Value */
+static struct value
+read_value(struct str message, struct arena *arena, unsigned depth)
+{
+	struct proto in = proto_from(message), list;
+	struct value v = VALUE_NIL;
+	VEC(struct value) items = { 0 };
+	struct proto_field f, item;
+
+	while (depth < METADATA_DEPTH_MAX && proto_next(&in, &f)) {
+		if (f.tag == PROTO_DOUBLE(2) && isfinite(proto_double(&f)))
+			v = value_number_from_double(arena, proto_double(&f));
+		else if (f.tag == PROTO_BYTES(3))
+			v = value_string(utf8_mended(arena, f.bytes));
+		else if (f.tag == PROTO_NUMBER(4))
+			v = value_bool(f.n != 0);
+		else if (f.tag == PROTO_BYTES(5))
+			v = read_struct(f.bytes, arena, depth + 1);
+		if (f.tag != PROTO_BYTES(6))
+			continue;
+		for (list = proto_from(f.bytes); proto_next(&list, &item);)
+			if (item.tag == PROTO_BYTES(1))
+				avec_push(arena, &items, read_value(item.bytes,
+				    arena, depth + 1));
+		v = value_array(items.items, items.n);
+	}
+	return v;
+}
+
+/* One pair of a map. */
+static struct value_pair
+read_pair(struct str message, struct arena *arena, struct str *ret_value)
+{
+	struct str name;
+
+	IGNORED(proto_pair(message, &name, ret_value));
+	return (struct value_pair){ value_string(utf8_mended(arena, name)),
+		value_string(utf8_mended(arena, *ret_value)) };
+}
+
+/* google.protobuf.Struct */
+static struct value
+read_struct(struct str message, struct arena *arena, unsigned depth)
+{
+	struct proto in = proto_from(message);
+	VEC(struct value_pair) pairs = { 0 };
+	struct proto_field f;
+	struct str value;
+
+	while (proto_next(&in, &f))
+		if (f.tag == PROTO_BYTES(1)) {
+			struct value_pair pair = read_pair(f.bytes, arena,
+			    &value);
+
+			pair.val = read_value(value, arena, depth);
+			avec_push(arena, &pairs, pair);
+		}
+	return value_object_from(pairs.items, pairs.n);
+}
+
+static struct value read_message(const struct field *fields, struct str message,
+    struct arena *arena);
+
+/* What the message has of this field; undefined where it has none. */
+static struct value
+read_field(const struct field *field, struct str message, struct arena *arena)
+{
+	struct proto in = proto_from(message);
+	VEC(struct value_pair) pairs = { 0 };
+	struct value v = VALUE_UNDEF;
+	struct value_pair pair;
+	struct proto_field f;
+	struct str value;
+
+	while (proto_next(&in, &f)) {
+		if (f.tag != (field->type == NUMBER ?
+		    PROTO_NUMBER(field->number) : PROTO_BYTES(field->number)))
+			continue;
+		if (field->type == NUMBER) {
+			v = value_int((int64_t)f.n);
+		} else if (field->type == TEXT) {
+			v = value_string(utf8_mended(arena, f.bytes));
+		} else if (field->type == MESSAGE) {
+			v = read_message(field->inner, f.bytes, arena);
+		} else {
+			pair = read_pair(f.bytes, arena, &value);
+			if (field->type == STRUCTS)
+				pair.val = read_struct(value, arena, 0);
+			avec_push(arena, &pairs, pair);
+		}
+	}
+	return pairs.n == 0 ? v : value_object_from(pairs.items, pairs.n);
+}
+
+static struct value
+read_message(const struct field *fields, struct str message,
+    struct arena *arena)
+{
+	VEC(struct value_pair) pairs = { 0 };
+
+	for (; fields->name != NULL; fields++) {
+		const struct value_pair pair = { value_string_c(fields->name),
+			read_field(fields, message, arena) };
+
+		if (value_defined(pair.val))
+			avec_push(arena, &pairs, pair);
+	}
+	return value_object_from(pairs.items, pairs.n);
+}
+
+struct value
+envoy_attributes(struct arena *arena, struct str message)
+{
+	static const struct field check[] = {
+		{ 1, "attributes", MESSAGE, attributes }, { 0 },
+	};
+
+	return read_field(check, message, arena);
+}
+
+/* -- answers -------------------------------------------------------------- */
+
+/* Of the lists of a ruling, in an Ok: the field, and what one of it is. */
+static const struct {
+	unsigned field;
+	enum { HEADER, NAME, PARAMETER } is;
+} lists[] = {
+	[OPA_HEADERS] = { 2, HEADER },
+	[OPA_CLIENT_HEADERS] = { 6, HEADER },
+	[OPA_REMOVED_HEADERS] = { 5, NAME },
+	[OPA_PARAMETERS] = { 7, PARAMETER },
+	[OPA_REMOVED_PARAMETERS] = { 8, NAME },
+};
+
+static void
+write_list(const struct opa_ruling *ruling, enum opa_list which,
+    struct buf *out)
+{
+	const struct opa_fields *fields = &ruling->lists[which];
+
+	for (size_t i = 0; i < fields->n; i++) {
+		struct str name = str_from_c(fields->items[i].name);
+		size_t item, header = 0;
+
+		if (lists[which].is == NAME) {
+			proto_add_bytes(out, lists[which].field, name);
+			continue;
+		}
+		item = proto_begin(out, lists[which].field);
+		if (lists[which].is == HEADER)
+			header = proto_begin(out, 1);
+		proto_add_bytes(out, 1, name);
+		proto_add_bytes(out, 2, str_from_c(fields->items[i].value));
+		if (lists[which].is == HEADER)
+			proto_end(out, header);
+		proto_end(out, item);
+	}
+}
+
+static void write_struct(struct value object, unsigned depth, struct buf *out);
+
+/* google.protobuf.Value */
+static void
+write_value(struct value v, unsigned depth, struct buf *out)
+{
+	double d = value_to_double(v);
+	size_t list;
+	uint64_t bits;
+
+	if (depth == METADATA_DEPTH_MAX || v.tag == VALUE_NULL) {
+		proto_put_number(out, 1, 0);
+	} else if (value_is_number(v)) {
+		memcpy(&bits, &d, sizeof(bits));
+		proto_add_number(out, PROTO_DOUBLE(2));
+		proto_add_fixed64(out, bits);
+	} else if (v.tag == VALUE_STRING) {
+		proto_add_bytes(out, 3, value_str(v));
+	} else if (value_is_bool(v)) {
+		proto_put_number(out, 4, v.tag == VALUE_TRUE);
+	} else if (v.tag == VALUE_OBJECT) {
+		list = proto_begin(out, 5);
+		write_struct(v, depth + 1, out);
+		proto_end(out, list);
+	} else {
+		list = proto_begin(out, 6);
+		for (size_t i = 0; i < v.len; i++) {
+			size_t item = proto_begin(out, 1);
+
+			write_value(v.items[i], depth + 1, out);
+			proto_end(out, item);
+		}
+		proto_end(out, list);
+	}
+}
+
+/* google.protobuf.Struct, of an object whose keys are texts. */
+static void
+write_struct(struct value object, unsigned depth, struct buf *out)
+{
+	for (size_t i = 0; i < object.len; i++) {
+		size_t pair = proto_begin(out, 1), value;
+
+		proto_add_bytes(out, 1, value_str(object.pairs[i].key));
+		value = proto_begin(out, 2);
+		write_value(object.pairs[i].val, depth, out);
+		proto_end(out, value);
+		proto_end(out, pair);
+	}
+}
+
+void
+envoy_write(const struct opa_ruling *ruling, struct buf *out)
+{
+	size_t status = proto_begin(out, 1), response;
+
+	if (ruling->denied)
+		proto_put_number(out, 1, CODE_PERMISSION_DENIED);
+	proto_end(out, status);
+	response = proto_begin(out, ruling->denied ? 2 : 3);
+	if (ruling->denied) {
+		status = proto_begin(out, 1);
+		proto_put_number(out, 1, ruling->status);
+		proto_end(out, status);
+		write_list(ruling, OPA_HEADERS, out);
+		proto_add_bytes(out, 3, ruling->body);
+	} else {
+		for (size_t i = 0; i < OPA_LIST__COUNT; i++)
+			write_list(ruling, (enum opa_list)i, out);
+	}
+	proto_end(out, response);
+	if (ruling->metadata.tag == VALUE_OBJECT) {
+		size_t more = proto_begin(out, 4);
+
+		write_struct(ruling->metadata, 0, out);
+		proto_end(out, more);
+	}
+}

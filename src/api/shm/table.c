@@ -1,0 +1,482 @@
+/* The agent's side of the table. It never reads what it wrote, but for once:
+ * when it goes on with the table of an agent before it. */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "api/shm/shm.h"
+#include "api/shm/internal.h"
+#include "regent/version.h"
+
+enum {
+	NEAR_MS = 20, /* times that differ by less are the same */
+	TABLE_MODE = 0644,
+	ROOM_SLOTS = 64, /* that there is room for at first, and then more */
+	BEFORE = 8, /* generations that are remembered by their stamps */
+};
+
+/* What stands in a slot, on this side. */
+struct entry {
+	char *name; /* NULL = free */
+	struct circuit_mark mark;
+	struct circuit_entry told;
+	char settings[CIRCUIT_SETTINGS_SIZE];
+	uint64_t before[BEFORE]; /* generations, by stamp % BEFORE */
+	unsigned n_before;
+	bool seen; /* since begin */
+};
+
+struct circuit_table {
+	struct circuit_file file;
+	struct circuit_table_map *map;
+	unsigned guard; /* of `map`, while that is there */
+	char dir[CIRCUIT_PATH_MAX], socket[CIRCUIT_SOCKET_SIZE];
+	int lock;
+	unsigned lanes;
+	struct entry entries[CIRCUIT_SLOTS];
+	unsigned n_slots; /* that were ever used */
+	struct map by_name;
+};
+
+static_assert((int)CIRCUIT_SLOTS_MAX == (int)CIRCUIT_SLOTS, "slots");
+
+/* -- one slot ------------------------------------------------------------- */
+
+static void
+store_word(struct circuit_table *table, const struct entry *entry)
+{
+	atomic_store_explicit(&table->map->slots[entry - table->entries].word,
+	    mark_pack(&entry->mark), memory_order_release);
+}
+
+/* Whose slot it is changes before its name does. */
+static void
+slot_begin(struct circuit_table *table, struct entry *entry, struct str name)
+{
+	struct circuit_slot *slot = &table->map->slots[entry - table->entries];
+	char bytes[CIRCUIT_NAME_SIZE] = { 0 };
+
+	memcpy(bytes, name.p, name.len);
+	entry->name = mem_memdup0(name.p, name.len);
+	entry->mark.used = false;
+	entry->mark.incarnation = (entry->mark.incarnation + 1) & 0xffff;
+	if (entry->mark.incarnation == 0)
+		entry->mark.incarnation = 1;
+	entry->mark.stamp++;
+	entry->n_before = 0;
+	entry->mark.version++;
+	store_word(table, entry);
+	words_store(slot->name, CIRCUIT_NAME_SIZE / 8, bytes);
+	IGNORED(map_put(&table->by_name, str_from(entry->name, name.len),
+	    entry) != NULL);
+}
+
+static void
+slot_end(struct circuit_table *table, struct entry *entry)
+{
+	IGNORED(map_delete(&table->by_name, str_from_c(entry->name)) == NULL);
+	mem_free(entry->name);
+	entry->name = NULL;
+	entry->mark.used = false;
+	entry->mark.version++;
+	store_word(table, entry);
+}
+
+static void
+slot_tell(struct circuit_table *table, struct entry *entry,
+    const struct circuit_entry *e)
+{
+	struct circuit_slot *slot = &table->map->slots[entry - table->entries];
+	const uint64_t numbers[CIRCUIT__NUMBERS] = {
+		[CIRCUIT_GENERATION] = e->generation,
+		[CIRCUIT_PERMITS] = e->permits,
+		[CIRCUIT_UNTIL_NS] = (uint64_t)e->until_ns,
+		[CIRCUIT_RETRY_NS] = (uint64_t)e->retry_ns,
+		[CIRCUIT_SHARE] = e->share,
+		[CIRCUIT_SEED] = circuit_seed(str_from_c(entry->name)),
+	};
+	struct circuit_copy *copy;
+
+	if (!entry->mark.used || entry->told.generation != e->generation) {
+		entry->mark.stamp++;
+		entry->before[entry->mark.stamp % BEFORE] = e->generation;
+		entry->n_before = MIN(entry->n_before + 1, (unsigned)BEFORE);
+	}
+	entry->told = *e;
+	memset(entry->settings, 0, sizeof(entry->settings));
+	if (e->settings.len != 0 && e->settings.len < CIRCUIT_SETTINGS_SIZE)
+		memcpy(entry->settings, e->settings.p, e->settings.len);
+	entry->told.settings = str_from_c(entry->settings);
+	entry->mark.used = true;
+	entry->mark.state = e->state;
+	entry->mark.mode = e->mode;
+	entry->mark.copy ^= 1;
+	entry->mark.version++;
+	copy = &slot->copies[entry->mark.copy];
+	words_store(copy->numbers, CIRCUIT__NUMBERS, numbers);
+	words_store(copy->settings, CIRCUIT_SETTINGS_SIZE / 8, entry->settings);
+	store_word(table, entry);
+}
+
+static bool
+is_near(int64_t a, int64_t b)
+{
+	int64_t most = NEAR_MS * NS_PER_MS;
+
+	return a == b || (a != 0 && b != 0 && (a < b ? b - a : a - b) < most);
+}
+
+static bool
+is_told(const struct entry *entry, const struct circuit_entry *e)
+{
+	const struct circuit_entry *told = &entry->told;
+	struct str settings = e->settings.len < CIRCUIT_SETTINGS_SIZE ?
+	    e->settings : STR("");
+
+	return entry->mark.used && told->state == e->state &&
+	    told->mode == e->mode && told->generation == e->generation &&
+	    told->permits == e->permits && told->share == e->share &&
+	    is_near(told->until_ns, e->until_ns) &&
+	    is_near(told->retry_ns, e->retry_ns) &&
+	    str_eq(told->settings, settings);
+}
+
+/* -- all slots ------------------------------------------------------------ */
+
+/* The bytes of a table of so many slots. */
+static size_t
+table_bytes(unsigned n_slots)
+{
+	return offsetof(struct circuit_table_map, slots) +
+	    n_slots * sizeof(struct circuit_slot);
+}
+
+/* A free one; those that were never used last, so that the table stays short.
+ * NULL: it is full, or there is no room for more. */
+static struct entry *
+free_entry(struct circuit_table *table)
+{
+	unsigned i;
+
+	if (table->by_name.n == CIRCUIT_SLOTS)
+		return NULL;
+	for (i = 0; i < table->n_slots; i++)
+		if (table->entries[i].name == NULL)
+			return &table->entries[i];
+	if (table->n_slots % ROOM_SLOTS == 0 &&
+	    circuit_file_reserve(&table->file, table_bytes(table->n_slots +
+	    ROOM_SLOTS), NULL) != OK)
+		return NULL;
+	return &table->entries[table->n_slots++];
+}
+
+void
+circuit_table_begin(struct circuit_table *table)
+{
+	unsigned i;
+
+	for (i = 0; i < table->n_slots; i++)
+		table->entries[i].seen = false;
+}
+
+bool
+circuit_table_put(struct circuit_table *table, struct str name,
+    const struct circuit_entry *e)
+{
+	struct entry *entry = map_get(&table->by_name, name);
+
+	if (entry == NULL) {
+		if (name.len == 0 || name.len >= CIRCUIT_NAME_SIZE ||
+		    memchr(name.p, '\0', name.len) != NULL)
+			return false;
+		entry = free_entry(table);
+		if (entry == NULL)
+			return false;
+		slot_begin(table, entry, name);
+	}
+	entry->seen = true;
+	if (!is_told(entry, e))
+		slot_tell(table, entry, e);
+	atomic_store_explicit(&table->map->head.n_slots, table->n_slots,
+	    memory_order_release);
+	return true;
+}
+
+void
+circuit_table_end(struct circuit_table *table)
+{
+	unsigned i;
+
+	for (i = 0; i < table->n_slots; i++) {
+		struct entry *entry = &table->entries[i];
+
+		if (entry->name != NULL && !entry->seen)
+			slot_end(table, entry);
+	}
+}
+
+static void
+place_of(const struct circuit_table *table, const struct entry *entry,
+    struct circuit_place *ret)
+{
+	*ret = (struct circuit_place){ .name = str_from_c(entry->name),
+		.slot = (unsigned)(entry - table->entries),
+		.stamp = entry->mark.stamp & (CIRCUIT_STAMPS - 1),
+		.generation = entry->told.generation };
+}
+
+bool
+circuit_table_at(const struct circuit_table *table, unsigned slot,
+    struct circuit_place *ret)
+{
+	if (slot >= table->n_slots || !table->entries[slot].mark.used)
+		return false;
+	place_of(table, &table->entries[slot], ret);
+	return true;
+}
+
+bool
+circuit_table_before(const struct circuit_table *table, unsigned slot,
+    unsigned stamp, uint64_t *ret_generation)
+{
+	const struct entry *entry = &table->entries[slot];
+
+	if (slot >= table->n_slots || ((entry->mark.stamp - stamp) &
+	    (CIRCUIT_STAMPS - 1)) >= entry->n_before)
+		return false;
+	*ret_generation = entry->before[stamp % BEFORE];
+	return true;
+}
+
+bool
+circuit_table_find(const struct circuit_table *table, struct str name,
+    struct circuit_place *ret)
+{
+	const struct entry *entry = map_get(&table->by_name, name);
+
+	if (entry == NULL || !entry->mark.used)
+		return false;
+	place_of(table, entry, ret);
+	return true;
+}
+
+void
+circuit_table_beat(struct circuit_table *table, int64_t mono_ns)
+{
+	atomic_store_explicit(&table->map->head.alive_ns,
+	    (uint64_t)(mono_ns + CIRCUIT_LEASE_MS * NS_PER_MS),
+	    memory_order_release);
+}
+
+unsigned
+circuit_table_lanes(const struct circuit_table *table)
+{
+	return table->lanes;
+}
+
+/* -- the file ------------------------------------------------------------- */
+
+/* Goes on with a table that is there. Its stamps are changed, so that what was
+ * given before is no longer worth anything. */
+static void
+adopt(struct circuit_table *table)
+{
+	uint64_t n = atomic_load(&table->map->head.n_slots);
+	unsigned i;
+
+	table->n_slots = (unsigned)MIN(n, (uint64_t)CIRCUIT_SLOTS);
+	for (i = 0; i < table->n_slots; i++) {
+		struct entry *entry = &table->entries[i];
+		struct circuit_slot *slot = &table->map->slots[i];
+		char name[CIRCUIT_NAME_SIZE];
+
+		entry->mark = mark_unpack(atomic_load(&slot->word));
+		words_load(slot->name, CIRCUIT_NAME_SIZE / 8, name);
+		name[CIRCUIT_NAME_SIZE - 1] = '\0';
+		if (!entry->mark.used || name[0] == '\0' ||
+		    map_has(&table->by_name, str_from_c(name))) {
+			entry->mark.used = false;
+			store_word(table, entry);
+			continue;
+		}
+		entry->name = mem_strdup(name);
+		IGNORED(map_put(&table->by_name, str_from_c(entry->name),
+		    entry) != NULL);
+		entry->told.generation = UINT64_MAX; /* none that is put */
+	}
+}
+
+/* Is it a table that this program could have written? */
+static bool
+is_ours(const struct circuit_head *head)
+{
+	return head->magic == CIRCUIT_TABLE_MAGIC &&
+	    head->version == REGENT_FORMAT_CIRCUIT;
+}
+
+static void
+head_init(struct circuit_table *table)
+{
+	const char *socket = table->socket;
+	struct circuit_head *head = &table->map->head;
+	uint64_t first = rng_os_u64();
+	unsigned i;
+
+	/* An application that reads it meanwhile asks in vain, once. */
+	if (strncmp(head->socket, socket, sizeof(head->socket)) != 0)
+		IGNORED(snprintf(head->socket, sizeof(head->socket), "%s",
+		    socket) < 0);
+	atomic_store(&head->lanes, table->lanes);
+	if (!table->file.fresh)
+		return;
+	/* An application may still know slots of a file that was here. */
+	for (i = 0; i < CIRCUIT_SLOTS; i++) {
+		table->entries[i].mark.incarnation = (unsigned)(first & 0xffff);
+		table->entries[i].mark.stamp = (unsigned)(first >> 16) & 0xffff;
+	}
+	head->version = REGENT_FORMAT_CIRCUIT;
+	head->magic = CIRCUIT_TABLE_MAGIC;
+}
+
+static enum err
+take_lock(struct circuit_table *table, struct diag *diag)
+{
+	const char *dir = table->dir;
+	char path[CIRCUIT_PATH_MAX];
+
+	if (!circuit_path(path, dir, "lock", 0))
+		return err_set(diag, ERR_LIMIT, "%s: too long", dir);
+	table->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
+	    0600);
+	if (table->lock < 0)
+		return err_errno(diag, path);
+	if (flock(table->lock, LOCK_EX | LOCK_NB) == 0)
+		return OK;
+	if (errno == EWOULDBLOCK)
+		return err_set(diag, ERR_BUSY, "%s: another agent has it", dir);
+	return err_errno(diag, path);
+}
+
+/* The mapped file; one of another version is left to the applications that
+ * have it, and a new one takes its place. */
+static enum err
+open_file(const char *dir, struct circuit_file *ret, struct diag *diag)
+{
+	char path[CIRCUIT_PATH_MAX];
+	struct circuit_file file;
+	unsigned tries;
+	enum err e = OK;
+
+	if (!circuit_path(path, dir, CIRCUIT_TABLE_FILE, 0))
+		return err_set(diag, ERR_LIMIT, "%s: too long", dir);
+	for (tries = 0; tries < 2; tries++) {
+		e = circuit_file_open(path, geteuid(), TABLE_MODE,
+		    sizeof(struct circuit_table_map), table_bytes(0), &file,
+		    diag);
+		if (e != OK)
+			return e;
+		if (file.fresh || is_ours(file.map)) {
+			*ret = file;
+			return OK;
+		}
+		circuit_file_close(&file);
+		if (unlink(path) != 0)
+			return err_errno(diag, path);
+	}
+	return err_set(diag, ERR_BUSY, "%s: somebody else makes it", path);
+}
+
+static void
+entries_free(struct circuit_table *table)
+{
+	unsigned i;
+
+	for (i = 0; i < table->n_slots; i++)
+		mem_free(table->entries[i].name);
+	map_fini(&table->by_name);
+}
+
+/* Opens the file, and takes it in the place of the one that there was. */
+static enum err
+table_begin(struct circuit_table *table, struct diag *diag)
+{
+	struct circuit_file file = { .fd = -1 };
+	unsigned guard;
+	enum err e = open_file(table->dir, &file, diag);
+
+	if (e == OK)
+		e = guard_open(file.map, file.size, &guard, diag);
+	if (e != OK) {
+		circuit_file_close(&file);
+		return e;
+	}
+	if (table->map != NULL)
+		guard_close(table->guard);
+	circuit_file_close(&table->file);
+	entries_free(table);
+	memset(table->entries, 0, sizeof(table->entries));
+	table->n_slots = 0;
+	table->file = file;
+	table->map = file.map;
+	table->guard = guard;
+	if (!file.fresh)
+		adopt(table);
+	head_init(table);
+	return OK;
+}
+
+bool
+circuit_table_mend(struct circuit_table *table, struct diag *diag)
+{
+	return (guard_was_hit(table->guard) ||
+	    !circuit_file_is_whole(&table->file)) &&
+	    circuit_dir_make(table->dir, diag) == OK &&
+	    table_begin(table, diag) == OK;
+}
+
+enum err
+circuit_table_open(const char *dir, const char *socket,
+    struct circuit_table **ret, struct diag *diag)
+{
+	struct circuit_table *table = mem_zalloc(sizeof(*table));
+	long processors = sysconf(_SC_NPROCESSORS_CONF);
+	enum err e;
+
+	table->lock = table->file.fd = -1;
+	table->lanes = (unsigned)MIN(MAX(processors, 1),
+	    (long)CIRCUIT_LANES_MAX);
+	if (strlen(socket) >= CIRCUIT_SOCKET_SIZE)
+		e = err_set(diag, ERR_LIMIT, "%s: too long", socket);
+	else
+		e = circuit_dir_make(dir, diag);
+	if (e == OK) { /* both fit */
+		memcpy(table->dir, dir, strlen(dir) + 1);
+		memcpy(table->socket, socket, strlen(socket) + 1);
+		e = take_lock(table, diag);
+	}
+	if (e == OK)
+		e = table_begin(table, diag);
+	if (e != OK) {
+		circuit_table_close(table);
+		return e;
+	}
+	*ret = table;
+	return OK;
+}
+
+void
+circuit_table_close(struct circuit_table *table)
+{
+	if (table == NULL)
+		return;
+	if (table->map != NULL)
+		guard_close(table->guard);
+	entries_free(table);
+	circuit_file_close(&table->file);
+	if (table->lock >= 0)
+		IGNORED(close(table->lock) != 0);
+	mem_free(table);
+}

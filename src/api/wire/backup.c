@@ -1,0 +1,84 @@
+/* The file of a backup, as far as whoever carries it must know it:
+ *
+ *	"RGNTBACK" | format (4) | length of head (4) | head | rows | SHA-256
+ *
+ * Numbers are big-endian, the head is a map in MessagePack, and the digest is of
+ * all before it: a file that was cut or damaged is found before anybody takes
+ * anything from it. What the rows are, only the state knows. */
+#include "api/wire/wire.h"
+
+#define BACKUP_MAGIC STR("RGNTBACK")
+
+enum { BACKUP_START = 8 + 4 + 4, BACKUP_HEAD_MAX = 64 << 10 };
+
+void
+wire_backup_begin(const struct wire_backup *about, struct buf *out)
+{
+	struct arena *arena = arena_new();
+	struct buf bytes = { 0 };
+
+	value_to_msgpack(wire_object(arena, (const struct wire_field[]){
+	    { "cluster", value_string(about->cluster) },
+	    { "was", about->was },
+	    { "program", value_string(about->program) },
+	    { "generation", wire_u64(arena, about->timeline) },
+	    { "revision", wire_u64(arena, about->revision) },
+	    { "time", value_int(about->time) }, { NULL } }), &bytes);
+	arena_free(arena);
+	buf_add_str(out, BACKUP_MAGIC);
+	buf_add_u32(out, REGENT_FORMAT_BACKUP);
+	buf_add_u32(out, (uint32_t)bytes.len);
+	buf_add_str(out, buf_str(&bytes));
+	buf_fini(&bytes);
+}
+
+static enum err
+damaged(struct diag *diag)
+{
+	return err_set(diag, ERR_INVAL, "the backup was cut short or damaged: "
+	    "its bytes do not match their digest");
+}
+
+enum err
+wire_backup_open(struct arena *arena, struct str file, struct wire_backup *ret,
+    struct str *ret_rows, struct diag *diag)
+{
+	static const struct wire_spec specs[] = { WIRE_BACKUP(WIRE_SPEC) };
+	static const struct msgpack_limits limits = {
+		.bytes = BACKUP_HEAD_MAX, .depth = WIRE_DEPTH_MAX,
+		.items = BACKUP_HEAD_MAX };
+	const unsigned char *start;
+	unsigned char digest[SHA256_SIZE];
+	struct value head;
+	size_t format, len;
+	enum err e;
+
+	if (!str_starts_with(file, BACKUP_MAGIC))
+		return err_set(diag, ERR_INVAL,
+		    "this is no backup that regent made");
+	if (file.len < BACKUP_START + SHA256_SIZE)
+		return damaged(diag);
+	start = (const unsigned char *)file.p + BACKUP_MAGIC.len;
+	format = bytes_get_u32(start);
+	if (format > REGENT_FORMAT_BACKUP)
+		return err_set(diag, ERR_VERSION, "the backup has format %zu, "
+		    "known here is %d: a newer version made it, and restores it",
+		    format, REGENT_FORMAT_BACKUP);
+	file.len -= SHA256_SIZE;
+	sha256_bytes(file.p, file.len, digest);
+	len = bytes_get_u32(start + 4);
+	if (memcmp(digest, file.p + file.len, SHA256_SIZE) != 0 ||
+	    len > file.len - BACKUP_START)
+		return damaged(diag);
+	e = value_from_msgpack(arena, str_from(file.p + BACKUP_START, len),
+	    &limits, &head, diag);
+	if (e == OK)
+		e = wire_check_types(head, specs, ARRAY_LEN(specs),
+		    "the backup", diag);
+	if (e != OK)
+		return e;
+	wire_backup_read(head, ret);
+	*ret_rows = str_from(file.p + BACKUP_START + len,
+	    file.len - BACKUP_START - len);
+	return OK;
+}

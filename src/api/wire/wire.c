@@ -1,0 +1,260 @@
+/* Messages as bytes, by the table message.def. */
+#include "api/wire/wire.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+/* The fields of all messages in a row; one without a name begins a message. */
+static const struct wire_spec specs[] = {
+#define MESSAGE(ident, name, channel, what) { 0 },
+#define FIELD WIRE_SPEC
+#define FIELD_AS WIRE_SPEC_AS
+#define END
+#include "api/wire/message.def"
+#undef MESSAGE
+#undef FIELD
+#undef FIELD_AS
+#undef END
+};
+
+static const struct {
+	const char *name;
+	enum wire_channel channel;
+} messages[WIRE__COUNT] = {
+#define MESSAGE(ident, id, channel, what) \
+	[WIRE_##ident] = { #id, WIRE_CHANNEL_##channel },
+#define FIELD(name, type, need, what)
+#define FIELD_AS(name, key, type, need, what)
+#define END
+#include "api/wire/message.def"
+#undef MESSAGE
+#undef FIELD
+#undef FIELD_AS
+#undef END
+};
+
+#define MESSAGE(ident, name, channel, what) \
+	const char *const wire_##name##_names[] = {
+#define ITEM(name, what) const char *const wire_##name##_names[] = {
+#define FIELD(name, type, need, what) #name,
+#define FIELD_AS(name, key, type, need, what) key,
+#define END NULL };
+#include "api/wire/item.def"
+#include "api/wire/message.def"
+#undef MESSAGE
+#undef ITEM
+#undef FIELD
+#undef FIELD_AS
+#undef END
+
+static const size_t channel_max[] = {
+	[WIRE_CHANNEL_ADMIN] = WIRE_ADMIN_MAX,
+	[WIRE_CHANNEL_PEER] = WIRE_PEER_MAX,
+	[WIRE_CHANNEL_FEED] = WIRE_AGENT_MAX,
+	[WIRE_CHANNEL_AGENT] = WIRE_AGENT_MAX,
+	[WIRE_CHANNEL_REPORT] = WIRE_AGENT_MAX,
+};
+
+const char *
+wire_type_name(enum wire_type type)
+{
+	assert((unsigned)type < WIRE__COUNT);
+	return messages[type].name;
+}
+
+enum wire_channel
+wire_type_channel(enum wire_type type)
+{
+	assert((unsigned)type < WIRE__COUNT);
+	return messages[type].channel;
+}
+
+static const struct wire_spec *
+type_specs(enum wire_type type, size_t *ret_n)
+{
+	size_t i = 0, n = 0, left = (size_t)type;
+
+	while (specs[i].name != NULL || left-- > 0)
+		i++;
+	for (i++; i + n < ARRAY_LEN(specs) && specs[i + n].name != NULL; n++)
+		;
+	*ret_n = n;
+	return &specs[i];
+}
+
+static enum err
+check_fields(enum wire_type type, struct value fields, struct diag *diag)
+{
+	const struct wire_spec *its;
+	char what[64];
+	size_t n;
+
+	its = type_specs(type, &n);
+	snprintf(what, sizeof(what), "message %s", messages[type].name);
+	return wire_check(fields, its, n, what, diag);
+}
+
+/* -- write ---------------------------------------------------------------- */
+
+const struct wire_field *
+wire_fields(const char *const names[], const void *values,
+    struct wire_field ret[WIRE_FIELDS_MAX + 1])
+{
+	const struct value *v = values; /* their struct has nothing else */
+	size_t n = 0;
+
+	for (; names[n] != NULL; n++) {
+		assert(n < WIRE_FIELDS_MAX);
+		ret[n] = (struct wire_field){ names[n], v[n] };
+	}
+	ret[n] = (struct wire_field){ NULL, VALUE_UNDEF };
+	return ret;
+}
+
+enum err
+wire_encode(const struct wire_message *message, struct buf *out,
+    struct diag *diag)
+{
+	struct value_pair pairs[WIRE_FIELDS_MAX + 1];
+	size_t begin = out->len, max, map_len;
+	uint32_t n = message->fields.len;
+	enum err e;
+
+	e = check_fields(message->type, message->fields, diag);
+	if (e != OK)
+		return e;
+	assert(n <= WIRE_FIELDS_MAX); /* the table has no more */
+	memcpy(pairs, message->fields.pairs, n * sizeof(pairs[0]));
+	pairs[n].key = value_string(STR("t"));
+	pairs[n].val = value_string_c(messages[message->type].name);
+	buf_add(out, "\1\0\0\0\0", WIRE_HEADER);
+	value_to_msgpack(value_object_from(pairs, n + 1), out);
+	map_len = out->len - begin - WIRE_HEADER;
+	max = channel_max[messages[message->type].channel];
+	if (map_len > max || message->body.len > max ||
+	    WIRE_HEADER + map_len + message->body.len > max) {
+		size_t all = WIRE_HEADER + map_len + message->body.len;
+
+		out->len = begin;
+		return err_set(diag, ERR_LIMIT,
+		    "message %s has %zu bytes, %zu are allowed",
+		    messages[message->type].name, all, max);
+	}
+	for (unsigned i = 0; i < 4; i++)
+		out->data[begin + 1 + i] = (char)(map_len >> (8 * (3 - i)));
+	buf_add_str(out, message->body);
+	return OK;
+}
+
+enum err
+wire_encode_fields(enum wire_type type, const struct wire_field fields[],
+    struct str body, struct buf *out, struct diag *diag)
+{
+	struct value_pair pairs[WIRE_FIELDS_MAX];
+	struct wire_message message = { .type = type, .body = body };
+	size_t n = 0;
+
+	for (size_t i = 0; fields[i].name != NULL; i++) {
+		if (!value_defined(fields[i].value))
+			continue;
+		assert(n < WIRE_FIELDS_MAX);
+		pairs[n].key = value_string_c(fields[i].name);
+		pairs[n++].val = fields[i].value;
+	}
+	message.fields = value_object_from(pairs, n);
+	return wire_encode(&message, out, diag);
+}
+
+/* -- read ----------------------------------------------------------------- */
+
+static enum err
+find_type(struct str name, enum wire_channel channel, enum wire_type *ret,
+    struct diag *diag)
+{
+	for (int i = 0; i < WIRE__COUNT; i++) {
+		if (!str_eq_c(name, messages[i].name))
+			continue;
+		if (messages[i].channel != channel)
+			return err_set(diag, ERR_INVAL,
+			    "message %s does not belong here",
+			    messages[i].name);
+		*ret = (enum wire_type)i;
+		return OK;
+	}
+	return err_set(diag, ERR_VERSION, "unknown message \"%.*s\"",
+	    (int)MIN(name.len, (size_t)WIRE_TEXT_MAX / 4), name.p);
+}
+
+/* The fields without "t". */
+static struct value
+without_type(struct arena *arena, struct value map)
+{
+	struct value_pair *pairs = arena_array(arena, map.len, sizeof(*pairs));
+	size_t n = 0;
+
+	for (uint32_t i = 0; i < map.len; i++)
+		if (!value_eq(map.pairs[i].key, value_string(STR("t"))))
+			pairs[n++] = map.pairs[i];
+	return value_object_from(pairs, n);
+}
+
+/* Splits the bytes into map and body. */
+static enum err
+split(struct str bytes, enum wire_channel channel, struct str *ret_map,
+    struct str *ret_body, struct diag *diag)
+{
+	size_t len = 0;
+
+	if (bytes.len > channel_max[channel])
+		return err_set(diag, ERR_LIMIT,
+		    "a message has %zu bytes, %zu are allowed", bytes.len,
+		    channel_max[channel]);
+	if (bytes.len == 0)
+		return err_set(diag, ERR_INVAL, "a message is empty");
+	if (bytes.p[0] != WIRE_FORMAT)
+		return err_set(diag, ERR_VERSION,
+		    "a message has format %u, known here is %d",
+		    (unsigned char)bytes.p[0], WIRE_FORMAT);
+	if (bytes.len < WIRE_HEADER)
+		return err_set(diag, ERR_INVAL, "a message is cut short");
+	for (unsigned i = 1; i < WIRE_HEADER; i++)
+		len = len << 8 | (unsigned char)bytes.p[i];
+	if (len > bytes.len - WIRE_HEADER)
+		return err_set(diag, ERR_INVAL,
+		    "a message of %zu bytes says that its map has %zu",
+		    bytes.len, len);
+	*ret_map = str_from(bytes.p + WIRE_HEADER, len);
+	*ret_body = str_from(bytes.p + WIRE_HEADER + len,
+	    bytes.len - WIRE_HEADER - len);
+	return OK;
+}
+
+enum err
+wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
+    struct wire_message *ret, struct diag *diag)
+{
+	const struct msgpack_limits limits = { .bytes = channel_max[channel],
+		.depth = WIRE_DEPTH_MAX, .items = WIRE_ITEMS_MAX };
+	struct wire_message message;
+	struct value map;
+	struct str text, name;
+	enum err e;
+
+	e = split(bytes, channel, &text, &message.body, diag);
+	if (e != OK)
+		return e;
+	e = value_from_msgpack(arena, text, &limits, &map, diag);
+	if (e != OK)
+		return e;
+	if (wire_get_str(map, "t", &name, NULL) != OK)
+		return err_set(diag, ERR_INVAL, "a message has no type");
+	e = find_type(name, channel, &message.type, diag);
+	if (e != OK)
+		return e;
+	message.fields = without_type(arena, map);
+	e = check_fields(message.type, message.fields, diag);
+	if (e != OK)
+		return e;
+	*ret = message;
+	return OK;
+}

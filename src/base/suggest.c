@@ -1,0 +1,32 @@
+/* Which name was meant, where one is not known. */
+#include "base/suggest.h"
+
+enum { SHOWN_MAX = 40 }; /* bytes of a key or word that are shown */
+
+void
+nearest_init(struct nearest *nearest, struct str name)
+{
+	*nearest = (struct nearest){ .name = name, .distance = UINT32_MAX };
+}
+
+void
+nearest_try(struct nearest *nearest, struct str known)
+{
+	unsigned d = str_distance(nearest->name, known);
+
+	if (d >= nearest->distance)
+		return;
+	nearest->distance = d;
+	nearest->best = known;
+}
+
+enum err
+nearest_fail(const struct nearest *nearest, const char *what, struct diag *diag)
+{
+	struct str shown = nearest->name;
+
+	shown.len = MIN(shown.len, (size_t)SHOWN_MAX);
+	return err_set(diag, ERR_INVAL,
+	    "there is no %s \"" STR_FMT "\"; the nearest is \"" STR_FMT "\"",
+	    what, STR_ARG(shown), STR_ARG(nearest->best));
+}

@@ -1,0 +1,365 @@
+/* regent apply: has a cluster have the targets and circuits that files say, so that
+ * these can live in git. */
+#include <errno.h>
+#include <fts.h>
+
+#include "cli/client/client.h"
+#include "cli/admin/manifests.h"
+#include "cli/rego/loader.h"
+#include "storage/state/state.h"
+
+enum {
+	APPLY_FILE_MAX = 16 << 20, /* bytes */
+	APPLY_TRIES_MAX = 5, /* where the system decides meanwhile */
+};
+
+struct apply_options {
+	struct client_options client;
+	struct option_list files;
+	const char *name, *note;
+	bool dry_run, prune, new_region;
+};
+
+#define AT(field) offsetof(struct apply_options, field)
+static const struct option apply_table[] = {
+	{ "file", 'f', OPTION_LIST, AT(files), "PATH",
+	    "a file, a folder with .yaml, .yml and .json files, or - for "
+	    "standard input; may be repeated",
+	    NULL },
+	{ "dry-run", 0, OPTION_FLAG, AT(dry_run), NULL,
+	    "changes nothing, and ends with status 1 where something would "
+	    "change",
+	    NULL },
+	{ "name", 0, OPTION_TEXT, AT(name), "NAME",
+	    "puts this name on the objects, as their label " OBJECTS_OWNER,
+	    NULL },
+	{ "prune", 0, OPTION_FLAG, AT(prune), NULL,
+	    "deletes objects that have the name of --name, and stand in no file "
+	    "any more",
+	    NULL },
+	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT",
+	    "why, for those who read the history", NULL },
+	OPTION_NEW_REGION(AT(new_region)), CLIENT_OPTIONS, { 0 }
+};
+#undef AT
+
+struct applying {
+	const struct call *call;
+	const struct apply_options *options;
+	struct objects objects;
+	struct changes changes;
+	struct client *client;
+	size_t n_done; /* of the changes */
+};
+
+/* -- files ------------------------------------------------------------------------- */
+
+static void
+read_file(struct applying *a, const char *path)
+{
+	struct arena *arena = a->call->arena;
+	struct diag diag = { 0 };
+	struct str text;
+	enum err e = policy_text(arena, path, &text, &diag);
+
+	if (e == OK && text.len > APPLY_FILE_MAX)
+		e = err_set(&diag, ERR_LIMIT, "%s: larger than %d bytes", path,
+		    APPLY_FILE_MAX);
+	if (e == OK)
+		objects_take(&a->objects,
+		    strcmp(path, "-") == 0 ? "standard input" :
+					     arena_strdup(arena, path),
+		    text);
+	else
+		objects_fail(&a->objects, &diag);
+}
+
+static int
+by_name(const FTSENT **x, const FTSENT **y)
+{
+	return strcmp((*x)->fts_name, (*y)->fts_name);
+}
+
+static bool
+has_objects(const char *name)
+{
+	struct str text = str_from_c(name);
+
+	return str_ends_with(text, STR(".yaml")) ||
+	    str_ends_with(text, STR(".yml")) ||
+	    str_ends_with(text, STR(".json"));
+}
+
+/* Whoever names a file means it, whatever it is called. */
+static void
+read_path(struct applying *a, const char *path)
+{
+	char *name = arena_strdup(a->call->arena, path);
+	FTS *fts = fts_open((char *[]){ name, NULL }, FTS_LOGICAL | FTS_NOCHDIR,
+	    by_name);
+	struct diag diag = { 0 };
+	FTSENT *entry;
+	size_t n = 0;
+
+	while (fts != NULL && (entry = fts_read(fts)) != NULL) {
+		bool is_folder = entry->fts_info == FTS_D ||
+		    entry->fts_info == FTS_DP;
+
+		if (entry->fts_level > 0 && entry->fts_name[0] == '.') {
+			IGNORED(fts_set(fts, entry, FTS_SKIP));
+		} else if (entry->fts_errno != 0) {
+			errno = entry->fts_errno;
+			IGNORED(err_errno(&diag, entry->fts_path));
+			objects_fail(&a->objects, &diag);
+			n++;
+		} else if (!is_folder &&
+		    (entry->fts_level == 0 || has_objects(entry->fts_name))) {
+			read_file(a, entry->fts_path);
+			n++;
+		}
+	}
+	if (fts != NULL)
+		IGNORED(fts_close(fts));
+	if (n > 0)
+		return;
+	IGNORED(err_set(&diag, ERR_NOTFOUND, "%s: there is no .yaml, .yml or "
+	    ".json file in it", path));
+	objects_fail(&a->objects, &diag);
+}
+
+static enum exit_code
+read_objects(struct applying *a)
+{
+	struct objects *objects = &a->objects;
+
+	for (size_t i = 0; i < a->options->files.n; i++) {
+		const char *path = a->options->files.items[i];
+
+		if (strcmp(path, "-") == 0)
+			read_file(a, path);
+		else
+			read_path(a, path);
+	}
+	if (objects->n_errors == 0)
+		return EXIT_OK;
+	if (objects->n_errors > OBJECTS_ERRORS_MAX)
+		buf_add_c(&objects->errors, "and more\n");
+	command_complain(&objects->errors);
+	return client_complain(EXIT_REFUSED, "nothing was changed");
+}
+
+/* -- telling ----------------------------------------------------------------------- */
+
+static const char *
+verb(const struct object_change *change)
+{
+	if (!value_defined(change->is))
+		return "delete";
+	return value_defined(change->was) ? "change" : "create";
+}
+
+static void
+write_change(const struct object_change *change, struct buf *out)
+{
+	buf_printf(out, "%s %s " STR_FMT "\n", verb(change),
+	    row_word(ROW_WORDS_object, (int)change->kind),
+	    STR_ARG(change->key));
+	for (size_t i = 0; i < change->fields.n; i++) {
+		buf_add_c(out, "  ");
+		change_write_field(change, i, out);
+		buf_add_byte(out, '\n');
+	}
+}
+
+static struct value
+change_value(struct arena *arena, const struct object_change *change)
+{
+	return wire_object(arena,
+	    (struct wire_field[]){
+		{ "change", value_string_c(verb(change)) },
+		{ "object",
+		    row_word_value(ROW_WORDS_object, (int)change->kind) },
+		{ "key", value_string(change->key) },
+		{ "fields", change_fields_value(change, arena) },
+		{ NULL, VALUE_UNDEF } });
+}
+
+/* The changes that were made, or that would be. */
+static void
+tell(const struct applying *a, size_t n)
+{
+	struct arena *arena = a->call->arena;
+	struct value *values = arena_array(arena, n, sizeof(*values));
+	struct buf out = { 0 };
+
+	for (size_t i = 0; i < n; i++) {
+		values[i] = change_value(arena, &a->changes.list.items[i]);
+		write_change(&a->changes.list.items[i], &out);
+	}
+	buf_printf(&out, "%zu ", n);
+	if (n != a->changes.list.n) /* it ended early */
+		buf_printf(&out, "of %zu ", a->changes.list.n);
+	buf_printf(&out, "%s, %zu as the files say\n",
+	    a->options->dry_run ? "would change" : "changed",
+	    a->changes.n_same);
+	if (a->options->client.json)
+		show_value(&a->options->client, value_array(values, n));
+	else
+		command_print(&out);
+	buf_fini(&out);
+}
+
+/* -- changing ---------------------------------------------------------------------- */
+
+static enum exit_code
+ask(struct applying *a, const struct object_change *change, const char *word,
+    struct value args, struct client_answer *ret)
+{
+	const char *cmd = arena_printf(a->call->arena, "%s %s",
+	    row_word(ROW_WORDS_object, (int)change->kind), word);
+	enum exit_code code = client_ask(a->client, cmd, args, STR(""));
+
+	return code == EXIT_OK ? client_hear(a->client, false, ret) : code;
+}
+
+/* A decision changes a row, too. Where operators still say of it what was shown, the
+ * change holds: with the new revision. */
+static bool
+is_unchanged(struct applying *a, struct object_change *change)
+{
+	struct client_answer answer;
+	struct row_circuit circuit;
+	struct row_target target;
+	const struct wire_field args[] = { { "key", value_string(change->key) },
+		{ NULL, VALUE_UNDEF } };
+	struct value spec;
+
+	if (ask(a, change, "show", wire_object(a->call->arena, args),
+	    &answer) != EXIT_OK || answer.code != OK)
+		return false;
+	row_target_read(answer.result, &target);
+	row_circuit_read(answer.result, &circuit);
+	spec = change->kind == ROW_CIRCUIT ? circuit.spec.raw : target.spec.raw;
+	change->revision = target.revision;
+	return value_defined(change->was) && value_eq(spec, change->was);
+}
+
+static enum exit_code
+make(struct applying *a, struct object_change *change)
+{
+	struct client_answer answer;
+
+	for (int i = 0; i < APPLY_TRIES_MAX; i++) {
+		const struct wire_field args[] = {
+			{ "key", value_string(change->key) },
+			{ "spec", change->is },
+			{ "note", wire_text_c(a->options->note) },
+			{ "new_region", a->options->new_region ?
+			    value_bool(true) : VALUE_UNDEF },
+			{ "if_revision",
+			    wire_u64(a->call->arena, change->revision) },
+			{ NULL, VALUE_UNDEF },
+		};
+		enum exit_code code = ask(a, change,
+		    value_defined(change->is) ? "put" : "delete",
+		    wire_object(a->call->arena, args), &answer);
+
+		if (code != EXIT_OK || answer.code == OK)
+			return code;
+		if (answer.code != ERR_CONFLICT)
+			return client_refused(&answer);
+		if (!is_unchanged(a, change))
+			break;
+	}
+	return client_complain(EXIT_REFUSED, STR_FMT ": somebody else changed "
+	    "it meanwhile", STR_ARG(change->key));
+}
+
+static enum exit_code
+change_all(struct applying *a)
+{
+	size_t n = a->changes.list.n;
+	enum exit_code code = EXIT_OK;
+
+	if (a->options->dry_run) {
+		tell(a, n);
+		return n == 0 ? EXIT_OK : EXIT_FAILED;
+	}
+	if (n > 0)
+		code = client_open(&a->options->client, a->call->arena,
+		    &a->client);
+	while (code == EXIT_OK && a->n_done < n) {
+		code = make(a, &a->changes.list.items[a->n_done]);
+		a->n_done += code == EXIT_OK;
+	}
+	client_close(a->client);
+	tell(a, a->n_done);
+	return code;
+}
+
+/* -- the command ------------------------------------------------------------------- */
+
+static enum exit_code
+find_changes(struct applying *a)
+{
+	const struct client_options *client = &a->options->client;
+	struct value none = value_object_from(NULL, 0);
+	struct client_rows targets, circuits;
+	enum exit_code code = client_list(client, a->call->arena, "target list",
+	    none, 0, &targets);
+
+	if (code == EXIT_OK)
+		code = client_list(client, a->call->arena, "circuit list", none,
+		    0, &circuits);
+	if (code == EXIT_OK)
+		changes_find(&a->objects, targets.all, circuits.all,
+		    a->options->prune, &a->changes);
+	return code;
+}
+
+static enum exit_code
+run_apply(const struct call *call)
+{
+	const struct apply_options *options = call->options;
+	struct applying a = { .call = call,
+		.options = options,
+		.objects = { .arena = call->arena, .owner = options->name } };
+	struct diag diag = { 0 };
+	enum exit_code code;
+
+	if (options->files.n == 0)
+		return command_usage(call->command, "--file is missing");
+	if (options->prune && options->name == NULL)
+		return command_usage(call->command, "--prune needs --name: it "
+		    "deletes what an earlier apply with that name made");
+	if (options->name != NULL &&
+	    state_name_check(str_from_c(options->name), "--name", false,
+		&diag) != OK)
+		return command_usage(call->command, "%s", diag.text);
+	code = read_objects(&a);
+	if (code == EXIT_OK)
+		code = find_changes(&a);
+	if (code == EXIT_OK)
+		code = change_all(&a);
+	objects_fini(&a.objects);
+	return code;
+}
+
+const struct command command_apply = {
+	.name = "apply",
+	.arguments = "",
+	.summary = "has targets and circuits be what files say",
+	.about =
+	    "Each file has targets, circuits, or both, with keys and what target "
+	    "put and circuit put take below them, such as\n"
+	    "targets: {eu/shop/deployment/web: {min: 2, max: 10}}\n"
+	    "Files are checked first: where one is wrong all errors are "
+	    "shown, and nothing is changed. What differs is shown field by "
+	    "field, and changed one object after the other. One that "
+	    "somebody else changed meanwhile is left alone, and ends the "
+	    "command; the next apply goes on from there. Who puts an object "
+	    "by hand, without the label of --name, keeps it from --prune.",
+	.options = apply_table,
+	.options_size = sizeof(struct apply_options),
+	.run = run_apply,
+};

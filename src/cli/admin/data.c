@@ -1,0 +1,204 @@
+/* The commands on documents that policies see as data.external. */
+#include <stdio.h>
+
+#include "cli/client/client.h"
+
+enum { DOCUMENT_BYTES_MAX = 1 << 20 };
+
+struct data_options {
+	struct client_options client;
+	const char *region, *note;
+	uint64_t limit;
+	uint64_t if_revision; /* UINT64_MAX = not said */
+	int64_t every_ns;
+	bool new_region;
+};
+
+#define AT(field) offsetof(struct data_options, field)
+#define OPTION_REGION \
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
+	    "for the policies of this region; without it, of all", NULL }
+#define OPTION_NOTE \
+	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", \
+	    "why, for those who read the history", NULL }
+
+static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N",
+	    "at most so many rows (all)", NULL },
+	CLIENT_OPTION_STALE, { 0 } };
+static const struct option show_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	CLIENT_OPTION_STALE, { 0 } };
+static const struct option note_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+static const struct option put_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+	OPTION_NEW_REGION(AT(new_region)), { 0 } };
+static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_NEW_REGION(AT(new_region)),
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+	{ "every", 'e', OPTION_DURATION, AT(every_ns), "TIME",
+	    "from one fetch to the next: 30s, 5m, 1h ... (5m)", NULL },
+	{ 0 } };
+
+static const struct data_options defaults = {
+	.every_ns = 300 * NS_PER_S,
+	.if_revision = UINT64_MAX,
+};
+
+/* Region, note and path, and what `more` adds to them. */
+static struct value
+arguments(const struct call *call, struct value more)
+{
+	const struct data_options *options = call->options;
+	struct value args = wire_object(call->arena, (struct wire_field[]){
+	    { "region", wire_text_c(options->region) },
+	    { "note", wire_text_c(options->note) },
+	    { "new_region", options->new_region ? value_bool(true) :
+		VALUE_UNDEF },
+	    { "if_revision", options->if_revision == UINT64_MAX ? VALUE_UNDEF :
+		wire_u64(call->arena, options->if_revision) },
+	    { "path", wire_text_c(call->n_args == 0 ? NULL :
+		call->args[0]) },
+	    { NULL, VALUE_UNDEF } });
+
+	return value_merge(call->arena, args, more);
+}
+
+static enum exit_code
+ask_and_show(const struct call *call, const char *cmd, struct value more,
+    struct str body)
+{
+	const struct data_options *options = call->options;
+	struct value result;
+	enum exit_code code = client_call(&options->client, call->arena, cmd,
+	    arguments(call, more), body, &result);
+
+	if (code == EXIT_OK)
+		show_value(&options->client, result);
+	return code;
+}
+
+/* A policy's own way to name it would be a path of one part, which no policy
+ * reads. */
+static bool
+is_reference(const struct call *call)
+{
+	return str_starts_with(str_from_c(call->args[0]), STR("data."));
+}
+
+static enum exit_code
+refuse_reference(const struct call *call)
+{
+	return command_usage(call->command, "%s: PATH is what stands behind "
+	    "data.external, with / between its parts: services/degraded",
+	    call->args[0]);
+}
+
+static enum exit_code
+run_data_put(const struct call *call)
+{
+	const char *file = call->args[1];
+	bool standard = strcmp(file, "-") == 0;
+	struct str text;
+	enum exit_code code;
+
+	if (is_reference(call))
+		return refuse_reference(call);
+	code = client_read(call->arena, file, DOCUMENT_BYTES_MAX, &text);
+	if (code != EXIT_OK)
+		return code;
+	return ask_and_show(call, "data put", wire_object(call->arena,
+	    (struct wire_field[]){
+		{ "from", value_string_c(standard ? "(standard input)" :
+		    file) },
+		{ NULL, VALUE_UNDEF } }), text);
+}
+
+static enum exit_code
+run_data_pull(const struct call *call)
+{
+	const struct data_options *options = call->options;
+
+	if (is_reference(call))
+		return refuse_reference(call);
+	return ask_and_show(call, "data pull", wire_object(call->arena,
+	    (struct wire_field[]){
+		{ "url", value_string_c(call->args[1]) },
+		{ "every_ns", value_int(options->every_ns) },
+		{ NULL, VALUE_UNDEF } }), STR(""));
+}
+
+static enum exit_code
+run_data_show(const struct call *call)
+{
+	return ask_and_show(call, "data show", VALUE_UNDEF, STR(""));
+}
+
+static enum exit_code
+run_data_delete(const struct call *call)
+{
+	return ask_and_show(call, "data delete", VALUE_UNDEF, STR(""));
+}
+
+static enum exit_code
+run_data_list(const struct call *call)
+{
+	static const struct show_column columns[] = {
+		{ "REGION", "region", false },
+		{ "PATH", "path", false },
+		{ "REVISION", "revision", false },
+		{ "SIZE", "size", false },
+		{ "BY", "by", false },
+		{ "TIME", "time", true },
+		{ "PULLED", "pull.url", false },
+		{ "ERROR", "error.text", false },
+		{ "NOTE", "note", false },
+		{ NULL, NULL, false },
+	};
+	const struct data_options *options = call->options;
+	struct client_rows rows;
+	enum exit_code code = client_list(&options->client, call->arena,
+	    "data list", arguments(call, VALUE_UNDEF), options->limit, &rows);
+
+	if (code == EXIT_OK)
+		show_rows(&options->client, rows.all, columns);
+	return code;
+}
+
+/* -- the commands ------------------------------------------------------------- */
+
+#define ABOUT_DATA \
+	"Documents are slow data from elsewhere: calendars, lists of degraded " \
+	"services. Policies see the document at PATH a/b as data.external.a.b. " \
+	"A region's own document goes over one of all regions at the same path. " \
+	"The active bundles are tested with a document before it is kept: one " \
+	"that makes their own tests fail, or that clashes with their rules, is " \
+	"refused, and what there was stays."
+
+#define DATA(ident, words, arguments_, n, summary_, about_, table) \
+	const struct command command_##ident = { \
+		.name = words, \
+		.arguments = arguments_, \
+		.args_min = n, \
+		.args_max = n, \
+		.summary = summary_, \
+		.about = about_, \
+		.options = table, \
+		.defaults = &defaults, \
+		.options_size = sizeof(struct data_options), \
+		.run = run_##ident, \
+	}
+
+DATA(data_put, "data put", "PATH FILE", 2,
+    "gives policies a document, from JSON or YAML", ABOUT_DATA, put_table);
+DATA(data_pull, "data pull", "PATH URL", 2,
+    "has the leader fetch a document again and again",
+    "What comes is checked and kept as by data put. A fetch that fails, is "
+    "too long or is refused leaves the last good document in place, and data "
+    "list says why. data put at the same path ends it, as does data delete.",
+    pull_table);
+DATA(data_list, "data list", "", 0, "lists the documents", NULL, list_table);
+DATA(data_show, "data show", "PATH", 1, "shows a document", NULL, show_table);
+DATA(data_delete, "data delete", "PATH", 1, "removes a document",
+    "Policies see nothing at its path then; what they leave undefined keeps "
+    "what was decided.", note_table);

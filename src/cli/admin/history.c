@@ -1,0 +1,288 @@
+/* regent history: what was decided of a target or a circuit in the last days. */
+#include <math.h>
+
+#include "cli/core/chart.h"
+#include "cli/client/client.h"
+#include "cli/admin/explain.h"
+#include "cli/client/key_match.h"
+#include "api/row/row.h"
+
+enum { SVG_POINTS = 430 };
+
+struct past_options {
+	struct client_options client;
+	int64_t since_ns;
+	unsigned output;
+	bool all;
+};
+
+enum { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_CSV, OUTPUT_SVG };
+static const char *const outputs[] = { "table", "json", "csv", "svg", NULL };
+
+#define AT(field) offsetof(struct past_options, field)
+static const struct option past_table[] = {
+	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
+	    "the last 30m, 24h ... (24h)", NULL },
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
+	    "for people, for programs, for a spreadsheet, or a picture",
+	    outputs },
+	{ "all", 'a', OPTION_FLAG, AT(all), NULL,
+	    "also decisions that changed neither number nor state", NULL },
+	CLIENT_OPTIONS,
+	CLIENT_OPTION_STALE,
+	{ 0 },
+};
+#undef AT
+
+static const struct past_options defaults = { .since_ns = 24 * 3600 *
+	    NS_PER_S };
+
+/* -- rows --------------------------------------------------------------------------- */
+
+static const struct show_column target_columns[] = {
+	{ "TIME", "time", true },
+	{ "WAS", "was", false },
+	{ "IS", "is", false },
+	{ "PROPOSED", "proposed", false },
+	{ "THERE", "there", false },
+	{ "VERSION", "version", false },
+	{ "REASON", "reason", false },
+	{ NULL, NULL, false },
+};
+static const struct show_column circuit_columns[] = {
+	{ "TIME", "time", true },
+	{ "WAS", "was", false },
+	{ "IS", "is", false },
+	{ "VERSION", "version", false },
+	{ "REASON", "reason", false },
+	{ NULL, NULL, false },
+};
+
+/* What is read back of such a row. */
+#define SHOWN(FIELD) FIELD(time, I64, REQUIRED, "committed")
+WIRE_STRUCT(shown, SHOWN)
+
+static struct value
+shown_value(struct arena *arena, struct value row)
+{
+	struct row_decision decision;
+	struct row_status status;
+	struct value after = decision_after(row);
+
+	row_decision_read(row, &decision);
+	row_status_read(decision.status, &status);
+	return wire_object(arena,
+	    (struct wire_field[]){ { "time", value_int(decision.time) },
+		{ "was", decision.before },
+		{ "is", value_defined(after) ? after : decision.before },
+		{ "proposed", decision.proposed },
+		{ "there",
+		    status.observed == 0 ? VALUE_UNDEF :
+					   wire_u64(arena, status.observed) },
+		{ "version", wire_u64(arena, decision.version) },
+		{ "reason", row_text(decision.reason) },
+		{ NULL, VALUE_UNDEF } });
+}
+
+static bool
+is_change(struct value row)
+{
+	struct value after = decision_after(row);
+	struct row_decision decision;
+
+	row_decision_read(row, &decision);
+	return value_defined(after) && !value_eq(after, decision.before);
+}
+
+/* -- forms --------------------------------------------------------------------------- */
+
+/* A field of RFC 4180. */
+static void
+write_field(struct value v, bool time, struct buf *out)
+{
+	struct buf text = { 0 };
+
+	if (time)
+		show_time(v, &text);
+	else if (value_defined(v))
+		show_text(v, &text);
+	if (strpbrk(buf_cstr(&text), ",\"\r\n") == NULL) {
+		buf_add_str(out, buf_str(&text));
+		buf_fini(&text);
+		return;
+	}
+	buf_add_byte(out, '"');
+	for (size_t i = 0; i < text.len; i++) {
+		if (text.data[i] == '"')
+			buf_add_byte(out, '"');
+		buf_add_byte(out, text.data[i]);
+	}
+	buf_add_byte(out, '"');
+	buf_fini(&text);
+}
+
+static void
+write_csv(struct value rows, const struct show_column columns[],
+    struct buf *out)
+{
+	for (size_t i = 0; columns[i].head != NULL; i++)
+		buf_printf(out, "%s%s", i == 0 ? "" : ",", columns[i].path);
+	buf_add_c(out, "\r\n");
+	for (uint32_t k = 0; k < rows.len; k++) {
+		for (size_t i = 0; columns[i].head != NULL; i++) {
+			buf_add_c(out, i == 0 ? "" : ",");
+			write_field(value_get(rows.items[k],
+					value_string_c(columns[i].path)),
+			    columns[i].time, out);
+		}
+		buf_add_c(out, "\r\n");
+	}
+}
+
+/* What a column of the rows was at each point: it stands until the next row. */
+static const double *
+points_of(struct arena *arena, struct value rows, const char *column,
+    int64_t from_ns, int64_t to_ns)
+{
+	double *points = arena_array(arena, SVG_POINTS, sizeof(*points));
+	double last = NAN;
+	uint32_t next = 0;
+
+	for (int64_t i = 0; i < SVG_POINTS; i++) {
+		int64_t end_ns = from_ns +
+		    (to_ns - from_ns) / SVG_POINTS * (i + 1);
+
+		for (; next < rows.len; next++) {
+			struct shown shown;
+
+			shown_read(rows.items[next], &shown);
+			if (shown.time >= end_ns)
+				break;
+			last = chart_point(value_get(rows.items[next],
+			    value_string_c(column)));
+		}
+		points[i] = last;
+	}
+	return points;
+}
+
+static void
+write_svg(const struct call *call, struct value rows, bool circuit,
+    struct buf *out)
+{
+	const struct past_options *options = call->options;
+	struct arena *arena = call->arena;
+	int64_t to_ns = clock_wall_ns(), from_ns = to_ns - options->since_ns;
+	struct chart chart = { .n_lines = circuit ? 1 : 3,
+		.n = SVG_POINTS,
+		.words = circuit ? chart_states : NULL };
+
+#define LINE(name, member) \
+	(struct chart_line){ name, \
+		points_of(arena, rows, member, from_ns, to_ns) }
+	chart.lines[0] = LINE(circuit ? "state" : "decided", "is");
+	if (!circuit) {
+		chart.lines[1] = LINE("proposed", "proposed");
+		chart.lines[2] = LINE("there", "there");
+	}
+#undef LINE
+	chart_svg(call->args[0], show_time_kept(arena, from_ns),
+	    show_time_kept(arena, to_ns), &chart, 1, out);
+}
+
+/* -- the command ------------------------------------------------------------------------ */
+
+static void
+write_rows(const struct call *call, struct value rows, bool circuit,
+    struct buf *out)
+{
+	const struct past_options *options = call->options;
+	unsigned output = options->client.json ? (unsigned)OUTPUT_JSON :
+						 options->output;
+	struct value *kept = arena_array(call->arena, rows.len, sizeof(*kept));
+	const struct show_column *columns = circuit ? circuit_columns :
+						      target_columns;
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		/* A picture knows more by those, too. */
+		if (!options->all && output != OUTPUT_SVG &&
+		    !is_change(rows.items[i]))
+			continue;
+		if (output != OUTPUT_JSON) {
+			kept[n++] = shown_value(call->arena, rows.items[i]);
+			continue;
+		}
+		value_to_json(rows.items[i], JSON_COMPACT, out);
+		buf_add_byte(out, '\n');
+	}
+	rows = value_array(kept, n);
+	if (output == OUTPUT_TABLE)
+		rows_text(rows, columns, out);
+	else if (output == OUTPUT_CSV)
+		write_csv(rows, columns, out);
+	else if (output == OUTPUT_SVG)
+		write_svg(call, rows, circuit, out);
+}
+
+static enum exit_code
+run_history(const struct call *call)
+{
+	const struct past_options *options = call->options;
+	const char *key;
+	bool circuit = call->command == &command_history_circuit;
+	int64_t begin_s = (clock_wall_ns() - options->since_ns) / NS_PER_S;
+	struct client_rows rows;
+	struct buf out = { 0 };
+	enum exit_code code = keys_whole(&options->client, call->arena,
+	    call->args[0], keys_list(call->command), &key);
+
+	if (code == EXIT_OK)
+		code = client_list(&options->client, call->arena, "history",
+		    wire_object(call->arena,
+			(struct wire_field[]){
+			    { "target", value_string_c(key) },
+			    { "begin", value_int(begin_s) },
+			    { NULL, VALUE_UNDEF } }),
+		    0, &rows);
+	if (code != EXIT_OK)
+		return code;
+	if (rows.all.len == 0) {
+		code = client_complain(EXIT_NOTFOUND,
+		    "nothing is known of %s in that "
+		    "time",
+		    key);
+		keys_propose(&options->client, call->arena, key,
+		    keys_list(call->command));
+		return code;
+	}
+	if (rows.more)
+		IGNORED(client_complain(EXIT_OK,
+		    "these are the first %u decisions: "
+		    "a shorter --since has the newest",
+		    rows.all.len));
+	write_rows(call, rows.all, circuit, &out);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+#define HISTORY(kind, summary_) \
+	const struct command command_history_##kind = { \
+		.name = "history " #kind, \
+		.arguments = "KEY", \
+		.args_min = 1, \
+		.args_max = 1, \
+		.summary = summary_, \
+		.about = \
+		    "Decisions of the last 7 days, as the controller that is " \
+		    "asked kept them; where it was away, or has less, it says so. " \
+		    "Times are UTC.", \
+		.options = past_table, \
+		.defaults = &defaults, \
+		.options_size = sizeof(struct past_options), \
+		.run = run_history, \
+	}
+
+HISTORY(target, "how a target's number changed in the last days, and why");
+HISTORY(circuit, "when a circuit opened and closed in the last days, and why");

@@ -1,0 +1,217 @@
+/* regent pki: certificates for a cluster that has no authority of its own. */
+#include "cli/core/command.h"
+#include "net/pki/pki.h"
+
+#define DAY (86400 * NS_PER_S)
+
+static enum exit_code
+failed(const struct call *call, const struct diag *diag)
+{
+	char text[DIAG_FILE_MAX + DIAG_TEXT_MAX + 32];
+	struct buf out = { 0 };
+
+	diag_format(diag, text, sizeof(text));
+	buf_printf(&out, "regent %s: %s\n", call->command->name, text);
+	command_complain(&out);
+	buf_fini(&out);
+	return diag->code == ERR_NOTFOUND ? EXIT_NOTFOUND : EXIT_FAILED;
+}
+
+/* -- init ------------------------------------------------------------------- */
+
+struct init_options {
+	const char *cluster;
+	int64_t valid_ns;
+};
+
+static const struct option init_table[] = {
+	{ "cluster", 0, OPTION_TEXT, offsetof(struct init_options, cluster),
+	    "NAME", "the cluster's name in all certificates (regent)", NULL },
+	{ "valid", 0, OPTION_DURATION, offsetof(struct init_options, valid_ns),
+	    "TIME", "how long the authority holds (3650d)", NULL },
+	{ 0 },
+};
+
+static const struct init_options init_defaults = {
+	.cluster = "regent",
+	.valid_ns = 3650 * DAY,
+};
+
+static enum exit_code
+init_run(const struct call *call)
+{
+	const struct init_options *options = call->options;
+	struct diag diag = { 0 };
+	struct buf out = { 0 };
+
+	if (pki_authority_new(call->args[0], options->cluster,
+		options->valid_ns, &diag) != OK)
+		return failed(call, &diag);
+	buf_printf(&out, "%s: the authority of %s; who has its ca-key.pem "
+	    "can be anybody there\n", call->args[0], options->cluster);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+const struct command command_pki_init = {
+	.name = "pki init",
+	.arguments = "DIR",
+	.args_min = 1,
+	.args_max = 1,
+	.summary = "makes a cluster's authority, which issues certificates",
+	.about = "DIR gets ca.pem and ca-key.pem. No program needs that folder: "
+	    "keep it where only those who add members, agents and operators "
+	    "can read it, and a copy in a safe place.",
+	.options = init_table,
+	.defaults = &init_defaults,
+	.options_size = sizeof(struct init_options),
+	.run = init_run,
+};
+
+/* -- issue ------------------------------------------------------------------ */
+
+struct issue_options {
+	struct option_list hosts;
+	int64_t valid_ns;
+};
+
+static const struct option issue_table[] = {
+	{ "host", 0, OPTION_WORDS, offsetof(struct issue_options, hosts),
+	    "NAME", "a name or address of its machine, for browsers and "
+	    "Prometheus", NULL },
+	{ "valid", 0, OPTION_DURATION,
+	    offsetof(struct issue_options, valid_ns), "TIME",
+	    "how long the certificate holds (365d)", NULL },
+	{ 0 },
+};
+
+static const struct issue_options issue_defaults = { .valid_ns = 365 * DAY };
+
+/* Says what is in the folder now. */
+static enum exit_code
+show(const struct call *call, const char *folder)
+{
+	char uri[PKI_URI_MAX], until[RFC3339_MAX];
+	struct diag diag = { 0 };
+	struct buf out = { 0 };
+	struct pki *pki;
+	bool is_over;
+
+	if (pki_open(folder, &pki, &diag) != OK)
+		return failed(call, &diag);
+	pki_identity_write(pki_self(pki), uri);
+	is_over = clock_wall_ns() >= pki_until_ns(pki);
+	clock_format_rfc3339(pki_until_ns(pki), until);
+	buf_printf(&out, "%s: %s, %s %s\n", folder, uri,
+	    is_over ? "expired" : "until", until);
+	command_print(&out);
+	buf_fini(&out);
+	pki_close(pki);
+	return is_over ? EXIT_FAILED : EXIT_OK;
+}
+
+static enum exit_code
+issue_run(const struct call *call)
+{
+	const struct issue_options *options = call->options;
+	struct diag diag = { 0 };
+
+	if (pki_issue(call->args[0], call->args[1], options->hosts.items,
+		options->hosts.n, options->valid_ns, call->args[2],
+		&diag) != OK)
+		return failed(call, &diag);
+	return show(call, call->args[2]);
+}
+
+const struct command command_pki_issue = {
+	.name = "pki issue",
+	.arguments = "DIR NAME FOLDER",
+	.args_min = 3,
+	.args_max = 3,
+	.summary = "issues a certificate for a member, an agent or an operator",
+	.about = "DIR is the authority's folder. NAME is member/NUMBER, "
+	    "agent/REGION/ID or operator/NAME. FOLDER gets ca.pem, cert.pem and "
+	    "key.pem, for --pki; where it has them, the certificate is renewed, "
+	    "and programs that use it take the new one within seconds.",
+	.options = issue_table,
+	.defaults = &issue_defaults,
+	.options_size = sizeof(struct issue_options),
+	.run = issue_run,
+};
+
+/* -- issuer ----------------------------------------------------------------- */
+
+struct issuer_options {
+	const char *region;
+	int64_t valid_ns;
+};
+
+static const struct option issuer_table[] = {
+	{ "region", 'r', OPTION_TEXT, offsetof(struct issuer_options, region),
+	    "REGION", "of this region's agents only", NULL },
+	{ "valid", 0, OPTION_DURATION,
+	    offsetof(struct issuer_options, valid_ns), "TIME",
+	    "how long it may issue, and all that it issued holds (1825d)",
+	    NULL },
+	{ 0 },
+};
+
+static const struct issuer_options issuer_defaults = {
+	.valid_ns = 1825 * DAY,
+};
+
+static enum exit_code
+issuer_run(const struct call *call)
+{
+	const struct issuer_options *options = call->options;
+	struct diag diag = { 0 };
+	struct buf out = { 0 };
+
+	if (pki_issuer_new(call->args[0], options->region, options->valid_ns,
+		call->args[1], &diag) != OK)
+		return failed(call, &diag);
+	buf_printf(&out, "%s: the issuer of agents%s%s; who has its "
+	    "issuer-key.pem can be any of them\n", call->args[1],
+	    options->region == NULL ? "" : " of region ",
+	    options->region == NULL ? "" : options->region);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+const struct command command_pki_issuer = {
+	.name = "pki issuer",
+	.arguments = "DIR FOLDER",
+	.args_min = 2,
+	.args_max = 2,
+	.summary = "makes what lets controllers issue certificates to agents",
+	.about = "DIR is the authority's folder. FOLDER gets issuer.pem and "
+	    "issuer-key.pem, for the folder of --pki of a controller; each may "
+	    "have its own. Then agents enrol with a token (regent agent token), "
+	    "and renew their certificates by themselves. An issuer makes agents "
+	    "only: what else it signs nobody believes.",
+	.options = issuer_table,
+	.defaults = &issuer_defaults,
+	.options_size = sizeof(struct issuer_options),
+	.run = issuer_run,
+};
+
+/* -- show ------------------------------------------------------------------- */
+
+static enum exit_code
+show_run(const struct call *call)
+{
+	return show(call, call->args[0]);
+}
+
+const struct command command_pki_show = {
+	.name = "pki show",
+	.arguments = "FOLDER",
+	.args_min = 1,
+	.args_max = 1,
+	.summary = "says whose credentials a folder has, and until when",
+	.about = "Checks as a program does that starts with --pki FOLDER. Exit "
+	    "status 1 if they cannot be used, or are expired.",
+	.run = show_run,
+};

@@ -1,0 +1,98 @@
+/* regent agent token: how an agent without a certificate gets one.
+ *
+ * The secret is made here, and no controller ever learns it. */
+#include "cli/client/client.h"
+#include "net/pki/pki.h"
+
+#define MADE(FIELD) \
+	FIELD(url, STR, OPTIONAL, "of the controller that is asked") \
+	FIELD(authority, STR, OPTIONAL, "its fingerprint, hexadecimal")
+WIRE_STRUCT(made, MADE)
+
+struct token_options {
+	struct client_options client;
+	const char *note;
+	int64_t for_ns;
+};
+
+static const struct option token_table[] = { CLIENT_OPTIONS,
+	{ "for", 0, OPTION_DURATION, offsetof(struct token_options, for_ns),
+	    "TIME", "how long it may be used (1h; 30d at most)", NULL },
+	{ "note", 'n', OPTION_TEXT, offsetof(struct token_options, note),
+	    "TEXT", "why, for those who read the history", NULL },
+	{ 0 } };
+
+static const struct token_options token_defaults = {
+	.for_ns = 3600 * NS_PER_S,
+};
+
+static enum exit_code
+print_token(const struct token_options *options, struct arena *arena,
+    struct pki_token *token, struct value result)
+{
+	char hex[PKI_TOKEN_HEX];
+	struct buf out = { 0 };
+	struct made made;
+
+	made_read(result, &made);
+	if (hex_decode(made.authority, token->print, sizeof(token->print)) != OK)
+		return client_complain(EXIT_FAILED, "the controller's answer "
+		    "makes no sense");
+	pki_token_write(token, hex);
+	buf_printf(&out, STR_FMT "#%s", STR_ARG(made.url), hex);
+	if (options->client.json) {
+		show_value(&options->client, value_object_with(arena, result,
+		    value_string_c("token"), value_string(buf_str(&out))));
+	} else {
+		buf_add_byte(&out, '\n');
+		command_print(&out);
+	}
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+static enum exit_code
+token_run(const struct call *call)
+{
+	const struct token_options *options = call->options;
+	struct str name = str_from_c(call->args[0]);
+	ptrdiff_t slash = str_find(name, STR("/"), 0);
+	struct value result = VALUE_UNDEF;
+	char proof[PKI_PROOF_HEX];
+	struct pki_token token;
+	enum exit_code code;
+
+	if (slash < 0)
+		return client_complain(EXIT_USAGE, "%s: an agent is named "
+		    "REGION/ID", call->args[0]);
+	pki_token_new(&token, proof);
+	code = client_call(&options->client, call->arena, "agent token",
+	    wire_object(call->arena, (struct wire_field[]){
+	    { "region", value_string(str_from(name.p, (size_t)slash)) },
+	    { "agent", value_string(str_from(name.p + slash + 1,
+		name.len - (size_t)slash - 1)) },
+	    { "proof", value_string_c(proof) },
+	    { "for_ns", value_int(options->for_ns) },
+	    { "note", wire_text_c(options->note) },
+	    { NULL, VALUE_UNDEF } }), STR(""), &result);
+	return code != EXIT_OK ? code : print_token(options, call->arena,
+	    &token, result);
+}
+
+const struct command command_agent_token = {
+	.name = "agent token",
+	.arguments = "REGION/ID",
+	.args_min = 1,
+	.args_max = 1,
+	.summary = "lets an agent get a certificate, once",
+	.about = "Prints a token for regent-agent --enrol. With it that agent makes "
+	    "a key of its own and gets a certificate, once, and renews it by "
+	    "itself. The token begins with the place of the controller that is "
+	    "asked: others can stand there, too. It needs an issuer "
+	    "(regent pki issuer) in the folder of --pki of the controllers, and "
+	    "their http-address where agents reach it.",
+	.options = token_table,
+	.defaults = &token_defaults,
+	.options_size = sizeof(struct token_options),
+	.run = token_run,
+};

@@ -1,0 +1,504 @@
+/* regent simulate: what policies would do to a service in trouble, played on this
+ * machine by the closed loop (decision/sim/sim.h). */
+#include <inttypes.h>
+#include <math.h>
+
+#include "cli/core/chart.h"
+#include "cli/client/client.h"
+#include "cli/core/markup.h"
+#include "cli/rego/loader.h"
+#include "cli/backtest/replay_exact.h"
+#include "decision/sim/sim.h"
+#include "storage/state/state.h"
+
+enum {
+	POLICIES_MAX = 2, /* that are compared */
+	POINTS_MAX = 430, /* of a line in a picture */
+	TOLD_MAX = 20, /* decisions, for people */
+};
+
+struct simulate_options {
+	const char *with, *target, *fail_if;
+	struct option_list only, ignore;
+	uint64_t seed;
+	unsigned output;
+};
+
+enum { OUTPUT_TEXT, OUTPUT_JSON, OUTPUT_HTML };
+static const char *const outputs[] = { "text", "json", "html", NULL };
+
+#define AT(field) offsetof(struct simulate_options, field)
+static const struct option simulate_table[] = {
+	{ "with", 'w', OPTION_TEXT, AT(with), "DIR",
+	    "another policy, to compare with", NULL },
+	{ "only", 0, OPTION_WORDS, AT(only), "NAME,...",
+	    "these scenarios of the file (all)", NULL },
+	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
+	    "plays this one, and the circuit of its name: what the bundle says of "
+	    "them holds",
+	    NULL },
+	{ "seed", 0, OPTION_NUMBER, AT(seed), "N",
+	    "other callers with other luck (1)", NULL },
+	{ "fail-if", 0, OPTION_TEXT, AT(fail_if), "CONDITION",
+	    "ends with 3 where that holds: 'good < 0.9 or opened > now'; now is "
+	    "the figure of --with",
+	    NULL },
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
+	    "for people, for programs, or a page with time lines", outputs },
+	{ "ignore", 0, OPTION_WORDS, AT(ignore), "PATTERN,...",
+	    "leaves out files and folders of these names", NULL },
+	{ 0 },
+};
+#undef AT
+
+static const struct simulate_options defaults = { .seed = 1 };
+
+enum line { WANTED, THERE, READY, MADE, GOOD, DENIED, STATE, LINES };
+
+/* One scenario under one policy. */
+struct flight {
+	struct arena *arena;
+	const char *policy; /* its folder */
+	struct loop_result result;
+	struct loop_told told;
+	/* Of a picture: */
+	int64_t length_s, point_s; /* of all, and of a point */
+	size_t n;
+	double *points[LINES];
+	size_t next; /* decision, and the state of the circuit until then */
+	double state;
+};
+
+static const struct figure {
+	const char *name, *label;
+	int decimals;
+	const char *unit;
+	double times;
+} figures[] = {
+#define X(name, label, decimals, unit, times, value) \
+	{ name, label, decimals, unit, times },
+	LOOP_FIGURES(X)
+#undef X
+};
+
+static double
+figure_of(const struct flight *f, size_t i)
+{
+	const struct loop_result *r = &f->result;
+	const double values[] = {
+#define X(name, label, decimals, unit, times, value) value,
+		LOOP_FIGURES(X)
+#undef X
+	};
+
+	return values[i];
+}
+
+/* -- playing ------------------------------------------------------------------- */
+
+static void
+take_decision(void *ctx, const struct loop_decision *decision)
+{
+	loop_told_add(&((struct flight *)ctx)->told, decision);
+}
+
+static void
+follow_circuit(struct flight *f, int64_t at_s)
+{
+	for (; f->next < f->told.decisions.n &&
+	     f->told.decisions.items[f->next].at_s <= at_s;
+	     f->next++) {
+		const struct loop_decision *d =
+		    &f->told.decisions.items[f->next];
+
+		if (strcmp(d->object, "circuit") == 0)
+			f->state = chart_point(d->is);
+	}
+}
+
+/* Numbers stand as they were last in the time of a point; of calls it has the mean. */
+static void
+take_second(void *ctx, int64_t at_s, const struct loop_second *s,
+    const char *says)
+{
+	struct flight *f = ctx;
+	int64_t i = at_s / f->point_s;
+	/* The last point may be shorter. */
+	double share = 1 /
+	    (double)MIN(f->point_s, f->length_s - i * f->point_s);
+
+	UNUSED(says);
+	follow_circuit(f, at_s);
+	f->points[WANTED][i] = s->desired;
+	f->points[THERE][i] = s->replicas;
+	f->points[READY][i] = s->ready;
+	f->points[MADE][i] += s->made * share;
+	f->points[GOOD][i] += s->good * share;
+	f->points[DENIED][i] += s->denied * share;
+	f->points[STATE][i] = f->state;
+}
+
+static enum exit_code
+play(const struct call *call, const struct loop_scenario *scenario,
+    const struct pipeline_policy *policy, struct flight *f)
+{
+	const struct simulate_options *options = call->options;
+	const struct loop_options how = { .rule = loop_rule_find("regent"),
+		.scaler = loop_scaler_find("regent"),
+		.seed = options->seed,
+		.policy = policy,
+		.key = options->target,
+		.circuit = VALUE_UNDEF,
+		.target = VALUE_UNDEF,
+		.second = take_second,
+		.decided = take_decision,
+		.ctx = f };
+	struct diag diag = { 0 };
+
+	f->arena = f->told.arena = call->arena;
+	f->length_s = (int64_t)scenario->length_s;
+	f->point_s = (f->length_s + POINTS_MAX - 1) / POINTS_MAX;
+	f->n = (size_t)((f->length_s + f->point_s - 1) / f->point_s);
+	for (size_t i = 0; i < LINES; i++)
+		f->points[i] = arena_zalloc(f->arena,
+		    f->n * sizeof(*f->points[i]));
+	if (loop_run(scenario, &how, &f->result, &diag) == OK)
+		return EXIT_OK;
+	return client_complain(EXIT_ERROR, "%s, in " STR_FMT ": %s", f->policy,
+	    STR_ARG(scenario->name), diag.text);
+}
+
+/* -- telling ------------------------------------------------------------------- */
+
+/* A circuit that is not closed tries again and again whether it may be: that is not
+ * told to people. */
+static bool
+is_trial(const struct loop_decision *d)
+{
+	return d->was.tag == VALUE_STRING &&
+	    !str_eq_c(value_str(d->was), "closed") &&
+	    !str_eq_c(value_str(d->is), "closed");
+}
+
+static void
+write_decisions(const struct flight *f, struct buf *out)
+{
+	size_t told = 0;
+
+	buf_printf(out, "\n%s\n", f->policy);
+	if (f->told.decisions.n == 0)
+		buf_add_c(out, "  nothing was changed\n");
+	for (size_t i = 0; i < f->told.decisions.n && told < TOLD_MAX; i++) {
+		const struct loop_decision *d = &f->told.decisions.items[i];
+
+		if (is_trial(d))
+			continue;
+		told++;
+		buf_printf(out, "  %" PRId64 ":%02d:%02d  %s ", d->at_s / 3600,
+		    (int)(d->at_s / 60 % 60), (int)(d->at_s % 60), d->object);
+		show_text(d->was, out);
+		buf_add_c(out, " -> ");
+		show_text(d->is, out);
+		buf_printf(out, ": " STR_FMT "\n", STR_ARG(d->reason));
+	}
+	if (told < f->told.decisions.n)
+		buf_printf(out, "  and %zu more, which -o json has\n",
+		    f->told.decisions.n - told);
+}
+
+static void
+write_text(const struct loop_scenario *scenario, const struct flight *flights,
+    size_t n, struct buf *out)
+{
+	buf_printf(out, STR_FMT "%s" STR_FMT "\n\n", STR_ARG(scenario->name),
+	    scenario->about.len == 0 ? "" : ": ", STR_ARG(scenario->about));
+	if (n > 1)
+		buf_printf(out, "%-26s %15s %15s\n", "", flights[0].policy,
+		    flights[1].policy);
+	for (size_t i = 0; i < ARRAY_LEN(figures); i++) {
+		buf_printf(out, "%-26s", figures[i].label);
+		for (size_t k = 0; k < n; k++) {
+			struct buf text = { 0 };
+
+			buf_printf(&text, "%.*f%s", figures[i].decimals,
+			    figure_of(&flights[k], i) * figures[i].times,
+			    figures[i].unit);
+			buf_printf(out, " %15s", buf_cstr(&text));
+			buf_fini(&text);
+		}
+		buf_add_byte(out, '\n');
+	}
+	for (size_t k = 0; k < n; k++)
+		write_decisions(&flights[k], out);
+	buf_add_byte(out, '\n');
+}
+
+static struct value
+flight_value(struct arena *arena, const struct flight *f)
+{
+	return value_object_with(arena, loop_told_value(&f->told, &f->result),
+	    value_string_c("policy"), value_string_c(f->policy));
+}
+
+/* One line for each scenario. */
+static void
+write_json(const struct call *call, const struct loop_scenario *scenario,
+    const struct flight *flights, size_t n, struct buf *out)
+{
+	const struct simulate_options *options = call->options;
+	struct value all[POLICIES_MAX];
+
+	for (size_t k = 0; k < n; k++)
+		all[k] = flight_value(call->arena, &flights[k]);
+	value_to_json(wire_object(call->arena,
+			  (struct wire_field[]){
+			      { "scenario", value_string(scenario->name) },
+			      { "about", value_string(scenario->about) },
+			      { "seed", wire_u64(call->arena, options->seed) },
+			      { "policies", value_array(all, n) },
+			      { NULL, VALUE_UNDEF } }),
+	    JSON_COMPACT, out);
+	buf_add_byte(out, '\n');
+}
+
+static void
+write_charts(const struct flight *f, struct buf *out)
+{
+	const struct chart charts[] = {
+		{ { { "replicas wanted", f->points[WANTED] },
+		      { "there", f->points[THERE] },
+		      { "ready", f->points[READY] } },
+		    3, f->n, NULL },
+		{ { { "calls a second", f->points[MADE] },
+		      { "went well", f->points[GOOD] },
+		      { "denied", f->points[DENIED] } },
+		    3, f->n, NULL },
+		{ { { "circuit", f->points[STATE] } }, 1, f->n, chart_states },
+	};
+	struct buf end = { 0 };
+
+	buf_printf(&end, "%" PRId64 " s", f->length_s);
+	chart_svg(f->policy, "0 s", buf_cstr(&end), charts, ARRAY_LEN(charts),
+	    out);
+	buf_fini(&end);
+}
+
+static void
+write_html(const struct loop_scenario *scenario, const struct flight *flights,
+    size_t n, struct buf *out)
+{
+	struct buf text = { 0 };
+
+	write_text(scenario, flights, n, &text);
+	buf_add_c(out, "<pre>");
+	markup_escape(buf_str(&text), MARKUP_HTML, out);
+	buf_add_c(out, "</pre>\n");
+	for (size_t k = 0; k < n; k++)
+		write_charts(&flights[k], out);
+	buf_fini(&text);
+}
+
+/* -- the command --------------------------------------------------------------- */
+
+/* As a push reads and judges it. */
+static enum exit_code
+read_policy(const struct call *call, const char *path,
+    struct pipeline_policy **ret)
+{
+	const struct simulate_options *options = call->options;
+	const struct bundle_how how = { .unverified = true,
+		.ignore = options->ignore.items,
+		.n_ignore = options->ignore.n };
+	struct rego_errors errors = { .arena = call->arena };
+	struct diag diag = { 0 };
+	struct buf out = { 0 };
+	struct bundle bundle;
+	enum err e = bundle_read_how(call->arena, path, &how, &bundle, &diag);
+
+	if (e == OK)
+		e = pipeline_policy_new(&bundle, ret, &errors, &diag);
+	if (e == OK)
+		e = bundle_check_entries(&bundle, pipeline_policy_rego(*ret),
+		    &diag);
+	if (e == OK)
+		e = pipeline_check_rules(pipeline_policy_rego(*ret),
+		    bundle.scaling, bundle.circuit, &diag);
+	if (e == OK)
+		return EXIT_OK;
+	if (errors.list.n == 0)
+		return client_complain_diag(EXIT_FAILED, &diag);
+	policy_tell_errors(&errors, true, &out);
+	command_complain(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+/* Does what --fail-if says hold? */
+static enum err
+judge(const struct simulate_options *options, const struct flight *flights,
+    bool *ret, struct diag *diag)
+{
+	struct replay_figure all[ARRAY_LEN(figures)];
+
+	for (size_t i = 0; i < ARRAY_LEN(figures); i++)
+		all[i] = (struct replay_figure){ figures[i].name,
+			figure_of(&flights[0], i), figure_of(&flights[1], i) };
+	return replay_holds(options->fail_if, all, ARRAY_LEN(all), ret, diag);
+}
+
+static enum exit_code
+simulate(const struct call *call, const struct loop_scenario *scenario,
+    struct pipeline_policy *const policies[], size_t n, struct buf *out)
+{
+	const struct simulate_options *options = call->options;
+	struct flight flights[POLICIES_MAX] = { { .policy = call->args[1] },
+		{ .policy = options->with } };
+	struct diag diag = { 0 };
+	enum exit_code code = EXIT_OK;
+	bool holds = false;
+
+	for (size_t k = 0; k < n && code == EXIT_OK; k++)
+		code = play(call, scenario, policies[k], &flights[k]);
+	if (code != EXIT_OK)
+		return code;
+	if (options->output == OUTPUT_JSON)
+		write_json(call, scenario, flights, n, out);
+	else if (options->output == OUTPUT_HTML)
+		write_html(scenario, flights, n, out);
+	else
+		write_text(scenario, flights, n, out);
+	command_print(out);
+	if (options->fail_if != NULL &&
+	    judge(options, flights, &holds, &diag) != OK)
+		return client_complain_diag(EXIT_USAGE, &diag);
+	return holds ?
+	    client_complain(EXIT_WORSE, "it holds in " STR_FMT ": %s",
+		STR_ARG(scenario->name), options->fail_if) :
+	    EXIT_OK;
+}
+
+static bool
+is_asked_for(const struct option_list *only, struct str name)
+{
+	for (size_t i = 0; i < only->n; i++)
+		if (str_eq_c(name, only->items[i]))
+			return true;
+	return only->n == 0;
+}
+
+static enum exit_code
+check_names(const struct call *call, const struct loop_scenarios *scenarios)
+{
+	const struct simulate_options *options = call->options;
+
+	for (size_t i = 0; i < options->only.n; i++) {
+		size_t k = 0;
+
+		while (k < scenarios->n &&
+		    !str_eq_c(scenarios->items[k].name, options->only.items[i]))
+			k++;
+		if (k == scenarios->n)
+			return client_complain(EXIT_NOTFOUND,
+			    "%s has no scenario %s", call->args[0],
+			    options->only.items[i]);
+	}
+	return EXIT_OK;
+}
+
+static enum exit_code
+simulate_all(const struct call *call, const struct loop_scenarios *scenarios,
+    struct pipeline_policy *const policies[], size_t n)
+{
+	const struct simulate_options *options = call->options;
+	enum exit_code code = EXIT_OK, worst = EXIT_OK;
+	struct buf out = { 0 };
+
+	if (options->output == OUTPUT_HTML)
+		buf_add_c(&out,
+		    "<!DOCTYPE html>\n<meta charset=\"utf-8\">\n"
+		    "<title>regent simulate</title>\n");
+	for (size_t i = 0;
+	     i < scenarios->n && (code == EXIT_OK || code == EXIT_WORSE); i++) {
+		if (!is_asked_for(&options->only, scenarios->items[i].name))
+			continue;
+		code = simulate(call, &scenarios->items[i], policies, n, &out);
+		worst = code != EXIT_OK ? code : worst;
+	}
+	buf_fini(&out);
+	return worst;
+}
+
+/* Before much is played for them. */
+static enum exit_code
+check_options(const struct call *call)
+{
+	const struct simulate_options *options = call->options;
+	const struct flight nothing[POLICIES_MAX] = { { .n = 0 } };
+	struct state_key key;
+	struct diag diag = { 0 };
+	bool holds;
+
+	if (options->target != NULL &&
+	    state_object_key(str_from_c(options->target), ROW_TARGET, &key,
+		&diag) != OK)
+		return command_usage(call->command, "--target: %s", diag.text);
+	if (options->fail_if == NULL)
+		return EXIT_OK;
+	if (judge(options, nothing, &holds, &diag) != OK)
+		return command_usage(call->command, "%s", diag.text);
+	return options->with != NULL ||
+		strstr(options->fail_if, "now") == NULL ?
+	    EXIT_OK :
+	    command_usage(call->command,
+		"--fail-if: now is the figure of --with, which is missing");
+}
+
+static enum exit_code
+run_simulate(const struct call *call)
+{
+	const struct simulate_options *options = call->options;
+	struct pipeline_policy *policies[POLICIES_MAX] = { NULL };
+	size_t n = options->with == NULL ? 1 : POLICIES_MAX;
+	struct loop_scenarios scenarios;
+	struct diag diag = { 0 };
+	struct str text;
+	enum exit_code code = check_options(call);
+
+	if (code == EXIT_OK)
+		code = client_read(call->arena, call->args[0], LOOP_FILE_MAX,
+		    &text);
+	if (code != EXIT_OK)
+		return code;
+	if (loop_scenarios_read(call->arena, text, call->args[0], &scenarios,
+		&diag) != OK)
+		return client_complain_diag(EXIT_REFUSED, &diag);
+	code = check_names(call, &scenarios);
+	if (code == EXIT_OK)
+		code = read_policy(call, call->args[1], &policies[0]);
+	if (code == EXIT_OK && options->with != NULL)
+		code = read_policy(call, options->with, &policies[1]);
+	if (code == EXIT_OK)
+		code = simulate_all(call, &scenarios, policies, n);
+	for (size_t k = 0; k < POLICIES_MAX; k++)
+		pipeline_policy_free(policies[k]);
+	return code;
+}
+
+const struct command command_simulate = {
+	.name = "simulate",
+	.arguments = "SCENARIOS.yaml DIR",
+	.args_min = 2,
+	.args_max = 2,
+	.summary = "plays what a policy would do to a service in trouble",
+	.about =
+	    "Callers, a service that can be overrun, its circuit and its replicas are "
+	    "played on this machine; no controller is asked. What decides is what decides "
+	    "in a cluster: the bundle in DIR and the guards. It tells how calls went, and "
+	    "each change with its reason. The same seed gives the same on every machine. "
+	    "The policies that come with Regent have ten scenarios; regent help "
+	    "scenarios has what stands in such a file.",
+	.options = simulate_table,
+	.defaults = &defaults,
+	.options_size = sizeof(struct simulate_options),
+	.run = run_simulate,
+};

@@ -1,0 +1,280 @@
+/* Connections to controllers. */
+#include "cli/client/connection.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+enum {
+	KEEPALIVE_S = 30,
+	READ_SIZE = 64 << 10,
+	SERVER_MAX = 256, /* bytes of HOST:PORT */
+};
+
+void
+link_close(struct link *link)
+{
+	pki_session_free(link->session);
+	if (link->fd >= 0)
+		close(link->fd);
+	*link = (struct link){ .fd = -1 };
+}
+
+/* -- waiting -------------------------------------------------------------------- */
+
+/* ERR_TIMEOUT at the deadline. */
+static enum err
+wait_for(int fd, short events, int64_t deadline, struct diag *diag)
+{
+	struct pollfd pollfd = { .fd = fd, .events = events };
+
+	for (;;) {
+		int64_t left = deadline == 0 ? -1 :
+		    MAX((deadline - clock_mono_ns()) / NS_PER_MS, 0);
+		int ready = poll(&pollfd, 1,
+		    (int)MIN(left, (int64_t)INT32_MAX));
+
+		if (ready > 0)
+			return OK;
+		if (ready == 0)
+			return err_set(diag, ERR_TIMEOUT, "no answer in time");
+		if (errno != EINTR)
+			return err_errno(diag, "poll");
+	}
+}
+
+/* -- in the clear --------------------------------------------------------------- */
+
+enum err
+link_local(const char *path, struct link *ret, struct diag *diag)
+{
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	struct link link = { .fd = -1 };
+	enum err e;
+
+	if (strlen(path) >= sizeof(address.sun_path))
+		return err_set(diag, ERR_INVAL, "path too long");
+	memcpy(address.sun_path, path, strlen(path) + 1);
+	link.fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (link.fd < 0 || connect(link.fd, (struct sockaddr *)&address,
+	    sizeof(address)) != 0) {
+		e = err_set(diag, errno == EACCES ? ERR_DENIED : ERR_CLOSED,
+		    "%s", strerror(errno));
+		link_close(&link);
+		return e;
+	}
+	*ret = link;
+	return OK;
+}
+
+/* A controller that hangs up meanwhile is an error to tell, not a signal that
+ * ends the program without a word. */
+static enum err
+send_all(int fd, const char *at, size_t len, struct diag *diag)
+{
+	while (len > 0) {
+		ssize_t n = send(fd, at, len, MSG_NOSIGNAL);
+
+		if (n < 0 && errno == EINTR)
+			continue;
+		if (n < 0)
+			return err_set(diag, ERR_CLOSED,
+			    "the controller closed the connection (%s)",
+			    strerror(errno));
+		at += n;
+		len -= (size_t)n;
+	}
+	return OK;
+}
+
+/* -- over TLS --------------------------------------------------------------------- */
+
+/* Hands bytes to TLS, and sends what that wants to say. */
+static enum err
+take(struct link *link, const void *bytes, size_t len, struct buf *in,
+    struct diag *diag)
+{
+	struct buf out = { 0 };
+	enum err e = pki_session_read(link->session, bytes, len, in, &out,
+	    diag);
+	enum err sent = send_all(link->fd, out.data, out.len,
+	    e == OK ? diag : NULL);
+
+	buf_fini(&out);
+	return e == OK ? sent : e;
+}
+
+enum err
+link_read(struct link *link, int64_t deadline, struct buf *in,
+    struct diag *diag)
+{
+	char bytes[READ_SIZE];
+	enum err e = wait_for(link->fd, POLLIN, deadline, diag);
+	ssize_t n;
+
+	if (e != OK)
+		return e;
+	n = read(link->fd, bytes, sizeof(bytes));
+	if (n < 0 && errno == EINTR)
+		return OK;
+	if (n <= 0)
+		return err_set(diag, ERR_CLOSED,
+		    "the controller closed the connection");
+	if (link->session != NULL)
+		return take(link, bytes, (size_t)n, in, diag);
+	buf_add(in, bytes, (size_t)n);
+	return OK;
+}
+
+enum err
+link_send(struct link *link, const void *bytes, size_t len, struct diag *diag)
+{
+	struct buf out = { 0 };
+	enum err e;
+
+	if (link->session == NULL)
+		return send_all(link->fd, bytes, len, diag);
+	pki_session_write(link->session, bytes, len, &out);
+	e = send_all(link->fd, out.data, out.len, diag);
+	buf_fini(&out);
+	return e;
+}
+
+/* Both prove who they are. */
+static enum err
+greet(struct link *link, int64_t deadline, struct diag *diag)
+{
+	const struct pki_identity *identity;
+	char uri[PKI_URI_MAX];
+	struct buf in = { 0 };
+	enum err e = take(link, "", 0, &in, diag);
+
+	while (e == OK && pki_session_peer(link->session) == NULL)
+		e = link_read(link, deadline, &in, diag);
+	buf_fini(&in); /* controllers speak when they were spoken to */
+	if (e != OK)
+		return e;
+	identity = pki_peer_identity(pki_session_peer(link->session));
+	if (identity->kind == PKI_MEMBER)
+		return OK;
+	pki_identity_write(identity, uri);
+	return err_set(diag, ERR_DENIED, "%s is there, and no controller", uri);
+}
+
+/* -- on the way there ---------------------------------------------------------------- */
+
+/* Splits "host:port", "[::1]:port" or "host". */
+static enum err
+split_server(const char *server, char host[SERVER_MAX], const char **ret_port,
+    struct diag *diag)
+{
+	bool bracket = server[0] == '[';
+	const char *from = server + bracket;
+	const char *end = bracket ? strchr(from, ']') :
+	    from + strcspn(from, ":");
+	const char *rest = end == NULL ? "?" : end + bracket;
+
+	if (end == NULL || end == from || end - from >= SERVER_MAX ||
+	    (rest[0] != '\0' && (rest[0] != ':' || rest[1] == '\0' ||
+	    rest[1 + strspn(rest + 1, "0123456789")] != '\0')))
+		return err_set(diag, ERR_INVAL, "server %s: HOST:PORT is due",
+		    server);
+	memcpy(host, from, (size_t)(end - from));
+	host[end - from] = '\0';
+	*ret_port = rest[0] == '\0' ? LINK_PORT_DEFAULT : rest + 1;
+	return OK;
+}
+
+static enum err
+reach(const struct addrinfo *at, int64_t deadline, int *ret, struct diag *diag)
+{
+	int fd = socket(at->ai_family,
+	    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	socklen_t len = sizeof(int);
+	int error = 0, one = 1, idle = KEEPALIVE_S;
+	enum err e = OK;
+
+	if (fd < 0)
+		return err_errno(diag, "socket");
+	if (connect(fd, at->ai_addr, at->ai_addrlen) != 0)
+		error = errno;
+	if (error == EINPROGRESS) {
+		e = wait_for(fd, POLLOUT, deadline, diag);
+		if (e == OK &&
+		    getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0)
+			error = errno;
+	}
+	if (e == OK && error != 0)
+		e = err_set(diag, ERR_CLOSED, "%s", strerror(error));
+	if (e == OK && fcntl(fd, F_SETFL, 0) != 0)
+		e = err_errno(diag, "fcntl");
+	if (e != OK) {
+		close(fd);
+		return e;
+	}
+	/* Who follows decisions notices that the other machine is gone. */
+	IGNORED(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one)));
+	IGNORED(setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle)));
+	IGNORED(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one)));
+	*ret = fd;
+	return OK;
+}
+
+/* Connects to this address, where both sides prove who they are. */
+static enum err
+meet(const struct addrinfo *at, struct pki *pki, int64_t deadline,
+    struct link *ret, struct diag *diag)
+{
+	struct link link = { .fd = -1 };
+	enum err e = reach(at, deadline, &link.fd, diag);
+
+	if (e != OK)
+		return e;
+	link.session = pki_session_new(pki, true);
+	e = greet(&link, deadline, diag);
+	if (e == OK)
+		*ret = link;
+	else
+		link_close(&link);
+	return e;
+}
+
+/* Each of a host's addresses has its share of the time: one that swallows what is
+ * sent there keeps nobody from the next. Who refuses us has the last word. */
+enum err
+link_remote(const char *server, struct pki *pki, int64_t deadline,
+    struct link *ret, struct diag *diag)
+{
+	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
+	struct addrinfo *found = NULL, *at;
+	char host[SERVER_MAX];
+	const char *port;
+	enum err e = split_server(server, host, &port, diag);
+	int64_t n_left = 0;
+	int error;
+
+	if (e != OK)
+		return e;
+	error = getaddrinfo(host, port, &hints, &found);
+	if (error != 0)
+		return err_set(diag, ERR_CLOSED, "%s", gai_strerror(error));
+	for (at = found; at != NULL; at = at->ai_next)
+		n_left++;
+	e = ERR_CLOSED;
+	for (at = found; e != OK && e != ERR_DENIED && at != NULL;
+	     at = at->ai_next) {
+		int64_t now = clock_mono_ns();
+
+		e = meet(at, pki, now + MAX(deadline - now, 0) / n_left--, ret,
+		    diag);
+	}
+	freeaddrinfo(found);
+	return e;
+}

@@ -1,0 +1,257 @@
+/* Charts. */
+#include "cli/core/chart.h"
+
+#include <math.h>
+
+enum { DOTS_HIGH = 4 * CHART_ROWS };
+
+/* What the points of some lines span; nothing is known where `low` is above `high`. */
+struct span {
+	double low, high, last;
+};
+
+static void
+span_add(struct span *span, const struct chart *chart, size_t line)
+{
+	for (size_t i = 0; i < chart->n; i++) {
+		double point = chart->lines[line].points[i];
+
+		if (isnan(point))
+			continue;
+		span->low = fmin(span->low, point);
+		span->high = fmax(span->high, point);
+		span->last = point;
+	}
+}
+
+/* From 0 on: half as many calls are to look like half as many. */
+static struct span
+scale_of(const struct chart *chart)
+{
+	struct span scale = { .low = 0, .high = 0 };
+
+	for (size_t i = 0; i < chart->n_lines; i++)
+		span_add(&scale, chart, i);
+	if (chart->words != NULL)
+		while (chart->words[(size_t)scale.high + 1] != NULL)
+			scale.high++;
+	if (scale.high <= scale.low)
+		scale.high = scale.low + 1;
+	return scale;
+}
+
+/* Where the point stands, from 0 at the bottom to `most`. */
+static double
+height_of(const struct span *scale, double point, double most)
+{
+	return (point - scale->low) / (scale->high - scale->low) * most;
+}
+
+static void
+add_point(const struct chart *chart, double point, struct buf *out)
+{
+	if (chart->words != NULL)
+		buf_add_c(out, chart->words[(size_t)point]);
+	else
+		buf_printf(out, fabs(point) >= 100 ? "%.0f" : "%.3g", point);
+}
+
+/* False where nothing is known of the line. */
+static bool
+add_legend(const struct chart *chart, size_t line, struct buf *out)
+{
+	struct span span = { .low = INFINITY, .high = -INFINITY };
+
+	span_add(&span, chart, line);
+	if (span.low > span.high) {
+		buf_add_c(out, "not known");
+		return false;
+	}
+	add_point(chart, span.last, out);
+	if (span.low == span.high)
+		return true;
+	buf_add_c(out, " (");
+	add_point(chart, span.low, out);
+	buf_add_c(out, " to ");
+	add_point(chart, span.high, out);
+	buf_add_c(out, ")");
+	return true;
+}
+
+/* -- braille ------------------------------------------------------------------- */
+
+/* Sets the dot of one point and those below it. */
+static void
+set_dots(unsigned char cells[CHART_ROWS], bool right, long height)
+{
+	/* Unicode counts the dots of a cell so, from its bottom. */
+	static const unsigned char bits[2][4] = { { 0x40, 0x04, 0x02, 0x01 },
+		{ 0x80, 0x20, 0x10, 0x08 } };
+
+	for (long y = 0; y <= height; y++)
+		cells[y / 4] |= bits[right][y % 4];
+}
+
+static void
+add_cell(unsigned char dots, struct buf *out)
+{
+	const char text[] = { (char)0xe2, (char)(0xa0 | dots >> 6),
+		(char)(0x80 | (dots & 0x3f)) };
+
+	buf_add(out, text, sizeof(text));
+}
+
+static void
+add_dots(const struct chart *chart, size_t line, const struct span *scale,
+    struct buf *out)
+{
+	const double *points = chart->lines[line].points;
+	size_t columns = chart->n / CHART_COLUMN;
+	unsigned char *cells = mem_zalloc(columns * CHART_ROWS + 1);
+
+	for (size_t i = 0; i < columns * CHART_COLUMN; i++)
+		if (!isnan(points[i]))
+			set_dots(cells + i / CHART_COLUMN * CHART_ROWS,
+			    i % CHART_COLUMN == 1,
+			    lround(height_of(scale, points[i], DOTS_HIGH - 1)));
+	for (size_t row = CHART_ROWS; row-- > 0;) {
+		for (size_t i = 0; i < columns; i++)
+			add_cell(cells[i * CHART_ROWS + row], out);
+		buf_add_byte(out, '\n');
+	}
+	mem_free(cells);
+}
+
+void
+chart_write(const struct chart *chart, bool colours, struct buf *out)
+{
+	static const char *const starts[CHART_LINES_MAX] = { "\x1b[34m",
+		"\x1b[33m", "\x1b[32m" };
+	const struct span scale = scale_of(chart);
+
+	for (size_t i = 0; i < chart->n_lines; i++) {
+		bool known;
+
+		buf_printf(out, "%s: ", chart->lines[i].name);
+		known = add_legend(chart, i, out);
+		buf_add_byte(out, '\n');
+		if (!known)
+			continue;
+		if (colours)
+			buf_add_c(out, starts[i]);
+		add_dots(chart, i, &scale, out);
+		if (colours)
+			buf_add_c(out, "\x1b[0m");
+	}
+}
+
+/* -- SVG ----------------------------------------------------------------------- */
+
+enum {
+	SVG_WIDTH = 900,
+	SVG_HEIGHT = 110, /* of a chart, with its legend */
+	SVG_EDGE = 20,
+	SVG_LINE = 20, /* of text */
+};
+
+static const char *const svg_colours[CHART_LINES_MAX] = { "#1f5fbf", "#b86e00",
+	"#2a8a3e" };
+
+static void
+add_escaped(const char *text, struct buf *out)
+{
+	for (; *text != '\0'; text++)
+		if (strchr("<>&\"", *text) != NULL)
+			buf_printf(out, "&#%d;", *text);
+		else
+			buf_add_byte(out, *text);
+}
+
+/* A path as of steps: what was so stays so until another point. */
+static void
+svg_path(const struct chart *chart, size_t line, const struct span *scale,
+    double top, struct buf *out)
+{
+	const double *points = chart->lines[line].points;
+	double wide = (double)(SVG_WIDTH - 2 * SVG_EDGE) / (double)chart->n;
+	double high = SVG_HEIGHT - SVG_LINE - SVG_EDGE;
+	bool draws = false;
+	size_t next;
+
+	buf_printf(out,
+	    "<path fill=\"none\" stroke=\"%s\" stroke-width=\"1.5\" "
+	    "d=\"",
+	    svg_colours[line]);
+	for (size_t i = 0; i < chart->n; i = next) {
+		double point = points[i];
+
+		next = i + 1;
+		while (next < chart->n && points[next] == point)
+			next++;
+		if (!isnan(point))
+			buf_printf(out, "%c%.1f %.1fh%.1f", draws ? 'L' : 'M',
+			    SVG_EDGE + (double)i * wide,
+			    top + high - height_of(scale, point, high),
+			    (double)(next - i) * wide);
+		draws = !isnan(point);
+	}
+	buf_add_c(out, "\"/>\n");
+}
+
+static void
+svg_chart(const struct chart *chart, int top, struct buf *out)
+{
+	const struct span scale = scale_of(chart);
+
+	buf_printf(out, "<text x=\"%d\" y=\"%d\">", SVG_EDGE,
+	    top + SVG_LINE - 6);
+	for (size_t i = 0; i < chart->n_lines; i++) {
+		buf_printf(out, "<tspan fill=\"%s\">", svg_colours[i]);
+		add_escaped(chart->lines[i].name, out);
+		buf_add_c(out, ": ");
+		IGNORED(add_legend(chart, i, out));
+		buf_add_c(out, "</tspan>\n\t");
+	}
+	buf_printf(out, "</text>\n<path stroke=\"#ccc\" d=\"M%d %dH%d\"/>\n",
+	    SVG_EDGE, top + SVG_HEIGHT - SVG_EDGE, SVG_WIDTH - SVG_EDGE);
+	for (size_t i = 0; i < chart->n_lines; i++)
+		svg_path(chart, i, &scale, top + SVG_LINE, out);
+}
+
+void
+chart_svg(const char *title, const char *from, const char *to,
+    const struct chart charts[], size_t n, struct buf *out)
+{
+	int top = 2 * SVG_LINE, bottom = top + (int)n * SVG_HEIGHT;
+
+	buf_printf(out,
+	    "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" "
+	    "height=\"%d\" font-family=\"sans-serif\" font-size=\"13\">\n"
+	    "<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n"
+	    "<text x=\"%d\" y=\"%d\" font-weight=\"bold\">",
+	    SVG_WIDTH, bottom + SVG_LINE, SVG_EDGE, SVG_LINE + 4);
+	add_escaped(title, out);
+	buf_add_c(out, "</text>\n");
+	for (size_t i = 0; i < n; i++)
+		svg_chart(&charts[i], top + (int)i * SVG_HEIGHT, out);
+	buf_printf(out,
+	    "<text x=\"%d\" y=\"%d\" fill=\"#666\">%s</text>\n"
+	    "<text x=\"%d\" y=\"%d\" fill=\"#666\" text-anchor=\"end\">%s"
+	    "</text>\n</svg>\n",
+	    SVG_EDGE, bottom, from, SVG_WIDTH - SVG_EDGE, bottom, to);
+}
+
+/* -- points -------------------------------------------------------------------- */
+
+const char *const chart_states[] = { "closed", "half_open", "open", NULL };
+
+double
+chart_point(struct value v)
+{
+	if (value_is_number(v))
+		return value_to_double(v);
+	for (int i = 0; v.tag == VALUE_STRING && chart_states[i] != NULL; i++)
+		if (str_eq_c(value_str(v), chart_states[i]))
+			return i;
+	return NAN;
+}

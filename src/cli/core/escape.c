@@ -1,0 +1,34 @@
+/* Values as people read them, wherever they come from. */
+#include "cli/client/client.h"
+
+/* Notes, reasons and what hooks print come from anywhere: nothing in them may
+ * command a terminal. */
+static void
+add_harmless(struct str text, struct buf *out)
+{
+	for (size_t i = 0; i < text.len; i++) {
+		unsigned char c = (unsigned char)text.p[i];
+		unsigned char next = i + 1 < text.len ?
+		    (unsigned char)text.p[i + 1] : 0;
+
+		if (c == 0xc2 && next >= 0x80 && next < 0xa0) {
+			buf_add_byte(out, '?'); /* U+0080 to U+009F */
+			i++;
+		} else if ((c < ' ' && c != '\n' && c != '\t') || c == 0x7f) {
+			buf_add_byte(out, '?');
+		} else {
+			buf_add_byte(out, (char)c);
+		}
+	}
+}
+
+void
+show_text(struct value value, struct buf *out)
+{
+	if (!value_defined(value) || value.tag == VALUE_NULL)
+		buf_add_byte(out, '-');
+	else if (value.tag == VALUE_STRING)
+		add_harmless(value_str(value), out);
+	else
+		value_to_json(value, JSON_COMPACT, out);
+}

@@ -1,0 +1,317 @@
+/* Reading options by a table. */
+#include "cli/core/options.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static const struct option option_help = { .name = "help", .letter = 'h',
+	.kind = OPTION_FLAG };
+
+static const struct option *
+find_name(const struct option *table, struct str name)
+{
+	for (; table != NULL && table->name != NULL; table++)
+		if (str_eq_c(name, table->name))
+			return table;
+	return str_eq_c(name, option_help.name) ? &option_help : NULL;
+}
+
+static const struct option *
+find_letter(const struct option *table, char letter)
+{
+	for (; table != NULL && table->name != NULL; table++)
+		if (table->letter == letter)
+			return table;
+	return letter == option_help.letter ? &option_help : NULL;
+}
+
+/* -- values --------------------------------------------------------------- */
+
+static enum err
+read_choice(const struct option *option, const char *text, unsigned *ret,
+    struct diag *diag)
+{
+	struct buf names = { 0 };
+
+	for (unsigned i = 0; option->choices[i] != NULL; i++) {
+		if (strcmp(option->choices[i], text) == 0) {
+			*ret = i;
+			buf_fini(&names);
+			return OK;
+		}
+		buf_printf(&names, "%s%s", i > 0 ? ", " : "",
+		    option->choices[i]);
+	}
+	IGNORED(err_set(diag, ERR_INVAL, "--%s must be one of %s, not %s",
+	    option->name, buf_cstr(&names), text));
+	buf_fini(&names);
+	return ERR_INVAL;
+}
+
+static enum err
+read_pick(const struct option *option, const char *text, bool *ret,
+    struct diag *diag)
+{
+	unsigned picked;
+	enum err e = read_choice(option, text, &picked, diag);
+
+	for (unsigned i = 0; e == OK && option->choices[i] != NULL; i++)
+		ret[i] = i == picked;
+	return e;
+}
+
+static enum err
+read_number(const struct option *option, const char *text, uint64_t *ret,
+    struct diag *diag)
+{
+	char *end;
+	unsigned long long number;
+
+	errno = 0;
+	number = strtoull(text, &end, 10);
+	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 ||
+	    number == UINT64_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "--%s must be a whole number, not %s", option->name, text);
+	if (option->kind == OPTION_ORDINAL && number == 0)
+		return err_set(diag, ERR_INVAL, "--%s: the first is 1",
+		    option->name);
+	*ret = number;
+	return OK;
+}
+
+static enum err
+read_duration(const struct option *option, const char *text, int64_t *ret,
+    struct diag *diag)
+{
+	if (clock_parse_duration(text, ret))
+		return OK;
+	return err_set(diag, ERR_INVAL, "--%s must be a duration such as "
+	    "500ms, 90s, 2h or 1d, not %s", option->name, text);
+}
+
+/* A time of the day is the next one, in UTC as all times are that are shown. */
+static enum err
+read_until(const struct option *option, const char *text, int64_t *ret,
+    struct diag *diag)
+{
+	int64_t now = clock_wall_ns(), at, day = 24 * 3600 * NS_PER_S;
+	unsigned hour, minute;
+	char end;
+
+	if (sscanf(text, "%2u:%2u%c", &hour, &minute, &end) == 2 && hour < 24 &&
+	    minute < 60) {
+		at = now - now % day + (hour * 60 + minute) * 60 * NS_PER_S;
+		at += at <= now ? day : 0;
+	} else if (!clock_parse_rfc3339(str_from_c(text), &at)) {
+		return err_set(diag, ERR_INVAL,
+		    "--%s must be a time such as "
+		    "18:00 (UTC) or 2026-01-31T18:00:00Z, not %s",
+		    option->name, text);
+	}
+	if (at <= now)
+		return err_set(diag, ERR_INVAL, "--%s: %s has passed",
+		    option->name, text);
+	*ret = at - now;
+	return OK;
+}
+
+static enum err
+read_flag(const struct option *option, const char *text, bool *ret,
+    struct diag *diag)
+{
+	static const char *const words[] = { "false", "true", "False", "True",
+		"FALSE", "TRUE", "f", "t", "F", "T", "0", "1" };
+	size_t i = 1;
+
+	if (text != NULL)
+		for (i = 0; i < ARRAY_LEN(words) &&
+		    strcmp(words[i], text) != 0; i++)
+			;
+	if (i == ARRAY_LEN(words))
+		return err_set(diag, ERR_INVAL,
+		    "--%s must be true or false, not %s", option->name, text);
+	*ret = i % 2 == 1;
+	return OK;
+}
+
+/* The words between commas. */
+static void
+read_words(struct arena *arena, const char *text, struct option_list *list)
+{
+	while (*text != '\0') {
+		size_t len = strcspn(text, ",");
+
+		avec_push(arena, list, arena_strndup(arena, text, len));
+		text += len + (text[len] == ',');
+	}
+}
+
+static enum err
+read_value(struct arena *arena, const struct option *option, const char *text,
+    void *values, struct diag *diag)
+{
+	void *field = (char *)values + option->at;
+	struct option_list *list = field;
+
+	switch (option->kind) {
+	case OPTION_FLAG:
+		return read_flag(option, text, field, diag);
+	case OPTION_TEXT:
+		*(const char **)field = text;
+		return OK;
+	case OPTION_LIST:
+		avec_push(arena, list, text);
+		list->given = true;
+		return OK;
+	case OPTION_WORDS:
+		read_words(arena, text, list);
+		list->given = true;
+		return OK;
+	case OPTION_NUMBER:
+	case OPTION_ORDINAL:
+		return read_number(option, text, field, diag);
+	case OPTION_DURATION:
+		return read_duration(option, text, field, diag);
+	case OPTION_UNTIL:
+		return read_until(option, text, field, diag);
+	case OPTION_CHOICE:
+		return read_choice(option, text, field, diag);
+	case OPTION_PICK:
+		return read_pick(option, text, field, diag);
+	case OPTION_REFUSED:
+		break;
+	}
+	return OK;
+}
+
+/* -- words ---------------------------------------------------------------- */
+
+/* Where the reading of words stands. */
+struct reader {
+	struct arena *arena;
+	const struct option *table;
+	const char *const *words;
+	size_t n, i;
+	void *values;
+	struct option_line line;
+	struct diag *diag;
+};
+
+/* `text` is the value that stands in the same word, or NULL. */
+static enum err
+take(struct reader *r, const struct option *option, const char *text)
+{
+	if (option == &option_help) {
+		r->line.help = true;
+		return OK;
+	}
+	if (option->kind == OPTION_REFUSED)
+		return err_set(r->diag, ERR_INVAL, "--%s: %s", option->name,
+		    option->help);
+	if (text == NULL && option->kind != OPTION_FLAG) {
+		if (r->i >= r->n)
+			return err_set(r->diag, ERR_INVAL, "--%s needs a value",
+			    option->name);
+		text = r->words[r->i++];
+	}
+	return read_value(r->arena, option, text, r->values, r->diag);
+}
+
+static enum err
+read_long(struct reader *r, const char *word)
+{
+	const char *equals = strchr(word, '=');
+	struct str name = str_from_c(word);
+	const struct option *option;
+
+	if (equals != NULL)
+		name.len = (size_t)(equals - word);
+	option = find_name(r->table, name);
+	if (option == NULL)
+		return err_set(r->diag, ERR_INVAL, "unknown option --" STR_FMT,
+		    STR_ARG(name));
+	return take(r, option, equals != NULL ? equals + 1 : NULL);
+}
+
+/* Letters of flags, up to one that takes a value: the rest is that. */
+static enum err
+read_letters(struct reader *r, const char *word)
+{
+	enum err e = OK;
+
+	for (; *word != '\0' && e == OK; word++) {
+		const struct option *option = find_letter(r->table, *word);
+
+		if (option == NULL)
+			return err_set(r->diag, ERR_INVAL, "unknown option -%c",
+			    *word);
+		if (option->kind == OPTION_FLAG && word[1] != '=') {
+			e = take(r, option, NULL);
+			continue;
+		}
+		if (word[1] == '=')
+			word++;
+		return take(r, option, word[1] != '\0' ? word + 1 : NULL);
+	}
+	return e;
+}
+
+enum err
+options_read(struct arena *arena, const struct option *table,
+    const char *const *words, size_t n, void *values, struct option_line *ret,
+    struct diag *diag)
+{
+	struct reader r = { .arena = arena, .table = table, .words = words,
+		.n = n, .values = values, .diag = diag };
+	bool only_args = false;
+	enum err e = OK;
+
+	r.line.args = arena_array(arena, n + 1, sizeof(*r.line.args));
+	while (r.i < n && e == OK) {
+		const char *word = words[r.i++];
+
+		if (only_args || word[0] != '-' || word[1] == '\0')
+			r.line.args[r.line.n_args++] = word;
+		else if (strcmp(word, "--") == 0)
+			only_args = true;
+		else if (word[1] == '-')
+			e = read_long(&r, word + 2);
+		else
+			e = read_letters(&r, word + 1);
+	}
+	if (e == OK)
+		*ret = r.line;
+	return e;
+}
+
+/* The option of the table that a word such as --name or -n begins. */
+static const struct option *
+option_of(const struct option *table, const char *word)
+{
+	if (word[0] != '-' || word[1] == '\0')
+		return NULL;
+	if (word[1] != '-')
+		return find_letter(table, word[1]);
+	word += 2;
+	return find_name(table, str_from(word, strcspn(word, "=")));
+}
+
+size_t
+options_leading(const struct option *table, const char *const *words, size_t n)
+{
+	size_t i = 0;
+
+	while (i < n) {
+		const struct option *option = option_of(table, words[i]);
+		bool whole;
+
+		if (option == NULL || option == &option_help)
+			break;
+		whole = words[i][1] == '-' ? strchr(words[i], '=') == NULL :
+		    words[i][2] == '\0';
+		i += option->kind != OPTION_FLAG && whole ? 2 : 1;
+	}
+	return i < n ? i : n;
+}

@@ -1,0 +1,30 @@
+/* regent version: of the program, and of what it stores and sends. */
+#include "cli/rego/loader.h"
+#include "regent/version.h"
+
+static const struct option version_table[] = {
+	POLICY_REFUSED("check", 'c', "nobody is asked for newer versions"),
+	{ 0 },
+};
+
+static enum exit_code
+version_run(const struct call *call)
+{
+	struct buf out = { 0 };
+
+	UNUSED(call);
+	buf_printf(&out, "regent %s\nRego as in OPA 1.23.2, v0 and v1\n"
+	    "admin protocol %d, input document %d\n", REGENT_VERSION,
+	    REGENT_PROTOCOL_ADMIN, REGENT_FORMAT_INPUT);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+const struct command command_version = {
+	.name = "version",
+	.arguments = "",
+	.summary = "prints versions",
+	.options = version_table,
+	.run = version_run,
+};

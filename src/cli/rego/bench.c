@@ -1,0 +1,482 @@
+/* regent bench: how long a query takes, alone or asked of a server. */
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "cli/rego/bench_loop.h"
+#include "cli/rego/loader.h"
+#include "cli/rego/serve.h"
+
+enum {
+	START_MAX_S = 60, /* of the server, */
+	START_POLL_MS = 20, /* which is asked so often whether it is there */
+};
+
+struct bench_options {
+	struct policy_options policy;
+	struct option_list data, bundles, imports, unknowns;
+	const char *input, *package;
+	bool stdin_input, stdin_query, fail, memory, metrics, served, partial;
+	unsigned format, target;
+	uint64_t count;
+	const char *schema;
+	struct policy_unused unused;
+};
+
+static const char *const bench_formats[] = { "pretty", "json", "gobench",
+	NULL };
+static const char *const bench_targets[] = { "rego", NULL };
+
+#define NO_CONFIG "--e2e measures a server that needs none"
+
+#define AT(field) offsetof(struct bench_options, field)
+static const struct option bench_table[] = {
+	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
+	    "reads policies and data from a file or folder; may be repeated",
+	    NULL },
+	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
+	    "reads a bundle from a folder or .tar.gz; may be repeated", NULL },
+	{ "input", 'i', OPTION_TEXT, AT(input), "FILE",
+	    "reads the input document from a JSON or YAML file", NULL },
+	{ "stdin-input", 'I', OPTION_FLAG, AT(stdin_input), NULL,
+	    "reads the input document from standard input", NULL },
+	{ "stdin", 0, OPTION_FLAG, AT(stdin_query), NULL,
+	    "reads the query from standard input", NULL },
+	{ "package", 0, OPTION_TEXT, AT(package), "PACKAGE",
+	    "reads the query as if it stood in this package", NULL },
+	{ "import", 0, OPTION_LIST, AT(imports), "REF",
+	    "imports something into the query; may be repeated", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
+	    "how the figures are written", bench_formats },
+	{ "count", 0, OPTION_NUMBER, AT(count), "N",
+	    "measures so many times (1)", NULL },
+	{ "benchmem", 0, OPTION_FLAG, AT(memory), NULL,
+	    "tells of memory: bytes of the evaluation's arena, and how often "
+	    "the heap was asked (true)",
+	    NULL },
+	{ "metrics", 0, OPTION_FLAG, AT(metrics), NULL,
+	    "tells how the times are distributed (true)", NULL },
+	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
+	    "an undefined result is an error (true)", NULL },
+	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
+	    bench_targets },
+	{ "partial", 'p', OPTION_FLAG, AT(partial), NULL,
+	    "measures partial evaluation", NULL },
+	{ "unknowns", 'u', OPTION_LIST, AT(unknowns), "REF",
+	    "what is unknown to it (input); may be repeated", NULL },
+	{ "e2e", 0, OPTION_FLAG, AT(served), NULL,
+	    "measures what a server takes, that is asked over HTTP", NULL },
+	POLICY_REFUSED("config-file", 'c', NO_CONFIG),
+	POLICY_UNUSED("shutdown-grace-period", 0, struct bench_options, unused),
+	POLICY_UNUSED("shutdown-wait-period", 0, struct bench_options, unused),
+	POLICY_UNUSED_FLAG("optimize-store-for-read-speed",
+	    struct bench_options, unused),
+	POLICY_SCHEMA(struct bench_options, schema),
+	POLICY_OPTIONS(struct bench_options, policy),
+	POLICY_CAPABILITIES(struct bench_options, policy),
+	POLICY_VERIFY(struct bench_options, policy),
+	{ 0 },
+};
+#undef AT
+
+static const struct bench_options bench_defaults = {
+	.fail = true,
+	.memory = true,
+	.metrics = true,
+	.count = 1,
+};
+
+struct bench {
+	const struct call *call;
+	const struct bench_options *options;
+	const struct rego_capabilities *capabilities;
+	struct rego_errors errors;
+	struct rego_policy *policy;
+	struct rego_query *query;
+	struct str text; /* of the query */
+	struct rego_eval eval;
+	struct arena *arena; /* of one evaluation */
+	struct value request; /* of --e2e: as http.send has it */
+	struct buf socket; /* where its server listens */
+};
+
+static MUST_CHECK enum err
+add_diag(struct bench *b, const char *before, const struct diag *diag)
+{
+	rego_error_add(&b->errors, REGO_OK, NULL, "%s%s", before, diag->text);
+	return ERR_SYNTAX;
+}
+
+static MUST_CHECK enum err
+read_texts(struct bench *b, struct str *ret_query)
+{
+	const struct bench_options *options = b->options;
+	const char *input = options->stdin_input ? "-" : options->input;
+	struct arena *arena = b->call->arena;
+	struct diag diag = { 0 };
+	struct str text;
+
+	if (!options->stdin_query)
+		*ret_query = str_from_c(b->call->args[0]);
+	else if (policy_text(arena, "-", ret_query, &diag) != OK)
+		return add_diag(b, "", &diag);
+	if (input == NULL)
+		return OK;
+	if (policy_text(arena, input, &text, &diag) != OK)
+		return add_diag(b, "", &diag);
+	if (load_input(arena, text, &b->eval.input, &diag) != OK)
+		return add_diag(b, "unable to parse input: ", &diag);
+	return OK;
+}
+
+static struct policy_paths
+paths_of(const struct bench_options *options)
+{
+	return (struct policy_paths){ .data = options->data.items,
+		.n_data = options->data.n,
+		.bundles = options->bundles.items,
+		.n_bundles = options->bundles.n,
+		.options = &options->policy,
+		.bundle_error = "loading error: ",
+		.activation_error = "bundle activation failed: " };
+}
+
+static MUST_CHECK enum err
+prepare(struct bench *b)
+{
+	const struct bench_options *options = b->options;
+	enum rego_version version =
+	    compatible_version(options->policy.compatible);
+	struct policy_paths paths = paths_of(options);
+	struct rego_options how = { .host = true, .package = options->package,
+		.imports = options->imports.items,
+		.n_imports = options->imports.n,
+		.capabilities = b->capabilities,
+		.partial_query = options->partial,
+		.query_v0 = version == REGO_V0,
+		.query_v2 = version == REGO_V2 };
+	struct load load = { 0 };
+	enum err e;
+
+	paths.capabilities = b->capabilities;
+	e = read_texts(b, &b->text);
+	if (e == OK)
+		e = policy_schemas(b->call->arena, options->schema, &how,
+		    &b->errors);
+	if (e == OK)
+		e = policy_read(b->call->arena, &paths, &load, &b->errors);
+	load_guard(&load, &how);
+	if (e == OK)
+		e = rego_compile(load.sources.items, load.sources.n, &how,
+		    &b->policy, &b->errors);
+	if (e == OK)
+		e = rego_prepare(b->policy, b->text, &how, &b->query,
+		    &b->errors);
+	if (e == OK)
+		b->eval.data = load.data;
+	return e;
+}
+
+static enum err
+evaluate(void *data, struct measured *so_far)
+{
+	struct bench *b = data;
+	const struct tool_unknowns how = { .refs = b->options->unknowns.items,
+		.n_refs = b->options->unknowns.n };
+	struct rego_results results = { 0 };
+	struct tool_rest rest = { 0 };
+	enum err e;
+
+	arena_reset(b->arena);
+	b->eval.now_ns = clock_wall_ns();
+	e = b->options->partial ?
+	    tool_rest(b->query, &how, &b->eval, b->arena, &rest, &b->errors) :
+	    rego_eval(b->query, &b->eval, b->arena, &results, &b->errors);
+	so_far->bytes += arena_bytes(b->arena);
+	if (e == OK && results.n + rest.queries.list.n == 0 && b->options->fail) {
+		rego_error_add(&b->errors, REGO_OK, NULL, "undefined result");
+		e = ERR_EVAL;
+	}
+	return e;
+}
+
+/* -- asked of a server -------------------------------------------------------- */
+
+static enum err
+read_served(const struct call *call, struct arena *arena,
+    struct policy_bundles *bundles, struct load *ret,
+    struct rego_errors *errors)
+{
+	const struct policy_paths paths = paths_of(call->options);
+
+	UNUSED(bundles);
+	return policy_read(arena, &paths, ret, errors);
+}
+
+/* Serves in a process of its own, which ends with this one. */
+static pid_t
+start_server(const struct bench *b, const char *socket)
+{
+	const char *address = arena_printf(b->call->arena, "unix://%s", socket);
+	const struct serve_options how = { .on = true,
+		.addresses = { .items = &address, .n = 1 } };
+	struct watch *watch = NULL;
+	pid_t pid = fork();
+	int nowhere;
+
+	if (pid != 0)
+		return pid;
+	IGNORED(prctl(PR_SET_PDEATHSIG, SIGTERM) != 0);
+	nowhere = open("/dev/null", O_WRONLY);
+	IGNORED(dup2(nowhere, STDERR_FILENO) < 0);
+	_exit((int)serve_run(b->call, &how,
+	    compatible_version(b->options->policy.compatible), read_served,
+	    &watch));
+}
+
+/* data.a.b, and no more. */
+static bool
+is_document(struct str query)
+{
+	bool names = str_starts_with(query, STR("data."));
+
+	for (size_t at = 0; names && at < query.len;) {
+		ptrdiff_t dot = str_find(query, STR("."), at);
+		size_t end = dot < 0 ? query.len : (size_t)dot;
+
+		names = str_is_word(str_from(query.p + at, end - at));
+		at = end + 1;
+	}
+	return names;
+}
+
+static struct value
+unknowns_of(const struct bench *b)
+{
+	const struct option_list *list = &b->options->unknowns;
+	struct value *items = arena_array(b->call->arena, list->n, sizeof(*items));
+
+	for (size_t i = 0; i < list->n; i++)
+		items[i] = value_string_c(list->items[i]);
+	return value_array(items, list->n);
+}
+
+/* {"method", "url", ...}: a document by its path, any other query as a text. */
+static struct value
+request_of(const struct bench *b, const char *socket)
+{
+	struct arena *arena = b->call->arena;
+	bool document = !b->options->partial && is_document(b->text);
+	char *path = arena_strndup(arena, b->text.p, b->text.len);
+	struct value_pair body[3], request[4];
+	struct buf text = { 0 };
+	size_t n = 0;
+
+	for (char *p = path; *p != '\0'; p++)
+		if (*p == '.')
+			*p = '/';
+	if (value_defined(b->eval.input))
+		body[n++] = (struct value_pair){ value_string_c("input"),
+			b->eval.input };
+	if (!document)
+		body[n++] = (struct value_pair){ value_string_c("query"),
+			value_string(b->text) };
+	if (b->options->unknowns.n > 0)
+		body[n++] = (struct value_pair){ value_string_c("unknowns"),
+			unknowns_of(b) };
+	value_to_json(value_object_from(body, n), 0, &text);
+	request[0] = (struct value_pair){ value_string_c("method"),
+		value_string_c("POST") };
+	request[1] = (struct value_pair){ value_string_c("raw_body"),
+		value_string(str_from(arena_strndup(arena, text.data, text.len),
+		    text.len)) };
+	request[2] = (struct value_pair){ value_string_c("timeout"),
+		value_int(0) };
+	request[3] = (struct value_pair){ value_string_c("url"),
+		value_string_c(arena_printf(arena,
+		    "unix://localhost/v1/%s?socket=%s%s",
+		    document ? path : b->options->partial ? "compile" : "query",
+		    socket, b->options->metrics ? "&metrics" : "")) };
+	buf_fini(&text);
+	return value_object_sorted(arena_memdup(arena, request,
+				       sizeof(request)),
+	    ARRAY_LEN(request));
+}
+
+/* What the server has measured itself, and whether there is a result. */
+static enum err
+take_reply(struct bench *b, struct str body, struct measured *so_far)
+{
+	struct value answer = VALUE_UNDEF, metrics, result;
+	int64_t n;
+
+	IGNORED(value_from_json(b->arena, body, &json_limits_default, &answer, NULL));
+	metrics = value_get(answer, value_string_c("metrics"));
+	for (size_t i = 0; metrics.tag == VALUE_OBJECT && i < metrics.len; i++)
+		if (value_to_int64(metrics.pairs[i].val, &n))
+			measure_add(so_far, b->call->arena,
+			    value_str(metrics.pairs[i].key), (uint64_t)n);
+	result = value_get(answer, value_string_c("result"));
+	if (b->options->partial)
+		result = value_get(result, value_string_c("queries"));
+	if (value_defined(result) || !b->options->fail)
+		return OK;
+	rego_error_add(&b->errors, REGO_OK, NULL, "undefined result");
+	return ERR_EVAL;
+}
+
+static enum err
+ask(void *data, struct measured *so_far)
+{
+	struct bench *b = data;
+	const struct rego_net *net = b->eval.host->net;
+	struct rego_host_call call = { .args = &b->request, .arena = b->arena };
+	struct rego_reply reply;
+	struct diag diag = { 0 };
+
+	arena_reset(b->arena);
+	if (net->send(net->ctx, &call, &reply, &diag) != OK)
+		rego_error_add(&b->errors, REGO_OK, NULL, "%s", diag.text);
+	else if (reply.status != 200)
+		rego_error_add(&b->errors, REGO_OK, NULL, STR_FMT,
+		    STR_ARG(reply.body));
+	else
+		return take_reply(b, reply.body, so_far);
+	return ERR_EVAL;
+}
+
+/* Until it answers; then all that it says counts. */
+static MUST_CHECK enum err
+await_server(struct bench *b, pid_t pid)
+{
+	int64_t until = clock_mono_ns() + START_MAX_S * NS_PER_S;
+	struct measured unused = { 0 };
+	int status;
+
+	while (access(buf_cstr(&b->socket), F_OK) != 0) {
+		if (clock_mono_ns() > until ||
+		    waitpid(pid, &status, WNOHANG) != 0) {
+			rego_error_add(&b->errors, REGO_OK, NULL,
+			    "the server does not begin");
+			return ERR_IO;
+		}
+		IGNORED(nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS *
+					  NS_PER_MS },
+		    NULL));
+	}
+	return ask(b, &unused);
+}
+
+static MUST_CHECK enum err
+run_all(struct bench *b)
+{
+	const struct bench_options *options = b->options;
+	const struct measure_how how = { .memory = options->memory,
+		.histogram = !options->metrics ? NULL :
+		    options->partial ? "timer_rego_partial_eval_ns" : MEASURE_TIMER };
+	struct buf out = { 0 };
+	struct measured measured;
+	enum err e = OK;
+
+	for (uint64_t i = 0; i < options->count && e == OK; i++) {
+		e = measure(options->served ? ask : evaluate, b, &measured);
+		if (e != OK)
+			break;
+		measure_print(&measured, &how, options->format,
+		    "BenchmarkRegentEval", b->call->arena, &out);
+		command_print(&out);
+	}
+	buf_fini(&out);
+	return e;
+}
+
+static MUST_CHECK enum err
+run_served(struct bench *b)
+{
+	char folder[] = "/tmp/regent-bench.XXXXXX";
+	enum err e;
+	pid_t pid;
+
+	if (mkdtemp(folder) == NULL) {
+		rego_error_add(&b->errors, REGO_OK, NULL,
+		    "no folder can be made in /tmp");
+		return ERR_IO;
+	}
+	buf_printf(&b->socket, "%s/socket", folder);
+	b->request = request_of(b, buf_cstr(&b->socket));
+	pid = start_server(b, buf_cstr(&b->socket));
+	e = pid < 0 ? ERR_IO : await_server(b, pid);
+	if (e == OK)
+		e = run_all(b);
+	if (pid > 0) {
+		IGNORED(kill(pid, SIGTERM));
+		IGNORED(waitpid(pid, NULL, 0) < 0);
+	}
+	IGNORED(unlink(buf_cstr(&b->socket)));
+	IGNORED(rmdir(folder));
+	buf_fini(&b->socket);
+	return e;
+}
+
+static enum exit_code
+tell_errors(struct bench *b)
+{
+	struct buf out = { 0 };
+
+	if (b->options->format == MEASURE_JSON) {
+		report_errors_json(&b->errors, &out);
+		command_print(&out);
+	} else {
+		report_errors(&b->errors, false, &out);
+		command_complain(&out);
+	}
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+static enum exit_code
+bench_run(const struct call *call)
+{
+	const struct bench_options *options = call->options;
+	struct bench b = { .call = call, .options = options,
+		.errors = { .arena = call->arena },
+		.eval.seed = rng_os_u64() };
+	enum exit_code code = EXIT_OK;
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (policy_capabilities(call->arena, &options->policy,
+	    &b.capabilities, &diag) != OK)
+		return command_usage(&command_bench, "%s", diag.text);
+	b.eval.host = policy_host(b.capabilities, 0);
+	if (options->stdin_query == (call->n_args == 1))
+		return command_usage(&command_bench,
+		    "specify query argument or --stdin");
+	b.arena = arena_new();
+	e = prepare(&b);
+	if (e == OK)
+		e = options->served ? run_served(&b) : run_all(&b);
+	if (e != OK)
+		code = tell_errors(&b);
+	rego_query_free(b.query);
+	rego_policy_unref(b.policy);
+	arena_free(b.arena);
+	return code;
+}
+
+const struct command command_bench = {
+	.name = "bench",
+	.arguments = "QUERY",
+	.args_max = 1,
+	.summary = "measures how long a query takes",
+	.about = "The query is prepared once and then evaluated again and again, "
+	    "for a second in all.",
+	.options = bench_table,
+	.defaults = &bench_defaults,
+	.options_size = sizeof(struct bench_options),
+	.run = bench_run,
+};

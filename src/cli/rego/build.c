@@ -1,0 +1,600 @@
+/* regent build: policies and data, or bundles, as one bundle. */
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/ascii.h"
+#include "cli/rego/loader.h"
+#include "opa/bundle/roots.h"
+#include "cli/rego/signing.h"
+#include "api/row/row.h"
+
+struct build_options {
+	struct policy_options policy;
+	struct signing_options signing;
+	struct option_list entrypoints;
+	bool bundle, prune, links;
+	const char *revision, *output;
+	uint64_t optimize;
+	unsigned target, format;
+	struct policy_unused unused;
+};
+
+enum { TARGET_REGO, TARGET_WASM, TARGET_PLAN, TARGET_C };
+static const char *const targets[] = { "rego", "wasm", "plan", "c", NULL };
+static const char *const plan_formats[] = { "json", NULL };
+
+#define AT(field) offsetof(struct build_options, field)
+static const struct option build_table[] = {
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
+	    "reads the paths as bundles", NULL },
+	{ "output", 'o', OPTION_TEXT, AT(output), "FILE",
+	    "what is written (bundle.tar.gz, or policy.c); - for standard "
+	    "output",
+	    NULL },
+	{ "revision", 'r', OPTION_TEXT, AT(revision), "TEXT",
+	    "the revision that the manifest names", NULL },
+	{ "entrypoint", 'e', OPTION_LIST, AT(entrypoints), "PATH",
+	    "a rule or package that will be asked for, such as authz/allow",
+	    NULL },
+	{ "prune-unused", 0, OPTION_FLAG, AT(prune), NULL,
+	    "for other targets than rego; there it changes nothing", NULL },
+	{ "follow-symlinks", 0, OPTION_FLAG, AT(links), NULL,
+	    "reads the files that links in a bundle's folder lead to", NULL },
+	{ "optimize", 'O', OPTION_NUMBER, AT(optimize), "LEVEL",
+	    "1: what the entry points read of the data stands as values in the "
+	    "policies; 2: rules also take in those that they name, and have a "
+	    "body for each key of the data that the input may choose",
+	    NULL },
+	{ "target", 't', OPTION_CHOICE, AT(target), "TARGET",
+	    "plan adds what programs in other languages run: /plan.json; "
+	    "c is a file of C for programs with libregent, see below",
+	    targets },
+	SIGNING_SIGN_OPTIONS(struct build_options, signing),
+	SIGNING_ALG(struct build_options, signing),
+	SIGNING_VERIFY_OPTIONS(struct build_options, signing),
+	POLICY_OPTIONS(struct build_options, policy),
+	POLICY_CAPABILITIES(struct build_options, policy),
+	POLICY_UNUSED_FLAG("debug", struct build_options, unused),
+	POLICY_UNUSED_FLAG("wasm-include-print", struct build_options, unused),
+	POLICY_UNUSED("partial-namespace", 0, struct build_options, unused),
+	{ "format", 0, OPTION_CHOICE, AT(format), "FORMAT", NULL, plan_formats },
+	POLICY_REFUSED("plan-addons", 0,
+	    "a plan has what its entry points need, and nothing else"),
+	{ 0 },
+};
+#undef AT
+
+static const struct build_options build_defaults;
+
+struct builder {
+	const struct call *call;
+	const struct build_options *options;
+	const struct rego_capabilities *capabilities;
+	struct arena *arena;
+	struct rego_errors errors; /* of policies */
+	const char *loading; /* what errors of reading follow */
+	struct diag diag; /* any other */
+	VEC(struct rego_source) sources; /* `file` is as errors name it */
+	VEC(const char *) inside; /* by source: its path in the bundle */
+	struct bundle_places places;
+	VEC(struct bundle) bundles;
+	struct value data, manifest;
+	struct str plan; /* p NULL = none */
+};
+
+static void
+set(struct builder *b, const char *key, struct value v)
+{
+	b->manifest = value_object_with(b->arena, b->manifest,
+	    value_string_c(key), v);
+}
+
+static enum rego_version
+default_version(const struct builder *b)
+{
+	return compatible_version(b->options->policy.compatible);
+}
+
+/* -- reading -------------------------------------------------------------- */
+
+/* A module's path in the bundle: that of its file, without what would lead
+ * out of it. */
+static const char *
+path_inside(struct arena *arena, const char *file)
+{
+	char *out = arena_alloc(arena, strlen(file) + 1);
+	size_t len = 0;
+
+	while (*file != '\0') {
+		size_t n = strcspn(file, "/");
+
+		if (n > 0 && !(n <= 2 && strncmp(file, "..", n) == 0)) {
+			if (len > 0)
+				out[len++] = '/';
+			memcpy(out + len, file, n);
+			len += n;
+		}
+		file += n + (file[n] == '/');
+	}
+	out[len] = '\0';
+	return out;
+}
+
+static void
+warn_of_manifests(const struct builder *b)
+{
+	struct buf out = { 0 };
+
+	for (size_t i = 0; i < b->call->n_args; i++) {
+		const char *path = b->call->args[i];
+
+		if (access(arena_printf(b->arena, "%s/.manifest", path),
+		    F_OK) != 0)
+			continue;
+		buf_printf(&out, "Warning: .manifest file found in \"%s\" but "
+		    "-b flag not specified. Manifest will be ignored.\n",
+		    path);
+	}
+	command_complain(&out);
+	buf_fini(&out);
+}
+
+static MUST_CHECK enum err
+read_files(struct builder *b)
+{
+	const struct policy_paths paths = { .data = b->call->args,
+		.n_data = b->call->n_args, .options = &b->options->policy,
+		.capabilities = b->capabilities };
+	struct value root = value_string_c("");
+	struct load load;
+	enum err e;
+
+	warn_of_manifests(b);
+	b->loading = "load error: ";
+	e = policy_read(b->arena, &paths, &load, &b->errors);
+	if (e == OK)
+		e = rego_check_syntax(load.sources.items, load.sources.n,
+		    b->capabilities, &b->errors);
+	if (e != OK)
+		return e;
+	for (size_t i = 0; i < load.sources.n; i++) {
+		avec_push(b->arena, &b->sources, load.sources.items[i]);
+		avec_push(b->arena, &b->inside,
+		    path_inside(b->arena, load.sources.items[i].file));
+	}
+	if (value_defined(load.data))
+		b->data = load.data;
+	set(b, "revision", value_string_c(""));
+	set(b, "roots",
+	    value_array(arena_memdup(b->arena, &root, sizeof(root)), 1));
+	set(b, "rego_version", value_int(default_version(b)));
+	return OK;
+}
+
+/* One bundle keeps its paths; several are placed each below its own. */
+static MUST_CHECK enum err
+read_bundle(struct builder *b, const char *path, bool alone,
+    const struct bundle_how *how)
+{
+	const char *place = "";
+	struct bundle bundle;
+	struct diag inner = { 0 };
+	size_t first = b->sources.n;
+	char text[DIAG_TEXT_MAX];
+
+	if (access(path, F_OK) != 0)
+		return err_set(&b->diag, ERR_NOTFOUND,
+		    "load error: error reading \"%s\": stat %s: "
+		    "no such file or directory", path, path);
+	if (bundle_read_how(b->arena, path, how, &bundle, &inner) != OK) {
+		diag_format(&inner, text, sizeof(text));
+		return err_set(&b->diag, ERR_REFUSED,
+		    "load error: bundle %s: %s", path, text);
+	}
+	if (!alone &&
+	    bundle_place(b->arena, &b->places, path, &place, &b->diag) != OK)
+		return ERR_REFUSED;
+	for (size_t i = 0; i < bundle.n_sources; i++) {
+		struct rego_source source = bundle.sources[i];
+
+		avec_push(b->arena, &b->inside, bundle_path_in(b->arena, place,
+		    source.file));
+		source.file = load_clean_path(b->arena, arena_printf(b->arena,
+		    "%s/%s/%s", path, bundle.folder, source.file));
+		if (!bundle.version_stated[i])
+			source.version = default_version(b);
+		avec_push(b->arena, &b->sources, source);
+	}
+	avec_push(b->arena, &b->bundles, bundle);
+	b->loading = "";
+	return policy_check_bundle(b->arena, "load error: ", path, &bundle,
+	    b->sources.items + first, b->sources.n - first, b->capabilities,
+	    &b->errors);
+}
+
+/* -- merging bundles ------------------------------------------------------ */
+
+/* All roots as one array; they must not overlap. */
+static MUST_CHECK enum err
+merge_roots(struct builder *b)
+{
+	VEC(struct value) roots = { 0 };
+
+	for (size_t i = 0; i < b->bundles.n; i++) {
+		const struct bundle *bundle = &b->bundles.items[i];
+
+		for (size_t k = 0; k < bundle->n_roots; k++) {
+			const char *root = bundle->roots[k], *other = NULL;
+
+			for (size_t m = 0; m < i && other == NULL; m++)
+				other = bundle_overlaps(&b->bundles.items[m],
+				    root);
+			if (other != NULL)
+				return err_set(&b->diag, ERR_REFUSED,
+				    "bundle merge failed: manifest has "
+				    "overlapped roots: '%s' and '%s'",
+				    other, root);
+			avec_push(b->arena, &roots, value_string_c(root));
+		}
+	}
+	set(b, "roots", value_array(roots.items, roots.n));
+	return OK;
+}
+
+/* What is not in the bundle's own version is named file by file. */
+static void
+merge_versions(struct builder *b)
+{
+	struct value versions = value_object_from(NULL, 0);
+	struct row_manifest own;
+	int64_t common = default_version(b);
+
+	row_manifest_read(b->manifest, &own);
+	if (!value_to_int64(own.rego_version, &common))
+		set(b, "rego_version", value_int(common));
+	for (size_t i = 0; i < b->sources.n; i++) {
+		const struct rego_source *source = &b->sources.items[i];
+
+		if ((int64_t)source->version != common)
+			versions = value_object_with(b->arena, versions,
+			    value_string_c(arena_printf(b->arena, "/%s",
+			    b->inside.items[i])),
+			    value_int(source->version));
+	}
+	set(b, "file_rego_versions", versions);
+}
+
+/* Does each manifest say that its policies are made by a program? */
+static bool
+all_generated(const struct builder *b)
+{
+	for (size_t i = 0; i < b->bundles.n; i++) {
+		struct row_manifest manifest;
+
+		row_manifest_read(b->bundles.items[i].manifest, &manifest);
+		if (manifest.generated.tag != VALUE_TRUE)
+			return false;
+	}
+	return true;
+}
+
+static MUST_CHECK enum err
+merge(struct builder *b)
+{
+	struct row_manifest manifest;
+	enum err e;
+
+	for (size_t i = 0; i < b->bundles.n; i++)
+		b->data = value_merge(b->arena, b->data,
+		    b->bundles.items[i].data);
+	if (b->bundles.n == 1)
+		b->manifest = b->bundles.items[0].manifest;
+	else if (all_generated(b))
+		set(b, "generated", value_bool(true));
+	row_manifest_read(b->manifest, &manifest);
+	if (!value_defined(manifest.revision))
+		set(b, "revision", value_string_c(""));
+	e = merge_roots(b);
+	if (e == OK)
+		merge_versions(b);
+	return e;
+}
+
+/* In the order of their paths, each once. */
+static MUST_CHECK enum err
+read_bundles(struct builder *b)
+{
+	struct bundle_how how = { .empty = true,
+		.links = b->options->links,
+		.ignore = b->options->policy.ignore.items,
+		.n_ignore = b->options->policy.ignore.n };
+	size_t n = 0;
+	const char **names;
+	struct buf warnings = { 0 };
+	enum err e;
+
+	roots_warn_above(b->arena, b->call->args, b->call->n_args, &how,
+	    &warnings);
+	command_complain(&warnings);
+	buf_fini(&warnings);
+	e = signing_verifier(b->arena, &b->options->signing, &how.verifier,
+	    &b->diag);
+	names = arena_memdup(b->arena, b->call->args,
+	    b->call->n_args * sizeof(*names));
+	qsort(names, b->call->n_args, sizeof(*names), str_sort_c);
+	for (size_t i = 0; i < b->call->n_args; i++)
+		if (i == 0 || strcmp(names[i], names[n - 1]) != 0)
+			names[n++] = names[i];
+	for (size_t i = 0; i < n && e == OK; i++)
+		e = read_bundle(b, names[i], n == 1, &how);
+	return e == OK ? merge(b) : e;
+}
+
+/* -- checking ------------------------------------------------------------- */
+
+static struct rego_options
+compile_options(const struct builder *b)
+{
+	return (struct rego_options){ .host = true,
+		.capabilities = b->capabilities,
+		.data = b->data,
+		.data_last = true };
+}
+
+static MUST_CHECK enum err
+check(struct builder *b)
+{
+	const struct rego_options how = compile_options(b);
+	struct rego_policy *policy = NULL;
+	enum err e;
+
+	b->loading = "";
+	e = rego_compile(b->sources.items, b->sources.n, &how, &policy,
+	    &b->errors);
+	for (size_t i = 0; i < b->bundles.n && e == OK; i++)
+		e = bundle_check_entries(&b->bundles.items[i], policy,
+		    &b->diag);
+	rego_policy_unref(policy);
+	return e;
+}
+
+static MUST_CHECK enum err
+optimize(struct builder *b)
+{
+	const struct rego_options options = compile_options(b);
+	struct tool_optimize how = { .options = &options,
+		.level = (unsigned)MIN(b->options->optimize, UINT64_C(2)),
+		.data = b->data,
+		.entries = b->options->entrypoints.items,
+		.n_entries = b->options->entrypoints.n };
+	struct row_manifest manifest;
+
+	if (b->options->optimize == 0)
+		return OK;
+	row_manifest_read(b->manifest, &manifest);
+	how.roots = manifest.roots;
+	return tool_optimize(b->arena, b->sources.items, b->sources.n, &how,
+	    &b->errors, &b->diag);
+}
+
+/* The plan of the entry points, which becomes one more file. */
+static MUST_CHECK enum err
+add_plan(struct builder *b)
+{
+	const struct rego_options how = compile_options(b);
+	const struct option_list *entries = &b->options->entrypoints;
+	struct buf text = { 0 };
+	enum err e;
+
+	if (b->options->target == TARGET_REGO)
+		return OK;
+	if (entries->n == 0)
+		return err_set(&b->diag, ERR_INVAL,
+		    "%s compilation requires at least one entrypoint",
+		    targets[b->options->target]);
+	if (b->options->target != TARGET_PLAN)
+		return OK;
+	e = tool_export(b->sources.items, b->sources.n, &how, entries->items,
+	    entries->n, &text, &b->errors);
+	b->plan = str_from(arena_strndup(b->arena, text.data, text.len),
+	    text.len);
+	buf_fini(&text);
+	return e;
+}
+
+/* -- writing -------------------------------------------------------------- */
+
+/* Lays the modules out, and gives each its path. */
+static MUST_CHECK enum err
+format(struct builder *b)
+{
+	struct buf text = { 0 };
+	enum err e = OK;
+
+	for (size_t i = 0; i < b->sources.n && e == OK; i++) {
+		struct rego_source *source = &b->sources.items[i];
+		const struct format_options how = {
+			.oldest = source->version,
+			.newest = source->version,
+			.quote_keywords = b->capabilities != NULL &&
+			    !features_have(&b->capabilities->features,
+				FEATURE_KEYWORDS_IN_REFS,
+				source->version == REGO_V2),
+		};
+
+		buf_clear(&text);
+		e = format_source(b->arena, source->file, source->text,
+		    source->version, &how, &text, &b->errors);
+		source->text = str_from(arena_strndup(b->arena, text.data,
+		    text.len), text.len);
+		source->file = b->inside.items[i];
+	}
+	buf_fini(&text);
+	return e;
+}
+
+/* The name of what a file of C defines: authz_rules in authz.c. */
+static const char *
+name_of(struct arena *arena, const char *file)
+{
+	const char *slash = strrchr(file, '/');
+	const char *base = slash != NULL ? slash + 1 : file;
+	char *name = arena_printf(arena, "%s%.*s_rules",
+	    ascii_is_digit(base[0]) ? "p" : "", (int)strcspn(base, "."), base);
+
+	for (char *c = name; *c != '\0'; c++)
+		if (!str_is_word(str_from(c, 1)) && !ascii_is_digit(*c))
+			*c = '_';
+	return name;
+}
+
+/* Turns the bundle into C, of which it is a part. It is read again, so that its rules
+ * are those that the library will compile. */
+static MUST_CHECK enum err
+to_c(struct builder *b, const char *file, struct buf *out)
+{
+	struct str bytes = str_from(arena_strndup(b->arena, out->data,
+					out->len),
+	    out->len);
+	struct rego_options how = { .capabilities = b->capabilities };
+	struct rego_policy *policy = NULL;
+	const char *missing = "";
+	struct bundle bundle;
+	enum err e;
+
+	e = bundle_read_archive(b->arena, bytes, &bundle, &b->diag);
+	if (e != OK)
+		return e;
+	how.data = bundle.data;
+	e = rego_compile(bundle.sources, bundle.n_policies, &how, &policy,
+	    &b->errors);
+	if (e != OK)
+		return e;
+	buf_clear(out);
+	e = rego_policy_emit(policy, bytes, b->options->entrypoints.items,
+	    b->options->entrypoints.n, name_of(b->arena, file), out, &missing);
+	rego_policy_unref(policy);
+	return e == OK ? OK :
+			 err_set(&b->diag, e,
+			     "entrypoint %s does not refer to "
+			     "a rule or policy decision",
+			     missing);
+}
+
+static MUST_CHECK enum err
+write_bundle(struct builder *b)
+{
+	const char *usual = b->options->target == TARGET_C ? "policy.c" :
+							     "bundle.tar.gz";
+	const char *output = b->options->output;
+	bool prints = output != NULL && strcmp(output, "-") == 0;
+	const char *file = output == NULL || prints ? usual : output;
+	struct bundle_parts parts = { .data = b->data };
+	const struct bundle_signer *signer;
+	struct bundle_signer named;
+	struct buf out = { 0 };
+	enum err e;
+
+	if (b->plan.p != NULL) {
+		struct rego_source plan = { .file = "plan.json",
+			.text = b->plan };
+
+		avec_push(b->arena, &b->sources, plan);
+	}
+	if (b->options->revision != NULL)
+		set(b, "revision", value_string_c(b->options->revision));
+	parts.sources = b->sources.items;
+	parts.n_sources = b->sources.n;
+	parts.manifest = b->manifest;
+	e = signing_signer(b->arena, &b->options->signing, &signer, &b->diag);
+	if (e == OK && signer != NULL) {
+		named = *signer;
+		/* Claims of one's own say whatever is to be said. */
+		if (!value_defined(named.claims))
+			named.key_id = signing_key_id(&b->options->signing);
+		parts.signer = &named;
+	}
+	if (e == OK)
+		e = bundle_write(&parts, &out, &b->diag);
+	if (e == OK && b->options->target == TARGET_C)
+		e = to_c(b, file, &out);
+	if (e == OK && prints)
+		command_print(&out);
+	else if (e == OK)
+		e = file_write(file, out.data, out.len, &b->diag);
+	buf_fini(&out);
+	return e;
+}
+
+static enum exit_code
+tell(struct builder *b)
+{
+	struct buf out = { 0 };
+
+	if (b->errors.list.n == 0)
+		return signing_failed(&b->diag);
+	buf_printf(&out, "error: %s", b->loading);
+	policy_tell_errors(&b->errors, b->options->bundle, &out);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+static enum exit_code
+build_run(const struct call *call)
+{
+	const struct build_options *options = call->options;
+	struct builder b = { .call = call, .options = options,
+		.arena = call->arena, .errors = { .arena = call->arena } };
+	bool keys = options->signing.verification_key != NULL ||
+	    options->signing.signing_key != NULL;
+	enum err e;
+
+	if (options->target == TARGET_WASM)
+		return command_usage(&command_build,
+		    "--target wasm: there is "
+		    "no wasm here; a plan is what other programs can run");
+	if (policy_capabilities(call->arena, &options->policy,
+	    &b.capabilities, &b.diag) != OK)
+		return command_usage(&command_build, "%s", b.diag.text);
+	b.data = b.manifest = value_object_from(NULL, 0);
+	if (keys && !options->bundle)
+		e = err_set(&b.diag, ERR_INVAL, "enable bundle mode (ie. "
+		    "--bundle) to verify or sign bundle files or "
+		    "directories");
+	else if (options->signing.claims != NULL &&
+	    options->signing.signing_key == NULL)
+		e = err_set(&b.diag, ERR_INVAL, SIGNING_KEY_MISSING);
+	else
+		e = options->bundle ? read_bundles(&b) : read_files(&b);
+	if (e == OK)
+		e = check(&b);
+	if (e == OK)
+		e = optimize(&b);
+	if (e == OK)
+		e = add_plan(&b);
+	if (e == OK)
+		e = format(&b);
+	if (e == OK)
+		e = write_bundle(&b);
+	return e == OK ? EXIT_OK : tell(&b);
+}
+
+const struct command command_build = {
+	.name = "build",
+	.arguments = "PATH...",
+	.args_min = 1,
+	.args_max = SIZE_MAX,
+	.summary = "makes a bundle of policies and data",
+	.about =
+	    "Policies and data of all paths are checked and written as one "
+	    "bundle, a .tar.gz with its manifest. With -b the paths are "
+	    "bundles themselves: their manifests are kept, and merged if they "
+	    "are several. The same input gives the same bytes.\n\n"
+	    "With -t c the bundle becomes a file of C, and what the entry points "
+	    "need of its rules machine code: see regent_rego(3).",
+	.options = build_table,
+	.defaults = &build_defaults,
+	.options_size = sizeof(struct build_options),
+	.run = build_run,
+};

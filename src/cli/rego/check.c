@@ -1,0 +1,137 @@
+/* regent check: do policies parse and compile? */
+#include "cli/rego/input_schemas.h"
+
+struct check_options {
+	struct policy_options policy;
+	bool bundle, strict, both;
+	unsigned format;
+	uint64_t max_errors;
+	const char *schema, *region;
+};
+
+enum { CHECK_PRETTY, CHECK_JSON };
+static const char *const check_formats[] = { "pretty", "json", NULL };
+
+#define AT(field) offsetof(struct check_options, field)
+static const struct option check_table[] = {
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
+	    "reads the paths as bundles", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
+	    "how errors are written", check_formats },
+	POLICY_MAX_ERRORS(struct check_options, max_errors),
+	{ "v0-v1", 0, OPTION_FLAG, AT(both), NULL,
+	    "checks that policies are both Rego v0 and v1", NULL },
+	{ "rego-v1", 0, OPTION_FLAG, AT(both), NULL, NULL, NULL },
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
+	    "compiles in strict mode", NULL },
+	POLICY_SCHEMA(struct check_options, schema),
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
+	    "asks a controller (REGENT_SOCKET, REGENT_SERVER, or the context) for "
+	    "this region's metrics: gauges and queries of targets", NULL },
+	POLICY_OPTIONS(struct check_options, policy),
+	POLICY_CAPABILITIES(struct check_options, policy),
+	POLICY_VERIFY(struct check_options, policy),
+	{ 0 },
+};
+#undef AT
+
+/* Do they parse as v0, too? Modules of a bundle that says their version are of
+ * that one. */
+static enum err
+check_v0(struct arena *arena, const struct policy_paths *paths,
+    struct rego_errors *errors)
+{
+	struct policy_options options = *paths->options;
+	struct policy_paths old = *paths;
+	struct load load;
+	enum err e;
+
+	options.compatible[REGO_V0] = true;
+	old.options = &options;
+	e = policy_read(arena, &old, &load, errors);
+	for (size_t i = 0;
+	     e == OK && paths->n_bundles == 0 && i < load.sources.n; i++)
+		load.sources.items[i].also_v1 = true;
+	return e != OK ? e : rego_check_syntax(load.sources.items,
+	    load.sources.n, paths->capabilities, errors);
+}
+
+static enum exit_code
+check_run(const struct call *call)
+{
+	const struct check_options *options = call->options;
+	struct policy_options policy_options = options->policy;
+	struct policy_bundles bundles = { 0 };
+	struct policy_paths paths = { .options = &policy_options,
+		.kept = &bundles,
+		.only_rego = !options->bundle, .roots = POLICY_ROOTS_MERGED };
+	struct rego_options how = { .strict = options->strict, .only_check = true,
+		.borrow = true, .print = true, .host = true,
+		.errors_max = options->max_errors };
+	struct rego_errors errors = { .arena = call->arena,
+		.limit = options->max_errors };
+	struct rego_policy *policy = NULL;
+	struct buf out = { 0 };
+	struct diag diag = { 0 };
+	struct load load = { 0 };
+	enum exit_code code;
+	enum err e;
+
+	if (policy_capabilities(call->arena, &options->policy,
+	    &how.capabilities, &diag) != OK)
+		return command_usage(&command_check, "%s", diag.text);
+	arena_spare(call->arena);
+	paths.capabilities = how.capabilities;
+	policy_options.compatible[REGO_V0] &= !options->both;
+	if (options->bundle)
+		paths.bundles = call->args, paths.n_bundles = call->n_args;
+	else
+		paths.data = call->args, paths.n_data = call->n_args;
+	e = policy_schemas(call->arena, options->schema, &how, &errors);
+	if (e == OK && options->both)
+		e = check_v0(call->arena, &paths, &errors);
+	if (e == OK)
+		e = policy_read(call->arena, &paths, &load, &errors);
+	if (options->bundle)
+		how.data = load.data;
+	/* Who names schemas or capabilities has other inputs in mind. */
+	if (e == OK && options->schema == NULL && how.capabilities == NULL) {
+		code = inputs_add(call->arena, &paths, options->region, &how);
+		if (code != EXIT_OK)
+			return code;
+	}
+	if (e == OK)
+		e = rego_compile(load.sources.items, load.sources.n, &how,
+		    &policy, &errors);
+	for (size_t i = 0; i < bundles.list.n && e == OK; i++) {
+		e = bundle_check_entries(&bundles.list.items[i], policy, &diag);
+		if (e != OK)
+			rego_error_add(&errors, REGO_OK, NULL, "%s: %s",
+			    diag.file, diag.text);
+	}
+	rego_policy_unref(policy);
+	if (e == OK)
+		return EXIT_OK;
+	if (options->format == CHECK_JSON)
+		report_errors_json(&errors, &out);
+	else
+		policy_tell_errors(&errors, options->bundle, &out);
+	command_complain(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+const struct command command_check = {
+	.name = "check",
+	.arguments = "PATH...",
+	.args_min = 1,
+	.args_max = SIZE_MAX,
+	.summary = "checks that policies parse and compile",
+	.about = "Packages that decide targets and circuits are checked by what they "
+	    "get as input: scaling and circuit_breaker, or those that .manifest "
+	    "names. regent help input has all of it. Another --schema takes its "
+	    "place.",
+	.options = check_table,
+	.options_size = sizeof(struct check_options),
+	.run = check_run,
+};

@@ -1,0 +1,192 @@
+/* What OPA's configuration says of the decision log. */
+#include "cli/rego/decision_log_config.h"
+
+#include <unistd.h>
+
+enum {
+	DELAY_MIN_S = 300, /* as OPA's */
+	DELAY_MAX_S = 600,
+	UPLOAD_MAX = 32768, /* bytes, packed */
+	SPOOL_MAX = 256 << 20, /* bytes */
+};
+
+/* What is read, and where it goes: texts, then numbers. */
+struct settings {
+	struct str directory, name, service, url, token_file, resource, mask, drop;
+	uint64_t console, delay_min_s, delay_max_s, upload, buffer;
+	const char *known; /* for errors */
+};
+
+static const struct setting {
+	const char *path;
+	bool text;
+	size_t offset;
+} settings[] = {
+#define TEXT(path, field) { path, true, offsetof(struct settings, field) }
+#define NUMBER(path, field) { path, false, offsetof(struct settings, field) }
+	TEXT("persistence_directory", directory),
+	NUMBER("decision_logs/console", console),
+	TEXT("decision_logs/service", service),
+	TEXT("decision_logs/resource", resource),
+	TEXT("decision_logs/mask_decision", mask),
+	TEXT("decision_logs/drop_decision", drop),
+	NUMBER("decision_logs/reporting/min_delay_seconds", delay_min_s),
+	NUMBER("decision_logs/reporting/max_delay_seconds", delay_max_s),
+	NUMBER("decision_logs/reporting/upload_size_limit_bytes", upload),
+	NUMBER("decision_logs/reporting/buffer_size_limit_bytes", buffer),
+	TEXT("services/*/name", name),
+	TEXT("services/*/url", url),
+	TEXT("services/*/credentials/bearer/token_path", token_file),
+};
+
+/* -- reading ---------------------------------------------------------------- */
+
+/* Does the path match? Its '*' is the name of the service. */
+static bool
+is_setting(const char *path, const char *due, struct str service)
+{
+	const char *star = strchr(due, '*');
+	size_t len = star == NULL ? strlen(due) : (size_t)(star - due);
+
+	if (strncmp(path, due, len) != 0 || star == NULL)
+		return strcmp(path, due) == 0;
+	return strncmp(path + len, service.p, service.len) == 0 &&
+	    strcmp(path + len + service.len, star + 1) == 0;
+}
+
+static enum err
+take(struct value v, const char *path, struct settings *ret, struct diag *diag)
+{
+	for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
+		void *field = (char *)ret + settings[i].offset;
+
+		if (!is_setting(path, settings[i].path, ret->service))
+			continue;
+		if (settings[i].text && v.tag == VALUE_STRING)
+			*(struct str *)field = value_str(v);
+		else if (!settings[i].text && v.tag == VALUE_INT && v.i >= 0)
+			*(uint64_t *)field = (uint64_t)v.i;
+		else if (!settings[i].text &&
+		    (v.tag == VALUE_TRUE || v.tag == VALUE_FALSE))
+			*(uint64_t *)field = v.tag == VALUE_TRUE;
+		else
+			return err_set(diag, ERR_INVAL, "%s: expected %s, got "
+			    "%s", path, settings[i].text ? "a string" :
+			    "a number", value_type_name(v));
+		return OK;
+	}
+	if (str_starts_with(str_from_c(path), STR("labels/")))
+		return v.tag == VALUE_STRING ? OK : err_set(diag, ERR_INVAL,
+		    "%s: expected a string, got %s", path, value_type_name(v));
+	return err_set(diag, ERR_INVAL, "%s: not known here, where only these "
+	    "are configured: %s", path, ret->known);
+}
+
+static enum err
+take_all(struct arena *arena, struct value v, const char *path,
+    struct settings *ret, struct diag *diag)
+{
+	enum err e = OK;
+
+	if (v.tag != VALUE_OBJECT)
+		return take(v, path, ret, diag);
+	for (uint32_t i = 0; i < v.len && e == OK; i++) {
+		struct value key = value_to_json_value(arena, v.pairs[i].key);
+
+		e = take_all(arena, v.pairs[i].val, arena_printf(arena,
+		    "%s%s" STR_FMT, path, path[0] == '\0' ? "" : "/",
+		    STR_ARG(value_str(key))), ret, diag);
+	}
+	return e;
+}
+
+/* "/system/log/mask" as a query: data["system"]["log"]["mask"]. */
+static const char *
+query_of(struct arena *arena, struct str path)
+{
+	struct buf query = { 0 };
+	const char *ret;
+
+	if (path.len == 0)
+		return NULL;
+	buf_add_c(&query, "data");
+	while (path.len > 0) {
+		ptrdiff_t slash = str_find(path, STR("/"), 0);
+		size_t len = slash < 0 ? path.len : (size_t)slash;
+
+		if (len > 0) {
+			buf_add_byte(&query, '[');
+			value_to_rego(value_string(str_from(path.p, len)),
+			    &query);
+			buf_add_byte(&query, ']');
+		}
+		len += slash >= 0;
+		path = str_from(path.p + len, path.len - len);
+	}
+	ret = arena_strdup(arena, buf_cstr(&query));
+	buf_fini(&query);
+	return ret;
+}
+
+static const char *
+text_of(struct arena *arena, struct str text)
+{
+	return text.len == 0 ? NULL : arena_strndup(arena, text.p, text.len);
+}
+
+static enum err
+configure(struct arena *arena, const struct settings *s,
+    struct ledger_config *ret_ledger, struct opa_log *ret_log,
+    struct diag *diag)
+{
+	const char *url = text_of(arena, s->url);
+
+	if (s->service.len > 0 && url == NULL)
+		return err_set(diag, ERR_INVAL, "services/" STR_FMT "/url: "
+		    "missing", STR_ARG(s->service));
+	if (url != NULL && s->console)
+		return err_set(diag, ERR_INVAL, "decision_logs: either console "
+		    "or a service");
+	if (url != NULL && s->directory.len == 0)
+		return err_set(diag, ERR_INVAL, "persistence_directory: "
+		    "missing: decisions are kept there until the service has "
+		    "taken them");
+	if (s->delay_max_s < s->delay_min_s)
+		return err_set(diag, ERR_INVAL, "decision_logs/reporting: "
+		    "max_delay_seconds is less than min_delay_seconds");
+	*ret_log = (struct opa_log){ .console = s->console,
+		.mask = query_of(arena, s->mask),
+		.drop = query_of(arena, s->drop) };
+	*ret_ledger = (struct ledger_config){
+		.to = url != NULL ? url : s->console ? "-" : "",
+		.stream = STDERR_FILENO,
+		.resource = text_of(arena, s->resource),
+		.directory = text_of(arena, s->directory),
+		.spool_mib = s->buffer >> 20, .upload_max = s->upload,
+		.delay_min_ms = s->delay_min_s * 1000,
+		.delay_max_ms = s->delay_max_s * 1000,
+		.token = text_of(arena, s->token_file) };
+	return OK;
+}
+
+enum err
+logging_read(struct arena *arena, struct value config, const char *known,
+    struct ledger_config *ret_ledger, struct opa_log *ret_log,
+    struct diag *diag)
+{
+	struct settings s = { .delay_min_s = DELAY_MIN_S,
+		.delay_max_s = DELAY_MAX_S, .upload = UPLOAD_MAX,
+		.buffer = SPOOL_MAX, .known = known };
+	const char *const service[] = { "decision_logs", "service", NULL };
+	struct value name = value_path_c(config, service);
+	enum err e;
+
+	if (name.tag == VALUE_STRING)
+		s.service = value_str(name);
+	e = take_all(arena, config, "", &s, diag);
+	if (e == OK)
+		e = configure(arena, &s, ret_ledger, ret_log, diag);
+	if (e == OK)
+		ret_log->labels = configuration_get(config, "labels");
+	return e;
+}

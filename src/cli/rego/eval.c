@@ -1,0 +1,737 @@
+/* regent eval: evaluates a query over policies, data and input. */
+#include "cli/rego/loader.h"
+
+enum {
+	PROFILE_LINES = 10, /* unless --profile-limit says so */
+};
+#define NOT_GIVEN UINT64_MAX
+
+struct eval_options {
+	struct policy_options policy;
+	struct option_list data, bundles;
+	const char *input;
+	const char *package;
+	struct option_list imports;
+	bool stdin_input, stdin_query, fail, fail_defined, strict_errors,
+	    show_errors, strict, metrics, instrument, dump_ir, dump_code, why,
+	    partial, shallow, for_now;
+	struct option_list unknowns, whole;
+	unsigned format, target, explain;
+	bool var_values, profile, coverage, no_index, no_early_exit;
+	struct option_list profile_sort, coverage_runs;
+	uint64_t profile_limit; /* 0 = all, NOT_GIVEN */
+	uint64_t count;
+	int64_t timeout;
+	const char *schema;
+	struct policy_unused unused;
+};
+
+/* In the order of enum report_format, and one more. */
+static const char *const eval_formats[] = { "json", "pretty", "raw", "values",
+	"bindings", "discard", "source", NULL };
+enum { FORMAT_SOURCE = REPORT_DISCARD + 1 }; /* of partial evaluation */
+
+static const char *const eval_targets[] = { "rego", NULL };
+
+/* In the order of enum trace_mode. */
+static const char *const eval_explains[] = { "off", "notes", "fails", "full",
+	"debug", NULL };
+
+#define AT(field) offsetof(struct eval_options, field)
+static const struct option eval_table[] = {
+	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
+	    "reads policies and data from a file or folder; may be repeated",
+	    NULL },
+	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
+	    "reads a bundle from a folder or .tar.gz; may be repeated", NULL },
+	{ "input", 'i', OPTION_TEXT, AT(input), "FILE",
+	    "reads the input document from a JSON or YAML file", NULL },
+	{ "stdin-input", 'I', OPTION_FLAG, AT(stdin_input), NULL,
+	    "reads the input document from standard input", NULL },
+	{ "stdin", 0, OPTION_FLAG, AT(stdin_query), NULL,
+	    "reads the query from standard input", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
+	    "how the result is written", eval_formats },
+	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
+	    "exits with status 1 if the result is undefined", NULL },
+	{ "fail-defined", 0, OPTION_FLAG, AT(fail_defined), NULL,
+	    "exits with status 1 if the result is defined", NULL },
+	{ "strict-builtin-errors", 0, OPTION_FLAG, AT(strict_errors), NULL,
+	    "treats the first error of a built-in function as fatal", NULL },
+	{ "show-builtin-errors", 0, OPTION_FLAG, AT(show_errors), NULL,
+	    "tells of all errors of built-in functions, none of them fatal",
+	    NULL },
+	{ "package", 0, OPTION_TEXT, AT(package), "PACKAGE",
+	    "reads the query as if it stood in this package", NULL },
+	{ "import", 0, OPTION_LIST, AT(imports), "REF",
+	    "imports something into the query; may be repeated", NULL },
+	{ "explain", 0, OPTION_CHOICE, AT(explain), "MODE",
+	    "tells what the evaluation did", eval_explains },
+	{ "var-values", 0, OPTION_FLAG, AT(var_values), NULL,
+	    "shows the values of variables in explanations", NULL },
+	{ "disable-indexing", 0, OPTION_FLAG, AT(no_index), NULL,
+	    "explains and profiles all rules, not only those that can apply",
+	    NULL },
+	{ "disable-early-exit", 0, OPTION_FLAG, AT(no_early_exit), NULL,
+	    "explains and profiles all solutions, not only the first", NULL },
+	{ "profile", 0, OPTION_FLAG, AT(profile), NULL,
+	    "tells how often expressions ran, and how long", NULL },
+	{ "profile-sort", 0, OPTION_WORDS, AT(profile_sort), "KEY,...",
+	    "sorts by total_time_ns, num_eval, num_redo, num_gen_expr, file, "
+	    "line",
+	    NULL },
+	{ "profile-limit", 0, OPTION_NUMBER, AT(profile_limit), "N",
+	    "tells of so many lines (10)", NULL },
+	{ "coverage", 0, OPTION_FLAG, AT(coverage), NULL,
+	    "tells what was evaluated of the policies, and what not", NULL },
+	{ "coverage-runs", 0, OPTION_WORDS, AT(coverage_runs), "KIND,...",
+	    "why something was not: index_excluded, early_exit, or nothing",
+	    NULL },
+	{ "metrics", 0, OPTION_FLAG, AT(metrics), NULL,
+	    "tells how long the parts of the work took", NULL },
+	{ "instrument", 0, OPTION_FLAG, AT(instrument), NULL,
+	    "the same, with each call of a builtin and each document that is read",
+	    NULL },
+	{ "count", 0, OPTION_NUMBER, AT(count), "N",
+	    "does it so many times; metrics and profile tell how the times are "
+	    "distributed",
+	    NULL },
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
+	    "compiles in strict mode", NULL },
+	{ "timeout", 0, OPTION_DURATION, AT(timeout), "DURATION",
+	    "stops the evaluation after this time", NULL },
+	POLICY_SCHEMA(struct eval_options, schema),
+	POLICY_OPTIONS(struct eval_options, policy),
+	POLICY_CAPABILITIES(struct eval_options, policy),
+	POLICY_VERIFY(struct eval_options, policy),
+	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
+	    eval_targets },
+#define UNUSED_FLAG(name) POLICY_UNUSED_FLAG(name, struct eval_options, unused)
+#define UNUSED_TEXT(name, letter) \
+	POLICY_UNUSED(name, letter, struct eval_options, unused)
+	UNUSED_FLAG("optimize-store-for-read-speed"),
+	UNUSED_TEXT("pretty-limit", 0), /* opa cuts nothing for it either */
+	UNUSED_TEXT("entrypoint", 'e'),
+	UNUSED_TEXT("optimize", 'O'),
+#undef UNUSED_FLAG
+#undef UNUSED_TEXT
+	{ "partial", 'p', OPTION_FLAG, AT(partial), NULL,
+	    "says what is left of the query when all but the unknowns is "
+	    "known",
+	    NULL },
+	{ "unknowns", 'u', OPTION_LIST, AT(unknowns), "REF",
+	    "what is unknown, such as input.user (input); may be repeated",
+	    NULL },
+	{ "disable-inlining", 0, OPTION_LIST, AT(whole), "REF",
+	    "a document that what is left goes on naming; may be repeated", NULL },
+	{ "shallow-inlining", 0, OPTION_FLAG, AT(shallow), NULL,
+	    "the same of all rules that read something unknown", NULL },
+	{ "nondeterminstic-builtins", 0, OPTION_FLAG, AT(for_now), NULL,
+	    "with --partial: the time, chance and http.send are known, too", NULL },
+	{ "why", 0, OPTION_FLAG, AT(why), NULL,
+	    "says which conditions of a rule hold or fail, with their "
+	    "values, instead of the result",
+	    NULL },
+	{ "dump-ir", 0, OPTION_FLAG, AT(dump_ir), NULL,
+	    "shows what the planner makes of query and rules, beside it the "
+	    "source, and evaluates nothing",
+	    NULL },
+	{ "dump-code", 0, OPTION_FLAG, AT(dump_code), NULL,
+	    "shows the byte code that is run, likewise", NULL },
+	{ 0 },
+};
+#undef AT
+
+struct evaluation {
+	const struct call *call;
+	const struct eval_options *options;
+	struct rego_errors errors;
+	struct rego_errors builtin_errors;
+	struct rego_policy *policy;
+	struct rego_query *query;
+	struct rego_eval eval;
+	struct rego_host host; /* of eval */
+	struct rego_asked asked; /* of host */
+	struct buf printed;
+	struct rego_results results;
+	struct tool_rest rest; /* instead of these, with --partial */
+	struct stopwatch watch;
+	struct trace_log log;
+	struct profile profile;
+	struct cover cover;
+	struct rego_trace sink;
+	struct load load;
+	struct str text; /* of the query */
+	struct rego_options how;
+	const struct rego_capabilities *capabilities;
+};
+
+/* What ends a command before policies are looked at: a line of text, whatever
+ * the format. */
+static enum err
+complain(const struct diag *diag, const char *before)
+{
+	struct buf text = { 0 };
+
+	if (diag->row != 0)
+		buf_printf(&text, "%s%u:%u: %s\n", before, diag->row, diag->col,
+		    diag->text);
+	else
+		buf_printf(&text, "%s%s\n", before, diag->text);
+	command_complain(&text);
+	buf_fini(&text);
+	return ERR_INVAL;
+}
+
+/* The same for schemas that cannot be read. */
+static enum err
+complain_schemas(struct evaluation *ev)
+{
+	struct buf text = { 0 };
+
+	report_errors(&ev->errors, true, &text);
+	command_complain(&text);
+	buf_fini(&text);
+	ev->errors.list.n = 0;
+	return ERR_INVAL;
+}
+
+static bool
+is_blank(struct str text)
+{
+	size_t i = 0;
+
+	while (i < text.len && strchr(" \t\r\n", text.p[i]) != NULL)
+		i++;
+	return i == text.len;
+}
+
+static enum err
+read_input(struct evaluation *ev)
+{
+	const char *path = ev->options->stdin_input ? "-" : ev->options->input;
+	struct diag diag = { 0 };
+	struct str text;
+
+	if (path == NULL || path[0] == '\0')
+		return OK;
+	if (policy_text(ev->call->arena, path, &text, &diag) != OK)
+		return complain(&diag, "");
+	if (load_input(ev->call->arena, text, &ev->eval.input, &diag) != OK)
+		return complain(&diag, "unable to parse input: ");
+	return OK;
+}
+
+static enum err
+read_query(struct evaluation *ev, struct str *ret)
+{
+	struct diag diag = { 0 };
+
+	if (!ev->options->stdin_query)
+		*ret = str_from_c(ev->call->args[0]);
+	else if (policy_text(ev->call->arena, "-", ret, &diag) != OK)
+		return complain(&diag, "");
+	return OK;
+}
+
+/* To say how a profile looks is to ask for one. */
+static bool
+is_profiled(const struct eval_options *options)
+{
+	return options->profile || options->profile_sort.given ||
+	    options->profile_limit != NOT_GIVEN;
+}
+
+static bool
+is_traced(const struct eval_options *options)
+{
+	return options->explain != TRACE_OFF || is_profiled(options) ||
+	    options->coverage;
+}
+
+/* Each listener hears what it asked for. */
+static void
+on_trace(void *ctx, const struct trace_event *event)
+{
+	struct evaluation *ev = ctx;
+
+	if (ev->options->explain != TRACE_OFF)
+		ev->log.sink.event(ev->log.sink.ctx, event);
+	if (is_profiled(ev->options))
+		ev->profile.sink.event(ev->profile.sink.ctx, event);
+	if (ev->options->coverage)
+		ev->cover.sets[COVER_PLAIN].sink.event(
+		    ev->cover.sets[COVER_PLAIN].sink.ctx, event);
+}
+
+/* The same evaluation again for what it leaves out; nobody else hears it. */
+static void
+cover_further(struct evaluation *ev)
+{
+	for (size_t i = COVER_PLAIN + 1; i < COVER__PASSES; i++) {
+		struct rego_eval eval = ev->eval;
+		struct rego_errors errors = { .arena = ev->call->arena };
+		struct rego_results results;
+
+		if (!ev->cover.wanted[i])
+			continue;
+		eval.trace = &ev->cover.sets[i].sink;
+		eval.meter = NULL;
+		eval.print = NULL;
+		eval.builtin_errors = NULL;
+		IGNORED(rego_eval(ev->query, &eval, ev->call->arena, &results,
+		    &errors));
+	}
+}
+
+static enum err
+compile(struct evaluation *ev, struct str query)
+{
+	const struct eval_options *options = ev->options;
+	enum rego_version version =
+	    compatible_version(options->policy.compatible);
+	const struct policy_paths paths = {
+		.data = options->data.items,
+		.n_data = options->data.n,
+		.bundles = options->bundles.items,
+		.n_bundles = options->bundles.n,
+		.options = &options->policy,
+		.bundle_error = "loading error: ",
+		.activation_error = "bundle activation failed: ",
+		.capabilities = ev->capabilities,
+	};
+	struct rego_watch watch = { stopwatch_done, &ev->watch };
+	struct rego_options how = { .strict = options->strict,
+		.print = !options->partial,
+		.partial_query = options->partial,
+		.host = true,
+		.trace = is_traced(options),
+		.watch = &watch,
+		.package = options->package == NULL ||
+			options->package[0] == '\0' ?
+		    NULL :
+		    options->package,
+		.imports = options->imports.items,
+		.n_imports = options->imports.n,
+		.capabilities = ev->capabilities,
+		.query_v0 = version == REGO_V0,
+		.query_v2 = version == REGO_V2 };
+	enum err e;
+
+	stopwatch_start(&ev->watch);
+	e = policy_schemas(ev->call->arena, options->schema, &how, &ev->errors);
+	if (e != OK)
+		return complain_schemas(ev);
+	e = policy_read(ev->call->arena, &paths, &ev->load, &ev->errors);
+	if (paths.n_data > 0)
+		stopwatch_lap(&ev->watch, "rego_load_files");
+	else if (paths.n_bundles > 0)
+		stopwatch_lap(&ev->watch, "rego_load_bundles");
+	if (ev->load.data_ns > 0)
+		stopwatch_part(&ev->watch, "rego_data_parse", ev->load.data_ns);
+	ev->watch.only_query = ev->load.sources.n == 0 && paths.n_bundles == 0;
+	load_guard(&ev->load, &how);
+	if (e == OK)
+		e = rego_compile(ev->load.sources.items, ev->load.sources.n,
+		    &how, &ev->policy, &ev->errors);
+	how.strict = false; /* which is about modules */
+	how.watch = NULL;
+	ev->how = how;
+	how.watch = &watch;
+	if (e == OK)
+		e = rego_prepare(ev->policy, query, &how, &ev->query,
+		    &ev->errors);
+	if (e == OK)
+		ev->eval.data = ev->load.data;
+	return e;
+}
+
+static enum err
+prepare(struct evaluation *ev)
+{
+	struct str query;
+	enum err e = read_query(ev, &query);
+
+	if (e == OK)
+		e = read_input(ev);
+	if (e != OK)
+		return e;
+	if (is_blank(query)) {
+		rego_error_add(&ev->errors, REGO_OK, NULL,
+		    "cannot evaluate empty query");
+		return ERR_SYNTAX;
+	}
+	ev->text = query;
+	return compile(ev, query);
+}
+
+static enum err
+take_first(struct evaluation *ev)
+{
+	ev->errors.list.n = 0;
+	avec_push(ev->call->arena, &ev->errors.list,
+	    ev->builtin_errors.list.items[0]);
+	ev->builtin_errors.list.n = 0;
+	ev->results = (struct rego_results){ 0 };
+	return ERR_EVAL;
+}
+
+/* What was being evaluated where an error came up is known by an evaluation
+ * that is traced. */
+static void
+add_stacks(struct evaluation *ev)
+{
+	struct rego_errors errors = { .arena = ev->call->arena };
+	struct rego_policy *policy = NULL;
+
+	ev->how.trace = true;
+	if (rego_compile(ev->load.sources.items, ev->load.sources.n, &ev->how,
+	    &policy, &errors) == OK)
+		trace_add_stacks(policy, ev->text, &ev->how, &ev->eval,
+		    &ev->errors, &ev->builtin_errors);
+	rego_policy_unref(policy);
+}
+
+static void
+begin_eval(struct evaluation *ev)
+{
+	ev->eval.now_ns = clock_wall_ns();
+	ev->eval.seed = (uint64_t)clock_wall_ns();
+	/* The first error of a builtin is fatal, but not at once: what is
+	 * printed and traced is all of the evaluation. */
+	if (ev->options->show_errors || ev->options->strict_errors)
+		ev->eval.builtin_errors = &ev->builtin_errors;
+	ev->eval.cancel = policy_deadline(ev->options->timeout);
+	/* What is evaluated again, to tell more of it, asks nobody again. */
+	ev->asked = (struct rego_asked){ .arena = ev->call->arena };
+	ev->host.asked = &ev->asked;
+	ev->eval.host = &ev->host;
+	ev->eval.print = &ev->printed;
+	trace_log_init(&ev->log, ev->call->arena, ev->options->var_values);
+	profile_init(&ev->profile, ev->call->arena);
+	ev->sink = (struct rego_trace){ .event = on_trace, .ctx = ev,
+		.vars = ev->options->var_values,
+		.no_index = ev->options->no_index,
+		.no_early_exit = ev->options->no_early_exit };
+	if (is_traced(ev->options))
+		ev->eval.trace = &ev->sink;
+}
+
+static enum err
+run_query(struct evaluation *ev)
+{
+	const struct eval_options *options = ev->options;
+	const struct tool_unknowns how = { .refs = options->unknowns.items,
+		.n_refs = options->unknowns.n,
+		.whole = options->whole.items,
+		.n_whole = options->whole.n,
+		.shallow = options->shallow,
+		.for_now = options->for_now };
+	struct arena *arena = ev->call->arena;
+	enum err e;
+
+	begin_eval(ev);
+	if (options->instrument)
+		stopwatch_instrument(&ev->watch, &ev->eval);
+	stopwatch_start(&ev->watch);
+	e = options->partial ?
+	    tool_rest(ev->query, &how, &ev->eval, arena, &ev->rest, &ev->errors) :
+	    rego_eval(ev->query, &ev->eval, arena, &ev->results, &ev->errors);
+	stopwatch_lap(&ev->watch,
+	    options->partial ? "rego_partial_eval" : "rego_query_eval");
+	profile_end(&ev->profile);
+	return e;
+}
+
+static enum err
+evaluate(struct evaluation *ev)
+{
+	enum err e = prepare(ev);
+
+	if (e != OK)
+		return e;
+	e = run_query(ev);
+	if (e == OK && ev->options->coverage && !ev->options->partial &&
+	    (!ev->options->strict_errors || ev->builtin_errors.list.n == 0))
+		cover_further(ev);
+	if (!is_traced(ev->options) && !ev->options->partial &&
+	    (e == ERR_EVAL || ev->builtin_errors.list.n > 0))
+		add_stacks(ev);
+	IGNORED(policy_deadline(0));
+	command_complain(&ev->printed);
+	if (ev->options->strict_errors && ev->builtin_errors.list.n > 0)
+		e = take_first(ev);
+	return e;
+}
+
+/* The errors that were shown are none of the evaluation. */
+static void
+join_errors(struct evaluation *ev)
+{
+	for (size_t i = 0; i < ev->builtin_errors.list.n; i++)
+		avec_push(ev->call->arena, &ev->errors.list,
+		    ev->builtin_errors.list.items[i]);
+}
+
+/* Beside "undefined": a field of the input whose name is nearly one there is. */
+static void
+add_hint(struct evaluation *ev, struct buf *out)
+{
+	struct buf hint = { 0 };
+
+	if (rego_why_hint(ev->query, &ev->eval, &hint))
+		buf_printf(out, "\thint: %s\n", buf_cstr(&hint));
+	buf_fini(&hint);
+}
+
+static struct report_part
+coverage(struct evaluation *ev)
+{
+	struct cover_report report = cover_report(&ev->cover,
+	    ev->load.sources.items, ev->load.sources.n);
+	struct arena *arena = ev->call->arena;
+	struct table table = { .arena = arena };
+	struct buf json = { 0 }, pretty = { 0 };
+
+	table_column(&table, (struct str){ 0 });
+	table_cell(&table, STR("Overall Coverage"));
+	table_column(&table, (struct str){ 0 });
+	table_cell(&table,
+	    str_from_c(arena_printf(arena, "%.02f", report.percent)));
+	table_print(&table, &pretty);
+	buf_add_str(&json, report.json);
+	return report_part_new(arena, "coverage", &json, &pretty);
+}
+
+/* In the order of the JSON. */
+static void
+add_parts(struct evaluation *ev, struct report *report)
+{
+	const struct eval_options *options = ev->options;
+
+	if (options->metrics || options->instrument || is_profiled(options))
+		report->parts[report->n_parts++] = stopwatch_report(&ev->watch,
+		    ev->call->arena);
+	if (ev->query == NULL && options->coverage) {
+		ev->load.sources.n = 0;
+		report->parts[report->n_parts++] = coverage(ev);
+	}
+	if (ev->query == NULL)
+		return;
+	if (options->explain != TRACE_OFF)
+		trace_report(&ev->log, (enum trace_mode)options->explain,
+		    options->var_values, report);
+	if (is_profiled(options))
+		report->parts[report->n_parts++] = profile_report(
+		    &ev->profile, options->profile_sort.items,
+		    options->profile_sort.n,
+		    options->profile_limit == NOT_GIVEN ? PROFILE_LINES :
+		    options->profile_limit);
+	if (options->coverage)
+		report->parts[report->n_parts++] = coverage(ev);
+}
+
+static struct report_part
+rest_part(struct evaluation *ev)
+{
+	struct buf json = { 0 }, pretty = { 0 };
+
+	if (ev->options->format == REPORT_JSON)
+		tool_rest_json(&ev->rest, "modules", &json);
+	else if (ev->options->format == FORMAT_SOURCE)
+		tool_rest_source(&ev->rest, &pretty);
+	else
+		tool_rest_table(&ev->rest, ev->call->arena, &pretty);
+	return report_part_new(ev->call->arena, "partial", &json, &pretty);
+}
+
+static enum exit_code
+tell(struct evaluation *ev, bool failed)
+{
+	const struct eval_options *options = ev->options;
+	struct report report = { .errors = &ev->errors, .query = ev->query,
+		.results = ev->results, .arena = ev->call->arena };
+	struct buf out = { 0 }, errors = { 0 };
+	bool defined = ev->results.n > 0 || ev->rest.queries.list.n > 0;
+
+	join_errors(ev);
+	if (options->partial && !failed)
+		report.instead = rest_part(ev);
+	if (options->format != FORMAT_SOURCE)
+		add_parts(ev, &report);
+	report_write(&report,
+	    options->format == FORMAT_SOURCE ? REPORT_PRETTY : options->format,
+	    &out, &errors);
+	if (!failed && !defined && options->format == REPORT_PRETTY &&
+	    !options->partial)
+		add_hint(ev, &errors);
+	command_print(&out);
+	command_complain(&errors);
+	buf_fini(&out);
+	buf_fini(&errors);
+	if (failed)
+		return EXIT_ERROR;
+	if ((options->fail && !defined) || (options->fail_defined && ev->results.n > 0))
+		return EXIT_FAILED;
+	return EXIT_OK;
+}
+
+/* What is asked about a query other than its result. */
+static enum exit_code
+tell_about(struct evaluation *ev)
+{
+	struct buf out = { 0 };
+
+	if (ev->options->dump_ir) {
+		rego_query_print(ev->query, &out);
+	} else if (ev->options->dump_code) {
+		rego_query_print_code(ev->query, &out);
+	} else {
+		begin_eval(ev);
+		rego_why(ev->query, &ev->eval, &out);
+		IGNORED(policy_deadline(0));
+	}
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+/* Do the options go together? */
+static enum exit_code
+check_options(const struct call *call, struct evaluation *ev)
+{
+	const struct eval_options *options = ev->options;
+	struct diag diag = { 0 };
+
+	if (options->stdin_query == (call->n_args == 1))
+		return command_usage(&command_eval,
+		    "needs a query, or --stdin, and not both");
+	if (options->fail && options->fail_defined)
+		return command_usage(&command_eval,
+		    "--fail and --fail-defined exclude each other");
+	if (options->stdin_input && options->stdin_query)
+		return command_usage(&command_eval, "--stdin and "
+		    "--stdin-input exclude each other");
+	if (options->stdin_input && options->input != NULL)
+		return command_usage(&command_eval, "--stdin-input and "
+		    "--input exclude each other");
+	if (options->partial ? options->format > REPORT_PRETTY &&
+		    options->format != FORMAT_SOURCE :
+			       options->format == FORMAT_SOURCE)
+		return command_usage(&command_eval,
+		    "--format %s is not for %s "
+		    "evaluation",
+		    eval_formats[options->format],
+		    options->partial ? "partial" : "plain");
+	if (options->count == 0)
+		return command_usage(&command_eval,
+		    "--count must be at least 1");
+	if (options->strict_errors && options->show_errors)
+		return command_usage(&command_eval, "--strict-builtin-errors "
+		    "and --show-builtin-errors exclude each other");
+	for (size_t i = 0; i < options->profile_sort.n; i++)
+		if (!profile_is_key(options->profile_sort.items[i]))
+			return command_usage(&command_eval, "--profile-sort "
+			    "has no %s", options->profile_sort.items[i]);
+	if (options->coverage_runs.given &&
+	    cover_choose(&ev->cover, options->coverage_runs.items,
+		options->coverage_runs.n, &diag) != OK)
+		return command_usage(&command_eval, "%s", diag.text);
+	if (policy_capabilities(call->arena, &options->policy,
+	    &ev->capabilities, &diag) != OK)
+		return command_usage(&command_eval, "%s", diag.text);
+	ev->host = *policy_host(ev->capabilities, 0);
+	return EXIT_OK;
+}
+
+static void
+evaluation_init(struct evaluation *ev, const struct call *call)
+{
+	*ev = (struct evaluation){ .call = call, .options = call->options,
+		.errors = { .arena = call->arena },
+		.builtin_errors = { .arena = call->arena, .limit = SIZE_MAX },
+		.watch = { .arena = call->arena } };
+	cover_init(&ev->cover, call->arena);
+}
+
+static void
+evaluation_fini(struct evaluation *ev)
+{
+	rego_query_free(ev->query);
+	rego_policy_unref(ev->policy);
+	buf_fini(&ev->printed);
+	profile_fini(&ev->profile);
+	trace_log_fini(&ev->log);
+	cover_fini(&ev->cover);
+}
+
+/* All of the work once more, for how long it takes. */
+static enum err
+run_again(struct evaluation *first)
+{
+	struct call call = *first->call;
+	struct evaluation ev;
+	enum err e;
+
+	call.arena = arena_new();
+	evaluation_init(&ev, &call);
+	ev.capabilities = first->capabilities;
+	ev.eval.input = first->eval.input;
+	ev.host = first->host;
+	e = compile(&ev, first->text);
+	if (e == OK)
+		e = run_query(&ev);
+	IGNORED(policy_deadline(0));
+	command_complain(&ev.printed);
+	if (e == OK) {
+		stopwatch_add_run(&first->watch, &ev.watch);
+		profile_add_run(&first->profile, &ev.profile);
+	}
+	evaluation_fini(&ev);
+	arena_free(call.arena);
+	return e;
+}
+
+static enum exit_code
+eval_run(const struct call *call)
+{
+	const struct eval_options *options = call->options;
+	bool about = options->dump_ir || options->dump_code || options->why;
+	struct evaluation ev;
+	enum exit_code code;
+	enum err e;
+
+	evaluation_init(&ev, call);
+	code = check_options(call, &ev);
+	if (code != EXIT_OK)
+		return code;
+	e = about ? prepare(&ev) : evaluate(&ev);
+	for (uint64_t i = 1; i < options->count && e == OK && !about; i++)
+		if (run_again(&ev) != OK)
+			break; /* for instance, no time was left */
+	if (e == ERR_INVAL && ev.errors.list.n == 0)
+		code = EXIT_ERROR; /* told already */
+	else if (e == OK && about)
+		code = tell_about(&ev);
+	else
+		code = tell(&ev, e != OK);
+	evaluation_fini(&ev);
+	return code;
+}
+
+static const struct eval_options eval_defaults = {
+	.profile_limit = NOT_GIVEN, .count = 1 };
+
+const struct command command_eval = {
+	.name = "eval",
+	.arguments = "QUERY",
+	.args_max = 1,
+	.summary = "evaluates a query",
+	.about = "The query is Rego, such as 'data.scaling' or "
+	    "'x := input.replicas; x > 3'. Without --format the result is "
+	    "JSON that also names places and bindings.",
+	.options = eval_table,
+	.defaults = &eval_defaults,
+	.options_size = sizeof(struct eval_options),
+	.run = eval_run,
+};

@@ -1,0 +1,563 @@
+/* regent exec: one decision for each of many inputs. */
+#include <errno.h>
+#include <fts.h>
+#include <stdio.h>
+
+#include "cli/rego/exec_config.h"
+
+enum {
+	DECISION_MAX = 4096, /* bytes of --decision */
+	UUID_SIZE = 37,
+};
+
+#define UNDEFINED "opa_undefined_error"
+
+struct exec_options {
+	struct policy_options policy;
+	struct option_list data, bundles;
+	const char *decision;
+	bool fail, fail_defined, fail_non_empty, stdin_input;
+	unsigned format;
+	int64_t timeout;
+	struct configuration_options config;
+	struct policy_unused unused;
+};
+
+enum { EXEC_JSON, EXEC_PRETTY };
+static const char *const exec_formats[] = { "json", "pretty", NULL };
+
+#define AT(field) offsetof(struct exec_options, field)
+static const struct option exec_table[] = {
+	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
+	    "reads a bundle from a folder or .tar.gz; may be repeated", NULL },
+	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
+	    "reads policies and data from a file or folder; may be repeated",
+	    NULL },
+	{ "decision", 0, OPTION_TEXT, AT(decision), "PATH",
+	    "what is asked for: the path of a rule or package (system/main)",
+	    NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
+	    "how the results are written", exec_formats },
+	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
+	    "exits with status 1 if a result is undefined", NULL },
+	{ "fail-defined", 0, OPTION_FLAG, AT(fail_defined), NULL,
+	    "exits with status 1 if a result is defined", NULL },
+	{ "fail-non-empty", 0, OPTION_FLAG, AT(fail_non_empty), NULL,
+	    "exits with status 1 if a result is defined and not an empty set "
+	    "or array", NULL },
+	{ "stdin-input", 'I', OPTION_FLAG, AT(stdin_input), NULL,
+	    "reads an input from standard input, up to an empty line", NULL },
+	{ "timeout", 0, OPTION_DURATION, AT(timeout), "DURATION",
+	    "stops all evaluation after this time", NULL },
+	POLICY_OPTIONS(struct exec_options, policy),
+	POLICY_CAPABILITIES(struct exec_options, policy),
+	POLICY_VERIFY(struct exec_options, policy),
+	CONFIGURATION_OPTIONS(struct exec_options, config,
+	    "bundles, the decision, its log; see below",
+	    "default_decision=authz/allow"),
+	POLICY_UNUSED_LOG(struct exec_options, unused),
+	{ 0 },
+};
+#undef AT
+
+struct executor {
+	const struct call *call;
+	const struct exec_options *options;
+	struct exec_config config;
+	const char *decision;
+	struct opa *opa; /* that logs decisions, or NULL */
+	uv_loop_t loop; /* of its ledger; it runs only to end */
+	struct arena *arena; /* of one input */
+	struct rego_policy *policy;
+	struct rego_query *query;
+	struct rego_batch *batch; /* of all files */
+	struct value data;
+	const atomic_bool *cancel;
+	const struct rego_host *host;
+	struct buf out; /* "[{...},{...}", compact JSON; or the pretty text */
+	size_t n_failures, n_errors;
+};
+
+/* -- results -------------------------------------------------------------- */
+
+static void
+add_string(const char *text, struct buf *out)
+{
+	value_to_json(value_string_c(text), JSON_HTML_ESCAPE, out);
+}
+
+/* A random UUID (RFC 9562, version 4). */
+static void
+make_id(char out[UUID_SIZE])
+{
+	uint64_t a = rng_os_u64(), b = rng_os_u64();
+
+	snprintf(out, UUID_SIZE, "%08x-%04x-4%03x-%04x-%012llx",
+	    (unsigned)(a >> 32), (unsigned)(a >> 16 & 0xffff),
+	    (unsigned)(a & 0xfff), (unsigned)(b >> 48 & 0x3fff) | 0x8000,
+	    (unsigned long long)(b & 0xffffffffffff));
+}
+
+static void
+begin_result(struct executor *x, const char *id, const char *path)
+{
+	if (x->options->format == EXEC_PRETTY) {
+		buf_printf(&x->out, "%s\n", path);
+		return;
+	}
+	buf_add_c(&x->out, x->out.len == 0 ? "{\"result\":[{" : ",{");
+	if (id != NULL)
+		buf_printf(&x->out, "\"decision_id\":\"%s\",", id);
+	buf_add_c(&x->out, "\"path\":");
+	add_string(path, &x->out);
+}
+
+static void
+end_result(struct executor *x)
+{
+	buf_add_c(&x->out, x->options->format == EXEC_PRETTY ? "\n" : "}");
+}
+
+static void
+add_error(struct executor *x, const char *path, const char *code,
+    const char *text, const struct ast_loc *loc)
+{
+	begin_result(x, NULL, path);
+	if (x->options->format == EXEC_PRETTY) {
+		buf_printf(&x->out, "%s%s%s", code != NULL ? code : "",
+		    code != NULL ? ": " : "", text);
+		end_result(x);
+		return;
+	}
+	buf_add_c(&x->out, ",\"error\":{");
+	if (code != NULL)
+		buf_printf(&x->out, "\"code\":\"%s\",", code);
+	buf_add_c(&x->out, "\"message\":");
+	add_string(text, &x->out);
+	if (loc != NULL && loc->file != NULL) {
+		buf_add_c(&x->out, ",\"location\":{\"file\":");
+		add_string(loc->file, &x->out);
+		buf_printf(&x->out, ",\"row\":%u,\"col\":%u}", loc->row,
+		    loc->col);
+	}
+	buf_add_byte(&x->out, '}');
+	end_result(x);
+}
+
+static void
+add_value(struct executor *x, const char *id, const char *path, struct value v)
+{
+	struct value json = value_to_json_value(x->arena, v);
+	struct buf text = { 0 };
+
+	begin_result(x, id, path);
+	value_to_json(json, JSON_HTML_ESCAPE, &text);
+	if (x->options->format == EXEC_PRETTY) {
+		report_indent(buf_str(&text), &x->out);
+	} else {
+		buf_add_c(&x->out, ",\"result\":");
+		buf_add_str(&x->out, buf_str(&text));
+	}
+	end_result(x);
+	buf_fini(&text);
+	x->n_failures += x->options->fail_defined && json.tag != VALUE_NULL;
+	x->n_failures += x->options->fail && json.tag == VALUE_NULL;
+	x->n_failures += x->options->fail_non_empty && json.tag != VALUE_NULL &&
+	    (json.tag != VALUE_ARRAY || json.len > 0);
+}
+
+static void
+decide(struct executor *x, const char *path, struct value input)
+{
+	const struct exec_options *options = x->options;
+	struct rego_errors errors = { .arena = x->arena };
+	const struct rego_eval eval = { .input = input,
+		.data = x->data,
+		.now_ns = clock_wall_ns(),
+		.seed = rng_os_u64(),
+		.cancel = x->cancel,
+		.host = x->host,
+		.batch = x->batch };
+	char id[UUID_SIZE];
+	struct opa_decision made = { .path = str_from_c(x->decision),
+		.input = input, .id = id };
+
+	make_id(id);
+	if (rego_eval_value(x->query, &eval, x->arena, &made.result, &errors) !=
+	    OK) {
+		const struct rego_error *error = &errors.list.items[0];
+
+		add_error(x, path, rego_code_text(error->code), error->text,
+		    &error->loc);
+		made.error = arena_printf(x->arena, "%s: %s",
+		    rego_code_text(error->code), error->text);
+		x->n_errors += options->fail_defined || options->fail_non_empty;
+	} else if (value_defined(made.result)) {
+		add_value(x, id, path, made.result);
+	} else {
+		const char *text = arena_printf(x->arena,
+		    "%s decision was undefined", x->decision);
+
+		add_error(x, path, UNDEFINED, text, NULL);
+		made.error = arena_printf(x->arena, UNDEFINED ": %s", text);
+		x->n_errors += options->fail;
+	}
+	if (x->opa != NULL) {
+		opa_log_decision(x->opa, &made);
+		ledger_write(x->config.log.ledger);
+	}
+}
+
+/* -- inputs --------------------------------------------------------------- */
+
+static enum exit_code
+fail(const char *why)
+{
+	struct buf out = { 0 };
+
+	buf_printf(&out, "error: %s\n", why);
+	command_complain(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+/* Up to the first line without text. */
+static struct str
+first_block(struct str text)
+{
+	size_t begin = 0;
+
+	for (size_t i = 0; i < text.len; i++) {
+		if (text.p[i] != '\n')
+			continue;
+		if (i == begin || (i == begin + 1 && text.p[begin] == '\r'))
+			return str_from(text.p, begin);
+		begin = i + 1;
+	}
+	return text;
+}
+
+static enum exit_code
+exec_stdin(struct executor *x)
+{
+	struct diag diag = { 0 };
+	struct value input = VALUE_NIL;
+	struct str text;
+
+	if (policy_text(x->arena, "-", &text, &diag) != OK)
+		return fail(diag.text);
+	text = first_block(text);
+	if (text.len > 0 && load_input(x->arena, text, &input, &diag) != OK)
+		return fail(diag.text);
+	if (input.tag == VALUE_NULL)
+		return fail("cannot execute on empty input; please enter "
+		    "valid json or yaml when using the --stdin-input flag");
+	decide(x, "--stdin-input", input);
+	return EXIT_OK;
+}
+
+static void
+exec_file(struct executor *x, const char *path)
+{
+	struct str name = str_from_c(path), text;
+	struct diag diag = { 0 };
+	struct value input;
+
+	if (!str_ends_with(name, STR(".json")) &&
+	    !str_ends_with(name, STR(".yaml")) &&
+	    !str_ends_with(name, STR(".yml")))
+		return;
+	arena_reset(x->arena);
+	if (policy_text(x->arena, path, &text, &diag) == OK &&
+	    load_input(x->arena, text, &input, &diag) == OK) {
+		decide(x, path, input);
+		return;
+	}
+	add_error(x, path, NULL, diag.text, NULL);
+	x->n_errors += x->options->fail || x->options->fail_defined ||
+	    x->options->fail_non_empty;
+}
+
+static int
+by_name(const FTSENT **a, const FTSENT **b)
+{
+	return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+/* The files below `root`, or that file, in the order of their names. */
+static enum exit_code
+exec_path(struct executor *x, const char *root)
+{
+	char *roots[] = { arena_strdup(x->call->arena, root), NULL };
+	enum exit_code code = EXIT_OK;
+	const FTSENT *entry;
+	size_t n = 0;
+	FTS *fts;
+
+	for (size_t len = strlen(root); len > 1 && root[len - 1] == '/';)
+		roots[0][--len] = '\0';
+	fts = fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
+	if (fts == NULL)
+		return fail(load_errno_text(x->call->arena, errno));
+	while (code == EXIT_OK && (entry = fts_read(fts)) != NULL) {
+		const char *path = entry->fts_path;
+
+		if (entry->fts_info == FTS_ERR || entry->fts_info == FTS_NS ||
+		    entry->fts_info == FTS_DNR)
+			code = fail(arena_printf(x->call->arena,
+			    "exec error: lstat %s: %s", path,
+			    load_errno_text(x->call->arena, entry->fts_errno)));
+		else if (entry->fts_level > LOAD_DEPTH_MAX ||
+		    ++n > LOAD_FILES_MAX)
+			code = fail(arena_printf(x->call->arena,
+			    "%s: too many files or folders", root));
+		else if (entry->fts_info != FTS_D &&
+		    entry->fts_info != FTS_DP)
+			exec_file(x, strncmp(path, "./", 2) == 0 &&
+			    entry->fts_level > 0 ? path + 2 : path);
+	}
+	IGNORED(fts_close(fts));
+	return code;
+}
+
+/* -- policies ------------------------------------------------------------- */
+
+/* "p/allow" as data["p"]["allow"]. */
+static struct str
+query_of(const struct executor *x)
+{
+	const char *path = x->decision;
+	struct buf text = { 0 };
+	struct str query;
+
+	buf_add_c(&text, "data");
+	while (*path != '\0') {
+		size_t n = strcspn(path, "/");
+
+		if (n > 0) {
+			buf_add_byte(&text, '[');
+			value_to_json(value_string(str_from(path, n)), 0,
+			    &text);
+			buf_add_byte(&text, ']');
+		}
+		path += n + (path[n] == '/');
+	}
+	query = str_from(arena_strndup(x->call->arena, text.data, text.len),
+	    text.len);
+	buf_fini(&text);
+	return query;
+}
+
+/* Modules of a bundle are named by their place in it. */
+static void
+name_modules(const struct executor *x, struct load *load)
+{
+	const char *const *bundles = x->config.paths.items;
+
+	for (size_t i = 0; i < load->sources.n; i++)
+		for (size_t k = 0; k < x->config.paths.n; k++) {
+			size_t len = strlen(bundles[k]);
+			const char *file = load->sources.items[i].file;
+
+			if (strncmp(file, bundles[k], len) == 0 &&
+			    file[len] == '/')
+				load->sources.items[i].file = file + len;
+		}
+}
+
+/* The policies say what is logged of a decision, as those of a server do. */
+static void
+open_log(struct executor *x, const struct load *load,
+    const struct policy_bundles *read)
+{
+	struct exec_config *config = &x->config;
+	struct rego_errors errors = { .arena = x->call->arena };
+	VEC(struct opa_bundle) bundles = { 0 };
+	struct diag diag = { 0 };
+
+	/* What is named twice was read once. */
+	for (size_t i = 0; i < config->paths.n; i++) {
+		size_t k = 0;
+
+		while (strcmp(config->paths.items[k], config->paths.items[i]) != 0)
+			k++;
+		if (k == i && bundles.n < read->list.n) {
+			struct opa_bundle one = { .name = config->names.items[i],
+				.revision = read->list.items[bundles.n].revision };
+
+			avec_push(x->call->arena, &bundles, one);
+		}
+	}
+	log_init("regent", LOG_TEXT, LOG_INFO);
+	config->ledger.metrics = metrics_new();
+	MUST(uv_loop_init(&x->loop) == 0);
+	MUST(ledger_new(&x->loop, &config->ledger, &config->log.ledger,
+	    &diag) == OK);
+	x->opa = opa_new(&(struct opa_config){ .net = x->host->net,
+	    .log = config->log });
+	MUST(opa_load(x->opa, &(struct opa_parts){ .data = load->data,
+	    .sources = load->sources.items, .n_sources = load->sources.n,
+	    .bundles = bundles.items, .n_bundles = bundles.n,
+	    .policy = x->policy }, &errors) == OK);
+}
+
+static void
+close_log(struct executor *x)
+{
+	if (x->opa == NULL)
+		return;
+	opa_free(x->opa);
+	ledger_free(x->config.log.ledger);
+	IGNORED(uv_run(&x->loop, UV_RUN_DEFAULT) != 0);
+	MUST(uv_loop_close(&x->loop) == 0);
+	metrics_free(x->config.ledger.metrics);
+}
+
+static MUST_CHECK enum err
+prepare(struct executor *x, struct rego_errors *errors)
+{
+	const struct exec_options *options = x->options;
+	struct policy_bundles read = { 0 };
+	struct policy_paths paths = { .data = options->data.items,
+		.n_data = options->data.n, .bundles = x->config.paths.items,
+		.n_bundles = x->config.paths.n,
+		.archives = x->config.archives.items, .kept = &read,
+		.options = &options->policy };
+	struct rego_options how = { .host = true };
+	struct diag diag = { 0 };
+	struct load load;
+	enum err e;
+
+	if (policy_capabilities(x->call->arena, &options->policy,
+	    &how.capabilities, &diag) != OK) {
+		rego_error_add(errors, REGO_OK, NULL, "%s", diag.text);
+		return ERR_INVAL;
+	}
+	x->host = policy_host(how.capabilities, x->config.cache_bytes);
+	paths.capabilities = how.capabilities;
+	e = policy_read(x->call->arena, &paths, &load, errors);
+	if (e != OK)
+		return e;
+	name_modules(x, &load);
+	x->data = load.data;
+	load_guard(&load, &how);
+	e = rego_compile(load.sources.items, load.sources.n, &how, &x->policy,
+	    errors);
+	if (e == OK)
+		e = rego_prepare(x->policy, query_of(x), &how, &x->query,
+		    errors);
+	if (e == OK)
+		x->batch = rego_batch_new(x->policy);
+	if (e == OK && x->config.log.console)
+		open_log(x, &load, &read);
+	return e;
+}
+
+static enum exit_code
+tell_errors(const struct rego_errors *errors)
+{
+	struct buf out = { 0 };
+
+	report_errors(errors, report_is_loading(errors), &out);
+	command_complain(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+/* -- the command ---------------------------------------------------------- */
+
+static void
+tell_results(struct executor *x)
+{
+	struct buf text = { 0 };
+
+	if (x->options->format == EXEC_JSON) {
+		buf_add_c(&x->out, x->out.len == 0 ? "{\"result\":[]}" : "]}");
+		report_indent(buf_str(&x->out), &text);
+		buf_add_byte(&text, '\n');
+		buf_clear(&x->out);
+		buf_add_str(&x->out, buf_str(&text));
+	}
+	command_print(&x->out);
+	buf_fini(&text);
+}
+
+static enum exit_code
+run_all(struct executor *x)
+{
+	const struct exec_options *options = x->options;
+	enum exit_code code = EXIT_OK;
+
+	x->cancel = policy_deadline(options->timeout);
+	if (options->stdin_input)
+		code = exec_stdin(x);
+	for (size_t i = 0; i < x->call->n_args && code == EXIT_OK; i++)
+		code = exec_path(x, x->call->args[i]);
+	IGNORED(policy_deadline(0));
+	if (code != EXIT_OK)
+		return code;
+	tell_results(x);
+	if (x->n_failures + x->n_errors == 0)
+		return EXIT_OK;
+	return fail(arena_printf(x->call->arena, "exec error: there were %zu "
+	    "failures and %zu errors counted in the results list, and "
+	    "--fail%s is set", x->n_failures, x->n_errors,
+	    options->fail ? "" : options->fail_defined ? "-defined" :
+	    "-non-empty"));
+}
+
+static enum exit_code
+exec_run(const struct call *call)
+{
+	const struct exec_options *options = call->options;
+	struct executor x = { .call = call, .options = options };
+	struct rego_errors errors = { .arena = call->arena };
+	struct diag diag = { 0 };
+	enum exit_code code;
+
+	if (call->n_args == 0 && !options->stdin_input)
+		return fail("requires at least 1 path arg, or the "
+		    "--stdin-input flag");
+	if (options->fail + options->fail_defined + options->fail_non_empty > 1)
+		return fail("exec error: --fail, --fail-defined and "
+		    "--fail-non-empty exclude each other");
+	if (exec_config_read(call->arena, &options->config, &options->bundles,
+	    options->timeout, &x.config, &diag) != OK)
+		return fail(arena_printf(call->arena, "config error: %s",
+		    diag.text));
+	x.decision = options->decision != NULL ? options->decision :
+	    x.config.decision != NULL ? x.config.decision : "/system/main";
+	if (strlen(x.decision) > DECISION_MAX)
+		return command_usage(&command_exec, "--decision is too long");
+	x.arena = arena_new();
+	if (prepare(&x, &errors) == OK)
+		code = run_all(&x);
+	else
+		code = tell_errors(&errors);
+	close_log(&x);
+	rego_query_free(x.query);
+	rego_batch_free(x.batch);
+	rego_policy_unref(x.policy);
+	arena_free(x.arena);
+	buf_fini(&x.out);
+	return code;
+}
+
+const struct command command_exec = {
+	.name = "exec",
+	.arguments = "[PATH...]",
+	.args_max = SIZE_MAX,
+	.summary = "asks for one decision about each of many inputs",
+	.about = "Every .json, .yaml and .yml file of the paths is an input; "
+	    "in folders, all below them.\n\n"
+	    "Of OPA's configuration these are obeyed: default_decision; "
+	    "bundles.NAME with resource (file://PATH, or below the URL of its "
+	    "service) and service; services.NAME with url, headers, "
+	    "tls.ca_cert and credentials.bearer (token, token_path, scheme); "
+	    "decision_logs with console, mask_decision and drop_decision; "
+	    "labels. A bundle is asked for once, and no redirect is followed. "
+	    "Other keys are errors. ${NAME} is what the environment has.",
+	.options = exec_table,
+	.options_size = sizeof(struct exec_options),
+	.run = exec_run,
+};

@@ -1,0 +1,203 @@
+/* Schemas for the packages that decide, and the metrics of a region's targets. */
+#include "cli/rego/input_schemas.h"
+
+#include <unistd.h>
+
+#include "cli/manual/topics.h"
+#include "api/row/row.h"
+
+enum { MISSPELT_MAX = 10 }; /* names that are told of a bundle */
+
+static struct value
+schema_read(struct arena *arena, const char *file)
+{
+	struct value schema;
+
+	MUST(value_from_json(arena, topic_file_text(file), NULL, &schema,
+	    NULL) == OK);
+	return schema;
+}
+
+/* -- metrics that targets of a region have ------------------------------------ */
+
+static void
+add_names(struct arena *arena, struct value names, struct value *properties)
+{
+	static const struct value any = { .tag = VALUE_TRUE };
+
+	for (uint32_t i = 0; value_defined(names) && i < names.len; i++)
+		*properties = value_object_with(arena, *properties,
+		    names.pairs[i].key, any);
+}
+
+/* `v` with `to` at the path. */
+static struct value
+put_at(struct arena *arena, struct value v, const char *const *path,
+    struct value to)
+{
+	struct value key = value_string_c(path[0] == NULL ? "" : path[0]);
+
+	return path[0] == NULL ? to : value_object_with(arena, v, key,
+	    put_at(arena, value_get(v, key), path + 1, to));
+}
+
+/* The schema with these metrics and no others. */
+static struct value
+with_metrics(struct arena *arena, struct value schema, struct value rows)
+{
+	static const char *const places[][7] = {
+		{ "properties", "metrics", NULL },
+		{ "properties", "window", "properties", "short", "properties",
+		    "metrics", NULL },
+	};
+	static const char *const any_of[] = { "properties", "metrics", "anyOf",
+		NULL };
+	static const char *const inner[] = { "properties", NULL };
+	struct value known = value_path_c(schema, any_of).items[0];
+	struct value names = value_path_c(known, inner);
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_target target;
+
+		row_target_read(rows.items[i], &target);
+		add_names(arena, target.spec.gauges, &names);
+		add_names(arena, target.spec.queries, &names);
+	}
+	known = put_at(arena, known, inner, names);
+	for (size_t i = 0; i < ARRAY_LEN(places); i++)
+		schema = put_at(arena, schema, places[i], known);
+	return schema;
+}
+
+/* A region without targets says nothing of their metrics. */
+static enum exit_code
+ask_region(struct arena *arena, const struct client_options *options,
+    const char *region, struct value *schema)
+{
+	struct wire_field args[] = { { "region", value_string_c(region) },
+		{ NULL, VALUE_UNDEF } };
+	struct client_rows rows;
+	enum exit_code code = client_list(options, arena, "target list",
+	    wire_object(arena, args), 0, &rows);
+
+	if (code == EXIT_OK && rows.all.len != 0)
+		*schema = with_metrics(arena, *schema, rows.all);
+	return code;
+}
+
+/* -- packages ----------------------------------------------------------------- */
+
+struct inputs {
+	VEC(struct rego_input) list;
+	struct value scaling, circuit;
+};
+
+/* A package that decides both gets now the one input, now the other: nothing is known
+ * of it. */
+static void
+add_input(struct arena *arena, struct inputs *inputs, const char *package,
+    struct value schema)
+{
+	for (size_t i = 0; i < inputs->list.n; i++) {
+		struct rego_input *other = &inputs->list.items[i];
+
+		if (strcmp(other->package, package) != 0)
+			continue;
+		if (!value_eq(other->schema, schema))
+			other->schema = value_object_from(NULL, 0);
+		return;
+	}
+	avec_push(arena, &inputs->list,
+	    ((struct rego_input){ package, schema }));
+}
+
+static void
+add_bundle(struct arena *arena, struct inputs *inputs,
+    const struct bundle *bundle)
+{
+	add_input(arena, inputs, bundle->scaling, inputs->scaling);
+	add_input(arena, inputs, bundle->circuit, inputs->circuit);
+	add_input(arena, inputs, bundle->request, inputs->circuit);
+}
+
+/* A folder that is a bundle, though it is not read as one. What is wrong with it is
+ * no matter here. */
+static void
+add_folder(struct arena *arena, struct inputs *inputs, const char *path)
+{
+	const struct bundle_how how = { .unverified = true, .empty = true };
+	struct bundle bundle;
+
+	if (access(arena_printf(arena, "%s/.manifest", path), R_OK) == 0 &&
+	    bundle_read_how(arena, path, &how, &bundle, NULL) == OK)
+		add_bundle(arena, inputs, &bundle);
+}
+
+/* With a `region` the controller is asked that `options` say. */
+static enum exit_code
+inputs_init(struct inputs *inputs, struct arena *arena,
+    const struct client_options *options, const char *region)
+{
+	*inputs = (struct inputs){
+		.scaling = schema_read(arena, "scaling-input.json"),
+		.circuit = schema_read(arena, "circuit-input.json"),
+	};
+	return region == NULL ?
+	    EXIT_OK :
+	    ask_region(arena, options, region, &inputs->scaling);
+}
+
+enum exit_code
+inputs_add(struct arena *arena, const struct policy_paths *paths,
+    const char *region, struct rego_options *how)
+{
+	const struct client_options options = { 0 };
+	struct inputs inputs;
+	enum exit_code code = inputs_init(&inputs, arena, &options, region);
+
+	for (size_t i = 0; i < paths->kept->list.n; i++)
+		add_bundle(arena, &inputs, &paths->kept->list.items[i]);
+	for (size_t i = 0; i < paths->n_data; i++)
+		add_folder(arena, &inputs, paths->data[i]);
+	if (inputs.list.n == 0) {
+		add_input(arena, &inputs, "data.scaling", inputs.scaling);
+		add_input(arena, &inputs, "data.circuit_breaker",
+		    inputs.circuit);
+	}
+	how->inputs = inputs.list.items;
+	how->n_inputs = inputs.list.n;
+	return code;
+}
+
+enum exit_code
+inputs_misspelt(struct arena *arena, const struct client_options *options,
+    const char *region, const struct bundle *bundle, struct buf *out)
+{
+	struct rego_options how = {
+		.print = true, .host = true, .data = bundle->data
+	};
+	struct rego_errors errors = { .arena = arena, .limit = MISSPELT_MAX };
+	struct rego_errors others = errors;
+	struct rego_policy *policy = NULL;
+	struct inputs inputs;
+	enum exit_code code = inputs_init(&inputs, arena, options, region);
+
+	if (code != EXIT_OK)
+		return code;
+	add_bundle(arena, &inputs, bundle);
+	how.inputs = inputs.list.items;
+	how.n_inputs = inputs.list.n;
+	if (rego_compile(bundle->sources, bundle->n_policies, &how, &policy,
+		&errors) != OK) {
+		how.n_inputs = 0;
+		if (rego_compile(bundle->sources, bundle->n_policies, &how,
+			&policy, &others) == OK) {
+			buf_add_c(out,
+			    "The policies name what their input has "
+			    "not, and that answers nothing:\n");
+			policy_tell_errors(&errors, true, out);
+		}
+	}
+	rego_policy_unref(policy);
+	return EXIT_OK;
+}

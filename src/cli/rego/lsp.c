@@ -1,0 +1,78 @@
+/* regent lsp: a language server over standard input and output. */
+#include <poll.h>
+#include <unistd.h>
+
+#include "cli/rego/input_schemas.h"
+#include "cli/rego/loader.h"
+
+struct lsp_options {
+	bool compatible[COMPATIBLE_MAX];
+	bool strict, stdio;
+};
+
+#define AT(field) offsetof(struct lsp_options, field)
+static const struct option lsp_table[] = {
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
+	    "finds what the strict mode finds, too", NULL },
+	COMPATIBLE_OPTIONS(struct lsp_options, compatible),
+	{ "stdio", 0, OPTION_FLAG, AT(stdio), NULL, NULL, NULL },
+	{ 0 },
+};
+#undef AT
+
+/* Is there more to read at once? */
+static bool
+has_more(void)
+{
+	struct pollfd in = { .fd = STDIN_FILENO, .events = POLLIN };
+
+	return poll(&in, 1, 0) > 0;
+}
+
+static enum exit_code
+lsp_run(const struct call *call)
+{
+	static const char *const here = ".";
+	const struct lsp_options *options = call->options;
+	struct policy_bundles bundles = { 0 };
+	const struct policy_paths paths = {
+		.data = &here, .n_data = 1, .kept = &bundles
+	};
+	struct rego_options how = {
+		.print = true, .host = true, .strict = options->strict
+	};
+	struct buf out = { 0 };
+	struct lsp *lsp;
+	char block[1 << 16];
+	enum exit_code code;
+	bool go_on = true;
+	ssize_t got;
+
+	IGNORED(inputs_add(call->arena, &paths, NULL, &how) == EXIT_OK);
+	lsp = lsp_new(&how, compatible_version(options->compatible));
+	while (go_on && (got = read(STDIN_FILENO, block, sizeof(block))) > 0) {
+		go_on = lsp_take(lsp, str_from(block, (size_t)got), &out);
+		if (go_on && !has_more())
+			lsp_check(lsp, &out);
+		command_print(&out);
+	}
+	code = lsp_ended_well(lsp) ? EXIT_OK : EXIT_FAILED;
+	lsp_free(lsp);
+	buf_fini(&out);
+	return code;
+}
+
+const struct command command_lsp = {
+	.name = "lsp",
+	.arguments = "",
+	.summary = "helps an editor with Rego",
+	.about =
+	    "It speaks the Language Server Protocol over standard input and "
+	    "output, for the folder that the editor has open: what is wrong, "
+	    "completion, what a name stands for, where it is defined and used, other "
+	    "names for it, and the layout of regent fmt. regent help editors shows how "
+	    "to start it.",
+	.options = lsp_table,
+	.options_size = sizeof(struct lsp_options),
+	.run = lsp_run,
+};

@@ -1,0 +1,248 @@
+/* OPA's configuration: a file, and what the command line says over it. */
+#include "cli/rego/opa_config.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#include "rego/tool.h"
+
+enum {
+	CONFIG_MAX = 1 << 20, /* bytes of a file */
+	KEY_PARTS_MAX = 32,
+	DIGITS_MAX = 18, /* of a number; more are a text */
+};
+
+struct value
+configuration_get(struct value of, const char *name)
+{
+	return value_path_c(of, (const char *const[]){ name, NULL });
+}
+
+/* Empties the buffer. */
+static struct str
+keep(struct arena *arena, struct buf *text)
+{
+	struct str ret = str_from_c(arena_strdup(arena, buf_cstr(text)));
+
+	buf_fini(text);
+	return ret;
+}
+
+/* A ${NAME} that the environment has not stays as it is. */
+static struct str
+with_environment(struct arena *arena, const char *text)
+{
+	struct buf out = { 0 };
+	const char *begin, *end;
+
+	while ((begin = strstr(text, "${")) != NULL &&
+	    (end = strchr(begin, '}')) != NULL) {
+		const char *value = getenv(arena_strndup(arena, begin + 2,
+		    (size_t)(end - begin - 2)));
+
+		buf_add(&out, text,
+		    (size_t)((value != NULL ? begin : end + 1) - text));
+		buf_add_c(&out, value != NULL ? value : "");
+		text = end + 1;
+	}
+	buf_add_c(&out, text);
+	return keep(arena, &out);
+}
+
+static enum err
+read_text(struct arena *arena, const char *path, struct str *ret,
+    struct diag *diag)
+{
+	struct buf text = { 0 };
+	struct diag why = { 0 };
+	enum err e = file_read(path, CONFIG_MAX, &text, &why);
+	struct str kept = keep(arena, &text);
+
+	if (e != OK)
+		return err_set(diag, e, "%s: %s", path, why.text);
+	*ret = kept;
+	return OK;
+}
+
+enum err
+configuration_file(struct arena *arena, const char *path, struct str *ret,
+    struct diag *diag)
+{
+	struct str text = { 0 };
+	enum err e = read_text(arena, path, &text, diag);
+
+	while (text.len > 0 && isspace((unsigned char)text.p[text.len - 1]))
+		text.len--;
+	while (text.len > 0 && isspace((unsigned char)text.p[0]))
+		text = str_from(text.p + 1, text.len - 1);
+	if (e == OK)
+		*ret = text;
+	return e;
+}
+
+/* -- KEY=VALUE,... ---------------------------------------------------------- */
+
+/* Up to one of `ends`, where *at stays; a backslash takes the meaning from it. */
+static struct str
+next_word(struct arena *arena, const char **at, const char *ends)
+{
+	struct buf word = { 0 };
+
+	for (; **at != '\0' && strchr(ends, **at) == NULL; (*at)++) {
+		if (**at == '\\' && (*at)[1] != '\0')
+			(*at)++;
+		buf_add_byte(&word, **at);
+	}
+	return keep(arena, &word);
+}
+
+/* As OPA guesses it: null is an empty object, and 007 a text. */
+static struct value
+value_of(struct str text)
+{
+	size_t digits = strspn(text.p, "0123456789");
+
+	if (strcasecmp(text.p, "true") == 0 || strcasecmp(text.p, "false") == 0)
+		return value_bool(text.len == strlen("true"));
+	if (strcasecmp(text.p, "null") == 0)
+		return value_object_from(NULL, 0);
+	if (digits == text.len && digits > 0 && digits <= DIGITS_MAX &&
+	    (text.p[0] != '0' || digits == 1))
+		return value_int(strtoll(text.p, NULL, 10));
+	return value_string(text);
+}
+
+/* One of the list, at *at. */
+static enum err
+set_one(struct arena *arena, const char **at, bool of_file,
+    struct value *config, struct diag *diag)
+{
+	const char *option = of_file ? "--set-file" : "--set";
+	struct str parts[KEY_PARTS_MAX], text;
+	struct value v;
+	size_t n = 0;
+
+	do {
+		*at += n > 0;
+		parts[n++] = next_word(arena, at, ".=,[");
+	} while (**at == '.' && n < KEY_PARTS_MAX);
+	/* Values may be secrets: errors show none. */
+	if (**at == '[')
+		return err_set(diag, ERR_INVAL, "%s %s[: lists are not set "
+		    "here: say %s.NAME", option, parts[n - 1].p, parts[n - 1].p);
+	if (**at != '=' || parts[n - 1].len == 0)
+		return err_set(diag, ERR_INVAL, "%s %s: not KEY=VALUE", option,
+		    parts[0].p);
+	(*at)++;
+	text = next_word(arena, at, ",");
+	*at += **at == ',';
+	if (of_file && configuration_file(arena, text.p, &text, diag) != OK)
+		return ERR_INVAL;
+	text = utf8_mended(arena, text);
+	v = of_file ? value_string(text) : value_of(text);
+	while (n > 0)
+		v = value_object_with(arena, VALUE_UNDEF,
+		    value_string(utf8_mended(arena, parts[--n])), v);
+	*config = value_merge(arena, v, *config);
+	return OK;
+}
+
+static enum err
+set_all(struct arena *arena, const struct option_list *list, bool of_file,
+    struct value *config, struct diag *diag)
+{
+	enum err e = OK;
+
+	for (size_t i = 0; i < list->n; i++) {
+		const char *at = of_file ? list->items[i] :
+		    with_environment(arena, list->items[i]).p;
+
+		while (e == OK && *at != '\0')
+			e = set_one(arena, &at, of_file, config, diag);
+	}
+	return e;
+}
+
+/* -- the file --------------------------------------------------------------- */
+
+static enum err
+name_services(struct arena *arena, struct value *config, struct diag *diag)
+{
+	struct value list = configuration_get(*config, "services");
+	struct value named = value_object_from(NULL, 0);
+
+	if (list.tag != VALUE_ARRAY)
+		return OK;
+	for (uint32_t i = 0; i < list.len; i++) {
+		struct value name = configuration_get(list.items[i], "name");
+
+		if (name.tag != VALUE_STRING)
+			return err_set(diag, ERR_INVAL,
+			    "services/%u/name: missing", i);
+		named = value_object_with(arena, named, name, list.items[i]);
+	}
+	*config = value_object_with(arena, *config, value_string_c("services"),
+	    named);
+	return OK;
+}
+
+static enum err
+read_file(struct arena *arena, const char *path, struct value *config,
+    struct diag *diag)
+{
+	struct str text = { 0 };
+	enum err e = read_text(arena, path, &text, diag);
+	VEC(struct value_pair) sections = { 0 };
+	struct value v = VALUE_NIL;
+
+	if (e == OK && text.len > 0)
+		e = load_value(arena, "config.yaml",
+		    with_environment(arena, text.p), &v, diag);
+	if (e != OK || v.tag == VALUE_NULL)
+		return e;
+	if (v.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, "%s: expected an object, got %s",
+		    path, value_type_name(v));
+	v = value_to_json_value(arena, v);
+	for (uint32_t i = 0; i < v.len; i++)
+		if (v.pairs[i].val.tag != VALUE_NULL) /* a section that says nothing */
+			avec_push(arena, &sections, v.pairs[i]);
+	*config = value_object_sorted(sections.items, sections.n);
+	return name_services(arena, config, diag);
+}
+
+enum err
+configuration_read(struct arena *arena,
+    const struct configuration_options *options, struct value *ret,
+    struct diag *diag)
+{
+	struct value config = value_object_from(NULL, 0);
+	enum err e = OK;
+
+	if (options->file != NULL)
+		e = read_file(arena, options->file, &config, diag);
+	if (e == OK)
+		e = set_all(arena, &options->set, false, &config, diag);
+	if (e == OK)
+		e = set_all(arena, &options->set_files, true, &config, diag);
+	if (e == OK)
+		*ret = config;
+	return e;
+}
+
+enum err
+configuration_take_cache(struct arena *arena, struct value *config, size_t *ret_bytes,
+    struct diag *diag)
+{
+	static const char *const path[] = { "caching", "inter_query_builtin_cache",
+		"max_size_bytes", NULL };
+	struct value max = value_path_c(*config, path);
+
+	if (value_defined(max) && (max.tag != VALUE_INT || max.i < 0))
+		return err_set(diag, ERR_INVAL, "%s/%s/%s: expected a number of bytes",
+		    path[0], path[1], path[2]);
+	*ret_bytes = value_defined(max) ? (size_t)max.i : 0;
+	*config = value_object_with(arena, *config, value_string_c(path[0]),
+	    value_object_from(NULL, 0));
+	return OK;
+}

@@ -1,0 +1,561 @@
+/* regent run: a shell for statements of Rego, or a server (serve.c). */
+#include <histedit.h>
+#include <locale.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/library.h"
+#include "cli/rego/loader.h"
+#include "cli/rego/serve.h"
+#include "cli/rego/file_watch.h"
+#include "regent/version.h"
+
+#define EDIT_FUNCTIONS(X) \
+	X(, el_end) X(, el_get) X(, el_gets) X(, el_init) X(, el_insertstr) \
+	X(, el_line) X(, el_set) X(, el_source) X(, history) X(, history_end) \
+	X(, history_init)
+
+static struct {
+	EDIT_FUNCTIONS(LIBRARY_POINTER)
+} edit;
+LIBRARY(libedit, "libedit.so.2", edit, EDIT_FUNCTIONS);
+
+enum {
+	HISTORY_LINES = 1000,
+	CANDIDATES_MAX = 200, /* of a completion */
+};
+
+struct run_options {
+	struct policy_options policy;
+	struct serve_options serve;
+	bool bundle, watch, skip_verify;
+	const char *history;
+	unsigned format;
+	uint64_t max_errors;
+	struct policy_unused unused;
+};
+
+enum { RUN_PRETTY, RUN_JSON };
+static const char *const run_formats[] = { "pretty", "json", NULL };
+
+#define AT(field) offsetof(struct run_options, field)
+static const struct option run_table[] = {
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
+	    "reads the paths as bundles", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
+	    "how answers are written", run_formats },
+	{ "history", 'H', OPTION_TEXT, AT(history), "FILE",
+	    "keeps what was typed (~/.regent_history)", NULL },
+	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL,
+	    "reads files again before a statement when they were changed",
+	    NULL },
+	POLICY_MAX_ERRORS(struct run_options, max_errors),
+	POLICY_OPTIONS(struct run_options, policy),
+	POLICY_VERIFY(struct run_options, policy),
+	{ "skip-verify", 0, OPTION_FLAG, AT(skip_verify), NULL,
+	    "reads bundles whatever --verification-key says", NULL },
+	SERVE_OPTIONS(struct run_options, serve),
+	POLICY_UNUSED_LOG(struct run_options, unused),
+#define UNUSED_FLAG(name) POLICY_UNUSED_FLAG(name, struct run_options, unused)
+	UNUSED_FLAG("skip-version-check"),
+	UNUSED_FLAG("disable-telemetry"),
+	UNUSED_FLAG("skip-known-schema-check"),
+	UNUSED_FLAG("optimize-store-for-read-speed"),
+	UNUSED_FLAG("pprof"),
+#undef UNUSED_FLAG
+	POLICY_UNUSED("log-level-request", 0, struct run_options, unused),
+	POLICY_UNUSED("ready-timeout", 0, struct run_options, unused),
+	POLICY_UNUSED("shutdown-grace-period", 0, struct run_options, unused),
+	POLICY_REFUSED("shutdown-wait-period", 0, "the server ends when it is told "
+	    "to: wait before that, as in a preStop hook"),
+#define BY_PKI(name) \
+	POLICY_REFUSED(name, 0, "TLS is that of --pki FOLDER: see regent help access")
+	BY_PKI("tls-cert-file"),
+	BY_PKI("tls-private-key-file"),
+	BY_PKI("tls-ca-cert-file"),
+	BY_PKI("tls-cert-refresh-period"),
+	BY_PKI("tls-cipher-suites"),
+	BY_PKI("min-tls-version"),
+#undef BY_PKI
+	POLICY_REFUSED("diagnostic-addr", 0, "/health and /metrics are at each --addr"),
+	POLICY_REFUSED("h2c", 0, "the server speaks HTTP/1.1"),
+	POLICY_REFUSED("unix-socket-perm", 0, "put the socket in a folder that only "
+	    "its clients may enter"),
+	POLICY_REFUSED("watch-config", 0, "the configuration is read once"),
+	{ 0 },
+};
+#undef AT
+
+struct shell {
+	const struct call *call;
+	struct watch *watch; /* NULL = files are read once */
+	struct arena *loaded; /* of what was read again; NULL = nothing yet */
+	struct session *session;
+	EditLine *editor;
+	History *history;
+	const char *prompt;
+	struct arena *arena; /* of a completion */
+	bool dropped; /* the line, by Ctrl-C */
+};
+
+/* -- files ---------------------------------------------------------------- */
+
+static MUST_CHECK enum err
+read_files(const struct call *call, struct arena *arena,
+    struct policy_bundles *bundles, struct load *ret,
+    struct rego_errors *errors)
+{
+	const struct run_options *options = call->options;
+	struct policy_options policy = options->policy;
+	struct policy_paths paths = { .options = &policy, .kept = bundles };
+	enum err e;
+
+	if (options->skip_verify)
+		policy.signing = (struct signing_options){ 0 };
+	if (options->bundle)
+		paths.bundles = call->args, paths.n_bundles = call->n_args;
+	else
+		paths.data = call->args, paths.n_data = call->n_args;
+	e = policy_read(arena, &paths, ret, errors);
+	return e != OK ? e : rego_check_syntax(ret->sources.items,
+	    ret->sources.n, NULL, errors);
+}
+
+/* New folders are seen from now on. */
+static void
+watch_again(struct shell *shell)
+{
+	const struct call *call = shell->call;
+	struct diag diag = { 0 };
+	struct watch *watch;
+
+	if (watch_new(call->args, call->n_args, &watch, &diag) != OK)
+		return; /* the old one goes on */
+	watch_free(shell->watch);
+	shell->watch = watch;
+}
+
+/* What was changed since the last statement counts for the next one. */
+static void
+reload(struct shell *shell)
+{
+	const struct run_options *options = shell->call->options;
+	struct rego_errors errors = { .limit = options->max_errors };
+	struct buf out = { 0 };
+	struct arena *arena;
+	struct load *load;
+	int64_t start;
+	enum err e;
+
+	if (shell->watch == NULL || !watch_has_changed(shell->watch))
+		return;
+	start = clock_mono_ns();
+	watch_again(shell);
+	errors.arena = arena = arena_new();
+	load = arena_zalloc(arena, sizeof(*load));
+	e = read_files(shell->call, arena, NULL, load, &errors);
+	if (e == OK)
+		e = session_load(shell->session, load, &errors);
+	buf_printf(&out, "# %s (took ",
+	    e == OK ? "reloaded files" : "reload error");
+	report_duration((uint64_t)(clock_mono_ns() - start), &out);
+	buf_add_c(&out, e == OK ? ")\n" : "): ");
+	if (e != OK)
+		policy_tell_errors(&errors, options->bundle, &out);
+	command_print(&out);
+	buf_fini(&out);
+	if (e == OK) {
+		arena_free(shell->loaded);
+		shell->loaded = arena;
+	} else {
+		arena_free(arena);
+	}
+}
+
+/* -- answering ------------------------------------------------------------ */
+
+/* False at the end. */
+static bool
+take(struct shell *shell, struct str line, bool complete)
+{
+	struct session_answer answer = { 0 };
+	bool leave;
+
+	reload(shell);
+	session_line(shell->session, line, complete, &answer);
+	/* What was printed on the way to an answer stands before it. */
+	command_print(&answer.err);
+	command_print(&answer.out);
+	leave = answer.leave;
+	buf_fini(&answer.out);
+	buf_fini(&answer.err);
+	return !leave;
+}
+
+static void
+greet(void)
+{
+	struct buf out = { 0 };
+
+	buf_printf(&out, "Regent %s\n\nRun 'help' to see a list of commands."
+	    "\n\n", REGENT_VERSION);
+	command_print(&out);
+	buf_fini(&out);
+}
+
+/* -- without a terminal --------------------------------------------------- */
+
+static enum exit_code
+run_plain(struct shell *shell)
+{
+	struct buf line = { 0 };
+	bool go_on = true;
+	int c = 0;
+
+	while (go_on && c != EOF) {
+		buf_clear(&line);
+		while ((c = getchar()) != EOF && c != '\n' &&
+		    line.len <= SESSION_LINE_MAX)
+			buf_add_byte(&line, (char)c);
+		if (c != EOF || line.len > 0)
+			go_on = take(shell, buf_str(&line), false);
+	}
+	buf_fini(&line);
+	return EXIT_OK;
+}
+
+/* -- with one ------------------------------------------------------------- */
+
+/* Set by Ctrl-C while a statement is evaluated, which ends with it. */
+static atomic_bool interrupted;
+
+static void
+on_interrupt(int number)
+{
+	UNUSED(number);
+	atomic_store(&interrupted, true);
+}
+
+static void
+new_line(void)
+{
+	putchar('\n');
+	fflush(stdout);
+}
+
+static char *
+prompt(EditLine *editor)
+{
+	struct shell *shell;
+
+	edit.el_get(editor, EL_CLIENTDATA, &shell);
+	return (char *)(uintptr_t)shell->prompt;
+}
+
+/* Where all candidates agree. */
+static size_t
+common(const char *const *names, size_t n)
+{
+	size_t len = strlen(names[0]);
+
+	for (size_t i = 1; i < n; i++) {
+		size_t k = 0;
+
+		while (k < len && names[i][k] == names[0][k])
+			k++;
+		len = k;
+	}
+	return len;
+}
+
+static bool
+is_name_byte(char c)
+{
+	return c == '_' || c == '.' || (c >= '0' && c <= '9') ||
+	    ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
+}
+
+/* While a line is typed Ctrl-C and Ctrl-Z are keys, not signals. */
+static unsigned char
+drop_line(EditLine *editor, int key)
+{
+	struct shell *shell;
+
+	UNUSED(key);
+	edit.el_get(editor, EL_CLIENTDATA, &shell);
+	shell->dropped = true;
+	return CC_EOF;
+}
+
+static unsigned char
+stop(EditLine *editor, int key)
+{
+	UNUSED(editor);
+	UNUSED(key);
+	return raise(SIGTSTP) == 0 ? CC_REDISPLAY : CC_ERROR;
+}
+
+/* Completes the name before the cursor; lists what it may be. Without a name the
+ * key is a tab. */
+static unsigned char
+complete(EditLine *editor, int key)
+{
+	const LineInfo *line = edit.el_line(editor);
+	const char *begin = line->cursor, *names[CANDIDATES_MAX];
+	struct shell *shell;
+	struct str word;
+	size_t n, len;
+
+	UNUSED(key);
+	edit.el_get(editor, EL_CLIENTDATA, &shell);
+	while (begin > line->buffer && is_name_byte(begin[-1]))
+		begin--;
+	word = str_from(begin, (size_t)(line->cursor - begin));
+	/* What is pasted is indented by tabs. */
+	if (word.len == 0)
+		return edit.el_insertstr(editor, "\t") == 0 ? CC_REFRESH : CC_ERROR;
+	arena_reset(shell->arena);
+	n = session_complete(shell->session, word, begin == line->buffer,
+	    shell->arena, names, ARRAY_LEN(names));
+	len = n == 0 ? 0 : common(names, n);
+	if (len > word.len) {
+		const char *more = arena_strndup(shell->arena,
+		    names[0] + word.len, len - word.len);
+
+		return edit.el_insertstr(editor, more) == 0 ? CC_REFRESH : CC_ERROR;
+	}
+	if (n < 2)
+		return CC_ERROR;
+	putchar('\n');
+	for (size_t i = 0; i < n; i++)
+		printf("%s%s", i > 0 ? "  " : "", names[i]);
+	new_line();
+	return CC_REDISPLAY;
+}
+
+/* A line as it was typed; NULL at the end of input, or if it was dropped. */
+static const char *
+read_line(struct shell *shell, const char *prompt_text, int *ret_n)
+{
+	const char *line;
+
+	shell->prompt = prompt_text;
+	shell->dropped = false;
+	line = edit.el_gets(shell->editor, ret_n);
+	if (shell->dropped)
+		new_line();
+	return line != NULL && *ret_n > 0 && !shell->dropped ? line : NULL;
+}
+
+/* A statement, or false at the end of input. Statements go on over lines until
+ * they are whole, or a line is empty. */
+static bool
+read_statement(struct shell *shell, struct buf *text)
+{
+	buf_clear(text);
+	for (;;) {
+		int n;
+		const char *line = read_line(shell,
+		    text->len == 0 ? "> " : "| ", &n);
+
+		if (shell->dropped) {
+			buf_clear(text);
+			continue;
+		}
+		if (line == NULL)
+			return false;
+		buf_add(text, line, (size_t)n);
+		if (text->len > 0 && text->data[text->len - 1] == '\n')
+			text->len--;
+		if (text->len > SESSION_LINE_MAX || n <= 1 ||
+		    session_is_complete(shell->session, buf_str(text)))
+			return true;
+		buf_add_byte(text, '\n');
+	}
+}
+
+static bool
+really_leave(struct shell *shell)
+{
+	int n;
+	const char *line;
+
+	new_line();
+	line = read_line(shell, "Do you want to exit ([y]/n)? ", &n);
+	return !shell->dropped &&
+	    (line == NULL || (line[0] != 'n' && line[0] != 'N'));
+}
+
+static void
+remember(struct shell *shell, const char *path, struct buf *text)
+{
+	HistEvent event;
+
+	if (text->len == 0 || strcmp(buf_cstr(text), "exit") == 0)
+		return;
+	edit.history(shell->history, &event, H_ENTER, buf_cstr(text));
+	if (path != NULL)
+		edit.history(shell->history, &event, H_SAVE, path);
+}
+
+/* Text is UTF-8, also where the environment names no language. */
+static void
+set_terminal(struct shell *shell)
+{
+	const struct sigaction action = { .sa_handler = on_interrupt };
+
+	if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1)
+		IGNORED(setlocale(LC_CTYPE, "C.UTF-8") != NULL);
+	IGNORED(sigaction(SIGINT, &action, NULL));
+	session_set_cancel(shell->session, &interrupted);
+}
+
+static enum exit_code
+run_terminal(struct shell *shell, const char *path)
+{
+	struct buf text = { 0 };
+	HistEvent event;
+	bool go_on = true;
+
+	set_terminal(shell);
+	shell->editor = edit.el_init("regent", stdin, stdout, stderr);
+	shell->history = edit.history_init();
+	if (shell->editor == NULL || shell->history == NULL)
+		abort();
+	edit.history(shell->history, &event, H_SETSIZE, HISTORY_LINES);
+	edit.history(shell->history, &event, H_SETUNIQUE, 1);
+	if (path != NULL)
+		edit.history(shell->history, &event, H_LOAD, path);
+	edit.el_set(shell->editor, EL_CLIENTDATA, shell);
+	edit.el_set(shell->editor, EL_PROMPT, prompt);
+	edit.el_set(shell->editor, EL_EDITOR, "emacs");
+	edit.el_set(shell->editor, EL_SIGNAL, 1);
+	edit.el_set(shell->editor, EL_HIST, edit.history, shell->history);
+	edit.el_set(shell->editor, EL_ADDFN, "regent-complete", "completes a name",
+	    complete);
+	edit.el_set(shell->editor, EL_BIND, "^I", "regent-complete", NULL);
+	edit.el_set(shell->editor, EL_ADDFN, "regent-drop", "drops the line",
+	    drop_line);
+	edit.el_set(shell->editor, EL_BIND, "^C", "regent-drop", NULL);
+	edit.el_set(shell->editor, EL_ADDFN, "regent-stop", "stops the shell", stop);
+	edit.el_set(shell->editor, EL_BIND, "^Z", "regent-stop", NULL);
+	edit.el_set(shell->editor, EL_SETTY, "-d", "-isig", NULL);
+	edit.el_source(shell->editor, NULL);
+	while (go_on) {
+		atomic_store(&interrupted, false);
+		if (!read_statement(shell, &text)) {
+			go_on = !really_leave(shell);
+			continue;
+		}
+		remember(shell, path, &text);
+		go_on = take(shell, buf_str(&text), true);
+	}
+	edit.history_end(shell->history);
+	edit.el_end(shell->editor);
+	buf_fini(&text);
+	return EXIT_OK;
+}
+
+/* -- the command ---------------------------------------------------------- */
+
+static enum exit_code
+tell_errors(const char *before, const struct rego_errors *errors, bool bundle)
+{
+	struct buf out = { 0 };
+
+	buf_printf(&out, "error: %s", before);
+	policy_tell_errors(errors, bundle, &out);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+static const char *
+history_path(const struct call *call)
+{
+	const struct run_options *options = call->options;
+	const char *home = getenv("HOME");
+
+	if (options->history != NULL)
+		return options->history[0] == '\0' ? NULL : options->history;
+	return home == NULL ? NULL :
+	    arena_printf(call->arena, "%s/.regent_history", home);
+}
+
+static enum exit_code
+run_shell(struct shell *shell)
+{
+	const struct call *call = shell->call;
+	const struct run_options *options = call->options;
+	struct rego_errors errors = { .arena = call->arena,
+		.limit = options->max_errors };
+	struct load load = { 0 };
+	enum exit_code code;
+	enum err e;
+
+	e = read_files(call, call->arena, NULL, &load, &errors);
+	if (e != OK)
+		return tell_errors(e == ERR_REFUSED ?
+		    "initialization error: " : "load error: ", &errors,
+		    options->bundle);
+	shell->session = session_new(&load,
+	    compatible_version(options->policy.compatible));
+	session_set_json(shell->session, options->format == RUN_JSON);
+	session_set_net(shell->session, policy_host(NULL, 0)->net);
+	if (session_check(shell->session, &errors) != OK) {
+		session_free(shell->session);
+		return tell_errors("initialization error: ", &errors, false);
+	}
+	shell->arena = arena_new();
+	greet();
+	/* Without the library lines are read all the same, but cannot be edited. */
+	code = isatty(STDIN_FILENO) && library_load(&libedit, NULL) == OK ?
+	    run_terminal(shell, history_path(call)) : run_plain(shell);
+	arena_free(shell->arena);
+	session_free(shell->session);
+	arena_free(shell->loaded);
+	return code;
+}
+
+static enum exit_code
+run_run(const struct call *call)
+{
+	const struct run_options *options = call->options;
+	struct shell shell = { .call = call };
+	struct diag diag = { 0 };
+	enum exit_code code;
+
+	if (options->watch &&
+	    watch_new(call->args, call->n_args, &shell.watch, &diag) != OK)
+		return command_usage(&command_run, "%s", diag.text);
+	code = options->serve.on ? serve_run(call, &options->serve,
+	    compatible_version(options->policy.compatible), read_files,
+	    &shell.watch) : run_shell(&shell);
+	watch_free(shell.watch);
+	return code;
+}
+
+const struct command command_run = {
+	.name = "run",
+	.arguments = "[PATH...]",
+	.args_max = SIZE_MAX,
+	.summary = "starts a shell for statements of Rego, or a server",
+	.about =
+	    "Queries are answered, rules are kept: x := 1 defines a rule, "
+	    "x asks for it. Policies and data of the paths are loaded first; "
+	    "repl.input:FILE makes a file the input. In a terminal lines can "
+	    "be edited, recalled and completed (Tab). The command help says "
+	    "more.\n\nWith --server the paths are served as `opa run --server` "
+	    "does: clients of OPA's REST API ask for documents at "
+	    "/v1/data/PATH, and may change data and policies, which are gone "
+	    "when it ends. With --watch files are read again when they change, "
+	    "and replace what clients wrote. --set decision_logs.console=true "
+	    "logs each decision on standard error as OPA does; --config-file "
+	    "takes what OPA's has of decision_logs and of the service that gets "
+	    "them.",
+	.options = run_table,
+	.options_size = sizeof(struct run_options),
+	.run = run_run,
+};

@@ -1,0 +1,347 @@
+/* The server of regent run: a loop that listens, and threads that answer.
+ *
+ * On this machine everybody is served, as by the daemons; other machines need what
+ * they need there: a certificate, a token, or --insecure. */
+#include "cli/rego/serve.h"
+
+#include <signal.h>
+#include <stdio.h>
+
+#include "opa/bundle/bundle.h"
+#include "cli/rego/decision_log_config.h"
+#include "net/net.h"
+#include "opa/server/opa.h"
+#include "regent/version.h"
+
+enum {
+	THREADS_MAX = 8,
+	WATCH_MS = 500,
+	BODY_MAX = 32 << 20, /* bytes */
+	ADDRESSES_MAX = 16,
+};
+
+const char *const serve_authentications[] = { "off", "token", NULL };
+const char *const serve_authorizations[] = { "off", "basic", NULL };
+
+struct serving {
+	const struct call *call;
+	const struct serve_options *options;
+	serve_read_fn *read;
+	struct watch **watch;
+	uv_loop_t loop;
+	uv_signal_t term, interrupt;
+	uv_timer_t timer;
+	struct net_pool *reader; /* one thread, that reads files again */
+	bool reading;
+	struct pki *pki;
+	struct opa *opa;
+	struct opa_server *answering;
+	struct ledger *ledger; /* NULL = decisions are not logged */
+	struct metrics *metrics;
+	struct http_server *servers[ADDRESSES_MAX];
+	size_t n_servers;
+};
+
+/* -- what is served --------------------------------------------------------- */
+
+static void
+release(void *arena)
+{
+	arena_free(arena);
+}
+
+static MUST_CHECK enum err
+load(struct serving *s, struct rego_errors *errors)
+{
+	struct arena *arena = arena_new();
+	struct policy_bundles bundles = { 0 };
+	struct opa_parts parts = { .release = release, .owner = arena };
+	struct load found = { 0 };
+	struct opa_bundle *list;
+	enum err e = s->read(s->call, arena, &bundles, &found, errors);
+
+	if (e != OK) {
+		arena_free(arena);
+		return e;
+	}
+	list = arena_array(arena, bundles.list.n, sizeof(*list));
+	for (size_t i = 0; i < bundles.list.n; i++)
+		list[i] = (struct opa_bundle){ s->call->args[i],
+			bundles.list.items[i].revision,
+			bundles.list.items[i].roots,
+			bundles.list.items[i].n_roots };
+	parts.sources = found.sources.items;
+	parts.n_sources = found.sources.n;
+	parts.data = found.data;
+	parts.bundles = list;
+	parts.n_bundles = bundles.list.n;
+	return opa_load(s->opa, &parts, errors);
+}
+
+static void
+tell_errors(const char *before, const struct rego_errors *errors)
+{
+	struct buf out = { 0 };
+
+	buf_printf(&out, "error: %s", before);
+	policy_tell_errors(errors, false, &out);
+	command_complain(&out);
+	buf_fini(&out);
+}
+
+/* -- files that change ------------------------------------------------------ */
+
+static void
+read_again(void *data)
+{
+	struct serving *s = data;
+	struct rego_errors errors = { .arena = arena_new() };
+	struct watch *next;
+	struct diag diag = { 0 };
+
+	if (watch_has_changed(*s->watch)) {
+		/* New folders are seen from now on. */
+		if (watch_new(s->call->args, s->call->n_args, &next, &diag) ==
+		    OK) {
+			watch_free(*s->watch);
+			*s->watch = next;
+		}
+		if (load(s, &errors) == OK)
+			log_info("files were read again");
+		else
+			tell_errors("files were changed, and are of no use: ",
+			    &errors);
+	}
+	arena_free(errors.arena);
+}
+
+static void
+was_read(void *data)
+{
+	((struct serving *)data)->reading = false;
+}
+
+static void
+watch_files(uv_timer_t *timer)
+{
+	struct serving *s = timer->data;
+
+	if (!s->reading)
+		s->reading = net_pool_submit(s->reader, read_again, was_read,
+		    s) == OK;
+}
+
+/* -- listening -------------------------------------------------------------- */
+
+static void
+answer(void *owner, const struct http_request *request, struct http_answer *ret)
+{
+	struct serving *s = owner;
+
+	opa_serve(s->answering, s->opa, STR(""), request, ret);
+}
+
+static void
+count(void *owner, const struct http_answer *said)
+{
+	struct serving *s = owner;
+	char code[16];
+
+	IGNORED(snprintf(code, sizeof(code), "%u", said->status));
+	metric_add(s->metrics, METRIC_HTTP_REQUESTS, code, NULL, 1);
+}
+
+static void
+answer_metrics(void *owner, const struct http_request *request,
+    struct http_answer *ret)
+{
+	struct serving *s = owner;
+
+	UNUSED(request);
+	ret->content_type = METRICS_CONTENT_TYPE;
+	metrics_render(s->metrics, &ret->body);
+}
+
+static const struct http_route serve_routes[] = {
+	{ "GET", "/metrics", HTTP_VIEWER, answer_metrics, "OpenMetrics." },
+	{ "GET", "/health", HTTP_ANYBODY, answer, "200 once it serves." },
+	{ "*", "/", HTTP_CALLER, answer, "OPA's REST API." },
+	{ "*", "/*", HTTP_CALLER, answer, "OPA's REST API." },
+};
+
+/* "unix:///path" and "http://host:port" as OPA has them; ":8181" is everywhere. */
+static const char *
+address_of(struct arena *arena, const char *text)
+{
+	if (strncmp(text, "unix://", 7) == 0)
+		return arena_printf(arena, "unix:%s", text + 7);
+	if (strncmp(text, "http://", 7) == 0)
+		text += 7;
+	else if (strncmp(text, "https://", 8) == 0)
+		text += 8;
+	return text[0] == ':' ? arena_printf(arena, "0.0.0.0%s", text) : text;
+}
+
+/* Whoever is of the cluster may ask. */
+static enum http_role
+role_of(void *owner, const struct pki_identity *who)
+{
+	UNUSED(owner);
+	UNUSED(who);
+	return HTTP_CALLER;
+}
+
+static MUST_CHECK enum err
+listen_at(struct serving *s, const char *address, struct diag *diag)
+{
+	const struct serve_options *options = s->options;
+	struct http_config config = {
+		.door.address = address_of(s->call->arena, address),
+		.door.insecure = options->insecure,
+		.door.pki = s->pki,
+		.door.tokens = options->tokens,
+		.door.role = role_of,
+		.door.hosts = options->hosts.items,
+		.door.n_hosts = options->hosts.n,
+		.body_max = BODY_MAX,
+		.metrics = s->metrics,
+		.routes = serve_routes,
+		.n_routes = ARRAY_LEN(serve_routes),
+		.door.owner = s,
+	};
+	struct http_server **server = &s->servers[s->n_servers];
+	enum err e;
+
+	if (s->n_servers == ADDRESSES_MAX)
+		return err_set(diag, ERR_LIMIT, "more than %d addresses",
+		    ADDRESSES_MAX);
+	e = http_server_new(&s->loop, &config, server, diag);
+	if (e != OK)
+		return e;
+	s->n_servers++;
+	if (http_server_port(*server) != 0)
+		log_info("serves %s, port %u", config.door.address,
+		    http_server_port(*server));
+	else
+		log_info("serves %s", config.door.address);
+	return OK;
+}
+
+static MUST_CHECK enum err
+listen_all(struct serving *s, struct diag *diag)
+{
+	const struct option_list *addresses = &s->options->addresses;
+	enum err e = OK;
+
+	if (s->options->pki != NULL)
+		e = pki_open(s->options->pki, &s->pki, diag);
+	if (e == OK && addresses->n == 0)
+		e = listen_at(s, "localhost:8181", diag);
+	for (size_t i = 0; i < addresses->n && e == OK; i++)
+		e = listen_at(s, addresses->items[i], diag);
+	return e;
+}
+
+/* -- the command ------------------------------------------------------------ */
+
+static void
+stop(uv_signal_t *handle, int number)
+{
+	struct serving *s = handle->data;
+
+	UNUSED(number);
+	uv_stop(&s->loop);
+}
+
+static void
+open_loop(struct serving *s)
+{
+	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+	MUST(uv_loop_init(&s->loop) == 0);
+	MUST(uv_signal_init(&s->loop, &s->term) == 0);
+	MUST(uv_signal_init(&s->loop, &s->interrupt) == 0);
+	MUST(uv_timer_init(&s->loop, &s->timer) == 0);
+	s->term.data = s->interrupt.data = s->timer.data = s;
+	MUST(uv_signal_start(&s->term, stop, SIGTERM) == 0);
+	MUST(uv_signal_start(&s->interrupt, stop, SIGINT) == 0);
+	s->answering = opa_server_new(&s->loop,
+	    MIN(uv_available_parallelism(), (unsigned)THREADS_MAX),
+	    &(struct opa_owner){ .count = count, .owner = s });
+	if (*s->watch == NULL)
+		return;
+	s->reader = net_pool_new(&s->loop, 1, 1);
+	MUST(uv_timer_start(&s->timer, watch_files, WATCH_MS, WATCH_MS) == 0);
+}
+
+static void
+close_loop(struct serving *s)
+{
+	net_pool_close(s->reader);
+	opa_server_free(s->answering);
+	ledger_free(s->ledger);
+	for (size_t i = 0; i < s->n_servers; i++)
+		http_server_free(s->servers[i]);
+	uv_close((uv_handle_t *)&s->term, NULL);
+	uv_close((uv_handle_t *)&s->interrupt, NULL);
+	uv_close((uv_handle_t *)&s->timer, NULL);
+	IGNORED(uv_run(&s->loop, UV_RUN_DEFAULT) != 0);
+	MUST(uv_loop_close(&s->loop) == 0);
+	pki_close(s->pki);
+}
+
+/* Reads the files, and answers until it is told to stop. */
+static enum exit_code
+serve(struct serving *s, const struct opa_config *config)
+{
+	struct rego_errors errors = { .arena = s->call->arena };
+	struct diag diag = { 0 };
+
+	s->opa = opa_new(config);
+	if (load(s, &errors) != OK) {
+		tell_errors("initialization error: ", &errors);
+		return EXIT_FAILED;
+	}
+	if (listen_all(s, &diag) != OK)
+		return command_usage(s->call->command, "%s", diag.text);
+	IGNORED(uv_run(&s->loop, UV_RUN_DEFAULT) != 0);
+	return EXIT_OK;
+}
+
+enum exit_code
+serve_run(const struct call *call, const struct serve_options *options,
+    enum rego_version version, serve_read_fn *read, struct watch **watch)
+{
+	struct opa_config config = { .version = version,
+		.decision_ids = options->decision_ids,
+		.identifies = options->authentication != 0,
+		.authorizes = options->authorization != 0 };
+	struct serving s = { .call = call, .options = options, .read = read,
+		.watch = watch };
+	struct ledger_config log;
+	struct value said;
+	size_t cache_bytes;
+	enum exit_code code;
+	struct diag diag = { 0 };
+
+	log_init("regent", LOG_TEXT, LOG_INFO);
+	if (configuration_read(call->arena, &options->config, &said, &diag) != OK ||
+	    configuration_take_cache(call->arena, &said, &cache_bytes, &diag) != OK ||
+	    logging_read(call->arena, said, "labels, caching, decision_logs, and "
+		"the service that gets them", &log, &config.log, &diag) != OK)
+		return command_usage(call->command, "%s", diag.text);
+	config.net = policy_host(NULL, cache_bytes)->net;
+	s.metrics = metrics_new();
+	metric_set(s.metrics, METRIC_INFO, "regent", REGENT_VERSION, 1);
+	log.metrics = s.metrics;
+	open_loop(&s);
+	if (ledger_new(&s.loop, &log, &config.log.ledger, &diag) == OK) {
+		s.ledger = config.log.ledger;
+		code = serve(&s, &config);
+	} else {
+		code = command_usage(call->command, "%s", diag.text);
+	}
+	close_loop(&s);
+	metrics_free(s.metrics);
+	opa_free(s.opa);
+	return code;
+}

@@ -1,0 +1,77 @@
+/* regent sign: writes the .signatures.json of a bundle. */
+#include "opa/bundle/roots.h"
+#include "cli/rego/signing.h"
+
+struct sign_options {
+	struct signing_options signing;
+	bool bundle;
+	const char *output;
+};
+
+#define AT(field) offsetof(struct sign_options, field)
+static const struct option sign_table[] = {
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
+	    "reads the paths as bundles: must be given", NULL },
+	SIGNING_SIGN_OPTIONS(struct sign_options, signing),
+	SIGNING_ALG(struct sign_options, signing),
+	{ "output-file-path", 'o', OPTION_TEXT, AT(output), "FOLDER",
+	    "where .signatures.json is written (.)", NULL },
+	{ 0 },
+};
+#undef AT
+
+static const struct sign_options sign_defaults = { .output = "." };
+
+static MUST_CHECK enum err
+sign(const struct call *call, struct diag *diag)
+{
+	const struct sign_options *options = call->options;
+	const struct bundle_signer *signer;
+	struct buf text = { 0 }, warnings = { 0 };
+	const struct bundle_how how = { .unverified = true };
+	enum err e;
+
+	roots_warn_above(call->arena, call->args, call->n_args, &how, &warnings);
+	command_complain(&warnings);
+	buf_fini(&warnings);
+	e = signing_signer(call->arena, &options->signing, &signer, diag);
+	if (e == OK)
+		e = bundle_sign_paths(call->args, call->n_args, signer, &text,
+		    diag);
+	if (e == OK)
+		e = file_write(arena_printf(call->arena,
+		    "%s/.signatures.json", options->output), text.data,
+		    text.len, diag);
+	buf_fini(&text);
+	return e;
+}
+
+static enum exit_code
+sign_run(const struct call *call)
+{
+	const struct sign_options *options = call->options;
+	struct diag diag = { 0 };
+
+	if (options->signing.signing_key == NULL)
+		return command_usage(&command_sign, SIGNING_KEY_MISSING);
+	if (!options->bundle)
+		return command_usage(&command_sign, "enable bundle mode (ie. "
+		    "--bundle) to sign bundle files or directories");
+	return sign(call, &diag) == OK ? EXIT_OK : signing_failed(&diag);
+}
+
+const struct command command_sign = {
+	.name = "sign",
+	.arguments = "PATH...",
+	.args_min = 1,
+	.args_max = SIZE_MAX,
+	.summary = "signs a bundle: writes .signatures.json",
+	.about = "All files of the bundles are listed in the signature, each "
+	    "with its SHA-256 and its path below the folder that has the "
+	    ".manifest. So the signature holds wherever that folder lies; what "
+	    "lies above it is not signed, and named in a warning.",
+	.options = sign_table,
+	.defaults = &sign_defaults,
+	.options_size = sizeof(struct sign_options),
+	.run = sign_run,
+};

@@ -1,0 +1,124 @@
+/* Keys and claims, from the command line and the files that it names. */
+#include "cli/rego/signing.h"
+
+#include <unistd.h>
+
+enum {
+	KEY_BYTES_MAX = 64 << 10,
+	CLAIMS_BYTES_MAX = 1 << 20,
+};
+
+/* A key is a file, if there is one of that name; else it is the secret. */
+static MUST_CHECK enum err
+read_key(struct arena *arena, const char *key, struct str *ret,
+    struct diag *diag)
+{
+	struct buf text = { 0 };
+	enum err e;
+
+	*ret = str_from_c(key);
+	if (str_starts_with(*ret, STR("-----BEGIN")) || access(key, F_OK) != 0)
+		return OK;
+	e = file_read(key, KEY_BYTES_MAX, &text, diag);
+	if (e == OK)
+		*ret = str_from(arena_strndup(arena, text.data, text.len),
+		    text.len);
+	buf_fini(&text);
+	return e;
+}
+
+const char *
+signing_alg(const struct signing_options *options)
+{
+	return options->alg == NULL ? "RS256" : options->alg;
+}
+
+enum err
+signing_verifier(struct arena *arena, const struct signing_options *options,
+    const struct bundle_verifier **ret, struct diag *diag)
+{
+	struct bundle_verifier *verifier;
+	struct str key;
+	enum err e;
+
+	*ret = NULL;
+	if (options->verification_key == NULL)
+		return OK;
+	e = read_key(arena, options->verification_key, &key, diag);
+	if (e != OK)
+		return e;
+	verifier = arena_alloc(arena, sizeof(*verifier));
+	*verifier = (struct bundle_verifier){
+		.alg = signing_alg(options),
+		.key = key,
+		.scope = options->scope,
+		.exclude = options->exclude.items,
+		.n_exclude = options->exclude.n,
+	};
+	*ret = verifier;
+	return OK;
+}
+
+static MUST_CHECK enum err
+read_claims(struct arena *arena, const char *path, struct value *ret,
+    struct diag *diag)
+{
+	struct buf text = { 0 };
+	struct diag inner = { 0 };
+	enum err e;
+
+	e = file_read(path, CLAIMS_BYTES_MAX, &text, diag);
+	if (e == OK) {
+		e = value_from_json(arena, buf_str(&text), NULL, ret, &inner);
+		if (e != OK)
+			e = err_at(diag, e, path, inner.row, inner.col, "%s",
+			    inner.text);
+	}
+	buf_fini(&text);
+	if (e == OK && ret->tag != VALUE_OBJECT)
+		e = err_at(diag, ERR_SYNTAX, path, 1, 1,
+		    "the claims are not an object");
+	return e;
+}
+
+enum err
+signing_signer(struct arena *arena, const struct signing_options *options,
+    const struct bundle_signer **ret, struct diag *diag)
+{
+	struct bundle_signer signer = { .alg = signing_alg(options),
+		.claims = VALUE_UNDEF };
+	enum err e;
+
+	*ret = NULL;
+	if (options->signing_key == NULL && options->claims != NULL)
+		return err_set(diag, ERR_REFUSED, SIGNING_KEY_MISSING);
+	if (options->signing_key == NULL)
+		return OK;
+	e = read_key(arena, options->signing_key, &signer.key, diag);
+	if (e == OK && options->claims != NULL)
+		e = read_claims(arena, options->claims, &signer.claims, diag);
+	if (e != OK)
+		return e;
+	*ret = arena_memdup(arena, &signer, sizeof(signer));
+	return OK;
+}
+
+const char *
+signing_key_id(const struct signing_options *options)
+{
+	return options->verification_key_id == NULL ? "default" :
+	    options->verification_key_id;
+}
+
+enum exit_code
+signing_failed(const struct diag *diag)
+{
+	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX + 32];
+	struct buf out = { 0 };
+
+	diag_format(diag, text, sizeof(text));
+	buf_printf(&out, "error: %s\n", text);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}

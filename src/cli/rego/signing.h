@@ -1,0 +1,62 @@
+/* What the commands that sign bundles, or check who did, have in common. */
+#pragma once
+
+#include "opa/bundle/bundle.h"
+#include "cli/core/command.h"
+
+/* A member of a command's options. */
+struct signing_options {
+	const char *alg; /* NULL = RS256 */
+	/* Of those that check. */
+	const char *verification_key, *verification_key_id, *scope;
+	struct option_list exclude;
+	/* Of those that sign. */
+	const char *signing_key, *claims;
+};
+
+/* The rows of a command's table for the member `field` of its `type`. */
+#define SIGNING_ALG(type, field) \
+	{ "signing-alg", 0, OPTION_TEXT, offsetof(type, field.alg), "ALG", \
+	    "the algorithm of the signature: RS256 (as without it), RS384, " \
+	    "RS512, PS256..., ES256..., HS256..., EdDSA", NULL }
+#define SIGNING_VERIFY_OPTIONS(type, field) \
+	{ "verification-key", 0, OPTION_TEXT, \
+	    offsetof(type, field.verification_key), "KEY", \
+	    "refuses bundles that this key has not signed: the secret (HS*), " \
+	    "or a PEM file with the public key", NULL }, \
+	{ "verification-key-id", 0, OPTION_TEXT, \
+	    offsetof(type, field.verification_key_id), "NAME", \
+	    "the key's name (default)", NULL }, \
+	{ "scope", 0, OPTION_TEXT, offsetof(type, field.scope), "SCOPE", \
+	    "what the signature must have as its scope", NULL }, \
+	{ "exclude-files-verify", 0, OPTION_LIST, \
+	    offsetof(type, field.exclude), "PATTERN", \
+	    "does not check files of these names; may be repeated", NULL }
+#define SIGNING_SIGN_OPTIONS(type, field) \
+	{ "signing-key", 0, OPTION_TEXT, \
+	    offsetof(type, field.signing_key), "KEY", \
+	    "signs with this key: the secret (HS*), or a PEM file with the " \
+	    "private key", NULL }, \
+	{ "claims-file", 0, OPTION_TEXT, offsetof(type, field.claims), \
+	    "FILE", "more claims for the signature, a JSON object", NULL }, \
+	{ "signing-plugin", 0, OPTION_REFUSED, 0, NULL, \
+	    "there are no plugins", NULL }
+
+#define SIGNING_KEY_MISSING "specify the secret (HMAC) or path of the PEM " \
+	"file containing the private key (RSA and ECDSA)"
+
+/* `*ret` is NULL where no key was named. ERR_REFUSED, ERR_IO, ERR_SYNTAX. */
+MUST_CHECK enum err signing_verifier(struct arena *arena,
+    const struct signing_options *options, const struct bundle_verifier **ret,
+    struct diag *diag);
+MUST_CHECK enum err signing_signer(struct arena *arena,
+    const struct signing_options *options, const struct bundle_signer **ret,
+    struct diag *diag);
+
+/* What --signing-alg says, or "RS256". */
+const char *signing_alg(const struct signing_options *options);
+/* The name of the key: what --verification-key-id says, or "default". */
+const char *signing_key_id(const struct signing_options *options);
+
+/* Prints "error: ..." where opa prints it: on standard output. */
+enum exit_code signing_failed(const struct diag *diag);

@@ -1,0 +1,416 @@
+/* regent test: runs the tests of policies. */
+#include <stdlib.h>
+
+#include "cli/rego/testing.h"
+#include "cli/rego/file_watch.h"
+#include "decision/sim/sim.h"
+
+static const char *const test_formats[] = { "pretty", "json", "gobench", NULL };
+/* In the order of enum trace_mode; the first is what -v does. */
+static const char *const test_explains[] = { "", "notes", "fails", "full",
+	"debug", NULL };
+static const char *const test_targets[] = { "rego", NULL };
+static const char *const test_sorts[] = { "none", "duration", NULL };
+
+#define AT(field) offsetof(struct test_options, field)
+static const struct option test_table[] = {
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
+	    "reads the paths as bundles", NULL },
+	{ "verbose", 'v', OPTION_FLAG, AT(verbose), NULL,
+	    "names every test, also those that pass", NULL },
+	{ "run", 'r', OPTION_TEXT, AT(run), "REGEX",
+	    "runs only tests whose path (data.pkg.test_x) matches", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
+	    "how the outcome is written", test_formats },
+	{ "count", 0, OPTION_NUMBER, AT(count), "N",
+	    "runs each test so many times, until one fails", NULL },
+	{ "parallel", 'p', OPTION_NUMBER, AT(parallel), "N",
+	    "runs so many tests at a time (0: one, and after 20 ms as many as "
+	    "there are processors)", NULL },
+	{ "bench", 0, OPTION_FLAG, AT(bench), NULL,
+	    "measures how long the tests that pass take", NULL },
+	{ "benchmem", 0, OPTION_FLAG, AT(bench_memory), NULL,
+	    "tells of memory, too (true)", NULL },
+	{ "sort", 0, OPTION_CHOICE, AT(sort), "ORDER",
+	    "the order of the outcomes in JSON", test_sorts },
+	{ "timeout", 0, OPTION_DURATION, AT(timeout), "DURATION",
+	    "stops a test after this time (5s, with --bench 30s)", NULL },
+	POLICY_MAX_ERRORS(struct test_options, max_errors),
+	{ "coverage", 'c', OPTION_FLAG, AT(coverage), NULL,
+	    "tells what the tests evaluate of the policies, and what not",
+	    NULL },
+	{ "coverage-runs", 0, OPTION_WORDS, AT(coverage_runs), "KIND,...",
+	    "why something was not: index_excluded, early_exit, or nothing",
+	    NULL },
+	{ "threshold", 0, OPTION_TEXT, AT(threshold), "PERCENT",
+	    "exits with status 2 if less of the lines are covered", NULL },
+	{ "explain", 0, OPTION_CHOICE, AT(explain), "MODE",
+	    "what is told of failed tests; implies --verbose", test_explains },
+	{ "var-values", 0, OPTION_FLAG, AT(var_values), NULL,
+	    "shows the line that failed, with the values of its variables",
+	    NULL },
+	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
+	    test_targets },
+	{ "fail-on-empty", 0, OPTION_FLAG, AT(fail_on_empty), NULL,
+	    "exits with status 1 if there is no test", NULL },
+	{ "exit-zero-on-skipped", 'z', OPTION_FLAG, AT(exit_zero_on_skipped),
+	    NULL, "skipped tests are no failure", NULL },
+	{ "strict-builtin-errors", 0, OPTION_FLAG, AT(strict_errors), NULL,
+	    "a test with an error of a builtin function is an error", NULL },
+	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL,
+	    "runs the tests again whenever a file changes, until Ctrl-C",
+	    NULL },
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
+	    "compiles in strict mode", NULL },
+	POLICY_SCHEMA(struct test_options, schema),
+	POLICY_OPTIONS(struct test_options, policy),
+	POLICY_CAPABILITIES(struct test_options, policy),
+	POLICY_VERIFY(struct test_options, policy),
+	{ 0 },
+};
+#undef AT
+
+static const struct test_options test_defaults = { .count = 1,
+	.bench_memory = true };
+
+bool
+test_is_verbose(const struct test_options *options)
+{
+	return options->verbose || options->explain != TRACE_OFF;
+}
+
+double
+test_threshold(const struct test_options *options)
+{
+	return options->threshold != NULL ? strtod(options->threshold, NULL) :
+					    0;
+}
+
+bool
+test_is_covering(const struct test_options *options)
+{
+	return options->coverage || options->coverage_runs.given ||
+	    test_threshold(options) > 0;
+}
+
+bool
+test_shows_values(const struct test_options *options)
+{
+	return options->var_values && !test_is_covering(options);
+}
+
+bool
+test_is_traced(const struct test_options *options)
+{
+	return test_is_verbose(options) || options->var_values ||
+	    test_is_covering(options);
+}
+
+struct rego_options
+test_compile_options(const struct run *run)
+{
+	const struct test_options *options = run->options;
+
+	return (struct rego_options){ .strict = options->strict,
+		.print = !options->bench, .host = true, .borrow = true,
+		.trace = test_is_traced(options) && !options->bench,
+		.test_values = options->var_values && !options->bench,
+		.errors_max = options->max_errors,
+		.capabilities = run->capabilities };
+}
+
+static void
+say(const char *text)
+{
+	struct buf out = { 0 };
+
+	buf_add_c(&out, text);
+	command_complain(&out);
+	buf_fini(&out);
+}
+
+static enum exit_code
+say_line(const char *text)
+{
+	say(text);
+	say("\n");
+	return EXIT_FAILED;
+}
+
+static enum exit_code
+tell_coverage(struct run *run)
+{
+	const struct test_options *options = run->options;
+	struct cover_report report;
+	struct buf text = { 0 };
+
+	if (run->error.len > 0) {
+		command_complain(&run->error);
+		return EXIT_FAILED;
+	}
+	if (run->first_failure.len > 0) {
+		test_tell_counts(run);
+		command_print(&run->out);
+		command_complain(&run->first_failure);
+		return EXIT_FAILED;
+	}
+	report = cover_report(&run->cover, run->load.sources.items,
+	    run->load.sources.n);
+	if (report.percent < test_threshold(options)) {
+		buf_printf(&text, "Code coverage threshold not met: got %.2f "
+		    "instead of %.2f\n", report.percent,
+		    test_threshold(options));
+		if (test_is_verbose(options) && report.missing.len > 0) {
+			buf_add_c(&text, "Lines not covered:");
+			buf_add_str(&text, report.missing);
+			buf_add_byte(&text, '\n');
+		}
+		command_complain(&text);
+		buf_fini(&text);
+		return EXIT_ERROR;
+	}
+	report_indent(report.json, &text);
+	buf_add_byte(&text, '\n');
+	command_print(&text);
+	buf_fini(&text);
+	return run->n_skipped > 0 && !options->exit_zero_on_skipped ?
+	    EXIT_ERROR : EXIT_OK;
+}
+
+static enum exit_code
+run_all(struct run *run)
+{
+	const struct test_options *options = run->options;
+	struct test_cases tests = test_find(run->call->arena, run->policy);
+	const struct test_case **chosen;
+	size_t n = 0;
+
+	memset(run->counts, 0, sizeof(run->counts));
+	run->n = run->n_skipped = 0;
+	run->failures.n = 0;
+	run->last_file = NULL;
+	run->dirty = false;
+	run->json.n = 0;
+	chosen = arena_array(run->call->arena, tests.n, sizeof(*chosen));
+	for (size_t i = 0; i < tests.n; i++)
+		if (run->filter == NULL ||
+		    test_filter_has(run->filter, tests.list[i].rule.path))
+			chosen[n++] = &tests.list[i];
+	test_run_all(run, chosen, n);
+	if (test_is_covering(options))
+		return tell_coverage(run);
+	if (options->format == TEST_JSON)
+		test_tell_json(run);
+	else
+		test_tell_counts(run);
+	command_print(&run->out);
+	if (run->n == 0 && options->fail_on_empty) {
+		say("no tests were run\n");
+		return EXIT_FAILED;
+	}
+	if (run->counts[TEST_FAIL] > 0 || run->counts[TEST_ERROR] > 0 ||
+	    (run->counts[TEST_SKIP] > 0 && !options->exit_zero_on_skipped))
+		return EXIT_ERROR;
+	return EXIT_OK;
+}
+
+static enum exit_code
+tell_errors(const struct run *run, const struct rego_errors *errors)
+{
+	struct buf out = { 0 };
+
+	policy_tell_errors(errors, run->options->bundle, &out);
+	command_complain(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+static enum err
+compile(struct run *run, struct rego_errors *errors)
+{
+	const struct test_options *options = run->options;
+	struct rego_options how = test_compile_options(run);
+	struct policy_paths paths = { .options = &options->policy,
+		.capabilities = run->capabilities,
+		.bundle_error = "unable to load bundle ",
+		.bundle_named = true };
+	enum err e;
+
+	if (options->bundle)
+		paths.bundles = run->call->args,
+		paths.n_bundles = run->call->n_args;
+	else
+		paths.data = run->call->args, paths.n_data = run->call->n_args;
+	e = policy_read(run->call->arena, &paths, &run->load, errors);
+	if (e == OK)
+		e = policy_schemas(run->call->arena, options->schema, &how,
+		    errors);
+	if (e != OK)
+		return e;
+	run->eval.data = run->load.data;
+	load_guard(&run->load, &how);
+	e = test_compile(run->load.sources.items, run->load.sources.n, &how,
+	    &run->policy, errors);
+	if (e == OK)
+		e = pipeline_tester_new(run->policy, "data.scaling",
+		    "data.circuit_breaker", &run->tester, errors);
+	if (e == OK) {
+		run->host = loop_tester_host(run->tester);
+		run->host.net = policy_host(run->capabilities, 0)->net;
+	}
+	return e;
+}
+
+static bool
+is_number(const char *text)
+{
+	char *end;
+
+	IGNORED(strtod(text, &end) > 0);
+	return text[0] != '\0' && *end == '\0';
+}
+
+/* Do the options go together? If not, `*ret` is how the command ends. */
+static bool
+check_options(const struct test_options *options, enum exit_code *ret)
+{
+	*ret = EXIT_FAILED;
+	if (options->format == TEST_GOBENCH && !options->bench) {
+		say("cannot use output format gobench without running "
+		    "benchmarks (--bench)\n");
+		*ret = EXIT_OK;
+	} else if (options->threshold != NULL &&
+	    !is_number(options->threshold)) {
+		*ret = command_usage(&command_test, "--threshold must be a "
+		    "number, not %s", options->threshold);
+	} else if (!(test_threshold(options) >= 0 &&
+	    test_threshold(options) <= 100)) {
+		say("Code coverage threshold must be between 0 and 100\n");
+	} else if (options->bench && test_is_covering(options)) {
+		say("coverage reporting is not supported when benchmarking "
+		    "tests\n"
+		    "coverage reporting is not supported when benchmarking "
+		    "tests\n");
+	} else {
+		return true;
+	}
+	return false;
+}
+
+/* Reads the policies, and runs their tests. */
+static enum exit_code
+run_tests(const struct call *call)
+{
+	struct run run = { .call = call, .options = call->options };
+	struct rego_errors errors = { .arena = call->arena,
+		.limit = run.options->max_errors };
+	struct diag diag = { 0 };
+	enum exit_code code = EXIT_OK;
+	enum err e;
+
+	if (policy_capabilities(call->arena, &run.options->policy,
+	    &run.capabilities, &diag) != OK)
+		return command_usage(&command_test, "%s", diag.text);
+	cover_init(&run.cover, call->arena);
+	if (run.options->coverage_runs.given &&
+	    cover_choose(&run.cover, run.options->coverage_runs.items,
+		run.options->coverage_runs.n, &diag) != OK)
+		return command_usage(&command_test, "%s", diag.text);
+	run.eval.seed = (uint64_t)clock_wall_ns();
+	run.eval.strict_errors = run.options->strict_errors;
+	e = compile(&run, &errors);
+	if (run.options->sort != SORT_NONE &&
+	    run.options->format != TEST_JSON &&
+	    !test_is_covering(run.options) &&
+	    (e == OK || !report_is_loading(&errors)))
+		say("warning: --sort is only supported with JSON format\n");
+	if (e != OK)
+		code = tell_errors(&run, &errors);
+	else if (run.options->run != NULL &&
+	    test_filter_new(run.options->run, &run.filter, &diag) != OK)
+		code = say_line(diag.text);
+	else
+		for (uint64_t i = 0; i < run.options->count &&
+		    code == EXIT_OK; i++)
+			code = run_all(&run);
+	test_filter_free(run.filter);
+	pipeline_tester_free(run.tester);
+	rego_policy_unref(run.policy);
+	rego_policy_unref(run.traced);
+	buf_fini(&run.out);
+	buf_fini(&run.first_failure);
+	buf_fini(&run.error);
+	cover_fini(&run.cover);
+	return code;
+}
+
+/* Files are watched before they are read: no change is missed. */
+static enum exit_code
+run_and_watch(const struct call *call)
+{
+	struct call again = *call;
+	bool go_on = true;
+
+	while (go_on) {
+		struct buf out = { 0 };
+		struct diag diag = { 0 };
+		struct watch *watch;
+		enum exit_code code;
+
+		if (watch_new(call->args, call->n_args, &watch, &diag) != OK)
+			return say_line(diag.text);
+		again.arena = arena_new();
+		code = run_tests(&again);
+		arena_free(again.arena);
+		go_on = code != EXIT_USAGE;
+		if (go_on) {
+			for (int i = 0; i < 80; i++)
+				buf_add_byte(&out, '*');
+			buf_add_c(&out, "\nWatching for changes ...\n");
+			go_on = watch_wait(watch, &out);
+		}
+		buf_fini(&out);
+		watch_free(watch);
+	}
+	return EXIT_OK;
+}
+
+static enum exit_code
+test_command_run(const struct call *call)
+{
+	const struct test_options *options = call->options;
+	enum exit_code code;
+
+	if (!check_options(options, &code))
+		return code;
+	return options->watch ? run_and_watch(call) : run_tests(call);
+}
+
+const struct command command_test = {
+	.name = "test",
+	.arguments = "PATH...",
+	.args_min = 1,
+	.args_max = SIZE_MAX,
+	.summary = "runs the tests of policies",
+	.about =
+	    "A test is a rule whose name begins with test_; it passes "
+	    "when it is true. Rules that begin with todo_test_ are skipped.\n\n"
+	    "A test may call regent.pipeline(target, series) to see what the "
+	    "guards make of data.scaling, tick after tick: target is a spec "
+	    "as for regent target put (and desired, what stands before), "
+	    "series an array of {\"time\", \"input\"}; the answer is an array "
+	    "of {\"proposed\", \"desired\", \"trace\"}. With \"kind\": "
+	    "\"circuit\" it is a circuit of data.circuit_breaker, and the "
+	    "answer has {\"proposed\", \"state\", \"held\", \"reason\", "
+	    "\"opens\", \"permits\", \"trace\"} and more: see "
+	    "policies/README.md.\n\n"
+	    "regent.simulate(scenario) plays a service in trouble, as regent "
+	    "simulate does, under the policies that are tested, and answers "
+	    "with how calls went and what was decided: see regent help "
+	    "scenarios. Tests that call one of them stand in "
+	    "*_pipeline_test.rego, which opa test --ignore passes over.",
+	.options = test_table,
+	.defaults = &test_defaults,
+	.options_size = sizeof(struct test_options),
+	.run = test_command_run,
+};

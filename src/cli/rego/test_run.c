@@ -1,0 +1,461 @@
+/* Running tests: one after the other, or several at a time.
+ *
+ * Policies are immutable, so threads share them. The main thread tells of the
+ * tests in their order, ends those whose time is over, and does all that needs
+ * more than the policy: coverage, tracebacks. */
+#include <pthread.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "cli/rego/testing.h"
+
+enum {
+	TEST_PARALLEL_MAX = 256,
+	TEST_AHEAD_MAX = 1024, /* results that wait to be told */
+	/* The main thread looks for results so often: to wake it for each would take
+	 * longer than most tests do. */
+	TEST_TELL_MS = 20,
+	TEST_TELL_BYTES = 64 << 10, /* are printed at once, at most */
+	TEST_STACK_BYTES = 16 << 20,
+};
+
+static int64_t
+timeout_of(const struct test_options *options)
+{
+	return options->timeout > 0 ? options->timeout :
+	    options->bench ? 30 * NS_PER_S : 5 * NS_PER_S;
+}
+
+/* -- one test ------------------------------------------------------------- */
+
+static void
+begin(const struct run *run, const struct test_case *test,
+    struct test_done *done)
+{
+	done->test = test;
+	done->arena = arena_new();
+	done->asked.arena = done->arena;
+	done->host = run->host;
+	done->host.asked = &done->asked;
+	if (test_is_traced(run->options))
+		trace_log_init(&done->log, done->arena, true);
+}
+
+static struct rego_eval
+eval_of(const struct run *run, const struct test_done *done,
+    const atomic_bool *cancel)
+{
+	struct rego_eval eval = run->eval;
+
+	eval.host = &done->host;
+	eval.now_ns = clock_wall_ns();
+	eval.cancel = cancel;
+	return eval;
+}
+
+/* Coverage and the log of a test that is told in detail. */
+struct listeners {
+	struct rego_trace sink;
+	const struct rego_trace *both[2];
+};
+
+static void
+on_event(void *ctx, const struct trace_event *event)
+{
+	struct listeners *listeners = ctx;
+
+	for (size_t i = 0; i < ARRAY_LEN(listeners->both); i++)
+		listeners->both[i]->event(listeners->both[i]->ctx, event);
+}
+
+static void
+run_plain(struct run *run, struct test_done *done, const atomic_bool *cancel)
+{
+	struct rego_eval eval = eval_of(run, done, cancel);
+	const struct rego_trace *cover = &run->cover.sets[COVER_PLAIN].sink;
+	struct listeners listeners = { done->log.sink,
+		{ cover, &done->log.sink } };
+	int64_t start = clock_mono_ns();
+
+	listeners.sink.event = on_event;
+	listeners.sink.ctx = &listeners;
+	if (test_is_covering(run->options))
+		eval.trace = test_is_verbose(run->options) ? &listeners.sink :
+							     cover;
+	else if (test_is_traced(run->options))
+		eval.trace = &done->log.sink;
+	done->result = test_run(done->arena, run->policy, done->test, &eval);
+	done->result.log = &done->log;
+	if (!done->test->skip)
+		done->ns = (uint64_t)(clock_mono_ns() - start);
+}
+
+/* What is measured: the query for a test, again and again. */
+struct measuring {
+	struct rego_query *query;
+	struct rego_eval eval;
+	struct arena *arena;
+	struct rego_errors errors;
+};
+
+static enum err
+evaluate(void *data, struct measured *so_far)
+{
+	struct measuring *m = data;
+	struct rego_results results;
+	enum err e;
+
+	arena_reset(m->arena);
+	e = rego_eval(m->query, &m->eval, m->arena, &results, &m->errors);
+	so_far->bytes += arena_bytes(m->arena);
+	return e;
+}
+
+static void
+measure_one(struct run *run, struct test_done *done)
+{
+	struct measuring m = { .eval = eval_of(run, done, NULL),
+		.arena = arena_new(),
+		.errors = { .arena = done->arena } };
+	struct measured *measured = arena_alloc(done->arena, sizeof(*measured));
+
+	if (rego_prepare(run->policy, str_from_c(done->test->rule.path), NULL,
+	    &m.query, &m.errors) == OK &&
+	    measure(evaluate, &m, measured) == OK)
+		done->measured = measured;
+	rego_query_free(m.query);
+	arena_free(m.arena);
+}
+
+/* Those that are to be skipped run, too, as in opa; they never pass. */
+static void
+bench_one(struct run *run, struct test_done *done)
+{
+	struct test_case test = *done->test;
+	int64_t start = clock_mono_ns();
+	struct rego_eval eval = eval_of(run, done,
+	    policy_deadline(timeout_of(run->options)));
+
+	test.skip = false;
+	done->result = test_run(done->arena, run->policy, &test, &eval);
+	done->result.log = &done->log;
+	IGNORED(policy_deadline(0));
+	if (done->result.outcome == TEST_PASS ||
+	    value_defined(done->result.cases))
+		measure_one(run, done);
+	if (done->result.outcome == TEST_PASS && done->test->skip)
+		done->result.outcome = TEST_SKIP;
+	done->ns = (uint64_t)(clock_mono_ns() - start);
+}
+
+/* -- what follows --------------------------------------------------------- */
+
+/* The same test again for what it leaves out. */
+static void
+cover_further(struct run *run, const struct test_done *done)
+{
+	for (size_t i = COVER_PLAIN + 1; i < COVER__PASSES; i++) {
+		struct arena *arena = arena_new();
+		struct rego_eval eval = run->eval;
+
+		eval.host = &done->host;
+		eval.trace = &run->cover.sets[i].sink;
+		if (run->cover.wanted[i])
+			IGNORED(test_run(arena, run->policy, done->test, &eval)
+				    .outcome == TEST_PASS);
+		arena_free(arena);
+	}
+}
+
+/* What was being evaluated when an error came up is known by an evaluation that
+ * is traced. */
+static void
+add_stack(struct run *run, struct test_done *done)
+{
+	struct rego_errors errors = { .arena = run->call->arena };
+	struct rego_options how = test_compile_options(run);
+	struct rego_eval eval = eval_of(run, done,
+	    policy_deadline(timeout_of(run->options)));
+	struct test_result again;
+
+	how.trace = true;
+	if (run->traced == NULL)
+		IGNORED(test_compile(run->load.sources.items,
+		    run->load.sources.n, &how, &run->traced, &errors));
+	if (run->traced != NULL) {
+		again = test_run(done->arena, run->traced, done->test, &eval);
+		trace_take_stacks(&done->result.errors, &again.errors);
+	}
+	IGNORED(policy_deadline(0));
+}
+
+/* A test with cases counts as so many as it has. */
+static void
+count(struct run *run, const struct test_done *done)
+{
+	struct value cases = done->result.cases;
+	size_t pass, fail;
+
+	run->n_skipped += done->test->skip;
+	if (done->test->skip || !value_defined(cases) || cases.len == 0) {
+		run->n++;
+		run->counts[done->test->skip ? TEST_SKIP :
+					       done->result.outcome]++;
+		return;
+	}
+	pass = test_count(cases, true);
+	fail = test_count(cases, false);
+	run->n += pass + fail;
+	run->counts[TEST_PASS] += pass;
+	run->counts[TEST_FAIL] += fail;
+}
+
+static void
+finish(struct run *run, struct test_done *done)
+{
+	bool failed = done->result.outcome == TEST_FAIL ||
+	    done->result.outcome == TEST_ERROR;
+
+	if (done->result.outcome == TEST_ERROR && !run->options->bench &&
+	    !test_is_traced(run->options) &&
+	    done->result.errors.list.items[0].code != REGO_EVAL_CANCEL)
+		add_stack(run, done);
+	if (test_is_covering(run->options)) {
+		if (failed)
+			count(run, done);
+		else
+			run->n_skipped += done->test->skip;
+		cover_further(run, done);
+		test_tell_failed(run, done);
+	} else {
+		count(run, done);
+		test_tell(run, done);
+	}
+	trace_log_fini(&done->log);
+	arena_free(done->arena);
+	done->arena = NULL;
+}
+
+/* What was told of tests. With coverage nothing is, if one cannot be run. */
+static void
+print_told(struct run *run)
+{
+	if (!test_is_covering(run->options))
+		command_print(&run->out);
+}
+
+/* -- several at a time ---------------------------------------------------- */
+
+struct pool;
+
+struct worker {
+	struct pool *pool;
+	pthread_t thread;
+	atomic_bool cancel;
+	int64_t deadline; /* of its test; 0 = it has none */
+};
+
+struct pool {
+	struct run *run;
+	const struct test_case *const *tests;
+	struct test_done *done;
+	size_t n, next, told;
+	struct worker workers[TEST_PARALLEL_MAX];
+	size_t n_workers, parallel;
+	int64_t all_from; /* until then there is one worker; 0 = there are all */
+	pthread_mutex_t lock; /* of all above but for what is done */
+	pthread_cond_t changed;
+};
+
+static void
+wait_change(struct pool *pool, int64_t until)
+{
+	struct timespec at = { .tv_sec = until / NS_PER_S,
+		.tv_nsec = until % NS_PER_S };
+
+	if (until == 0)
+		IGNORED(pthread_cond_wait(&pool->changed, &pool->lock));
+	else
+		IGNORED(pthread_cond_timedwait(&pool->changed, &pool->lock,
+		    &at));
+}
+
+static void *
+work(void *data)
+{
+	struct worker *worker = data;
+	struct pool *pool = worker->pool;
+	struct test_done *done;
+
+	IGNORED(pthread_mutex_lock(&pool->lock));
+	while (pool->next < pool->n) {
+		if (pool->next - pool->told >= TEST_AHEAD_MAX) {
+			wait_change(pool, 0);
+			continue;
+		}
+		done = &pool->done[pool->next];
+		begin(pool->run, pool->tests[pool->next++], done);
+		atomic_store(&worker->cancel, false);
+		worker->deadline = clock_mono_ns() +
+		    timeout_of(pool->run->options);
+		IGNORED(pthread_mutex_unlock(&pool->lock));
+		run_plain(pool->run, done, &worker->cancel);
+		IGNORED(pthread_mutex_lock(&pool->lock));
+		worker->deadline = 0;
+		done->ready = true;
+	}
+	IGNORED(pthread_cond_broadcast(&pool->changed));
+	IGNORED(pthread_mutex_unlock(&pool->lock));
+	return NULL;
+}
+
+/* Ends what has no time left. When to look again: before the time of a test that
+ * begins meanwhile is over. */
+static int64_t
+end_late(struct pool *pool)
+{
+	int64_t now = clock_mono_ns();
+	int64_t next = now + MIN(TEST_TELL_MS * NS_PER_MS,
+	    timeout_of(pool->run->options));
+
+	for (size_t i = 0; i < pool->n_workers; i++) {
+		struct worker *worker = &pool->workers[i];
+
+		if (worker->deadline == 0)
+			continue;
+		if (worker->deadline <= now)
+			atomic_store(&worker->cancel, true);
+		else if (worker->deadline < next)
+			next = worker->deadline;
+	}
+	return next;
+}
+
+/* With the lock: until there are so many, or no more threads can be had. */
+static void
+add_workers(struct pool *pool, size_t n)
+{
+	pthread_attr_t attr;
+
+	IGNORED(pthread_attr_init(&attr));
+	IGNORED(pthread_attr_setstacksize(&attr, TEST_STACK_BYTES));
+	while (pool->n_workers < n) {
+		struct worker *worker = &pool->workers[pool->n_workers];
+
+		worker->pool = pool;
+		atomic_init(&worker->cancel, false);
+		if (pthread_create(&worker->thread, &attr, work, worker) != 0)
+			break;
+		pool->n_workers++;
+	}
+	IGNORED(pthread_attr_destroy(&attr));
+}
+
+/* False where not one thread can be had. Most suites are over before a second one would
+ * pay, so it comes later, unless it was asked for. */
+static bool
+start(struct pool *pool)
+{
+	pthread_condattr_t clock;
+
+	IGNORED(pthread_mutex_init(&pool->lock, NULL));
+	IGNORED(pthread_condattr_init(&clock));
+	IGNORED(pthread_condattr_setclock(&clock, CLOCK_MONOTONIC));
+	IGNORED(pthread_cond_init(&pool->changed, &clock));
+	IGNORED(pthread_condattr_destroy(&clock));
+	if (pool->run->options->parallel == 0)
+		pool->all_from = clock_mono_ns() + TEST_TELL_MS * NS_PER_MS;
+	IGNORED(pthread_mutex_lock(&pool->lock));
+	add_workers(pool, pool->all_from != 0 ? 1 : pool->parallel);
+	IGNORED(pthread_mutex_unlock(&pool->lock));
+	return pool->n_workers > 0;
+}
+
+static void
+tell_in_order(struct pool *pool)
+{
+	IGNORED(pthread_mutex_lock(&pool->lock));
+	while (pool->told < pool->n) {
+		struct test_done *done = &pool->done[pool->told];
+
+		if (pool->all_from != 0 && pool->next < pool->n &&
+		    clock_mono_ns() >= pool->all_from) {
+			pool->all_from = 0;
+			add_workers(pool, pool->parallel);
+		}
+		if (!done->ready) {
+			wait_change(pool, end_late(pool));
+			continue;
+		}
+		IGNORED(pthread_mutex_unlock(&pool->lock));
+		finish(pool->run, done);
+		IGNORED(pthread_mutex_lock(&pool->lock));
+		pool->told++;
+		IGNORED(pthread_cond_broadcast(&pool->changed));
+		if (pool->told < pool->n && done[1].ready &&
+		    pool->run->out.len < TEST_TELL_BYTES)
+			continue;
+		IGNORED(pthread_mutex_unlock(&pool->lock));
+		print_told(pool->run);
+		IGNORED(pthread_mutex_lock(&pool->lock));
+	}
+	IGNORED(pthread_mutex_unlock(&pool->lock));
+}
+
+static bool
+run_pool(struct run *run, const struct test_case *const *tests,
+    struct test_done *done, size_t n, size_t parallel)
+{
+	struct pool *pool = arena_zalloc(run->call->arena, sizeof(*pool));
+	bool started;
+
+	pool->run = run;
+	pool->tests = tests;
+	pool->done = done;
+	pool->n = n;
+	pool->parallel = parallel;
+	started = start(pool);
+	if (started)
+		tell_in_order(pool);
+	for (size_t i = 0; i < pool->n_workers; i++)
+		IGNORED(pthread_join(pool->workers[i].thread, NULL));
+	IGNORED(pthread_cond_destroy(&pool->changed));
+	IGNORED(pthread_mutex_destroy(&pool->lock));
+	return started;
+}
+
+static size_t
+parallel_of(const struct test_options *options, size_t n)
+{
+	long processors = sysconf(_SC_NPROCESSORS_ONLN);
+	uint64_t parallel = options->parallel;
+
+	if (options->bench || test_is_covering(options))
+		return 1;
+	if (parallel == 0)
+		parallel = processors > 0 ? (uint64_t)processors : 1;
+	return (size_t)MIN(MIN(parallel, (uint64_t)n),
+	    (uint64_t)TEST_PARALLEL_MAX);
+}
+
+void
+test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
+{
+	struct test_done *done = arena_zalloc(run->call->arena,
+	    n * sizeof(*done));
+	size_t parallel = parallel_of(run->options, n);
+
+	if (parallel > 1 && run_pool(run, tests, done, n, parallel))
+		return;
+	for (size_t i = 0; i < n; i++) {
+		begin(run, tests[i], &done[i]);
+		if (run->options->bench)
+			bench_one(run, &done[i]);
+		else
+			run_plain(run, &done[i],
+			    policy_deadline(timeout_of(run->options)));
+		IGNORED(policy_deadline(0));
+		finish(run, &done[i]);
+		print_told(run);
+	}
+}

@@ -1,0 +1,144 @@
+/* What this controller heard of agents: soft, and not replicated. All report to
+ * every controller, so each knows when an agent spoke last.
+ *
+ * Two processes with one id, of a machine that was copied, are known by their
+ * reports: each names its start, and those of two starts come by turns. A restart
+ * goes from one to the next and never back. */
+#include "base/limit.h"
+#include "controller/agents/server.h"
+
+enum {
+	HEARD_TURNS = 4, /* between two starts: no late report explains them */
+	HEARD_TURN_S = 10, /* two turns of one pair lie no further apart */
+	HEARD_WAITED = 300, /* reports that may come at once */
+	HEARD_TWIN_S = 30, /* without a turn there is one agent again */
+};
+
+struct heard *
+heard_of(struct feed *feed, struct str agent, int64_t now_ns)
+{
+	struct heard *heard = map_get(&feed->heard, agent);
+
+	if (heard == NULL) {
+		if (feed->heard.n >= HEARD_MAX)
+			heard_expire(feed, now_ns);
+		heard = mem_zalloc(sizeof(*heard));
+		heard->agent = mem_memdup0(agent.p, agent.len);
+		IGNORED(map_put(&feed->heard, str_from(heard->agent,
+		    agent.len), heard) != NULL);
+	}
+	heard->last_ns = now_ns;
+	heard->left = false;
+	return heard;
+}
+
+static void
+heard_single(struct feed *feed, struct heard *heard)
+{
+	if (heard->twin_ns == 0)
+		return;
+	log_info("agent %s: one process has this id again", heard->agent);
+	metric_remove(feed->c->metrics, METRIC_TWINS, heard->agent, NULL);
+	heard->twin_ns = 0;
+}
+
+/* Soft state must not grow for ever: it goes when it is old, or at random when
+ * there is too much of it. */
+void
+heard_expire(struct feed *feed, int64_t now_ns)
+{
+	int64_t old = now_ns - (int64_t)AGENT_GONE_MS * NS_PER_MS;
+	struct map_entry *e;
+	size_t i = 0;
+
+	while ((e = map_next(&feed->heard, &i)) != NULL) {
+		struct heard *heard = e->data;
+
+		if (now_ns - heard->twin_ns > HEARD_TWIN_S * NS_PER_S)
+			heard_single(feed, heard);
+		if (heard->last_ns >= old && feed->heard.n < HEARD_MAX)
+			continue;
+		heard_single(feed, heard);
+		IGNORED(map_delete(&feed->heard, e->key) == NULL);
+		mem_free(heard->agent);
+		mem_free(heard);
+	}
+}
+
+/* Those that waited for this controller come at once. */
+static bool
+take_place(struct heard *heard, int64_t now_ns)
+{
+	const int64_t each_ns = NS_PER_S / LIMIT_REPORTS;
+
+	heard->due_ns = MAX(heard->due_ns, now_ns);
+	if (heard->due_ns - now_ns > HEARD_WAITED * each_ns)
+		return false;
+	heard->due_ns += each_ns;
+	return true;
+}
+
+static void
+take_epoch(struct feed *feed, struct heard *heard, uint64_t epoch)
+{
+	if (epoch == heard->epoch)
+		return;
+	heard->turns = epoch == heard->other && heard->last_ns -
+	    heard->turned_ns < HEARD_TURN_S * NS_PER_S ? heard->turns + 1 : 0;
+	heard->other = heard->epoch;
+	heard->epoch = epoch;
+	heard->turned_ns = heard->last_ns;
+	if (heard->turns >= HEARD_TURNS)
+		heard_twin(feed, heard);
+}
+
+bool
+heard_report(struct feed *feed, struct str agent, uint64_t epoch,
+    int64_t now_ns)
+{
+	struct heard *heard = heard_of(feed, agent, now_ns);
+
+	if (!take_place(heard, now_ns))
+		return false;
+	take_epoch(feed, heard, epoch);
+	return true;
+}
+
+void
+heard_twin(struct feed *feed, struct heard *heard)
+{
+	if (heard->twin_ns == 0) {
+		log_warn("agent %s: two processes have this id: give each its "
+		    "own", heard->agent);
+		metric_set(feed->c->metrics, METRIC_TWINS, heard->agent, NULL,
+		    1);
+	}
+	heard->twin_ns = heard->last_ns;
+}
+
+struct value
+feed_agent(struct controller *c, struct arena *arena, struct str agent)
+{
+	const struct heard *heard = c->feed == NULL ? NULL :
+	    map_get(&c->feed->heard, agent);
+	int64_t skew_s = reports_skew(c, agent);
+	uint64_t failed = hooks_failed(c, agent);
+
+	if (heard == NULL && skew_s == 0 && failed == 0)
+		return VALUE_UNDEF;
+	return wire_object(arena, (struct wire_field[]){
+	    { "silent_ms", heard == NULL ? VALUE_UNDEF :
+		value_int((clock_mono_ns() - heard->last_ns) / NS_PER_MS) },
+	    { "revision", heard == NULL || heard->revision == 0 ?
+		VALUE_UNDEF : wire_u64(arena, heard->revision) },
+	    { "refused", heard == NULL || heard->refused == 0 ? VALUE_UNDEF :
+		wire_u64(arena, heard->refused) },
+	    { "why", heard == NULL || heard->why[0] == '\0' ? VALUE_UNDEF :
+		value_string_c(arena_strdup(arena, heard->why)) },
+	    { "twin", heard == NULL || heard->twin_ns == 0 ? VALUE_UNDEF :
+		value_bool(true) },
+	    { "hooks_failed", failed == 0 ? VALUE_UNDEF :
+		wire_u64(arena, failed) },
+	    { "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) },
+	    { NULL, VALUE_UNDEF } });
+}

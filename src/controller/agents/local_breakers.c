@@ -1,0 +1,115 @@
+/* Circuits that agents opened for themselves alone, as they report it: soft
+ * state, for people who ask this controller. Of each agent the newest list is
+ * kept as JSON, since nothing here reads it, and forgotten when it is not told
+ * again. */
+#include "base/limit.h"
+#include "controller/agents/server.h"
+
+enum {
+	OWNS_BYTES_MAX = 64 << 10, /* of one agent's list */
+	OWNS_GONE_S = 30,
+};
+
+struct owned { /* one agent's */
+	char *agent, *json;
+	int64_t told_ns; /* monotonic */
+	size_t bytes; /* of the JSON */
+};
+
+static void
+owned_free(struct owned *owned)
+{
+	mem_free(owned->agent);
+	mem_free(owned->json);
+	mem_free(owned);
+}
+
+static void
+owned_forget(struct feed *feed, struct str agent)
+{
+	struct owned *owned = map_delete(&feed->owned, agent);
+
+	if (owned == NULL)
+		return;
+	feed->told_bytes -= owned->bytes;
+	owned_free(owned);
+}
+
+void
+owns_take(struct feed *feed, const struct wire_report *report, int64_t now_ns)
+{
+	struct value list = report->own;
+	struct str agent = report->agent;
+	struct buf json = { 0 };
+	struct owned *owned;
+
+	if (list.tag != VALUE_ARRAY || agent.len == 0 ||
+	    agent.len > SIGNAL_NAME_MAX)
+		return; /* nothing new */
+	for (uint32_t i = 0; i < list.len; i++) {
+		struct wire_own own;
+
+		wire_own_read(list.items[i], &own);
+		if (!report_reaches(report, own.key))
+			return;
+	}
+	owned_forget(feed, agent);
+	value_to_json(list, JSON_COMPACT, &json);
+	if (list.len != 0 && json.len <= OWNS_BYTES_MAX &&
+	    feed->owned.n < SIGNAL_AGENTS_MAX &&
+	    feed->told_bytes + json.len <= LIMIT_TOLD_BYTES) {
+		owned = mem_zalloc(sizeof(*owned));
+		owned->agent = mem_memdup0(agent.p, agent.len);
+		owned->json = mem_memdup0(json.data, json.len);
+		owned->told_ns = now_ns;
+		owned->bytes = json.len;
+		feed->told_bytes += json.len;
+		IGNORED(map_put(&feed->owned, str_from(owned->agent,
+		    agent.len), owned) != NULL);
+	}
+	buf_fini(&json);
+}
+
+void
+owns_expire(struct feed *feed, int64_t now_ns)
+{
+	int64_t old = now_ns - OWNS_GONE_S * NS_PER_S;
+	struct map_entry *e;
+	size_t i = 0;
+
+	while ((e = map_next(&feed->owned, &i)) != NULL) {
+		struct owned *owned = e->data;
+
+		if (owned->told_ns >= old)
+			continue;
+		owned_forget(feed, e->key);
+	}
+}
+
+struct value
+owns_of_circuit(struct controller *c, struct arena *arena, struct str key)
+{
+	VEC(struct value) found = { 0 };
+	struct map_entry *e;
+	size_t i = 0;
+
+	while (c->feed != NULL && (e = map_next(&c->feed->owned, &i)) != NULL) {
+		const struct owned *owned = e->data;
+		struct value list = VALUE_UNDEF;
+
+		if (value_from_json(arena, str_from_c(owned->json), NULL,
+		    &list, NULL) != OK)
+			continue;
+		for (uint32_t k = 0; k < list.len; k++) {
+			struct wire_own own;
+
+			wire_own_read(list.items[k], &own);
+			if (str_eq(own.key, key))
+				avec_push(arena, &found, value_object_with(
+				    arena, list.items[k],
+				    value_string_c("agent"), value_string_c(
+				    arena_strdup(arena, owned->agent))));
+		}
+	}
+	return value_array(found.items, found.n);
+}

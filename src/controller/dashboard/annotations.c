@@ -1,0 +1,102 @@
+/* What people did lately, as marks of a time line: most of what goes wrong began with
+ * one of them. */
+#include "controller/dashboard/overview.h"
+#include "controller/evaluator/status_cache.h"
+
+#define MARKED(FIELD) \
+	FIELD(version, U64, OPTIONAL, "of a bundle") \
+	FIELD(replicas, U64, UNSAID, "at which a target is held") \
+	FIELD(state, STR, OPTIONAL, "in which a circuit is held")
+WIRE_STRUCT(marked, MARKED)
+
+static const struct {
+	enum state_command_kind command;
+	const char *kind, *what;
+} marks[] = {
+	{ STATE_PUT_BUNDLE, "bundle", "new bundle" },
+	{ STATE_ACTIVATE, "bundle", "bundle" },
+	{ STATE_ROLLBACK, "bundle", "back to bundle" },
+	{ STATE_PUT_DATA, "data", "new document" },
+	{ STATE_DELETE_DATA, "data", "document deleted" },
+	{ STATE_PUT_TARGET, "operator", "put" },
+	{ STATE_DELETE_TARGET, "operator", "deleted" },
+	{ STATE_PIN_TARGET, "operator", "held" },
+	{ STATE_RELEASE_TARGET, "operator", "resumed" },
+	{ STATE_PUT_CIRCUIT, "operator", "put" },
+	{ STATE_DELETE_CIRCUIT, "operator", "deleted" },
+	{ STATE_FORCE_CIRCUIT, "operator", "forced" },
+	{ STATE_RELEASE_CIRCUIT, "operator", "released" },
+};
+
+/* "checkout held at 12", "eu back to bundle 14" */
+static const char *
+short_text(struct arena *arena, struct str key, const char *what,
+    struct value asked)
+{
+	struct marked marked;
+	size_t name = key.len;
+
+	marked_read(asked, &marked);
+	while (name > 0 && key.p[name - 1] != '/')
+		name--;
+	key = str_from(key.p + name, key.len - name);
+	if (marked.version != 0)
+		return arena_printf(arena, STR_FMT " %s %llu", STR_ARG(key),
+		    what, (unsigned long long)marked.version);
+	if (marked.replicas != UINT64_MAX)
+		return arena_printf(arena, STR_FMT " %s at %llu", STR_ARG(key),
+		    what, (unsigned long long)marked.replicas);
+	return arena_printf(arena, STR_FMT " %s%s" STR_FMT, STR_ARG(key), what,
+	    marked.state.len != 0 ? " " : "", STR_ARG(marked.state));
+}
+
+static struct value
+mark_value(struct arena *arena, const struct row_audit *row, size_t i)
+{
+	bool object = strcmp(marks[i].kind, "operator") == 0;
+
+	return wire_object(arena, (struct wire_field[]){
+	    { "t", value_int(row->time / NS_PER_S) },
+	    { "kind", value_string_c(marks[i].kind) },
+	    { "key", object ? value_string(row->key) : VALUE_UNDEF },
+	    { "region", value_string(board_region(row->key)) },
+	    { "by", row_text(row->by) },
+	    { "text", row_text(row->note) },
+	    { "short", value_string_c(short_text(arena, row->key, marks[i].what,
+		row->asked)) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+enum err
+marks_read(struct board_sight *sight, struct arena *arena, uint64_t first,
+    struct value *ret, uint64_t *ret_next, struct diag *diag)
+{
+	const struct state_list_query query = { .newest_first = true,
+		.limit = 3 * BOARD_MARKS_MAX };
+	int64_t oldest_ns = clock_wall_ns() - SEEN_SPAN_S * NS_PER_S;
+	struct value rows, *list = arena_array(arena, BOARD_MARKS_MAX,
+	    sizeof(*list));
+	enum err e = state_list(sight->view, STATE_TABLE_AUDIT, &query, arena,
+	    &rows, diag);
+	size_t n = 0;
+
+	*ret_next = first;
+	for (uint32_t i = 0; e == OK && i < rows.len && n < BOARD_MARKS_MAX;
+	    i++) {
+		struct row_audit row;
+		size_t k = 0;
+
+		row_audit_read(rows.items[i], &row);
+		*ret_next = MAX(*ret_next, row.number + 1);
+		if (row.number < first || row.time < oldest_ns)
+			break;
+		while (k < ARRAY_LEN(marks) && !str_eq_c(row.command,
+		    state_command_name(marks[k].command)))
+			k++;
+		if (k < ARRAY_LEN(marks) &&
+		    board_sees(sight, board_region(row.key)))
+			list[n++] = mark_value(arena, &row, k);
+	}
+	*ret = value_array(list, n);
+	return e;
+}

@@ -1,0 +1,272 @@
+/* What /metrics says of targets and circuits, on the controller that leads.
+ *
+ * Most numbers stay from tick to tick, so what was said last is remembered, and
+ * only a change goes to the table. What a tick did not meet is gone, and so is
+ * everything when another member leads: two members never speak of one
+ * object. */
+#include "controller/evaluator/metrics.h"
+
+#include <assert.h>
+#include <math.h>
+#include <stdio.h>
+
+enum { GAUGES_MAX = 11 };
+
+struct gauge_object {
+	char *key;
+	uint64_t seen; /* number of the tick that met it */
+	double last[GAUGES_MAX]; /* NAN = not said */
+	char guard[16];
+	int state, machine, mode; /* -1 = not said */
+};
+
+struct gauge_region {
+	char *name;
+	uint64_t seen[2]; /* as above, by kind of object; 0 = it has none */
+};
+
+struct gauges {
+	struct metrics *metrics;
+	struct map regions;
+	struct map objects[2]; /* targets, circuits: by key */
+};
+
+static const enum metric_id ids[2][GAUGES_MAX] = {
+	{ METRIC_PROPOSED, METRIC_DESIRED, METRIC_OBSERVED, METRIC_STUCK,
+	    METRIC_FROZEN, METRIC_COVERAGE, METRIC_AGREEMENT, METRIC_CAPPED,
+	    METRIC_READY, METRIC_UNUSUAL, METRIC_CONTESTED },
+	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED,
+	    METRIC_CAPPED, METRIC_NO_HELP },
+};
+static const size_t n_ids[2] = { 11, 5 };
+
+static const char *const kinds[2] = { [ROW_TARGET] = "scale",
+	[ROW_CIRCUIT] = "circuit" };
+static const char *const states[] = { "closed", "open", "half_open", NULL };
+static const char *const modes[] = { "auto", "forced_open", "forced_closed",
+	"shadow", NULL };
+/* In the order of their enum. */
+static_assert(ROW_CLOSED == 0 && ROW_OPEN == 1 && ROW_HALF_OPEN == 2,
+    "the states' names");
+static_assert(BREAKER_AUTO == 0 && BREAKER_HELD_OPEN == 1 &&
+    BREAKER_HELD_CLOSED == 2 && BREAKER_SHADOW == 3, "the modes' names");
+
+struct gauges *
+gauges_new(struct metrics *metrics)
+{
+	struct gauges *gauges = mem_zalloc(sizeof(*gauges));
+
+	gauges->metrics = metrics;
+	return gauges;
+}
+
+/* -- one object --------------------------------------------------------------- */
+
+static struct gauge_object *
+object_of(struct gauges *gauges, enum row_object kind, struct str key,
+    uint64_t tick)
+{
+	struct map *map = &gauges->objects[kind];
+	struct gauge_object *object = map_get(map, key);
+
+	if (object == NULL) {
+		object = mem_zalloc(sizeof(*object));
+		object->key = mem_memdup0(key.p, key.len);
+		for (size_t i = 0; i < GAUGES_MAX; i++)
+			object->last[i] = NAN;
+		object->state = object->machine = object->mode = -1;
+		IGNORED(map_put(map, str_from(object->key, key.len), object) !=
+		    NULL);
+	}
+	object->seen = tick;
+	return object;
+}
+
+static void
+say(struct gauges *gauges, enum row_object kind, struct gauge_object *object,
+    const double *now)
+{
+	for (size_t i = 0; i < n_ids[kind]; i++) {
+		double *last = &object->last[i];
+
+		if (now[i] == *last || (isnan(now[i]) && isnan(*last)))
+			continue;
+		*last = now[i];
+		if (isnan(now[i]))
+			metric_remove(gauges->metrics, ids[kind][i],
+			    object->key, NULL);
+		else
+			metric_set(gauges->metrics, ids[kind][i], object->key,
+			    NULL, now[i]);
+	}
+}
+
+static void
+say_guard(struct gauges *gauges, struct gauge_object *object, const char *guard)
+{
+	if (strcmp(guard, object->guard) == 0)
+		return;
+	if (object->guard[0] != '\0')
+		metric_remove(gauges->metrics, METRIC_HELD_BY, object->key,
+		    object->guard);
+	if (guard[0] != '\0')
+		metric_set(gauges->metrics, METRIC_HELD_BY, object->key, guard,
+		    1);
+	IGNORED(snprintf(object->guard, sizeof(object->guard), "%s", guard));
+}
+
+static void
+say_one_of(struct gauges *gauges, enum metric_id id,
+    const struct gauge_object *object, const char *const names[], int *last,
+    int now)
+{
+	if (now != *last)
+		metric_state(gauges->metrics, id, object->key, names,
+		    now < 0 ? NULL : names[now]);
+	*last = now;
+}
+
+static void
+say_state(struct gauges *gauges, struct gauge_object *object, int state,
+    int machine, int mode)
+{
+	say_one_of(gauges, METRIC_CIRCUIT_STATE, object, states, &object->state,
+	    state);
+	say_one_of(gauges, METRIC_CIRCUIT_MACHINE, object, states,
+	    &object->machine, machine);
+	say_one_of(gauges, METRIC_CIRCUIT_MODE, object, modes, &object->mode,
+	    mode);
+}
+
+void
+gauges_target(struct gauges *gauges, struct str key, uint64_t tick,
+    const struct pipeline_result *result,
+    const struct pipeline_observed *observed)
+{
+	struct gauge_object *object = object_of(gauges, ROW_TARGET, key, tick);
+	const double now[GAUGES_MAX] = { result->proposed, result->desired,
+		observed->known ? observed->replicas : NAN, result->stuck,
+		result->frozen, result->evidence.coverage,
+		result->compared ? result->agreement : NAN,
+		result->capped ? 1 : NAN,
+		observed->known && observed->ready_known ? observed->ready :
+							   NAN,
+		result->unusual != NULL ? 1 : NAN,
+		result->contested != NULL ? 1 : NAN };
+
+	say(gauges, ROW_TARGET, object, now);
+	say_guard(gauges, object, result->guard == NULL ? "" : result->guard);
+}
+
+void
+gauges_circuit(struct gauges *gauges, struct str key, uint64_t tick,
+    const struct pipeline_result *result)
+{
+	struct gauge_object *object = object_of(gauges, ROW_CIRCUIT, key, tick);
+	bool half_open = result->state == ROW_HALF_OPEN;
+	const double now[GAUGES_MAX] = { result->evidence.coverage,
+		half_open ? (double)result->permits : NAN,
+		half_open ? (double)result->permits_used : NAN,
+		result->capped ? 1 : NAN,
+		strcmp(result->kept, "no_help") == 0 ? 1 : NAN };
+
+	say(gauges, ROW_CIRCUIT, object, now);
+	say_state(gauges, object, (int)breaker_effective(result->mode,
+	    result->state), (int)result->state, (int)result->mode);
+	if (result->opened)
+		metric_add(gauges->metrics, METRIC_CIRCUIT_OPENS, object->key,
+		    NULL, 1);
+}
+
+void
+gauges_region(struct gauges *gauges, enum row_object kind, const char *region,
+    uint64_t tick, uint64_t version, int64_t spent_ns)
+{
+	struct gauge_region *it = map_get(&gauges->regions, str_from_c(region));
+
+	if (it == NULL) {
+		it = mem_zalloc(sizeof(*it));
+		it->name = mem_strdup(region);
+		IGNORED(map_put(&gauges->regions, str_from_c(it->name), it) !=
+		    NULL);
+	}
+	it->seen[kind] = tick;
+	metric_set(gauges->metrics, METRIC_DECIDES, region, NULL,
+	    (double)version);
+	metric_add(gauges->metrics, METRIC_EVAL_TIME, region, kinds[kind],
+	    (double)spent_ns / (double)NS_PER_S);
+}
+
+/* -- objects that are gone ------------------------------------------------------ */
+
+static void
+object_drop(struct gauges *gauges, enum row_object kind,
+    struct gauge_object *object)
+{
+	static const double nothing[GAUGES_MAX] = { NAN, NAN, NAN, NAN, NAN,
+		NAN, NAN, NAN, NAN, NAN, NAN };
+
+	say(gauges, kind, object, nothing);
+	say_guard(gauges, object, "");
+	if (kind == ROW_CIRCUIT) {
+		say_state(gauges, object, -1, -1, -1);
+		metric_remove(gauges->metrics, METRIC_CIRCUIT_OPENS,
+		    object->key, NULL);
+	}
+	IGNORED(map_delete(&gauges->objects[kind], str_from_c(object->key)) ==
+	    NULL);
+	mem_free(object->key);
+	mem_free(object);
+}
+
+void
+gauges_stay(struct gauges *gauges, enum row_object kind, struct str key,
+    uint64_t tick)
+{
+	struct gauge_object *object = map_get(&gauges->objects[kind], key);
+
+	if (object != NULL)
+		object->seen = tick;
+}
+
+static void
+regions_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&gauges->regions, &i)) != NULL;) {
+		struct gauge_region *it = entry->data;
+
+		if (it->seen[kind] != tick)
+			it->seen[kind] = 0;
+		if (it->seen[0] != 0 || it->seen[1] != 0)
+			continue;
+		metric_forget(gauges->metrics, METRIC_DECIDES, it->name);
+		metric_forget(gauges->metrics, METRIC_EVAL_TIME, it->name);
+		IGNORED(map_delete(&gauges->regions, entry->key) == NULL);
+		mem_free(it->name);
+		mem_free(it);
+	}
+}
+
+void
+gauges_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
+{
+	struct map_entry *entry;
+
+	regions_sweep(gauges, kind, tick);
+	for (size_t i = 0; (entry = map_next(&gauges->objects[kind],
+	    &i)) != NULL;) {
+		struct gauge_object *object = entry->data;
+
+		if (object->seen != tick)
+			object_drop(gauges, kind, object);
+	}
+}
+
+void
+gauges_clear(struct gauges *gauges)
+{
+	gauges_sweep(gauges, ROW_TARGET, 0);
+	gauges_sweep(gauges, ROW_CIRCUIT, 0);
+}

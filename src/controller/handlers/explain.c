@@ -1,0 +1,562 @@
+/* Explains an object: who holds it; why a circuit is as it is now; its newest
+ * decision, with each guard's line; and of the newest that changed something its
+ * input, what the rules of the bundle that decided say of that input, and which
+ * of their conditions hold.
+ *
+ * The rules are evaluated anew, on a worker: a decision is a function of
+ * (bundle, input, tick), so they say now what they said then.
+ *
+ * A target that stays as it is may have been decided hours ago, and no input is
+ * kept of what changed nothing. So what a tick would decide of it at this moment
+ * is told first; nothing of that is proposed. */
+#include <stdio.h>
+
+#include "controller/agents/server.h"
+#include "controller/replica/history_writer.h"
+#include "controller/bundles/validate.h"
+#include "decision/pipeline/pipeline.h"
+
+/* Limits of that evaluation: those of a tick. */
+struct explain {
+	struct request *request;
+	enum row_object kind;
+	struct value object; /* in the request's arena, as these: */
+	struct row_named named; /* the same */
+	struct value newest; /* decision, where it kept no input; or UNDEF */
+	struct row_decision decision; /* the newest that kept its input, or at
+				       * all */
+	struct value rules; /* UNDEF where they could not be evaluated */
+	struct value reasons; /* rule -> why it has its value, lines */
+	const char *missing; /* the agent that is to set it, and is not there */
+	bool other_data; /* the documents are no longer those of then */
+	char why[DIAG_TEXT_MAX];
+	/* Of a target: what would be decided now; of a circuit: see
+	 * ticks_look(). */
+	struct value now;
+	/* Of a target: what monitoring answered last, if that is known here. */
+	bool has_queried;
+	struct value queried;
+	char now_why_not[DIAG_TEXT_MAX];
+	enum err e; /* of the worker */
+	struct diag diag;
+};
+
+static void
+explain_fail(struct explain *explain, const char *why)
+{
+	IGNORED(snprintf(explain->why, sizeof(explain->why), "%s", why));
+}
+
+/* -- on a worker ------------------------------------------------------------------ */
+
+/* What this member kept of then, with its history. */
+static bool
+read_past(struct explain *explain, struct str digest, struct buf *ret)
+{
+	const struct past *past = explain->request->c->past;
+
+	return past != NULL && digest.len != 0 &&
+	    history_named(past->history, digest, ret, NULL) == OK;
+}
+
+/* The documents of then, where they were kept, else as they are now. */
+static enum err
+read_external(struct explain *explain, struct state_view *view,
+    struct arena *arena, struct value *ret, struct diag *diag)
+{
+	char digest[SHA256_HEX_SIZE] = "";
+	struct state_key parts;
+	struct buf then = { 0 };
+	enum err e = state_key_parse(explain->decision.key, &parts, diag);
+
+	if (read_past(explain, explain->decision.external, &then)) {
+		e = value_from_json(arena, str_from(arena_strndup(arena, then.data,
+		    then.len), then.len), &json_limits_default, ret, diag);
+		buf_fini(&then);
+		return e;
+	}
+	buf_fini(&then);
+	if (e == OK)
+		e = state_external(view, parts.region, arena, ret, digest,
+		    diag);
+	explain->other_data = e == OK &&
+	    !str_eq_c(explain->decision.external, digest);
+	return e;
+}
+
+static bool
+read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle,
+    struct diag *diag)
+{
+	struct buf archive = { 0 };
+	struct state_view *view;
+	struct value external;
+	uint64_t size;
+	enum err e;
+
+	e = state_view_open(explain->request->c->state, &view, diag);
+	if (e != OK)
+		return false;
+	e = state_bundle_read(view, explain->decision.sha256, 0,
+	    STATE_BUNDLE_MAX, &archive, &size, diag);
+	if (e != OK && read_past(explain, explain->decision.sha256, &archive))
+		e = OK;
+	if (e == OK)
+		e = read_external(explain, view, arena, &external, diag);
+	state_view_close(view);
+	if (e == OK)
+		e = bundle_read_archive(arena, buf_str(&archive), bundle, diag);
+	if (e == OK)
+		*bundle = bundle_with_external(arena, bundle, external);
+	buf_fini(&archive);
+	return e == OK;
+}
+
+static enum err
+evaluate(struct explain *explain, struct arena *arena,
+    const struct rego_eval *eval, const struct rego_query *query,
+    struct rego_errors *errors)
+{
+	struct value rules;
+	enum err e = rego_eval_value(query, eval, arena, &rules, errors);
+
+	if (e == OK && value_defined(rules))
+		explain->rules = value_copy(explain->request->arena,
+		    value_to_json_value(arena, rules));
+	return e;
+}
+
+/* Why the rule has its value; undefined where the policy has no such rule. */
+static struct value
+why_rule(struct explain *explain, const struct rego_eval *eval,
+    struct rego_policy *policy, const char *path)
+{
+	struct arena *arena = explain->request->arena;
+	struct arena *own = arena_new();
+	struct rego_errors errors = { .arena = own };
+	struct value lines = VALUE_UNDEF;
+	struct rego_query *query;
+	struct buf text = { 0 };
+
+	if (rego_policy_has_path(policy, path) && rego_prepare(policy,
+	    str_from_c(path), NULL, &query, &errors) == OK) {
+		rego_why(query, eval, &text);
+		lines = value_string(str_from(arena_strndup(arena, text.data,
+		    text.len), text.len));
+		rego_query_free(query);
+	}
+	buf_fini(&text);
+	arena_free(own);
+	return lines;
+}
+
+/* The same of each rule that answers for a target, or for a circuit. */
+static struct value
+why_rules(struct explain *explain, const struct rego_eval *eval,
+    struct rego_policy *policy, const char *package)
+{
+	static const char *const answers[2][5] = {
+		{ "desired_replicas", "proposals", "ratio", "decision", NULL },
+		{ "decision", "open", "allow", NULL },
+	};
+	struct arena *arena = explain->request->arena;
+	struct wire_field fields[ARRAY_LEN(answers[0])] = { 0 };
+	size_t n = 0;
+
+	for (const char *const *name = answers[explain->kind];
+	    *name != NULL; name++)
+		fields[n++] = (struct wire_field){ *name, why_rule(explain,
+		    eval, policy, arena_printf(arena, "%s.%s", package,
+		    *name)) };
+	return wire_object(arena, fields);
+}
+
+/* What was there when the object was decided, but for the data. */
+static struct rego_eval
+eval_of(struct str key, int64_t tick_ns, struct value input)
+{
+	return (struct rego_eval){
+		.input = input,
+		.now_ns = tick_ns,
+		.seed = pipeline_seed(key, tick_ns),
+		.limits = { .fuel = PIPELINE_FUEL,
+		    .memory = PIPELINE_MEMORY_MAX },
+	};
+}
+
+/* What the rules said of the newest input that was kept. */
+static void
+explain_then(struct explain *explain)
+{
+	struct arena *arena = arena_new();
+	struct rego_errors errors = { .arena = arena };
+	struct rego_options options = { 0 };
+	struct rego_eval eval = eval_of(explain->decision.key,
+	    explain->decision.tick, explain->decision.input);
+	struct rego_policy *policy = NULL;
+	const char *package;
+	struct rego_query *query = NULL;
+	struct buf text = { 0 };
+	struct bundle bundle;
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (!read_bundle(explain, arena, &bundle, &diag)) {
+		explain_fail(explain, diag.text);
+		goto out;
+	}
+	eval.data = bundle.data;
+	package = explain->kind == ROW_CIRCUIT ? bundle.circuit : bundle.scaling;
+	e = rego_compile(bundle.sources, bundle.n_policies, &options, &policy,
+	    &errors);
+	if (e == OK)
+		e = rego_prepare(policy, str_from_c(package), &options, &query,
+		    &errors);
+	if (e == OK)
+		e = evaluate(explain, arena, &eval, query, &errors);
+	if (e == OK)
+		explain->reasons = why_rules(explain, &eval, policy, package);
+	if (e != OK) {
+		rego_errors_format(&errors, &text);
+		explain_fail(explain, buf_cstr(&text));
+	}
+out:
+	rego_query_free(query);
+	rego_policy_unref(policy);
+	buf_fini(&text);
+	arena_free(arena);
+}
+
+/* -- what would be decided now ------------------------------------------------------ */
+
+/* What a tick has in common for all targets of the region, all in `arena` but the
+ * policy, which is NULL where none is active. */
+static enum err
+now_tick(struct explain *explain, struct state_view *view,
+    struct pipeline_policy **ret_policy, struct arena *arena,
+    struct pipeline_tick *tick, struct diag *diag)
+{
+	const struct controller *c = explain->request->c;
+	struct rego_errors errors = { .arena = arena };
+	struct value circuits, row = VALUE_UNDEF, external;
+	struct row_active active;
+	struct state_key key;
+	char digest[SHA256_HEX_SIZE];
+	enum err e;
+
+	*tick = pipeline_tick_of(c->feed->fleet, ticks_now(explain->named.tick),
+	    (int64_t)c->config->scale_ms * NS_PER_MS, NULL);
+	tick->queried = explain->queried;
+	e = ticks_rows(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits,
+	    diag);
+	if (e != OK)
+		return e;
+	pipeline_tick_circuits(tick, arena, circuits);
+	e = state_key_parse(explain->named.key, &key, diag);
+	if (e == OK && state_active(view, key.region, arena, &row, NULL) != OK)
+		return OK;
+	row_active_read(row, &active);
+	if (e == OK)
+		e = state_external(view, key.region, arena, &external, digest,
+		    diag);
+	if (e == OK)
+		e = ticks_policy(view, &active, external, ret_policy, &errors,
+		    diag);
+	tick->active = (struct pipeline_active){ .policy = *ret_policy,
+		.version = active.version, .activation = active.activation };
+	return e;
+}
+
+static struct value
+now_trace(const struct pipeline_result *result, struct arena *arena)
+{
+	struct value *lines = arena_array(arena, result->n_trace,
+	    sizeof(*lines));
+
+	for (size_t i = 0; i < result->n_trace; i++)
+		lines[i] = value_string_c(result->trace[i]);
+	return value_array(lines, result->n_trace);
+}
+
+static struct value
+now_value(struct explain *explain, const struct pipeline_tick *tick,
+    const struct pipeline_result *result, struct arena *arena)
+{
+	const struct pipeline_policy *policy = tick->active.policy;
+	struct rego_eval eval = eval_of(explain->named.key, tick->tick_ns,
+	    result->input);
+	struct row_input input;
+	bool good = result->failure == PIPELINE_GOOD;
+	struct value why = VALUE_UNDEF;
+
+	row_input_read(result->input, &input);
+	if (policy != NULL) {
+		eval.data = pipeline_policy_data(policy);
+		why = why_rules(explain, &eval, pipeline_policy_rego(policy),
+		    pipeline_policy_scaling(policy));
+	}
+	return wire_object(arena, (struct wire_field[]){
+	    { "time", value_int(tick->tick_ns) },
+	    { "observed", input.current_replicas },
+	    { "ready", input.ready_replicas },
+	    { "proposed", good ? value_int(result->proposed) : VALUE_UNDEF },
+	    { "desired", value_int(result->desired) },
+	    { "failure", good ? VALUE_UNDEF :
+		value_string_c(pipeline_failure_name(result->failure)) },
+	    { "text", good ? VALUE_UNDEF : value_string_c(result->text) },
+	    { "trace", now_trace(result, arena) },
+	    { "input", result->input },
+	    { "why", why },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static void
+explain_circuit_now(struct explain *explain)
+{
+	struct controller *c = explain->request->c;
+	struct state_view *view;
+	struct diag diag = { 0 };
+
+	if (state_view_open(c->state, &view, &diag) != OK)
+		return;
+	explain->now = ticks_look(c, view, explain->object,
+	    explain->request->arena);
+	state_view_close(view);
+}
+
+static void
+explain_target_now(struct explain *explain)
+{
+	struct controller *c = explain->request->c;
+	struct arena *arena = arena_new();
+	struct pipeline_policy *policy = NULL;
+	struct pipeline_tick tick;
+	struct pipeline_observed observed;
+	struct pipeline_result result;
+	struct state_view *view;
+	struct diag diag = { 0 };
+	enum err e = state_view_open(c->state, &view, &diag);
+
+	if (e == OK) {
+		e = now_tick(explain, view, &policy, arena, &tick, &diag);
+		state_view_close(view);
+	}
+	if (e == OK) {
+		fleet_lock(c);
+		observed = observed_get(&c->feed->observed, explain->named.key);
+		pipeline_target(&tick, explain->object, &observed, arena,
+		    &result);
+		fleet_unlock(c);
+		explain->now = value_copy(explain->request->arena,
+		    now_value(explain, &tick, &result, arena));
+	} else {
+		memcpy(explain->now_why_not, diag.text, sizeof(diag.text));
+	}
+	pipeline_policy_free(policy);
+	arena_free(arena);
+}
+
+/* The newest before `until_ns` of those that the state has no longer; undefined where
+ * there is none. */
+static struct value
+find_past(struct explain *explain, int64_t until_ns)
+{
+	struct past *past = explain->request->c->past;
+	const struct history_query query = { .key = explain->named.key,
+		.kinds = 1u << HISTORY_DECISION, .to_ns = until_ns,
+		.newest_first = true };
+	struct value body = VALUE_UNDEF;
+	struct history_reader *reader;
+	struct history_record record;
+	struct row_past row;
+
+	if (past == NULL)
+		return VALUE_UNDEF;
+	reader = history_read(past->history, &query);
+	if (history_next(reader, &record) && value_from_msgpack(
+	    explain->request->arena, record.body, &msgpack_limits_default, &body,
+	    NULL) != OK)
+		body = VALUE_UNDEF;
+	history_reader_free(reader);
+	row_past_read(body, &row);
+	return row.decision;
+}
+
+/* The decision that stood at a time, whether it kept its input or not. There may be
+ * thousands behind it, each with a long input. */
+static enum err
+find_then(struct explain *explain, struct diag *diag)
+{
+	struct state_decision_query query = { .key = explain->named.key };
+	int64_t until_ns = ((int64_t)MIN(explain->request->asked.at,
+	    (uint64_t)INT64_MAX / NS_PER_S - 1) + 1) * NS_PER_S;
+	struct arena *arena = NULL; /* of one page */
+	struct state_page page = { .next = STR("") };
+	struct value found = VALUE_UNDEF;
+	struct state_view *view;
+	enum err e = state_view_open(explain->request->c->state, &view, diag);
+
+	if (e != OK)
+		return e;
+	do {
+		struct arena *last = arena;
+
+		query.cursor = page.next;
+		arena = arena_new();
+		e = state_decisions_page(view, &query, arena, &page, diag);
+		arena_free(last);
+		for (uint32_t i = 0; e == OK && i < page.rows.len &&
+		    !value_defined(found); i++) {
+			row_decision_read(page.rows.items[i],
+			    &explain->decision);
+			if (explain->decision.time < until_ns)
+				found = value_copy(explain->request->arena,
+				    page.rows.items[i]);
+		}
+	} while (e == OK && !value_defined(found) && page.next.len != 0);
+	state_view_close(view);
+	arena_free(arena);
+	if (e == OK && !value_defined(found))
+		found = find_past(explain, until_ns);
+	row_decision_read(found, &explain->decision);
+	return e != OK || value_defined(found) ? e : err_set(diag,
+	    ERR_NOTFOUND, "no decision of that time is kept");
+}
+
+static void
+explain_run(void *data)
+{
+	struct explain *explain = data;
+
+	if (explain->request->asked.at != 0)
+		explain->e = find_then(explain, &explain->diag);
+	if (value_defined(explain->decision.input))
+		explain_then(explain);
+	if (explain->request->asked.at != 0)
+		return; /* it is long ago */
+	if (explain->kind == ROW_CIRCUIT)
+		explain_circuit_now(explain);
+	else if (explain->has_queried)
+		explain_target_now(explain);
+	else
+		IGNORED(snprintf(explain->now_why_not,
+		    sizeof(explain->now_why_not), "what Prometheus answered "
+		    "is known to the controller that leads"));
+}
+
+/* -- on the loop -------------------------------------------------------------------- */
+
+static void
+explain_done(void *data)
+{
+	struct explain *explain = data;
+
+	if (explain->e != OK) {
+		request_fail_diag(explain->request, &explain->diag);
+		return;
+	}
+	request_done(explain->request, wire_object(explain->request->arena,
+	    (struct wire_field[]){
+		{ "object", explain->kind == ROW_CIRCUIT ? pipeline_circuit_shown(
+		    explain->request->arena, explain->object) :
+		    explain->object },
+		{ "hook", explain->kind == ROW_CIRCUIT ? VALUE_UNDEF : hooks_of_target(
+		    explain->request->c, explain->request->arena,
+		    explain->named.key) },
+		{ "own", explain->kind == ROW_TARGET ? VALUE_UNDEF : owns_of_circuit(
+		    explain->request->c, explain->request->arena,
+		    explain->named.key) },
+		{ "missing", wire_text_c(explain->missing) },
+		{ "now", explain->now },
+		{ "now_why_not", explain->now_why_not[0] == '\0' ?
+		    VALUE_UNDEF : value_string_c(explain->now_why_not) },
+		{ "newest", explain->newest },
+		{ "decision", explain->decision.raw },
+		{ "rules", explain->rules },
+		{ "why", explain->reasons },
+		{ "rules_why_not", row_text(str_from_c(explain->why)) },
+		{ "other_data", explain->other_data ? value_bool(true) :
+		    VALUE_UNDEF },
+		{ NULL, VALUE_UNDEF } }), 0);
+}
+
+/* The newest decision, and the newest one that kept its input: what changed
+ * nothing keeps none. */
+static enum err
+find_decision(struct explain *explain, struct state_view *view, struct str key,
+    struct diag *diag)
+{
+	struct state_decision_query query = { .key = key, .limit = 20 };
+	struct value list;
+	uint32_t i;
+	enum err e;
+
+	e = state_decisions(view, &query, explain->request->arena, &list, diag);
+	for (i = 0; e == OK && i < list.len; i++) {
+		row_decision_read(list.items[i], &explain->decision);
+		if (value_defined(explain->decision.input))
+			break;
+	}
+	if (e == OK && i == list.len && list.len != 0)
+		row_decision_read(list.items[0], &explain->decision);
+	if (e == OK && i != 0 && i < list.len)
+		explain->newest = list.items[0];
+	return e;
+}
+
+/* A name that is misspelt looks like a target that never moves. */
+static void
+find_actuator(struct explain *explain, struct state_view *view, struct str name)
+{
+	struct arena *arena = explain->request->arena;
+	struct value row;
+
+	if (name.len != 0 && state_get(view, STATE_TABLE_AGENT, name, arena,
+	    &row, NULL) == ERR_NOTFOUND)
+		explain->missing = arena_strndup(arena, name.p, name.len);
+}
+
+void
+explain_object(struct request *request)
+{
+	struct explain *explain = arena_zalloc(request->arena,
+	    sizeof(*explain));
+	struct state_view *view;
+	struct state_key parts;
+	struct diag diag = { 0 };
+	struct row_target target;
+	struct str key = request->asked.key;
+	enum err e;
+
+	explain->request = request;
+	e = request_need(key, "key", &diag);
+	if (e == OK)
+		e = state_key_parse(key, &parts, &diag);
+	if (e == OK)
+		e = state_view_open(request->c->state, &view, &diag);
+	if (e != OK) {
+		request_fail_diag(request, &diag);
+		return;
+	}
+	explain->kind = str_eq_c(parts.kind, "circuit") ? ROW_CIRCUIT :
+	    ROW_TARGET;
+	e = state_get(view, explain->kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT :
+	    STATE_TABLE_TARGET, key, request->arena, &explain->object, &diag);
+	row_named_read(explain->object, &explain->named);
+	row_target_read(explain->kind == ROW_CIRCUIT ? VALUE_UNDEF : explain->object,
+	    &target);
+	if (e == OK)
+		find_actuator(explain, view, target.spec.actuator.agent);
+	if (e == OK && request->asked.at == 0)
+		e = find_decision(explain, view, key, &diag);
+	state_view_close(view);
+	if (e != OK) {
+		request_fail_diag(request, &diag);
+		return;
+	}
+	explain->has_queried = queries_newest(request->c, request->arena,
+	    &explain->queried) || !value_defined(target.spec.queries);
+	if (net_pool_submit(request->c->pool, explain_run, explain_done,
+	    explain) != OK)
+		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
+}

@@ -1,0 +1,223 @@
+/* The members of the cluster, as people change them.
+ *
+ * Whether a change is safe is for the cluster to say (storage/raft/membership_rules.h). What was
+ * done is in the audit; who asked hears it before, since a member that was
+ * removed has no connection after that. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "controller/internal.h"
+
+static void
+noted(enum err e, const struct state_result *result, void *data)
+{
+	UNUSED(data);
+	if (e != OK || result->code != OK)
+		log_warn("a change of the members is not in the audit: %s",
+		    err_text(e != OK ? e : result->code));
+}
+
+static void
+note(struct controller *c, struct str by, const char *event, uint64_t id,
+    const char *text)
+{
+	struct arena *arena = arena_new();
+	struct state_command command = {
+		.kind = STATE_AUDIT,
+		.principal = by,
+		.args = wire_object(arena, ARGS_FIELDS(audit,
+		    .event = value_string_c(event),
+		    .key = id == 0 ? VALUE_UNDEF : value_string_c(
+			arena_printf(arena, "member/%" PRIu64, id)),
+		    .text = value_string_c(text))),
+	};
+	struct diag diag = { 0 };
+
+	if (replica_submit(c, &command, noted, NULL, &diag) != OK)
+		log_warn("a change of the members is not in the audit: %s",
+		    diag.text);
+	arena_free(arena);
+}
+
+void
+roster_part(struct controller *c, uint64_t id, const char *what)
+{
+	char by[32];
+
+	IGNORED(snprintf(by, sizeof(by), "member/%" PRIu64, c->config->id));
+	note(c, str_from_c(by), "member", id, what);
+}
+
+/* With the reason that was given for it. */
+static void
+note_asked(struct request *request, const char *event, const char *what)
+{
+	struct str why = request->asked.note;
+
+	log_info("member %" PRIu64 " %s, by " STR_FMT, request->asked.member,
+	    what, STR_ARG(request->principal));
+	note(request->c, request->principal, event, request->asked.member,
+	    arena_printf(request->arena, "%s%s" STR_FMT, what,
+		why.len == 0 ? "" : ": ", STR_ARG(why)));
+}
+
+static void
+answer(struct request *request)
+{
+	request_done(request, wire_object(request->arena,
+	    (struct wire_field[]){
+		{ "member", wire_u64(request->arena, request->asked.member) },
+		{ NULL, VALUE_UNDEF } }), 0);
+}
+
+static void
+added(enum err e, void *data)
+{
+	struct request *request = data;
+
+	if (e != OK) {
+		request_fail(request, e, "%s", err_text(e));
+		return;
+	}
+	note_asked(request, "member-added", arena_printf(request->arena,
+	    "was let in, at " STR_FMT, STR_ARG(request->asked.address)));
+	answer(request);
+}
+
+static bool
+has_member(struct request *request)
+{
+	if (request->asked.member != 0)
+		return true;
+	request_fail(request, ERR_INVAL, "a member's id is a number above 0");
+	return false;
+}
+
+/* Who asks again may not know what became of the first time. */
+static bool
+is_member(const struct controller *c, const struct cluster_peer *peer)
+{
+	struct cluster_status status;
+	size_t i;
+
+	cluster_status(c->cluster, &status);
+	for (i = 0; i < status.n_members && (status.members[i].id != peer->id ||
+	    strcmp(status.members[i].address, peer->address) != 0); i++)
+		;
+	return i < status.n_members;
+}
+
+void
+roster_run_add(struct request *request)
+{
+	struct str address = request->asked.address;
+	struct cluster_peer peer = { .id = request->asked.member };
+	struct diag diag = { 0 };
+
+	if (!has_member(request))
+		return;
+	if (address.len == 0 || address.len >= sizeof(peer.address)) {
+		request_fail(request, ERR_INVAL, "the member's address is "
+		    "missing: HOST:PORT, as in its own peers");
+		return;
+	}
+	memcpy(peer.address, address.p, address.len);
+	if (is_member(request->c, &peer))
+		answer(request);
+	else if (cluster_add(request->c->cluster, &peer, added, request, &diag) !=
+	    OK)
+		request_fail_diag(request, &diag);
+}
+
+static void
+removed(enum err e, void *data)
+{
+	struct request *request = data;
+
+	if (e != OK) {
+		request_fail(request, e, "%s", err_text(e));
+		return;
+	}
+	note_asked(request, "member-removed", "was removed");
+	answer(request);
+}
+
+/* Another one leads, which the request is sent to next. */
+static void
+moved(enum err e, void *data)
+{
+	struct request *request = data;
+
+	if (e == OK)
+		request_fail(request, ERR_NOTLEADER, "%s",
+		    err_text(ERR_NOTLEADER));
+	else
+		request_fail(request, ERR_REFUSED, "member %" PRIu64 " leads, "
+		    "and nobody took over: nothing was changed",
+		    request->asked.member);
+}
+
+void
+roster_run_remove(struct request *request)
+{
+	struct cluster *cluster = request->c->cluster;
+	uint64_t id = request->asked.member;
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (!has_member(request))
+		return;
+	if (id == request->c->config->id)
+		e = cluster_transfer(cluster, 0, moved, request, &diag);
+	else
+		e = cluster_remove(cluster, id, removed, request, &diag);
+	if (e != OK)
+		request_fail_diag(request, &diag);
+}
+
+static void
+transferred(enum err e, void *data)
+{
+	struct request *request = data;
+
+	if (e == OK) {
+		request->asked.member = cluster_leader(request->c->cluster);
+		answer(request);
+	} else {
+		request_fail(request, ERR_REFUSED, "nobody took over: this "
+		    "member leads on");
+	}
+}
+
+void
+roster_run_transfer(struct request *request)
+{
+	struct controller *c = request->c;
+	struct diag diag = { 0 };
+
+	if (request->asked.member == c->config->id) {
+		answer(request); /* it leads already */
+		return;
+	}
+	if (cluster_transfer(c->cluster, request->asked.member, transferred,
+	    request, &diag) != OK)
+		request_fail_diag(request, &diag);
+}
+
+void
+roster_run_recover(struct request *request)
+{
+	struct controller *c = request->c;
+	struct diag diag = { 0 };
+
+	if (cluster_take_over(c->cluster, &diag) != OK) {
+		request_fail_diag(request, &diag);
+		return;
+	}
+	log_warn("what this member has is what counts from now on, by " STR_FMT
+	    ": it starts again, and leads alone", STR_ARG(request->principal));
+	request->asked.member = c->config->id;
+	answer(request);
+	replica_restart(c);
+}

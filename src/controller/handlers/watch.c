@@ -1,0 +1,175 @@
+/* What can be read and also followed: decisions, and changes of objects.
+ *
+ * Each answer has some of it, so that none is too long, and a client that follows
+ * gets further ones for as long as it stays. */
+#include "controller/internal.h"
+
+/* Changes in one answer: so many of the longest rows fit. */
+enum { CHANGES_AT_ONCE = 200 };
+
+/* -- decisions --------------------------------------------------------------------- */
+
+static enum err
+tell_decisions(struct request *request, struct state_view *view, uint64_t since,
+    struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct state_decision_query query = {
+		.key = request->asked.target,
+		.region = request->asked.region,
+		.after = since,
+		.oldest_first = true,
+		.limit = PAGE_ROWS,
+		.bytes = PAGE_BYTES,
+	};
+	struct state_page page;
+	enum err e;
+
+	do {
+		e = state_decisions_page(view, &query, arena, &page, diag);
+		if (e == OK && page.rows.len != 0)
+			request->answer(request, OK, NULL, page.rows, 0, true);
+		query.cursor = page.next;
+	} while (e == OK && page.next.len != 0);
+	arena_free(arena);
+	return e;
+}
+
+/* {target, region, limit, before, cursor, follow} */
+void
+follow_decisions(struct request *request)
+{
+	struct state_decision_query query = {
+		.key = request->asked.target,
+		.region = request->asked.region,
+		.before = request->asked.before,
+		.cursor = request->asked.cursor,
+		.limit = request_limit(request, PAGE_NEWEST),
+		.bytes = PAGE_BYTES,
+	};
+	struct state_view *view = request_view(request);
+	struct state_status status;
+	struct state_page page;
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (view == NULL)
+		return;
+	e = state_decisions_page(view, &query, request->arena, &page, &diag);
+	if (e == OK)
+		e = state_status(view, &status, &diag);
+	state_view_close(view);
+	if (e != OK) {
+		request_fail_diag(request, &diag);
+		return;
+	}
+	request->cursor = page.next;
+	if (!request->asked.follow) {
+		request_done(request, page.rows, 0);
+		return;
+	}
+	admin_follow(request, tell_decisions, status.revision);
+	request->answer(request, OK, request->note, page.rows, 0, true);
+	request->cursor = STR("");
+}
+
+/* -- changes ----------------------------------------------------------------------- */
+
+/* Answers with the changes, in as many pieces as they need; the last one says up to
+ * which revision these were all, and which is the newest. */
+static void
+answer_changes(struct request *request, struct arena *arena,
+    struct value changes, uint64_t revision, uint64_t newest, bool more)
+{
+	uint32_t at = 0, n;
+
+	for (; changes.len - at > (uint32_t)CHANGES_AT_ONCE; at += n) {
+		n = CHANGES_AT_ONCE;
+		request->answer(request, OK, NULL, wire_object(arena,
+		    (struct wire_field[]){
+		    { "changes", value_array(changes.items + at, n) },
+		    { NULL, VALUE_UNDEF } }), 0, true);
+	}
+	request->answer(request, OK, request->note, wire_object(arena,
+	    (struct wire_field[]){
+	    { "changes", value_array(changes.items + at, changes.len - at) },
+	    { "revision", wire_u64(arena, revision) },
+	    { "newest", wire_u64(arena, newest) },
+	    { NULL, VALUE_UNDEF } }), 0, more);
+}
+
+static enum err
+tell_changes(struct request *request, struct state_view *view, uint64_t since,
+    struct diag *diag)
+{
+	struct state_change_query query = { .region = request->asked.region,
+		.after = since, .limit = PAGE_ROWS };
+	struct state_status status;
+	enum err e = state_status(view, &status, diag);
+
+	request->note = NULL; /* it was told with the first answer */
+	while (e == OK && query.after < status.revision) {
+		struct arena *arena = arena_new();
+		struct value changes;
+
+		e = state_changes(view, &query, arena, &changes, &query.after,
+		    diag);
+		if (e == OK && changes.len != 0)
+			answer_changes(request, arena, changes, query.after,
+			    status.revision, true);
+		arena_free(arena);
+	}
+	return e;
+}
+
+/* One page of changes, or the first answer to who follows, which says that it was
+ * heard; the others come at once behind it. */
+static enum err
+changes_start(struct request *request, struct state_view *view,
+    struct diag *diag)
+{
+	struct state_change_query query = { .region = request->asked.region,
+		.after = request->asked.since, .limit = PAGE_ROWS };
+	struct value changes = value_array(NULL, 0);
+	struct state_status status;
+	uint64_t revision;
+	enum err e = state_status(view, &status, diag);
+
+	if (e != OK)
+		return e;
+	if (query.after == UINT64_MAX)
+		query.after = status.revision;
+	if (query.after > status.revision)
+		return err_set(diag, ERR_INVAL, "revision %llu is not there "
+		    "yet: the newest is %llu", (unsigned long long)query.after,
+		    (unsigned long long)status.revision);
+	revision = query.after;
+	if (request->asked.follow) {
+		admin_follow(request, tell_changes, status.revision);
+		answer_changes(request, request->arena, changes, revision,
+		    status.revision, true);
+		return tell_changes(request, view, revision, diag);
+	}
+	e = state_changes(view, &query, request->arena, &changes, &revision,
+	    diag);
+	if (e == OK)
+		answer_changes(request, request->arena, changes, revision,
+		    status.revision, false);
+	return e;
+}
+
+/* {region, since, follow}: without `since` what changes from now on. */
+void
+follow_changes(struct request *request)
+{
+	struct state_view *view = request_view(request);
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (view == NULL)
+		return;
+	e = changes_start(request, view, &diag);
+	state_view_close(view);
+	if (e != OK)
+		request_fail_diag(request, &diag);
+}

@@ -1,8 +1,0 @@
-/* The program regentd. */
-#include "controller/controller.h"
-
-int
-main(int argc, char **argv)
-{
-	return controller_main(argc, argv);
-}

@@ -1,0 +1,89 @@
+/* What ticks read, and with them who asks what one would decide now. */
+#include "controller/agents/server.h"
+
+enum { TICKS_PART_BYTES = 128 << 10 }; /* of rows that are read at a time */
+
+int64_t
+ticks_now(int64_t decided_ns)
+{
+	return MAX((clock_wall_ns() / NS_PER_S - PIPELINE_LATE_S) * NS_PER_S,
+	    decided_ns + 1);
+}
+
+/* Of 12,000 targets with 2 KB each all rows are 50 MB, and what a tick makes of them as
+ * much again: so they are read some at a time, always into the same memory. */
+enum err
+ticks_each(struct state_view *view, enum state_table table, ticks_row_fn *fn,
+    void *data, struct diag *diag)
+{
+	struct state_list_query query = { .bytes = TICKS_PART_BYTES };
+	struct arena *arena = arena_new();
+	struct state_page page;
+	struct buf next = { 0 };
+	enum err e;
+
+	do {
+		arena_reset(arena);
+		e = state_list_page(view, table, &query, arena, &page, diag);
+		if (e != OK)
+			break;
+		for (uint32_t i = 0; i < page.rows.len; i++)
+			fn(data, page.rows.items[i], arena);
+		buf_clear(&next);
+		buf_add_str(&next, page.next);
+		query.cursor = buf_str(&next);
+	} while (next.len != 0);
+	buf_fini(&next);
+	arena_free(arena);
+	return e;
+}
+
+enum err
+ticks_rows(struct state_view *view, enum state_table table, struct str region,
+    struct arena *arena, struct value *ret, struct diag *diag)
+{
+	struct state_list_query query = { .region = region };
+	VEC(struct value) rows = { 0 };
+	struct row_named last;
+	enum err e;
+
+	for (;;) {
+		struct value part;
+		uint32_t i;
+
+		e = state_list(view, table, &query, arena, &part, diag);
+		if (e != OK)
+			return e;
+		for (i = 0; i < part.len; i++)
+			avec_push(arena, &rows, part.items[i]);
+		if (part.len < STATE_LIST_MAX)
+			break;
+		row_named_read(part.items[part.len - 1], &last);
+		query.after = last.key;
+	}
+	*ret = value_array(rows.items, rows.n);
+	return OK;
+}
+
+enum err
+ticks_policy(struct state_view *view, const struct row_active *active,
+    struct value external, struct pipeline_policy **ret,
+    struct rego_errors *errors, struct diag *diag)
+{
+	struct buf archive = { 0 };
+	struct bundle bundle;
+	uint64_t total = 0;
+	enum err e;
+
+	e = state_bundle_read(view, active->sha256, 0, active->size, &archive,
+	    &total, diag);
+	if (e == OK)
+		e = bundle_read_archive(errors->arena, buf_str(&archive),
+		    &bundle, diag);
+	if (e == OK)
+		bundle = bundle_with_external(errors->arena, &bundle, external);
+	if (e == OK)
+		e = pipeline_policy_new(&bundle, ret, errors, diag);
+	buf_fini(&archive);
+	return e;
+}

@@ -1,0 +1,202 @@
+/* Who asks, and what that one may do.
+ *
+ * On the admin socket the kernel tells the user, who is named by the machine's
+ * list of users and by the member: "root@1". On the operators' port a certificate
+ * tells the name: "ann". No certificate's name has an '@', so nobody can pass for
+ * the other.
+ *
+ * Each command needs a role in the region that it is about (admin_commands). It is
+ * looked for where the command runs, so a change needs it at the leader. Root and
+ * the controller's user, on the admin socket, may do everything, whatever was
+ * granted or revoked: nobody can lock everyone out. */
+#include <inttypes.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "controller/internal.h"
+
+enum { USER_BYTES = 4096 }; /* of an entry in the list of users */
+
+static void
+name_user(const struct controller *c, uid_t uid, char ret[PERSON_MAX])
+{
+	char bytes[USER_BYTES];
+	struct passwd entry, *found = NULL;
+
+	if (getpwuid_r(uid, &entry, bytes, sizeof(bytes), &found) == 0 &&
+	    found != NULL && strlen(found->pw_name) <= NAME_ID_BYTES &&
+	    name_is(NAME_TEXT, str_from_c(found->pw_name)))
+		IGNORED(snprintf(ret, PERSON_MAX, "%s@%" PRIu64, found->pw_name,
+		    c->config->id));
+	else
+		IGNORED(snprintf(ret, PERSON_MAX, "%u@%" PRIu64, (unsigned)uid,
+		    c->config->id));
+}
+
+void
+person_of_user(const struct controller *c, uid_t uid, struct person *ret)
+{
+	name_user(c, uid, ret->name);
+	ret->owner = uid == 0 || uid == geteuid();
+}
+
+bool
+person_of_http(const struct controller *c, const struct http_who *who,
+    struct person *ret)
+{
+	*ret = (struct person){ .owner = false };
+	if (who->local)
+		person_of_user(c, who->uid, ret);
+	else if (who->certified && who->identity.kind == PKI_OPERATOR)
+		IGNORED(snprintf(ret->name, sizeof(ret->name), "%s",
+		    who->identity.name));
+	return ret->name[0] != '\0';
+}
+
+enum err
+person_of(const struct controller *c, const struct net_stream *stream,
+    struct person *ret, struct diag *diag)
+{
+	const struct pki_identity *identity = net_stream_identity(stream);
+	uid_t uid;
+	gid_t gid;
+	pid_t pid;
+
+	*ret = (struct person){ .name = "?" };
+	if (identity != NULL) {
+		if (identity->kind != PKI_OPERATOR)
+			return err_set(diag, ERR_DENIED, "has the certificate "
+			    "of a program, not of an operator");
+		IGNORED(snprintf(ret->name, sizeof(ret->name), "%s",
+		    identity->name));
+		return OK;
+	}
+	if (net_stream_credentials(stream, &uid, &gid, &pid) != OK)
+		return err_set(diag, ERR_DENIED, "nobody knows who it is");
+	person_of_user(c, uid, ret);
+	return OK;
+}
+
+/* -- roles ------------------------------------------------------------------------- */
+
+static struct str
+region_of_key(struct str key)
+{
+	const char *slash = key.len == 0 ? NULL : memchr(key.p, '/', key.len);
+
+	return slash == NULL ? STR("") : str_from(key.p,
+	    (size_t)(slash - key.p));
+}
+
+/* The region that the request is about: "*" = all, "" = any will do. */
+static struct str
+region_of(const struct request *request)
+{
+	struct str region = STR("");
+
+	switch (request->command->about) {
+	case ABOUT_CLUSTER:
+		return region;
+	case ABOUT_ALL:
+		break;
+	case ABOUT_KEY:
+		region = region_of_key(request->asked.key);
+		break;
+	case ABOUT_REGION:
+		region = request->asked.region;
+		break;
+	case ABOUT_DECISIONS: /* of the region and of the object, if both */
+		region = request->asked.region;
+		if (region.len == 0)
+			region = region_of_key(request->asked.target);
+		break;
+	}
+	return region.len == 0 ? STR("*") : region;
+}
+
+static enum err
+role_of(struct controller *c, struct str who, struct str region, int *ret,
+    struct diag *diag)
+{
+	struct state_view *view;
+	enum err e = state_view_open(c->state, &view, diag);
+
+	if (e != OK)
+		return e;
+	e = state_may(view, who, region, ret, diag);
+	state_view_close(view);
+	return e;
+}
+
+static const char *
+where(struct arena *arena, struct str region)
+{
+	return region.len == 0 ? "some region" : str_eq_c(region, "*") ?
+	    "all regions" : arena_printf(arena, "region " STR_FMT,
+	    STR_ARG(region));
+}
+
+enum err
+people_may(struct request *request, struct diag *diag)
+{
+	const struct admin_command *command = request->command;
+	struct str region = region_of(request);
+	int role = STATE_NOTHING;
+	enum err e;
+
+	if (!request->ruled)
+		return OK;
+	e = role_of(request->c, request->principal, region, &role, diag);
+	if (e != OK || role >= (int)command->role)
+		return e;
+	return err_set(diag, ERR_DENIED,
+	    "%s needs the role %s in %s; " STR_FMT " %s%s there", command->name,
+	    row_word(ROW_WORDS_role, (int)command->role),
+	    where(request->arena, region), STR_ARG(request->principal),
+	    role == STATE_NOTHING ? "has none" : "is ",
+	    role == STATE_NOTHING ? "" : row_word(ROW_WORDS_role, role));
+}
+
+bool
+people_see(const struct request *request, struct value row)
+{
+	int role = STATE_NOTHING;
+	struct row_named named;
+	struct str region;
+
+	if (!request->ruled)
+		return true;
+	row_named_read(row, &named);
+	region = named.key.len != 0 ? region_of_key(named.key) : named.region;
+	return role_of(request->c, request->principal, region.len == 0 ?
+	    STR("*") : region, &role, NULL) == OK && role != STATE_NOTHING;
+}
+
+struct value
+people_seen(struct request *request, struct value rows)
+{
+	struct value *seen;
+	size_t n = 0;
+
+	if (!request->ruled)
+		return rows;
+	seen = arena_array(request->arena, rows.len, sizeof(*seen));
+	for (uint32_t i = 0; i < rows.len; i++)
+		if (people_see(request, rows.items[i]))
+			seen[n++] = rows.items[i];
+	return value_array(seen, n);
+}
+
+const char *
+people_role(struct controller *c, const struct person *person)
+{
+	int role = STATE_NOTHING;
+	struct diag diag = { 0 };
+
+	if (person->owner)
+		return row_word(ROW_WORDS_role, ROW_ADMIN);
+	if (role_of(c, str_from_c(person->name), STR(""), &role, &diag) != OK)
+		log_error("roles of %s: %s", person->name, diag.text);
+	return role == STATE_NOTHING ? NULL : row_word(ROW_WORDS_role, role);
+}

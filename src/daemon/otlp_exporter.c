@@ -1,0 +1,379 @@
+/* Metrics for a collector of OpenTelemetry.
+ *
+ *	request: 1 resource metrics -> 1 resource (1 attributes), 2 scope metrics
+ *	scope metrics: 1 scope (1 name, 2 version), 2 metrics
+ *	metric: 1 name, 2 description, 5 gauge, 7 sum or 9 histogram (1 points,
+ *	    2 temporality, 3 is monotonic)
+ *	point: 2 since, 3 time, 4 value, 7 attributes
+ *	point of a histogram: 2 since, 3 time, 4 count, 5 sum, 6 counts, 7 bounds,
+ *	    9 attributes
+ *	attribute: 1 key, 2 value (1 text) */
+#include "daemon/otlp_exporter.h"
+
+#include <stdio.h>
+
+#include "base/proto.h"
+#include "net/http/client.h"
+#include "net/http/gzip.h"
+#include "net/net.h"
+#include "regent/version.h"
+
+enum {
+	CUMULATIVE = 2,
+	RETRY_MAX_MS = 60000, /* or the interval, where that is longer */
+	RETRY_DOUBLINGS = 10,
+	HEADERS_OWN = 3, /* of each request */
+};
+
+struct export {
+	struct export_config config;
+	char *service, *instance;
+	const struct metrics *metrics;
+	struct http_client *client;
+	struct http_trust trust;
+	struct net_timer *timer;
+	int64_t now_ns; /* of the round in hand */
+	struct metric_at at; /* where its next request begins */
+	unsigned failures;
+};
+
+/* -- the message ---------------------------------------------------------- */
+
+static void
+put_double(struct buf *out, unsigned field, double d)
+{
+	uint64_t bits;
+
+	memcpy(&bits, &d, sizeof(bits));
+	proto_add_number(out, PROTO_DOUBLE(field));
+	proto_add_fixed64(out, bits);
+}
+
+static void
+put_time(struct buf *out, unsigned field, int64_t ns)
+{
+	proto_add_number(out, PROTO_FIXED64(field));
+	proto_add_fixed64(out, (uint64_t)ns);
+}
+
+static void
+put_attribute(struct buf *out, unsigned field, struct str key, struct str text)
+{
+	size_t attribute = proto_begin(out, field), value;
+
+	proto_add_bytes(out, 1, key);
+	value = proto_begin(out, 2);
+	proto_add_bytes(out, 1, text);
+	proto_end(out, value);
+	proto_end(out, attribute);
+}
+
+/* NAME="VALUE",..., where \ stands before ", \ and the n of a line's end. */
+static void
+put_labels(struct buf *out, unsigned field, struct str labels)
+{
+	struct buf text = { 0 };
+	size_t i = 0;
+
+	while (i < labels.len) {
+		size_t begin = i;
+		struct str name;
+
+		while (labels.p[i] != '=')
+			i++;
+		name = str_from(labels.p + begin, i - begin);
+		buf_clear(&text);
+		for (i += 2; labels.p[i] != '"'; i++) {
+			bool is_escaped = labels.p[i] == '\\';
+
+			i += is_escaped;
+			buf_add_byte(&text, is_escaped && labels.p[i] == 'n' ?
+			    '\n' : labels.p[i]);
+		}
+		put_attribute(out, field, name, buf_str(&text));
+		i += 2; /* the quote and the comma */
+	}
+	buf_fini(&text);
+}
+
+static void
+put_point(struct buf *out, const struct metric_series *series, int64_t now_ns)
+{
+	size_t point = proto_begin(out, 1);
+
+	if (series->grows)
+		put_time(out, 2, MIN(series->since_ns, now_ns));
+	put_time(out, 3, now_ns);
+	put_double(out, 4, series->value);
+	put_labels(out, 7, series->labels);
+	proto_end(out, point);
+}
+
+static void
+put_histogram(struct buf *out, const struct metric_series *series,
+    int64_t now_ns)
+{
+	size_t point = proto_begin(out, 1), list;
+	uint64_t all = 0, bits;
+
+	put_time(out, 2, MIN(series->since_ns, now_ns));
+	put_time(out, 3, now_ns);
+	put_double(out, 5, series->value);
+	list = proto_begin(out, 6);
+	for (size_t i = 0; i <= METRIC_BOUNDS; i++) {
+		proto_add_fixed64(out, series->counts[i]);
+		all += series->counts[i];
+	}
+	proto_end(out, list);
+	list = proto_begin(out, 7);
+	for (size_t i = 0; i < METRIC_BOUNDS; i++) {
+		memcpy(&bits, &metric_bounds[i], sizeof(bits));
+		proto_add_fixed64(out, bits);
+	}
+	proto_end(out, list);
+	proto_add_number(out, PROTO_FIXED64(4));
+	proto_add_fixed64(out, all);
+	put_labels(out, 9, series->labels);
+	proto_end(out, point);
+}
+
+/* Says what the metric is, and leaves it open for its points. */
+static void
+begin_metric(struct buf *out, const struct metric_series *series,
+    size_t ret_open[2])
+{
+	unsigned data = series->grows ? 7 : series->counts != NULL ? 9 : 5;
+	size_t name;
+
+	ret_open[0] = proto_begin(out, 2);
+	name = proto_begin(out, 1);
+	buf_add_c(out, series->name);
+	buf_add_c(out, series->grows ? "" : series->suffix);
+	proto_end(out, name);
+	proto_add_bytes(out, 2, str_from_c(series->help));
+	ret_open[1] = proto_begin(out, data);
+	if (series->grows || series->counts != NULL)
+		proto_put_number(out, 2, CUMULATIVE);
+	if (series->grows)
+		proto_put_number(out, 3, true);
+}
+
+static size_t
+put_metrics(const struct metrics *metrics, int64_t now_ns,
+    struct metric_at *at, struct buf *out)
+{
+	const char *name = NULL;
+	struct metric_series series;
+	size_t open[2], n;
+
+	for (n = 0; n < EXPORT_POINTS_MAX && metric_next(metrics, at, &series);
+	    n++) {
+		if (name != series.name) {
+			if (name != NULL) {
+				proto_end(out, open[1]);
+				proto_end(out, open[0]);
+			}
+			begin_metric(out, &series, open);
+			name = series.name;
+		}
+		if (series.counts != NULL)
+			put_histogram(out, &series, now_ns);
+		else
+			put_point(out, &series, now_ns);
+	}
+	if (name != NULL) {
+		proto_end(out, open[1]);
+		proto_end(out, open[0]);
+	}
+	return n;
+}
+
+size_t
+export_write(const struct metrics *metrics, const struct export_who *who,
+    int64_t now_ns, struct metric_at *at, struct buf *out)
+{
+	size_t all = proto_begin(out, 1), part = proto_begin(out, 1), scope, n;
+
+	put_attribute(out, 1, STR("service.name"), str_from_c(who->service));
+	put_attribute(out, 1, STR("service.instance.id"),
+	    str_from_c(who->instance));
+	put_attribute(out, 1, STR("service.version"), STR(REGENT_VERSION));
+	proto_end(out, part);
+	part = proto_begin(out, 2);
+	scope = proto_begin(out, 1);
+	proto_add_bytes(out, 1, STR("regent"));
+	proto_add_bytes(out, 2, STR(REGENT_VERSION));
+	proto_end(out, scope);
+	n = put_metrics(metrics, now_ns, at, out);
+	proto_end(out, part);
+	proto_end(out, all);
+	return n;
+}
+
+/* -- the file of headers -------------------------------------------------- */
+
+/* Cuts the text into lines, behind those that are there already. */
+static enum err
+read_headers(const char *path, struct buf *text,
+    const char *headers[HTTP_HEADERS_MAX + 1], struct diag *diag)
+{
+	size_t n = HEADERS_OWN;
+	char *line, *rest;
+	enum err e;
+
+	if (path[0] == '\0')
+		return OK;
+	e = file_read_regular(path, EXPORT_HEADERS_MAX, text, diag);
+	if (e != OK)
+		return e;
+	buf_add_byte(text, '\0');
+	for (rest = text->data; (line = strsep(&rest, "\n")) != NULL;) {
+		if (line[0] == '\0')
+			continue;
+		if (strchr(line, ':') == NULL || strchr(line, '\r') != NULL)
+			return err_set(diag, ERR_INVAL, "otlp-headers: a line "
+			    "of %s is not Name: value", path);
+		if (n == HTTP_HEADERS_MAX)
+			return err_set(diag, ERR_INVAL, "otlp-headers: %s has "
+			    "more than %d lines", path,
+			    HTTP_HEADERS_MAX - HEADERS_OWN);
+		headers[n++] = line;
+	}
+	return OK;
+}
+
+/* -- rounds --------------------------------------------------------------- */
+
+/* Those that started at once do not send at once for ever. */
+static void
+plan(struct export *export)
+{
+	uint64_t interval = export->config.interval_ms;
+	uint64_t ms = MIN(interval << MIN(export->failures,
+	    (unsigned)RETRY_DOUBLINGS), MAX(interval, (uint64_t)RETRY_MAX_MS));
+
+	net_timer_start(export->timer, ms - rng_os_u64() % (ms / 10), 0);
+}
+
+static void send_some(struct export *export);
+
+static void
+fail(struct export *export, const char *why)
+{
+	if (export->failures++ == 0)
+		log_warn("metrics for %s: %s: they are sent again later",
+		    export->config.url, why);
+	plan(export);
+}
+
+static void
+answered(void *data, const struct http_reply *reply)
+{
+	struct export *export = data;
+	char status[32];
+
+	IGNORED(snprintf(status, sizeof(status), "it answers %u",
+	    reply->status));
+	if (reply->e != OK) {
+		fail(export, reply->text);
+	} else if (reply->status / 100 != 2) {
+		fail(export, status);
+	} else {
+		if (export->failures != 0)
+			log_info("metrics for %s: it takes them again",
+			    export->config.url);
+		export->failures = 0;
+		send_some(export);
+	}
+}
+
+/* A request begins where the one before it ended, until all is said. */
+static void
+send_some(struct export *export)
+{
+	const char *headers[HTTP_HEADERS_MAX + 1] = {
+		"Content-Type: application/x-protobuf",
+		"Content-Encoding: gzip", "Expect:" };
+	const struct export_who who = { export->service, export->instance };
+	struct http_ask ask = { .url = export->config.url, .headers = headers,
+		.fn = answered, .owner = export };
+	struct buf body = { 0 }, text = { 0 };
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (export_write(export->metrics, &who, export->now_ns, &export->at,
+	    &body) == 0) {
+		plan(export);
+	} else {
+		gzip_pack(&body);
+		http_trust_find(&export->trust, export->config.pki);
+		ask.body = buf_str(&body);
+		ask.ca_file = export->trust.ca;
+		ask.certificate = export->trust.certificate;
+		ask.key = export->trust.key;
+		e = read_headers(export->config.headers, &text, headers, &diag);
+		if (e == OK)
+			e = http_call(export->client, &ask, NULL, &diag);
+		if (e != OK)
+			fail(export, diag.text);
+	}
+	buf_fini(&body);
+	buf_fini(&text);
+}
+
+static void
+begin_round(void *data)
+{
+	struct export *export = data;
+
+	export->now_ns = clock_wall_ns();
+	export->at = (struct metric_at){ 0 };
+	send_some(export);
+}
+
+enum err
+export_new(uv_loop_t *loop, const struct export_config *config,
+    const struct export_who *who, const struct metrics *metrics,
+    struct export **ret, struct diag *diag)
+{
+	const char *headers[HTTP_HEADERS_MAX + 1];
+	struct str url = str_from_c(config->url == NULL ? "" : config->url);
+	struct buf text = { 0 };
+	struct export *export;
+	enum err e;
+
+	*ret = NULL;
+	if (url.len == 0)
+		return OK;
+	if (!str_starts_with(url, STR("http://")) &&
+	    !str_starts_with(url, STR("https://")))
+		return err_set(diag, ERR_INVAL, "otlp-url: %.200s begins with "
+		    "neither http:// nor https://", config->url);
+	e = read_headers(config->headers, &text, headers, diag);
+	buf_fini(&text);
+	if (e != OK)
+		return e;
+	export = mem_zalloc(sizeof(*export));
+	export->config = *config;
+	export->service = mem_strdup(who->service);
+	export->instance = mem_strdup(who->instance);
+	export->metrics = metrics;
+	export->client = http_client_new(loop);
+	export->timer = net_timer_new(loop, begin_round, export);
+	plan(export);
+	*ret = export;
+	return OK;
+}
+
+void
+export_free(struct export *export)
+{
+	if (export == NULL)
+		return;
+	net_timer_free(export->timer);
+	http_client_free(export->client);
+	http_trust_fini(&export->trust);
+	mem_free(export->service);
+	mem_free(export->instance);
+	mem_free(export);
+}

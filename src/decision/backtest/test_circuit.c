@@ -1,0 +1,509 @@
+/* regent.pipeline of a circuit: the machine and its quorum (decide), on
+ * documents that a test gives. Who saw what comes from the test as well: with
+ * {"agents": {NAME: {requests, errors, slow, rejected}}} each of them votes by
+ * the policy on its own calls; without, one agent saw it all. */
+#include <math.h>
+
+#include "decision/backtest/test_target.h"
+
+/* One tick. */
+struct circuit_tick {
+	struct series *s;
+	uint32_t i;
+	struct object object;
+	struct breaker_settings settings;
+	struct breaker_input in;
+	struct value input; /* of the policy, and of that: */
+	struct row_metrics metrics;
+	struct signal_share *shares; /* by name */
+	size_t n_shares;
+	bool by_agent; /* the test said who saw what */
+	struct signal_share sum;
+	/* How calls ended since the tick before that a half open circuit let
+	 * through, where the test says it. */
+	bool has_probes;
+	uint64_t ok, failed;
+	bool has_verdict; /* the policy's: */
+	struct breaker_verdict verdict;
+};
+
+enum err
+series_circuit_begin(struct series *s)
+{
+	if (s->circuit.spec.scope == ROW_AGENT)
+		return err_set(s->diag, ERR_INVAL, "circuit.scope: with "
+		    "\"agent\" no controller decides; test the policy "
+		    "without it");
+	s->breaker = (struct breaker){ .state = ROW_CLOSED,
+		.mode = circuit_mode(&s->circuit) };
+	return OK;
+}
+
+/* -- what the test says --------------------------------------------------- */
+
+static enum err
+count_read(struct circuit_tick *t, struct value from, const char *where,
+    const char *name, uint64_t *ret)
+{
+	struct value v = value_get(from, value_string_c(name));
+	int64_t n = 0;
+
+	if (value_defined(v) && v.tag != VALUE_NULL && (!value_is_number(v) ||
+	    !value_to_int64(v, &n) || n < 0 ||
+	    (uint64_t)n > SIGNAL_COUNT_MAX))
+		return series_fail(t->s, t->i, arena_printf(
+		    t->s->call->arena, "%s.%s: a count from 0 to 10^9 is due",
+		    where, name));
+	*ret = (uint64_t)n;
+	return OK;
+}
+
+/* What is none of `names` is a mistake of the test. */
+static enum err
+keys_check(struct circuit_tick *t, struct value object, const char *where,
+    const char *const *names)
+{
+	if (object.tag != VALUE_OBJECT)
+		return series_fail(t->s, t->i, arena_printf(
+		    t->s->call->arena, "%s: an object is due", where));
+	for (uint32_t i = 0; i < object.len; i++) {
+		struct value key = object.pairs[i].key;
+		const char *const *name = names;
+
+		while (*name != NULL && (key.tag != VALUE_STRING ||
+		    !str_eq_c(value_str(key), *name)))
+			name++;
+		if (*name == NULL)
+			return series_fail(t->s, t->i, arena_printf(
+			    t->s->call->arena, "%s: there is no \"%s\" in it",
+			    where, key.tag != VALUE_STRING ? "?" :
+			    arena_strndup(t->s->call->arena, key.text,
+			    key.len)));
+	}
+	return OK;
+}
+
+static enum err
+share_read(struct circuit_tick *t, struct value name, struct value counts,
+    struct signal_share *ret)
+{
+	static const char *const names[] = { "requests", "errors", "slow",
+		"rejected", NULL };
+	uint64_t *const to[] = { &ret->requests, &ret->errors, &ret->slow,
+		&ret->rejected };
+	const char *where;
+	enum err e;
+
+	if (name.tag != VALUE_STRING)
+		return series_fail(t->s, t->i, ".agents: names are due");
+	ret->agent = value_str(name);
+	where = arena_printf(t->s->call->arena, ".agents[\"" STR_FMT "\"]",
+	    STR_ARG(ret->agent));
+	e = keys_check(t, counts, where, names);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(to); i++)
+		e = count_read(t, counts, where, names[i], to[i]);
+	if (e == OK && (ret->errors > ret->requests ||
+	    ret->slow > ret->requests))
+		e = series_fail(t->s, t->i, arena_printf(t->s->call->arena,
+		    "%s: more bad calls than requests", where));
+	return e;
+}
+
+static enum err
+agents_read(struct circuit_tick *t, struct value agents)
+{
+	enum err e = OK;
+
+	t->by_agent = value_defined(agents);
+	if (!t->by_agent)
+		return OK;
+	if (agents.tag != VALUE_OBJECT || agents.len > SERIES_AGENTS_MAX)
+		return series_fail(t->s, t->i, ".agents: an object of at "
+		    "most 1000 agents is due");
+	t->shares = arena_zalloc(t->s->arena,
+	    (agents.len + 1) * sizeof(*t->shares));
+	for (uint32_t i = 0; e == OK && i < agents.len; i++) {
+		struct signal_share *share = &t->shares[t->n_shares++];
+
+		e = share_read(t, agents.pairs[i].key, agents.pairs[i].val,
+		    share);
+		t->sum.requests += share->requests;
+		t->sum.errors += share->errors;
+		t->sum.slow += share->slow;
+		t->sum.rejected += share->rejected;
+	}
+	return e;
+}
+
+/* Outcomes of what was let through since the tick before: of this generation,
+ * and of no more than it has permits. */
+static enum err
+probes_read(struct circuit_tick *t, struct value probes)
+{
+	static const char *const names[] = { "ok", "failed", NULL };
+	uint64_t *const to[] = { &t->ok, &t->failed };
+	struct series *s = t->s;
+	enum err e = OK;
+
+	t->has_probes = value_defined(probes);
+	if (t->has_probes)
+		e = keys_check(t, probes, ".probes", names);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(to); i++)
+		e = count_read(t, probes, ".probes", names[i], to[i]);
+	if (e != OK || s->breaker.state != ROW_HALF_OPEN)
+		return e;
+	s->probes_failed = MIN(s->probes_failed + t->failed,
+	    s->permits - s->probes_ok);
+	s->probes_ok = MIN(s->probes_ok + t->ok, s->permits - s->probes_failed);
+	t->in.probes_ok = s->probes_ok;
+	t->in.probes_failed = s->probes_failed;
+	return OK;
+}
+
+/* -- documents ------------------------------------------------------------ */
+
+/* What controllers would make of such calls. Of several seconds in which all
+ * calls failed it is only known that they did: then all are in a row. */
+static struct value
+metrics_of(struct circuit_tick *t, const struct signal_share *share)
+{
+	struct arena *arena = t->s->arena;
+	struct signal_stats stats = { .known = true, .agents_now = 1,
+		.window_s = (unsigned)t->settings.window_s,
+		.known_s = (unsigned)t->settings.window_s };
+	struct value metrics;
+
+	stats.sums.requests = share->requests;
+	stats.sums.errors = share->errors;
+	stats.sums.slow = share->slow;
+	stats.sums.rejected = share->rejected;
+	metrics = signal_metrics(arena, &stats);
+	return share->requests == 0 ? metrics : value_object_with(arena,
+	    metrics, value_string_c("consecutive_failures"),
+	    value_number_from_u64(arena, share->errors == share->requests ?
+	    share->requests : 0));
+}
+
+static struct value
+window_of(struct circuit_tick *t, uint64_t samples)
+{
+	return OBJECT(t->s->arena,
+	    { "coverage", value_number_from_double(t->s->arena,
+	    t->in.evidence.coverage) },
+	    { "samples", value_number_from_u64(t->s->arena, samples) },
+	    { "seconds", value_int(t->settings.window_s) });
+}
+
+/* The test's document, with what it leaves out as if all went well. */
+static void
+input_make(struct circuit_tick *t, struct value input)
+{
+	struct series *s = t->s;
+	struct signal_stats none = { .known = false };
+	struct decide_evidence *evidence = &t->in.evidence;
+	struct row_window window;
+	struct row_input seen;
+	struct value plain;
+
+	row_input_read(input, &seen);
+	window = seen.window;
+	evidence->warm = true;
+	evidence->coverage = value_is_number(window.coverage) ?
+	    value_to_double(window.coverage) : 1;
+	evidence->agents_now = evidence->coverage > 0;
+	evidence->samples = window.samples != UINT64_MAX ? window.samples :
+	    t->by_agent ? t->sum.requests : SERIES_SAMPLES;
+	plain = input_or_else(s->arena, OBJECT(s->arena,
+	    { "metrics", t->by_agent ? metrics_of(t, &t->sum) :
+	    value_object_from(NULL, 0) },
+	    { "window", window_of(t, evidence->samples) }),
+	    input_circuit(&t->object, &none, 0, &s->breaker));
+	t->input = input_or_else(s->arena, input, plain);
+	row_input_read(t->input, &seen);
+	row_metrics_read(seen.metrics, &t->metrics);
+}
+
+/* -- calls, second by second ---------------------------------------------- */
+
+static double
+rate_of(struct value v)
+{
+	return value_is_number(v) ? MIN(MAX(value_to_double(v), 0), 1) : 0;
+}
+
+/* Of so many a second, those of the second `at_s`: parts add up. */
+static uint64_t
+part(double a_second, int64_t at_s)
+{
+	double before = floor(a_second * (double)(at_s % SIGNAL_SECONDS));
+
+	return (uint64_t)(floor(a_second * (double)(at_s % SIGNAL_SECONDS +
+	    1)) - before);
+}
+
+/* What the metrics make of one second, of which the circuit lets a share through;
+ * or how the calls ended that it did. */
+static struct signal_flow
+flow_of(struct circuit_tick *t, int64_t at_s)
+{
+	const struct breaker *b = &t->s->breaker;
+	double calls = (double)t->in.evidence.samples /
+	    (double)t->settings.window_s;
+	double share = b->state == ROW_CLOSED ? 1 : b->share / 100;
+	double let = calls * share, errors = rate_of(t->metrics.error_rate);
+	double bad = MAX(errors, rate_of(t->metrics.slow_rate));
+	struct signal_flow f = { .failed = part(let * errors, at_s),
+		.late = part(let * (bad - errors), at_s),
+		.good = part(let * (1 - bad), at_s),
+		.denied = part(calls - let, at_s) };
+
+	if (t->has_probes && b->state == ROW_HALF_OPEN) {
+		f = (struct signal_flow){ .good = t->ok, .failed = t->failed };
+		f.denied = part(calls, at_s);
+		f.denied -= MIN(f.denied, f.good + f.failed);
+	}
+	f.answered = f.good + f.late;
+	f.let = f.ended = f.answered + f.failed;
+	return f;
+}
+
+/* The seconds since the tick before were as this one; while the circuit is closed
+ * all of the window was, for that is what metrics say. */
+static void
+flows_move(struct circuit_tick *t)
+{
+	struct breaker_flows *flows = &t->s->flows;
+	int64_t by = t->s->breaker.state == ROW_CLOSED ?
+	    t->settings.window_s : t->s->tick.period_ns / NS_PER_S;
+
+	by = MIN(MAX(by, (int64_t)1), (int64_t)SIGNAL_SECONDS);
+	for (int64_t i = 0; i + by < SIGNAL_SECONDS; i++) {
+		flows->all[i] = flows->all[i + by];
+		flows->word[i] = flows->word[i + by];
+	}
+	for (int64_t i = SIGNAL_SECONDS - by; i < SIGNAL_SECONDS; i++)
+		flows->all[i] = flows->word[i] = flow_of(t, i);
+}
+
+/* -- what the machine asks back ------------------------------------------- */
+
+static enum decide_answer
+judge(void *ctx, bool sudden, struct breaker_verdict *ret)
+{
+	struct circuit_tick *t = ctx;
+	enum decide_answer answer = ask_circuit(&t->object, t->input, ret);
+
+	UNUSED(sudden); /* the test says what is seen, for any window */
+	t->has_verdict = answer == DECIDE_NUMBER;
+	t->verdict = *ret;
+	return answer;
+}
+
+static size_t
+voters(void *ctx, const struct signal_share **ret_shares)
+{
+	struct circuit_tick *t = ctx;
+
+	*ret_shares = t->shares;
+	return t->n_shares;
+}
+
+static const struct breaker_flows *
+flows(void *ctx)
+{
+	return &((struct circuit_tick *)ctx)->s->flows;
+}
+
+/* The metrics of the test, but for failures. */
+static struct value
+without_failures(struct circuit_tick *t)
+{
+	static const char *const names[] = { "consecutive_failures",
+		"error_rate", "slow_rate" };
+	struct value metrics = t->metrics.raw;
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		metrics = value_object_with(t->s->arena, metrics,
+		    value_string_c(names[i]), value_int(0));
+	return metrics;
+}
+
+static bool
+agrees(void *ctx, const struct signal_share *share)
+{
+	struct circuit_tick *t = ctx;
+	struct arena *arena = t->s->arena;
+	struct object own = t->object;
+	struct value input = t->input;
+	struct breaker_verdict verdict;
+
+	if (t->by_agent && share->requests != t->sum.requests) {
+		input = value_object_with(arena, input,
+		    value_string_c("metrics"), metrics_of(t, share));
+		input = value_object_with(arena, input,
+		    value_string_c("window"), window_of(t, share->requests));
+	} else if (share->agent.len == 0 && share->errors == 0 &&
+	    share->slow == 0) {
+		input = value_object_with(arena, input,
+		    value_string_c("metrics"), without_failures(t));
+	}
+	return ask_circuit(&own, input, &verdict) == DECIDE_NUMBER &&
+	    verdict.open;
+}
+
+static size_t
+agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
+{
+	struct circuit_tick *t = ctx;
+	struct str *names = arena_array(t->s->arena, t->n_shares,
+	    sizeof(*names));
+
+	for (size_t i = 0; i < t->n_shares; i++)
+		names[i] = t->shares[i].agent;
+	*ret_agents = names;
+	*ret_n_first = t->n_shares;
+	return t->n_shares;
+}
+
+static size_t
+demands(void *ctx, const struct signal_share **ret_shares,
+    unsigned *ret_seconds)
+{
+	struct circuit_tick *t = ctx;
+
+	*ret_seconds = (unsigned)t->settings.window_s;
+	return voters(ctx, ret_shares);
+}
+
+/* -- one tick ------------------------------------------------------------- */
+
+/* One that saw it all, where the test does not say who did. */
+static void
+shares_default(struct circuit_tick *t)
+{
+	if (t->by_agent)
+		return;
+	t->sum.requests = t->in.evidence.samples;
+	t->shares = arena_zalloc(t->s->arena, sizeof(*t->shares));
+	t->shares[0] = t->sum;
+	t->shares[0].agent = STR("agent");
+	t->n_shares = 1;
+}
+
+static void
+machine_input(struct circuit_tick *t)
+{
+	struct breaker_input *in = &t->in;
+
+	in->settings = &t->settings;
+	in->key = t->object.key;
+	in->tick_ns = t->s->tick.tick_ns;
+	in->bound = (unsigned)t->n_shares;
+	in->judge = judge;
+	in->flows = flows;
+	in->voters = voters;
+	in->agrees = agrees;
+	in->agents = agents;
+	in->demands = demands;
+	in->ctx = t;
+	in->in_a_row = t->metrics.consecutive_failures;
+	in->bad = rate_of(t->metrics.error_rate) +
+	    rate_of(t->metrics.slow_rate) > 0;
+	in->demand = t->sum.requests + t->sum.rejected != 0;
+	in->rate = (t->sum.requests + t->sum.rejected) * 1000 /
+	    (uint64_t)t->settings.window_s;
+}
+
+static struct value
+text_or_none(struct circuit_tick *t, const char *text)
+{
+	return text[0] == '\0' ? VALUE_UNDEF :
+	    value_string_c(arena_strdup(t->s->call->arena, text));
+}
+
+static struct value
+answer_value(struct circuit_tick *t, const struct breaker_decision *decision)
+{
+	const struct breaker *b = &t->s->breaker;
+	struct arena *arena = t->s->call->arena;
+	const char **trace = arena_array(arena, decision->n_trace,
+	    sizeof(*trace));
+	bool failed = strcmp(decision->kept, "failed") == 0;
+	bool half_open = b->state == ROW_HALF_OPEN;
+	struct value settings = VALUE_UNDEF;
+
+	for (size_t i = 0; i < decision->n_trace; i++)
+		trace[i] = arena_strdup(arena, decision->trace[i]);
+	if (decision->changed)
+		IGNORED(!ask_settings(&t->object, t->input, &settings));
+	return OBJECT(arena,
+	    { "proposed", t->has_verdict ? value_bool(t->verdict.open) : VALUE_NIL },
+	    { "state", row_word_value(ROW_WORDS_state, (int)b->state) },
+	    { "held", text_or_none(t, decision->kept) },
+	    { "reason", text_or_none(t, failed ? t->object.text :
+	    decision->reason) },
+	    { "opens", value_number_from_u64(arena, b->opens) },
+	    { "open_until", b->state == ROW_OPEN ? time_value(arena,
+	    b->open_until_ns) : VALUE_UNDEF },
+	    { "permits", half_open && b->stage == BREAKER_PROBES ?
+	    value_number_from_u64(arena, t->s->permits) : VALUE_UNDEF },
+	    { "share", half_open && t->s->share != 0 ?
+	    value_number_from_double(arena, t->s->share) : VALUE_UNDEF },
+	    { "settings", value_defined(settings) ? value_copy(arena,
+	    settings) : VALUE_UNDEF },
+	    { "trace", texts_value(arena, trace, decision->n_trace) });
+}
+
+/* What the new generation lets through. */
+static void
+generation_begin(struct series *s, const struct breaker_decision *decision)
+{
+	s->probes_ok = s->probes_failed = s->permits = 0;
+	memset(s->flows.word, 0, sizeof(s->flows.word));
+	for (size_t i = 0; i < decision->n_permits; i++)
+		s->permits += decision->permits[i].n;
+}
+
+static enum err
+tick_read(struct circuit_tick *t, const struct row_moment *moment)
+{
+	static const char *const names[] = { "time", "input", "agents",
+		"probes", NULL };
+	enum err e = keys_check(t, moment->raw, "", names);
+
+	if (e == OK)
+		e = agents_read(t, moment->agents);
+	if (e == OK)
+		e = probes_read(t, moment->probes);
+	if (e == OK)
+		input_make(t, moment->input);
+	return e;
+}
+
+enum err
+series_circuit_tick(struct series *s, uint32_t i,
+    const struct row_moment *moment, struct value *ret)
+{
+	struct circuit_tick t = { .s = s, .i = i };
+	struct breaker_decision decision;
+	uint64_t before = s->breaker.generation;
+	enum err e;
+
+	if (!object_init_circuit(&t.object, &s->tick, &s->circuit, s->arena))
+		return err_set(s->diag, ERR_INVAL, SERIES_BAD_KEY, "circuit");
+	object_breaker_settings(&t.object, &t.settings);
+	e = tick_read(&t, moment);
+	if (e == OK) {
+		shares_default(&t);
+		machine_input(&t);
+		flows_move(&t);
+		breaker_decide(s->arena, &t.in, &s->breaker, &decision);
+		if (decision.changed)
+			s->share = decision.share;
+		if (s->breaker.generation != before)
+			generation_begin(s, &decision);
+		*ret = answer_value(&t, &decision);
+	}
+	object_fini(&t.object);
+	return e;
+}

@@ -1,0 +1,460 @@
+/* regent.pipeline: the guards in tests of policies. Inputs come from the test
+ * instead of windows and rows; all that follows is the code that decides. */
+#include "decision/backtest/test_target.h"
+
+enum {
+	SERIES_FUEL = 1000, /* of the test, a tick and what the policy costs */
+};
+
+struct pipeline_tester {
+	struct pipeline_policy policy; /* without data */
+	char *scaling, *circuit; /* the packages that it asks */
+	struct rego_host host;
+};
+
+/* -- one tick's input ----------------------------------------------------- */
+
+static enum err
+time_read(struct series *s, uint32_t i, struct value v)
+{
+	int64_t now, before = s->tick.tick_ns;
+
+	if (v.tag == VALUE_STRING ? !clock_parse_rfc3339(value_str(v), &now) :
+	    !value_is_number(v) || !value_to_int64(v, &now))
+		return series_fail(s, i, ".time: neither an RFC 3339 text nor "
+		    "nanoseconds");
+	if (now <= 0 || (i > 0 && now <= before))
+		return series_fail(s, i, ".time: it is not after the one before");
+	s->tick.tick_ns = now;
+	/* What the second tick will be after this one, as it is without tests. */
+	s->tick.period_ns = i > 0 ? now - before : NS_PER_S *
+	    (s->kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S);
+	return OK;
+}
+
+static void
+evidence_read(struct targeting *d)
+{
+	const struct row_window *window = &d->seen.window;
+	struct decide_evidence *evidence = &d->in.evidence;
+
+	evidence->warm = true;
+	evidence->samples = window->samples == UINT64_MAX ? SERIES_SAMPLES :
+	    window->samples;
+	evidence->coverage = value_is_number(window->coverage) ?
+	    value_to_double(window->coverage) : 1;
+	evidence->agents_now = evidence->coverage > 0;
+}
+
+/* The highest rate of the minute before stands for how many called. */
+static void
+rates_read(struct series *s, struct targeting *d)
+{
+	struct row_metrics wide, narrow;
+	struct row_input last;
+	struct decide_evidence *evidence = &d->in.evidence;
+	int64_t now = s->tick.tick_ns;
+	unsigned i, n = 0;
+
+	for (i = 0; i < s->n_rates; i++)
+		if (s->rates[i].tick_ns >= now - 60 * NS_PER_S)
+			s->rates[n++] = s->rates[i];
+	s->n_rates = n;
+	row_metrics_read(d->seen.metrics, &wide);
+	row_input_read(d->seen.window.narrow, &last);
+	row_metrics_read(last.metrics, &narrow);
+	if (!value_is_number(wide.request_rate))
+		return;
+	for (i = 0; i < n; i++)
+		evidence->rate_before = MAX(evidence->rate_before,
+		    s->rates[i].rate);
+	evidence->rate = value_to_double(value_is_number(narrow.request_rate) ?
+	    narrow.request_rate : wide.request_rate);
+	if (n == SERIES_RATES_MAX)
+		memmove(s->rates, s->rates + 1, --n * sizeof(*s->rates));
+	s->rates[n] = (struct series_rate){ now,
+		value_to_double(wide.request_rate) };
+	s->n_rates = n + 1;
+}
+
+/* Those that came at once were there when the test's metrics were measured;
+ * those that took their time have just come. */
+static void
+since_read(struct series *s, struct targeting *d)
+{
+	bool converging = d->in.observed_known &&
+	    d->in.observed != d->in.desired;
+
+	if (s->converging && !converging)
+		s->since_ns = s->tick.tick_ns;
+	s->converging = converging;
+	d->in.observed_since_ns = s->since_ns;
+}
+
+/* Any circuit in the input is one that the target depends on. */
+static void
+circuits_read(struct targeting *d)
+{
+	struct value circuits = d->seen.circuits;
+	struct arena *arena = d->object.arena;
+	uint32_t i;
+
+	for (i = 0; circuits.tag == VALUE_OBJECT && i < circuits.len; i++) {
+		struct value name = circuits.pairs[i].key;
+		struct row_status seen; /* its state, as text */
+
+		row_status_read(circuits.pairs[i].val, &seen);
+		if (name.tag != VALUE_STRING || seen.state.len == 0 ||
+		    str_eq_c(seen.state, "closed"))
+			continue;
+		d->in.freeze_in = d->in.freeze_out = arena_printf(arena,
+		    "circuit " STR_FMT " is open", STR_ARG(value_str(name)));
+		return;
+	}
+}
+
+/* A number of replicas, as the test has it; more than there can be where it is
+ * none. */
+static uint32_t
+replicas_read(struct value v)
+{
+	int64_t n;
+
+	return value_is_number(v) && value_to_int64(v, &n) && n >= 0 ?
+	    replicas_of((uint64_t)n) : SCALE_REPLICAS_MAX;
+}
+
+static enum err
+input_read(struct series *s, uint32_t i, struct targeting *d,
+    struct value input)
+{
+	const struct object *object = &d->object;
+	struct scale_input *in = &d->in;
+
+	d->input = input_or_else(s->arena, input, OBJECT(s->arena,
+	    { "region", value_string(object->region) },
+	    { "namespace", value_string(object->space) },
+	    { "kind", value_string(object->kind) },
+	    { "deployment", value_string(object->name) },
+	    { "time", time_value(s->arena, s->tick.tick_ns) },
+	    { "history", history_value(s->arena, &s->memory) },
+	    { "metrics", value_object_from(NULL, 0) },
+	    { "current_replicas", value_int(s->desired) }));
+	target_silence(d);
+	in->observed_known = value_defined(d->seen.current_replicas);
+	in->observed = replicas_read(d->seen.current_replicas);
+	if (in->observed_known && in->observed >= SCALE_REPLICAS_MAX)
+		return series_fail(s, i, ".input.current_replicas: neither a "
+		    "number of replicas nor null");
+	in->ready_known = in->observed_known &&
+	    value_defined(d->seen.ready_replicas);
+	in->ready = replicas_read(d->seen.ready_replicas);
+	if (in->ready_known && in->ready > in->observed)
+		return series_fail(s, i, ".input.ready_replicas: not how many "
+		    "of current_replicas are ready");
+	evidence_read(d);
+	rates_read(s, d);
+	since_read(s, d);
+	circuits_read(d);
+	return OK;
+}
+
+/* -- one tick ------------------------------------------------------------- */
+
+static struct value
+answer_value(struct series *s, const struct targeting *d,
+    const struct scale_decision *decision)
+{
+	struct arena *arena = s->call->arena;
+	const char **trace = arena_array(arena, decision->n_trace,
+	    sizeof(*trace));
+	size_t i;
+
+	for (i = 0; i < decision->n_trace; i++)
+		trace[i] = arena_strdup(arena, decision->trace[i]);
+	return OBJECT(arena,
+	    { "proposed", d->in.proposal.answer == DECIDE_NUMBER ?
+	    value_int(decision->raw) : VALUE_NIL },
+	    { "desired", value_int(decision->desired) },
+	    { "trace", texts_value(arena, trace, decision->n_trace) });
+}
+
+static enum err
+target_tick(struct series *s, uint32_t i, struct value input, struct value *ret)
+{
+	struct targeting d = { .memory = &s->memory, .input = VALUE_UNDEF };
+	struct scale_decision decision;
+	enum err e;
+
+	if (!object_init_target(&d.object, &s->tick, &s->target, s->arena))
+		return err_set(s->diag, ERR_INVAL, SERIES_BAD_KEY, "target");
+	object_scale_settings(&d.object, &d.settings);
+	target_begin(&d, s->desired);
+	e = input_read(s, i, &d, input);
+	if (e == OK) {
+		target_decide(&d, &decision);
+		*ret = answer_value(s, &d, &decision);
+		s->desired = decision.desired;
+	}
+	object_fini(&d.object);
+	return e;
+}
+
+static enum err
+tick_run(struct series *s, uint32_t i, struct value entry, struct value *ret)
+{
+	struct row_moment moment;
+	enum err e;
+
+	if (entry.tag != VALUE_OBJECT)
+		return series_fail(s, i, ": an object is due");
+	row_moment_read(entry, &moment);
+	e = time_read(s, i, moment.time);
+	if (e != OK)
+		return e;
+	if (moment.input.tag != VALUE_OBJECT)
+		return series_fail(s, i, ".input: an object is due");
+	arena_reset(s->arena);
+	return s->kind == ROW_CIRCUIT ? series_circuit_tick(s, i, &moment, ret) :
+	    target_tick(s, i, moment.input, ret);
+}
+
+/* -- all of them ---------------------------------------------------------- */
+
+/* The object without what is none of a spec. */
+static struct value
+spec_of(struct arena *arena, struct value object)
+{
+	static const char *const others[] = { "kind", "key", "desired",
+		"entry" };
+	struct value_pair *pairs = arena_array(arena, object.len,
+	    sizeof(*pairs));
+	uint32_t i, n = 0;
+	size_t k;
+
+	for (i = 0; i < object.len; i++) {
+		struct value key = object.pairs[i].key;
+
+		for (k = 0; k < ARRAY_LEN(others); k++)
+			if (key.tag != VALUE_STRING ||
+			    str_eq_c(value_str(key), others[k]))
+				break;
+		if (k == ARRAY_LEN(others))
+			pairs[n++] = object.pairs[i];
+	}
+	return value_object_from(pairs, n);
+}
+
+/* "kind": what the first argument is. */
+static enum err
+kind_read(struct series *s, struct value kind)
+{
+	int word = ROW_TARGET;
+	bool known = kind.tag == VALUE_STRING &&
+	    row_word_read(ROW_WORDS_object, value_str(kind), &word);
+
+	s->kind = (enum row_object)word;
+	s->what = row_word(ROW_WORDS_object, word);
+	return !value_defined(kind) || known ? OK : err_set(s->diag, ERR_INVAL,
+	    "target.kind: \"target\" or \"circuit\" is due");
+}
+
+/* Where `entry` names another package than the usual one, *path is that. */
+static enum err
+entry_path(struct arena *arena, struct rego_policy *rego, const char *what,
+    struct value entry, const char **path, struct diag *diag)
+{
+	const char *named;
+
+	if (!value_defined(entry))
+		return OK;
+	if (entry.tag != VALUE_STRING)
+		return err_set(diag, ERR_INVAL,
+		    "%s.entry: the path of a package is due", what);
+	named = arena_printf(arena, "data." STR_FMT, STR_ARG(value_str(entry)));
+	if (!rego_policy_has_path(rego, named))
+		return err_set(diag, ERR_INVAL, "%s.entry: there is no %s",
+		    what, named);
+	*path = named;
+	return OK;
+}
+
+static enum err
+entry_read(struct series *s, struct value entry)
+{
+	struct arena *arena = s->call->arena;
+	struct rego_errors errors = { .arena = arena };
+	const char *path = NULL;
+	enum err e = entry_path(arena, s->policy.rego, s->what, entry, &path,
+	    s->diag);
+
+	if (e != OK || path == NULL)
+		return e;
+	memset(s->policy.queries, 0, sizeof(s->policy.queries));
+	s->owns_queries = true;
+	return policy_prepare(&s->policy, path, path, &errors) == OK ? OK :
+	    err_set(s->diag, ERR_INVAL, "%s.entry: %s cannot be asked",
+	    s->what, path);
+}
+
+/* The row of an object that nobody decided yet. */
+static enum err
+row_begin(struct series *s, const struct row_played *played, struct value spec)
+{
+	row_circuit_read(VALUE_UNDEF, &s->circuit);
+	row_target_read(VALUE_UNDEF, &s->target);
+	row_circuit_spec_read(spec, &s->circuit.spec);
+	row_target_spec_read(spec, &s->target.spec);
+	s->circuit.key = played->key.len != 0 ? played->key :
+	    STR("test/test/circuit/test");
+	s->target.key = played->key.len != 0 ? played->key :
+	    STR("test/test/deployment/test");
+	if (s->kind == ROW_CIRCUIT)
+		return series_circuit_begin(s);
+	s->desired = replicas_of(played->desired != UINT64_MAX ?
+	    played->desired : played->replicas != UINT64_MAX ?
+	    played->replicas : played->min);
+	return OK;
+}
+
+static enum err
+series_begin(struct series *s, struct value target)
+{
+	struct value spec = spec_of(s->call->arena, target);
+	struct row_played played;
+	struct diag why = { 0 };
+	enum err e;
+
+	row_played_read(target, &played);
+	e = kind_read(s, played.kind);
+	if (e != OK)
+		return e;
+	e = pipeline_check_spec(s->kind, spec, &why);
+	if (e == OK)
+		e = policy_regent_read(&s->policy, &why);
+	if (e != OK)
+		return err_set(s->diag, e, "%s: %s", s->what, why.text);
+	e = entry_read(s, played.entry);
+	return e == OK ? row_begin(s, &played, spec) : e;
+}
+
+static enum err
+series_run(struct series *s, struct value *ret)
+{
+	struct value list = s->call->args[1], *answers;
+	uint32_t i;
+	enum err e;
+
+	if (list.len > PIPELINE_SERIES_MAX)
+		return err_set(s->diag, ERR_LIMIT, "%u ticks, %d are the most",
+		    list.len, PIPELINE_SERIES_MAX);
+	e = series_begin(s, s->call->args[0]);
+	answers = arena_array(s->call->arena, list.len, sizeof(*answers));
+	for (i = 0; e == OK && i < list.len; i++) {
+		if (!s->call->spend(s->call, SERIES_FUEL + s->fuel))
+			return err_set(s->diag, ERR_LIMIT,
+			    "the test's limits are reached");
+		s->fuel = 0;
+		e = tick_run(s, i, list.items[i], &answers[i]);
+	}
+	if (e == OK)
+		*ret = value_array(answers, list.len);
+	return e;
+}
+
+static enum err
+run(void *ctx, const struct rego_host_call *call, struct value *ret,
+    struct diag *diag)
+{
+	const struct pipeline_tester *tester = ctx;
+	struct series s = { .call = call, .policy = tester->policy,
+		.arena = arena_new(), .diag = diag };
+	enum err e;
+
+	s.policy.data = call->data;
+	s.tick = pipeline_tick_of(NULL, 0, 0,
+	    &(struct pipeline_active){ .policy = &s.policy, .activation = 1 });
+	s.tick.cancel = call->cancel;
+	s.tick.fuel_used = &s.fuel;
+	e = series_run(&s, ret);
+	if (s.owns_queries)
+		policy_queries_free(&s.policy);
+	policy_regent_free(&s.policy);
+	arena_free(s.arena);
+	return e;
+}
+
+/* -- the host ------------------------------------------------------------- */
+
+enum err
+pipeline_tester_new(struct rego_policy *policy, const char *scaling,
+    const char *circuit, struct pipeline_tester **ret, struct rego_errors *errors)
+{
+	struct pipeline_tester *tester = mem_zalloc(sizeof(*tester));
+	enum err e;
+
+	rego_policy_ref(policy);
+	tester->policy.rego = policy;
+	tester->host = (struct rego_host){ .pipeline = run, .ctx = tester };
+	tester->scaling = mem_memdup0(scaling, strlen(scaling));
+	tester->circuit = mem_memdup0(circuit, strlen(circuit));
+	e = policy_prepare(&tester->policy, scaling, circuit, errors);
+	if (e == OK)
+		*ret = tester;
+	else
+		pipeline_tester_free(tester);
+	return e;
+}
+
+void
+pipeline_tester_free(struct pipeline_tester *tester)
+{
+	if (tester == NULL)
+		return;
+	policy_queries_free(&tester->policy);
+	rego_policy_unref(tester->policy.rego);
+	mem_free(tester->scaling);
+	mem_free(tester->circuit);
+	mem_free(tester);
+}
+
+enum err
+pipeline_tester_policy(const struct pipeline_tester *tester,
+    const struct rego_host_call *call, struct value target,
+    struct value circuit, struct pipeline_policy **ret, struct diag *diag)
+{
+	struct pipeline_policy *policy = mem_zalloc(sizeof(*policy));
+	struct rego_errors errors = { .arena = call->arena };
+	const char *scales = tester->scaling, *breaks = tester->circuit;
+	struct row_played played;
+	enum err e;
+
+	rego_policy_ref(tester->policy.rego);
+	policy->rego = tester->policy.rego;
+	policy->data = call->data;
+	row_played_read(target, &played);
+	e = entry_path(call->arena, policy->rego, "target", played.entry,
+	    &scales, diag);
+	row_played_read(circuit, &played);
+	if (e == OK)
+		e = entry_path(call->arena, policy->rego, "circuit",
+		    played.entry, &breaks, diag);
+	if (e == OK)
+		e = pipeline_check_rules(policy->rego, scales, breaks, diag);
+	if (e == OK)
+		e = policy_regent_read(policy, diag);
+	if (e == OK && policy_prepare(policy, scales, breaks, &errors) != OK)
+		e = err_set(diag, ERR_INVAL, "%s and %s cannot be asked",
+		    scales, breaks);
+	if (e == OK)
+		*ret = policy;
+	else
+		pipeline_policy_free(policy);
+	return e;
+}
+
+const struct rego_host *
+pipeline_tester_host(const struct pipeline_tester *tester)
+{
+	return &tester->host;
+}

@@ -1,0 +1,228 @@
+/* The documents that policies see: a public interface, see schema/. What is not
+ * known is absent. Fields stand in the order of their names, so that sorting
+ * them finds them sorted. */
+#include "decision/pipeline/internal.h"
+
+/* -- both ----------------------------------------------------------------- */
+
+static struct value
+labels_of(const struct object *object)
+{
+	return object->labels.tag == VALUE_OBJECT ? object->labels :
+	    value_object_from(NULL, 0);
+}
+
+/* Gauges that are the sum of what agents said, with what silent ones said last;
+ * undefined where nobody is silent. */
+static struct value
+gauges_filled(struct arena *arena, const struct signal_stats *stats)
+{
+	struct value_pair *pairs = arena_array(arena, stats->n_gauges,
+	    sizeof(*pairs));
+	size_t n = 0;
+
+	for (size_t i = 0; i < stats->n_gauges; i++)
+		if (stats->gauges[i].filled != stats->gauges[i].value)
+			pairs[n++] = (struct value_pair){
+				value_string_c(stats->gauges[i].name),
+				signal_rounded(arena, stats->gauges[i].filled)
+			};
+	return n == 0 ? VALUE_UNDEF : value_object_from(pairs, n);
+}
+
+static struct value
+rate_value(struct arena *arena, const struct signal_stats *stats, bool filled)
+{
+	double rate = signal_rate(stats, filled);
+
+	return rate < 0 ? VALUE_UNDEF : signal_rounded(arena, rate);
+}
+
+static struct value
+window_value(struct arena *arena, const struct signal_stats *stats,
+    struct value narrow)
+{
+	bool target = value_defined(narrow);
+
+	return OBJECT(arena,
+	    { "capped", stats->capped == NULL ? VALUE_UNDEF :
+	    value_string_c(arena_strdup(arena, stats->capped)) },
+	    { "coverage", signal_rounded(arena, stats->coverage) },
+	    { "filled", target ? rate_value(arena, stats, true) : VALUE_UNDEF },
+	    { "gauges", gauges_filled(arena, stats) },
+	    { "known", target ? rate_value(arena, stats, false) : VALUE_UNDEF },
+	    { "samples", value_number_from_u64(arena, stats->sums.requests) },
+	    { "seconds", value_int(stats->window_s) }, { "short", narrow });
+}
+
+struct value
+input_or_else(struct arena *arena, struct value input, struct value otherwise)
+{
+	struct value_pair *pairs = arena_array(arena,
+	    (size_t)input.len + otherwise.len, sizeof(*pairs));
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < otherwise.len; i++)
+		pairs[n++] = otherwise.pairs[i];
+	for (uint32_t i = 0; i < input.len; i++)
+		pairs[n++] = input.pairs[i];
+	return value_object_from(pairs, n); /* the last of equal keys wins */
+}
+
+/* -- targets -------------------------------------------------------------- */
+
+/* Of a circuit that is decided by zone: {ZONE: state}; else undefined. */
+static struct value
+zone_states(struct arena *arena, const struct row_circuit *row)
+{
+	struct value zones = row->zones;
+	struct value_pair *pairs;
+
+	if (zones.tag != VALUE_OBJECT || row->spec.mode == ROW_SHADOW)
+		return VALUE_UNDEF;
+	pairs = arena_array(arena, zones.len, sizeof(*pairs));
+	for (uint32_t i = 0; i < zones.len; i++) {
+		struct row_machine zone;
+
+		row_machine_read(zones.pairs[i].val, &zone);
+		pairs[i] = (struct value_pair){ zones.pairs[i].key,
+			row_word_value(ROW_WORDS_state, (int)zone.state) };
+	}
+	return value_object_from(pairs, zones.len);
+}
+
+/* The circuits that the target depends on, by the last part of their keys. */
+static struct value
+circuits_value(const struct object *object)
+{
+	struct value keys = object->target->spec.depends_on;
+	struct value all = object->tick->circuits;
+	struct value_pair *pairs;
+	uint32_t i, n = 0;
+
+	if (keys.tag != VALUE_ARRAY || all.tag != VALUE_OBJECT)
+		return value_object_from(NULL, 0);
+	pairs = arena_array(object->arena, keys.len, sizeof(*pairs));
+	for (i = 0; i < keys.len; i++) {
+		const struct value *found = value_object_get(all,
+		    keys.items[i]);
+		struct row_circuit row;
+		struct str name;
+		ptrdiff_t slash;
+
+		if (found == NULL || keys.items[i].tag != VALUE_STRING)
+			continue;
+		row_circuit_read(*found, &row);
+		name = value_str(keys.items[i]);
+		while ((slash = str_find(name, STR("/"), 0)) >= 0) {
+			name.p += slash + 1;
+			name.len -= (size_t)slash + 1;
+		}
+		pairs[n++] = (struct value_pair){ value_string(name),
+			OBJECT(object->arena, { "state",
+			    row_word_value(ROW_WORDS_state,
+			    (int)circuit_state_seen(&row)) },
+			    { "zones", zone_states(object->arena, &row) }) };
+	}
+	return value_object_from(pairs, n);
+}
+
+struct value
+history_value(struct arena *arena, const struct scale_memory *memory)
+{
+	struct value *items = arena_array(arena, memory->n_history,
+	    sizeof(*items));
+	unsigned i;
+
+	for (i = 0; i < memory->n_history; i++) {
+		const struct scale_past *past = &memory->history[i];
+
+		items[i] = OBJECT(arena,
+		    { "desired_replicas", value_int(past->desired) },
+		    { "proposed", value_int(past->proposed) },
+		    { "time", time_value(arena, past->tick_ns) });
+	}
+	return value_array(items, memory->n_history);
+}
+
+struct value
+metrics_with(struct arena *arena, struct value metrics, struct value queried)
+{
+	struct value_pair *pairs;
+	uint32_t i, n = 0;
+
+	if (queried.tag != VALUE_OBJECT)
+		return metrics;
+	pairs = arena_array(arena, (size_t)metrics.len + queried.len,
+	    sizeof(*pairs));
+	for (i = 0; i < metrics.len; i++)
+		if (value_object_get(queried, metrics.pairs[i].key) == NULL)
+			pairs[n++] = metrics.pairs[i];
+	for (i = 0; i < queried.len; i++)
+		if (value_is_number(queried.pairs[i].val))
+			pairs[n++] = queried.pairs[i];
+	return value_object_from(pairs, n);
+}
+
+struct value
+input_target(struct object *object, const struct windows *windows,
+    struct value queried, const struct scale_memory *memory,
+    const struct scale_input *in)
+{
+	struct arena *arena = object->arena;
+	struct value narrow = OBJECT(arena,
+	    { "metrics", metrics_with(arena, signal_metrics(arena,
+	    &windows->narrow), queried) },
+	    { "seconds", value_int(windows->narrow.window_s) });
+
+	return OBJECT(arena,
+	    { "circuits", circuits_value(object) },
+	    { "current_replicas", in->observed_known ?
+	    value_int(in->observed) : VALUE_UNDEF },
+	    { "deployment", value_string(object->name) },
+	    { "history", history_value(arena, memory) },
+	    { "kind", value_string(object->kind) },
+	    { "labels", labels_of(object) },
+	    { "metrics", metrics_with(arena, signal_metrics(arena,
+	    &windows->wide), queried) },
+	    { "namespace", value_string(object->space) },
+	    { "ready_replicas", in->ready_known ? value_int(in->ready) :
+	    VALUE_UNDEF },
+	    { "region", value_string(object->region) },
+	    { "service", row_text(object->service) },
+	    { "time", time_value(arena, object->tick->tick_ns) },
+	    { "window", window_value(arena, &windows->wide, narrow) });
+}
+
+/* -- circuits ------------------------------------------------------------- */
+
+struct value
+input_circuit(struct object *object, const struct signal_stats *stats,
+    uint64_t failures_in_a_row, const struct breaker *breaker)
+{
+	struct arena *arena = object->arena;
+	struct str service = object->service;
+	struct value metrics = signal_metrics(arena, stats);
+	struct value circuit = OBJECT(arena,
+	    { "state", row_word_value(ROW_WORDS_state, (int)breaker->state) },
+	    { "since", time_value(arena, breaker->since_ns) },
+	    { "opens", value_number_from_u64(arena, breaker->opens) });
+
+	if (stats->sums.requests != 0)
+		metrics = value_object_with(arena, metrics,
+		    value_string_c("consecutive_failures"),
+		    value_number_from_u64(arena, failures_in_a_row));
+	return OBJECT(arena, { "region", value_string(object->region) },
+	    { "namespace", value_string(object->space) },
+	    { "name", value_string(object->name) },
+	    { "service", value_string(service.len != 0 ? service :
+	    object->name) },
+	    { "zone", row_text(object->zone.len != 0 ? object->zone :
+	    object->circuit->spec.zone) },
+	    { "zones", object->zones },
+	    { "instance", row_text(object->instance) },
+	    { "labels", labels_of(object) }, { "circuit", circuit },
+	    { "metrics", metrics },
+	    { "window", window_value(arena, stats, VALUE_UNDEF) },
+	    { "time", time_value(arena, object->tick->tick_ns) });
+}

@@ -1,0 +1,379 @@
+/* What the policy says, and what can be made of it. Whatever cannot be used is
+ * a reason to keep what stands, never a 0. */
+#include "decision/pipeline/internal.h"
+
+#include <math.h>
+
+/* -- one query ------------------------------------------------------------ */
+
+/* The same on every machine, unlike hash_bytes: FNV-1a. */
+uint64_t
+pipeline_seed(struct str key, int64_t tick_ns)
+{
+	uint64_t h = UINT64_C(0xcbf29ce484222325);
+	size_t i;
+
+	for (i = 0; i < key.len; i++)
+		h = (h ^ (unsigned char)key.p[i]) * UINT64_C(0x100000001b3);
+	return rng_mix(h ^ (uint64_t)tick_ns);
+}
+
+static void
+fail_as(struct object *object, enum err e, const struct rego_errors *errors)
+{
+	struct buf text = { 0 };
+	enum pipeline_failure failure = PIPELINE_ERROR;
+
+	if (e == ERR_LIMIT)
+		failure = PIPELINE_OUT_OF_FUEL;
+	else if (e == ERR_CANCELLED)
+		failure = PIPELINE_CANCELLED;
+	rego_errors_format(errors, &text);
+	if (text.len == 0)
+		buf_add_c(&text, err_text(e));
+	object_fail(object, failure, "%s", buf_cstr(&text));
+	buf_fini(&text);
+}
+
+/* Undefined is an answer; false is a failure, which is set. The answer lives
+ * until the next query. */
+static bool
+ask(struct object *object, enum query query, struct value input,
+    struct value *ret)
+{
+	const struct pipeline_tick *tick = object->tick;
+	struct rego_eval eval = { .input = input,
+		.now_ns = tick->tick_ns,
+		.seed = pipeline_seed(object->key, tick->tick_ns),
+		.limits = { .fuel = tick->fuel != 0 ? tick->fuel :
+		    PIPELINE_FUEL,
+		    .memory = PIPELINE_MEMORY_MAX },
+		.cancel = tick->cancel, .fuel_used = tick->fuel_used };
+	struct rego_errors errors = { .arena = object->scratch };
+	enum err e;
+
+	if (tick->active.policy == NULL) {
+		object_fail(object, PIPELINE_NO_POLICY,
+		    "no bundle is active in the region");
+		return false;
+	}
+	eval.data = tick->active.policy->data;
+	eval.steady = tick->active.policy->steady;
+	arena_reset(object->scratch);
+	e = rego_eval_value(tick->active.policy->queries[query], &eval,
+	    object->scratch, ret, &errors);
+	if (e == OK)
+		return true;
+	fail_as(object, e, &errors);
+	return false;
+}
+
+/* -- numbers -------------------------------------------------------------- */
+
+/* A whole number of replicas, rounded up (a billionth of a replica is what
+ * decimals cost, and no replica). */
+static bool
+to_replicas(struct object *object, const char *what, double d, uint32_t *ret)
+{
+	if (!(d >= 0) || d > SCALE_REPLICAS_MAX) {
+		object_fail(object, PIPELINE_UNUSABLE,
+		    "%s is %.6g, which is not from 0 to %d", what, d,
+		    SCALE_REPLICAS_MAX);
+		return false;
+	}
+	*ret = (uint32_t)MAX(ceil(d - 1e-9), 0);
+	return true;
+}
+
+static bool
+read_replicas(struct object *object, const char *what, struct value v,
+    uint32_t *ret)
+{
+	if (!value_is_number(v)) {
+		object_fail(object, PIPELINE_UNUSABLE,
+		    "%s is of type %s, not a number", what, value_type_name(v));
+		return false;
+	}
+	return to_replicas(object, what, value_to_double(v), ret);
+}
+
+/* -- several proposals ---------------------------------------------------- */
+
+static struct str
+name_of(struct value key)
+{
+	return key.tag == VALUE_STRING ? value_str(key) : STR("?");
+}
+
+/* An expected one that is not there, or NULL. */
+static const char *
+expected_missing(struct object *object, struct value proposals,
+    const struct setting_expects *expects)
+{
+	size_t i;
+
+	for (i = 0; i < expects->n; i++)
+		if (value_object_get(proposals,
+			value_string(expects->rows[i])) == NULL)
+			return arena_strndup(object->arena, expects->rows[i].p,
+			    expects->rows[i].len);
+	return NULL;
+}
+
+/* The highest, or the lowest, of those that can be used; the guards see to it
+ * that the others take nothing away while one cannot. */
+static struct scale_proposal
+merge_proposals(struct object *object, struct value proposals,
+    const struct scale_settings *settings)
+{
+	struct scale_proposal ret = { .answer = DECIDE_FAILED,
+		.missing = expected_missing(object, proposals,
+		    &settings->expects) };
+	bool lowest = settings->prefer == SCALE_PREFER_COST;
+	struct buf parts = { 0 };
+	uint32_t i, n;
+
+	for (i = 0; i < proposals.len; i++) {
+		struct str name = name_of(proposals.pairs[i].key);
+
+		if (!read_replicas(object, "a proposal",
+		    proposals.pairs[i].val, &n)) {
+			ret.missing = arena_strndup(object->arena, name.p,
+			    MIN(name.len, (size_t)SETTING_NAME_MAX));
+			continue;
+		}
+		if (parts.len < PIPELINE_REASON_MAX)
+			buf_printf(&parts, "%s" STR_FMT " %u",
+			    parts.len == 0 ? "" : ", ", STR_ARG(name), n);
+		if (ret.answer != DECIDE_NUMBER)
+			ret.replicas = n;
+		ret.replicas = lowest ? MIN(ret.replicas, n) :
+		    MAX(ret.replicas, n);
+		ret.answer = DECIDE_NUMBER;
+	}
+	ret.parts = one_line(object->arena, buf_str(&parts));
+	ret.why = object->text;
+	buf_fini(&parts);
+	return ret;
+}
+
+/* -- scaling -------------------------------------------------------------- */
+
+static struct scale_proposal
+number(uint32_t replicas)
+{
+	return (struct scale_proposal){ .answer = DECIDE_NUMBER,
+		.replicas = replicas };
+}
+
+static struct scale_proposal
+failed(const struct object *object)
+{
+	return (struct scale_proposal){ .answer = DECIDE_FAILED,
+		.why = object->text };
+}
+
+static struct scale_proposal
+ask_ratio(struct object *object, struct value input, uint32_t current)
+{
+	struct scale_proposal proposal = { .answer = DECIDE_NUMBER,
+		.has_ratio = true };
+	struct row_input seen;
+	struct value v;
+
+	if (!ask(object, QUERY_RATIO, input, &v))
+		return failed(object);
+	if (!value_defined(v)) {
+		object_fail(object, PIPELINE_UNDEFINED,
+		    "the policy has no opinion");
+		return (struct scale_proposal){ .answer = DECIDE_UNDEFINED };
+	}
+	if (!value_is_number(v)) {
+		object_fail(object, PIPELINE_UNUSABLE,
+		    "ratio is of type %s, not a number", value_type_name(v));
+		return failed(object);
+	}
+	/* Times what was only asked for, it would grow at every tick. */
+	row_input_read(input, &seen);
+	if (!value_defined(seen.current_replicas)) {
+		object_fail(object, PIPELINE_UNDEFINED,
+		    "no replicas were observed for the ratio");
+		return (struct scale_proposal){ .answer = DECIDE_UNDEFINED,
+			.why = object->text };
+	}
+	proposal.ratio = value_to_double(v);
+	if (!to_replicas(object, "ratio times replicas",
+	    proposal.ratio * MAX(current, 1), &proposal.replicas))
+		return failed(object);
+	return proposal;
+}
+
+struct scale_proposal
+ask_scaling(struct object *object, struct value input,
+    const struct scale_settings *settings, uint32_t current)
+{
+	struct value v;
+	uint32_t n;
+
+	if (!ask(object, QUERY_DESIRED, input, &v))
+		return failed(object);
+	if (value_defined(v))
+		return read_replicas(object, "desired_replicas", v, &n) ?
+		    number(n) : failed(object);
+	if (!ask(object, QUERY_PROPOSALS, input, &v))
+		return failed(object);
+	/* A partial rule without a proposal is an empty object. */
+	if (!value_defined(v) || (v.tag == VALUE_OBJECT && v.len == 0))
+		return ask_ratio(object, input, current);
+	if (v.tag == VALUE_OBJECT)
+		return merge_proposals(object, v, settings);
+	object_fail(object, PIPELINE_UNUSABLE,
+	    "proposals are of type %s, not an object", value_type_name(v));
+	return failed(object);
+}
+
+/* -- reasons -------------------------------------------------------------- */
+
+const char *
+ask_reasons(struct object *object, struct value input)
+{
+	struct buf text = { 0 };
+	const char *line;
+	struct value v;
+	uint32_t i, n = 0;
+
+	if (object->tick->active.policy == NULL ||
+	    !ask(object, QUERY_REASONS, input, &v))
+		return "";
+	if (v.tag == VALUE_STRING)
+		return one_line(object->arena, value_str(v));
+	if (v.tag != VALUE_SET && v.tag != VALUE_ARRAY)
+		return "";
+	for (i = 0; i < v.len && n < PIPELINE_REASONS_MAX; i++) {
+		if (v.items[i].tag != VALUE_STRING)
+			continue;
+		buf_add_c(&text, n++ == 0 ? "" : "; ");
+		buf_add_str(&text, value_str(v.items[i]));
+	}
+	line = one_line(object->arena, buf_str(&text));
+	buf_fini(&text);
+	return line;
+}
+
+/* -- circuits ------------------------------------------------------------- */
+
+static enum decide_answer
+unusable(struct object *object, const char *rule, struct value v)
+{
+	if (v.tag == VALUE_STRING)
+		object_fail(object, PIPELINE_UNUSABLE, "%s is \"%.60s\"", rule,
+		    arena_strndup(object->arena, v.text, MIN(v.len, 60)));
+	else
+		object_fail(object, PIPELINE_UNUSABLE, "%s is of type %s", rule,
+		    value_type_name(v));
+	return DECIDE_FAILED;
+}
+
+static enum decide_answer
+read_decision(struct object *object, struct value v, bool *ret_open)
+{
+	struct str text = v.tag == VALUE_STRING ? value_str(v) : STR("");
+
+	*ret_open = !str_eq_c(text, "allow");
+	if (str_eq_c(text, "allow") || str_eq_c(text, "deny") ||
+	    str_eq_c(text, "open_circuit"))
+		return DECIDE_NUMBER;
+	return unusable(object, "decision", v);
+}
+
+static enum decide_answer
+no_opinion(struct object *object)
+{
+	object_fail(object, PIPELINE_UNDEFINED, "the policy has no opinion");
+	return DECIDE_UNDEFINED;
+}
+
+/* `allow` without a request: false opens, and so does undefined where the
+ * policy says `deny`. */
+static enum decide_answer
+ask_allow(struct object *object, struct value input, bool *ret_open)
+{
+	struct value v;
+
+	if (!ask(object, QUERY_ALLOW, input, &v))
+		return DECIDE_FAILED;
+	if (value_defined(v)) {
+		*ret_open = v.tag == VALUE_FALSE;
+		return value_is_bool(v) ? DECIDE_NUMBER :
+		    unusable(object, "allow", v);
+	}
+	if (!ask(object, QUERY_DENY, input, &v))
+		return DECIDE_FAILED;
+	*ret_open = true;
+	return v.tag == VALUE_TRUE ? DECIDE_NUMBER : no_opinion(object);
+}
+
+/* A policy that has a rule for the purpose has no opinion where that one is
+ * undefined; `allow` may be meant for requests only then, and would open the
+ * circuit of a service that is well. */
+static enum decide_answer
+ask_open(struct object *object, struct value input, bool *ret_open)
+{
+	struct value v;
+
+	if (!ask(object, QUERY_DECISION, input, &v))
+		return DECIDE_FAILED;
+	if (value_defined(v))
+		return read_decision(object, v, ret_open);
+	if (!ask(object, QUERY_OPEN, input, &v))
+		return DECIDE_FAILED;
+	if (!value_defined(v) && !object->tick->active.policy->judges)
+		return ask_allow(object, input, ret_open);
+	if (!value_defined(v))
+		return no_opinion(object);
+	*ret_open = v.tag == VALUE_TRUE;
+	return value_is_bool(v) ? DECIDE_NUMBER : unusable(object, "open", v);
+}
+
+static enum decide_answer
+read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
+{
+	if (!value_is_number(v))
+		return unusable(object, "admit", v);
+	ret->admit = value_to_double(v);
+	ret->has_admit = true;
+	ret->open = ret->admit < 1;
+	if (ret->admit >= 0 && ret->admit <= 1)
+		return DECIDE_NUMBER;
+	object_fail(object, PIPELINE_UNUSABLE,
+	    "admit is %.6g, which is not from 0 to 1", ret->admit);
+	return DECIDE_FAILED;
+}
+
+enum decide_answer
+ask_circuit(struct object *object, struct value input,
+    struct breaker_verdict *ret)
+{
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	struct value v = VALUE_UNDEF;
+
+	*ret = (struct breaker_verdict){ .open = false };
+	if (policy != NULL && policy->admits &&
+	    !ask(object, QUERY_ADMIT, input, &v))
+		return DECIDE_FAILED;
+	return value_defined(v) ? read_admit(object, v, ret) :
+	    ask_open(object, input, &ret->open);
+}
+
+bool
+ask_settings(struct object *object, struct value input, struct value *ret)
+{
+	struct value v;
+
+	if (!ask(object, QUERY_SETTINGS, input, &v) ||
+	    (value_defined(v) && v.tag != VALUE_OBJECT))
+		return false;
+	*ret = !value_defined(v) ? v : value_to_json_value(object->arena,
+	    value_copy(object->arena, v));
+	return true;
+}

@@ -1,0 +1,286 @@
+/* data.regent.release: how a region's bundles go out, and what stops one on its way.
+ *
+ * Both versions are asked of the same (beside.c). What is summed up of that is compared
+ * with the region's limits, which have defaults, and shown to its own rules. */
+#include "decision/pipeline/internal.h"
+
+enum {
+	STEP_S_MAX = 30 * 24 * 3600,
+	PERCENT_MAX = 100000,
+	CANARY_MAX = 64, /* names in the list */
+	CANARY_NAME_MAX = 200, /* bytes of one */
+	CANARY_LABELS_MAX = 16,
+};
+
+/* -- the rules ------------------------------------------------------------ */
+
+static enum err
+check_canary(struct value names, struct diag *diag)
+{
+	bool good = names.tag == VALUE_ARRAY && names.len <= CANARY_MAX;
+
+	for (uint32_t i = 0; good && i < names.len; i++)
+		good = names.items[i].tag == VALUE_STRING &&
+		    names.items[i].len <= CANARY_NAME_MAX &&
+		    str_find(value_str(names.items[i]), STR("/"), 0) > 0;
+	return good ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		"data.regent.release.canary:"
+		" a list of at most %d is due, each NAMESPACE/KIND/NAME or "
+		"NAMESPACE/",
+		CANARY_MAX);
+}
+
+static enum err
+check_canary_labels(struct value labels, struct diag *diag)
+{
+	bool good = labels.tag == VALUE_OBJECT &&
+	    labels.len <= CANARY_LABELS_MAX;
+
+	for (uint32_t i = 0; good && i < labels.len; i++)
+		good = labels.pairs[i].key.tag == VALUE_STRING &&
+		    labels.pairs[i].val.tag == VALUE_STRING;
+	return good ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		"data.regent.release.canary_labels:"
+		" an object of at most %d texts is due, such as {zone: a}",
+		CANARY_LABELS_MAX);
+}
+
+enum err
+release_check(struct value release, struct diag *diag)
+{
+	if (!value_defined(release))
+		return OK;
+	if (release.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL,
+		    "data.regent.release: an object "
+		    "is due, not %s",
+		    value_type_name(release));
+	for (uint32_t i = 0; i < release.len; i++) {
+		struct value key = release.pairs[i].key;
+		struct value value = release.pairs[i].val;
+		struct str name = key.tag == VALUE_STRING ? value_str(key) :
+							    STR("?");
+		const char *nearest = key_nearest(&row_release_table, name);
+		int64_t max = str_ends_with(name, STR("_s")) ? STEP_S_MAX :
+		    str_eq_c(name, "canary_percent")	     ? 100 :
+							       PERCENT_MAX,
+			n;
+
+		if (!str_eq_c(name, nearest))
+			return err_set(diag, ERR_INVAL,
+			    "data.regent.release: "
+			    "unknown key \"" STR_FMT
+			    "\"; the nearest is \"%s\"",
+			    STR_ARG(name), nearest);
+		if (str_eq_c(name, "canary")) {
+			if (check_canary(value, diag) != OK)
+				return ERR_INVAL;
+		} else if (str_eq_c(name, "canary_labels")) {
+			if (check_canary_labels(value, diag) != OK)
+				return ERR_INVAL;
+		} else if (!value_is_number(value) ||
+		    !value_to_int64(value, &n) || n < 0 || n > max) {
+			return err_set(diag, ERR_INVAL,
+			    "data.regent.release." STR_FMT
+			    ": a whole number from 0 to %lld is due",
+			    STR_ARG(name), (long long)max);
+		}
+	}
+	return OK;
+}
+
+/* -- sums ----------------------------------------------------------------- */
+
+void
+pipeline_compare(struct row_compared *sums, const struct pipeline_said *now,
+    const struct pipeline_said *then)
+{
+	sums->targets++;
+	if (now->failure != PIPELINE_GOOD)
+		return; /* nothing is worse than that */
+	if (then->failure != PIPELINE_GOOD) {
+		sums->failed++;
+		return;
+	}
+	sums->now += now->wants;
+	sums->then += then->wants;
+	sums->differ += now->desired != then->desired;
+	sums->halved += then->wants < now->wants &&
+	    2 * (uint64_t)then->wants <= now->wants;
+}
+
+static bool
+has_answered(const struct pipeline_result *result)
+{
+	return result->failure == PIPELINE_GOOD ||
+	    result->failure == PIPELINE_ASKED_NOTHING;
+}
+
+void
+pipeline_compare_circuit(struct row_compared *sums,
+    const struct pipeline_result *now, const struct pipeline_result *then)
+{
+	sums->circuits++;
+	if (!has_answered(now))
+		return;
+	if (!has_answered(then))
+		sums->failed++;
+	else
+		sums->opened += then->state != ROW_CLOSED &&
+		    now->state == ROW_CLOSED;
+}
+
+void
+pipeline_compare_end(struct row_compared *sums, int64_t period_ns)
+{
+	uint64_t *const counts[] = { &sums->ticks, &sums->targets,
+		&sums->differ, &sums->halved, &sums->now, &sums->then,
+		&sums->circuits, &sums->opened, &sums->failed };
+
+	sums->seconds += (uint64_t)(period_ns / NS_PER_S);
+	sums->ticks++;
+	if (sums->ticks < RELEASE_TICKS_MAX)
+		return;
+	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
+		*counts[i] /= 2;
+}
+
+struct value
+pipeline_example(struct arena *arena, struct str key, struct value now,
+    struct value then)
+{
+	const struct value_pair pairs[] = {
+		{ value_string_c("key"), value_copy(arena, value_string(key)) },
+		{ value_string_c("now"), now }, { value_string_c("then"), then }
+	};
+
+	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)),
+	    ARRAY_LEN(pairs));
+}
+
+struct value
+pipeline_compared(struct arena *arena, const struct row_compared *sums)
+{
+	const struct row_table *table = &row_compared_table;
+	struct value_pair *pairs = arena_array(arena, table->n_fields,
+	    sizeof(*pairs));
+	size_t n = 0;
+
+	for (size_t i = 0; i < table->n_fields; i++) {
+		const struct row_field *field = &table->fields[i];
+		const char *at = (const char *)sums + field->offset;
+		struct value v = field->type == ROW_ANY ?
+		    *(const struct value *)(const void *)at :
+		    value_number_from_u64(arena,
+			*(const uint64_t *)(const void *)at);
+
+		if (value_defined(v))
+			pairs[n++] = (struct value_pair){
+				value_string_c(field->name), v
+			};
+	}
+	return value_object_from(pairs, n);
+}
+
+/* -- what follows --------------------------------------------------------- */
+
+static bool
+is_over(uint64_t part, uint64_t whole, uint64_t percent)
+{
+	return part * 100 > whole * percent;
+}
+
+/* By the region's limits. */
+static const char *
+judge_sums(const struct row_release *limits, const struct row_compared *sums,
+    struct arena *arena)
+{
+	unsigned long long now = sums->now / sums->ticks;
+	unsigned long long then = sums->then / sums->ticks;
+
+	if (is_over(sums->failed, sums->targets + sums->circuits,
+		limits->failed_percent))
+		return arena_printf(arena,
+		    "it fails for %.3g %% of what was "
+		    "asked, where the version that decides does not",
+		    100.0 * (double)sums->failed /
+			(double)(sums->targets + sums->circuits));
+	/* One replica more or less is no reason. */
+	if (then + 1 < now &&
+	    !is_over(sums->then, sums->now, limits->least_percent))
+		return arena_printf(arena,
+		    "it asks for %llu replicas, and the version that "
+		    "decides for %llu",
+		    then, now);
+	if (then > now + 1 &&
+	    is_over(sums->then, sums->now, limits->most_percent))
+		return arena_printf(arena,
+		    "it asks for %llu replicas, and the version that "
+		    "decides only for %llu",
+		    then, now);
+	if (is_over(sums->halved, sums->targets, limits->halved_percent))
+		return arena_printf(arena,
+		    "it would halve %.3g %% of the targets",
+		    100.0 * (double)sums->halved / (double)sums->targets);
+	if (is_over(sums->opened, sums->circuits, limits->opened_percent))
+		return arena_printf(arena,
+		    "it would open %.3g %% of the circuits "
+		    "that are closed",
+		    100.0 * (double)sums->opened / (double)sums->circuits);
+	return NULL;
+}
+
+/* By its rules, which see the whole rollout. */
+static const char *
+judge_rules(const struct pipeline_policy *policy,
+    const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
+{
+	const struct rego_eval eval = { .data = policy->data,
+		.steady = policy->steady,
+		.now_ns = tick_ns,
+		.limits = { .fuel = PIPELINE_FUEL,
+		    .memory = PIPELINE_MEMORY_MAX },
+		.input = ROW_REWRITE(arena, rollout->raw, rollout,
+		    .compared = pipeline_compared(arena, &rollout->compared)) };
+	struct rego_errors errors = { .arena = arena_new() };
+	struct buf text = { 0 };
+	struct value deny = VALUE_UNDEF;
+	const char *line;
+
+	if (rego_eval_value(policy->queries[QUERY_RELEASE], &eval, errors.arena,
+		&deny, &errors) != OK) {
+		buf_add_c(&text, PIPELINE_RELEASE " fails: ");
+		rego_errors_format(&errors, &text);
+	}
+	for (uint32_t i = 0;
+	     (deny.tag == VALUE_SET || deny.tag == VALUE_ARRAY) && i < deny.len;
+	     i++) {
+		buf_add_c(&text, text.len == 0 ? "" : "; ");
+		if (deny.items[i].tag == VALUE_STRING)
+			buf_add_str(&text, value_str(deny.items[i]));
+		else
+			value_to_json(deny.items[i], JSON_COMPACT, &text);
+	}
+	line = text.len == 0 ? NULL : one_line(arena, buf_str(&text));
+	buf_fini(&text);
+	arena_free(errors.arena);
+	return line;
+}
+
+const char *
+pipeline_release_judge(const struct pipeline_policy *policy,
+    const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
+{
+	const char *reason;
+
+	if (rollout->compared.ticks < RELEASE_TICKS_MIN)
+		return NULL;
+	reason = judge_sums(&rollout->release, &rollout->compared, arena);
+	return reason != NULL || policy == NULL || !policy->has_release ?
+	    reason :
+	    judge_rules(policy, rollout, tick_ns, arena);
+}

@@ -1,0 +1,289 @@
+/* Circuits around a target. One that is open hides load: what it turns away
+ * comes back when it closes, as retries and all at once. So neither the target
+ * behind it nor those that call through it give anything away, until some time
+ * after it closed. */
+#include <stdlib.h>
+
+#include "decision/pipeline/internal.h"
+
+/* The worst of the row's own state and those of its zones. */
+static enum row_state
+worst_state(const struct row_circuit *row)
+{
+	enum row_state worst = row->state;
+
+	for (uint32_t i = 0; row->zones.tag == VALUE_OBJECT &&
+	    i < row->zones.len; i++) {
+		struct row_machine zone;
+
+		row_machine_read(row->zones.pairs[i].val, &zone);
+		if (zone.state == ROW_OPEN || worst == ROW_CLOSED)
+			worst = zone.state;
+	}
+	return worst;
+}
+
+enum breaker_mode
+circuit_mode(const struct row_circuit *row)
+{
+	switch (row->mode) {
+	case ROW_HELD_OPEN:
+		return BREAKER_HELD_OPEN;
+	case ROW_HELD_CLOSED:
+		return BREAKER_HELD_CLOSED;
+	case ROW_AUTO:
+		break;
+	}
+	return row->spec.mode == ROW_SHADOW ? BREAKER_SHADOW : BREAKER_AUTO;
+}
+
+enum row_state
+circuit_state_seen(const struct row_circuit *row)
+{
+	return breaker_effective(circuit_mode(row), worst_state(row));
+}
+
+struct value
+pipeline_circuit_shown(struct arena *arena, struct value value)
+{
+	struct row_circuit row;
+	enum row_state state;
+
+	row_circuit_read(value, &row);
+	state = circuit_state_seen(&row);
+	value = value_object_with(arena, value, value_string_c("machine"),
+	    row_word_value(ROW_WORDS_state, (int)worst_state(&row)));
+	value = value_object_with(arena, value, value_string_c("state"),
+	    row_word_value(ROW_WORDS_state, (int)state));
+	if (circuit_mode(&row) == BREAKER_SHADOW)
+		value = value_object_with(arena, value, value_string_c("mode"),
+		    value_string_c("shadow"));
+	return state != ROW_HALF_OPEN || !value_defined(row.permits.share) ?
+	    value : value_object_with(arena, value, value_string_c("share"),
+	    row.permits.share);
+}
+
+/* When it, or the last of its zones, was closed again; INT64_MIN where it never
+ * opened. */
+static int64_t
+closed_since(const struct row_circuit *row)
+{
+	int64_t since = row->opens == 0 ? INT64_MIN : row->since;
+
+	for (uint32_t i = 0; row->zones.tag == VALUE_OBJECT &&
+	    i < row->zones.len; i++) {
+		struct row_machine zone;
+
+		row_machine_read(row->zones.pairs[i].val, &zone);
+		if (zone.opens != 0)
+			since = MAX(since, zone.since);
+	}
+	return since;
+}
+
+/* When it stops to freeze: INT64_MAX while it is not closed, INT64_MIN where
+ * it never opened. */
+static int64_t
+frozen_until(const struct row_circuit *row, int64_t freeze_ns)
+{
+	int64_t since;
+
+	if (circuit_state_seen(row) != ROW_CLOSED)
+		return INT64_MAX;
+	since = closed_since(row);
+	return since == INT64_MIN || circuit_mode(row) != BREAKER_AUTO ?
+	    INT64_MIN : since + freeze_ns;
+}
+
+/* -- by what they protect ------------------------------------------------- */
+
+enum { FREEZE_MAX_S = 3600 }; /* of the setting freeze_s */
+
+struct victim {
+	struct str circuit;
+	struct value key, row;
+	int64_t until;
+};
+
+static int
+by_until(const void *a, const void *b)
+{
+	const struct victim *x = a, *y = b;
+
+	if (x->until != y->until)
+		return x->until < y->until ? -1 : 1;
+	return str_cmp(x->circuit, y->circuit);
+}
+
+/* REGION/NAMESPACE/circuit/NAME, by its service or its name. */
+static bool
+victim_key(struct arena *arena, const struct row_circuit *row,
+    struct value *ret)
+{
+	struct str key = row->key, name = key, service = row->spec.service;
+	ptrdiff_t slash = str_find(key, STR("/"), 0), last;
+
+	if (slash >= 0)
+		slash = str_find(key, STR("/"), (size_t)slash + 1);
+	if (slash < 0)
+		return false;
+	while ((last = str_find(name, STR("/"), 0)) >= 0)
+		name = str_from(name.p + last + 1, name.len - (size_t)last - 1);
+	*ret = value_string_c(arena_printf(arena, STR_FMT "/" STR_FMT,
+	    (int)slash, key.p, STR_ARG(service.len != 0 ? service : name)));
+	return true;
+}
+
+/* REGION/NAMESPACE/SERVICE to the circuit's row: what many targets ask is looked
+ * up once. */
+static struct value
+victims_of(struct arena *arena, struct value rows, int64_t tick_ns)
+{
+	struct victim *victims = arena_array(arena, rows.len, sizeof(*victims));
+	struct value_pair *pairs;
+	uint32_t i, n = 0;
+
+	for (i = 0; i < rows.len; i++) {
+		struct victim *v = &victims[n];
+		struct row_circuit row;
+
+		row_circuit_read(rows.items[i], &row);
+		v->circuit = row.key;
+		v->row = rows.items[i];
+		v->until = frozen_until(&row, FREEZE_MAX_S * NS_PER_S);
+		if (v->until > tick_ns && victim_key(arena, &row, &v->key))
+			n++;
+	}
+	if (n == 0)
+		return VALUE_UNDEF;
+	/* Of several circuits before one service the last to thaw counts. */
+	qsort(victims, n, sizeof(*victims), by_until);
+	pairs = arena_array(arena, n, sizeof(*pairs));
+	for (i = 0; i < n; i++)
+		pairs[i] = (struct value_pair){ victims[i].key,
+			victims[i].row };
+	return value_object_from(pairs, n);
+}
+
+void
+pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
+    struct value rows)
+{
+	struct value_pair *pairs = arena_array(arena, rows.len, sizeof(*pairs));
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_named row;
+
+		row_named_read(rows.items[i], &row);
+		pairs[i] = (struct value_pair){ value_string(row.key),
+			rows.items[i] };
+	}
+	tick->circuits = value_object_from(pairs, rows.len);
+	tick->victims = victims_of(arena, rows, tick->tick_ns);
+}
+
+/* -- one target ----------------------------------------------------------- */
+
+struct freeze {
+	const struct object *object;
+	int64_t freeze_ns;
+	const char *in, *out;
+};
+
+static void
+weigh(struct freeze *f, const struct value *value, bool behind)
+{
+	struct arena *arena = f->object->arena;
+	struct row_circuit row;
+	const char *why;
+	int64_t until;
+
+	if (value == NULL)
+		return;
+	row_circuit_read(*value, &row);
+	until = frozen_until(&row, f->freeze_ns);
+	if (until <= f->object->tick->tick_ns)
+		return;
+	why = arena_printf(arena, "circuit " STR_FMT " %s", STR_ARG(row.key),
+	    until == INT64_MAX ? "is open" : "has just closed");
+	if (f->in == NULL)
+		f->in = why;
+	if (behind && until == INT64_MAX && f->out == NULL)
+		f->out = why;
+}
+
+/* The circuit that protects a service of this name, as far as it freezes. */
+static const struct value *
+protector(const struct object *object, struct str name)
+{
+	struct value victims = object->tick->victims, key;
+
+	if (victims.tag != VALUE_OBJECT || name.len == 0)
+		return NULL;
+	key = value_string_c(arena_printf(object->arena,
+	    STR_FMT "/" STR_FMT "/" STR_FMT, STR_ARG(object->region),
+	    STR_ARG(object->space), STR_ARG(name)));
+	return value_object_get(victims, key);
+}
+
+void
+freeze_find(const struct object *object, const struct scale_settings *settings,
+    const char **ret_in, const char **ret_out)
+{
+	struct freeze f = { .object = object,
+		.freeze_ns = settings->freeze_s * NS_PER_S };
+	struct value keys = object->target->spec.depends_on;
+	struct value all = object->tick->circuits;
+	uint32_t i;
+
+	for (i = 0; keys.tag == VALUE_ARRAY && all.tag == VALUE_OBJECT &&
+	    i < keys.len; i++)
+		weigh(&f, value_object_get(all, keys.items[i]), true);
+	weigh(&f, protector(object, object->name), false);
+	weigh(&f, protector(object, object->service), false);
+	*ret_in = f.in;
+	*ret_out = f.out;
+}
+
+/* -- for tapes ------------------------------------------------------------ */
+
+/* The row, as far as a target asks for it. */
+static struct value
+told(struct arena *arena, struct value value)
+{
+	struct row_circuit row;
+
+	row_circuit_read(value, &row);
+	return ROW_WRITE(arena, circuit, .key = value_string(row.key),
+	    .mode = row_word_value(ROW_WORDS_mode, (int)row.mode),
+	    .state = row_word_value(ROW_WORDS_state, (int)row.state),
+	    .since = value_int(row.since),
+	    .opens = value_number_from_u64(arena, row.opens),
+	    .zones = row.zones,
+	    .spec = ROW_WRITE(arena, circuit_spec,
+		.mode = row_word_value(ROW_WORDS_duty, (int)row.spec.mode),
+		.service = row_text(row.spec.service)));
+}
+
+struct value
+circuits_around(const struct object *object)
+{
+	struct value keys = object->target->spec.depends_on;
+	uint32_t most = keys.tag == VALUE_ARRAY ? keys.len : 0, n = 0;
+	struct value *rows = arena_array(object->arena, (size_t)most + 2,
+	    sizeof(*rows));
+	const struct value *found;
+
+	for (uint32_t i = 0; i < most; i++) {
+		found = value_object_get(object->tick->circuits, keys.items[i]);
+		if (found != NULL)
+			rows[n++] = told(object->arena, *found);
+	}
+	found = protector(object, object->name);
+	if (found != NULL)
+		rows[n++] = told(object->arena, *found);
+	found = protector(object, object->service);
+	if (found != NULL)
+		rows[n++] = told(object->arena, *found);
+	return value_array(rows, n);
+}

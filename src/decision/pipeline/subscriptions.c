@@ -1,0 +1,95 @@
+/* What an object's decisions will read of the signals: every controller keeps
+ * that, whether it leads or not. */
+#include "decision/pipeline/internal.h"
+
+static void
+watch_agents(struct arena *arena, struct value list, struct signal_watch *watch)
+{
+	struct str *names;
+	uint32_t i;
+
+	if (list.tag != VALUE_ARRAY)
+		return;
+	names = arena_array(arena, list.len, sizeof(*names));
+	for (i = 0; i < list.len; i++)
+		if (list.items[i].tag == VALUE_STRING)
+			names[watch->n_agents++] = value_str(list.items[i]);
+	watch->agents = names;
+}
+
+static void
+watch_gauges(struct value map, struct signal_watch *watch)
+{
+	for (uint32_t i = 0; map.tag == VALUE_OBJECT && i < map.len &&
+	    watch->n_gauges < SIGNAL_GAUGES_MAX; i++) {
+		struct str rule = map.pairs[i].val.tag == VALUE_STRING ?
+		    value_str(map.pairs[i].val) : STR("");
+		size_t n = watch->n_gauges;
+
+		if (map.pairs[i].key.tag != VALUE_STRING)
+			continue;
+		watch->gauges[n].name = value_str(map.pairs[i].key);
+		watch->gauges[n].merge = str_eq_c(rule, "max") ? SIGNAL_MAX :
+		    str_eq_c(rule, "last") ? SIGNAL_LAST : SIGNAL_SUM;
+		watch->n_gauges++;
+	}
+}
+
+static bool
+watch_circuit(const struct pipeline_tick *tick, struct value value,
+    struct arena *arena, struct signal_watch *watch)
+{
+	struct breaker_settings settings;
+	struct row_circuit row;
+	struct object object;
+
+	row_circuit_read(value, &row);
+	if (!object_init_circuit(&object, tick, &row, arena))
+		return false;
+	object_breaker_settings(&object, &settings);
+	object_fini(&object);
+	watch->key = row.key;
+	watch->by_zone = row.spec.scope == ROW_ZONE;
+	watch->by_instance = str_eq_c(row.spec.each, "instance");
+	watch->windows_s[watch->n_windows++] = (unsigned)settings.window_s;
+	watch_agents(arena, row.spec.agents, watch);
+	return true;
+}
+
+static bool
+watch_target(const struct pipeline_tick *tick, struct value value,
+    struct arena *arena, struct signal_watch *watch)
+{
+	struct scale_settings settings;
+	struct row_target row;
+	struct object object;
+
+	row_target_read(value, &row);
+	if (!object_init_target(&object, tick, &row, arena))
+		return false;
+	object_scale_settings(&object, &settings);
+	object_fini(&object);
+	watch->key = pipeline_signal_key(arena, row.key, row.spec.service);
+	watch->windows_s[watch->n_windows++] = (unsigned)settings.window_s;
+	watch->windows_s[watch->n_windows++] =
+	    (unsigned)settings.short_window_s;
+	watch_gauges(row.spec.gauges, watch);
+	watch_agents(arena, row.spec.agents, watch);
+	return true;
+}
+
+bool
+pipeline_watch(const struct pipeline_policy *policy, enum row_object kind,
+    struct value row, struct arena *arena, struct signal_watch *ret)
+{
+	const struct pipeline_active active = { .policy = policy };
+	const struct pipeline_tick tick = pipeline_tick_of(NULL, INT64_MAX, 0,
+	    &active);
+	struct signal_watch watch = { .n_windows = 0 };
+
+	if (!(kind == ROW_CIRCUIT ? watch_circuit : watch_target)(&tick, row,
+	    arena, &watch))
+		return false;
+	*ret = watch;
+	return true;
+}

@@ -1,0 +1,630 @@
+/* One target at one tick: windows to input, input to proposal, proposal to
+ * decision, decision to a row, if there is anything new to say. */
+#include "decision/pipeline/internal.h"
+
+#include <math.h>
+
+enum { OBSERVER_S = 15 }; /* that a new target's actuator may need to look */
+
+/* -- before --------------------------------------------------------------- */
+
+/* The answers to the target's own queries, null where there is none: because
+ * monitoring has none, or was not asked. Undefined without queries. */
+static struct value
+queried_of(const struct object *object)
+{
+	struct value queries = object->target->spec.queries;
+	struct value all = value_get(object->tick->queried,
+	    value_string(object->key));
+	struct value_pair *pairs;
+
+	if (queries.tag != VALUE_OBJECT)
+		return VALUE_UNDEF;
+	pairs = arena_array(object->arena, queries.len, sizeof(*pairs));
+	for (uint32_t i = 0; i < queries.len; i++) {
+		struct value name = queries.pairs[i].key;
+		struct value v = value_get(all, name);
+
+		pairs[i] = (struct value_pair){ name,
+			value_is_number(v) ? v : VALUE_NIL };
+	}
+	return value_object_from(pairs, queries.len);
+}
+
+/* Answers are evidence like the reports of agents: of a target of which no
+ * agent ever reported, the only one. While one is missing nothing is taken
+ * away, as the Kubernetes HPA does. */
+static void
+queried_weigh(struct targeting *d)
+{
+	struct value queried = queried_of(&d->object);
+	struct decide_evidence *evidence = &d->in.evidence;
+	uint32_t n = 0;
+
+	if (!value_defined(queried) || queried.len == 0)
+		return;
+	for (uint32_t i = 0; i < queried.len; i++)
+		n += value_is_number(queried.pairs[i].val);
+	if (!d->windows->wide.known)
+		*evidence = (struct decide_evidence){ .warm = true,
+			.samples = UINT32_MAX, .coverage = 1,
+			.agents_now = 1 };
+	evidence->unanswered = queried.len - n;
+	evidence->queried = n != 0;
+}
+
+/* Where monitoring is asked how many call, its answer is what the policy sees.
+ * Without one of a minute before nobody knows of a drop: an answer is missing. */
+static bool
+rates_are_queried(struct targeting *d)
+{
+	struct decide_evidence *evidence = &d->in.evidence;
+	struct value all = value_get(d->object.tick->queried,
+	    value_string(d->object.key));
+	struct value now = value_get(all, value_string_c(PIPELINE_RATE));
+	struct value before = value_get(all,
+	    value_string_c(PIPELINE_RATE_BEFORE));
+
+	if (value_is_number(now) && value_is_number(before)) {
+		evidence->rate = value_to_double(now);
+		evidence->rate_before = value_to_double(before);
+	} else if (value_is_number(now)) {
+		evidence->unanswered++;
+	}
+	return value_defined(now);
+}
+
+/* Callers may take what there was before to vanish. It is known to the second whatever
+ * the settings are; to a controller that has just begun, as far as it goes back. */
+static void
+rates_read(struct targeting *d, struct str key)
+{
+	struct decide_evidence *evidence = &d->in.evidence;
+	struct signal_rates rates;
+
+	evidence->rate = evidence->rate_before = 0;
+	if (rates_are_queried(d) || !d->windows->wide.known ||
+	    d->settings.drop_s == 0 ||
+	    !fleet_rates(d->object.tick->fleet, key, object_tick_s(&d->object),
+		&rates))
+		return;
+	evidence->rate = rates.now;
+	evidence->rate_before = rates.before;
+}
+
+static void
+windows_read(struct targeting *d)
+{
+	struct object *object = &d->object;
+	const struct pipeline_tick *tick = object->tick;
+	struct str key = pipeline_signal_key(object->arena, object->key,
+	    object->service);
+	const struct signal_stats *wide = &d->windows->wide;
+	struct decide_evidence *evidence = &d->in.evidence;
+
+	fleet_read(tick->fleet, key, (unsigned)d->settings.window_s,
+	    object_tick_s(object), &d->windows->wide);
+	fleet_read(tick->fleet, key, (unsigned)d->settings.short_window_s,
+	    object_tick_s(object), &d->windows->narrow);
+	/* Latencies are kept by ten seconds, and may be older than the window:
+	 * where calls are counted and there was none, it has none. */
+	if (d->windows->narrow.sums.requests == 0 && wide->sums.requests != 0)
+		d->windows->narrow.latency.total = 0;
+	evidence->warm = signal_whole(wide);
+	evidence->samples = wide->sums.requests != 0 ? wide->sums.requests :
+	    wide->sums.cpu_n + wide->sums.memory_n + wide->gauge_samples;
+	evidence->coverage = wide->coverage;
+	evidence->agents_now = wide->agents_now;
+	queried_weigh(d);
+	rates_read(d, key);
+}
+
+/* -- what the guards ask back --------------------------------------------- */
+
+/* The metrics as they would be at `load` times the load of each replica. */
+static struct value
+loaded(struct targeting *d, struct value metrics, double load)
+{
+	const struct setting_metrics *known = &d->settings.metrics;
+	size_t i;
+
+	for (i = 0; i < known->n; i++) {
+		struct value name = value_string(known->rows[i].name);
+		const struct value *v = value_object_get(metrics, name);
+		double value;
+
+		if (!known->rows[i].inverse || v == NULL ||
+		    !value_is_number(*v))
+			continue;
+		value = value_to_double(*v) * load;
+		if (isfinite(value))
+			metrics = value_object_with(d->object.arena, metrics,
+			    name, signal_rounded(d->object.arena, value));
+	}
+	return metrics;
+}
+
+/* The same with the replicas that a replay has. */
+static struct value
+with_load(struct targeting *d, struct value metrics)
+{
+	return d->load == 0 || metrics.tag != VALUE_OBJECT ?
+	    metrics :
+	    loaded(d, metrics, d->load);
+}
+
+/* The metrics as they would be if so many of the worst calls had gone well. Of a
+ * test's input only sums are known: a percentile that the others leave to these
+ * calls goes. */
+static struct value
+forgiven(struct targeting *d, struct value metrics, uint64_t calls)
+{
+	static const char *const shares[] = { "error_rate", "slow_rate" };
+	struct arena *arena = d->object.arena;
+	double samples = (double)MAX(d->in.evidence.samples, 1);
+
+	if (d->windows != NULL) {
+		struct signal_stats *stats = arena_memdup(arena,
+		    &d->windows->wide, sizeof(*stats));
+
+		signal_forgive(stats, calls);
+		return metrics_with(arena, signal_metrics(arena, stats),
+		    queried_of(&d->object));
+	}
+	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
+		struct value name = value_string_c(shares[i]);
+		struct value share = value_get(metrics, name);
+
+		if (value_is_number(share))
+			metrics = value_object_with(arena, metrics, name,
+			    signal_rounded(arena, MAX(value_to_double(share) -
+			    (double)calls / samples, 0)));
+	}
+	return (double)calls < samples / 100 || metrics.tag != VALUE_OBJECT ?
+	    metrics : metrics_with(arena, metrics, OBJECT(arena,
+	    { "p99_latency_ms", VALUE_NIL }));
+}
+
+/* Without how much of their processors and memory replicas use. */
+static struct value
+unused(struct arena *arena, struct value metrics)
+{
+	return metrics_with(arena, metrics, OBJECT(arena,
+	    { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
+}
+
+static struct value
+unqueried(const struct object *object, struct value metrics)
+{
+	struct value queries = object->target->spec.queries;
+	struct value_pair *pairs = arena_array(object->arena, queries.len,
+	    sizeof(*pairs));
+
+	for (uint32_t i = 0; i < queries.len; i++)
+		pairs[i] = (struct value_pair){ queries.pairs[i].key,
+			VALUE_NIL };
+	return metrics_with(object->arena, metrics,
+	    value_object_from(pairs, queries.len));
+}
+
+const struct row_input *
+target_seen(struct targeting *d)
+{
+	if (!d->seen.known)
+		row_input_read(d->input, &d->seen);
+	return &d->seen;
+}
+
+/* With what is not known of silent agents, but for what monitoring was asked. */
+static struct value
+filled(struct targeting *d, struct value metrics)
+{
+	const struct row_window *window = &target_seen(d)->window;
+	struct arena *arena = d->object.arena;
+	struct row_metrics known;
+
+	row_metrics_read(metrics, &known);
+	if (value_defined(known.request_rate))
+		metrics = metrics_with(arena, metrics,
+		    OBJECT(arena, { "request_rate", window->filled }));
+	metrics = metrics_with(arena, metrics, window->gauges);
+	return d->windows == NULL ? metrics :
+	    metrics_with(arena, metrics, queried_of(&d->object));
+}
+
+void
+target_silence(struct targeting *d)
+{
+	const struct row_window *window = &target_seen(d)->window;
+	struct value known = window->heard, all = window->filled;
+	struct value gauges = window->gauges;
+	bool fewer = value_is_number(known) && value_is_number(all) &&
+	    value_to_double(known) < value_to_double(all);
+	struct buf text = { 0 };
+
+	if (!fewer && !value_defined(gauges))
+		return;
+	if (fewer)
+		buf_printf(&text, "%.6g calls/s are known, %.6g with those of "
+		    "silent agents", value_to_double(known),
+		    value_to_double(all));
+	if (value_defined(gauges)) {
+		buf_add_c(&text, fewer ? "; with what they said last " :
+		    "with what silent agents said last ");
+		value_to_json(gauges, JSON_COMPACT, &text);
+	}
+	d->in.evidence.silent = one_line(d->object.arena, buf_str(&text));
+	buf_fini(&text);
+}
+
+static struct scale_proposal
+propose(void *ctx, const struct scale_question *question)
+{
+	struct targeting *d = ctx;
+	struct object what_if = d->object;
+	struct arena *arena = d->object.arena;
+	struct value input = d->input, metrics = target_seen(d)->metrics;
+	struct row_input narrow;
+
+	what_if.failure = PIPELINE_GOOD;
+	if (question->narrow) {
+		/* A test that says nothing of it means that nothing changed. */
+		row_input_read(d->seen.window.narrow, &narrow);
+		if (narrow.known)
+			metrics = narrow.metrics;
+		if (metrics.tag != VALUE_OBJECT)
+			return (struct scale_proposal){
+				.answer = DECIDE_UNDEFINED };
+	}
+	if (d->in.observed_known || !question->narrow)
+		input = value_object_with(arena, input,
+		    value_string_c("current_replicas"),
+		    value_int(question->observed));
+	if (question->forgiven != 0)
+		metrics = with_load(d,
+		    forgiven(d, metrics, question->forgiven));
+	if (question->load != 1 && metrics.tag == VALUE_OBJECT)
+		metrics = loaded(d, metrics, question->load);
+	if (question->filled && metrics.tag == VALUE_OBJECT)
+		metrics = filled(d, metrics);
+	if (question->unused && metrics.tag == VALUE_OBJECT)
+		metrics = unused(arena, metrics);
+	if (question->unqueried && metrics.tag == VALUE_OBJECT)
+		metrics = unqueried(&d->object, metrics);
+	if (value_defined(metrics))
+		input = value_object_with(arena, input,
+		    value_string_c("metrics"), metrics);
+	return ask_scaling(&what_if, input, &d->settings, question->observed);
+}
+
+static bool
+metric(void *ctx, struct str name, double *ret)
+{
+	struct value metrics = target_seen(ctx)->metrics;
+	const struct value *v = metrics.tag == VALUE_OBJECT ?
+	    value_object_get(metrics, value_string(name)) : NULL;
+
+	if (v == NULL || !value_is_number(*v))
+		return false;
+	*ret = value_to_double(*v);
+	return isfinite(*ret);
+}
+
+/* -- one decision --------------------------------------------------------- */
+
+uint32_t
+replicas_of(uint64_t n)
+{
+	return (uint32_t)MIN(n, (uint64_t)SCALE_REPLICAS_MAX);
+}
+
+void
+target_begin(struct targeting *d, uint32_t desired)
+{
+	struct object *object = &d->object;
+	const struct pipeline_tick *tick = object->tick;
+	const struct row_target_spec *spec = &object->target->spec;
+	struct scale_input *in = &d->in;
+
+	in->settings = &d->settings;
+	in->tick_ns = tick->tick_ns;
+	in->period_ns = tick->period_ns;
+	in->activation = tick->active.activation;
+	in->min = replicas_of(spec->min);
+	in->max = MAX(replicas_of(spec->max), in->min);
+	in->desired = desired;
+	in->observe = spec->mode == ROW_OBSERVE;
+	in->propose = propose;
+	in->metric = metric;
+	in->ctx = d;
+}
+
+void
+target_decide(struct targeting *d, struct scale_decision *ret)
+{
+	struct object *object = &d->object;
+	struct scale_input *in = &d->in;
+
+	in->proposal = object->failure == PIPELINE_BAD_SPEC ?
+	    (struct scale_proposal){ .answer = DECIDE_FAILED,
+	    .why = object->text } :
+	    ask_scaling(object, d->input, &d->settings, in->observed_known ?
+	    in->observed : in->desired);
+	scale_decide(object->arena, in, d->memory, ret);
+}
+
+/* -- the input ------------------------------------------------------------ */
+
+/* Neither an operator nor a decision said how many it should be. */
+static bool
+is_unsaid(const struct object *object)
+{
+	return !object->decided->known &&
+	    object->target->spec.replicas == UINT64_MAX && object->hold == NULL;
+}
+
+/* What runs there already is where such a target begins, once. */
+static void
+take_over(struct targeting *d)
+{
+	struct scale_input *in = &d->in;
+
+	d->unsaid = !d->memory->used && is_unsaid(&d->object);
+	if (!d->unsaid || !in->observed_known || in->observed <= in->desired)
+		return;
+	in->desired = MIN(in->observed, in->max);
+	d->taken_over = true;
+}
+
+/* A replay has other replicas than there were: both windows as they would be then. */
+static void
+input_reckon(struct targeting *d, uint32_t measured)
+{
+	const struct scale_input *in = &d->in;
+	uint32_t replicas = in->observed_known ? in->observed : in->desired;
+	struct arena *arena = d->object.arena;
+	struct row_input seen, narrow;
+
+	if (measured == 0 || replicas == 0 || measured == replicas)
+		return;
+	d->load = (double)measured / replicas;
+	row_input_read(d->input, &seen);
+	row_input_read(seen.window.narrow, &narrow);
+	narrow.raw = ROW_REWRITE(arena, narrow.raw, input,
+	    .metrics = with_load(d, narrow.metrics));
+	d->input = ROW_REWRITE(arena, d->input, input,
+	    .metrics = with_load(d, seen.metrics),
+	    .window = ROW_REWRITE(arena, seen.window.raw, window,
+		.narrow = narrow.raw));
+}
+
+/* Is an agent silent whose calls or gauges count? */
+static bool
+is_filled(const struct signal_stats *stats)
+{
+	for (size_t i = 0; i < stats->n_gauges; i++)
+		if (stats->gauges[i].filled != stats->gauges[i].value)
+			return true;
+	return signal_rate(stats, true) != signal_rate(stats, false);
+}
+
+static void
+input_make(struct targeting *d, const struct pipeline_observed *observed)
+{
+	struct object *object = &d->object;
+	struct scale_input *in = &d->in;
+
+	target_begin(d, replicas_of(object->target->desired));
+	in->observed_known = observed->known &&
+	    observed->replicas <= SCALE_REPLICAS_MAX &&
+	    observed->at_ns >= in->tick_ns - d->settings.observed_s * NS_PER_S;
+	in->observed = in->observed_known ? observed->replicas : 0;
+	in->observed_since_ns = observed->since_ns;
+	in->ready_known = in->observed_known && observed->ready_known;
+	in->ready = in->ready_known ? observed->ready : 0;
+	take_over(d);
+	if (object->hold != NULL) {
+		in->hold = object_hold_text(object);
+		in->hold_replicas = replicas_of(object->hold->replicas);
+	}
+	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
+	/* What was asked for is not what is there: a policy that adds one to it
+	 * would add one at every tick. */
+	d->input = input_target(object, d->windows, queried_of(object),
+	    d->memory, in);
+	input_reckon(d, observed->measured);
+	if (is_filled(&d->windows->wide))
+		target_silence(d);
+}
+
+/* -- after ---------------------------------------------------------------- */
+
+static struct value
+failure_value(const struct object *object)
+{
+	return object->failure == PIPELINE_GOOD ? VALUE_UNDEF :
+	    value_string_c(pipeline_failure_name(object->failure));
+}
+
+static struct value
+mark_value(const char *mark)
+{
+	return mark == NULL ? VALUE_UNDEF : value_string_c(mark);
+}
+
+static struct value
+status_value(const struct targeting *d, const struct scale_decision *decision)
+{
+	return ROW_WRITE(d->object.arena, status,
+	    .agrees = decision->compared ? value_bool(decision->agrees) :
+					   VALUE_UNDEF,
+	    .failure = failure_value(&d->object),
+	    .observed = d->in.observed_known ? value_int(d->in.observed) :
+					       VALUE_UNDEF,
+	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
+	    .unusual = mark_value(d->unusual),
+	    .contested = mark_value(d->contested),
+	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
+}
+
+/* The line of the guard that held the number, NULL without one. */
+static const char *
+guard_line(const struct scale_decision *decision)
+{
+	size_t len = strlen(decision->cause), i;
+
+	for (i = decision->n_trace; len != 0 && i-- > 0;)
+		if (strncmp(decision->trace[i], decision->cause, len) == 0 &&
+		    decision->trace[i][len] == ' ')
+			return decision->trace[i];
+	return NULL;
+}
+
+static const char *
+reason_of(struct targeting *d, const struct scale_decision *decision)
+{
+	struct object *object = &d->object;
+	const char *line = guard_line(decision), *reasons, *one;
+	struct buf text = { 0 };
+
+	if (d->taken_over)
+		buf_printf(&text, "%u run there: it begins with %u; ",
+		    d->in.observed, d->in.desired);
+	if (d->in.proposal.answer != DECIDE_NUMBER) {
+		buf_add_c(&text, object->text);
+	} else {
+		reasons = ask_reasons(object, d->input);
+		if (reasons[0] != '\0')
+			buf_add_c(&text, reasons);
+		else
+			buf_printf(&text, "the policy asks for %u",
+			    decision->raw);
+	}
+	if (line != NULL)
+		buf_printf(&text, "; %s", line);
+	if (object->ended != NULL)
+		buf_printf(&text, "; %s", object->ended);
+	if (decision->stuck)
+		buf_printf(&text, "; stuck at %u of %u", d->in.observed,
+		    d->in.desired);
+	if (d->unusual != NULL)
+		buf_printf(&text, "; unusual: it had %s", d->unusual);
+	one = one_line(object->arena, buf_str(&text));
+	buf_fini(&text);
+	return one;
+}
+
+/* An actuator may need a while to say what runs there. Until then a target that is
+ * new gets no decision that keeps it at what nobody said. */
+static bool
+is_waited_for(const struct targeting *d, const struct scale_decision *decision)
+{
+	return d->unsaid && !d->in.observed_known &&
+	    decision->desired == d->in.desired &&
+	    d->in.tick_ns < d->object.changed->time + OBSERVER_S * NS_PER_S;
+}
+
+/* A decision is told when the number changes, or why it does not, or who says
+ * so, or that the target is stuck or unusual now; else the memory moves quietly,
+ * or nothing does. */
+static struct value
+row_of(struct targeting *d, const struct scale_decision *decision,
+    const struct scale_memory *was, bool *ret_quiet)
+{
+	struct object *object = &d->object;
+	struct value status = status_value(d, decision), memory;
+	bool same = value_eq(status, d->object.status) &&
+	    !value_defined(d->usual);
+
+	*ret_quiet = is_waited_for(d, decision);
+	if (*ret_quiet)
+		return VALUE_UNDEF;
+	*ret_quiet = decision->desired == d->in.desired && !d->taken_over &&
+	    object->ended == NULL && !object_is_seized(object) &&
+	    strcmp(was->cause, decision->cause) == 0 &&
+	    decision->stuck == d->before.stuck &&
+	    (d->unusual == NULL || d->before.unusual.len != 0) &&
+	    value_eq(failure_value(object), d->before.failure) &&
+	    object->version == object->tick->active.version;
+	if (*ret_quiet && same && memcmp(was, d->memory, sizeof(*was)) == 0)
+		return VALUE_UNDEF;
+	memory = scale_memory_value(object->arena, d->memory);
+	if (*ret_quiet && same && value_eq(memory, object->target->memory))
+		return VALUE_UNDEF;
+	if (*ret_quiet)
+		return object_row(object, true,
+		    &(const struct row_made_values){ .status = status,
+			.memory = memory,
+			.usual = d->usual });
+	return object_row(object, false,
+	    &(const struct row_made_values){
+		.proposed = d->in.proposal.answer == DECIDE_NUMBER ?
+		    value_int(decision->raw) :
+		    VALUE_UNDEF,
+		.desired = value_int(decision->desired),
+		.reason = value_string_c(reason_of(d, decision)),
+		.trace = texts_value(object->arena, decision->trace,
+		    decision->n_trace),
+		.input = decision->desired != d->in.desired ?
+		    recorded(d->input) :
+		    VALUE_UNDEF,
+		.status = status,
+		.memory = memory,
+		.usual = d->usual });
+}
+
+void
+pipeline_target(const struct pipeline_tick *tick, struct value row,
+    const struct pipeline_observed *observed, struct arena *arena,
+    struct pipeline_result *ret)
+{
+	struct windows windows;
+	struct scale_memory memory, was;
+	struct targeting d = {
+		.memory = &memory, .windows = &windows, .input = VALUE_UNDEF
+	};
+	struct scale_decision decision;
+	struct row_target target;
+	struct diag why = { 0 };
+
+	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "",
+		.input = VALUE_UNDEF };
+	row_target_read(row, &target);
+	if (!object_init_target(&d.object, tick, &target, arena))
+		return;
+	object_scale_settings(&d.object, &d.settings);
+	if (scale_memory_read(target.memory, &memory, &why) != OK) {
+		object_fail(&d.object, PIPELINE_BAD_MEMORY, "%s", why.text);
+		ret->failure = d.object.failure;
+		ret->text = d.object.text;
+		object_fini(&d.object);
+		return;
+	}
+	memcpy(&was, &memory, sizeof(was));
+	windows_read(&d);
+	input_make(&d, observed);
+	target_decide(&d, &decision);
+	if (tick->beside != NULL)
+		target_beside(&d, &was, &decision, tick->beside);
+	target_mark(&d, decision.desired);
+	/* Reasons are asked for in row_of, and may fail for themselves. */
+	ret->failure = d.object.failure;
+	ret->text = d.object.text;
+	ret->row = row_of(&d, &decision, &was, &ret->quiet);
+	ret->evidence = d.in.evidence;
+	ret->proposed = decision.raw;
+	ret->desired = decision.desired;
+	ret->before = replicas_of(target.desired);
+	ret->stuck = decision.stuck;
+	ret->guard = decision.cause;
+	ret->frozen = d.in.freeze_in != NULL;
+	ret->unusual = d.unusual;
+	ret->contested = d.contested;
+	ret->compared = decision.compared;
+	ret->agreement = decision.agreement;
+	ret->capped = windows.wide.capped != NULL;
+	ret->input = d.input;
+	ret->trace = decision.trace;
+	ret->n_trace = decision.n_trace;
+	object_fini(&d.object);
+}

@@ -1,0 +1,337 @@
+/* The grid of ticks, and what all objects have in common at one of them. */
+#include "decision/pipeline/internal.h"
+
+#include <assert.h>
+
+bool
+pipeline_due(int64_t period_ns, int64_t last_ns, int64_t now_ns,
+    int64_t *ret_tick_ns)
+{
+	int64_t newest, next, oldest;
+
+	assert(period_ns > 0);
+	newest = now_ns - PIPELINE_LATE_S * NS_PER_S;
+	newest -= newest % period_ns;
+	if (newest <= 0 || newest <= last_ns)
+		return false;
+	if (last_ns <= 0) {
+		*ret_tick_ns = newest;
+		return true;
+	}
+	next = last_ns - last_ns % period_ns + period_ns;
+	oldest = newest - PIPELINE_MISSED_S * NS_PER_S;
+	oldest += (period_ns - oldest % period_ns) % period_ns;
+	*ret_tick_ns = MAX(next, oldest);
+	return true;
+}
+
+const char *
+pipeline_failure_name(enum pipeline_failure failure)
+{
+	static const char *const names[] = {
+		[PIPELINE_GOOD] = "good",
+		[PIPELINE_ASKED_NOTHING] = "asked_nothing",
+		[PIPELINE_NO_POLICY] = "no_policy",
+		[PIPELINE_UNDEFINED] = "undefined",
+		[PIPELINE_ERROR] = "error",
+		[PIPELINE_OUT_OF_FUEL] = "out_of_fuel",
+		[PIPELINE_CANCELLED] = "cancelled",
+		[PIPELINE_UNUSABLE] = "unusable",
+		[PIPELINE_BAD_SPEC] = "bad_spec",
+		[PIPELINE_BAD_MEMORY] = "bad_memory",
+	};
+
+	return names[failure];
+}
+
+struct pipeline_tick
+pipeline_tick_of(const struct fleet *fleet, int64_t tick_ns, int64_t period_ns,
+    const struct pipeline_active *active)
+{
+	struct pipeline_tick tick = { .fleet = fleet, .tick_ns = tick_ns,
+		.period_ns = period_ns, .circuits = VALUE_UNDEF,
+		.victims = VALUE_UNDEF, .queried = VALUE_UNDEF };
+
+	if (active != NULL)
+		tick.active = *active;
+	return tick;
+}
+
+static const char *
+text_keep(const char *text, struct arena *arena)
+{
+	return text == NULL || text[0] == '\0' ? text :
+						 arena_strdup(arena, text);
+}
+
+void
+pipeline_keep(struct pipeline_result *result, bool whole, struct arena *arena)
+{
+	const char **trace = arena_array(arena, result->n_trace,
+	    sizeof(*trace));
+	struct row_input input;
+
+	for (size_t i = 0; i < result->n_trace; i++)
+		trace[i] = text_keep(result->trace[i], arena);
+	result->trace = trace;
+	result->text = text_keep(result->text, arena);
+	result->in_vain = text_keep(result->in_vain, arena);
+	result->unusual = text_keep(result->unusual, arena);
+	result->contested = text_keep(result->contested, arena);
+	result->row = value_copy(arena, result->row);
+	result->look = value_copy(arena, result->look);
+	row_input_read(result->input, &input);
+	if (whole || !input.known)
+		result->input = value_copy(arena, result->input);
+	else
+		result->input = ROW_WRITE(arena, input,
+		    .metrics = value_copy(arena, input.metrics));
+}
+
+struct str
+pipeline_signal_key(struct arena *arena, struct str key, struct str service)
+{
+	ptrdiff_t slash = str_find(key, STR("/"), 0);
+	const char *text;
+
+	if (slash >= 0)
+		slash = str_find(key, STR("/"), (size_t)slash + 1);
+	if (service.len == 0 || slash < 0)
+		return key;
+	text = arena_printf(arena, STR_FMT "/service/" STR_FMT, (int)slash,
+	    key.p, STR_ARG(service));
+	return str_from_c(text);
+}
+
+/* -- values --------------------------------------------------------------- */
+
+struct value
+object_of(struct arena *arena, const struct field *fields, size_t n)
+{
+	struct value_pair *pairs = arena_array(arena, n, sizeof(*pairs));
+	size_t i, k = 0;
+
+	for (i = 0; i < n; i++)
+		if (value_defined(fields[i].value))
+			pairs[k++] = (struct value_pair){
+				value_string_c(fields[i].name), fields[i].value
+			};
+	return value_object_from(pairs, k);
+}
+
+struct value
+time_value(struct arena *arena, int64_t ns)
+{
+	char text[RFC3339_MAX];
+
+	clock_format_rfc3339(ns, text);
+	return value_string_c(arena_strdup(arena, text));
+}
+
+struct value
+texts_value(struct arena *arena, const char *const *texts, size_t n)
+{
+	struct value *items = arena_array(arena, n, sizeof(*items));
+	size_t i;
+
+	for (i = 0; i < n; i++)
+		items[i] = value_string_c(texts[i]);
+	return value_array(items, n);
+}
+
+struct value
+recorded(struct value input)
+{
+	struct buf bytes = { 0 };
+	bool fits;
+
+	value_to_msgpack(input, &bytes);
+	fits = bytes.len <= PIPELINE_INPUT_MAX;
+	buf_fini(&bytes);
+	return fits ? input : VALUE_UNDEF;
+}
+
+const char *
+one_line(struct arena *arena, struct str text)
+{
+	size_t len = MIN(text.len, (size_t)PIPELINE_REASON_MAX), i;
+	char *line;
+
+	/* Not in the middle of a character. */
+	while (len < text.len && len > 0 &&
+	    ((unsigned char)text.p[len] & 0xc0) == 0x80)
+		len--;
+	line = arena_strndup(arena, text.p, len);
+	for (i = 0; i < len; i++)
+		if ((unsigned char)line[i] < ' ')
+			line[i] = ' ';
+	return line;
+}
+
+/* -- objects -------------------------------------------------------------- */
+
+static bool
+key_split(struct object *object)
+{
+	struct str *parts[] = { &object->region, &object->space, &object->kind,
+		&object->name };
+	struct str rest = object->key;
+	size_t i;
+
+	for (i = 0; i + 1 < ARRAY_LEN(parts); i++) {
+		ptrdiff_t slash = str_find(rest, STR("/"), 0);
+
+		if (slash <= 0)
+			return false;
+		*parts[i] = str_from(rest.p, (size_t)slash);
+		rest.p += slash + 1;
+		rest.len -= (size_t)slash + 1;
+	}
+	object->name = rest;
+	return rest.len != 0;
+}
+
+static const char *
+hold_name(const struct object *object, const struct row_hold *hold)
+{
+	if (object->circuit != NULL)
+		return object->circuit->mode == ROW_HELD_OPEN ?
+		    "forced open" : "forced closed";
+	return hold->kind == ROW_AT_SIZE ? "set" : "paused";
+}
+
+static const char *
+hold_text(const struct object *object, const struct row_hold *hold, bool until)
+{
+	char time[RFC3339_MAX];
+	struct buf text = { 0 };
+	const char *line;
+
+	buf_printf(&text, "%s by " STR_FMT, hold_name(object, hold),
+	    STR_ARG(hold->by));
+	if (until && hold->until != INT64_MAX) {
+		clock_format_rfc3339(hold->until / NS_PER_S * NS_PER_S, time);
+		buf_printf(&text, " until %s", time);
+	}
+	if (hold->note.len != 0)
+		buf_printf(&text, ": " STR_FMT, STR_ARG(hold->note));
+	line = one_line(object->arena, buf_str(&text));
+	buf_fini(&text);
+	return line;
+}
+
+bool
+object_is_seized(const struct object *object)
+{
+	return object->hold != NULL &&
+	    object->changed->revision > object->decided->revision;
+}
+
+const char *
+object_hold_text(const struct object *object)
+{
+	return hold_text(object, object->hold, true);
+}
+
+/* What an operator holds for a time is over at the first tick behind it. */
+static bool
+object_begin(struct object *object, int64_t decided_ns)
+{
+	const struct pipeline_tick *tick = object->tick;
+
+	if (!key_split(object) || decided_ns >= tick->tick_ns)
+		return false;
+	object->scratch = tick->scratch != NULL ? tick->scratch : arena_new();
+	if (!object->hold->known) {
+		object->hold = NULL;
+	} else if (object->hold->until <= tick->tick_ns) {
+		object->ended = arena_printf(object->arena, "ended: %s",
+		    hold_text(object, object->hold, false));
+		object->hold = NULL;
+	}
+	return true;
+}
+
+/* What rows of targets and circuits have alike. */
+#define ALIKE(row) \
+	.failure = PIPELINE_GOOD, .text = "", .zones = VALUE_UNDEF, \
+	.key = (row)->key, .spec = (row)->spec.raw, \
+	.settings = (row)->spec.settings, .labels = (row)->spec.labels, \
+	.service = (row)->spec.service, .status = (row)->status, \
+	.revision = (row)->revision, .version = (row)->version, \
+	.changed = &(row)->changed, .decided = &(row)->decided
+
+bool
+object_init_target(struct object *object, const struct pipeline_tick *tick,
+    const struct row_target *row, struct arena *arena)
+{
+	*object = (struct object){ .tick = tick, .arena = arena,
+		.target = row, .hold = &row->hold, ALIKE(row) };
+	return object_begin(object, row->tick);
+}
+
+bool
+object_init_circuit(struct object *object, const struct pipeline_tick *tick,
+    const struct row_circuit *row, struct arena *arena)
+{
+	*object = (struct object){ .tick = tick, .arena = arena,
+		.circuit = row, .hold = &row->hold, ALIKE(row) };
+	return object_begin(object, row->tick);
+}
+
+void
+object_fini(struct object *object)
+{
+	setting_layer_free(object->own);
+	if (object->scratch != object->tick->scratch)
+		arena_free(object->scratch);
+}
+
+int64_t
+object_tick_s(const struct object *object)
+{
+	return object->tick->tick_ns / NS_PER_S;
+}
+
+void
+object_fail(struct object *object, enum pipeline_failure failure,
+    const char *fmt, ...)
+{
+	struct buf text = { 0 };
+	va_list ap;
+
+	if (object->failure != PIPELINE_GOOD)
+		return;
+	va_start(ap, fmt);
+	buf_vprintf(&text, fmt, ap);
+	va_end(ap);
+	object->failure = failure;
+	object->text = one_line(object->arena, buf_str(&text));
+	buf_fini(&text);
+}
+
+struct value
+object_row(struct object *object, bool quiet, const struct row_made_values *more)
+{
+	const struct pipeline_tick *tick = object->tick;
+	const char *external = tick->active.external;
+	struct row_made_values row = *more;
+
+	row.activation = value_number_from_u64(object->arena,
+	    tick->active.activation);
+	if (object->ended != NULL)
+		row.ended = value_bool(true);
+	if (external != NULL && external[0] != '\0')
+		row.external = value_string_c(arena_strdup(object->arena,
+		    external));
+	row.key = value_string(object->key);
+	row.kind = row_word_value(ROW_WORDS_object,
+	    object->circuit != NULL ? ROW_CIRCUIT : ROW_TARGET);
+	if (quiet)
+		row.quiet = value_bool(true);
+	row.revision = value_number_from_u64(object->arena, object->revision);
+	row.tick = value_int(tick->tick_ns);
+	row.version = value_number_from_u64(object->arena,
+	    tick->active.version);
+	return row_write(&row_made_table, object->arena, &row);
+}

@@ -1,0 +1,406 @@
+/* The guards that limit a number whatever it rests on, in the order of
+ * guard.def. */
+#include "decision/internal.h"
+
+/* -- stabilisation -------------------------------------------------------- */
+
+/* The run of equal recommendations that lasted until the tick before ends.
+ * Slots are a thirtieth of the longer window wide: exact where a slot holds one
+ * tick, and never too short by more than that. */
+static void
+run_end(struct scale_memory *m, int64_t end_ns, int64_t window_ns)
+{
+	int64_t width = MAX(window_ns / SCALE_SLOTS_PER_WINDOW, 1);
+	struct scale_slot *slot = m->n_slots == 0 ? NULL :
+	    &m->slots[m->n_slots - 1];
+
+	if (slot != NULL && (slot->end_ns / width == end_ns / width ||
+	    m->n_slots == SCALE_SLOTS_MAX)) {
+		slot->end_ns = MAX(slot->end_ns, end_ns);
+		slot->low = MIN(slot->low, m->last);
+		slot->high = MAX(slot->high, m->last);
+		return;
+	}
+	m->slots[m->n_slots++] = (struct scale_slot){ end_ns, m->last,
+		m->last };
+}
+
+static void
+slots_drop(struct scale_memory *m, int64_t until_ns)
+{
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < m->n_slots; i++)
+		if (m->slots[i].end_ns > until_ns)
+			m->slots[n++] = m->slots[i];
+	m->n_slots = n;
+}
+
+void
+guard_stabilisation(struct guarded *g)
+{
+	const struct scale_input *in = g->input;
+	int64_t up_ns = S_TO_NS(in->settings->up_window_s);
+	int64_t down_ns = S_TO_NS(in->settings->down_window_s);
+	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
+	uint32_t low = g->n, high = g->n, before = g->n;
+	uint32_t asked = g->outvoted ? g->wanted : g->n;
+	struct scale_memory *m = g->memory;
+
+	if (in->proposal.answer != DECIDE_NUMBER)
+		return;
+	if (m->asked && m->last != asked)
+		run_end(m, now - in->period_ns, window_ns);
+	m->asked = true;
+	m->last = asked;
+	slots_drop(m, now - window_ns);
+	for (unsigned i = 0; i < m->n_slots; i++) {
+		if (m->slots[i].end_ns > now - up_ns)
+			low = MIN(low, m->slots[i].low);
+		if (m->slots[i].end_ns > now - down_ns)
+			high = MAX(high, m->slots[i].high);
+	}
+	g->n = MIN(MAX(in->desired, low), high);
+	if (g->n > before)
+		g->why = arena_printf(g->arena, "down to the highest of the "
+		    "last %lld s", (long long)in->settings->down_window_s);
+	else if (g->n < before)
+		g->why = arena_printf(g->arena, "up to the lowest of the "
+		    "last %lld s", (long long)in->settings->up_window_s);
+}
+
+/* -- rates ---------------------------------------------------------------- */
+
+void
+events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
+    int64_t now_ns, int64_t period_ns)
+{
+	int64_t width = MAX(period_ns / SCALE_SLOTS_PER_WINDOW, 1);
+	unsigned kept = 0;
+
+	for (unsigned i = 0; i < *n_events; i++)
+		if (events[i].end_ns > now_ns - period_ns)
+			events[kept++] = events[i];
+	if (kept > 0 && (events[kept - 1].end_ns / width == now_ns / width ||
+	    kept == SCALE_SLOTS_MAX)) {
+		events[kept - 1].end_ns = now_ns;
+		events[kept - 1].n = (uint32_t)MIN((uint64_t)UINT32_MAX,
+		    (uint64_t)events[kept - 1].n + n);
+	} else {
+		events[kept++] = (struct scale_event){ now_ns, n };
+	}
+	*n_events = kept;
+}
+
+uint64_t
+events_sum(const struct scale_event *events, unsigned n_events, int64_t now_ns,
+    int64_t period_ns)
+{
+	uint64_t sum = 0;
+
+	for (unsigned i = 0; i < n_events; i++)
+		if (events[i].end_ns > now_ns - period_ns)
+			sum += events[i].n;
+	return sum;
+}
+
+/* How many there were before what happened in the period. */
+static int64_t
+period_start(const struct guarded *g, int64_t period_s)
+{
+	const struct scale_memory *m = g->memory;
+	int64_t now = g->input->tick_ns, ns = S_TO_NS(period_s);
+	int64_t start = (int64_t)g->input->desired -
+	    (int64_t)events_sum(m->ups, m->n_ups, now, ns) +
+	    (int64_t)events_sum(m->downs, m->n_downs, now, ns);
+
+	return MAX(start, 0);
+}
+
+/* Of two rates the one that lets more through, or less; 0 is no rate at all. */
+static int64_t
+rate_select(int64_t select, bool has_a, int64_t a, bool has_b, int64_t b)
+{
+	if (select == SCALE_SELECT_DISABLED || (!has_a && !has_b))
+		return 0;
+	if (!has_a || !has_b)
+		return has_a ? a : b;
+	return select == SCALE_SELECT_MAX ? MAX(a, b) : MIN(a, b);
+}
+
+static void
+limit_up(struct guarded *g)
+{
+	const struct scale_settings *s = g->input->settings;
+	int64_t desired = g->input->desired;
+	int64_t start = period_start(g, s->up_period_s);
+	/* A share of nothing is nothing, for ever: at least one. */
+	int64_t share = MAX((start * s->up_percent + 99) / 100, 1);
+	int64_t limit = start + rate_select(s->up_select,
+	    s->up_replicas > 0, s->up_replicas, s->up_percent > 0, share);
+
+	limit = MAX(limit, desired);
+	if (g->n <= limit)
+		return;
+	g->n = (uint32_t)limit;
+	g->why = s->up_select == SCALE_SELECT_DISABLED ?
+	    "nothing is to be added" : arena_printf(g->arena,
+	    "at most %lld or %lld %% more in %lld s",
+	    (long long)s->up_replicas, (long long)s->up_percent,
+	    (long long)s->up_period_s);
+}
+
+static void
+limit_down(struct guarded *g)
+{
+	const struct scale_settings *s = g->input->settings;
+	int64_t desired = g->input->desired;
+	int64_t start = period_start(g, s->down_period_s);
+	int64_t share = start - start * (100 - s->down_percent) / 100;
+	int64_t limit = start - rate_select(s->down_select,
+	    s->down_replicas > 0, s->down_replicas, s->down_percent > 0,
+	    share);
+
+	limit = MAX(MIN(limit, desired), 0);
+	if (g->n >= limit)
+		return;
+	g->n = (uint32_t)limit;
+	g->why = s->down_select == SCALE_SELECT_DISABLED ?
+	    "nothing is to be taken away" : arena_printf(g->arena,
+	    "at most %lld or %lld %% fewer in %lld s",
+	    (long long)s->down_replicas, (long long)s->down_percent,
+	    (long long)s->down_period_s);
+}
+
+void
+guard_rates(struct guarded *g)
+{
+	if (g->n > g->input->desired)
+		limit_up(g);
+	else if (g->n < g->input->desired)
+		limit_down(g);
+}
+
+/* -- flaps ---------------------------------------------------------------- */
+
+/* A scale-in against the last direction needs room for itself and for the way
+ * back, which nothing stops: so the budget holds whatever comes. */
+void
+guard_flaps(struct guarded *g)
+{
+	const struct scale_input *in = g->input;
+	const struct scale_memory *m = g->memory;
+	int64_t begin = in->tick_ns - S_TO_NS(in->settings->flap_period_s);
+	int64_t n = 0;
+
+	if (g->n >= in->desired || m->direction <= 0)
+		return;
+	for (unsigned i = 0; i < m->n_reversals; i++)
+		n += m->reversals[i] > begin;
+	if (n + 2 > in->settings->flap_reversals &&
+	    in->settings->flap_period_s != 0)
+		guard_keep(g, arena_printf(g->arena, "%lld of %lld changes of "
+		    "direction in %lld s, and the way back is one",
+		    (long long)n, (long long)in->settings->flap_reversals,
+		    (long long)in->settings->flap_period_s));
+}
+
+void
+flaps_add(struct scale_memory *m, int direction, int64_t now_ns,
+    int64_t period_ns)
+{
+	unsigned kept = 0;
+
+	for (unsigned i = 0; i < m->n_reversals; i++)
+		if (m->reversals[i] > now_ns - period_ns)
+			m->reversals[kept++] = m->reversals[i];
+	m->n_reversals = kept;
+	if (direction == -m->direction) {
+		if (kept == SCALE_REVERSALS_MAX) {
+			memmove(m->reversals, m->reversals + 1,
+			    (kept - 1) * sizeof(*m->reversals));
+			m->n_reversals = kept - 1;
+		}
+		m->reversals[m->n_reversals++] = now_ns;
+	}
+	m->direction = direction;
+}
+
+/* -- cool-down ------------------------------------------------------------ */
+
+void
+guard_cooldown(struct guarded *g)
+{
+	const struct scale_input *in = g->input;
+	int64_t scaled = g->memory->scaled_ns;
+
+	if (g->n >= in->desired || scaled == 0 ||
+	    in->tick_ns - scaled >= S_TO_NS(in->settings->cool_down_s))
+		return;
+	guard_keep(g, arena_printf(g->arena, "changed %lld s ago, %lld s are waited",
+	    (long long)((in->tick_ns - scaled) / NS_PER_S),
+	    (long long)in->settings->cool_down_s));
+}
+
+/* -- a sudden drop -------------------------------------------------------- */
+
+/* Of so many calls fewer in ten seconds, by chance, nobody concludes anything. */
+enum { DROP_S = 10, DROP_CALLS = 20 };
+
+static bool
+calls_fell(const struct scale_input *in)
+{
+	const struct decide_evidence *e = &in->evidence;
+	double gone = e->rate_before - e->rate;
+
+	return gone * DROP_S >= DROP_CALLS &&
+	    gone * 100 >= e->rate_before * (double)in->settings->drop_percent;
+}
+
+/* Callers that are down look like calm, and come back all at once. What falls
+ * again and again is how this target is used: after each hold there is as long
+ * a time without. */
+void
+guard_drop(struct guarded *g)
+{
+	const struct scale_input *in = g->input;
+	int64_t drop_ns = S_TO_NS(in->settings->drop_s);
+	struct scale_memory *m = g->memory;
+	int64_t age_ns = in->tick_ns - m->dropped_ns;
+
+	if (drop_ns != 0 && (m->dropped_ns == 0 || age_ns >= 2 * drop_ns) &&
+	    calls_fell(in)) {
+		m->dropped_ns = in->tick_ns;
+		age_ns = 0;
+	}
+	if (m->dropped_ns == 0 || age_ns >= drop_ns || g->n >= in->desired)
+		return;
+	guard_keep(g, arena_printf(g->arena, "%lld %% of the calls were gone "
+	    "within a minute %lld s ago, %lld s are waited",
+	    (long long)in->settings->drop_percent,
+	    (long long)(age_ns / NS_PER_S), (long long)in->settings->drop_s));
+}
+
+/* -- zero ---------------------------------------------------------------- */
+
+/* What is at least due is stronger, and comes after. */
+void
+guard_zero(struct guarded *g)
+{
+	const struct scale_input *in = g->input;
+
+	if (in->settings->zero == SCALE_ZERO_ALLOWED ||
+	    (g->n == 0) == (in->desired == 0))
+		return;
+	g->n = g->n == 0 ? 1 : 0;
+	g->why = g->n == 1 ? "this target does not go to 0" :
+	    "this target does not leave 0 by itself";
+}
+
+/* -- floors --------------------------------------------------------------- */
+
+void
+guard_fallback(struct guarded *g)
+{
+	const struct scale_settings *s = g->input->settings;
+	int64_t blind = g->memory->blind_ns;
+
+	if (blind == 0 || g->n >= s->fallback_replicas ||
+	    g->input->tick_ns - blind < S_TO_NS(s->fallback_s))
+		return;
+	g->n = (uint32_t)s->fallback_replicas;
+	g->why = arena_printf(g->arena, "no evidence for %lld s",
+	    (long long)((g->input->tick_ns - blind) / NS_PER_S));
+}
+
+enum { DAY_S = 86400, WEEK = 7, THURSDAY = 4 /* 1970-01-01 */ };
+
+/* Does it hold at this second since 1970? */
+static bool
+floor_holds(const struct scale_floor *floor, int64_t at_s)
+{
+	int64_t local = at_s + tz_at(floor->tz, at_s).seconds;
+	int64_t days = local / DAY_S - (local % DAY_S < 0);
+	int64_t minute = (local - days * DAY_S) / 60;
+	int64_t today = ((days + THURSDAY) % WEEK + WEEK) % WEEK;
+	bool begins = (floor->days >> today & 1) != 0;
+	bool began = (floor->days >> (today + WEEK - 1) % WEEK & 1) != 0;
+
+	if (floor->from_min < floor->to_min)
+		return begins && minute >= floor->from_min &&
+		    minute < floor->to_min;
+	return (begins && minute >= floor->from_min) ||
+	    (began && minute < floor->to_min);
+}
+
+void
+guard_schedule(struct guarded *g)
+{
+	const struct setting_schedule *schedule = &g->input->settings->schedule;
+
+	for (size_t i = 0; i < schedule->n; i++) {
+		const struct scale_floor *floor = &schedule->rows[i];
+
+		if (g->n >= floor->replicas ||
+		    !floor_holds(floor, g->input->tick_ns / NS_PER_S))
+			continue;
+		g->n = floor->replicas;
+		g->why = arena_printf(g->arena,
+		    "at least %u from %02u:%02u to %02u:%02u " STR_FMT "%s%s",
+		    floor->replicas, floor->from_min / 60, floor->from_min % 60,
+		    floor->to_min / 60, floor->to_min % 60,
+		    STR_ARG(floor->zone), floor->version == NULL ? "" : ", tz ",
+		    floor->version == NULL ? "" : floor->version);
+	}
+}
+
+/* -- the last ones -------------------------------------------------------- */
+
+/* The operator's bounds hold; settings may only narrow them. */
+void
+guard_bounds(struct guarded *g)
+{
+	const struct scale_input *in = g->input;
+	uint32_t low = MAX(in->min, (uint32_t)in->settings->min);
+	uint32_t high = MIN(in->max, (uint32_t)in->settings->max);
+
+	low = MIN(low, in->max);
+	high = MAX(MAX(high, in->min), low);
+	if (g->n < low) {
+		g->n = low;
+		g->why = "the least that is allowed";
+	} else if (g->n > high) {
+		g->n = high;
+		g->why = "the most that is allowed";
+	}
+}
+
+/* What stands stays, but never outside of the operator's bounds. */
+void
+guard_freeze(struct guarded *g)
+{
+	const struct scale_input *in = g->input;
+
+	if (g->n < in->desired && in->freeze_in != NULL) {
+		g->n = MAX(g->n, MIN(in->desired, in->max));
+		g->why = in->freeze_in;
+	} else if (g->n > in->desired && in->freeze_out != NULL &&
+	    in->settings->veto_out != 0) {
+		g->n = MIN(g->n, MAX(in->desired, in->min));
+		g->why = in->freeze_out;
+	}
+}
+
+/* An operator's size, whatever policy and settings say, but for the hard
+ * bounds. Always in the trace, also when the others came to the same. */
+void
+guard_pin(struct guarded *g)
+{
+	const struct scale_input *in = g->input;
+
+	if (in->hold == NULL)
+		return;
+	g->n = MAX(MIN(in->hold_replicas, in->max), in->min);
+	g->why = in->hold;
+	g->always = true;
+}

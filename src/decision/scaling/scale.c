@@ -1,0 +1,215 @@
+/* From a proposal to a decision: the guards one after the other, each with its
+ * line in the trace, and then what must be remembered. */
+#include <assert.h>
+
+#include "decision/internal.h"
+
+static const struct {
+	const char *name;
+	guard_function *run;
+} guards[] = {
+#define GUARD(name, what) { #name, guard_##name },
+#include "decision/scaling/guard.def"
+};
+
+enum { TRACE_MAX = ARRAY_LEN(guards) + 3 };
+
+/* Recommendations are the policy's: another version starts without them. Who
+ * starts, starts as if what stands had been asked for, so that its first tick
+ * takes nothing away. Scale events stay in any case. */
+static void
+memory_begin(struct scale_memory *m, const struct scale_input *in)
+{
+	if (!m->used || m->activation != in->activation) {
+		m->n_slots = 0;
+		m->asked = true;
+		m->last = in->desired;
+	}
+	m->used = true;
+	m->activation = in->activation;
+}
+
+void
+scale_memory_adopt(struct scale_memory *m, const struct scale_memory *own)
+{
+	memcpy(m->slots, own->slots, sizeof(m->slots));
+	m->n_slots = own->n_slots;
+	m->asked = own->asked;
+	m->last = own->last;
+	m->activation = own->activation;
+}
+
+static void
+history_add(struct scale_memory *m, const struct scale_past *past)
+{
+	if (m->n_history == SCALE_HISTORY_MAX) {
+		m->n_history--;
+		memmove(m->history, m->history + 1,
+		    m->n_history * sizeof(*m->history));
+	}
+	m->history[m->n_history++] = *past;
+}
+
+static void
+memory_end(struct scale_memory *m, const struct scale_input *in,
+    const struct scale_decision *d)
+{
+	int64_t period = MAX(in->settings->up_period_s,
+	    in->settings->down_period_s) * NS_PER_S;
+
+	memset(m->cause, 0, sizeof(m->cause));
+	memcpy(m->cause, d->cause, MIN(strlen(d->cause), sizeof(m->cause) - 1));
+	if (d->desired == in->desired)
+		return;
+	if (d->desired > in->desired)
+		events_add(m->ups, &m->n_ups, d->desired - in->desired,
+		    in->tick_ns, period);
+	else
+		events_add(m->downs, &m->n_downs, in->desired - d->desired,
+		    in->tick_ns, period);
+	flaps_add(m, d->desired > in->desired ? 1 : -1, in->tick_ns,
+	    in->settings->flap_period_s * NS_PER_S);
+	m->scaled_ns = in->tick_ns;
+	m->progress_ns = 0;
+	m->progress = 0;
+	history_add(m, &(struct scale_past){ in->tick_ns, d->desired, d->raw });
+}
+
+/* "raw 5", without printf: every tick of every target has two of these. */
+static const char *
+number_line(struct arena *arena, const char *word, uint32_t n)
+{
+	size_t len = strlen(word), digits = 1;
+	uint32_t rest;
+	char *line;
+
+	for (rest = n; rest >= 10; rest /= 10)
+		digits++;
+	line = arena_alloc(arena, len + digits + 2);
+	memcpy(line, word, len);
+	line[len] = ' ';
+	for (size_t i = digits; i > 0; i--, n /= 10)
+		line[len + i] = (char)('0' + n % 10);
+	line[len + digits + 1] = '\0';
+	return line;
+}
+
+static const char *
+first_line(struct arena *arena, const struct scale_input *in)
+{
+	switch (in->proposal.answer) {
+	case DECIDE_NUMBER:
+		if (in->proposal.parts == NULL)
+			return number_line(arena, "raw", in->proposal.replicas);
+		return arena_printf(arena, "raw %u (%s)", in->proposal.replicas,
+		    in->proposal.parts);
+	case DECIDE_UNDEFINED:
+		return arena_printf(arena, "raw %u (%s: kept)", in->desired,
+		    in->proposal.why == NULL ? "the policy has no answer" :
+		    in->proposal.why);
+	case DECIDE_FAILED:
+		break;
+	}
+	return arena_printf(arena, "raw %u (%s: kept)", in->desired,
+	    in->proposal.why == NULL ? "the policy failed" : in->proposal.why);
+}
+
+/* -- another scaler ------------------------------------------------------- */
+
+static int64_t
+run_of(const struct scale_memory *m, bool agrees, int64_t now_ns)
+{
+	int64_t past = agrees ? m->agreed_ns : m->differed_ns;
+
+	return past + (m->compared && m->agrees == agrees ?
+	    MAX(now_ns - m->compared_ns, 0) : 0);
+}
+
+/* Only a change of opinion changes the memory, so that it need not be written
+ * at every tick. */
+static void
+compare(struct scale_memory *m, const struct scale_input *in,
+    struct scale_decision *d)
+{
+	int64_t now = in->tick_ns, agreed, differed;
+	bool agrees = in->observed == d->desired;
+
+	if (!in->observe || !in->observed_known) {
+		m->agreed_ns = run_of(m, true, now);
+		m->differed_ns = run_of(m, false, now);
+		m->compared = false;
+		m->compared_ns = 0;
+		return;
+	}
+	agreed = run_of(m, true, now);
+	differed = run_of(m, false, now);
+	if (!m->compared || m->agrees != agrees) {
+		m->agreed_ns = agreed;
+		m->differed_ns = differed;
+		m->compared = true;
+		m->agrees = agrees;
+		m->compared_ns = now;
+	}
+	d->compared = true;
+	d->agrees = agrees;
+	d->agreement = agreed + differed == 0 ? agrees :
+	    (double)agreed / (double)(agreed + differed);
+}
+
+/* -- one decision --------------------------------------------------------- */
+
+/* What held the number, in one word that does not change from tick to tick. */
+static const char *
+cause_of(const struct scale_input *in, const struct scale_decision *d,
+    const char *guard)
+{
+	if (in->hold != NULL)
+		return guard; /* it stands last */
+	if (in->proposal.answer == DECIDE_FAILED)
+		return "failed";
+	if (in->proposal.answer == DECIDE_UNDEFINED)
+		return "undefined";
+	return d->desired == d->raw ? "" : guard;
+}
+
+void
+scale_decide(struct arena *arena, const struct scale_input *in,
+    struct scale_memory *memory, struct scale_decision *ret)
+{
+	const char **trace = arena_array(arena, TRACE_MAX, sizeof(*trace));
+	struct guarded g = { .arena = arena, .input = in, .memory = memory };
+	struct scale_decision d = { .raw = in->desired, .trace = trace };
+	const char *kept = "";
+
+	if (in->proposal.answer == DECIDE_NUMBER)
+		d.raw = in->proposal.replicas;
+	g.n = d.raw;
+	memory_begin(memory, in);
+	trace[d.n_trace++] = first_line(arena, in);
+	for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
+		uint32_t before = g.n;
+
+		g.always = false;
+		guards[i].run(&g);
+		if (g.n == before && !g.always)
+			continue;
+		if (g.n != before || in->hold != NULL)
+			kept = guards[i].name;
+		trace[d.n_trace++] = arena_printf(arena, "%s %u (%s)",
+		    guards[i].name, g.n, g.why);
+	}
+	trace[d.n_trace++] = number_line(arena, "final", g.n);
+	assert(d.n_trace <= TRACE_MAX);
+	d.desired = g.n;
+	d.cause = cause_of(in, &d, kept);
+	d.stuck = in->observed_known && memory->progress_ns != 0 &&
+	    in->tick_ns - memory->progress_ns >=
+	    in->settings->progress_s * NS_PER_S;
+	compare(memory, in, &d);
+	if (d.compared && !d.agrees)
+		trace[d.n_trace++] = arena_printf(arena,
+		    "observed %u (what another scaler has; it agrees %.0f %% "
+		    "of the time)", in->observed, d.agreement * 100);
+	memory_end(memory, in, &d);
+	*ret = d;
+}

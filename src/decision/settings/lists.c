@@ -1,0 +1,318 @@
+/* Settings that are lists: metrics, schedule, expects. What is wrong with one
+ * is told with its place in it: ["cpu_avg"].below: ... */
+#include <math.h>
+
+#include "decision/internal.h"
+
+static const char *const day_names[] = { "sun", "mon", "tue", "wed", "thu",
+	"fri", "sat" };
+enum { ALL_DAYS = (1 << ARRAY_LEN(day_names)) - 1, DAY_MIN = 24 * 60 };
+
+/* The keys of one row, for the near miss. */
+struct keys {
+	const char *const *names;
+	size_t n;
+};
+
+static enum err
+keys_check(struct value row, const struct keys *keys, struct diag *diag)
+{
+	if (row.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, ": an object is due, not %s",
+		    value_type_name(row));
+	for (uint32_t k = 0; k < row.len; k++) {
+		struct value key = row.pairs[k].key;
+		struct str name = key.tag == VALUE_STRING ? value_str(key) :
+		    STR("");
+		struct nearest nearest;
+		struct diag why = { 0 };
+		size_t i;
+
+		nearest_init(&nearest, name);
+		for (i = 0; i < keys->n && !str_eq_c(name, keys->names[i]); i++)
+			nearest_try(&nearest, str_from_c(keys->names[i]));
+		if (i < keys->n)
+			continue;
+		IGNORED(nearest_fail(&nearest, "key", &why) != OK);
+		return err_set(diag, ERR_INVAL, ": %s", why.text);
+	}
+	return OK;
+}
+
+static struct value
+get(struct value row, const char *name)
+{
+	const struct value *v = value_object_get_c(row, name);
+
+	return v == NULL ? VALUE_UNDEF : *v;
+}
+
+/* A copy in the layer; ERR_INVAL for what is no short text. */
+static enum err
+name_read(struct setting_layer *layer, struct value v, struct str *ret,
+    struct diag *diag)
+{
+	if (v.tag != VALUE_STRING || v.len == 0 || v.len > SETTING_NAME_MAX)
+		return err_set(diag, ERR_INVAL,
+		    ": a name is text of at most %d bytes", SETTING_NAME_MAX);
+	*ret = str_from(arena_strndup(layer->arena, v.text, v.len), v.len);
+	return OK;
+}
+
+static enum err
+size_check(struct value v, enum value_tag tag, const char *what,
+    struct diag *diag)
+{
+	if (v.tag != tag)
+		return err_set(diag, ERR_INVAL, ": %s is due, not %s", what,
+		    value_type_name(v));
+	if (v.len > SETTING_LIST_MAX)
+		return err_set(diag, ERR_INVAL, ": %u rows, %d are the most",
+		    v.len, SETTING_LIST_MAX);
+	return OK;
+}
+
+/* -- metrics: {NAME: {inverse, optional, above, below}} ------------------- */
+
+static enum err
+flag_read(struct value row, const char *name, bool *ret, struct diag *diag)
+{
+	struct value v = get(row, name);
+
+	if (value_defined(v) && !value_is_bool(v))
+		return err_set(diag, ERR_INVAL, ".%s: true or false is due",
+		    name);
+	*ret = v.tag == VALUE_TRUE;
+	return OK;
+}
+
+static enum err
+limit_read(struct value row, const char *name, bool *ret_has, double *ret,
+    struct diag *diag)
+{
+	struct value v = get(row, name);
+
+	*ret_has = value_defined(v);
+	if (!*ret_has)
+		return OK;
+	*ret = value_to_double(v);
+	if (!value_is_number(v) || !isfinite(*ret))
+		return err_set(diag, ERR_INVAL, ".%s: a number is due", name);
+	return OK;
+}
+
+static enum err
+metric_read(struct setting_layer *layer, const struct value_pair *pair,
+    struct scale_metric *ret, struct diag *diag)
+{
+	static const char *const names[] = { "inverse", "optional", "above",
+		"below" };
+	const struct keys keys = { names, ARRAY_LEN(names) };
+	struct value row = pair->val;
+	enum err e = name_read(layer, pair->key, &ret->name, diag);
+
+	if (e == OK)
+		e = keys_check(row, &keys, diag);
+	if (e == OK)
+		e = flag_read(row, "inverse", &ret->inverse, diag);
+	if (e == OK)
+		e = flag_read(row, "optional", &ret->optional, diag);
+	if (e == OK)
+		e = limit_read(row, "above", &ret->has_above, &ret->above,
+		    diag);
+	if (e == OK)
+		e = limit_read(row, "below", &ret->has_below, &ret->below,
+		    diag);
+	if (e == OK && ret->has_above && ret->has_below &&
+	    ret->below > ret->above)
+		e = err_set(diag, ERR_INVAL, ": below is above \"above\"");
+	return e;
+}
+
+static enum err
+metrics_read(struct setting_layer *layer, struct value v, struct diag *diag)
+{
+	struct scale_metric *rows;
+	enum err e = size_check(v, VALUE_OBJECT, "an object", diag);
+
+	if (e != OK)
+		return e;
+	rows = arena_zalloc(layer->arena, (v.len + 1) * sizeof(*rows));
+	for (uint32_t i = 0; i < v.len; i++) {
+		struct value key = v.pairs[i].key;
+		struct diag why = { 0 };
+
+		e = metric_read(layer, &v.pairs[i], &rows[i], &why);
+		if (e != OK)
+			return err_set(diag, e, "[\"" STR_FMT "\"]%s",
+			    key.tag == VALUE_STRING ? (int)MIN(key.len, 40) : 1,
+			    key.tag == VALUE_STRING ? key.text : "?", why.text);
+	}
+	layer->has_metrics = true;
+	layer->metrics = (struct setting_metrics){ rows, v.len };
+	return OK;
+}
+
+/* -- schedule: [{zone, days, from, to, min}] ------------------------------ */
+
+/* "08:30" and, as an end, "24:00". */
+static enum err
+minute_read(struct value row, const char *name, unsigned fallback,
+    unsigned *ret, struct diag *diag)
+{
+	struct value v = get(row, name);
+	unsigned digits[4], n = 0;
+
+	*ret = fallback;
+	if (!value_defined(v))
+		return OK;
+	for (uint32_t i = 0; v.tag == VALUE_STRING && v.len == 5 && i < 5; i++)
+		if (i != 2 && v.text[i] >= '0' && v.text[i] <= '9')
+			digits[n++] = (unsigned)(v.text[i] - '0');
+	if (n == 4 && v.text[2] == ':' && digits[2] < 6) {
+		*ret = (digits[0] * 10 + digits[1]) * 60 + digits[2] * 10 +
+		    digits[3];
+		if (*ret <= DAY_MIN)
+			return OK;
+	}
+	return err_set(diag, ERR_INVAL,
+	    ".%s: a time of day like \"08:30\" is due", name);
+}
+
+static enum err
+days_read(struct value row, unsigned *ret, struct diag *diag)
+{
+	struct value v = get(row, "days");
+
+	*ret = value_defined(v) ? 0 : ALL_DAYS;
+	if (value_defined(v) && v.tag != VALUE_ARRAY)
+		return err_set(diag, ERR_INVAL, ".days: a list is due");
+	for (uint32_t i = 0; value_defined(v) && i < v.len; i++) {
+		struct value day = v.items[i];
+		size_t d = 0;
+
+		while (d < ARRAY_LEN(day_names) && (day.tag != VALUE_STRING ||
+		    !str_eq_c(value_str(day), day_names[d])))
+			d++;
+		if (d == ARRAY_LEN(day_names))
+			return err_set(diag, ERR_INVAL, ".days: days are sun, "
+			    "mon, tue, wed, thu, fri, sat");
+		*ret |= 1u << d;
+	}
+	return OK;
+}
+
+static enum err
+zone_read(struct setting_layer *layer, struct value row,
+    struct scale_floor *ret, struct diag *diag)
+{
+	struct value v = get(row, "zone");
+	char version[TZ_VERSION_MAX];
+	struct diag why = { 0 };
+	enum err e;
+
+	if (!value_defined(v))
+		v = value_string_c("UTC");
+	e = name_read(layer, v, &ret->zone, &why);
+	if (e == OK)
+		e = tz_load(ret->zone, &ret->tz, &why);
+	if (e != OK)
+		return err_set(diag, ERR_INVAL, ".zone: %s", why.text);
+	avec_push(layer->arena, &layer->zones, ret->tz);
+	tz_version(version);
+	if (version[0] != '\0')
+		ret->version = arena_strdup(layer->arena, version);
+	return OK;
+}
+
+static enum err
+floor_read(struct setting_layer *layer, struct value row,
+    struct scale_floor *ret, struct diag *diag)
+{
+	static const char *const names[] = { "zone", "days", "from", "to",
+		"min" };
+	const struct keys keys = { names, ARRAY_LEN(names) };
+	int64_t n = 0;
+	enum err e = keys_check(row, &keys, diag);
+
+	if (e == OK)
+		e = minute_read(row, "from", 0, &ret->from_min, diag);
+	if (e == OK)
+		e = minute_read(row, "to", DAY_MIN, &ret->to_min, diag);
+	if (e == OK && ret->from_min == ret->to_min)
+		e = err_set(diag, ERR_INVAL, ": it ends when it begins");
+	if (e == OK)
+		e = days_read(row, &ret->days, diag);
+	if (e == OK && (!value_to_int64(get(row, "min"), &n) || n < 0 ||
+	    n > SCALE_REPLICAS_MAX))
+		e = err_set(diag, ERR_INVAL,
+		    ".min: a whole number of 0 to %d is due",
+		    SCALE_REPLICAS_MAX);
+	ret->replicas = (uint32_t)n;
+	return e == OK ? zone_read(layer, row, ret, diag) : e;
+}
+
+static enum err
+schedule_read(struct setting_layer *layer, struct value v, struct diag *diag)
+{
+	struct scale_floor *rows;
+	enum err e = size_check(v, VALUE_ARRAY, "a list", diag);
+
+	if (e != OK)
+		return e;
+	rows = arena_zalloc(layer->arena, (v.len + 1) * sizeof(*rows));
+	for (uint32_t i = 0; i < v.len; i++) {
+		struct diag why = { 0 };
+
+		e = floor_read(layer, v.items[i], &rows[i], &why);
+		if (e != OK)
+			return err_set(diag, e, "[%u]%s", i, why.text);
+	}
+	layer->has_schedule = true;
+	layer->schedule = (struct setting_schedule){ rows, v.len };
+	return OK;
+}
+
+/* -- expects: [NAME] ------------------------------------------------------ */
+
+static enum err
+expects_read(struct setting_layer *layer, struct value v, struct diag *diag)
+{
+	struct str *rows;
+	enum err e = size_check(v, VALUE_ARRAY, "a list", diag);
+
+	if (e != OK)
+		return e;
+	rows = arena_zalloc(layer->arena, (v.len + 1) * sizeof(*rows));
+	for (uint32_t i = 0; i < v.len; i++) {
+		struct diag why = { 0 };
+
+		e = name_read(layer, v.items[i], &rows[i], &why);
+		if (e != OK)
+			return err_set(diag, e, "[%u]%s", i, why.text);
+	}
+	layer->has_expects = true;
+	layer->expects = (struct setting_expects){ rows, v.len };
+	return OK;
+}
+
+/* -- any of them ---------------------------------------------------------- */
+
+enum err
+setting_list_read(struct setting_layer *layer, const char *name, struct value v,
+    struct diag *diag)
+{
+	static const struct {
+		const char *name;
+		enum err (*read)(struct setting_layer *layer, struct value v,
+		    struct diag *diag);
+	} lists[] = {
+#define TARGET_LIST(name, help) { #name, name##_read },
+#include "decision/settings/settings.def"
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
+		if (strcmp(name, lists[i].name) == 0)
+			return lists[i].read(layer, v, diag);
+	return err_set(diag, ERR_INVAL, ": there is no such list");
+}

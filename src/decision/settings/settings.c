@@ -1,0 +1,291 @@
+/* Settings: one table, read by name into layers, laid over one another in
+ * structs. */
+#include "decision/internal.h"
+
+static const struct decide_setting table[] = {
+#define TARGET(name, unit, initial, min, max, help) \
+	{ ROW_TARGET, #name, unit, help, NULL, false, initial, min, max },
+#define TARGET_WORD(name, words, initial, help) \
+	{ ROW_TARGET, #name, "word", help, words, false, initial, 0, 0 },
+#define TARGET_LIST(name, help) \
+	{ ROW_TARGET, #name, "list", help, NULL, true, 0, 0, 0 },
+#define CIRCUIT(name, unit, initial, min, max, help) \
+	{ ROW_CIRCUIT, #name, unit, help, NULL, false, initial, min, max },
+#define CIRCUIT_WORD(name, words, initial, help) \
+	{ ROW_CIRCUIT, #name, "word", help, words, false, initial, 0, 0 },
+#include "decision/settings/settings.def"
+};
+
+/* Where each row of the table is in its struct. */
+static const size_t offsets[] = {
+#define TARGET(name, unit, initial, min, max, help) \
+	offsetof(struct scale_settings, name),
+#define TARGET_WORD(name, words, initial, help) \
+	offsetof(struct scale_settings, name),
+#define TARGET_LIST(name, help) offsetof(struct scale_settings, name),
+#define CIRCUIT(name, unit, initial, min, max, help) \
+	offsetof(struct breaker_settings, name),
+#define CIRCUIT_WORD(name, words, initial, help) \
+	offsetof(struct breaker_settings, name),
+#include "decision/settings/settings.def"
+};
+
+const struct decide_setting *
+decide_setting_table(size_t *ret_n)
+{
+	*ret_n = ARRAY_LEN(table);
+	return table;
+}
+
+/* -- what was meant ------------------------------------------------------- */
+
+static enum err
+unknown(struct str name, enum row_object kind, struct diag *diag)
+{
+	struct nearest nearest;
+
+	nearest_init(&nearest, name);
+	for (size_t i = 0; i < ARRAY_LEN(table); i++)
+		if (table[i].kind == kind)
+			nearest_try(&nearest, str_from_c(table[i].name));
+	return nearest_fail(&nearest, kind == ROW_CIRCUIT ?
+	    "setting of a circuit" :
+	    "setting of a target", diag);
+}
+
+/* -- single values -------------------------------------------------------- */
+
+static enum err
+word_parse(const struct decide_setting *s, struct value v, int64_t *ret,
+    struct diag *diag)
+{
+	struct str word = v.tag == VALUE_STRING ? value_str(v) : STR("");
+	struct str rest = str_from_c(s->words);
+	struct diag why = { 0 };
+	struct nearest nearest;
+
+	nearest_init(&nearest, word);
+	for (int64_t i = 0; rest.len != 0; i++) {
+		ptrdiff_t bar = str_find(rest, STR("|"), 0);
+		struct str known = str_from(rest.p,
+		    bar < 0 ? rest.len : (size_t)bar);
+
+		if (str_eq(word, known)) {
+			*ret = i;
+			return OK;
+		}
+		nearest_try(&nearest, known);
+		rest.p += known.len + (bar >= 0);
+		rest.len -= known.len + (bar >= 0);
+	}
+	IGNORED(nearest_fail(&nearest, "word", &why) != OK);
+	return err_set(diag, ERR_INVAL, "%s (%s): %s", s->name, s->words,
+	    why.text);
+}
+
+static enum err
+number_parse(const struct decide_setting *s, struct value v, int64_t *ret,
+    struct diag *diag)
+{
+	int64_t n;
+
+	if (!value_is_number(v) || !value_to_int64(v, &n) || n < s->min ||
+	    n > s->max)
+		return err_set(diag, ERR_INVAL, "%s: not a whole number of "
+		    "%lld to %lld (%s)", s->name, (long long)s->min,
+		    (long long)s->max, s->unit);
+	*ret = n;
+	return OK;
+}
+
+/* -- layers --------------------------------------------------------------- */
+
+/* ARRAY_LEN(table) where there is none. */
+static size_t
+setting_find(struct str name, enum row_object kind)
+{
+	size_t i = 0;
+
+	while (i < ARRAY_LEN(table) &&
+	    (table[i].kind != kind || !str_eq_c(name, table[i].name)))
+		i++;
+	return i;
+}
+
+static enum err
+layer_set(struct setting_layer *layer, enum row_object kind,
+    const struct value_pair *pair, struct diag *diag)
+{
+	const struct decide_setting *s;
+	struct setting_set set;
+	struct diag why = { 0 };
+	size_t i;
+	enum err e;
+
+	if (pair->key.tag != VALUE_STRING)
+		return err_set(diag, ERR_INVAL, "settings: a key is not text");
+	i = setting_find(value_str(pair->key), kind);
+	if (i == ARRAY_LEN(table))
+		return unknown(value_str(pair->key), kind, diag);
+	s = &table[i];
+	if (s->list) {
+		e = setting_list_read(layer, s->name, pair->val, &why);
+		return e == OK ? OK : err_set(diag, e, "%s%s", s->name,
+		    why.text);
+	}
+	set.offset = offsets[i];
+	e = s->words != NULL ? word_parse(s, pair->val, &set.n, diag) :
+	    number_parse(s, pair->val, &set.n, diag);
+	if (e == OK)
+		avec_push(layer->arena, &layer->sets, set);
+	return e;
+}
+
+/* Of two settings of one layer the first is at most the second. */
+static const struct {
+	enum row_object kind;
+	const char *less, *more;
+} pairs[] = {
+	{ ROW_TARGET, "min", "max" },
+	{ ROW_TARGET, "short_window_s", "window_s" },
+	{ ROW_TARGET, "up_votes", "up_ticks" },
+	{ ROW_TARGET, "down_votes", "down_ticks" },
+	{ ROW_CIRCUIT, "open_ms", "max_open_ms" },
+};
+
+static enum err
+pairs_check(enum row_object kind, struct value map, struct diag *diag)
+{
+	for (size_t i = 0; i < ARRAY_LEN(pairs); i++) {
+		const struct value *less = value_object_find(map,
+		    pairs[i].less);
+		const struct value *more = value_object_find(map,
+		    pairs[i].more);
+
+		/* A longest time of 0 is none that an operator sets. */
+		if (pairs[i].kind == kind && less != NULL && more != NULL &&
+		    value_cmp(*less, *more) > 0 &&
+		    (kind == ROW_TARGET || value_cmp(*more, value_int(0)) != 0))
+			return err_set(diag, ERR_INVAL, "%s is above %s",
+			    pairs[i].less, pairs[i].more);
+	}
+	return OK;
+}
+
+enum err
+setting_layer_new(enum row_object kind, struct value map,
+    struct setting_layer **ret, struct diag *diag)
+{
+	struct setting_layer *layer;
+	enum err e = OK;
+
+	if (value_defined(map) && map.tag != VALUE_NULL &&
+	    map.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, "settings: not an object");
+	layer = mem_zalloc(sizeof(*layer));
+	layer->arena = arena_new();
+	for (uint32_t k = 0; e == OK && map.tag == VALUE_OBJECT &&
+	    k < map.len; k++)
+		e = layer_set(layer, kind, &map.pairs[k], diag);
+	if (e == OK)
+		e = pairs_check(kind, map, diag);
+	if (e != OK) {
+		setting_layer_free(layer);
+		return e;
+	}
+	*ret = layer;
+	return OK;
+}
+
+void
+setting_layer_free(struct setting_layer *layer)
+{
+	if (layer == NULL)
+		return;
+	for (size_t i = 0; i < layer->zones.n; i++)
+		tz_free(layer->zones.items[i]);
+	arena_free(layer->arena);
+	mem_free(layer);
+}
+
+static int64_t *
+setting_at(void *settings, size_t offset)
+{
+	return (int64_t *)(void *)((char *)settings + offset);
+}
+
+static void
+settings_apply(void *settings, const struct setting_layer *layer)
+{
+	for (size_t i = 0; i < layer->sets.n; i++)
+		*setting_at(settings,
+		    layer->sets.items[i].offset) = layer->sets.items[i].n;
+}
+
+/* -- the two structs ------------------------------------------------------ */
+
+/* Processors share the load: the load of each goes with their number. */
+static const struct scale_metric default_metrics[] = {
+	{ .name = { "cpu_avg", 7 }, .inverse = true, .optional = true },
+};
+
+static const struct scale_settings scale_initial = {
+#define TARGET(name, unit, initial, min, max, help) .name = (initial),
+#define TARGET_WORD(name, words, initial, help) .name = (initial),
+#include "decision/settings/settings.def"
+	.metrics = { default_metrics, ARRAY_LEN(default_metrics) },
+};
+static const struct breaker_settings breaker_initial = {
+#define CIRCUIT(name, unit, initial, min, max, help) .name = (initial),
+#define CIRCUIT_WORD(name, words, initial, help) .name = (initial),
+#include "decision/settings/settings.def"
+};
+
+void
+scale_settings_init(struct scale_settings *settings)
+{
+	*settings = scale_initial;
+}
+
+void
+breaker_settings_init(struct breaker_settings *settings)
+{
+	*settings = breaker_initial;
+}
+
+/* More votes than there were ticks mean as many ticks, where the layer says
+ * nothing of these: "up_votes: 3" alone is three in a row. */
+static void
+votes_fit(int64_t votes, int64_t had_votes, int64_t *ticks, int64_t had_ticks)
+{
+	if (votes != had_votes && *ticks == had_ticks)
+		*ticks = MAX(*ticks, votes);
+}
+
+void
+scale_settings_apply(struct scale_settings *settings,
+    const struct setting_layer *layer)
+{
+	int64_t up_votes = settings->up_votes, up_ticks = settings->up_ticks;
+	int64_t down_votes = settings->down_votes;
+	int64_t down_ticks = settings->down_ticks;
+
+	if (layer == NULL)
+		return;
+	settings_apply(settings, layer);
+	votes_fit(settings->up_votes, up_votes, &settings->up_ticks, up_ticks);
+	votes_fit(settings->down_votes, down_votes, &settings->down_ticks,
+	    down_ticks);
+#define TARGET_LIST(name, help) \
+	if (layer->has_##name) \
+		settings->name = layer->name;
+#include "decision/settings/settings.def"
+}
+
+void
+breaker_settings_apply(struct breaker_settings *settings,
+    const struct setting_layer *layer)
+{
+	if (layer != NULL)
+		settings_apply(settings, layer);
+}

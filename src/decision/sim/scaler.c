@@ -1,0 +1,203 @@
+/* What scales the service: Regent's pipeline with the real guards, and the HPA
+ * on the same plant. Both see calls when they ended. */
+#include "decision/sim/internal.h"
+
+enum { REPLICAS_MAX = 100 };
+
+static double
+target_of(const struct loop_scenario *s)
+{
+	return s->capacity * s->utilisation;
+}
+
+/* -- the HPA ---------------------------------------------------------------- */
+
+struct peer {
+	const struct loop_scenario *scenario;
+	struct loop_hpa *hpa;
+	unsigned ended[LOOP_HPA_RATE_S]; /* calls, by second */
+	int64_t at_s;
+};
+
+static void *
+hpa_begin(struct loop *loop)
+{
+	struct peer *p = mem_zalloc(sizeof(*p));
+
+	p->scenario = loop->scenario;
+	p->hpa = loop_hpa_new((unsigned)loop->scenario->instances, REPLICAS_MAX,
+	    300);
+	return p;
+}
+
+static void
+hpa_end(void *scaler)
+{
+	struct peer *p = scaler;
+
+	loop_hpa_free(p->hpa);
+	mem_free(p);
+}
+
+static void
+hpa_ended(void *scaler, const struct call *call, bool well)
+{
+	struct peer *p = scaler;
+
+	UNUSED(call);
+	UNUSED(well);
+	p->ended[p->at_s % LOOP_HPA_RATE_S]++;
+}
+
+static enum err
+hpa_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
+    unsigned *desired, struct diag *diag)
+{
+	struct peer *p = scaler;
+	double rate = 0;
+
+	/* A deployment's number is the one that is wanted. */
+	UNUSED(replicas);
+	UNUSED(ready);
+	UNUSED(diag);
+	if (at_s >= LOOP_HPA_RATE_S && at_s % LOOP_HPA_S == 0) {
+		for (size_t i = 0; i < LOOP_HPA_RATE_S; i++)
+			rate += p->ended[i];
+		*desired = loop_hpa_decide(p->hpa, at_s, *desired,
+		    rate / LOOP_HPA_RATE_S, target_of(p->scenario));
+	}
+	p->at_s = at_s;
+	p->ended[at_s % LOOP_HPA_RATE_S] = 0;
+	return OK;
+}
+
+const struct loop_scaler scaler_hpa = { "hpa", hpa_begin, hpa_end, NULL,
+	hpa_ended, hpa_second };
+
+/* -- Regent ----------------------------------------------------------------- */
+
+struct target {
+	struct loop *loop;
+	struct kept kept;
+	unsigned decided; /* the hook runs a second later */
+	unsigned seen; /* replicas, since then */
+	int64_t since_s;
+};
+
+static void *
+target_begin(struct loop *loop)
+{
+	struct target *t = mem_zalloc(sizeof(*t));
+
+	t->loop = loop;
+	t->decided = (unsigned)loop->scenario->instances;
+	kept_init(&t->kept, loop, ROW_TARGET,
+	    arena_printf(loop->arena, "{\"desired\": %u}", t->decided), 0);
+	return t;
+}
+
+static void
+target_end(void *scaler)
+{
+	struct target *t = scaler;
+
+	kept_fini(&t->kept);
+	mem_free(t);
+}
+
+/* Its service is the circuit's, whose agents count what they turn away. */
+static void
+target_denied(void *scaler, const struct call *call)
+{
+	reporter_asked(((struct target *)scaler)->kept.reporter, call, false);
+}
+
+static void
+target_ended(void *scaler, const struct call *call, bool well)
+{
+	struct target *t = scaler;
+
+	/* Of a target all calls count when they end. */
+	if (call->late)
+		reporter_late(t->kept.reporter, call);
+	reporter_ended(t->kept.reporter, call, well,
+	    t->loop->now_ms - call->let_ms);
+}
+
+static enum err
+target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
+    unsigned *desired, struct diag *diag)
+{
+	struct target *t = scaler;
+	struct pipeline_observed observed = { .known = true,
+		.replicas = replicas, .ready_known = true, .ready = ready,
+		.at_ns = (LOOP_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S };
+	struct pipeline_result result;
+	unsigned was = t->decided;
+
+	*desired = t->decided;
+	if (replicas != t->seen)
+		t->since_s = at_s;
+	t->seen = replicas;
+	observed.since_ns = (LOOP_BEGIN_S + t->since_s) * NS_PER_S;
+	reporter_load(t->kept.reporter, t->loop->busy, ready);
+	if (at_s > 0)
+		reporter_send(t->kept.reporter, LOOP_BEGIN_S + at_s - 1);
+	if (at_s <= PIPELINE_LATE_S ||
+	    (at_s - PIPELINE_LATE_S) % PIPELINE_SCALE_S != 0)
+		return OK;
+	if (!kept_tick(&t->kept, at_s))
+		return OK;
+	if (value_defined(t->loop->circuit))
+		pipeline_tick_circuits(&t->kept.tick, t->kept.tick_arena,
+		    value_array(&t->loop->circuit, 1));
+	pipeline_target(&t->kept.tick, t->kept.row, &observed,
+	    t->kept.tick_arena, &result);
+	if (kept_check(&t->kept, &result, diag) != OK)
+		return ERR_EVAL;
+	IGNORED(kept_commit(&t->kept, result.row));
+	t->decided = result.desired;
+	kept_tell(&t->kept, at_s, "target", value_int(was),
+	    value_int(t->decided));
+	return OK;
+}
+
+const struct loop_scaler scaler_regent = { "regent", target_begin, target_end,
+	target_denied, target_ended, target_second };
+
+/* -- by name ------------------------------------------------------------------ */
+
+static const struct loop_rule *const rules[] = { &rule_regent, &rule_gobreaker,
+	&rule_resilience4j, &rule_envoy, &rule_google };
+static const struct loop_scaler *const scalers[] = { &scaler_regent,
+	&scaler_hpa };
+
+const char *
+loop_rule_name(size_t i)
+{
+	return i < ARRAY_LEN(rules) ? rules[i]->name : NULL;
+}
+
+const char *
+loop_scaler_name(size_t i)
+{
+	return i < ARRAY_LEN(scalers) ? scalers[i]->name : NULL;
+}
+
+const struct loop_rule *
+loop_rule_find(const char *name)
+{
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
+		if (strcmp(rules[i]->name, name) == 0)
+			return rules[i];
+	return NULL;
+}
+
+const struct loop_scaler *
+loop_scaler_find(const char *name)
+{
+	for (size_t i = 0; i < ARRAY_LEN(scalers); i++)
+		if (strcmp(scalers[i]->name, name) == 0)
+			return scalers[i];
+	return NULL;
+}

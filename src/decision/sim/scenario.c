@@ -1,0 +1,301 @@
+/* Scenarios from YAML or JSON. Both tables of keys are scenario.def. */
+#include "decision/sim/internal.h"
+
+#include "rego/tool.h"
+
+struct key {
+	const char *name;
+	size_t at; /* a double in the struct */
+	double initial, least, most;
+	bool whole; /* it counts things */
+	bool flag; /* true and false will do */
+};
+#define KEY(struct_, name, unit, initial, least, most) \
+	{ #name, offsetof(struct struct_, name), initial, least, most, \
+	    sizeof(unit) == 1 && most > 1, \
+	    sizeof(unit) == 1 && most == 1 && initial == 0 },
+
+static const struct key scenario_keys[] = {
+#define SCENARIO(name, unit, initial, least, most, help) \
+	KEY(loop_scenario, name, unit, initial, least, most)
+#include "decision/sim/scenario.def"
+};
+static const struct key event_keys[] = {
+#define EVENT(name, unit, initial, least, most, help) \
+	KEY(loop_event, name, unit, initial, least, most)
+#include "decision/sim/scenario.def"
+};
+
+/* Where the reader is, for errors. */
+struct reader {
+	struct arena *arena;
+	struct str text;
+	const char *file;
+	struct diag *diag;
+};
+
+enum { PATH_MAX_NAMES = 8 }; /* deeper ones have the row of these */
+
+/* Of what `at` names, "scenarios.web.events[1].load": of a list it is where that
+ * begins. */
+static unsigned
+row_of(const struct reader *r, const char *at)
+{
+	struct str path[PATH_MAX_NAMES];
+	size_t n = 0;
+
+	while (n < ARRAY_LEN(path) && *at != '\0' && *at != '[') {
+		size_t len = strcspn(at, ".[");
+
+		path[n++] = str_from(at, len);
+		at += len + (at[len] == '.');
+	}
+	return yaml_row(r->text, path, n);
+}
+
+static enum err
+refuse(const struct reader *r, const char *at, const char *why)
+{
+	return err_at(r->diag, ERR_INVAL, r->file, row_of(r, at), 0, "%s: %s",
+	    at, why);
+}
+
+static const char *
+below(const struct reader *r, const char *at, struct str name)
+{
+	return arena_printf(r->arena, "%s.%.*s", at, (int)MIN(name.len, 100),
+	    name.p);
+}
+
+static void
+initial(void *into, const struct key *keys, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		memcpy((char *)into + keys[i].at, &keys[i].initial,
+		    sizeof(keys[i].initial));
+}
+
+static enum err
+unknown(const struct reader *r, const char *at, struct str name,
+    const struct key *keys, size_t n)
+{
+	const struct key *nearest = &keys[0];
+	unsigned least = UINT_MAX;
+
+	for (size_t i = 0; i < n; i++) {
+		unsigned far = str_distance(name, str_from_c(keys[i].name));
+
+		if (far < least) {
+			least = far;
+			nearest = &keys[i];
+		}
+	}
+	return refuse(r, below(r, at, name), arena_printf(r->arena,
+	    "there is no such key; the nearest is %s", nearest->name));
+}
+
+static enum err
+number_read(const struct reader *r, const char *at, const struct key *key,
+    struct value v, void *into)
+{
+	double number = value_to_double(v);
+
+	if (value_is_bool(v) && key->flag)
+		number = v.tag == VALUE_TRUE;
+	else if (!value_is_number(v))
+		return refuse(r, below(r, at, str_from_c(key->name)),
+		    "must be a number");
+	if (!(number >= key->least && number <= key->most) ||
+	    (key->whole && number != (double)(int64_t)number))
+		return refuse(r, below(r, at, str_from_c(key->name)),
+		    arena_printf(r->arena, "must be %sfrom %.7g to %.7g",
+		    key->whole ? "a whole number " : "", key->least,
+		    key->most));
+	memcpy((char *)into + key->at, &number, sizeof(number));
+	return OK;
+}
+
+/* One member of an object, whose name is a key of the table. */
+static enum err
+member_read(const struct reader *r, const char *at,
+    const struct value_pair *pair, const struct key *keys, size_t n, void *into)
+{
+	for (size_t i = 0; i < n; i++)
+		if (str_eq_c(value_str(pair->key), keys[i].name))
+			return number_read(r, at, &keys[i], pair->val, into);
+	return unknown(r, at, value_str(pair->key), keys, n);
+}
+
+static enum err
+event_read(const struct reader *r, const char *at, struct value v,
+    struct loop_event *ret)
+{
+	enum err e = OK;
+
+	initial(ret, event_keys, ARRAY_LEN(event_keys));
+	if (v.tag != VALUE_OBJECT)
+		return refuse(r, at, "must be an object");
+	for (uint32_t i = 0; e == OK && i < v.len; i++)
+		e = member_read(r, at, &v.pairs[i], event_keys,
+		    ARRAY_LEN(event_keys), ret);
+	if (e == OK && ret->to_s <= ret->from_s)
+		e = refuse(r, at, "to_s must be after from_s");
+	return e;
+}
+
+static enum err
+events_read(const struct reader *r, const char *at, struct value v,
+    struct loop_scenario *ret)
+{
+	enum err e = OK;
+
+	if (v.tag != VALUE_ARRAY || v.len > LOOP_EVENTS_MAX)
+		return refuse(r, at, arena_printf(r->arena,
+		    "must be an array of at most %d events", LOOP_EVENTS_MAX));
+	for (ret->n_events = 0; e == OK && ret->n_events < v.len;
+	     ret->n_events++)
+		e = event_read(r,
+		    arena_printf(r->arena, "%s[%zu]", at, ret->n_events),
+		    v.items[ret->n_events], &ret->events[ret->n_events]);
+	return e;
+}
+
+/* What an operator would put for the circuit, or for the target. */
+static enum err
+spec_read(const struct reader *r, const char *at, enum row_object kind,
+    struct value v, struct value *ret)
+{
+	struct diag why = { 0 };
+
+	if (v.tag != VALUE_OBJECT)
+		return refuse(r, at, "must be an object");
+	if (pipeline_check_spec(kind, v, &why) != OK)
+		return refuse(r, at, why.text);
+	*ret = v;
+	return OK;
+}
+
+static enum err
+text_read(const struct reader *r, const char *at, struct value v,
+    struct str *ret)
+{
+	if (v.tag != VALUE_STRING)
+		return refuse(r, at, "must be a text");
+	*ret = value_str(v);
+	return OK;
+}
+
+static enum err
+scenario_read(const struct reader *r, const char *at, struct value v,
+    struct loop_scenario *ret)
+{
+	enum err e = OK;
+
+	if (v.tag != VALUE_OBJECT)
+		return refuse(r, at, "must be an object");
+	for (uint32_t i = 0; e == OK && i < v.len; i++) {
+		const struct value_pair *pair = &v.pairs[i];
+		struct str key = value_str(pair->key);
+		const char *name = below(r, at, key);
+
+		if (str_eq_c(key, "events"))
+			e = events_read(r, name, pair->val, ret);
+		else if (str_eq_c(key, "about"))
+			e = text_read(r, name, pair->val, &ret->about);
+		else if (str_eq_c(key, "circuit"))
+			e = spec_read(r, name, ROW_CIRCUIT, pair->val, &ret->circuit);
+		else if (str_eq_c(key, "target"))
+			e = spec_read(r, name, ROW_TARGET, pair->val, &ret->target);
+		else
+			e = member_read(r, at, pair, scenario_keys,
+			    ARRAY_LEN(scenario_keys), ret);
+	}
+	return e;
+}
+
+static enum err
+whole(const struct reader *r, const char *at, const struct loop_scenario *s)
+{
+	if (s->to_s > s->length_s || s->from_s >= s->to_s)
+		return refuse(r, at, arena_printf(r->arena, "from_s %.7g, to_s "
+		    "%.7g and length_s %.7g must come in this order",
+		    s->from_s, s->to_s, s->length_s));
+	return OK;
+}
+
+static struct loop_scenario
+scenario_initial(void)
+{
+	struct loop_scenario s = {
+		.about = STR(""), .circuit = VALUE_UNDEF, .target = VALUE_UNDEF
+	};
+
+	initial(&s, scenario_keys, ARRAY_LEN(scenario_keys));
+	return s;
+}
+
+enum err
+loop_scenario_read(struct arena *arena, struct value v,
+    struct loop_scenario *ret, struct diag *diag)
+{
+	const struct reader r = { arena, STR(""), "", diag };
+	struct loop_scenario s = scenario_initial();
+	enum err e;
+
+	s.name = STR("test");
+	/* Whatever a policy has as its keys, here they are texts. */
+	e = scenario_read(&r, "scenario", value_to_json_value(arena, v), &s);
+	if (e == OK)
+		e = whole(&r, "scenario", &s);
+	if (e == OK)
+		*ret = s;
+	return e;
+}
+
+enum err
+loop_scenarios_read(struct arena *arena, struct str text, const char *file,
+    struct loop_scenarios *ret, struct diag *diag)
+{
+	struct reader r = { arena, text, file, diag };
+	struct loop_scenario all = scenario_initial(), *items;
+	const struct value *named = NULL;
+	struct value root;
+	enum err e = text.len > LOOP_FILE_MAX ? err_at(diag, ERR_LIMIT, file, 0,
+	    0, "more than %d bytes", LOOP_FILE_MAX) :
+	    yaml_to_value(arena, text, file, &root, diag);
+
+	if (e != OK)
+		return e;
+	for (uint32_t i = 0; e == OK && root.tag == VALUE_OBJECT &&
+	    i < root.len; i++) {
+		struct str key = value_str(root.pairs[i].key);
+
+		if (str_eq_c(key, "all"))
+			e = scenario_read(&r, "all", root.pairs[i].val, &all);
+		else if (str_eq_c(key, "scenarios"))
+			named = &root.pairs[i].val;
+		else
+			e = refuse(&r, below(&r, "", key) + 1, "there is no "
+			    "such key; there are all and scenarios");
+	}
+	if (e == OK && (named == NULL || named->tag != VALUE_OBJECT ||
+	    named->len == 0 || named->len > LOOP_SCENARIOS_MAX))
+		e = refuse(&r, "scenarios", arena_printf(arena, "must be an "
+		    "object of 1 to %d scenarios", LOOP_SCENARIOS_MAX));
+	if (e != OK)
+		return e;
+	items = arena_array(arena, named->len, sizeof(*items));
+	for (uint32_t i = 0; e == OK && i < named->len; i++) {
+		const char *at = below(&r, "scenarios",
+		    value_str(named->pairs[i].key));
+
+		items[i] = all;
+		items[i].name = value_str(named->pairs[i].key);
+		e = scenario_read(&r, at, named->pairs[i].val, &items[i]);
+		if (e == OK)
+			e = whole(&r, at, &items[i]);
+	}
+	if (e == OK)
+		*ret = (struct loop_scenarios){ items, named->len };
+	return e;
+}

@@ -1,0 +1,189 @@
+/* The service: instances that serve one call after the other.
+ *
+ * Each has a queue of work. Callers that gave up leave theirs there, and it is
+ * done all the same: that is how a service that is overrun answers nobody. */
+#include "decision/sim/internal.h"
+
+enum {
+	ANSWER_MS = 20, /* the least that a call takes, and as much again ... */
+	ANSWER_MORE_MS = 30, /* ... at most, when nothing waits */
+	NEVER_MS = INT32_MAX,
+};
+#define COLD 0.2 /* of its capacity has a service that just came back */
+
+struct instance {
+	double free_ms; /* when its work is done */
+	int64_t ready_ms;
+};
+
+struct service {
+	const struct loop_scenario *scenario;
+	int64_t now_ms;
+	struct instance items[LOOP_INSTANCES_MAX]; /* oldest first */
+	unsigned n, ready, turn;
+	unsigned wanted; /* more are there while they are updated */
+	/* As of now. */
+	double rate; /* calls in a millisecond, of one instance */
+	double slower_ms, fails;
+	unsigned bad_instance, bad_agent;
+	bool refuses, hangs;
+};
+
+struct service *
+service_new(const struct loop_scenario *scenario)
+{
+	struct service *s = mem_zalloc(sizeof(*s));
+
+	s->scenario = scenario;
+	s->n = s->ready = s->wanted = (unsigned)scenario->instances;
+	return s;
+}
+
+void
+service_free(struct service *service)
+{
+	mem_free(service);
+}
+
+/* There are so many, the youngest of which go first. */
+static void
+resize(struct service *s, unsigned n)
+{
+	n = MIN(n, (unsigned)LOOP_INSTANCES_MAX);
+	for (; s->n < n; s->n++)
+		s->items[s->n] = (struct instance){ .ready_ms = s->now_ms +
+		    (int64_t)(s->scenario->start_s * 1000) };
+	s->n = n;
+	s->ready = MIN(s->ready, n);
+	while (s->ready < n && s->items[s->ready].ready_ms <= s->now_ms)
+		s->ready++;
+}
+
+static void
+event_now(struct service *s, const struct loop_event *e, double at_s,
+    double *capacity, double *surge)
+{
+	double since_s = at_s - e->to_s;
+
+	if (since_s >= 0 && since_s < e->warm_s)
+		*capacity *= COLD + (1 - COLD) * since_s / e->warm_s;
+	if (at_s < e->from_s || at_s >= e->to_s)
+		return;
+	*capacity *= e->capacity;
+	*surge = MAX(*surge, e->surge);
+	s->slower_ms += e->slower_s * 1000;
+	s->refuses |= e->refuses != 0;
+	s->hangs |= e->hangs != 0;
+	if (e->every_s > 0) {
+		double rounds = (at_s - e->from_s) / e->every_s;
+
+		if (rounds - (double)(int64_t)rounds >= 0.5)
+			return;
+	}
+	if (e->fails > 0) {
+		s->fails = e->fails;
+		s->bad_instance = (unsigned)e->instance;
+		s->bad_agent = (unsigned)e->agent;
+	}
+}
+
+void
+service_advance(struct service *s, int64_t now_ms)
+{
+	const struct loop_scenario *scenario = s->scenario;
+	double capacity = scenario->capacity, surge = 0;
+
+	s->now_ms = now_ms;
+	s->slower_ms = s->fails = 0;
+	s->bad_instance = s->bad_agent = 0;
+	s->refuses = s->hangs = false;
+	for (size_t i = 0; i < scenario->n_events; i++)
+		event_now(s, &scenario->events[i], (double)now_ms / 1000,
+		    &capacity, &surge);
+	s->rate = MAX(capacity, 0.001) / 1000;
+	/* Rounded up, as a deployment does it. */
+	resize(s, s->wanted + (unsigned)(s->wanted * surge + 0.999999));
+}
+
+void
+service_want(struct service *service, unsigned replicas)
+{
+	service->wanted = replicas;
+}
+
+static bool
+fails(const struct service *s, const struct call *call, struct rng *rng)
+{
+	if (s->fails <= 0 ||
+	    (s->bad_instance != 0 && s->bad_instance != call->instance + 1U) ||
+	    (s->bad_agent != 0 && s->bad_agent != call->agent + 1U))
+		return false;
+	return rng_double(rng) < s->fails;
+}
+
+void
+service_pick(const struct service *s, struct call *call, unsigned asked)
+{
+	call->instance = (uint16_t)((s->turn + asked) % MAX(s->ready, 1));
+}
+
+bool
+service_serve(struct service *s, struct call *call, struct rng *rng,
+    int64_t *ret_ms)
+{
+	double now = (double)s->now_ms, work = 1 / s->rate, wait;
+	struct instance *at;
+	double answer = ANSWER_MS + ANSWER_MORE_MS * rng_double(rng);
+	double size = 0.5 + rng_double(rng);
+
+	if (s->ready == 0) {
+		*ret_ms = (int64_t)answer;
+		return false;
+	}
+	at = &s->items[call->instance];
+	s->turn = call->instance + 1U;
+	wait = MAX(at->free_ms - now, 0);
+	*ret_ms = s->hangs ? NEVER_MS : (int64_t)answer;
+	if (s->hangs || s->refuses) {
+		at->free_ms = now;
+		return false;
+	}
+	if (wait > s->scenario->queue_s * 1000) {
+		at->free_ms += s->scenario->refusal * work;
+		return false;
+	}
+	if (fails(s, call, rng))
+		return false;
+	at->free_ms = now + wait + size * work;
+	*ret_ms = (int64_t)(answer + wait + work + s->slower_ms);
+	return true;
+}
+
+unsigned
+service_replicas(const struct service *service)
+{
+	return service->n;
+}
+
+unsigned
+service_ready(const struct service *service)
+{
+	return service->ready;
+}
+
+unsigned
+service_busy(const struct service *service)
+{
+	unsigned busy = 0;
+
+	for (unsigned i = 0; i < service->ready; i++)
+		busy += service->items[i].free_ms > (double)service->now_ms;
+	return busy;
+}
+
+double
+service_capacity(const struct service *service)
+{
+	return service->refuses || service->hangs ? 0 :
+	    service->ready * service->rate * 1000;
+}

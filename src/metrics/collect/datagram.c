@@ -1,0 +1,143 @@
+/* Datagrams of a UDP port or a Unix socket.
+ *
+ * libuv has no datagrams of Unix sockets, so that both kinds are plain
+ * descriptors which the loop watches. A sender that never stops gets its
+ * share of the loop and not more. */
+#include <errno.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "net/net.h"
+#include "metrics/collect/internal.h"
+#include "metrics/collect/statsd.h"
+
+enum {
+	LISTEN_BATCH = 64, /* datagrams before the loop goes on */
+	LISTEN_BUFFER = 4 << 20, /* bytes that the kernel is asked to keep */
+	LISTEN_MODE = 0666, /* who may reach the path may send */
+};
+
+struct listener {
+	listener_fn *fn;
+	void *owner;
+	uv_poll_t poll;
+	int fd;
+	unsigned port;
+	char *path; /* removed at the end, or NULL */
+	char packet[STATSD_PACKET_MAX];
+};
+
+static void
+listener_readable(uv_poll_t *poll, int status, int events)
+{
+	struct listener *listener = poll->data;
+	unsigned i;
+
+	UNUSED(status);
+	UNUSED(events);
+	for (i = 0; i < LISTEN_BATCH; i++) {
+		ssize_t n = recv(listener->fd, listener->packet,
+		    sizeof(listener->packet), MSG_DONTWAIT);
+
+		if (n < 0)
+			return;
+		listener->fn(listener->owner,
+		    str_from(listener->packet, (size_t)n));
+	}
+}
+
+static enum err
+listener_bind(struct listener *listener, const struct net_address *address,
+    struct diag *diag)
+{
+	const struct sockaddr *sockaddr = (const void *)&address->sockaddr;
+	struct sockaddr_storage bound;
+	socklen_t len = sizeof(bound);
+	int size = LISTEN_BUFFER;
+	enum err e;
+
+	listener->fd = socket(sockaddr->sa_family,
+	    SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (listener->fd < 0)
+		return err_errno(diag, "socket");
+	if (net_address_is_unix(address)) {
+		const char *path = address->text;
+
+		path += strncmp(path, "unix:", 5) == 0 ? 5 : 0;
+		e = net_unix_clear(path, SOCK_DGRAM, diag);
+		if (e != OK)
+			return e;
+		listener->path = mem_strdup(path);
+	}
+	if (bind(listener->fd, sockaddr, address->len) != 0)
+		return err_errno(diag, address->text);
+	if (listener->path != NULL)
+		IGNORED(chmod(listener->path, LISTEN_MODE));
+	/* As much as the machine allows. */
+	IGNORED(setsockopt(listener->fd, SOL_SOCKET, SO_RCVBUF, &size,
+	    sizeof(size)));
+	if (getsockname(listener->fd, (struct sockaddr *)&bound, &len) == 0 &&
+	    bound.ss_family != AF_UNIX)
+		listener->port = ntohs(bound.ss_family == AF_INET ?
+		    ((struct sockaddr_in *)&bound)->sin_port :
+		    ((struct sockaddr_in6 *)&bound)->sin6_port);
+	return OK;
+}
+
+static void
+listener_closed(uv_handle_t *handle)
+{
+	struct listener *listener = handle->data;
+
+	close(listener->fd);
+	if (listener->path != NULL)
+		IGNORED(unlink(listener->path));
+	mem_free(listener->path);
+	mem_free(listener);
+}
+
+enum err
+listener_open(uv_loop_t *loop, const char *text, bool insecure, listener_fn *fn,
+    void *owner, struct listener **ret, struct diag *diag)
+{
+	struct listener *listener;
+	struct net_address address;
+	enum err e = net_address_parse(text, &address, diag);
+
+	if (e != OK)
+		return e;
+	if (!insecure && !net_address_is_local(&address))
+		return err_set(diag, ERR_DENIED, "%s: not on this machine: "
+		    "--insecure allows it", text);
+	listener = mem_zalloc(sizeof(*listener));
+	listener->fn = fn;
+	listener->owner = owner;
+	e = listener_bind(listener, &address, diag);
+	if (e != OK) {
+		if (listener->fd >= 0)
+			close(listener->fd);
+		mem_free(listener->path);
+		mem_free(listener);
+		return e;
+	}
+	MUST(uv_poll_init(loop, &listener->poll, listener->fd) == 0);
+	listener->poll.data = listener;
+	MUST(uv_poll_start(&listener->poll, UV_READABLE, listener_readable) ==
+	    0);
+	*ret = listener;
+	return OK;
+}
+
+void
+listener_close(struct listener *listener)
+{
+	if (listener != NULL)
+		uv_close((uv_handle_t *)&listener->poll, listener_closed);
+}
+
+unsigned
+listener_port(const struct listener *listener)
+{
+	return listener->port;
+}

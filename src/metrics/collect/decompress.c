@@ -1,0 +1,39 @@
+/* Bodies of requests that came compressed. */
+#include "metrics/collect/decompress.h"
+
+#include <snappy-c.h>
+
+#include "net/http/http.h"
+
+static enum err
+unpack_snappy(struct str body, struct buf *ret, struct diag *diag)
+{
+	size_t len = 0;
+
+	if (snappy_uncompressed_length(body.p, body.len, &len) != SNAPPY_OK)
+		return err_set(diag, ERR_SYNTAX, "not compressed by snappy");
+	if (len > UNPACK_MAX)
+		return err_set(diag, ERR_LIMIT, "more than %d bytes, unpacked",
+		    UNPACK_MAX);
+	buf_reserve(ret, len + 1);
+	if (snappy_uncompress(body.p, body.len, ret->data + ret->len, &len) !=
+	    SNAPPY_OK)
+		return err_set(diag, ERR_SYNTAX, "not compressed by snappy");
+	ret->len += len;
+	return OK;
+}
+
+enum err
+unpack(struct str body, const char *encoding, struct buf *ret,
+    struct diag *diag)
+{
+	if (strcmp(encoding, "snappy") == 0)
+		return unpack_snappy(body, ret, diag);
+	if (strcmp(encoding, "gzip") == 0)
+		return gzip_unpack(body, UNPACK_MAX, ret, diag);
+	if (encoding[0] != '\0' && strcmp(encoding, "identity") != 0)
+		return err_set(diag, ERR_INVAL, "Content-Encoding: %.40s is "
+		    "not read here", encoding);
+	buf_add_str(ret, body);
+	return OK;
+}

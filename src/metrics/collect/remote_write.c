@@ -1,0 +1,202 @@
+/* Prometheus' remote write 1.0.
+ *
+ *	WriteRequest { repeated TimeSeries timeseries = 1; }
+ *	TimeSeries { repeated Label labels = 1; repeated Sample samples = 2; }
+ *	Label { string name = 1; string value = 2; }
+ *	Sample { double value = 1; int64 timestamp = 2; }
+ *
+ * What a metric is comes in other requests, and is not needed: counters are told
+ * by their names, as OpenMetrics has it. A histogram's buckets are series of their
+ * own, which may come in any order and in several requests. */
+#include "metrics/collect/remote_write.h"
+
+#include <math.h>
+
+#include "base/proto.h"
+#include "metrics/collect/receiver.h"
+#include "metrics/collect/decompress.h"
+
+#define STALE UINT64_C(0x7ff0000000000002) /* the value of a series that ended */
+
+struct remote {
+	struct push *push;
+	struct source_label labels[EXPOSE_LABELS_MAX];
+	struct buf key;
+};
+
+/* A series whose samples are to be read. */
+struct remote_series {
+	struct expose_sample s;
+	bool is_bucket;
+	double le;
+};
+
+/* -- who it is ------------------------------------------------------------ */
+
+static struct source_label
+read_label(struct str message, bool *ret_broken)
+{
+	struct proto in = proto_from(message);
+	struct source_label label = { STR(""), STR("") };
+	struct proto_field f;
+
+	while (proto_next(&in, &f))
+		if (f.tag == PROTO_BYTES(1))
+			label.name = f.bytes;
+		else if (f.tag == PROTO_BYTES(2))
+			label.value = f.bytes;
+	*ret_broken |= in.broken;
+	return label;
+}
+
+/* Bounds of buckets do not belong to the histogram's name: the key is made of the
+ * other labels, as they were written. */
+static bool
+read_labels(struct remote *remote, struct str message,
+    struct remote_series *ret)
+{
+	struct proto in = proto_from(message);
+	struct source_sample *sample = &ret->s.sample;
+	struct proto_field f;
+	struct str le = { NULL, 0 }, le_bytes = { NULL, 0 };
+	bool broken = false, too_many = false;
+
+	*ret = (struct remote_series){ .s.sample = { STR(""), remote->labels,
+	    0 } };
+	buf_clear(&remote->key);
+	while (proto_next(&in, &f)) {
+		struct source_label label;
+
+		if (f.tag != PROTO_BYTES(1))
+			continue;
+		label = read_label(f.bytes, &broken);
+		if (str_eq_c(label.name, "le")) {
+			le = label.value;
+			le_bytes = f.bytes;
+			continue;
+		}
+		buf_add_str(&remote->key, f.bytes);
+		if (str_eq_c(label.name, "__name__"))
+			sample->name = label.value;
+		else if (sample->n_labels < EXPOSE_LABELS_MAX)
+			remote->labels[sample->n_labels++] = label;
+		else
+			too_many = true;
+	}
+	ret->s.family = sample->name;
+	if (str_ends_with(sample->name, STR("_bucket")) &&
+	    expose_number(le, &ret->le) && !isnan(ret->le)) {
+		sample->name.len -= strlen("_bucket");
+		ret->s.type = EXPOSE_TIMES;
+		ret->is_bucket = true;
+	} else {
+		buf_add_str(&remote->key, le_bytes);
+		if (str_ends_with(sample->name, STR("_total")))
+			ret->s.type = EXPOSE_COUNTER;
+	}
+	ret->s.series = buf_str(&remote->key);
+	return !in.broken && !broken && !too_many && sample->name.len != 0 &&
+	    ret->s.series.len <= PUSH_KEY_MAX;
+}
+
+/* -- what it says --------------------------------------------------------- */
+
+static bool
+take_sample(struct remote *remote, struct remote_series *series,
+    struct str message)
+{
+	struct proto in = proto_from(message);
+	struct proto_field f;
+	uint64_t bits = 0;
+	int64_t time_ms = 0;
+
+	while (proto_next(&in, &f))
+		if (f.tag == PROTO_DOUBLE(1))
+			bits = f.n;
+		else if (f.tag == PROTO_NUMBER(2))
+			time_ms = (int64_t)f.n;
+	if (in.broken)
+		return false;
+	series->s.value = proto_as_double(bits);
+	if (bits == STALE)
+		push_end(remote->push, series->s.series);
+	else if (series->is_bucket)
+		push_bucket(remote->push, &series->s, series->le, time_ms);
+	else
+		push_number(remote->push, &series->s,
+		    (struct push_time){ .ms = time_ms });
+	return true;
+}
+
+static enum err
+take_series(struct remote *remote, struct str message, struct diag *diag)
+{
+	struct proto in = proto_from(message);
+	struct remote_series series;
+	struct proto_field f;
+	enum err e = OK;
+
+	if (!read_labels(remote, message, &series)) {
+		push_bad(remote->push);
+		return OK;
+	}
+	while (e == OK && proto_next(&in, &f)) {
+		if (f.tag != PROTO_BYTES(2))
+			continue;
+		e = push_more(remote->push, diag);
+		if (e == OK && !take_sample(remote, &series, f.bytes))
+			e = err_set(diag, ERR_SYNTAX, "a broken sample");
+	}
+	return e;
+}
+
+enum err
+remote_take(struct remote *remote, struct str body, int64_t now_ms,
+    struct diag *diag)
+{
+	struct buf plain = { 0 };
+	struct proto_field f;
+	struct proto in;
+	enum err e = unpack(body, "snappy", &plain, diag);
+
+	push_begin(remote->push, now_ms);
+	in = proto_from(buf_str(&plain));
+	while (e == OK && proto_next(&in, &f))
+		if (f.tag == PROTO_BYTES(1))
+			e = take_series(remote, f.bytes, diag);
+	if (e == OK && in.broken)
+		e = err_set(diag, ERR_SYNTAX, "no WriteRequest");
+	buf_fini(&plain);
+	return e;
+}
+
+void
+remote_poll(struct remote *remote, int64_t now_ms)
+{
+	push_poll(remote->push, now_ms);
+}
+
+enum err
+remote_open(struct arena *arena, struct value config,
+    const struct source_owner *owner, struct remote **ret, struct diag *diag)
+{
+	struct push *push = NULL;
+	enum err e = push_open(arena, config, owner, "remote_write", &push,
+	    diag);
+
+	if (e != OK)
+		return e;
+	*ret = mem_zalloc(sizeof(**ret));
+	(*ret)->push = push;
+	return OK;
+}
+
+void
+remote_close(struct remote *remote)
+{
+	if (remote == NULL)
+		return;
+	push_close(remote->push);
+	buf_fini(&remote->key);
+	mem_free(remote);
+}

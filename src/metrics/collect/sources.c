@@ -1,0 +1,277 @@
+/* All sources together: their configuration, and a tick each second. */
+#include "net/net.h"
+#include "metrics/collect/internal.h"
+#include "metrics/collect/otlp.h"
+#include "metrics/collect/remote_write.h"
+#include "metrics/collect/statsd.h"
+#include "api/wire/wire.h"
+
+enum {
+	SOURCES_POLL_MS = 1000,
+	SENT_SHARE = 50, /* % of the loop's time for what others send */
+	SENT_MS_MAX = 500, /* of that at once */
+};
+
+struct sources {
+	struct source_owner owner;
+	struct arena *arena; /* of what the configuration says */
+	struct source_rules rules; /* of statsd */
+	struct statsd *statsd;
+	struct listener *udp, *local;
+	struct scrapes *scrapes;
+	struct groups *groups;
+	struct remote *remote;
+	struct otlp *otlp;
+	int64_t spent_ns, spent_at_ns; /* on what others sent, and not made up for */
+	struct net_timer *timer;
+};
+
+const char sources_example[] =
+    "#  statsd:                       # counters, gauges, timers; tags too\n"
+    "#    address: 127.0.0.1:8125     # UDP\n"
+    "#    socket: /run/regent-agent/statsd  # Unix datagrams\n"
+    "#    rules:\n"
+    "#    - {match: shop.*.ok, target: $1, signal: requests}\n"
+    "#    - {match: shop.*.failed, target: $1, signal: failures}\n"
+    "#    - {match: mail.waiting, target: mailer, signal: gauge,\n"
+    "#       name: queue_depth}     # the target's `gauges` says: sum, max\n"
+    "#    - {match: shop.latency, tags: {to: payments*}, circuit: payments,\n"
+    "#       signal: calls, slow_ms: 500}\n"
+    "#  scrape:                       # Prometheus text or OpenMetrics\n"
+    "#  - url: http://127.0.0.1:9100/metrics\n"
+    "#    interval_s: 5\n"
+    "#    rules:\n"
+    "#    - {match: http_requests_total, target: web, signal: requests}\n"
+    "#    - {match: http_requests_total, tags: {code: 5*}, target: web,\n"
+    "#       signal: errors}\n"
+    "#    - {match: http_request_duration_seconds, target: web,\n"
+    "#       signal: latency}\n"
+    "#    - {match: process_cpu_seconds_total, target: web, signal: cpu,\n"
+    "#       scale: 0.5}            # it may use two CPUs\n"
+    "#  remote_write:                 # of Prometheus, to /api/v1/write\n"
+    "#    rules:\n"
+    "#    - {match: http_requests_total, target: '${job}', signal: requests}\n"
+    "#  otlp:                         # of OpenTelemetry, by HTTP or gRPC\n"
+    "#    rules:\n"
+    "#    - {match: http.server.request.duration, signal: calls,\n"
+    "#       target: '${service.name}', slow_ms: 500}\n"
+    "#  cgroup:\n"
+    "#  - {path: /sys/fs/cgroup/system.slice/web.service, target: web}\n"
+    "#  process:\n"
+    "#  - {pid_file: /run/web.pid, target: web, cpus: 2}\n"
+    "#  machine:\n"
+    "#  - {target: web, cpu: usage}   # the load average over the CPUs\n";
+
+const char *
+source_fate_text(enum source_fate fate)
+{
+	static const char *const texts[SOURCE_FATE__COUNT] = {
+#define X(name, text) [SOURCE_##name] = text,
+#include "metrics/collect/fate.def"
+#undef X
+	};
+
+	return texts[fate];
+}
+
+void
+source_give(const struct source_owner *owner, const char *source,
+    const struct source_take *take)
+{
+	source_count(owner, source,
+	    owner->take(owner->arg, take) ? SOURCE_USED : SOURCE_UNKNOWN);
+}
+
+enum err
+source_get_number(uint64_t said, const char *name, uint64_t fallback,
+    uint64_t min, uint64_t max, uint64_t *ret, struct diag *diag)
+{
+	uint64_t n = said == UINT64_MAX ? fallback : said;
+
+	if (n != fallback && (n < min || n > max))
+		return err_set(diag, ERR_INVAL, "\"%s\" is not from %llu to "
+		    "%llu", name, (unsigned long long)min,
+		    (unsigned long long)max);
+	*ret = n;
+	return OK;
+}
+
+static void
+on_packet(void *owner, struct str packet)
+{
+	struct sources *sources = owner;
+
+	statsd_packet(sources->statsd, packet);
+}
+
+WIRE_STRUCT(statsd_said, SOURCE_KEYS_STATSD)
+
+static enum err
+open_statsd(struct sources *sources, uv_loop_t *loop, struct value v,
+    bool insecure, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { SOURCE_KEYS_STATSD(WIRE_SPEC) };
+	struct statsd_said said;
+	struct str address, path;
+	enum err e = wire_check(v, fields, ARRAY_LEN(fields), "statsd", diag);
+
+	statsd_said_read(v, &said);
+	address = said.address;
+	path = said.socket;
+	if (e == OK && address.len + path.len == 0)
+		e = err_set(diag, ERR_INVAL,
+		    "statsd: \"address\" or \"socket\" is due");
+	if (e == OK)
+		e = source_rules_parse(sources->arena, said.rules, 1e3,
+		    &sources->rules, diag);
+	if (e != OK)
+		return e;
+	sources->statsd = statsd_new(&sources->rules, &sources->owner);
+	if (address.len != 0)
+		e = listener_open(loop,
+		    arena_strndup(sources->arena, address.p, address.len),
+		    insecure, on_packet, sources, &sources->udp, diag);
+	if (e == OK && path.len != 0)
+		e = listener_open(loop, arena_printf(sources->arena,
+		    "unix:" STR_FMT, STR_ARG(path)), insecure, on_packet,
+		    sources, &sources->local, diag);
+	return e;
+}
+
+static void
+sources_poll(void *data)
+{
+	struct sources *sources = data;
+
+	if (sources->scrapes != NULL)
+		scrapes_poll(sources->scrapes);
+	groups_poll(sources->groups);
+	if (sources->otlp != NULL)
+		otlp_poll(sources->otlp, clock_wall_ns() / NS_PER_MS);
+	if (sources->remote != NULL)
+		remote_poll(sources->remote, clock_wall_ns() / NS_PER_MS);
+}
+
+WIRE_STRUCT(sources_said, SOURCE_KEYS_SOURCES)
+
+static enum err
+open_all(struct sources *sources, uv_loop_t *loop, struct value config,
+    bool insecure, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { SOURCE_KEYS_SOURCES(WIRE_SPEC) };
+	struct sources_said said;
+	enum err e = wire_check(config, fields, ARRAY_LEN(fields), "sources",
+	    diag);
+
+	sources_said_read(config, &said);
+	if (e == OK && said.statsd.tag == VALUE_OBJECT)
+		e = open_statsd(sources, loop, said.statsd, insecure, diag);
+	if (e == OK && said.scrape.tag == VALUE_ARRAY)
+		e = scrapes_open(loop, sources->arena, said.scrape, insecure,
+		    &sources->owner, &sources->scrapes, diag);
+	if (e == OK && said.remote_write.tag == VALUE_OBJECT)
+		e = remote_open(sources->arena, said.remote_write,
+		    &sources->owner, &sources->remote, diag);
+	if (e == OK && said.otlp.tag == VALUE_OBJECT)
+		e = otlp_open(sources->arena, said.otlp, &sources->owner,
+		    &sources->otlp, diag);
+	if (e == OK)
+		e = groups_open(sources->arena, config, &sources->owner,
+		    &sources->groups, diag);
+	return e;
+}
+
+enum err
+sources_open(uv_loop_t *loop, struct value config, bool insecure,
+    const struct source_owner *owner, struct sources **ret, struct diag *diag)
+{
+	struct sources *sources = mem_zalloc(sizeof(*sources));
+	struct value none = value_object_from(NULL, 0);
+	enum err e;
+
+	sources->owner = *owner;
+	sources->arena = arena_new();
+	e = open_all(sources, loop, config.tag == VALUE_NULL ||
+	    !value_defined(config) ? none : config, insecure, diag);
+	if (e != OK) {
+		sources_close(sources);
+		return e;
+	}
+	sources->timer = net_timer_new(loop, sources_poll, sources);
+	net_timer_start(sources->timer, 0, SOURCES_POLL_MS);
+	*ret = sources;
+	return OK;
+}
+
+void
+sources_close(struct sources *sources)
+{
+	if (sources == NULL)
+		return;
+	net_timer_free(sources->timer);
+	listener_close(sources->udp);
+	listener_close(sources->local);
+	scrapes_close(sources->scrapes);
+	groups_close(sources->groups);
+	remote_close(sources->remote);
+	otlp_close(sources->otlp);
+	statsd_free(sources->statsd);
+	arena_free(sources->arena);
+	mem_free(sources);
+}
+
+/* What others send is read on the loop, which has more to do: who sends too much
+ * must wait, and sends it again. */
+static enum err
+sent_begin(struct sources *sources, bool is_wanted, const char *name,
+    int64_t now_ns, struct diag *diag)
+{
+	int64_t passed_ns = now_ns - sources->spent_at_ns;
+
+	if (!is_wanted)
+		return err_set(diag, ERR_NOTFOUND, "no rule says what of it is "
+		    "wanted: `%s` under `sources`", name);
+	sources->spent_ns = MAX(sources->spent_ns - passed_ns / 100 *
+	    SENT_SHARE, (int64_t)0);
+	sources->spent_at_ns = now_ns;
+	return sources->spent_ns <= SENT_MS_MAX * NS_PER_MS ? OK :
+	    err_set(diag, ERR_BUSY, "too much is sent: this may come again");
+}
+
+enum err
+sources_metrics(struct sources *sources, const struct source_body *body,
+    struct buf *answer, struct diag *diag)
+{
+	int64_t now_ns = clock_mono_ns();
+	enum err e = sent_begin(sources, sources->otlp != NULL, "otlp", now_ns,
+	    diag);
+
+	if (e != OK)
+		return e;
+	e = otlp_take(sources->otlp, body, clock_wall_ns() / NS_PER_MS, diag);
+	if (e == OK)
+		otlp_answer(sources->otlp, body->is_json, answer);
+	sources->spent_ns += clock_mono_ns() - now_ns;
+	return e;
+}
+
+enum err
+sources_write(struct sources *sources, struct str body, struct diag *diag)
+{
+	int64_t now_ns = clock_mono_ns();
+	enum err e = sent_begin(sources, sources->remote != NULL,
+	    "remote_write", now_ns, diag);
+
+	if (e != OK)
+		return e;
+	e = remote_take(sources->remote, body, clock_wall_ns() / NS_PER_MS,
+	    diag);
+	sources->spent_ns += clock_mono_ns() - now_ns;
+	return e;
+}
+
+unsigned
+sources_statsd_port(const struct sources *sources)
+{
+	return sources->udp == NULL ? 0 : listener_port(sources->udp);
+}

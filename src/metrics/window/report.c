@@ -1,0 +1,538 @@
+/* Reports: from the fields of a message to buckets, and back. Nothing that is
+ * not a plausible number gets through. */
+#include <assert.h>
+#include <math.h>
+
+#include "base/name.h"
+#include "metrics/window/window.h"
+
+/* The counters of a bucket, in the message and in the sums. */
+static const struct {
+	const char *name;
+	size_t offset;
+} counters[] = {
+	{ "requests", offsetof(struct signal_sums, requests) },
+	{ "errors", offsetof(struct signal_sums, errors) },
+	{ "slow", offsetof(struct signal_sums, slow) },
+	{ "rejected", offsetof(struct signal_sums, rejected) },
+	{ "health", offsetof(struct signal_sums, health) },
+};
+
+static uint64_t *
+counter_of(struct signal_sums *sums, size_t i)
+{
+	return (uint64_t *)(void *)((char *)sums + counters[i].offset);
+}
+
+static enum err
+bad_field(struct diag *diag, const char *name, const char *what)
+{
+	return err_set(diag, ERR_INVAL, "%s: %s", name, what);
+}
+
+/* An absent counter is 0: nobody counted. */
+static enum err
+parse_counters(struct value bucket, struct signal_sums *sums, struct diag *diag)
+{
+	size_t i;
+
+	for (i = 0; i < ARRAY_LEN(counters); i++) {
+		const struct value *v = value_object_get_c(bucket,
+		    counters[i].name);
+		int64_t n;
+
+		if (v == NULL)
+			continue;
+		if (!value_is_number(*v) || !value_to_int64(*v, &n) || n < 0 ||
+		    (uint64_t)n > SIGNAL_COUNT_MAX)
+			return bad_field(diag, counters[i].name,
+			    "not a count from 0 to 10^9");
+		*counter_of(sums, i) = (uint64_t)n;
+	}
+	if (sums->errors > sums->requests)
+		return bad_field(diag, "errors", "more than requests");
+	if (sums->slow > sums->requests)
+		return bad_field(diag, "slow", "more than requests");
+	return OK;
+}
+
+static enum err
+parse_gauge(struct value bucket, const char *name, double *sum, uint64_t *n,
+    struct diag *diag)
+{
+	const struct value *v = value_object_get_c(bucket, name);
+	double d;
+
+	if (v == NULL || v->tag == VALUE_NULL)
+		return OK;
+	d = value_to_double(*v);
+	if (!value_is_number(*v) || !(d >= 0) || d > SIGNAL_GAUGE_MAX)
+		return bad_field(diag, name, "not a number from 0 to 10^6");
+	*sum = d;
+	*n = 1;
+	return OK;
+}
+
+static bool
+parse_pair(const struct value pair[2], int64_t after, struct hist_pair *ret)
+{
+	int64_t index, count;
+
+	if (!value_is_number(pair[0]) || !value_is_number(pair[1]) ||
+	    !value_to_int64(pair[0], &index) ||
+	    !value_to_int64(pair[1], &count))
+		return false;
+	if (index <= after || index >= HIST_BUCKETS || count < 1 ||
+	    (uint64_t)count > SIGNAL_COUNT_MAX)
+		return false;
+	*ret = (struct hist_pair){ (uint16_t)index, (uint32_t)count };
+	return true;
+}
+
+static enum err
+parse_latency(struct arena *arena, struct value map,
+    struct signal_bucket *bucket, struct diag *diag)
+{
+	const struct value *v = value_object_get_c(map, "hist");
+	struct hist_pair *pairs;
+	int64_t after = -1;
+	uint32_t i;
+
+	if (v == NULL || v->tag == VALUE_NULL)
+		return OK;
+	if (v->tag != VALUE_ARRAY || v->len > 2 * HIST_BUCKETS ||
+	    v->len % 2 != 0)
+		return bad_field(diag, "hist", "not an array of pairs");
+	pairs = arena_array(arena, v->len / 2, sizeof(*pairs));
+	for (i = 0; i < v->len / 2; i++) {
+		if (!parse_pair(v->items + 2 * i, after, &pairs[i]))
+			return bad_field(diag, "hist", "not pairs of an "
+			    "ascending index and a count");
+		after = pairs[i].index;
+	}
+	bucket->latency = pairs;
+	bucket->n_latency = v->len / 2;
+	return OK;
+}
+
+static enum err
+parse_name(struct value map, const char *name, enum name_kind kind,
+    struct str *ret, struct diag *diag)
+{
+	const struct value *v = value_object_get_c(map, name);
+
+	if (v == NULL || v->tag != VALUE_STRING || v->len > SIGNAL_NAME_MAX)
+		return bad_field(diag, name, "not a name");
+	*ret = value_str(*v);
+	return name_check(kind, *ret, name, diag);
+}
+
+static enum err
+parse_u64(struct value map, const char *name, uint64_t *ret, struct diag *diag)
+{
+	const struct value *v = value_object_get_c(map, name);
+
+	if (v == NULL || !value_to_u64(*v, ret))
+		return bad_field(diag, name,
+		    "not an unsigned number of 64 bits");
+	return OK;
+}
+
+/* Absent reads as 0. */
+static enum err
+parse_probes(struct value map, struct signal_bucket *bucket, struct diag *diag)
+{
+	const struct {
+		const char *name;
+		uint64_t *at;
+	} fields[] = {
+		{ "probe_generation", &bucket->probe_generation },
+		{ "probes_ok", &bucket->probes_ok },
+		{ "probes_failed", &bucket->probes_failed },
+	};
+	enum err e = OK;
+	size_t i;
+
+	for (i = 0; e == OK && i < ARRAY_LEN(fields); i++)
+		if (value_object_get_c(map, fields[i].name) != NULL)
+			e = parse_u64(map, fields[i].name, fields[i].at, diag);
+	if (e == OK && (bucket->probes_ok > SIGNAL_COUNT_MAX ||
+	    bucket->probes_failed > SIGNAL_COUNT_MAX))
+		e = bad_field(diag, "probes_ok", "not a count from 0 to 10^9");
+	return e;
+}
+
+static enum err
+parse_gauges(struct arena *arena, struct value map,
+    struct signal_bucket *bucket, struct diag *diag)
+{
+	const struct value *v = value_object_get_c(map, "gauges");
+	struct signal_gauge *gauges;
+
+	if (v == NULL || v->tag == VALUE_NULL)
+		return OK;
+	if (v->tag != VALUE_OBJECT || v->len > SIGNAL_GAUGES_MAX)
+		return bad_field(diag, "gauges", "not a map, or too long");
+	gauges = arena_array(arena, v->len, sizeof(*gauges));
+	for (uint32_t i = 0; i < v->len; i++) {
+		struct value name = v->pairs[i].key, number = v->pairs[i].val;
+		double d = value_to_double(number);
+
+		if (name.tag != VALUE_STRING ||
+		    !name_is(NAME_TEXT, value_str(name)) ||
+		    name.len > SIGNAL_GAUGE_NAME_MAX ||
+		    !value_is_number(number) || !(fabs(d) <= SIGNAL_NUMBER_MAX))
+			return bad_field(diag, "gauges",
+			    "not names to numbers up to 10^15");
+		gauges[i] = (struct signal_gauge){ value_str(name), d };
+	}
+	bucket->gauges = gauges;
+	bucket->n_gauges = v->len;
+	return OK;
+}
+
+static bool
+parse_word(struct value row, struct signal_word *ret)
+{
+	uint64_t *counts[] = { &ret->flow.let, &ret->flow.denied,
+		&ret->flow.good, &ret->flow.failed, &ret->flow.late,
+		&ret->flow.answered, &ret->flow.ended };
+	const struct signal_flow *flow = &ret->flow;
+
+	if (row.tag != VALUE_ARRAY || row.len != 1 + ARRAY_LEN(counts) ||
+	    !value_to_u64(row.items[0], &ret->generation))
+		return false;
+	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
+		if (!value_to_u64(row.items[1 + i], counts[i]) ||
+		    *counts[i] > SIGNAL_COUNT_MAX)
+			return false;
+	return flow->good <= flow->answered &&
+	    flow->answered + flow->failed <= flow->ended;
+}
+
+static enum err
+parse_words(struct arena *arena, struct value map, struct signal_bucket *bucket,
+    struct diag *diag)
+{
+	const struct value *v = value_object_get_c(map, "flows");
+	struct signal_word *words;
+
+	if (v == NULL || v->tag == VALUE_NULL)
+		return OK;
+	if (v->tag != VALUE_ARRAY || v->len > SIGNAL_FLOWS_MAX)
+		return bad_field(diag, "flows", "not an array, or too long");
+	words = arena_array(arena, v->len, sizeof(*words));
+	for (uint32_t i = 0; i < v->len; i++)
+		if (!parse_word(v->items[i], &words[i]))
+			return bad_field(diag, "flows", "not a generation and "
+			    "seven counts that agree, each from 0 to 10^9");
+	bucket->words = words;
+	bucket->n_words = v->len;
+	return OK;
+}
+
+static enum err
+parse_bucket(struct arena *arena, struct value map,
+    struct signal_bucket *bucket, struct diag *diag)
+{
+	struct signal_sums *sums = &bucket->sums;
+	const struct value *start;
+	enum err e;
+
+	if (map.tag != VALUE_OBJECT)
+		return bad_field(diag, "buckets", "not an array of objects");
+	start = value_object_get_c(map, "start");
+	if (start == NULL || !value_is_number(*start) ||
+	    !value_to_int64(*start, &bucket->start_s) || bucket->start_s < 0)
+		return bad_field(diag, "start", "not seconds since 1970");
+	e = parse_name(map, "key", NAME_TEXT, &bucket->key, diag);
+	if (e == OK && value_object_get_c(map, "instance") != NULL)
+		e = parse_name(map, "instance", NAME_INSTANCE,
+		    &bucket->instance, diag);
+	if (e == OK && value_object_get_c(map, "endpoint") != NULL)
+		e = parse_name(map, "endpoint", NAME_TEXT, &bucket->endpoint,
+		    diag);
+	if (e == OK)
+		e = parse_counters(map, sums, diag);
+	if (e == OK)
+		e = parse_latency(arena, map, bucket, diag);
+	if (e == OK)
+		e = parse_gauge(map, "cpu", &sums->cpu_sum, &sums->cpu_n, diag);
+	if (e == OK)
+		e = parse_gauge(map, "memory", &sums->memory_sum,
+		    &sums->memory_n, diag);
+	if (e == OK)
+		e = parse_gauges(arena, map, bucket, diag);
+	if (e == OK)
+		e = parse_probes(map, bucket, diag);
+	if (e == OK)
+		e = parse_words(arena, map, bucket, diag);
+	return e;
+}
+
+/* What a report says beside its buckets; absent region, time and bye are
+ * fine. */
+static enum err
+parse_head(struct value fields, struct signal_report *report, struct diag *diag)
+{
+	const struct value *bye = value_object_get_c(fields, "bye");
+	const struct value *time = value_object_get_c(fields, "time");
+	int64_t ns = 0;
+	enum err e;
+
+	e = parse_name(fields, "agent", NAME_ID, &report->agent, diag);
+	if (e == OK && value_object_get_c(fields, "region") != NULL)
+		e = parse_name(fields, "region", NAME_ID, &report->region,
+		    diag);
+	if (e == OK && value_object_get_c(fields, "zone") != NULL)
+		e = parse_name(fields, "zone", NAME_TEXT, &report->zone, diag);
+	if (e == OK && report->zone.len > SIGNAL_ZONE_MAX)
+		e = bad_field(diag, "zone", "too long");
+	if (e == OK)
+		e = parse_u64(fields, "epoch", &report->epoch, diag);
+	if (e == OK)
+		e = parse_u64(fields, "seq", &report->seq, diag);
+	if (e == OK && time != NULL &&
+	    (!value_is_number(*time) || !value_to_int64(*time, &ns) || ns < 0))
+		e = bad_field(diag, "time", "not nanoseconds since 1970");
+	report->sent_s = ns / NS_PER_S;
+	report->bye = bye != NULL && bye->tag == VALUE_TRUE;
+	return e;
+}
+
+enum err
+signal_report_parse(struct arena *arena, struct value fields,
+    struct signal_report *ret, struct diag *diag)
+{
+	struct signal_report report = { 0 };
+	struct signal_bucket *buckets;
+	const struct value *list;
+	enum err e;
+	uint32_t i;
+
+	e = parse_head(fields, &report, diag);
+	if (e != OK)
+		return e;
+	list = value_object_get_c(fields, "buckets");
+	if (list == NULL || list->tag != VALUE_ARRAY ||
+	    list->len > SIGNAL_BUCKETS_MAX)
+		return bad_field(diag, "buckets", "not an array, or too long");
+	buckets = arena_zalloc(arena, list->len * sizeof(*buckets));
+	for (i = 0; i < list->len; i++) {
+		e = parse_bucket(arena, list->items[i], &buckets[i], diag);
+		if (e != OK)
+			return e;
+	}
+	report.buckets = buckets;
+	report.n_buckets = list->len;
+	*ret = report;
+	return OK;
+}
+
+/* -- and back ------------------------------------------------------------- */
+
+static struct value
+latency_value(struct arena *arena, const struct signal_bucket *bucket)
+{
+	struct value *list = arena_array(arena, 2 * bucket->n_latency,
+	    sizeof(*list));
+	size_t i;
+
+	for (i = 0; i < bucket->n_latency; i++) {
+		list[2 * i] = value_int(bucket->latency[i].index);
+		list[2 * i + 1] = value_int(bucket->latency[i].count);
+	}
+	return value_array(list, 2 * bucket->n_latency);
+}
+
+static struct value
+gauges_value(struct arena *arena, const struct signal_bucket *bucket)
+{
+	struct value_pair *pairs = arena_array(arena, bucket->n_gauges,
+	    sizeof(*pairs));
+
+	for (size_t i = 0; i < bucket->n_gauges; i++)
+		pairs[i] = (struct value_pair){
+			value_string(bucket->gauges[i].name),
+			value_number_from_double(arena, bucket->gauges[i].value)
+		};
+	return value_object_from(pairs, bucket->n_gauges);
+}
+
+static struct value
+words_value(struct arena *arena, const struct signal_bucket *bucket)
+{
+	enum { ROW = 8 };
+	struct value *rows = arena_array(arena, bucket->n_words, sizeof(*rows));
+
+	for (size_t i = 0; i < bucket->n_words; i++) {
+		const struct signal_flow *flow = &bucket->words[i].flow;
+		const uint64_t row[ROW] = { bucket->words[i].generation,
+			flow->let, flow->denied, flow->good, flow->failed,
+			flow->late, flow->answered, flow->ended };
+		struct value *items = arena_array(arena, ROW, sizeof(*items));
+
+		for (size_t k = 0; k < ROW; k++)
+			items[k] = value_number_from_u64(arena, row[k]);
+		rows[i] = value_array(items, ROW);
+	}
+	return value_array(rows, bucket->n_words);
+}
+
+struct value
+signal_bucket_value(struct arena *arena, const struct signal_bucket *bucket)
+{
+	const struct signal_sums *sums = &bucket->sums;
+	struct signal_sums copy = *sums;
+	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 11,
+	    sizeof(*pairs));
+	size_t i, n = 0;
+
+	pairs[n++] = (struct value_pair){ value_string_c("key"),
+		value_string(bucket->key) };
+	pairs[n++] = (struct value_pair){ value_string_c("start"),
+		value_int(bucket->start_s) };
+	if (bucket->instance.len != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("instance"),
+			value_string(bucket->instance) };
+	if (bucket->endpoint.len != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("endpoint"),
+			value_string(bucket->endpoint) };
+	for (i = 0; i < ARRAY_LEN(counters); i++) {
+		uint64_t count = *counter_of(&copy, i);
+
+		if (count != 0)
+			pairs[n++] = (struct value_pair){
+				value_string_c(counters[i].name),
+				value_int((int64_t)count) };
+	}
+	if (bucket->n_latency != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("hist"),
+			latency_value(arena, bucket) };
+	if (sums->cpu_n != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("cpu"),
+			value_number_from_double(arena,
+			    sums->cpu_sum / (double)sums->cpu_n) };
+	if (sums->memory_n != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("memory"),
+			value_number_from_double(arena,
+			    sums->memory_sum / (double)sums->memory_n) };
+	if (bucket->n_gauges != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("gauges"),
+			gauges_value(arena, bucket) };
+	if (bucket->probe_generation != 0) {
+		pairs[n++] = (struct value_pair){
+			value_string_c("probe_generation"),
+			value_number_from_u64(arena, bucket->probe_generation)
+		};
+		pairs[n++] = (struct value_pair){ value_string_c("probes_ok"),
+			value_int((int64_t)bucket->probes_ok) };
+		pairs[n++] = (struct value_pair){
+			value_string_c("probes_failed"),
+			value_int((int64_t)bucket->probes_failed) };
+	}
+	if (bucket->n_words != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("flows"),
+			words_value(arena, bucket) };
+	return value_object_from(pairs, n);
+}
+
+/* -- the policy's view ---------------------------------------------------- */
+
+struct value
+signal_rounded(struct arena *arena, double d)
+{
+	enum { PLACES_MAX = 11 }; /* of six digits from 10^-6 on */
+	double size = fabs(d), power = 1e5;
+	int64_t units;
+	int places = 5;
+
+	assert(isfinite(d));
+	if (d == 0)
+		return value_int(0);
+	if (size >= 1e15 || size < 1e-6)
+		return value_number_from_double(arena, d);
+	/* Six digits, wherever the point is. */
+	for (; places < PLACES_MAX && size * power < 1e5; places++)
+		power *= 10;
+	for (; places > 0 && size * power >= 1e6; places--)
+		power /= 10;
+	units = llrint(size * power);
+	for (; places > 0 && units % 10 == 0; places--)
+		units /= 10;
+	return value_decimal(d < 0 ? -units : units, (unsigned)places);
+}
+
+void
+signal_forgive(struct signal_stats *stats, uint64_t calls)
+{
+	struct signal_sums *sums = &stats->sums;
+	struct hist *latency = &stats->latency;
+	uint64_t rest = calls;
+
+	sums->errors -= MIN(sums->errors, calls);
+	sums->slow -= MIN(sums->slow, calls);
+	if (latency->total == 0)
+		return; /* its counts are not even cleared */
+	for (unsigned i = HIST_BUCKETS; i-- > 0 && rest > 0;) {
+		uint64_t n = MIN(latency->counts[i], rest);
+
+		latency->counts[i] -= n;
+		latency->total -= n;
+		rest -= n;
+	}
+}
+
+/* What is not known is no zero; but of few seconds no rate of many is made. */
+static double
+rate_seconds(const struct signal_stats *stats)
+{
+	return MAX(stats->known_s, (stats->window_s + 1) / 2);
+}
+
+/* Where nobody reports, no calls are no rate of 0. */
+double
+signal_rate(const struct signal_stats *stats, bool filled)
+{
+	if (!stats->known ||
+	    (stats->sums.requests == 0 && stats->agents_now == 0))
+		return -1;
+	return ((double)stats->sums.requests + (filled ? stats->unheard : 0)) /
+	    rate_seconds(stats);
+}
+
+struct value
+signal_metrics(struct arena *arena, const struct signal_stats *stats)
+{
+	enum { METRICS = 7 };
+	struct value_pair *pairs = arena_array(arena,
+	    METRICS + SIGNAL_GAUGES_MAX, sizeof(*pairs));
+	const struct signal_sums *sums = &stats->sums;
+	double requests = (double)sums->requests;
+	size_t n = 0;
+
+#define METRIC(name, number) \
+	(pairs[n++] = (struct value_pair){ value_string_c(name), \
+	    signal_rounded(arena, number) })
+	/* In the order of their names, so that sorting finds them sorted. */
+	if (sums->cpu_n != 0)
+		METRIC("cpu_avg", sums->cpu_sum / (double)sums->cpu_n);
+	if (sums->requests != 0)
+		METRIC("error_rate", (double)sums->errors / requests);
+	if (sums->memory_n != 0)
+		METRIC("memory_avg", sums->memory_sum / (double)sums->memory_n);
+	if (stats->latency.total != 0)
+		METRIC("p99_latency_ms",
+		    hist_quantile(&stats->latency, 0.99) / 1000);
+	if (sums->requests + sums->rejected != 0)
+		METRIC("rejected_rate", (double)sums->rejected /
+		    (requests + (double)sums->rejected));
+	if (signal_rate(stats, false) >= 0)
+		METRIC("request_rate", signal_rate(stats, false));
+	if (sums->requests != 0)
+		METRIC("slow_rate", (double)sums->slow / requests);
+	for (size_t i = 0; i < stats->n_gauges; i++)
+		METRIC(stats->gauges[i].name, stats->gauges[i].value);
+#undef METRIC
+	return value_object_from(pairs, n);
+}

@@ -1,0 +1,206 @@
+/* Agents: each report counts once, when they were heard, and their clocks. */
+#include "metrics/window/internal.h"
+
+/* -- when somebody was heard ----------------------------------------------- */
+
+enum { BITS = 64 };
+
+void
+presence_add(struct presence *p, int64_t at_s)
+{
+	int64_t by = at_s - p->last_s;
+
+	if (p->last_s == 0 || by > SIGNAL_SEEN_S)
+		*p = (struct presence){ at_s, at_s, 1 };
+	else if (by > 0) {
+		p->bits = (by < BITS ? p->bits << by : 0) | 1;
+		p->last_s = at_s;
+	} else if (-by < BITS) {
+		p->bits |= UINT64_C(1) << -by;
+	}
+	p->first_s = MIN(p->first_s, at_s);
+}
+
+bool
+presence_seen(const struct presence *p, int64_t at_s)
+{
+	return p->last_s != 0 && p->first_s < at_s &&
+	    p->last_s >= at_s - SIGNAL_SEEN_S;
+}
+
+bool
+presence_now(const struct presence *p, int64_t at_s)
+{
+	/* Bits of the seconds from at_s on are passed over. */
+	int64_t later = p->last_s - at_s + 1;
+
+	if (p->last_s == 0 || later >= BITS)
+		return false;
+	if (later <= 0)
+		return p->last_s >= at_s - SIGNAL_NOW_S;
+	return (p->bits >> later & ((1u << SIGNAL_NOW_S) - 1)) != 0;
+}
+
+bool
+presence_at(const struct presence *p, int64_t at_s)
+{
+	int64_t before = p->last_s - at_s;
+
+	return p->last_s != 0 && before >= 0 && before < BITS &&
+	    (p->bits >> before & 1) != 0;
+}
+
+/* -- reports, each once ---------------------------------------------------- */
+
+static struct epoch *
+find_epoch(const struct agent *agent, uint64_t id)
+{
+	size_t i;
+
+	for (i = 0; i < ARRAY_LEN(agent->epochs); i++)
+		if (agent->epochs[i].used && agent->epochs[i].id == id)
+			return (struct epoch *)&agent->epochs[i];
+	return NULL;
+}
+
+static struct epoch *
+agent_epoch(struct agent *agent, uint64_t id)
+{
+	struct epoch *found = find_epoch(agent, id);
+
+	if (found != NULL)
+		return found;
+	memmove(agent->epochs + 1, agent->epochs,
+	    (ARRAY_LEN(agent->epochs) - 1) * sizeof(*agent->epochs));
+	agent->epochs[0] = (struct epoch){ .id = id, .used = true };
+	return &agent->epochs[0];
+}
+
+static void
+epoch_move(struct epoch *epoch, uint64_t base)
+{
+	uint64_t by = base - epoch->base;
+	size_t words = ARRAY_LEN(epoch->bits), i;
+
+	epoch->base = base;
+	if (by >= SIGNAL_SEQ_BITS) {
+		memset(epoch->bits, 0, sizeof(epoch->bits));
+		return;
+	}
+	for (; by >= 64; by -= 64) {
+		memmove(epoch->bits, epoch->bits + 1,
+		    (words - 1) * sizeof(*epoch->bits));
+		epoch->bits[words - 1] = 0;
+	}
+	for (i = 0; by != 0 && i < words; i++) {
+		uint64_t next = i + 1 < words ? epoch->bits[i + 1] : 0;
+
+		epoch->bits[i] = epoch->bits[i] >> by | next << (64 - by);
+	}
+}
+
+bool
+agent_take(struct agent *agent, uint64_t id, uint64_t seq)
+{
+	struct epoch *epoch = agent_epoch(agent, id);
+	uint64_t at, bit;
+
+	if (seq < epoch->base)
+		return false;
+	if (seq - epoch->base >= SIGNAL_SEQ_BITS)
+		epoch_move(epoch, seq - SIGNAL_SEQ_BITS + 1);
+	at = seq - epoch->base;
+	bit = UINT64_C(1) << (at % 64);
+	if ((epoch->bits[at / 64] & bit) != 0)
+		return false;
+	epoch->bits[at / 64] |= bit;
+	return true;
+}
+
+void
+agent_heard(struct agent *agent, uint64_t id, int64_t at_s)
+{
+	struct epoch *epoch = find_epoch(agent, id);
+
+	presence_add(&agent->presence, at_s);
+	if (epoch != NULL)
+		epoch->last_s = MAX(epoch->last_s, at_s);
+}
+
+void
+agent_goodbye(struct agent *agent, uint64_t id)
+{
+	struct epoch *epoch = find_epoch(agent, id);
+
+	if (epoch != NULL)
+		epoch->bye = true;
+}
+
+/* A late report of a start that ended changes nothing: the start that was heard
+ * last tells. */
+bool
+agent_gone(const struct agent *agent, int64_t at_s)
+{
+	const struct epoch *last = &agent->epochs[0];
+
+	/* New ones come first, so that the used ones stand together. */
+	for (size_t i = 1;
+	     i < ARRAY_LEN(agent->epochs) && agent->epochs[i].used; i++)
+		if (agent->epochs[i].last_s > last->last_s)
+			last = &agent->epochs[i];
+	return last->bye && last->last_s < at_s;
+}
+
+void
+agent_forget(struct agent *agent)
+{
+	size_t i;
+
+	agent->presence = (struct presence){ 0 };
+	agent->skew = (struct skew){ 0 };
+	for (i = 0; i < ARRAY_LEN(agent->epochs); i++)
+		agent->epochs[i].last_s = 0;
+}
+
+void
+agent_free(struct agent *agent)
+{
+	mem_free(agent->name);
+	mem_free(agent);
+}
+
+/* -- clocks ---------------------------------------------------------------- */
+
+/* Time only passes while a report is on its way, so the agent's clock is as
+ * much ahead as the fastest report says, or more. That it is behind is not
+ * known before a report came without delay: reports that waited come at
+ * once. */
+int64_t
+agent_skew(struct agent *agent, int64_t sent_s, int64_t now_s)
+{
+	enum { HALF_S = 30 };
+	struct skew *skew = &agent->skew;
+	int64_t half = now_s / HALF_S, ahead = sent_s - now_s;
+
+	if (sent_s <= 0)
+		return skew->s;
+	if (half != skew->half || skew->since_s == 0) {
+		bool next = skew->since_s != 0 && half == skew->half + 1;
+
+		if (!next)
+			skew->since_s = now_s;
+		skew->has[1] = next && skew->has[0];
+		skew->best[1] = skew->best[0];
+		skew->has[0] = false;
+		skew->half = half;
+	}
+	skew->best[0] = skew->has[0] ? MAX(skew->best[0], ahead) : ahead;
+	skew->has[0] = true;
+	if (skew->has[1])
+		ahead = MAX(skew->best[0], skew->best[1]);
+	else
+		ahead = skew->best[0];
+	skew->s = ahead > SIGNAL_SKEW_MAX_S || (ahead < -SIGNAL_SKEW_MAX_S &&
+	    now_s - skew->since_s >= SIGNAL_SKEW_SETTLE_S) ? ahead : 0;
+	return skew->s;
+}

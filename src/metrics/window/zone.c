@@ -1,0 +1,115 @@
+/* Zones: a key that is watched by zone has, beside its own windows, those of
+ * each zone's agents, as series of the fleet like others. */
+#include "metrics/window/internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+struct str
+signal_zone_key(char buffer[SIGNAL_ZONE_KEY_MAX], struct str key,
+    struct str zone)
+{
+	assert(key.len <= SIGNAL_NAME_MAX && zone.len <= SIGNAL_ZONE_MAX);
+	memcpy(buffer, key.p, key.len);
+	buffer[key.len] = '@';
+	if (zone.len != 0)
+		memcpy(buffer + key.len + 1, zone.p, zone.len);
+	buffer[key.len + 1 + zone.len] = '\0';
+	return str_from(buffer, key.len + 1 + zone.len);
+}
+
+static struct str
+zone_of(const struct series *zone)
+{
+	const char *at = strrchr(zone->key, '@');
+
+	return str_from_c(at + 1);
+}
+
+/* A zone that comes is watched at once, and said anew with its key. */
+struct series *
+zones_series(struct fleet *fleet, struct series *series, struct str zone)
+{
+	struct series *found = map_get(&series->zones, zone);
+	char buffer[SIGNAL_ZONE_KEY_MAX];
+	struct signal_watch watch = { .n_windows = series->n_windows };
+
+	if (found != NULL)
+		return found;
+	if (series->zones.n >= SIGNAL_ZONES_MAX + 1 ||
+	    zone.len > SIGNAL_ZONE_MAX || strlen(series->key) > SIGNAL_NAME_MAX)
+		return NULL;
+	watch.key = signal_zone_key(buffer, str_from_c(series->key), zone);
+	memcpy(watch.windows_s, series->windows_s, sizeof(watch.windows_s));
+	fleet_watch(fleet, &watch);
+	found = map_get(&fleet->keys, watch.key);
+	if (found == NULL)
+		return NULL;
+	series_keep(found, found->said_s, found->n_said);
+	IGNORED(map_put(&series->zones, zone_of(found), found) != NULL);
+	return found;
+}
+
+void
+zones_watch(struct fleet *fleet, const struct series *series,
+    const struct signal_watch *watch)
+{
+	struct map_entry *e;
+	size_t i = 0;
+
+	while ((e = map_next(&series->zones, &i)) != NULL) {
+		struct signal_watch own = *watch;
+
+		own.key = str_from_c(((struct series *)e->data)->key);
+		own.by_zone = own.by_instance = false;
+		fleet_watch(fleet, &own);
+	}
+}
+
+void
+zones_expire(struct fleet *fleet, struct series *series, int64_t before)
+{
+	struct map_entry *e;
+	size_t i = 0;
+
+	while ((e = map_next(&series->zones, &i)) != NULL) {
+		struct series *zone = e->data;
+
+		if (zone->last_s >= before &&
+		    (series->by_zone || series->by_instance))
+			continue;
+		IGNORED(map_delete(&series->zones, e->key) == NULL);
+		if (zone->watched != 0) {
+			zone->watched = 0;
+			fleet->n_unknown++;
+		}
+	}
+}
+
+void
+zones_free(struct series *series)
+{
+	map_fini(&series->zones);
+}
+
+static int
+by_name(const void *a, const void *b)
+{
+	return str_cmp(*(const struct str *)a, *(const struct str *)b);
+}
+
+size_t
+window_zones(const struct fleet *fleet, struct str key,
+    struct str zones[SIGNAL_ZONES_MAX])
+{
+	const struct series *series = map_get(&fleet->keys, key);
+	struct map_entry *e;
+	size_t i = 0, n = 0;
+
+	while (series != NULL && n < SIGNAL_ZONES_MAX &&
+	    (e = map_next(&series->zones, &i)) != NULL)
+		if (e->key.len != 0)
+			zones[n++] = e->key;
+	qsort(zones, n, sizeof(*zones), by_name);
+	return n;
+}

@@ -1,0 +1,827 @@
+/* gRPC over HTTP/2, which nghttp2 speaks.
+ *
+ * A message is a byte that says whether it is packed, its length in four bytes, and
+ * itself. The answer's trailers say how the call ended.
+ *
+ * Pages of other places cannot have a browser ask here: it speaks HTTP/2 only over TLS,
+ * where our certificate is not theirs, and it says of whom the page is (Origin), which
+ * ends the call. So the name by which a client calls us (:authority) does not matter;
+ * proxies put there what they like.
+ *
+ * nghttp2's streams and our calls are made and freed together. A call that has ended for
+ * its method stays until its last bytes have left, or the client does not want them. */
+#include "net/grpc/session.h"
+
+#include <assert.h>
+#include <nghttp2/nghttp2.h>
+#include <stdio.h>
+
+#include "base/limit.h"
+#include "base/proto.h"
+
+enum {
+	PREFIX = 5, /* bytes before each message */
+	WINDOW = 1 << 20, /* bytes that a client may send without waiting */
+	WRITE_BYTES = 64 << 10, /* that are handed out at once, or little more */
+	HEADERS_USUAL = 128, /* bytes of those that are kept */
+	TEXT_MAX = 512, /* bytes of what a status says */
+};
+
+/* Headers of a request that mean something here. */
+#define HEADERS(X) \
+	X(METHOD, ":method") \
+	X(PATH, ":path") \
+	X(ORIGIN, "origin") \
+	X(AUTHORIZATION, "authorization") \
+	X(CONTENT_TYPE, "content-type") \
+	X(TIMEOUT, "grpc-timeout") \
+	X(ENCODING, "grpc-encoding")
+
+enum header {
+#define X(ident, name) HEADER_##ident,
+	HEADERS(X)
+#undef X
+	HEADER__COUNT
+};
+
+static const struct str header_names[] = {
+#define X(ident, name) { name, sizeof(name) - 1 },
+	HEADERS(X)
+#undef X
+};
+
+struct call {
+	struct grpc_call shown; /* first: what its method sees */
+	struct grpc_session *session;
+	int32_t stream;
+	const struct grpc_method *method; /* NULL until its headers are there */
+	struct sitter *sitter; /* whose place it has; the same */
+	enum http_role token; /* of the one that was shown */
+	struct buf headers; /* the values, one behind the other; until they are read */
+	struct {
+		size_t at, len;
+	} header[HEADER__COUNT];
+	struct buf in, out; /* what came, and what is to go */
+	size_t out_at; /* bytes of it that have gone */
+	int64_t since_ns; /* when the headers or the message began that are not whole */
+	bool held; /* the client may send no more than its window has */
+	size_t owed; /* bytes that it sent meanwhile, and gets back */
+	bool took; /* a message */
+	bool heard_all; /* the client has said all */
+	bool too_long; /* its headers are */
+	bool responded; /* the answer's headers are on their way */
+	bool ended; /* for its method */
+	enum grpc_status status;
+	char *text; /* what it says, or NULL; heap */
+	struct call *next, **link;
+};
+
+struct grpc_session {
+	struct grpc_session_owner owner;
+	nghttp2_session *h2;
+	struct call *calls;
+	size_t n_calls, partial, unread;
+	int64_t moved_ns; /* when the client last took some of what it is told */
+	bool busy; /* whoever works on it looks for what is to write */
+	bool begun;
+};
+
+static struct call *
+call_of(struct grpc_call *shown)
+{
+	return (struct call *)shown;
+}
+
+/* -- answers -------------------------------------------------------------- */
+
+static nghttp2_nv
+header(const char *name, const char *value)
+{
+	return (nghttp2_nv){ (uint8_t *)name, (uint8_t *)value, strlen(name),
+		strlen(value), NGHTTP2_NV_FLAG_NONE };
+}
+
+#define ANSWER_HEADERS header(":status", "200"), header("content-type", "application/grpc")
+
+/* A header has printable characters, and the rest as %XX. */
+static void
+write_text(const char *text, struct buf *out)
+{
+	for (; *text != '\0'; text++)
+		if (*text < ' ' || *text > '~' || *text == '%')
+			buf_printf(out, "%%%02X", (unsigned char)*text);
+		else
+			buf_add_byte(out, *text);
+}
+
+/* How the call ended; as trailers, or where nothing was sent as all there is. */
+static void
+submit_status(struct call *call)
+{
+	nghttp2_session *h2 = call->session->h2;
+	struct buf text = { 0 };
+	const char status[] = { (char)('0' + call->status / 10),
+		(char)('0' + call->status % 10), '\0' };
+	nghttp2_nv all[4] = { ANSWER_HEADERS };
+	size_t n = 2;
+
+	write_text(call->text != NULL ? call->text : "", &text);
+	all[n++] = header("grpc-status", status + (status[0] == '0'));
+	if (text.len != 0)
+		all[n++] = header("grpc-message", buf_cstr(&text));
+	/* Where these fail the stream has ended, and the call with it. */
+	if (call->responded)
+		IGNORED(nghttp2_submit_trailer(h2, call->stream, all + 2,
+		    n - 2));
+	else
+		IGNORED(nghttp2_submit_response(h2, call->stream, all, n,
+		    NULL));
+	call->responded = true;
+	buf_fini(&text);
+}
+
+/* nghttp2 has room for `size` bytes of the answer. */
+static ssize_t
+read_answer(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
+    uint32_t *flags, nghttp2_data_source *source, void *data)
+{
+	struct call *call = source->ptr;
+	struct grpc_session *session = data;
+	size_t n = MIN(size, call->out.len - call->out_at);
+
+	UNUSED(h2);
+	UNUSED(stream);
+	if (n == 0 && !call->ended)
+		return NGHTTP2_ERR_DEFERRED;
+	if (n != 0) {
+		memcpy(to, call->out.data + call->out_at, n);
+		call->out_at += n;
+		session->unread -= n;
+		session->moved_ns = clock_mono_ns();
+	}
+	if (call->out_at == call->out.len) {
+		buf_clear(&call->out);
+		call->out_at = 0;
+		if (call->ended) {
+			*flags |= NGHTTP2_DATA_FLAG_EOF |
+			    NGHTTP2_DATA_FLAG_NO_END_STREAM;
+			submit_status(call);
+		}
+	}
+	return (ssize_t)n;
+}
+
+/* The answer begins, or goes on. */
+static void
+call_resume(struct call *call)
+{
+	struct grpc_session *session = call->session;
+	const nghttp2_nv headers[] = { ANSWER_HEADERS };
+	const nghttp2_data_provider provider = { .source.ptr = call,
+		.read_callback = read_answer };
+
+	if (call->responded)
+		IGNORED(nghttp2_session_resume_data(session->h2, call->stream));
+	else
+		IGNORED(nghttp2_submit_response(session->h2, call->stream,
+		    headers, ARRAY_LEN(headers), &provider));
+	call->responded = true;
+}
+
+static void
+session_wake(struct grpc_session *session)
+{
+	if (!session->busy)
+		session->owner.wake(session->owner.data);
+}
+
+static enum err
+call_send(struct call *call, struct str message)
+{
+	struct grpc_session *session = call->session;
+	size_t len = message.len;
+	const char prefix[PREFIX] = { 0, (char)(len >> 24), (char)(len >> 16),
+		(char)(len >> 8), (char)len };
+
+	assert(!call->ended && len <= INT32_MAX);
+	if (session->unread + PREFIX + len > LIMIT_ANSWER_BYTES)
+		return ERR_LIMIT;
+	if (session->unread == 0)
+		session->moved_ns = clock_mono_ns();
+	session->unread += PREFIX + len;
+	buf_reserve(&call->out, PREFIX + len);
+	buf_add(&call->out, prefix, PREFIX);
+	buf_add_str(&call->out, message);
+	return OK;
+}
+
+/* Wakes nobody. */
+static void
+call_end(struct call *call, enum grpc_status status, const char *text)
+{
+	assert(!call->ended);
+	call->ended = true;
+	call->status = status;
+	if (*text != '\0')
+		call->text = mem_memdup0(text, strnlen(text, TEXT_MAX - 1));
+	call->session->partial -= call->in.len;
+	buf_fini(&call->in);
+	call->since_ns = 0;
+	if (call->responded || call->out.len != 0)
+		call_resume(call);
+	else
+		submit_status(call);
+}
+
+enum err
+grpc_send(struct grpc_call *shown, struct str message)
+{
+	struct call *call = call_of(shown);
+	enum err e = call_send(call, message);
+
+	if (e == OK) {
+		call_resume(call);
+		session_wake(call->session);
+	}
+	return e;
+}
+
+void
+grpc_hold(struct grpc_call *shown)
+{
+	call_of(shown)->held = true;
+}
+
+/* The client may send as many bytes again as were taken. */
+static void
+call_consume(struct call *call, size_t len)
+{
+	call->owed += len;
+	if (call->held || call->owed == 0)
+		return;
+	/* It fails where the stream has just ended. */
+	IGNORED(nghttp2_session_consume_stream(call->session->h2, call->stream,
+	    call->owed));
+	call->owed = 0;
+}
+
+void
+grpc_end(struct grpc_call *shown, enum grpc_status status, const char *fmt, ...)
+{
+	struct grpc_session *session = call_of(shown)->session;
+	char text[TEXT_MAX];
+	va_list ap;
+
+	va_start(ap, fmt);
+	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	va_end(ap);
+	call_end(call_of(shown), status, text);
+	session_wake(session);
+}
+
+void
+grpc_answer(struct grpc_call *shown, struct str message)
+{
+	struct call *call = call_of(shown);
+	struct grpc_session *session = call->session;
+
+	if (call_send(call, message) == OK)
+		call_end(call, GRPC_OK, "");
+	else
+		call_end(call, GRPC_RESOURCE_EXHAUSTED,
+		    "earlier answers were not read");
+	session_wake(session);
+}
+
+void
+grpc_answer_health(struct grpc_call *call, bool well)
+{
+	enum { SERVING = 1, NOT_SERVING = 2 };
+	const char answer[] = { PROTO_NUMBER(1), well ? SERVING : NOT_SERVING };
+
+	grpc_answer(call, str_from(answer, sizeof(answer)));
+}
+
+/* Ends what its method still works on, or waits for. */
+static void
+call_cancel(struct call *call, enum grpc_status status, const char *text)
+{
+	if (call->method != NULL && call->took && call->method->gone != NULL)
+		call->method->gone(&call->shown);
+	call_end(call, status, text);
+}
+
+/* -- requests ------------------------------------------------------------- */
+
+static struct str
+header_of(const struct call *call, enum header which)
+{
+	return str_from(buf_str(&call->headers).p + call->header[which].at,
+	    call->header[which].len);
+}
+
+/* "200m": at most eight digits, and a unit. INT64_MAX where it is none. */
+static int64_t
+read_timeout(struct str text)
+{
+	static const struct {
+		char unit;
+		int64_t ns;
+	} units[] = { { 'n', 1 }, { 'u', NS_PER_US }, { 'm', NS_PER_MS },
+		{ 'S', NS_PER_S }, { 'M', 60 * NS_PER_S },
+		{ 'H', 3600 * NS_PER_S } };
+	int64_t n = 0;
+	size_t i;
+
+	if (text.len < 2 || text.len > 9)
+		return INT64_MAX;
+	for (i = 0; i + 1 < text.len; i++) {
+		if (text.p[i] < '0' || text.p[i] > '9')
+			return INT64_MAX;
+		n = n * 10 + (text.p[i] - '0');
+	}
+	for (i = 0; i < ARRAY_LEN(units); i++)
+		if (units[i].unit == text.p[text.len - 1])
+			return n > INT64_MAX / 2 / units[i].ns ? INT64_MAX :
+			    n * units[i].ns;
+	return INT64_MAX;
+}
+
+static const struct grpc_method *
+find_method(const struct grpc_session *session, struct str path)
+{
+	const struct grpc_config *config = session->owner.config;
+
+	for (size_t i = 0; i < config->n_methods; i++)
+		if (str_eq_c(path, config->methods[i].path))
+			return &config->methods[i];
+	return NULL;
+}
+
+void
+grpc_who(const struct grpc_call *shown, struct http_who *ret)
+{
+	const struct call *call = (const struct call *)shown;
+	const struct grpc_session_owner *owner = &call->session->owner;
+
+	owner->who(owner->data, STR(""), ret);
+	ret->token = call->token;
+}
+
+/* May he? If not the call has ended. */
+static bool
+may_call(struct call *call, const struct grpc_method *method)
+{
+	const struct grpc_session_owner *owner = &call->session->owner;
+	const struct http_door_config *door = &owner->door->config;
+	struct str authorization = header_of(call, HEADER_AUTHORIZATION);
+	struct http_who who;
+
+	owner->who(owner->data, authorization, &who);
+	call->token = who.token;
+	if (!http_door_role(owner->door, authorization, &call->shown.role))
+		call->shown.role = who.certified && door->role != NULL ?
+		    door->role(door->owner, &who.identity) : HTTP_ANYBODY;
+	if (call->shown.role >= method->role) {
+		call->sitter = seat_take(owner->calls, &who);
+		if (call->sitter == NULL)
+			call_end(call, GRPC_RESOURCE_EXHAUSTED,
+			    "too many calls at once");
+		return call->sitter != NULL;
+	}
+	call_end(call, call->shown.role == HTTP_ANYBODY ?
+	    GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "who asks from "
+	    "another machine shows a certificate or a token that may do this");
+	return false;
+}
+
+/* Its headers are there. */
+static void
+call_begin(struct call *call)
+{
+	struct str encoding = header_of(call, HEADER_ENCODING);
+	int64_t timeout_ns = read_timeout(header_of(call, HEADER_TIMEOUT));
+	const struct grpc_method *method = find_method(call->session,
+	    header_of(call, HEADER_PATH));
+
+	if (header_of(call, HEADER_ORIGIN).len != 0)
+		call_end(call, GRPC_PERMISSION_DENIED, "pages cannot ask here");
+	else if (call->too_long)
+		call_end(call, GRPC_RESOURCE_EXHAUSTED, "too long headers");
+	else if (!str_eq_c(header_of(call, HEADER_METHOD), "POST") ||
+	    !str_starts_with(header_of(call, HEADER_CONTENT_TYPE),
+	    STR("application/grpc")))
+		call_end(call, GRPC_INTERNAL, "only gRPC is spoken here");
+	else if (method == NULL)
+		call_end(call, GRPC_UNIMPLEMENTED, "no such method here");
+	else if (encoding.len != 0 && !str_eq_c(encoding, "identity") &&
+	    !str_eq_c(encoding, "gzip"))
+		call_end(call, GRPC_UNIMPLEMENTED,
+		    "messages may be packed by gzip only");
+	if (call->ended || !may_call(call, method))
+		return;
+	call->method = method;
+	if (method->streams)
+		call->since_ns = 0; /* or its one message is due */
+	if (timeout_ns != INT64_MAX)
+		call->shown.deadline_ns = clock_mono_ns() + timeout_ns;
+}
+
+/* -- messages ------------------------------------------------------------- */
+
+/* The next message that is whole, and steps behind it; its first byte says whether it
+ * is packed. One that is too long ends the call. */
+static bool
+next_message(struct call *call, struct str *in, bool *ret_packed,
+    struct str *ret)
+{
+	const unsigned char *p = (const unsigned char *)in->p;
+	size_t len;
+
+	if (call->ended || in->len < PREFIX)
+		return false;
+	len = (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
+	if (len > GRPC_MESSAGE_MAX) {
+		call_cancel(call, GRPC_RESOURCE_EXHAUSTED,
+		    "the message is too long");
+		return false;
+	}
+	if (len > in->len - PREFIX)
+		return false;
+	*ret_packed = p[0] != 0;
+	*ret = str_from(in->p + PREFIX, len);
+	*in = str_from(ret->p + len, in->len - PREFIX - len);
+	return true;
+}
+
+static void
+take_message(struct call *call, struct str message, bool packed)
+{
+	struct buf plain = { 0 };
+	struct diag diag = { 0 };
+
+	if (packed && gzip_unpack(message, GRPC_MESSAGE_MAX, &plain, &diag) !=
+	    OK) {
+		call_cancel(call, GRPC_INVALID_ARGUMENT, diag.text);
+	} else {
+		call->took = true;
+		call->method->take(&call->shown, packed ? buf_str(&plain) :
+		    message);
+	}
+	buf_fini(&plain);
+}
+
+/* Takes the messages that are whole. Their bytes are ours meanwhile, since a method may
+ * end the call. */
+static void
+call_take(struct call *call)
+{
+	struct grpc_session *session = call->session;
+	struct buf in = call->in;
+	struct str rest = buf_str(&in), message;
+	bool packed;
+
+	call->in = (struct buf){ 0 };
+	session->partial -= in.len;
+	while (next_message(call, &rest, &packed, &message)) {
+		if (!call->method->streams && rest.len != 0)
+			call_end(call, GRPC_INTERNAL, "more than one message");
+		else
+			take_message(call, message, packed);
+		call->since_ns = 0;
+	}
+	if (!call->ended && rest.len != 0) {
+		memmove(in.data, rest.p, rest.len);
+		in.len = rest.len;
+		call->in = in;
+		session->partial += in.len;
+		if (call->since_ns == 0)
+			call->since_ns = clock_mono_ns();
+	} else {
+		buf_fini(&in);
+	}
+}
+
+static void
+call_hear(struct call *call, const void *bytes, size_t len)
+{
+	if (call->ended || call->method == NULL)
+		return;
+	buf_add(&call->in, bytes, len);
+	call->session->partial += len;
+	if (call->method->streams)
+		call_take(call);
+	else if (call->in.len > PREFIX + GRPC_MESSAGE_MAX)
+		call_end(call, GRPC_RESOURCE_EXHAUSTED,
+		    "the message is too long");
+}
+
+/* The client has said all. */
+static void
+call_heard(struct call *call)
+{
+	call->heard_all = true;
+	if (call->ended || call->method == NULL)
+		return;
+	if (!call->method->streams)
+		call_take(call);
+	if (call->ended)
+		return;
+	if (call->in.len != 0 || (!call->method->streams && !call->took))
+		call_cancel(call, GRPC_INTERNAL, "the message is not whole");
+	else if (call->method->streams && call->method->last != NULL)
+		call->method->last(&call->shown);
+	else if (call->method->streams)
+		call_cancel(call, GRPC_OK, "");
+}
+
+/* -- what nghttp2 tells --------------------------------------------------- */
+
+static int
+on_begin(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
+{
+	struct grpc_session *session = data;
+	struct call *call;
+
+	if (frame->hd.type != NGHTTP2_HEADERS ||
+	    frame->headers.cat != NGHTTP2_HCAT_REQUEST)
+		return 0;
+	/* Not zeroed by the allocator, whose quick way is for malloc() alone. */
+	call = mem_alloc(sizeof(*call));
+	*call = (struct call){ .session = session };
+	buf_reserve(&call->headers, HEADERS_USUAL);
+	call->stream = frame->hd.stream_id;
+	call->shown.owner = session->owner.door->config.owner;
+	call->shown.deadline_ns = INT64_MAX;
+	call->since_ns = clock_mono_ns();
+	call->next = session->calls;
+	call->link = &session->calls;
+	if (call->next != NULL)
+		call->next->link = &call->next;
+	session->calls = call;
+	session->n_calls++;
+	MUST(nghttp2_session_set_stream_user_data(h2, call->stream, call) == 0);
+	return 0;
+}
+
+static int
+on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
+    size_t name_len, const uint8_t *value, size_t len, uint8_t flags,
+    void *data)
+{
+	struct call *call = nghttp2_session_get_stream_user_data(h2,
+	    frame->hd.stream_id);
+	struct str said = str_from((const char *)name, name_len);
+
+	UNUSED(flags);
+	UNUSED(data);
+	if (call == NULL || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
+		return 0;
+	for (size_t i = 0; i < HEADER__COUNT; i++) {
+		if (!str_eq(said, header_names[i]))
+			continue;
+		call->too_long |= call->headers.len + len > GRPC_HEADERS_MAX;
+		if (call->too_long)
+			return 0;
+		call->header[i].at = call->headers.len;
+		call->header[i].len = len;
+		buf_add(&call->headers, value, len);
+	}
+	return 0;
+}
+
+static int
+on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
+{
+	struct grpc_session *session = data;
+	struct call *call = nghttp2_session_get_stream_user_data(h2,
+	    frame->hd.stream_id);
+
+	session->begun |= frame->hd.type == NGHTTP2_SETTINGS;
+	if (call == NULL || (frame->hd.type != NGHTTP2_HEADERS &&
+	    frame->hd.type != NGHTTP2_DATA))
+		return 0;
+	if (frame->hd.type == NGHTTP2_HEADERS &&
+	    frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
+		call_begin(call);
+		buf_fini(&call->headers);
+	}
+	if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
+		call_heard(call);
+	return 0;
+}
+
+static int
+on_data(nghttp2_session *h2, uint8_t flags, int32_t stream,
+    const uint8_t *bytes, size_t len, void *data)
+{
+	struct call *call = nghttp2_session_get_stream_user_data(h2, stream);
+
+	UNUSED(flags);
+	UNUSED(data);
+	MUST(nghttp2_session_consume_connection(h2, len) == 0);
+	if (call != NULL) {
+		call_hear(call, bytes, len);
+		call_consume(call, len);
+	}
+	return 0;
+}
+
+/* Who has its whole answer need not say the rest. */
+static int
+on_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
+{
+	const struct call *call = nghttp2_session_get_stream_user_data(h2,
+	    frame->hd.stream_id);
+
+	UNUSED(data);
+	if (call != NULL && !call->heard_all &&
+	    frame->hd.type == NGHTTP2_HEADERS &&
+	    (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
+		IGNORED(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE,
+		    call->stream, NGHTTP2_NO_ERROR));
+	return 0;
+}
+
+static void
+call_free(struct call *call)
+{
+	struct grpc_session *session = call->session;
+
+	if (!call->ended && call->took && call->method->gone != NULL)
+		call->method->gone(&call->shown);
+	*call->link = call->next;
+	if (call->next != NULL)
+		call->next->link = call->link;
+	seat_give(session->owner.calls, call->sitter);
+	session->n_calls--;
+	session->partial -= call->in.len;
+	session->unread -= call->out.len - call->out_at;
+	buf_fini(&call->headers);
+	buf_fini(&call->in);
+	buf_fini(&call->out);
+	mem_free(call->text);
+	mem_free(call);
+}
+
+static int
+on_close(nghttp2_session *h2, int32_t stream, uint32_t code, void *data)
+{
+	struct call *call = nghttp2_session_get_stream_user_data(h2, stream);
+
+	UNUSED(code);
+	UNUSED(data);
+	if (call != NULL)
+		call_free(call);
+	return 0;
+}
+
+/* -- sessions ------------------------------------------------------------- */
+
+static nghttp2_session *
+h2_new(struct grpc_session *session)
+{
+	const nghttp2_settings_entry settings[] = {
+		{ NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, GRPC_CALLS_MAX },
+		{ NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW },
+	};
+	nghttp2_session_callbacks *on;
+	nghttp2_option *option;
+	nghttp2_session *h2;
+
+	MUST(nghttp2_session_callbacks_new(&on) == 0 &&
+	    nghttp2_option_new(&option) == 0);
+	nghttp2_session_callbacks_set_on_begin_headers_callback(on, on_begin);
+	nghttp2_session_callbacks_set_on_header_callback(on, on_header);
+	nghttp2_session_callbacks_set_on_frame_recv_callback(on, on_frame);
+	nghttp2_session_callbacks_set_on_data_chunk_recv_callback(on, on_data);
+	nghttp2_session_callbacks_set_on_frame_send_callback(on, on_sent);
+	nghttp2_session_callbacks_set_on_stream_close_callback(on, on_close);
+	nghttp2_option_set_no_closed_streams(option, 1);
+	nghttp2_option_set_no_auto_window_update(option, 1);
+	MUST(nghttp2_session_server_new2(&h2, on, session, option) == 0);
+	nghttp2_option_del(option);
+	nghttp2_session_callbacks_del(on);
+	MUST(nghttp2_submit_settings(h2, NGHTTP2_FLAG_NONE, settings,
+	    ARRAY_LEN(settings)) == 0 &&
+	    nghttp2_session_set_local_window_size(h2, NGHTTP2_FLAG_NONE, 0,
+	    WINDOW) == 0);
+	return h2;
+}
+
+struct grpc_session *
+grpc_session_new(const struct grpc_session_owner *owner)
+{
+	struct grpc_session *session = mem_zalloc(sizeof(*session));
+
+	session->owner = *owner;
+	session->h2 = h2_new(session);
+	return session;
+}
+
+void
+grpc_session_free(struct grpc_session *session)
+{
+	if (session == NULL)
+		return;
+	session->busy = true;
+	while (session->calls != NULL)
+		call_free(session->calls);
+	nghttp2_session_del(session->h2);
+	mem_free(session);
+}
+
+bool
+grpc_session_read(struct grpc_session *session, const void *bytes, size_t len)
+{
+	ssize_t n;
+
+	session->busy = true;
+	n = nghttp2_session_mem_recv(session->h2, bytes, len);
+	session->busy = false;
+	return n >= 0;
+}
+
+void
+grpc_session_write(struct grpc_session *session, struct buf *out)
+{
+	size_t before = out->len;
+	const uint8_t *bytes;
+	ssize_t n;
+
+	session->busy = true;
+	while (out->len - before < WRITE_BYTES &&
+	    (n = nghttp2_session_mem_send(session->h2, &bytes)) > 0)
+		buf_add(out, bytes, (size_t)n);
+	session->busy = false;
+}
+
+/* Why has this call's time come? NULL = it has not. */
+static const char *
+call_is_late(const struct call *call, int64_t now_ns)
+{
+	if (call->shown.deadline_ns <= now_ns)
+		return "the deadline has passed";
+	if (call->since_ns != 0 &&
+	    now_ns - call->since_ns > LIMIT_MESSAGE_MS * NS_PER_MS)
+		return "the request did not come to its end";
+	return NULL;
+}
+
+bool
+grpc_session_poll(struct grpc_session *session, int64_t now_ns)
+{
+	session->busy = true;
+	for (struct call *call = session->calls; call != NULL;
+	    call = call->next) {
+		const char *why = call->ended ? NULL : call_is_late(call,
+		    now_ns);
+
+		if (why != NULL)
+			call_cancel(call, GRPC_DEADLINE_EXCEEDED, why);
+		call->held = false;
+		call_consume(call, 0);
+	}
+	session->busy = false;
+	return session->unread == 0 ||
+	    now_ns - session->moved_ns <= LIMIT_WRITE_MS * NS_PER_MS;
+}
+
+void
+grpc_session_stop(struct grpc_session *session)
+{
+	session->busy = true;
+	for (struct call *call = session->calls; call != NULL;
+	    call = call->next)
+		if (!call->ended)
+			call_cancel(call, GRPC_UNAVAILABLE, "stopping");
+	IGNORED(nghttp2_submit_goaway(session->h2, NGHTTP2_FLAG_NONE,
+	    nghttp2_session_get_last_proc_stream_id(session->h2),
+	    NGHTTP2_NO_ERROR, NULL, 0));
+	session->busy = false;
+}
+
+bool
+grpc_session_is_over(const struct grpc_session *session)
+{
+	return !nghttp2_session_want_read(session->h2) &&
+	    !nghttp2_session_want_write(session->h2);
+}
+
+bool
+grpc_session_has_begun(const struct grpc_session *session)
+{
+	return session->begun;
+}
+
+size_t
+grpc_session_n_calls(const struct grpc_session *session)
+{
+	return session->n_calls;
+}
+
+size_t
+grpc_session_partial(const struct grpc_session *session)
+{
+	return session->partial;
+}

@@ -1,0 +1,186 @@
+/* Tokens: how programs without a certificate are known beyond this machine.
+ *
+ * Digests are compared, and always all of them: how long that takes tells nothing
+ * of any token. */
+#include "net/http/bearer_tokens.h"
+
+#include "base/openssl.h"
+
+struct token {
+	unsigned char digest[SHA256_SIZE];
+	enum http_role role;
+	unsigned line;
+};
+
+struct list {
+	struct token items[TOKENS_MAX];
+	size_t n;
+};
+
+struct tokens {
+	char *path;
+	struct list list;
+	struct file_watch watch;
+};
+
+static const struct {
+	const char *name;
+	enum http_role role;
+} roles[] = {
+	{ "viewer", HTTP_VIEWER },
+	{ "caller", HTTP_CALLER },
+};
+
+/* -- reading ---------------------------------------------------------------- */
+
+static bool
+is_blank(char c)
+{
+	return c == ' ' || c == '\t' || c == '\r';
+}
+
+/* The next word of a line, and steps behind it; empty at its end. */
+static struct str
+next_word(struct str *line)
+{
+	struct str word;
+
+	while (line->len > 0 && is_blank(*line->p)) {
+		line->p++;
+		line->len--;
+	}
+	word = str_from(line->p, 0);
+	while (word.len < line->len && !is_blank(line->p[word.len]))
+		word.len++;
+	line->p += word.len;
+	line->len -= word.len;
+	return word;
+}
+
+static struct str
+next_line(struct str *text)
+{
+	const char *end = memchr(text->p, '\n', text->len);
+	size_t len = end == NULL ? text->len : (size_t)(end - text->p);
+	struct str line = str_from(text->p, len);
+
+	text->p += len + (end != NULL);
+	text->len -= len + (end != NULL);
+	return line;
+}
+
+/* An error never shows the token. */
+static MUST_CHECK enum err
+read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
+{
+	struct str name = next_word(&line), said = next_word(&line);
+	struct token *token = &list->items[list->n];
+
+	if (name.len == 0 || *name.p == '#')
+		return OK;
+	if (list->n == TOKENS_MAX)
+		return err_set(diag, ERR_LIMIT, "more than %d tokens",
+		    TOKENS_MAX);
+	token->role = HTTP_ANYBODY;
+	for (size_t i = 0; i < ARRAY_LEN(roles); i++)
+		if (str_eq_c(name, roles[i].name))
+			token->role = roles[i].role;
+	if (token->role == HTTP_ANYBODY)
+		return err_set(diag, ERR_INVAL, "a line is ROLE TOKEN, with "
+		    "the role viewer or caller");
+	if (said.len < TOKEN_BYTES_MIN || said.len > TOKEN_BYTES_MAX)
+		return err_set(diag, ERR_INVAL, "a token has %d to %d "
+		    "characters", TOKEN_BYTES_MIN, TOKEN_BYTES_MAX);
+	if (next_word(&line).len != 0)
+		return err_set(diag, ERR_INVAL, "nothing may stand behind the "
+		    "token");
+	sha256_bytes(said.p, said.len, token->digest);
+	token->line = row;
+	list->n++;
+	return OK;
+}
+
+static MUST_CHECK enum err
+read_list(const char *path, struct list *list, struct diag *diag)
+{
+	struct diag why = { 0 };
+	struct buf bytes = { 0 };
+	struct str text;
+	unsigned row = 0;
+	enum err e = file_check_private(path, diag);
+
+	if (e == OK)
+		e = file_read_regular(path, TOKENS_FILE_MAX, &bytes, diag);
+	if (e != OK)
+		return e;
+	for (text = buf_str(&bytes); e == OK && text.len > 0;) {
+		row++;
+		e = read_line(next_line(&text), row, list, &why);
+	}
+	buf_fini(&bytes);
+	return e == OK ? OK : err_at(diag, e, path, row, 0, "%s", why.text);
+}
+
+enum err
+tokens_open(const char *path, struct tokens **ret, struct diag *diag)
+{
+	struct tokens *tokens = mem_zalloc(sizeof(*tokens));
+	enum err e;
+
+	tokens->watch.seen = tokens->watch.taken = file_stamp(path, 0);
+	e = read_list(path, &tokens->list, diag);
+	if (e != OK) {
+		mem_free(tokens);
+		return e;
+	}
+	tokens->path = mem_strdup(path);
+	*ret = tokens;
+	return OK;
+}
+
+void
+tokens_free(struct tokens *tokens)
+{
+	if (tokens == NULL)
+		return;
+	mem_free(tokens->path);
+	mem_free(tokens);
+}
+
+enum err
+tokens_renew(struct tokens *tokens, bool *ret_changed, struct diag *diag)
+{
+	struct list list = { .n = 0 };
+	enum err e;
+
+	*ret_changed = false;
+	if (!file_watch_poll(&tokens->watch, file_stamp(tokens->path, 0)))
+		return OK;
+	e = read_list(tokens->path, &list, diag);
+	if (e != OK)
+		return e;
+	tokens->list = list;
+	*ret_changed = true;
+	return OK;
+}
+
+/* -- asking ----------------------------------------------------------------- */
+
+enum http_role
+tokens_role(const struct tokens *tokens, struct str said, unsigned *ret_line)
+{
+	unsigned char digest[SHA256_SIZE];
+	enum http_role role = HTTP_ANYBODY;
+
+	*ret_line = 0;
+	sha256_bytes(said.p, said.len, digest);
+	for (size_t i = 0; i < tokens->list.n; i++) {
+		const struct token *token = &tokens->list.items[i];
+
+		if (CRYPTO_memcmp(digest, token->digest, sizeof(digest)) != 0)
+			continue;
+		role = MAX(role, token->role);
+		*ret_line = token->line;
+	}
+	return role;
+}

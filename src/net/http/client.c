@@ -1,0 +1,720 @@
+/* The HTTP client: a curl multi handle whose sockets and timer the loop
+ * watches.
+ *
+ * Callbacks of users run only from client_deliver(), where curl is not on the
+ * stack: so they may do anything with the client, freeing it included. */
+#include <arpa/inet.h>
+#include <assert.h>
+#include <stdio.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "net/http/client.h"
+#include "net/http/foreign.h"
+#include "net/http/origin_check.h"
+
+enum {
+	CLIENT_IDLE_MAX = 32, /* connections kept for another request */
+	CLIENT_TYPE_MAX = 256, /* bytes kept of one header's value */
+	CLIENT_TOKEN_MAX = 16 << 10, /* bytes of a token's file */
+};
+
+struct http_client {
+	uv_loop_t *loop;
+	CURLM *multi;
+	uv_timer_t timer;
+	struct http_call *calls; /* in flight */
+	size_t n_calls;
+	unsigned handles; /* open uv handles */
+	bool delivering, closing;
+};
+
+struct http_call {
+	struct http_client *client;
+	struct http_call *prev, *next;
+	CURL *easy;
+	struct curl_slist *headers;
+	http_reply_fn *fn;
+	void *owner;
+	size_t reply_max, head_bytes;
+	int64_t until_ns; /* 0 = at any time */
+	bool too_long, too_late;
+	const struct reach *reach; /* NULL = anywhere */
+	char refused[INET6_ADDRSTRLEN]; /* the last address out of reach */
+	struct buf body, content_type, etag;
+	char text[CURL_ERROR_SIZE];
+};
+
+/* One socket that curl wants to have watched. */
+struct watch {
+	struct http_client *client;
+	uv_poll_t poll;
+	curl_socket_t fd;
+};
+
+/* -- the life of a client ------------------------------------------------- */
+
+/* The timer's handle is open as long as the client is. */
+static void
+client_closed(struct http_client *client)
+{
+	assert(client->handles > 0);
+	if (--client->handles == 0)
+		mem_free(client);
+}
+
+static void
+timer_closed(uv_handle_t *handle)
+{
+	client_closed(handle->data);
+}
+
+static void
+watch_closed(uv_handle_t *handle)
+{
+	struct watch *watch = handle->data;
+	struct http_client *client = watch->client;
+
+	mem_free(watch);
+	client_closed(client);
+}
+
+/* -- the life of a call --------------------------------------------------- */
+
+/* Takes it from its client, so that nothing happens to it any more. */
+static void
+call_detach(struct http_call *call)
+{
+	struct http_client *client = call->client;
+
+	if (call->next != NULL)
+		call->next->prev = call->prev;
+	if (call->prev != NULL)
+		call->prev->next = call->next;
+	else
+		client->calls = call->next;
+	client->n_calls--;
+	IGNORED(libcurl.multi_remove_handle(client->multi, call->easy) != 0);
+}
+
+static void
+call_free(struct http_call *call)
+{
+	libcurl.easy_cleanup(call->easy);
+	libcurl.slist_free_all(call->headers);
+	buf_fini(&call->body);
+	buf_fini(&call->content_type);
+	buf_fini(&call->etag);
+	mem_free(call);
+}
+
+void
+http_call_cancel(struct http_call *call)
+{
+	call_detach(call);
+	call_free(call);
+}
+
+static enum err
+call_error(const struct http_call *call, CURLcode code)
+{
+	if (call->too_long || code == CURLE_FILESIZE_EXCEEDED)
+		return ERR_LIMIT;
+	if (call->too_late)
+		return ERR_CANCELLED;
+	if (code == CURLE_OPERATION_TIMEDOUT)
+		return ERR_TIMEOUT;
+	if (code != CURLE_OK && call->refused[0] != '\0')
+		return ERR_DENIED;
+	return code == CURLE_OK ? OK : ERR_IO;
+}
+
+static void
+call_report(struct http_call *call, CURLcode code)
+{
+	struct http_reply reply = {
+		.e = call_error(call, code),
+		.content_type = buf_str(&call->content_type),
+		.etag = buf_str(&call->etag),
+		.body = buf_str(&call->body),
+		.text = "",
+	};
+	long status = 0;
+
+	IGNORED(libcurl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE,
+	    &status) != CURLE_OK);
+	reply.status = (unsigned)status;
+	if (reply.e == ERR_LIMIT)
+		reply.text = "the answer is too long";
+	else if (reply.e == ERR_CANCELLED)
+		reply.text = "it was too late to ask";
+	else if (reply.e == ERR_DENIED)
+		IGNORED(snprintf(call->text, sizeof(call->text), "%s may not "
+		    "be reached from here", call->refused));
+	if (reply.text[0] == '\0' && reply.e != OK)
+		reply.text = call->text[0] != '\0' ? call->text :
+		    libcurl.easy_strerror(code);
+	call->fn(call->owner, &reply);
+}
+
+/* Hands over what is complete. */
+static void
+client_deliver(struct http_client *client)
+{
+	CURLMsg *message;
+	int left;
+
+	assert(!client->delivering);
+	client->delivering = true;
+	while (!client->closing &&
+	    (message = libcurl.multi_info_read(client->multi, &left)) != NULL) {
+		CURLcode code = message->data.result;
+		struct http_call *call = NULL;
+
+		assert(message->msg == CURLMSG_DONE);
+		IGNORED(libcurl.easy_getinfo(message->easy_handle,
+		    CURLINFO_PRIVATE, &call) != CURLE_OK);
+		assert(call != NULL);
+		call_detach(call); /* its callback may free the client */
+		call_report(call, code);
+		call_free(call);
+	}
+	client->delivering = false;
+}
+
+/* -- what curl wants of the loop ------------------------------------------ */
+
+static void
+client_act(struct http_client *client, curl_socket_t fd, int flags)
+{
+	int running;
+
+	MUST(libcurl.multi_socket_action(client->multi, fd, flags, &running) ==
+	    CURLM_OK);
+	client_deliver(client);
+}
+
+static void
+watch_ready(uv_poll_t *poll, int status, int events)
+{
+	struct watch *watch = poll->data;
+	int flags = status < 0 ? CURL_CSELECT_ERR : 0;
+
+	if ((events & UV_READABLE) != 0)
+		flags |= CURL_CSELECT_IN;
+	if ((events & UV_WRITABLE) != 0)
+		flags |= CURL_CSELECT_OUT;
+	client_act(watch->client, watch->fd, flags);
+}
+
+static void
+watch_close(struct watch *watch)
+{
+	if (!uv_is_closing((uv_handle_t *)&watch->poll))
+		uv_close((uv_handle_t *)&watch->poll, watch_closed);
+}
+
+static struct watch *
+watch_new(struct http_client *client, curl_socket_t fd)
+{
+	struct watch *watch = mem_zalloc(sizeof(*watch));
+
+	watch->client = client;
+	watch->fd = fd;
+	if (uv_poll_init_socket(client->loop, &watch->poll, fd) != 0) {
+		mem_free(watch);
+		return NULL;
+	}
+	watch->poll.data = watch;
+	client->handles++;
+	IGNORED(libcurl.multi_assign(client->multi, fd, watch) != CURLM_OK);
+	return watch;
+}
+
+/* A socket that the loop cannot watch ends its call by the time-out. */
+static int
+on_socket(CURL *easy, curl_socket_t fd, int what, void *owner, void *assigned)
+{
+	struct watch *watch = assigned;
+	int events = 0;
+
+	UNUSED(easy);
+	if (what == CURL_POLL_REMOVE) {
+		if (watch != NULL)
+			watch_close(watch);
+		return 0;
+	}
+	if (watch == NULL)
+		watch = watch_new(owner, fd);
+	if (watch == NULL)
+		return -1;
+	if (what != CURL_POLL_OUT)
+		events |= UV_READABLE;
+	if (what != CURL_POLL_IN)
+		events |= UV_WRITABLE;
+	return uv_poll_start(&watch->poll, events, watch_ready) == 0 ? 0 : -1;
+}
+
+static void
+timer_over(uv_timer_t *timer)
+{
+	client_act(timer->data, CURL_SOCKET_TIMEOUT, 0);
+}
+
+static int
+on_timer(CURLM *multi, long ms, void *owner)
+{
+	struct http_client *client = owner;
+
+	UNUSED(multi);
+	if (client->closing)
+		return 0;
+	if (ms < 0)
+		return uv_timer_stop(&client->timer);
+	return uv_timer_start(&client->timer, timer_over, (uint64_t)ms, 0);
+}
+
+/* -- the answer ----------------------------------------------------------- */
+
+static size_t
+on_body(char *p, size_t size, size_t n, void *owner)
+{
+	struct http_call *call = owner;
+
+	assert(size == 1);
+	if (n > call->reply_max - call->body.len) {
+		call->too_long = true;
+		return 0;
+	}
+	buf_add(&call->body, p, n);
+	return n;
+}
+
+/* The value of the header `name`, if this line is one. */
+static void
+keep_header(struct str line, const char *name, struct buf *ret)
+{
+	size_t len = strlen(name);
+	const char *p, *end = line.p + line.len;
+
+	if (line.len <= len || line.p[len] != ':' ||
+	    strncasecmp(line.p, name, len) != 0)
+		return;
+	for (p = line.p + len + 1; p < end && (*p == ' ' || *p == '\t'); p++)
+		;
+	while (end > p && (unsigned char)end[-1] <= ' ')
+		end--;
+	buf_clear(ret);
+	buf_add(ret, p, MIN((size_t)(end - p), (size_t)CLIENT_TYPE_MAX));
+}
+
+static size_t
+on_header(char *p, size_t size, size_t n, void *owner)
+{
+	struct http_call *call = owner;
+
+	assert(size == 1);
+	call->head_bytes += n;
+	if (call->head_bytes > HTTP_HEAD_MAX) {
+		call->too_long = true;
+		return 0;
+	}
+	keep_header(str_from(p, n), "content-type", &call->content_type);
+	keep_header(str_from(p, n), "etag", &call->etag);
+	return n;
+}
+
+static bool
+url_is_http(const char *url)
+{
+	return strncmp(url, "http://", 7) == 0 ||
+	    strncmp(url, "https://", 8) == 0;
+}
+
+static CURLU *
+url_new(void)
+{
+	CURLU *url;
+
+	foreign_need_client();
+	url = libcurl.url();
+	assert(url != NULL);
+	return url;
+}
+
+void
+http_url_plain(const char *url, struct buf *plain, struct buf *all)
+{
+	static const CURLUPart names[] = { CURLUPART_SCHEME, CURLUPART_HOST,
+		CURLUPART_PORT, CURLUPART_PATH, CURLUPART_QUERY };
+	char *parts[ARRAY_LEN(names)] = { NULL };
+	CURLU *parsed = url_new();
+	bool good;
+
+	good = libcurl.url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
+	/* Only the query may be missing. */
+	for (size_t i = 0; good && i < ARRAY_LEN(names); i++)
+		good = libcurl.url_get(parsed, names[i], &parts[i],
+		    CURLU_DEFAULT_PORT) == CURLUE_OK ||
+		    names[i] == CURLUPART_QUERY;
+	if (good)
+		buf_printf(plain, "%s://%s:%s%s", parts[0],
+		    strcmp(parts[1], "localhost") == 0 ? "127.0.0.1" : parts[1],
+		    parts[2], parts[3]);
+	buf_add_str(all, good ? buf_str(plain) : str_from_c(url));
+	if (good && parts[4] != NULL)
+		buf_printf(all, "?%s", parts[4]);
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		libcurl.free(parts[i]);
+	libcurl.url_cleanup(parsed);
+}
+
+bool
+http_url_is_local(const char *url)
+{
+	CURLU *parts = url_new();
+	char *host = NULL;
+	bool local;
+
+	local = url_is_http(url) &&
+	    libcurl.url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	    libcurl.url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+	    origin_is_here(str_from_c(host));
+	libcurl.free(host);
+	libcurl.url_cleanup(parts);
+	return local;
+}
+
+/* -- what may be reached ---------------------------------------------------- */
+
+static void
+write_address(const struct sockaddr *to, char ret[INET6_ADDRSTRLEN])
+{
+	const void *at = to->sa_family == AF_INET6 ?
+	    (const void *)&((const struct sockaddr_in6 *)(const void *)to)->
+	    sin6_addr : &((const struct sockaddr_in *)(const void *)to)->
+	    sin_addr;
+
+	if (inet_ntop(to->sa_family, at, ret, INET6_ADDRSTRLEN) == NULL)
+		IGNORED(snprintf(ret, INET6_ADDRSTRLEN, "its address"));
+}
+
+/* curl is about to connect: names are addresses by now, whoever owns them. */
+static curl_socket_t
+on_open_socket(void *owner, curlsocktype purpose, struct curl_sockaddr *to)
+{
+	struct http_call *call = owner;
+
+	UNUSED(purpose);
+	if (!reach_allows(call->reach, &to->addr)) {
+		write_address(&to->addr, call->refused);
+		return CURL_SOCKET_BAD;
+	}
+	return socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
+}
+
+enum err
+http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
+{
+	struct sockaddr_in v4 = { .sin_family = AF_INET };
+	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6 };
+	CURLU *parts = url_new();
+	char *host = NULL;
+	enum err e = OK;
+	bool allowed = true;
+
+	if (libcurl.url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	    libcurl.url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
+		size_t len = strlen(host);
+
+		if (host[0] == '[' && host[len - 1] == ']') {
+			host[len - 1] = '\0';
+			allowed = inet_pton(AF_INET6, host + 1,
+			    &v6.sin6_addr) != 1 || reach_allows(reach,
+			    (const struct sockaddr *)&v6);
+		} else if (inet_pton(AF_INET, strcmp(host, "localhost") == 0 ?
+		    "127.0.0.1" : host, &v4.sin_addr) == 1) {
+			allowed = reach_allows(reach,
+			    (const struct sockaddr *)&v4);
+		}
+	}
+	if (!allowed)
+		e = err_set(diag, ERR_DENIED, "%s may not be reached from "
+		    "here: a controller's pull-networks says what may",
+		    host[0] == '[' ? host + 1 : host);
+	libcurl.free(host);
+	libcurl.url_cleanup(parts);
+	return e;
+}
+
+/* -- asking --------------------------------------------------------------- */
+
+/* An option that curl knows; no memory stops the process. */
+#define SET(call, option, value) \
+	MUST(libcurl.easy_setopt((call)->easy, option, value) == CURLE_OK)
+
+static void
+call_set_body(struct http_call *call, const struct http_ask *ask)
+{
+	if (ask->body.len != 0) {
+		SET(call, CURLOPT_POSTFIELDSIZE_LARGE,
+		    (curl_off_t)ask->body.len);
+		SET(call, CURLOPT_COPYPOSTFIELDS, ask->body.p);
+	}
+	if (ask->method != NULL)
+		SET(call, CURLOPT_CUSTOMREQUEST, ask->method);
+}
+
+static void
+call_set_limits(struct http_call *call, const struct http_ask *ask)
+{
+	long ms = ask->timeout_ms != 0 ? (long)ask->timeout_ms :
+	    HTTP_TIMEOUT_MS;
+
+	call->reply_max = ask->reply_max != 0 ? ask->reply_max : HTTP_REPLY_MAX;
+	SET(call, CURLOPT_TIMEOUT_MS, ms);
+	SET(call, CURLOPT_CONNECTTIMEOUT_MS, ms);
+	SET(call, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)call->reply_max);
+	SET(call, CURLOPT_PROTOCOLS_STR, "http,https");
+	SET(call, CURLOPT_PROXY, ""); /* nor one of the environment */
+	SET(call, CURLOPT_NOSIGNAL, 1L);
+	SET(call, CURLOPT_QUICK_EXIT, 1L); /* do not wait for the resolver */
+}
+
+static void
+call_set_credentials(struct http_call *call, const struct http_ask *ask)
+{
+	if (ask->certificate != NULL)
+		SET(call, CURLOPT_SSLCERT, ask->certificate);
+	if (ask->key != NULL)
+		SET(call, CURLOPT_SSLKEY, ask->key);
+}
+
+/* A connection that is open already was asked for by somebody else. */
+static void
+call_set_reach(struct http_call *call, const struct http_ask *ask)
+{
+	if (ask->anybody) {
+		SET(call, CURLOPT_SSL_VERIFYPEER, 0L);
+		SET(call, CURLOPT_SSL_VERIFYHOST, 0L);
+	}
+	if (ask->reach == NULL)
+		return;
+	call->reach = ask->reach;
+	SET(call, CURLOPT_OPENSOCKETFUNCTION, on_open_socket);
+	SET(call, CURLOPT_OPENSOCKETDATA, call);
+	SET(call, CURLOPT_FRESH_CONNECT, 1L);
+	SET(call, CURLOPT_FORBID_REUSE, 1L);
+}
+
+/* The connection stands, and nothing was sent. */
+static int
+on_ready(void *owner, char *to, char *from, int to_port, int from_port)
+{
+	struct http_call *call = owner;
+
+	UNUSED(to);
+	UNUSED(from);
+	UNUSED(to_port);
+	UNUSED(from_port);
+	call->too_late = clock_boot_ns() >= call->until_ns;
+	return call->too_late ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
+}
+
+/* The file may be exchanged at any time: no copy of it is kept. */
+static void
+call_set_trust(struct http_call *call, const struct http_ask *ask)
+{
+	if (ask->ca_file != NULL) {
+		SET(call, CURLOPT_CAINFO, ask->ca_file);
+		SET(call, CURLOPT_CAPATH, NULL);
+		SET(call, CURLOPT_CA_CACHE_TIMEOUT, 0L);
+	}
+	call->until_ns = ask->until_ns;
+	if (call->until_ns != 0) {
+		SET(call, CURLOPT_PREREQFUNCTION, on_ready);
+		SET(call, CURLOPT_PREREQDATA, call);
+	}
+}
+
+static void
+call_set_answer(struct http_call *call)
+{
+	SET(call, CURLOPT_PRIVATE, call);
+	SET(call, CURLOPT_ERRORBUFFER, call->text);
+	SET(call, CURLOPT_WRITEFUNCTION, on_body);
+	SET(call, CURLOPT_WRITEDATA, call);
+	SET(call, CURLOPT_HEADERFUNCTION, on_header);
+	SET(call, CURLOPT_HEADERDATA, call);
+}
+
+static void
+call_set_headers(struct http_call *call, const struct http_ask *ask)
+{
+	const char *const *header;
+
+	for (header = ask->headers; header != NULL && *header != NULL;
+	    header++) {
+		struct curl_slist *list = libcurl.slist_append(call->headers,
+		    *header);
+
+		assert(list != NULL);
+		call->headers = list;
+	}
+	SET(call, CURLOPT_HTTPHEADER, call->headers);
+}
+
+static enum err
+ask_check(const struct http_client *client, const struct http_ask *ask,
+    struct diag *diag)
+{
+	size_t n = 0;
+
+	if (!url_is_http(ask->url))
+		return err_set(diag, ERR_INVAL,
+		    "%.200s: begins with neither http:// nor https://",
+		    ask->url);
+	if (strlen(ask->url) > HTTP_URL_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "the URL is longer than %d bytes", HTTP_URL_MAX);
+	while (ask->headers != NULL && ask->headers[n] != NULL)
+		n++;
+	if (n > HTTP_HEADERS_MAX)
+		return err_set(diag, ERR_INVAL, "more than %d headers",
+		    HTTP_HEADERS_MAX);
+	if (client->n_calls >= HTTP_CALLS_MAX)
+		return err_set(diag, ERR_BUSY, "more than %d requests in "
+		    "flight", HTTP_CALLS_MAX);
+	return OK;
+}
+
+enum err
+http_call(struct http_client *client, const struct http_ask *ask,
+    struct http_call **ret, struct diag *diag)
+{
+	struct http_call *call;
+	enum err e = ask_check(client, ask, diag);
+
+	assert(!client->closing && ask->fn != NULL);
+	if (e != OK)
+		return e;
+	call = mem_zalloc(sizeof(*call));
+	call->client = client;
+	call->fn = ask->fn;
+	call->owner = ask->owner;
+	call->easy = libcurl.easy_init();
+	assert(call->easy != NULL);
+	if (libcurl.easy_setopt(call->easy, CURLOPT_URL, ask->url) != CURLE_OK) {
+		call_free(call);
+		return err_set(diag, ERR_INVAL, "%.200s: not a URL", ask->url);
+	}
+	call_set_limits(call, ask);
+	call_set_reach(call, ask);
+	call_set_trust(call, ask);
+	call_set_credentials(call, ask);
+	call_set_answer(call);
+	call_set_body(call, ask);
+	call_set_headers(call, ask);
+	call->next = client->calls;
+	if (call->next != NULL)
+		call->next->prev = call;
+	client->calls = call;
+	client->n_calls++;
+	/* Starts it by a timer: nothing is called back from in here. */
+	MUST(libcurl.multi_add_handle(client->multi, call->easy) == CURLM_OK);
+	if (ret != NULL)
+		*ret = call;
+	return OK;
+}
+
+/* -- the client ----------------------------------------------------------- */
+
+#define SET_MULTI(client, option, value) \
+	MUST(libcurl.multi_setopt((client)->multi, option, value) == CURLM_OK)
+
+struct http_client *
+http_client_new(uv_loop_t *loop)
+{
+	struct http_client *client = mem_zalloc(sizeof(*client));
+
+	foreign_need_client();
+	client->loop = loop;
+	client->multi = libcurl.multi_init();
+	assert(client->multi != NULL);
+	SET_MULTI(client, CURLMOPT_SOCKETFUNCTION, on_socket);
+	SET_MULTI(client, CURLMOPT_SOCKETDATA, client);
+	SET_MULTI(client, CURLMOPT_TIMERFUNCTION, on_timer);
+	SET_MULTI(client, CURLMOPT_TIMERDATA, client);
+	SET_MULTI(client, CURLMOPT_MAXCONNECTS, (long)CLIENT_IDLE_MAX);
+	MUST(uv_timer_init(loop, &client->timer) == 0);
+	client->timer.data = client;
+	client->handles++;
+	return client;
+}
+
+void
+http_client_free(struct http_client *client)
+{
+	if (client == NULL)
+		return;
+	assert(!client->closing);
+	client->closing = true;
+	while (client->calls != NULL)
+		http_call_cancel(client->calls);
+	/* Closes idle connections, whose watches go with them. */
+	IGNORED(libcurl.multi_cleanup(client->multi) != CURLM_OK);
+	uv_close((uv_handle_t *)&client->timer, timer_closed);
+}
+
+enum err
+http_bearer(const char *path, struct buf *header, struct diag *diag)
+{
+	size_t before = header->len, begin;
+	enum err e;
+
+	buf_add_c(header, "Authorization: Bearer ");
+	begin = header->len;
+	e = file_read_regular(path, CLIENT_TOKEN_MAX, header, diag);
+	while (header->len > begin &&
+	    (unsigned char)header->data[header->len - 1] <= ' ')
+		header->len--;
+	if (e == OK && header->len == begin)
+		e = err_at(diag, ERR_INVAL, path, 0, 0, "the token is empty");
+	for (size_t i = begin; e == OK && i < header->len; i++)
+		if ((unsigned char)header->data[i] <= ' ')
+			e = err_at(diag, ERR_INVAL, path, 0, 0,
+			    "a token is one word");
+	if (e != OK)
+		header->len = before;
+	return e;
+}
+
+static char *
+file_in(const char *folder, const char *name)
+{
+	struct buf path = { 0 };
+
+	buf_printf(&path, "%s/%s", folder, name);
+	if (folder[0] != '\0' && access(buf_cstr(&path), F_OK) == 0)
+		return buf_take(&path);
+	buf_fini(&path);
+	return NULL;
+}
+
+void
+http_trust_find(struct http_trust *trust, const char *folder)
+{
+	http_trust_fini(trust);
+	trust->ca = file_in(folder, "ca.pem");
+	trust->certificate = file_in(folder, "cert.pem");
+	trust->key = file_in(folder, "key.pem");
+}
+
+void
+http_trust_fini(struct http_trust *trust)
+{
+	mem_free(trust->ca);
+	mem_free(trust->certificate);
+	mem_free(trust->key);
+	*trust = (struct http_trust){ 0 };
+}

@@ -1,0 +1,76 @@
+/* gzip by zlib: a stream has members, one behind the other, each of which is unpacked
+ * as far as there is room for it. */
+#include "net/http/gzip.h"
+
+#include <zlib.h>
+
+enum {
+	GZIP_WINDOW = 15 + 16, /* the largest, with gzip's header */
+	GZIP_MEMORY = 8, /* as deflate's own default */
+	GZIP_PIECE = 64 << 10,
+};
+
+static void
+read_from(z_stream *stream, struct str bytes)
+{
+	stream->next_in = (unsigned char *)(uintptr_t)bytes.p;
+	stream->avail_in = (unsigned)bytes.len;
+}
+
+enum err
+gzip_unpack(struct str bytes, size_t max, struct buf *out, struct diag *diag)
+{
+	unsigned char piece[GZIP_PIECE];
+	z_stream stream = { 0 };
+	size_t before = out->len;
+	int status = Z_OK;
+
+	if (bytes.len > UINT32_MAX)
+		return err_set(diag, ERR_LIMIT,
+		    "compressed request body too large");
+	read_from(&stream, bytes);
+	MUST(inflateInit2(&stream, GZIP_WINDOW) == Z_OK);
+	while (status == Z_OK && out->len - before <= max) {
+		stream.next_out = piece;
+		stream.avail_out = sizeof(piece);
+		status = inflate(&stream, Z_NO_FLUSH);
+		buf_add(out, piece, sizeof(piece) - stream.avail_out);
+		if (status == Z_STREAM_END && stream.avail_in > 0)
+			status = inflateReset(&stream);
+	}
+	IGNORED(inflateEnd(&stream));
+	if (out->len - before > max)
+		return err_set(diag, ERR_LIMIT,
+		    "compressed request body too large");
+	return status == Z_STREAM_END ? OK : err_set(diag, ERR_SYNTAX,
+	    "could not decompress the body: gzip: invalid %s",
+	    out->len == before ? "header" : "data");
+}
+
+void
+gzip_pack(struct buf *text)
+{
+	unsigned char piece[GZIP_PIECE];
+	struct str rest = buf_str(text);
+	struct buf out = { 0 };
+	z_stream stream = { 0 };
+
+	MUST(deflateInit2(&stream, Z_DEFAULT_COMPRESSION, Z_DEFLATED,
+	    GZIP_WINDOW, GZIP_MEMORY, Z_DEFAULT_STRATEGY) == Z_OK);
+	do {
+		size_t n = MIN(rest.len, (size_t)GZIP_PIECE);
+
+		read_from(&stream, str_from(rest.p, n));
+		rest = str_from(rest.p + n, rest.len - n);
+		do {
+			stream.next_out = piece;
+			stream.avail_out = sizeof(piece);
+			IGNORED(deflate(&stream,
+			    rest.len == 0 ? Z_FINISH : Z_NO_FLUSH));
+			buf_add(&out, piece, sizeof(piece) - stream.avail_out);
+		} while (stream.avail_out == 0);
+	} while (rest.len > 0);
+	IGNORED(deflateEnd(&stream));
+	buf_fini(text);
+	*text = out;
+}

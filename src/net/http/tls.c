@@ -1,0 +1,165 @@
+/* TLS of the HTTP server, which is GnuTLS's: our certificate, and theirs.
+ *
+ * GnuTLS checks that a client has the key of the certificate that it shows, and
+ * nothing else. Whether that certificate proves anything is for pki to say, as
+ * everywhere: so there is one place that knows whom we trust, and credentials that
+ * come while the server runs count at once. */
+#include "net/http/tls.h"
+
+#include "net/http/foreign.h"
+
+/* Of a client's RSA key, with the byte for the sign; as OpenSSL has them. */
+enum { MODULUS_BYTES_MAX = 2049, EXPONENT_BYTES_MAX = 9 };
+
+struct tls {
+	gnutls_certificate_credentials_t credentials;
+	unsigned refs;
+};
+
+static gnutls_datum_t
+datum(const char *text)
+{
+	return (gnutls_datum_t){ (unsigned char *)text,
+		(unsigned)strlen(text) };
+}
+
+enum err
+tls_new(const struct pki *pki, struct tls **ret, struct diag *diag)
+{
+	const struct pki_pem pem = pki_pem(pki);
+	const gnutls_datum_t cert = datum(pem.cert), key = datum(pem.key);
+	struct tls *tls = mem_zalloc(sizeof(*tls));
+	int rv;
+
+	MUST(gnutls.certificate_allocate_credentials(&tls->credentials) ==
+	    GNUTLS_E_SUCCESS);
+	tls->refs = 1;
+	rv = gnutls.certificate_set_x509_key_mem(tls->credentials, &cert, &key,
+	    GNUTLS_X509_FMT_PEM);
+	if (rv < 0) {
+		tls_unref(tls);
+		return err_set(diag, ERR_INVAL, "the certificate cannot serve "
+		    "HTTP: %s", gnutls.strerror(rv));
+	}
+	*ret = tls;
+	return OK;
+}
+
+struct tls *
+tls_ref(struct tls *tls)
+{
+	if (tls != NULL)
+		tls->refs++;
+	return tls;
+}
+
+void
+tls_unref(struct tls *tls)
+{
+	if (tls == NULL || --tls->refs != 0)
+		return;
+	gnutls.certificate_free_credentials(tls->credentials);
+	mem_free(tls);
+}
+
+/* The signature is checked before anybody asks whose the key is, and with one that was
+ * made for it that takes seconds. */
+static int
+refuse_slow_key(gnutls_session_t session, unsigned type, unsigned when,
+    unsigned incoming, const gnutls_datum_t *message)
+{
+	const gnutls_datum_t *certs;
+	gnutls_datum_t modulus = { 0 }, exponent = { 0 };
+	gnutls_x509_crt_t cert;
+	unsigned n = 0;
+	bool slow;
+
+	UNUSED(type);
+	UNUSED(when);
+	UNUSED(message);
+	certs = incoming ? gnutls.certificate_get_peers(session, &n) : NULL;
+	if (certs == NULL || n == 0)
+		return 0;
+	MUST(gnutls.x509_crt_init(&cert) == GNUTLS_E_SUCCESS);
+	slow = gnutls.x509_crt_import(cert, certs, GNUTLS_X509_FMT_DER) == 0 &&
+	    gnutls.x509_crt_get_pk_rsa_raw(cert, &modulus, &exponent) == 0 &&
+	    (modulus.size > MODULUS_BYTES_MAX ||
+		exponent.size > EXPONENT_BYTES_MAX);
+	(*gnutls.free)(modulus.data);
+	(*gnutls.free)(exponent.data);
+	gnutls.x509_crt_deinit(cert);
+	return slow ? GNUTLS_E_CERTIFICATE_ERROR : 0;
+}
+
+void
+tls_begin(struct tls *tls, void *session)
+{
+	if (tls == NULL || session == NULL)
+		return;
+	MUST(gnutls.credentials_set(session, GNUTLS_CRD_CERTIFICATE,
+	    tls->credentials) == GNUTLS_E_SUCCESS);
+	gnutls.certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
+	gnutls.handshake_set_hook_function(session,
+	    GNUTLS_HANDSHAKE_CERTIFICATE_VERIFY, GNUTLS_HOOK_PRE,
+	    refuse_slow_key);
+}
+
+bool
+tls_is_open(void *session)
+{
+	char *description = gnutls.session_get_desc(session);
+	bool is = description != NULL;
+
+	(*gnutls.free)(description);
+	return is;
+}
+
+bool
+tls_writes(void *session)
+{
+	return gnutls.record_get_direction(session) == 1;
+}
+
+/* The certificates that were shown, one behind the other. */
+static enum err
+tls_chain(void *session, struct buf *chain, struct diag *diag)
+{
+	const gnutls_datum_t *certs;
+	unsigned n = 0;
+
+	certs = gnutls.certificate_get_peers(session, &n);
+	if (certs == NULL || n == 0)
+		return err_set(diag, ERR_NOTFOUND, "no certificate");
+	for (unsigned i = 0; i < n && chain->len <= PKI_CHAIN_MAX; i++)
+		buf_add(chain, certs[i].data, certs[i].size);
+	return OK;
+}
+
+enum err
+tls_peer(void *session, const struct pki *pki, struct pki_identity *ret,
+    struct diag *diag)
+{
+	struct pki_peer *peer;
+	struct buf chain = { 0 };
+	enum err e = tls_chain(session, &chain, diag);
+
+	if (e == OK)
+		e = pki_peer_new(pki, buf_str(&chain), &peer, diag);
+	if (e == OK) {
+		*ret = *pki_peer_identity(peer);
+		pki_peer_free(peer);
+	}
+	buf_fini(&chain);
+	return e;
+}
+
+bool
+tls_is_proxy(void *session, const struct pki_proxy *proxy)
+{
+	struct buf chain = { 0 };
+	bool is = proxy != NULL && tls_chain(session, &chain, NULL) == OK &&
+	    pki_proxy_check(proxy, buf_str(&chain), NULL) == OK;
+
+	buf_fini(&chain);
+	return is;
+}

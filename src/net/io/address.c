@@ -1,0 +1,211 @@
+/* Addresses: numeric hosts, localhost, and paths. */
+#include "net/io/address.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+static enum err
+parse_unix(const char *path, struct net_address *address, struct diag *diag)
+{
+	struct sockaddr_un *un = (struct sockaddr_un *)&address->sockaddr;
+	size_t len = strlen(path);
+
+	if (len == 0 || len >= sizeof(un->sun_path))
+		return err_set(diag, ERR_INVAL,
+		    "socket path \"%s\": must have 1 to %zu bytes", path,
+		    sizeof(un->sun_path) - 1);
+	un->sun_family = AF_UNIX;
+	memcpy(un->sun_path, path, len + 1);
+	address->len = sizeof(*un);
+	return OK;
+}
+
+/* The decimal number of a port, no sign, no space. */
+static bool
+parse_port(const char *text, in_port_t *ret_port)
+{
+	unsigned long port = 0;
+
+	if (*text == 0 || strlen(text) > 5)
+		return false;
+	for (; *text != 0; text++) {
+		if (*text < '0' || *text > '9')
+			return false;
+		port = port * 10 + (unsigned long)(*text - '0');
+	}
+	if (port > 65535)
+		return false;
+	*ret_port = htons((uint16_t)port);
+	return true;
+}
+
+static enum err
+parse_host(const char *text, const char *host, in_port_t port,
+    struct net_address *address, struct diag *diag)
+{
+	struct sockaddr_in *in = (struct sockaddr_in *)&address->sockaddr;
+	struct sockaddr_in6 *in6 = (struct sockaddr_in6 *)&address->sockaddr;
+
+	if (strcmp(host, "localhost") == 0)
+		host = "127.0.0.1";
+	if (inet_pton(AF_INET, host, &in->sin_addr) == 1) {
+		in->sin_family = AF_INET;
+		in->sin_port = port;
+		address->len = sizeof(*in);
+		return OK;
+	}
+	if (inet_pton(AF_INET6, host, &in6->sin6_addr) == 1) {
+		in6->sin6_family = AF_INET6;
+		in6->sin6_port = port;
+		address->len = sizeof(*in6);
+		return OK;
+	}
+	return err_set(diag, ERR_INVAL,
+	    "address \"%s\": \"%s\" is neither an IP address nor localhost",
+	    text, host);
+}
+
+enum err
+net_address_parse(const char *text, struct net_address *ret_address,
+    struct diag *diag)
+{
+	struct net_address address = { .len = 0 };
+	char host[NET_ADDRESS_TEXT_MAX];
+	const char *colon = strrchr(text, ':');
+	size_t len;
+	in_port_t port;
+	enum err e;
+
+	if (strlen(text) >= NET_ADDRESS_TEXT_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "an address may have at most %d bytes",
+		    NET_ADDRESS_TEXT_MAX - 1);
+	strcpy(address.text, text);
+	if (text[0] == '/' || strncmp(text, "unix:", 5) == 0) {
+		e = parse_unix(text[0] == '/' ? text : text + 5, &address,
+		    diag);
+		goto out;
+	}
+	if (colon == NULL || !parse_port(colon + 1, &port))
+		return err_set(diag, ERR_INVAL,
+		    "address \"%s\": expected HOST:PORT or the path of a "
+		    "socket", text);
+	len = (size_t)(colon - text);
+	if (len >= 2 && text[0] == '[' && text[len - 1] == ']') {
+		text++;
+		len -= 2;
+	}
+	memcpy(host, text, len);
+	host[len] = 0;
+	e = parse_host(address.text, host, port, &address, diag);
+out:
+	if (e == OK)
+		*ret_address = address;
+	return e;
+}
+
+bool
+net_address_is_unix(const struct net_address *address)
+{
+	return address->sockaddr.ss_family == AF_UNIX;
+}
+
+bool
+net_address_is_local(const struct net_address *address)
+{
+	const struct sockaddr_in *in =
+	    (const struct sockaddr_in *)&address->sockaddr;
+	const struct sockaddr_in6 *in6 =
+	    (const struct sockaddr_in6 *)&address->sockaddr;
+
+	switch (address->sockaddr.ss_family) {
+	case AF_UNIX:
+		return true;
+	case AF_INET:
+		return (ntohl(in->sin_addr.s_addr) >> 24) == 127;
+	case AF_INET6:
+		return IN6_IS_ADDR_LOOPBACK(&in6->sin6_addr);
+	default:
+		return false;
+	}
+}
+
+void
+net_address_format(const struct sockaddr *sockaddr,
+    char out[NET_ADDRESS_TEXT_MAX])
+{
+	const struct sockaddr_in *in = (const struct sockaddr_in *)sockaddr;
+	const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)sockaddr;
+	const struct sockaddr_un *un = (const struct sockaddr_un *)sockaddr;
+	char host[INET6_ADDRSTRLEN] = "";
+
+	switch (sockaddr->sa_family) {
+	case AF_UNIX:
+		snprintf(out, NET_ADDRESS_TEXT_MAX, "%.*s",
+		    (int)sizeof(un->sun_path), un->sun_path);
+		break;
+	case AF_INET:
+		inet_ntop(AF_INET, &in->sin_addr, host, sizeof(host));
+		snprintf(out, NET_ADDRESS_TEXT_MAX, "%s:%u", host,
+		    ntohs(in->sin_port));
+		break;
+	case AF_INET6:
+		inet_ntop(AF_INET6, &in6->sin6_addr, host, sizeof(host));
+		snprintf(out, NET_ADDRESS_TEXT_MAX, "[%s]:%u", host,
+		    ntohs(in6->sin6_port));
+		break;
+	default:
+		snprintf(out, NET_ADDRESS_TEXT_MAX, "unknown");
+	}
+}
+
+bool
+net_address_is_same_host(const struct sockaddr_storage *a,
+    const struct sockaddr_storage *b)
+{
+	if (a->ss_family != b->ss_family)
+		return false;
+	if (a->ss_family == AF_INET6)
+		return memcmp(&((const struct sockaddr_in6 *)a)->sin6_addr,
+		    &((const struct sockaddr_in6 *)b)->sin6_addr,
+		    sizeof(struct in6_addr)) == 0;
+	return a->ss_family == AF_INET &&
+	    ((const struct sockaddr_in *)a)->sin_addr.s_addr ==
+	    ((const struct sockaddr_in *)b)->sin_addr.s_addr;
+}
+
+enum err
+net_unix_clear(const char *path, int type, struct diag *diag)
+{
+	struct sockaddr_un un = { .sun_family = AF_UNIX };
+	struct stat st;
+	int fd, status;
+
+	if (strlen(path) >= sizeof(un.sun_path))
+		return err_set(diag, ERR_LIMIT, "%s: socket path too long",
+		    path);
+	memcpy(un.sun_path, path, strlen(path) + 1);
+	if (lstat(path, &st) != 0)
+		return OK;
+	if (!S_ISSOCK(st.st_mode))
+		return err_set(diag, ERR_EXISTS, "%s exists and is no socket",
+		    path);
+	fd = socket(AF_UNIX, type | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return err_errno(diag, "socket");
+	status = connect(fd, (const struct sockaddr *)&un, sizeof(un));
+	IGNORED(close(fd) != 0);
+	if (status == 0)
+		return err_set(diag, ERR_EXISTS,
+		    "%s: another process listens there", path);
+	if (unlink(path) != 0 && errno != ENOENT)
+		return err_errno(diag, path);
+	return OK;
+}

@@ -1,0 +1,185 @@
+/* Listeners: they accept streams, and say who of them may stay. */
+#include <arpa/inet.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+
+#include "net/io/internal.h"
+
+void
+net_listener_release(struct net_listener *listener)
+{
+	if (!listener->closed || listener->n_streams != 0)
+		return;
+	places_fini(&listener->places);
+	mem_free(listener);
+}
+
+static void
+name_peer(struct net_stream *stream, const struct net_listener *listener)
+{
+	struct sockaddr_storage peer;
+	int len = sizeof(peer);
+
+	if (net_address_is_unix(&listener->address) ||
+	    uv_tcp_getpeername(&stream->h.tcp, (struct sockaddr *)&peer,
+		&len) != 0)
+		memcpy(stream->peer, listener->address.text,
+		    sizeof(stream->peer));
+	else
+		net_address_format((struct sockaddr *)&peer, stream->peer);
+}
+
+/* One more comes. Whoever comes is heard before as many others as may be stand
+ * behind it: strangers_max should be above NET_BACKLOG. */
+static void
+take_place(struct net_listener *listener, struct net_stream *stream)
+{
+	struct str machine = str_from_c(stream->peer);
+	const char *colon = strrchr(stream->peer, ':');
+	struct place *out;
+
+	if (colon != NULL && !net_address_is_unix(&listener->address))
+		machine.len = (size_t)(colon - stream->peer);
+	place_join(&listener->places, &stream->place, machine);
+	while (stream->state != CLOSING &&
+	    (out = places_crowded(&listener->places, &stream->place)) != NULL)
+		net_stream_shut(CONTAINER_OF(out, struct net_stream, place),
+		    ERR_BUSY, out == &stream->place ? "too many connections" :
+			"had to make room for another");
+}
+
+static void
+on_connection(uv_stream_t *handle, int status)
+{
+	struct net_listener *listener = handle->data;
+	struct net_stream *stream;
+
+	if (status != 0 || listener->closing)
+		return; /* the socket will be tried again */
+	stream = net_stream_new(handle->loop,
+	    net_address_is_unix(&listener->address), &listener->config.stream,
+	    listener->ops, listener->data);
+	stream->listener = listener;
+	stream->connect_at = uv_now(handle->loop);
+	stream->quiet = true;
+	listener->n_streams++;
+	if (uv_accept(handle, &stream->h.stream) != 0) {
+		net_stream_shut(stream, ERR_IO, "cannot be accepted");
+		return;
+	}
+	name_peer(stream, listener);
+	take_place(listener, stream);
+	if (stream->state != CLOSING)
+		net_stream_connected(stream);
+}
+
+static enum err
+bind_unix(struct net_listener *listener, struct diag *diag)
+{
+	const struct sockaddr_un *un =
+	    (const struct sockaddr_un *)&listener->address.sockaddr;
+	mode_t mode = listener->config.unix_mode;
+	enum err e;
+	int status;
+
+	e = net_unix_clear(un->sun_path, SOCK_STREAM, diag);
+	if (e != OK)
+		return e;
+	status = uv_pipe_bind(&listener->h.pipe, un->sun_path);
+	if (status != 0)
+		return err_set(diag, ERR_IO, "bind %s: %s", un->sun_path,
+		    uv_strerror(status));
+	/* Nobody can connect before it listens. */
+	if (chmod(un->sun_path, mode == 0 ? 0600 : mode) != 0)
+		return err_errno(diag, un->sun_path);
+	return OK;
+}
+
+static void
+listener_closed(uv_handle_t *handle)
+{
+	struct net_listener *listener = handle->data;
+
+	listener->closed = true;
+	net_listener_release(listener);
+}
+
+enum err
+net_listen(uv_loop_t *loop, const struct net_address *address,
+    const struct net_listener_config *config, const struct net_stream_ops *ops,
+    void *data, struct net_listener **ret_listener, struct diag *diag)
+{
+	struct net_listener *listener;
+	enum err e = OK;
+	int status;
+
+	if (!net_address_is_local(address) && config->stream.pki == NULL &&
+	    !config->insecure)
+		return err_set(diag, ERR_DENIED,
+		    "%s can be reached from other machines: allowed only with "
+		    "credentials (--pki FOLDER)",
+		    address->text);
+	listener = mem_zalloc(sizeof(*listener));
+	listener->config = *config;
+	listener->ops = ops;
+	listener->data = data;
+	listener->address = *address;
+	listener->places = (struct places){
+		.strangers_max = config->strangers_max,
+		.all_max = config->streams_max,
+		.host_max = config->host_max
+	};
+	if (net_address_is_unix(address)) {
+		uv_pipe_init(loop, &listener->h.pipe, 0);
+		listener->h.handle.data = listener;
+		e = bind_unix(listener, diag);
+	} else {
+		uv_tcp_init(loop, &listener->h.tcp);
+		listener->h.handle.data = listener;
+		status = uv_tcp_bind(&listener->h.tcp,
+		    (const struct sockaddr *)&address->sockaddr, 0);
+		if (status != 0)
+			e = err_set(diag, ERR_IO, "bind %s: %s", address->text,
+			    uv_strerror(status));
+	}
+	if (e == OK) {
+		status = uv_listen(&listener->h.stream, NET_BACKLOG,
+		    on_connection);
+		if (status != 0)
+			e = err_set(diag, ERR_IO, "listen on %s: %s",
+			    address->text, uv_strerror(status));
+	}
+	if (e != OK) {
+		listener->closing = true;
+		uv_close(&listener->h.handle, listener_closed);
+		return e;
+	}
+	*ret_listener = listener;
+	return OK;
+}
+
+unsigned
+net_listener_port(const struct net_listener *listener)
+{
+	struct sockaddr_storage bound;
+	int len = sizeof(bound);
+
+	if (net_address_is_unix(&listener->address) ||
+	    uv_tcp_getsockname(&listener->h.tcp, (struct sockaddr *)&bound,
+		&len) != 0)
+		return 0;
+	return ntohs(bound.ss_family == AF_INET ?
+		((struct sockaddr_in *)&bound)->sin_port :
+		((struct sockaddr_in6 *)&bound)->sin6_port);
+}
+
+void
+net_listener_close(struct net_listener *listener)
+{
+	if (listener == NULL || listener->closing)
+		return;
+	/* libuv removes a Unix socket's file when it closes it. */
+	listener->closing = true;
+	uv_close(&listener->h.handle, listener_closed);
+}

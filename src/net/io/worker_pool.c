@@ -1,0 +1,311 @@
+/* The mailbox is a list under a lock and one bell; the pool posts its
+ * completions through a mailbox of its own. */
+#include "net/io/worker_pool.h"
+
+#include <assert.h>
+#include <pthread.h>
+#include <sched.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "net/io/wakeup.h"
+
+#define PROMPT_NS (100 * NS_PER_US) /* the least that Linux takes */
+
+struct post {
+	struct post *next;
+	net_fn *fn;
+	void *data;
+};
+
+struct net_mailbox {
+	struct net_bell bell;
+	pthread_mutex_t lock;
+	struct post *first, **last;
+	bool closed;
+};
+
+/* Runs what was posted until now; what these calls post waits for the next
+ * turn of the loop, so that the loop is never held. */
+static void
+mailbox_run(struct net_mailbox *mailbox)
+{
+	struct post *post;
+
+	pthread_mutex_lock(&mailbox->lock);
+	post = mailbox->first;
+	mailbox->first = NULL;
+	mailbox->last = &mailbox->first;
+	pthread_mutex_unlock(&mailbox->lock);
+	while (post != NULL) {
+		struct post *next = post->next;
+
+		post->fn(post->data);
+		mem_free(post);
+		post = next;
+	}
+}
+
+static void
+on_bell(struct net_bell *bell)
+{
+	struct net_mailbox *mailbox = bell->data;
+
+	if (!mailbox->closed)
+		mailbox_run(mailbox);
+}
+
+struct net_mailbox *
+net_mailbox_new(uv_loop_t *loop)
+{
+	struct net_mailbox *mailbox = mem_zalloc(sizeof(*mailbox));
+
+	net_bell_init(&mailbox->bell, loop, on_bell, mailbox);
+	mailbox->last = &mailbox->first;
+	pthread_mutex_init(&mailbox->lock, NULL);
+	return mailbox;
+}
+
+void
+net_mailbox_post(struct net_mailbox *mailbox, net_fn *fn, void *data)
+{
+	struct post *post = mem_alloc(sizeof(*post));
+
+	post->next = NULL;
+	post->fn = fn;
+	post->data = data;
+	pthread_mutex_lock(&mailbox->lock);
+	*mailbox->last = post;
+	mailbox->last = &post->next;
+	pthread_mutex_unlock(&mailbox->lock);
+	net_bell_ring(&mailbox->bell);
+}
+
+static void
+mailbox_closed(uv_handle_t *handle)
+{
+	struct net_bell *bell = handle->data;
+	struct net_mailbox *mailbox = bell->data;
+	struct post *post = mailbox->first;
+
+	while (post != NULL) {
+		struct post *next = post->next;
+
+		mem_free(post);
+		post = next;
+	}
+	net_bell_fini(&mailbox->bell);
+	pthread_mutex_destroy(&mailbox->lock);
+	mem_free(mailbox);
+}
+
+void
+net_mailbox_close(struct net_mailbox *mailbox)
+{
+	if (mailbox == NULL)
+		return;
+	assert(!mailbox->closed);
+	mailbox_run(mailbox);
+	mailbox->closed = true;
+	uv_close((uv_handle_t *)&mailbox->bell.poll, mailbox_closed);
+}
+
+struct job {
+	struct job *next;
+	struct net_pool *pool;
+	net_fn *run, *done;
+	void *data;
+};
+
+struct net_pool {
+	struct net_mailbox *mailbox;
+	pthread_mutex_t lock;
+	pthread_cond_t wake;
+	struct job *first, **last; /* waiting */
+	bool stopping;
+	unsigned n_jobs, queue_max; /* jobs submitted and not reported */
+	unsigned n_threads;
+	pthread_t threads[NET_POOL_THREADS_MAX];
+};
+
+static void
+job_done(void *data)
+{
+	struct job *job = data;
+
+	job->pool->n_jobs--;
+	job->done(job->data);
+	mem_free(job);
+}
+
+/* The next job, or NULL when there is none and the pool stops. */
+static struct job *
+pool_take(struct net_pool *pool)
+{
+	struct job *job;
+
+	pthread_mutex_lock(&pool->lock);
+	while (pool->first == NULL && !pool->stopping)
+		pthread_cond_wait(&pool->wake, &pool->lock);
+	job = pool->first;
+	if (job != NULL) {
+		pool->first = job->next;
+		if (pool->first == NULL)
+			pool->last = &pool->first;
+	}
+	pthread_mutex_unlock(&pool->lock);
+	return job;
+}
+
+/* A worker computes: woken, it does not push aside the loop that woke it. */
+static void *
+pool_thread(void *data)
+{
+	const struct sched_param param = { 0 };
+	struct net_pool *pool = data;
+	struct job *job;
+
+	IGNORED(pthread_setschedparam(pthread_self(), SCHED_BATCH, &param) !=
+	    0);
+	while ((job = pool_take(pool)) != NULL) {
+		job->run(job->data);
+		net_mailbox_post(pool->mailbox, job_done, job);
+	}
+	return NULL;
+}
+
+struct net_pool *
+net_pool_new(uv_loop_t *loop, unsigned n_threads, unsigned queue_max)
+{
+	struct net_pool *pool = mem_zalloc(sizeof(*pool));
+
+	assert(n_threads >= 1 && n_threads <= NET_POOL_THREADS_MAX);
+	assert(queue_max >= 1 && queue_max <= NET_POOL_QUEUE_MAX);
+	pool->mailbox = net_mailbox_new(loop);
+	pool->last = &pool->first;
+	pool->n_threads = n_threads;
+	pool->queue_max = queue_max;
+	pthread_mutex_init(&pool->lock, NULL);
+	pthread_cond_init(&pool->wake, NULL);
+	for (unsigned i = 0; i < n_threads; i++) {
+		int status = pthread_create(&pool->threads[i], NULL,
+		    pool_thread, pool);
+
+		assert(status == 0);
+		UNUSED(status);
+	}
+	return pool;
+}
+
+enum err
+net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
+{
+	struct job *job;
+
+	if (pool->stopping)
+		return ERR_CLOSED;
+	if (pool->n_jobs == pool->queue_max)
+		return ERR_BUSY;
+	job = mem_alloc(sizeof(*job));
+	*job = (struct job){ NULL, pool, run, done, data };
+	pool->n_jobs++;
+	pthread_mutex_lock(&pool->lock);
+	*pool->last = job;
+	pool->last = &job->next;
+	pthread_cond_signal(&pool->wake);
+	pthread_mutex_unlock(&pool->lock);
+	return OK;
+}
+
+void
+net_pool_close(struct net_pool *pool)
+{
+	if (pool == NULL)
+		return;
+	pthread_mutex_lock(&pool->lock);
+	pool->stopping = true;
+	pthread_cond_broadcast(&pool->wake);
+	pthread_mutex_unlock(&pool->lock);
+	for (unsigned i = 0; i < pool->n_threads; i++)
+		pthread_join(pool->threads[i], NULL);
+	net_mailbox_close(pool->mailbox); /* reports the last ones */
+	pthread_cond_destroy(&pool->wake);
+	pthread_mutex_destroy(&pool->lock);
+	mem_free(pool);
+}
+
+/* The kernel's struct sched_attr, first version: the C library has none, and
+ * the kernel's header is not to be had beside the C library's. */
+struct kernel_sched_attr {
+	uint32_t size, policy;
+	uint64_t flags;
+	int32_t nice;
+	uint32_t priority;
+	uint64_t runtime, deadline, period; /* ns */
+};
+enum { KERNEL_RESET_ON_FORK = 1 };
+
+/* A thread with a shorter slice is taken before one with a longer one. Without
+ * it, a worker that the loop wakes on its own core may keep it waiting there
+ * for a whole slice of 3 ms. */
+void
+net_loop_prompt(void)
+{
+	struct kernel_sched_attr attr = { .size = sizeof(attr),
+		.policy = SCHED_OTHER, .flags = KERNEL_RESET_ON_FORK,
+		.nice = getpriority(PRIO_PROCESS, 0), .runtime = PROMPT_NS };
+
+	IGNORED(syscall(SYS_sched_setattr, 0, &attr, 0) != 0);
+}
+
+struct net_timer {
+	uv_timer_t timer;
+	net_fn *fn;
+	void *data;
+};
+
+static void
+on_timer(uv_timer_t *timer)
+{
+	struct net_timer *self = timer->data;
+
+	self->fn(self->data);
+}
+
+struct net_timer *
+net_timer_new(uv_loop_t *loop, net_fn *fn, void *data)
+{
+	struct net_timer *timer = mem_zalloc(sizeof(*timer));
+
+	timer->fn = fn;
+	timer->data = data;
+	uv_timer_init(loop, &timer->timer);
+	timer->timer.data = timer;
+	return timer;
+}
+
+void
+net_timer_start(struct net_timer *timer, uint64_t ms, uint64_t repeat_ms)
+{
+	uv_timer_start(&timer->timer, on_timer, ms, repeat_ms);
+}
+
+void
+net_timer_stop(struct net_timer *timer)
+{
+	uv_timer_stop(&timer->timer);
+}
+
+static void
+timer_closed(uv_handle_t *handle)
+{
+	mem_free(handle->data);
+}
+
+void
+net_timer_free(struct net_timer *timer)
+{
+	if (timer != NULL)
+		uv_close((uv_handle_t *)&timer->timer, timer_closed);
+}

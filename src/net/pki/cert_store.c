@@ -1,0 +1,317 @@
+/* A program's own credentials: read from a folder, and again when they change.
+ *
+ * All that one load gave is one `struct credentials`, replaced as a whole. TLS
+ * sessions that began with the old ones keep what they need of them. */
+#include <assert.h>
+#include <stdio.h>
+
+#include "net/pki/internal.h"
+
+/* The names under which the three files are found. */
+static const struct layout {
+	const char *ca, *cert, *key;
+} layouts[] = {
+	{ "ca.pem", "cert.pem", "key.pem" },
+	{ "ca.crt", "tls.crt", "tls.key" }, /* a Secret of cert-manager */
+	{ "bundle.pem", "svid.pem", "svid_key.pem" }, /* spiffe-helper */
+};
+
+enum { RSA_BITS_MIN = 2048 };
+
+enum err
+pki_path_in(const char *folder, const char *name, char out[PKI_PATH_BYTES],
+    struct diag *diag)
+{
+	if (snprintf(out, PKI_PATH_BYTES, "%s/%s", folder, name) < PKI_PATH_BYTES)
+		return OK;
+	return err_set(diag, ERR_LIMIT, "the folder's name is too long");
+}
+
+static const struct layout *
+find_layout(const char *folder)
+{
+	for (size_t i = 0; i < ARRAY_LEN(layouts); i++)
+		if (pki_exists_in(folder, layouts[i].cert))
+			return &layouts[i];
+	return &layouts[0];
+}
+
+const char *
+pki_cert_name(const char *folder)
+{
+	return find_layout(folder)->cert;
+}
+
+bool
+pki_is_there(const char *folder)
+{
+	return pki_exists_in(folder, pki_cert_name(folder));
+}
+
+/* A number that changes when one of the files does. */
+static uint64_t
+stamp(const char *folder)
+{
+	const struct layout *layout = find_layout(folder);
+	const char *const names[] = { layout->ca, layout->cert, layout->key };
+	char path[PKI_PATH_BYTES];
+	uint64_t sum = 0;
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		if (pki_path_in(folder, names[i], path, NULL) == OK)
+			sum = file_stamp(path, sum);
+	return sum;
+}
+
+static void
+credentials_free(struct credentials *c)
+{
+	if (c == NULL)
+		return;
+	if (c->key.data != NULL)
+		OPENSSL_cleanse(c->key.data, c->key.cap);
+	buf_fini(&c->ca);
+	buf_fini(&c->cert);
+	buf_fini(&c->key);
+	buf_fini(&c->chain);
+	X509_STORE_free(c->store);
+	EVP_PKEY_free(c->pkey);
+	SSL_CTX_free(c->tls);
+	mem_free(c);
+}
+
+enum err
+pki_read_file(const char *folder, const char *name, char path[PKI_PATH_BYTES],
+    struct buf *text, struct diag *diag)
+{
+	enum err e = pki_path_in(folder, name, path, diag);
+
+	if (e == OK)
+		e = file_read_regular(path, PKI_FILE_MAX, text, diag);
+	if (e == OK)
+		buf_cstr(text); /* with the NUL that other libraries want */
+	return e;
+}
+
+enum err
+pki_read_private(const char *folder, const char *name,
+    char path[PKI_PATH_BYTES], struct buf *text, struct diag *diag)
+{
+	enum err e = pki_path_in(folder, name, path, diag);
+
+	if (e == OK)
+		e = file_check_private(path, diag);
+	return e != OK ? e : pki_read_file(folder, name, path, text, diag);
+}
+
+static MUST_CHECK enum err
+load_ca(struct credentials *c, const char *folder, const char *name,
+    struct diag *diag)
+{
+	STACK_OF(X509) *certs = NULL;
+	char path[PKI_PATH_BYTES];
+	enum err e = pki_read_file(folder, name, path, &c->ca, diag);
+
+	if (e == OK)
+		e = pki_read_certs(path, &c->ca, &certs, diag);
+	if (e != OK)
+		return e;
+	c->store = pki_store_of(certs);
+	sk_X509_pop_free(certs, X509_free);
+	return OK;
+}
+
+static MUST_CHECK enum err
+load_key(struct credentials *c, const char *folder, const char *name,
+    struct diag *diag)
+{
+	char path[PKI_PATH_BYTES];
+	enum err e = pki_read_private(folder, name, path, &c->key, diag);
+
+	if (e == OK)
+		e = pki_read_key(path, &c->key, &c->pkey, diag);
+	if (e == OK && EVP_PKEY_is_a(c->pkey, "RSA") &&
+	    (EVP_PKEY_get_bits(c->pkey) < RSA_BITS_MIN ||
+		EVP_PKEY_get_size(c->pkey) > PKI_SIGNATURE_MAX))
+		e = err_at(diag, ERR_UNSUPPORTED, path, 0, 0,
+		    "an RSA key must have %d to %d bits", RSA_BITS_MIN,
+		    8 * PKI_SIGNATURE_MAX);
+	return e;
+}
+
+static void
+add_der(struct buf *out, X509 *cert)
+{
+	unsigned char *der = NULL;
+	int len = i2d_X509(cert, &der);
+
+	MUST(len > 0);
+	buf_add(out, der, (size_t)len);
+	OPENSSL_free(der);
+}
+
+/* Our own certificate: what it says, and that it, the key and the authorities
+ * belong together. Its time may be over. */
+static MUST_CHECK enum err
+load_cert(struct credentials *c, const char *folder, const char *name,
+    struct pki_identity *ret_self, struct diag *diag)
+{
+	STACK_OF(X509) *certs = NULL;
+	struct diag why = { 0 };
+	char path[PKI_PATH_BYTES];
+	X509 *cert;
+	enum err e = pki_read_file(folder, name, path, &c->cert, diag);
+
+	if (e == OK)
+		e = pki_read_certs(path, &c->cert, &certs, diag);
+	if (e != OK)
+		return e;
+	for (int i = 0; i < sk_X509_num(certs); i++)
+		add_der(&c->chain, sk_X509_value(certs, i));
+	cert = sk_X509_value(certs, 0);
+	if (c->chain.len > PKI_CHAIN_MAX ||
+	    sk_X509_num(certs) > PKI_CHAIN_CERTS_MAX)
+		e = err_set(&why, ERR_LIMIT, "too many certificates");
+	else if (X509_check_private_key(cert, c->pkey) != 1)
+		e = err_set(&why, ERR_INVAL, "it belongs to another key than "
+		    "the one beside it");
+	else if (pki_cert_identity(cert, ret_self, &why) != OK)
+		e = ERR_INVAL;
+	else if (pki_cert_verify(c->store, cert, certs,
+		     X509_V_FLAG_NO_CHECK_TIME, &c->from_ns, &c->until_ns,
+		     &why) != OK)
+		e = ERR_INVAL;
+	else
+		MUST(SSL_CTX_use_cert_and_key(c->tls, cert, c->pkey, certs,
+			 1) == 1);
+	ERR_clear_error();
+	sk_X509_pop_free(certs, X509_free);
+	return e == OK ? OK : err_at(diag, e, path, 0, 0, "%s", why.text);
+}
+
+static MUST_CHECK enum err
+load(const char *folder, struct credentials **ret,
+    struct pki_identity *ret_self, struct diag *diag)
+{
+	const struct layout *layout = find_layout(folder);
+	struct credentials *c = mem_zalloc(sizeof(*c));
+	enum err e = load_ca(c, folder, layout->ca, diag);
+
+	if (e == OK)
+		e = load_key(c, folder, layout->key, diag);
+	if (e == OK) {
+		c->tls = pki_tls_new(c->store);
+		e = load_cert(c, folder, layout->cert, ret_self, diag);
+	}
+	if (e != OK) {
+		credentials_free(c);
+		return e;
+	}
+	*ret = c;
+	return OK;
+}
+
+enum err
+pki_open(const char *folder, struct pki **ret_pki, struct diag *diag)
+{
+	struct pki *pki = mem_zalloc(sizeof(*pki));
+	enum err e;
+
+	pki->watch.seen = pki->watch.taken = stamp(folder);
+	e = load(folder, &pki->now, &pki->self, diag);
+	if (e != OK) {
+		mem_free(pki);
+		return e;
+	}
+	pki->folder = mem_strdup(folder);
+	pki->loads = 1;
+	*ret_pki = pki;
+	return OK;
+}
+
+void
+pki_close(struct pki *pki)
+{
+	if (pki == NULL)
+		return;
+	credentials_free(pki->now);
+	mem_free(pki->folder);
+	mem_free(pki);
+}
+
+enum err
+pki_reload(struct pki *pki, bool *ret_changed, struct diag *diag)
+{
+	char was[PKI_URI_MAX], is[PKI_URI_MAX];
+	struct pki_identity self;
+	struct credentials *c;
+	enum err e;
+
+	*ret_changed = false;
+	if (!file_watch_poll(&pki->watch, stamp(pki->folder)))
+		return OK;
+	e = load(pki->folder, &c, &self, diag);
+	if (e != OK)
+		return e;
+	pki_identity_write(&pki->self, was);
+	pki_identity_write(&self, is);
+	if (strcmp(was, is) != 0) {
+		credentials_free(c);
+		return err_set(diag, ERR_CONFLICT, "%s has the certificate of "
+		    "%s now, this program is %s: start it again if that is "
+		    "meant", pki->folder, is, was);
+	}
+	credentials_free(pki->now);
+	pki->now = c;
+	pki->loads++;
+	*ret_changed = true;
+	return OK;
+}
+
+const struct pki_identity *
+pki_self(const struct pki *pki)
+{
+	return &pki->self;
+}
+
+int64_t
+pki_from_ns(const struct pki *pki)
+{
+	return pki->now->from_ns;
+}
+
+int64_t
+pki_until_ns(const struct pki *pki)
+{
+	return pki->now->until_ns;
+}
+
+bool
+pki_is_due(const struct pki *pki, int64_t wall_ns)
+{
+	int64_t from = pki->now->from_ns, until = pki->now->until_ns;
+
+	return wall_ns >= until || until - wall_ns < (until - from) / 5;
+}
+
+bool
+pki_has_host(const struct pki *pki, struct str host)
+{
+	X509 *cert = SSL_CTX_get0_certificate(pki->now->tls);
+
+	return host.len != 0 &&
+	    X509_check_host(cert, host.p, host.len, 0, NULL) == 1;
+}
+
+struct pki_pem
+pki_pem(const struct pki *pki)
+{
+	return (struct pki_pem){ pki->now->ca.data, pki->now->cert.data,
+		pki->now->key.data };
+}
+
+struct str
+pki_chain(const struct pki *pki)
+{
+	return buf_str(&pki->now->chain);
+}

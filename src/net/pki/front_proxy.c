@@ -1,0 +1,89 @@
+/* Front proxies: clients of an authority of others, known by the common name that it
+ * gave them. */
+#include "net/pki/internal.h"
+
+struct pki_proxy {
+	X509_STORE *store;
+	char *name;
+};
+
+enum err
+pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret,
+    struct diag *diag)
+{
+	STACK_OF(X509) *certs = NULL;
+	struct pki_proxy *proxy;
+	struct buf text = { 0 };
+	enum err e = file_read_regular(path, PKI_FILE_MAX, &text, diag);
+
+	IGNORED(buf_cstr(&text)); /* an empty file is a text, too */
+	if (e == OK)
+		e = pki_read_certs(path, &text, &certs, diag);
+	buf_fini(&text);
+	if (e != OK)
+		return e;
+	proxy = mem_zalloc(sizeof(*proxy));
+	proxy->name = mem_strdup(name);
+	proxy->store = pki_store_of(certs);
+	MUST(X509_STORE_set_purpose(proxy->store, X509_PURPOSE_SSL_CLIENT) ==
+	    1);
+	sk_X509_pop_free(certs, X509_free);
+	*ret = proxy;
+	return OK;
+}
+
+void
+pki_proxy_free(struct pki_proxy *proxy)
+{
+	if (proxy == NULL)
+		return;
+	X509_STORE_free(proxy->store);
+	mem_free(proxy->name);
+	mem_free(proxy);
+}
+
+/* Has its owner exactly that common name? */
+static bool
+is_named(X509 *cert, const char *name)
+{
+	X509_NAME *subject = X509_get_subject_name(cert);
+	int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+	unsigned char *text = NULL;
+	bool is;
+	int len;
+
+	if (at < 0 ||
+	    X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0)
+		return false;
+	len = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(
+	    X509_NAME_get_entry(subject, at)));
+	is = len >= 0 && str_eq_c(str_from((const char *)text, (size_t)len),
+	    name);
+	OPENSSL_free(text);
+	return is;
+}
+
+enum err
+pki_proxy_check(const struct pki_proxy *proxy, struct str chain,
+    struct diag *diag)
+{
+	STACK_OF(X509) *certs = sk_X509_new_null();
+	int64_t from, until;
+	X509 *cert = NULL;
+	enum err e;
+
+	MUST(certs != NULL);
+	e = pki_read_chain(chain, certs, diag);
+	if (e == OK) {
+		cert = sk_X509_shift(certs);
+		e = pki_cert_verify(proxy->store, cert, certs, 0, &from, &until,
+		    diag);
+	}
+	if (e == OK && !is_named(cert, proxy->name))
+		e = err_set(diag, ERR_DENIED, "the certificate is not that of "
+		    "the front proxy, %s", proxy->name);
+	X509_free(cert);
+	sk_X509_pop_free(certs, X509_free);
+	ERR_clear_error();
+	return e;
+}

@@ -1,0 +1,511 @@
+/* A cluster's own authority, for those who have none: its key signs
+ * certificates and is needed for nothing else, so it can lie in a safe. Below it may
+ * be issuers of agents, whose keys members have (enrol.c). */
+#include <stdio.h>
+#include <unistd.h>
+
+#include "net/pki/internal.h"
+
+#define CA_CERT "ca.pem"
+#define CA_KEY "ca-key.pem"
+#define ISSUER_CERT "issuer.pem"
+#define ISSUER_KEY "issuer-key.pem"
+
+enum {
+	SERIAL_BITS = 127, /* random, so that none is given twice */
+	EARLIER_S = 86400, /* who has a clock that is hours behind takes it */
+	LABEL_BYTES = 64, /* what X.509 allows; longer ones are cut */
+};
+
+/* One certificate to be made. */
+struct order {
+	const char *uri; /* its owner's identity */
+	const char *label; /* for people who look at it with other tools */
+	const char *const *hosts;
+	size_t n_hosts;
+	int64_t valid_ns;
+	bool is_ca;
+	X509 *issuer; /* NULL: it signs itself */
+	EVP_PKEY *issuer_key;
+};
+
+static void
+add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
+{
+	X509_EXTENSION *extension;
+	X509V3_CTX ctx;
+
+	X509V3_set_ctx(&ctx, issuer, cert, NULL, NULL, 0);
+	extension = X509V3_EXT_conf_nid(NULL, &ctx, nid, value);
+	MUST(extension != NULL && X509_add_ext(cert, extension, -1) == 1);
+	X509_EXTENSION_free(extension);
+}
+
+/* Adds the identity, and the machine's names and addresses. */
+static MUST_CHECK enum err
+add_names(X509 *cert, const struct order *order, struct diag *diag)
+{
+	GENERAL_NAMES *names = sk_GENERAL_NAME_new_null();
+	enum err e = OK;
+
+	MUST(names != NULL);
+	for (size_t i = 0; e == OK && i <= order->n_hosts; i++) {
+		const char *text = i == 0 ? order->uri : order->hosts[i - 1];
+		ASN1_OCTET_STRING *ip = i == 0 ? NULL : a2i_IPADDRESS(text);
+		GENERAL_NAME *name = GENERAL_NAME_new();
+		ASN1_IA5STRING *string;
+
+		MUST(name != NULL && sk_GENERAL_NAME_push(names, name) > 0);
+		if (ip != NULL) {
+			GENERAL_NAME_set0_value(name, GEN_IPADD, ip);
+			continue;
+		}
+		string = ASN1_IA5STRING_new();
+		MUST(string != NULL && ASN1_STRING_set(string, text, -1) == 1);
+		GENERAL_NAME_set0_value(name, i == 0 ? GEN_URI : GEN_DNS,
+		    string);
+		if (i > 0 && !pki_is_cluster(str_from_c(text)))
+			e = err_set(diag, ERR_INVAL, "\"%s\" is no machine's "
+			    "name (a-z, 0-9, '-', '.') or address", text);
+	}
+	MUST(X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1);
+	GENERAL_NAMES_free(names);
+	ERR_clear_error();
+	return e;
+}
+
+static void
+set_serial(X509 *cert)
+{
+	BIGNUM *serial = BN_new();
+
+	MUST(serial != NULL &&
+	    BN_rand(serial, SERIAL_BITS, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) ==
+		1 &&
+	    BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(cert)) != NULL);
+	BN_free(serial);
+}
+
+/* Of an authority only issuers of agents may be authorities, too. */
+static const char *
+constraints_of(const struct order *order)
+{
+	return !order->is_ca ? "critical,CA:FALSE" : order->issuer == NULL ?
+	    "critical,CA:TRUE,pathlen:1" : "critical,CA:TRUE,pathlen:0";
+}
+
+/* Never longer than the issuer's own: it would hold nobody. */
+static void
+set_times(X509 *cert, const struct order *order)
+{
+	time_t now = (time_t)(clock_wall_ns() / NS_PER_S);
+	time_t until = now + (time_t)(order->valid_ns / NS_PER_S);
+
+	MUST(ASN1_TIME_set(X509_getm_notBefore(cert), now - EARLIER_S) != NULL &&
+	    ASN1_TIME_set(X509_getm_notAfter(cert), until) != NULL);
+	if (order->issuer != NULL &&
+	    ASN1_TIME_compare(X509_get0_notAfter(cert),
+		X509_get0_notAfter(order->issuer)) > 0)
+		MUST(X509_set1_notAfter(cert,
+			 X509_get0_notAfter(order->issuer)) == 1);
+}
+
+static MUST_CHECK enum err
+make_cert(const struct order *order, EVP_PKEY *key, X509 **ret_cert,
+    struct diag *diag)
+{
+	bool is_ca = order->is_ca, alone = order->issuer == NULL;
+	X509 *cert = X509_new(), *issuer = alone ? cert : order->issuer;
+	X509_NAME *subject;
+	enum err e;
+
+	MUST(cert != NULL && X509_set_version(cert, X509_VERSION_3) == 1 &&
+	    X509_set_pubkey(cert, key) == 1);
+	set_serial(cert);
+	set_times(cert, order);
+	subject = X509_get_subject_name(cert);
+	MUST(X509_NAME_add_entry_by_txt(subject, "O", MBSTRING_ASC,
+		 (const unsigned char *)"regent", -1, -1, 0) == 1 &&
+	    X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC,
+		(const unsigned char *)order->label, -1, -1, 0) == 1 &&
+	    X509_set_issuer_name(cert, X509_get_subject_name(issuer)) == 1);
+	add_extension(cert, issuer, NID_basic_constraints,
+	    constraints_of(order));
+	add_extension(cert, issuer, NID_key_usage, is_ca ?
+		"critical,keyCertSign,cRLSign" : "critical,digitalSignature");
+	if (!is_ca)
+		add_extension(cert, issuer, NID_ext_key_usage,
+		    "serverAuth,clientAuth");
+	add_extension(cert, issuer, NID_subject_key_identifier, "hash");
+	add_extension(cert, issuer, NID_authority_key_identifier, "keyid");
+	e = add_names(cert, order, diag);
+	if (e != OK) {
+		X509_free(cert);
+		return e;
+	}
+	MUST(X509_sign(cert, alone ? key : order->issuer_key, EVP_sha256()) >
+	    0);
+	*ret_cert = cert;
+	return OK;
+}
+
+/* -- files -------------------------------------------------------------------- */
+
+bool
+pki_exists_in(const char *folder, const char *name)
+{
+	char path[PKI_PATH_BYTES];
+
+	return pki_path_in(folder, name, path, NULL) == OK &&
+	    access(path, F_OK) == 0;
+}
+
+static MUST_CHECK enum err
+write_in(const char *folder, const char *name, const void *p, size_t len,
+    struct diag *diag)
+{
+	char path[PKI_PATH_BYTES];
+	enum err e = pki_path_in(folder, name, path, diag);
+
+	return e != OK ? e : file_write_atomic(path, p, len, diag);
+}
+
+static MUST_CHECK enum err
+write_bio(const char *folder, const char *name, BIO *bio, struct diag *diag)
+{
+	char *text = NULL;
+	long len = BIO_get_mem_data(bio, &text);
+	enum err e = write_in(folder, name, text, (size_t)len, diag);
+
+	OPENSSL_cleanse(text, (size_t)len);
+	BIO_free(bio);
+	return e;
+}
+
+enum err
+pki_write_key(const char *folder, const char *name, EVP_PKEY *key,
+    struct diag *diag)
+{
+	BIO *bio = BIO_new(BIO_s_mem());
+
+	MUST(bio != NULL && PEM_write_bio_PKCS8PrivateKey(bio, key, NULL, NULL,
+		0, NULL, NULL) == 1);
+	return write_bio(folder, name, bio, diag);
+}
+
+static BIO *
+bio_of_certs(STACK_OF(X509) * certs)
+{
+	BIO *bio = BIO_new(BIO_s_mem());
+
+	MUST(bio != NULL);
+	for (int i = 0; i < sk_X509_num(certs); i++)
+		MUST(PEM_write_bio_X509(bio, sk_X509_value(certs, i)) == 1);
+	return bio;
+}
+
+enum err
+pki_write_certs(const char *folder, const char *name, STACK_OF(X509) * certs,
+    struct diag *diag)
+{
+	return write_bio(folder, name, bio_of_certs(certs), diag);
+}
+
+/* The key first: between the two files nobody takes the new certificate for
+ * one of the old key. */
+static MUST_CHECK enum err
+write_pair(const char *folder, const char *key_name, EVP_PKEY *key,
+    const char *cert_name, X509 *cert, struct diag *diag)
+{
+	STACK_OF(X509) *certs = sk_X509_new_null();
+	enum err e = pki_write_key(folder, key_name, key, diag);
+
+	MUST(certs != NULL && sk_X509_push(certs, cert) > 0);
+	if (e == OK)
+		e = pki_write_certs(folder, cert_name, certs, diag);
+	sk_X509_free(certs);
+	return e;
+}
+
+enum err
+pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
+    struct diag *diag)
+{
+	char uri[PKI_URI_MAX], label[LABEL_BYTES + 1];
+	struct order order = { .uri = uri, .label = label,
+		.valid_ns = valid_ns, .is_ca = true };
+	EVP_PKEY *key;
+	X509 *cert;
+	enum err e;
+
+	if (!pki_is_cluster(str_from_c(cluster)))
+		return err_set(diag, ERR_INVAL, "\"%s\" is no cluster's name: "
+		    "a-z, 0-9, '-', '.' and '_', at most %d of them", cluster,
+		    PKI_CLUSTER_BYTES);
+	e = file_make_dirs(folder, diag);
+	if (e != OK)
+		return e;
+	if (pki_exists_in(folder, CA_CERT) || pki_exists_in(folder, CA_KEY))
+		return err_at(diag, ERR_EXISTS, folder, 0, 0, "an authority is "
+		    "there already: what it issued would be worth nothing");
+	snprintf(uri, sizeof(uri), "spiffe://%s", cluster);
+	snprintf(label, sizeof(label), "authority of %s", cluster);
+	key = EVP_EC_gen("P-256");
+	MUST(key != NULL);
+	e = make_cert(&order, key, &cert, diag);
+	if (e == OK) {
+		e = write_pair(folder, CA_KEY, key, CA_CERT, cert, diag);
+		X509_free(cert);
+	}
+	EVP_PKEY_free(key);
+	return e;
+}
+
+/* An authority's certificate and key, read. */
+struct authority {
+	struct buf cert_text, key_text;
+	STACK_OF(X509) * certs;
+	EVP_PKEY *key;
+	char uri[PKI_URI_MAX];
+	const char *cluster; /* in it */
+};
+
+static void
+authority_fini(struct authority *authority)
+{
+	if (authority->key_text.data != NULL)
+		OPENSSL_cleanse(authority->key_text.data,
+		    authority->key_text.cap);
+	buf_fini(&authority->key_text);
+	buf_fini(&authority->cert_text);
+	sk_X509_pop_free(authority->certs, X509_free);
+	EVP_PKEY_free(authority->key);
+}
+
+static MUST_CHECK enum err
+authority_read(const char *folder, const char *cert_name, const char *key_name,
+    struct authority *authority, struct diag *diag)
+{
+	char path[PKI_PATH_BYTES];
+	enum err e;
+
+	e = pki_read_private(folder, key_name, path, &authority->key_text,
+	    diag);
+	if (e == OK)
+		e = pki_read_key(path, &authority->key_text, &authority->key,
+		    diag);
+	if (e == OK)
+		e = pki_read_file(folder, cert_name, path,
+		    &authority->cert_text, diag);
+	if (e == OK)
+		e = pki_read_certs(path, &authority->cert_text,
+		    &authority->certs, diag);
+	if (e != OK)
+		return e;
+	if (X509_check_private_key(sk_X509_value(authority->certs, 0),
+		authority->key) != 1)
+		return err_at(diag, ERR_INVAL, path, 0, 0, "its first "
+		    "certificate belongs to another key than %s", key_name);
+	if (pki_cert_uri(sk_X509_value(authority->certs, 0), authority->uri,
+		diag) != OK ||
+	    !str_starts_with(str_from_c(authority->uri), STR("spiffe://")))
+		return err_at(diag, ERR_INVAL, path, 0, 0, "no authority of "
+		    "a cluster: make one with regent pki init");
+	authority->cluster = authority->uri + strlen("spiffe://");
+	return OK;
+}
+
+/* That of a whole cluster. */
+static MUST_CHECK enum err
+root_read(const char *folder, struct authority *root, struct diag *diag)
+{
+	enum err e = authority_read(folder, CA_CERT, CA_KEY, root, diag);
+
+	return e != OK || pki_is_cluster(str_from_c(root->cluster)) ? e :
+	    err_at(diag, ERR_INVAL, folder, 0, 0, "no authority of a cluster: "
+		"make one with regent pki init");
+}
+
+/* A folder keeps its owner: two programs with one folder would be one. */
+static MUST_CHECK enum err
+check_owner(const char *folder, const char *uri, struct diag *diag)
+{
+	char path[PKI_PATH_BYTES], was[PKI_URI_MAX];
+	const char *name = pki_cert_name(folder);
+	STACK_OF(X509) *certs = NULL;
+	struct buf text = { 0 };
+	enum err e = OK;
+
+	if (pki_exists_in(folder, name) &&
+	    pki_read_file(folder, name, path, &text, NULL) == OK &&
+	    pki_read_certs(path, &text, &certs, NULL) == OK &&
+	    pki_cert_uri(sk_X509_value(certs, 0), was, NULL) == OK &&
+	    strcmp(was, uri) != 0)
+		e = err_at(diag, ERR_EXISTS, path, 0, 0, "this is the "
+		    "certificate of %s: give each its own folder", was);
+	sk_X509_pop_free(certs, X509_free);
+	buf_fini(&text);
+	return e;
+}
+
+static MUST_CHECK enum err
+issue(const struct authority *authority, struct order *order,
+    const char *folder, struct diag *diag)
+{
+	EVP_PKEY *key = EVP_EC_gen("P-256");
+	X509 *cert = NULL;
+	enum err e;
+
+	MUST(key != NULL);
+	order->issuer = sk_X509_value(authority->certs, 0);
+	order->issuer_key = authority->key;
+	e = make_cert(order, key, &cert, diag);
+	if (e == OK)
+		e = file_make_dirs(folder, diag);
+	if (e == OK)
+		e = write_in(folder, "ca.pem", authority->cert_text.data,
+		    authority->cert_text.len, diag);
+	if (e == OK)
+		e = write_pair(folder, "key.pem", key, "cert.pem", cert, diag);
+	X509_free(cert);
+	EVP_PKEY_free(key);
+	return e;
+}
+
+enum err
+pki_issue(const char *authority_folder, const char *name,
+    const char *const hosts[], size_t n_hosts, int64_t valid_ns,
+    const char *folder, struct diag *diag)
+{
+	struct authority authority = { 0 };
+	char uri[PKI_URI_MAX + 1], label[LABEL_BYTES + 1];
+	struct pki_identity identity;
+	struct order order = { .uri = uri, .label = label, .hosts = hosts,
+		.n_hosts = n_hosts, .valid_ns = valid_ns };
+	enum err e;
+
+	if (n_hosts > PKI_HOSTS_MAX)
+		return err_set(diag, ERR_LIMIT,
+		    "more than %d names of machines", PKI_HOSTS_MAX);
+	e = root_read(authority_folder, &authority, diag);
+	if (e == OK) {
+		snprintf(uri, sizeof(uri), "spiffe://%s/%s", authority.cluster,
+		    name);
+		snprintf(label, sizeof(label), "%s", name);
+		e = pki_identity_parse(str_from_c(uri), &identity, NULL);
+		if (e != OK)
+			e = err_set(diag, e, "\"%s\" names nobody: expected "
+			    "member/NUMBER, agent/REGION/ID or operator/NAME",
+			    name);
+	}
+	if (e == OK)
+		e = check_owner(folder, uri, diag);
+	if (e == OK)
+		e = issue(&authority, &order, folder, diag);
+	authority_fini(&authority);
+	return e;
+}
+
+/* -- issuers of agents ------------------------------------------------------------ */
+
+enum err
+pki_issuer_new(const char *authority_folder, const char *region,
+    int64_t valid_ns, const char *folder, struct diag *diag)
+{
+	struct authority root = { 0 };
+	char uri[2 * PKI_URI_MAX], label[LABEL_BYTES + 1];
+	struct order order = { .uri = uri, .label = label,
+		.valid_ns = valid_ns, .is_ca = true };
+	EVP_PKEY *key = EVP_EC_gen("P-256");
+	X509 *cert = NULL;
+	enum err e = root_read(authority_folder, &root, diag);
+
+	MUST(key != NULL);
+	if (e == OK && region != NULL)
+		e = name_check(NAME_ID, str_from_c(region), "region", diag);
+	if (e == OK && X509_get_pathlen(sk_X509_value(root.certs, 0)) == 0)
+		e = err_at(diag, ERR_UNSUPPORTED, authority_folder, 0, 0,
+		    "this authority may have no issuers below it: make a new "
+		    "one with regent pki init");
+	if (e == OK) {
+		snprintf(uri, sizeof(uri), "%s/agent%s%s", root.uri,
+		    region == NULL ? "" : "/", region == NULL ? "" : region);
+		snprintf(label, sizeof(label), "issuer of agents%s%s",
+		    region == NULL ? "" : " in ", region == NULL ? "" : region);
+		order.issuer = sk_X509_value(root.certs, 0);
+		order.issuer_key = root.key;
+		e = make_cert(&order, key, &cert, diag);
+	}
+	if (e == OK)
+		e = file_make_dirs(folder, diag);
+	if (e == OK)
+		e = write_pair(folder, ISSUER_KEY, key, ISSUER_CERT, cert,
+		    diag);
+	X509_free(cert);
+	EVP_PKEY_free(key);
+	authority_fini(&root);
+	return e;
+}
+
+bool
+pki_issues(const struct pki *pki)
+{
+	return pki_exists_in(pki->folder, ISSUER_CERT);
+}
+
+/* What the agent is to have in its file, the issuer's certificate behind its own. */
+static void
+add_chain(X509 *cert, const struct authority *issuer, struct buf *out)
+{
+	BIO *bio = BIO_new(BIO_s_mem());
+	char *text = NULL;
+	long len;
+
+	MUST(bio != NULL && PEM_write_bio_X509(bio, cert) == 1);
+	len = BIO_get_mem_data(bio, &text);
+	buf_add(out, text, (size_t)len);
+	buf_add_str(out, buf_str(&issuer->cert_text));
+	BIO_free(bio);
+}
+
+/* The issuer is read each time: so a new one counts at once. */
+enum err
+pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
+    struct str request_text, int64_t valid_ns, struct buf *certificate,
+    struct diag *diag)
+{
+	struct authority issuer = { 0 };
+	struct pki_identity who = { .kind = PKI_AGENT };
+	char uri[PKI_URI_MAX], label[LABEL_BYTES + 1];
+	struct order order = { .uri = uri, .label = label,
+		.valid_ns = valid_ns };
+	X509_REQ *request = NULL;
+	X509 *cert = NULL;
+	enum err e = pki_read_request(request_text, &request, diag);
+
+	if (e == OK)
+		e = authority_read(pki->folder, ISSUER_CERT, ISSUER_KEY,
+		    &issuer, diag);
+	if (e == OK) {
+		snprintf(who.cluster, sizeof(who.cluster), "%s",
+		    pki->self.cluster);
+		snprintf(who.region, sizeof(who.region), "%s", region);
+		snprintf(who.name, sizeof(who.name), "%s", agent);
+		pki_identity_write(&who, uri);
+		snprintf(label, sizeof(label), "%s", agent);
+		order.issuer = sk_X509_value(issuer.certs, 0);
+		order.issuer_key = issuer.key;
+		if (!pki_is_below(uri, issuer.uri))
+			e = err_set(diag, ERR_DENIED, "the issuer here is that "
+			    "of %s, not of %s", issuer.uri, uri);
+	}
+	if (e == OK)
+		e = make_cert(&order, X509_REQ_get0_pubkey(request), &cert,
+		    diag);
+	if (e == OK)
+		add_chain(cert, &issuer, certificate);
+	X509_free(cert);
+	X509_REQ_free(request);
+	authority_fini(&issuer);
+	return e;
+}

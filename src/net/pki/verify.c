@@ -1,0 +1,313 @@
+/* What a certificate proves, and signatures made with its key.
+ *
+ * Every certificate of ca.pem is trusted as it stands there, whoever signed it:
+ * so a folder may name an intermediate authority alone.
+ *
+ * An authority whose own name has a path, as the issuers of agents have
+ * ("spiffe://CLUSTER/agent/eu"), vouches only for what is below that name. X.509 has
+ * no such constraint: its own of URIs end with the host. */
+#include <assert.h>
+#include <limits.h>
+#include <time.h>
+
+#include "net/pki/internal.h"
+
+X509_STORE *
+pki_store_of(STACK_OF(X509) * certs)
+{
+	X509_STORE *store = X509_STORE_new();
+
+	MUST(store != NULL &&
+	    X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN) == 1);
+	for (int i = 0; i < sk_X509_num(certs); i++)
+		MUST(X509_STORE_add_cert(store, sk_X509_value(certs, i)) == 1);
+	return store;
+}
+
+/* -- certificates ------------------------------------------------------------ */
+
+enum err
+pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag)
+{
+	GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name,
+	    NULL, NULL);
+	struct str uri = { 0 };
+	unsigned n_uris = 0;
+
+	for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+		const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+		const ASN1_STRING *text = name->d.uniformResourceIdentifier;
+
+		if (name->type != GEN_URI)
+			continue;
+		uri = str_from((const char *)ASN1_STRING_get0_data(text),
+		    (size_t)ASN1_STRING_length(text));
+		n_uris++;
+	}
+	/* A NUL within would end the name early. */
+	if (n_uris == 1 && uri.len < PKI_URI_MAX && uri.len > 0 &&
+	    memchr(uri.p, 0, uri.len) == NULL) {
+		memcpy(out, uri.p, uri.len);
+		out[uri.len] = '\0';
+	} else {
+		uri.len = 0;
+	}
+	GENERAL_NAMES_free(names);
+	ERR_clear_error();
+	return uri.len != 0 ? OK : err_set(diag, ERR_DENIED,
+	    "the certificate names %s identity (a URI spiffe://CLUSTER/...)",
+	    n_uris == 0 ? "no" : n_uris == 1 ? "no usable" : "more than one");
+}
+
+enum err
+pki_cert_identity(X509 *cert, struct pki_identity *ret_identity,
+    struct diag *diag)
+{
+	char uri[PKI_URI_MAX];
+	enum err e = pki_cert_uri(cert, uri, diag);
+
+	if (e == OK && X509_check_ca(cert) != 0)
+		e = err_set(diag, ERR_DENIED,
+		    "it is the certificate of an authority");
+	if (e == OK &&
+	    pki_identity_parse(str_from_c(uri), ret_identity, diag) != OK)
+		e = ERR_DENIED;
+	return e;
+}
+
+static int64_t
+time_ns(const ASN1_TIME *time)
+{
+	struct tm tm;
+	int64_t s;
+
+	if (ASN1_TIME_to_tm(time, &tm) != 1)
+		return 0;
+	s = timegm(&tm);
+	/* "99991231235959Z" is how a certificate says that it never ends. */
+	return s >= INT64_MAX / NS_PER_S ? INT64_MAX : s * NS_PER_S;
+}
+
+bool
+pki_is_below(const char *uri, const char *issuer)
+{
+	size_t len = strlen(issuer);
+
+	return strncmp(uri, issuer, len) == 0 && uri[len] == '/';
+}
+
+/* May those that vouch for the first certificate do so? */
+static MUST_CHECK enum err
+check_names(const STACK_OF(X509) * chain, struct diag *diag)
+{
+	char uri[PKI_URI_MAX], issuer[PKI_URI_MAX];
+	const char *host;
+
+	for (int i = 1; i < sk_X509_num(chain); i++) {
+		if (pki_cert_uri(sk_X509_value(chain, i), issuer, NULL) != OK)
+			continue; /* others' authorities need no such name */
+		host = strstr(issuer, "://");
+		if (host == NULL || strchr(host + 3, '/') == NULL)
+			continue;
+		if (pki_cert_uri(sk_X509_value(chain, 0), uri, diag) != OK ||
+		    !pki_is_below(uri, issuer))
+			return err_set(diag, ERR_DENIED, "the certificate "
+			    "proves nothing here: %s may not issue it", issuer);
+	}
+	return OK;
+}
+
+enum err
+pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
+    struct diag *diag)
+{
+	int64_t from = 0, until = INT64_MAX;
+	const STACK_OF(X509) * chain;
+
+	if (X509_verify_cert(ctx) != 1)
+		return err_set(diag, ERR_DENIED, "the certificate proves "
+		    "nothing here: %s", X509_verify_cert_error_string(
+			X509_STORE_CTX_get_error(ctx)));
+	chain = X509_STORE_CTX_get0_chain(ctx);
+	if (check_names(chain, diag) != OK) {
+		X509_STORE_CTX_set_error(ctx,
+		    X509_V_ERR_APPLICATION_VERIFICATION);
+		return ERR_DENIED;
+	}
+	for (int i = 0; i < sk_X509_num(chain); i++) {
+		const X509 *link = sk_X509_value(chain, i);
+
+		from = MAX(from, time_ns(X509_get0_notBefore(link)));
+		until = MIN(until, time_ns(X509_get0_notAfter(link)));
+	}
+	*ret_from_ns = from;
+	*ret_until_ns = until;
+	return OK;
+}
+
+enum err
+pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) * others,
+    unsigned long flags, int64_t *ret_from_ns, int64_t *ret_until_ns,
+    struct diag *diag)
+{
+	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
+	enum err e;
+
+	MUST(ctx != NULL && X509_STORE_CTX_init(ctx, store, cert, others) == 1);
+	X509_STORE_CTX_set_flags(ctx, flags);
+	e = pki_ctx_verify(ctx, ret_from_ns, ret_until_ns, diag);
+	X509_STORE_CTX_free(ctx);
+	ERR_clear_error();
+	return e;
+}
+
+/* -- peers --------------------------------------------------------------------- */
+
+struct pki_peer *
+pki_peer_of(X509 *cert, STACK_OF(X509) * others,
+    const struct pki_identity *identity, int64_t until_ns)
+{
+	struct pki_peer *peer = mem_zalloc(sizeof(*peer));
+
+	MUST(X509_up_ref(cert) == 1);
+	peer->cert = cert;
+	peer->others = X509_chain_up_ref(others);
+	peer->identity = *identity;
+	peer->until_ns = until_ns;
+	return peer;
+}
+
+void
+pki_peer_free(struct pki_peer *peer)
+{
+	if (peer == NULL)
+		return;
+	X509_free(peer->cert);
+	sk_X509_pop_free(peer->others, X509_free);
+	mem_free(peer);
+}
+
+const struct pki_identity *
+pki_peer_identity(const struct pki_peer *peer)
+{
+	return &peer->identity;
+}
+
+int64_t
+pki_peer_until_ns(const struct pki_peer *peer)
+{
+	return peer->until_ns;
+}
+
+enum err
+pki_read_chain(struct str chain, STACK_OF(X509) * certs, struct diag *diag)
+{
+	const unsigned char *at = (const unsigned char *)chain.p;
+	const unsigned char *end = at + chain.len;
+
+	if (chain.len == 0 || chain.len > PKI_CHAIN_MAX)
+		return err_set(diag, ERR_DENIED, "no certificate, or more than "
+		    "%d bytes of them", PKI_CHAIN_MAX);
+	while (at < end) {
+		X509 *cert = d2i_X509(NULL, &at, end - at);
+
+		if (cert == NULL)
+			return err_set(diag, ERR_DENIED,
+			    "the certificate cannot be read: %s",
+			    pki_openssl_says());
+		MUST(sk_X509_push(certs, cert) > 0);
+		if (sk_X509_num(certs) > PKI_CHAIN_CERTS_MAX)
+			return err_set(diag, ERR_DENIED,
+			    "more than %d certificates", PKI_CHAIN_CERTS_MAX);
+	}
+	return OK;
+}
+
+enum err
+pki_check_cluster(const struct pki *pki, const struct pki_identity *identity,
+    struct diag *diag)
+{
+	if (strcmp(pki->self.cluster, identity->cluster) == 0)
+		return OK;
+	return err_set(diag, ERR_DENIED, "the certificate is for the cluster "
+	    "%s, this is %s", identity->cluster, pki->self.cluster);
+}
+
+enum err
+pki_peer_new(const struct pki *pki, struct str chain,
+    struct pki_peer **ret_peer, struct diag *diag)
+{
+	STACK_OF(X509) *certs = sk_X509_new_null();
+	struct pki_identity identity;
+	int64_t from, until;
+	X509 *cert = NULL;
+	enum err e;
+
+	MUST(certs != NULL);
+	e = pki_read_chain(chain, certs, diag);
+	if (e == OK) {
+		cert = sk_X509_shift(certs);
+		e = pki_cert_verify(pki->now->store, cert, certs, 0, &from,
+		    &until, diag);
+	}
+	if (e == OK)
+		e = pki_cert_identity(cert, &identity, diag);
+	if (e == OK)
+		e = pki_check_cluster(pki, &identity, diag);
+	if (e == OK)
+		*ret_peer = pki_peer_of(cert, certs, &identity, until);
+	X509_free(cert);
+	sk_X509_pop_free(certs, X509_free);
+	return e;
+}
+
+enum err
+pki_peer_check(const struct pki *pki, const struct pki_peer *peer,
+    struct diag *diag)
+{
+	int64_t from, until;
+
+	return pki_cert_verify(pki->now->store, peer->cert, peer->others, 0,
+	    &from, &until, diag);
+}
+
+/* -- signatures -------------------------------------------------------------------- */
+
+/* The purpose goes in with its NUL: no message can begin as another purpose. */
+void
+pki_sign(const struct pki *pki, const char *purpose, struct str message,
+    unsigned char out[PKI_SIGNATURE_MAX], size_t *ret_len)
+{
+	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
+	size_t len = PKI_SIGNATURE_MAX;
+
+	MUST(ctx != NULL &&
+	    EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, pki->now->pkey) ==
+		1 &&
+	    EVP_DigestSignUpdate(ctx, purpose, strlen(purpose) + 1) == 1 &&
+	    EVP_DigestSignUpdate(ctx, message.p, message.len) == 1 &&
+	    EVP_DigestSignFinal(ctx, out, &len) == 1);
+	EVP_MD_CTX_free(ctx);
+	*ret_len = len;
+}
+
+enum err
+pki_peer_verify(const struct pki_peer *peer, const char *purpose,
+    struct str message, struct str signature, struct diag *diag)
+{
+	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
+	EVP_PKEY *key = X509_get0_pubkey(peer->cert);
+	bool ok;
+
+	MUST(ctx != NULL);
+	ok = key != NULL &&
+	    EVP_DigestVerifyInit(ctx, NULL, EVP_sha256(), NULL, key) == 1 &&
+	    EVP_DigestVerifyUpdate(ctx, purpose, strlen(purpose) + 1) == 1 &&
+	    EVP_DigestVerifyUpdate(ctx, message.p, message.len) == 1 &&
+	    EVP_DigestVerifyFinal(ctx, (const unsigned char *)signature.p,
+		signature.len) == 1;
+	EVP_MD_CTX_free(ctx);
+	ERR_clear_error();
+	return ok ? OK : err_set(diag, ERR_DENIED, "the signature is not one "
+	    "of its sender for this %s", purpose);
+}

@@ -1,0 +1,526 @@
+/* From files to a bundle. */
+#include "opa/bundle/bundle.h"
+
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "opa/bundle/files.h"
+#include "rego/tool.h"
+
+static int
+by_path(const void *a, const void *b)
+{
+	const struct bundle_file *x = a, *y = b;
+
+	return strcmp(x->path, y->path);
+}
+
+static bool
+is_test(const char *path)
+{
+	return str_ends_with(str_from_c(path), STR("_test.rego"));
+}
+
+static MUST_CHECK enum err
+add_sources(const struct bundle_files *files, struct bundle *bundle,
+    struct diag *diag)
+{
+	struct rego_globs *globs = rego_globs_new();
+	struct rego_source *sources = arena_array(files->arena,
+	    files->list.n + 1, sizeof(*sources));
+	bool *stated = arena_array(files->arena, files->list.n + 1,
+	    sizeof(*stated));
+	enum err e = OK;
+	size_t n = 0;
+
+	for (int tests = 0; tests <= 1; tests++) {
+		for (size_t i = 0; i < files->list.n && e == OK; i++) {
+			const struct bundle_file *file = &files->list.items[i];
+
+			if (file->kind != BUNDLE_REGO ||
+			    is_test(file->path) != (tests == 1))
+				continue;
+			sources[n] = (struct rego_source){
+				.file = file->path,
+				.text = file->content,
+			};
+			e = bundle_version_of(bundle, globs, file->path,
+			    &sources[n].version, &stated[n], diag);
+			n++;
+		}
+		if (tests == 0)
+			bundle->n_policies = n;
+	}
+	rego_globs_free(globs);
+	bundle->sources = sources;
+	bundle->version_stated = stated;
+	bundle->n_sources = n;
+	return e;
+}
+
+/* Where data came from, and what signatures there are. */
+static MUST_CHECK enum err
+note_files(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
+{
+	const char **data = arena_array(files->arena, files->list.n,
+	    sizeof(*data));
+	enum err e = OK;
+
+	bundle->data_files = data;
+	bundle->signatures = VALUE_UNDEF;
+	for (size_t i = 0; i < files->list.n && e == OK; i++) {
+		const struct bundle_file *file = &files->list.items[i];
+
+		if (file->kind == BUNDLE_JSON || file->kind == BUNDLE_YAML)
+			data[bundle->n_data_files++] = file->path;
+		if (file->kind == BUNDLE_SIGNATURES &&
+		    strchr(file->path, '/') == NULL)
+			e = value_from_json(files->arena, file->content,
+			    &json_limits_default, &bundle->signatures, diag);
+	}
+	return e;
+}
+
+/* What its callers take for granted where they say nothing. */
+static const struct bundle_how plain = { .unverified = true };
+
+/* What says something of the whole bundle stands at its root. A signature that
+ * nobody looks at may lie anywhere. */
+static MUST_CHECK enum err
+check_places(const struct bundle_files *files, const struct bundle_how *how,
+    struct diag *diag)
+{
+	for (size_t i = 0; i < files->list.n; i++) {
+		const struct bundle_file *file = &files->list.items[i];
+
+		if (strchr(file->path, '/') == NULL ||
+		    !(file->kind == BUNDLE_MANIFEST ||
+		    file->kind == BUNDLE_PATCH ||
+		    (file->kind == BUNDLE_SIGNATURES && !how->unverified)))
+			continue;
+		return err_set(diag, ERR_REFUSED,
+		    "bundle file \"%s\" must be at the bundle root",
+		    files->where == NULL ? file->path :
+		    load_clean_path(files->arena, arena_printf(files->arena,
+		    "%s/%s/%s", files->where,
+		    files->root == NULL ? "" : files->root, file->path)));
+	}
+	return OK;
+}
+
+static MUST_CHECK enum err
+build(struct bundle_files *files, const struct bundle_how *how,
+    struct bundle *ret, struct diag *diag)
+{
+	struct bundle bundle = {
+		.folder = files->root == NULL ? "" : files->root,
+	};
+	enum err e;
+
+	if (files->list.n > 0)
+		qsort(files->list.items, files->list.n,
+		    sizeof(*files->list.items), by_path);
+	e = check_places(files, how, diag);
+	if (e == OK && !how->unverified)
+		e = bundle_verify(files, how->verifier, diag);
+	if (e == OK) {
+		bundle_files_settle(files);
+		e = bundle_manifest_read(files, &bundle, diag);
+	}
+	if (e == OK)
+		e = bundle_patch_read(files, &bundle, diag);
+	if (e == OK && value_defined(bundle.patch) && !how->delta)
+		e = err_set(diag, ERR_REFUSED, "a delta bundle: there must be "
+		    "policies and data, not patch.json");
+	/* A signature cannot vouch for the data that they are applied to. */
+	if (e == OK && value_defined(bundle.patch) && how->verifier != NULL)
+		e = err_set(diag, ERR_REFUSED, "delta bundles do not support "
+		    "signature verification");
+	if (e == OK)
+		e = bundle_data_read(files, &bundle, diag);
+	if (e != OK)
+		return e;
+	e = note_files(files, &bundle, diag);
+	if (e != OK)
+		return e;
+	e = add_sources(files, &bundle, diag);
+	if (e != OK)
+		return e;
+	if (files->list.n == 0 && !how->empty)
+		return err_set(diag, ERR_REFUSED, "the bundle is empty: there "
+		    "is no .rego, data or .manifest file in it");
+	*ret = bundle;
+	return OK;
+}
+
+static MUST_CHECK enum err
+read_archive(struct arena *arena, const char *where, struct str bytes,
+    const struct bundle_how *how, struct bundle *ret, struct diag *diag)
+{
+	struct bundle_files files = { .arena = arena,
+		.all = !how->unverified, .where = where };
+	enum err e;
+
+	e = bundle_unpack(&files, bytes, diag);
+	if (e == OK)
+		e = build(&files, how, ret, diag);
+	bundle_files_fini(&files);
+	return e;
+}
+
+enum err
+bundle_read_archive_how(struct arena *arena, struct str bytes,
+    const struct bundle_how *how, struct bundle *ret, struct diag *diag)
+{
+	return read_archive(arena, NULL, bytes, how, ret, diag);
+}
+
+enum err
+bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret,
+    struct diag *diag)
+{
+	return read_archive(arena, NULL, bytes, &plain, ret, diag);
+}
+
+/* The files stay in `files`, as they were when they were verified. */
+static MUST_CHECK enum err
+read_dir(struct arena *arena, const char *path, const struct bundle_how *how,
+    struct bundle_files *files, struct bundle *ret, struct diag *diag)
+{
+	enum err e;
+
+	*files = (struct bundle_files){ .arena = arena, .where = path,
+		.ignore = how->ignore, .n_ignore = how->n_ignore,
+		.all = !how->unverified, .links = how->links };
+	e = bundle_walk(files, path, diag);
+	return e == OK ? build(files, how, ret, diag) : e;
+}
+
+static bool
+is_dir(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
+}
+
+enum err
+bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret,
+    struct diag *diag)
+{
+	struct bundle_files files;
+	enum err e = read_dir(arena, path, &plain, &files, ret, diag);
+
+	bundle_files_fini(&files);
+	return e;
+}
+
+enum err
+bundle_read_path(struct arena *arena, const char *path, struct bundle *ret,
+    struct diag *diag)
+{
+	return bundle_read_how(arena, path, &plain, ret, diag);
+}
+
+enum err
+bundle_read_how(struct arena *arena, const char *path,
+    const struct bundle_how *how, struct bundle *ret, struct diag *diag)
+{
+	struct bundle_files files = { 0 };
+	struct buf bytes = { 0 };
+	enum err e;
+
+	if (is_dir(path)) {
+		e = read_dir(arena, path, how, &files, ret, diag);
+		bundle_files_fini(&files);
+		return e;
+	}
+	e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, &bytes, diag);
+	if (e == OK)
+		e = read_archive(arena, path, buf_str(&bytes), how, ret, diag);
+	buf_fini(&bytes);
+	return e;
+}
+
+static MUST_CHECK enum err
+pack_dir(struct arena *arena, const char *path, const struct bundle_how *how,
+    struct buf *out, struct diag *diag)
+{
+	struct bundle_files files;
+	struct bundle bundle;
+	size_t n = 0;
+	enum err e = read_dir(arena, path, how, &files, &bundle, diag);
+
+	if (e == OK) {
+		for (size_t i = 0; i < files.list.n; i++)
+			if (files.list.items[i].kind != BUNDLE_SIGNATURES)
+				files.list.items[n++] = files.list.items[i];
+		files.list.n = n;
+		e = bundle_pack(&files, out, diag);
+	}
+	bundle_files_fini(&files);
+	return e;
+}
+
+enum err
+bundle_pack_path(const char *path, const struct bundle_how *how,
+    struct buf *out, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	size_t before = out->len;
+	struct bundle bundle;
+	enum err e;
+
+	if (is_dir(path)) {
+		e = pack_dir(arena, path, how, out, diag);
+	} else {
+		e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, out, diag);
+		if (e == OK && !how->unverified)
+			e = read_archive(arena, path,
+			    str_from(out->data + before, out->len - before),
+			    how, &bundle, diag);
+	}
+	if (e != OK)
+		out->len = before;
+	arena_free(arena);
+	return e;
+}
+
+/* -- writing -------------------------------------------------------------- */
+
+static int
+by_walk(const void *a, const void *b)
+{
+	const struct bundle_file *x = a, *y = b;
+
+	return bundle_walk_cmp(x->path, y->path);
+}
+
+static MUST_CHECK enum err
+read_all(struct bundle_files *files, const char *path, struct diag *diag)
+{
+	struct buf bytes = { 0 };
+	enum err e;
+
+	if (is_dir(path))
+		return bundle_walk(files, path, diag);
+	e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, &bytes, diag);
+	if (e == OK)
+		e = bundle_unpack(files, buf_str(&bytes), diag);
+	buf_fini(&bytes);
+	return e;
+}
+
+/* The names of a folder's parents, `n` levels up, as one finds them in its own
+ * path. */
+static MUST_CHECK enum err
+parent_name(struct arena *arena, size_t n, const char *path, const char **ret,
+    struct diag *diag)
+{
+	char here[BUNDLE_PATH_MAX * 2], *slash;
+
+	if (getcwd(here, sizeof(here)) == NULL)
+		return err_errno(diag, path);
+	while (n-- > 0 && (slash = strrchr(here, '/')) != NULL)
+		*slash = '\0';
+	slash = strrchr(here, '/');
+	if (slash == NULL)
+		return err_set(diag, ERR_REFUSED, "bundle %s: path resolves to "
+		    "the filesystem root, which has no name to use in the "
+		    "merged bundle", path);
+	*ret = arena_strdup(arena, slash + 1);
+	return OK;
+}
+
+enum err
+bundle_place(struct arena *arena, struct bundle_places *places,
+    const char *path, const char **ret, struct diag *diag)
+{
+	const char *place = load_clean_path(arena, path), *name;
+	size_t up = 0;
+	enum err e;
+
+	for (; strncmp(place, "..", 2) == 0 &&
+	    (place[2] == '/' || place[2] == '\0'); up++)
+		place += 2 + (place[2] == '/');
+	if (up > 0) {
+		e = parent_name(arena, up, path, &name, diag);
+		if (e != OK)
+			return e;
+		place = load_clean_path(arena,
+		    arena_printf(arena, "%s/%s", name, place));
+	}
+	for (size_t i = 0; i < places->list.n; i += 2)
+		if (strcmp(places->list.items[i + 1], place) == 0)
+			return err_set(diag, ERR_REFUSED, "bundles \"%s\" and "
+			    "\"%s\" would both be placed under \"%s\"",
+			    places->list.items[i], path, place);
+	avec_push(arena, &places->list, path);
+	avec_push(arena, &places->list, place);
+	*ret = place;
+	return OK;
+}
+
+enum err
+bundle_sign_paths(const char *const *paths, size_t n,
+    const struct bundle_signer *signer, struct buf *out, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct bundle_files all = { .arena = arena };
+	struct bundle_places places = { 0 };
+	enum err e = OK;
+
+	for (size_t i = 0; i < n && e == OK; i++) {
+		struct bundle_files one = { .arena = arena, .all = true };
+		const char *place = ".";
+
+		if (n > 1)
+			e = bundle_place(arena, &places, paths[i], &place,
+			    diag);
+		if (e == OK)
+			e = read_all(&one, paths[i], diag);
+		if (e == OK && one.list.n > 0)
+			qsort(one.list.items, one.list.n,
+			    sizeof(*one.list.items), by_walk);
+		for (size_t k = 0; k < one.list.n && e == OK; k++) {
+			struct bundle_file file = one.list.items[k];
+
+			file.path = bundle_path_in(arena, place, file.path);
+			avec_push(arena, &all.list, file);
+		}
+		bundle_files_fini(&one);
+	}
+	if (e == OK)
+		e = bundle_signatures(&all, false, signer, out, diag);
+	arena_free(arena);
+	return e;
+}
+
+/* The manifest's fields as OPA orders them. */
+static void
+add_manifest(struct value manifest, struct buf *out)
+{
+	static const char *const order[] = {
+#define KEY(name, type, what) #name,
+#include "opa/bundle/manifest.def"
+	};
+
+	buf_add_byte(out, '{');
+	for (size_t i = 0; i < ARRAY_LEN(order); i++) {
+		const struct value *v = value_object_get_c(manifest, order[i]);
+
+		if (v == NULL || (v->tag == VALUE_OBJECT && v->len == 0) ||
+		    value_eq(*v, value_bool(false)))
+			continue;
+		buf_printf(out, "%s\"%s\":",
+		    out->data[out->len - 1] == '{' ? "" : ",", order[i]);
+		value_to_json(*v, JSON_HTML_ESCAPE, out);
+	}
+	buf_add_c(out, "}\n");
+}
+
+static MUST_CHECK enum err
+add_file(struct bundle_files *files, const char *path, struct buf *content,
+    struct diag *diag)
+{
+	const char *checked;
+	enum err e = bundle_files_begin(files, path, &checked, diag);
+
+	if (e == OK)
+		e = bundle_files_grow(files, checked, 0, content->len, diag);
+	if (e == OK)
+		bundle_files_add(files, checked, buf_str(content));
+	buf_clear(content);
+	return e;
+}
+
+/* In the order in which a signature lists them. */
+static MUST_CHECK enum err
+add_parts(const struct bundle_parts *parts, struct bundle_files *files,
+    struct diag *diag)
+{
+	struct buf content = { 0 };
+	enum err e = OK;
+
+	for (size_t i = 0; i < parts->n_sources && e == OK; i++) {
+		buf_add_str(&content, parts->sources[i].text);
+		e = add_file(files, parts->sources[i].file, &content, diag);
+	}
+	if (e == OK) {
+		value_to_json(parts->data, JSON_HTML_ESCAPE, &content);
+		buf_add_byte(&content, '\n');
+		e = add_file(files, "data.json", &content, diag);
+	}
+	if (e == OK) {
+		add_manifest(parts->manifest, &content);
+		e = add_file(files, ".manifest", &content, diag);
+	}
+	if (e == OK && parts->signer != NULL) {
+		e = bundle_signatures(files, true, parts->signer, &content,
+		    diag);
+		if (e == OK)
+			e = add_file(files, ".signatures.json", &content, diag);
+	}
+	buf_fini(&content);
+	return e;
+}
+
+/* Who reads an archive from its beginning finds data, then policies, then
+ * what is said of them. */
+static int
+by_kind(const void *a, const void *b)
+{
+	static const int places[] = {
+		[BUNDLE_JSON] = 0,
+		[BUNDLE_OTHER] = 1,
+		[BUNDLE_REGO] = 1,
+		[BUNDLE_SIGNATURES] = 2,
+		[BUNDLE_MANIFEST] = 3,
+	};
+	const struct bundle_file *x = a, *y = b;
+	int diff = places[x->kind] - places[y->kind];
+
+	return diff != 0 ? diff : strcmp(x->path, y->path);
+}
+
+enum err
+bundle_write(const struct bundle_parts *parts, struct buf *out,
+    struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct bundle_files files = { .arena = arena, .all = true };
+	size_t before = out->len;
+	enum err e;
+
+	e = add_parts(parts, &files, diag);
+	if (e == OK) {
+		qsort(files.list.items, files.list.n, sizeof(*files.list.items),
+		    by_kind);
+		e = bundle_pack(&files, out, diag);
+	}
+	if (e != OK)
+		out->len = before;
+	bundle_files_fini(&files);
+	arena_free(arena);
+	return e;
+}
+
+bool
+bundle_has_external(const struct bundle *bundle)
+{
+	return bundle->data.tag == VALUE_OBJECT &&
+	    value_object_get_c(bundle->data, "external") != NULL;
+}
+
+struct bundle
+bundle_with_external(struct arena *arena, const struct bundle *bundle,
+    struct value external)
+{
+	struct bundle with = *bundle;
+
+	if (external.tag == VALUE_OBJECT && external.len != 0)
+		with.data = value_object_with(arena, bundle->data,
+		    value_string_c("external"), external);
+	return with;
+}

@@ -1,0 +1,153 @@
+/* Data files, put where their directories say, and held against the roots. */
+#include <stdlib.h>
+
+#include "opa/bundle/files.h"
+#include "rego/tool.h"
+
+/* Where the objects have a key in common that not both have an object under:
+ * its path goes to `out`. The depth is that of the readers. */
+static bool
+clash(struct value a, struct value b, struct buf *out)
+{
+	size_t len = out->len;
+	uint32_t i = 0, k = 0;
+
+	if (a.tag != VALUE_OBJECT || b.tag != VALUE_OBJECT)
+		return !value_eq(a, b);
+	while (i < a.len && k < b.len) {
+		int c = value_cmp(a.pairs[i].key, b.pairs[k].key);
+
+		if (c == 0) {
+			buf_add_byte(out, '/');
+			buf_add_str(out, value_str(a.pairs[i].key));
+			if (clash(a.pairs[i].val, b.pairs[k].val, out))
+				return true;
+			out->len = len;
+		}
+		i += c <= 0;
+		k += c >= 0;
+	}
+	return false;
+}
+
+/* {"a": {"b": v}} for a file in a/b. */
+static struct value
+nest(struct arena *arena, const char *path, struct value v)
+{
+	size_t end = strlen(path);
+
+	while (end > 0) {
+		size_t begin;
+
+		while (end > 0 && path[end] != '/')
+			end--;
+		if (end == 0)
+			break;
+		begin = end;
+		while (begin > 0 && path[begin - 1] != '/')
+			begin--;
+		v = value_object_with(arena, VALUE_UNDEF,
+		    value_string(str_from(path + begin, end - begin)), v);
+		end = begin == 0 ? 0 : begin - 1;
+	}
+	return v;
+}
+
+static MUST_CHECK enum err
+parse(struct arena *arena, const struct bundle_file *file, struct value *ret,
+    struct diag *diag)
+{
+	/* Room for the directories around it. */
+	struct json_limits limits = {
+		.bytes = BUNDLE_FILE_BYTES_MAX,
+		.depth = VALUE_DEPTH_MAX - BUNDLE_PATH_DEPTH_MAX,
+	};
+	struct diag inner = { 0 };
+	struct value v;
+	enum err e;
+
+	e = file->kind == BUNDLE_YAML ?
+	    yaml_to_data(arena, file->content, &v, &inner) :
+	    value_from_json(arena, file->content, &limits, &v, &inner);
+	if (e != OK)
+		return err_at(diag, e, file->path, inner.row, inner.col, "%s",
+		    inner.text);
+	v = nest(arena, file->path, v);
+	if (v.tag != VALUE_OBJECT)
+		return err_at(diag, ERR_REFUSED, file->path, 1, 1,
+		    "the root of data must be an object, not %s",
+		    value_type_name(v));
+	*ret = v;
+	return OK;
+}
+
+static bool
+leads_to_root(const struct bundle *bundle, struct str path)
+{
+	for (size_t i = 0; i < bundle->n_roots; i++) {
+		struct str root = str_from_c(bundle->roots[i]);
+
+		if (path.len == 0 ||
+		    (str_starts_with(root, path) && root.p[path.len] == '/'))
+			return true;
+	}
+	return false;
+}
+
+/* What lies at `path` and no root covers, or false. */
+static bool
+outside(const struct bundle *bundle, struct value v, struct buf *path)
+{
+	size_t len = path->len;
+
+	if (bundle_covers(bundle, buf_cstr(path)))
+		return false;
+	if (v.tag != VALUE_OBJECT || !leads_to_root(bundle, buf_str(path)))
+		return true;
+	for (uint32_t i = 0; i < v.len; i++) {
+		if (len > 0)
+			buf_add_byte(path, '/');
+		buf_add_str(path, value_str(v.pairs[i].key));
+		if (outside(bundle, v.pairs[i].val, path))
+			return true;
+		path->len = len;
+	}
+	return false;
+}
+
+enum err
+bundle_data_read(const struct bundle_files *files, struct bundle *bundle,
+    struct diag *diag)
+{
+	struct value data = value_object_from(NULL, 0);
+	struct buf path = { 0 };
+	enum err e = OK;
+
+	for (size_t i = 0; i < files->list.n && e == OK; i++) {
+		const struct bundle_file *file = &files->list.items[i];
+		struct value v;
+		int64_t start;
+
+		if (file->kind != BUNDLE_JSON && file->kind != BUNDLE_YAML)
+			continue;
+		start = clock_mono_ns();
+		e = parse(files->arena, file, &v, diag);
+		bundle->data_ns += clock_mono_ns() - start;
+		if (e != OK)
+			break;
+		buf_clear(&path);
+		if (clash(data, v, &path))
+			e = err_at(diag, ERR_REFUSED, file->path, 0, 0,
+			    "data%s has two values", buf_cstr(&path));
+		data = value_merge(files->arena, data, v);
+		buf_clear(&path);
+		if (e == OK && outside(bundle, v, &path))
+			e = err_at(diag, ERR_REFUSED, file->path, 0, 0,
+			    "data/%s lies outside of the roots",
+			    buf_cstr(&path));
+	}
+	buf_fini(&path);
+	if (e == OK)
+		bundle->data = data;
+	return e;
+}

@@ -1,0 +1,260 @@
+/* A directory as a bundle. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "opa/bundle/files.h"
+#include "rego/tool.h"
+
+static MUST_CHECK enum err walk(struct bundle_files *files, const char *dir,
+    const char *prefix, unsigned depth, struct diag *diag);
+
+static MUST_CHECK enum err
+read_one(struct bundle_files *files, const char *full, const char *relative,
+    struct diag *diag)
+{
+	struct buf content = { 0 };
+	const char *path;
+	enum err e;
+
+	if (bundle_kind_of(relative) == BUNDLE_OTHER && !files->all)
+		return OK;
+	e = bundle_files_begin(files, relative, &path, diag);
+	if (e == OK)
+		e = file_read(full, BUNDLE_FILE_BYTES_MAX, &content, diag);
+	if (e == OK)
+		e = bundle_files_grow(files, path, 0, content.len, diag);
+	if (e == OK)
+		bundle_files_add(files, path, buf_str(&content));
+	buf_fini(&content);
+	return e;
+}
+
+/* Would it be of the bundle if it were a file, or does it lead to some? */
+static bool
+matters(const struct bundle_files *files, const char *full,
+    const char *relative)
+{
+	struct stat st;
+
+	return files->all || bundle_kind_of(relative) != BUNDLE_OTHER ||
+	    (stat(full, &st) == 0 && S_ISDIR(st.st_mode));
+}
+
+static bool
+leads_to_file(const char *link)
+{
+	struct stat st;
+
+	return stat(link, &st) == 0 && S_ISREG(st.st_mode);
+}
+
+static enum err
+visit(void *arg, const char *dir, const char *prefix, const char *name,
+    unsigned depth, struct diag *diag)
+{
+	struct bundle_files *files = arg;
+	const char *full = arena_printf(files->arena, "%s/%s", dir, name);
+	const char *relative = prefix[0] == '\0' ?
+	    arena_strdup(files->arena, name) :
+	    arena_printf(files->arena, "%s/%s", prefix, name);
+	struct stat st;
+
+	if (lstat(full, &st) != 0)
+		return err_errno(diag, full);
+	if (S_ISLNK(st.st_mode) && files->links && leads_to_file(full))
+		return read_one(files, full, relative, diag);
+	if (S_ISDIR(st.st_mode))
+		return walk(files, full, relative, depth + 1, diag);
+	if (!S_ISREG(st.st_mode) && !matters(files, full, relative))
+		return OK;
+	if (!S_ISREG(st.st_mode))
+		return err_at(diag, ERR_REFUSED, relative, 0, 0,
+		    "neither a file nor a directory: links and devices are "
+		    "refused");
+	return read_one(files, full, relative, diag);
+}
+
+static bool
+is_left_out(const struct bundle_files *files, const char *name)
+{
+	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+		return true;
+	for (size_t i = 0; i < files->n_ignore; i++)
+		if (fnmatch(files->ignore[i], name, FNM_PATHNAME) == 0)
+			return true;
+	return !files->all && bundle_is_hidden(name);
+}
+
+typedef enum err entry_fn(void *arg, const char *dir, const char *prefix,
+    const char *name, unsigned depth, struct diag *diag);
+
+/* Calls `fn` for each name in the folder that is not left out, until it fails. */
+static MUST_CHECK enum err
+each_entry(const struct bundle_files *files, const char *path,
+    const char *prefix, unsigned depth, entry_fn *fn, void *arg,
+    struct diag *diag)
+{
+	struct dirent *entry;
+	enum err e = OK;
+	DIR *dir;
+
+	if (depth > BUNDLE_PATH_DEPTH_MAX)
+		return err_at(diag, ERR_LIMIT, prefix, 0, 0,
+		    "directories nest too deeply");
+	dir = opendir(path);
+	if (dir == NULL)
+		return err_errno(diag, path);
+	while (e == OK && (entry = readdir(dir)) != NULL)
+		if (!is_left_out(files, entry->d_name))
+			e = fn(arg, path, prefix, entry->d_name, depth, diag);
+	closedir(dir);
+	return e;
+}
+
+static enum err
+walk(struct bundle_files *files, const char *path, const char *prefix,
+    unsigned depth, struct diag *diag)
+{
+	return each_entry(files, path, prefix, depth, visit, files, diag);
+}
+
+/* -- the root ------------------------------------------------------------- */
+
+struct manifests {
+	const struct bundle_files *files;
+	VEC(const char *) folders; /* that have one, as "a/b" */
+	VEC(const char *) sources; /* policies and data, wherever they are */
+};
+
+static bool
+is_source(const char *name)
+{
+	static const char *const ends[] = { ".rego", ".json", ".yaml", ".yml" };
+
+	for (size_t i = 0; i < ARRAY_LEN(ends); i++)
+		if (str_ends_with(str_from_c(name), str_from_c(ends[i])))
+			return true;
+	return false;
+}
+
+static MUST_CHECK enum err find_manifests(struct manifests *found,
+    const char *path, const char *prefix, unsigned depth, struct diag *diag);
+
+/* Looks at names only: what lies above a manifest is not read at all. */
+static enum err
+see_entry(void *arg, const char *dir, const char *prefix, const char *name,
+    unsigned depth, struct diag *diag)
+{
+	struct manifests *found = arg;
+	struct arena *arena = found->files->arena;
+	const char *full = arena_printf(arena, "%s/%s", dir, name);
+	const char *relative = bundle_path_in(arena, prefix, name);
+	struct stat st;
+
+	if (lstat(full, &st) != 0)
+		return err_errno(diag, full);
+	if (S_ISDIR(st.st_mode))
+		return find_manifests(found, full, relative, depth + 1, diag);
+	if (strcmp(name, ".manifest") == 0)
+		avec_push(arena, &found->folders, prefix);
+	else if (is_source(name))
+		avec_push(arena, &found->sources, relative);
+	return OK;
+}
+
+static enum err
+find_manifests(struct manifests *found, const char *path, const char *prefix,
+    unsigned depth, struct diag *diag)
+{
+	return each_entry(found->files, path, prefix, depth, see_entry, found,
+	    diag);
+}
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return bundle_walk_cmp(*(const char *const *)a,
+	    *(const char *const *)b);
+}
+
+static const char *
+manifest_in(struct arena *arena, const char *path, const char *folder)
+{
+	return load_clean_path(arena,
+	    arena_printf(arena, "%s/%s/.manifest", path, folder));
+}
+
+/* The folder below `path` that has the manifest: the bundle's root. */
+static MUST_CHECK enum err
+find_root(const struct bundle_files *files, const char *path, const char **ret,
+    struct diag *diag)
+{
+	struct manifests found = { .files = files };
+	const char **folders;
+	enum err e = find_manifests(&found, path, "", 0, diag);
+
+	if (e != OK)
+		return e;
+	folders = found.folders.items;
+	if (found.folders.n > 1) {
+		qsort(folders, found.folders.n, sizeof(*folders),
+		    compare_names);
+		return err_set(diag, ERR_REFUSED, "bundle read failed: bundle "
+		    "contains manifest files in multiple directories: "
+		    "\"%s\" and \"%s\"",
+		    manifest_in(files->arena, path, folders[0]),
+		    manifest_in(files->arena, path, folders[1]));
+	}
+	*ret = found.folders.n == 0 ? "" : folders[0];
+	return OK;
+}
+
+size_t
+bundle_list_above(struct arena *arena, const char *path,
+    const struct bundle_how *how, const char **ret_root,
+    const char *const **ret)
+{
+	const struct bundle_files files = { .arena = arena,
+		.ignore = how->ignore, .n_ignore = how->n_ignore };
+	struct manifests found = { .files = &files };
+	const char *root;
+	size_t n = 0, len;
+
+	if (find_manifests(&found, path, "", 0, NULL) != OK ||
+	    found.folders.n != 1 || found.folders.items[0][0] == '\0')
+		return 0; /* a file, a fault that is told elsewhere... */
+	root = found.folders.items[0];
+	len = strlen(root);
+	for (size_t i = 0; i < found.sources.n; i++) {
+		const char *file = found.sources.items[i];
+
+		if (strncmp(file, root, len) != 0 || file[len] != '/')
+			found.sources.items[n++] = load_clean_path(arena,
+			    arena_printf(arena, "%s/%s", path, file));
+	}
+	if (n > 0)
+		qsort(found.sources.items, n, sizeof(*found.sources.items),
+		    compare_names);
+	*ret_root = load_clean_path(arena,
+	    arena_printf(arena, "%s/%s", path, root));
+	*ret = found.sources.items;
+	return n;
+}
+
+enum err
+bundle_walk(struct bundle_files *files, const char *path, struct diag *diag)
+{
+	const char *root;
+	enum err e = find_root(files, path, &root, diag);
+
+	if (e != OK)
+		return e;
+	files->root = root;
+	return walk(files, root[0] == '\0' ? path :
+	    arena_printf(files->arena, "%s/%s", path, root), "", 0, diag);
+}

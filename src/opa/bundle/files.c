@@ -1,0 +1,180 @@
+/* The files of a bundle in memory: paths checked, sizes counted. */
+#include "opa/bundle/files.h"
+
+#include <stdlib.h>
+
+#include "rego/tool.h"
+
+void
+bundle_files_fini(struct bundle_files *files)
+{
+	map_fini(&files->paths);
+}
+
+static const char *
+base_name(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+
+	return slash == NULL ? path : slash + 1;
+}
+
+const char *
+bundle_path_in(struct arena *arena, const char *place, const char *file)
+{
+	const char *path = load_clean_path(arena,
+	    arena_printf(arena, "%s/%s", place, file));
+
+	return path + (path[0] == '/');
+}
+
+enum bundle_kind
+bundle_kind_of(const char *path)
+{
+	const char *name = base_name(path);
+
+	if (strcmp(name, ".manifest") == 0)
+		return BUNDLE_MANIFEST;
+	if (strcmp(name, ".signatures.json") == 0)
+		return BUNDLE_SIGNATURES;
+	if (strcmp(name, "patch.json") == 0)
+		return BUNDLE_PATCH;
+	if (strcmp(name, "data.json") == 0)
+		return BUNDLE_JSON;
+	if (strcmp(name, "data.yaml") == 0 || strcmp(name, "data.yml") == 0)
+		return BUNDLE_YAML;
+	if (str_ends_with(str_from_c(name), STR(".rego")))
+		return BUNDLE_REGO;
+	return BUNDLE_OTHER;
+}
+
+bool
+bundle_is_hidden(const char *name)
+{
+	return name[0] == '.' && strcmp(name, ".manifest") != 0 &&
+	    strcmp(name, ".signatures.json") != 0;
+}
+
+int
+bundle_walk_cmp(const char *a, const char *b)
+{
+	while (*a != '\0' && *a == *b)
+		a++, b++;
+	return (*a == '/' ? 1 : (unsigned char)*a) -
+	    (*b == '/' ? 1 : (unsigned char)*b);
+}
+
+/* Is a file of a directory hidden, or in a folder that is? */
+static bool
+is_below_hidden(const char *path)
+{
+	while (!bundle_is_hidden(path)) {
+		path += strcspn(path, "/");
+		if (*path++ == '\0')
+			return false;
+	}
+	return true;
+}
+
+void
+bundle_files_settle(struct bundle_files *files)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < files->list.n; i++) {
+		const struct bundle_file *file = &files->list.items[i];
+
+		if (file->kind != BUNDLE_OTHER &&
+		    !(files->root != NULL && is_below_hidden(file->path)))
+			files->list.items[n++] = *file;
+	}
+	files->list.n = n;
+}
+
+/* Why a path is not one inside of the bundle, or NULL. */
+static const char *
+path_wrong(struct str path)
+{
+	size_t begin = 0, depth = 0;
+
+	if (path.len == 0)
+		return "an empty path";
+	if (path.len > BUNDLE_PATH_MAX)
+		return "the path is too long";
+	if (!utf8_valid(path))
+		return "the path is not UTF-8";
+	for (size_t i = 0; i <= path.len; i++) {
+		struct str part;
+
+		if (i < path.len && ((unsigned char)path.p[i] < 0x20 ||
+		    path.p[i] == '\\' || path.p[i] == 0x7f))
+			return "the path has a forbidden character";
+		if (i < path.len && path.p[i] != '/')
+			continue;
+		part = str_from(path.p + begin, i - begin);
+		if (str_eq_c(part, ".."))
+			return "the path leaves the bundle";
+		if (part.len == 0 || str_eq_c(part, "."))
+			return begin == 0 ? "the path is absolute" :
+			    "the path is not normal";
+		if (++depth > BUNDLE_PATH_DEPTH_MAX)
+			return "the path has too many components";
+		begin = i + 1;
+	}
+	return NULL;
+}
+
+enum err
+bundle_files_begin(struct bundle_files *files, const char *path,
+    const char **ret_path, struct diag *diag)
+{
+	const char *wrong;
+	char *copy;
+
+	if (strncmp(path, "./", 2) == 0)
+		path += 2;
+	wrong = path_wrong(str_from_c(path));
+	if (wrong != NULL)
+		return err_at(diag, ERR_REFUSED, path, 0, 0, "%s", wrong);
+	if (files->paths.n >= BUNDLE_FILES_MAX)
+		return err_set(diag, ERR_LIMIT,
+		    "the bundle has more than %d files", BUNDLE_FILES_MAX);
+	copy = arena_strdup(files->arena, path);
+	if (map_has(&files->paths, str_from_c(copy)))
+		return err_at(diag, ERR_REFUSED, path, 0, 0,
+		    "the path is in the bundle twice");
+	IGNORED(map_put(&files->paths, str_from_c(copy), copy));
+	*ret_path = copy;
+	return OK;
+}
+
+enum err
+bundle_files_grow(struct bundle_files *files, const char *path, size_t len,
+    size_t more, struct diag *diag)
+{
+	if (more > BUNDLE_FILE_BYTES_MAX - len)
+		return err_at(diag, ERR_LIMIT, path, 0, 0,
+		    "the file is larger than %d bytes", BUNDLE_FILE_BYTES_MAX);
+	if (more > BUNDLE_BYTES_MAX - files->bytes)
+		return err_set(diag, ERR_LIMIT,
+		    "the bundle's files are larger than %d bytes in all",
+		    BUNDLE_BYTES_MAX);
+	files->bytes += more;
+	return OK;
+}
+
+void
+bundle_files_add(struct bundle_files *files, const char *path,
+    struct str content)
+{
+	struct bundle_file file = {
+		.path = path,
+		.kind = bundle_kind_of(path),
+	};
+
+	if (file.kind == BUNDLE_OTHER && !files->all)
+		return;
+	file.content = str_from(arena_strndup(files->arena, content.p,
+	    content.len), content.len);
+	avec_push(files->arena, &files->list, file);
+}

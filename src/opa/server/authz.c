@@ -1,0 +1,158 @@
+/* Who may ask: data.system.authz.allow says it, of each request. */
+#include "opa/server/internal.h"
+
+/* As Go spells the names of headers: "x-api-key" is X-Api-Key. */
+static struct value
+canonical(struct arena *arena, struct str name)
+{
+	char *text = arena_strndup(arena, name.p, name.len);
+	bool first = true;
+
+	for (size_t i = 0; i < name.len; i++) {
+		char c = text[i];
+
+		if (first && c >= 'a' && c <= 'z')
+			text[i] = (char)(c - 'a' + 'A');
+		else if (!first && c >= 'A' && c <= 'Z')
+			text[i] = (char)(c - 'A' + 'a');
+		first = c == '-';
+	}
+	return value_string(str_from(text, name.len));
+}
+
+/* {name: [value, ...]} with another value of that name. */
+static struct value
+add(struct arena *arena, struct value map, struct value name, struct str text)
+{
+	const struct value *old = value_object_get(map, name);
+	size_t n = old == NULL ? 0 : old->len;
+	struct value *items = arena_array(arena, n + 1, sizeof(*items));
+
+	if (n > 0)
+		memcpy(items, old->items, n * sizeof(*items));
+	items[n] = value_string(text);
+	return value_object_with(arena, map, name, value_array(items, n + 1));
+}
+
+static struct value
+headers(struct exchange *x)
+{
+	struct value map = value_object_from(NULL, 0);
+
+	for (size_t i = 0; i < x->request->n_headers; i++) {
+		const struct opa_header *header = &x->request->headers[i];
+
+		if (header->name.len != 4 ||
+		    strncasecmp(header->name.p, "host", 4) != 0)
+			map = add(x->arena, map,
+			    canonical(x->arena, header->name), header->value);
+	}
+	return map;
+}
+
+/* An escaped slash is part of a name, but in those of policies. */
+static struct value
+path(struct exchange *x)
+{
+	struct str rest = x->path;
+	VEC(struct value) list = { 0 };
+
+	if (str_starts_with(rest, STR("/v1/policies/")) ||
+	    str_starts_with(rest, STR("/v1/compile/")))
+		IGNORED(ask_unescape(x->arena, rest, false, &rest));
+	while (rest.len > 0) {
+		ptrdiff_t slash = str_find(rest, STR("/"), 1);
+		size_t len = slash < 0 ? rest.len : (size_t)slash;
+		struct str part = str_from(rest.p + 1, len - 1);
+
+		IGNORED(ask_unescape(x->arena, part, false, &part));
+		avec_push(x->arena, &list, value_string(part));
+		rest = str_from(rest.p + len, rest.len - len);
+	}
+	return value_array(list.items, list.n);
+}
+
+/* Of those whose body is a question; false with an answer where it is none. */
+static bool
+read_body(struct exchange *x, struct value *ret)
+{
+	struct diag diag = { 0 };
+
+	*ret = VALUE_UNDEF;
+	if (!str_eq_c(x->request->method, "POST") ||
+	    str_starts_with(x->path, STR("/v1/policies")))
+		return true;
+	if (ask_document(x, ret, &diag) == OK)
+		return true;
+	reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
+	return false;
+}
+
+static struct value
+input_of(struct exchange *x, struct value body)
+{
+	struct str said = ask_header(x->request, "Authorization");
+	struct value params = value_object_from(NULL, 0);
+	struct value_pair *pairs = arena_array(x->arena, 6, sizeof(*pairs));
+	size_t n = 0;
+
+	for (size_t i = 0; i < x->params.n; i++)
+		params = add(x->arena, params, value_string(
+		    x->params.items[i].name), x->params.items[i].value);
+	pairs[n++] = (struct value_pair){ value_string(STR("path")), path(x) };
+	pairs[n++] = (struct value_pair){ value_string(STR("method")),
+		value_string(x->request->method) };
+	pairs[n++] = (struct value_pair){ value_string(STR("params")), params };
+	pairs[n++] = (struct value_pair){ value_string(STR("headers")),
+		headers(x) };
+	if (value_defined(body))
+		pairs[n++] = (struct value_pair){ value_string(STR("body")),
+			body };
+	if (x->opa->config.identifies && str_starts_with(said, STR("Bearer ")))
+		pairs[n++] = (struct value_pair){ value_string(STR("identity")),
+			value_string(str_from(said.p + 7, said.len - 7)) };
+	return value_object_from(pairs, n);
+}
+
+/* A decision is a boolean, or an object with its reason. */
+static bool
+judge(struct exchange *x, const struct ask *ask)
+{
+	struct value said = ask->results.n == 0 ? VALUE_UNDEF :
+						  ask->results.list[0].exprs[0];
+	const struct value *allowed = value_object_find(said, "allowed");
+	const struct value *reason = value_object_find(said, "reason");
+
+	if (said.tag == VALUE_TRUE ||
+	    (allowed != NULL && allowed->tag == VALUE_TRUE))
+		return true;
+	if (!value_defined(said))
+		reply_fail(x, 500, "internal_error", NULL,
+		    "authorization policy missing or undefined");
+	else if (said.tag == VALUE_OBJECT && allowed == NULL)
+		reply_fail(x, 500, "internal_error", NULL,
+		    "document missing or undefined");
+	else if (reason != NULL && reason->tag == VALUE_STRING)
+		reply_fail(x, 401, "unauthorized", NULL, STR_FMT,
+		    STR_ARG(value_str(*reason)));
+	else
+		reply_fail(x, 401, "unauthorized", NULL,
+		    "request rejected by administrative policy");
+	return false;
+}
+
+bool
+authz_allows(struct exchange *x)
+{
+	struct ask ask = { .query = STR("data.system.authz.allow"),
+		.plain = true };
+	struct value body;
+	bool allowed;
+
+	if (!read_body(x, &body))
+		return false;
+	ask.input = input_of(x, body);
+	allowed = ask_run(x, &ask) && judge(x, &ask);
+	ask_fini(&ask);
+	return allowed;
+}

@@ -1,0 +1,171 @@
+/* Documents: what /v1/data and /v0/data say of them. */
+#include "opa/server/internal.h"
+#include "regent/version.h"
+
+static void
+tell_provenance(struct exchange *x)
+{
+	const struct world *world = x->world;
+
+	if (!ask_flag(x, "provenance"))
+		return;
+	reply_member(x, "provenance");
+	/* Builds are the same whenever they are made, but OPA's SDK for JavaScript
+	 * refuses an answer where this is no time. */
+	buf_add_c(&x->json, "{\"version\":\"" REGENT_VERSION "\","
+	    "\"build_commit\":\"\",\"build_timestamp\":\"1970-01-01T00:00:00Z\","
+	    "\"build_hostname\":\"\"");
+	for (size_t i = 0; i < world->n_bundles; i++) {
+		buf_add_c(&x->json, i == 0 ? ",\"bundles\":{" : ",");
+		value_to_json(value_string_c(world->bundles[i].name),
+		    JSON_HTML_ESCAPE, &x->json);
+		buf_add_c(&x->json, ":{\"revision\":");
+		value_to_json(value_string_c(world->bundles[i].revision),
+		    JSON_HTML_ESCAPE, &x->json);
+		buf_add_byte(&x->json, '}');
+	}
+	buf_add_c(&x->json, world->n_bundles > 0 ? "}}" : "}");
+}
+
+/* The answer to /v1/data; an undefined document is no member of it. */
+static void
+data_answer(struct exchange *x, struct value input, bool warn)
+{
+	struct ask ask = { .input = input,
+		.strict = ask_flag(x, "strict-builtin-errors") };
+	struct value result = VALUE_UNDEF;
+
+	if (!ask_path_query(x, x->path, &ask.query, NULL))
+		return;
+	if (!ask_run(x, &ask))
+		goto out;
+	if (ask.results.n > 0)
+		result = ask.results.list[0].exprs[0];
+	if (x->opa->config.decision_ids || x->opa->config.log.ledger != NULL)
+		reply_text(x, "decision_id", str_from_c(reply_id(x)));
+	tell_provenance(x);
+	if (value_defined(result) || ask_explain(x) == TRACE_FULL)
+		ask_tell(x, &ask);
+	stopwatch_count(&x->watch, "server_query_cache_hit", ask.hit);
+	reply_metrics(x);
+	if (value_defined(result)) {
+		reply_value(x, "result", result);
+		labels_tell(x, &ask.labels);
+	}
+	if (warn) {
+		reply_member(x, "warning");
+		buf_add_c(&x->json, "{\"code\":\"api_usage_warning\","
+		    "\"message\":\"'input' key missing from the request\"}");
+	}
+	reply_object(x);
+out:
+	event_log(x, &(struct opa_decision){ .path = x->path, .input = input,
+	    .result = result});
+	ask_fini(&ask);
+}
+
+void
+data_get(struct exchange *x)
+{
+	const struct str *text = ask_param(x, "input");
+	struct value input = VALUE_UNDEF;
+	struct diag diag = { 0 };
+
+	stopwatch_start(&x->watch);
+	if (text != NULL && value_from_json(x->arena, *text,
+	    &json_limits_default, &input, &diag) != OK) {
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "parameter contains malformed input document: %s",
+		    diag.text);
+		return;
+	}
+	stopwatch_lap(&x->watch, "rego_input_parse");
+	data_answer(x, input, false);
+}
+
+void
+data_post(struct exchange *x)
+{
+	struct value body, input = VALUE_UNDEF;
+	struct diag diag = { 0 };
+	const struct value *found;
+
+	stopwatch_start(&x->watch);
+	if (ask_document(x, &body, &diag) == OK && value_defined(body) &&
+	    body.tag != VALUE_OBJECT && body.tag != VALUE_NULL)
+		IGNORED(err_set(&diag, ERR_INVAL, "expected an object, got %s",
+		    value_type_name(body)));
+	if (diag.code != OK) {
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "body contains malformed input document: %s", diag.text);
+		return;
+	}
+	found = ask_member(x, body, "input");
+	if (found != NULL && found->tag != VALUE_NULL)
+		input = *found;
+	stopwatch_lap(&x->watch, "rego_input_parse");
+	data_answer(x, input, !value_defined(input));
+}
+
+/* -- webhooks: the body is the input, and the answer is the document -------- */
+
+/* Is it there, but undefined? So it is where a rule stands on the way to it. */
+static bool
+has_rule(const struct exchange *x, struct str shown)
+{
+	size_t n = rego_policy_n_rules(x->world->policy);
+
+	for (size_t i = 0; i < n; i++) {
+		struct str path =
+		    str_from_c(rego_policy_rule(x->world->policy, i).path);
+
+		if (str_starts_with(shown, path) && (shown.len == path.len ||
+		    shown.p[path.len] == '.' || shown.p[path.len] == '['))
+			return true;
+	}
+	return false;
+}
+
+static void
+webhook(struct exchange *x, struct str path)
+{
+	struct opa_decision decision = { .path = path };
+	struct ask ask = { 0 };
+	struct diag diag = { 0 };
+	struct str shown;
+
+	if (ask_document(x, &ask.input, &diag) != OK) {
+		reply_fail(x, 400, "invalid_parameter", NULL, "unexpected parse "
+		    "error for input: body contains malformed input document: "
+		    "%s", diag.text);
+		return;
+	}
+	if (!value_defined(ask.input))
+		ask.input = VALUE_NIL;
+	if (!ask_path_query(x, path, &ask.query, &shown))
+		return;
+	if (ask_run(x, &ask) && ask.results.n == 0) {
+		reply_fail(x, 404, "undefined_document", NULL,
+		    "document %s: " STR_FMT, has_rule(x, shown) ? "undefined" :
+		    "missing", STR_ARG(shown));
+	} else if (x->answer->status == 0) {
+		decision.result = ask.results.list[0].exprs[0];
+		value_to_json(decision.result, JSON_HTML_ESCAPE, &x->json);
+		reply_json(x);
+	}
+	decision.input = ask.input;
+	event_log(x, &decision);
+	ask_fini(&ask);
+}
+
+void
+data_webhook(struct exchange *x)
+{
+	webhook(x, x->path);
+}
+
+void
+data_default(struct exchange *x)
+{
+	webhook(x, STR("system/main"));
+}

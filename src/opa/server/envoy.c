@@ -1,0 +1,295 @@
+/* What OPA's plugin for Envoy lets policies see of a request, and what they may answer:
+ * policies that were written for it run here as they are. */
+#include "opa/server/internal.h"
+#include "api/wire/wire.h"
+
+enum {
+	ENVOY_DEPTH_MAX = 100, /* of a JSON body */
+	ENVOY_LIST_MAX = 1000, /* headers and the like in an answer */
+};
+
+/* -- the input ------------------------------------------------------------ */
+
+static struct str
+text_at(struct value object, const char *name)
+{
+	const struct value *v = value_object_find(object, name);
+
+	return v == NULL || v->tag != VALUE_STRING ? STR("") : value_str(*v);
+}
+
+static struct value
+member(struct value object, const char *name)
+{
+	const struct value *v = value_object_find(object, name);
+
+	return v == NULL ? VALUE_UNDEF : *v;
+}
+
+typedef VEC(struct value) values;
+
+/* "a=1&a=2&b" is {"a": ["1", "2"], "b": [""]}. What has a wrong escape is left out. */
+static struct value
+read_form(struct arena *arena, struct str text)
+{
+	VEC(struct value_pair) pairs = { 0 };
+	struct map names = { 0 };
+	struct map_entry *e;
+
+	while (text.len > 0) {
+		struct str value = ask_cut(&text, '&');
+		bool odd = value.len == 0 ||
+		    memchr(value.p, ';', value.len) != NULL;
+		struct str name = ask_cut(&value, '=');
+		values *list;
+
+		if (odd || !ask_unescape(arena, name, true, &name) ||
+		    !ask_unescape(arena, value, true, &value))
+			continue;
+		list = map_get(&names, name);
+		if (list == NULL) {
+			list = arena_zalloc(arena, sizeof(*list));
+			IGNORED(map_put(&names, name, list) == NULL);
+		}
+		avec_push(arena, list, value_string(value));
+	}
+	for (size_t i = 0; (e = map_next(&names, &i)) != NULL;) {
+		const values *list = e->data;
+		const struct value_pair pair = { value_string(e->key),
+			value_array(list->items, list->n) };
+
+		avec_push(arena, &pairs, pair);
+	}
+	map_fini(&names);
+	return value_object_from(pairs.items, pairs.n);
+}
+
+/* "/a/b%2Fc?x=1": the parts of the path are cut where it has no escapes any more, and
+ * what stands behind two slashes is a host, as in any URL. */
+static enum err
+read_path(struct arena *arena, struct str target, struct value *ret_path,
+    struct value *ret_query, struct diag *diag)
+{
+	struct str url = ask_cut(&target, '#'), path = ask_cut(&url, '?');
+	values parts = { 0 };
+
+	if (str_starts_with(path, STR("//")) &&
+	    !str_starts_with(path, STR("///"))) {
+		path = str_from(path.p + 2, path.len - 2);
+		ask_cut(&path, '/');
+	}
+	if (!ask_unescape(arena, path, false, &path))
+		return err_set(diag, ERR_SYNTAX, "the path has a wrong escape");
+	while (path.len > 0 && path.p[0] == '/')
+		path = str_from(path.p + 1, path.len - 1);
+	for (bool more = true; more;) {
+		more = path.len > 0 && memchr(path.p, '/', path.len) != NULL;
+		avec_push(arena, &parts, value_string(ask_cut(&path, '/')));
+	}
+	*ret_path = value_array(parts.items, parts.n);
+	*ret_query = read_form(arena, url);
+	return OK;
+}
+
+static enum err
+read_body(struct arena *arena, struct value http, struct value *ret,
+    bool *ret_truncated, struct diag *diag)
+{
+	const struct json_limits limits = { OPA_BODY_MAX, ENVOY_DEPTH_MAX };
+	struct value headers = member(http, "headers");
+	struct str type = text_at(headers, "content-type");
+	struct str body = text_at(http, "body"), len;
+	bool form = str_find(type,
+	    STR("application/x-www-form-urlencoded"), 0) >= 0;
+	uint64_t whole = 0;
+
+	*ret = VALUE_NIL;
+	*ret_truncated = false;
+	if (body.len == 0 || (!form &&
+	    str_find(type, STR("application/json"), 0) < 0))
+		return OK;
+	len = text_at(headers, "content-length");
+	for (size_t i = 0; i < len.len && i < 18; i++)
+		whole = whole * 10 + (uint64_t)(len.p[i] - '0');
+	*ret_truncated = whole > body.len;
+	if (*ret_truncated)
+		return OK;
+	if (!form)
+		return value_from_json(arena, body, &limits, ret, diag);
+	*ret = read_form(arena, body);
+	return OK;
+}
+
+struct header_reader {
+	struct arena *arena;
+	VEC(struct value_pair) pairs;
+};
+
+/* Policies know them in small letters, as HTTP/2 has them. */
+static void
+read_header(void *ctx, const char *name, const char *value)
+{
+	struct header_reader *reader = ctx;
+	char *small = arena_strdup(reader->arena, name);
+	struct value_pair pair;
+
+	for (char *c = small; *c != '\0'; c++)
+		if (*c >= 'A' && *c <= 'Z')
+			*c = (char)(*c - 'A' + 'a');
+	pair.key = value_string(utf8_mended(reader->arena, str_from_c(small)));
+	pair.val = value_string(utf8_mended(reader->arena,
+	    str_from_c(arena_strdup(reader->arena, value))));
+	avec_push(reader->arena, &reader->pairs, pair);
+}
+
+struct value
+opa_envoy_attributes(struct arena *arena, const struct http_request *request,
+    struct str path)
+{
+	struct header_reader headers = { .arena = arena };
+	struct str body = str_from(arena_strndup(arena, request->body.p,
+	    request->body.len), request->body.len);
+	const char *host = arena_strdup(arena, http_header(request, "Host"));
+	struct value http;
+
+	http_headers(request, read_header, &headers);
+	http = wire_object(arena, (struct wire_field[]){
+	    { "method", value_string_c(arena_strdup(arena, request->method)) },
+	    { "path", value_string(utf8_mended(arena, path)) },
+	    { "host", value_string(utf8_mended(arena, str_from_c(host))) },
+	    { "headers", value_object_from(headers.pairs.items,
+		headers.pairs.n) },
+	    { body.len == 0 ? NULL : "body",
+		value_string(utf8_mended(arena, body)) },
+	    { NULL, VALUE_UNDEF } });
+	return value_nest(arena, STR("request/http"), http);
+}
+
+enum err
+opa_envoy_input(struct arena *arena, struct value attributes, struct value *ret,
+    struct diag *diag)
+{
+	struct value http = member(member(attributes, "request"), "http");
+	struct value version = wire_object(arena, (struct wire_field[]){
+	    { "encoding", value_string_c("protojson") },
+	    { "ext_authz", value_string_c("v3") }, { NULL, VALUE_UNDEF } });
+	struct value path, query, body;
+	bool truncated;
+	enum err e = read_path(arena, text_at(http, "path"), &path, &query,
+	    diag);
+
+	if (e == OK)
+		e = read_body(arena, http, &body, &truncated, diag);
+	if (e == OK)
+		*ret = wire_object(arena, (struct wire_field[]){
+		    { "attributes", attributes }, { "parsed_path", path },
+		    { "parsed_query", query }, { "parsed_body", body },
+		    { "truncated_body", value_bool(truncated) },
+		    { "version", version }, { NULL, VALUE_UNDEF } });
+	return e;
+}
+
+/* -- the answer ----------------------------------------------------------- */
+
+static const struct {
+	const char *name;
+	bool names; /* and no values */
+} lists[] = {
+	[OPA_HEADERS] = { "headers" },
+	[OPA_CLIENT_HEADERS] = { "response_headers_to_add" },
+	[OPA_REMOVED_HEADERS] = { "request_headers_to_remove", true },
+	[OPA_PARAMETERS] = { "query_parameters_to_set" },
+	[OPA_REMOVED_PARAMETERS] = { "query_parameters_to_remove", true },
+};
+
+static bool
+add_field(struct arena *arena, struct opa_fields *fields, struct value name,
+    struct value value)
+{
+	struct http_field field = { NULL, "" };
+
+	if (name.tag != VALUE_STRING || value.tag != VALUE_STRING ||
+	    fields->n == ENVOY_LIST_MAX)
+		return false;
+	field.name = arena_strndup(arena, name.text, name.len);
+	field.value = arena_strndup(arena, value.text, value.len);
+	avec_push(arena, fields, field);
+	return true;
+}
+
+/* {"name": "value", "other": ["one", "two"]} */
+static bool
+read_fields(struct arena *arena, struct value v, struct opa_fields *fields)
+{
+	bool good = v.tag == VALUE_OBJECT;
+
+	for (size_t i = 0; good && i < v.len; i++) {
+		struct value name = v.pairs[i].key, value = v.pairs[i].val;
+
+		if (value.tag != VALUE_ARRAY) {
+			good = add_field(arena, fields, name, value);
+			continue;
+		}
+		for (size_t k = 0; good && k < value.len; k++)
+			good = add_field(arena, fields, name, value.items[k]);
+	}
+	return good;
+}
+
+/* Of names, or of fields as one object or as several. */
+static bool
+read_list(struct arena *arena, struct value v, bool names,
+    struct opa_fields *fields)
+{
+	bool good = true;
+
+	if (v.tag != VALUE_ARRAY)
+		return !names && read_fields(arena, v, fields);
+	for (size_t i = 0; good && i < v.len; i++)
+		good = names ? add_field(arena, fields, v.items[i],
+		    value_string_c("")) : read_fields(arena, v.items[i], fields);
+	return good;
+}
+
+static enum err
+wrong(const char *name, struct diag *diag)
+{
+	return err_set(diag, ERR_INVAL, "the policy's %s has a wrong type or "
+	    "value", name);
+}
+
+enum err
+opa_envoy_answer(struct arena *arena, struct value decision,
+    struct opa_ruling *ret, struct diag *diag)
+{
+	struct value allowed = value_is_bool(decision) ? decision :
+	    member(decision, "allowed");
+	struct value status = member(decision, "http_status");
+	struct value body = member(decision, "body");
+	struct value metadata = member(decision, "dynamic_metadata");
+	struct opa_ruling ruling = { .status = 403, .metadata = metadata };
+	int64_t n = ruling.status;
+
+	if (!value_is_bool(allowed))
+		return err_set(diag, ERR_INVAL, "the policy says neither true, "
+		    "nor false, nor {\"allowed\": ...}");
+	ruling.denied = allowed.tag == VALUE_FALSE;
+	if (value_defined(status) && (!value_to_int64(status, &n) || n < 100 ||
+	    n > 599))
+		return wrong("http_status", diag);
+	ruling.status = (unsigned)n;
+	if (value_defined(body) && body.tag != VALUE_STRING)
+		return wrong("body", diag);
+	ruling.body = value_defined(body) ? value_str(body) : STR("");
+	if (value_defined(metadata) && metadata.tag != VALUE_OBJECT)
+		return wrong("dynamic_metadata", diag);
+	for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
+		struct value v = member(decision, lists[i].name);
+
+		if (value_defined(v) && !read_list(arena, v, lists[i].names,
+		    &ruling.lists[i]))
+			return wrong(lists[i].name, diag);
+	}
+	*ret = ruling;
+	return OK;
+}

@@ -1,0 +1,227 @@
+/* Masks: what is erased from an event of the decision log, or replaced in it. */
+#include "opa/server/internal.h"
+
+enum { MASK_PARTS_MAX = 64 };
+
+struct mask {
+	bool upsert;
+	struct value value;
+	struct str shown; /* the path as the event tells it */
+	struct parts path; /* its parts, escaped: so OPA looks for them */
+};
+
+/* -- reading ---------------------------------------------------------------- */
+
+/* As a part of a URL's path: "a b" is a%20b. */
+static struct str
+escaped(struct arena *arena, struct str part)
+{
+	struct buf out = { 0 };
+	struct str ret;
+
+	for (size_t i = 0; i < part.len; i++) {
+		unsigned char c = (unsigned char)part.p[i];
+
+		if ((c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
+		    (c >= 'a' && c <= 'z') ||
+		    (c != '\0' && strchr("-_.~$&+=:@", c) != NULL))
+			buf_add_byte(&out, (char)c);
+		else
+			buf_printf(&out, "%%%02X", c);
+	}
+	ret = str_from(arena_strndup(arena, out.data, out.len), out.len);
+	buf_fini(&out);
+	return ret;
+}
+
+static enum err
+read_path(struct arena *arena, struct str path, struct mask *mask,
+    struct diag *diag)
+{
+	struct buf shown = { 0 };
+	struct str rest = path;
+
+	while (rest.len > 0 && rest.p[0] == '/' &&
+	    mask->path.list.n < MASK_PARTS_MAX) {
+		ptrdiff_t slash = str_find(rest, STR("/"), 1);
+		size_t len = slash < 0 ? rest.len : (size_t)slash;
+		struct str part = str_from(rest.p + 1, len - 1), plain;
+
+		if (!ask_unescape(arena, part, false, &plain))
+			break;
+		part = escaped(arena, part);
+		avec_push(arena, &mask->path.list, part);
+		buf_printf(&shown, "/" STR_FMT, STR_ARG(part));
+		rest = str_from(rest.p + len, rest.len - len);
+	}
+	mask->shown = str_from(arena_strndup(arena, shown.data, shown.len),
+	    shown.len);
+	buf_fini(&shown);
+	if (path.len == 0 || rest.len > 0)
+		return err_set(diag, ERR_INVAL, "\"" STR_FMT "\" is no path "
+		    "such as /input/password", STR_ARG(path));
+	if (!str_eq_c(mask->path.list.items[0], "input") &&
+	    !str_eq_c(mask->path.list.items[0], "result") &&
+	    !str_eq_c(mask->path.list.items[0], "nd_builtin_cache"))
+		return err_set(diag, ERR_INVAL, STR_FMT ": only /input, /result "
+		    "and /nd_builtin_cache have masks", STR_ARG(path));
+	return OK;
+}
+
+static struct str
+text_of(struct value rule, const char *name)
+{
+	const struct value *found = value_object_find(rule, name);
+
+	return found != NULL && found->tag == VALUE_STRING ?
+	    value_str(*found) : STR("");
+}
+
+static enum err
+read_mask(struct arena *arena, struct value rule, struct mask *ret,
+    struct diag *diag)
+{
+	const struct value *found = value_object_find(rule, "value");
+	struct str op = text_of(rule, "op");
+
+	*ret = (struct mask){ .value = found != NULL ? *found : VALUE_NIL };
+	if (rule.tag == VALUE_STRING)
+		return read_path(arena, value_str(rule), ret, diag);
+	if (rule.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, "a mask is a path or an "
+		    "object, not %s", value_type_name(rule));
+	ret->upsert = str_eq_c(op, "upsert");
+	if (!ret->upsert && !str_eq_c(op, "remove"))
+		return err_set(diag, ERR_INVAL, "op: \"" STR_FMT "\" is "
+		    "neither remove nor upsert", STR_ARG(op));
+	return read_path(arena, text_of(rule, "path"), ret, diag);
+}
+
+/* -- changing --------------------------------------------------------------- */
+
+/* The place of the part in an object or an array; false where there is none. */
+static bool
+find(struct value v, struct str part, uint32_t *ret)
+{
+	uint64_t n = 0;
+	size_t i = part.len > 1 && part.p[0] == '+' ? 1 : 0;
+
+	if (v.tag == VALUE_OBJECT) {
+		const struct value *found = value_object_get(v,
+		    value_string(part));
+
+		if (found != NULL)
+			*ret = (uint32_t)(CONTAINER_OF(found,
+			    const struct value_pair, val) - v.pairs);
+		return found != NULL;
+	}
+	if (v.tag != VALUE_ARRAY || part.len == 0 || part.len > 9)
+		return false;
+	for (; i < part.len; i++) {
+		if (part.p[i] < '0' || part.p[i] > '9')
+			return false;
+		n = n * 10 + (uint64_t)(part.p[i] - '0');
+	}
+	*ret = (uint32_t)n;
+	return n < v.len;
+}
+
+static struct value
+without(struct arena *arena, struct value v, uint32_t at)
+{
+	size_t size = v.tag == VALUE_OBJECT ? sizeof(*v.pairs) :
+					      sizeof(*v.items);
+	char *rest = arena_array(arena, v.len, size);
+	const char *all = v.tag == VALUE_OBJECT ? (const void *)v.pairs :
+						  (const void *)v.items;
+
+	memcpy(rest, all, at * size);
+	memcpy(rest + at * size, all + (at + 1) * size,
+	    (v.len - at - 1) * size);
+	return v.tag == VALUE_OBJECT ?
+	    value_object_sorted((void *)rest, v.len - 1) :
+	    value_array((void *)rest, v.len - 1);
+}
+
+static struct value
+with(struct arena *arena, struct value v, struct str part, uint32_t at,
+    struct value item)
+{
+	struct value *items;
+
+	if (v.tag == VALUE_OBJECT)
+		return value_object_with(arena, v, value_string(part), item);
+	items = arena_memdup(arena, v.items, v.len * sizeof(*items));
+	items[at] = item;
+	return value_array(items, v.len);
+}
+
+/* Changes what stands at the path below `v`. False, and nothing is changed, where there
+ * is no such place. */
+static bool
+change_at(struct arena *arena, const struct mask *mask, size_t depth,
+    struct value *v)
+{
+	struct str part = mask->path.list.items[depth];
+	bool last = depth + 1 == mask->path.list.n;
+	struct value inner = value_object_from(NULL, 0);
+	uint32_t at = 0;
+	bool found = find(*v, part, &at);
+
+	/* In objects a place is made. */
+	if (!found && (!mask->upsert || v->tag != VALUE_OBJECT))
+		return false;
+	if (last && !mask->upsert) {
+		*v = without(arena, *v, at);
+		return true;
+	}
+	if (found)
+		inner = v->tag == VALUE_OBJECT ? v->pairs[at].val :
+						 v->items[at];
+	if (last)
+		inner = mask->value;
+	else if (!change_at(arena, mask, depth + 1, &inner))
+		return false;
+	*v = with(arena, *v, part, at, inner);
+	return true;
+}
+
+static void
+add_text(struct arena *arena, struct value *event, const char *name,
+    struct str text)
+{
+	const struct value *old = value_object_find(*event, name);
+	size_t n = old == NULL ? 0 : old->len;
+	struct value *items = arena_array(arena, n + 1, sizeof(*items));
+
+	if (n > 0)
+		memcpy(items, old->items, n * sizeof(*items));
+	items[n] = value_string(text);
+	*event = value_object_with(arena, *event, value_string_c(name),
+	    value_array(items, n + 1));
+}
+
+enum err
+mask_event(struct arena *arena, struct value rules, struct value *event,
+    struct diag *diag)
+{
+	struct mask *masks = arena_array(arena, rules.len, sizeof(*masks));
+	enum err e = OK;
+
+	if (rules.tag != VALUE_ARRAY && rules.tag != VALUE_SET)
+		return err_set(diag, ERR_INVAL, "masks are a set, not %s",
+		    value_type_name(rules));
+	for (uint32_t i = 0; i < rules.len && e == OK; i++)
+		e = read_mask(arena, rules.items[i], &masks[i], diag);
+	for (uint32_t i = 0; i < rules.len && e == OK; i++) {
+		uint32_t at;
+
+		/* Of what is not there at all nothing is masked. */
+		if (find(*event, masks[i].path.list.items[0], &at) &&
+		    change_at(arena, &masks[i], 0, event))
+			add_text(arena, event,
+			    masks[i].upsert ? "masked" : "erased",
+			    masks[i].shown);
+	}
+	return e;
+}

@@ -1,0 +1,213 @@
+/* Policies: what /v1/policies tells and changes. */
+#include "opa/server/internal.h"
+
+/* A file's path, without the slash that it may begin with. */
+static const char *
+id_of(const struct rego_source *source)
+{
+	return source->file + (source->file[0] == '/');
+}
+
+static const struct rego_source *
+find(const struct world *world, struct str name)
+{
+	for (size_t i = 0; i < world->n_sources; i++)
+		if (str_eq_c(name, id_of(&world->sources[i])))
+			return &world->sources[i];
+	return NULL;
+}
+
+/* Names have no part that stands for another, so slashes are all the same. */
+static struct str
+name_of(struct exchange *x)
+{
+	struct str name;
+
+	IGNORED(ask_unescape(x->arena, x->path, false, &name));
+	return name;
+}
+
+static void
+add_policy(struct exchange *x, const struct rego_source *source)
+{
+	const struct tool_show show = { .json = true, .compact = true };
+	struct rego_errors errors = { .arena = x->arena };
+
+	buf_add_c(&x->json, "{\"id\":");
+	value_to_json(value_string_c(id_of(source)), JSON_HTML_ESCAPE,
+	    &x->json);
+	buf_add_c(&x->json, ",\"raw\":");
+	value_to_json(value_string(source->text), JSON_HTML_ESCAPE, &x->json);
+	buf_add_c(&x->json, ",\"ast\":");
+	if (tool_show(source, &show, &x->json, &errors) != OK)
+		buf_add_c(&x->json, "null");
+	buf_add_byte(&x->json, '}');
+}
+
+void
+policies_list(struct exchange *x)
+{
+	reply_member(x, "result");
+	buf_add_byte(&x->json, '[');
+	for (size_t i = 0; i < x->world->n_sources; i++) {
+		if (i > 0)
+			buf_add_byte(&x->json, ',');
+		add_policy(x, &x->world->sources[i]);
+	}
+	buf_add_byte(&x->json, ']');
+	reply_object(x);
+}
+
+/* There is none of that name. */
+static void
+fail_name(struct exchange *x, struct str name)
+{
+	struct buf quoted = { 0 };
+
+	value_to_rego(value_string(name), &quoted);
+	reply_fail(x, 404, "resource_not_found", NULL,
+	    "storage_not_found_error: policy id %s", buf_cstr(&quoted));
+	buf_fini(&quoted);
+}
+
+void
+policies_get(struct exchange *x)
+{
+	struct str name = name_of(x);
+	const struct rego_source *source = find(x->world, name);
+
+	if (source == NULL) {
+		fail_name(x, name);
+		return;
+	}
+	reply_member(x, "result");
+	add_policy(x, source);
+	reply_object(x);
+}
+
+/* Does a bundle own its package? Then that is the answer. */
+static bool
+is_owned(struct exchange *x, const struct rego_source *source)
+{
+	struct rego_errors errors = { .arena = x->arena };
+	struct parts path = { 0 };
+	struct str package;
+	const char *text;
+
+	if (x->world->n_bundles == 0 ||
+	    rego_read_package(source, NULL, &text, &errors) != OK)
+		return false;
+	package = str_from_c(text);
+	while (package.len > 0) {
+		ptrdiff_t dot = str_find(package, STR("."), 0);
+		size_t len = dot < 0 ? package.len : (size_t)dot;
+
+		if (package.p != text) /* the word data is none of it */
+			avec_push(x->arena, &path.list,
+			    str_from(package.p, len));
+		len += dot >= 0;
+		package = str_from(package.p + len, package.len - len);
+	}
+	return write_is_owned(x, &path);
+}
+
+/* Compiles the list, and serves it from now on. */
+static void
+replace(struct exchange *x, struct arena *arena, struct rego_source *sources,
+    size_t n, const char *code)
+{
+	const struct rego_watch watch = { stopwatch_done, &x->watch };
+	struct rego_options how = world_options(x->world->data);
+	struct rego_errors errors = { .arena = x->arena };
+	struct change change = { .arena = arena, .sources = sources,
+		.n_sources = n };
+
+	how.watch = &watch;
+	stopwatch_start(&x->watch);
+	if (rego_compile(sources, n, &how, &change.policy, &errors) != OK) {
+		reply_fail(x, 400, code, &errors,
+		    "error(s) occurred while compiling module(s)");
+		arena_free(arena);
+		return;
+	}
+	world_change(x->opa, x->world, &change);
+	reply_metrics(x);
+	reply_object(x);
+}
+
+void
+policies_put(struct exchange *x)
+{
+	const struct world *world = x->world;
+	struct str name = name_of(x), body = { 0 };
+	const struct rego_source *old = find(world, name);
+	struct rego_errors errors = { .arena = x->arena };
+	struct rego_source *sources, source = { 0 };
+	struct diag diag = { 0 };
+	struct arena *arena;
+	size_t at = old == NULL ? world->n_sources :
+				  (size_t)(old - world->sources);
+
+	if (old != NULL && is_owned(x, old))
+		return;
+	stopwatch_start(&x->watch);
+	if (ask_body(x, &body, &diag) != OK) {
+		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
+		return;
+	}
+	stopwatch_lap(&x->watch, "server_read_bytes");
+	if (old != NULL && str_eq(old->text, body)) {
+		reply_metrics(x);
+		reply_object(x);
+		return;
+	}
+	source = (struct rego_source){ old != NULL ? old->file :
+	    arena_strndup(x->arena, name.p, name.len), body,
+	    x->opa->config.version, false };
+	if (rego_check_syntax(&source, 1, NULL, &errors) != OK) {
+		if (errors.list.items[0].loc.row == 0) /* there is no text */
+			reply_fail(x, 400, "invalid_parameter", NULL,
+			    "%s:0: rego_parse_error: %s", source.file,
+			    errors.list.items[0].text);
+		else
+			reply_fail(x, 400, "invalid_parameter", &errors,
+			    "error(s) occurred while compiling module(s)");
+		return;
+	}
+	if (is_owned(x, &source))
+		return;
+	arena = arena_new();
+	sources = arena_array(arena, world->n_sources + 1, sizeof(*sources));
+	if (world->n_sources > 0)
+		memcpy(sources, world->sources,
+		    world->n_sources * sizeof(*sources));
+	source.file = arena_strdup(arena, source.file);
+	source.text.p = arena_strndup(arena, body.p, body.len);
+	sources[at] = source;
+	replace(x, arena, sources, world->n_sources + (old == NULL),
+	    "invalid_parameter");
+}
+
+void
+policies_delete(struct exchange *x)
+{
+	const struct world *world = x->world;
+	struct str name = name_of(x);
+	const struct rego_source *old = find(world, name);
+	struct rego_source *sources;
+	struct arena *arena;
+	size_t n = 0;
+
+	if (old == NULL) {
+		fail_name(x, name);
+		return;
+	}
+	if (is_owned(x, old))
+		return;
+	arena = arena_new();
+	sources = arena_array(arena, world->n_sources, sizeof(*sources));
+	for (size_t i = 0; i < world->n_sources; i++)
+		if (&world->sources[i] != old)
+			sources[n++] = world->sources[i];
+	replace(x, arena, sources, n, "invalid_operation");
+}

@@ -1,0 +1,105 @@
+/* Queries that clients write themselves. */
+#include "opa/server/internal.h"
+
+static void
+query_answer(struct exchange *x, struct str query, struct value input)
+{
+	struct ask ask = { .query = query, .input = input, .adhoc = true };
+	struct value *results, result = VALUE_UNDEF;
+	size_t blanks = 0;
+
+	while (blanks < query.len && strchr(" \t\r\n", query.p[blanks]) != NULL)
+		blanks++;
+	if (blanks == query.len) {
+		reply_fail(x, 500, "internal_error", NULL,
+		    "cannot evaluate empty query");
+		return;
+	}
+	if (ask_run(x, &ask)) {
+		ask_tell(x, &ask);
+		reply_metrics(x);
+		results = arena_array(x->arena, ask.results.n,
+		    sizeof(*results));
+		for (size_t i = 0; i < ask.results.n; i++)
+			results[i] = ask.results.list[i].bindings;
+		result = ask.results.n == 0 ? VALUE_NIL :
+		    value_array(results, ask.results.n);
+		if (ask.results.n > 0)
+			reply_value(x, "result", result);
+		labels_tell(x, &ask.labels);
+		reply_object(x);
+	}
+	if (!ask.unread)
+		event_log(x, &(struct opa_decision){ .query = query,
+		    .input = input, .result = result });
+	ask_fini(&ask);
+}
+
+static enum err
+query_check(const struct exchange *x, struct str query, struct diag *diag)
+{
+	size_t max = x->opa->config.query_max;
+
+	return max == 0 || query.len <= max ? OK : err_set(diag, ERR_LIMIT,
+	    "query: it has more than %zu bytes", max);
+}
+
+void
+query_get(struct exchange *x)
+{
+	const struct str *query = ask_param(x, "q");
+	struct diag diag = { 0 };
+
+	if (query == NULL)
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "missing parameter 'q'");
+	else if (query_check(x, *query, &diag) != OK)
+		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
+	else
+		query_answer(x, *query, VALUE_UNDEF);
+}
+
+enum err
+query_read(struct exchange *x, struct value *ret_body, struct str *ret_query,
+    struct value *ret_input, struct diag *diag)
+{
+	const struct value *query, *input;
+	struct value body;
+	enum err e = ask_document(x, &body, diag);
+
+	if (e != OK)
+		return e;
+	if (!value_defined(body))
+		return err_set(diag, ERR_SYNTAX, "EOF");
+	if (body.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, "expected an object, got %s",
+		    value_type_name(body));
+	query = ask_member(x, body, "query");
+	if (query != NULL && query->tag != VALUE_STRING)
+		return err_set(diag, ERR_INVAL,
+		    "query: expected a string, "
+		    "got %s",
+		    value_type_name(*query));
+	input = ask_member(x, body, "input");
+	*ret_body = body;
+	*ret_query = query == NULL ? STR("") : value_str(*query);
+	*ret_input = input == NULL || input->tag == VALUE_NULL ? VALUE_UNDEF :
+								 *input;
+	return query_check(x, *ret_query, diag);
+}
+
+void
+query_post(struct exchange *x)
+{
+	struct value body, input;
+	struct diag diag = { 0 };
+	struct str query;
+
+	if (query_read(x, &body, &query, &input, &diag) == OK)
+		query_answer(x, query, input);
+	else
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "error(s) occurred "
+		    "while decoding request: %s",
+		    diag.text);
+}

@@ -1,0 +1,478 @@
+/* Writing documents: PUT, PATCH and DELETE of /v1/data.
+ *
+ * What is written is an operation of a delta bundle (bundle_patch); whether it may
+ * be, and what is said if not, are OPA's. */
+#include "opa/server/internal.h"
+
+#include "opa/bundle/bundle.h"
+
+enum { PATCHES_MAX = 10000 }; /* operations of one request */
+
+enum op { OP_ADD, OP_REPLACE, OP_REMOVE };
+/* As bundles have them: adding makes what is missing above it. */
+static const char *const op_names[] = { [OP_ADD] = "upsert",
+	[OP_REPLACE] = "replace", [OP_REMOVE] = "remove" };
+
+/* -- what is refused -------------------------------------------------------- */
+
+static struct str
+joined(struct exchange *x, const struct str *parts, size_t n)
+{
+	struct buf text = { 0 };
+	struct str ret;
+
+	for (size_t i = 0; i < n; i++) {
+		buf_add_byte(&text, '/');
+		for (size_t k = 0; k < parts[i].len; k++) {
+			unsigned char c = (unsigned char)parts[i].p[k];
+
+			if (c > 0x20 && c < 0x7f &&
+			    strchr("\"#%,/;<>?[\\]^`{|}", c) == NULL)
+				buf_add_byte(&text, (char)c);
+			else
+				buf_printf(&text, "%%%02X", c);
+		}
+	}
+	if (n == 0)
+		buf_add_byte(&text, '/');
+	ret = str_from_c(arena_strdup(x->arena, buf_cstr(&text)));
+	buf_fini(&text);
+	return ret;
+}
+
+static bool
+fail_missing(struct exchange *x, const struct parts *path, const char *why)
+{
+	struct str at = joined(x, path->list.items, path->list.n);
+
+	if (why == NULL)
+		reply_fail(x, 404, "resource_not_found", NULL,
+		    "storage_not_found_error: document does not exist");
+	else
+		reply_fail(x, 404, "resource_not_found", NULL,
+		    "storage_not_found_error: " STR_FMT ": %s", STR_ARG(at),
+		    why);
+	return false;
+}
+
+static bool
+fail_patch(struct exchange *x, const char *why)
+{
+	reply_fail(x, 400, "invalid_parameter", NULL,
+	    "storage_invalid_patch_error: %s", why);
+	return false;
+}
+
+static bool
+is_below(const struct parts *path, const char *root)
+{
+	struct str rest = str_from_c(root);
+
+	for (size_t i = 0; i < path->list.n && rest.len > 0; i++) {
+		ptrdiff_t slash = str_find(rest, STR("/"), 0);
+		size_t len = slash < 0 ? rest.len : (size_t)slash;
+
+		if (!str_eq(path->list.items[i], str_from(rest.p, len)))
+			return false;
+		len += slash >= 0;
+		rest = str_from(rest.p + len, rest.len - len);
+	}
+	return true;
+}
+
+bool
+write_is_owned(struct exchange *x, const struct parts *path)
+{
+	const struct world *world = x->world;
+	struct str at = joined(x, path->list.items, path->list.n);
+
+	if (path->list.n == 0 && world->n_bundles > 0) {
+		reply_fail(x, 400, "invalid_parameter", NULL, "can't write to "
+		    "document root with bundle roots configured");
+		return true;
+	}
+	for (size_t i = 0; i < world->n_bundles; i++) {
+		const struct opa_bundle *bundle = &world->bundles[i];
+
+		for (size_t k = 0; k < bundle->n_roots; k++) {
+			if (!is_below(path, bundle->roots[k]))
+				continue;
+			if (bundle->roots[k][0] == '\0')
+				reply_fail(x, 400, "invalid_parameter", NULL,
+				    "all paths owned by bundle \"%s\"",
+				    bundle->name);
+			else
+				reply_fail(x, 400, "invalid_parameter", NULL,
+				    "path %s is owned by bundle \"%s\"",
+				    at.p + 1, bundle->name);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* -- finding ---------------------------------------------------------------- */
+
+/* The part as an index of `array`; else why it is none. */
+static const char *
+index_of(struct value array, struct str part, uint32_t *ret)
+{
+	uint64_t i = 0;
+
+	if (part.len == 0 || part.len > 9)
+		return "array index must be integer";
+	for (size_t k = 0; k < part.len; k++) {
+		if (part.p[k] < '0' || part.p[k] > '9')
+			return "array index must be integer";
+		i = i * 10 + (uint64_t)(part.p[k] - '0');
+	}
+	*ret = (uint32_t)i;
+	return i < array.len ? NULL : "array index out of range";
+}
+
+/* What stands at the first `n` parts: UNDEF, and why, where nothing does. */
+static struct value
+find(struct value data, const struct parts *path, size_t n,
+    const char **ret_why)
+{
+	*ret_why = NULL;
+	for (size_t i = 0; i < n; i++) {
+		struct str part = path->list.items[i];
+		const struct value *found = NULL;
+		uint32_t at;
+
+		if (data.tag == VALUE_OBJECT)
+			found = value_object_get(data, value_string(part));
+		else if (data.tag == VALUE_ARRAY &&
+		    (*ret_why = index_of(data, part, &at)) == NULL)
+			found = &data.items[at];
+		if (found == NULL)
+			return VALUE_UNDEF;
+		data = *found;
+	}
+	return data;
+}
+
+/* May the operation be done in the document above it? */
+static bool
+may_apply(struct exchange *x, struct value data, const struct parts *path,
+    enum op op)
+{
+	size_t n = path->list.n;
+	const char *why;
+	struct value above = find(data, path, n - 1, &why);
+	struct str last = path->list.items[n - 1];
+	uint32_t at;
+
+	if (above.tag == VALUE_OBJECT)
+		return op == OP_ADD || value_object_get(above,
+		    value_string(last)) != NULL ? true :
+		    fail_missing(x, path, NULL);
+	if (above.tag != VALUE_ARRAY)
+		return fail_missing(x, path, why);
+	why = index_of(above, last, &at);
+	if (why == NULL)
+		return true;
+	if (str_eq_c(last, "-") || str_eq_c(last,
+	    arena_printf(x->arena, "%u", above.len)))
+		return op == OP_ADD ? true : fail_patch(x, arena_printf(x->arena,
+		    "%s: invalid patch path", joined(x, path->list.items, n).p));
+	return fail_missing(x, path, why);
+}
+
+/* -- changing --------------------------------------------------------------- */
+
+static bool
+apply(struct exchange *x, struct arena *arena, enum op op,
+    const struct parts *path, struct value v, struct value *data)
+{
+	struct value_pair pairs[] = {
+		{ value_string(STR("op")), value_string_c(op_names[op]) },
+		{ value_string(STR("path")), VALUE_NIL },
+		{ value_string(STR("value")), v },
+	};
+	struct buf at = { 0 };
+	struct diag diag = { 0 };
+	struct value operation;
+	enum err e;
+
+	for (size_t i = 0; i < path->list.n; i++) {
+		struct str part = path->list.items[i];
+
+		buf_add_byte(&at, '/');
+		for (size_t k = 0; k < part.len; k++)
+			if (part.p[k] == '~' || part.p[k] == '/')
+				buf_add_c(&at, part.p[k] == '~' ? "~0" : "~1");
+			else
+				buf_add_byte(&at, part.p[k]);
+	}
+	pairs[1].val = value_string(buf_str(&at));
+	operation = value_object_from(pairs, ARRAY_LEN(pairs));
+	e = bundle_patch(arena, value_array(&operation, 1), data, &diag);
+	buf_fini(&at);
+	if (e != OK)
+		reply_fail(x, 500, "internal_error", NULL, "%s", diag.text);
+	return e == OK;
+}
+
+/* Does one of the policies' rules stand where data are? Names with other bytes than
+ * letters are left to the compiler. */
+static bool
+may_clash(const struct world *world, struct value data)
+{
+	size_t n = rego_policy_n_rules(world->policy);
+
+	for (size_t i = 0; i < n; i++) {
+		struct str rest = str_from_c(rego_policy_rule(world->policy,
+		    i).path + strlen("data."));
+		const struct value *at = &data;
+
+		while (at != NULL && at->tag == VALUE_OBJECT && rest.len > 0) {
+			ptrdiff_t dot = str_find(rest, STR("."), 0);
+			size_t len = dot < 0 ? rest.len : (size_t)dot;
+
+			if (memchr(rest.p, '[', rest.len) != NULL)
+				break;
+			at = value_object_get(*at,
+			    value_string(str_from(rest.p, len)));
+			len += dot >= 0;
+			rest = str_from(rest.p + len, rest.len - len);
+		}
+		if (at != NULL)
+			return true;
+	}
+	return false;
+}
+
+static void
+commit(struct exchange *x, struct arena *arena, struct value data)
+{
+	const struct world *world = x->world;
+	const struct change change = { .arena = arena, .data = data };
+	struct rego_options how = world_options(data);
+	struct rego_errors errors = { .arena = x->arena };
+	struct rego_policy *policy = NULL;
+
+	if (may_clash(world, data) && rego_compile(world->sources,
+	    world->n_sources, &how, &policy, &errors) != OK) {
+		reply_fail_text(x, 400, "invalid_parameter", &errors);
+		arena_free(arena);
+		return;
+	}
+	rego_policy_unref(policy);
+	world_change(x->opa, world, &change);
+	if (!ask_flag(x, "metrics")) {
+		reply_status(x, 204);
+		return;
+	}
+	reply_metrics(x);
+	reply_object(x);
+}
+
+static bool
+read_json(struct exchange *x, struct arena *arena, struct value *ret)
+{
+	const struct json_limits limits = { OPA_BODY_MAX,
+		VALUE_DEPTH_MAX - OPA_PATH_MAX };
+	struct diag diag = { 0 };
+	struct str body;
+
+	stopwatch_start(&x->watch);
+	if (ask_body(x, &body, &diag) == OK && body.len == 0)
+		IGNORED(err_set(&diag, ERR_SYNTAX, "EOF"));
+	else if (diag.code == OK)
+		IGNORED(value_from_json(arena, body, &limits, ret, &diag));
+	if (diag.code != OK)
+		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
+	stopwatch_lap(&x->watch, "rego_input_parse");
+	return diag.code == OK;
+}
+
+static bool
+read_path(struct exchange *x, struct parts *ret)
+{
+	if (ask_parts(x->arena, x->path, ret))
+		return !write_is_owned(x, ret);
+	reply_fail(x, 400, "invalid_parameter", NULL, "bad path: " STR_FMT,
+	    STR_ARG(x->path));
+	return false;
+}
+
+/* Documents that are missing above it are made: each must be an object. */
+static bool
+may_put(struct exchange *x, const struct parts *path)
+{
+	const char *why;
+
+	for (size_t n = path->list.n; n-- > 0;) {
+		struct value above = find(x->world->data, path, n, &why);
+
+		if (above.tag == VALUE_OBJECT)
+			return true;
+		if (value_defined(above)) {
+			reply_fail(x, 404, "resource_conflict", NULL,
+			    "storage_write_conflict_error: %s",
+			    joined(x, path->list.items, n).p);
+			return false;
+		}
+	}
+	return true;
+}
+
+void
+write_put(struct exchange *x)
+{
+	struct arena *arena = arena_new();
+	struct value v = VALUE_UNDEF, data = x->world->data;
+	struct parts path = { 0 };
+	const char *why;
+	bool ok = read_json(x, arena, &v) && read_path(x, &path);
+
+	if (ok && value_defined(find(data, &path, path.list.n, &why))) {
+		if (str_eq_c(ask_header(x->request, "If-None-Match"), "*")) {
+			reply_status(x, 304);
+			ok = false;
+		}
+	} else if (ok) {
+		ok = may_put(x, &path);
+	}
+	if (ok && path.list.n == 0) {
+		ok = v.tag == VALUE_OBJECT ? true :
+		    fail_patch(x, "root must be object");
+		data = v;
+	} else if (ok) {
+		ok = apply(x, arena, OP_ADD, &path, v, &data);
+	}
+	if (ok)
+		commit(x, arena, data);
+	else
+		arena_free(arena);
+}
+
+void
+write_delete(struct exchange *x)
+{
+	struct arena *arena = arena_new();
+	struct value data = x->world->data;
+	struct parts path = { 0 };
+	const char *why;
+	bool ok = read_path(x, &path);
+
+	if (ok && !value_defined(find(data, &path, path.list.n, &why)))
+		ok = fail_missing(x, &path, why);
+	else if (ok && path.list.n == 0)
+		ok = fail_patch(x, "root cannot be removed");
+	if (ok && apply(x, arena, OP_REMOVE, &path, VALUE_NIL, &data))
+		commit(x, arena, data);
+	else
+		arena_free(arena);
+}
+
+/* -- JSON Patch ------------------------------------------------------------- */
+
+struct operation {
+	enum op op;
+	struct parts path;
+	struct value value;
+};
+
+static struct str
+text_of(const struct exchange *x, struct value operation, const char *name)
+{
+	const struct value *v = ask_member(x, operation, name);
+
+	return v == NULL || v->tag != VALUE_STRING ? STR("") : value_str(*v);
+}
+
+/* "~1" and "~0" of JSON pointers. */
+static struct str
+plain(struct arena *arena, struct str part)
+{
+	char *out = arena_alloc(arena, part.len + 1);
+	size_t n = 0;
+
+	for (size_t i = 0; i < part.len; i++) {
+		bool escape = part.p[i] == '~' && i + 1 < part.len &&
+		    (part.p[i + 1] == '0' || part.p[i + 1] == '1');
+
+		out[n++] = !escape ? part.p[i] : part.p[i + 1] == '1' ? '/' :
+									'~';
+		i += escape;
+	}
+	return str_from(out, n);
+}
+
+static bool
+read_operation(struct exchange *x, struct value from, struct operation *ret)
+{
+	const struct value *v = ask_member(x, from, "value");
+	struct str op = text_of(x, from, "op"), path = text_of(x, from, "path");
+	size_t i = OP_ADD;
+
+	if (str_eq_c(op, "replace"))
+		i = OP_REPLACE;
+	else if (str_eq_c(op, "remove"))
+		i = OP_REMOVE;
+	else if (!str_eq_c(op, "add")) {
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "bad patch operation: " STR_FMT, STR_ARG(op));
+		return false;
+	}
+	*ret = (struct operation){ .op = (enum op)i,
+		.value = v == NULL ? VALUE_NIL : *v };
+	if (!ask_parts(x->arena, x->path, &ret->path) ||
+	    !ask_parts(x->arena, path, &ret->path)) {
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "bad patch path: " STR_FMT, STR_ARG(path));
+		return false;
+	}
+	for (size_t k = 0; k < ret->path.list.n; k++)
+		ret->path.list.items[k] = plain(x->arena,
+		    ret->path.list.items[k]);
+	return true;
+}
+
+static bool
+patch(struct exchange *x, struct arena *arena, const struct operation *o,
+    struct value *data)
+{
+	if (write_is_owned(x, &o->path))
+		return false;
+	if (o->path.list.n > 0)
+		return may_apply(x, *data, &o->path, o->op) &&
+		    apply(x, arena, o->op, &o->path, o->value, data);
+	if (o->op == OP_REMOVE)
+		return fail_patch(x, "root cannot be removed");
+	if (o->value.tag != VALUE_OBJECT)
+		return fail_patch(x, "root must be object");
+	*data = o->value;
+	return true;
+}
+
+void
+write_patch(struct exchange *x)
+{
+	struct arena *arena = arena_new();
+	struct value list = VALUE_UNDEF, data = x->world->data;
+	struct operation *operations;
+	bool ok = read_json(x, arena, &list);
+
+	if (ok && (list.tag != VALUE_ARRAY || list.len > PATCHES_MAX)) {
+		reply_fail(x, 400, "invalid_parameter", NULL, "a patch is a list "
+		    "of at most %d operations", PATCHES_MAX);
+		ok = false;
+	}
+	operations = arena_array(x->arena, ok ? list.len : 0,
+	    sizeof(*operations));
+	for (uint32_t i = 0; ok && i < list.len; i++)
+		ok = read_operation(x, list.items[i], &operations[i]);
+	for (uint32_t i = 0; ok && i < list.len; i++)
+		ok = patch(x, arena, &operations[i], &data);
+	if (ok && list.len > 0) {
+		commit(x, arena, data);
+		return;
+	}
+	if (ok) /* nothing was asked for, whoever owns the data */
+		reply_status(x, 204);
+	arena_free(arena);
+}

@@ -1,0 +1,757 @@
+/* From the IR to byte code: blocks become places to jump to. */
+#include <assert.h>
+
+#include "rego/bytecode/peephole.h"
+#include "rego/bytecode/index.h"
+#include "rego/bytecode/const_regex.h"
+#include "value/projection.h"
+
+/* Several uses of one path of a document. */
+struct path {
+	unsigned uses;
+	int32_t slot;
+};
+
+/* What has no place yet: where a block ends, or a loop's body begins. */
+typedef int32_t label;
+
+struct maker {
+	struct arena *arena;
+	struct ir_program *program; /* NULL = that of a query, which is immutable */
+	struct map *paths; /* by root and keys; NULL = none have slots */
+	struct map *patterns; /* of the policy, or NULL */
+	const struct ir_func *func;
+	struct draft draft; /* but that it goes on at labels */
+	VEC(int32_t) places; /* of labels; heap, as all here */
+	VEC(label) ends; /* of the blocks around, the innermost last */
+	unsigned loops; /* around */
+	uint32_t first_state; /* the local of the outermost loop's */
+	uint32_t *reads; /* heap; see reads_count() */
+	uint32_t n_places; /* for keys */
+};
+
+/* -- paths ----------------------------------------------------------------- */
+
+/* Two keys of the input are found as soon as they are remembered. */
+static bool
+is_long_path(const struct ir_stmt *stmt)
+{
+	return (stmt->op == IR_INPUT && stmt->n_args > 2) ||
+	    (stmt->op == IR_DATA && stmt->n_args > 0);
+}
+
+/* Counts the uses; one that may run several times is several. Recursion ends at
+ * IR_NEST_MAX. */
+static void
+count_paths(struct maker *m, const struct ir_block *block, unsigned uses)
+{
+	struct buf name = { 0 };
+
+	for (uint32_t i = 0; i < block->n; i++) {
+		const struct ir_stmt *stmt = &block->stmts[i];
+		struct path *path;
+
+		if (stmt->block != NULL)
+			count_paths(m, stmt->block,
+			    stmt->op == IR_SCAN ? 2 : uses);
+		if (!is_long_path(stmt))
+			continue;
+		index_name_path(m->func, stmt, &name);
+		path = map_get(m->paths, buf_str(&name));
+		if (path == NULL) {
+			path = arena_zalloc(m->arena, sizeof(*path));
+			map_put(m->paths,
+			    str_from(arena_strndup(m->arena, name.data,
+					 name.len),
+				name.len),
+			    path);
+		}
+		path->uses += uses;
+	}
+	buf_fini(&name);
+}
+
+static int32_t
+slot_of(const struct maker *m, const struct ir_stmt *stmt)
+{
+	struct buf name = { 0 };
+	const struct path *path;
+
+	if (m->paths == NULL || !is_long_path(stmt))
+		return CODE_NO_SLOT;
+	index_name_path(m->func, stmt, &name);
+	path = map_get(m->paths, buf_str(&name));
+	buf_fini(&name);
+	return path != NULL ? path->slot : CODE_NO_SLOT; /* an index may ask for more */
+}
+
+/* The slot (value/projection.h) of a path, which may be NULL; a new one unless it has one.
+ * VALUE_NO_SLOT where it is none of the input by strings, or all are taken. */
+static uint8_t
+input_slot_of(const struct maker *m, const struct ir_stmt *path)
+{
+	struct ir_program *program = m->program;
+	uint8_t slot = VALUE_NO_SLOT;
+
+	if (program == NULL || path == NULL || path->op != IR_INPUT)
+		return VALUE_NO_SLOT;
+	for (unsigned i = 0; i < path->n_args; i++) {
+		struct ir_input input = { m->func->constants[~path->args[i]], slot };
+
+		if (input.key.tag != VALUE_STRING)
+			return VALUE_NO_SLOT;
+		slot = ir_input_find(program, input.parent, value_str(input.key));
+		if (slot != VALUE_NO_SLOT)
+			continue;
+		if (program->inputs.n == VALUE_SLOTS - 1)
+			return VALUE_NO_SLOT;
+		avec_push(m->arena, &program->inputs, input);
+		slot = (uint8_t)program->inputs.n;
+	}
+	return slot;
+}
+
+/* -- instructions ---------------------------------------------------------- */
+
+static label
+new_label(struct maker *m)
+{
+	vec_push(&m->places, -1);
+	return (label)m->places.n - 1;
+}
+
+static void
+place(struct maker *m, label at)
+{
+	m->places.items[at] = (int32_t)m->draft.instrs.n;
+}
+
+/* The end of the block that a break of `n` levels leaves last. */
+static label
+end_of(const struct maker *m, uint32_t n)
+{
+	return m->ends.items[n < m->ends.n ? m->ends.n - 1 - n : 0];
+}
+
+/* Adds an instruction for a statement. */
+static struct code_instr *
+add(struct maker *m, enum code_op op, const struct ir_stmt *stmt)
+{
+	vec_push(&m->draft.instrs,
+	    ((struct code_instr){ .op = (uint8_t)op,
+		.target = stmt->target,
+		.a = stmt->a,
+		.b = stmt->b,
+		.fail = end_of(m, 0),
+		.stmt = stmt }));
+	return &vec_last(&m->draft.instrs);
+}
+
+static void
+add_jump(struct maker *m, const struct ir_stmt *stmt, label to)
+{
+	add(m, CODE_JUMP, stmt)->fail = to;
+}
+
+/* A statement whose block a break of n levels leaves goes on at the n-th jump
+ * behind it. */
+static void
+add_plain(struct maker *m, const struct ir_stmt *stmt)
+{
+	uint32_t jumps = stmt->block != NULL ? (uint32_t)m->ends.n : 0;
+	label behind = new_label(m);
+
+	add(m, CODE_PLAIN, stmt)->n = behind;
+	for (uint32_t n = 1; n <= jumps; n++)
+		add_jump(m, stmt, end_of(m, n));
+	place(m, behind);
+}
+
+/* -- builtins -------------------------------------------------------------- */
+
+static void
+add_builtin(struct maker *m, const struct ir_stmt *stmt)
+{
+	const struct direct *direct = direct_of(stmt);
+	struct code_instr *instr = add(m, CODE_BUILTIN, stmt);
+
+	if (direct != NULL) {
+		instr->op = (uint8_t)direct->op;
+		instr->how = direct->how;
+		instr->a = stmt->args[0];
+		instr->b = stmt->n_args > 1 ? stmt->args[1] : 0;
+	} else if (m->patterns != NULL && direct_knows(stmt->builtin)) {
+		patterns_add(m->patterns, m->func, stmt);
+	}
+}
+
+/* The result is only asked whether it is false. */
+static void
+mark_tested(struct maker *m, struct code_instr *instr)
+{
+	instr->test = true;
+	if (instr->op == CODE_COMPARE && m->reads[instr->target] == 1 &&
+	    !ir_is_constant(instr->a) && ir_is_constant(instr->b) &&
+	    value_is_number(m->func->constants[~instr->b]))
+		instr->op = CODE_BOUND;
+}
+
+/* -- literals -------------------------------------------------------------- */
+
+/* Of an object whose keys are constants, the same statement with them in order;
+ * NULL where they are not, or two are equal. */
+static const struct ir_stmt *
+sort_keys(struct maker *m, const struct ir_stmt *stmt)
+{
+	const struct value *constants = m->func->constants;
+	struct ir_stmt *sorted = arena_memdup(m->arena, stmt, sizeof(*stmt));
+	ir_operand *args = arena_memdup(m->arena, stmt->args,
+	    stmt->n_args * sizeof(*args));
+
+	for (unsigned i = 0; i < stmt->n_args; i += 2) {
+		ir_operand key = args[i], value = args[i + 1];
+		unsigned at = i;
+		int order = 1;
+
+		if (!ir_is_constant(key))
+			return NULL;
+		for (; at > 0; at -= 2) {
+			order = value_cmp(constants[~key],
+			    constants[~args[at - 2]]);
+			if (order >= 0)
+				break;
+			args[at] = args[at - 2];
+			args[at + 1] = args[at - 1];
+		}
+		if (order == 0)
+			return NULL;
+		args[at] = key;
+		args[at + 1] = value;
+	}
+	sorted->args = args;
+	return sorted;
+}
+
+/* -- statements ------------------------------------------------------------ */
+
+static void add_block(struct maker *m, const struct ir_block *block);
+
+/* Statements but for those of loops. */
+static uint32_t
+count_stmts(const struct ir_block *block)
+{
+	uint32_t n = block->n;
+
+	for (uint32_t i = 0; i < block->n; i++)
+		if (block->stmts[i].block != NULL &&
+		    block->stmts[i].op != IR_SCAN)
+			n += count_stmts(block->stmts[i].block);
+	return n;
+}
+
+static uint8_t
+steps_of(const struct ir_block *block)
+{
+	return (uint8_t)MIN(1 + count_stmts(block) / CODE_STATEMENTS,
+	    (uint32_t)CODE_STEPS_MAX);
+}
+
+static void
+add_scan(struct maker *m, const struct ir_stmt *stmt)
+{
+	uint32_t state = m->first_state + m->loops * CODE_LOOP_LOCALS;
+	label body = new_label(m), behind = new_label(m);
+	struct code_instr *instr = add(m, CODE_SCAN, stmt);
+
+	instr->n = (int32_t)state;
+	instr->how = m->reads[stmt->target] > 0;
+	instr->fail = behind;
+	m->draft.n_locals = MAX(m->draft.n_locals, state + CODE_LOOP_LOCALS);
+	m->loops++;
+	place(m, body);
+	add_block(m, stmt->block);
+	m->loops--;
+	instr = add(m, CODE_TURN, stmt);
+	instr->n = (int32_t)state;
+	instr->how = m->reads[stmt->target] > 0;
+	instr->count = steps_of(stmt->block);
+	instr->fail = body;
+	place(m, behind);
+}
+
+static void
+add_object(struct maker *m, const struct ir_stmt *stmt)
+{
+	const struct ir_stmt *sorted = sort_keys(m, stmt);
+
+	if (sorted != NULL)
+		add(m, CODE_MAKE_OBJECT, sorted);
+	else
+		add_plain(m, stmt);
+}
+
+/* Statements that have an instruction of the same fields. */
+static bool
+find_same(enum ir_op op, enum code_op *ret)
+{
+	static const struct {
+		enum ir_op ir;
+		enum code_op code;
+	} same[] = {
+		{ IR_RETURN, CODE_RETURN },
+		{ IR_RESULT, CODE_ROW },
+		{ IR_DOT, CODE_DOT },
+		{ IR_NOT_FALSE, CODE_NOT_FALSE },
+		{ IR_IS_DEFINED, CODE_IS_DEFINED },
+		{ IR_IS_UNDEFINED, CODE_IS_UNDEFINED },
+		{ IR_RESET, CODE_RESET },
+		{ IR_ASSIGN, CODE_ASSIGN },
+		{ IR_ASSIGN_ONCE, CODE_ASSIGN_ONCE },
+		{ IR_MAKE_ARRAY, CODE_MAKE_ARRAY },
+		{ IR_BEGIN_ARRAY, CODE_BEGIN },
+		{ IR_BEGIN_SET, CODE_BEGIN },
+		{ IR_BEGIN_OBJECT, CODE_BEGIN },
+		{ IR_APPEND, CODE_APPEND },
+		{ IR_INSERT, CODE_INSERT },
+		{ IR_FINISH, CODE_FINISH },
+		{ IR_DATA_DOT, CODE_DATA_DOT },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(same); i++) {
+		if (same[i].ir == op) {
+			*ret = same[i].code;
+			return true;
+		}
+	}
+	return false;
+}
+
+static void
+add_path(struct maker *m, const struct ir_stmt *stmt)
+{
+	struct code_instr *instr = add(m,
+	    stmt->op == IR_INPUT ? CODE_INPUT : CODE_DATA, stmt);
+	struct value key = stmt->op == IR_INPUT && stmt->n_args == 1 ?
+	    m->func->constants[~stmt->args[0]] : VALUE_UNDEF;
+
+	instr->n = slot_of(m, stmt);
+	instr->count = input_slot_of(m, stmt);
+	if (key.tag != VALUE_STRING || key.len < 2 || key.len > 16)
+		return;
+	instr->op = key.len < 4 ? CODE_FIELD_2 :
+	    key.len < 8		? CODE_FIELD_4 :
+				  CODE_FIELD_8;
+	instr->a = stmt->args[0];
+}
+
+static void
+add_equal(struct maker *m, const struct ir_stmt *stmt)
+{
+	struct code_instr *instr = add(m, CODE_EQUAL, stmt);
+	ir_operand local = MAX(stmt->a, stmt->b), text = MIN(stmt->a, stmt->b);
+
+	if (ir_is_constant(local) || !ir_is_constant(text) ||
+	    m->func->constants[~text].tag != VALUE_STRING)
+		return;
+	instr->op = CODE_IS_TEXT;
+	instr->a = local;
+	instr->b = text;
+}
+
+static void
+add_stmt(struct maker *m, const struct ir_stmt *stmt)
+{
+	enum code_op op;
+
+	switch ((enum ir_op)stmt->op) {
+	case IR_BLOCK:
+	case IR_NOT: /* a break leaves both in the same way */
+		add_block(m, stmt->block);
+		break;
+	case IR_BREAK:
+		add_jump(m, stmt, end_of(m, stmt->n));
+		break;
+	case IR_SCAN:
+		add_scan(m, stmt);
+		break;
+	case IR_INPUT:
+	case IR_DATA:
+		add_path(m, stmt);
+		break;
+	case IR_CALL:
+		add(m, stmt->n_args == 0 ? CODE_RULE : CODE_CALL, stmt);
+		break;
+	case IR_CALL_BUILTIN:
+		if ((stmt->builtin->flags & BUILTIN_VOID) != 0)
+			add_plain(m, stmt);
+		else
+			add_builtin(m, stmt);
+		break;
+	case IR_EQUAL:
+		add_equal(m, stmt);
+		break;
+	case IR_MAKE_OBJECT:
+		add_object(m, stmt);
+		break;
+	default:
+		if (find_same((enum ir_op)stmt->op, &op))
+			add(m, op, stmt);
+		else
+			add_plain(m, stmt);
+		break;
+	}
+}
+
+/* Is the result asked by the next statement only whether it is false? */
+static bool
+is_tested(const struct ir_stmt *stmt, const struct ir_stmt *next)
+{
+	return (stmt->op == IR_CALL || stmt->op == IR_CALL_BUILTIN) &&
+	    next->op == IR_NOT_FALSE && next->a == stmt->target;
+}
+
+/* One statement, with the next one where that only tests it: how many that are. */
+static uint32_t
+add_tested(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+{
+	add_stmt(m, stmts);
+	if (n == 1 || !is_tested(&stmts[0], &stmts[1]))
+		return 1;
+	mark_tested(m, &vec_last(&m->draft.instrs));
+	return 2;
+}
+
+/* -- short cuts ------------------------------------------------------------ */
+
+/* An instruction that has the result of `n_cut` statements sooner, and skips them; or
+ * else leaves it to them. It is the last one so far. How many statements were added. */
+static uint32_t
+add_behind_cut(struct maker *m, const struct ir_stmt *stmts, uint32_t n_cut,
+    uint32_t n)
+{
+	struct code_instr *cut = &vec_last(&m->draft.instrs);
+	label behind = new_label(m);
+	uint32_t i = 0;
+
+	cut->n = behind;
+	cut->target = stmts[n_cut - 1].target;
+	cut->test = n_cut < n && is_tested(&stmts[n_cut - 1], &stmts[n_cut]);
+	while (i < n_cut)
+		i += add_tested(m, stmts + i, n - i);
+	place(m, behind);
+	return i;
+}
+
+/* Is the least or greatest of these operands all that is wanted of an array? Then it is
+ * not made. */
+static uint32_t
+add_extreme(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+{
+	const struct direct *direct = n > 1 && stmts->op == IR_MAKE_ARRAY ?
+	    direct_of(&stmts[1]) : NULL;
+	struct code_instr *instr;
+
+	if (direct == NULL || direct->op != CODE_EXTREME ||
+	    stmts[1].args[0] != stmts->target || m->reads[stmts->target] != 1 ||
+	    stmts->n_args == 0 || stmts->n_args > CODE_FEW)
+		return 0;
+	instr = add(m, stmts->n_args == 2 ? CODE_EITHER : CODE_EXTREME_OF, stmts);
+	instr->how = direct->how;
+	instr->a = stmts->args[0];
+	instr->b = stmts->args[stmts->n_args - 1];
+	return add_behind_cut(m, stmts, 2, n);
+}
+
+/* Its factors are read first. Where one is not there, the statements find that out in
+ * their order: an error may come before. */
+static uint32_t
+add_product(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+{
+	struct product product;
+	struct code_instr *instr;
+	struct ir_stmt *factors;
+	label exact;
+
+	if (!product_find(stmts, n, m->reads, &product))
+		return 0;
+	exact = new_label(m);
+	for (uint32_t i = 0; i < product.n_stmts; i++) {
+		if (!product_reads(&stmts[i]))
+			continue;
+		add_stmt(m, &stmts[i]);
+		vec_last(&m->draft.instrs).fail = exact;
+	}
+	factors = arena_alloc(m->arena, sizeof(*factors));
+	*factors = (struct ir_stmt){ .op = IR_MAKE_ARRAY,
+		.n_args = (uint16_t)product.n,
+		.args = arena_memdup(m->arena, product.factors,
+		    product.n * sizeof(*product.factors)),
+		.target = stmts[product.n_stmts - 1].target,
+		.loc = stmts->loc };
+	instr = add(m, product.op, factors);
+	instr->how = product.how;
+	instr->count = (uint8_t)product.n_above;
+	place(m, exact);
+	return add_behind_cut(m, stmts, product.n_stmts, n);
+}
+
+/* -- blocks ---------------------------------------------------------------- */
+
+/* The blocks of the function's rules: each goes on with the next that may hold. */
+static void
+add_rules(struct maker *m)
+{
+	static const struct ir_stmt nothing;
+	const struct ir_stmt *blocks = m->func->body->stmts + m->draft.index->first;
+	const struct ir_stmt *path = m->draft.index->path;
+	struct code_instr *instr = add(m, CODE_CHOOSE,
+	    path != NULL ? path : &nothing);
+	int32_t lists = (int32_t)m->func->n_locals;
+
+	instr->how = path == NULL;
+	instr->n = path != NULL ? slot_of(m, path) : CODE_NO_SLOT;
+	instr->count = input_slot_of(m, path);
+	instr->a = m->draft.index->argument;
+	instr->b = lists;
+	for (uint32_t i = 0; i < m->draft.index->n; i++) {
+		m->draft.index->places[i] = (int32_t)m->draft.instrs.n;
+		add_block(m, blocks[i].block);
+		add(m, CODE_OTHER, &nothing)->b = lists;
+	}
+	m->draft.index->places[m->draft.index->n] = (int32_t)m->draft.instrs.n;
+}
+
+/* Recursion ends at IR_NEST_MAX. */
+static void
+add_block(struct maker *m, const struct ir_block *block)
+{
+	label end = new_label(m);
+
+	vec_push(&m->ends, end);
+	for (uint32_t i = 0, n; i < block->n; i += n) {
+		const struct code_index *index = m->draft.index;
+		const struct ir_stmt *stmts = block->stmts + i;
+
+		if (index != NULL && block == m->func->body &&
+		    i == index->first) {
+			add_rules(m);
+			n = index->n;
+			continue;
+		}
+		n = add_extreme(m, stmts, block->n - i);
+		if (n == 0)
+			n = add_product(m, stmts, block->n - i);
+		if (n == 0)
+			n = add_tested(m, stmts, block->n - i);
+	}
+	place(m, end);
+	m->ends.n--;
+}
+
+/* -- functions ------------------------------------------------------------- */
+
+/* Marks locals that may be asked before they have a value: all others need none
+ * when the function begins. What the function returns at its `end` may have none,
+ * what it returns in between has. Recursion ends at IR_NEST_MAX. */
+static void
+mark_unset(const struct ir_block *block, bool end, bool *unset)
+{
+	for (uint32_t i = 0; i < block->n; i++) {
+		const struct ir_stmt *stmt = &block->stmts[i];
+
+		if (stmt->block != NULL)
+			mark_unset(stmt->block, false, unset);
+		if (stmt->op == IR_ASSIGN_ONCE)
+			unset[stmt->target] = true;
+		if ((stmt->op == IR_IS_DEFINED || stmt->op == IR_IS_UNDEFINED ||
+			(end && stmt->op == IR_RETURN)) &&
+		    !ir_is_constant(stmt->a))
+			unset[stmt->a] = true;
+	}
+}
+
+static void
+add_resets(struct maker *m)
+{
+	bool *unset = mem_calloc(m->func->n_locals, sizeof(*unset));
+
+	mark_unset(m->func->body, true, unset);
+	for (uint32_t i = m->func->n_args; i < m->func->n_locals; i++) {
+		struct ir_stmt *stmt;
+
+		if (!unset[i])
+			continue;
+		stmt = arena_zalloc(m->arena, sizeof(*stmt));
+		stmt->op = IR_RESET;
+		stmt->target = (int32_t)i;
+		add(m, CODE_RESET, stmt);
+	}
+	mem_free(unset);
+}
+
+/* Gives a search for keys its numbers in `places`. */
+static void
+place_keys(struct maker *m, struct code_instr *instr)
+{
+	int32_t place = (int32_t)(m->n_places % CODE_PLACES);
+
+	switch ((enum code_op)instr->op) {
+	case CODE_INPUT:
+		instr->a = place;
+		break;
+	case CODE_CHOOSE:
+		if (!instr->how)
+			instr->a = place;
+		break;
+	case CODE_FIELD_2:
+	case CODE_FIELD_4:
+	case CODE_FIELD_8:
+	case CODE_DOT:
+	case CODE_GET:
+		instr->n = place;
+		break;
+	default:
+		return;
+	}
+	m->n_places += MAX(instr->stmt->n_args, 1);
+}
+
+/* Makes of an instruction one of a draft. */
+static void
+settle(struct maker *m, struct code_instr *instr)
+{
+	const int32_t local = (int32_t)sizeof(struct value);
+
+	instr->fail = m->places.items[instr->fail];
+	if (code_skips(instr))
+		instr->n = m->places.items[instr->n];
+	instr->target *= local;
+	instr->a *= local;
+	instr->b *= local;
+	if (instr->op == CODE_SCAN || instr->op == CODE_TURN)
+		instr->n *= local;
+	place_keys(m, instr);
+}
+
+bool
+code_is_brief(const struct code *code)
+{
+	for (size_t i = 0; i < code->n; i++)
+		switch ((enum code_op)code->instrs[i].op) {
+		case CODE_PLAIN:
+		case CODE_SCAN:
+		case CODE_RULE:
+		case CODE_CALL:
+		case CODE_BUILTIN:
+			return false;
+		default:
+			break;
+		}
+	return code->n <= CODE_BRIEF;
+}
+
+/* The rule whose value is the query's only row, or NULL. */
+static const struct ir_func *
+rule_of_query(const struct ir_func *query)
+{
+	const struct ir_stmt *call = query->body->stmts, *row = call + 1;
+
+	return query->body->n == 2 && call->op == IR_CALL &&
+		call->n_args == 0 && row->op == IR_RESULT && row->n_args == 1 &&
+		row->args[0] == call->target ?
+	    call->func :
+	    NULL;
+}
+
+static void
+make_func(struct maker *m, struct ir_func *func)
+{
+	static const struct ir_stmt nothing;
+	struct code *code = arena_alloc(m->arena, sizeof(*code));
+	label end;
+
+	m->func = func;
+	m->draft.index = index_make(func, m->arena);
+	m->first_state = func->n_locals +
+	    (m->draft.index != NULL ? CODE_LISTS_LOCALS : 0);
+	m->draft.n_args = func->n_args;
+	m->draft.n_locals = m->first_state;
+	m->draft.instrs.n = m->places.n = 0;
+	m->reads = reads_count(func);
+	end = new_label(m);
+	vec_push(&m->ends, end);
+	add_resets(m);
+	add_block(m, func->body);
+	place(m, end);
+	add(m, CODE_END, &nothing);
+	m->ends.n--;
+	for (size_t i = 0; i < m->draft.instrs.n; i++)
+		settle(m, &m->draft.instrs.items[i]);
+	*code = (struct code){
+		.steps = m->draft.index != NULL ? 1 : steps_of(func->body),
+		.constants = code_turn(m->arena, func->constants,
+		    func->n_constants),
+		.n_constants = func->n_constants,
+		.rule = func->kind == IR_QUERY ? rule_of_query(func) : NULL,
+		.spliced = code,
+	};
+	draft_finish(&m->draft, m->arena, code);
+	code->brief = func->kind == IR_FUNCTION && code_is_brief(code);
+	func->code = code;
+	mem_free(m->reads);
+}
+
+static void
+maker_fini(struct maker *m)
+{
+	assert(m->ends.n == 0);
+	vec_fini(&m->draft.instrs);
+	vec_fini(&m->places);
+	vec_fini(&m->ends);
+}
+
+void
+code_make(struct ir_program *program, struct arena *arena)
+{
+	struct map paths = { 0 };
+	struct maker m = { .arena = arena, .program = program, .paths = &paths,
+		.patterns = &program->patterns };
+	const struct map_entry *entry;
+
+	for (size_t i = 0; i < program->n_funcs; i++) {
+		const struct ir_func *func = program->funcs[i];
+
+		m.func = func;
+		if (!func->seldom)
+			count_paths(&m, func->body, func->n_args > 0 ? 2 : 1);
+	}
+	for (size_t i = 0; (entry = map_next(&paths, &i)) != NULL;) {
+		struct path *path = entry->data;
+
+		path->slot = path->uses > 1 ? (int32_t)program->n_slots++ :
+					      CODE_NO_SLOT;
+	}
+	for (size_t i = 0; i < program->n_funcs; i++)
+		if (!program->funcs[i]->seldom)
+			make_func(&m, program->funcs[i]);
+	maker_fini(&m);
+	map_fini(&paths);
+	splice_all(program, arena);
+}
+
+void
+code_make_query(struct ir_func *query, struct arena *arena)
+{
+	struct maker m = { .arena = arena };
+	const struct ir_func *rule = rule_of_query(query);
+
+	if (rule == NULL || !rule->seldom)
+		make_func(&m, query);
+	maker_fini(&m);
+}
+
+void
+code_free(struct ir_program *program)
+{
+	patterns_free(&program->patterns);
+}

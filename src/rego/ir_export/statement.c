@@ -1,0 +1,586 @@
+/* From our statements to OPA's.
+ *
+ * Most have a counterpart. Engines do not agree on all that OPA's statements mean, so a plan
+ * keeps to what they do agree on:
+ *
+ * There is no BreakStmt: it must not leave a loop, and rego-cpp leaves too much by it. A
+ * break sets a local, which everything behind it on the way out looks at.
+ *
+ * rego-cpp has one frame for all functions. So no two of them share a local, each resets
+ * those that it takes for undefined, and a `with` replaces the input and the data in their
+ * own locals. It also goes on behind a call without a result, so that is tested.
+ *
+ * What a rule has said is remembered within one WithStmt: the way back to the world around
+ * is another one. */
+#include <assert.h>
+
+#include "rego/ir_export/internal.h"
+
+enum { LEVELS_MAX = IR_NEST_MAX + 1, WORLDS_MAX = 64, NO_LOCAL = 0 };
+enum { TARGETS_MAX = 256 }; /* of one `with` */
+
+/* How it is outside of a `with`. */
+struct around {
+	uint32_t input, data; /* locals with the documents */
+	const struct export_setting *setting;
+	const uint32_t *values;
+};
+
+struct walk {
+	struct exporter *x;
+	uint32_t left[LEVELS_MAX]; /* set where a break leaves that block; or NO_LOCAL */
+	size_t n;
+	struct around worlds[WORLDS_MAX]; /* of each `with` */
+	size_t n_worlds;
+	uint32_t ret; /* what the function returns */
+	bool returned; /* before its end */
+	bool *asked; /* by our locals: it matters that there is no value yet */
+	uint8_t *builds; /* by our locals: what was begun there */
+};
+
+static void write_block(struct walk *w, const struct ir_block *block);
+
+/* -- blocks ----------------------------------------------------------------- */
+
+static void
+write_true(struct exporter *x, uint32_t local)
+{
+	export_stmt(x, "AssignVarStmt", "\"source\":%s,\"target\":%u",
+	    export_value(x, value_bool(true)), local);
+}
+
+/* The block's statements. */
+static const char *
+inner(struct walk *w, const struct ir_block *block)
+{
+	struct exporter *x = w->x;
+	const struct ast_loc *loc = x->loc;
+	struct export_aside aside;
+
+	if (w->n + 1 >= LEVELS_MAX) {
+		export_refuse(x, "so many blocks in blocks");
+		return "";
+	}
+	w->left[w->n++] = NO_LOCAL;
+	export_begin(x, &aside);
+	write_block(w, block);
+	w->n--;
+	x->loc = loc;
+	return export_end(x, &aside);
+}
+
+static void
+look_at(struct walk *w, size_t level)
+{
+	export_undefined(w->x, w->left[level]);
+}
+
+/* Before a block that may be left by a break: so far it is not. */
+static void
+begin_level(struct walk *w, size_t level)
+{
+	if (w->left[level] != NO_LOCAL)
+		export_reset(w->x, w->left[level]);
+}
+
+/* Behind a block: if one around it was left, this one is left as well. */
+static void
+follow_breaks(struct walk *w)
+{
+	for (size_t i = 0; i < w->n; i++)
+		if (w->left[i] != NO_LOCAL)
+			look_at(w, i);
+}
+
+static void
+write_break(struct walk *w, unsigned n)
+{
+	size_t last = w->n - 1, to = last - MIN(n, last);
+
+	if (w->left[to] == NO_LOCAL)
+		w->left[to] = export_new(w->x);
+	write_true(w->x, w->left[to]);
+	look_at(w, to);
+}
+
+/* What inner() has just written, or what stands around that. */
+static void
+write_inner(struct walk *w, const char *text)
+{
+	begin_level(w, w->n);
+	export_block(w->x, text);
+	follow_breaks(w);
+}
+
+/* Each turn begins with the statements `first`. */
+static void
+write_loop(struct walk *w, const struct ir_stmt *s, uint32_t source, uint32_t key,
+    uint32_t value, const char *first)
+{
+	struct exporter *x = w->x;
+	const char *parts[] = { first, inner(w, s->block) };
+	struct export_aside turn;
+
+	/* No element is looked at once the loop was left. */
+	export_begin(x, &turn);
+	begin_level(w, w->n);
+	follow_breaks(w);
+	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+		buf_printf(x->out, "%s%s",
+		    x->out->len > 0 && parts[i][0] != '\0' ? "," : "", parts[i]);
+	export_scan(x, source, key, value, export_end(x, &turn));
+	follow_breaks(w);
+}
+
+static void
+write_scan(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+
+	write_loop(w, s, export_place(x, s->a), export_own(x, s->target),
+	    export_own(x, s->b), "");
+}
+
+static void
+write_cursor_scan(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+	uint32_t keys = export_cursor_keys(x, s->a);
+	struct export_aside step;
+
+	export_begin(x, &step);
+	export_cursor_step(x, s->a, s->target, s->b);
+	write_loop(w, s, keys, export_new(x), export_own(x, s->target),
+	    export_end(x, &step));
+}
+
+/* -- worlds ----------------------------------------------------------------- */
+
+static void
+write_replaced(struct exporter *x, uint32_t document, const char *path,
+    const char *value, const char *block)
+{
+	export_stmt(x, "WithStmt",
+	    "\"local\":%u,\"path\":[%s],\"value\":%s,"
+	    "\"block\":{\"stmts\":[%s]}",
+	    document, path, value, block);
+}
+
+/* The path of a target, as numbers of strings. */
+static const char *
+target_path(struct exporter *x, const struct ir_with_target *t)
+{
+	struct export_aside path;
+
+	export_begin(x, &path);
+	for (uint32_t i = 0; i < t->n_path; i++)
+		buf_printf(x->out, "%s%zu", i > 0 ? "," : "",
+		    export_number(x, &x->strings, value_str(t->path[i])));
+	return export_end(x, &path);
+}
+
+/* The rest of the targets that are documents, and then the block in all of them. Recursion
+ * ends at TARGETS_MAX. */
+static const char *
+write_targets(struct walk *w, const struct ir_stmt *s, uint32_t i)
+{
+	struct exporter *x = w->x;
+	const struct ir_with_target *t = s->with->targets + i;
+	struct export_aside aside;
+	const char *block, *value;
+
+	if (i == s->with->n)
+		return inner(w, s->block);
+	if (t->kind == IR_WITH_MOCK)
+		return write_targets(w, s, i + 1);
+	export_begin(x, &aside);
+	value = export_operand(x, t->value);
+	block = write_targets(w, s, i + 1);
+	write_replaced(x, t->kind == IR_WITH_INPUT ? EXPORT_INPUT : EXPORT_DATA,
+	    target_path(x, t), value, block);
+	return export_end(x, &aside);
+}
+
+static void
+write_with(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+	struct around world = { .setting = x->setting, .values = x->values };
+	const char *text;
+
+	if (w->n_worlds == WORLDS_MAX || s->with->n > TARGETS_MAX || s->with->bad_path) {
+		export_refuse(x, "this `with`");
+		return;
+	}
+	world.input = export_new(x);
+	world.data = export_new(x);
+	export_copy(x, EXPORT_INPUT, world.input);
+	export_copy(x, EXPORT_DATA, world.data);
+	for (uint32_t i = 0; i < s->with->n; i++)
+		export_replace(x, &s->with->targets[i]);
+	w->worlds[w->n_worlds++] = world;
+	text = write_targets(w, s, 0);
+	w->n_worlds--;
+	x->setting = world.setting;
+	x->values = world.values;
+	write_inner(w, text);
+}
+
+/* The block's statements, in the setting around the last `with`. */
+static const char *
+inner_restored(struct walk *w, const struct ir_block *block)
+{
+	struct exporter *x = w->x;
+	const struct export_setting *setting = x->setting;
+	const uint32_t *values = x->values;
+	const struct around world = w->worlds[--w->n_worlds];
+	const char *text;
+
+	x->setting = world.setting;
+	x->values = world.values;
+	text = inner(w, block);
+	x->setting = setting;
+	x->values = values;
+	w->worlds[w->n_worlds++] = world;
+	return text;
+}
+
+/* There may be no input, and a WithStmt needs a value: it gets any, and then the right one. */
+static void
+write_restore(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+	const char *block = inner_restored(w, s->block);
+	const struct around *world = &w->worlds[w->n_worlds - 1];
+	struct export_aside aside;
+
+	export_begin(x, &aside);
+	export_copy(x, world->input, EXPORT_INPUT);
+	write_replaced(x, EXPORT_DATA, "", export_local(x, world->data), block);
+	block = export_end(x, &aside);
+	export_begin(x, &aside);
+	write_replaced(x, EXPORT_INPUT, "", export_value(x, value_bool(true)),
+	    block);
+	write_inner(w, export_end(x, &aside));
+}
+
+/* -- documents -------------------------------------------------------------- */
+
+/* A document, or what it has under the operands. */
+static void
+write_document(struct exporter *x, uint32_t document, const struct ir_stmt *s)
+{
+	uint32_t target = export_own(x, s->target);
+
+	if (s->n_args == 0) {
+		export_defined(x, document);
+		export_assign(x, document, target);
+	}
+	for (uint32_t i = 0; i < s->n_args; i++)
+		export_dot(x, i == 0 ? document : target,
+		    export_operand(x, s->args[i]), target);
+}
+
+/* -- tests and collections ---------------------------------------------------- */
+
+/* An array, an object or a set: three blocks, of which one must go on. */
+static void
+write_is_collection(struct exporter *x, const char *source)
+{
+	static const char *const kinds[] = { "IsArrayStmt", "IsObjectStmt",
+		"IsSetStmt" };
+	uint32_t is = export_new(x);
+
+	export_reset(x, is);
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
+		struct export_aside block;
+
+		export_begin(x, &block);
+		export_stmt(x, kinds[i], "\"source\":%s", source);
+		write_true(x, is);
+		export_end_block(x, &block);
+	}
+	export_defined(x, is);
+}
+
+static void
+write_size(struct exporter *x, const struct ir_stmt *s, const char *kind)
+{
+	const char *source = export_operand(x, s->a);
+	uint32_t length = export_new(x);
+	const char *wanted = export_value(x, value_int(s->n));
+
+	export_stmt(x, kind, "\"source\":%s", source);
+	export_stmt(x, "LenStmt", "\"source\":%s,\"target\":%u", source,
+	    length);
+	export_equal(x, export_local(x, length), wanted);
+}
+
+static void
+write_collection(struct exporter *x, const struct ir_stmt *s)
+{
+	uint32_t target = export_new(x);
+	uint32_t step = s->op == IR_MAKE_OBJECT ? 2 : 1;
+
+	if (s->op == IR_MAKE_ARRAY)
+		export_stmt(x, "MakeArrayStmt", "\"capacity\":%u,\"target\":%u",
+		    s->n_args, target);
+	else
+		export_stmt(x,
+		    s->op == IR_MAKE_SET ? "MakeSetStmt" : "MakeObjectStmt",
+		    "\"target\":%u", target);
+	for (uint32_t i = 0; i + step <= s->n_args; i += step) {
+		const char *first = export_operand(x, s->args[i]);
+
+		if (s->op == IR_MAKE_OBJECT)
+			export_stmt(x, "ObjectInsertStmt",
+			    "\"key\":%s,"
+			    "\"value\":%s,\"object\":%u",
+			    first, export_operand(x, s->args[i + 1]), target);
+		else if (s->op == IR_MAKE_SET)
+			export_stmt(x, "SetAddStmt", "\"value\":%s,\"set\":%u",
+			    first, target);
+		else
+			export_append(x, first, target);
+	}
+	export_assign(x, target, export_own(x, s->target));
+}
+
+static void
+write_builder(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+	uint32_t target = export_own(x, s->target);
+	const char *a;
+
+	if (s->op == IR_BEGIN_ARRAY || s->op == IR_BEGIN_SET ||
+	    s->op == IR_BEGIN_OBJECT) {
+		w->builds[s->target] = s->op;
+		if (s->op == IR_BEGIN_ARRAY)
+			export_stmt(x, "MakeArrayStmt",
+			    "\"capacity\":0,"
+			    "\"target\":%u",
+			    target);
+		else
+			export_stmt(x,
+			    s->op == IR_BEGIN_SET ? "MakeSetStmt" :
+						    "MakeObjectStmt",
+			    "\"target\":%u", target);
+		return;
+	}
+	a = export_operand(x, s->a);
+	if (s->op == IR_INSERT)
+		export_stmt(x, "ObjectInsertOnceStmt",
+		    "\"key\":%s,\"value\":%s,"
+		    "\"object\":%u",
+		    a, export_operand(x, s->b), target);
+	else if (w->builds[s->target] == IR_BEGIN_SET)
+		export_stmt(x, "SetAddStmt", "\"value\":%s,\"set\":%u", a,
+		    target);
+	else
+		export_append(x, a, target);
+}
+
+/* -- statements --------------------------------------------------------------- */
+
+static void
+write_comparison(struct exporter *x, const struct ir_stmt *s)
+{
+	const char *a = export_operand(x, s->a);
+
+	if (s->op == IR_EQUAL)
+		export_equal(x, a, export_operand(x, s->b));
+	else if (s->op == IR_NOT_FALSE)
+		export_stmt(x, "NotEqualStmt", "\"a\":%s,\"b\":%s", a,
+		    export_value(x, value_bool(false)));
+	else
+		export_stmt(x, "DotStmt",
+		    "\"source\":%s,\"key\":%s,"
+		    "\"target\":%u",
+		    a, export_operand(x, s->b),
+		    export_own(x, s->target));
+}
+
+static void
+write_assignment(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+	uint32_t target = export_own(x, s->target);
+
+	/* A rule that has said enough goes on here: it will say nothing else. */
+	if (s->op == IR_RETURN) {
+		target = w->ret;
+		w->returned = true;
+	}
+	if (s->op == IR_RETURN && !ir_is_constant(s->a) &&
+	    export_own(x, s->a) == target)
+		return; /* the end */
+	export_stmt(x,
+	    s->op == IR_ASSIGN || s->op == IR_FINISH ? "AssignVarStmt" :
+						       "AssignVarOnceStmt",
+	    "\"source\":%s,\"target\":%u", export_operand(x, s->a), target);
+}
+
+/* Those that make a value, and those that nothing stands for. */
+static void
+write_value(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+
+	switch ((enum ir_op)s->op) {
+	case IR_IS_ARRAY_OF:
+		write_size(x, s, "IsArrayStmt");
+		break;
+	case IR_IS_OBJECT_OF:
+		write_size(x, s, "IsObjectStmt");
+		break;
+	case IR_ASSIGN:
+	case IR_ASSIGN_ONCE:
+	case IR_FINISH:
+	case IR_RETURN:
+		write_assignment(w, s);
+		break;
+	case IR_MAKE_ARRAY:
+	case IR_MAKE_SET:
+	case IR_MAKE_OBJECT:
+		write_collection(x, s);
+		break;
+	case IR_BEGIN_ARRAY:
+	case IR_BEGIN_SET:
+	case IR_BEGIN_OBJECT:
+	case IR_APPEND:
+	case IR_INSERT:
+		write_builder(w, s);
+		break;
+	case IR_BEGIN_TREE:
+		export_tree_begin(x, s);
+		break;
+	case IR_INSERT_PATH:
+	case IR_INSERT_SET:
+		export_tree_insert(x, s);
+		break;
+	case IR_DOC:
+		export_cursor_begin(x, s);
+		break;
+	case IR_DOC_DOT:
+		export_cursor_step(x, s->a, s->b, s->target);
+		break;
+	case IR_DOC_VALUE:
+		export_cursor_value(x, s);
+		break;
+	default: /* of queries, indexes and traces, which have no plan */
+		export_refuse(x, ir_op_name((enum ir_op)s->op));
+	}
+}
+
+static void
+note_asked(struct walk *w, const struct ir_stmt *s)
+{
+	if (s->op == IR_ASSIGN_ONCE)
+		w->asked[s->target] = true;
+	if ((s->op == IR_IS_DEFINED || s->op == IR_IS_UNDEFINED) &&
+	    !ir_is_constant(s->a))
+		w->asked[s->a] = true;
+}
+
+static void
+write_stmt(struct walk *w, const struct ir_stmt *s)
+{
+	struct exporter *x = w->x;
+
+	if (s->loc != NULL)
+		x->loc = s->loc;
+	note_asked(w, s);
+	switch ((enum ir_op)s->op) {
+	case IR_BLOCK:
+	case IR_NOT:
+		write_inner(w, inner(w, s->block));
+		break;
+	case IR_BREAK:
+		write_break(w, s->n);
+		break;
+	case IR_SCAN:
+		write_scan(w, s);
+		break;
+	case IR_DOC_SCAN:
+		write_cursor_scan(w, s);
+		break;
+	case IR_WITH:
+		write_with(w, s);
+		break;
+	case IR_RESTORE:
+		write_restore(w, s);
+		break;
+	case IR_CALL:
+	case IR_CALL_BUILTIN:
+		export_call(x, s);
+		break;
+	case IR_INPUT:
+		write_document(x, EXPORT_INPUT, s);
+		break;
+	case IR_DATA:
+		write_document(x, EXPORT_DATA, s);
+		break;
+	case IR_DOT:
+	case IR_DATA_DOT:
+	case IR_EQUAL:
+	case IR_NOT_FALSE:
+		write_comparison(x, s);
+		break;
+	case IR_IS_DEFINED:
+		export_defined(x, export_place(x, s->a));
+		break;
+	case IR_IS_UNDEFINED:
+		export_undefined(x, export_place(x, s->a));
+		if (w->returned) /* an else, or what does not matter any more */
+			export_undefined(x, w->ret);
+		break;
+	case IR_RESET:
+		export_reset(x, export_own(x, s->target));
+		break;
+	case IR_IS_COLLECTION:
+		write_is_collection(x, export_operand(x, s->a));
+		break;
+	default:
+		write_value(w, s);
+	}
+}
+
+static void
+write_block(struct walk *w, const struct ir_block *block)
+{
+	for (uint32_t i = 0; i < block->n && !w->x->failed; i++)
+		write_stmt(w, &block->stmts[i]);
+}
+
+/* The last statement returns a local, or a constant where nothing came before. */
+void
+export_body(struct exporter *x, uint32_t *ret)
+{
+	struct walk w = { .x = x, .n = 1 };
+	const struct ir_block *body = x->func->body;
+	const struct ir_stmt *last = &body->stmts[body->n - 1];
+	uint32_t n = x->func->n_locals + 1;
+	struct export_aside aside;
+	const char *text;
+
+	assert(last->op == IR_RETURN);
+	x->first = x->n_locals;
+	x->n_locals += x->func->n_locals;
+	w.asked = arena_zalloc(x->arena, n * sizeof(*w.asked));
+	w.builds = arena_zalloc(x->arena, n);
+	x->cursors = arena_array(x->arena, n, sizeof(*x->cursors));
+	w.ret = ir_is_constant(last->a) || (uint32_t)last->a < x->func->n_args ?
+	    export_new(x) :
+	    export_own(x, last->a);
+	export_begin(x, &aside);
+	write_block(&w, body);
+	text = export_end(x, &aside);
+	export_reset(x, w.ret);
+	for (uint32_t i = x->func->n_args; i < n; i++)
+		if (w.asked[i] && x->first + i != w.ret)
+			export_reset(x, x->first + i);
+	begin_level(&w, 0);
+	export_block(x, text);
+	*ret = w.ret;
+}

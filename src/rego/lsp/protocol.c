@@ -1,0 +1,112 @@
+/* Texts as the protocol has them: JSON, positions in units of UTF-16, URIs. */
+#include "base/ascii.h"
+#include "rego/lsp/internal.h"
+
+struct value
+lsp_object(struct arena *arena, size_t n, const struct value_pair *pairs)
+{
+	return value_object_from(arena_memdup(arena, pairs, n * sizeof(*pairs)),
+	    n);
+}
+
+/* -- positions -------------------------------------------------------------- */
+
+/* How many units the character at `p` counts for; *ret_len is its bytes. */
+static unsigned
+units(const struct lsp *lsp, const char *p, size_t len, unsigned *ret_len)
+{
+	uint32_t rune;
+
+	*ret_len = utf8_decode(p, len, &rune);
+	return lsp->utf8 ? *ret_len : rune > 0xffff ? 2 : 1;
+}
+
+static struct str
+line_at(struct str text, uint64_t line)
+{
+	const char *end;
+
+	while (line-- > 0) {
+		end = memchr(text.p, '\n', text.len);
+		if (end == NULL)
+			return str_from(text.p + text.len, 0);
+		end++;
+		text = str_from(end, text.len - (size_t)(end - text.p));
+	}
+	end = memchr(text.p, '\n', text.len);
+	return end == NULL ? text : str_from(text.p, (size_t)(end - text.p));
+}
+
+size_t
+lsp_offset(const struct lsp *lsp, struct str text, struct value position)
+{
+	const struct value *line = value_object_find(position, "line");
+	const struct value *column = value_object_find(position, "character");
+	int64_t row = 0, left = 0;
+	struct str at;
+	size_t i = 0;
+
+	if (line != NULL)
+		IGNORED(value_to_int64(*line, &row));
+	if (column != NULL)
+		IGNORED(value_to_int64(*column, &left));
+	at = line_at(text, (uint64_t)MAX(row, 0));
+	while (i < at.len && left > 0) {
+		unsigned len;
+
+		left -= units(lsp, at.p + i, at.len - i, &len);
+		i += len;
+	}
+	return (size_t)(at.p - text.p) + i;
+}
+
+static struct value
+position(const struct lsp *lsp, struct arena *arena, struct str line,
+    unsigned row, size_t bytes)
+{
+	int64_t column = 0;
+	size_t i = 0;
+
+	while (i < MIN(bytes, line.len)) {
+		unsigned len;
+
+		column += units(lsp, line.p + i, line.len - i, &len);
+		i += len;
+	}
+	return LSP_OBJECT(arena, LSP_FIELD("line", value_int((int64_t)row - 1)),
+	    LSP_FIELD("character", value_int(column)));
+}
+
+struct value
+lsp_range(const struct lsp *lsp, struct arena *arena, struct str text,
+    unsigned row, size_t offset, size_t len)
+{
+	struct str line = line_at(text, MAX(row, 1u) - 1);
+	size_t begin = (size_t)(line.p - text.p);
+	size_t from = offset < begin ? 0 : offset - begin;
+
+	row = MAX(row, 1u);
+	return LSP_OBJECT(arena,
+	    LSP_FIELD("start", position(lsp, arena, line, row, from)),
+	    LSP_FIELD("end", position(lsp, arena, line, row, from + len)));
+}
+
+/* -- URIs ------------------------------------------------------------------- */
+
+const char *
+lsp_uri(struct arena *arena, const char *path)
+{
+	struct buf uri = { 0 };
+	const char *ret;
+
+	buf_add_c(&uri, "file://");
+	for (const char *p = path; *p != '\0'; p++)
+		if (ascii_is_digit(*p) || strchr("/-._~", *p) != NULL ||
+		    ((*p | 0x20) >= 'a' && (*p | 0x20) <= 'z'))
+			buf_add_byte(&uri, *p);
+		else
+			buf_printf(&uri, "%%%02X", (unsigned char)*p);
+	ret = arena_strndup(arena, uri.data, uri.len);
+	buf_fini(&uri);
+	return ret;
+}

@@ -1,0 +1,441 @@
+/* Finding names: each module is read as it is written, and nothing of it is compiled, so
+ * that a mistake in one costs only that one. A variable is taken for the same thing in
+ * all of its rule, whatever closure it stands in. */
+#include "rego/lsp/symbols.h"
+
+#include <stdlib.h>
+
+#include "rego/builtin/builtin.h"
+#include "rego/syntax/parse.h"
+#include "rego/syntax/print.h"
+#include "rego/syntax/visit.h"
+
+struct reader {
+	struct names *names;
+	struct arena *arena;
+	struct map
+	    rules; /* "data.authz.allow": there is a rule that begins so */
+	const struct name_file *file;
+	const struct ast_rule *rule; /* NULL = outside of all */
+	struct map
+	    declared; /* variables of the rule, by the terms that do it */
+	uint32_t n; /* of the rule */
+};
+
+/* -- paths ------------------------------------------------------------------ */
+
+/* data.a and "b" as data.a.b. */
+static struct str
+path_with(struct arena *arena, struct str path, struct str part)
+{
+	struct buf text = { 0 };
+	struct str ret;
+
+	buf_add_str(&text, path);
+	if (print_is_name(part)) {
+		buf_add_byte(&text, '.');
+		buf_add_str(&text, part);
+	} else {
+		buf_add_byte(&text, '[');
+		value_to_rego(value_string(part), &text);
+		buf_add_byte(&text, ']');
+	}
+	ret = str_from(arena_strndup(arena, text.data, text.len), text.len);
+	buf_fini(&text);
+	return ret;
+}
+
+static bool
+is_name_part(const struct ast_term *term)
+{
+	return term->kind == TERM_SCALAR && term->scalar.tag == VALUE_STRING;
+}
+
+/* A constant path from its first part on; "" where the head is no variable. */
+static struct str
+whole_path(struct arena *arena, const struct ast_list *ref)
+{
+	struct str path = ref->items[0]->kind == TERM_VAR ? ref->items[0]->var :
+							    STR("");
+
+	for (size_t i = 1; i < ref->n && is_name_part(ref->items[i]); i++)
+		path = path_with(arena, path, value_str(ref->items[i]->scalar));
+	return path;
+}
+
+/* -- places ----------------------------------------------------------------- */
+
+static void
+note(struct reader *r, const struct ast_loc *loc, enum names_kind kind,
+    struct str key, bool defines)
+{
+	struct name_place place = { .file = r->file->file,
+		.offset = loc->offset,
+		.len = loc->text.len,
+		.row = loc->row,
+		.col = loc->col,
+		.kind = kind,
+		.defines = defines,
+		.key = key };
+
+	if (loc->row == 0 || loc->text.len == 0)
+		return; /* nobody wrote it */
+	if (loc->text.p[0] == '"' || loc->text.p[0] == '`')
+		place.quoted = true;
+	if (r->rule != NULL)
+		place.rule = r->rule->loc.text;
+	avec_push(r->arena, &r->names->list, place);
+}
+
+static void
+note_local(struct reader *r, const struct ast_term *var)
+{
+	struct str key;
+
+	if (var->var.len == 0 || var->var.p[0] == '$')
+		return; /* _ */
+	key = str_from_c(arena_printf(r->arena, "%s:%u:" STR_FMT, r->file->file,
+	    r->n, STR_ARG(var->var)));
+	note(r, var->loc, NAMES_LOCAL, key,
+	    map_get(&r->declared, var->var) == var);
+}
+
+/* What a name means where no variable has it; "" = it means nothing. */
+static struct str
+meaning(struct reader *r, struct str name, bool *ret_alias)
+{
+	struct str path;
+
+	*ret_alias = false;
+	if (str_eq_c(name, "data") || str_eq_c(name, "input"))
+		return name;
+	for (size_t i = 0; i < r->file->aliases.n; i++)
+		if (str_eq(r->file->aliases.items[i].name, name)) {
+			*ret_alias = true;
+			return r->file->aliases.items[i].path;
+		}
+	path = path_with(r->arena, r->file->package, name);
+	return map_has(&r->rules, path) ? path : STR("");
+}
+
+/* Of `import data.a as b` the b is a name of its own. */
+static void
+note_head(struct reader *r, const struct ast_term *var, struct str path,
+    bool alias)
+{
+	struct str end = str_from(path.p + path.len -
+		MIN(path.len, var->var.len),
+	    MIN(path.len, var->var.len));
+
+	if (alias && !str_eq(end, var->var))
+		note(r, var->loc, NAMES_ALIAS,
+		    str_from_c(arena_printf(r->arena, "%s:" STR_FMT,
+			r->file->file, STR_ARG(var->var))),
+		    false);
+	else
+		note(r, var->loc, NAMES_PATH, path, false);
+}
+
+/* A builtin by its name; `a == b` is none, for nobody wrote "equal". */
+static bool
+note_builtin(struct reader *r, const struct ast_term *ref)
+{
+	struct str name = whole_path(r->arena, &ref->list);
+
+	if (builtin_find(name) == NULL)
+		return false;
+	if (str_eq(name, ref->loc->text))
+		note(r, ref->loc, NAMES_BUILTIN, name, false);
+	return true;
+}
+
+static void
+note_parts(struct reader *r, const struct ast_list *ref, struct str path,
+    bool defines)
+{
+	for (size_t i = 1; i < ref->n && is_name_part(ref->items[i]); i++) {
+		path = path_with(r->arena, path,
+		    value_str(ref->items[i]->scalar));
+		note(r, ref->items[i]->loc, NAMES_PATH, path, defines);
+	}
+}
+
+static bool
+visit_term(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct reader *r = visitor->ctx;
+	struct ast_term *head = term;
+	struct str path = STR("");
+	bool alias = false;
+
+	if (term->kind == TERM_REF)
+		head = term->list.items[0];
+	if (head->kind != TERM_VAR)
+		return false;
+	if (!map_has(&r->declared, head->var))
+		path = meaning(r, head->var, &alias);
+	/* A rule or an import hides a builtin of its name, but no operator. */
+	if (term->kind == TERM_REF && (path.len == 0 ||
+	    !str_eq(head->loc->text, head->var)) && note_builtin(r, term))
+		return true;
+	if (path.len == 0)
+		note_local(r, head);
+	else
+		note_head(r, head, path, alias);
+	if (term->kind == TERM_REF) {
+		struct ast_list rest = { term->list.items + 1,
+			term->list.n - 1 };
+
+		if (path.len > 0)
+			note_parts(r, &term->list, path, false);
+		ast_walk_list(visitor, &rest);
+	}
+	return true;
+}
+
+/* -- variables that a rule declares ------------------------------------------ */
+
+static bool
+declare(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct reader *r = visitor->ctx;
+
+	if (term->kind == TERM_VAR && !map_has(&r->declared, term->var))
+		(void)map_put(&r->declared, term->var, term);
+	return term->kind == TERM_REF || term->kind == TERM_CALL;
+}
+
+static bool
+find_declarations(struct ast_visitor *visitor, struct ast_expr *expr)
+{
+	struct ast_visitor inner = { .term = declare, .ctx = visitor->ctx };
+	struct buf name = { 0 };
+
+	if (expr->kind == EXPR_SOME) {
+		for (size_t i = 0; i < expr->symbols.n; i++) {
+			struct ast_term *symbol = expr->symbols.items[i];
+			struct ast_list in = { symbol->list.items + 1,
+				symbol->list.n - 2 };
+
+			if (symbol->kind == TERM_CALL && symbol->list.n > 2)
+				ast_walk_list(&inner, &in);
+			else
+				ast_walk_term(&inner, symbol);
+		}
+	} else if (expr->kind == EXPR_EVERY) {
+		if (expr->every->key != NULL)
+			ast_walk_term(&inner, expr->every->key);
+		ast_walk_term(&inner, expr->every->value);
+	} else if (expr->kind == EXPR_CALL && expr->call.n == 3) {
+		print_term(expr->call.items[0], &name);
+		if (str_eq_c(buf_str(&name), "assign"))
+			ast_walk_term(&inner, expr->call.items[1]);
+		buf_fini(&name);
+	}
+	return false;
+}
+
+static void
+read_rule(struct reader *r, struct ast_rule *rule)
+{
+	struct ast_visitor declarations = { .expr = find_declarations,
+		.ctx = r };
+	struct ast_visitor args = { .term = declare, .ctx = r };
+	struct ast_visitor uses = { .term = visit_term, .ctx = r };
+	const struct ast_list *ref = &rule->head.ref->list;
+	struct str path;
+
+	r->rule = rule;
+	r->n++;
+	for (struct ast_rule *at = rule; at != NULL; at = at->else_rule) {
+		ast_walk_list(&args, &at->head.args);
+		ast_walk_rule(&declarations, at);
+	}
+	path = path_with(r->arena, r->file->package, ref->items[0]->var);
+	note(r, ref->items[0]->loc, NAMES_PATH, path, true);
+	note_parts(r, ref, path, true);
+	for (struct ast_rule *at = rule; at != NULL; at = at->else_rule) {
+		for (size_t i = 1; i < at->head.ref->list.n; i++)
+			ast_walk_term(&uses, at->head.ref->list.items[i]);
+		ast_walk_list(&uses, &at->head.args);
+		if (at->head.key != NULL)
+			ast_walk_term(&uses, at->head.key);
+		if (at->head.value != NULL)
+			ast_walk_term(&uses, at->head.value);
+		ast_walk_body(&uses, &at->body);
+	}
+	map_fini(&r->declared);
+	r->declared = (struct map){ 0 };
+	r->rule = NULL;
+}
+
+/* -- modules ---------------------------------------------------------------- */
+
+static void
+read_file(struct reader *r, const struct ast_module *module)
+{
+	struct name_file file = { .file = module->file,
+		.package = whole_path(r->arena, &module->package->list) };
+
+	for (size_t i = 0; i < module->n_imports; i++) {
+		const struct ast_import *import = &module->imports[i];
+		const struct ast_list *ref = &import->path->list;
+		struct name_alias alias = { import->alias,
+			whole_path(r->arena, ref) };
+
+		if (!ast_is_var(ref->items[0], "data") &&
+		    !ast_is_var(ref->items[0], "input"))
+			continue;
+		if (alias.name.len == 0)
+			alias.name = ref->n > 1 ?
+			    value_str(ref->items[ref->n - 1]->scalar) :
+			    ref->items[0]->var;
+		avec_push(r->arena, &file.aliases, alias);
+	}
+	avec_push(r->arena, &r->names->files, file);
+	for (size_t i = 0; i < module->n_rules; i++) {
+		const struct ast_term *head =
+		    module->rules[i]->head.ref->list.items[0];
+
+		(void)map_put(&r->rules,
+		    path_with(r->arena, file.package, head->var),
+		    module->rules[i]);
+	}
+}
+
+static void
+read_module(struct reader *r, const struct ast_module *module)
+{
+	const struct ast_list *package = &module->package->list;
+	struct str path = STR("data");
+
+	for (size_t i = 1; i < package->n; i++) {
+		path = path_with(r->arena, path,
+		    value_str(package->items[i]->scalar));
+		note(r, package->items[i]->loc, NAMES_PATH, path,
+		    i + 1 == package->n);
+	}
+	for (size_t i = 0; i < module->n_imports; i++) {
+		const struct ast_import *import = &module->imports[i];
+		const struct ast_list *ref = &import->path->list;
+
+		if (!ast_is_var(ref->items[0], "data") &&
+		    !ast_is_var(ref->items[0], "input"))
+			continue;
+		note_parts(r, ref, ref->items[0]->var, false);
+		if (import->alias.len > 0)
+			note(r, &import->alias_loc, NAMES_ALIAS,
+			    str_from_c(arena_printf(r->arena, "%s:" STR_FMT,
+				module->file, STR_ARG(import->alias))),
+			    true);
+	}
+	for (size_t i = 0; i < module->n_rules; i++)
+		read_rule(r, module->rules[i]);
+}
+
+static int
+place_cmp(const void *a, const void *b)
+{
+	const struct name_place *x = a, *y = b;
+	int order = strcmp(x->file, y->file);
+
+	if (order != 0)
+		return order;
+	if (x->offset != y->offset)
+		return x->offset < y->offset ? -1 : 1;
+	return (int)y->defines - (int)x->defines;
+}
+
+/* Some terms of a head stand in it twice. */
+static void
+sort_places(struct names *names)
+{
+	size_t n = 0;
+
+	if (names->list.n > 1)
+		qsort(names->list.items, names->list.n,
+		    sizeof(*names->list.items), place_cmp);
+	for (size_t i = 0; i < names->list.n; i++) {
+		const struct name_place *place = &names->list.items[i];
+
+		if (n == 0 ||
+		    names->list.items[n - 1].offset != place->offset ||
+		    strcmp(names->list.items[n - 1].file, place->file) != 0)
+			names->list.items[n++] = *place;
+	}
+	names->list.n = n;
+}
+
+void
+names_read(struct arena *arena, const struct rego_source *sources, size_t n,
+    struct names *ret)
+{
+	struct reader r = { .names = ret, .arena = arena };
+	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
+	struct rego_errors errors = { .arena = arena };
+	size_t parsed = 0;
+
+	*ret = (struct names){ .arena = arena };
+	for (size_t i = 0; i < n; i++)
+		if (parse_module(arena, sources[i].file, sources[i].text,
+			sources[i].version, &modules[parsed], &errors) == OK)
+			parsed++;
+	for (size_t i = 0; i < parsed; i++)
+		read_file(&r, modules[i]);
+	for (size_t i = 0; i < parsed; i++) {
+		r.file = &ret->files.items[i];
+		read_module(&r, modules[i]);
+	}
+	map_fini(&r.rules);
+	sort_places(ret);
+}
+
+/* -- asking ----------------------------------------------------------------- */
+
+const struct name_place *
+names_at(const struct names *names, const char *file, size_t offset)
+{
+	const struct name_place *before = NULL;
+
+	for (size_t i = 0; i < names->list.n; i++) {
+		const struct name_place *place = &names->list.items[i];
+
+		if (strcmp(place->file, file) != 0 || place->offset > offset)
+			continue;
+		if (offset < place->offset + place->len)
+			return place;
+		if (offset == place->offset + place->len)
+			before = place;
+	}
+	return before;
+}
+
+static const struct name_place *
+find_key(const struct names *names, struct str key, bool defines)
+{
+	for (size_t i = 0; i < names->list.n; i++)
+		if (names->list.items[i].defines >= defines &&
+		    str_eq(names->list.items[i].key, key))
+			return &names->list.items[i];
+	return NULL;
+}
+
+const struct name_place *
+names_definition(const struct names *names, const struct name_place *place)
+{
+	const struct name_place *found = find_key(names, place->key, true);
+	struct str key = place->key;
+
+	if (found != NULL || place->kind == NAMES_BUILTIN)
+		return found;
+	if (place->kind == NAMES_LOCAL)
+		return find_key(names, key, false);
+	while (found == NULL && key.len > 0) {
+		while (key.len > 0 && key.p[key.len - 1] != '.' &&
+		    key.p[key.len - 1] != '[')
+			key.len--;
+		key.len -= key.len > 0;
+		found = find_key(names, key, true);
+	}
+	return found;
+}

@@ -1,0 +1,111 @@
+/* The modules that a language server sees: those of the folder, and over them those that
+ * are open. */
+#include "rego/lsp/internal.h"
+
+struct lsp_file *
+lsp_file(struct lsp *lsp, const char *path)
+{
+	for (size_t i = 0; i < lsp->files.n; i++)
+		if (strcmp(lsp->files.items[i].path, path) == 0)
+			return &lsp->files.items[i];
+	return NULL;
+}
+
+void
+lsp_file_fini(struct lsp_file *file)
+{
+	mem_free(file->uri);
+	mem_free(file->path);
+	buf_fini(&file->text);
+	buf_fini(&file->good);
+}
+
+/* What cannot be read is left out. */
+void
+lsp_read(struct lsp *lsp)
+{
+	static const char *const hidden[] = { ".*" };
+	struct rego_errors errors = { 0 };
+
+	arena_free(lsp->disk);
+	lsp->disk = errors.arena = arena_new();
+	lsp->load = (struct load){ .only_rego = true,
+		.ignore = hidden,
+		.n_ignore = ARRAY_LEN(hidden) };
+	if (lsp->root != NULL)
+		IGNORED(load_path(lsp->disk, lsp->root, lsp->version,
+		    &lsp->load, &errors));
+	lsp->changed = true;
+}
+
+void
+lsp_file_set(struct lsp *lsp, struct lsp_file *file, struct str text)
+{
+	struct rego_errors errors = { .arena = arena_new() };
+	const struct rego_source source = { file->path, text, lsp->version,
+		false };
+
+	buf_clear(&file->text);
+	buf_add_str(&file->text, text);
+	if (rego_check_syntax(&source, 1, NULL, &errors) == OK) {
+		buf_clear(&file->good);
+		buf_add_str(&file->good, text);
+	}
+	arena_free(errors.arena);
+}
+
+struct rego_source *
+lsp_sources(struct lsp *lsp, struct arena *arena, bool good, size_t *ret_n)
+{
+	size_t n = 0;
+	struct rego_source *all = arena_array(arena,
+	    lsp->load.sources.n + lsp->files.n, sizeof(*all));
+
+	for (size_t i = 0; i < lsp->load.sources.n; i++)
+		if (lsp_file(lsp, lsp->load.sources.items[i].file) == NULL)
+			all[n++] = lsp->load.sources.items[i];
+	for (size_t i = 0; i < lsp->files.n; i++) {
+		const struct lsp_file *file = &lsp->files.items[i];
+
+		all[n++] = (struct rego_source){ .file = file->path,
+			.text = buf_str(good ? &file->good : &file->text),
+			.version = lsp->version };
+	}
+	*ret_n = n;
+	return all;
+}
+
+const struct names *
+lsp_names(struct lsp *lsp)
+{
+	struct rego_source *sources;
+	size_t n;
+
+	if (lsp->names_arena != NULL)
+		return &lsp->names;
+	lsp->names_arena = arena_new();
+	sources = lsp_sources(lsp, lsp->names_arena, true, &n);
+	names_read(lsp->names_arena, sources, n, &lsp->names);
+	return &lsp->names;
+}
+
+struct str
+lsp_text(struct lsp *lsp, const char *path)
+{
+	const struct lsp_file *file = lsp_file(lsp, path);
+
+	if (file != NULL)
+		return buf_str(&file->text);
+	for (size_t i = 0; i < lsp->load.sources.n; i++)
+		if (strcmp(lsp->load.sources.items[i].file, path) == 0)
+			return lsp->load.sources.items[i].text;
+	return STR("");
+}
+
+const char *
+lsp_uri_of(struct lsp *lsp, struct arena *arena, const char *path)
+{
+	const struct lsp_file *file = lsp_file(lsp, path);
+
+	return file != NULL ? file->uri : lsp_uri(arena, path);
+}

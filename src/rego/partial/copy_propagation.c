@@ -1,0 +1,272 @@
+/* `x = input.user; x > 3` is `input.user > 3`: a variable that only carries what a
+ * term says gives its place to the term.
+ *
+ * The equation also says that the term is defined. So one of the variable's places
+ * must say that, too: an operand of an expression that is neither negated, nor in
+ * another world, nor inside of a closure. */
+#include "rego/partial/internal.h"
+
+enum {
+	TIDY_PAIR_FUEL = 8, /* each expression is looked at for each */
+	TIDY_COPIED_MAX = 16, /* nodes of a term that is put in several places */
+	TIDY_MOVED_MAX = 100, /* and in one: so it is not deeper than parsers read */
+};
+
+/* A variable's places in a body. */
+struct places {
+	struct str var;
+	const struct ast_term *term; /* what stands for it */
+	size_t all, firm; /* those that say that it is defined */
+	bool fixed; /* one of them takes only a variable */
+	bool replace;
+	struct partial *partial;
+};
+
+/* `a.b` for `x` in `x.c`. */
+static void
+join(struct places *p, struct ast_list *ref)
+{
+	const struct ast_list *by = &p->term->list;
+	struct ast_list joined = { .n = by->n + ref->n - 1 };
+
+	joined.items = arena_array(p->partial->arena, joined.n,
+	    sizeof(*joined.items));
+	for (size_t i = 0; i < by->n; i++)
+		joined.items[i] = by->items[i];
+	for (size_t i = 1; i < ref->n; i++)
+		joined.items[by->n + i - 1] = ref->items[i];
+	*ref = joined;
+}
+
+/* In a path of data the number 2 finds the key "2", too. */
+static bool
+reads_otherwise(const struct ast_term *ref, const struct ast_list *keys)
+{
+	for (size_t i = 0; ast_is_var(ref->list.items[0], "data") && i < keys->n; i++)
+		if (keys->items[i]->kind == TERM_SCALAR &&
+		    value_is_number(keys->items[i]->scalar))
+			return true;
+	return false;
+}
+
+static bool
+visit_term(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct places *p = visitor->ctx;
+
+	if (term->kind == TERM_REF && term->list.items[0]->kind == TERM_VAR &&
+	    str_eq(term->list.items[0]->var, p->var)) {
+		struct ast_list rest = { term->list.items + 1,
+			term->list.n - 1 };
+
+		p->all++;
+		p->fixed |= p->term->kind != TERM_REF || reads_otherwise(p->term, &rest);
+		ast_walk_list(visitor, &rest);
+		if (p->replace)
+			join(p, &term->list);
+		return true;
+	}
+	if (term->kind != TERM_VAR || !str_eq(term->var, p->var))
+		return false;
+	p->all++;
+	if (p->replace)
+		*term = *ast_copy_term(p->partial->arena, p->term);
+	return true;
+}
+
+/* Is the variable in a term that has a value only if the variable has one? */
+static bool
+is_firm(const struct ast_term *term, struct str var)
+{
+	bool found = false;
+
+	if (term->kind == TERM_VAR)
+		return str_eq(term->var, var);
+	if (term->kind == TERM_REF || term->kind == TERM_ARRAY ||
+	    term->kind == TERM_CALL)
+		for (size_t i = 0; i < term->list.n && !found; i++)
+			found = is_firm(term->list.items[i], var);
+	return found;
+}
+
+/* Under a `with`, however deep it stands, the term may say something else. */
+static bool
+visit_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+{
+	struct places *p = visitor->ctx;
+	size_t before = p->all;
+
+	if (expr->n_with == 0)
+		return false;
+	ast_walk_expr_terms(visitor, expr);
+	ast_walk_withs(visitor, expr);
+	p->fixed |= p->all > before;
+	return true;
+}
+
+static void
+count_places(struct places *p, struct ast_expr *expr)
+{
+	struct ast_visitor visitor = { .term = visit_term, .expr = visit_expr,
+		.ctx = p, .no_constants = true };
+	size_t before = p->all;
+
+	ast_walk_expr(&visitor, expr);
+	if (p->all == before || expr->negated || expr->n_with > 0)
+		return;
+	if (expr->kind == EXPR_TERM) {
+		p->firm += is_firm(expr->term, p->var);
+	} else if (expr->kind == EXPR_CALL) {
+		const struct ast_term *last =
+		    expr->call.items[expr->call.n - 1];
+
+		for (size_t i = 1; i < expr->call.n; i++)
+			p->firm += is_firm(expr->call.items[i], p->var);
+		/* It may be what the call gives. */
+		if (!partial_is_eq(expr) && last->kind == TERM_VAR &&
+		    str_eq(last->var, p->var) &&
+		    partial_has_output(p->partial, expr))
+			p->fixed = true;
+	}
+}
+
+static bool
+has_wildcard(struct arena *arena, struct ast_term *term)
+{
+	struct var_set vars = { 0 };
+
+	vars_of_term(arena, &vars, 0, term);
+	VAR_SET_EACH(e, &vars)
+	if (var_is_wildcard(e->var))
+		return true;
+	return false;
+}
+
+/* What the expression says that a variable is, `*ret_var`; NULL = nothing. */
+static struct ast_term *
+carried(struct partial *p, const struct ast_expr *expr, size_t side,
+    struct ast_term **ret_var)
+{
+	const struct ast_list *call = &expr->call;
+	struct ast_term *term;
+
+	if (expr->kind != EXPR_CALL || expr->negated || expr->n_with > 0)
+		return NULL;
+	if (partial_is_eq(expr)) {
+		*ret_var = call->items[side];
+		return call->items[3 - side];
+	}
+	if (side != 2 || !partial_has_output(p, expr))
+		return NULL;
+	*ret_var = call->items[call->n - 1];
+	term = ast_new_term(p->arena, TERM_CALL);
+	term->list = (struct ast_list){ call->items, call->n - 1 };
+	return term;
+}
+
+static bool
+shares_any(struct arena *arena, const struct ast_expr *expr, const struct var_set *vars)
+{
+	struct var_set own = { 0 };
+
+	vars_of_expr(arena, &own, VARS_SKIP_CALL_HEAD, expr);
+	VAR_SET_EACH(e, &own) {
+		if (var_set_has(vars, e->var))
+			return true;
+	}
+	return false;
+}
+
+/* With the term at `to` instead of `at`, is each of its variables still bound before it
+ * is needed? `inner` has them; those that are bound before either place are taken out. */
+static bool
+stays_safe(struct partial *p, const struct ast_body *body, size_t at, size_t to,
+    struct var_set *inner)
+{
+	struct var_set bound = { 0 };
+
+	if (inner->n_live == 0)
+		return true;
+	vars_of_body(p->scratch, &bound, VARS_SAFETY,
+	    &(struct ast_body){ body->exprs, MIN(at, to) });
+	VAR_SET_EACH(e, inner) {
+		if (var_set_has(&bound, e->var))
+			var_set_remove(inner, e->var);
+	}
+	for (size_t i = at + 1; i <= to && inner->n_live > 0; i++)
+		if (shares_any(p->scratch, body->exprs[i], inner))
+			return false;
+	return to > at || inner->n_live == 0;
+}
+
+static bool
+try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
+    const struct var_set *kept, const struct var_set *given)
+{
+	struct ast_term *var;
+	struct ast_term *term = carried(p, body->exprs[at], side, &var);
+	struct places places = { .partial = p, .term = term };
+	struct var_set inner = { 0 };
+	size_t first = 0; /* of the variable's other places */
+
+	if (term == NULL || var->kind != TERM_VAR ||
+	    (term->kind != TERM_SCALAR && term->kind != TERM_VAR &&
+		term->kind != TERM_REF && term->kind != TERM_CALL) ||
+	    var_is_root(var->var) || var_set_has(kept, var->var))
+		return false;
+	arena_reset(p->scratch);
+	vars_of_term(p->scratch, &inner, VARS_SKIP_CALL_HEAD, term);
+	if (var_set_has(&inner, var->var))
+		return false;
+	places.var = var->var;
+	for (size_t i = 0; i < body->n; i++) {
+		if (i != at)
+			count_places(&places, body->exprs[i]);
+		first += places.all == 0;
+	}
+	if (places.fixed || places.firm == 0 ||
+	    partial_size(term) > (places.all > 1 ? TIDY_COPIED_MAX : TIDY_MOVED_MAX))
+		return false;
+	if (places.all > 1 &&
+	    (term->kind == TERM_CALL || has_wildcard(p->scratch, term)))
+		return false;
+	/* A closure needs variables that are bound before it: not by what is only
+	 * true behind it. */
+	if (places.all > places.firm && !term_is_ground(term))
+		return false;
+	VAR_SET_EACH(e, &inner) {
+		if (var_is_root(e->var) || var_set_has(given, e->var))
+			var_set_remove(&inner, e->var);
+	}
+	if (!stays_safe(p, body, at, first, &inner))
+		return false;
+	places.replace = true;
+	for (size_t i = 0; i < body->n; i++)
+		if (i != at)
+			count_places(&places, body->exprs[i]);
+	return true;
+}
+
+void
+partial_tidy(struct partial *p, struct ast_body *body,
+    const struct var_set *kept, const struct var_set *given)
+{
+	uint64_t cost = (uint64_t)body->n * body->n * TIDY_PAIR_FUEL;
+	size_t before;
+
+	/* It is right without, too: what must be done goes first. */
+	do {
+		before = body->n;
+		if (cost > p->eval.limits.fuel / 2 || !partial_spend(p, cost))
+			return;
+		for (size_t i = 0; i < body->n; i++) {
+			if (!try_side(p, body, i, 1, kept, given) &&
+			    !try_side(p, body, i, 2, kept, given))
+				continue;
+			body->n--;
+			memmove(&body->exprs[i], &body->exprs[i + 1],
+			    (body->n - i) * sizeof(*body->exprs));
+			i--;
+		}
+	} while (body->n < before);
+}

@@ -1,0 +1,155 @@
+/* Where an expression stands, and which parts of its text are variables, so
+ * that a traceback can show what they stand for. */
+#include "rego/plan/internal.h"
+#include "rego/syntax/visit.h"
+
+struct places {
+	struct planner *p;
+	const struct ast_loc *loc;
+	const struct ast_every *every; /* whose variables are... */
+	int32_t key, member; /* ...these, or NULL */
+	VEC(struct ir_span) spans;
+};
+
+static bool
+is_var(const struct ast_term *term, struct str name)
+{
+	return term != NULL && term->kind == TERM_VAR &&
+	    str_eq(term->var, name);
+}
+
+static bool
+operand_of(const struct places *s, struct str var, ir_operand *ret)
+{
+	if (s->every != NULL && is_var(s->every->key, var))
+		*ret = s->key;
+	else if (s->every != NULL && is_var(s->every->value, var))
+		*ret = s->member;
+	else
+		return var_get(s->p, var, ret);
+	return true;
+}
+
+/* Where the term's text stands in that of the expression. A term that was
+ * taken from elsewhere is not there. */
+static bool
+span_of(const struct places *s, const struct ast_loc *term, struct ir_span *ret)
+{
+	const struct ast_loc *loc = s->loc;
+	size_t start = term->offset - loc->offset;
+
+	if (term->text.len == 0 || term->file == NULL || loc->file == NULL ||
+	    strcmp(term->file, loc->file) != 0 || term->offset < loc->offset ||
+	    start > loc->text.len || term->text.len > loc->text.len - start ||
+	    memcmp(loc->text.p + start, term->text.p, term->text.len) != 0)
+		return false;
+	ret->start = (uint32_t)start;
+	ret->end = (uint32_t)(start + term->text.len);
+	return true;
+}
+
+static void
+add_var(struct places *s, const struct ast_term *term, bool is_output)
+{
+	struct ir_span span = { .is_output = is_output };
+	size_t i = s->spans.n;
+
+	if (!span_of(s, term->loc, &span) ||
+	    (!operand_of(s, term->var, &span.operand) && !is_output))
+		return;
+	avec_push(s->p->arena, &s->spans, span);
+	for (; i > 0 && s->spans.items[i - 1].start > span.start; i--)
+		s->spans.items[i] = s->spans.items[i - 1];
+	s->spans.items[i] = span;
+}
+
+/* As deep as terms nest. Comprehensions are queries of their own. */
+static void
+add_term(struct places *s, const struct ast_term *term)
+{
+	switch (term->kind) {
+	case TERM_VAR:
+		add_var(s, term, false);
+		break;
+	case TERM_ARRAY:
+	case TERM_SET:
+		for (size_t i = 0; i < term->list.n; i++)
+			add_term(s, term->list.items[i]);
+		break;
+	case TERM_REF: /* `x.y` stays as it is, whatever x is; `x[_]` not */
+	case TERM_CALL:
+		for (size_t i = term->kind == TERM_CALL || term_is_ground(term);
+		     i < term->list.n; i++)
+			add_term(s, term->list.items[i]);
+		break;
+	case TERM_OBJECT:
+		for (size_t i = 0; i < term->object.n; i++) {
+			add_term(s, term->object.pairs[i].key);
+			add_term(s, term->object.pairs[i].val);
+		}
+		break;
+	default:
+		break;
+	}
+}
+
+static void
+add_call(struct places *s, const struct ast_list *call)
+{
+	const struct ast_term *last = call->items[call->n - 1];
+	ir_operand known;
+
+	for (size_t i = 1; i < call->n; i++)
+		add_term(s, call->items[i]);
+	if (call->n > 1 && last->kind == TERM_VAR && s->loc->file != NULL &&
+	    s->loc->file[0] != '\0' && ref_func(s->p, call->items[0]) != NULL &&
+	    !operand_of(s, last->var, &known))
+		add_var(s, last, true);
+}
+
+/* As deep as `every` nests. */
+static void
+add_expr(struct places *s, const struct ast_expr *expr)
+{
+	switch (expr->kind) {
+	case EXPR_TERM:
+		add_term(s, expr->term);
+		break;
+	case EXPR_CALL:
+		add_call(s, &expr->call);
+		break;
+	case EXPR_EVERY:
+		add_term(s, expr->every->domain);
+		for (size_t i = 0; i < expr->every->body.n; i++)
+			add_expr(s, expr->every->body.exprs[i]);
+		break;
+	default:
+		break;
+	}
+	for (size_t i = 0; i < expr->n_with; i++)
+		add_term(s, expr->with[i].value);
+}
+
+struct ir_place
+place_of_expr(struct planner *p, const struct ast_expr *expr, int32_t key,
+    int32_t member)
+{
+	struct places s = { .p = p, .loc = expr->loc, .key = key,
+		.member = member };
+
+	if (expr->kind == EXPR_EVERY)
+		s.every = expr->every;
+	add_expr(&s, expr);
+	return (struct ir_place){ expr->loc, s.spans.items,
+		(uint32_t)s.spans.n };
+}
+
+struct ir_place
+place_of_term(struct planner *p, const struct ast_term *term)
+{
+	struct places s = { .p = p, .loc = term->loc };
+
+	add_term(&s, term);
+	return (struct ir_place){ term->loc, s.spans.items,
+		(uint32_t)s.spans.n };
+}

@@ -1,0 +1,133 @@
+/* Distributions of times, with the figures that Go's metrics have. */
+#include "rego/tool/timing_stats.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+#include "rego/tool/report.h"
+
+const char *const times_names[TIMES__FIGURES] = {
+	[TIMES_75] = "75%",
+	[TIMES_90] = "90%",
+	[TIMES_95] = "95%",
+	[TIMES_99] = "99%",
+	[TIMES_99_9] = "99.9%",
+	[TIMES_99_99] = "99.99%",
+	[TIMES_COUNT] = "count",
+	[TIMES_MAX] = "max",
+	[TIMES_MEAN] = "mean",
+	[TIMES_MEDIAN] = "median",
+	[TIMES_MIN] = "min",
+	[TIMES_STDDEV] = "stddev",
+};
+
+/* Of the n-th time each place is as likely (Vitter's algorithm R). */
+void
+times_add(struct times *times, uint64_t ns)
+{
+	uint64_t at = times->n_kept;
+
+	if (at < TIMES_KEPT_MAX)
+		times->n_kept++;
+	else
+		at = rng_mix(times->n) % (times->n + 1);
+	if (at < TIMES_KEPT_MAX)
+		times->kept[at] = ns;
+	times->n++;
+}
+
+static int
+compare(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+	return x < y ? -1 : x > y;
+}
+
+/* Between the two nearest of the sorted times. */
+static double
+percentile(const struct times *times, double p)
+{
+	double at = p * (double)(times->n_kept + 1), low;
+	size_t i = (size_t)at;
+
+	if (at < 1)
+		return (double)times->kept[0];
+	if (at >= (double)times->n_kept)
+		return (double)times->kept[times->n_kept - 1];
+	low = (double)times->kept[i - 1];
+	return low + (at - floor(at)) * ((double)times->kept[i] - low);
+}
+
+struct times_figures
+times_figures(struct times *times)
+{
+	double n = (double)times->n_kept, mean = 0, squares = 0;
+
+	qsort(times->kept, times->n_kept, sizeof(*times->kept), compare);
+	for (size_t i = 0; i < times->n_kept; i++)
+		mean += (double)times->kept[i] / n;
+	for (size_t i = 0; i < times->n_kept; i++)
+		squares += pow((double)times->kept[i] - mean, 2) / n;
+	return (struct times_figures){ {
+	    [TIMES_75] = percentile(times, 0.75),
+	    [TIMES_90] = percentile(times, 0.90),
+	    [TIMES_95] = percentile(times, 0.95),
+	    [TIMES_99] = percentile(times, 0.99),
+	    [TIMES_99_9] = percentile(times, 0.999),
+	    [TIMES_99_99] = percentile(times, 0.9999),
+	    [TIMES_COUNT] = (double)times->n,
+	    [TIMES_MAX] = (double)times->kept[times->n_kept - 1],
+	    [TIMES_MEAN] = mean,
+	    [TIMES_MEDIAN] = percentile(times, 0.5),
+	    [TIMES_MIN] = (double)times->kept[0],
+	    [TIMES_STDDEV] = sqrt(squares),
+	} };
+}
+
+/* -- telling -------------------------------------------------------------- */
+
+static void
+add_number(double x, struct arena *arena, struct buf *out)
+{
+	value_to_json(value_number_from_double(arena, x), 0, out);
+}
+
+void
+times_json(const struct times_figures *figures, struct arena *arena,
+    struct buf *out)
+{
+	for (size_t i = 0; i < TIMES__FIGURES; i++) {
+		buf_printf(out, "%s\"%s\":", i > 0 ? "," : "{", times_names[i]);
+		add_number(figures->values[i], arena, out);
+	}
+	buf_add_byte(out, '}');
+}
+
+void
+times_columns(const struct times_figures *figures, size_t n, bool durations,
+    struct table *table)
+{
+	static const struct {
+		const char *head;
+		enum times_figure figure;
+	} shown[] = { { "Min", TIMES_MIN }, { "Max", TIMES_MAX },
+		{ "Mean", TIMES_MEAN }, { "90%", TIMES_90 },
+		{ "99%", TIMES_99 } };
+
+	for (size_t column = 0; column < ARRAY_LEN(shown); column++) {
+		table_column(table, str_from_c(shown[column].head));
+		for (size_t i = 0; i < n; i++) {
+			double ns = figures[i].values[shown[column].figure];
+			struct buf cell = { 0 };
+
+			if (durations)
+				report_duration((uint64_t)ns, &cell);
+			else
+				add_number(ns, table->arena, &cell);
+			table_cell(table, str_from(arena_strndup(table->arena,
+			    cell.data, cell.len), cell.len));
+			buf_fini(&cell);
+		}
+	}
+}

@@ -1,0 +1,478 @@
+/* The chapters of this member: they are written one after the other, packed, and removed.
+ *
+ * A chapter that is packed is there twice for a moment; after a crash the packed one
+ * counts, which was synced before the other one was removed. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "storage/history/internal.h"
+
+enum {
+	CHAPTERS_MAX = 100000,
+	HEAD_BYTES = 64 << 10, /* of a packed one that are read at a time */
+};
+
+/* -- files ------------------------------------------------------------------------ */
+
+void
+history_path(const struct history *history, uint64_t number, bool packed,
+    char path[HISTORY_PATH_MAX])
+{
+	IGNORED(snprintf(path, HISTORY_PATH_MAX, "%s/%llu%s", history->dir,
+	    (unsigned long long)number, packed ? ".pack" : ""));
+}
+
+void
+history_named_path(const struct history *history, const char *digest,
+    char path[HISTORY_PATH_MAX])
+{
+	IGNORED(snprintf(path, HISTORY_PATH_MAX, "%s/named/%s", history->dir,
+	    digest));
+}
+
+static void
+chapter_free(struct chapter *chapter)
+{
+	chapter_fini(chapter);
+	mem_free(chapter);
+}
+
+/* -- opening ------------------------------------------------------------------------ */
+
+/* A chapter as it was written: what was cut off at its end goes, for the next records
+ * must not stand behind it. */
+static enum err
+open_written(const char *path, struct chapter *ret, struct diag *diag)
+{
+	struct loaded loaded = { 0 };
+	size_t whole;
+	enum err e = file_read(path, CHAPTER_MAX, &loaded.bytes, diag);
+
+	if (e != OK)
+		return e;
+	whole = chapter_scan(buf_str(&loaded.bytes), &loaded);
+	for (size_t i = 0; i < loaded.records.n; i++)
+		chapter_note(ret, &loaded.records.items[i]);
+	ret->bytes = whole;
+	if (whole != loaded.bytes.len && truncate(path, (off_t)whole) != 0)
+		e = err_errno(diag, path);
+	loaded_fini(&loaded);
+	return e;
+}
+
+/* Its index is enough: there may be a gigabyte behind all of them. */
+static enum err
+open_packed(const char *path, struct chapter *ret, struct diag *diag)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	struct buf head = { 0 };
+	struct stat st = { .st_size = 0 };
+	ssize_t n = 0;
+	enum err e;
+
+	if (fd < 0 || fstat(fd, &st) != 0) {
+		e = err_errno(diag, path);
+		if (fd >= 0)
+			close(fd);
+		return e;
+	}
+	do {
+		buf_reserve(&head, HEAD_BYTES);
+		n = read(fd, head.data + head.len, HEAD_BYTES);
+		head.len += (size_t)MAX(n, (ssize_t)0);
+		e = chapter_peek(buf_str(&head), ret, diag);
+	} while (e != OK && n == HEAD_BYTES && head.len < CHAPTER_MAX);
+	ret->bytes = (uint64_t)st.st_size;
+	buf_fini(&head);
+	close(fd);
+	return e;
+}
+
+static void
+open_chapter(struct history *history, uint64_t number, bool packed)
+{
+	struct chapter *chapter = mem_zalloc(sizeof(*chapter));
+	char path[HISTORY_PATH_MAX];
+	struct diag diag = { 0 };
+	enum err e;
+
+	history_path(history, number, packed, path);
+	e = packed ? open_packed(path, chapter, &diag) :
+		     open_written(path, chapter, &diag);
+	if (e == OK && chapter->first.number == number) {
+		vec_push(&history->chapters, chapter);
+		return;
+	}
+	history->damaged += e != OK || chapter->records != 0;
+	IGNORED(unlink(path) != 0);
+	chapter_free(chapter);
+}
+
+static int
+by_first(const void *a, const void *b)
+{
+	const struct chapter *x = *(struct chapter *const *)a;
+	const struct chapter *y = *(struct chapter *const *)b;
+
+	return (x->first.number > y->first.number) -
+	    (x->first.number < y->first.number);
+}
+
+static bool
+name_parse(const char *name, uint64_t *ret_number, bool *ret_packed)
+{
+	unsigned long long number = 0;
+	int end = 0;
+
+	if (sscanf(name, "%llu%n", &number, &end) != 1)
+		return false;
+	*ret_number = number;
+	*ret_packed = strcmp(name + end, ".pack") == 0;
+	return *ret_packed || name[end] == '\0';
+}
+
+static void
+open_chapters(struct history *history)
+{
+	DIR *dir = opendir(history->dir);
+	const struct dirent *entry;
+	char path[HISTORY_PATH_MAX];
+	uint64_t number;
+	bool packed;
+
+	while (dir != NULL && history->chapters.n < CHAPTERS_MAX &&
+	    (entry = readdir(dir)) != NULL) {
+		if (!name_parse(entry->d_name, &number, &packed))
+			continue;
+		history_path(history, number, true, path);
+		if (packed || access(path, F_OK) != 0) {
+			open_chapter(history, number, packed);
+			continue;
+		}
+		history_path(history, number, false, path);
+		IGNORED(unlink(path) != 0);
+	}
+	if (dir != NULL)
+		closedir(dir);
+	if (history->chapters.n != 0)
+		qsort(history->chapters.items, history->chapters.n,
+		    sizeof(*history->chapters.items), by_first);
+}
+
+static void
+named_put(struct history *history, const char *digest, uint64_t bytes)
+{
+	struct named *named = map_get(&history->named, str_from_c(digest));
+
+	if (named == NULL) {
+		named = mem_zalloc(sizeof(*named));
+		IGNORED(snprintf(named->digest, sizeof(named->digest), "%s",
+		    digest));
+		IGNORED(map_put(&history->named, str_from_c(named->digest),
+			    named) != NULL);
+	}
+	named->bytes = bytes;
+	named->fresh = true;
+}
+
+static void
+open_named(struct history *history)
+{
+	char path[HISTORY_PATH_MAX];
+	const struct dirent *entry;
+	struct stat st;
+	DIR *dir;
+
+	history_named_path(history, "", path);
+	dir = opendir(path);
+	while (dir != NULL && (entry = readdir(dir)) != NULL) {
+		unsigned char digest[SHA256_SIZE];
+
+		history_named_path(history, entry->d_name, path);
+		if (hex_decode(str_from_c(entry->d_name), digest,
+			sizeof(digest)) == OK &&
+		    stat(path, &st) == 0)
+			named_put(history, entry->d_name, (uint64_t)st.st_size);
+	}
+	if (dir != NULL)
+		closedir(dir);
+}
+
+enum err
+history_open(const char *dir, const struct history_options *options,
+    struct history **ret, struct diag *diag)
+{
+	struct history *history = mem_zalloc(sizeof(*history));
+	char path[HISTORY_PATH_MAX];
+	enum err e;
+
+	history->dir = mem_strdup(dir);
+	history->options = *options;
+	history->options.max_bytes = MAX(options->max_bytes, UINT64_C(1) << 20);
+	history->fd = -1;
+	MUST(pthread_mutex_init(&history->lock, NULL) == 0);
+	MUST(pthread_mutex_init(&history->keeping, NULL) == 0);
+	history_named_path(history, "", path);
+	e = file_make_dirs(path, diag);
+	if (e != OK) {
+		history_close(history);
+		return e;
+	}
+	open_chapters(history);
+	open_named(history);
+	if (history->chapters.n != 0)
+		history->last = vec_last(&history->chapters)->last;
+	*ret = history;
+	return OK;
+}
+
+void
+history_close(struct history *history)
+{
+	struct map_entry *e;
+
+	if (history == NULL)
+		return;
+	IGNORED(history_write(history, NULL) != OK);
+	if (history->fd >= 0)
+		close(history->fd);
+	for (size_t i = 0; i < history->chapters.n; i++)
+		chapter_free(history->chapters.items[i]);
+	vec_fini(&history->chapters);
+	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;)
+		mem_free(e->data);
+	map_fini(&history->named);
+	chapter_fini(&history->written);
+	buf_fini(&history->waiting);
+	MUST(pthread_mutex_destroy(&history->lock) == 0);
+	MUST(pthread_mutex_destroy(&history->keeping) == 0);
+	mem_free(history->dir);
+	mem_free(history);
+}
+
+/* -- adding -------------------------------------------------------------------------- */
+
+/* Entries are applied again where the state was not as far as we. A state that went on
+ * from an earlier one has other entries of the same revisions, but later ones. */
+static bool
+is_known(const struct history_record *last, const struct history_record *record)
+{
+	if (last->number == 0 || record->timeline != last->timeline ||
+	    record->revision > last->revision ||
+	    record->time_ns > last->time_ns)
+		return false;
+	return record->time_ns < last->time_ns ||
+	    record->revision < last->revision || record->place <= last->place;
+}
+
+void
+history_add(struct history *history, const struct history_record *record)
+{
+	struct history_record own = *record;
+
+	if (is_known(&history->last, record) || own.key.len > HISTORY_KEY_MAX ||
+	    own.body.len > HISTORY_BODY_MAX)
+		return;
+	own.number = history->last.number + 1;
+	record_put(&own, &history->waiting);
+	chapter_note(&history->written, &own);
+	history->last = history->written.last;
+	if (history->waiting.len >= BATCH_BYTES)
+		IGNORED(history_write(history, NULL) != OK);
+}
+
+struct history_record
+history_last(const struct history *history)
+{
+	return history->last;
+}
+
+/* The chapter that the next records go into, or NULL: another one begins. */
+static struct chapter *
+open_one(const struct history *history)
+{
+	struct chapter *last = history->chapters.n == 0 ?
+	    NULL :
+	    vec_last(&history->chapters);
+
+	return last != NULL && !last->packed && last->bytes < CHAPTER_BYTES &&
+		history->last.time_ns - last->first.time_ns <
+		    CHAPTER_S * NS_PER_S ?
+	    last :
+	    NULL;
+}
+
+static enum err
+write_batch(struct history *history, struct chapter *chapter, struct str batch,
+    struct diag *diag)
+{
+	char path[HISTORY_PATH_MAX];
+	enum err e = OK;
+
+	history_path(history, chapter->first.number, false, path);
+	if (history->fd < 0)
+		history->fd = open(path,
+		    O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+	if (history->fd < 0)
+		return err_errno(diag, path);
+	e = file_write_all(history->fd, batch.p, batch.len, diag);
+	/* What stands behind a piece of a batch would not be read. */
+	if (e != OK)
+		IGNORED(ftruncate(history->fd, (off_t)chapter->bytes) != 0);
+	return e;
+}
+
+enum err
+history_write(struct history *history, struct diag *diag)
+{
+	struct chapter *chapter;
+	struct buf batch = { 0 };
+	enum err e;
+
+	if (history->waiting.len == 0)
+		return OK;
+	batch_put(buf_str(&history->waiting), &batch);
+	buf_clear(&history->waiting);
+	MUST(pthread_mutex_lock(&history->lock) == 0);
+	chapter = open_one(history);
+	if (chapter == NULL) {
+		if (history->fd >= 0)
+			close(history->fd);
+		history->fd = -1;
+		chapter = mem_zalloc(sizeof(*chapter));
+		chapter->first = history->written.first;
+		vec_push(&history->chapters, chapter);
+	}
+	e = write_batch(history, chapter, buf_str(&batch), diag);
+	if (e == OK) {
+		chapter_join(chapter, &history->written);
+		chapter->bytes += batch.len;
+	} else if (chapter->records == 0) {
+		chapter_free(vec_pop(&history->chapters));
+	}
+	chapter_fini(&history->written);
+	MUST(pthread_mutex_unlock(&history->lock) == 0);
+	buf_fini(&batch);
+	return e;
+}
+
+/* -- what records name ---------------------------------------------------------------- */
+
+bool
+history_lacks(struct history *history, char ret[SHA256_HEX_SIZE])
+{
+	struct map_entry *e;
+	bool found = false;
+
+	MUST(pthread_mutex_lock(&history->lock) == 0);
+	for (size_t i = history->chapters.n;
+	     !found && i-- > 0 && !history->chapters.items[i]->packed;) {
+		const struct map *names = &history->chapters.items[i]->names;
+
+		for (size_t k = 0;
+		     !found && (e = map_next(names, &k)) != NULL;) {
+			found = !map_has(&history->named, e->key);
+			if (found)
+				IGNORED(snprintf(ret, SHA256_HEX_SIZE, STR_FMT,
+				    STR_ARG(e->key)));
+		}
+	}
+	MUST(pthread_mutex_unlock(&history->lock) == 0);
+	return found;
+}
+
+bool
+history_has(struct history *history, const char *digest)
+{
+	struct named *named;
+	bool has;
+
+	MUST(pthread_mutex_lock(&history->lock) == 0);
+	named = map_get(&history->named, str_from_c(digest));
+	has = named != NULL && named->bytes != 0;
+	if (has)
+		named->fresh = true;
+	MUST(pthread_mutex_unlock(&history->lock) == 0);
+	return has;
+}
+
+enum err
+history_keep(struct history *history, const char *digest, struct str bytes,
+    struct diag *diag)
+{
+	char path[HISTORY_PATH_MAX];
+	struct buf file = { 0 };
+	enum err e = OK;
+
+	MUST(pthread_mutex_lock(&history->keeping) == 0);
+	if (bytes.len != 0 && bytes.len <= HISTORY_NAMED_MAX) {
+		buf_add_u32(&file, (uint32_t)bytes.len);
+		pack_add(bytes, &file);
+		history_named_path(history, digest, path);
+		e = file_write_atomic(path, file.data, file.len, diag);
+	}
+	if (e == OK) {
+		MUST(pthread_mutex_lock(&history->lock) == 0);
+		named_put(history, digest, file.len);
+		MUST(pthread_mutex_unlock(&history->lock) == 0);
+	}
+	MUST(pthread_mutex_unlock(&history->keeping) == 0);
+	buf_fini(&file);
+	return e;
+}
+
+enum err
+history_named(struct history *history, struct str digest, struct buf *ret,
+    struct diag *diag)
+{
+	unsigned char bytes[SHA256_SIZE];
+	char name[SHA256_HEX_SIZE], path[HISTORY_PATH_MAX];
+	struct buf file = { 0 };
+	struct piece piece;
+	size_t size;
+	enum err e;
+
+	if (hex_decode(digest, bytes, sizeof(bytes)) != OK)
+		return err_set(diag, ERR_INVAL, "no digest: " STR_FMT,
+		    (int)MIN(digest.len, (size_t)SHA256_HEX_SIZE), digest.p);
+	IGNORED(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
+	history_named_path(history, name, path);
+	e = file_read(path, HISTORY_NAMED_MAX, &file, diag);
+	piece = piece_of(buf_str(&file));
+	size = piece_u32(&piece);
+	if (e == OK && (piece.bad || size > HISTORY_NAMED_MAX))
+		e = err_set(diag, ERR_CORRUPT, "%s is damaged", path);
+	if (e == OK)
+		e = pack_undo(str_from(piece.p, (size_t)(piece.end - piece.p)),
+		    size, ret, diag);
+	buf_fini(&file);
+	return e;
+}
+
+struct history_counts
+history_counts(struct history *history)
+{
+	struct history_counts counts = { .records = 0 };
+	struct map_entry *e;
+
+	MUST(pthread_mutex_lock(&history->lock) == 0);
+	counts.damaged = history->damaged;
+	for (size_t i = 0; i < history->chapters.n; i++) {
+		const struct chapter *chapter = history->chapters.items[i];
+
+		if (i == 0)
+			counts.from_ns = chapter->first.time_ns;
+		counts.records += chapter->records;
+		counts.bytes += chapter->bytes;
+	}
+	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;)
+		counts.named_bytes += ((const struct named *)e->data)->bytes;
+	counts.bytes += counts.named_bytes;
+	MUST(pthread_mutex_unlock(&history->lock) == 0);
+	return counts;
+}

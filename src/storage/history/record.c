@@ -1,0 +1,148 @@
+/* Records as bytes.
+ *
+ *	batch	"RGHB" | bytes of records (4) | the first of their SHA-256 (8) | records
+ *	record	bytes of the rest (4) | kind (1) | number, timeline, revision, time (8 each)
+ *		| place (4) | key | names | body
+ *	text	bytes (4) | they
+ *
+ * Numbers are big-endian. */
+#include "storage/history/internal.h"
+
+enum { SUM = 8 };
+static const char batch_magic[4] = { 'R', 'G', 'H', 'B' };
+
+/* -- pieces -------------------------------------------------------------------- */
+
+struct piece
+piece_of(struct str bytes)
+{
+	return (struct piece){ bytes.p, bytes.p + bytes.len, false };
+}
+
+struct str
+piece_bytes(struct piece *piece, size_t n)
+{
+	struct str bytes = str_from(piece->p, n);
+
+	if (piece->bad || n > (size_t)(piece->end - piece->p)) {
+		piece->bad = true;
+		return STR("");
+	}
+	piece->p += n;
+	return bytes;
+}
+
+uint32_t
+piece_u32(struct piece *piece)
+{
+	struct str bytes = piece_bytes(piece, 4);
+
+	return piece->bad ? 0 : bytes_get_u32((const unsigned char *)bytes.p);
+}
+
+uint64_t
+piece_u64(struct piece *piece)
+{
+	struct str bytes = piece_bytes(piece, 8);
+
+	return piece->bad ? 0 : bytes_get_u64((const unsigned char *)bytes.p);
+}
+
+struct str
+piece_text(struct piece *piece, size_t max)
+{
+	size_t len = piece_u32(piece);
+
+	piece->bad |= len > max;
+	return piece_bytes(piece, len);
+}
+
+void
+text_put(struct str text, struct buf *out)
+{
+	buf_add_u32(out, (uint32_t)text.len);
+	buf_add_str(out, text);
+}
+
+/* -- records ------------------------------------------------------------------- */
+
+void
+record_put(const struct history_record *record, struct buf *out)
+{
+	size_t begin = out->len;
+	unsigned char size[8];
+
+	buf_add_u32(out, 0);
+	buf_add_byte(out, (char)record->kind);
+	buf_add_u64(out, record->number);
+	buf_add_u64(out, record->timeline);
+	buf_add_u64(out, record->revision);
+	buf_add_u64(out, (uint64_t)record->time_ns);
+	buf_add_u32(out, record->place);
+	text_put(record->key, out);
+	for (size_t i = 0; i < HISTORY_NAMES; i++)
+		text_put(record->names[i], out);
+	text_put(record->body, out);
+	bytes_put_u64(size, out->len - begin - 4);
+	memcpy(out->data + begin, size + 4, 4);
+}
+
+bool
+record_take(struct str *bytes, struct history_record *ret)
+{
+	struct piece all = piece_of(*bytes);
+	size_t size = piece_u32(&all);
+	struct piece rest = piece_of(piece_bytes(&all, size));
+	struct str kind = piece_bytes(&rest, 1);
+
+	*ret = (struct history_record){ .number = piece_u64(&rest) };
+	ret->timeline = piece_u64(&rest);
+	ret->revision = piece_u64(&rest);
+	ret->time_ns = (int64_t)piece_u64(&rest);
+	ret->place = piece_u32(&rest);
+	ret->key = piece_text(&rest, HISTORY_KEY_MAX);
+	for (size_t i = 0; i < HISTORY_NAMES; i++)
+		ret->names[i] = piece_text(&rest, SHA256_HEX_SIZE - 1);
+	ret->body = piece_text(&rest, HISTORY_BODY_MAX);
+	if (all.bad || rest.bad || rest.p != rest.end ||
+	    (unsigned char)kind.p[0] >= HISTORY__COUNT || ret->number == 0)
+		return false;
+	ret->kind = (enum history_kind)kind.p[0];
+	*bytes = str_from(all.p, (size_t)(all.end - all.p));
+	return true;
+}
+
+/* -- batches ------------------------------------------------------------------- */
+
+void
+batch_put(struct str records, struct buf *out)
+{
+	unsigned char digest[SHA256_SIZE];
+
+	sha256_bytes(records.p, records.len, digest);
+	buf_add(out, batch_magic, sizeof(batch_magic));
+	buf_add_u32(out, (uint32_t)records.len);
+	buf_add(out, digest, SUM);
+	buf_add_str(out, records);
+}
+
+bool
+batch_take(struct str *bytes, struct str *ret_records)
+{
+	struct piece rest = piece_of(*bytes);
+	struct str magic = piece_bytes(&rest, sizeof(batch_magic)), sum,
+		   records;
+	size_t size = piece_u32(&rest);
+	unsigned char digest[SHA256_SIZE];
+
+	sum = piece_bytes(&rest, SUM);
+	records = piece_bytes(&rest, size);
+	if (rest.bad || memcmp(magic.p, batch_magic, sizeof(batch_magic)) != 0)
+		return false;
+	sha256_bytes(records.p, records.len, digest);
+	if (memcmp(sum.p, digest, SUM) != 0)
+		return false;
+	*ret_records = records;
+	*bytes = str_from(rest.p, (size_t)(rest.end - rest.p));
+	return true;
+}

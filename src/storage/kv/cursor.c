@@ -1,0 +1,116 @@
+/* Ordered walks over the rows of a table. */
+#include "storage/kv/internal.h"
+
+struct store_cursor {
+	MDB_cursor *cursor;
+	struct store_key prefix;
+	MDB_cursor_op step; /* MDB_NEXT or MDB_PREV */
+	bool started; /* the cursor stands on a row that is not given yet */
+	bool ended;
+};
+
+/* The first key behind all that begin with `prefix`; false where none is. */
+static bool
+key_behind(const struct store_key *prefix, struct store_key *ret_key)
+{
+	struct store_key key = *prefix;
+
+	while (key.len > 0 && key.bytes[key.len - 1] == 0xff)
+		key.len--;
+	if (key.len == 0)
+		return false;
+	key.bytes[key.len - 1]++;
+	*ret_key = key;
+	return true;
+}
+
+/* Puts the cursor on the first row to give. */
+static int
+place(struct store_cursor *cursor, const struct store_key *from, bool backward)
+{
+	const struct store_key *start = from;
+	struct store_key behind;
+	MDB_val k, v;
+	int rc;
+
+	if (start == NULL && backward)
+		start = key_behind(&cursor->prefix, &behind) ? &behind : NULL;
+	else if (start == NULL && cursor->prefix.len > 0)
+		start = &cursor->prefix;
+	if (start == NULL)
+		return mdb_cursor_get(cursor->cursor, &k, &v,
+		    backward ? MDB_LAST : MDB_FIRST);
+	k = (MDB_val){ start->len, (void *)(uintptr_t)start->bytes };
+	rc = mdb_cursor_get(cursor->cursor, &k, &v, MDB_SET_RANGE);
+	if (!backward)
+		return rc;
+	if (rc == MDB_NOTFOUND)
+		return mdb_cursor_get(cursor->cursor, &k, &v, MDB_LAST);
+	return rc != 0 ? rc : mdb_cursor_get(cursor->cursor, &k, &v, MDB_PREV);
+}
+
+enum err
+store_cursor_open(struct store_txn *txn, enum store_table table,
+    const struct store_key *prefix, const struct store_key *from, bool backward,
+    struct store_cursor **ret_cursor, struct diag *diag)
+{
+	struct store_cursor *cursor;
+	int rc;
+
+	if ((prefix != NULL && prefix->bad) ||
+	    (from != NULL && (from->bad || from->len == 0)))
+		return err_set(diag, ERR_LIMIT, "a key of table %s is too long",
+		    store_table_name(table));
+	cursor = mem_zalloc(sizeof(*cursor));
+	if (prefix != NULL)
+		cursor->prefix = *prefix;
+	cursor->step = backward ? MDB_PREV : MDB_NEXT;
+	rc = mdb_cursor_open(txn->txn, txn->store->env.tables[table],
+	    &cursor->cursor);
+	if (rc == 0) {
+		rc = place(cursor, from, backward);
+		cursor->started = rc == 0;
+		cursor->ended = rc == MDB_NOTFOUND;
+	}
+	if (rc != 0 && rc != MDB_NOTFOUND) {
+		store_cursor_close(cursor);
+		return store_failed(diag, "walk", rc);
+	}
+	*ret_cursor = cursor;
+	return OK;
+}
+
+enum err
+store_cursor_next(struct store_cursor *cursor, struct str *ret_key,
+    struct str *ret_value, struct diag *diag)
+{
+	MDB_val k, v;
+	int rc = MDB_NOTFOUND;
+
+	if (!cursor->ended)
+		rc = mdb_cursor_get(cursor->cursor, &k, &v,
+		    cursor->started ? MDB_GET_CURRENT : cursor->step);
+	cursor->started = false;
+	if (rc == 0 && (k.mv_size < cursor->prefix.len ||
+	    memcmp(k.mv_data, cursor->prefix.bytes, cursor->prefix.len) != 0))
+		rc = MDB_NOTFOUND;
+	if (rc == MDB_NOTFOUND) {
+		cursor->ended = true;
+		return err_set(diag, ERR_NOTFOUND, "no more rows");
+	}
+	if (rc != 0)
+		return store_failed(diag, "walk", rc);
+	*ret_key = str_from(k.mv_data, k.mv_size);
+	*ret_value = str_from(v.mv_data, v.mv_size);
+	return OK;
+}
+
+void
+store_cursor_close(struct store_cursor *cursor)
+{
+	if (cursor == NULL)
+		return;
+	if (cursor->cursor != NULL)
+		mdb_cursor_close(cursor->cursor);
+	mem_free(cursor);
+}

@@ -1,0 +1,365 @@
+/* Whole states as bytes: verify, dump, restore.
+ *
+ * A dump:
+ *
+ *	"RGNTDUMP" | stamp | tables (4) | table... | SHA-256 of all before
+ *	table: name length (1), name | rows (8) | row...
+ *	row: key length (2) | value length (4) | key | value
+ *
+ * Numbers are big-endian; `meta` is not in it, because the stamp is. The pages
+ * of LMDB are not in it either: a dump of equal rows is equal, whatever the
+ * history of the file, and leaves free pages behind. */
+#include <assert.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "storage/kv/internal.h"
+
+#define DUMP_MAGIC STR("RGNTDUMP")
+
+enum {
+	DUMP_HEADER = 8 + STAMP_SIZE + 4,
+	DUMP_TABLES = STORE__COUNT - 1, /* without meta */
+	DUMP_TABLES_OLDEST = 17, /* new ones come last: who has none is older */
+};
+
+/* -- verify --------------------------------------------------------------- */
+
+enum err
+store_verify(struct store_txn *txn, struct diag *diag)
+{
+	const struct store_stamp *stamp = store_stamp(txn);
+	struct store_stamp found = { .index = stamp->index };
+	struct buf scratch = { 0 };
+	enum err e = OK;
+
+	for (int i = STORE_META + 1; e == OK && i < STORE__COUNT; i++) {
+		struct store_cursor *cursor;
+		struct str key, value;
+
+		e = store_cursor_open(txn, (enum store_table)i, NULL, NULL,
+		    false, &cursor, diag);
+		if (e != OK)
+			break;
+		while ((e = store_cursor_next(cursor, &key, &value, diag)) ==
+		    OK)
+			stamp_add(&found, (enum store_table)i, key, value,
+			    &scratch);
+		store_cursor_close(cursor);
+		if (e == ERR_NOTFOUND)
+			e = OK;
+	}
+	buf_fini(&scratch);
+	if (e != OK)
+		return e;
+	if (found.rows != stamp->rows || found.bytes != stamp->bytes ||
+	    memcmp(found.hash, stamp->hash, SHA256_SIZE) != 0)
+		return err_set(diag, ERR_CORRUPT,
+		    "the rows of the state (%llu) do not match their stamp "
+		    "(%llu rows) at index %llu",
+		    (unsigned long long)found.rows,
+		    (unsigned long long)stamp->rows,
+		    (unsigned long long)stamp->index);
+	if (diag != NULL)
+		*diag = (struct diag){ 0 };
+	return OK;
+}
+
+/* -- dump ----------------------------------------------------------------- */
+
+static enum err
+dump_table(struct store_txn *txn, enum store_table table, struct buf *out,
+    struct diag *diag)
+{
+	const char *name = store_table_name(table);
+	struct store_cursor *cursor;
+	struct str key, value;
+	uint64_t rows;
+	enum err e;
+
+	e = store_count(txn, table, &rows, diag);
+	if (e != OK)
+		return e;
+	buf_add_byte(out, (char)strlen(name));
+	buf_add_c(out, name);
+	buf_add_u64(out, rows);
+	e = store_cursor_open(txn, table, NULL, NULL, false, &cursor, diag);
+	if (e != OK)
+		return e;
+	while ((e = store_cursor_next(cursor, &key, &value, diag)) == OK) {
+		buf_add_byte(out, (char)(key.len >> 8));
+		buf_add_byte(out, (char)key.len);
+		buf_add_u32(out, (uint32_t)value.len);
+		buf_add_str(out, key);
+		buf_add_str(out, value);
+	}
+	store_cursor_close(cursor);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+enum err
+store_dump(struct store_txn *txn, struct buf *out, struct diag *diag)
+{
+	unsigned char digest[SHA256_SIZE];
+	size_t begin = out->len;
+	enum err e = OK;
+
+	buf_reserve(out, txn->stamp.bytes + DUMP_HEADER + SHA256_SIZE);
+	buf_add_str(out, DUMP_MAGIC);
+	stamp_encode(&txn->stamp, out);
+	buf_add_u32(out, DUMP_TABLES);
+	for (int i = STORE_META + 1; e == OK && i < STORE__COUNT; i++)
+		e = dump_table(txn, (enum store_table)i, out, diag);
+	if (e != OK) {
+		out->len = begin;
+		return e;
+	}
+	sha256_bytes(out->data + begin, out->len - begin, digest);
+	buf_add(out, digest, sizeof(digest));
+	return OK;
+}
+
+enum err
+store_dump_stamp(struct str dump, struct store_stamp *ret_stamp,
+    struct diag *diag)
+{
+	if (dump.len < DUMP_HEADER + SHA256_SIZE ||
+	    !str_starts_with(dump, DUMP_MAGIC))
+		return err_set(diag, ERR_CORRUPT,
+		    "%zu bytes that are not a dump of a state", dump.len);
+	return stamp_decode(str_from(dump.p + DUMP_MAGIC.len, STAMP_SIZE),
+	    ret_stamp, diag);
+}
+
+/* -- restore -------------------------------------------------------------- */
+
+struct loader {
+	struct str rest; /* of the dump, without the digest */
+	MDB_txn *txn;
+	const struct store_env *env;
+	struct store_stamp stamp; /* of the rows loaded so far */
+	struct buf scratch;
+	int n_tables; /* that the dump has */
+	bool is_old; /* the dump's stamp counts bytes in another way */
+};
+
+/* For a dump whose stamp was read. */
+static enum err
+loader_init(struct loader *loader, struct str dump, struct diag *diag)
+{
+	const unsigned char *head = (const unsigned char *)dump.p;
+	uint32_t n = bytes_get_u32(head + DUMP_HEADER - 4);
+
+	if (n < DUMP_TABLES_OLDEST || n > DUMP_TABLES)
+		return err_set(diag, ERR_VERSION, "a dump holds %u tables, "
+		    "known here are %d to %d: another version wrote it",
+		    (unsigned)n, DUMP_TABLES_OLDEST, DUMP_TABLES);
+	*loader = (struct loader){
+		.rest = str_from(dump.p + DUMP_HEADER,
+		    dump.len - DUMP_HEADER - SHA256_SIZE),
+		.n_tables = (int)n,
+		.is_old = stamp_is_old(str_from(dump.p + DUMP_MAGIC.len,
+		    STAMP_SIZE)),
+	};
+	return OK;
+}
+
+static enum err
+cut_short(struct diag *diag)
+{
+	return err_set(diag, ERR_CORRUPT,
+	    "a dump of a state ends in the middle of a table");
+}
+
+static bool
+take(struct str *rest, size_t len, struct str *ret)
+{
+	if (rest->len < len)
+		return false;
+	*ret = str_from(rest->p, len);
+	*rest = str_from(rest->p + len, rest->len - len);
+	return true;
+}
+
+static enum err
+load_row(struct loader *loader, enum store_table table, struct diag *diag)
+{
+	struct str head, key, value;
+	const unsigned char *p;
+	MDB_val k, v;
+	int rc;
+
+	if (!take(&loader->rest, 6, &head))
+		return cut_short(diag);
+	p = (const unsigned char *)head.p;
+	if (!take(&loader->rest, (size_t)(p[0] << 8 | p[1]), &key) ||
+	    !take(&loader->rest, bytes_get_u32(p + 2), &value))
+		return cut_short(diag);
+	if (key.len == 0 || key.len > STORE_KEY_MAX ||
+	    value.len > STORE_VALUE_MAX)
+		return err_set(diag, ERR_CORRUPT,
+		    "a dump holds a row of table %s that is too long",
+		    store_table_name(table));
+	stamp_add(&loader->stamp, table, key, value, &loader->scratch);
+	if (loader->txn == NULL)
+		return OK; /* it is only checked */
+	k = (MDB_val){ key.len, (void *)(uintptr_t)key.p };
+	v = (MDB_val){ value.len, (void *)(uintptr_t)value.p };
+	rc = mdb_put(loader->txn, loader->env->tables[table], &k, &v,
+	    MDB_APPEND);
+	if (rc == MDB_KEYEXIST)
+		return err_set(diag, ERR_CORRUPT,
+		    "a dump holds rows of table %s out of order",
+		    store_table_name(table));
+	return rc == 0 ? OK : store_failed(diag, "restore", rc);
+}
+
+static enum err
+load_table(struct loader *loader, enum store_table table, struct diag *diag)
+{
+	struct str head, name, count;
+	uint64_t rows;
+	enum err e = OK;
+
+	if (!take(&loader->rest, 1, &head) ||
+	    !take(&loader->rest, (unsigned char)head.p[0], &name) ||
+	    !take(&loader->rest, 8, &count))
+		return cut_short(diag);
+	if (!str_eq_c(name, store_table_name(table)))
+		return err_set(diag, ERR_VERSION,
+		    "a dump holds table \"" STR_FMT "\" where \"%s\" is due",
+		    STR_ARG(name), store_table_name(table));
+	rows = bytes_get_u64((const unsigned char *)count.p);
+	for (uint64_t i = 0; e == OK && i < rows; i++)
+		e = load_row(loader, table, diag);
+	return e;
+}
+
+static enum err
+load_rows(struct loader *loader, const struct store_stamp *stamp,
+    struct diag *diag)
+{
+	enum err e = OK;
+
+	for (int i = 0; e == OK && i < loader->n_tables; i++)
+		e = load_table(loader, (enum store_table)(STORE_META + 1 + i),
+		    diag);
+	if (e != OK)
+		return e;
+	if (loader->rest.len != 0 || loader->stamp.rows != stamp->rows ||
+	    (!loader->is_old && loader->stamp.bytes != stamp->bytes) ||
+	    memcmp(loader->stamp.hash, stamp->hash, SHA256_SIZE) != 0)
+		return err_set(diag, ERR_CORRUPT,
+		    "the rows of a dump do not match its stamp");
+	if (loader->txn == NULL)
+		return OK;
+	loader->stamp.index = stamp->index;
+	loader->stamp.term = stamp->term;
+	return stamp_write(loader->txn, loader->env, &loader->stamp, diag);
+}
+
+/* Builds the dump's state in a new environment beside the old one, on disk when it
+ * returns. */
+static enum err
+build(struct store *store, struct loader *loader,
+    const struct store_stamp *stamp, struct diag *diag)
+{
+	struct store_env env = { 0 };
+	enum err e;
+	int rc;
+
+	e = env_open(store->next, &store->options, &env, diag);
+	if (e != OK)
+		return e;
+	loader->env = &env;
+	rc = mdb_txn_begin(env.env, NULL, 0, &loader->txn);
+	if (rc != 0) {
+		e = store_failed(diag, "begin a restore", rc);
+		goto out;
+	}
+	e = load_rows(loader, stamp, diag);
+	if (e != OK) {
+		mdb_txn_abort(loader->txn);
+		goto out;
+	}
+	rc = mdb_txn_commit(loader->txn);
+	if (rc == 0 && !store->options.no_sync)
+		rc = mdb_env_sync(env.env, 1);
+	if (rc != 0)
+		e = store_failed(diag, "commit a restore", rc);
+out:
+	buf_fini(&loader->scratch);
+	env_close(&env);
+	return e == OK ? file_sync_dir(store->next, diag) : e;
+}
+
+/* One rename of one file is what makes the new state the state. */
+static enum err
+swap_files(struct store *store, struct diag *diag)
+{
+	struct buf from = { 0 }, to = { 0 };
+	enum err e = OK;
+
+	env_close(&store->env);
+	buf_printf(&from, "%s/data.mdb", store->next);
+	buf_printf(&to, "%s/data.mdb", store->db);
+	if (rename(buf_cstr(&from), buf_cstr(&to)) != 0)
+		e = err_errno(diag, "rename a restored state");
+	buf_fini(&from);
+	buf_fini(&to);
+	if (e == OK)
+		e = file_sync_dir(store->db, diag);
+	if (e == OK)
+		e = file_remove_tree(store->next, diag);
+	if (e == OK)
+		e = env_open(store->db, &store->options, &store->env, diag);
+	return e;
+}
+
+enum err
+store_dump_check(struct str dump, struct diag *diag)
+{
+	struct loader loader;
+	struct store_stamp stamp;
+	enum err e = store_dump_stamp(dump, &stamp, diag);
+
+	if (e == OK)
+		e = loader_init(&loader, dump, diag);
+	if (e != OK)
+		return e;
+	e = load_rows(&loader, &stamp, diag);
+	buf_fini(&loader.scratch);
+	return e;
+}
+
+enum err
+store_restore(struct store *store, struct str dump, struct diag *diag)
+{
+	unsigned char digest[SHA256_SIZE];
+	struct store_stamp stamp;
+	struct loader loader;
+	enum err e;
+
+	e = store_dump_stamp(dump, &stamp, diag);
+	if (e != OK)
+		return e;
+	sha256_bytes(dump.p, dump.len - SHA256_SIZE, digest);
+	if (memcmp(digest, dump.p + dump.len - SHA256_SIZE, SHA256_SIZE) != 0)
+		return err_set(diag, ERR_CORRUPT,
+		    "a dump of a state does not match its digest");
+	e = loader_init(&loader, dump, diag);
+	if (e != OK)
+		return e;
+	e = file_remove_tree(store->next, diag);
+	if (e == OK)
+		e = build(store, &loader, &stamp, diag);
+	if (e != OK) {
+		IGNORED(file_remove_tree(store->next, NULL));
+		return e;
+	}
+
+	views_stop(store);
+	e = swap_files(store, diag);
+	views_go_on(store);
+	return e;
+}

@@ -1,0 +1,543 @@
+/* The store: environment, transactions, rows and cursors.
+ *
+ * Files: DIR/lock keeps a second process out; DIR/db is LMDB's environment;
+ * DIR/db.new exists only while a restore builds, and after a crash in it.
+ *
+ * LMDB runs with full sync, without DUPSORT and WRITEMAP: the least used parts
+ * of 0.9 are those with bugs. A commit syncs its pages and then writes the page
+ * that names them, whose own sync is a step of its own (store_settle): whoever
+ * has the entry in a log besides can answer before it. Until then a crash of
+ * the machine may take back the last commit, never tear it. The map is
+ * allocated on disk when it is opened, so that a full disk is found then and
+ * not in the middle of a commit. */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "storage/kv/internal.h"
+
+static const char *const table_names[STORE__COUNT] = {
+#define X(ident, name, key, what) [STORE_##ident] = name,
+#include "storage/kv/table.def"
+#undef X
+};
+
+const char *
+store_table_name(enum store_table table)
+{
+	assert((unsigned)table < STORE__COUNT);
+	return table_names[table];
+}
+
+enum err
+store_failed(struct diag *diag, const char *what, int rc)
+{
+	bool damaged = rc == MDB_INVALID || rc == MDB_CORRUPTED ||
+	    rc == MDB_PAGE_NOTFOUND;
+
+	return err_set(diag, damaged ? ERR_CORRUPT : ERR_IO,
+	    "store: cannot %s: %s", what, mdb_strerror(rc));
+}
+
+/* -- environment ---------------------------------------------------------- */
+
+/* Counts the bytes of a state whose stamp has them in another way. */
+static enum err
+recount(MDB_txn *txn, const struct store_env *env, struct store_stamp *stamp,
+    struct diag *diag)
+{
+	struct store_stamp found = { 0 };
+	struct buf scratch = { 0 };
+	MDB_cursor *cursor;
+	int rc = 0;
+
+	for (int i = STORE_META + 1; rc == 0 && i < STORE__COUNT; i++) {
+		MDB_val key, value;
+
+		rc = mdb_cursor_open(txn, env->tables[i], &cursor);
+		if (rc != 0)
+			break;
+		while ((rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) ==
+		    0)
+			stamp_add(&found, (enum store_table)i,
+			    str_from(key.mv_data, key.mv_size),
+			    str_from(value.mv_data, value.mv_size), &scratch);
+		mdb_cursor_close(cursor);
+		rc = rc == MDB_NOTFOUND ? 0 : rc;
+	}
+	buf_fini(&scratch);
+	if (rc != 0)
+		return store_failed(diag, "count the rows", rc);
+	stamp->bytes = found.bytes;
+	return stamp_write(txn, env, stamp, diag);
+}
+
+static enum err
+env_tables(struct store_env *env, struct diag *diag)
+{
+	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
+	struct store_stamp stamp = { 0 };
+	enum err e = OK;
+	MDB_txn *txn;
+	int rc;
+
+	rc = mdb_txn_begin(env->env, NULL, 0, &txn);
+	if (rc != 0)
+		return store_failed(diag, "begin", rc);
+	for (int i = 0; rc == 0 && i < STORE__COUNT; i++)
+		rc = mdb_dbi_open(txn, table_names[i], MDB_CREATE,
+		    &env->tables[i]);
+	if (rc == 0)
+		rc = mdb_get(txn, env->tables[STORE_META], &key, &value);
+	if (rc == 0)
+		e = stamp_decode(str_from(value.mv_data, value.mv_size), &stamp,
+		    diag);
+	else if (rc == MDB_NOTFOUND)
+		e = stamp_write(txn, env, &stamp, diag);
+	else
+		e = store_failed(diag, "open the tables", rc);
+	if (rc == 0 && e == OK &&
+	    stamp_is_old(str_from(value.mv_data, value.mv_size)))
+		e = recount(txn, env, &stamp, diag);
+	if (e != OK) {
+		mdb_txn_abort(txn);
+		return e;
+	}
+	rc = mdb_txn_commit(txn);
+	return rc == 0 ? OK : store_failed(diag, "create the tables", rc);
+}
+
+/* Allocates the whole map: writing into it can no longer fail for space. */
+static enum err
+env_allocate(MDB_env *env, uint64_t map_bytes, struct diag *diag)
+{
+	mdb_filehandle_t fd;
+	int rc;
+
+	rc = mdb_env_get_fd(env, &fd);
+	if (rc != 0)
+		return store_failed(diag, "find the map's file", rc);
+	do
+		rc = posix_fallocate(fd, 0, (off_t)map_bytes);
+	while (rc == EINTR);
+	if (rc == 0 && fsync(fd) != 0)
+		rc = errno;
+	if (rc != 0)
+		return err_set(diag, ERR_IO,
+		    "store: cannot allocate %llu bytes for the map: %s",
+		    (unsigned long long)map_bytes, strerror(rc));
+	return OK;
+}
+
+enum err
+env_open(const char *path, const struct store_options *options,
+    struct store_env *ret_env, struct diag *diag)
+{
+	unsigned flags = MDB_NOTLS | (options->no_sync ? MDB_NOSYNC : 0);
+	struct store_env env = { 0 };
+	enum err e = OK;
+	int rc;
+
+	if (mkdir(path, 0700) != 0 && errno != EEXIST)
+		return err_errno(diag, path);
+	rc = mdb_env_create(&env.env);
+	if (rc != 0)
+		return store_failed(diag, "begin", rc);
+	rc = mdb_env_set_maxdbs(env.env, STORE__COUNT);
+	if (rc == 0)
+		rc = mdb_env_set_mapsize(env.env, options->map_bytes);
+	if (rc == 0)
+		rc = mdb_env_open(env.env, path, flags, 0600);
+	if (rc != 0)
+		e = store_failed(diag, "open", rc);
+	if (e == OK && !options->sparse)
+		e = env_allocate(env.env, options->map_bytes, diag);
+	if (e == OK)
+		e = env_tables(&env, diag);
+	if (e != OK) {
+		env_close(&env);
+		return e;
+	}
+	*ret_env = env;
+	return OK;
+}
+
+void
+env_close(struct store_env *env)
+{
+	if (env->env != NULL)
+		mdb_env_close(env->env);
+	env->env = NULL;
+}
+
+/* -- the store ------------------------------------------------------------ */
+
+static char *
+path_join(const char *dir, const char *name)
+{
+	struct buf path = { 0 };
+
+	buf_printf(&path, "%s/%s", dir, name);
+	return buf_take(&path);
+}
+
+/* The lock is of the open file, so it also keeps this process from opening the
+ * environment twice, which LMDB could not bear. */
+static enum err
+take_lock(struct store *store, struct diag *diag)
+{
+	char *path = path_join(store->dir, "lock");
+	enum err e = OK;
+
+	store->lock_fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	if (store->lock_fd < 0)
+		e = err_errno(diag, path);
+	else if (flock(store->lock_fd, LOCK_EX | LOCK_NB) != 0)
+		e = err_set(diag, ERR_EXISTS, "%s is in use by another process",
+		    store->dir);
+	mem_free(path);
+	return e;
+}
+
+enum err
+store_open(const char *dir, const struct store_options *options,
+    struct store **ret_store, struct diag *diag)
+{
+	struct store *store = mem_zalloc(sizeof(*store));
+	enum err e;
+
+	store->options = options == NULL ? (struct store_options){ 0 } :
+	    *options;
+	if (store->options.map_bytes == 0)
+		store->options.map_bytes = STORE_MAP_DEFAULT;
+	store->options.map_bytes = MAX(store->options.map_bytes,
+	    (uint64_t)STORE_MAP_MIN);
+	store->lock_fd = -1;
+	store->dir = mem_strdup(dir);
+	store->db = path_join(dir, "db");
+	store->next = path_join(dir, "db.new");
+	pthread_mutex_init(&store->mutex, NULL);
+	pthread_cond_init(&store->changed, NULL);
+
+	e = file_make_dirs(dir, diag);
+	if (e == OK)
+		e = take_lock(store, diag);
+	/* What is there was never renamed: it is not known to be whole. */
+	if (e == OK)
+		e = file_remove_tree(store->next, diag);
+	if (e == OK)
+		e = env_open(store->db, &store->options, &store->env, diag);
+	if (e == OK)
+		e = file_sync_dir(store->db, diag);
+	if (e == OK)
+		e = file_sync_dir(dir, diag);
+	if (e != OK) {
+		store_close(store);
+		return e;
+	}
+	*ret_store = store;
+	return OK;
+}
+
+void
+store_close(struct store *store)
+{
+	if (store == NULL)
+		return;
+	assert(store->n_views == 0);
+	env_close(&store->env);
+	if (store->lock_fd >= 0)
+		close(store->lock_fd);
+	pthread_cond_destroy(&store->changed);
+	pthread_mutex_destroy(&store->mutex);
+	mem_free(store->dir);
+	mem_free(store->db);
+	mem_free(store->next);
+	mem_free(store);
+}
+
+/* -- transactions --------------------------------------------------------- */
+
+static enum err
+txn_begin(struct store *store, bool write, struct store_txn **ret_txn,
+    struct diag *diag)
+{
+	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
+	struct store_txn *txn = mem_zalloc(sizeof(*txn));
+	enum err e;
+	int rc;
+
+	txn->store = store;
+	txn->write = write;
+	rc = mdb_txn_begin(store->env.env, NULL,
+	    write ? MDB_NOMETASYNC : MDB_RDONLY, &txn->txn);
+	if (rc != 0) {
+		mem_free(txn);
+		return store_failed(diag, "begin", rc);
+	}
+	rc = mdb_get(txn->txn, store->env.tables[STORE_META], &key, &value);
+	if (rc != 0)
+		e = store_failed(diag, "read the stamp", rc);
+	else
+		e = stamp_decode(str_from(value.mv_data, value.mv_size),
+		    &txn->stamp, diag);
+	if (e != OK) {
+		mdb_txn_abort(txn->txn);
+		mem_free(txn);
+		return e;
+	}
+	*ret_txn = txn;
+	return OK;
+}
+
+bool
+store_is_tight(struct store *store)
+{
+	uint64_t used, map;
+
+	store_usage(store, &used, &map);
+	return used > map / 2;
+}
+
+void
+views_stop(struct store *store)
+{
+	pthread_mutex_lock(&store->mutex);
+	store->stopped = true;
+	while (store->n_views > 0)
+		pthread_cond_wait(&store->changed, &store->mutex);
+	pthread_mutex_unlock(&store->mutex);
+}
+
+void
+views_go_on(struct store *store)
+{
+	pthread_mutex_lock(&store->mutex);
+	store->stopped = false;
+	pthread_cond_broadcast(&store->changed);
+	pthread_mutex_unlock(&store->mutex);
+}
+
+enum err
+store_begin(struct store *store, struct store_txn **ret_txn, struct diag *diag)
+{
+	enum err e;
+
+	if (!store_is_tight(store))
+		return txn_begin(store, true, ret_txn, diag);
+	/* Pages that a view may still read are not used again, nor are those
+	 * that the last commit let go, before there was another one: a commit
+	 * that says nothing is that, and views begin behind it. */
+	views_stop(store);
+	e = txn_begin(store, true, ret_txn, diag);
+	if (e == OK)
+		e = store_commit(*ret_txn, (*ret_txn)->stamp.index,
+		    (*ret_txn)->stamp.term, diag);
+	views_go_on(store);
+	return e == OK ? txn_begin(store, true, ret_txn, diag) : e;
+}
+
+static void
+txn_free(struct store_txn *txn)
+{
+	buf_fini(&txn->scratch);
+	mem_free(txn);
+}
+
+enum err
+store_commit(struct store_txn *txn, uint64_t index, uint64_t term,
+    struct diag *diag)
+{
+	enum err e;
+	int rc;
+
+	assert(txn->write);
+	txn->stamp.index = index;
+	txn->stamp.term = term;
+	e = stamp_write(txn->txn, &txn->store->env, &txn->stamp, diag);
+	if (e == OK)
+		e = gather_pages(txn, diag);
+	if (e != OK) {
+		store_abort(txn);
+		return e;
+	}
+	rc = mdb_txn_commit(txn->txn);
+	txn_free(txn);
+	return rc == 0 ? OK : store_failed(diag, "commit", rc);
+}
+
+enum err
+store_settle(struct store *store, struct diag *diag)
+{
+	int rc;
+
+	if (store->options.no_sync)
+		return OK;
+	rc = mdb_env_sync(store->env.env, 1);
+	return rc == 0 ? OK : store_failed(diag, "sync", rc);
+}
+
+static void
+view_gone(struct store *store)
+{
+	pthread_mutex_lock(&store->mutex);
+	store->n_views--;
+	pthread_cond_broadcast(&store->changed);
+	pthread_mutex_unlock(&store->mutex);
+}
+
+enum err
+store_view(struct store *store, struct store_txn **ret_view, struct diag *diag)
+{
+	bool full;
+	enum err e;
+
+	pthread_mutex_lock(&store->mutex);
+	while (store->stopped)
+		pthread_cond_wait(&store->changed, &store->mutex);
+	full = store->n_views >= STORE_VIEWS_MAX;
+	if (!full)
+		store->n_views++;
+	pthread_mutex_unlock(&store->mutex);
+	if (full)
+		return err_set(diag, ERR_BUSY,
+		    "store: more than %d views at one time", STORE_VIEWS_MAX);
+	e = txn_begin(store, false, ret_view, diag);
+	if (e != OK)
+		view_gone(store);
+	return e;
+}
+
+void
+store_abort(struct store_txn *txn)
+{
+	if (txn == NULL)
+		return;
+	mdb_txn_abort(txn->txn);
+	if (!txn->write)
+		view_gone(txn->store);
+	txn_free(txn);
+}
+
+const struct store_stamp *
+store_stamp(const struct store_txn *txn)
+{
+	return &txn->stamp;
+}
+
+void
+store_usage(struct store *store, uint64_t *ret_used, uint64_t *ret_map)
+{
+	MDB_envinfo info;
+	MDB_stat stat;
+
+	mdb_env_info(store->env.env, &info);
+	mdb_env_stat(store->env.env, &stat);
+	*ret_used = (uint64_t)(info.me_last_pgno + 1) * stat.ms_psize;
+	*ret_map = info.me_mapsize;
+}
+
+/* -- rows ----------------------------------------------------------------- */
+
+static enum err
+bad_key(enum store_table table, struct diag *diag)
+{
+	return err_set(diag, ERR_LIMIT,
+	    "a key of table %s is longer than %d bytes or holds a NUL",
+	    table_names[table], STORE_KEY_MAX);
+}
+
+static MDB_val
+key_val(const struct store_key *key)
+{
+	return (MDB_val){ key->len, (void *)(uintptr_t)key->bytes };
+}
+
+static struct str
+key_str(const struct store_key *key)
+{
+	return str_from((const char *)key->bytes, key->len);
+}
+
+enum err
+store_get(struct store_txn *txn, enum store_table table,
+    const struct store_key *key, struct str *ret_value, struct diag *diag)
+{
+	MDB_val k = key_val(key), v;
+	int rc;
+
+	if (key->bad || key->len == 0)
+		return bad_key(table, diag);
+	rc = mdb_get(txn->txn, txn->store->env.tables[table], &k, &v);
+	if (rc == MDB_NOTFOUND)
+		return err_set(diag, ERR_NOTFOUND, "no such row in table %s",
+		    table_names[table]);
+	if (rc != 0)
+		return store_failed(diag, "read", rc);
+	*ret_value = str_from(v.mv_data, v.mv_size);
+	return OK;
+}
+
+enum err
+store_put(struct store_txn *txn, enum store_table table,
+    const struct store_key *key, struct str value, struct diag *diag)
+{
+	MDB_val k = key_val(key), v = { value.len, (void *)(uintptr_t)value.p };
+	struct str old;
+	enum err e;
+	int rc;
+
+	assert(txn->write && table != STORE_META);
+	if (value.len > STORE_VALUE_MAX)
+		return err_set(diag, ERR_LIMIT,
+		    "a row of table %s has %zu bytes, %d are allowed",
+		    table_names[table], value.len, STORE_VALUE_MAX);
+	e = store_get(txn, table, key, &old, NULL);
+	if (e == OK)
+		stamp_remove(&txn->stamp, table, key_str(key), old,
+		    &txn->scratch);
+	else if (e == ERR_LIMIT)
+		return bad_key(table, diag);
+	else if (e != ERR_NOTFOUND)
+		return err_set(diag, e, "store: cannot read before a write");
+	rc = mdb_put(txn->txn, txn->store->env.tables[table], &k, &v, 0);
+	if (rc != 0)
+		return store_failed(diag, "write", rc);
+	stamp_add(&txn->stamp, table, key_str(key), value, &txn->scratch);
+	return OK;
+}
+
+enum err
+store_delete(struct store_txn *txn, enum store_table table,
+    const struct store_key *key, struct diag *diag)
+{
+	MDB_val k = key_val(key);
+	struct str old;
+	enum err e;
+	int rc;
+
+	assert(txn->write && table != STORE_META);
+	e = store_get(txn, table, key, &old, diag);
+	if (e != OK)
+		return e;
+	stamp_remove(&txn->stamp, table, key_str(key), old, &txn->scratch);
+	rc = mdb_del(txn->txn, txn->store->env.tables[table], &k, NULL);
+	return rc == 0 ? OK : store_failed(diag, "delete", rc);
+}
+
+enum err
+store_count(struct store_txn *txn, enum store_table table, uint64_t *ret_rows,
+    struct diag *diag)
+{
+	MDB_stat stat;
+	int rc;
+
+	rc = mdb_stat(txn->txn, txn->store->env.tables[table], &stat);
+	if (rc != 0)
+		return store_failed(diag, "count", rc);
+	*ret_rows = stat.ms_entries;
+	return OK;
+}

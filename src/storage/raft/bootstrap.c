@@ -1,0 +1,385 @@
+/* What `regentd init` does, once for each member.
+ *
+ * The Raft directory comes first and the member's file last: a directory
+ * without that file was never initialised, whatever a crash left in it. */
+#include <errno.h>
+#include <inttypes.h>
+#include <raft.h>
+#include <raft/uv.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "storage/raft/disk.h"
+#include "storage/raft/io_shim.h"
+#include "storage/raft/member_file.h"
+
+static int
+peer_cmp(const void *a, const void *b)
+{
+	const struct cluster_peer *x = a, *y = b;
+
+	return x->id < y->id ? -1 : x->id > y->id;
+}
+
+static enum err
+check_peers(uint64_t id, const struct cluster_peer peers[], size_t n_peers,
+    struct diag *diag)
+{
+	struct net_address address;
+	bool found = false;
+	enum err e;
+
+	if (n_peers == 0 || n_peers > CLUSTER_MEMBERS_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "a cluster has 1 to %d members, not %zu",
+		    CLUSTER_MEMBERS_MAX, n_peers);
+	for (size_t i = 0; i < n_peers; i++) {
+		e = net_address_parse(peers[i].address, &address, diag);
+		if (e != OK)
+			return e;
+		if (peers[i].id == 0)
+			return err_set(diag, ERR_INVAL,
+			    "a member's id is a number above 0");
+		if (i != 0 && peers[i].id == peers[i - 1].id)
+			return err_set(diag, ERR_INVAL,
+			    "member %" PRIu64 " is named twice", peers[i].id);
+		for (size_t k = 0; k < i; k++)
+			if (strcmp(peers[i].address, peers[k].address) == 0)
+				return err_set(diag, ERR_INVAL,
+				    "two members are at %s", peers[i].address);
+		found = found || peers[i].id == id;
+	}
+	if (!found)
+		return err_set(diag, ERR_INVAL, "member %" PRIu64
+		    " is not among the members of the cluster", id);
+	return OK;
+}
+
+/* The same name and members give the same id at each of them. */
+static void
+make_cluster_id(const char *name, const struct cluster_peer peers[],
+    size_t n_peers, unsigned char out[CLUSTER_ID_SIZE])
+{
+	unsigned char hash[SHA256_SIZE];
+	struct buf buf = { 0 };
+
+	buf_printf(&buf, "regent cluster %s\n", name);
+	for (size_t i = 0; i < n_peers; i++)
+		buf_printf(&buf, "%" PRIu64 " %s\n", peers[i].id,
+		    peers[i].address);
+	sha256_bytes(buf.data, buf.len, hash);
+	memcpy(out, hash, CLUSTER_ID_SIZE);
+	buf_fini(&buf);
+}
+
+static enum err
+raft_failed(const char *what, int status, const char *detail, struct diag *diag)
+{
+	return err_set(diag, ERR_IO, "%s: %s: %s", what, raft_strerror(status),
+	    detail);
+}
+
+static void
+on_closed(struct raft *raft)
+{
+	UNUSED(raft);
+}
+
+/* Writes the first configuration into an empty directory, and the term that
+ * it begins with. */
+static enum err
+bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[],
+    size_t n_peers, struct diag *diag)
+{
+	static const struct vote first = { .term = 1 };
+	struct raft_fsm fsm = { .version = 1 };
+	struct raft_configuration conf;
+	struct disk disk;
+	struct raft raft;
+	uv_loop_t loop;
+	enum err e;
+	int status;
+
+	if (uv_loop_init(&loop) != 0)
+		return err_set(diag, ERR_IO, "no event loop");
+	e = vote_save(dir, &first, diag);
+	if (e == OK)
+		e = disk_init(&disk, &loop, dir, &first, diag);
+	if (e != OK) {
+		IGNORED(uv_loop_close(&loop));
+		return e;
+	}
+	status = raft_init(&raft, &disk.io, &fsm, id, "");
+	if (status != 0)
+		return raft_failed(dir, status, disk.io.errmsg, diag);
+	raft_configuration_init(&conf);
+	for (size_t i = 0; status == 0 && i < n_peers; i++)
+		status = raft_configuration_add(&conf, peers[i].id,
+		    peers[i].address, RAFT_VOTER);
+	if (status == 0)
+		status = raft_bootstrap(&raft, &conf);
+	if (status != 0)
+		e = raft_failed(dir, status, raft_errmsg(&raft), diag);
+	raft_configuration_close(&conf);
+	raft_close(&raft, on_closed);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	disk_fini(&disk);
+	IGNORED(uv_loop_close(&loop));
+	return e;
+}
+
+bool
+cluster_is_initialised(const char *dir)
+{
+	return member_exists(dir);
+}
+
+/* A new log, and a new life in `phase`. */
+static enum err
+make_member(const char *dir, uint64_t id,
+    const unsigned char cluster_id[CLUSTER_ID_SIZE],
+    const struct cluster_peer peers[], size_t n_peers, enum member_phase phase,
+    struct diag *diag)
+{
+	struct member member;
+	char raft_dir[600];
+	enum err e;
+
+	guard_heap_install();
+	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", dir);
+	e = file_remove_tree(raft_dir, diag); /* of an init that was cut off */
+	if (e == OK)
+		e = file_make_dirs(raft_dir, diag);
+	if (e == OK)
+		e = bootstrap(raft_dir, id, peers, n_peers, diag);
+	if (e == OK)
+		e = file_sync_dir(raft_dir, diag);
+	if (e != OK)
+		return e;
+	member_make(&member, dir, cluster_id, id);
+	member.phase = phase;
+	return member_save(&member, diag);
+}
+
+/* Checks the members, and brings them in order. */
+static enum err
+sort_peers(uint64_t id, const char *name, const struct cluster_peer peers[],
+    size_t n_peers, struct cluster_peer sorted[CLUSTER_MEMBERS_MAX],
+    struct diag *diag)
+{
+	if (strlen(name) > CLUSTER_NAME_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "a cluster's name has at most %d bytes", CLUSTER_NAME_MAX);
+	memcpy(sorted, peers,
+	    MIN(n_peers, CLUSTER_MEMBERS_MAX) * sizeof(sorted[0]));
+	if (n_peers <= CLUSTER_MEMBERS_MAX)
+		qsort(sorted, n_peers, sizeof(sorted[0]), peer_cmp);
+	return check_peers(id, sorted, n_peers, diag);
+}
+
+enum err
+cluster_init(const char *dir, uint64_t id, const char *name,
+    const struct cluster_peer peers[], size_t n_peers, struct diag *diag)
+{
+	struct cluster_peer sorted[CLUSTER_MEMBERS_MAX];
+	unsigned char cluster_id[CLUSTER_ID_SIZE];
+	enum err e;
+
+	if (cluster_is_initialised(dir))
+		return err_set(diag, ERR_EXISTS, "%s was initialised before",
+		    dir);
+	e = sort_peers(id, name, peers, n_peers, sorted, diag);
+	if (e != OK)
+		return e;
+	make_cluster_id(name, sorted, n_peers, cluster_id);
+	return make_member(dir, id, cluster_id, sorted, n_peers, MEMBER_WHOLE,
+	    diag);
+}
+
+/* -- beginning anew ------------------------------------------------------- */
+
+enum { DIR_BYTES_MAX = 511 }; /* as the members of struct member are */
+
+/* There from before the first file is put aside until the last one is made anew: who
+ * was cut off in between goes on with that. */
+#define RENEWS "renews"
+
+static bool
+exists(const char *dir, const char *name)
+{
+	char path[600];
+
+	snprintf(path, sizeof(path), "%s/%s", dir, name);
+	return access(path, F_OK) == 0;
+}
+
+/* Moves what there is of `name` to `dir`/before; or removes it, where something
+ * is there already. */
+static enum err
+put_aside(const char *dir, const char *name, struct diag *diag)
+{
+	char from[600], to[600];
+
+	snprintf(from, sizeof(from), "%s/%s", dir, name);
+	snprintf(to, sizeof(to), "%s/before/%s", dir, name);
+	if (access(to, F_OK) == 0)
+		return file_remove_tree(from, diag);
+	if (rename(from, to) != 0 && errno != ENOENT)
+		return err_errno(diag, from);
+	return OK;
+}
+
+enum err
+cluster_rejoin(const char *dir, uint64_t id, const char *name,
+    const struct cluster_peer peers[], size_t n_peers, const char *state,
+    struct diag *diag)
+{
+	struct cluster_peer sorted[CLUSTER_MEMBERS_MAX];
+	unsigned char cluster_id[CLUSTER_ID_SIZE];
+	const char *const names[] = { "member", "acked", "raft", state };
+	struct cluster_peer known[CLUSTER_MEMBERS_MAX];
+	struct member member = { .lock_fd = -1 };
+	size_t n_known = member_load_group(dir, known);
+	char before[600], renews[600];
+	enum err e;
+
+	/* Members came and went since this one was configured. */
+	if (n_known != 0) {
+		peers = known;
+		n_peers = n_known;
+	}
+	e = sort_peers(id, name, peers, n_peers, sorted, diag);
+
+	/* A path that was cut off would name another folder. */
+	if (e == OK && strlen(dir) > DIR_BYTES_MAX)
+		e = err_set(diag, ERR_LIMIT, "%s: at most %d bytes are allowed",
+		    dir, DIR_BYTES_MAX);
+	if (e == OK && n_peers == 1)
+		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the only "
+		    "one: there are no others that it could begin anew from",
+		    id);
+	if (e != OK)
+		return e;
+	make_cluster_id(name, sorted, n_peers, cluster_id);
+	if (member_load(&member, dir, NULL) == OK)
+		memcpy(cluster_id, member.cluster_id, CLUSTER_ID_SIZE);
+	snprintf(member.dir, sizeof(member.dir), "%s", dir);
+	snprintf(before, sizeof(before), "%s/before", dir);
+	snprintf(renews, sizeof(renews), "%s/" RENEWS, dir);
+	e = member_lock(&member, diag);
+	/* What was put aside by a time that was cut off stays there, and so it
+	 * does where the member had not learned everything again since. */
+	if (e == OK && exists(dir, "raft") && exists(dir, "member") &&
+	    member.phase != MEMBER_LOST_AGAIN && member.phase != MEMBER_REJOINS)
+		e = file_remove_tree(before, diag);
+	if (e == OK)
+		e = file_make_dirs(before, diag);
+	if (e == OK)
+		e = file_write_atomic(renews, "", 0, diag);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(names); i++)
+		e = put_aside(dir, names[i], diag);
+	if (e == OK)
+		e = make_member(dir, id, cluster_id, sorted, n_peers,
+		    MEMBER_REJOINS, diag);
+	if (e == OK && unlink(renews) != 0)
+		e = err_errno(diag, renews);
+	member_fini(&member);
+	return e;
+}
+
+bool
+cluster_must_renew(const char *dir)
+{
+	struct member member;
+
+	return exists(dir, RENEWS) || (member_load(&member, dir, NULL) == OK &&
+	    (member.phase == MEMBER_LOST ||
+		member.phase == MEMBER_LOST_AGAIN));
+}
+
+enum err
+cluster_survive(const char *dir, struct diag *diag)
+{
+	struct cluster_peer known[CLUSTER_MEMBERS_MAX];
+	struct member member;
+	enum err e = member_load(&member, dir, diag);
+
+	if (e == OK)
+		e = member_lock(&member, diag);
+	if (e != OK)
+		return e;
+	if (member.phase != MEMBER_WHOLE)
+		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " began anew, "
+		    "and has not everything itself", member.id);
+	else if (member_load_group(dir, known) == 1)
+		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the only "
+		    "one: there is nobody to go on without", member.id);
+	if (e == OK) {
+		member_survive(&member);
+		e = member_save(&member, diag);
+	}
+	member_fini(&member);
+	return e;
+}
+
+/* -- joining ---------------------------------------------------------------- */
+
+/* An empty log, and no cluster yet: the one that lets it in tells both. */
+static enum err
+make_newcomer(const char *dir, uint64_t id, struct diag *diag)
+{
+	static const unsigned char no_cluster[CLUSTER_ID_SIZE];
+	struct vote vote = { .term = 1 };
+	struct member member;
+	char raft_dir[600];
+	bool mended;
+	enum err e;
+
+	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", dir);
+	e = file_remove_tree(raft_dir, diag); /* of a join that was cut off */
+	if (e == OK)
+		e = file_make_dirs(raft_dir, diag);
+	if (e == OK)
+		e = vote_save(raft_dir, &vote, diag);
+	if (e == OK)
+		e = vote_open(raft_dir, false, &vote, &mended, diag);
+	if (e != OK)
+		return e;
+	member_make(&member, dir, no_cluster, id);
+	return member_save(&member, diag);
+}
+
+enum err
+cluster_join(const char *dir, uint64_t id, const char *state, struct diag *diag)
+{
+	const char *const names[] = { "member", "acked", "raft", state };
+	struct member member = { .lock_fd = -1 };
+	char before[600];
+	enum err e = OK;
+
+	if (strlen(dir) > DIR_BYTES_MAX)
+		return err_set(diag, ERR_LIMIT, "%s: at most %d bytes are "
+		    "allowed", dir, DIR_BYTES_MAX);
+	if (!cluster_is_initialised(dir))
+		return make_newcomer(dir, id, diag);
+	e = member_load(&member, dir, diag);
+	if (e == OK && member.phase != MEMBER_REMOVED)
+		e = err_set(diag, ERR_EXISTS, "%s is that of member %" PRIu64
+		    ", which is in a cluster", dir, member.id);
+	if (e == OK)
+		e = member_lock(&member, diag);
+	snprintf(before, sizeof(before), "%s/before", dir);
+	if (e == OK)
+		e = file_remove_tree(before, diag);
+	if (e == OK)
+		e = file_make_dirs(before, diag);
+	/* The member's file goes last: until then it is one that was removed. */
+	for (size_t i = ARRAY_LEN(names); e == OK && i-- > 0;)
+		e = put_aside(dir, names[i], diag);
+	if (e == OK)
+		e = make_newcomer(dir, id, diag);
+	member_fini(&member);
+	return e;
+}

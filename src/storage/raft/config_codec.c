@@ -1,0 +1,180 @@
+/* A configuration in the log is { 1, n, n * { id, address, role } }: numbers of
+ * 8 bytes, little-endian, but for the first and the roles, which have one; an
+ * address ends with a zero. */
+#include "storage/raft/config_codec.h"
+
+#include <string.h>
+
+#include "storage/raft/io_shim.h"
+
+enum { CONF_FORMAT = 1, CONF_SERVERS_MAX = 32 };
+
+struct cursor {
+	const unsigned char *p;
+	size_t left;
+	bool bad;
+};
+
+static uint64_t
+get(struct cursor *cursor, size_t len)
+{
+	uint64_t value = 0;
+
+	if (cursor->left < len) {
+		cursor->bad = true;
+		return 0;
+	}
+	for (size_t i = 0; i < len; i++)
+		value |= (uint64_t)cursor->p[i] << 8 * i;
+	cursor->p += len;
+	cursor->left -= len;
+	return value;
+}
+
+static const char *
+get_text(struct cursor *cursor)
+{
+	const char *text = (const char *)cursor->p;
+	const void *end = memchr(text, 0, cursor->left);
+	size_t len;
+
+	if (end == NULL) {
+		cursor->bad = true;
+		return "";
+	}
+	len = (size_t)((const char *)end - text) + 1;
+	cursor->p += len;
+	cursor->left -= len;
+	return text;
+}
+
+bool
+conf_decode(const void *bytes, size_t len, struct raft_configuration *ret)
+{
+	struct cursor cursor = { bytes, len, false };
+	struct raft_configuration conf;
+	uint64_t n;
+
+	raft_configuration_init(&conf);
+	cursor.bad = get(&cursor, 1) != CONF_FORMAT;
+	n = get(&cursor, 8);
+	cursor.bad |= n > CONF_SERVERS_MAX;
+	for (uint64_t i = 0; !cursor.bad && i < n; i++) {
+		uint64_t id = get(&cursor, 8);
+		const char *address = get_text(&cursor);
+		int role = (int)get(&cursor, 1);
+
+		cursor.bad |= raft_configuration_add(&conf, id, address,
+		    role) != 0;
+	}
+	if (cursor.bad) {
+		raft_configuration_close(&conf);
+		return false;
+	}
+	*ret = conf;
+	return true;
+}
+
+void
+conf_fini(struct conf *conf)
+{
+	buf_fini(&conf->snapshot);
+}
+
+void
+conf_keep(struct conf *conf, const struct raft_snapshot *snapshot)
+{
+	struct raft_buffer bytes;
+
+	if (snapshot == NULL ||
+	    raft_configuration_encode(&snapshot->configuration, &bytes) != 0)
+		return;
+	buf_clear(&conf->snapshot);
+	buf_add(&conf->snapshot, bytes.base, bytes.len);
+	conf->index = snapshot->configuration_index;
+	raft_free(bytes.base);
+}
+
+/* The newest configuration in the log below `end`; 0 = none. */
+static raft_index
+newest_below(const struct raft *raft, raft_index end)
+{
+	raft_index i = end;
+
+	while (--i > raft->log.offset) {
+		const struct raft_entry *entry = guard_entry_of(raft, i);
+
+		if (entry != NULL && entry->type == RAFT_CHANGE)
+			return i;
+	}
+	return 0;
+}
+
+/* Notes where the configuration in force stands: `at`, 0 = in the snapshot. */
+static void
+note_place(const struct conf *conf, struct raft *raft, raft_index at)
+{
+	raft->configuration_uncommitted_index = 0;
+	if (at > raft->last_applied) {
+		raft->configuration_uncommitted_index = at;
+		at = newest_below(raft, raft->last_applied + 1);
+	}
+	raft->configuration_index = at != 0 ? at : conf->index;
+}
+
+void
+conf_start(const struct conf *conf, struct raft *raft)
+{
+	raft_index at = newest_below(raft, raft_last_index(raft) + 1);
+
+	if (at > conf->index)
+		note_place(conf, raft, at);
+}
+
+raft_index
+conf_cut(const struct raft *raft, const struct raft_append_entries *append)
+{
+	raft_index newest = raft->configuration_uncommitted_index;
+
+	if (newest == 0 || append->term < raft->current_term ||
+	    guard_is_installing(raft) || (append->prev_log_index != 0 &&
+	    guard_term_of(raft, append->prev_log_index) !=
+	    append->prev_log_term))
+		return 0;
+	for (unsigned i = 0; i < append->n_entries; i++) {
+		raft_index index = append->prev_log_index + 1 + i;
+		raft_term term = guard_term_of(raft, index);
+
+		if (term == 0 || index > newest)
+			return 0;
+		if (term != append->entries[i].term)
+			return index <= raft->commit_index ? 0 : index;
+	}
+	return 0;
+}
+
+void
+conf_go_back(const struct conf *conf, struct raft *raft, raft_index cut)
+{
+	struct str bytes = buf_str(&conf->snapshot);
+	raft_index at = newest_below(raft, cut);
+	struct raft_configuration before;
+	const struct raft_entry *entry;
+
+	if (at != 0) {
+		entry = guard_entry_of(raft, at);
+		bytes = str_from(entry->buf.base, entry->buf.len);
+	}
+	if (!conf_decode(bytes.p, bytes.len, &before))
+		return; /* the core will end of it */
+	raft_configuration_close(&raft->configuration);
+	raft->configuration = before;
+	note_place(conf, raft, at);
+}
+
+bool
+conf_is_passed(const struct raft *raft)
+{
+	return raft->configuration_uncommitted_index != 0 &&
+	    raft->configuration_uncommitted_index <= raft->last_applied;
+}

@@ -1,0 +1,191 @@
+/* raft_uv with a transport that connects nobody. Its own would trust whoever
+ * connects, and read lengths from the network unchecked. Term and vote are
+ * written by us, too, with a checksum. */
+#include "storage/raft/disk.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "storage/raft/truncate.h"
+
+static int
+transport_init(struct raft_uv_transport *transport, raft_id id,
+    const char *address)
+{
+	UNUSED(transport);
+	UNUSED(id);
+	UNUSED(address);
+	return 0;
+}
+
+static int
+transport_listen(struct raft_uv_transport *transport, raft_uv_accept_cb cb)
+{
+	UNUSED(transport);
+	UNUSED(cb);
+	return 0;
+}
+
+static int
+transport_connect(struct raft_uv_transport *transport,
+    struct raft_uv_connect *req, raft_id id, const char *address,
+    raft_uv_connect_cb cb)
+{
+	UNUSED(transport);
+	UNUSED(req);
+	UNUSED(id);
+	UNUSED(address);
+	UNUSED(cb);
+	return RAFT_NOCONNECTION;
+}
+
+static void
+transport_close(struct raft_uv_transport *transport,
+    raft_uv_transport_close_cb cb)
+{
+	cb(transport);
+}
+
+/* -- term and vote -------------------------------------------------------- */
+
+static int
+status_of(struct disk *disk, enum err e, const struct diag *diag)
+{
+	if (e == OK)
+		return 0;
+	snprintf(disk->io.errmsg, sizeof(disk->io.errmsg), "%.*s",
+	    (int)sizeof(disk->io.errmsg) - 1, diag->text);
+	return RAFT_IOERR;
+}
+
+static int
+write_vote(struct disk *disk, const struct vote *vote)
+{
+	struct diag diag = { 0 };
+
+	disk->vote = *vote;
+	return status_of(disk, vote_save(disk->dir, vote, &diag), &diag);
+}
+
+static int
+set_term(struct raft_io *io, raft_term term)
+{
+	struct disk *disk = CONTAINER_OF(io, struct disk, io);
+	int status = write_vote(disk, &(struct vote){ .term = term });
+
+	return status != 0 ? status : disk->set_term(io, term);
+}
+
+static int
+set_vote(struct raft_io *io, raft_id server_id)
+{
+	struct disk *disk = CONTAINER_OF(io, struct disk, io);
+	int status = write_vote(disk,
+	    &(struct vote){ disk->vote.term, server_id });
+
+	return status != 0 ? status : disk->set_vote(io, server_id);
+}
+
+/* -- cuts ----------------------------------------------------------------- */
+
+struct behind { /* the first that is written behind a cut */
+	struct raft_io_append req;
+	struct disk *disk;
+	uint64_t cut;
+	struct raft_io_append *asked;
+	raft_io_append_cb cb;
+};
+
+static void
+on_behind(struct raft_io_append *req, int status)
+{
+	struct behind *behind = CONTAINER_OF(req, struct behind, req);
+	struct raft_io_append *asked = behind->asked;
+	raft_io_append_cb cb = behind->cb;
+	struct disk *disk = behind->disk;
+	struct diag diag = { 0 };
+
+	/* Another cut may have been asked for meanwhile. */
+	if (status == 0 && disk->cuts == behind->cut)
+		status = status_of(disk, cut_end(disk->dir, &diag), &diag);
+	raft_free(behind);
+	cb(asked, status);
+}
+
+static int
+append(struct raft_io *io, struct raft_io_append *req,
+    const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
+{
+	struct disk *disk = CONTAINER_OF(io, struct disk, io);
+	struct behind *behind;
+	int status;
+
+	if (disk->cut_at == 0)
+		return disk->append(io, req, entries, n, cb);
+	behind = raft_malloc(sizeof(*behind));
+	*behind = (struct behind){ .disk = disk, .cut = disk->cuts,
+		.asked = req, .cb = cb };
+	status = disk->append(io, &behind->req, entries, n, on_behind);
+	if (status == 0)
+		disk->cut_at = 0;
+	else
+		raft_free(behind);
+	return status;
+}
+
+static int
+truncate_log(struct raft_io *io, raft_index index)
+{
+	struct disk *disk = CONTAINER_OF(io, struct disk, io);
+	struct diag diag = { 0 };
+	int status;
+
+	disk->cuts++;
+	disk->cut_at = disk->cut_at == 0 ? index : MIN(disk->cut_at, index);
+	status = status_of(disk, cut_begin(disk->dir, disk->cut_at, &diag),
+	    &diag);
+	return status != 0 ? status : disk->truncate(io, index);
+}
+
+enum err
+disk_init(struct disk *disk, uv_loop_t *loop, const char *dir,
+    const struct vote *vote, struct diag *diag)
+{
+	int status;
+
+	memset(disk, 0, sizeof(*disk));
+	disk->transport.init = transport_init;
+	disk->transport.listen = transport_listen;
+	disk->transport.connect = transport_connect;
+	disk->transport.close = transport_close;
+	status = raft_uv_init(&disk->io, loop, dir, &disk->transport);
+	if (status != 0)
+		return err_set(diag, ERR_IO, "%s: %s: %s", dir,
+		    raft_strerror(status), disk->io.errmsg);
+	disk->dir = dir;
+	disk->vote = *vote;
+	disk->set_term = disk->io.set_term;
+	disk->set_vote = disk->io.set_vote;
+	disk->io.set_term = set_term;
+	disk->io.set_vote = set_vote;
+	disk->truncate = disk->io.truncate;
+	disk->append = disk->io.append;
+	disk->io.truncate = truncate_log;
+	disk->io.append = append;
+	/* It says 1, but has async_work, which snapshots off the loop need. */
+	disk->io.version = 2;
+	/* It would drop what it cannot read, and vote without it. */
+	raft_uv_set_auto_recovery(&disk->io, false);
+	status = raft_uv_set_snapshot_compression(&disk->io, true);
+	if (status != 0)
+		return err_set(diag, ERR_UNSUPPORTED,
+		    "libraft cannot compress snapshots, whose checksum it "
+		    "keeps in the compressed form only");
+	return OK;
+}
+
+void
+disk_fini(struct disk *disk)
+{
+	raft_uv_close(&disk->io);
+}

@@ -1,0 +1,162 @@
+/* The raft_fsm.
+ *
+ * A snapshot is taken at the core's applied index, which the store thread may
+ * not have reached: the view is opened by a job in its queue, in order, and
+ * the dump is written on a thread of libuv's pool, which waits for the view.
+ *
+ * A snapshot is an envelope { magic, index, term, length } and the owner's
+ * dump, which carries its own hash. */
+#include "storage/raft/fsm.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { ENVELOPE_SIZE = 32 };
+static const char envelope_magic[8] = "RGSNAP\0\1";
+
+static int
+on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
+    void **result)
+{
+	struct fsm *fsm = raft_fsm->data;
+	/* libraft raises last_applied behind this call. */
+	uint64_t index = raft_last_applied(fsm->raft) + 1;
+
+	*result = NULL;
+	fsm->log_bytes += buf->len;
+	/* Long entries fill the memory before they reach the count. */
+	raft_set_snapshot_threshold(fsm->raft,
+	    fsm->log_bytes >= fsm->snapshot_bytes ? 1 : fsm->snapshot_entries);
+	if (index <= fsm->applied)
+		return 0; /* replayed at the start */
+	fsm->queued = index;
+	applier_entry(fsm->applier, index, guard_term_of(fsm->raft, index),
+	    buf->base, buf->len);
+	return 0;
+}
+
+/* How many of the newest entries stay within half of the log's bytes. */
+static unsigned
+trailing_entries(const struct fsm *fsm)
+{
+	const struct raft_log *log = &fsm->raft->log;
+	size_t bytes = 0, at = log->back;
+	unsigned n = 0;
+
+	while (n < fsm->snapshot_trailing && at != log->front) {
+		at = (at + log->size - 1) % log->size;
+		bytes += log->entries[at].buf.len;
+		if (bytes > fsm->snapshot_bytes / 2)
+			break;
+		n++;
+	}
+	return MAX(n, 1);
+}
+
+static int
+on_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
+    unsigned *n_bufs)
+{
+	struct fsm *fsm = raft_fsm->data;
+
+	if (fsm->view != NULL || !guard_may_snapshot(fsm->guard))
+		return RAFT_BUSY;
+	fsm->view_index = raft_last_applied(fsm->raft);
+	fsm->view_term = guard_term_of(fsm->raft, fsm->view_index);
+	fsm->view = applier_view(fsm->applier);
+	fsm->log_bytes = 0;
+	raft_set_snapshot_trailing(fsm->raft, trailing_entries(fsm));
+	raft_set_snapshot_threshold(fsm->raft, fsm->snapshot_entries);
+	fsm->buffers[0] = (struct raft_buffer){ NULL, 0 };
+	*bufs = fsm->buffers;
+	*n_bufs = 1;
+	return 0;
+}
+
+/* On a thread of libuv's pool. */
+static int
+on_snapshot_async(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
+    unsigned *n_bufs)
+{
+	struct fsm *fsm = raft_fsm->data;
+	char room[ENVELOPE_SIZE] = { 0 };
+	struct buf bytes = { 0 };
+	struct diag diag = { 0 };
+	unsigned char *p;
+
+	buf_add(&bytes, room, sizeof(room));
+	if (applier_dump(fsm->view, &bytes, &diag) != OK ||
+	    bytes.len > CLUSTER_SNAPSHOT_MAX) {
+		buf_fini(&bytes);
+		return RAFT_IOERR; /* the core lets this one go */
+	}
+	p = (unsigned char *)bytes.data;
+	memcpy(p, envelope_magic, sizeof(envelope_magic));
+	bytes_put_u64(p + 8, fsm->view_index);
+	bytes_put_u64(p + 16, fsm->view_term);
+	bytes_put_u64(p + 24, bytes.len - ENVELOPE_SIZE);
+	fsm->buffers[0].len = bytes.len;
+	fsm->buffers[0].base = buf_take(&bytes);
+	*bufs = fsm->buffers;
+	*n_bufs = 1;
+	return 0;
+}
+
+static int
+on_finalize(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
+    unsigned *n_bufs)
+{
+	struct fsm *fsm = raft_fsm->data;
+
+	mem_free(fsm->buffers[0].base);
+	fsm->buffers[0] = (struct raft_buffer){ NULL, 0 };
+	applier_view_free(fsm->view);
+	fsm->view = NULL;
+	*bufs = NULL;
+	*n_bufs = 0;
+	return 0;
+}
+
+static int
+on_restore(struct raft_fsm *raft_fsm, struct raft_buffer *buf)
+{
+	struct fsm *fsm = raft_fsm->data;
+	const unsigned char *p = buf->base;
+	char why[128];
+	uint64_t index;
+
+	if (buf->len < ENVELOPE_SIZE ||
+	    memcmp(p, envelope_magic, sizeof(envelope_magic)) != 0 ||
+	    bytes_get_u64(p + 24) != buf->len - ENVELOPE_SIZE) {
+		snprintf(why, sizeof(why), "a snapshot of %zu bytes is not "
+		    "one of ours, or of another version", buf->len);
+		fsm->ops->die(why, fsm->owner);
+		return RAFT_CORRUPT;
+	}
+	index = bytes_get_u64(p + 8);
+	fsm->log_bytes = 0;
+	if (index <= fsm->applied || index <= fsm->queued) {
+		raft_free(buf->base);
+		return 0;
+	}
+	fsm->queued = index;
+	applier_restore(fsm->applier, index, buf->base, ENVELOPE_SIZE,
+	    buf->len - ENVELOPE_SIZE);
+	return 0;
+}
+
+void
+fsm_init(struct fsm *fsm)
+{
+	memset(fsm, 0, sizeof(*fsm));
+	fsm->raft_fsm = (struct raft_fsm){
+		.version = 3,
+		.data = fsm,
+		.apply = on_apply,
+		.snapshot = on_snapshot,
+		.restore = on_restore,
+		.snapshot_finalize = on_finalize,
+		.snapshot_async = on_snapshot_async,
+	};
+}

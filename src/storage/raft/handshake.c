@@ -1,0 +1,114 @@
+/* What members tell of themselves and of each other, as bytes: a claim, and who
+ * is in the group. */
+#include <string.h>
+
+#include "storage/raft/conn.h"
+
+void
+claim_write(const struct peers *peers, uint64_t to,
+    unsigned char out[CLAIM_SIZE])
+{
+	const struct member *member = peers->member;
+	struct peers_vitals vitals;
+	unsigned char *p = out;
+
+	peers->events.vitals(&vitals, peers->data);
+	memcpy(p, member->cluster_id, CLUSTER_ID_SIZE);
+	p += CLUSTER_ID_SIZE;
+	bytes_put_u64(p, member->id);
+	bytes_put_u64(p + 8, to);
+	p += 16;
+	memcpy(p, member->incarnation, MEMBER_RANDOM_SIZE);
+	memcpy(p + MEMBER_RANDOM_SIZE, member->run, MEMBER_RANDOM_SIZE);
+	p += 2 * MEMBER_RANDOM_SIZE;
+	bytes_put_u64(p, member->starts);
+	bytes_put_u64(p + 8, vitals.last_index);
+	p[16] = vitals.rejoins;
+	memcpy(p + 17, member->lives, sizeof(member->lives));
+	bytes_put_u64(p + 17 + sizeof(member->lives), vitals.conf_index);
+}
+
+/* Addresses are shown to people, and stand in a file of words. */
+static bool
+is_address(const char *text)
+{
+	const char *at = text;
+
+	while (*at > ' ' && *at <= '~')
+		at++;
+	return at != text && *at == 0;
+}
+
+bool
+claim_read(const unsigned char *in, size_t len, struct member_claim *claim)
+{
+	const unsigned char *p = in;
+
+	if (len < CLAIM_SIZE || len - CLAIM_SIZE >= sizeof(claim->address))
+		return false;
+	memcpy(claim->address, in + CLAIM_SIZE, len - CLAIM_SIZE);
+	claim->address[len - CLAIM_SIZE] = 0;
+	if (!is_address(claim->address))
+		return false;
+
+	memcpy(claim->cluster_id, p, CLUSTER_ID_SIZE);
+	p += CLUSTER_ID_SIZE;
+	claim->from = bytes_get_u64(p);
+	claim->to = bytes_get_u64(p + 8);
+	p += 16;
+	memcpy(claim->incarnation, p, MEMBER_RANDOM_SIZE);
+	memcpy(claim->run, p + MEMBER_RANDOM_SIZE, MEMBER_RANDOM_SIZE);
+	p += 2 * MEMBER_RANDOM_SIZE;
+	claim->starts = bytes_get_u64(p);
+	claim->last_index = bytes_get_u64(p + 8);
+	claim->rejoins = p[16] != 0;
+	memcpy(claim->lives, p + 17, sizeof(claim->lives));
+	claim->conf_index = bytes_get_u64(p + 17 + sizeof(claim->lives));
+	return true;
+}
+
+/* Each id, and its address with a zero. */
+void
+group_write(const struct peers *peers, struct buf *out)
+{
+	unsigned char id[8];
+
+	buf_add_byte(out, (char)(peers->n + 1));
+	bytes_put_u64(id, peers->member->id);
+	buf_add(out, id, sizeof(id));
+	buf_add(out, peers->member->address,
+	    strlen(peers->member->address) + 1);
+	for (size_t i = 0; i < peers->n; i++) {
+		const struct cluster_peer *peer = &peers->peers[i]->address;
+
+		bytes_put_u64(id, peer->id);
+		buf_add(out, id, sizeof(id));
+		buf_add(out, peer->address, strlen(peer->address) + 1);
+	}
+}
+
+size_t
+group_read(const unsigned char *bytes, size_t len,
+    struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n)
+{
+	size_t at = 1, n = len == 0 ? 0 : bytes[0];
+
+	if (n == 0 || n > CLUSTER_MEMBERS_MAX)
+		return 0;
+	for (size_t i = 0; i < n; i++) {
+		const unsigned char *end = len - at <= 8 ? NULL :
+		    memchr(bytes + at + 8, 0, len - at - 8);
+		size_t size = end == NULL ? 0 :
+		    (size_t)(end - (bytes + at + 8)) + 1;
+
+		if (size == 0 || size > sizeof(out[i].address))
+			return 0;
+		out[i].id = bytes_get_u64(bytes + at);
+		memcpy(out[i].address, bytes + at + 8, size);
+		if (!is_address(out[i].address))
+			return 0;
+		at += 8 + size;
+	}
+	*ret_n = n;
+	return at;
+}

@@ -1,0 +1,39 @@
+/* What the core's log holds, or is about to. */
+#include "storage/raft/io_shim.h"
+
+const struct raft_entry *
+guard_entry_of(const struct raft *raft, raft_index index)
+{
+	const struct raft_log *log = &raft->log;
+	size_t n;
+
+	if (index <= log->offset || log->size == 0)
+		return NULL;
+	n = log->front <= log->back ? log->back - log->front :
+				      log->size - log->front + log->back;
+	if (index - log->offset > n)
+		return NULL;
+	return &log->entries[(log->front + (index - log->offset - 1)) %
+	    log->size];
+}
+
+raft_term
+guard_term_of(const struct raft *raft, raft_index index)
+{
+	const struct raft_entry *entry;
+
+	if (index == 0)
+		return 0;
+	if (index == raft->log.snapshot.last_index)
+		return raft->log.snapshot.last_term;
+	entry = guard_entry_of(raft, index);
+	return entry == NULL ? 0 : entry->term;
+}
+
+bool
+guard_is_installing(const struct raft *raft)
+{
+	/* While the member takes one of its own, `pending.term` is set. */
+	return raft->snapshot.put.data != NULL &&
+	    raft->snapshot.pending.term == 0;
+}

@@ -1,0 +1,511 @@
+/* The member's file: lines of words, written whole and renamed.
+ *
+ *	regent-member 3
+ *	cluster HEX
+ *	id N
+ *	incarnation HEX
+ *	starts N
+ *	lives HEX
+ *	phase N ALONE
+ *	peer ID INCARNATION STARTS RUN ACKED	(any number)
+ *	sum HEX					(of all lines before)
+ *
+ * ALONE is 1 where an operator said that it is all that is left, and 2 where the
+ * log does not say so yet. Format 2 knew neither that nor members that were
+ * removed; format 1 had neither phase, run nor sum. What others acknowledged
+ * grows all the time, and stands in a file of its own, `acked`:
+ *
+ *	peer ID INCARNATION ACKED		(any number)
+ *	sum HEX
+ */
+#include "storage/raft/member_file.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "storage/raft/checksum_file.h"
+
+enum {
+	MEMBER_FORMAT = 3,
+	HEX_MAX = 2 * MEMBER_RANDOM_SIZE + 1,
+	LIVES_HEX = 2 * MEMBER_LIVES * MEMBER_LIFE_SIZE + 1,
+};
+
+static_assert(LIVES_HEX == 128 + 1, "as it is read");
+
+static const unsigned char none[MEMBER_RANDOM_SIZE];
+
+static void
+file_path(const char *dir, char *out, size_t size)
+{
+	snprintf(out, size, "%s/member", dir);
+}
+
+void
+member_make(struct member *member, const char *dir,
+    const unsigned char cluster_id[CLUSTER_ID_SIZE], uint64_t id)
+{
+	*member = (struct member){ .id = id, .lock_fd = -1 };
+	snprintf(member->dir, sizeof(member->dir), "%s", dir);
+	memcpy(member->cluster_id, cluster_id, CLUSTER_ID_SIZE);
+	rng_os_bytes(member->incarnation, MEMBER_RANDOM_SIZE);
+}
+
+enum err
+member_save(const struct member *member, struct diag *diag)
+{
+	struct buf buf = { 0 };
+	char path[600], cluster[HEX_MAX], incarnation[HEX_MAX], run[HEX_MAX];
+	char lives[LIVES_HEX];
+	enum err e;
+
+	file_path(member->dir, path, sizeof(path));
+	hex_encode(member->cluster_id, CLUSTER_ID_SIZE, cluster);
+	hex_encode(member->incarnation, MEMBER_RANDOM_SIZE, incarnation);
+	hex_encode(member->lives, sizeof(member->lives), lives);
+	buf_printf(&buf, "regent-member %d\ncluster %s\nid %" PRIu64 "\n"
+	    "incarnation %s\nstarts %" PRIu64 "\nlives %s\nphase %d %d\n",
+	    MEMBER_FORMAT, cluster, member->id, incarnation, member->starts,
+	    lives, member->phase, member->alone + member->takes_over);
+	for (size_t i = 0; i < member->n_peers; i++) {
+		const struct member_peer *peer = &member->peers[i];
+
+		hex_encode(peer->incarnation, MEMBER_RANDOM_SIZE, incarnation);
+		hex_encode(peer->run, MEMBER_RANDOM_SIZE, run);
+		buf_printf(&buf,
+		    "peer %" PRIu64 " %s %" PRIu64 " %s %" PRIu64 "\n",
+		    peer->id, incarnation, peer->starts, run, peer->acked);
+	}
+	e = lines_save(path, &buf, diag);
+	buf_fini(&buf);
+	return e;
+}
+
+enum err
+member_save_acked(const struct member *member, struct diag *diag)
+{
+	struct buf buf = { 0 };
+	char path[600], incarnation[HEX_MAX];
+	enum err e;
+
+	snprintf(path, sizeof(path), "%s/acked", member->dir);
+	for (size_t i = 0; i < member->n_peers; i++) {
+		hex_encode(member->peers[i].incarnation, MEMBER_RANDOM_SIZE,
+		    incarnation);
+		buf_printf(&buf, "peer %" PRIu64 " %s %" PRIu64 "\n",
+		    member->peers[i].id, incarnation, member->peers[i].acked);
+	}
+	e = lines_save(path, &buf, diag);
+	buf_fini(&buf);
+	return e;
+}
+
+bool
+member_exists(const char *dir)
+{
+	char path[600];
+
+	file_path(dir, path, sizeof(path));
+	return access(path, F_OK) == 0;
+}
+
+static struct member_peer *
+peer_get(struct member *member, uint64_t id)
+{
+	for (size_t i = 0; i < member->n_peers; i++)
+		if (member->peers[i].id == id)
+			return &member->peers[i];
+	return NULL;
+}
+
+static bool
+read_hex(const char *text, unsigned char out[MEMBER_RANDOM_SIZE])
+{
+	return hex_decode(str_from_c(text), out, MEMBER_RANDOM_SIZE) == OK;
+}
+
+/* One line of a peer. */
+static bool
+read_peer(const char **text, int format, struct member_peer *peer)
+{
+	char incarnation[HEX_MAX], run[HEX_MAX] = "";
+	int end = 0, n;
+
+	*peer = (struct member_peer){ .id = 0 };
+	if (format == 1)
+		n = 1 + sscanf(*text, "peer %" SCNu64 " %32s %" SCNu64 " %"
+		    SCNu64 " %n", &peer->id, incarnation, &peer->starts,
+		    &peer->acked, &end);
+	else
+		n = sscanf(*text, "peer %" SCNu64 " %32s %" SCNu64 " %32s %"
+		    SCNu64 " %n", &peer->id, incarnation, &peer->starts, run,
+		    &peer->acked, &end);
+	*text += end;
+	return n == 5 && end != 0 && read_hex(incarnation, peer->incarnation) &&
+	    (format == 1 || read_hex(run, peer->run));
+}
+
+/* The lines behind the fixed ones. */
+static bool
+read_peers(struct member *member, int format, const char *text)
+{
+	while (*text != 0) {
+		if (member->n_peers == CLUSTER_MEMBERS_MAX ||
+		    !read_peer(&text, format, &member->peers[member->n_peers]))
+			return false;
+		member->n_peers++;
+	}
+	return true;
+}
+
+static bool
+read_all(struct member *member, struct buf *buf, int format)
+{
+	char cluster[HEX_MAX], incarnation[HEX_MAX], lives[LIVES_HEX];
+	int end = 0, phase = 0, alone = 0;
+	const char *text;
+
+	if (format > 1 && !lines_check(buf))
+		return false;
+	text = buf_cstr(buf);
+	if (sscanf(text, "regent-member %*d cluster %32s id %" SCNu64
+		" incarnation %32s starts %" SCNu64 " %n", cluster,
+		&member->id, incarnation, &member->starts, &end) != 4 ||
+	    end == 0 || member->id == 0 ||
+	    !read_hex(cluster, member->cluster_id) ||
+	    !read_hex(incarnation, member->incarnation))
+		return false;
+	text += end;
+	end = 0;
+	if (format > 1 && (sscanf(text, "lives %128s phase %d %d %n", lives,
+		&phase, &alone, &end) != 3 || hex_decode(str_from_c(lives),
+		member->lives, sizeof(member->lives)) != OK ||
+	    phase < MEMBER_WHOLE || phase > MEMBER_REMOVED))
+		return false;
+	member->old = format == 1;
+	member->phase = (enum member_phase)phase;
+	member->alone = alone != 0;
+	member->takes_over = alone > 1;
+	return read_peers(member, format, text + end);
+}
+
+/* What others acknowledged since the member's file was written. */
+static enum err
+load_acked(struct member *member, struct diag *diag)
+{
+	unsigned char incarnation[MEMBER_RANDOM_SIZE];
+	struct buf buf = { 0 };
+	char path[600], hex[HEX_MAX];
+	uint64_t id, acked;
+	const char *text;
+	enum err e = OK;
+	int end = 0;
+
+	snprintf(path, sizeof(path), "%s/acked", member->dir);
+	if (access(path, F_OK) != 0)
+		return OK;
+	e = file_read(path, LINES_FILE_MAX, &buf, diag);
+	if (e == OK && !lines_check(&buf))
+		e = err_set(diag, ERR_CORRUPT, "%s is damaged: remove it, and "
+		    "see that no other member's disk is an old one", path);
+	text = buf_cstr(&buf);
+	while (e == OK && sscanf(text, "peer %" SCNu64 " %32s %" SCNu64 " %n",
+	    &id, hex, &acked, &end) == 3 && read_hex(hex, incarnation)) {
+		struct member_peer *peer = peer_get(member, id);
+
+		if (peer != NULL && memcmp(peer->incarnation, incarnation,
+			MEMBER_RANDOM_SIZE) == 0)
+			peer->acked = MAX(peer->acked, acked);
+		text += end;
+	}
+	buf_fini(&buf);
+	return e;
+}
+
+/* A log without the file that says whose it is. */
+static enum err
+nothing_there(const char *dir, struct diag *diag)
+{
+	char path[600];
+
+	snprintf(path, sizeof(path), "%s/raft", dir);
+	if (access(path, F_OK) != 0)
+		return err_set(diag, ERR_REFUSED,
+		    "%s was never initialised (regentd init): it may not "
+		    "vote", dir);
+	file_path(dir, path, sizeof(path));
+	return err_set(diag, ERR_REFUSED, "%s is gone, and there is a log: "
+	    "where `regentd init` was cut off, run it again. " MEMBER_ANEW,
+	    path);
+}
+
+enum err
+member_load(struct member *member, const char *dir, struct diag *diag)
+{
+	struct member loaded = { .lock_fd = -1 };
+	struct buf buf = { 0 };
+	char path[600];
+	int format = 0;
+	enum err e;
+
+	if (!member_exists(dir))
+		return nothing_there(dir, diag);
+	file_path(dir, path, sizeof(path));
+	e = file_read(path, LINES_FILE_MAX, &buf, diag);
+	if (e != OK)
+		return e;
+	snprintf(loaded.dir, sizeof(loaded.dir), "%s", dir);
+	if (sscanf(buf_cstr(&buf), "regent-member %d", &format) == 1 &&
+	    (format < 1 || format > MEMBER_FORMAT))
+		e = err_set(diag, ERR_VERSION, "%s: format %d is not known",
+		    path, format);
+	else if (format == 0 || !read_all(&loaded, &buf, format))
+		e = err_set(diag, ERR_CORRUPT, "%s is damaged. " MEMBER_ANEW,
+		    path);
+	buf_fini(&buf);
+	if (e == OK)
+		e = load_acked(&loaded, diag);
+	if (e == OK)
+		*member = loaded;
+	return e;
+}
+
+enum err
+member_save_group(const char *dir, const struct cluster_peer members[],
+    size_t n, struct diag *diag)
+{
+	struct buf buf = { 0 };
+	char path[600];
+	enum err e;
+
+	snprintf(path, sizeof(path), "%s/members", dir);
+	for (size_t i = 0; i < n; i++)
+		buf_printf(&buf, "member %" PRIu64 " %s\n", members[i].id,
+		    members[i].address);
+	e = lines_save(path, &buf, diag);
+	buf_fini(&buf);
+	return e;
+}
+
+static_assert(NET_ADDRESS_TEXT_MAX == 128, "as it is read");
+
+size_t
+member_load_group(const char *dir, struct cluster_peer out[CLUSTER_MEMBERS_MAX])
+{
+	struct buf buf = { 0 };
+	char path[600];
+	const char *text;
+	size_t n = 0;
+	int end = 0;
+
+	snprintf(path, sizeof(path), "%s/members", dir);
+	if (file_read(path, LINES_FILE_MAX, &buf, NULL) == OK &&
+	    lines_check(&buf))
+		for (text = buf_cstr(&buf); n < CLUSTER_MEMBERS_MAX &&
+		    sscanf(text, "member %" SCNu64 " %127s %n", &out[n].id,
+			out[n].address, &end) == 2; text += end)
+			n++;
+	buf_fini(&buf);
+	return n;
+}
+
+enum err
+member_lock(struct member *member, struct diag *diag)
+{
+	char path[600];
+	int fd;
+
+	snprintf(path, sizeof(path), "%s/lock", member->dir);
+	fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return err_errno(diag, path);
+	if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
+		close(fd);
+		return err_set(diag, ERR_BUSY, "another process works in %s",
+		    member->dir);
+	}
+	member->lock_fd = fd;
+	return OK;
+}
+
+void
+member_begin(struct member *member)
+{
+	rng_os_bytes(member->run, MEMBER_RANDOM_SIZE);
+	member->starts++;
+	memmove(member->lives[1], member->lives[0],
+	    sizeof(member->lives) - MEMBER_LIFE_SIZE);
+	memcpy(member->lives[0], member->run, MEMBER_LIFE_SIZE);
+}
+
+enum err
+member_start(struct member *member, struct diag *diag)
+{
+	enum err e = member_lock(member, diag);
+
+	if (e != OK)
+		return e;
+	member_begin(member);
+	return member_save(member, diag);
+}
+
+void
+member_fini(struct member *member)
+{
+	if (member->lock_fd > 0)
+		close(member->lock_fd);
+	member->lock_fd = -1;
+}
+
+bool
+member_joins(const struct member *member)
+{
+	return memcmp(member->cluster_id, none, CLUSTER_ID_SIZE) == 0;
+}
+
+void
+member_survive(struct member *member)
+{
+	member->alone = member->takes_over = true;
+	for (size_t i = 0; i < member->n_peers; i++)
+		memset(member->peers[i].incarnation, 0, MEMBER_RANDOM_SIZE);
+}
+
+bool
+member_forget(struct member *member, uint64_t id)
+{
+	struct member_peer *peer = peer_get(member, id);
+
+	if (peer == NULL)
+		return false;
+	*peer = member->peers[--member->n_peers];
+	return true;
+}
+
+/* Is the process that came last among those that the member knows of itself?
+ * Where it started too often since, nobody can tell. */
+static bool
+was_another(const struct member_peer *peer, const struct member_claim *claim)
+{
+	uint64_t since = claim->starts - peer->starts;
+
+	return memcmp(peer->run, none, MEMBER_RANDOM_SIZE) != 0 &&
+	    since < MEMBER_LIVES &&
+	    memcmp(claim->lives[since], none, MEMBER_LIFE_SIZE) != 0 &&
+	    memcmp(claim->lives[since], peer->run, MEMBER_LIFE_SIZE) != 0;
+}
+
+/* The rules for one that we have met before. */
+static enum err
+check_known(const struct member_peer *peer, const struct member_claim *claim,
+    bool connected, struct diag *diag)
+{
+	bool other_run = memcmp(peer->run, none, MEMBER_RANDOM_SIZE) != 0 &&
+	    memcmp(peer->run, claim->run, MEMBER_RANDOM_SIZE) != 0;
+	bool anew = memcmp(peer->incarnation, claim->incarnation,
+	    MEMBER_RANDOM_SIZE) != 0;
+	bool given_up = memcmp(peer->incarnation, none,
+	    MEMBER_RANDOM_SIZE) == 0;
+
+	/* Neither of them can be told to let go of its disk. */
+	if (connected && other_run && (anew || claim->starts <= peer->starts))
+		return err_set(diag, ERR_REFUSED, "two processes run as "
+		    "member %" PRIu64 ": end the one that should not",
+		    claim->from);
+	/* Its id may have left and come again while this member was away: who
+	 * knows of newer members than we do was let in by them. */
+	if (anew && !claim->rejoins && (given_up || !claim->newer))
+		return err_set(diag, given_up ? ERR_STALE : ERR_CONFLICT,
+		    "member %" PRIu64 " %s", claim->from, given_up ?
+			"was given up when the cluster was recovered" :
+			"was initialised again");
+	if (anew)
+		return OK;
+	if (claim->starts < peer->starts)
+		return err_set(diag, ERR_STALE, "member %" PRIu64
+		    " has started %" PRIu64 " times, but came before with %"
+		    PRIu64 ": its disk is an older copy", claim->from,
+		    claim->starts, peer->starts);
+	if ((claim->starts == peer->starts && other_run) ||
+	    was_another(peer, claim))
+		return err_set(diag, ERR_STALE, "member %" PRIu64 " came "
+		    "before with its start %" PRIu64 ", as another process: "
+		    "its disk is an older copy", claim->from, peer->starts);
+	/* What a process said first may come behind what it acknowledged since, on
+	 * the other connection. */
+	if (claim->last_index < peer->acked && !claim->rejoins &&
+	    memcmp(peer->run, claim->run, MEMBER_RANDOM_SIZE) != 0)
+		return err_set(diag, ERR_STALE,
+		    "the log of member %" PRIu64 " ends at %" PRIu64
+		    ", but it acknowledged %" PRIu64 ": its disk lost entries",
+		    claim->from, claim->last_index, peer->acked);
+	return OK;
+}
+
+enum err
+member_check(struct member *member, const struct member_claim *claim,
+    bool connected, bool *ret_changed, struct diag *diag)
+{
+	struct member_peer *peer = peer_get(member, claim->from);
+	bool other = memcmp(member->cluster_id, claim->cluster_id,
+	    CLUSTER_ID_SIZE) != 0;
+	bool joins = member_joins(member);
+	enum err e;
+
+	/* Who joins does not know yet which cluster that is. */
+	if (joins || (memcmp(claim->cluster_id, none, CLUSTER_ID_SIZE) == 0 &&
+	    (peer == NULL || memcmp(peer->incarnation, claim->incarnation,
+		MEMBER_RANDOM_SIZE) == 0)))
+		other = false;
+	/* Initialised again, where the members' addresses are others now. */
+	if (peer != NULL && !connected && claim->last_index <= 1 && other &&
+	    claim->to == member->id)
+		return err_set(diag, ERR_STALE,
+		    "member %" PRIu64 " was initialised again", claim->from);
+	if (other)
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64
+		    " belongs to another cluster", claim->from);
+	if (claim->to != member->id)
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " looks "
+		    "for member %" PRIu64 ", this is member %" PRIu64,
+		    claim->from, claim->to, member->id);
+	if (peer != NULL) {
+		e = check_known(peer, claim, connected, diag);
+		if (e != OK)
+			return e;
+	} else if (member->n_peers == CLUSTER_MEMBERS_MAX) {
+		return err_set(diag, ERR_REFUSED,
+		    "no room for member %" PRIu64 ": %d others have been met",
+		    claim->from, CLUSTER_MEMBERS_MAX);
+	} else {
+		peer = &member->peers[member->n_peers++];
+		*peer = (struct member_peer){ .id = claim->from };
+	}
+	if (joins)
+		memcpy(member->cluster_id, claim->cluster_id, CLUSTER_ID_SIZE);
+	*ret_changed = joins || peer->starts != claim->starts ||
+	    memcmp(peer->run, claim->run, MEMBER_RANDOM_SIZE) != 0;
+	if (claim->rejoins)
+		peer->acked = 0;
+	peer->starts = claim->starts;
+	memcpy(peer->run, claim->run, MEMBER_RANDOM_SIZE);
+	memcpy(peer->incarnation, claim->incarnation, MEMBER_RANDOM_SIZE);
+	return OK;
+}
+
+bool
+member_note_acked(struct member *member, uint64_t id, uint64_t index)
+{
+	struct member_peer *peer = peer_get(member, id);
+
+	if (peer == NULL || index <= peer->acked)
+		return false;
+	peer->acked = index;
+	return true;
+}

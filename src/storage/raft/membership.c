@@ -1,0 +1,470 @@
+/* Who the members are: follows the configuration in the log, and changes it.
+ *
+ * Invariants:
+ *
+ * 1. What the log says counts. What a process was configured with is only where
+ *    a member is reached, and where one that joins begins.
+ * 2. One change at a time, and none while a command is in the log: it is tested
+ *    at the newest entry whether a majority has it.
+ * 3. Whether a change is done is looked at when the core is at rest. Its own
+ *    callbacks come from the middle of it. */
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "storage/raft/membership_rules.h"
+#include "storage/raft/internal.h"
+
+enum {
+	TRANSFER_CHECK_MS = 20,
+	TRANSFER_MS = 3000,
+	HEARD_MS = 5000, /* who was heard since may be there */
+};
+
+static const struct raft_server *
+server_of(const struct raft_configuration *conf, uint64_t id)
+{
+	for (unsigned i = 0; i < conf->n; i++)
+		if (conf->servers[i].id == id)
+			return &conf->servers[i];
+	return NULL;
+}
+
+static enum cluster_part
+part_of(int role)
+{
+	return role == RAFT_VOTER ? CLUSTER_VOTER :
+	    role == RAFT_STANDBY ? CLUSTER_LEARNER : CLUSTER_SPARE;
+}
+
+void
+roster_status(const struct cluster *cluster, struct cluster_status *status)
+{
+	const struct raft_configuration *conf = &cluster->raft.configuration;
+	const struct raft_server *server;
+	size_t n = 0;
+
+	/* Who joins knows of nobody yet. */
+	for (size_t i = 0; conf->n != 0 && i < status->n_members; i++) {
+		server = server_of(conf, status->members[i].id);
+		if (server == NULL && i != 0)
+			continue;
+		status->members[n] = status->members[i];
+		status->members[n++].part = server == NULL ? CLUSTER_SPARE :
+		    part_of(server->role);
+	}
+	if (conf->n != 0)
+		status->n_members = n;
+	else
+		status->members[0].part = CLUSTER_SPARE;
+}
+
+/* -- who they are ----------------------------------------------------------- */
+
+/* Remembers who the members are. Whoever is none may come back as a new one; but
+ * who is still talked to knows of a newer configuration, and may be in it. */
+static void
+remember(struct cluster *cluster, struct cluster_peer others[], size_t n)
+{
+	const struct raft_configuration *conf = &cluster->raft.configuration;
+	struct member *member = &cluster->member;
+	struct diag diag = { 0 };
+	bool changed = false;
+
+	for (size_t i = member->n_peers; i-- > 0;) {
+		uint64_t id = member->peers[i].id;
+
+		if (server_of(conf, id) != NULL ||
+		    peers_has(cluster->peers, id))
+			continue;
+		agree_forget(&cluster->agree, id);
+		changed |= member_forget(member, id);
+	}
+	others[n].id = cluster->raft.id;
+	memcpy(others[n].address, cluster->address, sizeof(others[n].address));
+	if ((changed && member_save(member, &diag) != OK) ||
+	    member_save_group(member->dir, others, n + 1, &diag) != OK)
+		cluster_die(diag.text, cluster);
+}
+
+/* Talks to those who are members now. */
+static void
+renew(struct cluster *cluster)
+{
+	const struct raft *raft = &cluster->raft;
+	const struct raft_configuration *conf = &raft->configuration;
+	struct cluster_peer others[CLUSTER_MEMBERS_MAX];
+	bool settled = raft->configuration_uncommitted_index == 0;
+	size_t n = 0;
+
+	if (cluster->roster.committed == raft->configuration_index &&
+	    cluster->roster.uncommitted ==
+	    raft->configuration_uncommitted_index)
+		return;
+	cluster->roster.committed = raft->configuration_index;
+	cluster->roster.uncommitted = raft->configuration_uncommitted_index;
+	for (unsigned i = 0; i < conf->n && n + 1 < CLUSTER_MEMBERS_MAX; i++) {
+		if (conf->servers[i].id == raft->id)
+			continue;
+		others[n].id = conf->servers[i].id;
+		cluster_find_address(cluster, others[n].id,
+		    conf->servers[i].address, others[n].address);
+		n++;
+	}
+	if (conf->n == 0)
+		return;
+	peers_set(cluster->peers, others, n, raft->configuration_index,
+	    settled);
+	if (settled && server_of(conf, raft->id) != NULL)
+		remember(cluster, others, n);
+}
+
+void
+roster_removed(const char *why, void *data)
+{
+	struct cluster *cluster = data;
+	struct diag diag = { 0 };
+
+	if (cluster->member.phase == MEMBER_REMOVED)
+		return; /* another one said so */
+	cluster->member.phase = MEMBER_REMOVED;
+	if (member_save(&cluster->member, &diag) != OK)
+		cluster_die(diag.text, cluster);
+	(cluster->ops->removed != NULL ? cluster->ops->removed :
+		cluster->ops->die)(why, cluster->data);
+}
+
+/* -- changes ---------------------------------------------------------------- */
+
+static void
+on_core_done(struct raft_change *req, int status)
+{
+	UNUSED(req); /* see invariant 3 */
+	UNUSED(status);
+}
+
+/* Tells that a member has another part. */
+static void
+tell_part(struct cluster *cluster, const struct change *change)
+{
+	const char *what = change->part == RAFT_VOTER ?
+	    "votes now" : change->part == RAFT_STANDBY ?
+	    "is here, and learns everything" : "does not vote any more";
+
+	cluster_note(cluster, LOG_INFO, "member %" PRIu64 " %s",
+	    change->peer.id, what);
+	if (cluster->ops->on_part != NULL)
+		cluster->ops->on_part(change->peer.id, what, cluster->data);
+}
+
+static void
+change_end(struct cluster *cluster, enum err e)
+{
+	struct change change = cluster->change;
+	struct diag diag = { 0 };
+
+	cluster->change = cluster->next_change;
+	cluster->next_change = (struct change){ .kind = CHANGE_NONE };
+	if (e == OK && change.kind == CHANGE_ASSIGN) {
+		tell_part(cluster, &change);
+		if (cluster->member.takes_over) { /* now its log says so */
+			cluster->member.takes_over = false;
+			if (member_save(&cluster->member, &diag) != OK)
+				cluster_die(diag.text, cluster);
+		}
+	}
+	if (change.done != NULL)
+		change.done(e, change.data);
+}
+
+static void
+change_begin(struct cluster *cluster)
+{
+	struct change *change = &cluster->change;
+	struct raft *raft = &cluster->raft;
+	int status;
+
+	change->term = raft->current_term;
+	if (change->kind == CHANGE_ADD)
+		status = raft_add(raft, &cluster->change_req, change->peer.id,
+		    change->peer.address, on_core_done);
+	else if (change->kind == CHANGE_REMOVE)
+		status = raft_remove(raft, &cluster->change_req,
+		    change->peer.id, on_core_done);
+	else
+		status = raft_assign(raft, &cluster->change_req,
+		    change->peer.id, change->part, on_core_done);
+	change->begun = status == 0;
+	if (status != 0)
+		change_end(cluster, ERR_NOTLEADER);
+}
+
+/* Does the configuration say what the change was for? */
+static bool
+is_changed(const struct cluster *cluster)
+{
+	const struct change *change = &cluster->change;
+	const struct raft_server *server =
+	    server_of(&cluster->raft.configuration, change->peer.id);
+
+	return change->kind == CHANGE_REMOVE ? server == NULL :
+	    server != NULL && (change->kind == CHANGE_ADD ||
+		server->role == change->part);
+}
+
+static bool
+may_begin(const struct cluster *cluster)
+{
+	const struct change *change = &cluster->change;
+	struct cluster_status status;
+
+	if (cluster->flight.active || !cluster_is_leader(cluster) ||
+	    !guard_may_propose(cluster->guard))
+		return false;
+	cluster_status(cluster, &status);
+	return change_is_known(&status, change->kind == CHANGE_REMOVE ?
+	    change->peer.id : 0, cluster->raft.configuration_index);
+}
+
+static void
+change_turn(struct cluster *cluster)
+{
+	const struct change *change = &cluster->change;
+	const struct raft *raft = &cluster->raft;
+
+	if (change->kind == CHANGE_NONE)
+		return;
+	if (raft_state(&cluster->raft) != RAFT_LEADER ||
+	    (change->begun && change->term != raft->current_term))
+		change_end(cluster,
+		    change->begun ? ERR_TIMEOUT : ERR_NOTLEADER);
+	else if (change->begun) {
+		if (raft->configuration_uncommitted_index == 0 &&
+		    raft->leader_state.promotee_id == 0)
+			change_end(cluster,
+			    is_changed(cluster) ? OK : ERR_TIMEOUT);
+	} else if (may_begin(cluster)) {
+		change_begin(cluster);
+	}
+}
+
+void
+roster_turn(struct cluster *cluster)
+{
+	/* Who asked for a change hears of it before connections end. */
+	change_turn(cluster);
+	renew(cluster);
+}
+
+/* A member that takes over has all others for learners, which its log does not
+ * know before one of them gets another part. */
+static bool
+next_part(const struct cluster *cluster, uint64_t *ret_id, int *ret_role)
+{
+	const struct raft_configuration *conf = &cluster->raft.configuration;
+	struct cluster_status status;
+	enum cluster_part part;
+	unsigned i;
+
+	for (i = 0; i < conf->n && conf->servers[i].role == RAFT_VOTER; i++)
+		;
+	if (i == conf->n)
+		return false;
+	if (cluster->member.takes_over) {
+		*ret_id = conf->servers[i].id;
+		*ret_role = conf->servers[i].role == RAFT_SPARE ?
+		    RAFT_STANDBY : RAFT_SPARE;
+		return true;
+	}
+	cluster_status(cluster, &status);
+	if (!change_next(&status, ret_id, &part))
+		return false;
+	*ret_role = part == CLUSTER_VOTER ? RAFT_VOTER : RAFT_STANDBY;
+	return true;
+}
+
+void
+roster_poll(struct cluster *cluster)
+{
+	struct change *change = &cluster->change;
+	uint64_t id;
+	int role;
+
+	if (change->kind != CHANGE_NONE || !cluster_is_leader(cluster) ||
+	    cluster->quiescing || !next_part(cluster, &id, &role))
+		return;
+	*change = (struct change){ .kind = CHANGE_ASSIGN, .part = role };
+	change->peer.id = id;
+}
+
+void
+roster_take_over(struct cluster *cluster)
+{
+	struct raft_configuration *conf = &cluster->raft.configuration;
+
+	for (unsigned i = 0; i < conf->n; i++)
+		conf->servers[i].role = conf->servers[i].id ==
+		    cluster->raft.id ? RAFT_VOTER : RAFT_STANDBY;
+}
+
+static enum err
+change_start(struct cluster *cluster, const struct change *change,
+    struct diag *diag)
+{
+	/* Behind one that was this member's own wish there is a place. */
+	struct change *place = cluster->change.kind == CHANGE_NONE ?
+	    &cluster->change : &cluster->next_change;
+
+	if (cluster->change.done != NULL || place->kind != CHANGE_NONE ||
+	    cluster->transfer.done != NULL)
+		return err_set(diag, ERR_BUSY, "another change of the members "
+		    "is on its way: try again in a moment");
+	*place = *change;
+	return OK;
+}
+
+enum err
+cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
+    cluster_changed_fn *done, void *data, struct diag *diag)
+{
+	struct cluster_status status;
+	enum err e;
+
+	if (!cluster_is_leader(cluster) || cluster->quiescing)
+		return err_set(diag, ERR_NOTLEADER, "%s",
+		    err_text(ERR_NOTLEADER));
+	cluster_status(cluster, &status);
+	e = change_may_add(&status, peer, cluster->options.pki == NULL, diag);
+	return e != OK ? e : change_start(cluster, &(struct change){
+	    .kind = CHANGE_ADD, .peer = *peer, .done = done, .data = data },
+	    diag);
+}
+
+enum err
+cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
+    void *data, struct diag *diag)
+{
+	struct cluster_status status;
+	enum err e;
+
+	if (!cluster_is_leader(cluster) || cluster->quiescing)
+		return err_set(diag, ERR_NOTLEADER, "%s",
+		    err_text(ERR_NOTLEADER));
+	assert(id != cluster->raft.id);
+	cluster_status(cluster, &status);
+	e = change_may_remove(&status, id, diag);
+	return e != OK ? e : change_start(cluster, &(struct change){
+	    .kind = CHANGE_REMOVE, .peer = { .id = id }, .done = done,
+	    .data = data }, diag);
+}
+
+/* -- leadership ------------------------------------------------------------- */
+
+static void
+on_transferred(struct raft_transfer *req)
+{
+	UNUSED(req); /* transfer_check() sees who leads */
+}
+
+static void
+transfer_check(void *data)
+{
+	struct cluster *cluster = data;
+	struct transfer *transfer = &cluster->transfer;
+	uint64_t leader = cluster_leader(cluster);
+	cluster_changed_fn *done = transfer->done;
+	bool moved = leader != 0 && leader != cluster->raft.id;
+
+	if (!moved && ++transfer->ticks * TRANSFER_CHECK_MS < TRANSFER_MS)
+		return;
+	net_timer_stop(transfer->timer);
+	transfer->done = NULL;
+	done(moved ? OK : ERR_TIMEOUT, transfer->data);
+}
+
+enum err
+cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
+    void *data, struct diag *diag)
+{
+	struct transfer *transfer = &cluster->transfer;
+	struct cluster_status status;
+	enum err e;
+
+	if (raft_state(&cluster->raft) != RAFT_LEADER)
+		return err_set(diag, ERR_NOTLEADER, "%s",
+		    err_text(ERR_NOTLEADER));
+	if (transfer->done != NULL || cluster->raft.transfer != NULL ||
+	    cluster->change.begun)
+		return err_set(diag, ERR_BUSY, "another change of the members "
+		    "is on its way: try again in a moment");
+	cluster_status(cluster, &status);
+	if (id == 0)
+		id = change_heir(&status);
+	if (id == 0)
+		return err_set(diag, ERR_REFUSED, "nobody else is there who "
+		    "could lead");
+	e = change_may_lead(&status, id, diag);
+	if (e != OK)
+		return e;
+	if (raft_transfer(&cluster->raft, &transfer->req, id, on_transferred) !=
+	    0)
+		return err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64 " is not reached", id);
+	if (transfer->timer == NULL)
+		transfer->timer = net_timer_new(cluster->loop, transfer_check,
+		    cluster);
+	transfer->ticks = 0;
+	transfer->done = done;
+	transfer->data = data;
+	net_timer_start(transfer->timer, TRANSFER_CHECK_MS, TRANSFER_CHECK_MS);
+	return OK;
+}
+
+static void
+handed_over(enum err e, void *data)
+{
+	struct cluster *cluster = data;
+
+	UNUSED(e);
+	cluster->hand_over.done(cluster->hand_over.data);
+}
+
+void
+cluster_hand_over(struct cluster *cluster, net_fn *done, void *data)
+{
+	cluster->hand_over.done = done;
+	cluster->hand_over.data = data;
+	if (cluster_transfer(cluster, 0, handed_over, cluster, NULL) != OK)
+		done(data);
+}
+
+/* -- the last one ----------------------------------------------------------- */
+
+enum err
+cluster_take_over(struct cluster *cluster, struct diag *diag)
+{
+	struct cluster_status status;
+
+	cluster_status(cluster, &status);
+	if (status.leader_id != 0)
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " leads: "
+		    "nothing is lost", status.leader_id);
+	for (size_t i = 1; i < status.n_members; i++) {
+		const struct cluster_member *member = &status.members[i];
+
+		if (member->contact_ms >= 0 && member->contact_ms < HEARD_MS &&
+		    !member->rejoins)
+			return err_set(diag, ERR_REFUSED, "member %" PRIu64
+			    " was heard %" PRId64 " ms ago: what it has would "
+			    "be lost. Stop it first, if that is meant",
+			    member->id, member->contact_ms);
+	}
+	if (status.n_members < 2 || cluster->member.phase != MEMBER_WHOLE)
+		return err_set(diag, ERR_REFUSED, "%s", status.n_members < 2 ?
+		    "this member is the only one: there is nobody to go on "
+		    "without" : "this member begins anew, and has not "
+		    "everything itself");
+	member_survive(&cluster->member);
+	return member_save(&cluster->member, diag);
+}

@@ -1,0 +1,881 @@
+/* A member of the Raft group: puts disk, guard, core, state machine and peers
+ * together, and runs proposals and reads.
+ *
+ * Invariants:
+ *
+ * 1. raft_* is called when the core is at rest: from turn(), which runs before
+ *    and after the loop waits for events, and from the guard's entrances.
+ * 2. One flight at a time: an entry with many commands, or a barrier. It ends
+ *    when the store thread applied it (or leadership was lost), and only then
+ *    are its commands answered and the next one taken.
+ * 3. This member leads for its owner only once the store thread applied all
+ *    entries of former leaders: behind the term's no-op. */
+#include "storage/raft/node.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "storage/raft/codec.h"
+#include "storage/raft/truncate.h"
+#include "storage/raft/internal.h"
+#include "storage/raft/log_verify.h"
+
+enum {
+	ELECTION_TIMEOUT_MS = 1000,
+	HEARTBEAT_MS = 100,
+	SNAPSHOT_ENTRIES = 8192,
+	SNAPSHOT_TRAILING = 1024,
+	SNAPSHOT_BYTES = 32 << 20,
+	INSTALL_TIMEOUT_MS = 30000,
+	BACKLOG_MAX = 64 << 20, /* bytes that the store is behind */
+	FLIGHT_COMMANDS_MAX = 1024, /* in one entry */
+	WATCH_MS = 100,
+	STALL_MS = 5000, /* or five election timeouts, if that is longer */
+};
+
+void
+cluster_die(const char *why, void *data)
+{
+	struct cluster *cluster = data;
+
+	cluster->ops->die(why, cluster->data);
+}
+
+/* Roles. */
+
+static enum cluster_role
+role_of(const struct cluster *cluster)
+{
+	switch (raft_state((struct raft *)&cluster->raft)) {
+	case RAFT_LEADER:
+		return cluster->ready_term == cluster->raft.current_term ?
+		    CLUSTER_LEADER : CLUSTER_CANDIDATE;
+	case RAFT_CANDIDATE:
+		return CLUSTER_CANDIDATE;
+	default:
+		return CLUSTER_FOLLOWER;
+	}
+}
+
+bool
+cluster_is_leader(const struct cluster *cluster)
+{
+	return role_of(cluster) == CLUSTER_LEADER;
+}
+
+uint64_t
+cluster_leader(const struct cluster *cluster)
+{
+	const char *address;
+	raft_id id = 0;
+
+	if (raft_state((struct raft *)&cluster->raft) == RAFT_LEADER)
+		return cluster_is_leader(cluster) ? cluster->raft.id : 0;
+	raft_leader((struct raft *)&cluster->raft, &id, &address);
+	return id;
+}
+
+uint64_t
+cluster_term(const struct cluster *cluster)
+{
+	return cluster->raft.current_term;
+}
+
+int64_t
+cluster_leader_contact_ms(const struct cluster *cluster)
+{
+	if (cluster_is_leader(cluster))
+		return 0;
+	if (cluster->leader_heard_ms == 0)
+		return -1;
+	return (int64_t)(uv_now(cluster->loop) - cluster->leader_heard_ms);
+}
+
+int64_t
+cluster_age_ms(struct cluster *cluster)
+{
+	others_see_age(cluster);
+	return cluster->age.whole_ms == 0 ? -1 :
+	    (int64_t)(uv_now(cluster->loop) - cluster->age.whole_ms);
+}
+
+static void
+tell_role(struct cluster *cluster)
+{
+	enum cluster_role role = role_of(cluster);
+	uint64_t term = cluster_term(cluster);
+	uint64_t leader = cluster_leader(cluster);
+
+	if (role == cluster->told.role && term == cluster->told.term &&
+	    leader == cluster->told.leader)
+		return;
+	cluster->told.role = role;
+	cluster->told.term = term;
+	cluster->told.leader = leader;
+	cluster->ops->on_role(role, term, leader, cluster->data);
+}
+
+struct ready { /* the way of the no-op through the store thread */
+	struct cluster *cluster;
+	uint64_t term;
+};
+
+static void
+on_ready(void *data)
+{
+	struct ready *ready = data;
+
+	ready->cluster->ready_term = ready->term;
+	mem_free(ready);
+}
+
+static void
+on_noop(raft_term term, raft_index index, void *data)
+{
+	struct cluster *cluster = data;
+	struct ready *ready = mem_alloc(sizeof(*ready));
+
+	UNUSED(index);
+	*ready = (struct ready){ cluster, term };
+	applier_marker(cluster->applier, on_ready, ready);
+}
+
+/* Flights. */
+
+static void
+commands_end(struct command *command, enum err e,
+    struct cluster_results *results)
+{
+	for (size_t i = 0; command != NULL; i++) {
+		struct command *next = command->next;
+
+		command->done(e, results, i, command->data);
+		mem_free(command);
+		command = next;
+	}
+}
+
+/* Ends the flight; the callbacks may propose again, so it is empty before. */
+static void
+flight_end(struct cluster *cluster, enum err e, struct cluster_results *results)
+{
+	struct flight flight = cluster->flight;
+
+	cluster->flight = (struct flight){ .active = false };
+	cluster->expected = flight.n_commands + cluster->n_queued;
+	commands_end(flight.commands, e, results);
+	/* A read has no outcome that could be unknown. */
+	reads_end(flight.reads, e == OK ? OK : ERR_NOTLEADER);
+}
+
+static void
+on_flight_failed(void *data)
+{
+	struct cluster *cluster = data;
+
+	if (cluster->flight.active && !cluster->flight.committed)
+		flight_end(cluster, ERR_TIMEOUT, NULL);
+}
+
+static void
+on_barrier_applied(void *data)
+{
+	struct cluster *cluster = data;
+
+	if (cluster->flight.active && cluster->flight.commands == NULL)
+		flight_end(cluster, OK, NULL);
+}
+
+/* From within the core: only notes and queues. */
+static void
+on_proposed(enum err e, raft_index index, void *data)
+{
+	struct cluster *cluster = data;
+	struct flight *flight = &cluster->flight;
+
+	assert(flight->active);
+	if (e != OK) {
+		/* What was committed before is applied first. */
+		applier_marker(cluster->applier, on_flight_failed, cluster);
+		return;
+	}
+	flight->committed = true;
+	flight->index = index;
+	if (flight->commands == NULL)
+		applier_marker(cluster->applier, on_barrier_applied, cluster);
+}
+
+static void
+note_digest(struct cluster *cluster, uint64_t index,
+    const struct cluster_results *results)
+{
+	uint64_t digest;
+
+	if (cluster->ops->digest == NULL)
+		return;
+	digest = cluster->ops->digest(results, &index, cluster->data);
+	if (results == NULL)
+		agree_restored(&cluster->agree, index, digest);
+	else
+		agree_applied(&cluster->agree, index, digest);
+}
+
+static void
+on_applied(uint64_t index, uint64_t term, struct cluster_results *results,
+    void *data)
+{
+	struct cluster *cluster = data;
+	struct flight *flight = &cluster->flight;
+
+	cluster->applied = index;
+	cluster->busy = true;
+	note_digest(cluster, index, results);
+	if (flight->active && flight->committed && flight->commands != NULL &&
+	    flight->index == index)
+		flight_end(cluster, OK, results);
+	cluster->ops->on_applied(index, term, results, cluster->data);
+}
+
+static void
+on_rested(void *data)
+{
+	struct cluster *cluster = data;
+
+	cluster->busy = false;
+}
+
+static void
+on_restored(uint64_t index, void *data)
+{
+	struct cluster *cluster = data;
+
+	cluster->applied = index;
+	if (cluster->ops->on_restored != NULL)
+		cluster->ops->on_restored(index, cluster->data);
+	note_digest(cluster, index, NULL);
+}
+
+/* Takes the first n commands out of the queue. */
+static struct command *
+queue_take(struct cluster *cluster, size_t n)
+{
+	struct command *first = cluster->queue, **at = &cluster->queue;
+
+	for (size_t i = 0; i < n; i++) {
+		cluster->n_queued--;
+		cluster->queued_bytes -= (*at)->len;
+		at = &(*at)->next;
+	}
+	cluster->queue = *at;
+	*at = NULL;
+	if (cluster->queue == NULL)
+		cluster->queue_last = &cluster->queue;
+	return first;
+}
+
+/* Encodes the next entry; returns how many commands it holds. */
+static size_t
+make_entry(struct cluster *cluster)
+{
+	struct cluster_command commands[FLIGHT_COMMANDS_MAX];
+	const struct command *command = cluster->queue;
+	size_t n = 0, taken;
+
+	for (; command != NULL && n < FLIGHT_COMMANDS_MAX; n++) {
+		commands[n] = (struct cluster_command){ command->bytes,
+			command->len };
+		command = command->next;
+	}
+	buf_clear(&cluster->entry);
+	taken = cluster->ops->make_entry(commands, n, &cluster->entry,
+	    cluster->data);
+	assert(taken >= 1 && taken <= n);
+	while (cluster->entry.len % 8 != 0)
+		buf_add_byte(&cluster->entry, 0);
+	assert(cluster->entry.len > 0 &&
+	    cluster->entry.len <= CLUSTER_ENTRY_MAX);
+	return taken;
+}
+
+static void
+take_off(struct cluster *cluster)
+{
+	struct flight *flight = &cluster->flight;
+	void *bytes;
+	size_t n;
+	enum err e;
+
+	*flight = (struct flight){ .active = true, .reads = cluster->reads };
+	cluster->reads = NULL;
+	if (cluster->queue == NULL) {
+		e = guard_barrier(cluster->guard, on_proposed, cluster);
+	} else {
+		n = make_entry(cluster);
+		flight->commands = queue_take(cluster, n);
+		flight->n_commands = n;
+		bytes = raft_malloc(cluster->entry.len);
+		memcpy(bytes, cluster->entry.data, cluster->entry.len);
+		e = guard_propose(cluster->guard, bytes, cluster->entry.len,
+		    on_proposed, cluster);
+	}
+	if (e != OK)
+		flight_end(cluster, ERR_NOTLEADER, NULL);
+}
+
+static void
+fail_waiting(struct cluster *cluster)
+{
+	struct command *commands = queue_take(cluster, cluster->n_queued);
+	struct read *reads = cluster->reads, *asks = cluster->asks.reads;
+
+	cluster->reads = cluster->asks.reads = NULL;
+	cluster->asks.n = 0;
+	commands_end(commands, ERR_NOTLEADER, NULL);
+	reads_end(reads, ERR_NOTLEADER);
+	reads_end(asks, ERR_NOTLEADER);
+}
+
+/* Who was just answered often asks again at once: an entry that leaves with the
+ * first of them makes all others wait for two. So it waits a moment for as many
+ * as there were. */
+static bool
+is_gathered(const struct cluster *cluster)
+{
+	return !cluster->busy || cluster->queue == NULL ||
+	    cluster->n_queued >= cluster->expected;
+}
+
+/* What is due when the core is at rest. */
+static void
+turn(struct cluster *cluster)
+{
+	if (!cluster->started || guard_dead(cluster->guard))
+		return;
+	if (raft_state(&cluster->raft) == RAFT_UNAVAILABLE) {
+		cluster_die(raft_errmsg(&cluster->raft)[0] == 0 ?
+			"the Raft core gave up" : raft_errmsg(&cluster->raft),
+		    cluster);
+		return;
+	}
+	if (cluster->queue == NULL)
+		committed_tell(&cluster->committed, &cluster->raft,
+		    &cluster->disk.io); /* else the next entry does it */
+	peers_turn(cluster->peers);
+	roster_turn(cluster);
+	if (raft_state(&cluster->raft) == RAFT_LEADER)
+		cluster->leader_heard_ms = uv_now(cluster->loop);
+	if (cluster->rejoin.phase != REJOIN_WHOLE)
+		others_rejoin(cluster);
+	/* One that stands for election may soon be waited for. */
+	applier_pace(cluster->applier,
+	    raft_state(&cluster->raft) == RAFT_FOLLOWER);
+	tell_role(cluster);
+	if (cluster_is_leader(cluster))
+		reads_ask(cluster);
+	else
+		fail_waiting(cluster);
+	if ((cluster->queue != NULL || cluster->reads != NULL) &&
+	    !cluster->flight.active && !cluster->quiescing &&
+	    is_gathered(cluster) && guard_may_propose(cluster->guard))
+		take_off(cluster);
+	peers_turn(cluster->peers);
+}
+
+static void
+on_prepare(uv_prepare_t *prepare)
+{
+	turn(prepare->data);
+}
+
+static void
+on_check(uv_check_t *check)
+{
+	turn(check->data);
+}
+
+enum err
+cluster_propose(struct cluster *cluster, const void *bytes, size_t len,
+    cluster_done_fn *done, void *data)
+{
+	struct command *command;
+
+	if (!cluster_is_leader(cluster) || cluster->quiescing)
+		return ERR_NOTLEADER;
+	if (cluster->n_queued == CLUSTER_QUEUE_MAX ||
+	    cluster->queued_bytes + len > CLUSTER_QUEUE_BYTES_MAX)
+		return ERR_BUSY;
+	command = mem_alloc(sizeof(*command) + len);
+	command->next = NULL;
+	command->done = done;
+	command->data = data;
+	command->len = len;
+	if (len != 0)
+		memcpy(command->bytes, bytes, len);
+	*cluster->queue_last = command;
+	cluster->queue_last = &command->next;
+	cluster->n_queued++;
+	cluster->queued_bytes += len;
+	return OK;
+}
+
+enum err
+cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data)
+{
+	struct read *read;
+
+	if (!cluster_is_leader(cluster) || cluster->quiescing)
+		return ERR_NOTLEADER;
+	if (cluster->asks.n == CLUSTER_READS_MAX)
+		return ERR_BUSY;
+	read = mem_alloc(sizeof(*read));
+	*read = (struct read){ cluster->asks.reads, done, data };
+	cluster->asks.reads = read;
+	cluster->asks.n++;
+	return OK;
+}
+
+enum err
+cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
+    size_t len, unsigned timeout_ms, cluster_answer_fn *done, void *data)
+{
+	return peers_request(cluster->peers, to, bytes, len, timeout_ms, done,
+	    data);
+}
+
+/* The network's side. */
+
+static int
+on_send(struct raft_io *io, struct raft_io_send *req,
+    const struct raft_message *message, raft_io_send_cb cb)
+{
+	struct disk *disk = CONTAINER_OF(io, struct disk, io);
+	struct cluster *cluster = CONTAINER_OF(disk, struct cluster, disk);
+
+	committed_sent(&cluster->committed, &cluster->raft, message);
+	return peers_send(cluster->peers, req, message, cb);
+}
+
+static void
+hear_leader(struct cluster *cluster, uint64_t committed)
+{
+	cluster->leader_heard_ms = uv_now(cluster->loop);
+	others_see_age(cluster);
+	if (cluster->age.at_ms != 0)
+		return; /* it has not reached what was committed before */
+	cluster->age.index = committed;
+	cluster->age.at_ms = cluster->leader_heard_ms;
+}
+
+static void
+on_message(struct raft_message *message, void *data)
+{
+	struct cluster *cluster = data;
+	const struct raft_append_entries *append = &message->append_entries;
+	const struct raft_append_entries_result *result =
+	    &message->append_entries_result;
+
+	if (message->type == RAFT_IO_APPEND_ENTRIES) {
+		if (append->term >= cluster->raft.current_term)
+			hear_leader(cluster, append->leader_commit);
+		/* A store that falls behind must not fill the memory. */
+		if (append->n_entries != 0 &&
+		    applier_backlog(cluster->applier) > BACKLOG_MAX) {
+			codec_free(message);
+			return;
+		}
+	}
+	if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT &&
+	    result->rejected == 0 &&
+	    raft_state(&cluster->raft) == RAFT_LEADER &&
+	    result->term == cluster->raft.current_term)
+		/* What is not committed, a member may rightly lose. */
+		cluster->acked.news |= member_note_acked(&cluster->member,
+		    message->server_id,
+		    MIN(result->last_log_index, cluster->raft.commit_index));
+	committed_heard(&cluster->committed, &cluster->raft, message);
+	guard_receive(cluster->guard, message);
+}
+
+static void
+on_request(uint64_t from, const unsigned char *bytes, size_t len,
+    struct cluster_reply *reply, void *data)
+{
+	struct cluster *cluster = data;
+
+	if (!reads_answer(cluster, bytes, len, reply))
+		cluster->ops->on_request(from, bytes, len, reply,
+		    cluster->data);
+}
+
+static void
+on_note(enum log_level level, const char *text, void *data)
+{
+	struct cluster *cluster = data;
+
+	cluster->ops->on_note(level, text, cluster->data);
+}
+
+/* A leader whose disk or store stands still must leave: heartbeats go on
+ * without them, and nobody else would take over. Time is counted in ticks, so
+ * that a process that was stopped is not blamed for it. */
+static void
+on_watch(void *data)
+{
+	struct cluster *cluster = data;
+	uint64_t done = applier_done(cluster->applier);
+	uint64_t stored = cluster->raft.last_stored;
+	unsigned limit_ms = MAX(STALL_MS,
+	    5 * cluster->options.election_timeout_ms);
+	bool waits = guard_pending(cluster->guard) != 0 ||
+	    applier_queued(cluster->applier) != done;
+
+	others_note_acked(cluster);
+	others_see_age(cluster);
+	roster_poll(cluster);
+	if (raft_state(&cluster->raft) != RAFT_LEADER || !waits ||
+	    done != cluster->stall_done || stored != cluster->stall_stored)
+		cluster->stalled_ticks = 0;
+	cluster->stall_done = done;
+	cluster->stall_stored = stored;
+	if (++cluster->stalled_ticks * WATCH_MS > limit_ms)
+		cluster_die("the disk stands still while this member leads",
+		    cluster);
+}
+
+/* Starting. */
+
+static enum err
+check_identity(struct cluster *cluster, struct diag *diag)
+{
+	const struct cluster_options *options = &cluster->options;
+	const char *raft_dir = cluster->raft_dir;
+	struct member *member = &cluster->member;
+	bool mended = false;
+	enum err e = member_load(member, options->dir, diag);
+
+	if (e != OK)
+		return e;
+	if (member->id != options->id)
+		return err_set(diag, ERR_REFUSED,
+		    "%s belongs to member %" PRIu64 ", not to member %" PRIu64,
+		    options->dir, member->id, options->id);
+	if (member->phase == MEMBER_REMOVED)
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " was removed "
+		    "from its cluster. `regentd join` makes a new one of it, "
+		    "and `regent cluster add` lets that in", member->id);
+	e = vote_open(raft_dir, member->old, &cluster->vote, &mended, diag);
+	if (e == OK && mended)
+		cluster_note(cluster, LOG_WARN, "%s/metadata1 and metadata2 "
+		    "did not say what this member wrote last, and were made "
+		    "again from %s/vote", raft_dir, raft_dir);
+	if (e == OK && member->takes_over) {
+		/* Nobody who is lost led in this term. */
+		cluster->vote = (struct vote){ cluster->vote.term + 1,
+			member->id };
+		e = vote_save(raft_dir, &cluster->vote, diag);
+		if (e == OK)
+			e = vote_open(raft_dir, false, &cluster->vote, &mended,
+			    diag);
+	}
+	if (member->phase != MEMBER_WHOLE) {
+		cluster->rejoin.phase = REJOIN_DEAF;
+		cluster_note(cluster, LOG_WARN, "this member begins anew: it does not "
+		    "vote before the others gave it everything again");
+	}
+	return e == OK ? member_start(member, diag) : e;
+}
+
+/* What the store holds, or soon will. */
+static raft_index
+applied(void *data)
+{
+	const struct cluster *cluster = data;
+
+	return MAX(cluster->fsm.applied, cluster->fsm.queued);
+}
+
+/* The core names segments in its message, but no snapshot. One of which a file is
+ * gone or empty it removes, and then misses entries behind the one before. */
+static enum err
+not_loaded(struct cluster *cluster, int status, struct diag *diag)
+{
+	const char *why = raft_errmsg(&cluster->raft), *is = " or its .meta is damaged";
+	char snapshot[PATH_MAX] = "";
+
+	if (strstr(why, "past last snapshot") != NULL)
+		is = " is the newest snapshot, and there was a newer one";
+	else if (strstr(why, "segment") != NULL ||
+	    strstr(why, "metadata") != NULL)
+		is = NULL;
+	if (is != NULL)
+		scan_snapshot(cluster->raft_dir, snapshot);
+	return err_set(diag, status == RAFT_CORRUPT ? ERR_CORRUPT : ERR_IO,
+	    "the log cannot be loaded: %s%s: %s. " MEMBER_ANEW,
+	    snapshot[0] != 0 ? snapshot : cluster->raft_dir,
+	    snapshot[0] != 0 ? is : "", why);
+}
+
+/* Loads the log; the core may vote only after this. */
+static enum err
+start_raft(struct cluster *cluster, struct diag *diag)
+{
+	const struct cluster_options *options = &cluster->options;
+	struct guard_options guard_options = {
+		.die = cluster_die, .lost = cluster_lost, .applied = applied,
+		.on_noop = on_noop, .rejoin = &cluster->rejoin,
+		.data = cluster,
+	};
+	struct raft *raft = &cluster->raft;
+	enum err e;
+	int status;
+
+	e = disk_init(&cluster->disk, cluster->loop, cluster->raft_dir,
+	    &cluster->vote, diag);
+	if (e != OK)
+		return e;
+	cluster->disk.io.send = on_send;
+	cluster->guard = guard_new(&cluster->disk.io, &guard_options);
+	cluster->fsm.guard = cluster->guard;
+	status = raft_init(raft, guard_io(cluster->guard),
+	    &cluster->fsm.raft_fsm, options->id, cluster->address);
+	if (status == 0) {
+		raft_set_election_timeout(raft, options->election_timeout_ms);
+		raft_set_heartbeat_timeout(raft, options->heartbeat_ms);
+		raft_set_install_snapshot_timeout(raft, INSTALL_TIMEOUT_MS);
+		raft_set_snapshot_threshold(raft, options->snapshot_entries);
+		raft_set_snapshot_trailing(raft, options->snapshot_trailing);
+		raft_set_pre_vote(raft, true);
+		status = raft_start(raft);
+	}
+	if (status != 0)
+		return not_loaded(cluster, status, diag);
+	if (raft_last_index(raft) < options->applied_index)
+		return err_set(diag, ERR_CORRUPT, "the log in %s ends at "
+		    "entry %llu, but entry %" PRIu64 " was applied: the disk "
+		    "lost entries. " MEMBER_ANEW, cluster->raft_dir,
+		    raft_last_index(raft), options->applied_index);
+	return OK;
+}
+
+void
+cluster_find_address(const struct cluster *cluster, uint64_t id,
+    const char *fallback, char out[NET_ADDRESS_TEXT_MAX])
+{
+	for (size_t i = 0; i < cluster->options.n_peers; i++)
+		if (cluster->options.peers[i].id == id)
+			fallback = cluster->options.peers[i].address;
+	snprintf(out, NET_ADDRESS_TEXT_MAX, "%s", fallback);
+}
+
+/* The members that the log knows of; where there is none yet, those that the
+ * owner does, to begin with. */
+static enum err
+known_members(const struct cluster *cluster,
+    struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n,
+    struct diag *diag)
+{
+	const struct raft_configuration *conf = &cluster->raft.configuration;
+	const struct cluster_options *options = &cluster->options;
+
+	*ret_n = conf->n != 0 ? conf->n : options->n_peers;
+	if (*ret_n > CLUSTER_MEMBERS_MAX)
+		return err_set(diag, ERR_LIMIT, "more than %d members",
+		    CLUSTER_MEMBERS_MAX);
+	if (conf->n == 0)
+		memcpy(out, options->peers, *ret_n * sizeof(out[0]));
+	for (unsigned i = 0; i < conf->n; i++) {
+		out[i].id = conf->servers[i].id;
+		cluster_find_address(cluster, out[i].id,
+		    conf->servers[i].address, out[i].address);
+	}
+	return OK;
+}
+
+static enum err
+start_peers(struct cluster *cluster, struct diag *diag)
+{
+	static const struct peers_events events = {
+		.on_message = on_message, .on_request = on_request,
+		.on_note = on_note, .vitals = others_vitals,
+		.on_vitals = others_on_vitals, .on_lost = cluster_lost,
+		.on_removed = roster_removed,
+	};
+	struct cluster_peer others[CLUSTER_MEMBERS_MAX];
+	struct net_address listen;
+	size_t n = 0;
+	enum err e = known_members(cluster, others, &n, diag);
+
+	if (e != OK)
+		return e;
+	cluster_find_address(cluster, cluster->raft.id, "", cluster->address);
+	for (size_t i = 0; i < n; i++) {
+		if (others[i].id != cluster->raft.id)
+			continue;
+		memcpy(cluster->address, others[i].address,
+		    sizeof(cluster->address));
+		others[i] = others[--n];
+	}
+	memcpy(cluster->member.address, cluster->address,
+	    sizeof(cluster->member.address));
+	e = net_address_parse(cluster->options.listen != NULL ?
+		cluster->options.listen : cluster->address, &listen, diag);
+	if (e != OK)
+		return e;
+	return peers_new(cluster->loop, &cluster->member, &listen,
+	    cluster->options.pki, others, n, &events, cluster, &cluster->peers,
+	    diag);
+}
+
+static void
+set_options(struct cluster *cluster, const struct cluster_options *options)
+{
+	struct cluster_options *set = &cluster->options;
+
+	*set = *options;
+	if (set->election_timeout_ms == 0)
+		set->election_timeout_ms = ELECTION_TIMEOUT_MS;
+	if (set->heartbeat_ms == 0)
+		set->heartbeat_ms = HEARTBEAT_MS;
+	if (set->snapshot_entries == 0)
+		set->snapshot_entries = SNAPSHOT_ENTRIES;
+	if (set->snapshot_trailing == 0)
+		set->snapshot_trailing = MIN(SNAPSHOT_TRAILING,
+		    set->snapshot_entries / 2);
+	if (set->snapshot_bytes == 0)
+		set->snapshot_bytes = SNAPSHOT_BYTES;
+}
+
+static void
+set_fsm(struct cluster *cluster)
+{
+	struct fsm *fsm = &cluster->fsm;
+
+	fsm_init(fsm);
+	fsm->raft = &cluster->raft;
+	fsm->applier = cluster->applier;
+	fsm->ops = cluster->ops;
+	fsm->owner = cluster->data;
+	fsm->applied = cluster->options.applied_index;
+	fsm->snapshot_entries = cluster->options.snapshot_entries;
+	fsm->snapshot_trailing = cluster->options.snapshot_trailing;
+	fsm->snapshot_bytes = cluster->options.snapshot_bytes;
+}
+
+enum err
+cluster_start(uv_loop_t *loop, const struct cluster_options *options,
+    const struct cluster_ops *ops, void *data, struct cluster **ret_cluster,
+    struct diag *diag)
+{
+	static const struct applier_events events = {
+		.on_applied = on_applied, .on_rested = on_rested,
+		.on_restored = on_restored,
+	};
+	struct cluster *cluster = mem_zalloc(sizeof(*cluster));
+	enum err e;
+
+	guard_heap_install();
+	cluster->loop = loop;
+	cluster->ops = ops;
+	cluster->data = data;
+	cluster->queue_last = &cluster->queue;
+	cluster->applied = options->applied_index;
+	set_options(cluster, options);
+	snprintf(cluster->raft_dir, sizeof(cluster->raft_dir), "%s/raft",
+	    options->dir);
+	e = check_identity(cluster, diag);
+	if (e == OK)
+		e = cut_mend(cluster->raft_dir, diag);
+	if (e == OK)
+		e = scan_log(cluster->raft_dir, diag);
+	if (e != OK) {
+		member_fini(&cluster->member);
+		mem_free(cluster);
+		return e;
+	}
+	cluster->applier = applier_new(loop, ops, data, &events, cluster);
+	set_fsm(cluster);
+	e = start_raft(cluster, diag);
+	if (e == OK && cluster->member.takes_over)
+		roster_take_over(cluster);
+	if (e == OK)
+		e = start_peers(cluster, diag);
+	if (e != OK)
+		return e; /* parts of libraft hold on to the cluster */
+	uv_prepare_init(loop, &cluster->prepare);
+	uv_check_init(loop, &cluster->check);
+	cluster->prepare.data = cluster->check.data = cluster;
+	uv_prepare_start(&cluster->prepare, on_prepare);
+	uv_check_start(&cluster->check, on_check);
+	cluster->watch = net_timer_new(loop, on_watch, cluster);
+	net_timer_start(cluster->watch, WATCH_MS, WATCH_MS);
+	note_digest(cluster, cluster->applied, NULL);
+	cluster->started = true;
+	*ret_cluster = cluster;
+	return OK;
+}
+
+static void
+on_quiet(void *data)
+{
+	struct cluster *cluster = data;
+
+	/* In the log, perhaps, but not known to be committed. */
+	if (cluster->flight.active)
+		flight_end(cluster, ERR_TIMEOUT, NULL);
+	cluster->quiet(cluster->quiet_data);
+}
+
+void
+cluster_quiesce(struct cluster *cluster, net_fn *quiet, void *data)
+{
+	assert(!cluster->quiescing);
+	cluster->quiescing = true;
+	cluster->quiet = quiet;
+	cluster->quiet_data = data;
+	fail_waiting(cluster);
+	/* The guard holds back what comes from now on, so that nothing is
+	 * queued behind the end of the store thread. */
+	guard_stop(cluster->guard);
+	net_timer_stop(cluster->watch);
+	peers_close(cluster->peers);
+	applier_stop(cluster->applier, on_quiet, cluster);
+}
+
+void
+cluster_status(const struct cluster *cluster, struct cluster_status *ret_status)
+{
+	struct cluster_status *status = ret_status;
+	struct cluster_member *self = &status->members[0];
+
+	memset(status, 0, sizeof(*status));
+	status->role = role_of(cluster);
+	status->id = cluster->raft.id;
+	status->leader_id = cluster_leader(cluster);
+	status->term = cluster_term(cluster);
+	status->last_index = raft_last_index((struct raft *)&cluster->raft);
+	status->commit_index = cluster->raft.commit_index;
+	status->applied_index = cluster->applied;
+	memcpy(status->cluster_id, cluster->member.cluster_id, CLUSTER_ID_SIZE);
+	status->n_queued = cluster->n_queued;
+	*self = (struct cluster_member){ .id = status->id, .connected = true,
+		.role = status->role, .term = status->term,
+		.applied_index = status->applied_index };
+	memcpy(self->address, cluster->address, sizeof(self->address));
+	self->last_index = status->last_index;
+	self->rejoins = cluster->member.phase != MEMBER_WHOLE;
+	peers_status(cluster->peers, status->members + 1, &status->n_members);
+	status->n_members++;
+	roster_status(cluster, status);
+	for (size_t i = 1; i < status->n_members; i++) {
+		struct cluster_member *member = &status->members[i];
+		const struct agree_other *other = agree_of(&cluster->agree,
+		    member->id);
+
+		if (other == NULL)
+			continue;
+		member->differs_at = other->differs_at;
+		member->clock_ms = other->clock_ns / NS_PER_MS;
+	}
+}

@@ -1,0 +1,108 @@
+#include "storage/raft/truncate.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "storage/raft/checksum_file.h"
+#include "storage/raft/log_verify.h"
+
+static void
+file_path(const char *dir, const char *name, char out[PATH_MAX])
+{
+	snprintf(out, PATH_MAX, "%s/%s", dir, name);
+}
+
+static enum err
+remove_file(const char *dir, const char *name, struct diag *diag)
+{
+	char path[PATH_MAX];
+
+	file_path(dir, name, path);
+	return unlink(path) == 0 || errno == ENOENT ? OK :
+						      err_errno(diag, path);
+}
+
+enum err
+cut_begin(const char *dir, uint64_t index, struct diag *diag)
+{
+	struct buf lines = { 0 };
+	char path[PATH_MAX];
+	enum err e;
+
+	file_path(dir, "cut", path);
+	buf_printf(&lines, "index %" PRIu64 "\n", index);
+	e = lines_save(path, &lines, diag);
+	buf_fini(&lines);
+	return e;
+}
+
+enum err
+cut_end(const char *dir, struct diag *diag)
+{
+	enum err e = remove_file(dir, "cut", diag);
+
+	return e == OK ? file_sync_dir(dir, diag) : e;
+}
+
+/* 0 where nothing is being cut. */
+static uint64_t
+cut_at(const char *dir)
+{
+	struct buf lines = { 0 };
+	char path[PATH_MAX];
+	uint64_t index = 0;
+
+	file_path(dir, "cut", path);
+	if (file_read(path, LINES_FILE_MAX, &lines, NULL) != OK ||
+	    !lines_check(&lines) ||
+	    sscanf(buf_cstr(&lines), "index %" SCNu64, &index) != 1)
+		index = 0;
+	buf_fini(&lines);
+	return index;
+}
+
+/* Of two files that begin with one entry the shorter is the new one, perhaps not
+ * whole; then the other is still there, and so is all behind it. Where that is gone
+ * already, nothing behind the gap counts. */
+static enum err
+mend_segments(const char *dir, const struct scan_segments *all, uint64_t index,
+    struct diag *diag)
+{
+	uint64_t next = 0; /* behind the last file that stays; 0 = none yet */
+	bool gap = false;
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < all->n; i++) {
+		const struct scan_segment *s = &all->items[i];
+		bool twice = i + 1 < all->n && !all->items[i + 1].is_open &&
+		    all->items[i + 1].first == s->first;
+
+		if (s->is_open)
+			break;
+		gap = gap || (s->first > index && s->first != next);
+		if (gap || twice)
+			e = remove_file(dir, s->name, diag);
+		else
+			next = s->last + 1;
+	}
+	return e;
+}
+
+enum err
+cut_mend(const char *dir, struct diag *diag)
+{
+	struct scan_segments all = { 0 };
+	uint64_t index = cut_at(dir);
+	enum err e;
+
+	if (index == 0)
+		return OK;
+	e = scan_list(dir, &all, diag);
+	if (e == OK)
+		e = mend_segments(dir, &all, index, diag);
+	vec_fini(&all);
+	return e == OK ? cut_end(dir, diag) : e;
+}

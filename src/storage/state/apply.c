@@ -1,0 +1,288 @@
+/* One committed entry: its commands in order, what they leave behind, and one
+ * commit. */
+#include <assert.h>
+
+#include "storage/state/internal.h"
+
+static enum err
+apply_audit(struct apply *a, const struct state_command *c, struct value *ret)
+{
+	UNUSED(c);
+	UNUSED(ret);
+	a->changed = true; /* the row itself is written for every command */
+	return OK;
+}
+
+static command_fn *const functions[STATE__COMMAND_COUNT] = {
+	[STATE_PUT_CHUNK] = apply_put_chunk,
+	[STATE_PUT_BUNDLE] = apply_put_bundle,
+	[STATE_ACTIVATE] = apply_activate,
+	[STATE_ROLLBACK] = apply_rollback,
+	[STATE_PULL_BUNDLE] = apply_pull_bundle,
+	[STATE_STOP_BUNDLE] = apply_stop_bundle,
+	[STATE_NOTE_BUNDLE] = apply_note_bundle,
+	[STATE_START_ROLLOUT] = apply_start_rollout,
+	[STATE_TURN_ROLLOUT] = apply_turn_rollout,
+	[STATE_NOTE_ROLLOUT] = apply_note_rollout,
+	[STATE_PUT_TARGET] = apply_put_target,
+	[STATE_DELETE_TARGET] = apply_delete_target,
+	[STATE_PIN_TARGET] = apply_pin_target,
+	[STATE_RELEASE_TARGET] = apply_release_target,
+	[STATE_PUT_CIRCUIT] = apply_put_circuit,
+	[STATE_DELETE_CIRCUIT] = apply_delete_circuit,
+	[STATE_FORCE_CIRCUIT] = apply_force_circuit,
+	[STATE_RELEASE_CIRCUIT] = apply_release_circuit,
+	[STATE_PUT_DATA] = apply_put_data,
+	[STATE_DELETE_DATA] = apply_delete_data,
+	[STATE_PULL_DATA] = apply_pull_data,
+	[STATE_NOTE_PULL] = apply_note_pull,
+	[STATE_LEASE_TARGET] = apply_lease_target,
+	[STATE_DONE_TARGET] = apply_done_target,
+	[STATE_DECIDE] = apply_decide,
+	[STATE_REGISTER_AGENT] = apply_register_agent,
+	[STATE_GRANT] = apply_grant,
+	[STATE_REVOKE] = apply_revoke,
+	[STATE_PUT_KEY] = apply_put_key,
+	[STATE_DELETE_KEY] = apply_delete_key,
+	[STATE_PUT_TOKEN] = apply_put_token,
+	[STATE_USE_TOKEN] = apply_use_token,
+	[STATE_DELETE_AGENT] = apply_delete_agent,
+	[STATE_DELETE_REGION] = apply_delete_region,
+	[STATE_DELETE_BUNDLE] = apply_delete_bundle,
+	[STATE_AUDIT] = apply_audit,
+	[STATE_REWIND] = apply_rewind,
+	[STATE_RESTORE] = apply_restore,
+};
+
+/* The quota is half of the map at most. Behind it there are no new objects;
+ * what is still done then (forcing, decisions) leaves its rows in the place of
+ * the oldest ones, from a quarter more on; and from a half more on only what
+ * frees room is done at all. The last quarter of the map is for the pages that
+ * a commit writes beside those that it replaces. */
+bool
+apply_is_short(const struct apply *a)
+{
+	return store_stamp(a->txn)->bytes >= a->quota + a->quota / 4;
+}
+
+static bool
+may_run(struct apply *a, enum state_command_kind kind)
+{
+	return store_stamp(a->txn)->bytes < a->quota + a->quota / 2 ||
+	    command_frees(kind);
+}
+
+enum err
+apply_room(struct apply *a)
+{
+	const struct store_stamp *stamp = store_stamp(a->txn);
+
+	if (stamp->bytes < a->quota)
+		return OK;
+	return err_set(a->diag, ERR_LIMIT,
+	    "the state takes %llu KiB, which is all that it may (%llu KiB): "
+	    "delete what is not needed, or give all controllers a larger "
+	    "--map-size", (unsigned long long)stamp->bytes >> 10,
+	    (unsigned long long)a->quota >> 10);
+}
+
+/* Runs one command that was decoded and is not a repetition. */
+static enum err
+run(struct apply *a, const struct state_command *c, struct str bytes,
+    struct state_result *result)
+{
+	bool changed_before = a->changed, changed;
+	enum err e;
+
+	a->by = c->principal;
+	a->changed = false;
+	e = may_run(a, c->kind) ? revision_check(a, c) : apply_room(a);
+	if (e == OK)
+		e = functions[c->kind](a, c, &result->value);
+	changed = a->changed;
+	a->changed = changed || changed_before;
+	if (err_is_fatal(e))
+		return e;
+	assert(e == OK || !changed);
+	result->code = e;
+	if (e != OK) {
+		result->text = arena_strdup(a->arena, a->diag->text);
+		result->value = VALUE_UNDEF;
+	}
+	result->revision = a->changed ? a->revision :
+	    a->counters.n[COUNTER_REVISION];
+	return changed && command_is_audited(c->kind) ?
+	    audit_put(a, c, bytes) : OK;
+}
+
+/* One command of the entry. Only fatal errors are returned. */
+static enum err
+one(struct apply *a, struct str bytes, struct state_result *result)
+{
+	struct state_command c;
+	enum err e;
+
+	*result = (struct state_result){ .text = "", .value = VALUE_UNDEF,
+		.revision = a->counters.n[COUNTER_REVISION] };
+	e = state_command_decode(a->arena, bytes, &c, a->diag);
+	if (e != OK) {
+		result->code = e;
+		result->text = arena_strdup(a->arena, a->diag->text);
+		return OK;
+	}
+	if (c.client.len == 0 || c.seq == 0)
+		return run(a, &c, bytes, result);
+	e = dedup_get(a, &c, result);
+	if (e != ERR_NOTFOUND)
+		return e;
+	e = run(a, &c, bytes, result);
+	return e == OK ? dedup_put(a, &c, result) : e;
+}
+
+static enum err
+all(struct apply *a, struct entry *entry, struct state_results *results)
+{
+	struct state_result *items;
+	enum err e = OK;
+
+	items = arena_array(a->arena, entry->n, sizeof(*items));
+	for (uint32_t i = 0; e == OK && i < entry->n; i++) {
+		struct str bytes;
+
+		e = entry_next(entry, &bytes, a->diag);
+		if (e == OK)
+			e = one(a, bytes, &items[i]);
+	}
+	if (e == OK && entry->rest.len > 0)
+		e = err_set(a->diag, ERR_CORRUPT,
+		    "a committed entry holds more than its commands");
+	if (e == OK)
+		e = feed_write(a, &results->streams, &results->n_streams);
+	results->items = items;
+	results->n = entry->n;
+	return e;
+}
+
+/* Applies the entry within the transaction. */
+static enum err
+apply_entry(struct apply *a, struct str bytes, struct state_results *results)
+{
+	struct entry entry;
+	enum err e = entry_read(bytes, &entry, a->diag);
+
+	if (e == OK)
+		e = counters_read(a->txn, &a->counters, a->diag);
+	if (e != OK)
+		return e;
+	/* The first entry of all: agents know the cluster that was there before
+	 * by a smaller number, and follow this one. Scripts make one anew within
+	 * a second. */
+	if (a->counters.n[COUNTER_TIME] == 0)
+		a->counters.n[COUNTER_TIMELINE] = (uint64_t)MAX(
+		    entry.now / NS_PER_MS, (int64_t)1);
+	a->revision = a->counters.n[COUNTER_REVISION] + 1;
+	a->time = MAX((int64_t)a->counters.n[COUNTER_TIME] + 1, entry.now);
+	a->quota = entry.quota;
+	e = all(a, &entry, results);
+	if (e != OK)
+		return e;
+	if (a->changed)
+		a->counters.n[COUNTER_REVISION] = a->revision;
+	a->counters.n[COUNTER_TIME] = (uint64_t)a->time;
+	results->revision = a->counters.n[COUNTER_REVISION];
+	results->timeline = a->counters.n[COUNTER_TIMELINE];
+	results->time = a->time;
+	results->decided = a->decided.items;
+	results->n_decided = a->decided.n;
+	results->minutes = value_array(a->minutes.items, a->minutes.n);
+	e = counters_write(a->txn, &a->counters, a->diag);
+	results->digest = stamp_digest(store_stamp(a->txn));
+	return e;
+}
+
+/* The transaction that the next entry goes into. */
+static enum err
+open_txn(struct state *state, struct diag *diag)
+{
+	enum err e;
+
+	if (state->txn != NULL && !store_is_tight(state->store))
+		return OK;
+	e = state_commit(state, diag);
+	if (e != OK)
+		return e;
+	e = store_begin(state->store, &state->txn, diag);
+	if (e == OK) {
+		state->index = store_stamp(state->txn)->index;
+		state->term = store_stamp(state->txn)->term;
+	}
+	return e;
+}
+
+static void
+drop_txn(struct state *state)
+{
+	store_abort(state->txn);
+	state->txn = NULL;
+}
+
+enum err
+state_apply(struct state *state, uint64_t index, uint64_t term,
+    struct str entry, struct state_results **ret_results, struct diag *diag)
+{
+	struct diag own = { 0 };
+	struct apply a = { .arena = arena_new(), .index = index,
+		.term = term, .diag = diag == NULL ? &own : diag };
+	struct state_results *results;
+	enum err e;
+
+	results = arena_zalloc(a.arena, sizeof(*results));
+	results->minutes = VALUE_UNDEF;
+	results->arena = a.arena;
+	results->index = index;
+	results->term = term;
+	e = open_txn(state, a.diag);
+	if (e == OK && index <= state->index) {
+		results->skipped = true;
+	} else if (e == OK) {
+		a.txn = state->txn;
+		e = apply_entry(&a, entry, results);
+		state->index = index;
+		state->term = term;
+	}
+	if (e != OK) {
+		drop_txn(state);
+		arena_free(a.arena);
+		return e;
+	}
+	*ret_results = results;
+	return OK;
+}
+
+enum err
+state_commit(struct state *state, struct diag *diag)
+{
+	struct store_txn *txn = state->txn;
+
+	if (txn == NULL)
+		return OK;
+	if (state->index == store_stamp(txn)->index) {
+		drop_txn(state); /* all were skipped */
+		return OK;
+	}
+	state->txn = NULL;
+	return store_commit(txn, state->index, state->term, diag);
+}
+
+enum err
+state_settle(struct state *state, struct diag *diag)
+{
+	return store_settle(state->store, diag);
+}
+
+void
+state_results_free(struct state_results *results)
+{
+	if (results != NULL)
+		arena_free(results->arena);
+}

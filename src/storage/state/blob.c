@@ -1,0 +1,216 @@
+/* Blobs: the bytes of bundles and of documents, in pieces.
+ *
+ * A blob is named by its SHA-256, and counted: how many rows need it. Pieces
+ * that no row needs yet are uploads, and those are few and dropped when they
+ * are old. */
+#include <stdio.h>
+
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+/* Removes all pieces of a blob, and what is known of it. */
+static enum err
+blob_drop(struct apply *a, struct str sha256)
+{
+	struct store_key key = key_of_text(sha256), prefix = { 0 };
+	struct store_key piece = key_of_chunk(sha256, 0);
+	enum err e = store_delete(a->txn, STORE_UPLOAD, &key, a->diag);
+	size_t n;
+
+	store_key_add_bytes(&prefix, piece.bytes, SHA256_SIZE);
+	return e != OK && e != ERR_NOTFOUND ? e :
+	    rows_delete(a, STORE_BLOB, &prefix, NULL, NULL, &n);
+}
+
+/* Drops uploads that nobody finished: the oldest when there are too many, and
+ * those that are too old. Walks the table, whose rows are bounded by regions
+ * and versions, and only when a new upload begins. */
+static enum err
+uploads_drop(struct apply *a)
+{
+	struct row_blob waits[STATE_UPLOADS_MAX + 1];
+	size_t n = 0, oldest = 0;
+	struct store_cursor *cursor;
+	struct str key, bytes;
+	struct value row;
+	enum err e;
+
+	e = store_cursor_open(a->txn, STORE_UPLOAD, NULL, NULL, false, &cursor,
+	    a->diag);
+	if (e != OK)
+		return e;
+	while (n < ARRAY_LEN(waits) &&
+	    (e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
+		e = row_decode(a->arena, bytes, &row, a->diag);
+		if (e != OK)
+			break;
+		row_blob_read(row, &waits[n]);
+		if (waits[n].refs > 0)
+			continue;
+		if (waits[n].time < waits[oldest].time)
+			oldest = n;
+		n++;
+	}
+	store_cursor_close(cursor);
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	e = OK;
+	for (size_t i = 0; e == OK && i < n; i++)
+		if ((n >= STATE_UPLOADS_MAX && i == oldest) ||
+		    waits[i].time < a->time - STATE_UPLOAD_S * NS_PER_S)
+			e = blob_drop(a, waits[i].sha256);
+	return e;
+}
+
+static enum err
+upload_put(struct apply *a, struct str sha256, uint64_t refs, uint64_t size)
+{
+	struct store_key key = key_of_text(sha256);
+	struct value row = ROW_WRITE(a->arena, blob,
+	    .sha256 = value_string(sha256), .refs = wire_u64(a->arena, refs),
+	    .size = wire_u64(a->arena, size), .time = value_int(a->time));
+
+	return row_put(a->txn, STORE_UPLOAD, &key, row, a->diag);
+}
+
+static enum err
+blob_get(struct apply *a, struct str sha256, struct row_blob *ret)
+{
+	struct store_key key = key_of_text(sha256);
+	struct value row = VALUE_UNDEF;
+	enum err e = row_get(a->txn, STORE_UPLOAD, &key, a->arena, &row,
+	    a->diag);
+
+	row_blob_read(row, ret);
+	return e;
+}
+
+enum err
+apply_put_chunk(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_put_chunk args;
+	struct store_key piece;
+	struct row_blob blob;
+	struct str old;
+	enum err e;
+
+	UNUSED(ret);
+	args_put_chunk_read(c->args, &args);
+	e = blob_get(a, args.sha256, &blob);
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	if (blob.refs > 0)
+		return OK; /* it is whole, and somebody needs it */
+	piece = key_of_chunk(args.sha256, (uint32_t)args.chunk);
+	e = store_get(a->txn, STORE_BLOB, &piece, &old, a->diag);
+	if (e == OK && str_eq(old, c->body))
+		return OK;
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	e = apply_room(a);
+	if (e == OK && !blob.known)
+		e = uploads_drop(a);
+	if (e == OK)
+		e = upload_put(a, args.sha256, 0, 0);
+	if (e == OK)
+		e = store_put(a->txn, STORE_BLOB, &piece, c->body, a->diag);
+	if (e == OK)
+		a->changed = true;
+	return e;
+}
+
+enum err
+blob_check(struct apply *a, struct str sha256, uint64_t size)
+{
+	uint32_t n = (uint32_t)((size + STATE_CHUNK_SIZE - 1) /
+	    STATE_CHUNK_SIZE);
+	unsigned char digest[SHA256_SIZE];
+	char hex[SHA256_HEX_SIZE];
+	struct sha256 *sha = sha256_new();
+	enum err e = OK;
+
+	for (uint32_t i = 0; e == OK && i < n; i++) {
+		struct store_key key = key_of_chunk(sha256, i);
+		uint64_t due = MIN(size - (uint64_t)i * STATE_CHUNK_SIZE,
+		    (uint64_t)STATE_CHUNK_SIZE);
+		struct str piece;
+
+		e = store_get(a->txn, STORE_BLOB, &key, &piece, a->diag);
+		if (e == ERR_NOTFOUND)
+			e = err_set(a->diag, ERR_NOTFOUND,
+			    "piece %u of %u is missing", (unsigned)i,
+			    (unsigned)n);
+		else if (e == OK && piece.len != due)
+			e = err_set(a->diag, ERR_INVAL,
+			    "piece %u has %zu bytes, not %llu", (unsigned)i,
+			    piece.len, (unsigned long long)due);
+		else if (e == OK)
+			sha256_add(sha, piece.p, piece.len);
+	}
+	sha256_finish(sha, digest);
+	hex_encode(digest, sizeof(digest), hex);
+	if (e == OK && !str_eq_c(sha256, hex))
+		e = err_set(a->diag, ERR_INVAL, "the pieces have SHA-256 %s",
+		    hex);
+	return e;
+}
+
+enum err
+blob_ref(struct apply *a, struct str sha256, uint64_t size)
+{
+	struct row_blob blob;
+
+	if (blob_get(a, sha256, &blob) != OK)
+		return err_set(a->diag, ERR_CORRUPT,
+		    "a blob is needed of which nothing is known");
+	return upload_put(a, sha256, blob.refs + 1, size);
+}
+
+enum err
+blob_unref(struct apply *a, struct str sha256)
+{
+	struct row_blob blob;
+
+	if (blob_get(a, sha256, &blob) != OK)
+		return err_set(a->diag, ERR_CORRUPT,
+		    "a row names a blob that is not there");
+	if (blob.refs <= 1)
+		return blob_drop(a, sha256);
+	return upload_put(a, sha256, blob.refs - 1, blob.size);
+}
+
+enum err
+blob_restore(struct apply *a, struct str key, struct str piece)
+{
+	char *hex = arena_alloc(a->arena, SHA256_HEX_SIZE);
+	struct str number = str_from(key.p + SHA256_SIZE, 4);
+	struct store_key row = { 0 };
+	struct row_blob blob;
+	uint32_t chunk;
+	enum err e;
+
+	store_key_add_bytes(&row, key.p, key.len);
+	(void)store_key_take_u32(&number, &chunk);
+	hex_encode(key.p, SHA256_SIZE, hex);
+	e = blob_get(a, str_from_c(hex), &blob);
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	if (blob.refs > 0)
+		return OK; /* it is whole: equal names, equal bytes */
+	/* An upload that was not finished may have left anything. */
+	e = chunk == 0 ? blob_drop(a, str_from_c(hex)) : OK;
+	if (e == OK && chunk == 0)
+		e = upload_put(a, str_from_c(hex), 0, 0);
+	return e == OK ? store_put(a->txn, STORE_BLOB, &row, piece, a->diag) :
+	    e;
+}
+
+enum err
+blob_forget(struct apply *a, struct str sha256)
+{
+	struct row_blob blob;
+	enum err e = blob_get(a, sha256, &blob);
+
+	return e == OK && blob.refs == 0 ? blob_drop(a, sha256) : e;
+}

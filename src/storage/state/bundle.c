@@ -1,0 +1,405 @@
+/* Commands on bundles: their versions, and what is active.
+ *
+ * The active row remembers which versions decided before it, in that order: that
+ * is the way back. An activation puts the version that it replaces at its end; a
+ * rollback takes one from there, and what is rolled back from is forgotten. So no
+ * rollback goes to a version that never decided, and none undoes another. */
+#include <stdio.h>
+
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+enum { KEPT_NEWEST = 2 }; /* versions of a region that are never dropped */
+
+/* -- what is active ------------------------------------------------------- */
+
+enum err
+active_get(struct store_txn *txn, struct str region, struct arena *arena,
+    struct value *ret, struct diag *diag)
+{
+	struct store_key key = key_of_text(region);
+	enum err e = row_get(txn, STORE_ACTIVE, &key, arena, ret, diag);
+
+	if (e != ERR_NOTFOUND)
+		return e;
+	key = key_of_text(STR("*"));
+	e = row_get(txn, STORE_ACTIVE, &key, arena, ret, diag);
+	if (e == ERR_NOTFOUND)
+		return err_set(diag, ERR_NOTFOUND,
+		    "no bundle is active in region " STR_FMT, STR_ARG(region));
+	return e;
+}
+
+enum err
+own_active(struct apply *a, struct str region, struct row_active *ret)
+{
+	struct store_key key = key_of_text(region);
+	struct value row = VALUE_UNDEF;
+	enum err e = row_get(a->txn, STORE_ACTIVE, &key, a->arena, &row,
+	    a->diag);
+
+	row_active_read(row, ret);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+/* -- the way back --------------------------------------------------------- */
+
+static uint32_t
+way_length(const struct row_active *active)
+{
+	return active->way.tag == VALUE_ARRAY ? active->way.len : 0;
+}
+
+static uint64_t
+way_at(const struct row_active *active, uint32_t i)
+{
+	struct value version = active->way.items[i];
+	int64_t n;
+
+	return value_is_number(version) && value_to_int64(version, &n) ?
+	    (uint64_t)n : 0;
+}
+
+/* Where the version stands among them; their number if it does not. */
+static uint32_t
+way_find(const struct row_active *active, uint64_t version)
+{
+	uint32_t i = 0;
+
+	while (i < way_length(active) && way_at(active, i) != version)
+		i++;
+	return i;
+}
+
+/* Of a way back so many steps are kept: versions that are not there any more are
+ * named, too, and a row has an end. */
+enum { WAY_MAX = 4 * STATE_VERSIONS_MAX };
+
+/* The way back from `version` when it replaces what `old` says. */
+static struct value
+way_forward(struct arena *arena, const struct row_active *old, uint64_t version)
+{
+	uint32_t len = way_length(old);
+	struct value *items = arena_array(arena, len + 1, sizeof(*items));
+	size_t n = 0;
+
+	for (uint32_t i = len - MIN(len, (uint32_t)WAY_MAX); i < len; i++)
+		if (way_at(old, i) != version)
+			items[n++] = old->way.items[i];
+	if (old->known)
+		items[n++] = wire_u64(arena, old->version);
+	return value_array(items, n);
+}
+
+/* The same when it is rolled back to: what decided before it did; of one that
+ * never did, which somebody named, the versions before it. */
+static struct value
+way_backward(struct arena *arena, const struct row_active *old,
+    uint64_t version)
+{
+	uint32_t end = way_find(old, version);
+	struct value *items = arena_array(arena, end + 1, sizeof(*items));
+	size_t n = 0;
+
+	for (uint32_t i = 0; i < end; i++)
+		if (end < way_length(old) || way_at(old, i) < version)
+			items[n++] = old->way.items[i];
+	return value_array(items, n);
+}
+
+/* -- activation ----------------------------------------------------------- */
+
+enum err
+make_active(struct apply *a, const struct row_version *version,
+    const struct row_active *old, bool back, struct str note, struct value *ret)
+{
+	struct value number = wire_u64(a->arena, version->version);
+	struct str region = version->region;
+	struct store_key key = key_of_text(region);
+	struct value revision = wire_u64(a->arena, a->revision), row;
+	enum err e;
+
+	row = ROW_WRITE(a->arena, active,
+	    .region = value_string(region),
+	    .version = number,
+	    .sha256 = value_string(version->sha256),
+	    .size = wire_u64(a->arena, version->size),
+	    .activation = revision, .revision = revision,
+	    .time = value_int(a->time), .by = value_string(a->by),
+	    .note = wire_text(note),
+	    .kind = value_string_c(back ? "rollback" : "activate"),
+	    .way = back ? way_backward(a->arena, old, version->version) :
+			  way_forward(a->arena, old, version->version),
+	    .previous = wire_u64(a->arena, old->version));
+	e = row_put(a->txn, STORE_ACTIVE, &key, row, a->diag);
+	if (e != OK)
+		return e;
+	apply_change(a, region, "bundle", region);
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(region),
+	    .version = number, .activation = revision);
+	return OK;
+}
+
+enum err
+version_get(struct apply *a, struct str region, uint64_t version,
+    struct row_version *ret)
+{
+	struct store_key key = key_of_version(region, version);
+	struct value row = VALUE_UNDEF;
+	enum err e = row_get(a->txn, STORE_VERSION, &key, a->arena, &row,
+	    a->diag);
+
+	row_version_read(row, ret);
+	if (e == ERR_NOTFOUND)
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "region " STR_FMT " has no bundle version %llu",
+		    STR_ARG(region), (unsigned long long)version);
+	return e;
+}
+
+enum err
+apply_activate(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_activate args;
+	struct row_version version;
+	struct row_active old;
+	enum err e;
+
+	args_activate_read(c->args, &args);
+	e = version_get(a, args.region, args.version, &version);
+	if (e == OK)
+		e = own_active(a, args.region, &old);
+	if (e != OK)
+		return e;
+	if (old.version == version.version) {
+		*ret = ROW_WRITE(a->arena, result,
+		    .region = value_string(args.region),
+		    .version = wire_u64(a->arena, old.version),
+		    .activation = wire_u64(a->arena, old.activation));
+		return OK;
+	}
+	return make_active(a, &version, &old, false, args.note, ret);
+}
+
+/* The newest version below `below`. ERR_NOTFOUND. */
+static enum err
+version_before(struct apply *a, struct str region, uint64_t below,
+    struct row_version *ret)
+{
+	struct value row = VALUE_UNDEF;
+	struct store_key prefix = key_of_text(region);
+	struct store_key from = key_of_version(region, below);
+	struct store_cursor *cursor;
+	struct str key, bytes;
+	enum err e;
+
+	e = store_cursor_open(a->txn, STORE_VERSION, &prefix, &from, true,
+	    &cursor, a->diag);
+	if (e != OK)
+		return e;
+	e = store_cursor_next(cursor, &key, &bytes, a->diag);
+	if (e == OK)
+		e = row_decode(a->arena, bytes, &row, a->diag);
+	store_cursor_close(cursor);
+	row_version_read(row, ret);
+	return e;
+}
+
+/* The last on the way back that is still kept. ERR_NOTFOUND. */
+static enum err
+version_decided(struct apply *a, struct str region,
+    const struct row_active *active, struct row_version *ret)
+{
+	for (uint32_t i = way_length(active); i > 0; i--) {
+		enum err e = version_get(a, region, way_at(active, i - 1), ret);
+
+		if (e != ERR_NOTFOUND)
+			return e;
+	}
+	return err_set(a->diag, ERR_NOTFOUND, "no other version decided in "
+	    "region " STR_FMT " before version %llu: name one with --version",
+	    STR_ARG(region), (unsigned long long)active->version);
+}
+
+/* Which one somebody names may also have decided never, or after this one was
+ * left, but then it is not later. */
+static enum err
+version_named(struct apply *a, struct str region,
+    const struct row_active *active, uint64_t wanted, struct row_version *ret)
+{
+	if (wanted >= active->version &&
+	    way_find(active, wanted) == way_length(active))
+		return err_set(a->diag, ERR_INVAL, "version %llu is not "
+		    "earlier than %llu, which is active",
+		    (unsigned long long)wanted,
+		    (unsigned long long)active->version);
+	return version_get(a, region, wanted, ret);
+}
+
+enum err
+apply_rollback(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_rollback args;
+	struct row_version version;
+	struct row_active old;
+	enum err e;
+
+	args_rollback_read(c->args, &args);
+	e = own_active(a, args.region, &old);
+	if (e != OK)
+		return e;
+	if (!old.known)
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "no bundle is active in region " STR_FMT,
+		    STR_ARG(args.region));
+	/* What came last is taken back: here that did not replace anything yet. */
+	if (args.version == 0 && state_rollout_is_on(&old.rollout))
+		return stop_rollout(a, &old, args.note, ret);
+	e = args.version == 0 ?
+	    version_decided(a, args.region, &old, &version) :
+	    version_named(a, args.region, &old, args.version, &version);
+	if (e != OK)
+		return e;
+	return make_active(a, &version, &old, true, args.note, ret);
+}
+
+/* -- versions ------------------------------------------------------------- */
+
+enum version_need {
+	NEED_NONE,
+	NEED_SOME, /* it is on the way back */
+	NEED_KEPT,
+};
+
+static enum version_need
+version_need(const struct row_active *active, uint64_t version, uint64_t newest)
+{
+	uint32_t len = way_length(active), at = way_find(active, version);
+
+	if (version + KEPT_NEWEST > newest || version == active->version ||
+	    at + 1 == len || (state_rollout_is_on(&active->rollout) &&
+	    version == active->rollout.version))
+		return NEED_KEPT;
+	return at < len ? NEED_SOME : NEED_NONE;
+}
+
+/* Drops the oldest version of a region beyond those that are kept, and first one
+ * that never decided: never the active one, the one that a rollback goes to, or
+ * the newest. */
+static enum err
+versions_drop(struct apply *a, struct str region, uint64_t newest)
+{
+	struct store_key prefix = key_of_text(region);
+	struct store_cursor *cursor;
+	struct row_version row, drop = { 0 }, spare = { 0 };
+	struct row_active active;
+	struct str key, bytes;
+	struct value value;
+	uint64_t n = 0;
+	enum err e = own_active(a, region, &active);
+
+	if (e == OK)
+		e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL,
+		    false, &cursor, a->diag);
+	if (e != OK)
+		return e;
+	while ((e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
+		n++;
+		if (spare.known)
+			continue;
+		e = row_decode(a->arena, bytes, &value, a->diag);
+		if (e != OK)
+			break;
+		row_version_read(value, &row);
+		switch (version_need(&active, row.version, newest)) {
+		case NEED_NONE:
+			spare = row;
+			break;
+		case NEED_SOME:
+			if (!drop.known)
+				drop = row;
+			break;
+		case NEED_KEPT:
+			break;
+		}
+	}
+	store_cursor_close(cursor);
+	if (e != ERR_NOTFOUND)
+		return e;
+	if (spare.known)
+		drop = spare;
+	if (n <= STATE_VERSIONS_MAX || !drop.known)
+		return OK;
+	prefix = key_of_version(region, drop.version);
+	e = store_delete(a->txn, STORE_VERSION, &prefix, a->diag);
+	return e == OK ? blob_unref(a, drop.sha256) : e;
+}
+
+static struct value
+version_row(struct apply *a, const struct args_put_bundle *args,
+    uint64_t version)
+{
+	return ROW_WRITE(a->arena, version,
+	    .region = value_string(args->region),
+	    .version = wire_u64(a->arena, version),
+	    .sha256 = value_string(args->sha256),
+	    .size = wire_u64(a->arena, args->size),
+	    .files = args->files.tag == VALUE_NULL ? VALUE_UNDEF : args->files,
+	    .from = wire_text(args->from), .note = wire_text(args->note),
+	    .by = value_string(a->by), .time = value_int(a->time),
+	    .revision = wire_u64(a->arena, a->revision));
+}
+
+enum err
+apply_put_bundle(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_put_bundle args;
+	struct row_version version = { 0 };
+	struct row_active old;
+	struct row_document pull;
+	struct store_key key;
+	struct value row;
+	uint64_t removed;
+	enum err e;
+
+	args_put_bundle_read(c->args, &args);
+	e = version_before(a, args.region, UINT64_MAX, &version);
+	if (e == OK || e == ERR_NOTFOUND)
+		e = stream_version(a, args.region, &removed);
+	if (e == OK)
+		e = apply_room(a);
+	if (e == OK)
+		e = blob_check(a, args.sha256, args.size);
+	if (e == OK)
+		e = own_active(a, args.region, &old);
+	if (e == OK && args.pull != UINT64_MAX)
+		e = pull_get(a, args.region, args.pull, &pull);
+	if (e == OK)
+		e = apply_stream(a, args.region);
+	if (e == OK && args.pull != UINT64_MAX)
+		e = pull_taken(a, &pull, args.sha256);
+	if (e != OK)
+		return e;
+	row = version_row(a, &args, MAX(version.version, removed) + 1);
+	row_version_read(row, &version);
+	key = key_of_version(args.region, version.version);
+	e = row_put(a->txn, STORE_VERSION, &key, row, a->diag);
+	if (e != OK)
+		return e;
+	a->changed = true;
+	e = blob_ref(a, args.sha256, args.size);
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
+	    .version = wire_u64(a->arena, version.version));
+	if (e == OK && args.activate && value_defined(args.release) &&
+	    old.known)
+		e = make_rollout(a, &version, &old, args.release, args.note,
+		    ret);
+	else if (e == OK && args.activate)
+		e = make_active(a, &version, &old, false, args.note, ret);
+	if (e == OK)
+		e = versions_drop(a, args.region, version.version);
+	return e;
+}

@@ -1,0 +1,848 @@
+/* Commands and entries as bytes.
+ *
+ *	command: since (1) | length of map (4) | map | body
+ *	entry:   format (1) | length without padding (4) | leader's clock (8) |
+ *	         quota (8) | commands (4) | (length (4) | command)... | zeros
+ *
+ * Numbers are big-endian, maps canonical MessagePack. An entry is padded to a
+ * multiple of eight bytes, which is what the log can keep; it says its own
+ * length, because the padding is not part of it.
+ *
+ * An entry has the lowest format that says all that is in it, so that members of an
+ * older version apply it, too, until somebody asks for what only a newer one
+ * knows. */
+#include <assert.h>
+#include <stdio.h>
+
+#include "base/limit.h"
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+enum {
+	SINCE_FIRST = 1,
+	COMMAND_HEADER = 5,
+	CLIENT_MAX = STATE_NAME_MAX,
+	PRINCIPAL_MAX = 128,
+};
+
+/* The arguments of all commands; one without a name begins a command. */
+static const struct wire_spec args_specs[] = {
+#define COMMAND(ident, id, audited, what) { 0 },
+#define ARG WIRE_SPEC
+#define END
+#include "storage/state/command.def"
+#undef COMMAND
+#undef ARG
+#undef END
+};
+
+#define COMMAND(ident, name, audited, what) \
+	const char *const args_##name##_names[] = {
+#define ARG(name, type, need, what) #name,
+#define END NULL };
+#include "storage/state/command.def"
+#undef COMMAND
+#undef ARG
+#undef END
+
+static const struct wire_spec row_specs[] = {
+#define ARG WIRE_SPEC
+#include "storage/state/row.def"
+#undef ARG
+};
+
+static const struct {
+	const char *name;
+	bool audited, frees;
+} commands[STATE__COMMAND_COUNT] = {
+#define COMMAND(ident, id, audited, what) \
+	[STATE_##ident] = { #id, audited, false },
+#define FREEING(ident, id, audited, what) \
+	[STATE_##ident] = { #id, audited, true },
+#define ARG(id, type, need, what)
+#define END
+#include "storage/state/command.def"
+#undef COMMAND
+#undef ARG
+#undef END
+};
+
+/* The format of entries that brought a command, and so its first byte. */
+static const unsigned char since[STATE__COMMAND_COUNT] = {
+	[STATE_RESTORE] = STATE_ENTRY_RESTORE,
+	[STATE_PUT_TOKEN] = STATE_ENTRY_TOKEN,
+	[STATE_USE_TOKEN] = STATE_ENTRY_TOKEN,
+	[STATE_PULL_BUNDLE] = STATE_ENTRY_PULL,
+	[STATE_STOP_BUNDLE] = STATE_ENTRY_PULL,
+	[STATE_NOTE_BUNDLE] = STATE_ENTRY_PULL,
+	[STATE_START_ROLLOUT] = STATE_ENTRY_ROLLOUT,
+	[STATE_TURN_ROLLOUT] = STATE_ENTRY_ROLLOUT,
+	[STATE_NOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT,
+};
+
+enum { CHUNKS_BEFORE = 256 }; /* pieces of a blob, before there were backups */
+
+static bool
+has_usual(const struct args_decide *decide)
+{
+	struct args_row row;
+
+	for (uint32_t i = 0; i < decide->rows.len; i++) {
+		args_row_read(decide->rows.items[i], &row);
+		if (row.usual.p != NULL)
+			return true;
+	}
+	return false;
+}
+
+static unsigned char
+command_since(const struct state_command *c)
+{
+	struct args_put_chunk chunk;
+	struct args_put_bundle bundle;
+	struct args_decide decide;
+
+	if (c->kind == STATE_DECIDE) {
+		args_decide_read(c->args, &decide);
+		if (has_usual(&decide))
+			return STATE_ENTRY_USUAL;
+		if (value_defined(decide.tapes) ||
+		    value_defined(decide.minutes))
+			return STATE_ENTRY_TAPE;
+	}
+	if (c->kind == STATE_PUT_CHUNK) {
+		args_put_chunk_read(c->args, &chunk);
+		if (chunk.chunk >= CHUNKS_BEFORE)
+			return STATE_ENTRY_RESTORE;
+	}
+	if (c->kind == STATE_PUT_BUNDLE) {
+		args_put_bundle_read(c->args, &bundle);
+		if (value_defined(bundle.release))
+			return STATE_ENTRY_ROLLOUT;
+		if (bundle.pull != UINT64_MAX)
+			return STATE_ENTRY_PULL;
+	}
+	return (unsigned char)state_command_since(c->kind);
+}
+
+unsigned
+state_command_since(enum state_command_kind kind)
+{
+	return MAX(since[kind], (unsigned char)SINCE_FIRST);
+}
+
+const char *
+state_command_name(enum state_command_kind kind)
+{
+	assert((unsigned)kind < STATE__COMMAND_COUNT);
+	return commands[kind].name;
+}
+
+bool
+command_is_audited(enum state_command_kind kind)
+{
+	return commands[kind].audited;
+}
+
+bool
+command_frees(enum state_command_kind kind)
+{
+	return commands[kind].frees;
+}
+
+bool
+state_command_from_name(struct str name, enum state_command_kind *ret)
+{
+	for (int i = 0; i < STATE__COMMAND_COUNT; i++) {
+		if (!str_eq_c(name, commands[i].name))
+			continue;
+		*ret = (enum state_command_kind)i;
+		return true;
+	}
+	return false;
+}
+
+/* -- check ---------------------------------------------------------------- */
+
+static enum err
+check_args(enum state_command_kind kind, struct value args, struct diag *diag)
+{
+	size_t first = 0, n = 0, left = (size_t)kind;
+	char what[64];
+
+	while (args_specs[first].name != NULL || left-- > 0)
+		first++;
+	for (first++; first + n < ARRAY_LEN(args_specs) &&
+	    args_specs[first + n].name != NULL; n++)
+		;
+	snprintf(what, sizeof(what), "command %s", commands[kind].name);
+	return wire_check(args, &args_specs[first], n, what, diag);
+}
+
+/* There are thousands of decided rows: only what is checked is read. */
+#define CHECKED(FIELD) \
+	FIELD(kind, STR, REQUIRED, "target or circuit") \
+	FIELD(key, STR, REQUIRED, "of the object")
+WIRE_STRUCT(checked, CHECKED)
+
+static enum err
+check_rows(struct value value, struct diag *diag)
+{
+	struct args_decide args;
+	struct value rows;
+
+	args_decide_read(value, &args);
+	rows = args.rows;
+	if (rows.len > STATE_ROWS_MAX)
+		return err_set(diag, ERR_LIMIT,
+		    "a command decides %u rows, %d are allowed",
+		    (unsigned)rows.len, STATE_ROWS_MAX);
+	if (value_defined(args.tapes) && args.tapes.len != rows.len)
+		return err_set(diag, ERR_INVAL,
+		    "a command has tapes of other rows");
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct checked row;
+		struct state_key key;
+		int kind;
+		enum err e;
+
+		e = wire_check(rows.items[i], row_specs, ARRAY_LEN(row_specs),
+		    "a decided row", diag);
+		if (e != OK)
+			return e;
+		checked_read(rows.items[i], &row);
+		if (!row_word_read(ROW_WORDS_object, row.kind, &kind))
+			return err_set(diag, ERR_INVAL,
+			    "a decided row is of kind target or circuit");
+		e = state_object_key(row.key, (enum row_object)kind, &key,
+		    diag);
+		if (e != OK)
+			return e;
+	}
+	return OK;
+}
+
+static enum err
+check_sha256(struct str hex, struct diag *diag)
+{
+	unsigned char digest[SHA256_SIZE];
+
+	if (hex_decode(hex, digest, sizeof(digest)) != OK)
+		return err_set(diag, ERR_INVAL,
+		    "sha256: 64 hexadecimal digits are due");
+	for (size_t i = 0; i < hex.len; i++)
+		if (hex.p[i] >= 'A' && hex.p[i] <= 'F')
+			return err_set(diag, ERR_INVAL,
+			    "sha256: lower-case digits are due");
+	return OK;
+}
+
+/* Where a document stands. */
+static enum err
+check_place(struct str region, struct str path, struct diag *diag)
+{
+	enum err e = state_name_check(region, "region", true, diag);
+
+	return e == OK ? state_path_check(path, diag) : e;
+}
+
+static enum err
+check_source(struct str url, uint64_t ns, struct diag *diag)
+{
+	if (ns < (uint64_t)STATE_PULL_MIN_S * NS_PER_S ||
+	    ns > (uint64_t)STATE_PULL_MAX_S * NS_PER_S)
+		return err_set(diag, ERR_INVAL,
+		    "every: from %d s to %d days are allowed",
+		    STATE_PULL_MIN_S, STATE_PULL_MAX_S / (24 * 3600));
+	if (url.len > STATE_URL_MAX || (!str_starts_with(url,
+	    STR("http://")) && !str_starts_with(url, STR("https://"))))
+		return err_set(diag, ERR_INVAL, "url: http://... or "
+		    "https://... is due, of at most %d bytes", STATE_URL_MAX);
+	for (size_t i = 0; i < url.len; i++)
+		if ((unsigned char)url.p[i] <= ' ' || url.p[i] == 0x7f)
+			return err_set(diag, ERR_INVAL,
+			    "url: spaces and control characters are encoded");
+	return OK;
+}
+
+static enum err
+check_pull(const struct state_command *c, struct diag *diag)
+{
+	struct args_pull_data document;
+	struct args_pull_bundle bundle;
+	enum err e;
+
+	if (c->kind == STATE_PULL_BUNDLE) {
+		args_pull_bundle_read(c->args, &bundle);
+		e = check_source(bundle.url, bundle.every_ns, diag);
+		return e == OK ? state_name_check(bundle.region, "region",
+		    true, diag) : e;
+	}
+	args_pull_data_read(c->args, &document);
+	e = check_source(document.url, document.every_ns, diag);
+	return e == OK ? check_place(document.region, document.path, diag) : e;
+}
+
+static enum err
+check_document(struct value value, struct diag *diag)
+{
+	struct args_put_data args;
+
+	args_put_data_read(value, &args);
+	if (args.size == 0 || args.size > STATE_DATA_MAX)
+		return err_set(diag, ERR_LIMIT, "a document has 1 to %d bytes",
+		    STATE_DATA_MAX);
+	if (check_sha256(args.sha256, diag) != OK)
+		return ERR_INVAL;
+	return check_place(args.region, args.path, diag);
+}
+
+static enum err
+check_bundle(struct value value, struct diag *diag)
+{
+	struct args_put_bundle args;
+
+	args_put_bundle_read(value, &args);
+	if (args.size == 0 || args.size > STATE_BUNDLE_MAX)
+		return err_set(diag, ERR_LIMIT, "a bundle has 1 to %d bytes",
+		    STATE_BUNDLE_MAX);
+	if (check_sha256(args.sha256, diag) != OK)
+		return ERR_INVAL;
+	return state_name_check(args.region, "region", true, diag);
+}
+
+static enum err
+check_chunk(const struct state_command *c, struct diag *diag)
+{
+	struct args_put_chunk args;
+
+	args_put_chunk_read(c->args, &args);
+	if (c->body.len == 0 || c->body.len > STATE_CHUNK_SIZE)
+		return err_set(diag, ERR_INVAL,
+		    "a piece of a bundle has 1 to %d bytes, not %zu",
+		    STATE_CHUNK_SIZE, c->body.len);
+	if (args.chunk >= CHUNKS_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "a bundle or backup has at most %d pieces", CHUNKS_MAX);
+	return check_sha256(args.sha256, diag);
+}
+
+/* Numbers of which what stands for an absent one is refused where it is said. */
+#define SAID(FIELD) \
+	FIELD(for_ns, ANY, OPTIONAL, "how long something is held") \
+	FIELD(replicas, ANY, OPTIONAL, "of a pin")
+WIRE_STRUCT(said, SAID)
+
+static bool
+is_said(struct value v)
+{
+	return value_defined(v) && v.tag != VALUE_NULL;
+}
+
+static enum err
+check_hold(struct value args, uint64_t ns, struct diag *diag)
+{
+	struct said said;
+
+	said_read(args, &said);
+	if (!is_said(said.for_ns) ||
+	    (ns >= (uint64_t)STATE_HOLD_MIN_S * NS_PER_S &&
+	    ns <= (uint64_t)STATE_HOLD_MAX_S * NS_PER_S))
+		return OK;
+	return err_set(diag, ERR_INVAL, "for: from %d s to %d days are allowed",
+	    STATE_HOLD_MIN_S, STATE_HOLD_MAX_S / (24 * 3600));
+}
+
+static enum err
+check_pin(struct value value, struct diag *diag)
+{
+	struct args_pin_target args;
+	struct said said;
+
+	args_pin_target_read(value, &args);
+	said_read(value, &said);
+	if (is_said(said.replicas) && args.replicas > UINT32_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "replicas: that is more than there can be");
+	return check_hold(value, args.for_ns, diag);
+}
+
+static enum err
+check_force(struct value value, struct diag *diag)
+{
+	struct args_force_circuit args;
+
+	args_force_circuit_read(value, &args);
+	if (!str_eq_c(args.state, "open") && !str_eq_c(args.state, "closed"))
+		return err_set(diag, ERR_INVAL,
+		    "a circuit is forced open or closed");
+	return check_hold(value, args.for_ns, diag);
+}
+
+static enum err
+check_lease(struct value value, struct diag *diag)
+{
+	struct args_lease_target args;
+
+	args_lease_target_read(value, &args);
+	if (args.hold_ms > STATE_LEASE_MS_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "hold_ms: at most %d are allowed", STATE_LEASE_MS_MAX);
+	return state_name_check(args.agent, "agent's id", false, diag);
+}
+
+static enum err
+check_rewind(struct value value, struct diag *diag)
+{
+	struct args_rewind args;
+
+	args_rewind_read(value, &args);
+	if (args.to > 0 && args.by_ns > 0)
+		return OK;
+	return err_set(diag, ERR_INVAL, "rewind: both times are above 0");
+}
+
+static enum err
+check_restore(struct value value, struct diag *diag)
+{
+	struct args_restore args;
+
+	args_restore_read(value, &args);
+	if (args.size == 0 || args.size > STATE_BACKUP_MAX)
+		return err_set(diag, ERR_LIMIT, "a backup has 1 to %d bytes",
+		    STATE_BACKUP_MAX);
+	return check_sha256(args.sha256, diag);
+}
+
+static enum err
+check_grant(const struct state_command *c, const struct args_about *about,
+    struct diag *diag)
+{
+	struct args_grant args;
+	enum err e = state_who_check(about->who, diag);
+	int known;
+
+	args_grant_read(c->args, &args);
+	if (e == OK && about->region.p != NULL)
+		e = state_name_check(about->region, "region", true, diag);
+	if (e != OK || c->kind == STATE_REVOKE ||
+	    row_word_read(ROW_WORDS_role, args.role, &known))
+		return e;
+	return err_set(diag, ERR_INVAL, "role: viewer, operator, author or "
+	    "admin is due, not %.*s", (int)MIN(args.role.len, (size_t)64),
+	    args.role.p);
+}
+
+/* Everybody's state holds it, and who reads there: so no secrets. */
+static enum err
+check_key(struct value value, struct diag *diag)
+{
+	static const char *const algs[] = { "RS256", "RS384", "RS512", "PS256",
+		"PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA" };
+	struct args_put_key args;
+	bool known = false;
+
+	args_put_key_read(value, &args);
+	for (size_t i = 0; i < ARRAY_LEN(algs); i++)
+		known |= str_eq_c(args.alg, algs[i]);
+	if (!known)
+		return err_set(diag, ERR_INVAL, "alg: RS256, ES256, EdDSA or "
+		    "another one with a public key is due");
+	if (args.pem.len > STATE_PEM_MAX ||
+	    str_find(args.pem, STR("-----BEGIN PUBLIC KEY-----"), 0) < 0 ||
+	    str_find(args.pem, STR("PRIVATE"), 0) >= 0)
+		return err_set(diag, ERR_INVAL, "pem: a public key is due "
+		    "(BEGIN PUBLIC KEY), of at most %d bytes", STATE_PEM_MAX);
+	return OK;
+}
+
+static enum err
+check_key_name(const struct args_about *about, struct diag *diag)
+{
+	enum err e = state_name_check(about->region, "region", true, diag);
+
+	return e == OK ? state_name_check(about->name, "key's name", false,
+	    diag) : e;
+}
+
+static bool
+is_digest(struct str text)
+{
+	unsigned char digest[SHA256_SIZE];
+
+	return hex_decode(text, digest, sizeof(digest)) == OK;
+}
+
+/* A proof is as long as a digest. */
+static enum err
+check_token(const struct state_command *c, const struct args_about *about,
+    struct diag *diag)
+{
+	struct args_put_token put = { .for_ns = 1 };
+	struct args_use_token use;
+	enum err e = state_name_check(about->agent, "agent's id", false, diag);
+
+	if (e == OK)
+		e = state_name_check(about->region, "region", false, diag);
+	if (e != OK)
+		return e;
+	args_use_token_read(c->args, &use);
+	if (c->kind == STATE_PUT_TOKEN)
+		args_put_token_read(c->args, &put);
+	if (!is_digest(use.proof) ||
+	    (c->kind == STATE_USE_TOKEN && !is_digest(use.used)))
+		return err_set(diag, ERR_INVAL, "proof and used have %d "
+		    "hexadecimal digits", DIGEST_HEX);
+	if (put.for_ns == 0 || put.for_ns > STATE_TOKEN_MAX_S *
+	    (uint64_t)NS_PER_S)
+		return err_set(diag, ERR_INVAL, "a token holds for 30 days at "
+		    "most");
+	return OK;
+}
+
+/* What the table of arguments cannot say. */
+static enum err
+check_meaning(const struct state_command *c, const struct args_about *about,
+    struct diag *diag)
+{
+	struct state_key key;
+	enum err e = OK;
+
+	switch (c->kind) {
+	case STATE_PUT_CHUNK:
+		return check_chunk(c, diag);
+	case STATE_PUT_BUNDLE:
+		return check_bundle(c->args, diag);
+	case STATE_ACTIVATE: case STATE_ROLLBACK: case STATE_DELETE_BUNDLE:
+	case STATE_STOP_BUNDLE: case STATE_NOTE_BUNDLE:
+	case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
+		return state_name_check(about->region, "region", true, diag);
+	case STATE_DELETE_REGION:
+	case STATE_START_ROLLOUT: /* each region compares for itself */
+		return state_name_check(about->region, "region", false, diag);
+	case STATE_DELETE_AGENT:
+		return state_name_check(about->agent, "agent's id", false, diag);
+	case STATE_PIN_TARGET:
+	case STATE_LEASE_TARGET:
+	case STATE_PUT_TARGET:
+	case STATE_DELETE_TARGET:
+	case STATE_RELEASE_TARGET:
+	case STATE_DONE_TARGET:
+		if (c->kind == STATE_PIN_TARGET)
+			e = check_pin(c->args, diag);
+		if (c->kind == STATE_LEASE_TARGET)
+			e = check_lease(c->args, diag);
+		return e == OK ? state_object_key(about->key, ROW_TARGET, &key,
+		    diag) : e;
+	case STATE_FORCE_CIRCUIT:
+	case STATE_PUT_CIRCUIT:
+	case STATE_DELETE_CIRCUIT:
+	case STATE_RELEASE_CIRCUIT:
+		if (c->kind == STATE_FORCE_CIRCUIT)
+			e = check_force(c->args, diag);
+		return e == OK ? state_object_key(about->key, ROW_CIRCUIT, &key,
+		    diag) : e;
+	case STATE_PUT_DATA:
+		return check_document(c->args, diag);
+	case STATE_PULL_DATA:
+	case STATE_PULL_BUNDLE:
+		return check_pull(c, diag);
+	case STATE_DELETE_DATA:
+	case STATE_NOTE_PULL:
+		return check_place(about->region, about->path, diag);
+	case STATE_DECIDE:
+		return check_rows(c->args, diag);
+	case STATE_REGISTER_AGENT:
+		e = state_name_check(about->agent, "agent's id", false, diag);
+		return e == OK ? state_name_check(about->region, "region",
+		    false, diag) : e;
+	case STATE_PUT_KEY:
+	case STATE_DELETE_KEY:
+		if (c->kind == STATE_PUT_KEY)
+			e = check_key(c->args, diag);
+		return e == OK ? check_key_name(about, diag) : e;
+	case STATE_PUT_TOKEN:
+	case STATE_USE_TOKEN:
+		return check_token(c, about, diag);
+	case STATE_GRANT:
+	case STATE_REVOKE:
+		return check_grant(c, about, diag);
+	case STATE_AUDIT:
+		return state_name_check(about->event, "event", false, diag);
+	case STATE_REWIND:
+		return check_rewind(c->args, diag);
+	case STATE_RESTORE:
+		return check_restore(c->args, diag);
+	}
+	return OK;
+}
+
+/* Texts for people, wherever they stand. */
+static enum err
+check_texts(const struct args_about *about, struct diag *diag)
+{
+	const struct {
+		const char *name;
+		struct str text;
+	} texts[] = { { "note", about->note }, { "text", about->text },
+		{ "from", about->from }, { "program", about->program },
+		{ "error", about->error } };
+
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+		if (texts[i].text.len > STATE_NOTE_MAX)
+			return err_set(diag, ERR_LIMIT,
+			    "%s: at most %d bytes are allowed", texts[i].name,
+			    STATE_NOTE_MAX);
+	return OK;
+}
+
+static enum err
+check_command(const struct state_command *c, struct diag *diag)
+{
+	struct args_about about;
+	enum err e;
+
+	if (c->body.len > 0 && c->kind != STATE_PUT_CHUNK)
+		return err_set(diag, ERR_INVAL, "command %s has no body",
+		    commands[c->kind].name);
+	if (c->principal.len > PRINCIPAL_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "a principal of %zu bytes is too long", c->principal.len);
+	if (c->client.len > 0) {
+		e = state_name_check(c->client, "client's id", false, diag);
+		if (e != OK)
+			return e;
+	}
+	e = check_args(c->kind, c->args, diag);
+	if (e != OK)
+		return e;
+	args_about_read(c->args, &about);
+	e = check_texts(&about, diag);
+	return e == OK ? check_meaning(c, &about, diag) : e;
+}
+
+/* Rows made of arguments must fit whatever else is in the row, so that only a
+ * decision can be too long, and finds out before it writes. */
+static size_t
+args_max(enum state_command_kind kind)
+{
+	if (kind == STATE_REGISTER_AGENT)
+		return LIMIT_ENROLMENT_BYTES; /* anybody may say that */
+	return kind == STATE_DECIDE ? STATE_COMMAND_MAX : STATE_ARGS_MAX;
+}
+
+static enum err
+args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
+{
+	return err_set(diag, ERR_LIMIT,
+	    "command %s has %zu bytes of arguments, %zu are allowed",
+	    commands[kind].name, len, args_max(kind));
+}
+
+/* -- commands as bytes ---------------------------------------------------- */
+
+/* The map of a command: its keys are short, for each is in the log. */
+#define PACKED(FIELD) \
+	FIELD(c, STR, REQUIRED, "its name") \
+	FIELD(a, ANY, REQUIRED, "its arguments") \
+	FIELD(by, STR, OPTIONAL, "its principal") \
+	FIELD(id, STR, OPTIONAL, "the client's") \
+	FIELD(n, U64, OPTIONAL, "its number at that client")
+WIRE_STRUCT(packed, PACKED)
+
+enum err
+state_command_encode(const struct state_command *c, struct buf *out,
+    struct diag *diag)
+{
+	struct value_pair pairs[5];
+	size_t begin = out->len, n = 0, len;
+	enum err e = check_command(c, diag);
+
+	if (e != OK)
+		return e;
+	pairs[n].key = value_string(STR("c"));
+	pairs[n++].val = value_string_c(commands[c->kind].name);
+	pairs[n].key = value_string(STR("a"));
+	pairs[n++].val = c->args;
+	if (c->principal.len > 0) {
+		pairs[n].key = value_string(STR("by"));
+		pairs[n++].val = value_string(c->principal);
+	}
+	if (c->client.len > 0) {
+		pairs[n].key = value_string(STR("id"));
+		pairs[n++].val = value_string(c->client);
+		pairs[n].key = value_string(STR("n"));
+		pairs[n++].val = value_int((int64_t)(c->seq & INT64_MAX));
+	}
+	buf_add(out, "\0\0\0\0\0", COMMAND_HEADER);
+	out->data[begin] = (char)command_since(c);
+	value_to_msgpack(value_object_from(pairs, n), out);
+	len = out->len - begin - COMMAND_HEADER;
+	if (len > args_max(c->kind)) {
+		out->len = begin;
+		return args_too_long(c->kind, len, diag);
+	}
+	if (len > STATE_COMMAND_MAX ||
+	    len + c->body.len > STATE_COMMAND_MAX - COMMAND_HEADER) {
+		out->len = begin;
+		return err_set(diag, ERR_LIMIT,
+		    "command %s has %zu bytes, %d are allowed",
+		    commands[c->kind].name, len + c->body.len,
+		    STATE_COMMAND_MAX);
+	}
+	for (unsigned i = 0; i < 4; i++)
+		out->data[begin + 1 + i] = (char)(len >> (8 * (3 - i)));
+	buf_add_str(out, c->body);
+	return OK;
+}
+
+enum err
+state_command_decode(struct arena *arena, struct str bytes,
+    struct state_command *ret, struct diag *diag)
+{
+	static const struct msgpack_limits limits = {
+		.bytes = STATE_COMMAND_MAX, .depth = STATE_DEPTH_MAX,
+		.items = STATE_COMMAND_MAX,
+	};
+	struct state_command c = { 0 };
+	struct str rest = bytes;
+	struct packed packed;
+	struct value map;
+	uint32_t len;
+	enum err e;
+
+	if (rest.len < COMMAND_HEADER)
+		return err_set(diag, ERR_INVAL, "a command is cut short");
+	if ((unsigned char)rest.p[0] > STATE_ENTRY_FORMAT)
+		return err_set(diag, ERR_VERSION,
+		    "a command has format %u, known here is %d",
+		    (unsigned char)rest.p[0], STATE_ENTRY_FORMAT);
+	rest = str_from(rest.p + 1, rest.len - 1);
+	(void)store_key_take_u32(&rest, &len);
+	if (len > rest.len)
+		return err_set(diag, ERR_INVAL, "a command is cut short");
+	c.body = str_from(rest.p + len, rest.len - len);
+	e = value_from_msgpack(arena, str_from(rest.p, len), &limits, &map,
+	    diag);
+	if (e != OK)
+		return e;
+	packed_read(map, &packed);
+	if (!state_command_from_name(packed.c, &c.kind))
+		return err_set(diag, ERR_VERSION, "unknown command \"%.*s\"",
+		    (int)MIN(packed.c.len, (size_t)STATE_NAME_MAX), packed.c.p);
+	if (len > args_max(c.kind))
+		return args_too_long(c.kind, len, diag);
+	c.args = packed.a;
+	c.principal = packed.by;
+	c.client = packed.id;
+	c.seq = packed.n;
+	e = check_command(&c, diag);
+	if (e == OK)
+		*ret = c;
+	return e;
+}
+
+/* -- entries -------------------------------------------------------------- */
+
+bool
+state_batch_add(struct state_batch *batch, struct str command)
+{
+	if (batch->n >= STATE_ENTRY_COMMANDS_MAX ||
+	    command.len > STATE_COMMAND_MAX ||
+	    batch->bytes.len + 4 + command.len >
+	    STATE_ENTRY_MAX - STATE_ENTRY_HEADER - 8)
+		return false;
+	buf_add_u32(&batch->bytes, (uint32_t)command.len);
+	buf_add_str(&batch->bytes, command);
+	if (command.len != 0)
+		batch->format = MAX(batch->format, (unsigned char)command.p[0]);
+	batch->n++;
+	return true;
+}
+
+void
+state_batch_finish(struct state_batch *batch, int64_t now_ns,
+    uint64_t quota_bytes, struct buf *entry)
+{
+	size_t begin = entry->len;
+	size_t len = STATE_ENTRY_HEADER + batch->bytes.len;
+
+	buf_add_byte(entry,
+	    (char)MAX(batch->format, (unsigned char)STATE_ENTRY_COMMON));
+	buf_add_u32(entry, (uint32_t)len);
+	buf_add_u64(entry, (uint64_t)now_ns);
+	buf_add_u64(entry, quota_bytes);
+	buf_add_u32(entry, batch->n);
+	buf_add_str(entry, buf_str(&batch->bytes));
+	assert(entry->len - begin == len);
+	while ((entry->len - begin) % 8 != 0)
+		buf_add_byte(entry, 0);
+	assert(entry->len - begin <= STATE_ENTRY_MAX);
+	buf_clear(&batch->bytes);
+	batch->format = 0;
+	batch->n = 0;
+}
+
+void
+state_batch_fini(struct state_batch *batch)
+{
+	buf_fini(&batch->bytes);
+	batch->n = 0;
+}
+
+static enum err
+damaged(struct diag *diag)
+{
+	return err_set(diag, ERR_CORRUPT,
+	    "a committed entry is not as long as it says");
+}
+
+enum err
+entry_read(struct str bytes, struct entry *ret, struct diag *diag)
+{
+	struct str rest = bytes;
+	struct entry entry;
+	uint64_t now;
+	uint32_t len;
+
+	if (bytes.len == 0)
+		return damaged(diag);
+	if ((unsigned char)bytes.p[0] < STATE_ENTRY_OLDEST ||
+	    (unsigned char)bytes.p[0] > STATE_ENTRY_FORMAT)
+		return err_set(diag, ERR_VERSION,
+		    "a committed entry has format %u, known here are %d to %d: "
+		    "%s version wrote it", (unsigned char)bytes.p[0],
+		    STATE_ENTRY_OLDEST, STATE_ENTRY_FORMAT,
+		    (unsigned char)bytes.p[0] > STATE_ENTRY_FORMAT ?
+			"a newer" : "an old");
+	rest = str_from(rest.p + 1, rest.len - 1);
+	if (!store_key_take_u32(&rest, &len) || len < STATE_ENTRY_HEADER ||
+	    len > bytes.len || bytes.len - len >= 8 ||
+	    bytes.len > STATE_ENTRY_MAX)
+		return damaged(diag);
+	for (size_t i = len; i < bytes.len; i++)
+		if (bytes.p[i] != 0)
+			return damaged(diag);
+	rest.len -= bytes.len - len;
+	if (!store_key_take_u64(&rest, &now) ||
+	    !store_key_take_u64(&rest, &entry.quota) ||
+	    !store_key_take_u32(&rest, &entry.n) ||
+	    entry.n > STATE_ENTRY_COMMANDS_MAX)
+		return damaged(diag);
+	entry.now = (int64_t)now;
+	entry.rest = rest;
+	*ret = entry;
+	return OK;
+}
+
+enum err
+entry_next(struct entry *entry, struct str *ret_command, struct diag *diag)
+{
+	uint32_t len;
+
+	if (!store_key_take_u32(&entry->rest, &len) || len > entry->rest.len)
+		return damaged(diag);
+	*ret_command = str_from(entry->rest.p, len);
+	entry->rest = str_from(entry->rest.p + len, entry->rest.len - len);
+	return OK;
+}

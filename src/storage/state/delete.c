@@ -1,0 +1,210 @@
+/* Commands that remove what nobody needs any more: versions of bundles, regions,
+ * agents. */
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+/* -- bundles -------------------------------------------------------------- */
+
+/* The region's versions; ERR_NOTFOUND where there are none. */
+static enum err
+versions_of(struct apply *a, struct str region,
+    struct row_version versions[STATE_VERSIONS_MAX + 1], size_t *ret_n)
+{
+	struct store_key prefix = key_of_text(region);
+	struct store_cursor *cursor;
+	struct str key, bytes;
+	struct value row;
+	size_t n = 0;
+	enum err e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL,
+	    false, &cursor, a->diag);
+
+	if (e != OK)
+		return e;
+	while (n <= STATE_VERSIONS_MAX &&
+	    (e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
+		e = row_decode(a->arena, bytes, &row, a->diag);
+		if (e != OK)
+			break;
+		row_version_read(row, &versions[n++]);
+	}
+	store_cursor_close(cursor);
+	*ret_n = n;
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	return n != 0 ? OK : err_set(a->diag, ERR_NOTFOUND,
+	    "region " STR_FMT " has no bundle of its own", STR_ARG(region));
+}
+
+/* Only the one that was asked for stays in the list; where none was, all do. */
+static enum err
+choose(struct apply *a, const struct args_delete_bundle *args,
+    struct row_version versions[], size_t *n)
+{
+	struct row_active active;
+	enum err e;
+
+	if (args->version == 0)
+		return OK;
+	e = own_active(a, args->region, &active);
+	if (e != OK)
+		return e;
+	if (active.version == args->version)
+		return err_set(a->diag, ERR_REFUSED, "version %llu decides in "
+		    "region " STR_FMT ": activate another one first, or leave "
+		    "--version out to remove all",
+		    (unsigned long long)args->version, STR_ARG(args->region));
+	if (state_rollout_is_on(&active.rollout) &&
+	    active.rollout.version == args->version)
+		return err_set(a->diag, ERR_REFUSED, "version %llu is on its "
+		    "way in region " STR_FMT ": rollout abort stops it",
+		    (unsigned long long)args->version, STR_ARG(args->region));
+	for (size_t i = 0; i < *n; i++) {
+		if (versions[i].version != args->version)
+			continue;
+		versions[0] = versions[i];
+		*n = 1;
+		return OK;
+	}
+	return err_set(a->diag, ERR_NOTFOUND, "region " STR_FMT " has no "
+	    "bundle version %llu", STR_ARG(args->region),
+	    (unsigned long long)args->version);
+}
+
+/* Nothing of the region's own decides any more. */
+static enum err
+active_delete(struct apply *a, struct str region)
+{
+	struct store_key key = key_of_text(region);
+	enum err e = store_delete(a->txn, STORE_ACTIVE, &key, a->diag);
+
+	if (e == OK)
+		apply_change(a, region, "bundle", region);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+enum err
+apply_delete_bundle(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct row_version versions[STATE_VERSIONS_MAX + 1];
+	struct args_delete_bundle args;
+	size_t n;
+	enum err e;
+
+	args_delete_bundle_read(c->args, &args);
+	e = versions_of(a, args.region, versions, &n);
+	if (e == OK)
+		e = choose(a, &args, versions, &n);
+	if (e != OK)
+		return e;
+	for (size_t i = 0; e == OK && i < n; i++) {
+		struct store_key key = key_of_version(args.region,
+		    versions[i].version);
+
+		e = store_delete(a->txn, STORE_VERSION, &key, a->diag);
+		if (e == OK)
+			e = blob_unref(a, versions[i].sha256);
+	}
+	if (e == OK)
+		e = stream_set_version(a, args.region, versions[n - 1].version);
+	if (e == OK && args.version == 0)
+		e = active_delete(a, args.region);
+	if (e == OK && args.version == 0)
+		e = pull_delete(a, args.region);
+	a->changed = true;
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
+	    .removed = wire_u64(a->arena, n));
+	return e;
+}
+
+/* -- agents --------------------------------------------------------------- */
+
+/* Who comes back enrols anew. Its leases end by themselves. */
+enum err
+apply_delete_agent(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_delete_agent args;
+	struct value row = VALUE_UNDEF;
+	struct row_agent agent;
+	struct store_key key;
+	enum err e;
+
+	args_delete_agent_read(c->args, &args);
+	key = key_of_text(args.agent);
+	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &row, a->diag);
+	if (e == ERR_NOTFOUND)
+		return err_set(a->diag, e, "there is no agent " STR_FMT
+		    ": `regent agent list` names them", STR_ARG(args.agent));
+	if (e != OK)
+		return e;
+	row_agent_read(row, &agent);
+	if (args.last != 0 && args.last != agent.last)
+		return err_set(a->diag, ERR_CONFLICT, "the agent enrolled "
+		    "again meanwhile");
+	a->changed = true;
+	*ret = ROW_WRITE(a->arena, result, .agent = value_string(args.agent));
+	return store_delete(a->txn, STORE_AGENT, &key, a->diag);
+}
+
+/* -- regions -------------------------------------------------------------- */
+
+/* Is anything of the region in one of these tables? */
+static enum err
+is_empty(struct apply *a, struct str region)
+{
+	static const struct {
+		enum store_table table;
+		const char *what, *command;
+	} tables[] = {
+		{ STORE_TARGET, "targets", "target delete" },
+		{ STORE_CIRCUIT, "circuits", "circuit delete" },
+		{ STORE_VERSION, "bundles", "bundle delete --region" },
+		{ STORE_DATA, "documents", "data delete" },
+		{ STORE_KEY, "keys", "key delete" },
+		{ STORE_PULL, "a bundle that is pulled",
+		    "bundle pull --stop --region" },
+	};
+	struct store_key prefix = key_of_text(region);
+
+	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
+		struct store_cursor *cursor;
+		struct str key, bytes;
+		enum err e = store_cursor_open(a->txn, tables[i].table, &prefix,
+		    NULL, false, &cursor, a->diag);
+
+		if (e != OK)
+			return e;
+		e = store_cursor_next(cursor, &key, &bytes, a->diag);
+		store_cursor_close(cursor);
+		if (e == OK)
+			return err_set(a->diag, ERR_REFUSED, "region " STR_FMT
+			    " still has %s: `regent %s` removes them",
+			    STR_ARG(region), tables[i].what, tables[i].command);
+		if (e != ERR_NOTFOUND)
+			return e;
+	}
+	return OK;
+}
+
+/* Its agents, if there are any, follow what all regions have. */
+enum err
+apply_delete_region(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_delete_region args;
+	enum err e;
+
+	args_delete_region_read(c->args, &args);
+	e = is_empty(a, args.region);
+	if (e == OK)
+		e = stream_delete(a, args.region);
+	if (e == ERR_NOTFOUND)
+		return err_set(a->diag, e, "there is no region " STR_FMT
+		    ": `regent region list` names them", STR_ARG(args.region));
+	if (e != OK)
+		return e;
+	a->changed = true;
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region));
+	return OK;
+}

@@ -1,0 +1,197 @@
+/* Objects of which only a part of the key is known. Keys are looked at, not rows:
+ * there may be thousands. */
+#include "storage/state/internal.h"
+
+enum {
+	NAMESAKE_KEYS_MAX = 500,
+	NEAR_KEYS_MAX = 500, /* whose names are compared, which takes longer */
+	NEAR_MAX = 3, /* edits of a name that still suggest another */
+};
+
+struct find {
+	struct store_cursor *cursor;
+	struct state_key at; /* borrowed, until the next one */
+};
+
+/* Over the objects of a region, of a namespace of it too; "*" = all. */
+static enum err
+find_open(struct find *find, struct state_view *view, enum state_table table,
+    struct str region, struct str space, struct diag *diag)
+{
+	struct store_key prefix = { 0 };
+	bool all = str_eq_c(region, "*");
+
+	if (!all)
+		store_key_add_str(&prefix, region);
+	if (!all && !str_eq_c(space, "*"))
+		store_key_add_str(&prefix, space);
+	return store_cursor_open(view->txn, object_table(table ==
+	    STATE_TABLE_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET), all ? NULL :
+	    &prefix, NULL, false, &find->cursor, diag);
+}
+
+static enum err
+find_next(struct find *find, struct diag *diag)
+{
+	struct state_key *at = &find->at;
+	struct str key, row;
+	enum err e = store_cursor_next(find->cursor, &key, &row, diag);
+
+	if (e == OK && (!store_key_take_str(&key, &at->region) ||
+	    !store_key_take_str(&key, &at->space) ||
+	    !store_key_take_str(&key, &at->kind) ||
+	    !store_key_take_str(&key, &at->name)))
+		return err_set(diag, ERR_CORRUPT, "the key of an object");
+	return e;
+}
+
+static struct str
+find_text(const struct find *find, struct arena *arena)
+{
+	const struct state_key *at = &find->at;
+
+	return str_from_c(arena_printf(arena,
+	    STR_FMT "/" STR_FMT "/" STR_FMT "/" STR_FMT, STR_ARG(at->region),
+	    STR_ARG(at->space), STR_ARG(at->kind), STR_ARG(at->name)));
+}
+
+enum err
+state_namesake(struct state_view *view, enum state_table table, struct str text,
+    struct arena *arena, struct str *ret, struct diag *diag)
+{
+	struct find find;
+	struct state_key own;
+	enum err e = state_key_parse(text, &own, diag);
+
+	if (e == OK)
+		e = find_open(&find, view, table, own.region, STR("*"), diag);
+	if (e != OK)
+		return e;
+	for (int n = 0; (e = find_next(&find, diag)) == OK; n++) {
+		if (n == NAMESAKE_KEYS_MAX) {
+			e = ERR_NOTFOUND;
+			break;
+		}
+		if (!str_eq(find.at.name, own.name) ||
+		    (str_eq(find.at.space, own.space) &&
+		    str_eq(find.at.kind, own.kind)))
+			continue;
+		*ret = find_text(&find, arena);
+		break;
+	}
+	store_cursor_close(find.cursor);
+	return e;
+}
+
+/* -- by a pattern ----------------------------------------------------------- */
+
+static bool
+is_meant(struct str part, struct str pattern)
+{
+	return str_eq_c(pattern, "*") || str_eq(part, pattern);
+}
+
+static unsigned
+part_distance(struct str part, struct str pattern)
+{
+	return is_meant(part, pattern) ? 0 : str_distance(part, pattern);
+}
+
+/* Nothing has that key: names what was meant, among some of the region's. */
+static enum err
+find_near(struct state_view *view, enum state_table table, struct str text,
+    const struct state_key *pattern, struct arena *arena, struct diag *diag)
+{
+	const char *what = table == STATE_TABLE_CIRCUIT ? "circuit" : "target";
+	unsigned best = NEAR_MAX + 1;
+	struct str near = { 0 };
+	struct find find;
+	enum err e = find_open(&find, view, table, pattern->region, STR("*"),
+	    diag);
+	int n;
+
+	if (e != OK)
+		return e;
+	for (n = 0; n < NEAR_KEYS_MAX && find_next(&find, NULL) == OK; n++) {
+		unsigned d = part_distance(find.at.name, pattern->name) +
+		    part_distance(find.at.kind, pattern->kind) +
+		    part_distance(find.at.space, pattern->space);
+
+		if (d >= best)
+			continue;
+		best = d;
+		near = find_text(&find, arena);
+	}
+	store_cursor_close(find.cursor);
+	if (n == 0 && !str_eq_c(pattern->region, "*"))
+		return err_set(diag, ERR_NOTFOUND, "region " STR_FMT " has no "
+		    "%s", STR_ARG(pattern->region), what);
+	return err_set(diag, ERR_NOTFOUND, "there is no %s " STR_FMT "%s" STR_FMT
+	    "%s", what, STR_ARG(text), near.len == 0 ? "" : ": did you mean ",
+	    STR_ARG(near), near.len == 0 ? "" : "?");
+}
+
+struct search {
+	struct state_view *view;
+	enum state_table table;
+	struct str text; /* the pattern, as it was said, and read */
+	struct state_key pattern;
+	struct arena *arena;
+	struct str found; /* "" = nothing yet */
+};
+
+/* Goes through one region, or all ("*"). */
+static enum err
+search_region(struct search *search, struct str region, struct diag *diag)
+{
+	const struct state_key *pattern = &search->pattern;
+	struct find find;
+	enum err e = find_open(&find, search->view, search->table, region,
+	    pattern->space, diag);
+
+	if (e != OK)
+		return e;
+	while ((e = find_next(&find, diag)) == OK) {
+		if (!is_meant(find.at.space, pattern->space) ||
+		    !is_meant(find.at.kind, pattern->kind) ||
+		    !str_eq(find.at.name, pattern->name))
+			continue;
+		if (search->found.len != 0) {
+			e = err_set(diag, ERR_CONFLICT, STR_FMT " is both "
+			    STR_FMT " and " STR_FMT ": say more of the key",
+			    STR_ARG(search->text), STR_ARG(search->found),
+			    STR_ARG(find_text(&find, search->arena)));
+			break;
+		}
+		search->found = find_text(&find, search->arena);
+	}
+	store_cursor_close(find.cursor);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+/* Autoscalers ask for each of their targets every few seconds, and say the namespace:
+ * that is looked at in each region, and not all there is. */
+enum err
+state_find(struct state_view *view, enum state_table table, struct str text,
+    struct arena *arena, struct str *ret, struct diag *diag)
+{
+	struct search search = { .view = view, .table = table, .text = text,
+		.arena = arena };
+	struct value one, regions;
+	enum err e = state_pattern_parse(text, &search.pattern, diag);
+
+	if (e != OK)
+		return e;
+	one = value_string(search.pattern.region);
+	regions = value_array(&one, 1);
+	if (str_eq_c(search.pattern.region, "*") &&
+	    !str_eq_c(search.pattern.space, "*"))
+		e = state_regions(view, arena, &regions, diag);
+	for (uint32_t i = 0; e == OK && i < regions.len; i++)
+		e = search_region(&search, value_str(regions.items[i]), diag);
+	if (e == OK && search.found.len == 0)
+		e = find_near(view, table, text, &search.pattern, arena, diag);
+	if (e == OK)
+		*ret = search.found;
+	return e;
+}

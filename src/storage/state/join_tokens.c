@@ -1,0 +1,135 @@
+/* One-time tokens, by which agents get their first certificate.
+ *
+ * A row has the half of the token that proves the other one, which only its owner
+ * knows (net/pki/enrollment.c): whoever reads the state cannot use it. A token is used by one
+ * key of an agent. That may come again with it while the token's time lasts, as it
+ * does when the answer was lost; another key may not. */
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+static enum err
+is_over(void *data, struct str key, struct str bytes, bool *ret_goes)
+{
+	const struct apply *a = data;
+	struct row_token token;
+	struct value row;
+	enum err e = row_decode(a->arena, bytes, &row, a->diag);
+
+	UNUSED(key);
+	if (e == OK) {
+		row_token_read(row, &token);
+		*ret_goes = token.until <= a->time;
+	}
+	return e;
+}
+
+/* Those that are over make room when there is none. */
+static enum err
+make_room(struct apply *a)
+{
+	enum err e = apply_room(a);
+	size_t n = 0;
+
+	if (e != OK)
+		return e;
+	e = apply_room_for_one(a, STORE_TOKEN, STATE_TOKENS_MAX, "tokens");
+	if (e != ERR_LIMIT)
+		return e;
+	e = rows_delete(a, STORE_TOKEN, NULL, is_over, a, &n);
+	return e != OK || n != 0 ? e : err_set(a->diag, ERR_LIMIT,
+	    "there are %d tokens that hold already", STATE_TOKENS_MAX);
+}
+
+/* Agents' ids are those of the cluster: whoever may make tokens for one region makes
+ * none for an agent of another. */
+static enum err
+check_region(struct apply *a, const struct args_put_token *args,
+    const struct store_key *key, struct value waiting)
+{
+	struct row_token token;
+	struct row_agent agent;
+	struct value row;
+	enum err e = row_get(a->txn, STORE_AGENT, key, a->arena, &row, a->diag);
+
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	row_agent_read(e == OK ? row : VALUE_UNDEF, &agent);
+	row_token_read(waiting, &token);
+	if ((agent.known && !str_eq(agent.region, args->region)) ||
+	    (token.known && token.until > a->time &&
+	    !str_eq(token.region, args->region)))
+		return err_set(a->diag, ERR_REFUSED, STR_FMT " is an agent of "
+		    "region " STR_FMT, STR_ARG(args->agent),
+		    STR_ARG(agent.known ? agent.region : token.region));
+	return OK;
+}
+
+enum err
+apply_put_token(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_put_token args;
+	struct store_key key;
+	struct value row = VALUE_UNDEF;
+	bool is_new;
+	enum err e;
+
+	args_put_token_read(c->args, &args);
+	key = key_of_text(args.agent);
+	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
+	is_new = e == ERR_NOTFOUND;
+	if (e == OK || is_new)
+		e = check_region(a, &args, &key, is_new ? VALUE_UNDEF : row);
+	if (e == OK && is_new)
+		e = make_room(a);
+	if (e != OK)
+		return e;
+	row = ROW_WRITE(a->arena, token, .agent = value_string(args.agent),
+	    .region = value_string(args.region),
+	    .proof = value_string(args.proof),
+	    .until = value_int(a->time + (int64_t)args.for_ns),
+	    .by = value_string(a->by), .time = value_int(a->time),
+	    .note = wire_text(args.note),
+	    .revision = wire_u64(a->arena, a->revision));
+	e = row_put(a->txn, STORE_TOKEN, &key, row, a->diag);
+	if (e == OK) {
+		a->changed = true;
+		*ret = row;
+	}
+	return e;
+}
+
+enum err
+apply_use_token(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_use_token args;
+	struct row_token token;
+	struct store_key key;
+	struct value row;
+	enum err e;
+
+	args_use_token_read(c->args, &args);
+	key = key_of_text(args.agent);
+	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	row_token_read(e == OK ? row : VALUE_UNDEF, &token);
+	if (!str_eq(token.proof, args.proof) ||
+	    !str_eq(token.region, args.region))
+		return err_set(a->diag, ERR_DENIED, "there is no such token");
+	/* Made while the clock was ahead, it would last until that comes again. */
+	if (token.until <= a->time || token.time > a->time)
+		return err_set(a->diag, ERR_DENIED, "the token's time is over");
+	if (token.used.len != 0 && !str_eq(token.used, args.used))
+		return err_set(a->diag, ERR_DENIED, "the token was used "
+		    "before, by another key");
+	*ret = row;
+	if (token.used.len != 0)
+		return OK;
+	row = ROW_REWRITE(a->arena, row, token, .used = value_string(args.used),
+	    .revision = wire_u64(a->arena, a->revision));
+	e = row_put(a->txn, STORE_TOKEN, &key, row, a->diag);
+	a->changed = e == OK;
+	return e;
+}

@@ -1,0 +1,190 @@
+/* Leases: of the agents whose labels match a target's actuator one may set the
+ * target at a time, the holder of the lease in the target's row.
+ *
+ *	lease{agent token since hold_ms}	who, and the fence
+ *	done{revision desired agent token time}	what was done last, by whom
+ *
+ * The token is the revision of the state that granted it: it grows with each
+ * grant, even over a target that was deleted and made again. A grant names the
+ * token that it replaces, so of two that cross only one is applied.
+ *
+ * Invariants (tests/unit/storage/state/test_lease.c):
+ *  1. What a holder says of another token than the row's changes nothing.
+ *  2. `done` only grows, and is never newer than the target.
+ *  3. A revision of which nobody knows whether it was done is never handed on:
+ *     the grant gives the same decision a new revision. So a holder that comes
+ *     back late and its successor never run one revision both. Nor do they
+ *     where the successor finds that something else undid what was done: that
+ *     gets a new revision, too. */
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+struct leased { /* a target in hand */
+	struct str text;
+	struct state_key parts;
+	struct store_key key;
+	struct value row;
+	struct row_target target; /* the same, as it was read */
+};
+
+/* `token` is the lease that the command knows. */
+static enum err
+leased_get(struct apply *a, struct str key, uint64_t token, struct leased *ret)
+{
+	struct leased l = { .text = key };
+	enum err e = state_object_key(l.text, ROW_TARGET, &l.parts, a->diag);
+
+	if (e != OK)
+		return e;
+	l.key = key_of_object(&l.parts);
+	e = row_get(a->txn, STORE_TARGET, &l.key, a->arena, &l.row, a->diag);
+	if (e == ERR_NOTFOUND)
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "there is no target " STR_FMT, STR_ARG(l.text));
+	if (e != OK)
+		return e;
+	row_target_read(l.row, &l.target);
+	if (l.target.lease.token != token)
+		return err_set(a->diag, ERR_CONFLICT,
+		    "the lease of " STR_FMT " has token %llu, not %llu",
+		    STR_ARG(l.text), (unsigned long long)l.target.lease.token,
+		    (unsigned long long)token);
+	*ret = l;
+	return OK;
+}
+
+static enum err
+leased_put(struct apply *a, const struct leased *l, struct value row,
+    struct value *ret)
+{
+	enum err e = row_put(a->txn, STORE_TARGET, &l->key, row, a->diag);
+
+	if (e != OK)
+		return e;
+	apply_change(a, l->parts.region, "target", l->text);
+	*ret = ROW_WRITE(a->arena, result, .key = value_string(l->text),
+	    .revision = wire_u64(a->arena, a->revision));
+	return OK;
+}
+
+static bool
+says_it_actuates(struct value list, struct str key)
+{
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
+		if (list.items[i].tag == VALUE_STRING &&
+		    (str_eq_c(value_str(list.items[i]), "*") ||
+		    str_eq(value_str(list.items[i]), key)))
+			return true;
+	return false;
+}
+
+bool
+state_may_lease(const struct row_agent *agent, struct str key,
+    const struct row_actuator *actuator)
+{
+	struct value want = actuator->labels, have = agent->labels;
+	struct state_key parts;
+
+	if (want.tag != VALUE_OBJECT || have.tag != VALUE_OBJECT ||
+	    state_key_parse(key, &parts, NULL) != OK ||
+	    !str_eq(agent->region, parts.region) ||
+	    !says_it_actuates(agent->actuates, key))
+		return false;
+	for (uint32_t i = 0; i < want.len; i++) {
+		const struct value *label = value_object_get(have,
+		    want.pairs[i].key);
+
+		if (label == NULL || !value_eq(*label, want.pairs[i].val))
+			return false;
+	}
+	return true;
+}
+
+enum err
+apply_lease_target(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_lease_target args;
+	struct value row = VALUE_UNDEF, revision, lease;
+	struct row_agent agent;
+	struct store_key agent_key;
+	bool unknown;
+	struct leased l;
+	enum err e;
+
+	args_lease_target_read(c->args, &args);
+	e = leased_get(a, args.key, args.token, &l);
+	if (e != OK)
+		return e;
+	agent_key = key_of_text(args.agent);
+	e = row_get(a->txn, STORE_AGENT, &agent_key, a->arena, &row, a->diag);
+	if (e == ERR_NOTFOUND)
+		return err_set(a->diag, e, "the agent has not enrolled");
+	if (e != OK)
+		return e;
+	row_agent_read(row, &agent);
+	if (!state_may_lease(&agent, l.text, &l.target.spec.actuator))
+		return err_set(a->diag, ERR_REFUSED, "the agent's region, "
+		    "labels or hook are not what " STR_FMT " asks for",
+		    STR_ARG(l.text));
+	/* Somebody held it, and may have begun what the row asks for. */
+	unknown = l.target.lease.known &&
+	    l.target.done.revision != l.target.revision;
+	revision = wire_u64(a->arena, a->revision);
+	lease = ROW_WRITE(a->arena, lease,
+	    .agent = value_string(args.agent), .token = revision,
+	    .since = value_int(a->time),
+	    .hold_ms = wire_u64(a->arena, args.hold_ms));
+	return leased_put(a, &l, ROW_REWRITE(a->arena, l.row, target,
+	    .lease = lease,
+	    .revision = unknown ? revision : VALUE_UNDEF), ret);
+}
+
+/* What another holder did is to be done again. */
+static enum err
+lost_target(struct apply *a, const struct leased *l, uint64_t revision,
+    struct value *ret)
+{
+	const struct row_target *target = &l->target;
+
+	if (revision != target->revision || revision != target->done.revision ||
+	    target->done.token == target->lease.token)
+		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT
+		    " is not what another holder did last",
+		    (unsigned long long)revision, STR_ARG(l->text));
+	return leased_put(a, l, ROW_REWRITE(a->arena, l->row, target,
+	    .revision = wire_u64(a->arena, a->revision)), ret);
+}
+
+enum err
+apply_done_target(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_done_target args;
+	const struct row_lease *lease;
+	struct leased l;
+	enum err e;
+
+	args_done_target_read(c->args, &args);
+	e = leased_get(a, args.key, args.token, &l);
+	if (e != OK)
+		return e;
+	lease = &l.target.lease;
+	if (!lease->known)
+		return err_set(a->diag, ERR_REFUSED,
+		    "nobody holds the lease of " STR_FMT, STR_ARG(l.text));
+	if (args.lost)
+		return lost_target(a, &l, args.revision, ret);
+	if (args.revision <= l.target.done.revision ||
+	    args.revision > l.target.revision)
+		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT
+		    " is not one that could be done now",
+		    (unsigned long long)args.revision, STR_ARG(l.text));
+	return leased_put(a, &l, ROW_REWRITE(a->arena, l.row, target,
+	    .done = ROW_WRITE(a->arena, done,
+		.revision = wire_u64(a->arena, args.revision),
+		.desired = wire_u64(a->arena, args.desired),
+		.agent = value_string(lease->agent),
+		.token = wire_u64(a->arena, lease->token),
+		.time = value_int(a->time))), ret);
+}

@@ -1,0 +1,406 @@
+/* Reading rows: one, a list, decisions, what is active, a bundle's bytes. */
+#include "storage/state/internal.h"
+
+static const struct {
+	enum store_table table;
+	const char *what;
+	bool by_region; /* its keys begin with the region */
+} tables[] = {
+	[STATE_TABLE_TARGET] = { STORE_TARGET, "target", true },
+	[STATE_TABLE_CIRCUIT] = { STORE_CIRCUIT, "circuit", true },
+	[STATE_TABLE_VERSION] = { STORE_VERSION, "bundle version", true },
+	[STATE_TABLE_ACTIVE] = { STORE_ACTIVE, "active bundle", false },
+	[STATE_TABLE_AGENT] = { STORE_AGENT, "agent", false },
+	[STATE_TABLE_DATA] = { STORE_DATA, "document", true },
+	[STATE_TABLE_HELD] = { STORE_HELD, "held object", true },
+	[STATE_TABLE_AUDIT] = { STORE_AUDIT, "audit row", false },
+	[STATE_TABLE_GRANT] = { STORE_GRANT, "role of", false },
+	[STATE_TABLE_KEY] = { STORE_KEY, "key", true },
+	[STATE_TABLE_TOKEN] = { STORE_TOKEN, "token for agent", false },
+	[STATE_TABLE_PULL] = { STORE_PULL, "bundle pulled in region", true },
+};
+
+/* The key of a row from its text. */
+static enum err
+table_key(enum state_table table, struct str text, struct store_key *ret,
+    struct diag *diag)
+{
+	struct state_key parts;
+	ptrdiff_t slash;
+	uint64_t number;
+	enum err e;
+
+	switch (table) {
+	case STATE_TABLE_TARGET:
+	case STATE_TABLE_CIRCUIT:
+		e = state_object_key(text, table == STATE_TABLE_CIRCUIT, &parts,
+		    diag);
+		if (e == OK)
+			*ret = key_of_object(&parts);
+		return e;
+	case STATE_TABLE_DATA:
+	case STATE_TABLE_GRANT:
+	case STATE_TABLE_KEY:
+		slash = str_find(text, STR("/"), 0);
+		if (slash < 0)
+			return err_set(diag, ERR_INVAL,
+			    "it is named by two parts, such as REGION/PATH");
+		*ret = key_of_data(str_from(text.p, (size_t)slash),
+		    str_from(text.p + slash + 1, text.len - (size_t)slash - 1));
+		return OK;
+	case STATE_TABLE_HELD:
+		e = state_key_parse(text, &parts, diag);
+		if (e == OK)
+			*ret = key_of_object(&parts);
+		return e;
+	case STATE_TABLE_VERSION:
+		slash = str_find(text, STR("/"), 0);
+		if (slash < 0 ||
+		    !str_to_u64(str_from(text.p + slash + 1,
+				    text.len - (size_t)slash - 1),
+			&number))
+			return err_set(diag, ERR_INVAL,
+			    "a bundle version is REGION/NUMBER");
+		*ret = key_of_version(str_from(text.p, (size_t)slash), number);
+		return OK;
+	case STATE_TABLE_AUDIT:
+		if (!str_to_u64(text, &number))
+			return err_set(diag, ERR_INVAL,
+			    "an audit row is a number");
+		*ret = (struct store_key){ 0 };
+		store_key_add_u64(ret, number);
+		return OK;
+	case STATE_TABLE_ACTIVE:
+	case STATE_TABLE_AGENT:
+	case STATE_TABLE_TOKEN:
+	case STATE_TABLE_PULL:
+		*ret = key_of_text(text);
+		return OK;
+	}
+	return OK;
+}
+
+enum err
+state_get(struct state_view *view, enum state_table table, struct str text,
+    struct arena *arena, struct value *ret, struct diag *diag)
+{
+	struct store_key key;
+	enum err e = table_key(table, text, &key, diag);
+
+	if (e == OK)
+		e = row_get(view->txn, tables[table].table, &key, arena, ret,
+		    diag);
+	if (e == ERR_NOTFOUND || e == ERR_LIMIT)
+		return err_set(diag, ERR_NOTFOUND, "there is no %s %.*s",
+		    tables[table].what,
+		    (int)MIN(text.len, (size_t)STATE_KEY_TEXT_MAX), text.p);
+	return e;
+}
+
+/* -- lists ---------------------------------------------------------------- */
+
+/* The table of what is held is an index: its rows are those of the objects. */
+static enum err
+list_row(struct state_view *view, enum state_table table, struct str key,
+    struct str bytes, struct arena *arena, struct value *ret, struct diag *diag)
+{
+	struct str rest = key, part = STR("");
+	struct store_key object = { 0 };
+	enum err e;
+
+	if (table != STATE_TABLE_HELD)
+		return row_decode(arena, bytes, ret, diag);
+	for (int i = 0; i < 3; i++) /* region, namespace, kind */
+		(void)store_key_take_str(&rest, &part);
+	store_key_add_bytes(&object, key.p, key.len);
+	e = row_get(view->txn, str_eq_c(part, "circuit") ? STORE_CIRCUIT :
+	    STORE_TARGET, &object, arena, ret, diag);
+	return e == ERR_NOTFOUND ? err_set(diag, ERR_CORRUPT,
+	    "an object is held that is not there") : e;
+}
+
+/* The rows of a page, while it grows. */
+struct rows {
+	VEC(struct value) v;
+	size_t limit, bytes_max, bytes;
+	struct store_key last; /* of the newest of them */
+};
+
+/* Takes the row at `key`, whose bytes were `len`. False, and the cursor is made,
+ * where the page has no room for it. */
+static bool
+rows_take(struct rows *rows, struct str key, struct value row, size_t len,
+    struct arena *arena, struct state_page *page)
+{
+	char *text;
+
+	if (rows->v.n > 0 && (rows->v.n == rows->limit ||
+	    (rows->bytes_max != 0 && rows->bytes >= rows->bytes_max))) {
+		text = arena_alloc(arena, 2 * sizeof(rows->last.bytes) + 1);
+		hex_encode(rows->last.bytes, rows->last.len, text);
+		page->next = str_from_c(text);
+		return false;
+	}
+	avec_push(arena, &rows->v, row);
+	rows->bytes += len;
+	rows->last = (struct store_key){ 0 };
+	store_key_add_bytes(&rows->last, key.p, key.len);
+	return true;
+}
+
+/* The key that rows_take() made a cursor of. */
+static enum err
+cursor_read(struct str cursor, struct store_key *ret, struct diag *diag)
+{
+	struct store_key key = { .len = (uint16_t)(cursor.len / 2) };
+
+	if (cursor.len / 2 > sizeof(key.bytes) ||
+	    hex_decode(cursor, key.bytes, key.len) != OK)
+		return err_set(diag, ERR_INVAL, "cursor: what the answer before "
+		    "called next is due");
+	*ret = key;
+	return OK;
+}
+
+/* Where a list begins: behind the row `after`, whichever way it goes. A walk
+ * begins at a key, so the smallest key behind it is made: one byte longer. */
+static enum err
+list_from(enum state_table table, const struct state_list_query *query,
+    struct store_key *ret, struct diag *diag)
+{
+	enum err e = query->cursor.len > 0 ?
+	    cursor_read(query->cursor, ret, diag) :
+	    table_key(table, query->after, ret, diag);
+
+	if (e == OK && !query->newest_first)
+		store_key_add_bytes(ret, "", 1);
+	return e;
+}
+
+static enum err
+list_open(struct state_view *view, enum state_table table,
+    const struct state_list_query *q, struct store_cursor **ret,
+    struct diag *diag)
+{
+	struct store_key prefix = { 0 }, from = { 0 };
+	enum err e = OK;
+
+	if (q->region.len > 0 && tables[table].by_region)
+		store_key_add_str(&prefix, q->region);
+	if (q->after.len > 0 || q->cursor.len > 0)
+		e = list_from(table, q, &from, diag);
+	return e != OK ? e : store_cursor_open(view->txn, tables[table].table,
+	    &prefix, from.len > 0 ? &from : NULL, q->newest_first, ret, diag);
+}
+
+enum err
+state_list_page(struct state_view *view, enum state_table table,
+    const struct state_list_query *q, struct arena *arena,
+    struct state_page *ret, struct diag *diag)
+{
+	struct rows rows = { .bytes_max = q->bytes, .limit = q->limit == 0 ?
+	    STATE_LIST_MAX : MIN(q->limit, (size_t)STATE_LIST_MAX) };
+	struct state_page page = { .next = STR("") };
+	struct store_cursor *cursor;
+	struct str key, bytes;
+	enum err e = list_open(view, table, q, &cursor, diag);
+
+	if (e != OK)
+		return e;
+	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
+		struct row_named named;
+		struct value row;
+
+		e = list_row(view, table, key, bytes, arena, &row, diag);
+		if (e != OK)
+			break;
+		row_named_read(row, &named);
+		if (q->region.len > 0 && named.region.len > 0 &&
+		    !str_eq(q->region, named.region))
+			continue;
+		if (!rows_take(&rows, key, row, bytes.len, arena, &page))
+			break;
+	}
+	store_cursor_close(cursor);
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	page.rows = value_array(rows.v.items, rows.v.n);
+	*ret = page;
+	return OK;
+}
+
+enum err
+state_list(struct state_view *view, enum state_table table,
+    const struct state_list_query *query, struct arena *arena,
+    struct value *ret, struct diag *diag)
+{
+	static const struct state_list_query everything = { .limit = 0 };
+	struct state_page page;
+	enum err e = state_list_page(view, table,
+	    query == NULL ? &everything : query, arena, &page, diag);
+
+	if (e == OK)
+		*ret = page.rows;
+	return e;
+}
+
+/* -- decisions ------------------------------------------------------------ */
+
+static bool
+in_region(struct value row, struct str region)
+{
+	struct row_named named;
+
+	row_named_read(row, &named);
+	return region.len == 0 || str_is_below(named.key, region);
+}
+
+/* A decision by its own key, or by what stands behind the object in the
+ * history's. */
+static enum err
+decision_read(struct state_view *view, struct str place, struct arena *arena,
+    struct value *ret, struct str *ret_bytes, struct diag *diag)
+{
+	struct store_key key = { 0 };
+	enum err e;
+
+	store_key_add_bytes(&key, place.p, place.len);
+	e = store_get(view->txn, STORE_DECISION, &key, ret_bytes, diag);
+	if (e == OK)
+		e = row_decode(arena, *ret_bytes, ret, diag);
+	return e == ERR_NOTFOUND ? err_set(diag, ERR_CORRUPT,
+	    "the history names a decision that is not there") : e;
+}
+
+enum { PLACE = 8 + 4 }; /* bytes of a decision's key: revision and number */
+
+static enum err
+decisions_open(struct state_view *view, const struct state_decision_query *q,
+    uint64_t below, struct store_cursor **ret, struct diag *diag)
+{
+	struct store_key prefix = { 0 }, from;
+	enum err e = OK;
+
+	if (q->key.len > 0)
+		prefix = key_of_text(q->key);
+	from = prefix;
+	if (q->cursor.len == 0)
+		store_key_add_u64(&from,
+		    q->oldest_first ? q->after + 1 : below);
+	else
+		e = cursor_read(q->cursor, &from, diag);
+	if (e == OK && q->cursor.len != 0 && q->oldest_first)
+		store_key_add_bytes(&from, "", 1);
+	return e != OK ? e : store_cursor_open(view->txn,
+	    q->key.len > 0 ? STORE_HISTORY : STORE_DECISION, &prefix, &from,
+	    !q->oldest_first, ret, diag);
+}
+
+enum err
+state_decisions_page(struct state_view *view,
+    const struct state_decision_query *q, struct arena *arena,
+    struct state_page *ret, struct diag *diag)
+{
+	enum { DEFAULT_LIMIT = 100 };
+	uint64_t below = q->before == 0 ? UINT64_MAX : q->before, revision;
+	struct rows rows = { .bytes_max = q->bytes, .limit = q->limit == 0 ?
+	    DEFAULT_LIMIT : MIN(q->limit, (size_t)STATE_LIST_MAX) };
+	struct state_page page = { .next = STR("") };
+	struct store_cursor *cursor;
+	struct str key, bytes, place, rest;
+	struct value row;
+	enum err e = decisions_open(view, q, below, &cursor, diag);
+
+	if (e != OK)
+		return e;
+	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
+		if (key.len < PLACE)
+			break;
+		place = str_from(key.p + key.len - PLACE, PLACE);
+		rest = place;
+		(void)store_key_take_u64(&rest, &revision);
+		if (revision <= q->after || revision >= below)
+			break;
+		e = decision_read(view, place, arena, &row, &bytes, diag);
+		if (e != OK)
+			break;
+		if (in_region(row, q->region) &&
+		    !rows_take(&rows, key, row, bytes.len, arena, &page))
+			break;
+	}
+	store_cursor_close(cursor);
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	page.rows = value_array(rows.v.items, rows.v.n);
+	*ret = page;
+	return OK;
+}
+
+enum err
+state_decisions(struct state_view *view,
+    const struct state_decision_query *query, struct arena *arena,
+    struct value *ret, struct diag *diag)
+{
+	struct state_page page;
+	enum err e = state_decisions_page(view, query, arena, &page, diag);
+
+	if (e == OK)
+		*ret = page.rows;
+	return e;
+}
+
+/* -- bundles -------------------------------------------------------------- */
+
+enum err
+state_active(struct state_view *view, struct str region, struct arena *arena,
+    struct value *ret, struct diag *diag)
+{
+	return active_get(view->txn, region, arena, ret, diag);
+}
+
+enum err
+state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
+    size_t max, struct buf *out, uint64_t *ret_size, struct diag *diag)
+{
+	unsigned char digest[SHA256_SIZE];
+	struct arena *arena;
+	struct store_key key = key_of_text(sha256);
+	struct value row = VALUE_UNDEF;
+	struct row_blob blob;
+	uint64_t size;
+	enum err e;
+
+	if (hex_decode(sha256, digest, sizeof(digest)) != OK)
+		return err_set(diag, ERR_INVAL,
+		    "sha256: 64 hexadecimal digits are due");
+	arena = arena_new();
+	e = row_get(view->txn, STORE_UPLOAD, &key, arena, &row, diag);
+	row_blob_read(row, &blob);
+	size = blob.size;
+	arena_free(arena);
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	if (size == 0 || offset > size)
+		return err_set(diag, ERR_NOTFOUND,
+		    "there is no bundle " STR_FMT " of %llu bytes or more",
+		    STR_ARG(sha256), (unsigned long long)offset);
+	e = OK;
+	while (e == OK && max > 0 && offset < size) {
+		struct str piece;
+		size_t at = offset % STATE_CHUNK_SIZE, n;
+
+		key = key_of_chunk(sha256,
+		    (uint32_t)(offset / STATE_CHUNK_SIZE));
+		e = store_get(view->txn, STORE_BLOB, &key, &piece, diag);
+		if (e != OK || piece.len <= at)
+			return err_set(diag, ERR_CORRUPT,
+			    "a piece of bundle " STR_FMT " is missing",
+			    STR_ARG(sha256));
+		n = MIN(piece.len - at, max);
+		buf_add(out, piece.p + at, n);
+		offset += n;
+		max -= n;
+	}
+	*ret_size = size;
+	return e;
+}

@@ -1,0 +1,401 @@
+/* The restore command: what people wrote is again what it was when a backup was
+ * made, in one entry: whoever applies it has the old state or the new one.
+ *
+ * The backup came before, as a blob that nothing needs. What is restored:
+ *
+ *  1. Bundles and what is active, documents, roles, keys, and the specifications
+ *     and holds of targets and circuits: as in the backup, and nothing else.
+ *  2. What the system finds out by itself stays as it is now, where the object is
+ *     there now: sizes, leases, whether a circuit is open. An old size would
+ *     stop what serves today's load.
+ *  3. Agents are those of both. Histories are this state's own.
+ *  4. Numbers only grow: revisions, the timeline, generations of permits, versions
+ *     of bundles. With the new timeline agents ask for everything and follow. */
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+enum { WAS_MAX = 16 /* clusters that a state remembers */ };
+
+struct newest { /* version that a region had */
+	struct str region;
+	uint64_t version;
+};
+
+struct restore {
+	struct apply *a;
+	struct arena *arena; /* of all this */
+	struct backup backup;
+	uint64_t revision; /* of what is restored */
+	uint64_t n_agents;
+	VEC(struct newest) newest;
+	VEC(struct str) blobs; /* that rows needed which are gone */
+};
+
+/* -- what goes ------------------------------------------------------------ */
+
+static void
+note_newest(struct restore *r, struct str region, uint64_t version)
+{
+	struct newest newest = { .version = version };
+
+	for (size_t i = 0; i < r->newest.n; i++) {
+		struct newest *old = &r->newest.items[i];
+
+		if (!str_eq(old->region, region))
+			continue;
+		old->version = MAX(old->version, version);
+		return;
+	}
+	newest.region = str_from(arena_strndup(r->arena, region.p, region.len),
+	    region.len);
+	avec_push(r->arena, &r->newest, newest);
+}
+
+static void
+note_blob(struct restore *r, struct str sha256)
+{
+	if (sha256.len != 0)
+		avec_push(r->arena, &r->blobs, str_from(arena_strndup(
+		    r->arena, sha256.p, sha256.len), sha256.len));
+}
+
+static enum err
+old_region(void *data, struct str key, struct str bytes, bool *ret_goes)
+{
+	struct restore *r = data;
+	struct str region = STR("");
+
+	*ret_goes = store_key_take_str(&key, &region);
+	note_newest(r, region, stream_removed(bytes));
+	return OK;
+}
+
+static enum err
+old_version(void *data, struct str key, struct str bytes, bool *ret_goes)
+{
+	struct restore *r = data;
+	struct row_version row;
+	struct value value;
+	enum err e = row_decode(r->arena, bytes, &value, r->a->diag);
+
+	UNUSED(key);
+	if (e != OK)
+		return e;
+	*ret_goes = true;
+	row_version_read(value, &row);
+	note_newest(r, row.region, row.version);
+	note_blob(r, row.sha256);
+	return OK;
+}
+
+static enum err
+old_document(void *data, struct str key, struct str bytes, bool *ret_goes)
+{
+	struct restore *r = data;
+	struct row_document row;
+	struct value value;
+	enum err e = row_decode(r->arena, bytes, &value, r->a->diag);
+
+	UNUSED(key);
+	if (e != OK)
+		return e;
+	*ret_goes = true;
+	row_document_read(value, &row);
+	note_blob(r, row.sha256);
+	return OK;
+}
+
+/* Objects that the backup has are restored already. */
+static enum err
+old_object(void *data, struct str key, struct str bytes, bool *ret_goes)
+{
+	struct restore *r = data;
+	struct arena *arena = arena_new();
+	struct row_target row; /* a circuit has a revision, too */
+	struct value value;
+	enum err e = row_decode(arena, bytes, &value, r->a->diag);
+
+	UNUSED(key);
+	if (e == OK) {
+		row_target_read(value, &row);
+		*ret_goes = row.revision != r->revision;
+	}
+	arena_free(arena);
+	return e;
+}
+
+/* -- what comes ----------------------------------------------------------- */
+
+static enum err
+copy_row(struct restore *r, const struct backup_row *row)
+{
+	struct store_key key = { 0 };
+
+	store_key_add_bytes(&key, row->key.p, row->key.len);
+	return store_put(r->a->txn, row->table, &key, row->value, r->a->diag);
+}
+
+static enum err
+put_region(struct restore *r, const struct backup_row *row)
+{
+	struct str key = row->key, region = STR("");
+	uint64_t removed = stream_removed(row->value);
+
+	(void)store_key_take_str(&key, &region);
+	for (size_t i = 0; i < r->newest.n; i++)
+		if (str_eq(r->newest.items[i].region, region))
+			removed = MAX(removed, r->newest.items[i].version);
+	return stream_restore(r->a, region, removed);
+}
+
+static enum err
+put_active(struct restore *r, const struct backup_row *row, struct value value)
+{
+	struct value revision = wire_u64(r->a->arena, r->revision);
+	struct store_key key = { 0 };
+
+	store_key_add_bytes(&key, row->key.p, row->key.len);
+	value = ROW_REWRITE(r->a->arena, value, active,
+	    .activation = revision, .revision = revision);
+	return row_put(r->a->txn, row->table, &key, value, r->a->diag);
+}
+
+static enum err
+put_agent(struct restore *r, const struct backup_row *row)
+{
+	struct store_key key = { 0 };
+	struct str known;
+	enum err e;
+
+	store_key_add_bytes(&key, row->key.p, row->key.len);
+	e = store_get(r->a->txn, STORE_AGENT, &key, &known, r->a->diag);
+	if (e != ERR_NOTFOUND || r->n_agents >= STATE_AGENTS_MAX)
+		return e == ERR_NOTFOUND ? OK : e;
+	r->n_agents++;
+	return copy_row(r, row);
+}
+
+/* `value` is the row's, but for those that are not made of one. */
+static enum err
+put_row(struct restore *r, const struct backup_row *row, struct value value)
+{
+	struct row_version version;
+	struct row_document document;
+	enum err e;
+
+	switch (row->table) {
+	case STORE_VERSION:
+		row_version_read(value, &version);
+		e = copy_row(r, row);
+		return e == OK ? blob_ref(r->a, version.sha256, version.size) :
+		    e;
+	case STORE_DATA:
+		row_document_read(value, &document);
+		e = copy_row(r, row);
+		return e != OK || document.sha256.len == 0 ? e :
+		    blob_ref(r->a, document.sha256, document.size);
+	case STORE_ACTIVE:
+		return put_active(r, row, value);
+	case STORE_TARGET:
+		return object_restore(r->a, ROW_TARGET, value);
+	case STORE_CIRCUIT:
+		return object_restore(r->a, ROW_CIRCUIT, value);
+	case STORE_AGENT:
+		return put_agent(r, row);
+	default:
+		return copy_row(r, row);
+	}
+}
+
+/* Each row with an arena of its own: there are tens of thousands. */
+static enum err
+put_rows(struct restore *r)
+{
+	struct arena *arena = arena_new(), *results = r->a->arena;
+	struct str rest = r->backup.rows;
+	struct backup_row row;
+	struct value value;
+	enum err e = OK;
+
+	r->a->arena = arena;
+	while (e == OK && backup_next(&rest, &row)) {
+		if (row.table == STORE_STREAM) {
+			e = put_region(r, &row);
+		} else if (row.table == STORE_BLOB) {
+			e = blob_restore(r->a, row.key, row.value);
+		} else {
+			e = row_decode(arena, row.value, &value, r->a->diag);
+			if (e == OK)
+				e = put_row(r, &row, value);
+		}
+		memset(&r->a->changes, 0, sizeof(r->a->changes));
+		arena_reset(arena);
+	}
+	r->a->arena = results;
+	arena_free(arena);
+	return e;
+}
+
+/* -- the clusters whose state it was -------------------------------------- */
+
+enum err
+state_was(struct state_view *view, struct arena *arena, struct value *ret,
+    struct diag *diag)
+{
+	struct store_key key = key_of_text(STR("was"));
+	enum err e = row_get(view->txn, STORE_COUNTER, &key, arena, ret, diag);
+
+	if (e == ERR_NOTFOUND)
+		*ret = value_array(NULL, 0);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+static void
+was_add(struct value ids[WAS_MAX], size_t *n, struct value id)
+{
+	for (size_t i = 0; i < *n; i++)
+		if (value_eq(ids[i], id))
+			return;
+	if (id.tag != VALUE_STRING || id.len > STATE_NAME_MAX)
+		return;
+	if (*n == WAS_MAX)
+		memmove(ids, ids + 1, --*n * sizeof(*ids));
+	ids[(*n)++] = id;
+}
+
+/* Agents of the cluster that the backup is of know it by its id. */
+static enum err
+put_was(struct restore *r)
+{
+	struct store_key key = key_of_text(STR("was"));
+	struct state_view view = { .txn = r->a->txn };
+	struct value before, ids[WAS_MAX], also = r->backup.about.was;
+	size_t n = 0;
+	enum err e = state_was(&view, r->arena, &before, r->a->diag);
+
+	if (e != OK)
+		return e;
+	for (uint32_t i = 0; i < before.len; i++)
+		was_add(ids, &n, before.items[i]);
+	for (uint32_t i = 0; value_defined(also) && i < also.len; i++)
+		was_add(ids, &n, also.items[i]);
+	was_add(ids, &n, value_string(r->backup.about.cluster));
+	return row_put(r->a->txn, STORE_COUNTER, &key, value_array(ids, n),
+	    r->a->diag);
+}
+
+/* -- the command ---------------------------------------------------------- */
+
+static enum err
+replace(struct restore *r)
+{
+	static const struct {
+		enum store_table table;
+		row_judge_fn *judge;
+	} old[] = {
+		{ STORE_STREAM, old_region }, { STORE_VERSION, old_version },
+		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
+		{ STORE_GRANT, NULL }, { STORE_KEY, NULL },
+		{ STORE_HELD, NULL }, { STORE_PULL, NULL },
+	};
+	struct apply *a = r->a;
+	size_t n;
+	enum err e = store_count(a->txn, STORE_AGENT, &r->n_agents, a->diag);
+
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(old); i++)
+		e = rows_delete(a, old[i].table, NULL, old[i].judge, r, &n);
+	if (e == OK)
+		e = put_rows(r);
+	if (e == OK)
+		e = rows_delete(a, STORE_TARGET, NULL, old_object, r, &n);
+	if (e == OK)
+		e = rows_delete(a, STORE_CIRCUIT, NULL, old_object, r, &n);
+	for (size_t i = 0; e == OK && i < r->blobs.n; i++)
+		e = blob_unref(a, r->blobs.items[i]);
+	return e == OK ? put_was(r) : e;
+}
+
+/* A commit writes everything beside what there is: twice the quota is what a map
+ * has room for. */
+static enum err
+restore_room(struct restore *r)
+{
+	uint64_t now = store_stamp(r->a->txn)->bytes, more = r->backup.room;
+
+	if (more <= r->a->quota && now + more <= 2 * r->a->quota)
+		return OK;
+	return err_set(r->a->diag, ERR_LIMIT, "the backup takes %llu KiB beside "
+	    "the %llu KiB that are here, which is too much for the state: remove "
+	    "bundles that are not needed, or give all controllers a larger "
+	    "--map-size",
+	    (unsigned long long)more >> 10, (unsigned long long)now >> 10);
+}
+
+static enum err
+restore_read(struct restore *r, struct str sha256, uint64_t size,
+    struct buf *file)
+{
+	struct apply *a = r->a;
+	enum err e = blob_check(a, sha256, size);
+
+	for (uint32_t i = 0; e == OK && file->len < size; i++) {
+		struct store_key key = key_of_chunk(sha256, i);
+		struct str piece;
+
+		e = store_get(a->txn, STORE_BLOB, &key, &piece, a->diag);
+		if (e == OK)
+			buf_add_str(file, piece);
+	}
+	if (e == OK)
+		e = backup_judge(r->arena, buf_str(file), &r->backup, a->diag);
+	return e == OK ? restore_room(r) : e;
+}
+
+static void
+numbers_grow(struct restore *r)
+{
+	const struct wire_backup *about = &r->backup.about;
+	struct apply *a = r->a;
+	uint64_t *n = a->counters.n;
+
+	a->revision = MAX(a->revision, about->revision) + 1;
+	r->revision = a->revision;
+	a->time = MAX(a->time, about->time + 1);
+	n[COUNTER_TIMELINE] = MAX(n[COUNTER_TIMELINE], about->timeline) + 1;
+	/* What this entry changed before is gone. */
+	memset(&a->changes, 0, sizeof(a->changes));
+}
+
+enum err
+apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
+{
+	struct restore r = { .a = a, .arena = arena_new() };
+	struct args_restore args;
+	struct buf file = { 0 };
+	enum err e;
+
+	args_restore_read(c->args, &args);
+	e = restore_read(&r, args.sha256, args.size, &file);
+	if (e != OK)
+		goto out;
+	numbers_grow(&r);
+	e = replace(&r);
+	if (e == OK)
+		e = blob_forget(a, args.sha256);
+	if (e != OK) { /* there is no way back to what was */
+		e = a->diag->code = err_is_fatal(e) ? e : ERR_CORRUPT;
+		goto out;
+	}
+	*ret = ROW_WRITE(a->arena, result,
+	    .revision = wire_u64(a->arena, r.backup.about.revision),
+	    .time = value_int(r.backup.about.time),
+	    .rows = wire_u64(a->arena, r.backup.n_rows),
+	    .timeline = wire_u64(a->arena, a->counters.n[COUNTER_TIMELINE]));
+	/* What follows in this entry changes what was restored. */
+	a->revision++;
+	a->changed = true;
+out:
+	buf_fini(&file);
+	arena_free(r.arena);
+	return e;
+}

@@ -1,0 +1,120 @@
+/* Who may do what: one row for each person and region, which has a role.
+ *
+ * Roles are a ladder: each may do what those below it may. What a person may do in a
+ * region is the higher of what is granted there and for all regions ("*"). Members
+ * look here before they do what somebody asks; applying a committed entry does
+ * not. */
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+enum err
+state_who_check(struct str who, struct diag *diag)
+{
+	const char *at = who.len == 0 ? NULL : memchr(who.p, '@', who.len);
+	size_t user = at == NULL ? who.len : (size_t)(at - who.p);
+	bool good = name_is(NAME_ID, str_from(who.p, user));
+
+	if (at != NULL) {
+		good = good && user + 1 < who.len && who.len < STATE_WHO_MAX;
+		for (size_t i = user + 1; good && i < who.len; i++)
+			good = who.p[i] >= '0' && who.p[i] <= '9';
+	}
+	return good ? OK : err_set(diag, ERR_INVAL, "a person is the name in a "
+	    "certificate (ann), or USER@MEMBER (root@1)");
+}
+
+/* -- commands -------------------------------------------------------------------- */
+
+enum err
+apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
+{
+	struct args_grant args;
+	struct store_key key;
+	struct value row;
+	enum err e;
+
+	args_grant_read(c->args, &args);
+	key = key_of_data(args.who, args.region);
+	e = row_get(a->txn, STORE_GRANT, &key, a->arena, &row, a->diag);
+	if (e == ERR_NOTFOUND)
+		e = apply_room_for_one(a, STORE_GRANT, STATE_GRANTS_MAX,
+		    "granted roles");
+	if (e != OK)
+		return e;
+	row = ROW_WRITE(a->arena, grant, .who = value_string(args.who),
+	    .region = value_string(args.region),
+	    .role = value_string(args.role), .by = value_string(a->by),
+	    .time = value_int(a->time), .note = wire_text(args.note),
+	    .revision = wire_u64(a->arena, a->revision));
+	e = row_put(a->txn, STORE_GRANT, &key, row, a->diag);
+	if (e == OK) {
+		a->changed = true;
+		*ret = row;
+	}
+	return e;
+}
+
+/* All that somebody has, or what there is in one region. */
+enum err
+apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
+{
+	struct store_key prefix = { 0 };
+	struct args_revoke args;
+	size_t n;
+	enum err e;
+
+	args_revoke_read(c->args, &args);
+	store_key_add_str(&prefix, args.who);
+	if (args.region.p != NULL)
+		store_key_add_str(&prefix, args.region);
+	e = rows_delete(a, STORE_GRANT, &prefix, NULL, NULL, &n);
+	if (e != OK)
+		return e;
+	if (n == 0)
+		return err_set(a->diag, ERR_NOTFOUND, STR_FMT " has no role%s",
+		    STR_ARG(args.who), args.region.p == NULL ? "" : " there");
+	a->changed = true;
+	*ret = ROW_WRITE(a->arena, result, .who = value_string(args.who),
+	    .revoked = wire_u64(a->arena, n));
+	return OK;
+}
+
+/* -- asking ------------------------------------------------------------------------ */
+
+enum err
+state_may(struct state_view *view, struct str who, struct str region,
+    int *ret_role, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct store_key prefix = { 0 };
+	struct store_cursor *cursor;
+	struct str key, bytes;
+	int most = STATE_NOTHING;
+	enum err e;
+
+	store_key_add_str(&prefix, who);
+	e = store_cursor_open(view->txn, STORE_GRANT, &prefix, NULL, false,
+	    &cursor, diag);
+	if (e != OK)
+		goto out;
+	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
+		struct row_grant grant;
+		struct value row;
+
+		e = row_decode(arena, bytes, &row, diag);
+		if (e != OK)
+			break;
+		row_grant_read(row, &grant);
+		if (region.len == 0 || str_eq_c(grant.region, "*") ||
+		    str_eq(grant.region, region))
+			most = MAX(most, (int)grant.role);
+	}
+	store_cursor_close(cursor);
+	if (e == ERR_NOTFOUND)
+		e = OK;
+	if (e == OK)
+		*ret_role = most;
+out:
+	arena_free(arena);
+	return e;
+}

@@ -1,0 +1,57 @@
+/* Keys that sign bundles: where a region has some, its own or those of all regions,
+ * no bundle is taken there that none of them has signed. Members look when a bundle
+ * is pushed; what was taken before stays, and may be activated. */
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+enum err
+apply_put_key(struct apply *a, const struct state_command *c, struct value *ret)
+{
+	struct args_put_key args;
+	struct store_key key;
+	struct value row;
+	enum err e;
+
+	args_put_key_read(c->args, &args);
+	key = key_of_data(args.region, args.name);
+	e = row_get(a->txn, STORE_KEY, &key, a->arena, &row, a->diag);
+	if (e == ERR_NOTFOUND)
+		e = apply_room_for_one(a, STORE_KEY, STATE_KEYS_MAX, "keys");
+	if (e != OK)
+		return e;
+	row = ROW_WRITE(a->arena, key,
+	    .region = value_string(args.region),
+	    .name = value_string(args.name),
+	    .alg = value_string(args.alg),
+	    .pem = value_string(args.pem),
+	    .by = value_string(a->by), .time = value_int(a->time),
+	    .note = wire_text(args.note),
+	    .revision = wire_u64(a->arena, a->revision));
+	e = row_put(a->txn, STORE_KEY, &key, row, a->diag);
+	if (e == OK) {
+		a->changed = true;
+		*ret = row;
+	}
+	return e;
+}
+
+enum err
+apply_delete_key(struct apply *a, const struct state_command *c,
+    struct value *ret)
+{
+	struct args_delete_key args;
+	struct store_key key;
+	enum err e;
+
+	args_delete_key_read(c->args, &args);
+	key = key_of_data(args.region, args.name);
+	e = row_get(a->txn, STORE_KEY, &key, a->arena, ret, a->diag);
+	if (e == ERR_NOTFOUND)
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "there is no key " STR_FMT " of region " STR_FMT,
+		    STR_ARG(args.name), STR_ARG(args.region));
+	if (e == OK)
+		e = store_delete(a->txn, STORE_KEY, &key, a->diag);
+	a->changed = e == OK;
+	return e;
+}

@@ -1,0 +1,472 @@
+/* Names of objects, and what an operator says of them. */
+#include <stdio.h>
+
+#include "storage/state/internal.h"
+
+/* -- names ---------------------------------------------------------------- */
+
+enum err
+state_name_check(struct str name, const char *what, bool star,
+    struct diag *diag)
+{
+	if (star && str_eq_c(name, "*"))
+		return OK;
+	return name_check(NAME_ID, name, what, diag);
+}
+
+enum err
+state_path_check(struct str path, struct diag *diag)
+{
+	struct str rest = path;
+	size_t n = 0;
+
+	if (path.len > STATE_DATA_PATH_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "a path of %zu bytes is too long, %d are allowed", path.len,
+		    STATE_DATA_PATH_MAX);
+	for (;;) {
+		ptrdiff_t slash = str_find(rest, STR("/"), 0);
+		struct str part = slash < 0 ? rest :
+		    str_from(rest.p, (size_t)slash);
+		enum err e = state_name_check(part, "path's part", false,
+		    diag);
+
+		if (e != OK)
+			return e;
+		if (++n > STATE_DATA_PARTS_MAX)
+			return err_set(diag, ERR_INVAL,
+			    "a path has at most %d parts",
+			    STATE_DATA_PARTS_MAX);
+		if (slash < 0)
+			return OK;
+		rest = str_from(rest.p + slash + 1,
+		    rest.len - (size_t)slash - 1);
+	}
+}
+
+/* Where `star`, each part but the name may be "*". */
+static enum err
+key_parse(struct str text, bool star, struct state_key *ret_key,
+    struct diag *diag)
+{
+	static const char *const whats[4] = { "region", "namespace", "kind",
+		"name" };
+	struct state_key key;
+	struct str *parts[4] = { &key.region, &key.space, &key.kind,
+		&key.name };
+	const struct str whole = text;
+
+	if (text.len >= STATE_KEY_TEXT_MAX)
+		return err_set(diag, ERR_INVAL,
+		    "a key of %zu bytes is too long", text.len);
+	for (int i = 0; i < 4; i++) {
+		const char *slash = text.len == 0 ? NULL :
+		    memchr(text.p, '/', text.len);
+		size_t len = slash == NULL ? text.len :
+		    (size_t)(slash - text.p);
+		enum err e;
+
+		if ((slash == NULL) != (i == 3))
+			return err_set(diag, ERR_INVAL, "\"" STR_FMT "\": a "
+			    "key has four parts, REGION/NAMESPACE/KIND/NAME",
+			    STR_ARG(whole));
+		*parts[i] = str_from(text.p, len);
+		e = state_name_check(*parts[i], whats[i], star && i < 3, diag);
+		if (e != OK)
+			return e;
+		if (slash != NULL)
+			text = str_from(slash + 1, text.len - len - 1);
+	}
+	*ret_key = key;
+	return OK;
+}
+
+enum err
+state_key_parse(struct str text, struct state_key *ret_key, struct diag *diag)
+{
+	return key_parse(text, false, ret_key, diag);
+}
+
+enum err
+state_pattern_parse(struct str text, struct state_key *ret_key,
+    struct diag *diag)
+{
+	return key_parse(text, true, ret_key, diag);
+}
+
+enum err
+state_object_key(struct str text, enum row_object kind,
+    struct state_key *ret_key, struct diag *diag)
+{
+	struct state_key key;
+	enum err e = state_key_parse(text, &key, diag);
+
+	if (e != OK)
+		return e;
+	if (str_eq_c(key.kind, "circuit") != (kind == ROW_CIRCUIT))
+		return err_set(diag, ERR_INVAL, kind == ROW_CIRCUIT ?
+		    "\"" STR_FMT "\": the key of a circuit is "
+		    "REGION/NAMESPACE/circuit/NAME" :
+		    "\"" STR_FMT "\": a target cannot be of kind circuit",
+		    STR_ARG(text));
+	*ret_key = key;
+	return OK;
+}
+
+/* -- specs ---------------------------------------------------------------- */
+
+enum spec_kind { SPEC_TARGET, SPEC_CIRCUIT };
+enum spec_type {
+	SPEC_INT,
+	SPEC_TEXT,
+	SPEC_CHOICE,
+	SPEC_NAME,
+	SPEC_TEXTS,
+	SPEC_KEYS,
+	SPEC_LABELS,
+	SPEC_QUERIES,
+	SPEC_GAUGES,
+	SPEC_ACTUATOR,
+	SPEC_MAP,
+};
+
+static const struct spec_row {
+	enum spec_kind kind;
+	const char *name;
+	enum spec_type type;
+	int64_t min, max;
+	const char *words; /* of a choice, with | between them */
+} spec_rows[] = {
+#define SPEC(kind, name, type, min, max, what) \
+	{ SPEC_##kind, name, SPEC_##type, min, max, NULL },
+#define CHOICE(kind, name, words, what) \
+	{ SPEC_##kind, name, SPEC_CHOICE, 0, 0, words },
+#include "storage/state/spec.def"
+};
+
+enum {
+	QUERY_MAX = 1024, /* bytes */
+	GAUGE_NAME_MAX = 64, /* as SIGNAL_GAUGE_NAME_MAX, which is not below */
+};
+enum { NEAR_MAX = 2 }; /* edits of a name that still suggest another */
+
+static const struct spec_row *
+spec_find(enum spec_kind kind, struct str name)
+{
+	for (size_t i = 0; i < ARRAY_LEN(spec_rows); i++)
+		if (spec_rows[i].kind == kind &&
+		    str_eq_c(name, spec_rows[i].name))
+			return &spec_rows[i];
+	return NULL;
+}
+
+/* Names it by a few edits, or by more than was meant: min_replicas. */
+static enum err
+unknown_field(enum spec_kind kind, struct str name, struct diag *diag)
+{
+	const char *near = NULL;
+	unsigned best = NEAR_MAX + 1;
+
+	for (size_t i = 0; i < ARRAY_LEN(spec_rows); i++) {
+		struct str known = str_from_c(spec_rows[i].name);
+		unsigned d = str_starts_with(name, known) ? NEAR_MAX :
+		    str_distance(name, known);
+
+		if (spec_rows[i].kind == kind && d < best) {
+			best = d;
+			near = spec_rows[i].name;
+		}
+	}
+	if (name.len > STATE_NAME_MAX)
+		name.len = STATE_NAME_MAX;
+	if (near != NULL)
+		return err_set(diag, ERR_INVAL,
+		    "unknown field \"" STR_FMT "\": did you mean \"%s\"?",
+		    STR_ARG(name), near);
+	return err_set(diag, ERR_INVAL, "unknown field \"" STR_FMT "\"; what "
+	    "guards and circuits are set to stands under \"settings\"",
+	    STR_ARG(name));
+}
+
+static enum err
+check_texts(const struct spec_row *row, struct value v, struct diag *diag)
+{
+	if (v.tag != VALUE_ARRAY)
+		return err_set(diag, ERR_INVAL, "%s: a list of text is due",
+		    row->name);
+	if ((int64_t)v.len > row->max)
+		return err_set(diag, ERR_INVAL, "%s: at most %lld are allowed",
+		    row->name, (long long)row->max);
+	for (uint32_t i = 0; i < v.len; i++)
+		if (v.items[i].tag != VALUE_STRING)
+			return err_set(diag, ERR_INVAL,
+			    "%s: item %u is %s, text is due", row->name,
+			    (unsigned)i + 1, value_type_name(v.items[i]));
+	return OK;
+}
+
+static enum err
+check_labels(const struct spec_row *row, struct value v, struct diag *diag)
+{
+	if (v.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL,
+		    "%s: a map from text to text is due", row->name);
+	if ((int64_t)v.len > row->max)
+		return err_set(diag, ERR_INVAL, "%s: at most %lld are allowed",
+		    row->name, (long long)row->max);
+	for (uint32_t i = 0; i < v.len; i++)
+		if (v.pairs[i].key.tag != VALUE_STRING ||
+		    v.pairs[i].val.tag != VALUE_STRING)
+			return err_set(diag, ERR_INVAL,
+			    "%s: names and values must be text", row->name);
+	return OK;
+}
+
+static enum err
+check_queries(const struct spec_row *row, struct value v, struct diag *diag)
+{
+	enum err e = check_labels(row, v, diag);
+
+	for (uint32_t i = 0; e == OK && i < v.len; i++) {
+		struct str query = value_str(v.pairs[i].val);
+
+		e = state_name_check(value_str(v.pairs[i].key),
+		    "name of a query", false, diag);
+		if (e == OK && (query.len == 0 || query.len > QUERY_MAX))
+			e = err_set(diag, ERR_INVAL,
+			    "%s: a query has 1 to %d bytes", row->name,
+			    QUERY_MAX);
+	}
+	return e;
+}
+
+static enum err
+check_gauges(const struct spec_row *row, struct value v, struct diag *diag)
+{
+	static const char *const taken[] = {
+#define METRIC(name) name,
+#include "storage/state/spec.def"
+	};
+	enum err e = check_labels(row, v, diag);
+
+	for (uint32_t i = 0; e == OK && i < v.len; i++) {
+		struct str name = value_str(v.pairs[i].key);
+		struct str merge = value_str(v.pairs[i].val);
+
+		e = state_name_check(name, "name of a gauge", false, diag);
+		if (e == OK && name.len > GAUGE_NAME_MAX)
+			e = err_set(diag, ERR_INVAL,
+			    "%s: a name has at most %d bytes", row->name,
+			    GAUGE_NAME_MAX);
+		for (size_t k = 0; e == OK && k < ARRAY_LEN(taken); k++)
+			if (str_eq_c(name, taken[k]))
+				e = err_set(diag, ERR_INVAL, "%s: %s is a "
+				    "metric of another kind", row->name,
+				    taken[k]);
+		if (e == OK && !str_eq_c(merge, "sum") &&
+		    !str_eq_c(merge, "max") && !str_eq_c(merge, "last"))
+			e = err_set(diag, ERR_INVAL, "%s: " STR_FMT ": "
+			    "\"sum\", \"max\" or \"last\" is due",
+			    row->name, STR_ARG(name));
+	}
+	return e;
+}
+
+#define ACTUATOR(FIELD) \
+	FIELD(agent, STR, OPTIONAL, "its id") \
+	FIELD(labels, MAP, OPTIONAL, "of some")
+WIRE_STRUCT(actuator, ACTUATOR)
+
+static enum err
+check_actuator(const struct spec_row *row, struct value v, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { ACTUATOR(WIRE_SPEC) };
+	struct actuator actuator;
+	struct value labels;
+	enum err e = wire_check(v, fields, ARRAY_LEN(fields), row->name, diag);
+
+	if (e != OK)
+		return e;
+	actuator_read(v, &actuator);
+	labels = actuator.labels;
+	if ((actuator.agent.p != NULL) == value_defined(labels))
+		return err_set(diag, ERR_INVAL,
+		    "%s: either agent or labels is due", row->name);
+	if (value_defined(labels) && labels.len == 0)
+		return err_set(diag, ERR_INVAL, "%s: at least one label is due",
+		    row->name);
+	if (value_defined(labels))
+		return check_labels(row, labels, diag);
+	return state_name_check(actuator.agent, "agent of the actuator", false,
+	    diag);
+}
+
+static enum err
+check_choice(const struct spec_row *row, struct value v, struct diag *diag)
+{
+	struct buf due = { 0 };
+	enum err e = OK;
+
+	for (const char *word = row->words; word != NULL;) {
+		size_t len = strcspn(word, "|");
+		bool last = word[len] == '\0';
+
+		if (str_eq(value_str(v), str_from(word, len)))
+			goto out;
+		buf_printf(&due, "%s\"%.*s\"", due.len == 0 ? "" :
+		    last ? " or " : ", ", (int)len, word);
+		word = last ? NULL : word + len + 1;
+	}
+	e = err_set(diag, ERR_INVAL, "%s: %s is due", row->name,
+	    buf_cstr(&due));
+out:
+	buf_fini(&due);
+	return e;
+}
+
+static enum err
+check_field(const struct spec_row *row, struct value v, struct diag *diag)
+{
+	switch (row->type) {
+	case SPEC_INT:
+		if (v.tag != VALUE_INT)
+			return err_set(diag, ERR_INVAL,
+			    "%s: a whole number is due, not %s", row->name,
+			    value_type_name(v));
+		if (v.i < row->min || v.i > row->max)
+			return err_set(diag, ERR_INVAL,
+			    "%s: %lld is not between %lld and %lld", row->name,
+			    (long long)v.i, (long long)row->min,
+			    (long long)row->max);
+		return OK;
+	case SPEC_TEXT:
+	case SPEC_CHOICE:
+		if (v.tag != VALUE_STRING)
+			return err_set(diag, ERR_INVAL, "%s: text is due, not "
+			    "%s", row->name, value_type_name(v));
+		return row->words == NULL ? OK : check_choice(row, v, diag);
+	case SPEC_NAME:
+		return v.tag == VALUE_STRING ? state_name_check(value_str(v),
+		    row->name, false, diag) : err_set(diag, ERR_INVAL,
+		    "%s: text is due, not %s", row->name, value_type_name(v));
+	case SPEC_TEXTS:
+	case SPEC_KEYS:
+		return check_texts(row, v, diag);
+	case SPEC_LABELS:
+		return check_labels(row, v, diag);
+	case SPEC_QUERIES:
+		return check_queries(row, v, diag);
+	case SPEC_GAUGES:
+		return check_gauges(row, v, diag);
+	case SPEC_ACTUATOR:
+		return check_actuator(row, v, diag);
+	case SPEC_MAP:
+		return v.tag == VALUE_OBJECT ? OK : err_set(diag, ERR_INVAL,
+		    "%s: a map is due, not %s", row->name, value_type_name(v));
+	}
+	return OK;
+}
+
+static enum err
+check_spec(enum spec_kind kind, struct value spec, struct diag *diag)
+{
+	if (spec.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL,
+		    "a map of fields is due, not %s", value_type_name(spec));
+	for (uint32_t i = 0; i < spec.len; i++) {
+		struct value name = spec.pairs[i].key;
+		const struct spec_row *row;
+		enum err e;
+
+		if (name.tag != VALUE_STRING)
+			return err_set(diag, ERR_INVAL,
+			    "the name of a field is %s, text is due",
+			    value_type_name(name));
+		row = spec_find(kind, value_str(name));
+		if (row == NULL)
+			return unknown_field(kind, value_str(name), diag);
+		e = check_field(row, spec.pairs[i].val, diag);
+		if (e != OK)
+			return e;
+	}
+	return OK;
+}
+
+/* What must fit together. */
+#define TARGET_SAID(FIELD) \
+	FIELD(min, I64, REQUIRED, "fewest replicas") \
+	FIELD(max, I64, REQUIRED, "most replicas") \
+	FIELD(replicas, ANY, OPTIONAL, "before the first decision") \
+	FIELD(depends_on, LIST, OPTIONAL, "keys of circuits")
+WIRE_STRUCT(target_said, TARGET_SAID)
+#define CIRCUIT_SAID(FIELD) \
+	FIELD(service, STR, REQUIRED, "what it protects") \
+	FIELD(scope, STR, OPTIONAL, "fleet, zone or agent") \
+	FIELD(each, STR, OPTIONAL, "instance") \
+	FIELD(open_ms, I64, OPTIONAL, "first time it stays open") \
+	FIELD(max_open_ms, I64, OPTIONAL, "longest time; 0 = not said")
+WIRE_STRUCT(circuit_said, CIRCUIT_SAID)
+
+static enum err
+check_depends(struct value keys, struct diag *diag)
+{
+	for (uint32_t i = 0; value_defined(keys) && i < keys.len; i++) {
+		struct diag why = { 0 };
+		struct state_key key;
+		enum err e = state_object_key(value_str(keys.items[i]),
+		    ROW_CIRCUIT, &key, &why);
+
+		if (e != OK)
+			return err_set(diag, e, "depends_on: %s", why.text);
+	}
+	return OK;
+}
+
+enum err
+state_check_target(struct value spec, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { TARGET_SAID(WIRE_SPEC) };
+	struct target_said said;
+	int64_t replicas;
+	enum err e = check_spec(SPEC_TARGET, spec, diag);
+
+	if (e == OK)
+		e = wire_check_types(spec, fields, ARRAY_LEN(fields), NULL,
+		    diag);
+	target_said_read(spec, &said);
+	if (e != OK)
+		return e;
+	if (said.min > said.max)
+		return err_set(diag, ERR_INVAL,
+		    "min (%lld) is above max (%lld)", (long long)said.min,
+		    (long long)said.max);
+	replicas = said.replicas.tag == VALUE_INT ? said.replicas.i : said.min;
+	if (replicas < said.min || replicas > said.max)
+		return err_set(diag, ERR_INVAL,
+		    "replicas: %lld is not between min (%lld) and max (%lld)",
+		    (long long)replicas, (long long)said.min,
+		    (long long)said.max);
+	return check_depends(said.depends_on, diag);
+}
+
+enum err
+state_check_circuit(struct value spec, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { CIRCUIT_SAID(WIRE_SPEC) };
+	struct circuit_said said;
+	enum err e = check_spec(SPEC_CIRCUIT, spec, diag);
+
+	if (e == OK)
+		e = wire_check_types(spec, fields, ARRAY_LEN(fields), NULL,
+		    diag);
+	circuit_said_read(spec, &said);
+	if (e == OK && said.each.p != NULL && said.scope.p != NULL &&
+	    !str_eq_c(said.scope, "fleet"))
+		e = err_set(diag, ERR_INVAL,
+		    "each: only the fleet's circuits have some for instances");
+	if (e != OK)
+		return e;
+	if (said.max_open_ms != 0 && said.max_open_ms < said.open_ms)
+		return err_set(diag, ERR_INVAL, "max_open_ms is below open_ms");
+	return OK;
+}

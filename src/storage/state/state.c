@@ -1,0 +1,129 @@
+/* The state as a whole, and queries of its rows. */
+#include <assert.h>
+#include <stdio.h>
+
+#include "storage/state/internal.h"
+
+enum { COMMIT_ROOM = 2 << 20 };
+
+enum err
+state_open(const char *dir, const struct store_options *options,
+    struct state **ret_state, struct diag *diag)
+{
+	struct store *store;
+	enum err e = store_open(dir, options, &store, diag);
+
+	if (e != OK)
+		return e;
+	*ret_state = mem_zalloc(sizeof(**ret_state));
+	(*ret_state)->store = store;
+	return OK;
+}
+
+void
+state_close(struct state *state)
+{
+	if (state == NULL)
+		return;
+	store_abort(state->txn);
+	store_close(state->store);
+	mem_free(state);
+}
+
+/* Less than half of the map: a commit writes what it changes beside, and what is
+ * done when the state is full needs room, too (see apply.c). */
+uint64_t
+state_quota(struct state *state)
+{
+	uint64_t used, map;
+
+	store_usage(state->store, &used, &map);
+	return MIN(map / 2 - MIN(map / 8, (uint64_t)COMMIT_ROOM),
+	    (uint64_t)STATE_QUOTA_MAX);
+}
+
+enum err
+state_restore(struct state *state, struct str dump, struct diag *diag)
+{
+	assert(state->txn == NULL);
+	return store_restore(state->store, dump, diag);
+}
+
+/* -- views ---------------------------------------------------------------- */
+
+enum err
+state_view_open(struct state *state, struct state_view **ret_view,
+    struct diag *diag)
+{
+	struct state_view view = { 0 };
+	enum err e = store_view(state->store, &view.txn, diag);
+
+	if (e != OK)
+		return e;
+	e = counters_read(view.txn, &view.counters, diag);
+	if (e != OK) {
+		store_abort(view.txn);
+		return e;
+	}
+	*ret_view = mem_alloc(sizeof(**ret_view));
+	**ret_view = view;
+	return OK;
+}
+
+void
+state_view_close(struct state_view *view)
+{
+	if (view == NULL)
+		return;
+	store_abort(view->txn);
+	mem_free(view);
+}
+
+enum err
+state_verify(struct state_view *view, struct diag *diag)
+{
+	return store_verify(view->txn, diag);
+}
+
+enum err
+state_dump(struct state_view *view, struct buf *out, struct diag *diag)
+{
+	return store_dump(view->txn, out, diag);
+}
+
+enum err
+state_check_dump(struct str dump, struct diag *diag)
+{
+	return store_dump_check(dump, diag);
+}
+
+uint64_t
+stamp_digest(const struct store_stamp *stamp)
+{
+	uint64_t digest = 0;
+
+	for (size_t i = 0; i < sizeof(digest); i++)
+		digest = digest << 8 | stamp->hash[i];
+	return digest == 0 ? 1 : digest; /* an empty state has one, too */
+}
+
+enum err
+state_status(struct state_view *view, struct state_status *ret,
+    struct diag *diag)
+{
+	const struct store_stamp *stamp = store_stamp(view->txn);
+
+	UNUSED(diag);
+	*ret = (struct state_status){
+		.index = stamp->index,
+		.term = stamp->term,
+		.revision = view->counters.n[COUNTER_REVISION],
+		.timeline = view->counters.n[COUNTER_TIMELINE],
+		.time = (int64_t)view->counters.n[COUNTER_TIME],
+		.rows = stamp->rows,
+		.bytes = stamp->bytes,
+		.digest = stamp_digest(stamp),
+	};
+	hex_encode(stamp->hash, SHA256_SIZE, ret->hash);
+	return OK;
+}

@@ -1,0 +1,222 @@
+/* libyaml's events: nesting, anchors and aliases, documents. What is made of them
+ * says a maker. Go's yaml.v3 is a port of libyaml, so that where and why a text
+ * is no YAML is the same.
+ *
+ * Events and not libyaml's document tree, so that nothing is built that was not
+ * counted: nesting is limited, and what aliases stand for is counted or they are
+ * refused, since few bytes could stand for many. */
+#include <stdlib.h>
+
+#include "value/yaml/internal.h"
+#include "value/yaml/yaml.h"
+
+/* What an alias stands for. */
+struct anchor {
+	bool whole; /* false while it is read */
+	union yaml_made made;
+	size_t nodes;
+	unsigned height;
+};
+
+enum err
+yaml_fail(struct yaml_reader *r, enum err e, const char *what)
+{
+	yaml_mark_t at = r->event.start_mark;
+
+	if (r->go)
+		return err_set(r->diag, e, "yaml: %s", what);
+	return err_at(r->diag, e, r->file, (unsigned)at.line + 1,
+	    (unsigned)at.column + 1, "%s", what);
+}
+
+static enum err
+fail_depth(struct yaml_reader *r)
+{
+	return yaml_fail(r, ERR_LIMIT,
+	    arena_printf(r->arena, "nested more than %d deep", YAML_DEPTH_MAX));
+}
+
+/* Go's library counts lines from 0 where the parser and not the scanner fails, and
+ * does not name the first. */
+static enum err
+fail_as_go(struct yaml_reader *r)
+{
+	const yaml_parser_t *p = &r->parser;
+	const char *what = p->problem == NULL ? "unknown problem parsing YAML "
+	    "content" : p->problem;
+	size_t line = p->context_mark.line != 0 ? p->context_mark.line :
+						  p->problem_mark.line;
+
+	if (line != 0 && p->error == YAML_SCANNER_ERROR)
+		line++;
+	return line == 0 ? err_set(r->diag, ERR_SYNTAX, "yaml: %s", what) :
+	    err_set(r->diag, ERR_SYNTAX, "yaml: line %zu: %s", line, what);
+}
+
+enum err
+yaml_next(struct yaml_reader *r)
+{
+	const yaml_parser_t *p = &r->parser;
+
+	if (r->has_event)
+		yaml_event_delete(&r->event);
+	r->has_event = yaml_parser_parse(&r->parser, &r->event);
+	if (r->has_event)
+		return OK;
+	if (r->go)
+		return fail_as_go(r);
+	return err_at(r->diag, ERR_SYNTAX, r->file,
+	    (unsigned)p->problem_mark.line + 1,
+	    (unsigned)p->problem_mark.column + 1, "%s%s%s",
+	    p->context == NULL ? "" : p->context,
+	    p->context == NULL ? "" : ": ",
+	    p->problem == NULL ? "not YAML" : p->problem);
+}
+
+/* The name that the node of the current event gets, NULL where it has none. */
+static const char *
+anchor_name(const struct yaml_reader *r)
+{
+	switch (r->event.type) {
+	case YAML_SCALAR_EVENT:
+		return (const char *)r->event.data.scalar.anchor;
+	case YAML_SEQUENCE_START_EVENT:
+		return (const char *)r->event.data.sequence_start.anchor;
+	case YAML_MAPPING_START_EVENT:
+		return (const char *)r->event.data.mapping_start.anchor;
+	default:
+		return NULL;
+	}
+}
+
+bool
+yaml_is_merge(const struct yaml_reader *r)
+{
+	const char *tag = (const char *)r->event.data.scalar.tag;
+
+	return r->go && r->event.type == YAML_SCALAR_EVENT &&
+	    (tag == NULL ? r->event.data.scalar.style ==
+		YAML_PLAIN_SCALAR_STYLE : strcmp(tag, YAML_CORE "merge") == 0) &&
+	    strcmp((const char *)r->event.data.scalar.value, "<<") == 0;
+}
+
+static MUST_CHECK enum err
+read_alias(struct yaml_reader *r, union yaml_made *ret)
+{
+	const struct anchor *anchor;
+	const char *name;
+
+	if (!r->go)
+		return yaml_fail(r, ERR_SYNTAX, "aliases are not supported");
+	name = (const char *)r->event.data.alias.anchor;
+	anchor = map_get(&r->anchors, str_from_c(name));
+	if (anchor == NULL)
+		return yaml_fail(r, ERR_SYNTAX, arena_printf(r->arena,
+		    "unknown anchor '%s' referenced", name));
+	if (!anchor->whole)
+		return yaml_fail(r, ERR_SYNTAX, arena_printf(r->arena,
+		    "anchor '%s' value contains itself", name));
+	if (r->depth + anchor->height > YAML_DEPTH_MAX)
+		return fail_depth(r);
+	r->deepest = MAX(r->deepest, r->depth + anchor->height);
+	r->n_nodes += anchor->nodes;
+	r->n_aliased += anchor->nodes;
+	if (r->n_aliased > YAML_ALIASED_MAX)
+		return yaml_fail(r, ERR_SYNTAX,
+		    "document contains excessive aliasing"); /* as in Go */
+	*ret = anchor->made;
+	return OK;
+}
+
+static MUST_CHECK enum err
+read_content(struct yaml_reader *r, union yaml_made *ret)
+{
+	bool mapping = r->event.type == YAML_MAPPING_START_EVENT;
+	enum err e;
+
+	if (r->event.type == YAML_SCALAR_EVENT)
+		return r->maker->scalar(r, ret);
+	if (!mapping && r->event.type != YAML_SEQUENCE_START_EVENT)
+		return yaml_fail(r, ERR_SYNTAX, "expected a value");
+	if (r->depth >= YAML_DEPTH_MAX)
+		return fail_depth(r);
+	r->depth++;
+	r->deepest = MAX(r->deepest, r->depth);
+	e = r->maker->collection(r, mapping, ret);
+	r->depth--;
+	return e;
+}
+
+enum err
+yaml_read(struct yaml_reader *r, union yaml_made *ret)
+{
+	const char *name = anchor_name(r);
+	size_t before = r->n_nodes++;
+	unsigned deepest = r->deepest;
+	struct anchor *anchor;
+	enum err e;
+
+	if (r->event.type == YAML_ALIAS_EVENT)
+		return read_alias(r, ret);
+	if (name == NULL || !r->go)
+		return read_content(r, ret);
+	anchor = arena_zalloc(r->arena, sizeof(*anchor));
+	name = arena_strdup(r->arena, name);
+	IGNORED(map_put(&r->anchors, str_from_c(name), anchor) != NULL);
+	r->deepest = r->depth;
+	e = read_content(r, ret);
+	if (e != OK)
+		return e;
+	*anchor = (struct anchor){ true, *ret, r->n_nodes - before,
+		r->deepest - r->depth };
+	r->deepest = MAX(deepest, r->deepest);
+	return OK;
+}
+
+/* Stream start, at most one document that is read, stream end. */
+static MUST_CHECK enum err
+read_stream(struct yaml_reader *r, union yaml_made *ret)
+{
+	enum err e = yaml_next(r);
+
+	if (e == OK)
+		e = yaml_next(r);
+	if (e == OK && r->event.type == YAML_DOCUMENT_START_EVENT) {
+		e = yaml_next(r);
+		if (e == OK)
+			e = yaml_read(r, ret);
+		if (e == OK)
+			e = yaml_next(r); /* the document's end */
+		if (e == OK && r->whole)
+			e = yaml_next(r);
+	}
+	if (e == OK && !r->go && r->event.type != YAML_STREAM_END_EVENT)
+		return yaml_fail(r, ERR_SYNTAX, "a second document");
+	while (e == OK && r->whole && r->event.type != YAML_STREAM_END_EVENT)
+		e = yaml_next(r);
+	return e;
+}
+
+enum err
+yaml_read_text(struct yaml_reader *r, struct str text, union yaml_made *ret)
+{
+	union yaml_made made = *ret;
+	enum err e;
+
+	if (text.len > YAML_BYTES_MAX)
+		return err_at(r->diag, ERR_LIMIT, r->file, 0, 0,
+		    "YAML text of %zu bytes is too long", text.len);
+	if (!yaml_parser_initialize(&r->parser))
+		abort();
+	yaml_parser_set_input_string(&r->parser,
+	    (const unsigned char *)(text.len == 0 ? "" : text.p), text.len);
+	e = read_stream(r, &made);
+	if (r->has_event)
+		yaml_event_delete(&r->event);
+	yaml_parser_delete(&r->parser);
+	vec_fini(&r->stack);
+	map_fini(&r->anchors);
+	if (e == OK)
+		*ret = made;
+	return e;
+}

@@ -1,0 +1,162 @@
+/* Rows as structs, and back. */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "api/row/row.h"
+
+static struct arena *arena;
+
+static int
+begin(void **state)
+{
+	UNUSED(state);
+	arena = arena_new();
+	return 0;
+}
+
+static int
+end(void **state)
+{
+	UNUSED(state);
+	arena_free(arena);
+	return 0;
+}
+
+static struct value
+json(const char *text)
+{
+	struct value v;
+
+	assert_int_equal(value_from_json(arena, str_from_c(text),
+	    &json_limits_default, &v, NULL), OK);
+	return v;
+}
+
+static void
+fields_and_parts_are_read_by_their_tables(void **state)
+{
+	struct row_circuit c;
+
+	UNUSED(state);
+	row_circuit_read(json("{\"key\": \"eu/shop/circuit/db\","
+	    "\"mode\": \"forced_open\", \"state\": \"half_open\","
+	    "\"since\": 12, \"generation\": 3, \"permits\": {\"total\": 10,"
+	    "\"agents\": {\"n1\": 10}}, \"spec\": {\"scope\": \"zone\"}}"),
+	    &c);
+	assert_true(c.known && str_eq_c(c.key, "eu/shop/circuit/db"));
+	assert_int_equal(c.mode, ROW_HELD_OPEN);
+	assert_int_equal(c.state, ROW_HALF_OPEN);
+	assert_int_equal(c.since, 12);
+	assert_int_equal(c.generation, 3);
+	assert_int_equal(c.permits.total, 10);
+	assert_int_equal(c.permits.agents.tag, VALUE_OBJECT);
+	assert_int_equal(c.spec.scope, ROW_ZONE);
+	assert_false(c.hold.known);
+}
+
+static void
+what_is_absent_or_of_another_type_reads_as_its_fallback(void **state)
+{
+	static const char odd[] = "{\"tick\": \"x\", \"desired\": -1,"
+	    "\"pin\": 3, \"spec\": null, \"version\": null, \"key\": 5,"
+	    "\"memory\": null}";
+	static const char *const texts[] = { "{}", "null", "7", odd };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+		struct row_target t;
+
+		row_target_read(json(texts[i]), &t);
+		assert_int_equal(t.known, texts[i][0] == '{');
+		assert_true(t.tick == INT64_MIN);
+		assert_int_equal(t.desired, 0);
+		assert_true(t.version == UINT64_MAX);
+		assert_int_equal(t.key.len, 0);
+		assert_false(t.hold.known);
+		assert_true(t.hold.until == INT64_MAX);
+		assert_int_equal(t.spec.max, UINT32_MAX);
+		assert_false(value_defined(t.memory));
+	}
+}
+
+static void
+assert_json(struct value v, const char *text)
+{
+	struct buf out = { 0 };
+
+	value_to_json(v, JSON_COMPACT, &out);
+	buf_add_byte(&out, '\0');
+	assert_string_equal(out.data, text);
+	buf_fini(&out);
+}
+
+static void
+what_is_written_has_the_names_by_which_it_is_read(void **state)
+{
+	struct value row = ROW_WRITE(arena, circuit,
+	    .state = row_word_value(ROW_WORDS_state, ROW_OPEN),
+	    .opens = value_int(0), .reason = VALUE_UNDEF,
+	    .hold = ROW_WRITE(arena, hold, .by = value_string(STR("ann"))));
+	struct row_circuit c;
+
+	UNUSED(state);
+	assert_json(row, "{\"forced\":{\"by\":\"ann\"},\"opens\":0,"
+	    "\"state\":\"open\"}");
+	row_circuit_read(row, &c);
+	assert_int_equal(c.state, ROW_OPEN);
+	assert_true(str_eq_c(c.hold.by, "ann"));
+}
+
+static void
+a_row_that_is_rewritten_keeps_what_nobody_knows(void **state)
+{
+	struct value was = json("{\"desired\": 3, \"later\": [1],"
+	    "\"pin\": {}, \"reason\": \"x\"}");
+
+	UNUSED(state);
+	assert_json(ROW_REWRITE(arena, was, target, .hold = VALUE_NIL,
+	    .desired = value_int(4), .tick = value_int(7)),
+	    "{\"desired\":4,\"later\":[1],\"reason\":\"x\",\"tick\":7}");
+	assert_json(ROW_REWRITE(arena, VALUE_UNDEF, target,
+	    .desired = value_int(4), .hold = VALUE_NIL), "{\"desired\":4}");
+}
+
+static void
+every_word_reads_as_itself(void **state)
+{
+	int word = -1;
+
+	UNUSED(state);
+#define X(ident, text) \
+	assert_true(row_word_read(LIST, STR(text), &word)); \
+	assert_int_equal(word, ROW_##ident); \
+	assert_string_equal(row_word(LIST, word), text);
+#define LIST ROW_WORDS_state
+	ROW_STATES(X)
+#undef LIST
+#define LIST ROW_WORDS_mode
+	ROW_MODES(X)
+#undef LIST
+#undef X
+	assert_false(row_word_read(ROW_WORDS_state, STR("opened"), &word));
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(fields_and_parts_are_read_by_their_tables),
+		cmocka_unit_test(
+		    what_is_absent_or_of_another_type_reads_as_its_fallback),
+		cmocka_unit_test(
+		    what_is_written_has_the_names_by_which_it_is_read),
+		cmocka_unit_test(
+		    a_row_that_is_rewritten_keeps_what_nobody_knows),
+		cmocka_unit_test(every_word_reads_as_itself),
+	};
+
+	return cmocka_run_group_tests(tests, begin, end);
+}

@@ -1,0 +1,152 @@
+/* A share of the calls: as many as it says, evenly, and always the same. */
+#include "fixture.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { HALF_OPEN = 2 };
+
+static void
+a_share_is_even_over_any_calls(void **state)
+{
+	UNUSED(state);
+	for (unsigned percent = 1; percent <= 100; percent++) {
+		uint64_t share = circuit_share(percent);
+
+		/* Of all calls, every second, every third ... */
+		for (uint64_t step = 1; step <= 3; step++) {
+			int64_t let = 0;
+
+			for (int64_t i = 0; i < 2000; i++) {
+				let += circuit_place_at((uint64_t)i * step) <
+				    share;
+				assert_true(llabs(let * 100 - (i + 1) *
+				    percent) <= 600);
+			}
+		}
+	}
+	assert_int_equal(circuit_share(100), CIRCUIT_ALL);
+	assert_int_equal(circuit_share(200), CIRCUIT_ALL);
+	assert_int_equal(circuit_share(-1), 0);
+	assert_int_equal(circuit_share(NAN), 0);
+}
+
+static void
+callers_have_other_places_at_other_circuits(void **state)
+{
+	uint64_t a = circuit_seed(STR("eu/a/circuit/x"));
+	uint64_t b = circuit_seed(STR("eu/b/circuit/x"));
+	uint64_t half = circuit_share(50);
+	unsigned both = 0;
+
+	UNUSED(state);
+	for (unsigned i = 0; i < 4000; i++) {
+		struct str caller = str_from((const char *)&i, sizeof(i));
+
+		both += circuit_place_of(a, caller) < half &&
+		    circuit_place_of(b, caller) < half;
+	}
+	assert_in_range(both, 900, 1100);
+}
+
+static unsigned
+let(struct regent_circuit *circuit, unsigned n)
+{
+	struct regent_circuit_answer answer;
+	unsigned sum = 0;
+
+	for (unsigned i = 0; i < n; i++) {
+		bool allow = regent_circuit_check(circuit, &answer);
+
+		assert_false(answer.probe);
+		assert_int_equal(answer.state, REGENT_CIRCUIT_HALF_OPEN);
+		assert_string_equal(answer.reason,
+		    allow ? "" : CIRCUIT_SHARE_REASON);
+		sum += allow;
+	}
+	return sum;
+}
+
+/* A process for each call, as some servers work: they share one sequence. */
+static void
+processes_let_a_share_through_together(void **state)
+{
+	struct regent_circuit *circuit;
+	struct world world;
+	unsigned sum = 0;
+	int status;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	world.entry.share = circuit_share(25);
+	world_tell(&world, HALF_OPEN, 2);
+	circuit = world_open(&world, "payments");
+	assert_in_range(let(circuit, 1000), 245, 255);
+	/* As the agent does: a thread's own word is read while it is young. */
+	assert_true(world_drain(&world));
+	fflush(stdout);
+	for (unsigned i = 0; i < 100; i++) {
+		pid_t pid;
+
+		circuit_table_beat(world.table, clock_mono_ns());
+		pid = fork();
+		assert_true(pid >= 0);
+		if (pid == 0)
+			_exit((int)let(circuit, 1));
+		assert_int_equal(waitpid(pid, &status, 0), pid);
+		sum += (unsigned)WEXITSTATUS(status);
+	}
+	assert_in_range(sum, 22, 28);
+	assert_true(world_drain(&world));
+	assert_in_range(world.began, 267, 283);
+	assert_int_equal(world.began + world.by_call[REGENT_CALL_REJECTED],
+	    1100);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+static void
+a_caller_is_in_or_out(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct regent_circuit *circuit;
+	struct world world;
+	unsigned in = 0;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	world.entry.share = circuit_share(30);
+	world_tell(&world, HALF_OPEN, 2);
+	circuit = world_open(&world, "payments");
+	for (unsigned i = 0; i < 1000; i++) {
+		const char *caller = (const char *)&i;
+		bool allow = regent_circuit_check_for(circuit, caller,
+		    sizeof(i), &answer);
+
+		/* The agent, asked over HTTP, says the same. */
+		assert_int_equal(allow, circuit_place_of(circuit_seed(
+		    STR(KEY)), str_from(caller, sizeof(i))) <
+		    circuit_share(30));
+		assert_int_equal(regent_circuit_check_for(circuit, caller,
+		    sizeof(i), &answer), allow);
+		in += allow;
+	}
+	assert_in_range(in, 260, 340);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_share_is_even_over_any_calls),
+		cmocka_unit_test(callers_have_other_places_at_other_circuits),
+		cmocka_unit_test(processes_let_a_share_through_together),
+		cmocka_unit_test(a_caller_is_in_or_out),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

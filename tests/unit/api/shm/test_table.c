@@ -1,0 +1,627 @@
+/* The table: what applications read, across changes and restarts. */
+#include "fixture.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "api/shm/layout.h"
+
+#define S(seconds) ((seconds)*NS_PER_S)
+
+static struct regent_circuit_answer
+check(struct regent_circuit *circuit)
+{
+	struct regent_circuit_answer answer;
+	bool allow = regent_circuit_check(circuit, &answer);
+
+	assert_int_equal(allow, answer.allow);
+	return answer;
+}
+
+static void
+a_closed_circuit_allows(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct regent_circuit *circuit;
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	answer = check(circuit);
+	assert_true(answer.allow);
+	assert_false(answer.probe);
+	assert_int_equal(answer.state, REGENT_CIRCUIT_CLOSED);
+	assert_string_equal(answer.reason, "");
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+static void
+an_open_circuit_denies_and_says_when_to_come_again(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct regent_circuit *circuit;
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	world.entry.retry_ns = clock_mono_ns() + S(50);
+	world_tell(&world, CIRCUIT_OPEN, 1);
+	answer = check(circuit);
+	assert_false(answer.allow);
+	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
+	assert_string_equal(answer.reason, "the circuit is open");
+	assert_in_range(answer.retry_after_ms, 1, 51000);
+	world.entry.mode = REGENT_CIRCUIT_FORCED_OPEN;
+	world_tell(&world, CIRCUIT_OPEN, 1);
+	answer = check(circuit);
+	assert_int_equal(answer.mode, REGENT_CIRCUIT_FORCED_OPEN);
+	assert_string_equal(answer.reason, "forced open");
+	world.entry.mode = REGENT_CIRCUIT_FORCED_CLOSED;
+	world_tell(&world, CIRCUIT_CLOSED, 1);
+	answer = check(circuit);
+	assert_true(answer.allow);
+	assert_int_equal(answer.mode, REGENT_CIRCUIT_FORCED_CLOSED);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+static void
+a_denial_is_counted_as_a_rejection(void **state)
+{
+	struct regent_circuit *circuit;
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	world_tell(&world, CIRCUIT_OPEN, 1);
+	assert_false(check(circuit).allow);
+	assert_false(check(circuit).allow);
+	assert_true(world_drain(&world));
+	assert_int_equal(world.by_call[REGENT_CALL_REJECTED], 2);
+	assert_int_equal(world.calls, 2);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+static void
+put(struct world *world, const char *const names[], size_t n)
+{
+	size_t i;
+
+	circuit_table_begin(world->table);
+	for (i = 0; i < n; i++)
+		assert_true(circuit_table_put(world->table,
+		    str_from_c(names[i]), &world->entry));
+	circuit_table_end(world->table);
+}
+
+static const char *
+name_of(struct regent_circuit *circuit, struct regent_circuit_status *status)
+{
+	regent_circuit_look(circuit, status);
+	return status->name;
+}
+
+static void
+a_circuit_is_found_by_its_key_or_the_end_of_one(void **state)
+{
+	static const char *const names[] = { "eu/shop/circuit/payments",
+		"eu/shop/circuit/mail", "eu/bank/circuit/mail" };
+	struct regent_circuit_status status;
+	struct regent_circuit *circuit;
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	put(&world, names, 3);
+	circuit = world_open(&world, "payments");
+	assert_string_equal(name_of(circuit, &status), names[0]);
+	regent_circuit_close(circuit);
+	circuit = world_open(&world, "bank/circuit/mail");
+	assert_string_equal(name_of(circuit, &status), names[2]);
+	regent_circuit_close(circuit);
+	circuit = world_open(&world, "mail"); /* two end so */
+	assert_string_equal(name_of(circuit, &status), "");
+	assert_true(check(circuit).allow);
+	regent_circuit_close(circuit);
+	circuit = world_open(&world, "ayments");
+	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_UNKNOWN);
+	assert_int_equal(check(circuit).ticket, 0);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+static void
+the_policys_settings_are_there_as_they_are(void **state)
+{
+	struct regent_circuit_status status;
+	struct regent_circuit *circuit;
+	char text[2 * CIRCUIT_SETTINGS_SIZE];
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	world.entry.settings = STR("{\"timeout_ms\":250}");
+	world.entry.permits = 7;
+	world_tell(&world, CIRCUIT_CLOSED, 41);
+	regent_circuit_look(circuit, &status);
+	assert_string_equal(status.settings, "{\"timeout_ms\":250}");
+	assert_int_equal(status.permits, 7);
+	assert_int_equal(status.generation, 41);
+	assert_true(status.agent_lives);
+	/* Too long: left out, and not cut. */
+	memset(text, 'x', sizeof(text));
+	world.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE);
+	world_tell(&world, CIRCUIT_CLOSED, 41);
+	regent_circuit_look(circuit, &status);
+	assert_string_equal(status.settings, "");
+	world.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE - 1);
+	world_tell(&world, CIRCUIT_CLOSED, 41);
+	regent_circuit_look(circuit, &status);
+	assert_int_equal(strlen(status.settings), CIRCUIT_SETTINGS_SIZE - 1);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+/* -- without an agent ----------------------------------------------------- */
+
+static void
+open_lapses_when_its_time_is_over_and_no_agent_lives(void **state)
+{
+	struct regent_circuit *circuit;
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	world.entry.until_ns = clock_mono_ns() - S(1);
+	world_tell(&world, CIRCUIT_OPEN, 1);
+	/* An agent that lives knows why it is still open. */
+	assert_false(check(circuit).allow);
+	circuit_table_beat(world.table, clock_mono_ns() - S(10));
+	assert_true(check(circuit).allow);
+	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
+	world.entry.until_ns = INT64_MAX; /* an operator's */
+	world_tell(&world, CIRCUIT_OPEN, 1);
+	assert_false(check(circuit).allow);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+static void
+without_an_agent_calls_are_allowed_and_reports_dropped(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct regent_circuit *circuit;
+
+	UNUSED(state);
+	assert_int_equal(regent_circuit_open("/tmp/regent-no-such", "payments",
+	    &circuit), 0);
+	answer = check(circuit);
+	assert_true(answer.allow);
+	assert_int_equal(answer.state, REGENT_CIRCUIT_UNKNOWN);
+	assert_false(regent_circuit_report(circuit, &answer, 0, 5));
+	regent_circuit_close(circuit);
+	assert_int_equal(regent_circuit_open(NULL, "", &circuit), EINVAL);
+	regent_circuit_close(NULL);
+}
+
+static bool
+wait_for_state(struct regent_circuit *circuit, enum regent_circuit_state due)
+{
+	unsigned i;
+
+	for (i = 0; i < 2000 && check(circuit).state != due; i++)
+		usleep(10000);
+	return check(circuit).state == due;
+}
+
+static void
+an_agent_that_comes_later_is_noticed(void **state)
+{
+	struct circuit_table *table;
+	struct regent_circuit *circuit;
+	struct world world;
+	char dir[128];
+
+	UNUSED(state);
+	world_begin(&world, "");
+	IGNORED(snprintf(dir, sizeof(dir), "%s/later", world.dir) < 0);
+	assert_int_equal(regent_circuit_open(dir, "payments", &circuit), 0);
+	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_UNKNOWN);
+	assert_int_equal(circuit_table_open(dir, "", &table, NULL), OK);
+	assert_true(circuit_table_put(table, STR(KEY), &world.entry));
+	assert_true(wait_for_state(circuit, REGENT_CIRCUIT_CLOSED));
+	circuit_table_close(table);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+static void
+a_circuit_that_comes_later_is_noticed(void **state)
+{
+	struct regent_circuit *circuit, *other;
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	other = world_open(&world, "eu/shop/circuit/other");
+	assert_int_equal(check(other).state, REGENT_CIRCUIT_UNKNOWN);
+	put(&world, (const char *const[]){ KEY, "eu/shop/circuit/other" }, 2);
+	assert_true(wait_for_state(other, REGENT_CIRCUIT_CLOSED));
+	/* And so is one that goes. */
+	world_tell(&world, CIRCUIT_CLOSED, 1);
+	assert_int_equal(check(other).state, REGENT_CIRCUIT_UNKNOWN);
+	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
+	regent_circuit_close(circuit);
+	regent_circuit_close(other);
+	world_end(&world);
+}
+
+static void
+an_agent_that_restarts_is_followed_at_once(void **state)
+{
+	struct regent_circuit *circuit;
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
+	world_restart(&world, "");
+	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
+	world_tell(&world, CIRCUIT_OPEN, 2);
+	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_OPEN);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+static void
+files_that_were_removed_and_made_again_are_found(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct regent_circuit *circuit;
+	char path[128];
+	struct world world;
+	unsigned i;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	IGNORED(snprintf(path, sizeof(path), "%s/table", world.dir) < 0);
+	assert_int_equal(unlink(path), 0);
+	IGNORED(snprintf(path, sizeof(path), "%s/ring.%u", world.dir,
+	    geteuid()) < 0);
+	assert_int_equal(unlink(path), 0);
+	world_restart(&world, "");
+	world_tell(&world, CIRCUIT_CLOSED, 1);
+	/* A thread looks at the clock every so many checks. */
+	for (i = 0; i < 2000 && world.calls == 0; i++) {
+		unsigned k;
+
+		usleep(10000);
+		for (k = 0; k < 200; k++)
+			answer = check(circuit);
+		IGNORED(regent_circuit_report(circuit, &answer, 0, 1));
+		assert_true(world_drain(&world));
+	}
+	assert_int_equal(world.calls, 1);
+	world_tell(&world, CIRCUIT_OPEN, 1);
+	assert_false(check(circuit).allow);
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+/* By anybody who may: the agent neither dies of it nor goes on without. */
+static void
+a_table_that_is_damaged_or_gone_is_made_again(void **state)
+{
+	struct regent_circuit *circuit;
+	struct diag diag = { 0 };
+	char path[128];
+	struct world world;
+	int how;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	IGNORED(snprintf(path, sizeof(path), "%s/table", world.dir) < 0);
+	assert_false(circuit_table_mend(world.table, &diag));
+	for (how = 0; how < 2; how++) {
+		assert_int_equal(how == 0 ? truncate(path, 0) : unlink(path),
+		    0);
+		circuit_table_beat(world.table, clock_mono_ns());
+		assert_true(circuit_table_mend(world.table, &diag));
+		assert_false(circuit_table_mend(world.table, &diag));
+		circuit_table_beat(world.table, clock_mono_ns());
+		world_tell(&world, CIRCUIT_OPEN, 1);
+		circuit = world_open(&world, KEY);
+		assert_false(check(circuit).allow);
+		regent_circuit_close(circuit);
+	}
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(chmod(world.dir, 0777), 0);
+	assert_false(circuit_table_mend(world.table, &diag));
+	assert_int_equal(diag.code, ERR_DENIED);
+	world_tell(&world, CIRCUIT_CLOSED, 2); /* to nobody */
+	world_end(&world);
+}
+
+/* -- the directory -------------------------------------------------------- */
+
+static void
+one_directory_has_one_agent(void **state)
+{
+	struct circuit_table *second;
+	struct diag diag = { 0 };
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	assert_int_equal(circuit_table_open(world.dir, "", &second, &diag),
+	    ERR_BUSY);
+	world_end(&world);
+}
+
+static unsigned
+mode_of(const struct world *world, const char *name)
+{
+	char path[128];
+	struct stat st;
+
+	IGNORED(snprintf(path, sizeof(path), "%s/%s", world->dir, name) < 0);
+	assert_int_equal(stat(path, &st), 0);
+	assert_int_equal(st.st_uid, geteuid());
+	return st.st_mode & 07777;
+}
+
+static void
+all_may_read_the_table_and_nobody_else_the_ring(void **state)
+{
+	char ring[32];
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	IGNORED(snprintf(ring, sizeof(ring), "ring.%u", geteuid()) < 0);
+	assert_int_equal(mode_of(&world, "table"), 0644);
+	assert_int_equal(mode_of(&world, ring), 0600);
+	assert_int_equal(mode_of(&world, "lock"), 0600);
+	world_end(&world);
+}
+
+static void
+a_new_directory_is_for_all_to_enter(void **state)
+{
+	struct circuit_table *table;
+	mode_t before = umask(077);
+	struct world world;
+	char dir[128];
+
+	UNUSED(state);
+	world_begin(&world, "");
+	IGNORED(snprintf(dir, sizeof(dir), "%s/a/b", world.dir) < 0);
+	assert_int_equal(circuit_table_open(dir, "", &table, NULL), OK);
+	assert_int_equal(mode_of(&world, "a"), 0755);
+	assert_int_equal(mode_of(&world, "a/b"), 0755);
+	assert_int_equal(mode_of(&world, "a/b/table"), 0644);
+	circuit_table_close(table);
+	world_end(&world);
+	IGNORED(umask(before) != 077);
+}
+
+static void
+a_directory_where_others_may_write_is_refused(void **state)
+{
+	struct circuit_table *table;
+	struct diag diag = { 0 };
+	char dir[] = "/tmp/regent-circuit-XXXXXX";
+
+	UNUSED(state);
+	assert_non_null(mkdtemp(dir));
+	assert_int_equal(chmod(dir, 01777), 0);
+	assert_int_equal(circuit_table_open(dir, "", &table, &diag),
+	    ERR_DENIED);
+	assert_int_equal(rmdir(dir), 0);
+}
+
+static void
+a_damaged_table_is_replaced(void **state)
+{
+	char path[128];
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	IGNORED(snprintf(path, sizeof(path), "%s/table", world.dir) < 0);
+	circuit_table_close(world.table);
+	assert_int_equal(truncate(path, 1000), 0);
+	assert_int_equal(circuit_table_open(world.dir, "", &world.table, NULL),
+	    OK);
+	world_tell(&world, CIRCUIT_CLOSED, 1);
+	circuit_table_close(world.table);
+	/* Of another version, too. */
+	assert_int_equal(truncate(path, 0), 0);
+	assert_int_equal(truncate(path, sizeof(struct circuit_table_map)), 0);
+	assert_int_equal(circuit_table_open(world.dir, "", &world.table, NULL),
+	    OK);
+	world_tell(&world, CIRCUIT_CLOSED, 1);
+	world_end(&world);
+}
+
+static void
+a_full_table_says_so_and_makes_room_again(void **state)
+{
+	char name[64];
+	struct world world;
+	unsigned i;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit_table_begin(world.table);
+	for (i = 0; i < CIRCUIT_SLOTS_MAX - 1; i++) {
+		IGNORED(snprintf(name, sizeof(name), "eu/a/circuit/%u", i) < 0);
+		assert_true(circuit_table_put(world.table, str_from_c(name),
+		    &world.entry));
+	}
+	assert_false(circuit_table_put(world.table, STR("eu/a/circuit/more"),
+	    &world.entry));
+	circuit_table_end(world.table); /* KEY was not told: it goes */
+	circuit_table_begin(world.table);
+	assert_true(circuit_table_put(world.table, STR("eu/a/circuit/more"),
+	    &world.entry));
+	assert_false(circuit_table_put(world.table, STR(""), &world.entry));
+	world_end(&world);
+}
+
+/* -- at once -------------------------------------------------------------- */
+
+struct reader {
+	struct regent_circuit *circuit;
+	atomic_bool stop, torn;
+};
+
+/* Generation, permits and settings are told together: 7 times the generation,
+ * and its digits. */
+static void *
+read_on(void *data)
+{
+	struct reader *reader = data;
+	struct regent_circuit_status status;
+	char due[64];
+
+	while (!atomic_load(&reader->stop)) {
+		regent_circuit_look(reader->circuit, &status);
+		IGNORED(snprintf(due, sizeof(due), "{\"n\":%llu}",
+		    (unsigned long long)status.generation) < 0);
+		if (status.permits != status.generation * 7 ||
+		    strcmp(status.settings, due) != 0)
+			atomic_store(&reader->torn, true);
+	}
+	return NULL;
+}
+
+static void
+a_circuit_is_read_before_a_change_or_after_it(void **state)
+{
+	struct reader reader = { 0 };
+	struct world world;
+	pthread_t thread;
+	char text[64];
+	uint64_t i;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	reader.circuit = world_open(&world, KEY);
+	for (i = 1; i <= 20000; i++) {
+		IGNORED(snprintf(text, sizeof(text), "{\"n\":%llu}",
+		    (unsigned long long)i) < 0);
+		world.entry.permits = (uint32_t)(7 * i);
+		world.entry.settings = str_from_c(text);
+		world_tell(&world, (unsigned)i % 3, i);
+		if (i == 1)
+			assert_int_equal(pthread_create(&thread, NULL, read_on,
+			    &reader), 0);
+	}
+	atomic_store(&reader.stop, true);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	assert_false(atomic_load(&reader.torn));
+	regent_circuit_close(reader.circuit);
+	world_end(&world);
+}
+
+static NORETURN void
+tell_for_ever(struct world *world)
+{
+	uint64_t i;
+
+	for (i = 1;; i++) {
+		world->entry.permits = (uint32_t)(7 * i);
+		world_tell(world, (unsigned)i % 3, i);
+	}
+}
+
+/* An agent that tells as fast as it can is killed, and the next one goes on. */
+static void
+an_agent_that_was_killed_leaves_a_table_to_read(void **state)
+{
+	struct regent_circuit_status status;
+	struct regent_circuit *circuit;
+	struct world world;
+	unsigned round;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	circuit = world_open(&world, KEY);
+	/* One that is killed before it tells anything leaves this. */
+	world.entry.permits = 7;
+	world_tell(&world, CIRCUIT_OPEN, 1);
+	for (round = 1; round <= 20; round++) {
+		pid_t pid;
+
+		fflush(stdout);
+		pid = fork();
+		assert_true(pid >= 0);
+		if (pid == 0)
+			tell_for_ever(&world);
+		usleep(1000 + 777 * round);
+		kill(pid, SIGKILL);
+		assert_int_equal(waitpid(pid, NULL, 0), pid);
+		regent_circuit_look(circuit, &status);
+		assert_string_equal(status.name, KEY);
+		assert_int_equal((uint32_t)(status.generation * 7),
+		    status.permits);
+		world_restart(&world, "");
+		world.entry.permits = 7;
+		world_tell(&world, CIRCUIT_OPEN, 1);
+		assert_int_equal(check(circuit).state, REGENT_CIRCUIT_OPEN);
+	}
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_closed_circuit_allows),
+		cmocka_unit_test(
+		    an_open_circuit_denies_and_says_when_to_come_again),
+		cmocka_unit_test(a_denial_is_counted_as_a_rejection),
+		cmocka_unit_test(
+		    a_circuit_is_found_by_its_key_or_the_end_of_one),
+		cmocka_unit_test(the_policys_settings_are_there_as_they_are),
+		cmocka_unit_test(
+		    open_lapses_when_its_time_is_over_and_no_agent_lives),
+		cmocka_unit_test(
+		    without_an_agent_calls_are_allowed_and_reports_dropped),
+		cmocka_unit_test(an_agent_that_comes_later_is_noticed),
+		cmocka_unit_test(a_circuit_that_comes_later_is_noticed),
+		cmocka_unit_test(an_agent_that_restarts_is_followed_at_once),
+		cmocka_unit_test(
+		    files_that_were_removed_and_made_again_are_found),
+		cmocka_unit_test(a_table_that_is_damaged_or_gone_is_made_again),
+		cmocka_unit_test(one_directory_has_one_agent),
+		cmocka_unit_test(
+		    all_may_read_the_table_and_nobody_else_the_ring),
+		cmocka_unit_test(a_new_directory_is_for_all_to_enter),
+		cmocka_unit_test(a_directory_where_others_may_write_is_refused),
+		cmocka_unit_test(a_damaged_table_is_replaced),
+		cmocka_unit_test(a_full_table_says_so_and_makes_room_again),
+		cmocka_unit_test(a_circuit_is_read_before_a_change_or_after_it),
+		cmocka_unit_test(
+		    an_agent_that_was_killed_leaves_a_table_to_read),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

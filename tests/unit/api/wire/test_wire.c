@@ -1,0 +1,284 @@
+/* Messages: written, read, refused by name. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "api/wire/wire.h"
+
+static struct arena *arena;
+static struct diag diag;
+
+static struct value
+json(const char *text)
+{
+	struct value v;
+
+	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v,
+	    NULL), OK);
+	return v;
+}
+
+static void
+encode(enum wire_type type, const char *fields, struct str body,
+    struct buf *out)
+{
+	struct wire_message message = { type, json(fields), body };
+
+	if (wire_encode(&message, out, &diag) != OK)
+		fail_msg("%s", diag.text);
+}
+
+static void
+a_message_reads_back_as_it_was_written(void **state)
+{
+	struct wire_message message;
+	struct buf out = { 0 };
+	uint64_t n;
+
+	UNUSED(state);
+	encode(WIRE_REQUEST, "{\"id\":7,\"cmd\":\"status\","
+	    "\"args\":{\"a\":[1,\"x\"]},\"seq\":18446744073709551615}",
+	    str_from("\0\xff\1", 3), &out);
+	assert_int_equal(wire_decode(arena, buf_str(&out), WIRE_CHANNEL_ADMIN,
+	    &message, &diag), OK);
+	assert_int_equal(message.type, WIRE_REQUEST);
+	assert_int_equal(message.fields.len, 4);
+	assert_true(str_eq(message.body, str_from("\0\xff\1", 3)));
+	assert_int_equal(wire_get_u64(message.fields, "seq", &n, NULL), OK);
+	assert_true(n == UINT64_MAX);
+	assert_true(value_eq(wire_get(message.fields, "args"),
+	    json("{\"a\":[1,\"x\"]}")));
+	buf_fini(&out);
+}
+
+/* Programs of older versions read them, and know some members by other names. */
+static void
+members_are_written_by_the_names_that_messages_have(void **state)
+{
+	struct value fields = wire_object(arena, WIRE_FIELDS(catch_up,
+	    .agent = value_string(STR("a1")), .timeline = value_int(4),
+	    .revision = value_int(0)));
+	struct wire_catch_up said;
+	struct buf out = { 0 };
+
+	UNUSED(state);
+	assert_true(value_eq(fields,
+	    json("{\"agent\":\"a1\",\"generation\":4,\"revision\":0}")));
+	wire_catch_up_read(fields, &said);
+	assert_int_equal(said.timeline, 4);
+	assert_int_equal(wire_encode_fields(WIRE_ENROLLED, WIRE_FIELDS(enrolled,
+	    .code = value_string(STR("OK")), .cluster = value_string(STR("c")),
+	    .member = value_int(1), .timeline = value_int(4)), STR(""), &out,
+	    &diag), OK);
+	assert_true(str_find(buf_str(&out), STR("node"), 0) >= 0);
+	buf_fini(&out);
+}
+
+static void
+every_message_can_be_made_from_its_table(void **state)
+{
+	/* Each type in turn, with what its table asks for. */
+	UNUSED(state);
+	for (int type = 0; type < WIRE__COUNT; type++) {
+		struct wire_message message = { .type = (enum wire_type)type,
+			.fields = json("{}"), .body = STR("") };
+		struct buf out = { 0 };
+		enum err e;
+
+		for (int i = 0; i < 200; i++) {
+			static const char *const tries[] = { "\"x\"", "1",
+				"true", "[]", "{}" };
+			char *name, *end;
+
+			e = wire_encode(&message, &out, &diag);
+			if (e == OK)
+				break;
+			assert_int_equal(e, ERR_INVAL);
+			name = strstr(diag.text, "\"") + 1;
+			end = strchr(name, '"');
+			message.fields = value_object_with(arena,
+			    message.fields, value_string(str_from(
+			    arena_strndup(arena, name, (size_t)(end - name)),
+			    (size_t)(end - name))),
+			    json(tries[i % (int)ARRAY_LEN(tries)]));
+		}
+		assert_int_equal(e, OK);
+		assert_int_equal(wire_decode(arena, buf_str(&out),
+		    wire_type_channel((enum wire_type)type), &message, &diag),
+		    OK);
+		assert_int_equal(message.type, type);
+		assert_non_null(wire_type_name((enum wire_type)type));
+		buf_fini(&out);
+	}
+}
+
+static void
+refused(enum wire_type type, const char *fields, const char *text)
+{
+	struct wire_message message = { type, json(fields), STR("") };
+	struct buf out = { 0 };
+
+	assert_int_equal(wire_encode(&message, &out, &diag), ERR_INVAL);
+	assert_string_equal(diag.text, text);
+	assert_int_equal(out.len, 0);
+	buf_fini(&out);
+}
+
+static void
+fields_that_do_not_fit_are_named(void **state)
+{
+	UNUSED(state);
+	refused(WIRE_HELLO, "{\"protocol\":1}",
+	    "message hello: field \"program\" is missing");
+	refused(WIRE_HELLO, "{\"protocol\":-1,\"program\":\"x\"}",
+	    "message hello: field \"protocol\" is not a whole number from 0");
+	refused(WIRE_HELLO, "{\"protocol\":1.0,\"program\":\"x\"}",
+	    "message hello: field \"protocol\" is not a whole number from 0");
+	refused(WIRE_HELLO, "{\"protocol\":1,\"program\":null}",
+	    "message hello: field \"program\" is missing");
+	refused(WIRE_HELLO, "{\"protocol\":1,\"program\":\"x\",\"colour\":1}",
+	    "message hello: unknown field \"colour\"");
+	refused(WIRE_HELLO, "[]", "message hello: a map is due, not array");
+	refused(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":18446744073709551616}",
+	    "message bye: field \"epoch\" is not a whole number from 0");
+	refused(WIRE_BYE, "{\"agent\":\"a\\u0000b\",\"epoch\":1}",
+	    "message bye: field \"agent\" is not a name: letters, digits, "
+	    "'-', '_' and '.' only");
+}
+
+static void
+decode_fails(struct str bytes, enum wire_channel channel, enum err want,
+    const char *text)
+{
+	struct wire_message message;
+
+	diag.text[0] = '\0';
+	assert_int_equal(wire_decode(arena, bytes, channel, &message, &diag),
+	    want);
+	if (strstr(diag.text, text) == NULL)
+		fail_msg("got: %s", diag.text);
+}
+
+static void
+bytes_that_are_no_message_are_refused(void **state)
+{
+	struct buf out = { 0 }, map = { 0 };
+	char *big;
+
+	UNUSED(state);
+	decode_fails(STR(""), WIRE_CHANNEL_ADMIN, ERR_INVAL, "empty");
+	decode_fails(STR("\2\0\0\0\0"), WIRE_CHANNEL_ADMIN, ERR_VERSION,
+	    "format 2");
+	decode_fails(STR("\1\0\0"), WIRE_CHANNEL_ADMIN, ERR_INVAL, "cut short");
+	decode_fails(STR("\1\x40\0\0\0\x80"), WIRE_CHANNEL_ADMIN, ERR_INVAL,
+	    "1073741824");
+	encode(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":1}", STR(""), &out);
+	decode_fails(buf_str(&out), WIRE_CHANNEL_ADMIN, ERR_INVAL,
+	    "bye does not belong here");
+	for (size_t len = 0; len < out.len; len++) {
+		struct wire_message message;
+
+		assert_int_not_equal(wire_decode(arena,
+		    str_from(out.data, len), WIRE_CHANNEL_AGENT, &message,
+		    &diag), OK);
+	}
+	value_to_msgpack(json("{\"t\":\"fly\"}"), &map);
+	buf_clear(&out);
+	buf_add(&out, "\1\0\0\0", 4);
+	buf_add_byte(&out, (char)map.len);
+	buf_add_str(&out, buf_str(&map));
+	decode_fails(buf_str(&out), WIRE_CHANNEL_AGENT, ERR_VERSION,
+	    "unknown message \"fly\"");
+	big = mem_zalloc(WIRE_AGENT_MAX + 1);
+	big[0] = 1;
+	decode_fails(str_from(big, WIRE_AGENT_MAX + 1), WIRE_CHANNEL_AGENT,
+	    ERR_LIMIT, "are allowed");
+	decode_fails(str_from(big, WIRE_AGENT_MAX), WIRE_CHANNEL_AGENT,
+	    ERR_SYNTAX, "");
+	mem_free(big);
+	buf_fini(&out);
+	buf_fini(&map);
+}
+
+static void
+a_message_too_long_for_its_channel_is_not_written(void **state)
+{
+	char *big = mem_zalloc(WIRE_AGENT_MAX);
+	struct wire_message message = { WIRE_BYE,
+		json("{\"agent\":\"a\",\"epoch\":1}"),
+		str_from(big, WIRE_AGENT_MAX) };
+	struct buf out = { 0 };
+
+	UNUSED(state);
+	buf_add_c(&out, "before");
+	assert_int_equal(wire_encode(&message, &out, &diag), ERR_LIMIT);
+	assert_string_equal(buf_cstr(&out), "before");
+	message.body.len -= 100;
+	assert_int_equal(wire_encode(&message, &out, &diag), OK);
+	buf_fini(&out);
+	mem_free(big);
+}
+
+static void
+fields_are_read_by_name_and_type(void **state)
+{
+	struct value v = json("{\"s\":\"x\",\"n\":-3,\"b\":true,\"z\":null}");
+	struct str text;
+	int64_t i;
+	uint64_t u;
+	bool b;
+
+	UNUSED(state);
+	assert_int_equal(wire_get_str(v, "s", &text, NULL), OK);
+	assert_int_equal(wire_get_i64(v, "n", &i, NULL), OK);
+	assert_int_equal(i, -3);
+	assert_int_equal(wire_get_bool(v, "b", &b, NULL), OK);
+	assert_true(b);
+	assert_int_equal(wire_get_u64(v, "n", &u, &diag), ERR_INVAL);
+	assert_string_equal(diag.text,
+	    "field \"n\" is not a whole number from 0");
+	assert_int_equal(wire_get_str(v, "z", &text, &diag), ERR_INVAL);
+	assert_string_equal(diag.text, "field \"z\" is missing");
+	assert_int_equal(wire_u64_or(v, "q", 9), 9);
+	assert_int_equal(wire_i64_or(v, "n", 9), -3);
+	assert_true(str_eq_c(wire_str_or(v, "n", STR("none")), "none"));
+	assert_false(value_defined(wire_get(value_int(1), "x")));
+}
+
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	arena = arena_new();
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	arena_free(arena);
+	return 0;
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_message_reads_back_as_it_was_written),
+		cmocka_unit_test(
+		    members_are_written_by_the_names_that_messages_have),
+		cmocka_unit_test(every_message_can_be_made_from_its_table),
+		cmocka_unit_test(fields_that_do_not_fit_are_named),
+		cmocka_unit_test(bytes_that_are_no_message_are_refused),
+		cmocka_unit_test(
+		    a_message_too_long_for_its_channel_is_not_written),
+		cmocka_unit_test(fields_are_read_by_name_and_type),
+	};
+
+	return cmocka_run_group_tests(tests, setup, teardown);
+}

@@ -1,0 +1,194 @@
+/* Objects of files: what is wrong with them, and what of a cluster they change. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cli/admin/manifests.h"
+
+static struct objects objects;
+static struct changes changes;
+
+static int
+begin(void **state)
+{
+	UNUSED(state);
+	objects = (struct objects){ .arena = arena_new() };
+	changes = (struct changes){ .n_same = 0 };
+	return 0;
+}
+
+static int
+end(void **state)
+{
+	UNUSED(state);
+	objects_fini(&objects);
+	arena_free(objects.arena);
+	return 0;
+}
+
+static void
+take(const char *file, const char *text)
+{
+	objects_take(&objects, file, str_from_c(text));
+}
+
+static struct value
+json(const char *text)
+{
+	static const struct json_limits limits = { .bytes = 10000,
+		.depth = 10 };
+	struct value value;
+
+	assert_int_equal(value_from_json(objects.arena, str_from_c(text),
+			     &limits, &value, NULL),
+	    OK);
+	return value;
+}
+
+static void
+find(const char *targets, const char *circuits, bool prune)
+{
+	changes_find(&objects, json(targets), json(circuits), prune, &changes);
+}
+
+static void
+field_is(const struct object_change *change, size_t i, const char *path,
+    const char *was, const char *is)
+{
+	const struct change_field *field = &change->fields.items[i];
+
+	assert_true(i < change->fields.n);
+	assert_string_equal(field->path, path);
+	assert_int_equal(value_defined(field->was), was != NULL);
+	assert_int_equal(value_defined(field->is), is != NULL);
+	assert_true(was == NULL || value_eq(field->was, json(was)));
+	assert_true(is == NULL || value_eq(field->is, json(is)));
+}
+
+/* -- files --------------------------------------------------------------------- */
+
+static void
+all_errors_are_told_with_their_rows(void **state)
+{
+	UNUSED(state);
+	take("a.yaml",
+	    "targets:\n"
+	    "  eu/shop/deployment/web:\n"
+	    "    min: one\n"
+	    "    max: 10\n"
+	    "    mni: 3\n"
+	    "  eu/shop/circuit/web: {min: 1, max: 2}\n"
+	    "  eu/shop/deployment/api:\n"
+	    "    max: 2\n"
+	    "circuits:\n"
+	    "  eu/shop/circuit/pay: {service: pay, settings: {nope: 1}}\n");
+	take("b.json",
+	    "{\"targets\":\n {\"eu/shop/deployment/web\":\n"
+	    "  {\"min\": 3, \"max\": 2}}}");
+	take("c.yaml", "target:\n  a: {}\n");
+	take("d.yaml", "targets: [\n");
+	assert_string_equal(buf_cstr(&objects.errors),
+	    "a.yaml:6:1: \"eu/shop/circuit/web\": a target cannot be of kind "
+	    "circuit\n"
+	    "a.yaml:7:1: eu/shop/deployment/api: field \"min\" is missing\n"
+	    "a.yaml:3:1: eu/shop/deployment/web: min: a whole number is due, not "
+	    "string\n"
+	    "a.yaml:5:1: eu/shop/deployment/web: unknown field \"mni\": did you "
+	    "mean \"min\"?\n"
+	    "a.yaml:10:1: eu/shop/circuit/pay: there is no setting of a circuit "
+	    "\"nope\"; the nearest is \"open_ms\"\n"
+	    "b.json:2:1: eu/shop/deployment/web stands in a.yaml, too\n"
+	    "b.json:3:1: eu/shop/deployment/web: min (3) is above max (2)\n"
+	    "c.yaml:1:1: the file: unknown field \"target\"; targets: and "
+	    "circuits: stand here, with keys and specs below them\n"
+	    "d.yaml:2:1: while parsing a flow node: did not find expected node "
+	    "content\n");
+}
+
+static void
+an_empty_file_says_nothing(void **state)
+{
+	UNUSED(state);
+	take("a.yaml", "# nothing yet\n");
+	take("b.yaml", "targets:\n");
+	assert_int_equal(objects.n_errors, 0);
+	assert_int_equal(objects.list.n, 0);
+}
+
+/* -- changes ------------------------------------------------------------------- */
+
+static void
+what_differs_is_told_field_by_field(void **state)
+{
+	UNUSED(state);
+	take("a.yaml",
+	    "targets:\n"
+	    "  eu/shop/deployment/web: {min: 1, max: 12, labels: {tier: a}}\n"
+	    "  eu/shop/deployment/new: {min: 1, max: 2}\n"
+	    "  eu/shop/deployment/same: {max: 2, min: 1}\n"
+	    "circuits:\n"
+	    "  eu/shop/circuit/pay: {service: pay}\n");
+	assert_int_equal(objects.n_errors, 0);
+	find("[{\"key\":\"eu/shop/deployment/web\",\"revision\":7,\"spec\":"
+	     "{\"min\":1,\"max\":10,\"labels\":{\"tier\":\"b\",\"x\":\"y\"},"
+	     "\"service\":\"web\"}},"
+	     "{\"key\":\"eu/shop/deployment/same\",\"revision\":8,\"spec\":"
+	     "{\"min\":1,\"max\":2}},"
+	     "{\"key\":\"eu/shop/deployment/other\",\"revision\":9,\"spec\":"
+	     "{\"min\":1,\"max\":2}}]",
+	    "[]", false);
+	assert_int_equal(changes.n_same, 1);
+	assert_int_equal(changes.list.n, 3);
+	/* A target may name circuits: these come first. */
+	assert_int_equal(changes.list.items[0].kind, ROW_CIRCUIT);
+	assert_int_equal(changes.list.items[0].revision, 0);
+	field_is(&changes.list.items[0], 0, "service", NULL, "\"pay\"");
+	assert_int_equal(changes.list.items[2].revision, 7);
+	assert_int_equal(changes.list.items[2].fields.n, 4);
+	field_is(&changes.list.items[2], 0, "labels.tier", "\"b\"", "\"a\"");
+	field_is(&changes.list.items[2], 1, "labels.x", "\"y\"", NULL);
+	field_is(&changes.list.items[2], 2, "max", "10", "12");
+	field_is(&changes.list.items[2], 3, "service", "\"web\"", NULL);
+}
+
+static void
+only_what_has_the_name_is_pruned(void **state)
+{
+	static const char *const there =
+	    "[{\"key\":\"eu/shop/deployment/a\",\"revision\":1,\"spec\":"
+	    "{\"min\":1,\"max\":2,\"labels\":{\"applied-by\":\"shop\"}}},"
+	    "{\"key\":\"eu/shop/deployment/b\",\"revision\":2,\"spec\":"
+	    "{\"min\":1,\"max\":2,\"labels\":{\"applied-by\":\"shop\"}}},"
+	    "{\"key\":\"eu/shop/deployment/c\",\"revision\":3,\"spec\":"
+	    "{\"min\":1,\"max\":2,\"labels\":{\"applied-by\":\"other\"}}},"
+	    "{\"key\":\"eu/shop/deployment/d\",\"revision\":4,\"spec\":"
+	    "{\"min\":1,\"max\":2}}]";
+
+	UNUSED(state);
+	objects.owner = "shop";
+	take("a.yaml", "targets: {eu/shop/deployment/a: {min: 1, max: 2}}");
+	find(there, "[]", false);
+	assert_int_equal(changes.list.n, 0);
+	assert_int_equal(changes.n_same, 1);
+	find(there, "[]", true);
+	assert_int_equal(changes.list.n, 1);
+	assert_int_equal(changes.list.items[0].revision, 2);
+	assert_false(value_defined(changes.list.items[0].is));
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
+		TEST(all_errors_are_told_with_their_rows),
+		TEST(an_empty_file_says_nothing),
+		TEST(what_differs_is_told_field_by_field),
+		TEST(only_what_has_the_name_is_pruned),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

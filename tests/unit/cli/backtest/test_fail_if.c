@@ -1,0 +1,465 @@
+/* Another policy over the signals of then. */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "cli/backtest/replay_exact.h"
+
+#define KEY "eu/shop/deployment/web"
+#define CIRCUIT "eu/shop/circuit/pay"
+#define T0 INT64_C(1700000040) /* a whole minute */
+enum { LENGTH_S = 1200, THERE = 4 };
+
+static void
+report(struct fleet *fleet, int64_t s, uint64_t requests, double cpu)
+{
+	const struct signal_bucket bucket = { .key = STR(KEY),
+		.start_s = s,
+		.sums = { .requests = requests, .cpu_sum = cpu, .cpu_n = 1 } };
+	const struct signal_report said = { .agent = STR("a"),
+		.region = STR("eu"),
+		.epoch = 1,
+		.seq = (uint64_t)s,
+		.buckets = &bucket,
+		.n_buckets = 1 };
+
+	assert_int_equal(fleet_add(fleet, &said, s + 1), SIGNAL_TAKEN);
+	fleet_listen(fleet, s + 1);
+}
+
+/* Twice most calls fail, for two minutes. */
+static void
+report_circuit(struct fleet *fleet, int64_t s)
+{
+	static const char *const agents[] = { "x", "y", "z" };
+	int64_t at = s - T0;
+	bool fails = (at >= 300 && at < 420) || (at >= 700 && at < 820);
+
+	for (size_t i = 0; i < ARRAY_LEN(agents); i++) {
+		const struct signal_bucket bucket = { .key = STR(CIRCUIT),
+			.start_s = s,
+			.sums = { .requests = 20, .errors = fails ? 15 : 0 } };
+		const struct signal_report said = {
+			.agent = str_from_c(agents[i]),
+			.region = STR("eu"),
+			.epoch = 1,
+			.seq = (uint64_t)s,
+			.buckets = &bucket,
+			.n_buckets = 1
+		};
+
+		assert_int_equal(fleet_add(fleet, &said, s + 1), SIGNAL_TAKEN);
+	}
+}
+
+/* What a controller has on disk. */
+static void
+record(unsigned width_s, struct buf *ret)
+{
+	struct fleet *fleet = fleet_new();
+
+	for (int64_t s = T0; s < T0 + LENGTH_S; s++) {
+		report(fleet, s, 10, 0.5);
+		report_circuit(fleet, s);
+		if ((s + 1) % width_s == 0)
+			assert_int_equal(fleet_slot_write(fleet,
+					     &(struct slot_span){
+						 s + 1 - (int64_t)width_s,
+						 width_s, width_s },
+					     false, ret),
+			    2);
+	}
+	fleet_free(fleet);
+}
+
+static struct value
+json(struct arena *arena, const char *text)
+{
+	struct diag diag = { 0 };
+	struct value v;
+
+	if (value_from_json(arena, str_from_c(text), &json_limits_default, &v,
+		&diag) != OK)
+		fail_msg("%s: %s", text, diag.text);
+	return v;
+}
+
+static struct pipeline_policy *
+compile(struct arena *arena, const char *rules)
+{
+	struct rego_source source = { .file = "policy.rego",
+		.text = str_from_c(rules),
+		.version = REGO_V1 };
+	const struct bundle bundle = { .sources = &source,
+		.n_sources = 1,
+		.n_policies = 1,
+		.data = value_object_from(NULL, 0),
+		.scaling = "data.scaling",
+		.circuit = "data.circuit_breaker" };
+	struct rego_errors errors = { .arena = arena };
+	struct pipeline_policy *policy;
+	struct diag diag = { 0 };
+
+	assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, &diag),
+	    OK);
+	return policy;
+}
+
+static unsigned left = UINT_MAX; /* decisions for which there is time */
+
+static bool
+go_on(void)
+{
+	return left != 0 && left-- != 0;
+}
+
+/* Replays it all; halfway it was decided to have one more, and one fewer again. */
+static struct candidate *
+replay(struct arena *arena, unsigned width_s, const char *rules)
+{
+	const struct candidate_options options = { T0, T0 + LENGTH_S, width_s,
+		go_on };
+	struct pipeline_policy *policy = compile(arena, rules);
+	struct value targets = json(arena,
+	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"min\": 1, "
+	    "\"max\": 20}}]");
+	struct candidate *candidate;
+	struct diag diag = { 0 };
+	struct buf slots = { 0 };
+
+	assert_int_equal(candidate_new(&options, targets, &candidate, &diag),
+	    OK);
+	assert_int_equal(
+	    candidate_take(candidate,
+		json(arena,
+		    "{\"minute\": {\"region\": \"eu\", \"tick\": 1, "
+		    "\"observed\": {\"" KEY "\": [4, 4]}}}"),
+		&diag),
+	    OK);
+	for (int i = 0; i < 2; i++) {
+		const char *row = arena_printf(arena,
+		    "{\"kind\": \"target\", \"key\": \"" KEY
+		    "\", \"before\": %d,"
+		    " \"desired\": %d, \"proposed\": %d, \"tick\": %lld}",
+		    THERE + i, THERE + !i, THERE + !i,
+		    (long long)((T0 + 600 + 60 * i) * NS_PER_S));
+
+		assert_int_equal(candidate_take(candidate, json(arena, row),
+				     &diag),
+		    OK);
+	}
+	assert_int_equal(candidate_circuits(candidate,
+			     json(arena,
+				 "[{\"key\": \"" CIRCUIT
+				 "\", \"state\": \"open\", "
+				 "\"spec\": {\"service\": \"pay\"}}]"),
+			     &diag),
+	    OK);
+	candidate_begin(candidate, policy);
+	record(width_s, &slots);
+	if (candidate_signals(candidate, buf_str(&slots), &diag) != OK)
+		fail_msg("%s", diag.text);
+	candidate_end(candidate);
+	buf_fini(&slots);
+	pipeline_policy_free(policy);
+	return candidate;
+}
+
+static void
+it_is_told_where_and_why_it_decides_otherwise(void **state)
+{
+	static const unsigned widths_s[] = { SIGNAL_TEN_S, SLOT_MINUTE_S };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(widths_s); i++) {
+		struct arena *arena = arena_new();
+		struct candidate *candidate = replay(arena, widths_s[i],
+		    "package scaling\n"
+		    "desired_replicas := input.metrics.request_rate - 4\n");
+		struct candidate_known known = candidate_known(candidate);
+		size_t n;
+		const struct candidate_target *target =
+		    candidate_targets(candidate, &n);
+
+		assert_int_equal(n, 1);
+		assert_int_equal(known.known_s, LENGTH_S);
+		assert_int_equal(known.to_s, T0 + LENGTH_S);
+		assert_int_equal(target->was.number, THERE);
+		assert_int_equal(target->would.number, 6);
+		assert_int_equal(target->was.figures.changes, 2);
+		assert_int_equal(target->was.figures.reversals, 1);
+		assert_int_equal(target->would.figures.changes, 1);
+		assert_int_equal(target->first.was, THERE);
+		assert_int_equal(target->first.would, 6);
+		assert_non_null(strstr(target->first.reason, "raw 6"));
+		assert_int_equal(target->others, 3);
+		assert_true(target->other_minutes >= 18);
+		for (size_t k = CANDIDATE_POINTS / 10; k < CANDIDATE_POINTS;
+		     k++)
+			assert_true(target->would.points[k] == 6);
+		assert_true(target->would.figures.replica_hours >
+		    target->was.figures.replica_hours);
+		candidate_free(candidate);
+		arena_free(arena);
+	}
+}
+
+/* With twice as many, each is half as busy: it asks for no more. */
+static void
+its_load_is_that_of_its_own_replicas(void **state)
+{
+	struct arena *arena = arena_new();
+	struct candidate *candidate = replay(arena, SIGNAL_TEN_S,
+	    "package scaling\nratio := input.metrics.cpu_avg / 0.25\n");
+	size_t n;
+
+	UNUSED(state);
+	assert_int_equal(candidate_targets(candidate, &n)->would.number,
+	    2 * THERE);
+	candidate_free(candidate);
+	arena_free(arena);
+}
+
+static void
+what_decides_the_same_does_not_differ(void **state)
+{
+	struct arena *arena = arena_new();
+	struct candidate *candidate = replay(arena, SIGNAL_TEN_S,
+	    "package scaling\nimport rego.v1\n"
+	    "default desired_replicas := 4\n"
+	    "desired_replicas := 5 if {\n"
+	    "\ttime.now_ns() >= 1700000640000000000\n"
+	    "\ttime.now_ns() < 1700000700000000000\n}\n");
+	const struct candidate_target *target;
+	size_t n;
+
+	UNUSED(state);
+	target = candidate_targets(candidate, &n);
+	/* Until the guards let it take one away again. */
+	assert_int_equal(target->first.tick_ns, (T0 + 660) * NS_PER_S);
+	assert_int_equal(target->would.number, THERE);
+	candidate_free(candidate);
+	arena_free(arena);
+}
+
+/* At each tick, and for its target and its circuit. */
+static void
+what_was_decided_counts_where_time_is_over(void **state)
+{
+	struct arena *arena = arena_new();
+	struct candidate *candidate;
+
+	UNUSED(state);
+	left = 3 * 5 + 2;
+	candidate = replay(arena, SIGNAL_TEN_S,
+	    "package scaling\ndesired_replicas := 6\n");
+	left = UINT_MAX;
+	assert_int_equal(candidate_compared(candidate, arena).ticks, 5);
+	assert_int_equal(candidate_known(candidate).to_s,
+	    candidate_known(candidate).from_s + 5 * SIGNAL_TEN_S);
+	candidate_free(candidate);
+	arena_free(arena);
+}
+
+/* -- beside a controller -------------------------------------------------------------- */
+
+#define BY_LOAD \
+	"package scaling\nimport rego.v1\n" \
+	"proposals[\"cpu\"] := input.current_replicas * input.metrics.cpu_avg / 0.5\n" \
+	"proposals[\"calls\"] := input.metrics.request_rate / 12\n"
+
+/* A target that a controller decides, tick after tick. */
+struct live {
+	struct arena *arena;
+	struct fleet *fleet;
+	struct pipeline_tick tick;
+	struct value row, spec;
+	uint32_t desired;
+	struct candidate *told; /* of all that history would have */
+	struct buf slots;
+};
+
+static void
+tell(struct live *live, const char *row)
+{
+	struct diag diag = { 0 };
+
+	assert_int_equal(candidate_take(live->told, json(live->arena, row),
+			     &diag),
+	    OK);
+}
+
+static void
+commit(struct live *live, const struct pipeline_result *result)
+{
+	struct row_made made;
+
+	row_made_read(result->row, &made);
+	if (made.known && !made.quiet) {
+		tell(live,
+		    arena_printf(live->arena,
+			"{\"kind\": \"target\", \"key\": \"" KEY
+			"\", \"before\": %u, \"desired\": %u, \"tick\": %lld}",
+			live->desired, result->desired,
+			(long long)live->tick.tick_ns));
+		live->desired = result->desired;
+	}
+	if (made.known)
+		live->row = ROW_WRITE(live->arena, target,
+		    .key = value_string_c(KEY), .revision = value_int(1),
+		    .version = value_int(1), .spec = live->spec,
+		    .decided = value_object_from(NULL, 0),
+		    .desired = value_int(live->desired),
+		    .tick = value_int(live->tick.tick_ns),
+		    .status = made.status, .memory = made.memory);
+}
+
+/* Ten seconds of a load that rises and falls, and the tick at their end. */
+static void
+live_ten(struct live *live, int64_t begin_s)
+{
+	uint64_t minute = (uint64_t)(begin_s - T0) / 60;
+	uint64_t load = 20 +
+	    15 * (minute % 8 < 4 ? minute % 8 : 8 - minute % 8);
+	struct pipeline_result result;
+
+	for (int64_t s = begin_s; s < begin_s + SIGNAL_TEN_S; s++)
+		report(live->fleet, s, load,
+		    (double)load / (20.0 * live->desired));
+	assert_int_equal(fleet_slot_write(live->fleet,
+			     &(struct slot_span){
+				 begin_s, SIGNAL_TEN_S, SIGNAL_TEN_S },
+			     false, &live->slots),
+	    1);
+	live->tick.tick_ns = (begin_s + SIGNAL_TEN_S) * NS_PER_S;
+	tell(live,
+	    arena_printf(live->arena,
+		"{\"minute\": {\"region\": \"eu\", \"tick\": %lld, "
+		"\"observed\": {\"" KEY "\": [%u, %u]}}}",
+		(long long)live->tick.tick_ns, live->desired, live->desired));
+	pipeline_target(&live->tick, live->row,
+	    &(struct pipeline_observed){ .known = true,
+		.replicas = live->desired,
+		.at_ns = live->tick.tick_ns },
+	    live->arena, &result);
+	commit(live, &result);
+}
+
+static void
+the_policy_that_decided_comes_to_the_same(void **state)
+{
+	enum { HOUR_S = 3600 };
+	const struct candidate_options options = {
+		.from_s = T0, .to_s = T0 + HOUR_S, .period_s = SIGNAL_TEN_S
+	};
+	struct live live = {
+		.arena = arena_new(), .fleet = fleet_new(), .desired = THERE
+	};
+	struct pipeline_policy *policy = compile(live.arena, BY_LOAD);
+	const struct candidate_target *target;
+	struct diag diag = { 0 };
+	struct value rows;
+	size_t n;
+
+	UNUSED(state);
+	live.tick = pipeline_tick_of(live.fleet, 0, SIGNAL_TEN_S * NS_PER_S,
+	    &(struct pipeline_active){ policy, 1, 1, "" });
+	rows = json(live.arena,
+	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"revision\": 1, "
+	    "\"version\": 1, \"decided\": {}, "
+	    "\"spec\": {\"min\": 1, \"max\": 20}}]");
+	live.row = rows.items[0];
+	live.spec = json(live.arena, "{\"min\": 1, \"max\": 20}");
+	assert_int_equal(candidate_new(&options, rows, &live.told, &diag), OK);
+	for (int64_t s = T0; s < T0 + HOUR_S; s += SIGNAL_TEN_S)
+		live_ten(&live, s);
+	candidate_begin(live.told, policy);
+	assert_int_equal(candidate_signals(live.told, buf_str(&live.slots),
+			     &diag),
+	    OK);
+	candidate_end(live.told);
+	target = candidate_targets(live.told, &n);
+	assert_true(target->was.figures.changes > 4);
+	if (target->others != 0)
+		fail_msg("%lld s: %u, and again %u: %s",
+		    (long long)(target->first.tick_ns / NS_PER_S - T0),
+		    target->first.was, target->first.would,
+		    target->first.reason);
+	buf_fini(&live.slots);
+	candidate_free(live.told);
+	pipeline_policy_free(policy);
+	fleet_free(live.fleet);
+	arena_free(live.arena);
+}
+
+static void
+circuits_would_open_when_calls_fail(void **state)
+{
+	struct arena *arena = arena_new();
+	struct candidate *candidate = replay(arena, SIGNAL_TEN_S,
+	    "package circuit_breaker\nimport rego.v1\n"
+	    "open if input.metrics.error_rate > 0.5\n");
+
+	UNUSED(state);
+	assert_int_equal(candidate_known(candidate).would_open, 2);
+	assert_int_equal(candidate_known(candidate).opened, 0);
+	candidate_free(candidate);
+	arena_free(arena);
+}
+
+static void
+conditions_are_of_the_totals(void **state)
+{
+	static const struct {
+		const char *text;
+		int holds; /* -1 = it is none */
+	} cases[] = {
+		{ "reversals > 5", 0 },
+		{ "reversals>=5", 1 },
+		{ "replica_hours > 1.2 * now", 1 },
+		{ "replica_hours > 1.4 * now", 0 },
+		{ "reversals > 5 or replica_hours > 1.2 * now", 1 },
+		{ "reversals > 5 and replica_hours > 1.2 * now", 0 },
+		{ "(changes + 1) * 2 != now", 1 },
+		{ "circuits_opened > now", 0 },
+		{ "reversal > 5", -1 },
+		{ "reversals", -1 },
+		{ "now > 5", -1 },
+		{ "reversals > > 5", -1 },
+		{ "reversals > 5 or", -1 },
+		{ "reversals > 5 } fails if { 1 < 2", -1 },
+		{ "", -1 },
+	};
+	const struct replay_report report = { .was = { .replica_hours = 10 },
+		.would = { .replica_hours = 13, .reversals = 5 } };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct diag diag = { 0 };
+		bool holds = false;
+		enum err e = replay_report_holds(cases[i].text, &report, &holds,
+		    &diag);
+
+		if ((e == ERR_INVAL) != (cases[i].holds < 0) ||
+		    (e == OK && holds != (cases[i].holds == 1)))
+			fail_msg("%s: %d, %s", cases[i].text, holds, diag.text);
+	}
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(it_is_told_where_and_why_it_decides_otherwise),
+		cmocka_unit_test(its_load_is_that_of_its_own_replicas),
+		cmocka_unit_test(what_decides_the_same_does_not_differ),
+		cmocka_unit_test(what_was_decided_counts_where_time_is_over),
+		cmocka_unit_test(the_policy_that_decided_comes_to_the_same),
+		cmocka_unit_test(circuits_would_open_when_calls_fail),
+		cmocka_unit_test(conditions_are_of_the_totals),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,86 @@
+/* The way to a controller on another machine. */
+#include "unit/net/pki/fixture.h"
+
+#include <netdb.h>
+#include <netinet/in.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "cli/client/connection.h"
+
+/* -- in place of the resolver: a host with two addresses ----------------------- */
+
+static struct sockaddr_in places[2];
+static struct addrinfo found[2];
+
+int
+getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
+    struct addrinfo **ret)
+{
+	UNUSED(hints);
+	assert_string_equal(host, "two");
+	assert_string_equal(port, LINK_PORT_DEFAULT);
+	for (int i = 0; i < 2; i++)
+		found[i] = (struct addrinfo){ .ai_family = AF_INET,
+			.ai_socktype = SOCK_STREAM,
+			.ai_addr = (struct sockaddr *)&places[i],
+			.ai_addrlen = sizeof(places[i]),
+			.ai_next = i == 0 ? &found[1] : NULL };
+	*ret = found;
+	return 0;
+}
+
+void
+freeaddrinfo(struct addrinfo *list)
+{
+	assert_ptr_equal(list, found);
+}
+
+/* A port of this machine; who does not listen there refuses. */
+static int
+place(int i, bool listens)
+{
+	socklen_t len = sizeof(places[i]);
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	places[i] = (struct sockaddr_in){ .sin_family = AF_INET,
+		.sin_addr = { htonl(INADDR_LOOPBACK) } };
+	assert_int_equal(bind(fd, (struct sockaddr *)&places[i], len), 0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&places[i], &len),
+	    0);
+	assert_true(!listens || listen(fd, 8) == 0);
+	return fd;
+}
+
+/* -- tests ----------------------------------------------------------------------- */
+
+static void
+an_address_that_is_silent_leaves_time_for_the_next(void **state)
+{
+	struct link link = { .fd = -1 };
+	struct diag diag = { 0 };
+	int fds[2] = { place(0, true), place(1, false) };
+	struct pki *pki;
+
+	made_issue(*state, "ours", "operator/ann", MADE_YEAR, "ann");
+	pki = made_open(*state, "ann");
+	assert_int_equal(link_remote("two", pki, clock_mono_ns() + 300 *
+	    NS_PER_MS, &link, &diag), ERR_CLOSED);
+	assert_non_null(strstr(diag.text, "refused"));
+	pki_close(pki);
+	close(fds[0]);
+	close(fds[1]);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+		    an_address_that_is_silent_leaves_time_for_the_next,
+		    made_setup, made_teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,210 @@
+/* The file of contexts: what is read, written and refused. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "cli/client/context_file.h"
+
+static struct arena *arena;
+static struct contexts contexts;
+static struct diag diag;
+
+static enum err
+reads(const char *text)
+{
+	diag = (struct diag){ 0 };
+	return contexts_parse(arena, str_from_c(text), "f.yaml", &contexts,
+	    &diag);
+}
+
+static void
+a_file_names_controllers(void **state)
+{
+	const struct context *c;
+
+	UNUSED(state);
+	assert_int_equal(reads("current: prod\n"
+	    "contexts:\n"
+	    "  prod:\n"
+	    "    servers: [10.0.0.1:7415, '[::1]:7415']\n"
+	    "    pki: /home/ann/prod\n"
+	    "  here:\n"
+	    "    socket: /run/admin.sock\n"), OK);
+	assert_int_equal(contexts.n, 2);
+	assert_string_equal(contexts.current, "prod");
+	c = contexts_find(&contexts, "prod");
+	assert_non_null(c);
+	assert_int_equal(c->n_servers, 2);
+	assert_string_equal(c->servers[1], "[::1]:7415");
+	assert_string_equal(c->pki, "/home/ann/prod");
+	assert_null(c->socket);
+	assert_string_equal(contexts_find(&contexts, "here")->socket,
+	    "/run/admin.sock");
+	assert_null(contexts_find(&contexts, "her"));
+}
+
+static void
+an_empty_file_has_none(void **state)
+{
+	UNUSED(state);
+	assert_int_equal(reads(""), OK);
+	assert_int_equal(contexts.n, 0);
+	assert_null(contexts.current);
+	assert_int_equal(reads("# nothing yet\n"), OK);
+	assert_int_equal(contexts.n, 0);
+}
+
+/* Names that YAML would take for something else, and paths with signs. */
+static void
+what_is_written_is_read_again(void **state)
+{
+	static const char *const servers[] = { "a:1", "b" };
+	struct buf text = { 0 };
+
+	UNUSED(state);
+	contexts = (struct contexts){ .current = "null", .n = 2 };
+	contexts.items[0] = (struct context){ .name = "null",
+		.servers = servers, .n_servers = 2, .pki = "/a b/\"c\": #d" };
+	contexts.items[1] = (struct context){ .name = "1.0",
+		.socket = "/run/x" };
+	contexts_format(&contexts, &text);
+	assert_int_equal(reads(buf_cstr(&text)), OK);
+	buf_fini(&text);
+	assert_int_equal(contexts.n, 2);
+	assert_string_equal(contexts.current, "null");
+	assert_string_equal(contexts_find(&contexts, "null")->pki,
+	    "/a b/\"c\": #d");
+	assert_string_equal(contexts_find(&contexts, "1.0")->socket, "/run/x");
+}
+
+static void
+errors_name_file_and_field(void **state)
+{
+	static const struct {
+		const char *text, *says;
+	} cases[] = {
+		{ "contexts: [a]", "names are due" },
+		{ "contexts: {a: {}}", "a: either servers or a socket" },
+		{ "contexts: {a: {socket: /s, servers: [b]}}", "a: either" },
+		{ "contexts: {a: {server: b}}", "a: server: there are" },
+		{ "contexts: {a: {servers: b}}", "a: servers: a list" },
+		{ "contexts: {a: {servers: [1]}}", "a: servers: a text" },
+		{ "contexts: {a/b: {socket: /s}}", "context's name" },
+		{ "contexts: {all: {socket: /s}}", "all of them" },
+		{ "current: b", "current: there is no such context" },
+		{ "curent: b", "curent: there are contexts and current" },
+		{ "- a", "fields with values are due" },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		assert_int_equal(reads(cases[i].text), ERR_INVAL);
+		if (strstr(diag.text, cases[i].says) == NULL)
+			fail_msg("%s: %s", cases[i].text, diag.text);
+	}
+	assert_string_equal(diag.file, "f.yaml");
+	assert_int_not_equal(reads("a: [b"), OK);
+}
+
+/* Options, environment, file, default: in this order. */
+static void
+what_is_said_nearest_counts(void **state)
+{
+	static const char *const servers[] = { "a:1" };
+	const struct context nothing = { NULL };
+	const struct context options = { .servers = servers, .n_servers = 1,
+		.pki = "/p" };
+	const struct context socket = { .socket = "/s", .servers = servers,
+		.n_servers = 1 };
+	const struct context named = { .name = "x" };
+	struct context where;
+
+	UNUSED(state);
+	setenv("REGENT_CONTEXTS", "/no/such/file", 1);
+	unsetenv("REGENT_SERVER");
+	unsetenv("REGENT_SOCKET");
+	unsetenv("REGENT_CONTEXT");
+	unsetenv("REGENT_PKI");
+	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag), OK);
+	assert_string_equal(where.socket, CONTEXT_SOCKET_DEFAULT);
+	setenv("REGENT_SOCKET", "/e", 1);
+	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag), OK);
+	assert_string_equal(where.socket, "/e");
+	setenv("REGENT_SERVER", "b:1,,c:2", 1);
+	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag),
+	    ERR_INVAL); /* and no certificate */
+	setenv("REGENT_PKI", "/q", 1);
+	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag), OK);
+	assert_int_equal(where.n_servers, 2);
+	assert_string_equal(where.servers[1], "c:2");
+	assert_string_equal(where.pki, "/q");
+	assert_int_equal(contexts_choose(arena, &options, &where, &diag), OK);
+	assert_string_equal(where.servers[0], "a:1");
+	assert_string_equal(where.pki, "/p");
+	assert_int_equal(contexts_choose(arena, &socket, &where, &diag), OK);
+	assert_string_equal(where.socket, "/s");
+	assert_int_equal(contexts_choose(arena, &named, &where, &diag),
+	    ERR_NOTFOUND);
+}
+
+/* As which of them counts, so does whether all are meant. */
+static void
+all_is_no_context_but_each(void **state)
+{
+	const struct context nothing = { NULL };
+	const struct context all = { .name = CONTEXT_ALL };
+	const struct context one = { .name = "x" };
+	const struct context socket = { .name = CONTEXT_ALL, .socket = "/s" };
+	struct context where;
+
+	UNUSED(state);
+	unsetenv("REGENT_SERVER");
+	unsetenv("REGENT_SOCKET");
+	unsetenv("REGENT_CONTEXT");
+	assert_false(contexts_are_all(&nothing));
+	assert_true(contexts_are_all(&all));
+	assert_false(contexts_are_all(&socket));
+	assert_int_equal(contexts_choose(arena, &all, &where, &diag),
+	    ERR_INVAL);
+	setenv("REGENT_CONTEXT", CONTEXT_ALL, 1);
+	assert_true(contexts_are_all(&nothing));
+	assert_false(contexts_are_all(&one));
+	setenv("REGENT_SOCKET", "/e", 1);
+	assert_false(contexts_are_all(&nothing));
+	assert_true(contexts_are_all(&all));
+}
+
+static int
+open_arena(void **state)
+{
+	UNUSED(state);
+	arena = arena_new();
+	return 0;
+}
+
+static int
+free_arena(void **state)
+{
+	UNUSED(state);
+	arena_free(arena);
+	return 0;
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_file_names_controllers),
+		cmocka_unit_test(an_empty_file_has_none),
+		cmocka_unit_test(what_is_written_is_read_again),
+		cmocka_unit_test(errors_name_file_and_field),
+		cmocka_unit_test(what_is_said_nearest_counts),
+		cmocka_unit_test(all_is_no_context_but_each),
+	};
+
+	return cmocka_run_group_tests(tests, open_arena, free_arena);
+}

@@ -1,0 +1,89 @@
+/* Charts, dot by dot. */
+#include <math.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cli/core/chart.h"
+
+static struct buf out;
+
+static void
+shows(const struct chart *chart, bool colours, const char *text)
+{
+	buf_clear(&out);
+	chart_write(chart, colours, &out);
+	assert_string_equal(buf_cstr(&out), text);
+}
+
+static void
+dots_rise_with_the_points(void **state)
+{
+	const double points[] = { 0, 1, 2, 3, 4, 5, 6, 7 };
+	const struct chart chart = { { { "a", points } }, 1, 8, NULL };
+
+	UNUSED(state);
+	shows(&chart, false, "a: 7 (0 to 7)\n⠀⠀⣠⣾\n⣠⣾⣿⣿\n");
+}
+
+static void
+lines_have_one_scale_and_their_colours(void **state)
+{
+	const double low[] = { 1, 1, 1, 1 }, high[] = { 7, 7, 7, 7 };
+	const struct chart chart = { { { "a", low }, { "b", high } }, 2, 4,
+		NULL };
+
+	UNUSED(state);
+	shows(&chart, true,
+	    "a: 1\n\x1b[34m⠀⠀\n⣤⣤\n\x1b[0m"
+	    "b: 7\n\x1b[33m⣿⣿\n⣿⣿\n\x1b[0m");
+}
+
+static void
+what_is_not_known_is_a_gap(void **state)
+{
+	static const char *const words[] = { "closed", "open", NULL };
+	const double points[] = { 0, NAN, 1, 1 }, none[] = { NAN, NAN };
+	const struct chart chart = { { { "a", points } }, 1, 4, words };
+	const struct chart empty = { { { "b", none } }, 1, 2, NULL };
+
+	UNUSED(state);
+	shows(&chart, false, "a: open (closed to open)\n⠀⣿\n⡀⣿\n");
+	shows(&empty, false, "b: not known\n");
+}
+
+static void
+a_picture_has_all_of_it_and_no_markup_of_others(void **state)
+{
+	const double points[] = { 0, NAN, 2, 1 };
+	const struct chart chart = { { { "<b>", points } }, 1, 4, NULL };
+
+	UNUSED(state);
+	buf_clear(&out);
+	chart_svg("a & b", "10:00", "13:00", &chart, 1, &out);
+	assert_non_null(strstr(buf_cstr(&out), ">a &#38; b</text>"));
+	assert_non_null(strstr(buf_cstr(&out), "&#60;b&#62;: 1 (0 to 2)"));
+	assert_non_null(strstr(buf_cstr(&out),
+	    "d=\"M20.0 130.0h215.0M450.0 "
+	    "60.0h215.0L665.0 95.0h215.0\""));
+	assert_null(strstr(buf_cstr(&out), "nan"));
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(dots_rise_with_the_points),
+		cmocka_unit_test(lines_have_one_scale_and_their_colours),
+		cmocka_unit_test(what_is_not_known_is_a_gap),
+		cmocka_unit_test(
+		    a_picture_has_all_of_it_and_no_markup_of_others),
+	};
+	int failed = cmocka_run_group_tests(tests, NULL, NULL);
+
+	buf_fini(&out);
+	return failed;
+}

@@ -1,0 +1,162 @@
+/* How what is applied becomes publications, with a clock that the test moves. */
+#include "unit/controller/common.h"
+
+#include "controller/agents/server.h"
+
+static struct world {
+	struct controller c;
+	struct feed feed;
+	struct arena *arena;
+	int64_t now_ns;
+	bool heard;
+	unsigned told;
+	struct wire_publish last;
+} w;
+
+int64_t __wrap_clock_mono_ns(void);
+bool __wrap_bus_is_heard(const struct bus *bus);
+void __wrap_sessions_publish(struct feed *feed, struct str region,
+    struct str bytes);
+
+int64_t
+__wrap_clock_mono_ns(void)
+{
+	return w.now_ns;
+}
+
+bool
+__wrap_bus_is_heard(const struct bus *bus)
+{
+	UNUSED(bus);
+	return w.heard;
+}
+
+void
+__wrap_sessions_publish(struct feed *feed, struct str region, struct str bytes)
+{
+	struct wire_message message;
+	struct str kept = str_from(arena_memdup(w.arena, bytes.p, bytes.len),
+	    bytes.len);
+
+	UNUSED(feed);
+	UNUSED(region);
+	assert_int_equal(wire_decode(w.arena, kept, WIRE_CHANNEL_FEED, &message,
+			     NULL),
+	    OK);
+	wire_publish_read(message.fields, &w.last);
+	w.told++;
+}
+
+static int
+begin(void **state)
+{
+	UNUSED(state);
+	w = (struct world){
+		.now_ns = NS_PER_S, .heard = true, .arena = arena_new()
+	};
+	assert_int_equal(uv_loop_init(&w.c.loop), 0);
+	w.c.metrics = metrics_new();
+	w.c.feed = &w.feed;
+	w.feed.c = &w.c;
+	w.feed.pub = (struct bus *)&w; /* which nobody looks into */
+	memcpy(w.feed.cluster_id, "c0ffee", sizeof("c0ffee"));
+	w.feed.gather_timer = net_timer_new(&w.c.loop, feed_tell, &w.feed);
+	return 0;
+}
+
+static int
+end(void **state)
+{
+	UNUSED(state);
+	publish_close(&w.feed);
+	uv_run(&w.c.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&w.c.loop), 0);
+	metrics_free(w.c.metrics);
+	arena_free(w.arena);
+	return 0;
+}
+
+/* An entry that changed so many rows of a region. */
+static void
+applied(const char *region, uint64_t timeline, uint64_t previous,
+    uint64_t revision, uint32_t n)
+{
+	struct value changes[100];
+	const struct state_stream_change stream = {
+		.region = str_from_c(region),
+		.previous = previous,
+		.changes = value_array(changes, n)
+	};
+	const struct state_results results = { .timeline = timeline,
+		.revision = revision,
+		.n_streams = 1,
+		.streams = &stream };
+
+	for (uint32_t i = 0; i < n; i++)
+		changes[i] = value_int((int64_t)revision);
+	feed_applied(&w.c, &results);
+}
+
+static void
+the_first_goes_at_once_and_the_next_together(void **state)
+{
+	UNUSED(state);
+	applied("eu", 1, 4, 5, 1);
+	assert_int_equal(w.told, 1);
+	applied("eu", 1, 5, 7, 2);
+	applied("us", 1, 2, 8, 1);
+	applied("eu", 1, 7, 9, 1);
+	assert_int_equal(w.told, 1);
+	uv_run(&w.c.loop, UV_RUN_DEFAULT); /* its timer */
+	assert_int_equal(w.told, 3);
+	assert_string_equal(arena_strndup(w.arena, w.last.region.p,
+				w.last.region.len),
+	    "eu");
+	assert_int_equal(w.last.previous, 5);
+	assert_int_equal(w.last.revision, 9);
+	assert_int_equal(w.last.changes.len, 3);
+	assert_int_equal(value_cmp(w.last.changes.items[2], value_int(9)), 0);
+}
+
+static void
+what_does_not_continue_what_waits_is_told_apart(void **state)
+{
+	UNUSED(state);
+	applied("eu", 1, 4, 5, 1);
+	applied("eu", 1, 5, 6, 1);
+	applied("eu", 2, 6, 7, 1); /* of another timeline */
+	assert_int_equal(w.told, 2);
+	assert_int_equal(w.last.revision, 6);
+	applied("eu", 2, 7, 8, 64); /* too many for one */
+	assert_int_equal(w.told, 3);
+	assert_int_equal(w.last.revision, 7);
+	w.now_ns += NS_PER_S;
+	applied("us", 2, 0, 9, 1);
+	assert_int_equal(w.told, 5); /* what waited, too */
+}
+
+static void
+nothing_is_made_for_nobody(void **state)
+{
+	UNUSED(state);
+	w.heard = false;
+	applied("eu", 1, 4, 5, 1);
+	assert_int_equal(w.told, 0);
+	assert_null(w.feed.gathered);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+		    the_first_goes_at_once_and_the_next_together, begin, end),
+		cmocka_unit_test_setup_teardown(
+		    what_does_not_continue_what_waits_is_told_apart, begin,
+		    end),
+		cmocka_unit_test_setup_teardown(nothing_is_made_for_nobody,
+		    begin, end),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

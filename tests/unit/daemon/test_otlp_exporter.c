@@ -1,0 +1,152 @@
+/* Metrics as a collector of OpenTelemetry gets them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/proto.h"
+#include "daemon/otlp_exporter.h"
+#include "net/http/http.h"
+
+static const struct export_who who = { "regentd", "c/1" };
+
+/* Appends each text, number and double in the order in which it stands, with the path of
+ * fields that leads there: "1.2.2.1=name". */
+static void
+tell(struct str message, const char *path, struct arena *arena,
+    struct buf *out)
+{
+	struct proto in = proto_from(message);
+	struct proto_field f;
+
+	while (proto_next(&in, &f)) {
+		const char *here = arena_printf(arena, "%s.%u", path,
+		    f.tag >> 3);
+
+		if ((f.tag & 7) == PROTO_IS_BYTES) {
+			/* These messages are told from texts by where they are. */
+			static const char *const texts[] = { ".1.1.1.1",
+				".1.1.1.2.1", ".1.2.1.1", ".1.2.1.2",
+				".1.2.2.1", ".1.2.2.2", ".1.2.2.5.1.7.1",
+				".1.2.2.5.1.7.2.1", ".1.2.2.7.1.7.1",
+				".1.2.2.7.1.7.2.1" };
+			bool is_text = false;
+
+			for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+				is_text |= strcmp(here, texts[i]) == 0;
+			if (is_text)
+				buf_printf(out, "%s=" STR_FMT "\n", here,
+				    STR_ARG(f.bytes));
+			else
+				tell(f.bytes, here, arena, out);
+		} else if ((f.tag & 7) == PROTO_IS_64 && f.tag >> 3 == 4) {
+			buf_printf(out, "%s=%g\n", here, proto_double(&f));
+		} else {
+			buf_printf(out, "%s=%llu\n", here,
+			    (unsigned long long)f.n);
+		}
+	}
+	assert_false(in.broken);
+}
+
+static void
+each_series_is_a_point(void **state)
+{
+	static const char wanted[] =
+	    ".1.2.2.1=regent_start_time_seconds\n"
+	    ".1.2.2.2=When the process started, in seconds since 1970.\n"
+	    ".1.2.2.5.1.3=77\n"
+	    ".1.2.2.5.1.4=1.5\n"
+	    ".1.2.2.1=regent_ticks\n"
+	    ".1.2.2.2=Ticks evaluated.\n"
+	    ".1.2.2.7.2=2\n"
+	    ".1.2.2.7.3=1\n"
+	    ".1.2.2.7.1.2=77\n" /* the clock went back: no later than now */
+	    ".1.2.2.7.1.3=77\n"
+	    ".1.2.2.7.1.4=3\n"
+	    ".1.2.2.7.1.7.1=kind\n"
+	    ".1.2.2.7.1.7.2.1=a\"\\\n,b\n"
+	    ".1.2.2.7.1.2=77\n"
+	    ".1.2.2.7.1.3=77\n"
+	    ".1.2.2.7.1.4=1\n"
+	    ".1.2.2.7.1.7.1=kind\n"
+	    ".1.2.2.7.1.7.2.1=\n";
+	struct metrics *metrics = metrics_new();
+	struct arena *arena = arena_new();
+	struct metric_at at = { 0 };
+	struct buf out = { 0 }, text = { 0 };
+	const char *found;
+
+	UNUSED(state);
+	metric_add(metrics, METRIC_TICKS, "a\"\\\n,b", NULL, 3);
+	metric_add(metrics, METRIC_TICKS, "", NULL, 1);
+	metric_set(metrics, METRIC_UP_SINCE, NULL, NULL, 1.5);
+	assert_int_equal(export_write(metrics, &who, 77, &at, &out), 3);
+	tell(buf_str(&out), "", arena, &text);
+	found = strstr(buf_cstr(&text), ".1.2.2.1=");
+	assert_non_null(found);
+	assert_string_equal(found, wanted);
+	assert_non_null(strstr(text.data, ".1.1.1.1=service.instance.id\n"
+	    ".1.1.1.2.1=c/1\n"));
+	assert_int_equal(export_write(metrics, &who, 77, &at, &out), 0);
+	buf_fini(&out);
+	buf_fini(&text);
+	arena_free(arena);
+	metrics_free(metrics);
+}
+
+static void
+many_series_are_several_requests(void **state)
+{
+	struct metrics *metrics = metrics_new();
+	struct metric_at at = { 0 };
+	struct buf out = { 0 };
+	char name[16];
+
+	UNUSED(state);
+	for (int i = 0; i <= EXPORT_POINTS_MAX; i++) {
+		IGNORED(snprintf(name, sizeof(name), "%d", i));
+		metric_add(metrics, METRIC_TICKS, name, NULL, 1);
+	}
+	assert_int_equal(export_write(metrics, &who, 1, &at, &out),
+	    EXPORT_POINTS_MAX);
+	assert_int_equal(export_write(metrics, &who, 1, &at, &out), 1);
+	assert_int_equal(export_write(metrics, &who, 1, &at, &out), 0);
+	buf_fini(&out);
+	metrics_free(metrics);
+}
+
+static void
+a_configuration_that_cannot_work_is_refused(void **state)
+{
+	const struct export_config ftp = { .url = "ftp://x" },
+		nowhere = { .url = "http://x", .headers = "/nowhere" },
+		none = { .url = "" };
+	struct metrics *metrics = metrics_new();
+	struct export *export;
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(export_new(NULL, &ftp, &who, metrics, &export, &diag),
+	    ERR_INVAL);
+	assert_int_not_equal(export_new(NULL, &nowhere, &who, metrics, &export,
+	    &diag), OK);
+	assert_int_equal(export_new(NULL, &none, &who, metrics, &export, &diag),
+	    OK);
+	assert_null(export);
+	metrics_free(metrics);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(each_series_is_a_point),
+		cmocka_unit_test(many_series_are_several_requests),
+		cmocka_unit_test(a_configuration_that_cannot_work_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,100 @@
+/* Changes of many days, packed. */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "decision/backtest/change_log.h"
+
+#define T0 INT64_C(1700000000)
+
+static void
+add(struct changes *changes, const struct change *change)
+{
+	struct diag diag = { 0 };
+
+	assert_int_equal(changes_add(changes, change, &diag), OK);
+}
+
+static struct change
+next(struct changes *changes, int64_t until_s)
+{
+	struct change change;
+
+	assert_true(changes_next(changes, until_s, &change));
+	return change;
+}
+
+static void
+each_comes_back_at_its_time(void **state)
+{
+	struct changes changes = { 0 };
+	struct change change;
+
+	UNUSED(state);
+	assert_false(changes_next(&changes, INT64_MAX, &change));
+	add(&changes,
+	    &(struct change){
+		.tick_s = T0, .target = 7, .number = 3, .needed = UINT32_MAX });
+	add(&changes,
+	    &(struct change){ .tick_s = T0 + 60,
+		.kind = CHANGE_QUERIED,
+		.target = 19999,
+		.queried = STR("abc") });
+	/* It is late. */
+	add(&changes,
+	    &(struct change){ .tick_s = T0 + 50,
+		.kind = CHANGE_THERE,
+		.number = UINT32_MAX });
+	assert_false(changes_next(&changes, T0 - 1, &change));
+	change = next(&changes, T0);
+	assert_true(change.kind == CHANGE_DECIDED && change.target == 7);
+	assert_true(change.number == 3 && change.needed == UINT32_MAX);
+	assert_false(changes_next(&changes, T0 + 59, &change));
+	change = next(&changes, T0 + 60);
+	assert_true(change.kind == CHANGE_QUERIED && change.target == 19999);
+	assert_true(str_eq_c(change.queried, "abc"));
+	change = next(&changes, T0 + 60);
+	assert_true(change.kind == CHANGE_THERE && change.target == 0);
+	assert_true(change.number == UINT32_MAX);
+	assert_false(changes_next(&changes, INT64_MAX, &change));
+	/* And it goes on. */
+	add(&changes, &(struct change){ .tick_s = T0 + 61 });
+	assert_int_equal(next(&changes, INT64_MAX).tick_s, T0 + 61);
+	changes_fini(&changes);
+}
+
+static void
+a_million_take_a_few_bytes_each(void **state)
+{
+	enum { N = 1000000, TARGETS = 1000 };
+	struct changes changes = { 0 };
+
+	UNUSED(state);
+	for (uint32_t i = 0; i < N; i++)
+		add(&changes,
+		    &(struct change){ .tick_s = T0 + i / TARGETS * 60,
+			.target = i % TARGETS,
+			.number = i % 100,
+			.needed = i % 90 });
+	assert_in_range(changes.bytes, N, 6 * N);
+	for (uint32_t i = 0; i < N; i++) {
+		struct change change = next(&changes, T0 + i / TARGETS * 60);
+
+		assert_true(change.target == i % TARGETS &&
+		    change.number == i % 100 && change.needed == i % 90);
+	}
+	changes_fini(&changes);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(each_comes_back_at_its_time),
+		cmocka_unit_test(a_million_take_a_few_bytes_each),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,367 @@
+/* regent.pipeline in tests of policies. */
+#include "unit/decision/pipeline/fixture.h"
+
+#define POLICY "package scaling\n" \
+	"desired_replicas := input.current_replicas + 1 if " \
+	"input.metrics.load > data.limits.high\n" \
+	"desired_replicas := input.current_replicas - 1 if " \
+	"input.metrics.load <= data.limits.high\n" \
+	"hand.desired_replicas := 4\n"
+
+/* Evaluates `expr` beside the policy; the answer as JSON, or the error. */
+static const char *
+ask(struct world *w, const char *policy, const char *expr, bool host)
+{
+	struct rego_options options = { .host = host };
+	struct rego_source source = { .file = "p.rego",
+		.text = str_from_c(policy), .version = REGO_V1 };
+	struct rego_errors errors = { .arena = w->arena };
+	struct rego_eval eval = { .data = world_json(w,
+	    "{\"limits\": {\"high\": 10}, \"regent\": {\"targets\": {\"*\": "
+	    "{\"down_window_s\": 20, \"cool_down_s\": 0, \"down_votes\": 1},"
+	    " \"eu/a/b/c\": {\"max\": 5}}}}") };
+	struct pipeline_tester *tester = NULL;
+	struct rego_policy *rego = NULL;
+	struct rego_query *query = NULL;
+	struct buf out = { 0 };
+	struct value v;
+	const char *text;
+
+	if (rego_compile(&source, 1, &options, &rego, &errors) == OK &&
+	    rego_prepare(rego, str_from_c(expr), &options, &query, &errors) ==
+	    OK && pipeline_tester_new(rego, "data.scaling",
+	    "data.circuit_breaker", &tester, &errors) == OK) {
+		eval.host = pipeline_tester_host(tester);
+		if (rego_eval_value(query, &eval, w->arena, &v, &errors) ==
+		    OK && value_defined(v))
+			value_to_json(v, JSON_COMPACT, &out);
+	}
+	if (errors.list.n != 0)
+		rego_errors_format(&errors, &out);
+	text = arena_strdup(w->arena, buf_cstr(&out));
+	buf_fini(&out);
+	rego_query_free(query);
+	pipeline_tester_free(tester);
+	rego_policy_unref(rego);
+	return text;
+}
+
+/* Ticks of ten seconds whose metric `load` is each of `loads`. */
+#define SERIES(loads) "[{\"time\": 1000000000000 + i * 10000000000, " \
+	"\"input\": {\"metrics\": {\"load\": l}}} | some i, l in " loads "]"
+#define DESIRED(target, loads) "[a.desired | some a in " \
+	"regent.pipeline(" target ", " SERIES(loads) ")]"
+
+static const struct {
+	const char *expr, *want;
+} answers[] = {
+	{ "regent.pipeline({\"desired\": 3}, [{\"time\": "
+	  "\"2025-03-15T14:30:00Z\", \"input\": {\"metrics\": "
+	  "{\"load\": 20}}}])",
+	    "[{\"desired\":4,\"proposed\":4,\"trace\":[\"raw 4\",\"final 4\"]"
+	    "}]" },
+	{ "regent.pipeline({\"desired\": 3}, [])", "[]" },
+	/* Obeyed at once, and the guards remember. */
+	{ DESIRED("{\"desired\": 3}", "[20, 20, 5, 5, 5]"), "[4,5,5,4,4]" },
+	{ DESIRED("{\"desired\": 3, \"max\": 4}", "[20, 20, 20]"), "[4,4,4]" },
+	/* Settings of the bundle by key, and of the spec. */
+	{ DESIRED("{\"desired\": 4, \"key\": \"eu/a/b/c\"}", "[20, 20]"),
+	    "[5,5]" },
+	{ DESIRED("{\"desired\": 4, \"settings\": {\"down_window_s\": 0}}",
+	    "[5, 5]"), "[3,2]" },
+	/* No answer, and no observation. */
+	{ "regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": {}}])",
+	    "[{\"desired\":3,\"proposed\":null,\"trace\":[\"raw 3 (the policy "
+	    "has no answer: kept)\",\"final 3\"]}]" },
+	{ "[a.proposed | some a in regent.pipeline({\"desired\": 3}, "
+	    "[{\"time\": 5, \"input\": {\"current_replicas\": null, "
+	    "\"metrics\": {\"load\": 20}}}])]", "[null]" },
+	{ "[a.desired | some a in regent.pipeline({\"desired\": 3}, "
+	    "[{\"time\": 5, \"input\": {\"current_replicas\": 7, "
+	    "\"metrics\": {\"load\": 20}}}])]", "[3]" },
+	/* The package that the target names. */
+	{ "[a.desired | some a in regent.pipeline({\"desired\": 3, "
+	  "\"entry\": \"scaling.hand\"}, " SERIES("[5, 5]") ")]",
+	    "[4,4]" },
+	/* Poor evidence. */
+	{ "[a.trace[1] | some a in regent.pipeline({\"desired\": 3, "
+	  "\"settings\": {\"down_window_s\": 0}}, [{\"time\": 5, "
+	  "\"input\": {\"metrics\": {\"load\": 1}, \"window\": "
+	  "{\"coverage\": 0.2, \"samples\": 9}}}])]",
+	    "[\"freshness 3 (20 % of the agents report, 50 % should)\"]" },
+};
+
+static void
+answers_are_what_the_guards_make_of_it(void **state)
+{
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
+		struct world w;
+		const char *got;
+
+		world_init(&w, NULL, NULL, "{}");
+		got = ask(&w, POLICY, answers[i].expr, true);
+		if (strcmp(got, answers[i].want) != 0)
+			fail_msg("%s\n  %s", answers[i].expr, got);
+		world_fini(&w);
+	}
+}
+
+#define CIRCUIT(spec, items) "regent.pipeline({\"kind\": \"circuit\", " \
+	spec "}, [" items "])"
+#define TICK(more) "{\"time\": 5, \"input\": {}" more "}"
+
+static const struct {
+	const char *expr, *says;
+} mistakes[] = {
+	{ "regent.pipeline(1, [])", "invalid argument(s)" },
+	{ "regent.pipeline({}, {})", "invalid argument(s)" },
+	{ "regent.pipeline({\"min\": -1}, [])", "target: min" },
+	{ "regent.pipeline({\"settings\": {\"up_tolerence\": 1}}, [])",
+	    "\"up_tolerance\"" },
+	{ "regent.pipeline({\"entry\": \"nowhere\"}, [])",
+	    "target.entry: there is no data.nowhere" },
+	{ "regent.pipeline({\"entry\": 1}, [])", "target.entry" },
+	{ "regent.pipeline({\"entry\": \"scaling) (\"}, [])", "target.entry" },
+	{ "regent.pipeline({\"key\": \"web\"}, [{\"time\": 5, \"input\": "
+	    "{}}])", "target.key" },
+	{ "regent.pipeline({}, [1])", "series[0]: an object" },
+	{ "regent.pipeline({}, [{\"input\": {}}])", "series[0].time" },
+	{ "regent.pipeline({}, [{\"time\": \"today\", \"input\": {}}])",
+	    "series[0].time" },
+	{ "regent.pipeline({}, [{\"time\": 1e300, \"input\": {}}])",
+	    "series[0].time" },
+	{ "regent.pipeline({}, [{\"time\": -5, \"input\": {}}])",
+	    "series[0].time" },
+	{ "regent.pipeline({}, [{\"time\": 5, \"input\": {}}, {\"time\": 5, "
+	    "\"input\": {}}])", "series[1].time: it is not after" },
+	{ "regent.pipeline({}, [{\"time\": 5}])", "series[0].input" },
+	{ "regent.pipeline({}, [{\"time\": 5, \"input\": "
+	    "{\"current_replicas\": \"3\"}}])", "current_replicas" },
+	{ "regent.pipeline({}, [{\"time\": 5, \"input\": "
+	    "{\"current_replicas\": 1e300}}])", "current_replicas" },
+	{ "regent.pipeline({}, numbers.range(1, 10001))", "10000" },
+	{ "regent.pipeline({\"kind\": \"job\"}, [])", "target.kind" },
+	{ CIRCUIT("\"settings\": {\"permitz\": 1}", ""),
+	    "circuit: there is no setting of a circuit \"permitz\"; the "
+	    "nearest is \"permits\"" },
+	{ CIRCUIT("\"scope\": \"agent\"", ""), "circuit.scope" },
+	{ CIRCUIT("\"entry\": \"nowhere\"", ""), "circuit.entry" },
+	{ CIRCUIT("\"key\": \"pay\"", TICK("")), "circuit.key" },
+	{ CIRCUIT("\"min_volume\": 1", "{\"time\": 5}"), "series[0].input" },
+	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agent\": {}")),
+	    "series[0]: there is no \"agent\" in it" },
+	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": [1]")),
+	    "series[0].agents" },
+	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": 1}")),
+	    "series[0].agents[\"a\"]: an object" },
+	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
+	    "{\"calls\": 1}}")), "there is no \"calls\" in it" },
+	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
+	    "{\"requests\": 1, \"errors\": 2}}")), "more bad calls" },
+	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
+	    "{\"requests\": 1e300}}")), "agents[\"a\"].requests: a count" },
+	{ CIRCUIT("\"min_volume\": 1", TICK(", \"probes\": {\"ok\": -1}")),
+	    "series[0].probes.ok: a count" },
+	{ CIRCUIT("\"min_volume\": 1", TICK(", \"probes\": {\"good\": 1}")),
+	    "series[0].probes: there is no \"good\" in it" },
+};
+
+static void
+mistakes_end_the_test_with_their_place(void **state)
+{
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
+		struct world w;
+		const char *got;
+
+		world_init(&w, NULL, NULL, "{}");
+		got = ask(&w, POLICY, mistakes[i].expr, true);
+		if (strstr(got, mistakes[i].says) == NULL)
+			fail_msg("%s\n  %s", mistakes[i].expr, got);
+		world_fini(&w);
+	}
+}
+
+/* -- circuits ------------------------------------------------------------- */
+
+#define JUDGE "package circuit_breaker\n" \
+	"open := input.metrics.error_rate > 0.1\n" \
+	"settings := {\"limit\": 0.1}\n" \
+	"other.decision := \"open_circuit\"\n" \
+	"part.admit := 0.3 if input.metrics.error_rate > 0.1\n" \
+	"text.open := \"wide\"\n" \
+	"row.open if input == {\"region\": \"eu\", \"namespace\": \"shop\", " \
+	"\"name\": \"pay\", \"service\": \"p\", \"zone\": \"a\", " \
+	"\"labels\": {\"tier\": \"1\"}, \"time\": " \
+	"\"1970-01-01T00:00:05Z\", \"circuit\": {\"opens\": 0, " \
+	"\"since\": \"1970-01-01T00:00:00Z\", \"state\": \"closed\"}, " \
+	"\"metrics\": {\"error_rate\": 0.25, \"slow_rate\": 0.5, " \
+	"\"rejected_rate\": 0, \"request_rate\": 10, " \
+	"\"consecutive_failures\": 0}, \"window\": {\"coverage\": 1, " \
+	"\"samples\": 200, \"seconds\": 20}}\n"
+/* Ticks of a second whose error rate is each of `rates`, and more of each. */
+#define RATES(rates, more) "[{\"time\": 1000000000000 + i * 1000000000, " \
+	"\"input\": {\"metrics\": {\"error_rate\": r}}" more "} | " \
+	"some i, r in " rates "]"
+#define MACHINE(settings, what, items) "[" what " | some a in " \
+	"regent.pipeline({\"kind\": \"circuit\", \"settings\": " \
+	"{\"jitter\": 0, \"open_ms\": 2000, \"ramp_s\": 0" settings "}}, " \
+	items ")]"
+
+static const struct {
+	const char *expr, *want;
+} machines[] = {
+	{ "regent.pipeline({\"kind\": \"circuit\"}, [])", "[]" },
+	{ MACHINE("", "a", RATES("[0, 0.6]", "")),
+	    "[{\"opens\":0,\"proposed\":false,\"state\":\"closed\","
+	    "\"trace\":[]},{\"open_until\":\"1970-01-01T00:16:43Z\","
+	    "\"opens\":1,\"proposed\":true,\"reason\":\"the only agent sees "
+	    "it; open for 2.0 s\",\"settings\":{\"limit\":0.1},\"state\":"
+	    "\"open\",\"trace\":[\"policy open (1000 calls)\",\"quorum 1 of "
+	    "1 (a fleet of one agent opens alone)\",\"open (for 2.0 s, time "
+	    "1)\"]}]" },
+	/* Probes end it; those of no generation count for nothing. */
+	{ MACHINE("", "a.state", RATES("[0.6, 0, 0, 0, 0, 0]",
+	    ", \"probes\": {\"ok\": 3}")), "[\"open\",\"open\","
+	    "\"half_open\",\"half_open\",\"closed\",\"closed\"]" },
+	{ MACHINE("", "[a.state, a.opens]", RATES("[0.6, 0, 0, 0, 0]",
+	    ", \"probes\": {\"failed\": 2}")), "[[\"open\",1],[\"open\",1],"
+	    "[\"half_open\",1],[\"half_open\",1],[\"open\",2]]" },
+	/* No more than there are permits can end. */
+	{ MACHINE(", \"permits\": 3, \"successes\": 9", "a.state",
+	    RATES("[0.6, 0, 0, 0]", ", \"probes\": {\"ok\": 99}")),
+	    "[\"open\",\"open\",\"half_open\",\"closed\"]" },
+	/* The way up: the share is of the calls of the window. */
+	{ MACHINE(", \"ramp_s\": 1, \"window_s\": 10",
+	    "object.get(a, \"permits\", a.state)", RATES(
+	    "[0.6, 0, 0, 0, 0, 0, 0]", ", \"probes\": {\"ok\": 5}")),
+	    "[\"open\",\"open\",10,10,25,50,\"closed\"]" },
+	/* Who sees it. */
+	{ MACHINE("", "object.get(a, \"held\", a.state)", "["
+	    "{\"time\": 5, \"input\": {}, \"agents\": {\"a\": {\"requests\":"
+	    " 100, \"errors\": 90}, \"b\": {\"requests\": 100}}}, "
+	    "{\"time\": 6, \"input\": {}, \"agents\": {\"a\": {\"requests\":"
+	    " 100, \"errors\": 90}, \"b\": {\"requests\": 100, \"errors\":"
+	    " 11}}}]"), "[\"quorum\",\"open\"]" },
+	/* Evidence. */
+	{ MACHINE("", "[a.proposed, a.held]", "[{\"time\": 5, \"input\": "
+	    "{\"metrics\": {\"error_rate\": 1}, \"window\": {\"samples\": "
+	    "99}}}]"), "[[null,\"evidence\"]]" },
+	{ MACHINE("", "[a.proposed, a.state]", "[{\"time\": 5, "
+	    "\"input\": {}}]"), "[[null,\"closed\"]]" },
+	/* Other packages, and one of no use. */
+	{ "[a.state | some a in regent.pipeline({\"kind\": \"circuit\", "
+	    "\"entry\": \"circuit_breaker.other\"}, [{\"time\": 5, "
+	    "\"input\": {}}])]", "[\"open\"]" },
+	{ "[[a.state, a.held, a.reason] | some a in regent.pipeline("
+	  "{\"kind\": \"circuit\", \"entry\": \"circuit_breaker.text\"}, "
+	  "[{\"time\": 5, \"input\": {}}])]",
+	    "[[\"closed\",\"failed\",\"open is \\\"wide\\\"\"]]" },
+	/* As many fail, however few pass; and the policy's own share. */
+	{ MACHINE("", "a.reason", RATES("[0.2 | some _ in numbers.range(1, "
+	    "20)]", "")), "[\"the only agent sees it; 20.2 % fail: fewer calls "
+	    "pass, to see whether that helps\",\"denying calls does not "
+	    "help: 16.7 % fail with 40.2 % of the calls, 20.2 % with all; not "
+	    "tried again for 10 min\"]" },
+	{ "[[a.state, a.share] | some a in regent.pipeline({\"kind\": "
+	    "\"circuit\", \"entry\": \"circuit_breaker.part\"}, "
+	    RATES("[0.6, 0.6]", "") ")]",
+	    "[[\"half_open\",30],[\"half_open\",30]]" },
+	/* The document, as controllers make it. */
+	{ "[a.state | some a in regent.pipeline({\"kind\": \"circuit\", "
+	  "\"key\": \"eu/shop/circuit/pay\", \"service\": \"p\", "
+	  "\"zone\": \"a\", \"labels\": {\"tier\": \"1\"}, "
+	  "\"window_s\": 20, \"entry\": \"circuit_breaker.row\"}, "
+	  "[{\"time\": 5000000000, \"input\": {}, \"agents\": {\"a\": "
+	  "{\"requests\": 200, \"errors\": 50, \"slow\": 100}}}])]",
+	    "[\"half_open\"]" },
+};
+
+static void
+a_circuit_is_decided_by_its_machine(void **state)
+{
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(machines); i++) {
+		struct world w;
+		const char *got;
+
+		world_init(&w, NULL, NULL, "{}");
+		got = ask(&w, JUDGE, machines[i].expr, true);
+		if (strcmp(got, machines[i].want) != 0)
+			fail_msg("%s\n  %s", machines[i].expr, got);
+		world_fini(&w);
+	}
+}
+
+static void
+what_with_replaces_is_seen(void **state)
+{
+	struct world w;
+
+	UNUSED(state);
+	world_init(&w, NULL, NULL, "{}");
+	assert_string_equal(ask(&w, POLICY "package_note := 1\n"
+	    "low := x if { x := " DESIRED("{\"desired\": 3}", "[5]")
+	    " with data.limits.high as 1 with data.regent as {} }",
+	    "data.scaling.low", true), "[4]");
+	/* What is replaced is gone, not merged with what was there. */
+	assert_string_equal(ask(&w, POLICY
+	    "low := x if { x := [a.proposed | some a in "
+	    "regent.pipeline({\"desired\": 3}, " SERIES("[5]") ")]"
+	    " with data.limits as {} }", "data.scaling.low", true),
+	    "[null]");
+	world_fini(&w);
+}
+
+static void
+only_tests_may_call_it(void **state)
+{
+	struct world w;
+
+	UNUSED(state);
+	world_init(&w, NULL, NULL, "{}");
+	assert_non_null(strstr(ask(&w, POLICY, "regent.pipeline({}, [])",
+	    false), "undefined function regent.pipeline"));
+	assert_non_null(strstr(ask(&w, POLICY
+	    "x := regent.pipeline({}, [])", "data.scaling.x", false),
+	    "undefined function regent.pipeline"));
+	/* A policy that calls it is not asked within itself. */
+	assert_non_null(strstr(ask(&w, "package scaling\n"
+	    "desired_replicas := count(regent.pipeline({}, []))",
+	    "regent.pipeline({\"desired\": 2}, [{\"time\": 5, \"input\": {}}])",
+	    true), "not within each other"));
+	world_fini(&w);
+}
+
+static void
+a_policy_that_never_ends_keeps_the_number(void **state)
+{
+	struct world w;
+	const char *got;
+
+	UNUSED(state);
+	world_init(&w, NULL, NULL, "{}");
+	got = ask(&w, "package scaling\nn := numbers.range(1, 10000)\n"
+	    "desired_replicas := 7 if { some x in n; some y in n; x + y < 0 }",
+	    "[a.trace[0] | some a in regent.pipeline({\"desired\": 2}, "
+	    "[{\"time\": 5, \"input\": {}}])]", true);
+	/* One tick fails as it would in production. */
+	assert_non_null(strstr(got, "kept"));
+	world_fini(&w);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(answers_are_what_the_guards_make_of_it),
+		cmocka_unit_test(mistakes_end_the_test_with_their_place),
+		cmocka_unit_test(a_circuit_is_decided_by_its_machine),
+		cmocka_unit_test(what_with_replaces_is_seen),
+		cmocka_unit_test(only_tests_may_call_it),
+		cmocka_unit_test(a_policy_that_never_ends_keeps_the_number),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,136 @@
+/* One target in a test, tick after tick. */
+#pragma once
+
+#include <math.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "decision/decision.h"
+
+enum { PERIOD_S = 10, START_S = 1000000 };
+#define S(s) ((int64_t)(s)*NS_PER_S)
+
+/* One target, tick after tick. */
+struct bench {
+	struct arena *arena;
+	struct scale_settings settings;
+	struct scale_memory memory;
+	struct scale_input input;
+	struct scale_decision decision;
+	/* What propose says: this many, or observed + step. */
+	bool relative;
+	int step;
+	/* What the short window asks for; a negative number is no opinion. */
+	int narrow;
+	/* Where it is not 0: one replica for so much of cpu_avg, which is what
+	 * there is of the only metric. */
+	double per_replica, cpu_avg;
+	unsigned asked; /* how often */
+};
+
+static inline struct scale_proposal
+number(uint32_t n)
+{
+	return (struct scale_proposal){ .answer = DECIDE_NUMBER,
+		.replicas = n };
+}
+
+static inline struct scale_proposal
+propose(void *ctx, const struct scale_question *question)
+{
+	struct bench *b = ctx;
+
+	b->asked++;
+	if (question->narrow && b->narrow < 0)
+		return (struct scale_proposal){ .answer = DECIDE_UNDEFINED };
+	if (question->narrow)
+		return number((uint32_t)b->narrow);
+	if (b->per_replica > 0)
+		return number((uint32_t)ceil(b->cpu_avg * question->load *
+		    question->observed / b->per_replica - 1e-9));
+	if (!b->relative)
+		return b->input.proposal;
+	return number((uint32_t)((int)question->observed + b->step));
+}
+
+static inline bool
+metric(void *ctx, struct str name, double *ret)
+{
+	const struct bench *b = ctx;
+
+	if (!str_eq(name, STR("cpu_avg")) || b->cpu_avg < 0)
+		return false;
+	*ret = b->cpu_avg;
+	return true;
+}
+
+static inline struct scale_proposal
+step(struct bench *b, uint32_t observed)
+{
+	return propose(b,
+	    &(struct scale_question){ .observed = observed, .load = 1 });
+}
+
+/* No guard stands in the way but the bounds, until a test says so. */
+static inline void
+bench_init(struct bench *b, uint32_t desired)
+{
+	*b = (struct bench){ .arena = arena_new() };
+	scale_settings_init(&b->settings);
+	b->settings.down_window_s = 0;
+	b->settings.cool_down_s = 0;
+	b->settings.flap_period_s = 0;
+	b->settings.windows = SCALE_WINDOWS_OFF;
+	b->settings.what_if = 0;
+	b->settings.down_votes = b->settings.down_ticks = 1;
+	b->settings.zero = SCALE_ZERO_ALLOWED;
+	b->settings.up_percent = 10000;
+	b->settings.up_replicas = 100000;
+	b->input = (struct scale_input){ .settings = &b->settings,
+		.tick_ns = S(START_S), .period_ns = S(PERIOD_S),
+		.desired = desired, .min = 0, .max = 100000,
+		.evidence = { .warm = true, .samples = 1000, .coverage = 1,
+		.agents_now = 3 }, .propose = propose,
+		.metric = metric };
+	b->input.ctx = b;
+}
+
+static inline void
+bench_fini(struct bench *b)
+{
+	arena_free(b->arena);
+}
+
+/* Decides at the next tick, with observed = desired unless a test sets it. */
+static inline uint32_t
+decide(struct bench *b, struct scale_proposal proposal)
+{
+	b->input.proposal = proposal;
+	b->input.tick_ns += S(PERIOD_S);
+	scale_decide(b->arena, &b->input, &b->memory, &b->decision);
+	b->input.desired = b->decision.desired;
+	return b->decision.desired;
+}
+
+static inline uint32_t
+ask(struct bench *b, uint32_t n)
+{
+	return decide(b, number(n));
+}
+
+static inline void
+assert_trace(const struct bench *b, const char *want)
+{
+	struct buf line = { 0 };
+
+	for (size_t i = 0; i < b->decision.n_trace; i++)
+		buf_printf(&line, "%s%s", i == 0 ? "" : " → ",
+		    b->decision.trace[i]);
+	assert_string_equal(buf_cstr(&line), want);
+	buf_fini(&line);
+}

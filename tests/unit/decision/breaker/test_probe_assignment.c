@@ -1,0 +1,140 @@
+/* Permits: never more than there are, and spread. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "decision/internal.h"
+
+enum { AGENTS = 1000, ROUNDS = 300 };
+#define KEY STR("eu/shop/circuit/pay")
+
+static char names[AGENTS][8];
+static struct str agents[AGENTS];
+
+static int
+make_agents(void **state)
+{
+	UNUSED(state);
+	for (unsigned i = 0; i < AGENTS; i++) {
+		IGNORED(snprintf(names[i], sizeof(names[i]), "n%03u", i) < 0);
+		agents[i] = str_from_c(names[i]);
+	}
+	return 0;
+}
+
+static void
+permits_never_sum_to_more_than_there_are(void **state)
+{
+	struct arena *arena = arena_new();
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 1);
+	for (unsigned round = 0; round < ROUNDS; round++) {
+		size_t n_agents = (size_t)rng_below(&rng, AGENTS + 1);
+		size_t n_first = n_agents == 0 ? 0 :
+		    (size_t)rng_below(&rng, n_agents + 1);
+		uint32_t n = (uint32_t)rng_below(&rng, 2000);
+		const struct breaker_permit *permits;
+		size_t n_permits = breaker_share(arena, KEY, round, n, agents,
+		    n_agents, n_first, &permits);
+		uint64_t sum = 0;
+
+		for (size_t i = 0; i < n_permits; i++) {
+			assert_true(permits[i].n >= 1);
+			sum += permits[i].n;
+			if (i > 0)
+				assert_true(str_cmp(permits[i - 1].agent,
+				    permits[i].agent) < 0);
+		}
+		assert_int_equal(sum, n_agents == 0 ? 0 : n);
+		arena_reset(arena);
+	}
+	arena_free(arena);
+}
+
+static void
+agents_with_calls_get_all_of_them(void **state)
+{
+	struct arena *arena = arena_new();
+	const struct breaker_permit *permits;
+
+	UNUSED(state);
+	assert_int_equal(breaker_share(arena, KEY, 3, 10, agents, AGENTS, 4,
+	    &permits), 4);
+	for (unsigned i = 0; i < 4; i++) {
+		assert_true(str_eq(permits[i].agent, agents[i]));
+		assert_true(permits[i].n == 2 || permits[i].n == 3);
+	}
+	arena_free(arena);
+}
+
+static void
+the_order_of_agents_does_not_matter(void **state)
+{
+	struct arena *arena = arena_new();
+	const struct breaker_permit *a, *b;
+	static struct str backwards[AGENTS];
+
+	UNUSED(state);
+	for (unsigned i = 0; i < AGENTS; i++)
+		backwards[i] = agents[AGENTS - 1 - i];
+	assert_int_equal(breaker_share(arena, KEY, 9, 10, agents, AGENTS, 0,
+	    &a), 10);
+	assert_int_equal(breaker_share(arena, KEY, 9, 10, backwards, AGENTS,
+	    0, &b), 10);
+	for (unsigned i = 0; i < 10; i++)
+		assert_true(str_eq(a[i].agent, b[i].agent));
+	arena_free(arena);
+}
+
+/* The chance of an agent to be chosen is 1 in 100; over 5,000 generations each
+ * is chosen 50 times, give or take. */
+static void
+every_agent_has_its_turn(void **state)
+{
+	static unsigned chosen[AGENTS];
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	for (unsigned round = 0; round < 5000; round++) {
+		const struct breaker_permit *permits;
+		size_t n = breaker_share(arena, KEY, round, 1, agents, 100, 0,
+		    &permits);
+
+		assert_int_equal(n, 1);
+		for (unsigned i = 0; i < 100; i++)
+			chosen[i] += str_eq(permits[0].agent, agents[i]);
+		arena_reset(arena);
+	}
+	for (unsigned i = 0; i < 100; i++)
+		assert_in_range(chosen[i], 15, 100);
+	arena_free(arena);
+}
+
+static void
+the_hash_is_the_same_everywhere(void **state)
+{
+	UNUSED(state);
+	assert_true(decide_hash(STR("a"), 1) != decide_hash(STR("b"), 1));
+	assert_true(decide_hash(STR("a"), 1) != decide_hash(STR("a"), 2));
+	assert_true(decide_hash(KEY, 7) == UINT64_C(0xc6d6783220568743));
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(permits_never_sum_to_more_than_there_are),
+		cmocka_unit_test(agents_with_calls_get_all_of_them),
+		cmocka_unit_test(the_order_of_agents_does_not_matter),
+		cmocka_unit_test(every_agent_has_its_turn),
+		cmocka_unit_test(the_hash_is_the_same_everywhere),
+	};
+
+	return cmocka_run_group_tests(tests, make_agents, NULL);
+}

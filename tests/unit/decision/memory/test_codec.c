@@ -1,0 +1,220 @@
+/* Memory: what is written is read back, and damage reads as nothing. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "decision/decision.h"
+
+static struct scale_memory
+random_memory(struct rng *rng)
+{
+	struct scale_memory m = { .used = true, .activation = rng_u64(rng) };
+
+	m.asked = rng_below(rng, 2) == 0;
+	m.last = m.asked ? (uint32_t)rng_below(rng, 1000) : 0;
+	m.n_slots = (unsigned)rng_below(rng, SCALE_SLOTS_MAX + 1);
+	for (unsigned i = 0; i < m.n_slots; i++)
+		m.slots[i] = (struct scale_slot){ (int64_t)(rng_u64(rng) >> 1),
+			(uint32_t)rng_u64(rng), (uint32_t)rng_u64(rng) };
+	m.n_ups = (unsigned)rng_below(rng, SCALE_SLOTS_MAX + 1);
+	for (unsigned i = 0; i < m.n_ups; i++)
+		m.ups[i] = (struct scale_event){ (int64_t)i, i };
+	m.n_downs = (unsigned)rng_below(rng, SCALE_SLOTS_MAX + 1);
+	for (unsigned i = 0; i < m.n_downs; i++)
+		m.downs[i] = (struct scale_event){ (int64_t)i * 7, i * 3 };
+	m.scaled_ns = (int64_t)rng_below(rng, 3);
+	m.progress_ns = (int64_t)rng_below(rng, 3);
+	m.progress = (uint32_t)rng_below(rng, 3);
+	if (rng_below(rng, 2) == 0)
+		memcpy(m.cause, "rates", 6);
+	m.blind_ns = (int64_t)rng_below(rng, 3);
+	m.dropped_ns = (int64_t)rng_below(rng, 3);
+	m.start_ns = (int64_t)rng_below(rng, 3);
+	m.ready = (uint32_t)rng_below(rng, 3);
+	m.given_up = (uint32_t)rng_below(rng, 3);
+	m.up_bits = (uint32_t)rng_u64(rng);
+	m.down_bits = (uint32_t)rng_below(rng, 2);
+	m.direction = (int)rng_below(rng, 3) - 1;
+	m.n_reversals = m.direction == 0 ? 0 :
+	    (unsigned)rng_below(rng, SCALE_REVERSALS_MAX + 1);
+	for (unsigned i = 0; i < m.n_reversals; i++)
+		m.reversals[i] = (int64_t)i + 5;
+	m.compared = rng_below(rng, 2) == 0;
+	m.agrees = m.compared && rng_below(rng, 2) == 0;
+	m.compared_ns = m.compared ? (int64_t)rng_below(rng, 9) : 0;
+	m.agreed_ns = (int64_t)rng_below(rng, 3);
+	m.differed_ns = (int64_t)rng_below(rng, 3);
+	m.n_history = (unsigned)rng_below(rng, SCALE_HISTORY_MAX + 1);
+	for (unsigned i = 0; i < m.n_history; i++)
+		m.history[i] = (struct scale_past){ (int64_t)i, i, i + 1 };
+	return m;
+}
+
+static void
+what_is_written_is_read_back(void **state)
+{
+	struct arena *arena = arena_new();
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 11);
+	for (unsigned round = 0; round < 500; round++) {
+		struct scale_memory m = random_memory(&rng), back;
+		struct buf bytes = { 0 };
+		struct value v;
+
+		value_to_msgpack(scale_memory_value(arena, &m), &bytes);
+		assert_int_equal(value_from_msgpack(arena, buf_str(&bytes),
+		    NULL, &v, NULL), OK);
+		assert_int_equal(scale_memory_read(v, &back, NULL), OK);
+		assert_int_equal(back.up_bits, m.up_bits);
+		assert_int_equal(back.direction, m.direction);
+		assert_memory_equal(back.reversals, m.reversals,
+		    sizeof(m.reversals));
+		assert_int_equal(back.compared, m.compared);
+		assert_int_equal(back.agrees, m.agrees);
+		assert_true(value_eq(scale_memory_value(arena, &back), v));
+		assert_true(back.activation == m.activation);
+		assert_int_equal(back.asked, m.asked);
+		assert_memory_equal(back.slots, m.slots, sizeof(m.slots));
+		assert_memory_equal(back.downs, m.downs, sizeof(m.downs));
+		assert_string_equal(back.cause, m.cause);
+		assert_int_equal(back.given_up, m.given_up);
+		assert_int_equal(back.n_history, m.n_history);
+		buf_fini(&bytes);
+		arena_reset(arena);
+	}
+	arena_free(arena);
+}
+
+static void
+a_full_memory_fits_beside_its_decision(void **state)
+{
+	struct scale_memory m = { .used = true, .activation = UINT64_MAX,
+		.asked = true, .last = SCALE_REPLICAS_MAX,
+		.n_slots = SCALE_SLOTS_MAX, .n_ups = SCALE_SLOTS_MAX,
+		.n_downs = SCALE_SLOTS_MAX, .n_history = SCALE_HISTORY_MAX,
+		.direction = 1, .n_reversals = SCALE_REVERSALS_MAX,
+		.compared = true, .compared_ns = INT64_MAX };
+	struct arena *arena = arena_new();
+	struct buf bytes = { 0 };
+
+	UNUSED(state);
+	for (unsigned i = 0; i < SCALE_SLOTS_MAX; i++) {
+		m.slots[i] = (struct scale_slot){ INT64_MAX, UINT32_MAX,
+			UINT32_MAX };
+		m.ups[i] = m.downs[i] = (struct scale_event){ INT64_MAX,
+			UINT32_MAX };
+	}
+	for (unsigned i = 0; i < SCALE_REVERSALS_MAX; i++)
+		m.reversals[i] = INT64_MAX;
+	value_to_msgpack(scale_memory_value(arena, &m), &bytes);
+	assert_in_range(bytes.len, 1, 2048);
+	buf_fini(&bytes);
+	arena_free(arena);
+}
+
+static void
+damage_reads_as_nothing(void **state)
+{
+	static const char *const texts[] = { "7", "[]", "{}",
+		"{\"slots\": 1, \"ups\": [[1]], \"downs\": [[-1, 2]]}",
+		"{\"slots\": [[1, 2, 4294967296]], \"cause\": 3}",
+		"{\"cause\": \"much longer than any guard's name is\"}",
+		"{\"activation\": -1, \"scaled\": 1e300, \"progress\": \"x\"}",
+		"{\"history\": [[1, \"2\", 3]]}" };
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+		struct value v = VALUE_UNDEF;
+		struct scale_memory m;
+		struct breaker b = { .level = 3, .carried = 2 };
+
+		assert_int_equal(value_from_json(arena, str_from_c(texts[i]),
+		    NULL, &v, NULL), OK);
+		assert_int_equal(scale_memory_read(v, &m, NULL), OK);
+		assert_int_equal(m.n_slots + m.n_ups + m.n_downs + m.n_history,
+		    0);
+		assert_int_equal(m.scaled_ns, 0);
+		assert_true(m.activation == 0);
+		assert_string_equal(m.cause, "");
+		assert_int_equal(breaker_memory_read(v, &b, NULL), OK);
+		assert_int_equal(b.level, 0);
+	}
+	arena_free(arena);
+}
+
+/* What an older controller wrote is read; what a newer one wrote is not, and
+ * says which format it is. */
+static void
+a_format_is_refused_by_name(void **state)
+{
+	static const char *const newer[] = { "{\"format\": 4}",
+		"{\"format\": \"2\"}", "{\"format\": 0}",
+		"{\"format\": 1e300}" };
+	struct arena *arena = arena_new();
+	struct scale_memory m;
+	struct breaker b;
+	struct value v;
+
+	UNUSED(state);
+	assert_int_equal(value_from_json(arena,
+	    STR("{\"activation\": 4, \"last\": 5, \"slots\": [[7, 5, 5]]}"),
+	    NULL, &v, NULL), OK);
+	assert_int_equal(scale_memory_read(v, &m, NULL), OK);
+	assert_true(m.used && m.asked);
+	assert_int_equal(m.n_slots, 1);
+	for (size_t i = 0; i < ARRAY_LEN(newer); i++) {
+		struct diag diag = { 0 };
+
+		assert_int_equal(value_from_json(arena,
+		    str_from_c(newer[i]), NULL, &v, NULL), OK);
+		assert_int_equal(scale_memory_read(v, &m, &diag),
+		    ERR_VERSION);
+		assert_int_equal(breaker_memory_read(v, &b, &diag),
+		    ERR_VERSION);
+		assert_non_null(strstr(diag.text, "format"));
+	}
+	arena_free(arena);
+}
+
+static void
+a_circuit_remembers_its_level(void **state)
+{
+	struct breaker b = { .level = 4, .carried = 3, .asked_ns = 99,
+		.step = 2, .before = 77, .stage = BREAKER_LIMIT,
+		.share = 43.217, .limit = 0.001 }, back;
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	back = (struct breaker){ .opens = 7 };
+	assert_int_equal(breaker_memory_read(breaker_memory_value(arena, &b),
+	    &back, NULL), OK);
+	assert_int_equal(back.step, 2);
+	assert_int_equal(back.before, 77);
+	assert_int_equal(back.stage, BREAKER_LIMIT);
+	assert_true(back.share == 43.217 && back.limit == 0.001);
+	assert_int_equal(back.level, 4);
+	assert_int_equal(back.carried, 3);
+	assert_int_equal(back.asked_ns, 99);
+	assert_int_equal(back.opens, 7);
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(what_is_written_is_read_back),
+		cmocka_unit_test(a_full_memory_fits_beside_its_decision),
+		cmocka_unit_test(damage_reads_as_nothing),
+		cmocka_unit_test(a_format_is_refused_by_name),
+		cmocka_unit_test(a_circuit_remembers_its_level),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,96 @@
+/* What tests of circuits share: a second a tick, and whose calls go how. */
+#pragma once
+
+#include "fixture.h"
+
+#include <stdio.h>
+
+#define KEY "eu/production/circuit/payments"
+#define ROW \
+	"{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\"," \
+	" \"mode\": \"auto\", \"since\": 1600000000000000000, \"opens\": 0," \
+	" \"open_until\": 0, \"generation\": 0," \
+	" \"spec\": {\"service\": \"pay\", \"min_volume\": 50," \
+	" \"settings\": {\"open_ms\": 5000, \"max_open_ms\": 60000," \
+	" \"ramp_s\": 5}}}"
+#define CIRCUIT "package circuit_breaker\n"
+#define BY_ERRORS CIRCUIT "open if input.metrics.error_rate >= 0.1\n" \
+	"else := false if input.metrics.error_rate\n"
+
+static inline void
+circuit_world(struct world *w, const char *source, const char *row)
+{
+	world_init(w, source, "{}", row);
+	w->tick.period_ns = NS_PER_S;
+}
+
+static inline const char *
+state_of(struct world *w)
+{
+	return world_text(w, w->row, "state");
+}
+
+/* One second of calls by agents a0, a1, ..., then its tick. */
+static inline void
+second(struct world *w, unsigned n_agents, uint64_t requests, uint64_t errors)
+{
+	char name[16];
+	unsigned i;
+
+	for (i = 0; i < n_agents; i++) {
+		IGNORED(snprintf(name, sizeof(name), "a%u", i) < 0);
+		world_report(w, name, &(struct signal_bucket){
+		    .key = STR(KEY), .start_s = world_now(w) - 1,
+		    .sums = { .requests = requests, .errors = errors } });
+	}
+	world_circuit(w);
+}
+
+/* All calls are turned away; the probes come to this. */
+static inline void
+probing_second(struct world *w, unsigned n_agents, uint64_t ok, uint64_t failed)
+{
+	uint64_t generation = (uint64_t)world_int(w->row, "generation");
+	char name[16];
+	unsigned i;
+
+	for (i = 0; i < n_agents; i++) {
+		IGNORED(snprintf(name, sizeof(name), "a%u", i) < 0);
+		world_report(w, name, &(struct signal_bucket){
+		    .key = STR(KEY), .start_s = world_now(w) - 1,
+		    .sums = { .requests = ok + failed, .errors = failed,
+		    .rejected = 10 }, .probe_generation = generation,
+		    .probes_ok = ok, .probes_failed = failed });
+	}
+	world_circuit(w);
+}
+
+static inline void
+open_it(struct world *w, unsigned n_agents)
+{
+	int i;
+
+	for (i = 0; i < 60 && strcmp(state_of(w), "open") != 0; i++)
+		second(w, n_agents, 10, 5);
+	assert_string_equal(state_of(w), "open");
+}
+
+static inline void
+half_open_it(struct world *w, unsigned n_agents)
+{
+	int i;
+
+	open_it(w, n_agents);
+	for (i = 0; i < 30 && strcmp(state_of(w), "half_open") != 0; i++)
+		probing_second(w, n_agents, 0, 0);
+	assert_string_equal(state_of(w), "half_open");
+}
+
+static inline int64_t
+permits_of(struct world *w, const char *agent)
+{
+	struct value agents = world_get(world_get(w->row, "permits"), "agents");
+	struct value n = world_get(agents, agent);
+
+	return n.tag == VALUE_INT ? n.i : 0;
+}

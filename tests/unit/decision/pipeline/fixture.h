@@ -1,0 +1,224 @@
+/* A region in a test: a policy, a fleet that reports, rows that are decided
+ * again and again as the state would have them. */
+#pragma once
+
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "decision/pipeline/pipeline.h"
+
+#define T0 INT64_C(1700000000) /* seconds; a multiple of 10 */
+
+struct world {
+	struct arena *arena;
+	struct fleet *fleet;
+	struct pipeline_policy *policy;
+	struct pipeline_tick tick;
+	struct pipeline_observed observed;
+	struct pipeline_result result; /* of the last tick */
+	struct value row;
+	uint64_t seq; /* of reports */
+};
+
+static inline struct value
+world_json(struct world *w, const char *text)
+{
+	struct diag diag = { 0 };
+	struct value v;
+
+	if (value_from_json(w->arena, str_from_c(text), &json_limits_default,
+	    &v, &diag) != OK)
+		fail_msg("%s: %s", text, diag.text);
+	return v;
+}
+
+static inline enum err
+world_policy_try(struct world *w, const char *source, const char *data,
+    struct diag *diag)
+{
+	struct rego_source sources[] = { { .file = "policy.rego",
+		.text = str_from_c(source), .version = REGO_V1 } };
+	struct bundle bundle = { .sources = sources, .n_sources = 1,
+		.n_policies = 1, .data = world_json(w, data),
+		.scaling = "data.scaling",
+		.circuit = "data.circuit_breaker" };
+	struct rego_errors errors = { .arena = w->arena };
+	struct buf why = { 0 };
+	enum err e = pipeline_policy_new(&bundle, &w->policy, &errors, diag);
+
+	if (e == OK) {
+		w->tick.active.policy = w->policy;
+		w->tick.active.version++;
+		w->tick.active.activation = w->tick.active.version + 100;
+	} else if (e == ERR_SYNTAX) {
+		rego_errors_format(&errors, &why);
+		err_set(diag, e, "%s", buf_cstr(&why));
+		buf_fini(&why);
+	}
+	return e;
+}
+
+static inline void
+world_init(struct world *w, const char *source, const char *data,
+    const char *row)
+{
+	struct diag diag = { 0 };
+
+	*w = (struct world){ .arena = arena_new(), .fleet = fleet_new() };
+	w->row = world_json(w, row);
+	w->tick = pipeline_tick_of(w->fleet, T0 * NS_PER_S, 10 * NS_PER_S,
+	    NULL);
+	if (source != NULL && world_policy_try(w, source, data, &diag) != OK)
+		fail_msg("%s", diag.text);
+}
+
+static inline void
+world_fini(struct world *w)
+{
+	pipeline_policy_free(w->policy);
+	fleet_free(w->fleet);
+	arena_free(w->arena);
+}
+
+static inline int64_t
+world_now(const struct world *w)
+{
+	return w->tick.tick_ns / NS_PER_S;
+}
+
+/* One agent's bucket of one second. */
+static inline void
+world_report(struct world *w, const char *agent,
+    const struct signal_bucket *bucket)
+{
+	struct signal_report report = { .agent = str_from_c(agent),
+		.epoch = 1, .seq = ++w->seq, .buckets = bucket,
+		.n_buckets = 1 };
+
+	assert_int_equal(fleet_add(w->fleet, &report, bucket->start_s + 1),
+	    SIGNAL_TAKEN);
+}
+
+/* The same calls in each of the `seconds` before the tick. */
+static inline void
+world_calls(struct world *w, const char *agent, const char *key,
+    int64_t seconds, uint64_t requests, uint64_t errors)
+{
+	int64_t s;
+
+	for (s = world_now(w) - seconds; s < world_now(w); s++)
+		world_report(w, agent, &(struct signal_bucket){
+		    .key = str_from_c(key), .start_s = s,
+		    .sums = { .requests = requests, .errors = errors } });
+}
+
+static inline struct value
+world_get(struct value v, const char *name)
+{
+	const struct value *found = v.tag == VALUE_OBJECT ?
+	    value_object_get_c(v, name) : NULL;
+
+	return found == NULL ? VALUE_UNDEF : *found;
+}
+
+static inline int64_t
+world_int(struct value v, const char *name)
+{
+	int64_t i = 0;
+
+	if (!value_to_int64(world_get(v, name), &i))
+		fail_msg("no whole number \"%s\"", name);
+	return i;
+}
+
+static inline const char *
+world_text(struct world *w, struct value v, const char *name)
+{
+	struct value text = world_get(v, name);
+
+	return text.tag != VALUE_STRING ? "" :
+	    arena_strndup(w->arena, text.text, text.len);
+}
+
+/* What committing the row makes of the object. */
+static inline void
+world_commit(struct world *w)
+{
+	static const char *const always[] = { "tick", "status", "memory",
+		"usual" };
+	static const char *const told[] = { "desired", "version", "reason" };
+	struct value row = w->result.row, machine = world_get(row, "circuit");
+	size_t i;
+
+	if (!value_defined(row))
+		return;
+	for (i = 0; i < ARRAY_LEN(always); i++)
+		if (value_defined(world_get(row, always[i])))
+			w->row = value_object_with(w->arena, w->row,
+			    value_string_c(always[i]),
+			    world_get(row, always[i]));
+	for (i = 0; !w->result.quiet && i < ARRAY_LEN(told); i++)
+		if (value_defined(world_get(row, told[i])))
+			w->row = value_object_with(w->arena, w->row,
+			    value_string_c(told[i]), world_get(row, told[i]));
+	if (!w->result.quiet)
+		w->row = value_object_with(w->arena, w->row,
+		    value_string_c("decided"), value_object_from(NULL, 0));
+	for (i = 0; machine.tag == VALUE_OBJECT && i < machine.len; i++)
+		w->row = value_object_with(w->arena, w->row,
+		    machine.pairs[i].key, machine.pairs[i].val);
+}
+
+/* What was told can be made again from what is kept of it, and comes to the same. */
+static inline void
+world_again(struct world *w, enum row_object kind)
+{
+	struct value tape, past;
+	struct pipeline_again again;
+	struct buf bytes = { 0 };
+	struct diag diag = { 0 };
+
+	if (!value_defined(w->result.row) || w->result.quiet)
+		return;
+	tape = pipeline_tape(&w->tick, (struct fleet *)(uintptr_t)w->tick.fleet,
+	    kind, w->row, &w->observed, w->arena);
+	value_to_msgpack(row_write(&row_past_table, w->arena,
+			     &(struct row_past_values){
+				 .decision = w->result.row,
+				 .was = w->row,
+				 .tape = tape }),
+	    &bytes);
+	assert_int_equal(value_from_msgpack(w->arena, buf_str(&bytes),
+			     &msgpack_limits_default, &past, &diag),
+	    OK);
+	buf_fini(&bytes);
+	if (pipeline_again(w->tick.active.policy, past, w->arena, &again,
+		&diag) != OK)
+		fail_msg("made again: %s", diag.text);
+	if (again.differs != NULL)
+		fail_msg("made again: %s", again.differs);
+}
+
+/* Decides at the tick, commits, and moves on. */
+static inline struct value
+world_target(struct world *w)
+{
+	pipeline_target(&w->tick, w->row, &w->observed, w->arena, &w->result);
+	world_again(w, ROW_TARGET);
+	world_commit(w);
+	w->tick.tick_ns += w->tick.period_ns;
+	return w->result.row;
+}
+
+static inline struct value
+world_circuit(struct world *w)
+{
+	pipeline_circuit(&w->tick, w->row, w->arena, &w->result);
+	world_again(w, ROW_CIRCUIT);
+	world_commit(w);
+	w->tick.tick_ns += w->tick.period_ns;
+	return w->result.row;
+}

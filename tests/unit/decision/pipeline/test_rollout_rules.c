@@ -1,0 +1,153 @@
+/* A version on its way: asked beside the one that decides, compared with it, and judged. */
+#include "fixture.h"
+
+#define KEY "eu/shop/deployment/web"
+#define ROW \
+	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 10," \
+	" \"spec\": {\"min\": 1, \"max\": 20}}"
+
+static struct pipeline_policy *
+policy_of(struct world *w, const char *text)
+{
+	const struct rego_source source = { .file = "other.rego",
+		.text = str_from_c(text),
+		.version = REGO_V1 };
+	const struct bundle bundle = { .sources = &source,
+		.n_sources = 1,
+		.n_policies = 1,
+		.data = value_object_from(NULL, 0),
+		.scaling = "data.scaling",
+		.circuit = "data.circuit_breaker" };
+	struct rego_errors errors = { .arena = w->arena };
+	struct pipeline_policy *policy = NULL;
+	struct diag diag = { 0 };
+
+	assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, &diag),
+	    OK);
+	return policy;
+}
+
+static void
+who_only_looks_on_decides_nothing(void **state)
+{
+	struct pipeline_beside beside = { .active = { .activation = 900 } };
+	struct pipeline_policy *other;
+	struct value alone, watched;
+	struct world w;
+
+	UNUSED(state);
+	world_init(&w, "package scaling\ndesired_replicas := 12", "{}", ROW);
+	other = policy_of(&w, "package scaling\ndesired_replicas := 25");
+	beside.active.policy = other;
+	world_calls(&w, "a", KEY, 60, 10, 0);
+	pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
+	alone = w.result.row;
+	w.tick.beside = &beside;
+	pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
+	assert_non_null(w.result.contested); /* all that is said of it */
+	watched = ROW_REWRITE(w.arena, w.result.row, made,
+	    .status = ROW_REWRITE(w.arena, world_get(w.result.row, "status"),
+		status, .contested = VALUE_NIL));
+	assert_true(value_eq(alone, watched));
+	assert_true(beside.asked);
+	assert_int_equal(beside.acts.wants, 12);
+	assert_int_equal(beside.aside.wants,
+	    20); /* the most that there may be */
+	assert_int_equal(beside.memory.activation, 900);
+	assert_true(beside.aside.desired > beside.acts.desired);
+	pipeline_policy_free(other);
+	world_fini(&w);
+}
+
+/* The reason for which a version stops that was compared like this at some ticks. */
+static const char *
+judged(struct world *w, struct pipeline_said now, struct pipeline_said then,
+    int ticks)
+{
+	struct row_rollout rollout;
+
+	row_rollout_read(ROW_WRITE(w->arena, rollout,
+			     .by = value_string_c("ann"),
+			     .step = row_word_value(ROW_WORDS_step,
+				 ROW_STEP_SHADOW)),
+	    &rollout);
+	for (int t = 0; t < ticks; t++) {
+		for (int i = 0; i < 10; i++)
+			pipeline_compare(&rollout.compared, &now, &then);
+		pipeline_compare_end(&rollout.compared, 10 * NS_PER_S);
+	}
+	assert_int_equal(rollout.compared.seconds, 10 * ticks);
+	return pipeline_release_judge(w->policy, &rollout, w->tick.tick_ns,
+	    w->arena);
+}
+
+#define WANTS(n) ((struct pipeline_said){ .wants = n, .desired = n })
+
+static void
+limits_are_right_without_a_word(void **state)
+{
+	const struct pipeline_said fails = { .failure = PIPELINE_ERROR };
+	struct world w;
+
+	UNUSED(state);
+	world_init(&w, "package scaling\ndesired_replicas := 12", "{}", ROW);
+	assert_null(judged(&w, WANTS(10), WANTS(10), 100));
+	assert_null(judged(&w, WANTS(10), WANTS(8), 100));
+	assert_null(judged(&w, WANTS(10), WANTS(15), 100));
+	assert_null(judged(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN - 1));
+	assert_string_equal(judged(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN),
+	    "it asks for 50 replicas, and the version that decides for 100");
+	/* Older ticks count for less, in all sums alike. */
+	assert_string_equal(judged(&w, WANTS(10), WANTS(5), 1000),
+	    "it asks for 50 replicas, and the version that decides for 100");
+	assert_non_null(judged(&w, WANTS(10), WANTS(21), 100));
+	assert_non_null(judged(&w, WANTS(10), fails, 100));
+	assert_null(judged(&w, fails, fails, 100));
+	world_fini(&w);
+}
+
+static void
+the_region_has_rules_of_its_own(void **state)
+{
+	struct world w;
+
+	UNUSED(state);
+	world_init(&w,
+	    "package regent.release\n"
+	    "deny contains sprintf(\"%d differ at %s, by %s\", "
+	    "[input.compared.differ, input.step, input.by]) if "
+	    "input.compared.differ > 0",
+	    "{}", ROW);
+	assert_null(judged(&w, WANTS(10), WANTS(10), 3));
+	assert_string_equal(judged(&w, WANTS(10), WANTS(9), 3),
+	    "30 differ at shadow, by ann");
+	world_fini(&w);
+}
+
+static void
+a_circuit_that_lets_a_share_through_counts_as_opened(void **state)
+{
+	const struct pipeline_result closed = { .state = ROW_CLOSED };
+	const struct pipeline_result some = { .state = ROW_HALF_OPEN };
+	struct row_compared sums = { .circuits = 0 };
+
+	UNUSED(state);
+	pipeline_compare_circuit(&sums, &some, &some);
+	pipeline_compare_circuit(&sums, &some, &closed);
+	assert_int_equal(sums.opened, 0);
+	pipeline_compare_circuit(&sums, &closed, &some);
+	assert_int_equal(sums.opened, 1);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(who_only_looks_on_decides_nothing),
+		cmocka_unit_test(limits_are_right_without_a_word),
+		cmocka_unit_test(a_circuit_that_lets_a_share_through_counts_as_opened),
+		cmocka_unit_test(the_region_has_rules_of_its_own),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

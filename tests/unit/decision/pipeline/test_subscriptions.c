@@ -1,0 +1,109 @@
+/* What every controller keeps, so that whoever leads next reads the same. */
+#include "fixture.h"
+
+#define SOURCE "package scaling\ndesired_replicas := 1"
+#define DATA "{\"regent\": {\"targets\": {\"*\": {\"window_s\": 600}, " \
+	"\"shop/deployment/web\": {\"window_s\": 3600, \"short_window_s\": 30" \
+	"}}, \"circuits\": {\"*\": {\"window_s\": 90}}}}"
+
+static struct signal_watch
+watch(struct world *w, const char *row, enum row_object kind)
+{
+	struct signal_watch watch;
+
+	assert_true(pipeline_watch(w->policy, kind, world_json(w, row),
+	    w->arena, &watch));
+	return watch;
+}
+
+static void
+windows_are_those_of_the_settings(void **state)
+{
+	struct signal_watch got;
+	struct world w;
+
+	UNUSED(state);
+	world_init(&w, SOURCE, DATA, "{}");
+	got = watch(&w, "{\"key\": \"eu/shop/deployment/web\", \"spec\": {},"
+	    " \"tick\": 99}", ROW_TARGET);
+	assert_true(str_eq_c(got.key, "eu/shop/deployment/web"));
+	assert_int_equal(got.n_windows, 2);
+	assert_int_equal(got.windows_s[0], 3600);
+	assert_int_equal(got.windows_s[1], 30);
+	assert_int_equal(got.n_agents, 0);
+	got = watch(&w, "{\"key\": \"eu/shop/deployment/other\", \"spec\": "
+	    "{\"service\": \"front\", \"settings\": {\"window_s\": 20}}}",
+	    ROW_TARGET);
+	assert_true(str_eq_c(got.key, "eu/shop/service/front"));
+	assert_int_equal(got.windows_s[0], 20);
+	got = watch(&w, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": {}}",
+	    ROW_CIRCUIT);
+	assert_int_equal(got.n_windows, 1);
+	assert_int_equal(got.windows_s[0], 90);
+	world_fini(&w);
+}
+
+static void
+without_a_policy_the_defaults_are_kept(void **state)
+{
+	struct signal_watch got;
+	struct world w;
+
+	UNUSED(state);
+	world_init(&w, NULL, NULL, "{}");
+	got = watch(&w, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": "
+	    "{\"agents\": [\"a\", \"b\"]}}", ROW_CIRCUIT);
+	assert_int_equal(got.windows_s[0], 30);
+	assert_int_equal(got.n_agents, 2);
+	assert_true(str_eq_c(got.agents[1], "b"));
+	assert_false(pipeline_watch(NULL, ROW_CIRCUIT,
+	    world_json(&w, "{\"key\": \"a/b\"}"), w.arena, &got));
+	world_fini(&w);
+}
+
+/* Seconds that this controller missed are no evidence. */
+static void
+a_window_with_a_hole_takes_nothing_away(void **state)
+{
+	struct world w;
+	int64_t s;
+	size_t i;
+
+	UNUSED(state);
+	for (i = 0; i < 2; i++) {
+		world_init(&w, SOURCE, "{}",
+		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 5, "
+		    "\"spec\": {\"min\": 1, \"max\": 9}}");
+		w.observed = (struct pipeline_observed){ true, 5,
+			w.tick.tick_ns };
+		world_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
+		/* All of the minute, or all but fifteen seconds. */
+		for (s = world_now(&w) - 60; s <= world_now(&w); s++)
+			if (i == 0 || s < world_now(&w) - 45 ||
+			    s >= world_now(&w) - 30)
+				fleet_listen(w.fleet, s);
+		pipeline_target(&w.tick, w.row, &w.observed, w.arena,
+		    &w.result);
+		assert_int_equal(w.result.evidence.warm, i == 0);
+		assert_int_equal(w.result.proposed, 1);
+		/* With evidence it is another guard that holds it. */
+		assert_int_equal(w.result.desired, 5);
+		if (i == 0)
+			assert_string_not_equal(w.result.guard, "freshness");
+		else
+			assert_string_equal(w.result.guard, "freshness");
+		world_fini(&w);
+	}
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(windows_are_those_of_the_settings),
+		cmocka_unit_test(without_a_policy_the_defaults_are_kept),
+		cmocka_unit_test(a_window_with_a_hole_takes_nothing_away),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

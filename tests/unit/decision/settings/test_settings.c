@@ -1,0 +1,298 @@
+/* Settings: defaults, layers, lists, and mistakes told by name. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "decision/decision.h"
+
+static struct value
+json(struct arena *arena, const char *text)
+{
+	struct value v = VALUE_UNDEF;
+
+	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v,
+	    NULL), OK);
+	return v;
+}
+
+static enum err
+layer_try(enum row_object kind, const char *text, struct setting_layer **ret,
+    struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	enum err e = setting_layer_new(kind, json(arena, text), ret, diag);
+
+	/* A layer borrows nothing from what it was read from. */
+	arena_free(arena);
+	return e;
+}
+
+static struct setting_layer *
+layer(enum row_object kind, const char *text)
+{
+	struct setting_layer *ret = NULL;
+	struct diag diag = { 0 };
+
+	if (layer_try(kind, text, &ret, &diag) != OK)
+		fail_msg("%s: %s", text, diag.text);
+	return ret;
+}
+
+static void
+what_is_not_said_stays(void **state)
+{
+	struct setting_layer *one = layer(false,
+	    "{\"down_window_s\": 60, \"up_tolerance\": 0}");
+	struct setting_layer *none = layer(ROW_TARGET, "{}");
+	struct scale_settings s;
+
+	UNUSED(state);
+	scale_settings_init(&s);
+	assert_int_equal(s.down_window_s, 300);
+	assert_int_equal(s.up_replicas, 4);
+	scale_settings_apply(&s, one);
+	scale_settings_apply(&s, none);
+	scale_settings_apply(&s, NULL);
+	assert_int_equal(s.down_window_s, 60);
+	assert_int_equal(s.up_tolerance, 0);
+	assert_int_equal(s.up_replicas, 4);
+	setting_layer_free(one);
+	setting_layer_free(none);
+	setting_layer_free(NULL);
+}
+
+static void
+undefined_and_null_say_nothing(void **state)
+{
+	struct setting_layer *l = NULL;
+
+	UNUSED(state);
+	assert_int_equal(setting_layer_new(ROW_TARGET, VALUE_UNDEF, &l, NULL), OK);
+	setting_layer_free(l);
+	assert_int_equal(setting_layer_new(ROW_CIRCUIT, VALUE_NIL, &l, NULL), OK);
+	setting_layer_free(l);
+}
+
+static void
+every_default_is_within_its_limits(void **state)
+{
+	size_t n;
+	const struct decide_setting *table = decide_setting_table(&n);
+
+	UNUSED(state);
+	assert_true(n > 20);
+	for (size_t i = 0; i < n; i++) {
+		assert_true(table[i].help[0] != '\0');
+		if (table[i].words != NULL || table[i].list)
+			continue;
+		assert_true(table[i].min <= table[i].initial);
+		assert_true(table[i].initial <= table[i].max);
+	}
+}
+
+static void
+words_are_read_by_name(void **state)
+{
+	struct setting_layer *l = layer(ROW_TARGET, "{\"prefer\": \"cost\","
+	    " \"windows\": \"panic\", \"down_select\": \"disabled\","
+	    " \"zero\": \"allowed\", \"what_if\": \"off\"}");
+	struct scale_settings s;
+
+	UNUSED(state);
+	scale_settings_init(&s);
+	assert_int_equal(s.prefer, SCALE_PREFER_AVAILABILITY);
+	assert_int_equal(s.windows, SCALE_WINDOWS_BOTH);
+	scale_settings_apply(&s, l);
+	assert_int_equal(s.prefer, SCALE_PREFER_COST);
+	assert_int_equal(s.windows, SCALE_WINDOWS_PANIC);
+	assert_int_equal(s.up_select, SCALE_SELECT_MAX);
+	assert_int_equal(s.down_select, SCALE_SELECT_DISABLED);
+	assert_int_equal(s.zero, SCALE_ZERO_ALLOWED);
+	assert_int_equal(s.what_if, 0);
+	setting_layer_free(l);
+}
+
+static void
+lists_are_replaced_as_a_whole(void **state)
+{
+	struct setting_layer *wide = layer(ROW_TARGET, "{\"metrics\": {"
+	    "\"rps\": {\"inverse\": true, \"above\": 9.5, \"below\": 3}},"
+	    " \"expects\": [\"a\", \"b\"]}");
+	struct setting_layer *narrow = layer(ROW_TARGET, "{\"expects\": [\"c\"],"
+	    " \"schedule\": [{\"zone\": \"Europe/Berlin\", \"days\":"
+	    " [\"mon\", \"sat\"], \"from\": \"08:30\", \"to\": \"24:00\","
+	    " \"min\": 4}]}");
+	struct scale_settings s;
+
+	UNUSED(state);
+	scale_settings_init(&s);
+	assert_int_equal(s.metrics.n, 1);
+	assert_true(str_eq(s.metrics.rows[0].name, STR("cpu_avg")));
+	scale_settings_apply(&s, wide);
+	scale_settings_apply(&s, narrow);
+	assert_int_equal(s.metrics.n, 1);
+	assert_true(str_eq(s.metrics.rows[0].name, STR("rps")));
+	assert_true(s.metrics.rows[0].inverse && s.metrics.rows[0].has_above);
+	assert_true(s.metrics.rows[0].above > 9.4);
+	assert_true(s.metrics.rows[0].below < 3.1);
+	assert_false(s.metrics.rows[0].optional);
+	assert_int_equal(s.expects.n, 1);
+	assert_true(str_eq(s.expects.rows[0], STR("c")));
+	assert_int_equal(s.schedule.n, 1);
+	assert_int_equal(s.schedule.rows[0].days, 1 << 1 | 1 << 6);
+	assert_int_equal(s.schedule.rows[0].from_min, 8 * 60 + 30);
+	assert_int_equal(s.schedule.rows[0].to_min, 24 * 60);
+	assert_int_equal(s.schedule.rows[0].replicas, 4);
+	/* Replay needs to know by which release it was decided. */
+	assert_true(s.schedule.rows[0].version == NULL ||
+	    s.schedule.rows[0].version[0] == '2');
+	setting_layer_free(wide);
+	setting_layer_free(narrow);
+}
+
+/* What is wrong, and what the message must hold. */
+static const struct {
+	enum row_object kind;
+	const char *text, *says, *near;
+} mistakes[] = {
+	{ ROW_TARGET, "{\"cool_down_s\": 1, \"up_tolerence\": 3}",
+	    "\"up_tolerence\"", "\"up_tolerance\"" },
+	{ ROW_CIRCUIT, "{\"up_tolerance\": 3}", "circuit", "nearest" },
+	{ ROW_TARGET, "{\"prefer\": \"availibility\"}", "prefer",
+	    "\"availability\"" },
+	{ ROW_TARGET, "{\"prefer\": 1}", "prefer", "nearest" },
+	{ ROW_TARGET, "{\"metrics\": []}", "metrics", "object" },
+	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"invers\": true}}}",
+	    "metrics[\"cpu\"]", "\"inverse\"" },
+	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"inverse\": 1}}}",
+	    "metrics[\"cpu\"].inverse", "true or false" },
+	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"above\": \"1\"}}}",
+	    "metrics[\"cpu\"].above", "number" },
+	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"above\": 1, \"below\": 2}}}",
+	    "metrics[\"cpu\"]", "below" },
+	{ ROW_TARGET, "{\"metrics\": {\"\": {}}}", "metrics", "name" },
+	{ ROW_TARGET, "{\"expects\": \"cpu\"}", "expects", "list" },
+	{ ROW_TARGET, "{\"expects\": [1]}", "expects[0]", "text" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}",
+	    "schedule[0]", "\"from\"" },
+	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0].min", "whole number" },
+	{ ROW_TARGET, "{\"min\": 5, \"max\": 2}", "min is above max", "" },
+	{ ROW_TARGET, "{\"down_votes\": 3, \"down_ticks\": 2}",
+	    "down_votes is above down_ticks", "" },
+	{ ROW_CIRCUIT, "{\"open_ms\": 2000, \"max_open_ms\": 1000}",
+	    "open_ms is above max_open_ms", "" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": -1}]}", "schedule[0].min", "0" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"from\": \"8:00\"}]}",
+	    "schedule[0].from", "08:30" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"to\": \"24:01\"}]}",
+	    "schedule[0].to", "time of day" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"from\": \"08:00\","
+	    " \"to\": \"08:00\"}]}", "schedule[0]", "ends" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"days\": [\"monday\"]}]}",
+	    "schedule[0].days", "mon" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"zone\": \"Mars/Base\"}]}",
+	    "schedule[0].zone", "Mars/Base" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"zone\": \"../passwd\"}]}",
+	    "schedule[0].zone", "invalid" },
+};
+
+static void
+mistakes_are_told_with_place_and_nearest(void **state)
+{
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
+		struct setting_layer *l = NULL;
+		struct diag diag = { 0 };
+
+		if (layer_try(mistakes[i].kind, mistakes[i].text, &l, &diag) !=
+		    ERR_INVAL)
+			fail_msg("%s was read", mistakes[i].text);
+		if (strstr(diag.text, mistakes[i].says) == NULL ||
+		    strstr(diag.text, mistakes[i].near) == NULL)
+			fail_msg("%s: %s", mistakes[i].text, diag.text);
+		assert_null(l);
+	}
+}
+
+static void
+a_value_that_makes_no_sense_is_refused(void **state)
+{
+	static const char *const wrong[] = { "{\"up_tolerance\": -1}",
+		"{\"up_tolerance\": 1001}", "{\"up_tolerance\": \"1\"}",
+		"{\"up_tolerance\": 1.5}", "{\"up_tolerance\": 1e300}",
+		"{\"max\": 9223372036854775808}", "{\"up_tolerance\": null}",
+		"[]", "7", "\"x\"" };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
+		struct setting_layer *l = NULL;
+		struct diag diag = { 0 };
+
+		assert_int_equal(layer_try(ROW_TARGET, wrong[i], &l, &diag),
+		    ERR_INVAL);
+		assert_int_not_equal(diag.text[0], '\0');
+	}
+}
+
+/* Where nothing is said of the ticks, more votes ask for more of these. */
+static void
+votes_alone_are_so_many_in_a_row(void **state)
+{
+	struct setting_layer *votes = layer(false,
+	    "{\"up_votes\": 3, \"down_votes\": 8}");
+	struct setting_layer *fewer = layer(ROW_TARGET, "{\"down_votes\": 2}");
+	struct setting_layer *ticks = layer(ROW_TARGET, "{\"up_ticks\": 1}");
+	struct scale_settings s;
+
+	UNUSED(state);
+	scale_settings_init(&s);
+	scale_settings_apply(&s, votes);
+	assert_int_equal(s.up_ticks, 3);
+	assert_int_equal(s.down_ticks, 8);
+	scale_settings_apply(&s, fewer);
+	scale_settings_apply(&s, ticks);
+	assert_int_equal(s.up_ticks, 1);
+	assert_int_equal(s.down_ticks, 8);
+	setting_layer_free(votes);
+	setting_layer_free(fewer);
+	setting_layer_free(ticks);
+}
+
+static void
+a_list_has_a_limit(void **state)
+{
+	struct buf text = { 0 };
+	struct setting_layer *l = NULL;
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	buf_add_c(&text, "{\"expects\": [");
+	for (unsigned i = 0; i < SETTING_LIST_MAX + 1; i++)
+		buf_printf(&text, "%s\"p%u\"", i == 0 ? "" : ",", i);
+	buf_add_c(&text, "]}");
+	assert_int_equal(layer_try(ROW_TARGET, buf_cstr(&text), &l, &diag),
+	    ERR_INVAL);
+	assert_non_null(strstr(diag.text, "33 rows"));
+	buf_fini(&text);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(what_is_not_said_stays),
+		cmocka_unit_test(undefined_and_null_say_nothing),
+		cmocka_unit_test(every_default_is_within_its_limits),
+		cmocka_unit_test(words_are_read_by_name),
+		cmocka_unit_test(lists_are_replaced_as_a_whole),
+		cmocka_unit_test(mistakes_are_told_with_place_and_nearest),
+		cmocka_unit_test(a_value_that_makes_no_sense_is_refused),
+		cmocka_unit_test(votes_alone_are_so_many_in_a_row),
+		cmocka_unit_test(a_list_has_a_limit),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,40 @@
+/* What tests of loop share: one scenario, and a run of it. */
+#pragma once
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "decision/sim/internal.h"
+
+/* The only scenario of the text, which may say it in short: "load: 10". */
+static inline struct loop_scenario
+scenario_of(struct arena *arena, const char *text)
+{
+	struct loop_scenarios all;
+	struct diag diag = { 0 };
+
+	if (loop_scenarios_read(arena, str_from_c(arena_printf(arena,
+	    "scenarios: {one: {%s}}", text)), "test.yaml", &all, &diag) != OK)
+		fail_msg("%s", diag.text);
+	assert_int_equal(all.n, 1);
+	return all.items[0];
+}
+
+static inline struct loop_result
+run_of(const struct loop_scenario *scenario, struct loop_options options)
+{
+	struct loop_result result;
+	struct diag diag = { 0 };
+
+	options.circuit = options.target = VALUE_UNDEF;
+	options.seed = MAX(options.seed, 1);
+	if (loop_run(scenario, &options, &result, &diag) != OK)
+		fail_msg("%s", diag.text);
+	return result;
+}

@@ -1,0 +1,186 @@
+/* Runs: the same for everybody, and what they count. */
+#include "fixture.h"
+
+struct seen {
+	uint64_t made, sent, good, denied, steps;
+	unsigned out; /* calls that were let through and did not end */
+};
+
+static void
+count_second(void *ctx, int64_t at_s, const struct loop_second *s,
+    const char *says)
+{
+	struct seen *seen = ctx;
+
+	UNUSED(at_s);
+	assert_non_null(says);
+	seen->made += s->made;
+	seen->sent += s->sent;
+	seen->good += s->good;
+	seen->denied += s->denied;
+}
+
+static void
+count_step(void *ctx, const struct loop_step *step)
+{
+	struct seen *seen = ctx;
+
+	seen->steps++;
+	seen->out += step->did == LOOP_LET;
+	seen->out -= step->did == LOOP_WELL || step->did == LOOP_FAILED;
+}
+
+static struct seen
+see(const struct loop_scenario *s, uint64_t seed, const char *rule)
+{
+	struct seen seen = { 0 };
+
+	IGNORED(run_of(s, (struct loop_options){ .seed = seed,
+	    .second = count_second, .step = count_step, .ctx = &seen,
+	    .rule = loop_rule_find(rule) }).good < 0);
+	return seen;
+}
+
+/* These are the numbers of a machine with another processor, too. */
+static void
+a_seed_gives_the_same_calls_everywhere(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
+	    "tries: 2, events: [{from_s: 50, to_s: 80, load: 4, over_s: 10}]");
+	struct seen seen = see(&s, 1, "none"), other = see(&s, 2, "none");
+
+	UNUSED(state);
+	assert_int_equal(seen.made, 52508);
+	assert_int_equal(seen.sent, 88516);
+	assert_int_equal(seen.good, 16329);
+	assert_int_not_equal(seen.made, other.made);
+	arena_free(arena);
+}
+
+static void
+all_rules_meet_the_same_callers(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
+	    "events: [{from_s: 20, load: 4}]");
+	struct seen none = see(&s, 7, "none"), envoy = see(&s, 7, "envoy");
+
+	UNUSED(state);
+	assert_int_equal(none.denied, 0);
+	assert_int_equal(none.made, none.sent);
+	assert_int_equal(none.made, envoy.made);
+	assert_int_equal(envoy.made, envoy.sent + envoy.denied);
+	assert_true(envoy.denied > 10000);
+	/* Who is not there does not stand in the way: more are served. */
+	assert_true(envoy.good > none.good);
+	/* At the end, those of the last second are still out. */
+	assert_in_range(none.out, 1, 1300);
+	arena_free(arena);
+}
+
+static void
+callers_that_insist_ask_again(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
+	    "tries: 3, insists: true, events: [{from_s: 10, refuses: true}]");
+	struct seen insist = see(&s, 1, "gobreaker"), accept;
+
+	UNUSED(state);
+	s.insists = 0;
+	accept = see(&s, 1, "gobreaker");
+	assert_int_equal(insist.made, accept.made);
+	assert_true(insist.denied > 2 * accept.denied);
+	arena_free(arena);
+}
+
+static void
+figures_say_how_long_it_takes_to_be_well_again(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "length_s: 200, to_s: 100, "
+	    "from_s: 50, events: [{from_s: 50, to_s: 100, refuses: true}]");
+	struct loop_result r = run_of(&s, (struct loop_options){ 0 });
+
+	UNUSED(state);
+	assert_true(r.good == 0 && r.sent == 1 && r.again_s == 0);
+	assert_true(r.short_s == 50);
+	r = run_of(&s,
+	    (struct loop_options){ .rule = loop_rule_find("resilience4j") });
+	assert_in_range(r.again_s, 1, 6);
+	assert_true(r.opened >= 10);
+	arena_free(arena);
+}
+
+static void
+events_cannot_make_endless_calls(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "length_s: 2, to_s: 2, "
+	    "from_s: 0, load: 100000, events: [{load: 1000}, {load: 1000}]");
+
+	UNUSED(state);
+	assert_in_range(see(&s, 1, "none").made, 198000, 202000);
+	arena_free(arena);
+}
+
+/* -- Regent's part ------------------------------------------------------------- */
+
+static struct pipeline_policy *
+policy_of(struct arena *arena)
+{
+	static const char *const ignore[] = { "regions" };
+	const struct bundle_how how = { .ignore = ignore, .n_ignore = 1 };
+	const char *top = getenv("srcdir");
+	struct rego_errors errors = { .arena = arena };
+	struct pipeline_policy *policy = NULL;
+	struct diag diag = { 0 };
+	struct bundle bundle;
+
+	if (bundle_read_how(arena, arena_printf(arena, "%s/policies",
+	    top == NULL ? "." : top), &how, &bundle, &diag) != OK ||
+	    pipeline_policy_new(&bundle, &policy, &errors, &diag) != OK)
+		fail_msg("%s", diag.text);
+	return policy;
+}
+
+static void
+a_circuit_spares_a_service_that_is_down_and_comes_back(void **state)
+{
+	struct arena *arena = arena_new();
+	struct pipeline_policy *policy = policy_of(arena);
+	struct loop_scenario s = scenario_of(arena, "length_s: 300, to_s: 180, "
+	    "settle_s: 10, events: [{from_s: 60, to_s: 180, refuses: true}]");
+	struct loop_options options = { .policy = policy,
+		.rule = loop_rule_find("regent") };
+	struct loop_result r = run_of(&s, options), again;
+
+	UNUSED(state);
+	assert_true(r.settled < 0.03);
+	assert_true(r.opened >= 1);
+	assert_true(r.again_s < 90);
+	again = run_of(&s, options);
+	/* What fills the struct up may be anything. */
+	assert_memory_equal(&r, &again,
+	    offsetof(struct loop_result, opened) + sizeof(r.opened));
+	pipeline_policy_free(policy);
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_seed_gives_the_same_calls_everywhere),
+		cmocka_unit_test(all_rules_meet_the_same_callers),
+		cmocka_unit_test(callers_that_insist_ask_again),
+		cmocka_unit_test(
+		    figures_say_how_long_it_takes_to_be_well_again),
+		cmocka_unit_test(events_cannot_make_endless_calls),
+		cmocka_unit_test(
+		    a_circuit_spares_a_service_that_is_down_and_comes_back),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,63 @@
+/* What scales: the HPA as its documentation has it, and Regent on the plant. */
+#include "fixture.h"
+
+static void
+the_hpa_has_a_tolerance_and_limits_its_steps(void **state)
+{
+	struct loop_hpa *hpa = loop_hpa_new(10, 100, 300);
+
+	UNUSED(state);
+	assert_int_equal(loop_hpa_decide(hpa, 15, 10, 1090, 100), 10);
+	assert_int_equal(loop_hpa_decide(hpa, 30, 10, 1110, 100), 12);
+	/* Twice as many at most, in 15 s. */
+	assert_int_equal(loop_hpa_decide(hpa, 60, 12, 9000, 100), 24);
+	assert_int_equal(loop_hpa_decide(hpa, 75, 24, 9000, 100), 48);
+	assert_int_equal(loop_hpa_decide(hpa, 90, 48, 99000, 100), 96);
+	assert_int_equal(loop_hpa_decide(hpa, 105, 96, 99000, 100), 100);
+	loop_hpa_free(hpa);
+}
+
+static void
+the_hpa_goes_down_when_all_its_window_says_so(void **state)
+{
+	struct loop_hpa *hpa = loop_hpa_new(10, 100, 300);
+
+	UNUSED(state);
+	assert_int_equal(loop_hpa_decide(hpa, 15, 10, 1000, 100), 10);
+	for (int64_t now_s = 30; now_s < 315; now_s += LOOP_HPA_S)
+		assert_int_equal(loop_hpa_decide(hpa, now_s, 10, 300, 100), 10);
+	assert_int_equal(loop_hpa_decide(hpa, 315, 10, 300, 100), 3);
+	loop_hpa_free(hpa);
+}
+
+static void
+replicas_that_are_asked_for_end_the_shortage(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "length_s: 600, to_s: 600, "
+	    "from_s: 300, start_s: 20, load: 200, "
+	    "events: [{from_s: 60, load: 4}]");
+	struct loop_result none = run_of(&s, (struct loop_options){ 0 });
+	struct loop_result hpa = run_of(&s,
+	    (struct loop_options){ .scaler = loop_scaler_find("hpa") });
+
+	UNUSED(state);
+	assert_true(none.short_s == 540 && none.changes == 0);
+	assert_true(none.good < 0.05);
+	assert_true(hpa.short_s > 20 && hpa.short_s < 120);
+	assert_true(hpa.good > 0.99 && hpa.changes >= 1);
+	assert_true(hpa.replica_hours > none.replica_hours);
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_hpa_has_a_tolerance_and_limits_its_steps),
+		cmocka_unit_test(the_hpa_goes_down_when_all_its_window_says_so),
+		cmocka_unit_test(replicas_that_are_asked_for_end_the_shortage),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

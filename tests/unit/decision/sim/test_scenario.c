@@ -1,0 +1,169 @@
+/* Scenarios from text. */
+#include "fixture.h"
+
+static enum err
+reads(struct arena *arena, const char *text, struct loop_scenarios *ret,
+    struct diag *diag)
+{
+	*diag = (struct diag){ 0 };
+	return loop_scenarios_read(arena, str_from_c(text), "s.yaml", ret,
+	    diag);
+}
+
+static void
+what_all_says_holds_where_a_scenario_is_silent(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenarios all;
+	struct diag diag;
+
+	UNUSED(state);
+	assert_int_equal(reads(arena, "all: {load: 20, tries: 3}\n"
+	    "scenarios:\n"
+	    "  b: {about: a flood, load: 30, events: [{from_s: 5, load: 2}]}\n"
+	    "  a: {}\n", &all, &diag), OK);
+	assert_int_equal(all.n, 2);
+	assert_true(str_eq_c(all.items[0].name, "a"));
+	assert_true(all.items[0].load == 20 && all.items[0].tries == 3);
+	assert_true(all.items[1].load == 30 && all.items[1].tries == 3);
+	assert_true(str_eq_c(all.items[1].about, "a flood"));
+	/* The table's own defaults stand behind both. */
+	assert_true(all.items[0].timeout_s == 1);
+	assert_int_equal(all.items[1].n_events, 1);
+	assert_true(all.items[1].events[0].load == 2);
+	assert_true(all.items[1].events[0].capacity == 1);
+	arena_free(arena);
+}
+
+static void
+json_and_flags_do_as_well(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenarios all;
+	struct diag diag;
+
+	UNUSED(state);
+	assert_int_equal(reads(arena, "{\"scenarios\": {\"a\": {\"insists\": "
+	    "true, \"events\": [{\"hangs\": true}, {\"refuses\": 1}]}}}", &all,
+	    &diag), OK);
+	assert_true(all.items[0].insists == 1);
+	assert_true(all.items[0].events[0].hangs == 1);
+	assert_true(all.items[0].events[1].refuses == 1);
+	arena_free(arena);
+}
+
+static void
+errors_name_the_key(void **state)
+{
+	static const char *const cases[][2] = {
+		{ "scenarios: {a: {lod: 1}}",
+		    "scenarios.a.lod: there is no such key; the nearest is "
+		    "load" },
+		{ "all: {load: fast}\nscenarios: {a: {}}",
+		    "all.load: must be a number" },
+		{ "scenarios: {a: {agents: 0}}",
+		    "scenarios.a.agents: must be a whole number from 1 to "
+		    "1000" },
+		{ "scenarios: {a: {agents: 2.5}}",
+		    "scenarios.a.agents: must be a whole number from 1 to "
+		    "1000" },
+		{ "scenarios: {a: {timeout_s: 61}}",
+		    "scenarios.a.timeout_s: must be from 0.05 to 60" },
+		{ "scenarios: {a: {load: true}}",
+		    "scenarios.a.load: must be a number" },
+		{ "scenarios: {a: {events: [{}, {hang: 1}]}}",
+		    "scenarios.a.events[1].hang: there is no such key; the "
+		    "nearest is hangs" },
+		{ "scenarios: {a: {events: [{from_s: 9, to_s: 9}]}}",
+		    "scenarios.a.events[0]: to_s must be after from_s" },
+		{ "scenarios: {a: {events: 1}}",
+		    "scenarios.a.events: must be an array of at most 16 "
+		    "events" },
+		{ "scenarios: {a: {length_s: 60}}",
+		    "scenarios.a: from_s 60, to_s 660 and length_s 60 must come "
+		    "in this order" },
+		{ "scenarios: {a: 1}", "scenarios.a: must be an object" },
+		{ "scenarios: {a: {about: 1}}",
+		    "scenarios.a.about: must be a text" },
+		{ "scenarios: {a: {circuit: {window_s: 1}}}",
+		    "scenarios.a.circuit: window_s: not a whole number of 10 to "
+		    "3600 (s)" },
+		{ "scenarios: {a: {target: 1}}",
+		    "scenarios.a.target: must be an object" },
+		{ "scenario: {}",
+		    "scenario: there is no such key; there are all and "
+		    "scenarios" },
+		{ "scenarios: {}",
+		    "scenarios: must be an object of 1 to 1000 scenarios" },
+		{ "", "scenarios: must be an object of 1 to 1000 scenarios" },
+	};
+	struct arena *arena = arena_new();
+	struct loop_scenarios all;
+	struct diag diag;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		assert_int_equal(reads(arena, cases[i][0], &all, &diag),
+		    ERR_INVAL);
+		assert_string_equal(diag.text, cases[i][1]);
+		assert_string_equal(diag.file, "s.yaml");
+	}
+	assert_int_equal(reads(arena, "a: [", &all, &diag), ERR_SYNTAX);
+	arena_free(arena);
+}
+
+static void
+errors_say_the_row(void **state)
+{
+	static const struct {
+		const char *text;
+		unsigned row;
+	} cases[] = {
+		{ "scenarios:\n  a:\n    load: 1\n    lod: 1\n", 4 },
+		{ "all:\n  load: fast\nscenarios: {a: {}}\n", 2 },
+		/* Of a list the first row is known. */
+		{ "scenarios:\n  a:\n    events:\n      - {}\n      - {x: 1}\n",
+		    3 },
+	};
+	struct arena *arena = arena_new();
+	struct loop_scenarios all;
+	struct diag diag;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		assert_int_equal(reads(arena, cases[i].text, &all, &diag),
+		    ERR_INVAL);
+		assert_int_equal(diag.row, cases[i].row);
+	}
+	arena_free(arena);
+}
+
+static void
+a_file_has_a_limit(void **state)
+{
+	struct arena *arena = arena_new();
+	char *text = arena_alloc(arena, LOOP_FILE_MAX + 2);
+	struct loop_scenarios all;
+	struct diag diag;
+
+	UNUSED(state);
+	memset(text, ' ', LOOP_FILE_MAX + 1);
+	text[LOOP_FILE_MAX + 1] = '\0';
+	assert_int_equal(reads(arena, text, &all, &diag), ERR_LIMIT);
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(
+		    what_all_says_holds_where_a_scenario_is_silent),
+		cmocka_unit_test(json_and_flags_do_as_well),
+		cmocka_unit_test(errors_name_the_key),
+		cmocka_unit_test(errors_say_the_row),
+		cmocka_unit_test(a_file_has_a_limit),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

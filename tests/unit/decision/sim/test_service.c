@@ -1,0 +1,166 @@
+/* The service: what it can do, and what becomes of it when it is overrun. */
+#include "fixture.h"
+
+enum { SLOT_MS = LOOP_SLOT_MS };
+
+struct served {
+	unsigned well, refused;
+	int64_t longest_ms;
+};
+
+/* `each` calls in every slot between two times. */
+static struct served
+serve(struct service *service, int64_t from_ms, int64_t to_ms, unsigned each)
+{
+	struct served ret = { 0 };
+	struct rng rng;
+
+	rng_seed(&rng, 1);
+	for (int64_t now = from_ms; now < to_ms; now += SLOT_MS) {
+		service_advance(service, now);
+		for (unsigned i = 0; i < each; i++) {
+			struct call call = { 0 };
+			int64_t ms;
+			bool well;
+
+			service_pick(service, &call, 0);
+			well = service_serve(service, &call, &rng, &ms);
+			ret.well += well;
+			ret.refused += !well;
+			ret.longest_ms = MAX(ret.longest_ms, well ? ms : 0);
+		}
+	}
+	return ret;
+}
+
+static void
+it_answers_at_once_what_it_can_do(void **state)
+{
+	struct arena *arena = arena_new();
+	/* 100 calls a second for 140. */
+	struct loop_scenario s = scenario_of(arena, "instances: 7, capacity: 20");
+	struct service *service = service_new(&s);
+	struct served served = serve(service, 0, 60000, 1);
+
+	UNUSED(state);
+	assert_int_equal(served.well, 6000);
+	assert_true(served.longest_ms < 500);
+	/* 14 ms of each 20 are work, and none is left a second later. */
+	assert_true(service_busy(service) >= 1);
+	service_advance(service, 61000);
+	assert_int_equal(service_busy(service), 0);
+	assert_true(service_capacity(service) > 139.9 &&
+	    service_capacity(service) < 140.1);
+	service_free(service);
+	arena_free(arena);
+}
+
+static void
+what_is_too_much_waits_and_then_is_refused(void **state)
+{
+	struct arena *arena = arena_new();
+	/* Twice what it can do. */
+	struct loop_scenario s = scenario_of(arena,
+	    "instances: 5, capacity: 10, queue_s: 2");
+	struct service *service = service_new(&s);
+	struct served served = serve(service, 0, 60000, 1);
+
+	UNUSED(state);
+	/* What it can do, and what the queue holds at the end. */
+	assert_in_range(served.well, 2950, 3250);
+	assert_in_range(served.longest_ms, 2000, 2400);
+	/* Work that nobody waits for any more is done all the same. */
+	served = serve(service, 60000, 60010, 1);
+	assert_true(served.refused == 1 || served.longest_ms > 1500);
+	served = serve(service, 70000, 70010, 1);
+	assert_true(served.longest_ms < 200);
+	service_free(service);
+	arena_free(arena);
+}
+
+static void
+new_instances_serve_after_their_start(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "instances: 2, start_s: 30");
+	struct service *service = service_new(&s);
+
+	UNUSED(state);
+	service_advance(service, 0);
+	service_want(service, 5);
+	service_advance(service, 10);
+	assert_int_equal(service_replicas(service), 5);
+	assert_int_equal(service_ready(service), 2);
+	/* Those that start go first. */
+	service_want(service, 3);
+	service_advance(service, 1000);
+	service_want(service, 4);
+	service_advance(service, 2000);
+	service_advance(service, 30010);
+	assert_int_equal(service_ready(service), 3);
+	service_advance(service, 32000);
+	assert_int_equal(service_ready(service), 4);
+	service_free(service);
+	arena_free(arena);
+}
+
+static void
+an_update_adds_instances_for_as_long_as_it_lasts(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "instances: 7, start_s: 1, "
+	    "events: [{from_s: 10, to_s: 20, surge: 0.25}]");
+	struct service *service = service_new(&s);
+
+	UNUSED(state);
+	service_advance(service, 9990);
+	assert_int_equal(service_replicas(service), 7);
+	service_advance(service, 10000);
+	assert_int_equal(service_replicas(service), 9); /* rounded up */
+	assert_int_equal(service_ready(service), 7);
+	service_advance(service, 20000);
+	assert_int_equal(service_replicas(service), 7);
+	service_free(service);
+	arena_free(arena);
+}
+
+static void
+troubles_begin_and_end(void **state)
+{
+	struct arena *arena = arena_new();
+	struct loop_scenario s = scenario_of(arena, "events: ["
+	    "{from_s: 10, to_s: 20, refuses: true, warm_s: 10}, "
+	    "{from_s: 30, to_s: 40, fails: 1, instance: 3}, "
+	    "{from_s: 50, to_s: 60, fails: 1, every_s: 4}]");
+	struct service *service = service_new(&s);
+
+	UNUSED(state);
+	assert_int_equal(serve(service, 9000, 10000, 1).refused, 0);
+	assert_int_equal(serve(service, 10000, 20000, 1).well, 0);
+	/* It comes back with a fifth of its capacity. */
+	service_advance(service, 20000);
+	assert_true(service_capacity(service) < 71);
+	service_advance(service, 30000);
+	assert_true(service_capacity(service) > 349);
+	assert_in_range(serve(service, 30000, 37000, 1).refused, 99, 101);
+	assert_int_equal(serve(service, 50000, 52000, 1).well, 0);
+	assert_int_equal(serve(service, 52000, 54000, 1).refused, 0);
+	assert_int_equal(serve(service, 54000, 56000, 1).well, 0);
+	service_free(service);
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(it_answers_at_once_what_it_can_do),
+		cmocka_unit_test(what_is_too_much_waits_and_then_is_refused),
+		cmocka_unit_test(new_instances_serve_after_their_start),
+		cmocka_unit_test(
+		    an_update_adds_instances_for_as_long_as_it_lasts),
+		cmocka_unit_test(troubles_begin_and_end),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

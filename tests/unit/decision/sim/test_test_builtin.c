@@ -1,0 +1,196 @@
+/* regent.simulate in tests of policies. */
+#include "fixture.h"
+
+#define POLICY \
+	"package scaling\n" \
+	"desired_replicas := ceil(input.metrics.request_rate / data.each)\n" \
+	"hand.desired_replicas := 9\n" \
+	"mine.desired_replicas := 7 if input.deployment == \"checkout\"\n"
+#define BROKEN \
+	"package scaling\n" \
+	"desired_replicas := 3 if regent.simulate({}).good > 0\n"
+/* Three times as many calls after a minute. */
+#define CROWD \
+	"{\"length_s\": 300, \"to_s\": 300, \"load\": 60, " \
+	"\"capacity\": 20, \"instances\": 4, \"start_s\": 10, " \
+	"\"events\": [{\"from_s\": 60, \"load\": 3}], \"target\": {"
+
+/* Evaluates `expr` beside the policy; the answer as JSON, or the error. */
+static const char *
+ask(struct arena *arena, const char *policy, const char *expr, uint64_t fuel)
+{
+	struct rego_options options = { .host = true };
+	struct rego_source source = {
+		.file = "p.rego", .text = str_from_c(policy), .version = REGO_V1
+	};
+	struct rego_errors errors = { .arena = arena };
+	struct rego_eval eval = { .limits = { .fuel = fuel } };
+	struct pipeline_tester *tester = NULL;
+	struct rego_policy *rego = NULL;
+	struct rego_query *query = NULL;
+	struct rego_host host;
+	struct buf out = { 0 };
+	struct diag diag = { 0 };
+	struct value v;
+	const char *text;
+
+	assert_int_equal(value_from_json(arena, STR("{\"each\": 15}"),
+			     &json_limits_default, &eval.data, &diag),
+	    OK);
+	if (rego_compile(&source, 1, &options, &rego, &errors) == OK &&
+	    rego_prepare(rego, str_from_c(expr), &options, &query, &errors) ==
+		OK &&
+	    pipeline_tester_new(rego, "data.scaling", "data.circuit_breaker",
+		&tester, &errors) == OK) {
+		host = loop_tester_host(tester);
+		eval.host = &host;
+		if (rego_eval_value(query, &eval, arena, &v, &errors) == OK &&
+		    value_defined(v))
+			value_to_json(v, JSON_COMPACT, &out);
+	}
+	if (errors.list.n != 0)
+		rego_errors_format(&errors, &out);
+	text = arena_strdup(arena, buf_cstr(&out));
+	buf_fini(&out);
+	rego_query_free(query);
+	pipeline_tester_free(tester);
+	rego_policy_unref(rego);
+	return text;
+}
+
+static const struct {
+	const char *expr, *want;
+} answers[] = {
+	/* A policy that follows the calls lets nearly all go well. */
+	{ "[[r.good > 0.6, r.calls > 30000, r.reversals, r.opened, "
+	  "count(r.minutes), r.minutes[0].desired, r.minutes[4].desired, "
+	  "r.decisions[0].object, r.decisions[0].was] | "
+	  "r := regent.simulate(" CROWD "\"max\": 20}})][0]",
+	    "[true,true,0,0,5,4,13,\"target\",4]" },
+	/* Data are those that the test sees. */
+	{ "regent.simulate(" CROWD "\"max\": 20}}).minutes[4].desired "
+	  "with data.each as 30",
+	    "7" },
+	{ "regent.simulate(" CROWD "\"max\": 20}}).minutes[4].desired "
+	  "with data.regent as {\"targets\": {\"*\": {\"max\": 5}}}",
+	    "5" },
+	/* Another package, and a target's own name. */
+	{ "regent.simulate(" CROWD "\"entry\": \"scaling.hand\"}})"
+	  ".minutes[4].desired",
+	    "9" },
+	{ "regent.simulate(" CROWD "\"entry\": \"scaling.mine\", "
+	  "\"key\": \"eu/shop/deployment/checkout\"}}).minutes[4].desired",
+	    "7" },
+	/* The same luck each time. */
+	{ "regent.simulate(" CROWD "}}) == regent.simulate(" CROWD "}})",
+	    "true" },
+};
+
+static void
+a_test_sees_what_its_policies_do(void **state)
+{
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
+		struct arena *arena = arena_new();
+		const char *got = ask(arena, POLICY, answers[i].expr, 0);
+
+		if (strcmp(got, answers[i].want) != 0)
+			fail_msg("%s\n  %s", answers[i].expr, got);
+		arena_free(arena);
+	}
+}
+
+static const struct {
+	const char *expr, *says;
+} mistakes[] = {
+	{ "regent.simulate(1)", "type" },
+	{ "regent.simulate({\"lod\": 1})",
+	    "scenario.lod: there is no such key; the nearest is load" },
+	{ "regent.simulate({1: 1})", "scenario.1: there is no such key" },
+	{ "regent.simulate({\"length_s\": 10})", "must come in this order" },
+	{ "regent.simulate({\"target\": {\"min\": -1}})",
+	    "scenario.target: min" },
+	{ "regent.simulate({\"target\": {\"entry\": \"nowhere\"}})",
+	    "target.entry: there is no data.nowhere" },
+	{ "regent.simulate({\"circuit\": {\"entry\": 1}})", "circuit.entry" },
+	{ "regent.simulate({\"target\": {\"key\": \"web\"}})",
+	    "target.key: REGION/NAMESPACE/KIND/NAME is due" },
+	{ "regent.simulate({\"load\": 90000})", "more than 1000000 calls" },
+	/* What the compiler knows of the answer. */
+	{ "regent.simulate({}).god > 1", "undefined ref" },
+};
+
+static void
+mistakes_end_the_test_and_say_where(void **state)
+{
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
+		struct arena *arena = arena_new();
+		const char *got = ask(arena, POLICY, mistakes[i].expr, 0);
+
+		if (strstr(got, mistakes[i].says) == NULL)
+			fail_msg("%s\n  %s", mistakes[i].expr, got);
+		arena_free(arena);
+	}
+}
+
+static void
+what_decides_nothing_is_not_simulated(void **state)
+{
+	struct arena *arena = arena_new();
+	const char *got = ask(arena, "package scaling\ndesired := 3\n",
+	    "regent.simulate({}).good", 0);
+
+	UNUSED(state);
+	if (strstr(got, "data.scaling decides nothing: it has none of") == NULL)
+		fail_msg("%s", got);
+	arena_free(arena);
+}
+
+static void
+a_policy_that_counts_for_ever_ends_the_simulation(void **state)
+{
+	struct arena *arena = arena_new();
+	const char *got = ask(arena,
+	    "package scaling\n"
+	    "desired_replicas := count([1 | n := numbers.range(1, 9999); "
+	    "some a in n; some b in n; a + b == 0])\n",
+	    "regent.simulate({}).good", 0);
+
+	UNUSED(state);
+	if (strstr(got, "deployment/test: ") == NULL ||
+	    strstr(got, "more than 20000000 steps") == NULL)
+		fail_msg("%s", got);
+	arena_free(arena);
+}
+
+static void
+the_limits_of_a_test_hold(void **state)
+{
+	struct arena *arena = arena_new();
+	const char *got = ask(arena, POLICY, "regent.simulate({}).good",
+	    200000);
+
+	UNUSED(state);
+	if (strstr(got, "more than 200000 steps") == NULL)
+		fail_msg("%s", got);
+	got = ask(arena, BROKEN, "regent.simulate({}).good", 0);
+	if (strstr(got, "not within each other") == NULL)
+		fail_msg("%s", got);
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_test_sees_what_its_policies_do),
+		cmocka_unit_test(mistakes_end_the_test_and_say_where),
+		cmocka_unit_test(what_decides_nothing_is_not_simulated),
+		cmocka_unit_test(
+		    a_policy_that_counts_for_ever_ends_the_simulation),
+		cmocka_unit_test(the_limits_of_a_test_hold),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

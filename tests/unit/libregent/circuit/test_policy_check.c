@@ -1,0 +1,377 @@
+/* Questions over the agent's socket, to an agent that says what the test wants. */
+#include "unit/api/shm/fixture.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <stdatomic.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { OPEN = 1, HALF_OPEN = 2, SECOND_US = 1000000, LONG_US = 20 * SECOND_US };
+
+struct fake {
+	struct world world;
+	char path[128];
+	int listener;
+	pthread_t thread;
+	const char *answer; /* of each request; NULL = none, ever */
+	bool hang_up; /* after each */
+	atomic_bool stop;
+	atomic_uint connections, requests;
+	char request[4096]; /* the last one */
+	struct regent_circuit *circuit;
+};
+
+/* Reads one request and answers it; false at the end of the connection. */
+static bool
+fake_serve(struct fake *fake, int fd)
+{
+	static char text[128 << 10];
+	const char *body = NULL, *length;
+	size_t len = 0, due = 0;
+
+	text[0] = '\0';
+	while (body == NULL || strlen(body) < due) {
+		ssize_t n = read(fd, text + len,
+		    MIN(sizeof(text) - 1 - len, (size_t)4096));
+
+		if (n <= 0)
+			return false;
+		len += (size_t)n;
+		text[len] = '\0';
+		body = strstr(text, "\r\n\r\n");
+		length = strstr(text, "Content-Length: ");
+		if (body != NULL && length != NULL) {
+			body += 4;
+			due = strtoul(length + 16, NULL, 10);
+		}
+	}
+	memcpy(fake->request, text, sizeof(fake->request) - 1);
+	atomic_fetch_add(&fake->requests, 1);
+	if (fake->answer != NULL)
+		IGNORED(file_write_all(fd, fake->answer, strlen(fake->answer),
+		    NULL) != OK);
+	return !fake->hang_up;
+}
+
+/* One connection after the other. */
+static void *
+fake_run(void *data)
+{
+	struct fake *fake = data;
+	struct pollfd ready[2] = { { .fd = fake->listener, .events = POLLIN },
+		{ .fd = -1, .events = POLLIN } };
+
+	while (!atomic_load(&fake->stop)) {
+		if (poll(ready, 2, 20) <= 0)
+			continue;
+		if (ready[0].revents != 0) {
+			if (ready[1].fd >= 0)
+				IGNORED(close(ready[1].fd) != 0);
+			ready[1].fd = accept(fake->listener, NULL, NULL);
+			atomic_fetch_add(&fake->connections, 1);
+		} else if (!fake_serve(fake, ready[1].fd)) {
+			IGNORED(close(ready[1].fd) != 0);
+			ready[1].fd = -1;
+		}
+	}
+	if (ready[1].fd >= 0)
+		IGNORED(close(ready[1].fd) != 0);
+	return NULL;
+}
+
+static void
+begin(struct fake *fake, const char *answer)
+{
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+
+	*fake = (struct fake){ .answer = answer };
+	world_begin(&fake->world, "");
+	IGNORED(snprintf(fake->path, sizeof(fake->path), "%s/http",
+	    fake->world.dir) < 0);
+	world_restart(&fake->world, fake->path);
+	world_tell(&fake->world, OPEN, 1);
+	IGNORED(snprintf(address.sun_path, sizeof(address.sun_path), "%.100s",
+	    fake->path) < 0);
+	fake->listener = socket(AF_UNIX, SOCK_STREAM, 0);
+	assert_int_equal(bind(fake->listener, (struct sockaddr *)&address,
+	    sizeof(address)), 0);
+	assert_int_equal(listen(fake->listener, 8), 0);
+	assert_int_equal(pthread_create(&fake->thread, NULL, fake_run, fake),
+	    0);
+	fake->circuit = world_open(&fake->world, "payments");
+}
+
+static void
+end(struct fake *fake)
+{
+	atomic_store(&fake->stop, true);
+	assert_int_equal(pthread_join(fake->thread, NULL), 0);
+	assert_int_equal(close(fake->listener), 0);
+	regent_circuit_close(fake->circuit);
+	world_end(&fake->world);
+}
+
+static struct regent_circuit_answer
+ask(struct fake *fake, uint32_t timeout_us)
+{
+	static const char request[] = "{\"user\":\"root\"}";
+	struct regent_circuit_answer answer;
+	bool allow = regent_circuit_ask(fake->circuit, request, strlen(request),
+	    timeout_us, &answer);
+
+	assert_int_equal(allow, answer.allow);
+	return answer;
+}
+
+#define HTTP(length, body) "HTTP/1.1 200 OK\r\nContent-Type: " \
+	"application/json\r\nContent-Length: " length "\r\n\r\n" body
+#define ALLOW HTTP("14", "{\"allow\":true}")
+
+static void
+the_policy_may_allow_what_the_table_denies(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct fake fake;
+
+	UNUSED(state);
+	begin(&fake, ALLOW);
+	answer = ask(&fake, LONG_US);
+	assert_true(answer.allow);
+	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
+	assert_string_equal(answer.reason, "");
+	assert_non_null(strstr(fake.request, "POST /v1/circuits/"
+	    "eu/shop/circuit/payments/check HTTP/1.1\r\n"));
+	assert_non_null(strstr(fake.request, "Content-Length: 42\r\n"));
+	assert_non_null(strstr(fake.request,
+	    "\r\n\r\n{\"counted\":true,\"request\":{\"user\":\"root\"}}"));
+	/* It counts as a call, and not as a rejection. */
+	assert_true(regent_circuit_report(fake.circuit, &answer, 0, 5));
+	assert_true(world_drain(&fake.world));
+	assert_int_equal(fake.world.calls, 1);
+	assert_int_equal(fake.world.by_call[0], 1);
+	end(&fake);
+}
+
+static void
+a_denial_has_the_policys_reason(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct fake fake;
+
+	UNUSED(state);
+	begin(&fake, HTTP("62", "{\"allow\":false,\"reason\":"
+	    "\"for admins only\",\"retry_after_ms\":77}"));
+	answer = ask(&fake, LONG_US);
+	assert_false(answer.allow);
+	assert_string_equal(answer.reason, "for admins only");
+	assert_int_equal(answer.retry_after_ms, 77);
+	assert_true(world_drain(&fake.world));
+	assert_int_equal(fake.world.by_call[REGENT_CALL_REJECTED], 1);
+	end(&fake);
+}
+
+/* The agent has permits that are not set aside for this user. */
+static void
+the_agent_may_let_a_probe_through(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct fake fake;
+
+	UNUSED(state);
+	begin(&fake, HTTP("33", "{\"allow\":true,\"reason\":\"a probe\"}"));
+	world_tell(&fake.world, HALF_OPEN, 2);
+	answer = ask(&fake, LONG_US);
+	assert_true(answer.allow && answer.probe);
+	assert_true(regent_circuit_report(fake.circuit, &answer, 0, 5));
+	assert_true(world_drain(&fake.world));
+	assert_int_equal(fake.world.probes, 1);
+	/* Whom the policy lets through is none. */
+	fake.answer = ALLOW;
+	answer = ask(&fake, LONG_US);
+	assert_true(answer.allow && !answer.probe);
+	end(&fake);
+}
+
+static void
+a_closed_circuit_is_not_asked_about(void **state)
+{
+	struct fake fake;
+
+	UNUSED(state);
+	begin(&fake, ALLOW);
+	world_tell(&fake.world, 0, 1);
+	assert_true(ask(&fake, LONG_US).allow);
+	assert_int_equal(atomic_load(&fake.connections), 0);
+	end(&fake);
+}
+
+static void
+connections_are_used_again(void **state)
+{
+	struct fake fake;
+	unsigned i;
+
+	UNUSED(state);
+	begin(&fake, ALLOW);
+	for (i = 0; i < 50; i++)
+		assert_true(ask(&fake, LONG_US).allow);
+	assert_int_equal(atomic_load(&fake.requests), 50);
+	assert_int_equal(atomic_load(&fake.connections), 1);
+	end(&fake);
+}
+
+/* The agent closes idle connections, and restarts. */
+static void
+a_connection_that_was_closed_is_opened_again(void **state)
+{
+	struct fake fake;
+	unsigned i;
+
+	UNUSED(state);
+	begin(&fake, ALLOW);
+	fake.hang_up = true;
+	for (i = 0; i < 20; i++)
+		assert_true(ask(&fake, LONG_US).allow);
+	assert_int_equal(atomic_load(&fake.requests), 20);
+	end(&fake);
+}
+
+static void
+a_child_has_its_own_connections(void **state)
+{
+	struct fake fake;
+	int status;
+	pid_t pid;
+
+	UNUSED(state);
+	begin(&fake, ALLOW);
+	assert_true(ask(&fake, LONG_US).allow);
+	fflush(stdout);
+	pid = fork();
+	assert_true(pid >= 0);
+	if (pid == 0) {
+		struct regent_circuit_answer answer;
+
+		_exit(!regent_circuit_ask(fake.circuit, "{}", 2, LONG_US,
+		    &answer));
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(status, 0);
+	assert_int_equal(atomic_load(&fake.connections), 2);
+	end(&fake);
+}
+
+/* More than a socket takes at once, to an agent that reads slowly. */
+static void
+a_long_request_arrives_whole(void **state)
+{
+	char request[REGENT_CIRCUIT_REQUEST_MAX + 1];
+	struct regent_circuit_answer answer;
+	struct fake fake;
+
+	UNUSED(state);
+	begin(&fake, ALLOW);
+	memset(request, ' ', sizeof(request));
+	request[0] = '1';
+	assert_true(regent_circuit_ask(fake.circuit, request,
+	    REGENT_CIRCUIT_REQUEST_MAX, LONG_US, &answer));
+	assert_non_null(strstr(fake.request, "Content-Length: 65563\r\n"));
+	/* One that is too long is not put at all. */
+	assert_false(regent_circuit_ask(fake.circuit, request,
+	    REGENT_CIRCUIT_REQUEST_MAX + 1, LONG_US, &answer));
+	assert_int_equal(atomic_load(&fake.requests), 1);
+	end(&fake);
+}
+
+static void
+without_an_answer_in_time_the_tables_stands(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct fake fake;
+	int64_t begin_ns;
+
+	UNUSED(state);
+	begin(&fake, NULL);
+	begin_ns = clock_mono_ns();
+	answer = ask(&fake, 2000);
+	assert_true(clock_mono_ns() - begin_ns >= 2 * NS_PER_MS);
+	assert_false(answer.allow);
+	assert_string_equal(answer.reason, "the circuit is open");
+	assert_true(world_drain(&fake.world));
+	assert_int_equal(fake.world.by_call[REGENT_CALL_REJECTED], 1);
+	end(&fake);
+}
+
+static const char *const useless[] = {
+	"HTTP/1.1 500 Oops\r\nContent-Length: 14\r\n\r\n{\"allow\":true}",
+	"HTTP/1.1 200 OK\r\nContent-Length: 14\r\n\r\n{\"allow\":true}more",
+	"HTTP/1.1 200 OK\r\nContent-Length: 99999999\r\n\r\n{\"allow\":true}",
+	"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n",
+	"HTTP/1.1 200 OK\r\n\r\n{\"allow\":true}",
+	"garbage\r\n\r\n",
+	HTTP("15", "{\"allow\":truly}"),
+};
+
+static void
+what_is_no_answer_changes_nothing(void **state)
+{
+	struct fake fake;
+	size_t i;
+
+	UNUSED(state);
+	begin(&fake, "");
+	fake.hang_up = true;
+	for (i = 0; i < ARRAY_LEN(useless); i++) {
+		fake.answer = useless[i];
+		assert_false(ask(&fake, LONG_US).allow);
+	}
+	end(&fake);
+}
+
+static void
+without_a_socket_the_tables_answer_stands(void **state)
+{
+	struct regent_circuit_answer answer;
+	struct regent_circuit *circuit;
+	struct world world;
+
+	UNUSED(state);
+	world_begin(&world, "");
+	world_tell(&world, OPEN, 1);
+	circuit = world_open(&world, "payments");
+	errno = EDOM;
+	assert_false(regent_circuit_ask(circuit, "{}", 2, LONG_US, &answer));
+	assert_int_equal(errno, EDOM);
+	world_restart(&world, "/tmp/regent-no-such-socket");
+	world_tell(&world, OPEN, 1);
+	assert_false(regent_circuit_ask(circuit, "{}", 2, LONG_US, &answer));
+	regent_circuit_close(circuit);
+	world_end(&world);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_policy_may_allow_what_the_table_denies),
+		cmocka_unit_test(a_denial_has_the_policys_reason),
+		cmocka_unit_test(the_agent_may_let_a_probe_through),
+		cmocka_unit_test(a_closed_circuit_is_not_asked_about),
+		cmocka_unit_test(connections_are_used_again),
+		cmocka_unit_test(a_connection_that_was_closed_is_opened_again),
+		cmocka_unit_test(a_child_has_its_own_connections),
+		cmocka_unit_test(a_long_request_arrives_whole),
+		cmocka_unit_test(without_an_answer_in_time_the_tables_stands),
+		cmocka_unit_test(what_is_no_answer_changes_nothing),
+		cmocka_unit_test(without_a_socket_the_tables_answer_stands),
+	};
+
+	IGNORED(signal(SIGPIPE, SIG_IGN) == SIG_ERR);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,95 @@
+/* Instant queries of a Prometheus server: URLs and answers. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "metrics/promql/promql.h"
+#include "net/http/http.h"
+
+static void
+a_query_is_encoded_with_the_time_of_the_tick(void **state)
+{
+	struct buf url = { 0 };
+
+	UNUSED(state);
+	promql_url("http://127.0.0.1:9090", STR("sum(rate(q{a=\"b c\"}[1m]))"),
+	    INT64_C(1700000010250000000), &url);
+	assert_string_equal(buf_cstr(&url), "http://127.0.0.1:9090/api/v1/"
+	    "query?query=sum%28rate%28q%7Ba%3D%22b%20c%22%7D%5B1m%5D%29%29"
+	    "&time=1700000010.250");
+	buf_fini(&url);
+}
+
+#define VECTOR(result) \
+	"{\"status\":\"success\",\"data\":{\"resultType\":\"vector\"," \
+	"\"result\":[" result "]}}"
+#define SERIES(value) "{\"metric\":{},\"value\":[1700000010,\"" value "\"]}"
+
+static void
+an_answer_is_a_number_or_says_why_not(void **state)
+{
+	static const struct {
+		unsigned status;
+		const char *body;
+		enum promql_answer answer;
+		double number;
+		const char *why;
+	} cases[] = {
+		{ 200, VECTOR(SERIES("12.5")), PROMQL_NUMBER, 12.5, "" },
+		{ 200, VECTOR(SERIES("-1e3")), PROMQL_NUMBER, -1000, "" },
+		{ 200, VECTOR(SERIES("0")), PROMQL_NUMBER, 0, "" },
+		{ 200, "{\"status\":\"success\",\"data\":{\"resultType\":"
+		    "\"scalar\",\"result\":[1,\"3\"]}}", PROMQL_NUMBER, 3,
+		    "" },
+		/* No data is never 0. */
+		{ 200, VECTOR(""), PROMQL_NOTHING, 0, "" },
+		{ 200, VECTOR(SERIES("NaN")), PROMQL_NOTHING, 0, "" },
+		{ 200, VECTOR(SERIES("+Inf")), PROMQL_NOTHING, 0, "" },
+		{ 200, VECTOR(SERIES("1") "," SERIES("2")), PROMQL_MANY, 0,
+		    "the query gives 2 series: aggregate them, as with sum()"
+		    },
+		{ 400, "{\"status\":\"error\",\"errorType\":\"bad_data\","
+		    "\"error\":\"parse error\"}", PROMQL_FAILED, 0,
+		    "parse error" },
+		{ 200, "{\"status\":\"success\",\"data\":{\"resultType\":"
+		    "\"matrix\",\"result\":[]}}", PROMQL_FAILED, 0,
+		    "the query gives neither a vector nor a scalar" },
+		{ 200, VECTOR(SERIES("many")), PROMQL_FAILED, 0,
+		    "a sample is no number" },
+		{ 200, VECTOR(SERIES("")), PROMQL_FAILED, 0,
+		    "a sample is no number" },
+		{ 200, VECTOR("7"), PROMQL_FAILED, 0, "a sample is no number" },
+		{ 502, "<html>", PROMQL_FAILED, 0,
+		    "no answer of a Prometheus server, but status 502" },
+		{ 200, "", PROMQL_FAILED, 0,
+		    "no answer of a Prometheus server, but status 200" },
+		{ 200, "[]", PROMQL_FAILED, 0,
+		    "no answer of a Prometheus server, but status 200" },
+	};
+	char why[PROMQL_WHY_MAX];
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		double number = 0;
+
+		assert_int_equal(promql_read(cases[i].status,
+		    str_from_c(cases[i].body), &number, why),
+		    cases[i].answer);
+		assert_true(number == cases[i].number);
+		assert_string_equal(why, cases[i].why);
+	}
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_query_is_encoded_with_the_time_of_the_tick),
+		cmocka_unit_test(an_answer_is_a_number_or_says_why_not),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,422 @@
+/* Closed slots: written and read back they are the same windows. */
+#include "fixture.h"
+
+enum { START = 1000000, SPAN = 250 };
+
+static const char *const agents[] = { "n0", "n1", "n2", "n3", "n4" };
+static const unsigned windows[] = { 60, 200 };
+
+static void
+watch(struct fleet *fleet)
+{
+	const struct str keys[] = { CIRCUIT, TARGET };
+	size_t i;
+
+	fleet_watch_begin(fleet);
+	for (i = 0; i < ARRAY_LEN(keys); i++)
+		fleet_watch(fleet, &(struct signal_watch){ .key = keys[i],
+		    .windows_s = { windows[0], windows[1] },
+		    .n_windows = 2 });
+	fleet_watch_end(fleet);
+}
+
+static void
+report_second(struct fleet *fleet, int64_t s)
+{
+	size_t a, k;
+
+	for (a = 0; a < ARRAY_LEN(agents); a++)
+		for (k = 0; k < 2; k++) {
+			uint64_t mixed = rng_mix((uint64_t)s * 10 + a);
+			struct hist_pair pair = {
+				(uint16_t)(mixed % HIST_BUCKETS), 1 +
+				(uint32_t)(mixed % 999) };
+			/* One that has most of it, but not always. */
+			bool much = a == 3 && s / 20 % 3 != 0;
+
+			struct sent sent = { .agent = agents[a], .epoch = 1,
+				.seq = (uint64_t)(2 * s) + k, .bucket = {
+				.key = k == 0 ? CIRCUIT : TARGET,
+				.start_s = s, .latency = &pair,
+				.n_latency = 1, .sums = {
+				.requests = 1000 + mixed % 50,
+				.errors = mixed % 7, .slow = mixed % 5,
+				.rejected = mixed % 3, .health = 1,
+				.cpu_sum = (double)(mixed % 100) / 64,
+				.cpu_n = 1 } } };
+
+			if (much)
+				pair.count *= 100;
+			assert_int_equal(world_send(fleet, &sent, s + 1),
+			    SIGNAL_TAKEN);
+		}
+}
+
+/* A fleet that listened to SPAN seconds; what it would have on disk. */
+static struct fleet *
+recorded(struct buf *disk)
+{
+	struct fleet *fleet = fleet_new();
+	int64_t s;
+
+	watch(fleet);
+	for (s = START; s < START + SPAN; s++) {
+		report_second(fleet, s);
+		fleet_listen(fleet, s + 1);
+		if ((s + 1) % SIGNAL_TEN_S != 0)
+			continue;
+		assert_int_equal(fleet_slot_write(fleet, &(struct slot_span){
+		    s - 9, SIGNAL_TEN_S, fleet_heard_ten(fleet, s - 9) },
+		    true, disk), 2);
+	}
+	return fleet;
+}
+
+static enum err
+read_all(struct fleet *fleet, struct str disk, struct diag *diag)
+{
+	struct slot_span span;
+	size_t size;
+	enum err e = OK;
+
+	for (; e == OK && disk.len != 0; disk = str_from(disk.p + size,
+	    disk.len - size)) {
+		if (disk.len < SLOT_HEADER)
+			return ERR_CORRUPT;
+		e = slot_peek(disk, &size, &span, diag);
+		if (e == OK && size > disk.len)
+			return ERR_CORRUPT;
+		if (e == OK)
+			e = fleet_slot_read(fleet, str_from(disk.p, size),
+			    diag);
+	}
+	return e;
+}
+
+static void
+assert_same(struct fleet *a, struct fleet *b, struct str key, unsigned window_s)
+{
+	static struct signal_stats one;
+	struct signal_stats *other;
+
+	fleet_read(a, key, window_s, START + SPAN, &one);
+	other = world_read(b, key, window_s, START + SPAN);
+	assert_memory_equal(&one.sums, &other->sums, sizeof(one.sums));
+	assert_memory_equal(&one.latency, &other->latency,
+	    offsetof(struct hist, from));
+	assert_int_equal(one.known_s, other->known_s);
+	assert_true(one.coverage == other->coverage);
+	assert_int_equal(one.agents_seen, other->agents_seen);
+	assert_int_equal(one.agents_now, other->agents_now);
+	assert_string_equal(one.capped, "n3");
+	assert_string_equal(other->capped, "n3");
+}
+
+static void
+what_was_written_is_read_back(void **state)
+{
+	struct signal_share before[5], after[5];
+	struct buf disk = { 0 };
+	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct diag diag = { 0 };
+	size_t i, round;
+
+	UNUSED(state);
+	/* Twice: the same slots replace each other. */
+	for (round = 0; round < 2; round++) {
+		assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
+		fleet_slots_done(back);
+		fleet_listen(back, START + SPAN);
+		for (i = 0; i < ARRAY_LEN(windows); i++) {
+			assert_same(fleet, back, TARGET, windows[i]);
+			assert_same(fleet, back, CIRCUIT, windows[i]);
+		}
+		watch(back);
+	}
+	assert_int_equal(fleet_shares(fleet, CIRCUIT, 60, START + SPAN,
+	    before, 5), 5);
+	assert_int_equal(fleet_shares(back, CIRCUIT, 60, START + SPAN, after,
+	    5), 5);
+	for (i = 0; i < 5; i++) {
+		assert_int_equal(before[i].requests, after[i].requests);
+		assert_int_equal(before[i].errors, after[i].errors);
+	}
+	fleet_free(fleet);
+	fleet_free(back);
+	buf_fini(&disk);
+}
+
+/* Who wants one key does not pay for the others, and hears the same. */
+static void
+only_what_is_watched_can_be_read_back(void **state)
+{
+	struct buf disk = { 0 };
+	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	fleet_watch_begin(back);
+	fleet_watch(back,
+	    &(struct signal_watch){ .key = TARGET,
+		.windows_s = { windows[0], windows[1] },
+		.n_windows = 2 });
+	fleet_watch_end(back);
+	fleet_slots_watched(back);
+	assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
+	fleet_slots_done(back);
+	fleet_listen(back, START + SPAN);
+	for (size_t i = 0; i < ARRAY_LEN(windows); i++)
+		assert_same(fleet, back, TARGET, windows[i]);
+	assert_false(world_read(back, CIRCUIT, 60, START + SPAN)->known);
+	assert_int_equal(fleet_counts(back, START + SPAN).agents,
+	    ARRAY_LEN(agents));
+	fleet_free(fleet);
+	fleet_free(back);
+	buf_fini(&disk);
+}
+
+/* Only what changed is written again, and supersedes. */
+static void
+what_came_late_is_written_again(void **state)
+{
+	struct buf disk = { 0 }, more = { 0 };
+	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct slot_span span = { START + SPAN - 20, SIGNAL_TEN_S, 10 };
+	struct sent late = { .agent = "n0", .epoch = 9, .bucket = {
+		.key = TARGET, .start_s = START + SPAN - 15,
+		.sums.requests = 77 } };
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(fleet_slot_write(fleet, &span, true, &more), 0);
+	assert_int_equal(more.len, 0);
+	assert_int_equal(world_send(fleet, &late, START + SPAN), SIGNAL_TAKEN);
+	assert_int_equal(fleet_slot_write(fleet, &span, true, &more), 1);
+	buf_add_str(&disk, buf_str(&more));
+	assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
+	fleet_slots_done(back);
+	fleet_listen(back, START + SPAN);
+	assert_same(fleet, back, TARGET, 200);
+	assert_same(fleet, back, TARGET, 60);
+	fleet_free(fleet);
+	fleet_free(back);
+	buf_fini(&disk);
+	buf_fini(&more);
+}
+
+/* A controller that was killed within a ten, and listens again. */
+static void
+an_open_ten_goes_on_after_a_restart(void **state)
+{
+	struct buf disk = { 0 };
+	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct slot_span span = { START + SPAN, SIGNAL_TEN_S, 0 };
+	struct signal_stats *stats;
+	uint64_t before;
+	int64_t s;
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	for (s = START + SPAN; s < START + SPAN + 4; s++) {
+		report_second(fleet, s);
+		fleet_listen(fleet, s + 1);
+	}
+	span.known_s = fleet_heard_ten(fleet, span.start_s);
+	assert_int_equal(span.known_s, 4);
+	assert_int_equal(fleet_slot_write(fleet, &span, false, &disk), 2);
+	/* Seconds are not kept apart: from the beginning of a ten. */
+	before = world_read(fleet, TARGET, 54, START + SPAN + 4)->sums.requests;
+	assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
+	fleet_slots_done(back);
+	fleet_listen(back, START + SPAN + 7); /* three seconds are missing */
+	stats = world_read(back, TARGET, 54, START + SPAN + 4);
+	assert_int_equal(stats->sums.requests, before);
+	assert_int_equal(stats->known_s, 54);
+	for (s = START + SPAN + 7; s < START + SPAN + 10; s++) {
+		report_second(back, s);
+		fleet_listen(back, s + 1);
+	}
+	stats = world_read(back, TARGET, 200, START + SPAN + 10);
+	assert_int_equal(stats->known_s, 200 - 2);
+	assert_true(signal_whole(stats));
+	fleet_free(fleet);
+	fleet_free(back);
+	buf_fini(&disk);
+}
+
+static void
+damage_is_found_and_nothing_of_it_counts(void **state)
+{
+	struct buf disk = { 0 };
+	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct slot_span span;
+	size_t size, i;
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(slot_peek(buf_str(&disk), &size, &span, &diag), OK);
+	assert_int_equal(span.start_s, START);
+	assert_int_equal(span.width_s, SIGNAL_TEN_S);
+	for (i = 0; i < size; i++) {
+		disk.data[i] = (char)(disk.data[i] ^ 0x41);
+		assert_int_equal(fleet_slot_read(back, str_from(disk.data,
+		    size), &diag), ERR_CORRUPT);
+		assert_int_equal(fleet_slot_read(back, str_from(disk.data,
+		    i), &diag), ERR_CORRUPT);
+		disk.data[i] = (char)(disk.data[i] ^ 0x41);
+	}
+	assert_int_equal(fleet_counts(back, START).keys, 0);
+	assert_int_equal(fleet_counts(back, START).agents, 0);
+	assert_int_equal(fleet_slot_read(back, str_from(disk.data, size),
+	    &diag), OK);
+	fleet_free(fleet);
+	fleet_free(back);
+	buf_fini(&disk);
+}
+
+static void
+a_minute_is_six_tens(void **state)
+{
+	static struct signal_stats is;
+	struct fleet *back = fleet_new();
+	uint64_t requests = 0;
+	struct buf disk = { 0 };
+	struct fleet *fleet = recorded(&disk);
+	struct slot_span span = { 0 }, minute = { START + 140, SLOT_MINUTE_S,
+		60 };
+	struct diag diag = { 0 };
+	size_t size;
+
+	UNUSED(state);
+	buf_clear(&disk);
+	assert_int_equal(minute.start_s % SLOT_MINUTE_S, 0);
+	assert_int_equal(fleet_slot_write(fleet, &minute, false, &disk), 2);
+	assert_int_equal(slot_peek(buf_str(&disk), &size, &span, &diag), OK);
+	assert_int_equal(size, disk.len);
+	assert_int_equal(span.width_s, SLOT_MINUTE_S);
+	/* Windows are made of tens: at its end they have all of it. */
+	for (int64_t s = minute.start_s; s < minute.start_s + 60; s++)
+		for (uint64_t a = 0; a < ARRAY_LEN(agents); a++)
+			requests += 1000 + rng_mix((uint64_t)s * 10 + a) % 50;
+	assert_int_equal(fleet_slot_read(back, buf_str(&disk), &diag), OK);
+	fleet_slots_done(back);
+	fleet_read(back, CIRCUIT, 60, minute.start_s + 60, &is);
+	assert_int_equal(is.sums.requests, requests);
+	assert_int_equal(is.agents_now, ARRAY_LEN(agents));
+	assert_true(is.latency.total != 0);
+	fleet_read(back, CIRCUIT, 10, minute.start_s + 60, &is);
+	assert_int_equal(is.sums.requests, requests / 6);
+	fleet_free(back);
+	fleet_free(fleet);
+	buf_fini(&disk);
+}
+
+static void
+many_keys_take_several_records(void **state)
+{
+	enum { KEYS = 3000 };
+	struct fleet *fleet = fleet_new(), *back = fleet_new();
+	struct hist_pair pairs[HIST_BUCKETS];
+	struct buf disk = { 0 };
+	struct diag diag = { 0 };
+	char key[32];
+	size_t i;
+
+	UNUSED(state);
+	for (i = 0; i < HIST_BUCKETS; i++)
+		pairs[i] = (struct hist_pair){ (uint16_t)i, 1 };
+	for (i = 0; i < KEYS; i++) {
+		struct sent sent = { .agent = agents[i % 5], .epoch = i,
+			.bucket = { .start_s = START, .latency = pairs,
+			.n_latency = ARRAY_LEN(pairs),
+			.sums.requests = ARRAY_LEN(pairs) } };
+
+		IGNORED(snprintf(key, sizeof(key), "eu/a/b/%zu", i));
+		sent.bucket.key = str_from_c(key);
+		IGNORED(world_send(fleet, &sent, START) == SIGNAL_TAKEN);
+	}
+	assert_int_equal(fleet_slot_write(fleet, &(struct slot_span){ START,
+	    SIGNAL_TEN_S, 10 }, true, &disk), fleet_counts(fleet, START).keys);
+	assert_true(disk.len > 2 << 20);
+	assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
+	assert_int_equal(fleet_counts(back, START).keys,
+	    fleet_counts(fleet, START).keys);
+	fleet_free(fleet);
+	fleet_free(back);
+	buf_fini(&disk);
+}
+
+/* Who may see one region learns nothing of another one. */
+static void
+a_part_has_one_region_and_its_agents(void **state)
+{
+	static const char *const keys[] = { "eu/a/b/c", "us/a/b/c",
+		"eu/a/b/d" };
+	const struct slot_span span = { START, SIGNAL_TEN_S, 10 };
+	struct fleet *fleet = fleet_new(), *back = fleet_new();
+	struct buf disk = { 0 }, part = { 0 };
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+		for (size_t a = i; a < i + 2; a++) {
+			const struct signal_bucket bucket = {
+				.key = str_from_c(keys[i]),
+				.start_s = START,
+				.sums.requests = 10 * (i + 1)
+			};
+			const struct signal_report report = {
+				.agent = str_from_c(agents[a]),
+				.epoch = 1,
+				.seq = i + 1,
+				.buckets = &bucket,
+				.n_buckets = 1
+			};
+
+			assert_int_equal(fleet_add(fleet, &report, START + 1),
+			    SIGNAL_TAKEN);
+		}
+	assert_int_equal(fleet_slot_write(fleet, &span, false, &disk), 3);
+	assert_int_equal(slot_of_region(buf_str(&disk), STR("us"), &part,
+			     &diag),
+	    OK);
+	assert_true(str_find(buf_str(&part), STR("eu/"), 0) < 0);
+	assert_true(str_find(buf_str(&part), STR("n0"), 0) < 0);
+	assert_true(str_find(buf_str(&part), STR("n3"), 0) < 0);
+	assert_int_equal(fleet_slot_read(back, buf_str(&part), &diag), OK);
+	fleet_slots_done(back);
+	assert_int_equal(fleet_counts(back, START + 10).keys, 1);
+	assert_int_equal(fleet_counts(back, START + 10).agents, 2);
+	assert_int_equal(world_read(back, str_from_c(keys[1]), 10, START + 10)
+			     ->sums.requests,
+	    40);
+	/* That nothing was reported is known as well. */
+	buf_clear(&part);
+	assert_int_equal(slot_of_region(buf_str(&disk), STR("e"), &part, &diag),
+	    OK);
+	assert_int_equal(fleet_slot_read(back, buf_str(&part), &diag), OK);
+	assert_int_equal(slot_of_region(str_from(disk.data, disk.len - 1),
+			     STR("us"), &part, &diag),
+	    ERR_CORRUPT);
+	fleet_free(fleet);
+	fleet_free(back);
+	buf_fini(&disk);
+	buf_fini(&part);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(what_was_written_is_read_back),
+		cmocka_unit_test(only_what_is_watched_can_be_read_back),
+		cmocka_unit_test(what_came_late_is_written_again),
+		cmocka_unit_test(an_open_ten_goes_on_after_a_restart),
+		cmocka_unit_test(damage_is_found_and_nothing_of_it_counts),
+		cmocka_unit_test(a_minute_is_six_tens),
+		cmocka_unit_test(many_keys_take_several_records),
+		cmocka_unit_test(a_part_has_one_region_and_its_agents),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

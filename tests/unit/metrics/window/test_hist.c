@@ -1,0 +1,164 @@
+/* Histograms: how far off a quantile may be, and that merging is exact. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <math.h>
+#include <stdlib.h>
+
+#include "metrics/window/window.h"
+
+static int
+by_size(const void *a, const void *b)
+{
+	double x = *(const double *)a, y = *(const double *)b;
+
+	return (x > y) - (x < y);
+}
+
+/* Log-uniform from 1 us to an hour. */
+static double
+latency(struct rng *rng)
+{
+	return exp(rng_double(rng) * log(3.6e9));
+}
+
+static void
+every_quantile_is_within_its_bound(void **state)
+{
+	enum { CALLS = 20000 };
+	double *all = mem_calloc(CALLS, sizeof(*all));
+	struct hist hist = { 0 };
+	struct rng rng;
+	size_t i;
+	double q;
+
+	UNUSED(state);
+	rng_seed(&rng, 3);
+	for (i = 0; i < CALLS; i++) {
+		all[i] = latency(&rng);
+		hist_add(&hist, hist_index(all[i]), 1);
+	}
+	qsort(all, CALLS, sizeof(*all), by_size);
+	for (q = 0.01; q < 1; q += 0.01) {
+		size_t rank = (size_t)ceil(q * CALLS);
+		double exact = all[rank - 1], got = hist_quantile(&hist, q);
+
+		assert_true(fabs(got - exact) / exact <= 0.011);
+	}
+	mem_free(all);
+}
+
+/* Of any histogram that is part of another, so much is left, of every length
+ * about the same share. */
+static void
+what_is_thinned_keeps_its_shape(void **state)
+{
+	static struct hist hist, own, before;
+	struct hist_cells *cells = NULL;
+	struct rng rng;
+	uint64_t keep;
+	unsigned i, round;
+
+	UNUSED(state);
+	rng_seed(&rng, 9);
+	for (round = 0; round < 200; round++) {
+		memset(&hist, 0, sizeof(hist));
+		memset(&own, 0, sizeof(own));
+		for (i = 0; i < HIST_BUCKETS; i++)
+			if (rng_below(&rng, 3) == 0)
+				hist_cells_put(&cells, i, 1 +
+				    rng_below(&rng, round % 2 ? 3 : 1000000));
+		hist_add_cells(&hist, cells);
+		hist_add_folded(&own, cells);
+		assert_int_equal(own.total, hist.total);
+		for (i = 0; i < HIST_BUCKETS; i++)
+			hist_add(&hist, i, rng_below(&rng, 5));
+		before = hist;
+		keep = rng_below(&rng, own.total + 1);
+		hist_thin(&hist, &own, keep);
+		assert_int_equal(before.total - hist.total, own.total - keep);
+		for (i = 0; i < HIST_BUCKETS / HIST_FOLD; i++) {
+			double less = 0, due = (double)own.counts[i] *
+			    (1 - (double)keep / (double)own.total);
+			unsigned k;
+
+			for (k = i * HIST_FOLD; k < (i + 1) * HIST_FOLD; k++)
+				less += (double)(before.counts[k] -
+				    hist.counts[k]);
+			assert_true(fabs(less - due) <= 1);
+		}
+		mem_free(cells);
+		cells = NULL;
+	}
+}
+
+static void
+odd_latencies_have_a_bucket(void **state)
+{
+	UNUSED(state);
+	assert_int_equal(hist_index(0), 0);
+	assert_int_equal(hist_index(-5), 0);
+	assert_int_equal(hist_index((double)NAN), 0);
+	assert_int_equal(hist_index((double)INFINITY), HIST_BUCKETS - 1);
+	assert_int_equal(hist_index(1e300), HIST_BUCKETS - 1);
+	assert_int_equal(hist_index(2), 31);
+	assert_int_equal(hist_index(2.0001), 32);
+	assert_true(hist_quantile(&(struct hist){ 0 }, 0.5) == 0);
+}
+
+static void
+merging_is_exact_in_any_order(void **state)
+{
+	struct hist_cells *cells = NULL, *half = NULL;
+	struct hist dense = { 0 }, back = { 0 };
+	struct rng rng;
+	int round;
+
+	UNUSED(state);
+	rng_seed(&rng, 4);
+	for (round = 0; round < 500; round++) {
+		struct hist_pair pairs[20];
+		size_t n = 0;
+		unsigned index = 0;
+
+		while (n < ARRAY_LEN(pairs)) {
+			index += 1 + (unsigned)rng_below(&rng, 60);
+			if (index >= HIST_BUCKETS)
+				break;
+			pairs[n] = (struct hist_pair){ (uint16_t)index,
+				1 + (uint32_t)rng_below(&rng, 9) };
+			hist_add(&dense, index, pairs[n].count);
+			n++;
+		}
+		hist_cells_add(&cells, pairs, n);
+		if (round % 2 == 0)
+			hist_cells_add(&half, pairs, n);
+	}
+	hist_add_cells(&back, cells);
+	assert_memory_equal(&dense, &back, offsetof(struct hist, from));
+	/* Taken away and put back in another order. */
+	hist_subtract_cells(&back, half);
+	hist_cells_subtract(cells, half);
+	hist_cells_merge(&half, cells);
+	hist_add_cells(&back, half);
+	hist_subtract_cells(&back, cells);
+	assert_memory_equal(&dense, &back, offsetof(struct hist, from));
+	mem_free(cells);
+	mem_free(half);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(every_quantile_is_within_its_bound),
+		cmocka_unit_test(what_is_thinned_keeps_its_shape),
+		cmocka_unit_test(odd_latencies_have_a_bucket),
+		cmocka_unit_test(merging_is_exact_in_any_order),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

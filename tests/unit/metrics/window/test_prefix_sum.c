@@ -1,0 +1,102 @@
+/* Running sums: any span equals the sum of what was added, as far as kept. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "metrics/window/prefix_sum.h"
+
+enum { STEPS = 4000 };
+
+static uint32_t
+span(const struct prefix *ring, int64_t from, int64_t to)
+{
+	return *(const uint32_t *)prefix_sums(ring, to - 1) -
+	    *(const uint32_t *)prefix_sums(ring, from - 1);
+}
+
+static void
+add(struct prefix *ring, int64_t step, uint32_t n)
+{
+	prefix_advance(ring, step);
+	for (; prefix_has(ring, step); step++)
+		*(uint32_t *)prefix_at(ring, step) += n;
+}
+
+/* Steps go on by leaps, late ones come, sums pass 2^32, the ring is resized. */
+static void
+spans_equal_brute_force(void **state)
+{
+	static uint32_t all[STEPS + 200];
+	struct prefix ring = { 0 };
+	struct rng rng;
+	int64_t head = 1, kept = 1;
+	uint64_t seed;
+
+	UNUSED(state);
+	for (seed = 0; seed < 20; seed++) {
+		memset(all, 0, sizeof(all));
+		rng_seed(&rng, seed);
+		prefix_init(&ring, 1 + (uint32_t)rng_below(&rng, 40),
+		    sizeof(uint32_t));
+		head = kept = 1;
+		while (head < STEPS) {
+			int64_t step = MAX(head - (int64_t)rng_below(&rng, 9),
+			    1), from, to, s;
+			uint32_t n = (uint32_t)rng_u64(&rng), sum = 0;
+
+			if (rng_below(&rng, 3) == 0)
+				step = head += (int64_t)rng_below(&rng, 90);
+			/* The first step that anything was put in counts. */
+			if (step > head - (int64_t)ring.cap)
+				all[step] += n;
+			add(&ring, step, n);
+			head = ring.head;
+			if (rng_below(&rng, 20) == 0) {
+				kept = MAX(kept, head - (int64_t)ring.cap + 1);
+				prefix_resize(&ring,
+				    1 + (uint32_t)rng_below(&rng, 40));
+			}
+			from = MAX(MAX(kept, head - (int64_t)ring.cap + 1), 1);
+			from += (int64_t)rng_below(&rng, 5);
+			to = from + (int64_t)rng_below(&rng, 60);
+			for (s = from; s < to; s++)
+				sum += all[s];
+			assert_int_equal(span(&ring, from, to), sum);
+		}
+		prefix_fini(&ring);
+	}
+}
+
+static void
+an_empty_ring_has_nothing(void **state)
+{
+	struct prefix ring;
+
+	UNUSED(state);
+	prefix_init(&ring, 3, sizeof(uint32_t));
+	assert_false(prefix_has(&ring, 0));
+	assert_false(prefix_has(&ring, 1));
+	assert_int_equal(span(&ring, 1, 1000), 0);
+	prefix_resize(&ring, 7);
+	assert_int_equal(span(&ring, 1, 1000), 0);
+	add(&ring, 5, 2);
+	assert_int_equal(span(&ring, 5, 6), 2);
+	assert_int_equal(span(&ring, 6, 1000), 0);
+	assert_int_equal(span(&ring, 1, 1000), 2);
+	prefix_fini(&ring);
+	prefix_fini(&ring); /* it is zeroed now */
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(spans_equal_brute_force),
+		cmocka_unit_test(an_empty_ring_has_nothing),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

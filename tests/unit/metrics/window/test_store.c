@@ -1,0 +1,578 @@
+/* Windows: against sums made by brute force, in any order of arrival. */
+#include <math.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "metrics/window/window.h"
+
+enum {
+	NOW = 1000000, /* a whole ten */
+	AGENTS = 5,
+	SPAN = 700, /* seconds of history */
+};
+#define KEY STR("eu/shop/circuit/pay")
+
+static char names[AGENTS][8];
+
+/* What agent `a` saw in second `s`: a fixed function of both. */
+static struct signal_bucket
+bucket_at(unsigned a, int64_t s)
+{
+	static struct hist_pair pair;
+	uint64_t mixed = rng_mix(a * 1000003u + (uint64_t)s);
+	struct signal_bucket bucket = { .key = KEY, .start_s = s };
+
+	bucket.sums.requests = mixed % 50;
+	bucket.sums.errors = bucket.sums.requests / 3;
+	bucket.sums.slow = bucket.sums.requests / 5;
+	bucket.sums.rejected = mixed % 7;
+	bucket.sums.cpu_sum = (double)(mixed % 1000) / 777;
+	bucket.sums.cpu_n = 1;
+	bucket.sums.memory_sum = (double)(mixed % 1000) / 1e9 + 1e5;
+	bucket.sums.memory_n = 1;
+	pair = (struct hist_pair){ (uint16_t)(mixed % HIST_BUCKETS),
+		(uint32_t)MAX(bucket.sums.requests, UINT64_C(1)) };
+	bucket.latency = &pair;
+	bucket.n_latency = 1;
+	return bucket;
+}
+
+static struct str
+agent_name(unsigned a)
+{
+	IGNORED(snprintf(names[a], sizeof(names[a]), "n%u", a));
+	return str_from_c(names[a]);
+}
+
+static enum signal_taken
+send(struct fleet *fleet, unsigned a, int64_t s, int64_t now)
+{
+	struct signal_bucket bucket = bucket_at(a, s);
+	struct signal_report report = { .agent = agent_name(a), .epoch = 1,
+		.seq = (uint64_t)(s - (NOW - SPAN)), .buckets = &bucket,
+		.n_buckets = 1 };
+
+	return fleet_add(fleet, &report, now);
+}
+
+/* The same windows, watched and not. */
+static void
+watch(struct fleet *fleet, const unsigned windows_s[], size_t n)
+{
+	struct signal_watch watch = { .key = KEY, .n_windows = n };
+
+	memcpy(watch.windows_s, windows_s, n * sizeof(*windows_s));
+	fleet_watch_begin(fleet);
+	fleet_watch(fleet, &watch);
+	fleet_watch_end(fleet);
+}
+
+/* All of the history; within each minute in an order that the seed chooses,
+ * every report sent twice. */
+static void
+fill(struct fleet *fleet, uint64_t seed)
+{
+	struct rng rng;
+	int64_t minute;
+
+	rng_seed(&rng, seed);
+	for (minute = NOW - SPAN; minute < NOW; minute += 50) {
+		int64_t order[AGENTS * 50];
+		size_t i, n = ARRAY_LEN(order);
+
+		for (i = 0; i < n; i++)
+			order[i] = (int64_t)i;
+		for (i = n; seed != 0 && i > 1; i--) {
+			size_t k = (size_t)rng_below(&rng, i);
+			int64_t swap = order[i - 1];
+
+			order[i - 1] = order[k];
+			order[k] = swap;
+		}
+		for (i = 0; i < n; i++) {
+			unsigned a = (unsigned)(order[i] % AGENTS);
+			int64_t s = minute + order[i] / AGENTS;
+
+			assert_int_equal(send(fleet, a, s, minute + 50),
+			    SIGNAL_TAKEN);
+			assert_int_equal(send(fleet, a, s, minute + 50),
+			    SIGNAL_REPEATED);
+		}
+	}
+}
+
+static struct fleet *
+filled(uint64_t seed)
+{
+	struct fleet *fleet = fleet_new();
+
+	fill(fleet, seed);
+	return fleet;
+}
+
+static uint64_t
+requests_of(struct fleet *fleet, unsigned window_s)
+{
+	static struct signal_stats stats;
+
+	fleet_read(fleet, KEY, window_s, NOW, &stats);
+	return stats.sums.requests;
+}
+
+static void
+windows_equal_brute_force_until(struct fleet *fleet)
+{
+	static const unsigned windows[] = { 1, 10, 30, 60, 120, 300, 590, 600 };
+	size_t i;
+
+	for (i = 0; i < ARRAY_LEN(windows); i++) {
+		static struct signal_stats stats;
+		static struct hist latency;
+		uint64_t requests = 0, errors = 0;
+		unsigned a;
+		int64_t s;
+
+		latency = (struct hist){ 0 };
+
+		for (s = NOW - windows[i]; s < NOW; s++) {
+			for (a = 0; a < AGENTS; a++) {
+				requests += bucket_at(a, s).sums.requests;
+				errors += bucket_at(a, s).sums.errors;
+			}
+		}
+		for (s = NOW - (int64_t)((windows[i] + 9) / 10 * 10); s < NOW;
+		    s++)
+			for (a = 0; a < AGENTS; a++)
+				hist_add(&latency,
+				    bucket_at(a, s).latency->index,
+				    bucket_at(a, s).latency->count);
+		fleet_read(fleet, KEY, windows[i], NOW, &stats);
+		assert_int_equal(stats.sums.requests, requests);
+		assert_int_equal(stats.sums.errors, errors);
+		assert_true(stats.known);
+		assert_int_equal(stats.known_s, windows[i]);
+		assert_memory_equal(&stats.latency, &latency,
+		    offsetof(struct hist, from));
+	}
+}
+
+static void
+windows_equal_brute_force(void **state)
+{
+	static const unsigned some[] = { 120, 300 }, more[] = { 590, 60, 600 };
+	struct fleet *fleet = filled(0);
+
+	UNUSED(state);
+	windows_equal_brute_force_until(fleet);
+	watch(fleet, more, ARRAY_LEN(more));
+	windows_equal_brute_force_until(fleet);
+	fleet_free(fleet);
+	fleet = fleet_new();
+	watch(fleet, more, ARRAY_LEN(more));
+	fill(fleet, 4);
+	windows_equal_brute_force_until(fleet);
+	/* What nobody watches any more is not kept, and does not come back. */
+	watch(fleet, some, ARRAY_LEN(some));
+	watch(fleet, more, ARRAY_LEN(more));
+	assert_true(requests_of(fleet, 300) > 0);
+	assert_int_equal(requests_of(fleet, 600), requests_of(fleet, 400));
+	fleet_free(fleet);
+}
+
+/* Ticks that were missed are read later, from the same windows. */
+static void
+a_window_of_the_past_is_as_it_was(void **state)
+{
+	static const unsigned windows[] = { 60, 300, 600 };
+	static struct signal_stats then[3], later;
+	struct fleet *fleet = fleet_new();
+	int64_t s;
+	unsigned a;
+	size_t i;
+
+	UNUSED(state);
+	watch(fleet, windows, ARRAY_LEN(windows));
+	fill(fleet, 0);
+	for (i = 0; i < ARRAY_LEN(windows); i++)
+		fleet_read(fleet, KEY, windows[i], NOW, &then[i]);
+	for (s = NOW; s < NOW + 30; s++)
+		for (a = 0; a < AGENTS; a++)
+			assert_int_equal(send(fleet, a, s, s + 1),
+			    SIGNAL_TAKEN);
+	for (i = 0; i < ARRAY_LEN(windows); i++) {
+		fleet_read(fleet, KEY, windows[i], NOW, &later);
+		assert_memory_equal(&then[i].sums, &later.sums,
+		    sizeof(later.sums));
+		assert_memory_equal(&then[i].latency, &later.latency,
+		    offsetof(struct hist, from));
+		assert_int_equal(then[i].agents_now, later.agents_now);
+	}
+	fleet_free(fleet);
+}
+
+static void
+the_order_of_arrival_does_not_matter(void **state)
+{
+	struct fleet *in_order = filled(0), *shuffled = filled(9);
+	static struct signal_stats a, b;
+	unsigned window;
+
+	UNUSED(state);
+	for (window = 1; window <= 600; window += 7) {
+		fleet_read(in_order, KEY, window, NOW, &a);
+		fleet_read(shuffled, KEY, window, NOW, &b);
+		assert_memory_equal(&a.sums, &b.sums, sizeof(a.sums));
+		assert_memory_equal(&a.latency, &b.latency,
+		    offsetof(struct hist, from));
+	}
+	fleet_free(in_order);
+	fleet_free(shuffled);
+}
+
+static void
+shares_add_up_to_the_window(void **state)
+{
+	struct fleet *fleet = filled(2);
+	struct signal_share shares[AGENTS];
+	static struct signal_stats stats;
+	uint64_t requests = 0;
+	size_t i;
+
+	UNUSED(state);
+	fleet_read(fleet, KEY, 30, NOW, &stats);
+	assert_int_equal(fleet_shares(fleet, KEY, 30, NOW, shares, AGENTS),
+	    AGENTS);
+	for (i = 0; i < AGENTS; i++) {
+		requests += shares[i].requests;
+		assert_true(str_eq(shares[i].agent, agent_name((unsigned)i)));
+	}
+	assert_int_equal(requests, stats.sums.requests);
+	fleet_free(fleet);
+}
+
+static void
+what_is_late_or_ahead_is_counted(void **state)
+{
+	struct fleet *fleet = fleet_new();
+	static struct signal_stats stats;
+
+	UNUSED(state);
+	assert_int_equal(send(fleet, 0, NOW - 60, NOW), SIGNAL_TOO_LATE);
+	assert_int_equal(send(fleet, 0, NOW + 3, NOW), SIGNAL_TAKEN);
+	fleet_read(fleet, KEY, 1, NOW + 1, &stats);
+	assert_int_equal(stats.sums.requests,
+	    bucket_at(0, NOW + 3).sums.requests);
+	assert_int_equal(fleet_counts(fleet, NOW).late, 1);
+	assert_int_equal(fleet_counts(fleet, NOW).ahead, 1);
+	fleet_free(fleet);
+}
+
+static void
+coverage_is_who_reports_over_who_should(void **state)
+{
+	struct fleet *fleet = fleet_new();
+	static struct signal_stats stats;
+	unsigned a;
+
+	UNUSED(state);
+	fleet_read(fleet, KEY, 10, NOW, &stats);
+	assert_false(stats.known);
+	for (a = 0; a < 4; a++)
+		IGNORED(send(fleet, a, NOW - 20, NOW - 20));
+	IGNORED(send(fleet, 0, NOW - 1, NOW));
+	fleet_read(fleet, KEY, 10, NOW, &stats);
+	assert_int_equal(stats.agents_seen, 4);
+	assert_int_equal(stats.agents_now, 1);
+	assert_true(stats.coverage == 0.25);
+	fleet_goodbye(fleet, agent_name(3), 1);
+	fleet_goodbye(fleet, agent_name(2), 1);
+	fleet_read(fleet, KEY, 10, NOW, &stats);
+	assert_true(stats.coverage == 0.5);
+	fleet_expire(fleet, NOW + SIGNAL_SEEN_S);
+	assert_int_equal(fleet_counts(fleet, NOW).agents, 0);
+	assert_int_equal(fleet_counts(fleet, NOW).keys, 0);
+	fleet_free(fleet);
+}
+
+static void
+a_restarted_agent_counts_anew(void **state)
+{
+	struct fleet *fleet = fleet_new();
+	struct signal_bucket bucket = bucket_at(0, NOW);
+	struct signal_report report = { .agent = agent_name(0), .epoch = 7,
+		.seq = 500, .buckets = &bucket, .n_buckets = 1 };
+
+	UNUSED(state);
+	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
+	report.epoch = 8;
+	report.seq = 0;
+	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
+	report.epoch = 7;
+	report.seq = 499;
+	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_REPEATED);
+	report.seq = 500 - SIGNAL_SEQ_BITS;
+	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_REPEATED);
+	fleet_free(fleet);
+}
+
+static void
+reports_are_read_back(void **state)
+{
+	struct arena *arena = arena_new();
+	struct signal_bucket bucket = bucket_at(1, NOW);
+	struct signal_report report;
+	struct value fields, list;
+	struct diag diag = { 0 };
+	struct buf json = { 0 };
+
+	UNUSED(state);
+	bucket.sums.cpu_sum = 0.5;
+	bucket.sums.cpu_n = 1;
+	list = signal_bucket_value(arena, &bucket);
+	value_to_json(list, JSON_COMPACT, &json);
+	assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &list,
+	    &diag), OK);
+	buf_clear(&json);
+	buf_add_c(&json, "{\"agent\":\"n1\",\"epoch\":18446744073709551615,"
+	    "\"seq\":3,\"buckets\":[");
+	value_to_json(list, JSON_COMPACT, &json);
+	buf_add_c(&json, "]}");
+	assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &fields,
+	    &diag), OK);
+	assert_int_equal(signal_report_parse(arena, fields, &report, &diag),
+	    OK);
+	assert_true(report.epoch == UINT64_MAX);
+	assert_int_equal(report.n_buckets, 1);
+	assert_int_equal(report.buckets[0].sums.requests, bucket.sums.requests);
+	assert_int_equal(report.buckets[0].latency[0].index,
+	    bucket.latency[0].index);
+	assert_true(report.buckets[0].sums.cpu_sum == 0.5);
+	buf_fini(&json);
+	arena_free(arena);
+}
+
+static void
+implausible_reports_are_refused(void **state)
+{
+	static const char *const wrong[] = { "\"requests\":-1",
+		"\"requests\":1e300", "\"requests\":1.5",
+		"\"requests\":9223372036854775808", "\"requests\":\"1\"",
+		"\"requests\":1,\"errors\":2", "\"requests\":1,\"slow\":2",
+		"\"cpu\":-0.1", "\"cpu\":1e7", "\"cpu\":true",
+		"\"requests\":9,\"hist\":[1,0]", "\"requests\":9,\"hist\":[2,1,2,1]",
+		"\"requests\":9,\"hist\":[1024,1]", "\"hist\":{}", "\"requests\":9,\"hist\":[1]", "\"start\":-1",
+		"\"key\":\"\"" };
+	struct arena *arena = arena_new();
+	size_t i;
+
+	UNUSED(state);
+	for (i = 0; i < ARRAY_LEN(wrong); i++) {
+		struct signal_report report;
+		struct value fields;
+		struct diag diag = { 0 };
+		struct buf json = { 0 };
+
+		buf_printf(&json, "{\"agent\":\"a\",\"epoch\":1,\"seq\":1,"
+		    "\"buckets\":[{\"key\":\"k\",\"start\":5,%s}]}", wrong[i]);
+		assert_int_equal(value_from_json(arena, buf_str(&json), NULL,
+		    &fields, &diag), OK);
+		assert_int_equal(signal_report_parse(arena, fields, &report,
+		    &diag), ERR_INVAL);
+		assert_int_not_equal(diag.text[0], '\0');
+		buf_fini(&json);
+	}
+	arena_free(arena);
+}
+
+/* Two of them that differ behind the NUL would be one where they are kept. */
+static void
+names_with_a_nul_are_refused(void **state)
+{
+	static const char *const right = "{\"agent\":\"a\",\"region\":\"eu\","
+	    "\"zone\":\"b c\",\"epoch\":1,\"seq\":1,\"buckets\":[{\"key\":"
+	    "\"k/d\",\"start\":5,\"instance\":\"e:1\",\"endpoint\":\"f #1\","
+	    "\"gauges\":{\"g\":1}}]}";
+	static const char *const quoted[] = { "\"a\"", "\"eu\"", "\"b c\"",
+		"\"k/d\"", "\"e:1\"", "\"f #1\"", "\"g\"" };
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	for (size_t i = 0; i <= ARRAY_LEN(quoted); i++) {
+		struct signal_report report;
+		struct value fields;
+		struct diag diag = { 0 };
+		struct buf json = { 0 };
+		const char *end = i == 0 ? right + strlen(right) :
+		    strstr(right, quoted[i - 1]) + strlen(quoted[i - 1]) - 1;
+
+		buf_add(&json, right, (size_t)(end - right));
+		buf_add_c(&json, i == 0 ? "" : "\\u0000x");
+		buf_add_c(&json, end);
+		assert_int_equal(value_from_json(arena, buf_str(&json), NULL,
+		    &fields, &diag), OK);
+		assert_int_equal(signal_report_parse(arena, fields, &report,
+		    &diag), i == 0 ? OK : ERR_INVAL);
+		buf_fini(&json);
+	}
+	arena_free(arena);
+}
+
+static void
+what_is_not_known_is_no_metric(void **state)
+{
+	struct arena *arena = arena_new();
+	static struct signal_stats stats;
+	struct buf out = { 0 };
+
+	UNUSED(state);
+	stats = (struct signal_stats){ .window_s = 10, .known_s = 10 };
+	assert_int_equal(signal_metrics(arena, &stats).len, 0);
+	/* It was reported once, and nobody does now: no rate of 0. */
+	stats.known = true;
+	assert_int_equal(signal_metrics(arena, &stats).len, 0);
+	stats.agents_now = 1;
+	assert_int_equal(signal_metrics(arena, &stats).len, 1);
+	stats.sums = (struct signal_sums){ .requests = 30, .errors = 1,
+		.rejected = 10 };
+	value_to_json(signal_metrics(arena, &stats), JSON_COMPACT, &out);
+	assert_string_equal(buf_cstr(&out), "{\"error_rate\":0.0333333,"
+	    "\"rejected_rate\":0.25,\"request_rate\":3,\"slow_rate\":0}");
+	buf_fini(&out);
+	arena_free(arena);
+}
+
+static void
+send_probes(struct fleet *fleet, unsigned a, uint64_t seq, int64_t s,
+    uint64_t generation, uint64_t ok, uint64_t failed)
+{
+	struct signal_bucket bucket = { .key = KEY, .start_s = s,
+		.sums.requests = ok + failed, .sums.errors = failed,
+		.probe_generation = generation, .probes_ok = ok,
+		.probes_failed = failed };
+	struct signal_report report = { .agent = agent_name(a), .epoch = 1,
+		.seq = seq, .buckets = &bucket, .n_buckets = 1 };
+
+	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
+}
+
+static void
+probes_of_another_generation_do_not_count(void **state)
+{
+	struct fleet *fleet = fleet_new();
+	struct signal_probes probes[AGENTS];
+	struct str names_now[AGENTS];
+
+	UNUSED(state);
+	send_probes(fleet, 1, 1, NOW - 3, 7, 2, 1);
+	send_probes(fleet, 1, 2, NOW - 2, 7, 1, 0);
+	send_probes(fleet, 1, 3, NOW - 1, 6, 0, 9);
+	send_probes(fleet, 0, 1, NOW - 30, 7, 4, 0);
+	send_probes(fleet, 2, 1, NOW - 1, 6, 5, 5);
+	assert_int_equal(fleet_probes(fleet, KEY, 7, NOW - 10, NOW, probes,
+	    AGENTS), 1);
+	assert_true(str_eq_c(probes[0].agent, "n1"));
+	assert_int_equal(probes[0].ok, 3);
+	assert_int_equal(probes[0].failed, 1);
+	assert_int_equal(fleet_probes(fleet, KEY, 7, NOW - 40, NOW, probes,
+	    AGENTS), 2);
+	assert_int_equal(fleet_probes(fleet, KEY, 7, NOW - 40, NOW - 3, probes,
+	    AGENTS), 1);
+	assert_int_equal(fleet_agents(fleet, KEY, NOW, names_now, AGENTS), 2);
+	assert_true(str_eq_c(names_now[0], "n1"));
+	assert_true(str_eq_c(names_now[1], "n2"));
+	fleet_free(fleet);
+}
+
+static void
+probes_are_read_back(void **state)
+{
+	struct signal_bucket bucket = { .key = KEY, .start_s = 5,
+		.probe_generation = UINT64_MAX, .probes_ok = 3 };
+	struct arena *arena = arena_new();
+	struct value map = signal_bucket_value(arena, &bucket);
+	struct value_pair fields[] = {
+		{ value_string_c("agent"), value_string_c("a") },
+		{ value_string_c("epoch"), value_int(1) },
+		{ value_string_c("seq"), value_int(1) },
+		{ value_string_c("buckets"), value_array(&map, 1) },
+	};
+	struct signal_report report;
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(signal_report_parse(arena,
+	    value_object_from(fields, 4), &report, &diag), OK);
+	assert_true(report.buckets[0].probe_generation == UINT64_MAX);
+	assert_int_equal(report.buckets[0].probes_ok, 3);
+	assert_int_equal(report.buckets[0].probes_failed, 0);
+	arena_free(arena);
+}
+
+static void
+numbers_are_rounded_to_six_digits(void **state)
+{
+	static const struct {
+		double d;
+		const char *text;
+	} numbers[] = {
+		{ 0, "0" }, { 1, "1" }, { -1.5, "-1.5" }, { 0.1, "0.1" },
+		{ 310.5, "310.5" }, { 1.0 / 3, "0.333333" },
+		{ 2.0 / 3, "0.666667" }, { 1234567.8, "1234568" },
+		{ 123456.78, "123457" }, { 99999.99, "100000" },
+		{ 0.000123456789, "0.000123457" }, { 1e-6, "0.000001" },
+		{ 0.9999999, "1" }, { 12.5, "12.5" }, { 5e14, "500000000000000" },
+	};
+	struct arena *arena = arena_new();
+	struct rng rng;
+	char scratch[VALUE_NUMBER_TEXT];
+	int i;
+
+	UNUSED(state);
+	for (size_t k = 0; k < ARRAY_LEN(numbers); k++) {
+		struct value v = signal_rounded(arena, numbers[k].d);
+
+		assert_true(value_is_number(v));
+		if (!str_eq_c(value_number_text(v, scratch), numbers[k].text))
+			fail_msg("%s: " STR_FMT, numbers[k].text,
+			    STR_ARG(value_number_text(v, scratch)));
+	}
+	rng_seed(&rng, 3);
+	for (i = 0; i < 20000; i++) {
+		double d = ldexp(rng_double(&rng) - 0.5,
+		    (int)rng_below(&rng, 70) - 20);
+		double back = value_to_double(signal_rounded(arena, d));
+
+		if (fabs(back - d) > fabs(d) * 5.1e-6)
+			fail_msg("%.17g: %.17g", d, back);
+	}
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(numbers_are_rounded_to_six_digits),
+		cmocka_unit_test(windows_equal_brute_force),
+		cmocka_unit_test(a_window_of_the_past_is_as_it_was),
+		cmocka_unit_test(the_order_of_arrival_does_not_matter),
+		cmocka_unit_test(shares_add_up_to_the_window),
+		cmocka_unit_test(what_is_late_or_ahead_is_counted),
+		cmocka_unit_test(coverage_is_who_reports_over_who_should),
+		cmocka_unit_test(a_restarted_agent_counts_anew),
+		cmocka_unit_test(reports_are_read_back),
+		cmocka_unit_test(implausible_reports_are_refused),
+		cmocka_unit_test(names_with_a_nul_are_refused),
+		cmocka_unit_test(what_is_not_known_is_no_metric),
+		cmocka_unit_test(probes_of_another_generation_do_not_count),
+		cmocka_unit_test(probes_are_read_back),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,190 @@
+/* Files of tokens, and which names lead here. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "net/http/origin_check.h"
+#include "net/http/bearer_tokens.h"
+
+#define LOOKS "viewer 0123456789abcdef\n"
+
+static enum http_role
+role_of(const struct tokens *tokens, struct str said)
+{
+	unsigned line;
+	enum http_role role = tokens_role(tokens, said, &line);
+
+	assert_int_equal(line != 0, role != HTTP_ANYBODY);
+	return role;
+}
+
+static int
+setup(void **state)
+{
+	static char path[] = "/tmp/regent-tokens-XXXXXX";
+	int fd = mkstemp(path);
+
+	assert_true(fd >= 0);
+	close(fd);
+	*state = path;
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	return unlink(*state);
+}
+
+static void
+put(const char *path, const char *text)
+{
+	struct diag diag = { 0 };
+
+	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag),
+	    OK);
+	assert_int_equal(chmod(path, 0600), 0);
+}
+
+static void
+a_token_has_the_role_of_its_line(void **state)
+{
+	struct tokens *tokens;
+	struct diag diag = { 0 };
+
+	put(*state, "# of the fleet\n\n" LOOKS
+	    "  caller\tfedcba9876543210  \r\nviewer fedcba9876543210");
+	assert_int_equal(tokens_open(*state, &tokens, &diag), OK);
+	assert_int_equal(role_of(tokens, STR("0123456789abcdef")),
+	    HTTP_VIEWER);
+	assert_int_equal(role_of(tokens, STR("fedcba9876543210")),
+	    HTTP_CALLER);
+	assert_int_equal(role_of(tokens, STR("0123456789abcdeF")),
+	    HTTP_ANYBODY);
+	assert_int_equal(role_of(tokens, STR("0123456789abcde")),
+	    HTTP_ANYBODY);
+	assert_int_equal(role_of(tokens, STR("")), HTTP_ANYBODY);
+	tokens_free(tokens);
+}
+
+static void
+a_wrong_line_is_named_and_its_token_is_not(void **state)
+{
+	static const char *const wrong[] = {
+		LOOKS "admin 0123456789abcdef",
+		LOOKS "viewer short",
+		LOOKS "viewer",
+		LOOKS "viewer 0123456789abcdef 0123456789abcdef",
+	};
+	struct tokens *tokens;
+
+	for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
+		struct diag diag = { 0 };
+
+		put(*state, wrong[i]);
+		assert_int_equal(tokens_open(*state, &tokens, &diag),
+		    ERR_INVAL);
+		assert_int_equal(diag.row, 2);
+		assert_null(strstr(diag.text, "0123"));
+		assert_null(strstr(diag.text, "short"));
+	}
+}
+
+static void
+too_many_tokens_are_refused(void **state)
+{
+	struct buf text = { 0 };
+	struct tokens *tokens;
+
+	for (int i = 0; i <= TOKENS_MAX; i++)
+		buf_printf(&text, "viewer %032d\n", i);
+	put(*state, buf_cstr(&text));
+	assert_int_equal(tokens_open(*state, &tokens, NULL), ERR_LIMIT);
+	buf_fini(&text);
+}
+
+static void
+a_file_that_others_read_is_no_secret(void **state)
+{
+	struct tokens *tokens;
+
+	put(*state, LOOKS);
+	assert_int_equal(chmod(*state, 0644), 0);
+	assert_int_equal(tokens_open(*state, &tokens, NULL), ERR_DENIED);
+}
+
+static void
+a_new_file_is_taken_and_a_wrong_one_is_not(void **state)
+{
+	struct tokens *tokens;
+	struct diag diag = { 0 };
+	bool changed;
+
+	put(*state, LOOKS);
+	assert_int_equal(tokens_open(*state, &tokens, &diag), OK);
+	put(*state, "caller aaaaaaaaaaaaaaaaaaaa\n");
+	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
+	assert_false(changed); /* it may still be written to */
+	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
+	assert_true(changed);
+	assert_int_equal(role_of(tokens, STR("0123456789abcdef")),
+	    HTTP_ANYBODY);
+	put(*state, "nonsense\n");
+	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
+	assert_int_equal(tokens_renew(tokens, &changed, &diag), ERR_INVAL);
+	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
+	assert_int_equal(role_of(tokens, STR("aaaaaaaaaaaaaaaaaaaa")),
+	    HTTP_CALLER);
+	tokens_free(tokens);
+}
+
+static void
+names_with_dots_may_be_anybodys(void **state)
+{
+	static const struct {
+		const char *host;
+		bool plain;
+	} rows[] = {
+		{ "10.0.0.1:7413", true },
+		{ "10.0.0.1", true },
+		{ "[fd00::1]:7413", true },
+		{ "[fd00::1]", true },
+		{ "node-1:7413", true },
+		{ "[fd00::1].evil.example", false },
+		{ "10.0.0.1.evil.example", false },
+		{ "evil.example:80", false },
+		{ "", false },
+		{ ":80", false },
+		{ "[]", false },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
+		assert_int_equal(origin_is_plain(str_from_c(rows[i].host)),
+		    rows[i].plain);
+	assert_true(origin_url_is_of(STR("https://n1:80"), STR("n1:80")));
+	assert_false(origin_url_is_of(STR("https://n2:80"), STR("n1:80")));
+	assert_false(origin_url_is_of(STR("null"), STR("n1:80")));
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_token_has_the_role_of_its_line),
+		cmocka_unit_test(a_wrong_line_is_named_and_its_token_is_not),
+		cmocka_unit_test(too_many_tokens_are_refused),
+		cmocka_unit_test(a_file_that_others_read_is_no_secret),
+		cmocka_unit_test(a_new_file_is_taken_and_a_wrong_one_is_not),
+		cmocka_unit_test(names_with_dots_may_be_anybodys),
+	};
+
+	return cmocka_run_group_tests(tests, setup, teardown);
+}

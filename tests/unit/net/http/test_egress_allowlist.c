@@ -1,0 +1,127 @@
+/* What a request may reach. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <arpa/inet.h>
+#include <cmocka.h>
+#include <netinet/in.h>
+
+#include "net/http/http.h"
+
+static bool
+allows(const struct reach *reach, const char *address)
+{
+	struct sockaddr_in v4 = { .sin_family = AF_INET };
+	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6 };
+
+	if (inet_pton(AF_INET, address, &v4.sin_addr) == 1)
+		return reach_allows(reach, (const struct sockaddr *)&v4);
+	assert_int_equal(inet_pton(AF_INET6, address, &v6.sin6_addr), 1);
+	return reach_allows(reach, (const struct sockaddr *)&v6);
+}
+
+static void
+secrets_are_out_of_reach(void **state)
+{
+	static const char *const no[] = { "127.0.0.1", "127.255.0.9", "0.0.0.0",
+		"169.254.169.254", "100.100.100.200", "224.0.0.1",
+		"255.255.255.255", "::", "::1", "fe80::1", "febf::1",
+		"fd00:ec2::254", "ff02::1", "::ffff:127.0.0.1",
+		"::ffff:169.254.169.254", "64:ff9b::7f00:1",
+		"2002:7f00:1::", "::127.0.0.1" };
+	static const char *const yes[] = { "10.0.0.1", "192.168.1.1", "8.8.8.8",
+		"169.253.0.1", "126.255.255.255", "128.0.0.1", "2001:db8::1",
+		"fd00::1", "fec0::1", "64:ff9b::808:808" };
+	const struct reach reach = { .n = 0 };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(no); i++)
+		if (allows(&reach, no[i]))
+			fail_msg("%s is allowed", no[i]);
+	for (size_t i = 0; i < ARRAY_LEN(yes); i++)
+		if (!allows(&reach, yes[i]))
+			fail_msg("%s is refused", yes[i]);
+}
+
+static void
+only_what_is_named_is_allowed(void **state)
+{
+	struct reach reach = { .n = 0 };
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(reach_add(&reach, "10.1.0.0/15", &diag), OK);
+	assert_int_equal(reach_add(&reach, "127.0.0.1", &diag), OK);
+	assert_int_equal(reach_add(&reach, "fd00::/9", &diag), OK);
+	assert_true(allows(&reach, "10.0.255.1"));
+	assert_true(allows(&reach, "10.1.0.1"));
+	assert_false(allows(&reach, "10.2.0.1"));
+	assert_true(allows(&reach, "127.0.0.1"));
+	assert_true(allows(&reach, "::ffff:127.0.0.1"));
+	assert_false(allows(&reach, "127.0.0.2"));
+	assert_false(allows(&reach, "8.8.8.8"));
+	assert_true(allows(&reach, "fd7f::1"));
+	assert_false(allows(&reach, "fd80::1"));
+	reach.n = 0;
+	assert_int_equal(reach_add(&reach, "::/0", &diag), OK);
+	assert_true(allows(&reach, "127.0.0.1"));
+}
+
+static void
+what_is_no_network_is_refused(void **state)
+{
+	static const char *const bad[] = { "", "a", "10.0.0", "10.0.0.0/",
+		"10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8 ", "::/129",
+		"::/0000", "localhost", "1.2.3.4:80" };
+	struct reach reach = { .n = 0 };
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(bad); i++)
+		if (reach_add(&reach, bad[i], &diag) != ERR_INVAL)
+			fail_msg("%s is a network", bad[i]);
+	for (size_t i = 0; i < REACH_NETWORKS_MAX; i++)
+		assert_int_equal(reach_add(&reach, "::1", &diag), OK);
+	assert_int_equal(reach_add(&reach, "::1", &diag), ERR_LIMIT);
+}
+
+static void
+a_url_with_such_an_address_is_refused(void **state)
+{
+	static const struct {
+		const char *url;
+		enum err e;
+	} cases[] = {
+		{ "http://127.0.0.1/", ERR_DENIED },
+		{ "http://user@127.0.0.1:80/x", ERR_DENIED },
+		{ "http://localhost:1/", ERR_DENIED },
+		{ "http://2130706433/", ERR_DENIED },
+		{ "http://0x7f.1/", ERR_DENIED },
+		{ "https://[::1]/", ERR_DENIED },
+		{ "https://[fe80::1]/", ERR_DENIED },
+		{ "http://10.0.0.1/", OK },
+		{ "http://example.com/", OK }, /* to be looked up */
+	};
+	const struct reach reach = { .n = 0 };
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
+		if (http_url_reach(cases[i].url, &reach, &diag) != cases[i].e)
+			fail_msg("%s", cases[i].url);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(secrets_are_out_of_reach),
+		cmocka_unit_test(only_what_is_named_is_allowed),
+		cmocka_unit_test(what_is_no_network_is_refused),
+		cmocka_unit_test(a_url_with_such_an_address_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

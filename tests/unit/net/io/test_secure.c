@@ -1,0 +1,498 @@
+/* Streams with credentials, and what becomes of strangers. */
+#include "unit/net/pki/fixture.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "net/sp/client.h"
+#include "net/net.h"
+
+enum { FRAME_MAX = 1 << 20, STRANGERS_MAX = 4 };
+
+/* One end's memory of what happened. */
+struct end {
+	struct net_stream *stream;
+	unsigned n_opened, n_frames, n_closed, n_strangers;
+	size_t n_bytes;
+	bool keep;
+	struct pki_identity other;
+	enum err why;
+	struct diag diag;
+};
+
+static struct world {
+	uv_loop_t loop;
+	struct pki *one, *two, *foreign;
+	struct net_listener *listener;
+	struct net_greeting *greeting; /* of the listener */
+	struct net_address address;
+	struct end server, client;
+} w;
+
+static void
+on_open(struct net_stream *stream, void *data)
+{
+	struct end *end = data;
+
+	end->stream = stream;
+	end->n_opened++;
+	if (net_stream_identity(stream) != NULL)
+		end->other = *net_stream_identity(stream);
+	if (end->keep)
+		net_stream_keep(stream);
+}
+
+/* The server gives back what it gets. */
+static void
+on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
+    void *data)
+{
+	struct end *end = data;
+
+	end->n_frames++;
+	end->n_bytes += len;
+	if (end == &w.server)
+		assert_int_equal(net_stream_send(stream, bytes, len), OK);
+}
+
+static void
+on_close(struct net_stream *stream, enum err why, const struct diag *diag,
+    void *data)
+{
+	struct end *end = data;
+
+	UNUSED(stream);
+	end->n_closed++;
+	end->why = why;
+	end->diag = *diag;
+	end->stream = NULL;
+}
+
+static void
+on_stranger(const struct diag *diag, void *data)
+{
+	struct end *end = data;
+
+	end->n_strangers++;
+	end->diag = *diag;
+}
+
+static const struct net_stream_ops ops = {
+	.on_open = on_open,
+	.on_frame = on_frame,
+	.on_close = on_close,
+	.on_stranger = on_stranger,
+};
+
+static struct net_stream_config
+limits(struct pki *pki, unsigned connect_timeout_ms)
+{
+	return (struct net_stream_config){ .frame_max = FRAME_MAX,
+		.send_max = 4 << 20, .pki = pki,
+		.connect_timeout_ms = connect_timeout_ms,
+		.idle_timeout_ms = 20000 };
+}
+
+static void
+listen_to(unsigned strangers_max, unsigned connect_timeout_ms)
+{
+	struct net_listener_config config = {
+		.stream = limits(w.one, connect_timeout_ms),
+		.strangers_max = strangers_max,
+		.greeting = w.greeting,
+	};
+	char text[64];
+
+	assert_int_equal(net_address_parse("127.0.0.1:0", &w.address, NULL),
+	    OK);
+	assert_int_equal(net_listen(&w.loop, &w.address, &config, &ops,
+			     &w.server, &w.listener, NULL), OK);
+	snprintf(text, sizeof(text), "127.0.0.1:%u",
+	    net_listener_port(w.listener));
+	assert_int_equal(net_address_parse(text, &w.address, NULL), OK);
+}
+
+static void
+dial(struct pki *pki)
+{
+	struct net_stream_config config = limits(pki, 10000);
+
+	assert_int_equal(net_connect(&w.loop, &w.address, &config, &ops,
+			     &w.client, &w.client.stream, NULL), OK);
+}
+
+static int
+dial_raw(void)
+{
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	assert_int_equal(connect(fd, (struct sockaddr *)&w.address.sockaddr,
+			     w.address.len), 0);
+	return fd;
+}
+
+#define RUN_UNTIL(condition) \
+	do { \
+		int64_t end_ = clock_mono_ns() + 20 * NS_PER_S; \
+		while (!(condition)) { \
+			if (clock_mono_ns() > end_) \
+				fail_msg("never: %s", #condition); \
+			uv_run(&w.loop, UV_RUN_NOWAIT); \
+		} \
+	} while (0)
+
+static bool
+is_closed(int fd)
+{
+	char byte;
+
+	return recv(fd, &byte, 1, MSG_DONTWAIT) == 0;
+}
+
+static int
+setup(void **state)
+{
+	struct made *made;
+
+	made_setup(state);
+	made = *state;
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
+	made_issue(made, "theirs", "member/2", MADE_YEAR / 2, "foreign");
+	memset(&w, 0, sizeof(w));
+	w.one = made_open(made, "one");
+	w.two = made_open(made, "two");
+	w.foreign = made_open(made, "foreign");
+	return uv_loop_init(&w.loop);
+}
+
+static int
+teardown(void **state)
+{
+	net_listener_close(w.listener);
+	if (w.client.stream != NULL)
+		net_stream_close(w.client.stream);
+	if (w.server.stream != NULL)
+		net_stream_close(w.server.stream);
+	uv_run(&w.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&w.loop), 0);
+	pki_close(w.one);
+	pki_close(w.two);
+	pki_close(w.foreign);
+	return made_teardown(state);
+}
+
+static void
+frames_of_every_size_come_back_from_who_is_known(void **state)
+{
+	static char bytes[FRAME_MAX];
+	const size_t sizes[] = { 0, 1, 16384, 65536, 70000, FRAME_MAX };
+	size_t sum = 0;
+
+	UNUSED(state);
+	listen_to(STRANGERS_MAX, 10000);
+	dial(w.two);
+	RUN_UNTIL(w.client.n_opened == 1 && w.server.n_opened == 1);
+	assert_true(w.client.other.member == 1 && w.server.other.member == 2);
+	for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
+		sum += sizes[i];
+		assert_int_equal(net_stream_send(w.client.stream, bytes,
+				     sizes[i]), OK);
+		RUN_UNTIL(w.client.n_frames == i + 1);
+		assert_int_equal(w.client.n_bytes, sum);
+	}
+	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
+	net_stream_close(w.client.stream);
+	RUN_UNTIL(w.server.n_closed == 1);
+	assert_int_equal(w.server.why, ERR_CLOSED);
+}
+
+/* The client's credentials become those of another authority. */
+static void
+who_was_believed_is_so_no_more_after_a_reload(void **state)
+{
+	bool changed = false;
+
+	listen_to(STRANGERS_MAX, 10000);
+	dial(w.two);
+	RUN_UNTIL(w.client.n_opened == 1 && w.server.n_opened == 1);
+	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
+	made_issue(*state, "theirs", "member/2", MADE_YEAR / 2, "two");
+	assert_int_equal(pki_reload(w.two, &changed, NULL), OK);
+	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
+	assert_int_equal(pki_reload(w.two, &changed, NULL), OK);
+	assert_true(changed);
+	assert_int_equal(net_stream_recheck(w.client.stream, NULL), ERR_DENIED);
+	assert_int_equal(net_stream_recheck(w.client.stream, NULL), ERR_DENIED);
+	assert_int_equal(net_stream_recheck(w.server.stream, NULL), OK);
+}
+
+static void
+nobody_hears_of_a_stranger(void **state)
+{
+	int fd;
+
+	UNUSED(state);
+	listen_to(STRANGERS_MAX, 10000);
+	dial(w.foreign);
+	RUN_UNTIL(w.client.n_closed == 1);
+	assert_int_equal(w.client.why, ERR_DENIED);
+	RUN_UNTIL(w.server.n_strangers == 1);
+	fd = dial_raw();
+	assert_int_equal(write(fd, "\0\0\0\5hello", 9), 9);
+	RUN_UNTIL(w.server.n_strangers == 2);
+	assert_non_null(strstr(w.server.diag.text, "who it is"));
+	assert_int_equal(w.server.n_opened + w.server.n_closed, 0);
+	close(fd);
+}
+
+static void
+who_says_nothing_has_to_make_room(void **state)
+{
+	int fds[2 * STRANGERS_MAX];
+
+	UNUSED(state);
+	w.server.keep = true;
+	listen_to(STRANGERS_MAX, 10000);
+	dial(w.two);
+	RUN_UNTIL(w.server.n_opened == 1);
+	/* Somebody speaks, slowly: he is not the first to go. */
+	fds[0] = dial_raw();
+	assert_int_equal(write(fds[0], "\26\3\1", 3), 3);
+	for (int i = 0; i < 10; i++)
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+	for (size_t i = 1; i < ARRAY_LEN(fds); i++) {
+		fds[i] = dial_raw();
+		for (int k = 0; k < 10; k++)
+			uv_run(&w.loop, UV_RUN_NOWAIT);
+	}
+	RUN_UNTIL(is_closed(fds[ARRAY_LEN(fds) - STRANGERS_MAX]));
+	assert_false(is_closed(fds[0]));
+	assert_false(is_closed(fds[ARRAY_LEN(fds) - STRANGERS_MAX + 1]));
+	assert_int_equal(w.server.n_closed, 0);
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
+		close(fds[i]);
+}
+
+static void
+a_stranger_has_little_time(void **state)
+{
+	int fd;
+
+	UNUSED(state);
+	listen_to(STRANGERS_MAX, 300);
+	fd = dial_raw();
+	assert_int_equal(write(fd, "\26\3\1", 3), 3);
+	RUN_UNTIL(is_closed(fd));
+	close(fd);
+	/* So has one that is somebody, but not whom the owner keeps. */
+	dial(w.two);
+	RUN_UNTIL(w.server.n_opened == 1);
+	RUN_UNTIL(w.server.n_closed == 1);
+	assert_int_equal(w.server.why, ERR_TIMEOUT);
+}
+
+/* How many of them have got an answer? */
+static unsigned
+count_answered(const int fds[], size_t n)
+{
+	unsigned answered = 0;
+	char byte;
+
+	for (size_t i = 0; i < n; i++)
+		answered += recv(fds[i], &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
+	return answered;
+}
+
+/* Each costs us time, and whoever repeats a hello that he heard nothing. */
+static void
+a_crowd_of_handshakes_does_not_stop_the_loop(void **state)
+{
+	struct pki_session *session = pki_session_new(w.two, true);
+	struct buf hello = { 0 }, plain = { 0 };
+	int fds[300];
+
+	UNUSED(state);
+	assert_int_equal(pki_session_read(session, NULL, 0, &plain, &hello,
+			     NULL), OK);
+	listen_to(2 * ARRAY_LEN(fds), 20000);
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
+		fds[i] = dial_raw();
+		assert_int_equal(write(fds[i], hello.data, hello.len),
+		    (ssize_t)hello.len);
+		if (i % 50 == 0) /* more than wait to be accepted */
+			uv_run(&w.loop, UV_RUN_NOWAIT);
+	}
+	uv_run(&w.loop, UV_RUN_NOWAIT);
+	uv_run(&w.loop, UV_RUN_NOWAIT);
+	assert_in_range(count_answered(fds, ARRAY_LEN(fds)), 1,
+	    ARRAY_LEN(fds) - 1);
+	RUN_UNTIL(count_answered(fds, ARRAY_LEN(fds)) == ARRAY_LEN(fds));
+	/* And a member comes in between. */
+	w.server.keep = true;
+	dial(w.two);
+	RUN_UNTIL(w.server.n_opened == 1);
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
+		close(fds[i]);
+	pki_session_free(session);
+	buf_fini(&hello);
+	buf_fini(&plain);
+}
+
+static void
+listeners_share_their_time_for_strangers(void **state)
+{
+	struct net_greeting greeting = { 0 };
+
+	UNUSED(state);
+	assert_true(net_greeting_may(&greeting, 1000));
+	greeting.spent_ns = 24 * NS_PER_MS;
+	assert_true(net_greeting_may(&greeting, 1050));
+	greeting.spent_ns += 2 * NS_PER_MS;
+	assert_false(net_greeting_may(&greeting, 1099));
+	assert_true(net_greeting_may(&greeting, 1100));
+	assert_int_equal(greeting.spent_ns, 0);
+}
+
+/* Nobody is blamed for the time that he waits for us. */
+static void
+who_waits_for_his_turn_has_time(void **state)
+{
+	int64_t until_ns = clock_mono_ns() + NS_PER_S;
+	struct net_greeting busy = { 0 };
+
+	UNUSED(state);
+	w.greeting = &busy;
+	listen_to(STRANGERS_MAX, 300);
+	w.server.keep = true;
+	dial(w.two);
+	while (clock_mono_ns() < until_ns) { /* others have all the time */
+		busy = (struct net_greeting){ uv_now(&w.loop), NS_PER_S };
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+	}
+	assert_int_equal(w.server.n_opened + w.server.n_strangers, 0);
+	busy.spent_ns = 0;
+	RUN_UNTIL(w.server.n_opened == 1);
+	/* The listener is closed before `busy` is gone. */
+	net_listener_close(w.listener);
+	w.listener = NULL;
+}
+
+static void
+count_handle(uv_handle_t *handle, void *data)
+{
+	unsigned *n = data;
+
+	UNUSED(handle);
+	++*n;
+}
+
+static unsigned
+handles(void)
+{
+	unsigned n = 0;
+
+	uv_walk(&w.loop, count_handle, &n);
+	return n;
+}
+
+static void
+who_left_before_his_turn_keeps_no_place(void **state)
+{
+	int64_t until_ns = clock_mono_ns() + 20 * NS_PER_S;
+	struct net_greeting busy = { 0 };
+	unsigned before;
+
+	UNUSED(state);
+	w.greeting = &busy;
+	listen_to(STRANGERS_MAX, 0);
+	before = handles();
+	dial(w.two);
+	for (int i = 0; i < 1000 || handles() > before; i++) {
+		assert_true(clock_mono_ns() < until_ns);
+		/* There is time for nobody. */
+		busy = (struct net_greeting){ uv_now(&w.loop), NS_PER_S };
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+		if (i == 999)
+			net_stream_close(w.client.stream);
+	}
+	net_listener_close(w.listener);
+	w.listener = NULL;
+}
+
+static void
+on_news(void *owner, struct str bytes, uint64_t reply)
+{
+	unsigned *n = owner;
+
+	UNUSED(reply);
+	assert_true(str_eq_c(bytes, "news"));
+	++*n;
+}
+
+/* Publishes until something is heard. */
+static void
+publish_to(struct bus *pub, const unsigned *n)
+{
+	int64_t end_ns = clock_mono_ns() + 20 * NS_PER_S;
+	unsigned before = *n;
+
+	while (*n == before) {
+		assert_true(clock_mono_ns() < end_ns);
+		bus_publish(pub, STR(""), STR("news"));
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+	}
+}
+
+static void
+a_subscriber_knows_who_publishes(void **state)
+{
+	struct diag diag = { 0 };
+	struct bus *pub, *sub;
+	char url[64];
+	unsigned n = 0;
+
+	UNUSED(state);
+	assert_int_equal(bus_open(&w.loop, BUS_PUB, NULL, NULL, &pub, &diag),
+	    OK);
+	bus_secure(pub, w.one);
+	assert_int_equal(bus_listen(pub, "tcp://127.0.0.1:0", false, &diag),
+	    OK);
+	assert_int_equal(bus_open(&w.loop, BUS_SUB, on_news, &n, &sub, &diag),
+	    OK);
+	assert_null(bus_speaker(sub));
+	bus_secure(sub, w.two);
+	snprintf(url, sizeof(url), "tcp://127.0.0.1:%u", bus_port(pub));
+	assert_int_equal(bus_dial(sub, url, &diag), OK);
+	publish_to(pub, &n);
+	assert_int_equal(bus_speaker(sub)->kind, PKI_MEMBER);
+	assert_int_equal(bus_speaker(sub)->member, 1);
+	/* Sent away, it comes back. */
+	bus_renew(pub);
+	publish_to(pub, &n);
+	/* While it moves nobody speaks. */
+	assert_int_equal(bus_dial(sub, url, &diag), OK);
+	assert_null(bus_speaker(sub));
+	bus_close(sub);
+	bus_close(pub);
+}
+
+int
+main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(frames_of_every_size_come_back_from_who_is_known),
+		TEST(who_was_believed_is_so_no_more_after_a_reload),
+		TEST(nobody_hears_of_a_stranger),
+		TEST(who_says_nothing_has_to_make_room),
+		TEST(a_stranger_has_little_time),
+		TEST(listeners_share_their_time_for_strangers),
+		TEST(who_waits_for_his_turn_has_time),
+		TEST(who_left_before_his_turn_keeps_no_place),
+		TEST(a_subscriber_knows_who_publishes),
+		TEST(a_crowd_of_handshakes_does_not_stop_the_loop),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,229 @@
+/* Mailbox, workers, timers. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "net/io/wakeup.h"
+#include "net/net.h"
+
+static uv_loop_t loop;
+static pthread_t loop_thread;
+
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	loop_thread = pthread_self();
+	return uv_loop_init(&loop);
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	return 0;
+}
+
+enum { N_POSTS = 1000 };
+
+static struct {
+	struct net_mailbox *mailbox;
+	unsigned next;
+	unsigned ids[N_POSTS];
+} posts;
+
+static void
+posted(void *data)
+{
+	unsigned *id = data;
+
+	assert_true(pthread_equal(pthread_self(), loop_thread));
+	assert_int_equal(*id, posts.next);
+	if (++posts.next == N_POSTS)
+		net_mailbox_close(posts.mailbox);
+}
+
+static void *
+post_all(void *data)
+{
+	UNUSED(data);
+	for (unsigned i = 0; i < N_POSTS; i++) {
+		posts.ids[i] = i;
+		net_mailbox_post(posts.mailbox, posted, &posts.ids[i]);
+	}
+	return NULL;
+}
+
+static void
+posts_from_a_thread_arrive_on_the_loop_in_order(void **state)
+{
+	pthread_t thread;
+
+	UNUSED(state);
+	posts.next = 0;
+	posts.mailbox = net_mailbox_new(&loop);
+	assert_int_equal(pthread_create(&thread, NULL, post_all, NULL), 0);
+	pthread_join(thread, NULL);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(posts.next, N_POSTS);
+}
+
+struct work {
+	bool ran, done, ran_elsewhere;
+	unsigned *n_done;
+};
+
+static void
+work_run(void *data)
+{
+	struct work *work = data;
+
+	work->ran = true;
+	work->ran_elsewhere = !pthread_equal(pthread_self(), loop_thread);
+	usleep(1000);
+}
+
+static void
+work_done(void *data)
+{
+	struct work *work = data;
+
+	assert_true(pthread_equal(pthread_self(), loop_thread));
+	work->done = true;
+	(*work->n_done)++;
+}
+
+static void
+jobs_run_on_threads_and_are_reported_on_the_loop(void **state)
+{
+	struct work works[8] = { 0 };
+	struct net_pool *pool = net_pool_new(&loop, 2, 8);
+	unsigned n_done = 0;
+	struct work more = { .n_done = &n_done };
+
+	UNUSED(state);
+	for (int i = 0; i < 8; i++) {
+		works[i].n_done = &n_done;
+		assert_int_equal(net_pool_submit(pool, work_run, work_done,
+		    &works[i]), OK);
+	}
+	assert_int_equal(net_pool_submit(pool, work_run, work_done, &more),
+	    ERR_BUSY);
+	while (n_done < 8)
+		uv_run(&loop, UV_RUN_ONCE);
+	assert_int_equal(net_pool_submit(pool, work_run, work_done, &more), OK);
+	net_pool_close(pool);
+	assert_true(more.done);
+	for (int i = 0; i < 8; i++)
+		assert_true(works[i].ran && works[i].done &&
+		    works[i].ran_elsewhere);
+}
+
+static void
+closing_a_pool_waits_for_its_jobs(void **state)
+{
+	struct work works[4] = { 0 };
+	struct net_pool *pool = net_pool_new(&loop, 1, 4);
+	unsigned n_done = 0;
+
+	UNUSED(state);
+	for (int i = 0; i < 4; i++) {
+		works[i].n_done = &n_done;
+		assert_int_equal(net_pool_submit(pool, work_run, work_done,
+		    &works[i]), OK);
+	}
+	net_pool_close(pool);
+	assert_int_equal(n_done, 4);
+}
+
+static struct {
+	struct net_timer *timer;
+	unsigned n;
+} ticks;
+
+static void
+ticked(void *data)
+{
+	UNUSED(data);
+	if (++ticks.n == 3)
+		net_timer_free(ticks.timer);
+}
+
+static void
+a_timer_repeats_and_may_be_freed_in_its_own_call(void **state)
+{
+	UNUSED(state);
+	ticks.n = 0;
+	ticks.timer = net_timer_new(&loop, ticked, NULL);
+	net_timer_start(ticks.timer, 1, 2);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(ticks.n, 3);
+}
+
+static void
+a_stopped_timer_does_not_call(void **state)
+{
+	UNUSED(state);
+	ticks.n = 0;
+	ticks.timer = net_timer_new(&loop, ticked, NULL);
+	net_timer_start(ticks.timer, 1, 0);
+	net_timer_stop(ticks.timer);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(ticks.n, 0);
+	net_timer_free(ticks.timer);
+}
+
+static unsigned n_heard;
+
+static void
+bell_closed(uv_handle_t *handle)
+{
+	net_bell_fini(handle->data);
+}
+
+static void
+heard(struct net_bell *bell)
+{
+	if (++n_heard < 3)
+		net_bell_ring(bell);
+	else
+		uv_close((uv_handle_t *)&bell->poll, bell_closed);
+}
+
+static void
+who_rings_while_a_bell_is_heard_is_heard_again(void **state)
+{
+	struct net_bell bell;
+
+	UNUSED(state);
+	net_bell_init(&bell, &loop, heard, NULL);
+	net_bell_ring(&bell);
+	net_bell_ring(&bell);
+	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+	assert_int_equal(n_heard, 3);
+}
+
+int
+main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(who_rings_while_a_bell_is_heard_is_heard_again),
+		TEST(posts_from_a_thread_arrive_on_the_loop_in_order),
+		TEST(jobs_run_on_threads_and_are_reported_on_the_loop),
+		TEST(closing_a_pool_waits_for_its_jobs),
+		TEST(a_timer_repeats_and_may_be_freed_in_its_own_call),
+		TEST(a_stopped_timer_does_not_call),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

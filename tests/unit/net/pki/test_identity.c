@@ -1,0 +1,101 @@
+/* Identities: one way to write each, and nothing else is one. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "net/pki/pki.h"
+
+#define LONG_63 "abcdefghijklmnopqrstuvwxyz0123456789abcdefghijklmnopqrstuvwxyz0"
+
+static void
+each_kind_is_read_and_written_the_same(void **state)
+{
+	static const struct {
+		const char *uri;
+		struct pki_identity is;
+	} cases[] = {
+		{ "spiffe://shop/member/2",
+		    { .kind = PKI_MEMBER, .cluster = "shop", .member = 2 } },
+		{ "spiffe://a.b-c_d/member/18446744073709551615",
+			{ .kind = PKI_MEMBER, .cluster = "a.b-c_d",
+			    .member = UINT64_MAX } },
+		{ "spiffe://shop/agent/eu/n1", { .kind = PKI_AGENT,
+			.cluster = "shop", .region = "eu", .name = "n1" } },
+		{ "spiffe://shop/agent/" LONG_63 "/" LONG_63,
+			{ .kind = PKI_AGENT, .cluster = "shop",
+			    .region = LONG_63, .name = LONG_63 } },
+		{ "spiffe://shop/operator/ann", { .kind = PKI_OPERATOR,
+			.cluster = "shop", .name = "ann" } },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		const struct pki_identity *is = &cases[i].is;
+		struct pki_identity got = { 0 };
+		char written[PKI_URI_MAX];
+
+		assert_int_equal(pki_identity_parse(str_from_c(cases[i].uri),
+				     &got, NULL), OK);
+		assert_int_equal(got.kind, is->kind);
+		assert_true(got.member == is->member);
+		assert_string_equal(got.cluster, is->cluster);
+		assert_string_equal(got.region, is->region);
+		assert_string_equal(got.name, is->name);
+		pki_identity_write(&got, written);
+		assert_string_equal(written, cases[i].uri);
+	}
+}
+
+static void
+nothing_else_is_an_identity(void **state)
+{
+	static const char *const cases[] = {
+		"", "spiffe://", "spiffe:///member/2", "spiffe://shop",
+		"spiffe://shop/", "spiffe://shop/member", "spiffe://shop/member/",
+		"spiffe://shop/member/0", "spiffe://shop/member/02",
+		"spiffe://shop/member/+2", "spiffe://shop/member/2/",
+		"spiffe://shop/member/2/x", "spiffe://shop/member/2?x",
+		"spiffe://shop/member/18446744073709551616",
+		"spiffe://shop/member/99999999999999999999",
+		"spiffe://shop/member/two", "SPIFFE://shop/member/2",
+		"https://shop/member/2", "spiffe://Shop/member/2",
+		"spiffe://shop:80/member/2", "spiffe://u@shop/member/2",
+		"spiffe://shop//member/2", "spiffe://shop/Member/2",
+		"spiffe://shop/agent/eu", "spiffe://shop/agent/eu/",
+		"spiffe://shop/agent//n1", "spiffe://shop/agent/eu/n1/x",
+		"spiffe://shop/agent/eu/..", "spiffe://shop/agent/./n1",
+		"spiffe://shop/agent/eu/n%31", "spiffe://shop/agent/eu/n 1",
+		"spiffe://shop/agent/eu/" LONG_63 "x",
+		"spiffe://shop/operator/", "spiffe://shop/operator/ann/x",
+		"spiffe://shop/admin/ann", "spiffe://shop/operator/\xc3\xa4",
+	};
+	struct pki_identity got = { .member = 7 };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct diag diag = { 0 };
+
+		if (pki_identity_parse(str_from_c(cases[i]), &got, &diag) !=
+		    ERR_INVAL)
+			fail_msg("\"%s\" was taken", cases[i]);
+		assert_non_null(strstr(diag.text, "/member/NUMBER"));
+	}
+	assert_int_equal(pki_identity_parse(
+			     STR("spiffe://shop/operator/ann\0x"), &got, NULL),
+	    ERR_INVAL);
+	assert_true(got.member == 7);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(each_kind_is_read_and_written_the_same),
+		cmocka_unit_test(nothing_else_is_an_identity),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

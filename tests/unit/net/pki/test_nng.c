@@ -1,0 +1,93 @@
+/* nng brings a TLS of its own (mbed TLS): it reads what `regent pki` writes,
+ * and lets nobody in without a certificate of the authority. */
+#include "fixture.h"
+
+#include <nng/nng.h>
+#include <nng/protocol/pipeline0/pull.h>
+#include <nng/protocol/pipeline0/push.h>
+#include <nng/supplemental/tls/tls.h>
+
+static nng_tls_config *
+config_of(struct pki *pki, nng_tls_mode mode)
+{
+	struct pki_pem pem = pki_pem(pki);
+	nng_tls_config *config;
+
+	assert_int_equal(nng_tls_config_alloc(&config, mode), 0);
+	assert_int_equal(nng_tls_config_ca_chain(config, pem.ca, NULL), 0);
+	assert_int_equal(nng_tls_config_own_cert(config, pem.cert, pem.key,
+			     NULL), 0);
+	assert_int_equal(nng_tls_config_auth_mode(config,
+			     NNG_TLS_AUTH_MODE_REQUIRED), 0);
+	return config;
+}
+
+/* Pushes a word to a listener; true if it arrives. */
+static bool
+arrives(struct pki *listener, struct pki *dialer, nng_duration ms)
+{
+	nng_tls_config *server = config_of(listener, NNG_TLS_MODE_SERVER);
+	nng_tls_config *client = config_of(dialer, NNG_TLS_MODE_CLIENT);
+	nng_socket pull, push;
+	nng_listener at;
+	nng_dialer to;
+	char url[64], word[8];
+	size_t len = sizeof(word);
+	int port, status;
+
+	assert_int_equal(nng_pull0_open(&pull), 0);
+	assert_int_equal(nng_push0_open(&push), 0);
+	assert_int_equal(nng_listener_create(&at, pull,
+			     "tls+tcp://127.0.0.1:0"), 0);
+	assert_int_equal(nng_listener_set_ptr(at, NNG_OPT_TLS_CONFIG, server),
+	    0);
+	assert_int_equal(nng_listener_start(at, 0), 0);
+	assert_int_equal(nng_listener_get_int(at, NNG_OPT_TCP_BOUND_PORT,
+			     &port), 0);
+	snprintf(url, sizeof(url), "tls+tcp://127.0.0.1:%d", port);
+	assert_int_equal(nng_dialer_create(&to, push, url), 0);
+	assert_int_equal(nng_dialer_set_ptr(to, NNG_OPT_TLS_CONFIG, client), 0);
+	assert_int_equal(nng_socket_set_ms(push, NNG_OPT_SENDTIMEO, ms), 0);
+	assert_int_equal(nng_socket_set_ms(pull, NNG_OPT_RECVTIMEO, ms), 0);
+	assert_int_equal(nng_dialer_start(to, NNG_FLAG_NONBLOCK), 0);
+	status = nng_send(push, (void *)(uintptr_t) "hello", 5, 0);
+	if (status == 0)
+		status = nng_recv(pull, word, &len, 0);
+	nng_close(push);
+	nng_close(pull);
+	nng_tls_config_free(server);
+	nng_tls_config_free(client);
+	return status == 0 && str_eq(str_from(word, len), STR("hello"));
+}
+
+static void
+nng_takes_the_folders_and_refuses_strangers(void **state)
+{
+	struct made *made = *state;
+	struct pki *member, *agent, *stranger;
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR / 2, "n1");
+	made_issue(made, "theirs", "agent/eu/n1", MADE_YEAR / 2, "stranger");
+	member = made_open(made, "one");
+	agent = made_open(made, "n1");
+	stranger = made_open(made, "stranger");
+	assert_true(arrives(member, agent, 30000));
+	assert_false(arrives(member, stranger, 1000));
+	assert_false(arrives(stranger, agent, 1000));
+	pki_close(member);
+	pki_close(agent);
+	pki_close(stranger);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+		    nng_takes_the_folders_and_refuses_strangers, made_setup,
+		    made_teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,520 @@
+/* Folders of credentials, what they prove, and TLS between two of them. */
+#include "fixture.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* -- folders ------------------------------------------------------------------- */
+
+static void
+a_folder_says_whose_it_is(void **state)
+{
+	struct made *made = *state;
+	int64_t now = clock_wall_ns();
+	struct stat st;
+	struct pki *pki;
+
+	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR / 2, "n1");
+	pki = made_open(made, "n1");
+	assert_int_equal(pki_self(pki)->kind, PKI_AGENT);
+	assert_string_equal(pki_self(pki)->region, "eu");
+	assert_string_equal(pki_self(pki)->name, "n1");
+	assert_string_equal(pki_self(pki)->cluster, "shop");
+	assert_true(pki_from_ns(pki) < now && pki_until_ns(pki) > now);
+	assert_false(pki_is_due(pki, now));
+	assert_true(pki_is_due(pki, now + MADE_YEAR * 9 / 20));
+	assert_non_null(strstr(pki_pem(pki).key, "PRIVATE KEY"));
+	pki_close(pki);
+	assert_int_equal(stat(made_path(made, "n1/key.pem"), &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0600);
+	assert_int_equal(stat(made_path(made, "ours/ca-key.pem"), &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0600);
+}
+
+/* Opens the folder, which must fail, naming `file` and saying `text`. */
+static void
+assert_refused(struct made *made, const char *folder, const char *file,
+    const char *text)
+{
+	struct diag diag = { 0 };
+	struct pki *pki = NULL;
+
+	assert_int_not_equal(pki_open(made_path(made, folder), &pki, &diag),
+	    OK);
+	assert_null(pki);
+	if (strstr(diag.file, file) == NULL || strstr(diag.text, text) == NULL)
+		fail_msg("expected %s: %s, got %s: %s", file, text, diag.file,
+		    diag.text);
+}
+
+static void
+copy(struct made *made, const char *from, const char *to)
+{
+	struct buf text = { 0 };
+
+	assert_int_equal(file_read(made_path(made, from), PKI_FILE_MAX, &text,
+			     NULL), OK);
+	assert_int_equal(file_write_atomic(made_path(made, to), text.data,
+			     text.len, NULL), OK);
+	buf_fini(&text);
+}
+
+static void
+what_is_wrong_with_a_folder_is_named(void **state)
+{
+	struct made *made = *state;
+
+	assert_refused(made, "none", "none/ca.pem", "No such file");
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "theirs", "member/1", MADE_YEAR / 2, "other");
+	assert_int_equal(chmod(made_path(made, "one/key.pem"), 0644), 0);
+	assert_refused(made, "one", "one/key.pem", "chmod 600");
+	copy(made, "other/key.pem", "one/key.pem");
+	assert_refused(made, "one", "one/cert.pem", "another key");
+	copy(made, "other/cert.pem", "one/cert.pem");
+	assert_refused(made, "one", "one/cert.pem", "certificate");
+	copy(made, "other/ca.pem", "one/ca.pem");
+	pki_close(made_open(made, "one"));
+	copy(made, "one/ca.pem", "one/key.pem");
+	assert_refused(made, "one", "one/key.pem", "no private key");
+	assert_int_equal(file_write(made_path(made, "one/ca.pem"), "x", 1,
+			     NULL), OK);
+	assert_refused(made, "one", "one/ca.pem", "no certificates");
+	/* Whoever waits there waits for ever. */
+	assert_int_equal(unlink(made_path(made, "one/ca.pem")), 0);
+	assert_int_equal(mkfifo(made_path(made, "one/ca.pem"), 0600), 0);
+	assert_refused(made, "one", "one/ca.pem", "not a regular file");
+	/* An authority is nobody. */
+	copy(made, "ours/ca.pem", "other/cert.pem");
+	copy(made, "ours/ca.pem", "other/ca.pem");
+	copy(made, "ours/ca-key.pem", "other/key.pem");
+	assert_refused(made, "other", "other/cert.pem", "authority");
+}
+
+static void
+other_issuers_file_names_are_known(void **state)
+{
+	struct made *made = *state;
+
+	struct diag diag = { 0 };
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	assert_int_equal(mkdir(made_path(made, "secret"), 0700), 0);
+	copy(made, "one/ca.pem", "secret/ca.crt");
+	assert_false(pki_is_there(made_path(made, "secret")));
+	copy(made, "one/cert.pem", "secret/tls.crt");
+	assert_true(pki_is_there(made_path(made, "secret")));
+	assert_refused(made, "secret", "secret/tls.key", "No such file");
+	copy(made, "one/key.pem", "secret/tls.key");
+	pki_close(made_open(made, "secret"));
+	/* It is somebody's, whatever its files are called. */
+	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", NULL, 0,
+			     MADE_YEAR, made_path(made, "secret"), &diag),
+	    ERR_EXISTS);
+}
+
+static void
+issuing_refuses_what_would_confuse(void **state)
+{
+	struct made *made = *state;
+	struct diag diag = { 0 };
+	const char *const hosts[] = { "c1.example.org", "10.0.0.1", "::1" };
+	const char *const wrong[] = { "a b" };
+
+	assert_int_equal(pki_authority_new(made_path(made, "ours"), "x",
+			     MADE_YEAR, &diag), ERR_EXISTS);
+	assert_int_equal(pki_authority_new(made_path(made, "new"), "A/b",
+			     MADE_YEAR, &diag), ERR_INVAL);
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", NULL, 0,
+			     MADE_YEAR, made_path(made, "one"), &diag),
+	    ERR_EXISTS);
+	assert_non_null(strstr(diag.text, "spiffe://shop/member/1"));
+	assert_int_equal(pki_issue(made_path(made, "ours"), "member/x", NULL, 0,
+			     MADE_YEAR, made_path(made, "two"), &diag),
+	    ERR_INVAL);
+	assert_int_equal(pki_issue(made_path(made, "none"), "member/2", NULL, 0,
+			     MADE_YEAR, made_path(made, "two"), &diag),
+	    ERR_NOTFOUND);
+	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", wrong,
+			     1, MADE_YEAR, made_path(made, "two"), &diag),
+	    ERR_INVAL);
+	assert_int_equal(access(made_path(made, "two"), F_OK), -1);
+	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", hosts,
+			     3, MADE_YEAR * 9, made_path(made, "two"), &diag),
+	    OK);
+	pki_close(made_open(made, "two"));
+}
+
+static void
+new_files_are_taken_once_they_are_still(void **state)
+{
+	struct made *made = *state;
+	struct diag diag = { 0 };
+	bool changed = true;
+	int64_t until;
+	struct pki *pki;
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 4, "one");
+	pki = made_open(made, "one");
+	until = pki_until_ns(pki);
+	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
+	assert_false(changed);
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
+	assert_false(changed);
+	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
+	assert_true(changed);
+	assert_true(pki_until_ns(pki) > until);
+
+	/* What cannot be used is said once, and changes nothing. */
+	until = pki_until_ns(pki);
+	assert_int_equal(unlink(made_path(made, "one/key.pem")), 0);
+	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
+	assert_int_equal(pki_reload(pki, &changed, &diag), ERR_NOTFOUND);
+	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
+	assert_false(changed);
+	assert_true(pki_until_ns(pki) == until);
+
+	/* Nobody becomes somebody else while he runs. */
+	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
+	copy(made, "two/key.pem", "one/key.pem");
+	copy(made, "two/cert.pem", "one/cert.pem");
+	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
+	assert_int_equal(pki_reload(pki, &changed, &diag), ERR_CONFLICT);
+	assert_true(pki_self(pki)->member == 1);
+	pki_close(pki);
+}
+
+/* -- proofs -------------------------------------------------------------------- */
+
+static void
+a_signature_is_for_one_sender_purpose_and_message(void **state)
+{
+	struct made *made = *state;
+	unsigned char signature[PKI_SIGNATURE_MAX];
+	struct pki *one, *two;
+	struct pki_peer *peer, *other;
+	struct str signed_;
+	size_t len;
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR / 2, "two");
+	one = made_open(made, "one");
+	two = made_open(made, "two");
+	assert_int_equal(pki_peer_new(two, pki_chain(one), &peer, NULL), OK);
+	assert_int_equal(pki_peer_new(two, pki_chain(two), &other, NULL), OK);
+	assert_true(pki_peer_identity(peer)->member == 1);
+	assert_true(pki_peer_until_ns(peer) == pki_until_ns(one));
+	assert_int_equal(pki_peer_check(two, peer, NULL), OK);
+
+	pki_sign(one, "word", STR("open"), signature, &len);
+	signed_ = str_from((char *)signature, len);
+	assert_int_equal(pki_peer_verify(peer, "word", STR("open"), signed_,
+			     NULL), OK);
+	assert_int_equal(pki_peer_verify(peer, "word", STR("shut"), signed_,
+			     NULL), ERR_DENIED);
+	assert_int_equal(pki_peer_verify(peer, "wor", STR("dopen"), signed_,
+			     NULL), ERR_DENIED);
+	assert_int_equal(pki_peer_verify(other, "word", STR("open"), signed_,
+			     NULL), ERR_DENIED);
+	signed_.len--;
+	assert_int_equal(pki_peer_verify(peer, "word", STR("open"), signed_,
+			     NULL), ERR_DENIED);
+	pki_peer_free(peer);
+	pki_peer_free(other);
+	pki_close(one);
+	pki_close(two);
+}
+
+static void
+whoever_another_authority_knows_is_nobody(void **state)
+{
+	struct made *made = *state;
+	struct diag diag = { 0 };
+	struct pki *ours, *theirs;
+	struct pki_peer *peer;
+	struct str chain;
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "theirs", "member/2", MADE_YEAR / 2, "two");
+	ours = made_open(made, "one");
+	theirs = made_open(made, "two");
+	assert_int_equal(pki_peer_new(ours, pki_chain(theirs), &peer, &diag),
+	    ERR_DENIED);
+	assert_non_null(strstr(diag.text, "issuer"));
+	assert_int_equal(pki_peer_new(ours, STR("x"), &peer, &diag),
+	    ERR_DENIED);
+	assert_int_equal(pki_peer_new(ours, STR(""), &peer, &diag), ERR_DENIED);
+	chain = pki_chain(ours);
+	chain.len--;
+	assert_int_equal(pki_peer_new(ours, chain, &peer, &diag), ERR_DENIED);
+	pki_close(ours);
+	pki_close(theirs);
+}
+
+static void
+a_certificate_holds_for_its_time(void **state)
+{
+	struct made *made = *state;
+	struct diag diag = { 0 };
+	struct pki_peer *peer;
+	struct pki *pki;
+
+	/* It began a day ago, and is over. */
+	made_issue(made, "ours", "member/1", -NS_PER_S, "one");
+	pki = made_open(made, "one");
+	assert_true(pki_until_ns(pki) < clock_wall_ns());
+	assert_true(pki_is_due(pki, clock_wall_ns()));
+	assert_int_equal(pki_peer_new(pki, pki_chain(pki), &peer, &diag),
+	    ERR_DENIED);
+	assert_non_null(strstr(diag.text, "expired"));
+	pki_close(pki);
+}
+
+static void
+append(struct made *made, const char *from, const char *to)
+{
+	struct buf text = { 0 };
+
+	assert_int_equal(file_read(made_path(made, to), PKI_FILE_MAX, &text,
+			     NULL), OK);
+	assert_int_equal(file_read(made_path(made, from), PKI_FILE_MAX, &text,
+			     NULL), OK);
+	assert_int_equal(file_write_atomic(made_path(made, to), text.data,
+			     text.len, NULL), OK);
+	buf_fini(&text);
+}
+
+/* Do both folders' owners believe each other? */
+static bool
+agree(struct made *made, const char *a, const char *b)
+{
+	struct pki *one = made_open(made, a), *two = made_open(made, b);
+	struct pki_peer *x = NULL, *y = NULL;
+	bool ok = pki_peer_new(one, pki_chain(two), &x, NULL) == OK &&
+	    pki_peer_new(two, pki_chain(one), &y, NULL) == OK;
+
+	pki_peer_free(x);
+	pki_peer_free(y);
+	pki_close(one);
+	pki_close(two);
+	return ok;
+}
+
+/* As README.md says. At each step some have the new folder and some the old. */
+static void
+an_authority_is_replaced_while_all_go_on(void **state)
+{
+	static const struct {
+		const char *from, *append_from, *append_to;
+	} steps[] = {
+		{ "ours", "theirs/ca.pem", "ours/ca.pem" },
+		{ "theirs", "ours/ca.pem", "theirs/ca.pem" },
+		{ "theirs", NULL, NULL },
+	};
+	struct made *made = *state;
+
+	copy(made, "theirs/ca.pem", "only.pem");
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+		if (steps[i].append_from != NULL)
+			append(made, steps[i].append_from, steps[i].append_to);
+		else
+			copy(made, "only.pem", "theirs/ca.pem");
+		made_issue(made, steps[i].from, "member/1", MADE_YEAR / 2,
+		    "one");
+		assert_true(agree(made, "one", "two"));
+		made_issue(made, steps[i].from, "member/2", MADE_YEAR / 2,
+		    "two");
+		assert_true(agree(made, "one", "two"));
+	}
+	/* Whose certificate was of the old one is nobody now. */
+	made_issue(made, "ours", "member/3", MADE_YEAR / 2, "three");
+	assert_false(agree(made, "one", "three"));
+}
+
+/* -- sessions ------------------------------------------------------------------- */
+
+struct side {
+	struct pki_session *session;
+	struct buf heard, out;
+	struct diag diag;
+	enum err e;
+};
+
+/* Hands bytes to and fro until nobody has more to say; in pieces of `piece`. */
+static void
+talk(struct side *a, struct side *b, size_t piece)
+{
+	struct side *from = a, *to = b;
+
+	for (int quiet = 0; quiet < 2;) {
+		struct buf carried = from->out;
+
+		from->out = (struct buf){ 0 };
+		quiet = carried.len == 0 ? quiet + 1 : 0;
+		for (size_t at = 0; at < carried.len && to->e == OK;
+		     at += piece)
+			to->e = pki_session_read(to->session, carried.data + at,
+			    MIN(piece, carried.len - at), &to->heard, &to->out,
+			    &to->diag);
+		buf_fini(&carried);
+		from = from == a ? b : a;
+		to = to == a ? b : a;
+	}
+}
+
+static void
+side_init(struct side *side, struct pki *pki, bool dials)
+{
+	*side = (struct side){ .session = pki_session_new(pki, dials) };
+	if (dials)
+		side->e = pki_session_read(side->session, NULL, 0, &side->heard,
+		    &side->out, &side->diag);
+	assert_int_equal(side->e, OK);
+}
+
+static void
+side_fini(struct side *side)
+{
+	pki_session_free(side->session);
+	buf_fini(&side->heard);
+	buf_fini(&side->out);
+}
+
+static void
+both_sides_know_each_other_before_a_word(void **state)
+{
+	static const size_t pieces[] = { 1, 100, 1 << 20 };
+	struct made *made = *state;
+	struct buf text = { 0 };
+	struct side a, b;
+	struct pki *one, *two;
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
+	one = made_open(made, "one");
+	two = made_open(made, "two");
+	for (int i = 0; i < 100000; i++)
+		buf_printf(&text, "%d ", i);
+	for (size_t i = 0; i < ARRAY_LEN(pieces); i++) {
+		side_init(&a, one, true);
+		side_init(&b, two, false);
+		assert_null(pki_session_peer(a.session));
+		talk(&a, &b, pieces[i]);
+		assert_true(pki_peer_identity(pki_session_peer(a.session))
+				->member == 2);
+		assert_true(pki_peer_identity(pki_session_peer(b.session))
+				->member == 1);
+		assert_int_equal(a.heard.len + b.heard.len, 0);
+		pki_session_write(a.session, text.data, text.len, &a.out);
+		pki_session_write(b.session, "yes", 3, &b.out);
+		talk(&a, &b, MAX(pieces[i], 1000));
+		assert_true(str_eq(buf_str(&b.heard), buf_str(&text)));
+		assert_true(str_eq(buf_str(&a.heard), STR("yes")));
+		side_fini(&a);
+		side_fini(&b);
+	}
+	buf_fini(&text);
+	pki_close(one);
+	pki_close(two);
+}
+
+static void
+strangers_are_refused_and_told_why(void **state)
+{
+	struct made *made = *state;
+	struct side a, b;
+	struct pki *one, *stranger, *expired;
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "theirs", "member/2", MADE_YEAR / 2, "stranger");
+	made_issue(made, "ours", "member/2", -NS_PER_S, "expired");
+	one = made_open(made, "one");
+	stranger = made_open(made, "stranger");
+	expired = made_open(made, "expired");
+
+	/* The listener has another authority: the dialer refuses it. */
+	side_init(&a, one, true);
+	side_init(&b, stranger, false);
+	talk(&a, &b, 1000);
+	assert_int_equal(a.e, ERR_DENIED);
+	assert_non_null(strstr(a.diag.text, "issuer"));
+	assert_int_equal(b.e, ERR_DENIED);
+	assert_non_null(strstr(b.diag.text, "refuses our certificate"));
+	assert_null(pki_session_peer(a.session));
+	assert_null(pki_session_peer(b.session));
+	side_fini(&a);
+	side_fini(&b);
+
+	side_init(&a, expired, true);
+	side_init(&b, one, false);
+	talk(&a, &b, 1000);
+	assert_int_equal(b.e, ERR_DENIED);
+	assert_non_null(strstr(b.diag.text, "expired"));
+	assert_int_equal(a.e, ERR_DENIED);
+	assert_non_null(strstr(a.diag.text, "certificate expired"));
+	assert_null(pki_session_peer(b.session));
+	side_fini(&a);
+	side_fini(&b);
+
+	/* Somebody who speaks no TLS at all. */
+	side_init(&b, one, false);
+	b.e = pki_session_read(b.session, "\0\0\0\144\1\1\0\0hello", 13,
+	    &b.heard, &b.out, &b.diag);
+	assert_int_equal(b.e, ERR_DENIED);
+	assert_int_equal(b.heard.len, 0);
+	side_fini(&b);
+	pki_close(one);
+	pki_close(stranger);
+	pki_close(expired);
+}
+
+static void
+changed_bytes_end_a_session(void **state)
+{
+	struct made *made = *state;
+	struct side a, b;
+	struct pki *one;
+
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	one = made_open(made, "one");
+	side_init(&a, one, true);
+	side_init(&b, one, false);
+	talk(&a, &b, 1000);
+	pki_session_write(a.session, "a word", 6, &a.out);
+	a.out.data[a.out.len - 1] ^= 1;
+	talk(&a, &b, 1000);
+	assert_int_equal(b.e, ERR_DENIED);
+	assert_int_equal(b.heard.len, 0);
+	side_fini(&a);
+	side_fini(&b);
+	pki_close(one);
+}
+
+#define CASE(name) \
+	cmocka_unit_test_setup_teardown(name, made_setup, made_teardown)
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		CASE(a_folder_says_whose_it_is),
+		CASE(what_is_wrong_with_a_folder_is_named),
+		CASE(other_issuers_file_names_are_known),
+		CASE(issuing_refuses_what_would_confuse),
+		CASE(new_files_are_taken_once_they_are_still),
+		CASE(a_signature_is_for_one_sender_purpose_and_message),
+		CASE(whoever_another_authority_knows_is_nobody),
+		CASE(a_certificate_holds_for_its_time),
+		CASE(an_authority_is_replaced_while_all_go_on),
+		CASE(both_sides_know_each_other_before_a_word),
+		CASE(strangers_are_refused_and_told_why),
+		CASE(changed_bytes_end_a_session),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,421 @@
+/* What was decided is written, packed, found again, and goes when it is old. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <dirent.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "storage/history/internal.h"
+
+static const struct history_options roomy = { 64 << 20, 3600 * NS_PER_S };
+
+struct place {
+	char dir[64];
+	struct history *history;
+	uint64_t revision;
+};
+
+static struct history *
+opened(const struct place *place, const struct history_options *options)
+{
+	struct history *history = NULL;
+	struct diag diag = { 0 };
+
+	assert_int_equal(history_open(place->dir, options, &history, &diag),
+	    OK);
+	return history;
+}
+
+static int
+setup(void **state)
+{
+	struct place *place = mem_zalloc(sizeof(*place));
+
+	strcpy(place->dir, "/tmp/regent-history-XXXXXX");
+	assert_non_null(mkdtemp(place->dir));
+	place->history = opened(place, &roomy);
+	*state = place;
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	struct place *place = *state;
+	struct diag diag = { 0 };
+
+	history_close(place->history);
+	assert_int_equal(file_remove_tree(place->dir, &diag), OK);
+	mem_free(place);
+	return 0;
+}
+
+static void
+again(struct place *place, const struct history_options *options)
+{
+	history_close(place->history);
+	place->history = opened(place, options);
+}
+
+/* A decision of its own entry, one second behind the last. */
+static struct history_record
+decided(struct place *place, const char *key, struct str body)
+{
+	uint64_t revision = ++place->revision;
+
+	return (struct history_record){ .kind = HISTORY_DECISION,
+		.timeline = 1,
+		.revision = revision,
+		.time_ns = (int64_t)revision * NS_PER_S,
+		.key = str_from_c(key),
+		.names = { STR(""), STR("") },
+		.body = body };
+}
+
+static void
+add(struct place *place, const char *key, const char *body)
+{
+	struct history_record record = decided(place, key, str_from_c(body));
+	struct diag diag = { 0 };
+
+	history_add(place->history, &record);
+	assert_int_equal(history_write(place->history, &diag), OK);
+}
+
+/* So much that another chapter begins; nothing of it packs well. */
+static void
+fill(struct place *place, const char *key)
+{
+	enum { PIECE = 128 << 10 };
+	struct rng rng;
+	uint64_t *noise = mem_alloc(PIECE);
+	struct diag diag = { 0 };
+
+	rng_seed(&rng, 7);
+	for (size_t all = 0; all <= CHAPTER_BYTES; all += PIECE) {
+		struct history_record record = decided(place, key,
+		    str_from((const char *)noise, PIECE));
+
+		for (size_t i = 0; i < PIECE / sizeof(uint64_t); i++)
+			noise[i] = rng_u64(&rng);
+		history_add(place->history, &record);
+		assert_int_equal(history_write(place->history, &diag), OK);
+	}
+	mem_free(noise);
+}
+
+static void
+work(struct place *place, int64_t now_s)
+{
+	struct diag diag = { 0 };
+
+	assert_int_equal(history_work(place->history, now_s * NS_PER_S, &diag),
+	    OK);
+}
+
+/* The bodies that are found, "a b c"; long ones are left out. */
+static void
+expect(struct place *place, const struct history_query *query, const char *due)
+{
+	struct history_reader *reader = history_read(place->history, query);
+	struct history_record record;
+	struct buf found = { 0 };
+
+	while (history_next(reader, &record))
+		if (record.body.len < 100)
+			buf_printf(&found, "%s" STR_FMT,
+			    found.len == 0 ? "" : " ", STR_ARG(record.body));
+	history_reader_free(reader);
+	assert_string_equal(buf_cstr(&found), due);
+	buf_fini(&found);
+}
+
+static size_t
+files(const struct place *place, const char *end)
+{
+	DIR *dir = opendir(place->dir);
+	const struct dirent *entry;
+	size_t n = 0;
+
+	while ((entry = readdir(dir)) != NULL)
+		n += str_ends_with(str_from_c(entry->d_name), str_from_c(end));
+	closedir(dir);
+	return n;
+}
+
+static void
+what_was_added_is_found_in_its_order(void **state)
+{
+	struct place *place = *state;
+
+	add(place, "eu/a/deployment/web", "1");
+	add(place, "us/a/deployment/web", "2");
+	add(place, "eu/a/deployment/web2", "3");
+	add(place, "eu/a/deployment/web", "4");
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3 4");
+	expect(place, &(struct history_query){ .newest_first = true },
+	    "4 3 2 1");
+	expect(place, &(struct history_query){ .region = STR("eu") }, "1 3 4");
+	expect(place, &(struct history_query){ .region = STR("e") }, "");
+	expect(place,
+	    &(struct history_query){ .key = STR("eu/a/deployment/web") },
+	    "1 4");
+	expect(place,
+	    &(struct history_query){
+		.from_ns = 2 * NS_PER_S, .to_ns = 4 * NS_PER_S },
+	    "2 3");
+	expect(place, &(struct history_query){ .after = 2 }, "3 4");
+	expect(place,
+	    &(struct history_query){ .after = 2, .newest_first = true }, "1");
+}
+
+static void
+only_kinds_that_are_asked_for_are_read(void **state)
+{
+	struct place *place = *state;
+	struct history_record record;
+	struct diag diag = { 0 };
+
+	add(place, "eu/a/deployment/web", "1");
+	record = decided(place, "*", STR("gap"));
+	record.kind = HISTORY_GAP;
+	history_add(place->history, &record);
+	assert_int_equal(history_write(place->history, &diag), OK);
+	fill(place, "eu/b/deployment/noise");
+	add(place, "eu/a/deployment/web", "2");
+	for (int i = 0; i < 2; i++) {
+		expect(place, &(struct history_query){ .kinds = 1u << HISTORY_GAP },
+		    "gap");
+		expect(place, &(struct history_query){
+		    .kinds = 1u << HISTORY_DECISION }, "1 2");
+		expect(place, &(struct history_query){
+		    .kinds = 1u << HISTORY_MINUTE }, "");
+		work(place, 100);
+		again(place, &roomy);
+	}
+}
+
+static void
+packed_chapters_are_read_like_others(void **state)
+{
+	struct place *place = *state;
+
+	add(place, "eu/a/deployment/web", "1");
+	add(place, "*", "2");
+	add(place, "us/a/deployment/web", "3");
+	fill(place, "eu/b/deployment/noise");
+	add(place, "eu/a/deployment/web", "4");
+	work(place, 100);
+	assert_int_equal(files(place, ".pack"), 1);
+	for (int i = 0; i < 2; i++) {
+		expect(place, &(struct history_query){ .from_ns = 0 },
+		    "1 2 3 4");
+		expect(place, &(struct history_query){ .newest_first = true },
+		    "4 3 2 1");
+		expect(place, &(struct history_query){ .region = STR("eu") },
+		    "1 4");
+		expect(place, &(struct history_query){ .key = STR("*") }, "2");
+		expect(place,
+		    &(struct history_query){
+			.key = STR("us/a/deployment/web") },
+		    "3");
+		again(place, &roomy);
+	}
+	assert_int_equal(history_counts(place->history).from_ns, NS_PER_S);
+	assert_int_equal(history_counts(place->history).damaged, 0);
+}
+
+static void
+a_record_that_was_cut_off_ends_its_file(void **state)
+{
+	struct place *place = *state;
+	char path[128];
+	struct buf file = { 0 };
+	struct diag diag = { 0 };
+
+	add(place, "eu/a/deployment/web", "1");
+	add(place, "eu/a/deployment/web", "2");
+	snprintf(path, sizeof(path), "%s/1", place->dir);
+	assert_int_equal(file_read(path, 1 << 20, &file, &diag), OK);
+	assert_int_equal(truncate(path, (off_t)file.len - 1), 0);
+	buf_fini(&file);
+	again(place, &roomy);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1");
+	add(place, "eu/a/deployment/web", "3");
+	again(place, &roomy);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 3");
+}
+
+static void
+an_entry_that_is_applied_again_is_there_once(void **state)
+{
+	struct place *place = *state;
+	struct history_record record;
+
+	add(place, "eu/a/deployment/web", "1");
+	add(place, "eu/a/deployment/web", "2");
+	again(place, &roomy);
+	place->revision = 0;
+	add(place, "eu/a/deployment/web", "1");
+	add(place, "eu/a/deployment/web", "2");
+	add(place, "eu/a/deployment/web", "3");
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3");
+	/* A state that went on from an earlier one has other entries then. */
+	place->revision = 1;
+	record = decided(place, "eu/a/deployment/web", STR("4"));
+	record.time_ns = 10 * NS_PER_S;
+	history_add(place->history, &record);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3");
+	assert_int_equal(history_write(place->history, NULL), OK);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3 4");
+}
+
+static void
+the_oldest_goes_by_age_and_by_room(void **state)
+{
+	struct place *place = *state;
+	const struct history_options narrow = { 12 << 20, 3600 * NS_PER_S };
+
+	add(place, "eu/a/deployment/web", "1");
+	fill(place, "eu/b/deployment/noise");
+	add(place, "eu/a/deployment/web", "2");
+	work(place, 100);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2");
+	work(place, 5000);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
+	fill(place, "eu/b/deployment/noise");
+	add(place, "eu/a/deployment/web", "3");
+	again(place, &narrow);
+	work(place, 100);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "2 3");
+	fill(place, "eu/b/deployment/noise");
+	add(place, "eu/a/deployment/web", "4");
+	work(place, 100);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "3 4");
+}
+
+static void
+what_records_name_stays_as_long_as_they_do(void **state)
+{
+	struct place *place = *state;
+	char digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
+	struct history_record record = decided(place, "eu/a/deployment/web",
+	    STR("1"));
+	struct buf found = { 0 };
+	struct diag diag = { 0 };
+
+	sha256_hex("bundle", 6, digest);
+	assert_false(history_lacks(place->history, lacks));
+	record.names[0] = str_from_c(digest);
+	history_add(place->history, &record);
+	assert_int_equal(history_write(place->history, &diag), OK);
+	assert_true(history_lacks(place->history, lacks));
+	assert_string_equal(lacks, digest);
+	assert_int_equal(history_keep(place->history, digest, STR("bundle"),
+			     &diag),
+	    OK);
+	assert_false(history_lacks(place->history, lacks));
+	fill(place, "eu/b/deployment/noise");
+	add(place, "eu/a/deployment/web", "2");
+	work(place, 100);
+	again(place, &roomy);
+	assert_int_equal(history_named(place->history, str_from_c(digest),
+			     &found, &diag),
+	    OK);
+	assert_string_equal(buf_cstr(&found), "bundle");
+	work(place, 5000); /* the record goes, */
+	work(place, 5000); /* and then what it named */
+	assert_int_equal(history_named(place->history, str_from_c(digest),
+			     &found, &diag),
+	    ERR_NOTFOUND);
+	assert_int_equal(history_named(place->history, STR("../../1"), &found,
+			     &diag),
+	    ERR_INVAL);
+	buf_fini(&found);
+}
+
+static void
+what_is_kept_before_its_record_waits_for_it(void **state)
+{
+	struct place *place = *state;
+	char digest[SHA256_HEX_SIZE];
+	struct diag diag = { 0 };
+
+	sha256_hex("early", 5, digest);
+	assert_false(history_has(place->history, digest));
+	assert_int_equal(history_keep(place->history, digest, STR("early"), &diag),
+	    OK);
+	work(place, 1);
+	again(place, &roomy);
+	work(place, 2);
+	assert_true(history_has(place->history, digest));
+	work(place, 3);
+	assert_true(history_has(place->history, digest));
+	work(place, 4);
+	work(place, 5);
+	assert_false(history_has(place->history, digest));
+}
+
+static void
+what_nobody_has_is_not_asked_for_again(void **state)
+{
+	struct place *place = *state;
+	char digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
+	struct history_record record = decided(place, "eu/a/deployment/web",
+	    STR("1"));
+	struct diag diag = { 0 };
+
+	sha256_hex("gone", 4, digest);
+	record.names[1] = str_from_c(digest);
+	history_add(place->history, &record);
+	assert_int_equal(history_write(place->history, &diag), OK);
+	assert_true(history_lacks(place->history, lacks));
+	assert_int_equal(history_keep(place->history, lacks, STR(""), &diag),
+	    OK);
+	assert_false(history_lacks(place->history, lacks));
+}
+
+static void
+a_damaged_chapter_is_left_out(void **state)
+{
+	struct place *place = *state;
+	char path[128];
+	struct diag diag = { 0 };
+
+	add(place, "eu/a/deployment/web", "1");
+	fill(place, "eu/b/deployment/noise");
+	add(place, "eu/a/deployment/web", "2");
+	work(place, 100);
+	snprintf(path, sizeof(path), "%s/1.pack", place->dir);
+	assert_int_equal(file_write(path, "RGHP and then noise", 19, &diag),
+	    OK);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
+	again(place, &roomy);
+	assert_int_equal(history_counts(place->history).damaged, 1);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
+}
+
+int
+main(void)
+{
+#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		T(what_was_added_is_found_in_its_order),
+		T(only_kinds_that_are_asked_for_are_read),
+		T(packed_chapters_are_read_like_others),
+		T(a_record_that_was_cut_off_ends_its_file),
+		T(an_entry_that_is_applied_again_is_there_once),
+		T(the_oldest_goes_by_age_and_by_room),
+		T(what_records_name_stays_as_long_as_they_do),
+		T(what_is_kept_before_its_record_waits_for_it),
+		T(what_nobody_has_is_not_asked_for_again),
+		T(a_damaged_chapter_is_left_out),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

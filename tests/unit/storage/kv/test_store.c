@@ -1,0 +1,542 @@
+/* Rows, keys, transactions and cursors of the store. */
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+#include "common.h"
+#include "storage/kv/internal.h"
+
+static void
+rows_outlive_the_process_that_wrote_them(void **state)
+{
+	char *dir = temporary_dir();
+	struct store *store = open_store(dir);
+	struct store_key key = key_of("a");
+	struct store_txn *view;
+	struct str value;
+
+	UNUSED(state);
+	put_one(store, 7, "a", "one");
+	store_close(store);
+	store = open_store(dir);
+	assert_int_equal(store_view(store, &view, NULL), OK);
+	assert_int_equal(store_get(view, STORE_TARGET, &key, &value, NULL), OK);
+	assert_true(str_eq_c(value, "one"));
+	assert_int_equal(store_stamp(view)->index, 7);
+	assert_int_equal(store_stamp(view)->rows, 1);
+	store_abort(view);
+	store_close(store);
+	remove_dir(dir);
+}
+
+static void
+an_aborted_transaction_leaves_no_trace(void **state)
+{
+	char *dir = temporary_dir();
+	struct store *store = open_store(dir);
+	struct store_stamp before, after;
+	struct store_txn *txn;
+
+	UNUSED(state);
+	put_one(store, 1, "a", "one");
+	before = stamp_of(store);
+	assert_int_equal(store_begin(store, &txn, NULL), OK);
+	put(txn, STORE_TARGET, "a", "two");
+	put(txn, STORE_AGENT, "b", "three");
+	store_abort(txn);
+	after = stamp_of(store);
+	assert_memory_equal(&before, &after, sizeof(before));
+	store_close(store);
+	remove_dir(dir);
+}
+
+static void
+the_hash_depends_on_the_rows_and_not_on_their_history(void **state)
+{
+	char *dirs[2] = { temporary_dir(), temporary_dir() };
+	struct store *one = open_store(dirs[0]), *two = open_store(dirs[1]);
+	struct store_stamp a, b;
+	struct store_key key = key_of("x");
+	struct store_txn *txn;
+
+	UNUSED(state);
+	put_one(one, 1, "a", "1");
+	put_one(one, 2, "b", "2");
+	put_one(two, 1, "b", "9");
+	put_one(two, 2, "x", "9");
+	put_one(two, 3, "a", "1");
+	put_one(two, 4, "b", "2");
+	a = stamp_of(one);
+	b = stamp_of(two);
+	assert_memory_not_equal(a.hash, b.hash, SHA256_SIZE);
+	assert_int_equal(store_begin(two, &txn, NULL), OK);
+	assert_int_equal(store_delete(txn, STORE_TARGET, &key, NULL), OK);
+	assert_int_equal(store_delete(txn, STORE_TARGET, &key, NULL),
+	    ERR_NOTFOUND);
+	assert_int_equal(store_commit(txn, 5, 1, NULL), OK);
+	assert_int_equal(store_settle(two, NULL), OK);
+	b = stamp_of(two);
+	assert_memory_equal(a.hash, b.hash, SHA256_SIZE);
+	assert_int_equal(a.bytes, b.bytes);
+	/* The same row in another table is another row. */
+	assert_int_equal(store_begin(one, &txn, NULL), OK);
+	put(txn, STORE_CIRCUIT, "c", "3");
+	assert_int_equal(store_commit(txn, 3, 1, NULL), OK);
+	put_one(two, 6, "c", "3");
+	a = stamp_of(one);
+	b = stamp_of(two);
+	assert_memory_not_equal(a.hash, b.hash, SHA256_SIZE);
+	store_close(one);
+	store_close(two);
+	remove_dir(dirs[0]);
+	remove_dir(dirs[1]);
+}
+
+static void
+random_writes_keep_the_hash_equal_to_a_full_scan(void **state)
+{
+	char *dir = temporary_dir(), name[16], value[64];
+	struct store *store = open_store(dir);
+	struct store_key key;
+	struct store_txn *txn;
+	struct rng rng;
+	enum err e;
+
+	UNUSED(state);
+	rng_seed(&rng, 42);
+	for (uint64_t index = 1; index <= 60; index++) {
+		assert_int_equal(store_begin(store, &txn, NULL), OK);
+		for (int i = 0; i < 20; i++) {
+			snprintf(name, sizeof(name), "k%d",
+			    (int)rng_below(&rng, 50));
+			snprintf(value, sizeof(value), "%llx",
+			    (unsigned long long)rng_u64(&rng));
+			key = key_of(name);
+			if (rng_below(&rng, 3) == 0) {
+				e = store_delete(txn, STORE_TARGET, &key, NULL);
+				assert_true(e == OK || e == ERR_NOTFOUND);
+			} else
+				put(txn, STORE_TARGET, name, value);
+		}
+		if (rng_below(&rng, 4) == 0)
+			store_abort(txn);
+		else
+			assert_int_equal(store_commit(txn, index, 1, NULL), OK);
+		(void)stamp_of(store); /* verifies */
+	}
+	store_close(store);
+	remove_dir(dir);
+}
+
+static void
+a_view_sees_one_state(void **state)
+{
+	char *dir = temporary_dir();
+	struct store *store = open_store(dir);
+	struct store_key key = key_of("a");
+	struct store_txn *view;
+	struct str value;
+
+	UNUSED(state);
+	put_one(store, 1, "a", "one");
+	assert_int_equal(store_view(store, &view, NULL), OK);
+	put_one(store, 2, "a", "two");
+	assert_int_equal(store_get(view, STORE_TARGET, &key, &value, NULL), OK);
+	assert_true(str_eq_c(value, "one"));
+	assert_int_equal(store_stamp(view)->index, 1);
+	store_abort(view);
+	store_close(store);
+	remove_dir(dir);
+}
+
+static void
+collect(struct store *store, const struct store_key *prefix,
+    const struct store_key *from, bool backward, struct buf *out)
+{
+	struct store_cursor *cursor;
+	struct store_txn *view;
+	struct str key, value;
+	enum err e;
+
+	buf_clear(out);
+	assert_int_equal(store_view(store, &view, NULL), OK);
+	assert_int_equal(store_cursor_open(view, STORE_TARGET, prefix, from,
+	    backward, &cursor, NULL), OK);
+	while ((e = store_cursor_next(cursor, &key, &value, NULL)) == OK)
+		buf_add_str(out, value);
+	assert_int_equal(e, ERR_NOTFOUND);
+	assert_int_equal(store_cursor_next(cursor, &key, &value, NULL),
+	    ERR_NOTFOUND);
+	store_cursor_close(cursor);
+	store_abort(view);
+}
+
+static void
+cursors_walk_a_prefix_in_both_directions(void **state)
+{
+	static const char *const parts[][2] = { { "a", "1" }, { "b", "2" },
+		{ "b", "3" }, { "bb", "4" }, { "b", "5" } };
+	char *dir = temporary_dir();
+	struct store *store = open_store(dir);
+	struct store_key prefix = key_of("b"), from = key_of("b");
+	struct store_txn *txn;
+	struct buf got = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(store_begin(store, &txn, NULL), OK);
+	for (uint64_t i = 0; i < ARRAY_LEN(parts); i++) {
+		struct store_key key = key_of(parts[i][0]);
+
+		store_key_add_u64(&key, i * 1000);
+		assert_int_equal(store_put(txn, STORE_TARGET, &key,
+		    str_from_c(parts[i][1]), NULL), OK);
+	}
+	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
+	store_key_add_u64(&from, 2000);
+	collect(store, NULL, NULL, false, &got);
+	assert_string_equal(buf_cstr(&got), "12354");
+	collect(store, NULL, NULL, true, &got);
+	assert_string_equal(buf_cstr(&got), "45321");
+	collect(store, &prefix, NULL, false, &got);
+	assert_string_equal(buf_cstr(&got), "235");
+	collect(store, &prefix, NULL, true, &got);
+	assert_string_equal(buf_cstr(&got), "532");
+	collect(store, &prefix, &from, false, &got);
+	assert_string_equal(buf_cstr(&got), "35");
+	collect(store, &prefix, &from, true, &got);
+	assert_string_equal(buf_cstr(&got), "2");
+	prefix = key_of("c");
+	collect(store, &prefix, NULL, true, &got);
+	assert_string_equal(buf_cstr(&got), "");
+	buf_fini(&got);
+	store_close(store);
+	remove_dir(dir);
+}
+
+static void
+keys_sort_by_their_parts_and_come_apart_again(void **state)
+{
+	struct store_key a = { 0 }, b = { 0 };
+	struct str rest, text;
+	uint64_t n;
+	uint32_t m;
+
+	UNUSED(state);
+	store_key_add_str(&a, STR("eu"));
+	store_key_add_u64(&a, 255);
+	store_key_add_u32(&a, 3);
+	store_key_add_str(&b, STR("eu"));
+	store_key_add_u64(&b, 256);
+	assert_true(memcmp(a.bytes, b.bytes, b.len) < 0);
+	rest = str_from((const char *)a.bytes, a.len);
+	assert_true(store_key_take_str(&rest, &text));
+	assert_true(str_eq_c(text, "eu"));
+	assert_true(store_key_take_u64(&rest, &n));
+	assert_int_equal(n, 255);
+	assert_true(store_key_take_u32(&rest, &m));
+	assert_int_equal(m, 3);
+	assert_false(store_key_take_u32(&rest, &m));
+	assert_false(store_key_take_str(&rest, &text));
+}
+
+static void
+limits_are_errors_and_change_nothing(void **state)
+{
+	char *dir = temporary_dir(), *big = mem_zalloc(STORE_VALUE_MAX + 1);
+	struct store *store = open_store(dir);
+	struct store_key key = { 0 }, nul = { 0 }, good = key_of("a");
+	struct store_txn *txn;
+	struct str value;
+
+	UNUSED(state);
+	for (int i = 0; i < 10; i++)
+		store_key_add_str(&key, str_from(big + 1, 0));
+	assert_false(key.bad);
+	memset(big, 'x', 600);
+	store_key_add_str(&key, str_from(big, 600));
+	assert_true(key.bad);
+	store_key_add_str(&nul, str_from("a\0b", 3));
+	assert_true(nul.bad);
+	assert_int_equal(store_begin(store, &txn, NULL), OK);
+	assert_int_equal(store_put(txn, STORE_TARGET, &key, STR("v"), NULL),
+	    ERR_LIMIT);
+	assert_int_equal(store_get(txn, STORE_TARGET, &nul, &value, NULL),
+	    ERR_LIMIT);
+	assert_int_equal(store_put(txn, STORE_TARGET, &good,
+	    str_from(big, STORE_VALUE_MAX + 1), NULL), ERR_LIMIT);
+	assert_int_equal(store_put(txn, STORE_TARGET, &good,
+	    str_from(big, STORE_VALUE_MAX), NULL), OK);
+	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
+	assert_int_equal(stamp_of(store).rows, 1);
+	store_close(store);
+	mem_free(big);
+	remove_dir(dir);
+}
+
+static void
+a_second_opening_is_refused(void **state)
+{
+	char *dir = temporary_dir();
+	struct store *store = open_store(dir), *second;
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(store_open(dir, &small, &second, &diag), ERR_EXISTS);
+	assert_non_null(strstr(diag.text, "in use"));
+	store_close(store);
+	store = open_store(dir);
+	store_close(store);
+	remove_dir(dir);
+}
+
+static void
+the_map_is_allocated_on_disk(void **state)
+{
+	char *dir = temporary_dir();
+	struct store *store = open_store(dir);
+	struct buf path = { 0 };
+	struct stat st;
+
+	UNUSED(state);
+	buf_printf(&path, "%s/db/data.mdb", dir);
+	assert_int_equal(stat(buf_cstr(&path), &st), 0);
+	assert_true(st.st_size >= (off_t)small.map_bytes);
+	assert_true((uint64_t)st.st_blocks * 512 >= small.map_bytes);
+	buf_fini(&path);
+	store_close(store);
+	remove_dir(dir);
+}
+
+static void
+a_full_map_is_an_error_of_the_disk(void **state)
+{
+	char *dir = temporary_dir(), *big = mem_zalloc(STORE_VALUE_MAX);
+	struct store *store = open_store(dir);
+	struct store_txn *txn;
+	enum err e = OK;
+
+	UNUSED(state);
+	assert_int_equal(store_begin(store, &txn, NULL), OK);
+	for (uint64_t i = 0; e == OK && i < 100; i++) {
+		struct store_key key = { 0 };
+
+		store_key_add_u64(&key, i);
+		e = store_put(txn, STORE_BLOB, &key,
+		    str_from(big, STORE_VALUE_MAX), NULL);
+	}
+	assert_int_equal(e, ERR_IO);
+	store_abort(txn);
+	assert_int_equal(stamp_of(store).rows, 0);
+	mem_free(big);
+	store_close(store);
+	remove_dir(dir);
+}
+
+/* A writer is killed at a random instant, many times: what is found is always
+ * a state that was committed whole. */
+static void
+a_killed_writer_leaves_a_committed_state(void **state)
+{
+	char *dir = temporary_dir();
+	uint64_t index = 0;
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 7);
+	/* On a slow disk the first rounds may end before any commit. */
+	for (int round = 0; round < 8 || (index == 0 && round < 100); round++) {
+		struct store_stamp stamp;
+		struct store *store;
+		pid_t pid = fork();
+
+		assert_true(pid >= 0);
+		if (pid == 0) {
+			store = open_store(dir);
+			for (uint64_t i = index + 1;; i++) {
+				struct store_txn *txn;
+
+				if (store_begin(store, &txn, NULL) != OK)
+					_exit(1);
+				for (int k = 0; k < 5; k++) {
+					char name[16], value[24];
+
+					snprintf(name, sizeof(name), "%d", k);
+					snprintf(value, sizeof(value), "%llu",
+					    (unsigned long long)i);
+					put(txn, STORE_TARGET, name, value);
+				}
+				if (store_commit(txn, i, 1, NULL) != OK)
+					_exit(1);
+			}
+		}
+		usleep((useconds_t)(20000 +
+		    rng_below(&rng, 30000 * (1 + (uint64_t)round / 8))));
+		kill(pid, SIGKILL);
+		waitpid(pid, NULL, 0);
+		store = open_store(dir);
+		stamp = stamp_of(store);
+		assert_true(stamp.index >= index);
+		index = stamp.index;
+		for (int k = 0; index > 0 && k < 5; k++) {
+			struct store_txn *view;
+			struct store_key key;
+			struct str value;
+			char name[16], want[24];
+
+			snprintf(name, sizeof(name), "%d", k);
+			snprintf(want, sizeof(want), "%llu",
+			    (unsigned long long)index);
+			key = key_of(name);
+			assert_int_equal(store_view(store, &view, NULL), OK);
+			assert_int_equal(store_get(view, STORE_TARGET, &key,
+			    &value, NULL), OK);
+			assert_true(str_eq_c(value, want));
+			store_abort(view);
+		}
+		store_close(store);
+	}
+	assert_true(index > 0);
+	remove_dir(dir);
+}
+
+/* The file of a store that is written for long stays within its half of the
+ * map, beside rows that are there all the time, and loses none. */
+static void
+pages_are_gathered_within_half_of_the_map(void **state)
+{
+	enum { COMMITS = 6000, ROWS = 200 };
+	static const struct store_options quick = { .map_bytes = 16 << 20,
+		.sparse = true, .no_sync = true };
+	char *dir = temporary_dir();
+	struct store *store;
+	struct store_txn *view;
+	uint64_t used, map, least = UINT64_MAX, most = 0, rows;
+	char key[32], value[600];
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 11);
+	assert_int_equal(store_open(dir, &quick, &store, NULL), OK);
+	for (uint64_t i = 1; i <= COMMITS; i++) {
+		memset(value, 'a' + (int)(i % 26), sizeof(value));
+		value[rng_below(&rng, sizeof(value))] = '\0';
+		snprintf(key, sizeof(key), "%llu",
+		    (unsigned long long)rng_below(&rng, ROWS));
+		put_one(store, i, key, value);
+		store_usage(store, &used, &map);
+		assert_true(used <= map / 2);
+		if (i > 300) { /* gathered once at least */
+			least = MIN(least, used);
+			most = MAX(most, used);
+		}
+	}
+	/* It did ask for pages, and found them later on. */
+	assert_true(least > map / 4 && most < map / 2);
+	assert_int_equal(store_view(store, &view, NULL), OK);
+	assert_int_equal(store_verify(view, NULL), OK);
+	assert_int_equal(store_count(view, STORE_META, &rows, NULL), OK);
+	assert_int_equal(rows, 1);
+	assert_int_equal(store_count(view, STORE_TARGET, &rows, NULL), OK);
+	assert_int_equal(rows, ROWS);
+	store_abort(view);
+	store_close(store);
+	remove_dir(dir);
+}
+
+struct looking {
+	struct store *store;
+	atomic_bool stop;
+	atomic_size_t writing; /* LMDB's number of the open write; 0 = none */
+	unsigned n_seen, n_old;
+};
+
+static void *
+look_on(void *data)
+{
+	struct looking *looking = data;
+
+	while (!atomic_load(&looking->stop)) {
+		struct store_txn *view;
+		size_t writing;
+
+		if (store_view(looking->store, &view, NULL) != OK)
+			break;
+		usleep(200);
+		writing = atomic_load(&looking->writing);
+		looking->n_seen++;
+		looking->n_old += writing != 0 &&
+		    mdb_txn_id(view->txn) + 1 < writing;
+		store_abort(view);
+	}
+	return NULL;
+}
+
+/* Such a view would keep the pages that the last commit let go. */
+static void
+where_room_is_short_no_view_is_older_than_the_last_commit(void **state)
+{
+	static const struct store_options quick = { .map_bytes = 8 << 20,
+		.sparse = true, .no_sync = true };
+	char *dir = temporary_dir(), *big = mem_zalloc(STORE_VALUE_MAX);
+	struct looking looking = { 0 };
+	struct store_txn *txn;
+	pthread_t thread;
+
+	UNUSED(state);
+	assert_int_equal(store_open(dir, &quick, &looking.store, NULL), OK);
+	assert_int_equal(store_begin(looking.store, &txn, NULL), OK);
+	for (uint64_t i = 0; i < 5; i++) {
+		struct store_key key = { 0 };
+
+		store_key_add_u64(&key, i);
+		assert_int_equal(store_put(txn, STORE_BLOB, &key,
+		    str_from(big, STORE_VALUE_MAX), NULL), OK);
+	}
+	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
+	assert_true(store_is_tight(looking.store));
+	assert_int_equal(pthread_create(&thread, NULL, look_on, &looking), 0);
+	for (uint64_t i = 2; i < 300; i++) {
+		assert_int_equal(store_begin(looking.store, &txn, NULL), OK);
+		atomic_store(&looking.writing, mdb_txn_id(txn->txn));
+		put(txn, STORE_TARGET, "a", "row");
+		usleep(300);
+		atomic_store(&looking.writing, 0);
+		assert_int_equal(store_commit(txn, i, 1, NULL), OK);
+	}
+	atomic_store(&looking.stop, true);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	assert_true(looking.n_seen > 0);
+	assert_int_equal(looking.n_old, 0);
+	mem_free(big);
+	store_close(looking.store);
+	remove_dir(dir);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(pages_are_gathered_within_half_of_the_map),
+		cmocka_unit_test(
+		    where_room_is_short_no_view_is_older_than_the_last_commit),
+		cmocka_unit_test(rows_outlive_the_process_that_wrote_them),
+		cmocka_unit_test(an_aborted_transaction_leaves_no_trace),
+		cmocka_unit_test(
+		    the_hash_depends_on_the_rows_and_not_on_their_history),
+		cmocka_unit_test(
+		    random_writes_keep_the_hash_equal_to_a_full_scan),
+		cmocka_unit_test(a_view_sees_one_state),
+		cmocka_unit_test(cursors_walk_a_prefix_in_both_directions),
+		cmocka_unit_test(keys_sort_by_their_parts_and_come_apart_again),
+		cmocka_unit_test(limits_are_errors_and_change_nothing),
+		cmocka_unit_test(a_second_opening_is_refused),
+		cmocka_unit_test(the_map_is_allocated_on_disk),
+		cmocka_unit_test(a_full_map_is_an_error_of_the_disk),
+		cmocka_unit_test(a_killed_writer_leaves_a_committed_state),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

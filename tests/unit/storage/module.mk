@@ -1,0 +1,83 @@
+storage_tests = \
+	tests/unit/storage/history/test_history \
+	tests/unit/storage/kv/test_dump \
+	tests/unit/storage/kv/test_store \
+	tests/unit/storage/raft/test_bootstrap \
+	tests/unit/storage/raft/test_codec \
+	tests/unit/storage/raft/test_commit_notify \
+	tests/unit/storage/raft/test_config_codec \
+	tests/unit/storage/raft/test_connections \
+	tests/unit/storage/raft/test_hash_check \
+	tests/unit/storage/raft/test_io_shim \
+	tests/unit/storage/raft/test_log_verify \
+	tests/unit/storage/raft/test_member_file \
+	tests/unit/storage/raft/test_membership_rules \
+	tests/unit/storage/raft/test_node \
+	tests/unit/storage/raft/test_rejoin \
+	tests/unit/storage/raft/test_truncate \
+	tests/unit/storage/raft/test_vote_file \
+	tests/unit/storage/state/test_apply \
+	tests/unit/storage/state/test_backup \
+	tests/unit/storage/state/test_bundle \
+	tests/unit/storage/state/test_bundle_source \
+	tests/unit/storage/state/test_change_feed \
+	tests/unit/storage/state/test_clock_rewind \
+	tests/unit/storage/state/test_command \
+	tests/unit/storage/state/test_data \
+	tests/unit/storage/state/test_delete \
+	tests/unit/storage/state/test_find \
+	tests/unit/storage/state/test_hold \
+	tests/unit/storage/state/test_join_tokens \
+	tests/unit/storage/state/test_lease \
+	tests/unit/storage/state/test_precondition \
+	tests/unit/storage/state/test_query \
+	tests/unit/storage/state/test_random \
+	tests/unit/storage/state/test_rollout \
+	tests/unit/storage/state/test_spec_validate \
+	tests/unit/storage/state/test_watch
+check_PROGRAMS += $(storage_tests)
+TESTS += $(storage_tests)
+EXTRA_DIST += \
+	tests/unit/storage/kv/common.h \
+	tests/unit/storage/raft/node.h \
+	tests/unit/storage/state/common.h \
+	tests/unit/storage/state/random.h
+
+tests_unit_storage_history_test_history_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_kv_test_dump_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_kv_test_store_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_bootstrap_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_codec_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_commit_notify_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_config_codec_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_connections_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_hash_check_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_io_shim_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_log_verify_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_member_file_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_membership_rules_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_node_SOURCES = tests/unit/storage/raft/test_node.c \
+	tests/unit/storage/raft/node.c
+tests_unit_storage_raft_test_node_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_rejoin_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_truncate_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_vote_file_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_apply_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_backup_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_bundle_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_bundle_source_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_change_feed_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_clock_rewind_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_command_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_data_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_delete_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_find_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_hold_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_join_tokens_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_lease_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_precondition_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_query_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_random_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_rollout_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_spec_validate_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_watch_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)

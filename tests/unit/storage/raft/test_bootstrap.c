@@ -1,0 +1,190 @@
+/* What `regentd init` makes and refuses. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "storage/raft/member_file.h"
+
+enum { N = 3 };
+
+static char base[64];
+static struct cluster_peer peers[N];
+
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	strcpy(base, "/tmp/init_XXXXXX");
+	if (mkdtemp(base) == NULL)
+		return -1;
+	for (unsigned i = 0; i < N; i++) {
+		peers[i].id = i + 1;
+		snprintf(peers[i].address, sizeof(peers[i].address),
+		    "127.0.0.1:%u", 7001 + i);
+	}
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	return file_remove_tree(base, NULL) == OK ? 0 : -1;
+}
+
+static enum err
+init(uint64_t id, const char *name, const struct cluster_peer list[], size_t n,
+    struct member *ret_member)
+{
+	struct diag diag = { 0 };
+	char dir[128];
+	enum err e;
+
+	snprintf(dir, sizeof(dir), "%s/%u", base, (unsigned)id);
+	e = cluster_init(dir, id, name, list, n, &diag);
+	assert_int_equal(cluster_is_initialised(dir), e == OK);
+	if (e == OK && ret_member != NULL)
+		assert_int_equal(member_load(ret_member, dir, NULL), OK);
+	if (e != OK)
+		assert_true(diag.text[0] != 0);
+	return e;
+}
+
+static void
+all_members_get_the_same_cluster_and_their_own_incarnation(void **state)
+{
+	struct cluster_peer turned[N] = { peers[2], peers[0], peers[1] };
+	struct member first, second, other;
+
+	UNUSED(state);
+	assert_int_equal(init(1, "a", peers, N, &first), OK);
+	assert_int_equal(init(2, "a", turned, N, &second), OK);
+	assert_int_equal(init(3, "b", peers, N, &other), OK);
+	assert_int_equal(first.id, 1);
+	assert_memory_equal(first.cluster_id, second.cluster_id,
+	    CLUSTER_ID_SIZE);
+	assert_memory_not_equal(first.cluster_id, other.cluster_id,
+	    CLUSTER_ID_SIZE);
+	assert_memory_not_equal(first.incarnation, second.incarnation,
+	    MEMBER_RANDOM_SIZE);
+}
+
+static void
+a_directory_is_initialised_once(void **state)
+{
+	struct diag diag = { 0 };
+	char dir[128];
+
+	UNUSED(state);
+	assert_int_equal(init(1, "a", peers, N, NULL), OK);
+	snprintf(dir, sizeof(dir), "%s/1", base);
+	assert_int_equal(cluster_init(dir, 1, "a", peers, N, &diag),
+	    ERR_EXISTS);
+}
+
+static void
+an_init_that_was_cut_off_is_done_again(void **state)
+{
+	char path[128];
+
+	UNUSED(state);
+	assert_int_equal(init(1, "a", peers, N, NULL), OK);
+	snprintf(path, sizeof(path), "%s/1/member", base);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(init(1, "a", peers, N, NULL), OK);
+}
+
+static void
+nobody_goes_on_without_others_where_there_are_none(void **state)
+{
+	struct diag diag = { 0 };
+	char dir[128];
+
+	UNUSED(state);
+	assert_int_equal(init(1, "x", peers, N, NULL), OK);
+	snprintf(dir, sizeof(dir), "%s/1", base);
+	assert_int_equal(member_save_group(dir, peers, 1, NULL), OK);
+	assert_int_equal(cluster_survive(dir, &diag), ERR_REFUSED);
+	assert_non_null(strstr(diag.text, "the only one"));
+	assert_int_equal(member_save_group(dir, peers, N, NULL), OK);
+	assert_int_equal(cluster_survive(dir, &diag), OK);
+}
+
+static void
+a_rejoin_that_was_cut_off_is_done_again(void **state)
+{
+	char dir[128], path[160];
+	struct member member;
+
+	UNUSED(state);
+	assert_int_equal(init(1, "a", peers, N, NULL), OK);
+	snprintf(dir, sizeof(dir), "%s/1", base);
+	assert_false(cluster_must_renew(dir));
+	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL),
+	    OK);
+	assert_false(cluster_must_renew(dir));
+	/* That this file is gone may have other reasons: people look first. */
+	snprintf(path, sizeof(path), "%s/member", dir);
+	assert_int_equal(unlink(path), 0);
+	assert_false(cluster_must_renew(dir));
+	snprintf(path, sizeof(path), "%s/renews", dir);
+	assert_int_equal(file_write_atomic(path, "", 0, NULL), OK);
+	assert_true(cluster_must_renew(dir));
+	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL),
+	    OK);
+	assert_int_equal(member_load(&member, dir, NULL), OK);
+	assert_int_equal(member.phase, MEMBER_REJOINS);
+	assert_false(cluster_must_renew(dir));
+}
+
+static void
+wrong_members_are_refused(void **state)
+{
+	struct cluster_peer wrong[N];
+	struct cluster_peer many[CLUSTER_MEMBERS_MAX + 1] = { 0 };
+	char name[CLUSTER_NAME_MAX + 2];
+
+	UNUSED(state);
+	assert_int_equal(init(7, "a", peers, N, NULL), ERR_INVAL);
+	assert_int_equal(init(1, "a", peers, 0, NULL), ERR_INVAL);
+	assert_int_equal(init(1, "a", many, ARRAY_LEN(many), NULL), ERR_INVAL);
+	memcpy(wrong, peers, sizeof(wrong));
+	wrong[2].id = 1;
+	assert_int_equal(init(1, "a", wrong, N, NULL), ERR_INVAL);
+	wrong[2].id = 0;
+	assert_int_equal(init(1, "a", wrong, N, NULL), ERR_INVAL);
+	memcpy(wrong, peers, sizeof(wrong));
+	strcpy(wrong[2].address, "nowhere");
+	assert_int_equal(init(1, "a", wrong, N, NULL), ERR_INVAL);
+	memset(name, 'x', sizeof(name) - 1);
+	name[sizeof(name) - 1] = 0;
+	assert_int_equal(init(1, name, peers, N, NULL), ERR_INVAL);
+	/* Two members cannot have one address. */
+	memcpy(wrong, peers, sizeof(wrong));
+	strcpy(wrong[2].address, wrong[1].address);
+	assert_int_equal(init(1, "a", wrong, N, NULL), ERR_INVAL);
+}
+
+int
+main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(all_members_get_the_same_cluster_and_their_own_incarnation),
+		TEST(a_directory_is_initialised_once),
+		TEST(an_init_that_was_cut_off_is_done_again),
+		TEST(nobody_goes_on_without_others_where_there_are_none),
+		TEST(a_rejoin_that_was_cut_off_is_done_again),
+		TEST(wrong_members_are_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

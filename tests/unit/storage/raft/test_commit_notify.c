@@ -1,0 +1,156 @@
+/* The leader tells followers at once what is committed, and only those who have
+ * it. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "storage/raft/commit_notify.h"
+
+enum { TERM = 3 };
+
+static struct {
+	struct committed committed;
+	struct raft raft;
+	struct raft_io io;
+	struct raft_server servers[3];
+	struct raft_message sent[4];
+	unsigned n_sent;
+	int status; /* of sending */
+} w;
+
+static int
+io_send(struct raft_io *io, struct raft_io_send *req,
+    const struct raft_message *message, raft_io_send_cb cb)
+{
+	UNUSED(io);
+	assert_true(w.n_sent < ARRAY_LEN(w.sent));
+	w.sent[w.n_sent++] = *message;
+	if (w.status == 0)
+		cb(req, 0);
+	return w.status;
+}
+
+/* Member 1 leads two others, and has committed up to `index`. */
+static void
+commit(raft_index index)
+{
+	w.raft.commit_index = w.raft.log.snapshot.last_index = index;
+}
+
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	memset(&w, 0, sizeof(w));
+	w.io.send = io_send;
+	w.raft.id = 1;
+	w.raft.state = RAFT_LEADER;
+	w.raft.current_term = w.raft.log.snapshot.last_term = TERM;
+	w.raft.configuration.servers = w.servers;
+	w.raft.configuration.n = ARRAY_LEN(w.servers);
+	for (unsigned i = 0; i < ARRAY_LEN(w.servers); i++)
+		w.servers[i].id = i + 1;
+	commit(10);
+	return 0;
+}
+
+static void
+stores(raft_id id, raft_term term, raft_index index)
+{
+	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES_RESULT,
+		.server_id = id };
+
+	message.append_entries_result.term = term;
+	message.append_entries_result.last_log_index = index;
+	committed_heard(&w.committed, &w.raft, &message);
+}
+
+static unsigned
+told(void)
+{
+	w.n_sent = 0;
+	committed_tell(&w.committed, &w.raft, &w.io);
+	return w.n_sent;
+}
+
+static void
+who_has_it_is_told_once(void **state)
+{
+	const struct raft_append_entries *append = &w.sent[0].append_entries;
+
+	UNUSED(state);
+	assert_int_equal(told(), 0); /* nobody said yet what he has */
+	stores(2, TERM, 10);
+	stores(3, TERM, 9);
+	assert_int_equal(told(), 1);
+	assert_int_equal(w.sent[0].server_id, 2);
+	assert_int_equal(append->term, TERM);
+	assert_int_equal(append->n_entries, 0);
+	assert_int_equal(append->prev_log_index, 10);
+	assert_int_equal(append->prev_log_term, TERM);
+	assert_int_equal(append->leader_commit, 10);
+	assert_int_equal(told(), 0);
+	stores(3, TERM, 10);
+	assert_int_equal(told(), 1);
+	assert_int_equal(w.sent[0].server_id, 3);
+	commit(11);
+	assert_int_equal(told(), 0);
+}
+
+static void
+an_entry_that_says_so_is_enough(void **state)
+{
+	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES,
+		.server_id = 2 };
+
+	UNUSED(state);
+	message.append_entries.leader_commit = 10;
+	committed_sent(&w.committed, &w.raft, &message);
+	stores(2, TERM, 11);
+	assert_int_equal(told(), 0);
+	commit(11);
+	assert_int_equal(told(), 1);
+}
+
+static void
+only_a_leader_tells_and_forgets_other_terms(void **state)
+{
+	UNUSED(state);
+	stores(2, TERM - 1, 10); /* an answer to somebody else */
+	assert_int_equal(told(), 0);
+	stores(2, TERM, 10);
+	w.raft.state = RAFT_FOLLOWER;
+	assert_int_equal(told(), 0);
+	w.raft.state = RAFT_LEADER;
+	w.raft.current_term = TERM + 1;
+	assert_int_equal(told(), 0);
+}
+
+/* The next heartbeat does it. */
+static void
+what_cannot_be_sent_is_not_tried_again(void **state)
+{
+	UNUSED(state);
+	w.status = RAFT_NOCONNECTION;
+	stores(2, TERM, 10);
+	assert_int_equal(told(), 1);
+	assert_int_equal(told(), 0);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(who_has_it_is_told_once, setup),
+		cmocka_unit_test_setup(an_entry_that_says_so_is_enough, setup),
+		cmocka_unit_test_setup(
+		    only_a_leader_tells_and_forgets_other_terms, setup),
+		cmocka_unit_test_setup(what_cannot_be_sent_is_not_tried_again,
+		    setup),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

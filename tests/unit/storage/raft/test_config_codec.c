@@ -1,0 +1,222 @@
+/* What is left of the members when a log is cut. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <string.h>
+
+#include "storage/raft/config_codec.h"
+#include "storage/raft/io_shim.h"
+
+enum { ENTRIES = 16 };
+
+static struct raft raft;
+static struct raft_entry entries[ENTRIES];
+static struct conf conf;
+
+/* The configuration of members 1 to n, which all vote but for the last. */
+static struct raft_configuration
+members(unsigned n)
+{
+	struct raft_configuration ret;
+	char address[2] = "a";
+
+	raft_configuration_init(&ret);
+	for (unsigned i = 1; i <= n; i++, address[0]++)
+		assert_int_equal(raft_configuration_add(&ret, i, address,
+		    i == n ? RAFT_STANDBY : RAFT_VOTER), 0);
+	return ret;
+}
+
+static void
+change_at(raft_index index, unsigned n)
+{
+	struct raft_configuration to = members(n);
+	struct raft_entry *entry = &entries[index - 1];
+
+	assert_int_equal(raft_configuration_encode(&to, &entry->buf), 0);
+	entry->type = RAFT_CHANGE;
+	raft_configuration_close(&to);
+}
+
+/* Ten entries of term 2; the last configuration is that of `n`. */
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	guard_heap_install();
+	memset(&raft, 0, sizeof(raft));
+	memset(entries, 0, sizeof(entries));
+	conf = (struct conf){ .index = 0 };
+	raft.current_term = 2;
+	raft.log.entries = entries;
+	raft.log.size = ENTRIES;
+	raft.log.back = 10;
+	for (unsigned i = 0; i < 10; i++)
+		entries[i] = (struct raft_entry){ .term = 2,
+			.type = RAFT_COMMAND };
+	raft_configuration_init(&raft.configuration);
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	for (unsigned i = 0; i < ENTRIES; i++)
+		raft_free(entries[i].buf.base);
+	raft_configuration_close(&raft.configuration);
+	conf_fini(&conf);
+	return 0;
+}
+
+/* A leader of term 3 has something else from `index` on. */
+static void
+hear(raft_index index)
+{
+	struct raft_entry entry = { .term = 3, .type = RAFT_COMMAND };
+	struct raft_append_entries append = { .term = 3,
+		.prev_log_index = index - 1, .prev_log_term = 2,
+		.entries = &entry, .n_entries = 1 };
+
+	raft_index cut = conf_cut(&raft, &append);
+
+	if (cut != 0)
+		conf_go_back(&conf, &raft, cut);
+}
+
+static void
+what_libraft_writes_is_read(void **state)
+{
+	struct raft_configuration before = members(3), after;
+	struct raft_buffer bytes;
+
+	UNUSED(state);
+	assert_int_equal(raft_configuration_encode(&before, &bytes), 0);
+	assert_true(conf_decode(bytes.base, bytes.len, &after));
+	assert_int_equal(after.n, 3);
+	for (unsigned i = 0; i < 3; i++) {
+		assert_int_equal(after.servers[i].id, i + 1);
+		assert_string_equal(after.servers[i].address,
+		    before.servers[i].address);
+		assert_int_equal(after.servers[i].role, before.servers[i].role);
+	}
+	raft_configuration_close(&after);
+	for (size_t len = 0; len < 30; len++)
+		assert_false(conf_decode(bytes.base, len, &after));
+	raft_free(bytes.base);
+	raft_configuration_close(&before);
+}
+
+static void
+after_a_start_the_newest_one_may_not_be_committed(void **state)
+{
+	UNUSED(state);
+	change_at(1, 2);
+	change_at(7, 3);
+	raft.configuration = members(3);
+	raft.configuration_index = 7; /* as the core has it */
+	raft.last_applied = raft.commit_index = 1;
+	conf_start(&conf, &raft);
+	assert_int_equal(raft.configuration_index, 1);
+	assert_int_equal(raft.configuration_uncommitted_index, 7);
+	hear(8);
+	assert_int_equal(raft.configuration.n, 3);
+	hear(6);
+	assert_int_equal(raft.configuration.n, 2);
+	assert_int_equal(raft.configuration_index, 1);
+	assert_int_equal(raft.configuration_uncommitted_index, 0);
+}
+
+static void
+of_two_that_are_cut_the_one_before_counts(void **state)
+{
+	UNUSED(state);
+	change_at(1, 2);
+	change_at(5, 3);
+	change_at(7, 4);
+	raft.configuration = members(4);
+	raft.last_applied = raft.commit_index = 1;
+	raft.configuration_index = 1;
+	raft.configuration_uncommitted_index = 7;
+	hear(7);
+	assert_int_equal(raft.configuration.n, 3);
+	assert_int_equal(raft.configuration_index, 1);
+	assert_int_equal(raft.configuration_uncommitted_index, 5);
+}
+
+static void
+one_that_only_a_snapshot_has_is_found(void **state)
+{
+	struct raft_snapshot snapshot = { .index = 4, .term = 2,
+		.configuration_index = 2 };
+
+	UNUSED(state);
+	snapshot.configuration = members(2);
+	conf_keep(&conf, &snapshot);
+	raft_configuration_close(&snapshot.configuration);
+	raft.log.offset = 4; /* entries 5 to 14 */
+	raft.log.snapshot.last_index = 4;
+	raft.log.snapshot.last_term = 2;
+	change_at(4, 3); /* stands at 8 */
+	raft.configuration = members(3);
+	raft.configuration_index = 8;
+	raft.last_applied = raft.commit_index = 4;
+	conf_start(&conf, &raft);
+	assert_int_equal(raft.configuration_index, 2);
+	assert_int_equal(raft.configuration_uncommitted_index, 8);
+	hear(5);
+	assert_int_equal(raft.configuration.n, 2);
+	assert_int_equal(raft.configuration_index, 2);
+	assert_int_equal(raft.configuration_uncommitted_index, 0);
+}
+
+/* The core ignores entries only while one of the leader's is written. */
+static void
+it_is_cut_while_the_member_takes_a_snapshot(void **state)
+{
+	UNUSED(state);
+	change_at(1, 2);
+	change_at(7, 3);
+	raft.configuration = members(3);
+	raft.configuration_index = raft.last_applied = raft.commit_index = 1;
+	raft.configuration_uncommitted_index = 7;
+	raft.snapshot.put.data = &raft;
+	hear(6);
+	assert_int_equal(raft.configuration.n, 3);
+	raft.snapshot.pending.term = 1;
+	hear(6);
+	assert_int_equal(raft.configuration.n, 2);
+}
+
+static void
+one_that_a_snapshot_passed_is_not_waited_for(void **state)
+{
+	UNUSED(state);
+	raft.configuration_uncommitted_index = 7;
+	raft.last_applied = 6;
+	assert_false(conf_is_passed(&raft));
+	raft.last_applied = 7;
+	assert_true(conf_is_passed(&raft));
+	raft.configuration_uncommitted_index = 0;
+	assert_false(conf_is_passed(&raft));
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+		TEST(what_libraft_writes_is_read),
+		TEST(after_a_start_the_newest_one_may_not_be_committed),
+		TEST(of_two_that_are_cut_the_one_before_counts),
+		TEST(one_that_only_a_snapshot_has_is_found),
+		TEST(it_is_cut_while_the_member_takes_a_snapshot),
+		TEST(one_that_a_snapshot_passed_is_not_waited_for),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

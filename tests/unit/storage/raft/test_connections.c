@@ -1,0 +1,831 @@
+/* Two ends of the members' network in one process, and strangers. */
+#include "unit/net/pki/fixture.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "storage/raft/codec.h"
+#include "storage/raft/conn.h"
+#include "storage/raft/io_shim.h"
+#include "storage/raft/connections.h"
+
+static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "the cluster's id";
+static uv_loop_t loop;
+static char base[64];
+
+static struct side {
+	uint64_t id;
+	char dir[80];
+	struct cluster_peer address;
+	struct member member;
+	struct peers *peers;
+	struct pki *pki; /* NULL = in the clear */
+	uint64_t last_index, conf_index;
+	/* what came */
+	unsigned n_messages, n_requests, n_sent;
+	int sent_status;
+	struct raft_message message;
+	struct cluster_reply *reply; /* kept, when `keep` is set */
+	bool keep, lost, removed;
+	int64_t clock_ns; /* ahead */
+	struct peers_vitals heard;
+	char notes[4096];
+} sides[3]; /* by id; 0 is not used */
+
+static struct {
+	unsigned n;
+	enum err e;
+	size_t len;
+	uint64_t sum;
+} answer;
+
+static uint64_t
+sum_of(const unsigned char *bytes, size_t len)
+{
+	uint64_t sum = 0;
+
+	for (size_t i = 0; i < len; i++)
+		sum = sum * 31 + bytes[i];
+	return sum;
+}
+
+static void
+on_message(struct raft_message *message, void *data)
+{
+	struct side *side = data;
+
+	side->n_messages++;
+	codec_free(&side->message);
+	side->message = *message;
+}
+
+/* Answers with what came, at once or when the test does. */
+static void
+on_request(uint64_t from, const unsigned char *bytes, size_t len,
+    struct cluster_reply *reply, void *data)
+{
+	struct side *side = data;
+
+	assert_int_equal(from, 3 - side->id);
+	side->n_requests++;
+	if (side->keep)
+		side->reply = reply;
+	else
+		cluster_reply(reply, bytes, len);
+}
+
+static void
+on_note(enum log_level level, const char *text, void *data)
+{
+	struct side *side = data;
+	size_t len = strlen(side->notes);
+
+	UNUSED(level);
+	snprintf(side->notes + len, sizeof(side->notes) - len, "%s\n", text);
+}
+
+static void
+vitals(struct peers_vitals *ret_vitals, void *data)
+{
+	const struct side *side = data;
+
+	*ret_vitals = (struct peers_vitals){ .role = CLUSTER_LEADER,
+		.term = 7, .applied_index = side->last_index, .digest = 99,
+		.last_index = side->last_index,
+		.conf_index = side->conf_index,
+		.clock_ns = clock_machine_ns() + side->clock_ns,
+		.rejoins = side->member.phase != MEMBER_WHOLE };
+}
+
+static void
+on_vitals(uint64_t from, const struct peers_vitals *vitals, void *data)
+{
+	struct side *side = data;
+
+	assert_int_equal(from, 3 - side->id);
+	if (vitals->has_clock)
+		side->heard = *vitals;
+}
+
+static void
+on_lost(const char *why, void *data)
+{
+	on_note(LOG_ERROR, why, data);
+	((struct side *)data)->lost = true;
+}
+
+static void
+on_removed(const char *why, void *data)
+{
+	on_note(LOG_ERROR, why, data);
+	((struct side *)data)->removed = true;
+}
+
+static const struct peers_events events = {
+	.on_message = on_message,
+	.on_request = on_request,
+	.on_note = on_note,
+	.vitals = vitals,
+	.on_vitals = on_vitals,
+	.on_lost = on_lost,
+	.on_removed = on_removed,
+};
+
+static unsigned
+free_port(void)
+{
+	struct sockaddr_in in = { .sin_family = AF_INET };
+	socklen_t len = sizeof(in);
+	int fd = socket(AF_INET, SOCK_STREAM, 0);
+
+	in.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+	assert_int_equal(bind(fd, (struct sockaddr *)&in, sizeof(in)), 0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&in, &len), 0);
+	close(fd);
+	return ntohs(in.sin_port);
+}
+
+/* It knows the other one, if `n` is 1. */
+static void
+start_with(struct side *side, size_t n)
+{
+	struct net_address listen;
+
+	strcpy(side->member.address, side->address.address);
+
+	assert_int_equal(net_address_parse(side->address.address, &listen,
+	    NULL), OK);
+	assert_int_equal(member_start(&side->member, NULL), OK);
+	assert_int_equal(peers_new(&loop, &side->member, &listen, side->pki,
+	    &sides[3 - side->id].address, n, &events, side, &side->peers,
+	    NULL), OK);
+}
+
+static void
+start(struct side *side)
+{
+	start_with(side, 1);
+}
+
+/* Closes, lets the loop see it, and forgets. */
+static void
+stop(struct side *side)
+{
+	if (side->peers != NULL) {
+		peers_close(side->peers);
+		for (int i = 0; i < 10; i++)
+			uv_run(&loop, UV_RUN_NOWAIT);
+		peers_turn(side->peers);
+		peers_free(side->peers);
+		side->peers = NULL;
+	}
+	member_fini(&side->member);
+}
+
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	guard_heap_install();
+	uv_loop_init(&loop);
+	memset(sides, 0, sizeof(sides));
+	memset(&answer, 0, sizeof(answer));
+	strcpy(base, "/tmp/peers_XXXXXX");
+	if (mkdtemp(base) == NULL)
+		return -1;
+	for (uint64_t id = 1; id <= 2; id++) {
+		struct side *side = &sides[id];
+
+		side->id = side->address.id = id;
+		snprintf(side->dir, sizeof(side->dir), "%s/%" PRIu64, base, id);
+		assert_int_equal(file_make_dirs(side->dir, NULL), OK);
+		snprintf(side->address.address, sizeof(side->address.address),
+		    "127.0.0.1:%u", free_port());
+		member_make(&side->member, side->dir, cluster_id, id);
+		side->last_index = 10;
+	}
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	for (int id = 1; id <= 2; id++) {
+		stop(&sides[id]);
+		codec_free(&sides[id].message);
+	}
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	return file_remove_tree(base, NULL) == OK ? 0 : -1;
+}
+
+#define RUN_UNTIL(condition) \
+	do { \
+		int64_t end_ = clock_mono_ns() + 20 * NS_PER_S; \
+		while (!(condition)) { \
+			if (clock_mono_ns() > end_) \
+				fail_msg("never: %s", #condition); \
+			uv_run(&loop, UV_RUN_ONCE); \
+			for (int id_ = 1; id_ <= 2; id_++) \
+				if (sides[id_].peers != NULL) \
+					peers_turn(sides[id_].peers); \
+		} \
+	} while (0)
+
+static struct cluster_member
+look(uint64_t id)
+{
+	struct cluster_member members[CLUSTER_MEMBERS_MAX];
+	size_t n;
+
+	peers_status(sides[id].peers, members, &n);
+	assert_int_equal(n, 1);
+	return members[0];
+}
+
+static void
+connect_both(void)
+{
+	start(&sides[1]);
+	start(&sides[2]);
+	RUN_UNTIL(look(1).connected && look(2).connected);
+}
+
+static void
+on_sent(struct raft_io_send *req, int status)
+{
+	struct side *side = req->data;
+
+	side->n_sent++;
+	side->sent_status = status;
+}
+
+static void
+on_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+{
+	UNUSED(data);
+	answer.n++;
+	answer.e = e;
+	answer.len = len;
+	answer.sum = sum_of(bytes, len);
+}
+
+static void
+members_greet_and_ping(void **state)
+{
+	struct cluster_member member;
+
+	UNUSED(state);
+	connect_both();
+	RUN_UNTIL(look(1).term == 7);
+	member = look(1);
+	assert_int_equal(member.id, 2);
+	assert_int_equal(member.role, CLUSTER_LEADER);
+	assert_int_equal(member.applied_index, 10);
+	assert_true(member.contact_ms >= 0);
+	assert_string_equal(member.refused, "");
+}
+
+/* As when an old copy of the member was started elsewhere. */
+static void
+who_answers_is_not_who_was_refused_by_that_name(void **state)
+{
+	struct peer *peer;
+
+	UNUSED(state);
+	connect_both();
+	peer = peers_get(sides[1].peers, 2);
+	snprintf(peer->refused, sizeof(peer->refused), "another process");
+	RUN_UNTIL(look(1).refused[0] == 0);
+}
+
+static void
+messages_arrive_with_their_sender(void **state)
+{
+	struct raft_message message = { .type = RAFT_IO_REQUEST_VOTE,
+		.server_id = 2 };
+	struct raft_io_send req = { .data = &sides[1] };
+
+	UNUSED(state);
+	start(&sides[1]);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
+	    RAFT_NOCONNECTION);
+	stop(&sides[1]);
+	connect_both();
+	message.request_vote.term = 42;
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
+	    0);
+	assert_int_equal(sides[1].n_sent, 0); /* never from within */
+	RUN_UNTIL(sides[2].n_messages == 1 && sides[1].n_sent == 1);
+	assert_int_equal(sides[2].message.server_id, 1);
+	assert_int_equal(sides[2].message.request_vote.term, 42);
+}
+
+/* Else the core would go on where it was with the log that is gone. */
+static void
+the_first_entries_for_one_that_is_back_fail(void **state)
+{
+	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES,
+		.server_id = 2 };
+	struct raft_io_send req = { .data = &sides[1] };
+
+	UNUSED(state);
+	connect_both();
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
+	    0);
+	RUN_UNTIL(sides[2].n_messages == 1 && sides[1].n_sent == 1);
+	assert_int_equal(sides[1].sent_status, 0);
+	stop(&sides[2]);
+	RUN_UNTIL(!look(1).connected);
+	start(&sides[2]);
+	RUN_UNTIL(look(1).connected);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
+	    0);
+	RUN_UNTIL(sides[1].n_sent == 2);
+	assert_int_equal(sides[1].sent_status, RAFT_NOCONNECTION);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
+	    0);
+	RUN_UNTIL(sides[2].n_messages == 2 && sides[1].n_sent == 3);
+	assert_int_equal(sides[1].sent_status, 0);
+}
+
+static void
+a_snapshot_of_many_frames_lets_other_messages_pass(void **state)
+{
+	static unsigned char bytes[5 << 20];
+	struct raft_message message = { .type = RAFT_IO_INSTALL_SNAPSHOT,
+		.server_id = 2 };
+	struct raft_message vote = { .type = RAFT_IO_REQUEST_VOTE,
+		.server_id = 2 };
+	struct raft_install_snapshot *install = &message.install_snapshot;
+	struct raft_io_send req = { .data = &sides[1] };
+	struct raft_io_send vote_req = { .data = &sides[2] };
+
+	UNUSED(state);
+	for (size_t i = 0; i < sizeof(bytes); i++)
+		bytes[i] = (unsigned char)(i * 7 >> 3);
+	connect_both();
+	install->term = 1;
+	install->last_index = 5;
+	install->last_term = 1;
+	install->data = (struct raft_buffer){ bytes, sizeof(bytes) };
+	raft_configuration_init(&install->conf);
+	assert_int_equal(raft_configuration_add(&install->conf, 1, "a",
+	    RAFT_VOTER), 0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
+	    0);
+	/* One at a time; what is sent meanwhile overtakes it. */
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
+	    RAFT_NOCONNECTION);
+	assert_int_equal(peers_send(sides[1].peers, &vote_req, &vote, on_sent),
+	    0);
+	RUN_UNTIL(sides[2].n_messages == 1);
+	assert_int_equal(sides[2].message.type, RAFT_IO_REQUEST_VOTE);
+	RUN_UNTIL(sides[2].n_messages == 2);
+	assert_int_equal(sides[2].message.type, RAFT_IO_INSTALL_SNAPSHOT);
+	assert_int_equal(sides[2].message.install_snapshot.data.len,
+	    sizeof(bytes));
+	assert_memory_equal(sides[2].message.install_snapshot.data.base, bytes,
+	    sizeof(bytes));
+	RUN_UNTIL(sides[1].n_sent == 1);
+	assert_int_equal(sides[1].sent_status, 0);
+	raft_configuration_close(&install->conf);
+}
+
+static void
+a_lost_connection_ends_a_snapshot_being_sent(void **state)
+{
+	static unsigned char bytes[64 << 20];
+	struct raft_message message = { .type = RAFT_IO_INSTALL_SNAPSHOT,
+		.server_id = 2 };
+	struct raft_install_snapshot *install = &message.install_snapshot;
+	struct raft_io_send req = { .data = &sides[1] };
+
+	UNUSED(state);
+	connect_both();
+	install->term = install->last_term = install->last_index = 1;
+	install->data = (struct raft_buffer){ bytes, sizeof(bytes) };
+	raft_configuration_init(&install->conf);
+	assert_int_equal(raft_configuration_add(&install->conf, 1, "a",
+	    RAFT_VOTER), 0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
+	    0);
+	peers_close(sides[2].peers);
+	RUN_UNTIL(sides[1].n_sent == 1);
+	assert_int_equal(sides[1].sent_status, RAFT_NOCONNECTION);
+	raft_configuration_close(&install->conf);
+}
+
+static void
+requests_of_every_size_are_answered(void **state)
+{
+	static unsigned char bytes[CLUSTER_REQUEST_MAX + 1];
+	const size_t sizes[] = { 0, 1, 1 << 20, (1 << 20) - 12, 3 << 20,
+		CLUSTER_REQUEST_MAX };
+
+	UNUSED(state);
+	for (size_t i = 0; i < sizeof(bytes); i++)
+		bytes[i] = (unsigned char)(i * 5 >> 2);
+	connect_both();
+	for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
+		answer.n = 0;
+		assert_int_equal(peers_request(sides[1].peers, 2, bytes,
+		    sizes[i], 10000, on_answer, NULL), OK);
+		RUN_UNTIL(answer.n == 1);
+		assert_int_equal(answer.e, OK);
+		assert_int_equal(answer.len, sizes[i]);
+		assert_true(answer.sum == sum_of(bytes, sizes[i]));
+	}
+	assert_int_equal(peers_request(sides[1].peers, 2, bytes,
+	    sizeof(bytes), 1000, on_answer, NULL), ERR_LIMIT);
+	assert_int_equal(peers_request(sides[1].peers, 9, bytes, 1, 1000,
+	    on_answer, NULL), ERR_NOTFOUND);
+}
+
+static void
+a_request_without_an_answer_times_out(void **state)
+{
+	UNUSED(state);
+	connect_both();
+	sides[2].keep = true;
+	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 50,
+	    on_answer, NULL), OK);
+	RUN_UNTIL(answer.n == 1);
+	assert_int_equal(answer.e, ERR_TIMEOUT);
+	/* A late answer finds nobody. */
+	RUN_UNTIL(sides[2].reply != NULL);
+	cluster_reply(sides[2].reply, "late", 4);
+	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 5000,
+	    on_answer, NULL), OK);
+	sides[2].keep = false;
+	RUN_UNTIL(answer.n == 2);
+	assert_int_equal(answer.e, OK);
+}
+
+static void
+a_lost_connection_ends_requests_and_keeps_replies_harmless(void **state)
+{
+	UNUSED(state);
+	connect_both();
+	sides[2].keep = true;
+	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 20000,
+	    on_answer, NULL), OK);
+	RUN_UNTIL(sides[2].reply != NULL);
+	peers_close(sides[1].peers);
+	RUN_UNTIL(answer.n == 1);
+	assert_int_equal(answer.e, ERR_TIMEOUT);
+	RUN_UNTIL(!look(2).connected);
+	for (int i = 0; i < 10; i++)
+		uv_run(&loop, UV_RUN_NOWAIT);
+	cluster_reply(sides[2].reply, "late", 4);
+}
+
+static void
+another_cluster_is_told_that_it_is_refused(void **state)
+{
+	UNUSED(state);
+	sides[2].member.cluster_id[0] ^= 1;
+	start(&sides[1]);
+	start(&sides[2]);
+	RUN_UNTIL(strstr(sides[1].notes, "belongs to another cluster") != NULL);
+	RUN_UNTIL(strstr(sides[2].notes, "refuses us") != NULL);
+	assert_false(look(1).connected);
+	assert_true(look(1).refused[0] != 0);
+}
+
+static void
+a_log_that_became_shorter_is_lost(void **state)
+{
+	struct cluster_peer group[CLUSTER_MEMBERS_MAX];
+
+	UNUSED(state);
+	connect_both();
+	member_note_acked(&sides[1].member, 2, 10);
+	stop(&sides[2]);
+	sides[2].last_index = 9;
+	start(&sides[2]);
+	RUN_UNTIL(strstr(sides[1].notes, "it acknowledged 10") != NULL);
+	assert_false(look(1).connected);
+	RUN_UNTIL(sides[2].lost);
+	/* It knows from whom it can begin anew. */
+	assert_int_equal(member_load_group(sides[2].dir, group), 2);
+	assert_int_equal(group[0].id, 1);
+	assert_string_equal(group[0].address, sides[1].address.address);
+	assert_string_equal(group[1].address, sides[2].address.address);
+}
+
+/* The first one's disk is from before the second one began anew: it would have it
+ * do so again, and nobody would be left who has everything. */
+static void
+an_old_disk_has_nobody_begin_anew(void **state)
+{
+	struct side *old = &sides[1], *other = &sides[2];
+	char right[NET_ADDRESS_TEXT_MAX];
+	struct member copy;
+
+	UNUSED(state);
+	connect_both();
+	stop(old);
+	copy = old->member;
+	stop(other);
+	member_make(&other->member, other->dir, cluster_id, 2);
+	other->member.phase = MEMBER_REJOINS;
+	connect_both();
+	stop(old);
+	stop(other);
+	other->member.phase = MEMBER_WHOLE;
+	old->member = copy;
+	/* Only the second one dials: the first one judges before it. */
+	strcpy(right, other->address.address);
+	snprintf(other->address.address, sizeof(right), "127.0.0.1:%u",
+	    free_port());
+	start(old);
+	strcpy(other->address.address, right);
+	start(other);
+	RUN_UNTIL(strstr(other->notes, "older copy") != NULL);
+	for (int i = 0; i < 20; i++)
+		uv_run(&loop, UV_RUN_ONCE);
+	assert_false(other->lost);
+}
+
+/* The second one knows of members that came since, itself for instance. */
+static void
+who_knows_newer_members_is_let_in(void **state)
+{
+	UNUSED(state);
+	sides[1].conf_index = 5;
+	sides[2].conf_index = 9;
+	start_with(&sides[1], 0);
+	start(&sides[2]);
+	RUN_UNTIL(look(2).connected);
+	RUN_UNTIL(look(1).connected);
+	/* One from in between does not name it yet. */
+	sides[1].conf_index = 7;
+	peers_set(sides[1].peers, NULL, 0, 7, true);
+	assert_true(peers_has(sides[1].peers, 2));
+	peers_set(sides[1].peers, NULL, 0, 9, true);
+	assert_false(peers_has(sides[1].peers, 2));
+}
+
+/* It is not where the first one was told; only it knows. */
+static void
+a_member_that_moved_is_found(void **state)
+{
+	char before[NET_ADDRESS_TEXT_MAX];
+
+	UNUSED(state);
+	connect_both();
+	strcpy(before, sides[2].address.address);
+	stop(&sides[2]);
+	RUN_UNTIL(!look(1).connected);
+	snprintf(sides[2].address.address, sizeof(before), "127.0.0.1:%u",
+	    free_port());
+	start(&sides[2]);
+	RUN_UNTIL(look(1).connected && look(2).connected);
+	assert_string_equal(look(1).address, sides[2].address.address);
+	/* What the configuration says does not count for more. */
+	strcpy(sides[2].address.address, before);
+	peers_set(sides[1].peers, &sides[2].address, 1, 9, true);
+	assert_true(look(1).connected);
+	/* But there it is looked for again. */
+	stop(&sides[2]);
+	start(&sides[2]);
+	RUN_UNTIL(look(1).connected && look(2).connected);
+	assert_string_equal(look(1).address, before);
+}
+
+/* The first one hears of it only from the cluster. */
+static void
+a_new_address_in_the_configuration_is_dialed(void **state)
+{
+	struct cluster_peer is = sides[2].address;
+
+	UNUSED(state);
+	snprintf(sides[2].address.address, sizeof(is.address), "127.0.0.1:%u",
+	    free_port());
+	start(&sides[1]);
+	sides[2].address = is;
+	start_with(&sides[2], 0);
+	peers_set(sides[1].peers, &is, 1, 9, true);
+	RUN_UNTIL(strstr(sides[1].notes, "refuses us") != NULL);
+}
+
+static void
+who_is_no_member_any_more_hears_it(void **state)
+{
+	UNUSED(state);
+	sides[1].conf_index = sides[2].conf_index = 5;
+	connect_both();
+	sides[1].conf_index = 9;
+	peers_set(sides[1].peers, NULL, 0, 9, false); /* not sure yet */
+	assert_true(look(1).connected);
+	peers_set(sides[1].peers, NULL, 0, 9, true);
+	RUN_UNTIL(sides[2].removed);
+	/* And again, if it comes back. */
+	sides[2].removed = false;
+	stop(&sides[2]);
+	start(&sides[2]);
+	RUN_UNTIL(sides[2].removed);
+	assert_non_null(strstr(sides[2].notes, "or no more"));
+}
+
+static void
+who_joins_learns_which_cluster_it_is(void **state)
+{
+	struct member loaded;
+
+	UNUSED(state);
+	memset(sides[2].member.cluster_id, 0, CLUSTER_ID_SIZE);
+	sides[2].last_index = 0;
+	sides[1].conf_index = 5;
+	start_with(&sides[1], 0);
+	start(&sides[2]);
+	RUN_UNTIL(strstr(sides[2].notes, "regent cluster add 2 127.0.0.1:") !=
+	    NULL);
+	assert_false(sides[2].removed);
+	peers_set(sides[1].peers, &sides[2].address, 1, 9, false);
+	RUN_UNTIL(look(2).connected && look(1).connected);
+	assert_memory_equal(sides[2].member.cluster_id, cluster_id,
+	    CLUSTER_ID_SIZE);
+	assert_int_equal(member_load(&loaded, sides[2].dir, NULL), OK);
+	assert_false(member_joins(&loaded));
+}
+
+static void
+members_tell_what_time_it_is(void **state)
+{
+	UNUSED(state);
+	sides[2].clock_ns = 3600 * NS_PER_S;
+	connect_both();
+	RUN_UNTIL(sides[1].heard.has_clock && sides[2].heard.has_clock);
+	assert_true(llabs(sides[1].heard.clock_ns - 3600 * NS_PER_S) <
+	    NS_PER_S);
+	assert_true(llabs(sides[2].heard.clock_ns) < NS_PER_S);
+	assert_int_equal(sides[1].heard.digest, 99);
+}
+
+/* What a stranger sends; the side must close and live. */
+static void
+expect_closed(const void *bytes, size_t len)
+{
+	struct net_address address;
+	char back[1024];
+	ssize_t n = 1;
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+	int64_t end = clock_mono_ns() + 8 * NS_PER_S;
+
+	assert_int_equal(net_address_parse(sides[1].address.address, &address,
+	    NULL), OK);
+	IGNORED(connect(fd, (struct sockaddr *)&address.sockaddr,
+	    address.len) != 0);
+	for (int i = 0; i < 20; i++)
+		uv_run(&loop, UV_RUN_NOWAIT);
+	assert_int_equal(write(fd, bytes, len), (ssize_t)len);
+	while (n != 0 && clock_mono_ns() < end) {
+		uv_run(&loop, UV_RUN_ONCE);
+		n = read(fd, back, sizeof(back));
+		if (n < 0 && errno == ECONNRESET)
+			n = 0;
+	}
+	assert_int_equal(n, 0);
+	close(fd);
+}
+
+static void
+strangers_are_closed(void **state)
+{
+	static const struct {
+		const char *bytes;
+		size_t len;
+	} texts[] = {
+#define TEXT(s) { s, sizeof(s) - 1 }
+		TEXT("GET / HTTP/1.0\r\n\r\n"), /* a length of 1.2 GiB */
+		TEXT("\0\0\0\0"),
+		TEXT("\0\0\0\4\4\1\0\0"), /* another version */
+		TEXT("\0\0\0\4\3\1\0\0"), /* a hello without a claim */
+		TEXT("\0\0\0\4\3\2\0\0"), /* a welcome that nobody asked for */
+		TEXT("\0\0\0\4\3\6\0\0"), /* a Raft message before a hello */
+		TEXT("\0\0\0\4\3\377\0\0"),
+	};
+
+	UNUSED(state);
+	start(&sides[1]);
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+		expect_closed(texts[i].bytes, texts[i].len);
+	assert_non_null(strstr(sides[1].notes, "version 4 of the protocol"));
+	/* And members still get through. */
+	start(&sides[2]);
+	RUN_UNTIL(look(1).connected && look(2).connected);
+}
+
+static void
+other_machines_are_not_dialed_in_the_clear(void **state)
+{
+	struct cluster_peer far = { .id = 2, .address = "10.0.0.1:1" };
+	struct net_address listen;
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(net_address_parse(sides[1].address.address, &listen,
+	    NULL), OK);
+	assert_int_equal(peers_new(&loop, &sides[1].member, &listen, NULL,
+	    &far, 1, &events, &sides[1], &sides[1].peers, &diag), ERR_DENIED);
+	assert_non_null(strstr(diag.text, "--pki"));
+}
+
+/* Both with certificates, of which the second one's says `name`. */
+static void
+start_as(struct made *made, const char *name)
+{
+	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	made_issue(made, "ours", name, MADE_YEAR / 2, "two");
+	sides[1].pki = made_open(made, "one");
+	sides[2].pki = made_open(made, "two");
+	start(&sides[1]);
+	start(&sides[2]);
+}
+
+static void
+forget_credentials(void **state)
+{
+	for (int id = 1; id <= 2; id++) {
+		stop(&sides[id]);
+		uv_run(&loop, UV_RUN_NOWAIT);
+		pki_close(sides[id].pki);
+		sides[id].pki = NULL;
+	}
+	made_teardown(state);
+}
+
+static void
+members_with_certificates_know_each_other(void **state)
+{
+	made_setup(state);
+	start_as(*state, "member/2");
+	RUN_UNTIL(look(1).connected && look(2).connected);
+	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 10000,
+	    on_answer, NULL), OK);
+	RUN_UNTIL(answer.n == 1);
+	assert_int_equal(answer.e, OK);
+	forget_credentials(state);
+}
+
+/* Whatever he claims: it is his certificate that counts. */
+static void
+whose_certificate_is_anothers_is_refused(void **state)
+{
+	static const char *const names[] = { "member/3", "agent/eu/n2",
+		"operator/ann" };
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+		made_setup(state);
+		start_as(*state, names[i]);
+		RUN_UNTIL(strstr(sides[1].notes, names[i]) != NULL);
+		RUN_UNTIL(look(1).refused[0] != 0 && look(2).refused[0] != 0);
+		for (int k = 0; k < 50; k++)
+			uv_run(&loop, UV_RUN_ONCE);
+		assert_false(look(1).connected || look(2).connected);
+		assert_int_equal(sides[1].member.n_peers, 0);
+		forget_credentials(state);
+		sides[1].notes[0] = sides[2].notes[0] = 0;
+	}
+}
+
+int
+main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(members_greet_and_ping),
+		TEST(who_answers_is_not_who_was_refused_by_that_name),
+		TEST(messages_arrive_with_their_sender),
+		TEST(the_first_entries_for_one_that_is_back_fail),
+		TEST(a_snapshot_of_many_frames_lets_other_messages_pass),
+		TEST(a_lost_connection_ends_a_snapshot_being_sent),
+		TEST(requests_of_every_size_are_answered),
+		TEST(a_request_without_an_answer_times_out),
+		TEST(a_lost_connection_ends_requests_and_keeps_replies_harmless),
+		TEST(another_cluster_is_told_that_it_is_refused),
+		TEST(a_log_that_became_shorter_is_lost),
+		TEST(an_old_disk_has_nobody_begin_anew),
+		TEST(who_knows_newer_members_is_let_in),
+		TEST(a_member_that_moved_is_found),
+		TEST(a_new_address_in_the_configuration_is_dialed),
+		TEST(who_is_no_member_any_more_hears_it),
+		TEST(who_joins_learns_which_cluster_it_is),
+		TEST(members_tell_what_time_it_is),
+		TEST(strangers_are_closed),
+		TEST(other_machines_are_not_dialed_in_the_clear),
+		TEST(members_with_certificates_know_each_other),
+		TEST(whose_certificate_is_anothers_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

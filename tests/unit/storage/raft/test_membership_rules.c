@@ -1,0 +1,182 @@
+/* Which changes of the members are safe, and which one comes next. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+#include <string.h>
+
+#include "storage/raft/membership_rules.h"
+
+static struct cluster_status group;
+static struct diag diag;
+
+/* Three members, all of them there; this one, 1, leads. */
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	diag = (struct diag){ 0 };
+	group = (struct cluster_status){ .id = 1, .leader_id = 1,
+		.last_index = 9000, .commit_index = 9000, .n_members = 3 };
+	for (unsigned i = 0; i < group.n_members; i++) {
+		group.members[i] = (struct cluster_member){ .id = i + 1,
+			.connected = true, .last_index = 9000 };
+		snprintf(group.members[i].address,
+		    sizeof(group.members[i].address), "127.0.0.1:%u", 7001 + i);
+	}
+	return 0;
+}
+
+static void
+newcomer(enum cluster_part part, uint64_t last_index)
+{
+	group.members[group.n_members++] = (struct cluster_member){ .id = 4,
+		.address = "127.0.0.1:7004", .connected = true, .part = part,
+		.last_index = last_index };
+}
+
+static enum err
+add(uint64_t id, const char *address, bool local)
+{
+	struct cluster_peer peer = { .id = id };
+
+	snprintf(peer.address, sizeof(peer.address), "%s", address);
+	return change_may_add(&group, &peer, local, &diag);
+}
+
+static void
+a_member_has_an_id_and_a_place_of_its_own(void **state)
+{
+	UNUSED(state);
+	assert_int_equal(add(4, "127.0.0.1:7004", true), OK);
+	assert_int_equal(add(4, "10.0.0.4:7414", false), OK);
+	assert_int_equal(add(4, "10.0.0.4:7414", true), ERR_INVAL);
+	assert_non_null(strstr(diag.text, "--pki"));
+	assert_int_equal(add(0, "127.0.0.1:7004", true), ERR_INVAL);
+	assert_int_equal(add(3, "127.0.0.1:7004", true), ERR_EXISTS);
+	assert_int_equal(add(4, "127.0.0.1:7002", true), ERR_EXISTS);
+	assert_non_null(strstr(diag.text, "member 2 is at"));
+	assert_int_not_equal(add(4, "nowhere", true), OK);
+	group.n_members = CLUSTER_MEMBERS_MAX;
+	assert_int_equal(add(99, "127.0.0.1:7099", true), ERR_LIMIT);
+}
+
+static void
+nobody_is_removed_whom_the_others_need(void **state)
+{
+	UNUSED(state);
+	assert_int_equal(change_may_remove(&group, 3, &diag), OK);
+	assert_int_equal(change_may_remove(&group, 9, &diag), ERR_NOTFOUND);
+	group.members[1].connected = false;
+	assert_int_equal(change_may_remove(&group, 3, &diag), ERR_REFUSED);
+	assert_non_null(strstr(diag.text, "only 1 of 2"));
+	assert_non_null(strstr(diag.text, "member 2"));
+	/* The one that is away may go. */
+	assert_int_equal(change_may_remove(&group, 2, &diag), OK);
+	/* Whoever does not vote may always go. */
+	newcomer(CLUSTER_LEARNER, 0);
+	assert_int_equal(change_may_remove(&group, 4, &diag), OK);
+	group.n_members = 1;
+	assert_int_equal(change_may_remove(&group, 1, &diag), ERR_REFUSED);
+	assert_non_null(strstr(diag.text, "the last one"));
+}
+
+static void
+one_that_differs_or_begins_anew_is_not_counted_on(void **state)
+{
+	UNUSED(state);
+	group.members[1].rejoins = true;
+	assert_int_equal(change_may_remove(&group, 3, &diag), ERR_REFUSED);
+	assert_int_equal(change_may_lead(&group, 2, &diag), ERR_REFUSED);
+	group.members[1].rejoins = false;
+	group.members[1].differs_at = 7;
+	assert_int_equal(change_may_remove(&group, 3, &diag), ERR_REFUSED);
+	assert_int_equal(change_heir(&group), 3);
+}
+
+static void
+who_is_there_and_has_most_takes_over(void **state)
+{
+	UNUSED(state);
+	group.members[1].last_index = 8000;
+	assert_int_equal(change_heir(&group), 3);
+	group.members[2].connected = false;
+	assert_int_equal(change_heir(&group), 2);
+	assert_int_equal(change_may_lead(&group, 3, &diag), ERR_REFUSED);
+	group.members[1].connected = false;
+	newcomer(CLUSTER_LEARNER, 9000);
+	assert_int_equal(change_heir(&group), 0);
+	assert_int_equal(change_may_lead(&group, 4, &diag), ERR_REFUSED);
+	assert_int_equal(change_may_lead(&group, 5, &diag), ERR_NOTFOUND);
+}
+
+static void
+a_newcomer_learns_and_then_votes(void **state)
+{
+	enum cluster_part part;
+	uint64_t id;
+
+	UNUSED(state);
+	assert_false(change_next(&group, &id, &part));
+	newcomer(CLUSTER_SPARE, 0);
+	group.members[3].connected = false;
+	assert_false(change_next(&group, &id, &part));
+	group.members[3].connected = true;
+	assert_true(change_next(&group, &id, &part));
+	assert_int_equal(id, 4);
+	assert_int_equal(part, CLUSTER_LEARNER);
+	group.members[3].part = CLUSTER_LEARNER;
+	assert_false(change_next(&group, &id, &part));
+	group.members[3].last_index = 9000 - CHANGE_NEAR;
+	assert_true(change_next(&group, &id, &part));
+	assert_int_equal(part, CLUSTER_VOTER);
+	group.members[3].rejoins = true;
+	assert_false(change_next(&group, &id, &part));
+}
+
+static void
+nobody_votes_where_that_would_leave_too_few(void **state)
+{
+	enum cluster_part part;
+	uint64_t id;
+
+	UNUSED(state);
+	newcomer(CLUSTER_LEARNER, 9000);
+	group.members[1].connected = false;
+	assert_true(change_next(&group, &id, &part)); /* 3 of 4 */
+	group.members[2].connected = false;
+	assert_false(change_next(&group, &id, &part)); /* 2 of 4 */
+}
+
+/* The second one was let vote by the others, and then the third one is to go. */
+static void
+the_next_change_waits_for_those_who_do_not_know_that_they_vote(void **state)
+{
+	UNUSED(state);
+	group.members[1].last_index = 8999;
+	assert_true(change_is_known(&group, 0, 9000));
+	assert_false(change_is_known(&group, 3, 9000));
+	group.members[1].last_index = 9000;
+	assert_true(change_is_known(&group, 3, 9000));
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup(name, setup)
+		TEST(a_member_has_an_id_and_a_place_of_its_own),
+		TEST(nobody_is_removed_whom_the_others_need),
+		TEST(one_that_differs_or_begins_anew_is_not_counted_on),
+		TEST(who_is_there_and_has_most_takes_over),
+		TEST(a_newcomer_learns_and_then_votes),
+		TEST(nobody_votes_where_that_would_leave_too_few),
+		TEST(the_next_change_waits_for_those_who_do_not_know_that_they_vote),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

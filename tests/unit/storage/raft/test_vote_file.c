@@ -1,0 +1,134 @@
+/* Term and vote outlast damage of the files that raft_uv keeps them in. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "storage/raft/vote_file.h"
+
+static char dir[64];
+
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	strcpy(dir, "/tmp/vote_XXXXXX");
+	return mkdtemp(dir) == NULL ? -1 : 0;
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	return file_remove_tree(dir, NULL) == OK ? 0 : -1;
+}
+
+/* As raft_uv writes it. */
+static void
+write_metadata(int file, unsigned char version, unsigned char term,
+    unsigned char vote)
+{
+	char bytes[32] = { 1 }, path[100];
+
+	bytes[8] = (char)version;
+	bytes[16] = (char)term;
+	bytes[24] = (char)vote;
+	snprintf(path, sizeof(path), "%s/metadata%d", dir, file);
+	assert_int_equal(file_write_atomic(path, bytes, sizeof(bytes), NULL),
+	    OK);
+}
+
+static void
+expect(uint64_t term, uint64_t voted_for, bool mended)
+{
+	struct vote vote;
+	bool was_mended;
+
+	assert_int_equal(vote_open(dir, false, &vote, &was_mended, NULL), OK);
+	assert_int_equal(vote.term, term);
+	assert_int_equal(vote.voted_for, voted_for);
+	assert_int_equal(was_mended, mended);
+}
+
+static void
+what_was_written_last_counts(void **state)
+{
+	const struct vote vote = { 9, 2 };
+
+	UNUSED(state);
+	assert_int_equal(vote_save(dir, &vote, NULL), OK);
+	write_metadata(1, 5, 9, 2);
+	write_metadata(2, 4, 9, 0);
+	expect(9, 2, false);
+	/* A bit of the term flips; then one of the version, so that an old
+	 * vote seems to be the newer one; then both are gone. */
+	write_metadata(1, 5, 73, 2);
+	expect(9, 2, true);
+	expect(9, 2, false);
+	write_metadata(2, 2, 9, 0);
+	expect(9, 2, true);
+	expect(9, 2, false);
+}
+
+static void
+a_damaged_vote_is_told(void **state)
+{
+	const struct vote vote = { 9, 2 };
+	struct buf bytes = { 0 };
+	struct diag diag = { 0 };
+	struct vote read;
+	char path[100];
+	bool mended;
+
+	UNUSED(state);
+	write_metadata(1, 5, 9, 2);
+	assert_int_equal(vote_open(dir, false, &read, &mended, &diag),
+	    ERR_CORRUPT);
+	assert_non_null(strstr(diag.text, "/vote is gone"));
+	assert_int_equal(vote_save(dir, &vote, NULL), OK);
+	snprintf(path, sizeof(path), "%s/vote", dir);
+	assert_int_equal(file_read(path, 4096, &bytes, NULL), OK);
+	bytes.data[5] ^= 1;
+	assert_int_equal(file_write_atomic(path, bytes.data, bytes.len, NULL),
+	    OK);
+	buf_fini(&bytes);
+	assert_int_equal(vote_open(dir, false, &read, &mended, &diag),
+	    ERR_CORRUPT);
+	assert_non_null(strstr(diag.text, "/vote is damaged"));
+	assert_non_null(strstr(diag.text, "regentd rejoin"));
+}
+
+static void
+a_directory_of_the_version_before_goes_on(void **state)
+{
+	struct vote vote;
+	bool mended;
+
+	UNUSED(state);
+	write_metadata(1, 5, 9, 2);
+	write_metadata(2, 6, 10, 3);
+	assert_int_equal(vote_open(dir, true, &vote, &mended, NULL), OK);
+	assert_int_equal(vote.term, 10);
+	assert_false(mended);
+	expect(10, 3, false);
+}
+
+int
+main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(what_was_written_last_counts),
+		TEST(a_damaged_vote_is_told),
+		TEST(a_directory_of_the_version_before_goes_on),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
