@@ -72,15 +72,15 @@ run(const struct agent_config *config)
 	tell(&agent);
 	net_loop_prompt();
 	daemon_notify("READY=1");
-	IGNORED(uv_run(&agent.loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_DEFAULT));
 	agent_close(&agent);
 	daemon_signals_free(agent.signals);
 	while (rounds-- > 0)
-		IGNORED(uv_run(&agent.loop, UV_RUN_NOWAIT));
+		IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_NOWAIT));
 	log_info("stopped");
 	/* A thread that nng lost (net/sp/client.c) must not hold up the end. */
-	IGNORED(signal(SIGALRM, leave) == SIG_ERR);
-	IGNORED(alarm(EXIT_S) != 0);
+	IGNORE_RESULT(signal(SIGALRM, leave));
+	IGNORE_RESULT(alarm(EXIT_S));
 	return STATUS_OK;
 }
 
@@ -114,7 +114,7 @@ main(int argc, char **argv)
 		status = complain(&diag, STATUS_FAILED);
 		goto out;
 	}
-	IGNORED(log_format_parse(config.log_format, &format));
+	IGNORE_RESULT(log_format_parse(config.log_format, &format));
 	mem_settle();
 	log_init("regent-agent", format, config.verbose ? LOG_DEBUG : LOG_INFO);
 	status = enrol_first(arena, &config, &diag) == OK ?

@@ -55,7 +55,6 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/test_scenario.def \
 	src/api/row/test_step.def \
 	src/api/row/token.def \
-	src/api/row/told.def \
 	src/api/row/version.def \
 	src/api/row/window.def \
 	src/api/row/write.c \

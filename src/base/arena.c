@@ -254,7 +254,7 @@ arena_printf(struct arena *arena, const char *fmt, ...)
 	if ((size_t)len < sizeof(near))
 		memcpy(text, near, (size_t)len + 1);
 	else
-		IGNORED(vsnprintf(text, (size_t)len + 1, fmt, again));
+		IGNORE_RESULT(vsnprintf(text, (size_t)len + 1, fmt, again));
 	va_end(again);
 	return text;
 }

@@ -52,9 +52,9 @@ static PRINTF_LIKE(6, 0) void diag_fill(struct diag *diag, enum err e,
 	diag->code = e;
 	diag->row = row;
 	diag->col = col;
-	IGNORED(snprintf(diag->file, sizeof(diag->file), "%s",
+	IGNORE_RESULT(snprintf(diag->file, sizeof(diag->file), "%s",
 	    file == NULL ? "" : file));
-	IGNORED(vsnprintf(diag->text, sizeof(diag->text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(diag->text, sizeof(diag->text), fmt, ap));
 	/* A name may be any bytes, and a text may be cut within a character:
 	 * whoever passes this on must be able to rely on UTF-8. */
 	utf8_mend(diag->file);
@@ -96,16 +96,16 @@ void
 diag_format(const struct diag *diag, char *out, size_t size)
 {
 	if (diag->file[0] != '\0' && diag->row != 0 && diag->col == 0)
-		IGNORED(snprintf(out, size, "%s:%u: %s", diag->file, diag->row,
+		IGNORE_RESULT(snprintf(out, size, "%s:%u: %s", diag->file, diag->row,
 		    diag->text));
 	else if (diag->file[0] != '\0' && diag->row != 0)
-		IGNORED(snprintf(out, size, "%s:%u:%u: %s", diag->file,
+		IGNORE_RESULT(snprintf(out, size, "%s:%u:%u: %s", diag->file,
 		    diag->row, diag->col, diag->text));
 	else if (diag->file[0] != '\0')
-		IGNORED(snprintf(out, size, "%s: %s", diag->file, diag->text));
+		IGNORE_RESULT(snprintf(out, size, "%s: %s", diag->file, diag->text));
 	else if (diag->row != 0)
-		IGNORED(snprintf(out, size, "%u:%u: %s", diag->row, diag->col,
+		IGNORE_RESULT(snprintf(out, size, "%u:%u: %s", diag->row, diag->col,
 		    diag->text));
 	else
-		IGNORED(snprintf(out, size, "%s", diag->text));
+		IGNORE_RESULT(snprintf(out, size, "%s", diag->text));
 }

@@ -195,7 +195,7 @@ file_write_beside(const char *beside, mode_t mode, const void *p, size_t len,
 	int fd;
 
 	/* Neither is written to what somebody put there, nor where a link leads. */
-	IGNORED(unlink(beside) != 0);
+	IGNORE_RESULT(unlink(beside));
 	fd = open(beside, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return file_fail(diag, beside);
@@ -218,7 +218,7 @@ file_replace(const char *path, mode_t mode, const void *p, size_t len,
 	if (snprintf(beside, sizeof(beside), "%s.new", path) >=
 	    (int)sizeof(beside))
 		return err_at(diag, ERR_LIMIT, path, 0, 0, "path too long");
-	IGNORED(snprintf(parent, sizeof(parent), "%s", path));
+	IGNORE_RESULT(snprintf(parent, sizeof(parent), "%s", path));
 	e = file_write_beside(beside, mode, p, len, diag);
 	if (e != OK)
 		goto out;
@@ -228,7 +228,7 @@ file_replace(const char *path, mode_t mode, const void *p, size_t len,
 	}
 	return file_sync_dir(dirname(parent), diag);
 out:
-	IGNORED(unlink(beside));
+	IGNORE_RESULT(unlink(beside));
 	return e;
 }
 
@@ -291,7 +291,6 @@ file_close_others(int keep)
 	int first = MAX(keep, STDERR_FILENO) + 1;
 
 	if (keep > STDERR_FILENO + 1)
-		IGNORED(close_range(STDERR_FILENO + 1, (unsigned)keep - 1, 0) !=
-		    0);
-	IGNORED(close_range((unsigned)first, ~0U, 0) != 0);
+		IGNORE_RESULT(close_range(STDERR_FILENO + 1, (unsigned)keep - 1, 0));
+	IGNORE_RESULT(close_range((unsigned)first, ~0U, 0));
 }

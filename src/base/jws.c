@@ -127,11 +127,11 @@ read_key(struct str text, bool private_only)
 	if (!private_only)
 		key = PEM_read_bio_PUBKEY(bio, NULL, no_password, NULL);
 	if (key == NULL) {
-		IGNORED(BIO_reset(bio));
+		IGNORE_RESULT(BIO_reset(bio));
 		key = PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL);
 	}
 	if (key == NULL && !private_only) {
-		IGNORED(BIO_reset(bio));
+		IGNORE_RESULT(BIO_reset(bio));
 		certificate = PEM_read_bio_X509(bio, NULL, no_password, NULL);
 		if (certificate != NULL)
 			key = X509_get_pubkey(certificate);

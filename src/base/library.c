@@ -20,7 +20,7 @@ load(struct library *library, struct diag *diag)
 		void *function = dlsym(handle, library->names[i]);
 
 		if (function == NULL) {
-			IGNORED(dlclose(handle) != 0);
+			IGNORE_RESULT(dlclose(handle));
 			return err_set(diag, ERR_NOTFOUND, "%s has no %s",
 			    library->file, library->names[i]);
 		}

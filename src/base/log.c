@@ -104,7 +104,7 @@ log_time(char out[RFC3339_MAX])
 
 	clock_format_rfc3339(ms / 1000 * NS_PER_S, out);
 	len = strlen(out) - 1; /* the Z */
-	IGNORED(snprintf(out + len, RFC3339_MAX - len, ".%03uZ",
+	IGNORE_RESULT(snprintf(out + len, RFC3339_MAX - len, ".%03uZ",
 	    (unsigned)(ms % 1000)));
 }
 
@@ -146,7 +146,7 @@ log_line(enum log_level level, const char *fmt, ...)
 		log_line(LOG_ERROR, "%u lines of the log were too many in a "
 		    "second, and are not here", lost);
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	utf8_mend(text);
 	log_time(time);
@@ -157,5 +157,5 @@ log_line(enum log_level level, const char *fmt, ...)
 		len = log_format_text(line, sizeof(line) - 1, time, level,
 		    text);
 	line[len++] = '\n';
-	IGNORED(write(STDERR_FILENO, line, len) < 0);
+	IGNORE_RESULT(write(STDERR_FILENO, line, len));
 }

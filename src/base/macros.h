@@ -23,7 +23,7 @@
 #endif
 
 /* A result that is meant to be ignored. A cast to void does not silence gcc. */
-#define IGNORED(expr) \
+#define IGNORE_RESULT(expr) \
 	do { \
 		if (expr) { \
 		} \

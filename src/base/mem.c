@@ -96,7 +96,7 @@ huge_map(void)
 	if (before != 0)
 		MUST(munmap(p, before) == 0);
 	MUST(munmap(p + before + MEM_HUGE, MEM_HUGE - before) == 0);
-	IGNORED(madvise(p + before, MEM_HUGE, MADV_HUGEPAGE));
+	IGNORE_RESULT(madvise(p + before, MEM_HUGE, MADV_HUGEPAGE));
 	return p + before;
 }
 
@@ -149,7 +149,7 @@ mem_settle(void)
 	enum { MAPPED_FROM = 1 << 20, LEFT_AT_END = 4 << 20 };
 
 	/* Sanitizers have an allocator of their own, which says no. */
-	IGNORED(mallopt(M_MMAP_THRESHOLD, MAPPED_FROM) == 0 ||
+	IGNORE_RESULT(mallopt(M_MMAP_THRESHOLD, MAPPED_FROM) == 0 ||
 	    mallopt(M_TRIM_THRESHOLD, LEFT_AT_END) == 0);
 #endif
 }

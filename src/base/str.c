@@ -171,7 +171,7 @@ buf_vprintf(struct buf *buf, const char *fmt, va_list ap)
 	assert(len >= 0);
 	if ((size_t)len >= room) {
 		buf_reserve(buf, (size_t)len + 1);
-		IGNORED(vsnprintf(buf->data + buf->len, (size_t)len + 1, fmt,
+		IGNORE_RESULT(vsnprintf(buf->data + buf->len, (size_t)len + 1, fmt,
 		    again));
 	}
 	buf->len += (size_t)len;
@@ -201,7 +201,7 @@ buf_take(struct buf *buf)
 {
 	char *data;
 
-	IGNORED(buf_cstr(buf));
+	IGNORE_RESULT(buf_cstr(buf));
 	data = buf->data;
 	*buf = (struct buf){ 0 };
 	return data;

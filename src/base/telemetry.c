@@ -160,8 +160,8 @@ series_find(struct metrics *metrics, enum metric_id id, const char *label1,
 	series->key = mem_memdup0(key.p, key.len);
 	series->first = mem_strdup(label1 == NULL ? "" : label1);
 	series->since_ns = clock_wall_ns();
-	IGNORED(map_put(&metrics->series[id], str_from(series->key, key.len),
-	    series) != NULL);
+	IGNORE_RESULT(map_put(&metrics->series[id], str_from(series->key, key.len),
+	    series));
 	metrics->n++;
 	return series;
 }
@@ -271,7 +271,7 @@ metric_forget(struct metrics *metrics, enum metric_id id, const char *label1)
 
 		if (strcmp(series->first, label1) != 0)
 			continue;
-		IGNORED(map_delete(map, e->key) == NULL);
+		IGNORE_RESULT(map_delete(map, e->key));
 		series_free(series);
 		metrics->n--;
 	}

@@ -537,8 +537,8 @@ runes_of_lines(struct lines *lines, struct str text)
 		if (place == 0) {
 			avec_push(lines->arena, &lines->all, line);
 			place = lines->all.n;
-			IGNORED(map_put(&lines->places, line,
-				    (void *)(uintptr_t)place) != NULL);
+			IGNORE_RESULT(map_put(&lines->places, line,
+				    (void *)(uintptr_t)place));
 		}
 		avec_push(lines->arena, &runes, (uint32_t)place - 1);
 		text = str_from(text.p + len, text.len - len);

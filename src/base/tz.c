@@ -138,7 +138,7 @@ scan_time(struct scan *s, int32_t *ret)
 	if (scan_char(s, '-'))
 		sign = -1;
 	else
-		IGNORED(scan_char(s, '+'));
+		IGNORE_RESULT(scan_char(s, '+'));
 	if (!scan_int(s, RULE_HOURS_MAX, &h))
 		return false;
 	if (scan_char(s, ':') && !scan_int(s, 59, &m))
@@ -338,7 +338,7 @@ read_block(struct tz *tz, struct bytes *b, const struct header *h, size_t width)
 	indexes = take(b, h->time);
 	types = take(b, h->type * 6);
 	chars = take(b, h->chars);
-	IGNORED(take(b, h->leap * (width + 4) + h->isstd + h->isut) == NULL);
+	IGNORE_RESULT(take(b, h->leap * (width + 4) + h->isstd + h->isut));
 	if (b->short_read)
 		return false;
 	tz->n = h->time;

@@ -333,7 +333,7 @@ prepare(struct arena *arena, struct controller_config *config,
 	if (e != OK)
 		return e;
 	mem_settle();
-	IGNORED(log_format_parse(config->log_format, &format));
+	IGNORE_RESULT(log_format_parse(config->log_format, &format));
 	log_init("regentd", format, config->verbose ? LOG_DEBUG : LOG_INFO);
 	if (config->dev)
 		e = init_directory(config, diag);

@@ -69,7 +69,7 @@ struct controller {
 	struct board *board; /* and what people were told of it; or NULL */
 	struct news *news; /* for who follows; or NULL */
 	struct web *web;
-	struct seats scalings, views; /* KEDA's streams, the page's questions */
+	struct client_quota scalings, views; /* KEDA's streams, the page's questions */
 	struct grpc_server *grpc;
 	struct rest *rest;
 	struct ledger *ledger; /* NULL = decisions are not logged */

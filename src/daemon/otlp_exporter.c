@@ -272,7 +272,7 @@ answered(void *data, const struct http_reply *reply)
 	struct export *export = data;
 	char status[32];
 
-	IGNORED(snprintf(status, sizeof(status), "it answers %u",
+	IGNORE_RESULT(snprintf(status, sizeof(status), "it answers %u",
 	    reply->status));
 	if (reply->e != OK) {
 		fail(export, reply->text);

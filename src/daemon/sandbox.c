@@ -40,7 +40,7 @@ apart_limit_cpu(unsigned seconds)
 		.rlim_max = RLIM_INFINITY,
 	};
 
-	IGNORED(setrlimit(RLIMIT_CPU, &limit) != 0);
+	IGNORE_RESULT(setrlimit(RLIMIT_CPU, &limit));
 }
 
 /* From now on this process may live for so long. */
@@ -66,7 +66,7 @@ limit_memory(void)
 	if (fscanf(file, "%lu", &pages) == 1 && LIMITS_MEMORY) {
 		limit.rlim_cur = (rlim_t)pages * (rlim_t)sysconf(_SC_PAGESIZE) +
 		    LIMIT_VET_BYTES;
-		IGNORED(setrlimit(RLIMIT_AS, &limit) != 0);
+		IGNORE_RESULT(setrlimit(RLIMIT_AS, &limit));
 	}
 	fclose(file);
 }
@@ -80,10 +80,10 @@ run(apart_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
 	/* What its parent closes meanwhile is to end: connections, and the pipe
 	 * of another bundle. */
 	file_close_others(fd);
-	IGNORED(prctl(PR_SET_PDEATHSIG, SIGKILL) != 0);
+	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGKILL));
 	signal(SIGTERM, SIG_DFL); /* the handler is our parent's */
 	signal(SIGINT, SIG_DFL);
-	IGNORED(setrlimit(RLIMIT_CORE, &none) != 0);
+	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
 	limit_life(ms);
 	limit_memory();
 	apart_limit_cpu(cpu_s);
@@ -162,7 +162,7 @@ apart_end(struct apart *apart, struct buf *said)
 		said->len += n > 0 ? (size_t)n : 0;
 	} while (n > 0 || (n < 0 && errno == EINTR));
 	if (hangs)
-		IGNORED(kill(apart->pid, SIGKILL) != 0);
+		IGNORE_RESULT(kill(apart->pid, SIGKILL));
 	while (waitpid(apart->pid, &status, 0) < 0 && errno == EINTR)
 		;
 	close(apart->fd);

@@ -45,7 +45,7 @@ call_builtin(void *ctx, const struct rego_host_call *host, struct value *ret,
 		return OK;
 	}
 	if (diag->text[0] == '\0')
-		IGNORED(err_set(diag, ERR_EVAL, "%s",
+		IGNORE_RESULT(err_set(diag, ERR_EVAL, "%s",
 		    regent_status_text(status)));
 	if (status == REGENT_FAILED)
 		return ERR_EVAL;
@@ -306,7 +306,7 @@ regent_policy_from_compiled(const struct regent_compiled *compiled,
 	enum regent_status status;
 
 	if (strcmp(compiled->version, REGENT_VERSION) != 0) {
-		IGNORED(err_set(&diag, ERR_REFUSED,
+		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
 		    "the policy was compiled for "
 		    "libregent %s, and this is %s: make it again with its "
 		    "regent build -t c",

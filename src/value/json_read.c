@@ -103,7 +103,7 @@ fail_depth(struct reader *r, const char *p)
 {
 	char what[64];
 
-	IGNORED(snprintf(what, sizeof(what), "nested more than %u deep",
+	IGNORE_RESULT(snprintf(what, sizeof(what), "nested more than %u deep",
 	    r->depth_max));
 	return fail(r, p, ERR_LIMIT, what);
 }

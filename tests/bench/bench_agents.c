@@ -56,7 +56,7 @@ run(void *data)
 	one->arena = arena_new();
 	one->timer = net_timer_new(&one->agent.loop, look, one);
 	net_timer_start(one->timer, LOOK_MS, LOOK_MS);
-	IGNORED(uv_run(&one->agent.loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&one->agent.loop, UV_RUN_DEFAULT));
 	return NULL;
 }
 
@@ -123,9 +123,9 @@ main(int argc, char **argv)
 			if (atomic_load(&all[i].revision) >= MAX(revision, 1))
 				i++;
 			else
-				IGNORED(usleep(ASK_US) == 0);
+				IGNORE_RESULT(usleep(ASK_US));
 		puts("in step");
-		IGNORED(fflush(stdout) == 0);
+		IGNORE_RESULT(fflush(stdout));
 	}
 	_exit(0); /* nobody says goodbye */
 }

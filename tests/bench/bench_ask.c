@@ -40,8 +40,7 @@ sleep_until(int64_t at_ns)
 {
 	struct timespec at = { at_ns / NS_PER_S, at_ns % NS_PER_S };
 
-	IGNORED(clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL) !=
-	    0);
+	IGNORE_RESULT(clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL));
 }
 
 static void *
@@ -78,7 +77,7 @@ fail_until_open(struct regent_circuit *circuit)
 		sleep_until(at);
 		if (!regent_circuit_check(circuit, &answer))
 			return true;
-		IGNORED(regent_circuit_report(circuit, &answer,
+		IGNORE_RESULT(regent_circuit_report(circuit, &answer,
 		    REGENT_CALL_FAILED, NS_PER_MS));
 	}
 	return false;

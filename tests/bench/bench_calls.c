@@ -58,7 +58,7 @@ work(void *data)
 			    answer.state != REGENT_CIRCUIT_CLOSED)
 				worker->denied = true;
 			if (b->report)
-				IGNORED(regent_circuit_report(b->circuit,
+				IGNORE_RESULT(regent_circuit_report(b->circuit,
 				    &answer, i % FAIL_EACH == 0 ?
 				    REGENT_CALL_FAILED : REGENT_CALL_OK,
 				    b->latencies[i]));

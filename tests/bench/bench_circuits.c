@@ -135,10 +135,9 @@ report_second(struct play *p, int64_t second)
 		p->owed[a] -= (double)bucket.sums.requests;
 		bucket.sums.errors = failing(&p->rng, bucket.sums.requests,
 		    share);
-		IGNORED(snprintf(name, sizeof(name), "agent%u", a) < 0);
+		IGNORE_RESULT(snprintf(name, sizeof(name), "agent%u", a));
 		report.agent = str_from_c(name);
-		IGNORED(fleet_add(p->fleet, &report, BEGIN_S + second + 1) !=
-		    SIGNAL_TAKEN);
+		IGNORE_RESULT(fleet_add(p->fleet, &report, BEGIN_S + second + 1));
 	}
 }
 

@@ -49,10 +49,9 @@ report_second(struct bench *b, int64_t second)
 			.seq = (uint64_t)second, .buckets = buckets,
 			.n_buckets = 2 };
 
-		IGNORED(snprintf(name, sizeof(name), "agent%u", a) < 0);
+		IGNORE_RESULT(snprintf(name, sizeof(name), "agent%u", a));
 		report.agent = str_from_c(name);
-		IGNORED(fleet_add(b->fleet, &report, second + 1) !=
-		    SIGNAL_TAKEN);
+		IGNORE_RESULT(fleet_add(b->fleet, &report, second + 1));
 	}
 }
 
@@ -167,7 +166,7 @@ row_at_rest(struct bench *b, const struct pipeline_tick *tick, struct str week,
 	struct pipeline_observed none = { .known = false };
 	struct pipeline_result result;
 	struct diag diag = { 0 };
-	struct row_made made;
+	struct row_proposed_decision made;
 	struct value row;
 
 	arena_reset(b->arena);
@@ -181,7 +180,7 @@ row_at_rest(struct bench *b, const struct pipeline_tick *tick, struct str week,
 		&json_limits_default, &row, &diag) != OK)
 		return ERR_INVAL;
 	pipeline_target(tick, row, &none, b->arena, &result);
-	row_made_read(result.row, &made);
+	row_proposed_decision_read(result.row, &made);
 	if (made.usual.len == 0)
 		return ERR_EVAL; /* no hour began */
 	*ret = value_copy(b->kept,

@@ -141,7 +141,7 @@ trace_read(struct arena *arena, const char *path, struct trace *ret,
 	t.name.len -= str_ends_with(t.name, STR(".csv")) ? 4 : 0;
 	t.rows = arena_array(arena, ROWS_MAX, sizeof(*t.rows));
 	rest = e == OK ? arena_strdup(arena, buf_cstr(&text)) : NULL;
-	IGNORED(strsep(&rest, "\n") == NULL); /* the head */
+	IGNORE_RESULT(strsep(&rest, "\n")); /* the head */
 	while (e == OK && (line = strsep(&rest, "\n")) != NULL &&
 	    *line != '\0' && t.n_rows < ROWS_MAX)
 		e = trace_row_read(&t, line, diag);
@@ -324,8 +324,7 @@ report_second(struct replay *r, int64_t second, const struct trace_row *row)
 		bucket.latency = &latency;
 		bucket.n_latency = 1;
 	}
-	IGNORED(fleet_add(r->fleet, &report, BEGIN_S + second + 1) !=
-	    SIGNAL_TAKEN);
+	IGNORE_RESULT(fleet_add(r->fleet, &report, BEGIN_S + second + 1));
 }
 
 /* -- history --------------------------------------------------------------------- */
@@ -357,8 +356,8 @@ keep(struct replay *r, const struct pipeline_observed *observed,
 	value_to_msgpack(tape, &body);
 	past.tapes += body.len;
 	buf_clear(&body);
-	value_to_msgpack(row_write(&row_past_table, r->arena,
-			     &(struct row_past_values){ .decision = result->row,
+	value_to_msgpack(row_write(&row_history_entry_table, r->arena,
+			     &(struct row_history_entry_values){ .decision = result->row,
 				 .was = r->row,
 				 .tape = tape }),
 	    &body);
@@ -376,7 +375,7 @@ past_print(void)
 	double n = (double)past.chapter.records, bytes, a_day;
 
 	batch_put(buf_str(&past.records), &file);
-	IGNORED(chapter_scan(buf_str(&file), &loaded) == 0);
+	IGNORE_RESULT(chapter_scan(buf_str(&file), &loaded));
 	chapter_pack(&past.chapter, &loaded, &packed);
 	bytes = (double)packed.len / n;
 	a_day = n / (double)past.seconds * 86400;

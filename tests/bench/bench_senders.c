@@ -81,13 +81,13 @@ put_labels(struct buf *series, bool is_otlp, unsigned i)
 	put_label(series, is_otlp, "code", i % 3 == 0 ? "500" : "200");
 	put_label(series, is_otlp, "container", "application");
 	put_label(series, is_otlp, "endpoint", "metrics");
-	IGNORED(snprintf(text, sizeof(text), "10.1.%u.%u:8080", i / 250 % 250,
+	IGNORE_RESULT(snprintf(text, sizeof(text), "10.1.%u.%u:8080", i / 250 % 250,
 	    i % 250));
 	put_label(series, is_otlp, "instance", text);
-	IGNORED(snprintf(text, sizeof(text), "service-%u", i % 50));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "service-%u", i % 50));
 	put_label(series, is_otlp, "job", text);
 	put_label(series, is_otlp, "namespace", "production");
-	IGNORED(snprintf(text, sizeof(text), "service-%u-5d8f9c7b6-%05u",
+	IGNORE_RESULT(snprintf(text, sizeof(text), "service-%u-5d8f9c7b6-%05u",
 	    i % 50, i));
 	put_label(series, is_otlp, "pod", text);
 }
@@ -95,7 +95,7 @@ put_labels(struct buf *series, bool is_otlp, unsigned i)
 static const char *
 name_of(unsigned i, char text[64])
 {
-	IGNORED(snprintf(text, 64, i % 10 == 0 ? "http_requests_total" :
+	IGNORE_RESULT(snprintf(text, 64, i % 10 == 0 ? "http_requests_total" :
 	    "some_other_metric_%u_total", i % 100));
 	return text;
 }
@@ -219,7 +219,7 @@ put_histogram(struct buf *scope, unsigned i, uint64_t count, int64_t time_ms)
 	struct buf counts = { 0 }, positive = { 0 };
 	char text[64];
 
-	IGNORED(snprintf(text, sizeof(text), "%u", i % HISTOGRAMS));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "%u", i % HISTOGRAMS));
 	put_label(&point, true, "job", text);
 	point.data[0] = PROTO_BYTES(1); /* where these have their attributes */
 	put_fixed(&point, 3, (uint64_t)(time_ms * NS_PER_MS));

@@ -44,15 +44,15 @@ sequence_read(char *line, struct sequence *ret)
 	*ret = (struct sequence){ .n = 0 };
 	if (word == NULL || *word == '\0' || *word == '#')
 		return false;
-	IGNORED(snprintf(ret->name, sizeof(ret->name), "%s", word) < 0);
+	IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s", word));
 	while ((word = strsep(&line, " \n")) != NULL && *word != '\0' &&
 	    ret->n < SEGMENTS_MAX) {
 		struct segment *s = &ret->segments[ret->n++];
 		long long seconds = 0;
 
 		*s = (struct segment){ 0 };
-		IGNORED(sscanf(word, "%lld:%lf:%lf:%lf:%lf", &seconds,
-		    &s->rate, &s->failing, &s->slow, &s->sick) < 4);
+		IGNORE_RESULT(sscanf(word, "%lld:%lf:%lf:%lf:%lf", &seconds,
+		    &s->rate, &s->failing, &s->slow, &s->sick));
 		s->seconds = seconds;
 	}
 	return ret->n > 0;
@@ -96,7 +96,7 @@ get_int(struct value v, const char *name)
 {
 	int64_t i = 0;
 
-	IGNORED(value_to_int64(get(v, name), &i));
+	IGNORE_RESULT(value_to_int64(get(v, name), &i));
 	return i;
 }
 
@@ -136,7 +136,7 @@ client_second(struct play *p, unsigned at, const struct segment *s,
 {
 	struct client *c = &p->clients[at];
 	struct value row = p->rows[PIPELINE_LATE_S];
-	struct row_machine machine;
+	struct row_breaker_state machine;
 	double failing = at == 0 && s->sick > 0 ? s->sick : s->failing;
 	struct signal_bucket bucket = { .key = STR(KEY),
 		.start_s = BEGIN_S + second };
@@ -144,7 +144,7 @@ client_second(struct play *p, unsigned at, const struct segment *s,
 		.epoch = 1, .seq = p->seq, .buckets = &bucket,
 		.n_buckets = 1 };
 
-	row_machine_read(row, &machine);
+	row_breaker_state_read(row, &machine);
 	for (c->owed += s->rate / AGENTS; c->owed >= 1; c->owed -= 1) {
 		bool fails = gone(&c->failing, failing);
 		bool slow = gone(&c->slow, s->slow);
@@ -166,8 +166,7 @@ client_second(struct play *p, unsigned at, const struct segment *s,
 		bucket.probes_ok += good;
 		bucket.probes_failed += !good;
 	}
-	IGNORED(fleet_add(p->fleet, &report, BEGIN_S + second + 1) !=
-	    SIGNAL_TAKEN);
+	IGNORE_RESULT(fleet_add(p->fleet, &report, BEGIN_S + second + 1));
 	return bucket.sums.rejected > 0;
 }
 
@@ -244,8 +243,8 @@ run(const struct pipeline_policy *policy, const struct sequence *sequence,
 	for (i = 1; i <= PIPELINE_LATE_S; i++)
 		p.rows[i] = p.rows[0];
 	for (i = 0; i < AGENTS; i++) {
-		IGNORED(snprintf(p.clients[i].name, sizeof(p.clients[i].name),
-		    "a%u", i) < 0);
+		IGNORE_RESULT(snprintf(p.clients[i].name, sizeof(p.clients[i].name),
+		    "a%u", i));
 		p.clients[i].owed = (double)i / AGENTS;
 	}
 	if (e == OK)
@@ -283,7 +282,7 @@ main(int argc, char **argv)
 	if (e != OK)
 		fprintf(stderr, "bench_sequences: %s\n", diag.text);
 	if (file != NULL)
-		IGNORED(fclose(file));
+		IGNORE_RESULT(fclose(file));
 	pipeline_policy_free(policy);
 	arena_free(arena);
 	return e == OK ? 0 : 1;

@@ -120,7 +120,7 @@ cpu_s(void)
 {
 	struct timespec ts;
 
-	IGNORED(clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &ts));
+	IGNORE_RESULT(clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &ts));
 	return (double)ts.tv_sec + (double)ts.tv_nsec / 1e9;
 }
 
@@ -177,8 +177,7 @@ read_windows(const char *name, uint32_t times)
 				.seq = (uint64_t)s, .buckets = &bucket,
 				.n_buckets = 1 };
 
-			IGNORED(fleet_add(fleet, &report, s + 1) ==
-			    SIGNAL_TAKEN);
+			IGNORE_RESULT(fleet_add(fleet, &report, s + 1));
 		}
 	for (a = 0; a < ARRAY_LEN(read_s); a++)
 		printf("%s_%u %.0f\n", name, read_s[a],
@@ -320,7 +319,7 @@ report_ten(struct fleet *fleet, size_t a, int64_t at_s,
 		    (circuit ? i - PER_AGENT : i)), at_s,
 		    &shapes[(a * 7 + i + (size_t)at_s / 10) % SHAPES]);
 	}
-	IGNORED(fleet_add(fleet, &report, at_s + 1) == SIGNAL_TAKEN);
+	IGNORE_RESULT(fleet_add(fleet, &report, at_s + 1));
 }
 
 /* What goes to the disk every ten seconds. */
@@ -330,8 +329,8 @@ measure_slot(struct fleet *fleet)
 	struct buf buf = { 0 };
 	double begin = cpu_s();
 
-	IGNORED(fleet_slot_write(fleet, &(struct slot_span){ NOW - 10,
-	    SIGNAL_TEN_S, SIGNAL_TEN_S }, true, &buf) == 0);
+	IGNORE_RESULT(fleet_slot_write(fleet, &(struct slot_span){ NOW - 10,
+	    SIGNAL_TEN_S, SIGNAL_TEN_S }, true, &buf));
 	printf("slot_write %.1f\n", (cpu_s() - begin) * 1000);
 	printf("slot_bytes %.2f\n", (double)buf.len / (1 << 20));
 	buf_fini(&buf);

@@ -133,10 +133,10 @@ calibrate_partner_new(void)
 void
 calibrate_partner_free(struct calibrate_partner *partner)
 {
-	IGNORED(close(partner->fds[0]) != 0); /* which ends its reading */
+	IGNORE_RESULT(close(partner->fds[0])); /* which ends its reading */
 	if (pthread_join(partner->thread, NULL) != 0)
 		abort();
-	IGNORED(close(partner->fds[1]) != 0);
+	IGNORE_RESULT(close(partner->fds[1]));
 	mem_free(partner);
 }
 

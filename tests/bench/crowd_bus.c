@@ -50,8 +50,8 @@ on_open(struct net_stream *stream, void *data)
 
 	for (size_t i = 0; stream == bus->stream && i < BUS_REQUESTS_MAX; i++)
 		if (bus->questions[i].on_answer != NULL)
-			IGNORED(bus_send(bus,
-				    buf_str(&bus->questions[i].bytes)) != OK);
+			IGNORE_RESULT(bus_send(bus,
+				    buf_str(&bus->questions[i].bytes)));
 }
 
 static void
@@ -182,7 +182,7 @@ bus_ask(struct bus *bus, struct str bytes, bus_answer_fn *on_answer, void *arg)
 	buf_add_str(&question->bytes, bytes);
 	question->on_answer = on_answer;
 	question->arg = arg;
-	IGNORED(bus_send(bus, buf_str(&question->bytes)) != OK);
+	IGNORE_RESULT(bus_send(bus, buf_str(&question->bytes)));
 	return OK;
 }
 

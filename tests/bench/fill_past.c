@@ -69,7 +69,7 @@ report(struct past *past, size_t agent, int64_t minute)
 	};
 	int64_t start_s = minute * SLOT_MINUTE_S + SLOT_MINUTE_S - 5;
 
-	IGNORED(snprintf(name, sizeof(name), "node-%zu", agent));
+	IGNORE_RESULT(snprintf(name, sizeof(name), "node-%zu", agent));
 	report.agent = str_from_c(name);
 	for (size_t i = 0; i < past->n; i++) {
 		struct signal_bucket *b = &buckets[report.n_buckets];
@@ -84,7 +84,7 @@ report(struct past *past, size_t agent, int64_t minute)
 		b->sums.errors = b->sums.requests / 500;
 		report.n_buckets++;
 	}
-	IGNORED(fleet_add(past->fleet, &report, start_s + 1) != SIGNAL_TAKEN);
+	IGNORE_RESULT(fleet_add(past->fleet, &report, start_s + 1));
 	mem_free(buckets);
 }
 
@@ -100,8 +100,8 @@ add_slot(struct past *past, int64_t minute, struct diag *diag)
 
 	for (size_t i = 0; i < AGENTS; i++)
 		report(past, i, minute);
-	IGNORED(fleet_slot_write(past->fleet, &span, false, &records) == 0);
-	IGNORED(snprintf(path, sizeof(path), "%s/slots/%d-%lld", past->dir,
+	IGNORE_RESULT(fleet_slot_write(past->fleet, &span, false, &records));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/slots/%d-%lld", past->dir,
 	    SLOT_MINUTE_S, (long long)(span.start_s - span.start_s % FILE_S)));
 	fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
@@ -159,7 +159,7 @@ add_decision(struct past *past, struct arena *arena, size_t target,
 	    .reason = value_string_c("so many calls"));
 
 	add_record(past, HISTORY_DECISION, past->keys[target], tick_ns,
-	    ROW_WRITE(arena, past, .decision = decision,
+	    ROW_WRITE(arena, history_entry, .decision = decision,
 		.was = told(past, arena), .tape = told(past, arena)));
 }
 
@@ -186,7 +186,7 @@ add_minute(struct past *past, struct arena *arena, int64_t minute)
 	}
 	if (n != 0)
 		add_record(past, HISTORY_MINUTE, "eu/*", tick_ns,
-		    ROW_WRITE(arena, minute, .region = value_string_c("eu"),
+		    ROW_WRITE(arena, checkpoint, .region = value_string_c("eu"),
 			.tick = value_int(tick_ns), .version = value_int(1),
 			.whole = value_bool(whole),
 			.observed = value_object_from(pairs, n)));
@@ -221,10 +221,10 @@ fill(struct past *past, int64_t minutes, struct diag *diag)
 	char path[4096];
 	enum err e;
 
-	IGNORED(snprintf(path, sizeof(path), "%s/slots", past->dir));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/slots", past->dir));
 	e = file_make_dirs(path, diag);
 	/* What is there is newer than what will be. */
-	IGNORED(snprintf(path, sizeof(path), "%s/history", past->dir));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/history", past->dir));
 	if (e == OK)
 		e = file_remove_tree(path, diag);
 	if (e == OK)
@@ -255,7 +255,7 @@ main(int argc, char **argv)
 	past.fleet = fleet_new();
 	past.keys = mem_calloc(past.n, sizeof(*past.keys));
 	for (size_t i = 0; i < past.n; i++)
-		IGNORED(snprintf(past.keys[i], sizeof(past.keys[i]),
+		IGNORE_RESULT(snprintf(past.keys[i], sizeof(past.keys[i]),
 		    "eu/past/deployment/t-%zu", i));
 	rng_seed(&past.rng, 1);
 	e = fill(&past, (int64_t)(days * DAY_MINUTES), &diag);

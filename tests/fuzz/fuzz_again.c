@@ -56,7 +56,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		policy = policy_new();
 	if (value_from_msgpack(arena, str_from((const char *)data, size),
 	    &msgpack_limits_default, &past, &diag) == OK) {
-		IGNORED(pipeline_again(NULL, past, arena, &once, &diag) != OK);
+		IGNORE_RESULT(pipeline_again(NULL, past, arena, &once, &diag));
 		if (pipeline_again(policy, past, arena, &once, &diag) == OK) {
 			must(pipeline_again(policy, past, arena, &again, &diag) ==
 			    OK);

@@ -13,13 +13,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct buf file = { 0 };
 	struct diag diag = { 0 };
 
-	IGNORED(state_judge_backup(str_from((const char *)data, size), &diag) ==
-	    OK);
+	IGNORE_RESULT(state_judge_backup(str_from((const char *)data, size), &diag));
 	wire_backup_begin(&about, &file);
 	buf_add(&file, data, size);
 	sha256_bytes(file.data, file.len, digest);
 	buf_add(&file, digest, sizeof(digest));
-	IGNORED(state_judge_backup(buf_str(&file), &diag) == OK);
+	IGNORE_RESULT(state_judge_backup(buf_str(&file), &diag));
 	buf_fini(&file);
 	return 0;
 }

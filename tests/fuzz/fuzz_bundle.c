@@ -27,7 +27,7 @@ fuzz_signature(struct arena *arena, struct str bytes)
 
 	add(&files, "p.rego", STR("package p\n"));
 	add(&files, ".signatures.json", bytes);
-	IGNORED(bundle_verify(&files, &verifier, &diag));
+	IGNORE_RESULT(bundle_verify(&files, &verifier, &diag));
 	bundle_files_fini(&files);
 }
 

@@ -30,7 +30,7 @@ keep(struct grpc_call *call, struct str message)
 	unsigned i = 0;
 
 	if (call->data != NULL) {
-		IGNORED(grpc_send(call, message));
+		IGNORE_RESULT(grpc_send(call, message));
 		return;
 	}
 	while (i < KEPT_MAX && kept[i] != NULL)
@@ -80,7 +80,7 @@ play(const uint8_t *data, size_t size, size_t piece)
 	const struct grpc_config config = { .methods = methods,
 		.n_methods = ARRAY_LEN(methods) };
 	const struct http_door door = { .loopback = true };
-	struct seats calls = { .what = "calls", .max = 4 };
+	struct client_quota calls = { .resource = "calls", .max = 4 };
 	const struct grpc_session_owner owner = { .config = &config, .door = &door,
 		.calls = &calls, .wake = wake, .who = who };
 	struct grpc_session *session = grpc_session_new(&owner);
@@ -100,7 +100,7 @@ play(const uint8_t *data, size_t size, size_t piece)
 		kept[0] = NULL;
 		grpc_answer(call, STR("later"));
 	}
-	IGNORED(grpc_session_poll(session, clock_mono_ns() + 3600 * NS_PER_S));
+	IGNORE_RESULT(grpc_session_poll(session, clock_mono_ns() + 3600 * NS_PER_S));
 	grpc_session_stop(session);
 	grpc_session_write(session, &out);
 	grpc_session_free(session);

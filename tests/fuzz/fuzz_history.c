@@ -55,7 +55,7 @@ check_packed(struct str bytes)
 	buf_add_u32(&file, (uint32_t)(bytes.len / 2));
 	buf_add(&file, digest, 8);
 	buf_add_str(&file, bytes);
-	IGNORED(chapter_unpack(buf_str(&file), &query, &loaded, &diag) == OK);
+	IGNORE_RESULT(chapter_unpack(buf_str(&file), &query, &loaded, &diag));
 	loaded_fini(&loaded);
 	buf_fini(&file);
 }

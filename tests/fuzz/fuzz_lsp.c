@@ -73,7 +73,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	lsp_check(lsp, &out);
 	if (more)
-		IGNORED(lsp_take(lsp, str_from((const char *)data, size),
+		IGNORE_RESULT(lsp_take(lsp, str_from((const char *)data, size),
 		    &out));
 	check(buf_str(&out));
 	buf_fini(&out);

@@ -39,10 +39,10 @@ read_parts(struct arena *arena, struct str bytes, bool json,
 
 	*diag = (struct diag){ 0 };
 	if (json)
-		IGNORED(value_parts_from_json(arena, bytes,
+		IGNORE_RESULT(value_parts_from_json(arena, bytes,
 		    limited ? &shallow : NULL, parts, &v, slots, diag));
 	else
-		IGNORED(value_parts_from_msgpack(arena, bytes,
+		IGNORE_RESULT(value_parts_from_msgpack(arena, bytes,
 		    limited ? &few : NULL, parts, &v, slots, diag));
 	assert(diag->code != OK || slots_are_of(slots, v, parts, false));
 	return v;

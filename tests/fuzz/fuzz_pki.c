@@ -53,7 +53,7 @@ try_session(bool dials, const uint8_t *data, size_t size)
 	if (dials)
 		e = pki_session_read(session, NULL, 0, &plain, &out, &diag);
 	assert(e == OK);
-	IGNORED(pki_session_read(session, data, size, &plain, &out, &diag));
+	IGNORE_RESULT(pki_session_read(session, data, size, &plain, &out, &diag));
 	assert(plain.len == 0 && pki_session_peer(session) == NULL);
 	pki_session_free(session);
 	buf_fini(&plain);
@@ -69,7 +69,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	char key[SHA256_HEX_SIZE];
 
 	try_identity(text);
-	IGNORED(pki_request_key(text, key, &diag));
+	IGNORE_RESULT(pki_request_key(text, key, &diag));
 	if (pki_peer_new(member(), text, &peer, &diag) == OK)
 		abort(); /* who could have signed it? */
 	try_session(false, data, size);

@@ -61,17 +61,17 @@ check_report(const struct signal_report *report)
 	struct diag diag = { 0 };
 	size_t i;
 
-	IGNORED(fleet_add(fleet, report, NOW) == SIGNAL_TAKEN);
+	IGNORE_RESULT(fleet_add(fleet, report, NOW));
 	must(fleet_add(fleet, report, NOW) == SIGNAL_REPEATED);
 	other.epoch++;
 	other.sent_s = 0;
-	IGNORED(fleet_add(fleet, &other, NOW) == SIGNAL_TAKEN);
+	IGNORE_RESULT(fleet_add(fleet, &other, NOW));
 	for (i = 0; i < report->n_buckets && i < 20; i++) {
 		check_window(fleet, report->buckets[i].key, 10);
 		check_window(fleet, report->buckets[i].key, 600);
 		check_flow(fleet, report->buckets[i].key);
 	}
-	IGNORED(fleet_slot_write(fleet, &span, false, &disk) == 0);
+	IGNORE_RESULT(fleet_slot_write(fleet, &span, false, &disk));
 	must(fleet_slot_read(back, buf_str(&disk), &diag) == OK);
 	fleet_slots_done(back);
 	fleet_expire(fleet, NOW + 2 * SIGNAL_SEEN_S);

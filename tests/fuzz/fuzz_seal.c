@@ -82,7 +82,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	    OK);
 	assert(plain.len == 0 && f.tuning.number == 0);
 	if (seal_kind_of(bytes) == SEAL_REFUSAL)
-		IGNORED(seal_why_of(bytes) == 0 || seal_id_of(bytes) == 0);
+		IGNORE_RESULT(seal_why_of(bytes) == 0 || seal_id_of(bytes) == 0);
 	buf_fini(&hello);
 	buf_fini(&plain);
 	return 0;

@@ -42,7 +42,7 @@ check(struct fleet *fleet, const struct slot_span *span)
 	fleet_read(fleet, STR("eu/a/circuit/c"), 60,
 	    span->start_s + SIGNAL_TEN_S, &stats);
 	fleet_listen(fleet, span->start_s + SIGNAL_TEN_S);
-	IGNORED(fleet_slot_write(fleet, span, false, &again) == 0);
+	IGNORE_RESULT(fleet_slot_write(fleet, span, false, &again));
 	must(slot_peek(buf_str(&again), &size, &same, &diag) == OK);
 	must(size == again.len && same.start_s == span->start_s);
 	must(fleet_slot_read(back, buf_str(&again), &diag) == OK);
@@ -71,8 +71,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct diag diag = { 0 };
 	size_t length;
 
-	IGNORED(fleet_slot_read(fleet, str_from((const char *)data, size),
-	    &diag) == OK);
+	IGNORE_RESULT(fleet_slot_read(fleet, str_from((const char *)data, size),
+	    &diag));
 	with_header(data, size, &buf);
 	if (fleet_slot_read(fleet, buf_str(&buf), &diag) == OK) {
 		must(slot_peek(buf_str(&buf), &length, &span, &diag) == OK);

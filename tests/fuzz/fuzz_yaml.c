@@ -22,7 +22,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		assert(value_eq(v, w));
 	}
 	/* Data may stand for far more than they are. */
-	IGNORED(yaml_to_data(arena, str_from((const char *)data, size), &v,
+	IGNORE_RESULT(yaml_to_data(arena, str_from((const char *)data, size), &v,
 	    &diag));
 	buf_fini(&json);
 	arena_free(arena);

@@ -25,7 +25,7 @@ replay_file(const char *path)
 		fprintf(stderr, "%s: %s\n", path, diag.text);
 		exit(1);
 	}
-	IGNORED(LLVMFuzzerTestOneInput((const unsigned char *)buf.data,
+	IGNORE_RESULT(LLVMFuzzerTestOneInput((const unsigned char *)buf.data,
 	    buf.len));
 	buf_fini(&buf);
 	replayed++;
@@ -76,7 +76,7 @@ main(int argc, char **argv)
 	} else if (name != NULL) {
 		char path[4096];
 
-		IGNORED(snprintf(path, sizeof(path), "%s/tests/fuzz/corpus/%s",
+		IGNORE_RESULT(snprintf(path, sizeof(path), "%s/tests/fuzz/corpus/%s",
 		    srcdir == NULL ? "." : srcdir, name + strlen("fuzz_")));
 		replay_dir(path);
 	}

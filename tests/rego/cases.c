@@ -293,7 +293,7 @@ input_read(struct trial *t, const struct rego_query *query, struct rego_eval *ev
 	if (!value_defined(eval->input))
 		return;
 	value_to_msgpack(eval->input, &packed);
-	IGNORED(value_parts_from_msgpack(t->arena, buf_str(&packed), NULL,
+	IGNORE_RESULT(value_parts_from_msgpack(t->arena, buf_str(&packed), NULL,
 	    rego_query_reads(query, t->arena), &eval->input, slots, NULL));
 	eval->slots = slots;
 	buf_fini(&packed);

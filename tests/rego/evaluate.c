@@ -184,7 +184,7 @@ optimize(struct value data, const struct rego_options *options, struct arena *ar
 	struct rego_errors errors = { .arena = arena };
 	struct diag diag = { 0 };
 
-	IGNORED(tool_optimize(arena, how.sources, how.n_sources, &wanted, &errors, &diag));
+	IGNORE_RESULT(tool_optimize(arena, how.sources, how.n_sources, &wanted, &errors, &diag));
 }
 
 static enum err

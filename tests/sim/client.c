@@ -190,7 +190,7 @@ propose(struct node *node, void *data)
 
 	UNUSED(data);
 	if (sim_chance(sim, 50)) {
-		IGNORED(guard_barrier(node->guard, on_barrier, NULL));
+		IGNORE_RESULT(guard_barrier(node->guard, on_barrier, NULL));
 		return;
 	}
 	flight = mem_zalloc(sizeof(*flight));

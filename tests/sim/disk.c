@@ -322,7 +322,7 @@ disk_crash(struct node *node)
 		op_free(op);
 	}
 	while (disk->reads != NULL)
-		IGNORED(read_pop(disk).cb == NULL);
+		IGNORE_RESULT(read_pop(disk).cb == NULL);
 	disk->next = disk_last(disk) + 1;
 	disk->log_due = 0;
 }

@@ -175,7 +175,7 @@ story(struct sim *sim)
 			break;
 		sim_say(sim, "storm");
 		fault_begin_storm(sim);
-		IGNORED(run_until(sim,
+		IGNORE_RESULT(run_until(sim,
 		    sim_between(sim, STORM_MIN_MS, STORM_MAX_MS), NULL, 0));
 	}
 	if (sim->failed)
@@ -209,7 +209,7 @@ sim_fini(struct sim *sim)
 	vec_fini(&sim->queue);
 	client_fini(sim);
 	check_fini(sim);
-	IGNORED(file_remove_tree(sim->options->dir, NULL));
+	IGNORE_RESULT(file_remove_tree(sim->options->dir, NULL));
 }
 
 void

@@ -201,8 +201,8 @@ main(int argc, char **argv)
 
 	request.play.jobs = n_cpus > 0 ? (unsigned)n_cpus : 1;
 	read_arguments(&request, argc, argv);
-	IGNORED(sigaction(SIGINT, &action, NULL));
-	IGNORED(sigaction(SIGTERM, &action, NULL));
+	IGNORE_RESULT(sigaction(SIGINT, &action, NULL));
+	IGNORE_RESULT(sigaction(SIGTERM, &action, NULL));
 	return request.each_rule ? play_each_rule(&request.play) :
 				   play_all(&request.play);
 }

@@ -115,7 +115,7 @@ greet_all(struct node *node)
 		    other->paused_until <= sim->now &&
 		    sim->net.cut_until[i][node->i] <= sim->now &&
 		    sim->net.cut_until[node->i][i] <= sim->now)
-			IGNORED(meet(node, other));
+			IGNORE_RESULT(meet(node, other));
 	}
 }
 
@@ -147,7 +147,7 @@ meet_acked(struct node *node, const struct node *from, unsigned life,
 
 	if (node->memory.met[from->i] == life + 1 && result->rejected == 0 &&
 	    raft->state == RAFT_LEADER && result->term == raft->current_term)
-		IGNORED(member_note_acked(&node->memory.member, from->id,
+		IGNORE_RESULT(member_note_acked(&node->memory.member, from->id,
 		    MIN(result->last_log_index, raft->commit_index)));
 }
 

@@ -282,7 +282,7 @@ lose(struct node *node)
 		node->had_snapshot = MAX(node->had_snapshot,
 		    disk->snapshot->index);
 	disk_fini(&node->disk);
-	IGNORED(file_remove_tree(node->dir, NULL));
+	IGNORE_RESULT(file_remove_tree(node->dir, NULL));
 	node->seen_applied = 0;
 }
 

@@ -48,8 +48,8 @@ child(const struct play *play, uint64_t seed, struct slot *slot)
 	char dir[128];
 
 	/* With a rule off a crash is what is looked for. */
-	IGNORED(setrlimit(RLIMIT_CORE, &no_core));
-	IGNORED(setrlimit(RLIMIT_CPU, &limit));
+	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &no_core));
+	IGNORE_RESULT(setrlimit(RLIMIT_CPU, &limit));
 	snprintf(dir, sizeof(dir), "%s/%" PRIu64, play->options.dir, seed);
 	options.dir = dir;
 	sim_run(seed, &options, &slot->result);
@@ -175,11 +175,11 @@ play(struct play *play)
 	if (ok) {
 		play->options.dir = dir;
 		ok = play_seeds(play, slots);
-		IGNORED(file_remove_tree(dir, NULL));
+		IGNORE_RESULT(file_remove_tree(dir, NULL));
 		play->options.dir = NULL;
 	} else {
 		fprintf(stderr, "sim: %s: %s\n", dir, strerror(errno));
 	}
-	IGNORED(munmap(slots, size));
+	IGNORE_RESULT(munmap(slots, size));
 	return ok;
 }

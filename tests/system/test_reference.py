@@ -35,10 +35,10 @@ def said(topic):
     ("settings", "decision/settings/settings.def", r"^(?:TARGET|CIRCUIT)\w*\((\w+),"),
     ("sources", "metrics/collect/keys.h", r"^\tFIELD\((\w+),"),
     ("sources", "metrics/collect/signal.def", r'^X\(\w+, "(\w+)"'),
-    ("input", "pipeline/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
-    ("input", "pipeline/schema/circuit-input.json", r'^ {4}"(\w+)": \{'),
-    ("input", "pipeline/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
-    ("input", "pipeline/schema/circuit-answer.json", r'^ {4}"(\w+)": \{'),
+    ("input", "decision/pipeline/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
+    ("input", "decision/pipeline/schema/circuit-input.json", r'^ {4}"(\w+)": \{'),
+    ("input", "decision/pipeline/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
+    ("input", "decision/pipeline/schema/circuit-answer.json", r'^ {4}"(\w+)": \{'),
 ])
 def test_a_topic_has_every_row_of_its_table(topic, table, row):
     rows, text = re.findall(row, read("src", table), re.M), said(topic)

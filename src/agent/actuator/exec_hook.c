@@ -47,7 +47,7 @@ hook_release(struct hook *hook)
 {
 	buf_fini(&hook->output);
 	buf_fini(&hook->tail);
-	IGNORED(close(hook->late));
+	IGNORE_RESULT(close(hook->late));
 	mem_free(hook);
 }
 
@@ -117,7 +117,7 @@ void
 hook_kill(struct hook *hook)
 {
 	if (!hook->exited && hook->process.pid > 0)
-		IGNORED(kill(-hook->process.pid, SIGKILL));
+		IGNORE_RESULT(kill(-hook->process.pid, SIGKILL));
 }
 
 static void
@@ -144,7 +144,7 @@ hook_exited(uv_process_t *process, int64_t status, int signal)
 	if (hook->open_pipes == 0)
 		hook_finish(hook);
 	else
-		IGNORED(uv_timer_start(&hook->timer, hook_timed_out,
+		IGNORE_RESULT(uv_timer_start(&hook->timer, hook_timed_out,
 		    HOOK_LINGER_MS, 0));
 }
 
@@ -177,7 +177,7 @@ hook_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	struct hook *hook = stream->data;
 
 	if (n < 0) {
-		IGNORED(uv_read_stop(stream));
+		IGNORE_RESULT(uv_read_stop(stream));
 		if (--hook->open_pipes == 0 && hook->exited)
 			hook_finish(hook);
 		return;
@@ -219,7 +219,7 @@ hook_in_child(void)
 {
 	if (spawning.until_ns == 0 || clock_boot_ns() < spawning.until_ns)
 		return;
-	IGNORED(eventfd_write(spawning.late, 1));
+	IGNORE_RESULT(eventfd_write(spawning.late, 1));
 	_exit(EXIT_FAILURE);
 }
 
@@ -307,7 +307,7 @@ input_make(struct str input, int *ret_fd, struct diag *diag)
 		return OK;
 	}
 	if (fd >= 0)
-		IGNORED(close(fd));
+		IGNORE_RESULT(close(fd));
 	return err_errno(diag, "a hook's standard input");
 }
 
@@ -351,7 +351,7 @@ hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
 		return err_errno(diag, "a hook's event");
 	e = input_make(config->input, &input, diag);
 	if (e != OK) {
-		IGNORED(close(late));
+		IGNORE_RESULT(close(late));
 		return e;
 	}
 	hook = mem_zalloc(sizeof(*hook));
@@ -361,7 +361,7 @@ hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
 	hook->mute = config->mute;
 	hook_init_handles(hook, loop);
 	rv = hook_spawn(hook, loop, config, input);
-	IGNORED(close(input));
+	IGNORE_RESULT(close(input));
 	if (rv != 0) {
 		hook->fn = NULL; /* the error is told here, not there */
 		hook_finish(hook);

@@ -112,7 +112,7 @@ on_reply(void *owner, const struct http_reply *reply)
 		return;
 	}
 	if (reply->e != OK)
-		IGNORED(err_set(&why, reply->e, "the API server at %s: %s",
+		IGNORE_RESULT(err_set(&why, reply->e, "the API server at %s: %s",
 		    buf_cstr(&asked->kube->url), reply->text));
 	else
 		next = workload_take(&asked->workload, reply->status,

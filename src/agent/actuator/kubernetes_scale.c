@@ -201,7 +201,7 @@ explain(const struct workload *workload, unsigned status, struct str body,
 	if (failure.message.len != 0)
 		buf_printf(&text, ": " STR_FMT, (int)MIN(failure.message.len,
 		    (size_t)WORKLOAD_SAID_MAX), failure.message.p);
-	IGNORED(err_set(why, ERR_DENIED, "%s", buf_cstr(&text)));
+	IGNORE_RESULT(err_set(why, ERR_DENIED, "%s", buf_cstr(&text)));
 	buf_fini(&text);
 	arena_free(arena);
 }
@@ -231,7 +231,7 @@ workload_take(struct workload *workload, unsigned status, struct str body,
 	if (workload->patching)
 		return WORKLOAD_DONE;
 	if (take_found(workload, body, &diag) != OK) {
-		IGNORED(err_set(why, ERR_INVAL, "the API server's answer is "
+		IGNORE_RESULT(err_set(why, ERR_INVAL, "the API server's answer is "
 		    "none about %s%s: %s", workload->resource,
 		    subresource(workload), diag.text));
 		return WORKLOAD_FAILED;

@@ -297,8 +297,8 @@ hook_done(void *owner, const struct hook_result *result)
 	if (result->e == OK)
 		set_done(set);
 	if (!set->closing && !set->wanted) { /* it only waited for its end */
-		IGNORED(map_delete(&set->agent->actuator->sets,
-		    str_from_c(set->key)) == NULL);
+		IGNORE_RESULT(map_delete(&set->agent->actuator->sets,
+		    str_from_c(set->key)));
 		set->closing = true;
 	}
 	if (set->closing) {
@@ -773,8 +773,7 @@ set_of(struct agent *agent, struct str key)
 	set->key = mem_memdup0(key.p, key.len);
 	set->retry = net_timer_new(&agent->loop, set_retry, set);
 	done_load(set);
-	IGNORED(map_put(&actuator->sets, str_from(set->key, key.len), set) !=
-	    NULL);
+	IGNORE_RESULT(map_put(&actuator->sets, str_from(set->key, key.len), set));
 	return set;
 }
 
@@ -799,7 +798,7 @@ drop_unwanted(struct actuator *actuator)
 
 		if (set->wanted || set->setting)
 			continue;
-		IGNORED(map_delete(&actuator->sets, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&actuator->sets, e->key));
 		set_close(set);
 	}
 }

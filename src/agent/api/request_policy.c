@@ -162,7 +162,7 @@ asker_rings(uv_poll_t *poll, int status, int events)
 
 	UNUSED(status);
 	UNUSED(events);
-	IGNORED(read(asker->fd, &rings, sizeof(rings)) < 0);
+	IGNORE_RESULT(read(asker->fd, &rings, sizeof(rings)));
 	while (asker->first != NULL && asker->first->deadline_ns <= now) {
 		struct ask *ask = asker->first;
 

@@ -16,7 +16,7 @@ answer_count(struct agent *agent, const struct http_answer *answer)
 {
 	char code[16];
 
-	IGNORED(snprintf(code, sizeof(code), "%u", answer->status));
+	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", answer->status));
 	metric_add(agent->metrics, METRIC_HTTP_REQUESTS, code, NULL, 1);
 }
 

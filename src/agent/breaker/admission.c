@@ -78,8 +78,8 @@ gate_of(struct agent *agent, struct str key, uint64_t generation,
 		/* The first calls of many agents are not all turned away. */
 		gate->turn = agent->epoch + circuit_seed(key);
 		gate_begin(gate, generation, now_ns);
-		IGNORED(map_put(&agent->gates, str_from(gate->key, key.len),
-		    gate) != NULL);
+		IGNORE_RESULT(map_put(&agent->gates, str_from(gate->key, key.len),
+		    gate));
 	}
 	if (gate->generation != generation)
 		gate_begin(gate, generation, now_ns);
@@ -168,7 +168,7 @@ gates_drop(struct agent *agent, bool all)
 		if (!all && source_of(agent, e->key, copy_circuit(agent->copy,
 		    e->key)).limits)
 			continue;
-		IGNORED(map_delete(&agent->gates, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&agent->gates, e->key));
 		mem_free(gate->key);
 		mem_free(gate);
 	}
@@ -304,7 +304,7 @@ gate_reserve(struct agent *agent, struct str key, uint32_t n, int64_t now_ns)
 	if (!source.limits)
 		return 0;
 	gate = gate_of(agent, owner_of(agent, key), source.generation, now_ns);
-	IGNORED(gate_expire(gate, now_ns) == NULL);
+	IGNORE_RESULT(gate_expire(gate, now_ns));
 	n = MIN(n, gate_free_permits(agent, gate, &source));
 	gate->used += n;
 	return n;
@@ -464,8 +464,8 @@ gate_count(struct agent *agent, struct str key, uint64_t ended, uint64_t failed,
 	/* Who asks makes no others. */
 	if (gate == NULL || !gate->asked)
 		began_ns -= GATE_COUNTED_MS * NS_PER_MS;
-	IGNORED(gate_settle_unsaid(agent, key, n, false, began_ns, now_ns,
-	    &generation) == 0);
+	IGNORE_RESULT(gate_settle_unsaid(agent, key, n, false, began_ns, now_ns,
+	    &generation));
 	gate = map_get(&agent->gates, owner_of(agent, key));
 	if (gate != NULL && gate->generation == row->generation &&
 	    (generation != 0 || gate->ended != 0))

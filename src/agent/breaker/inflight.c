@@ -100,8 +100,8 @@ flight_of(struct agent *agent, struct str key, enum flight_way way)
 		return flight;
 	flight = mem_zalloc(sizeof(*flight));
 	flight->key = mem_memdup0(key.p, key.len);
-	IGNORED(map_put(&agent->flights[way], str_from(flight->key, key.len),
-	    flight) != NULL);
+	IGNORE_RESULT(map_put(&agent->flights[way], str_from(flight->key, key.len),
+	    flight));
 	return flight;
 }
 
@@ -372,8 +372,8 @@ flight_poll(struct agent *agent, int64_t now_ns, int64_t now_s)
 				flight->used_s = now_ns / NS_PER_S;
 			if (!row->known || flight->used_s +
 			    FLIGHT_IDLE_S < now_ns / NS_PER_S) {
-				IGNORED(map_delete(&agent->flights[way],
-				    e->key) == NULL);
+				IGNORE_RESULT(map_delete(&agent->flights[way],
+				    e->key));
 				flight_free(flight);
 				continue;
 			}

@@ -102,8 +102,7 @@ local_of(struct agent *agent, struct str key)
 		return local;
 	local = mem_zalloc(sizeof(*local));
 	local->key = mem_memdup0(key.p, key.len);
-	IGNORED(map_put(&agent->locals, str_from(local->key, key.len), local) !=
-	    NULL);
+	IGNORE_RESULT(map_put(&agent->locals, str_from(local->key, key.len), local));
 	return local;
 }
 
@@ -150,8 +149,7 @@ local_take(struct agent *agent, struct value buckets, int64_t now_ns)
 	if (signal_report_parse(arena, fields, &report, &diag) != OK)
 		log_error("its own buckets: %s", diag.text);
 	else if (report.n_buckets != 0)
-		IGNORED(fleet_add(agent->fleet, &report, now_ns / NS_PER_S) !=
-		    SIGNAL_TAKEN);
+		IGNORE_RESULT(fleet_add(agent->fleet, &report, now_ns / NS_PER_S));
 	arena_free(arena);
 }
 
@@ -429,7 +427,7 @@ local_tick(struct agent *agent, int64_t now_ns)
 
 		if (!row->known || (local->state == ROW_CLOSED &&
 		    local->used_s + LOCAL_IDLE_S < now_ns / NS_PER_S)) {
-			IGNORED(map_delete(&agent->locals, e->key) == NULL);
+			IGNORE_RESULT(map_delete(&agent->locals, e->key));
 			local_free(local);
 			continue;
 		}

@@ -281,14 +281,14 @@ end_probe(struct ring *ring, const struct circuit_record *record,
 	bool stale;
 
 	/* It was taken before it was reported: see that first. */
-	IGNORED(ring_notice(ring, place) != 0);
+	IGNORE_RESULT(ring_notice(ring, place));
 	if (record->rejected || record->health || record->neutral)
-		IGNORED(gate_return(ring->agent, place->name,
-		    place->generation, record->count, ring->now_ns) == 0);
+		IGNORE_RESULT(gate_return(ring->agent, place->name,
+		    place->generation, record->count, ring->now_ns));
 	else
-		IGNORED(gate_settle(ring->agent, place->name,
+		IGNORE_RESULT(gate_settle(ring->agent, place->name,
 		    place->generation, record->count, record->failed,
-		    ring->now_ns, &stale) == 0);
+		    ring->now_ns, &stale));
 }
 
 /* Calls that ended. */
@@ -310,9 +310,8 @@ on_end(struct ring *ring, const struct circuit_record *record,
 	if (record->probe)
 		end_probe(ring, record, place);
 	else if (judged)
-		IGNORED(gate_settle(agent, place->name, place->generation,
-		    record->count, record->failed, ring->now_ns, &stale) ==
-		    0);
+		IGNORE_RESULT(gate_settle(agent, place->name, place->generation,
+		    record->count, record->failed, ring->now_ns, &stale));
 }
 
 static void
@@ -366,7 +365,7 @@ notice_all(struct ring *ring)
 	while ((e = map_next(&ring->agent->gates, &i)) != NULL)
 		if (circuit_table_find(ring->agent->shared->table, e->key,
 		    &place))
-			IGNORED(ring_notice(ring, &place) != 0);
+			IGNORE_RESULT(ring_notice(ring, &place));
 }
 
 static void

@@ -84,7 +84,7 @@ log_unknown(struct agent *agent, struct str name)
 	if (unknown->n == AUTHZ_UNKNOWN_MAX || map_has(unknown, name))
 		return;
 	copy = mem_memdup0(name.p, name.len);
-	IGNORED(map_put(unknown, str_from(copy, name.len), copy) == NULL);
+	IGNORE_RESULT(map_put(unknown, str_from(copy, name.len), copy));
 	log_warn("a proxy asks for the circuit " STR_FMT ", which is not "
 	    "there, or more than one ends so: its requests pass",
 	    STR_ARG(name));

@@ -183,7 +183,7 @@ read_pair(struct str message, struct arena *arena, struct str *ret_value)
 {
 	struct str name;
 
-	IGNORED(proto_pair(message, &name, ret_value));
+	IGNORE_RESULT(proto_pair(message, &name, ret_value));
 	return (struct value_pair){ value_string(utf8_mended(arena, name)),
 		value_string(utf8_mended(arena, *ret_value)) };
 }

@@ -220,7 +220,7 @@ watcher_tell(const struct runtime *runtime, const struct watcher *watcher)
 	proto_add_bytes(&out, 4, STR(TYPE "runtime.v3.Runtime"));
 	proto_add_bytes(&out, 5, version);
 	/* Who does not read is let go by the server. */
-	IGNORED(grpc_send(watcher->call, buf_str(&out)) == OK);
+	IGNORE_RESULT(grpc_send(watcher->call, buf_str(&out)));
 	buf_fini(&out);
 	buf_fini(&text);
 }
@@ -281,7 +281,7 @@ runtime_take(struct grpc_call *call, struct str message)
 		return;
 	}
 	if (!is_read(agent))
-		IGNORED(layer_renew(agent));
+		IGNORE_RESULT(layer_renew(agent));
 	watcher = mem_zalloc(sizeof(*watcher));
 	*watcher = (struct watcher){ .call = call,
 		.name = str_from(mem_memdup0(name.p, name.len), name.len),
@@ -363,7 +363,7 @@ runtime_open(struct agent *agent)
 	agent->runtime = mem_zalloc(sizeof(*agent->runtime));
 	/* Of the one before this, none is the same. */
 	agent->runtime->version = (uint64_t)clock_wall_ns();
-	IGNORED(layer_renew(agent));
+	IGNORE_RESULT(layer_renew(agent));
 	write_file(agent);
 }
 

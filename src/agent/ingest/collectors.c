@@ -43,9 +43,9 @@ supply_take(void *arg, const struct source_take *take)
 		    (uint32_t)MIN(sums.requests, SIGNAL_COUNT_MAX), false, -1,
 		    clock_mono_ns());
 	if (take->object == ROW_CIRCUIT && take->neutral != 0)
-		IGNORED(gate_return(agent, key, circuit->generation,
+		IGNORE_RESULT(gate_return(agent, key, circuit->generation,
 		    (uint32_t)MIN(take->neutral, SIGNAL_COUNT_MAX),
-		    now_ns) == 0);
+		    now_ns));
 	taken &= outcomes_take(agent->outcomes, key, &sums,
 	    take->latency, take->n_latency, now_ns / NS_PER_S);
 	if (generation != 0)

@@ -236,8 +236,8 @@ settle_neutral(struct agent *agent, struct str key,
 	if (!posted->has_generation)
 		generation = copy_circuit(agent->copy, key)->generation;
 	if (posted->has_generation || outcome->neutral || outcome->health)
-		IGNORED(gate_return(agent, key, generation, outcome->count,
-		    now_ns) == 0);
+		IGNORE_RESULT(gate_return(agent, key, generation, outcome->count,
+		    now_ns));
 	outcome->neutral |= posted->has_generation && outcome->rejected;
 }
 
@@ -255,13 +255,13 @@ settle(struct agent *agent, struct str key, const struct intake_said *posted,
 	if (!judged)
 		settle_neutral(agent, key, posted, now_ns, outcome);
 	else if (posted->has_generation)
-		IGNORED(gate_settle(agent, key, posted->generation,
+		IGNORE_RESULT(gate_settle(agent, key, posted->generation,
 		    outcome->count, outcome->error, now_ns,
-		    &outcome->stale) == 0);
+		    &outcome->stale));
 	else
-		IGNORED(gate_settle_unsaid(agent, key, outcome->count,
+		IGNORE_RESULT(gate_settle_unsaid(agent, key, outcome->count,
 		    outcome->error, now_ns - MAX(took_ns, 0), now_ns,
-		    &outcome->generation) == 0);
+		    &outcome->generation));
 	if (outcome->rejected && !outcome->neutral)
 		return; /* the caller's own denial */
 	outcome->late = flight_answered(agent, key, &outcome->generation,

@@ -81,8 +81,8 @@ open_of(struct outcomes *outcomes, struct str key, int64_t now_s)
 		series = mem_zalloc(sizeof(*series));
 		series->key = mem_memdup0(key.p, key.len);
 		series->closed_s = now_s;
-		IGNORED(map_put(&outcomes->series,
-		    str_from(series->key, key.len), series) != NULL);
+		IGNORE_RESULT(map_put(&outcomes->series,
+		    str_from(series->key, key.len), series));
 	}
 	series->used_s = now_s;
 	/* A clock that went back a little adds to the oldest open second. */
@@ -540,7 +540,7 @@ outcomes_close(struct outcomes *outcomes, struct arena *arena, int64_t now_s)
 		}
 		series->closed_s = MAX(series->closed_s, now_s);
 		if (series->used_s + idle_s(outcomes, series) < now_s) {
-			IGNORED(map_delete(&outcomes->series, e->key) == NULL);
+			IGNORE_RESULT(map_delete(&outcomes->series, e->key));
 			series_free(series);
 		}
 	}

@@ -222,7 +222,7 @@ compiled_ask(const struct compiled *compiled, enum policy_query query,
 
 	if (e != OK && diag != NULL) {
 		rego_errors_format(&errors, &text);
-		IGNORED(err_set(diag, e, "%.900s", buf_cstr(&text)));
+		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&text)));
 		buf_fini(&text);
 	}
 	return e;
@@ -322,7 +322,7 @@ compile(const struct agent_config *config, const struct parts *parts,
 		    diag);
 	if (errors.list.n != 0) {
 		rego_errors_format(&errors, &text);
-		IGNORED(err_set(diag, e, "%.900s", buf_cstr(&text)));
+		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&text)));
 	}
 	if (e == OK) {
 		compiled->rest = opa_bundle_parts(compiled->arena,
@@ -435,7 +435,7 @@ remove_others(const char *directory, const struct parts *parts)
 				break;
 		buf_printf(&path, "%s/%s", directory, name);
 		if (i == parts->n)
-			IGNORED(unlink(buf_cstr(&path)) != 0);
+			IGNORE_RESULT(unlink(buf_cstr(&path)));
 		buf_fini(&path);
 	}
 	if (dir != NULL)
@@ -460,8 +460,8 @@ policy_told(struct policy *policy)
 static void
 policy_tried(struct policy *policy, const char *id, const char *why)
 {
-	IGNORED(snprintf(policy->tried, sizeof(policy->tried), "%s", id));
-	IGNORED(snprintf(policy->why, sizeof(policy->why), "%s", why));
+	IGNORE_RESULT(snprintf(policy->tried, sizeof(policy->tried), "%s", id));
+	IGNORE_RESULT(snprintf(policy->why, sizeof(policy->why), "%s", why));
 	policy_told(policy);
 }
 
@@ -582,14 +582,14 @@ policy_renew(struct agent *agent)
 		parts_free(parts);
 		return;
 	}
-	IGNORED(snprintf(policy->wanted, sizeof(policy->wanted), "%s", id));
+	IGNORE_RESULT(snprintf(policy->wanted, sizeof(policy->wanted), "%s", id));
 	parts_inherit(parts, policy->parts);
 	parts_free(policy->parts);
 	policy->parts = parts;
 	if (parts == NULL) {
 		policy_none(policy, "", "");
 	} else if (parts->external > POLICY_EXTERNAL_MAX) {
-		IGNORED(snprintf(why, sizeof(why), "data.external has %llu "
+		IGNORE_RESULT(snprintf(why, sizeof(why), "data.external has %llu "
 		    "bytes, more than %d: the policy is not asked",
 		    (unsigned long long)parts->external, POLICY_EXTERNAL_MAX));
 		log_warn("policy %.12s: %s", parts->files[0].sha256, why);

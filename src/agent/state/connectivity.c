@@ -50,7 +50,7 @@ struct probe {
 static void
 contact_learn(struct contact *contact, size_t controller, const char *why)
 {
-	IGNORED(snprintf(contact->why[controller], CONTACT_WHY_MAX, "%.*s",
+	IGNORE_RESULT(snprintf(contact->why[controller], CONTACT_WHY_MAX, "%.*s",
 	    CONTACT_WHY_MAX - 1, why));
 }
 

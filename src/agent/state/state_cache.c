@@ -95,9 +95,9 @@ copy_clear(struct copy *copy)
 	map_fini(&copy->rows);
 	/* Who asked for an instance will ask again. */
 	for (i = 0; i < copy->instances.n; i++)
-		IGNORED(map_put(&copy->rows, str_from_c(
+		IGNORE_RESULT(map_put(&copy->rows, str_from_c(
 		    copy->instances.items[i]->id),
-		    copy->instances.items[i]) != NULL);
+		    copy->instances.items[i]));
 	copy->gone = copy->instances.n != 0;
 }
 
@@ -118,7 +118,7 @@ copy_close(struct copy *copy)
 	vec_fini(&copy->instances);
 	map_fini(&copy->rows);
 	if (copy->lock >= 0)
-		IGNORED(close(copy->lock));
+		IGNORE_RESULT(close(copy->lock));
 	mem_free(copy->zone);
 	mem_free(copy->path);
 	mem_free(copy);
@@ -132,10 +132,10 @@ static struct value
 with_state(struct value row, struct value part, struct arena *arena)
 {
 	const struct value none = value_object_from(NULL, 0);
-	struct row_machine machine;
+	struct row_breaker_state machine;
 
-	row_machine_read(part, &machine);
-	return ROW_REWRITE(arena, row, machine,
+	row_breaker_state_read(part, &machine);
+	return ROW_REWRITE(arena, row, breaker_state,
 	    .state = row_word_value(ROW_WORDS_state, (int)machine.state),
 	    .since = value_int(machine.since),
 	    .opens = wire_u64(arena, machine.opens),
@@ -185,12 +185,12 @@ instance_seen(struct value row, struct str key, struct str name,
     struct arena *arena)
 {
 	struct row_circuit all;
-	struct row_machine own;
+	struct row_breaker_state own;
 	struct value part;
 
 	row_circuit_read(row, &all);
 	part = value_get(all.instances, value_string(name));
-	row_machine_read(part, &own);
+	row_breaker_state_read(part, &own);
 	if (all.mode != ROW_AUTO ||
 	    (all.state != ROW_CLOSED && own.state == ROW_CLOSED))
 		return value_object_with(arena, row, value_string_c("owner"),
@@ -246,7 +246,7 @@ tell_several(struct copy *copy, const struct row *row, const struct row *other,
 	    STR_ARG(name));
 	if (copy->told.n < TOLD_MAX && !map_has(&copy->told, buf_str(&told))) {
 		own = buf_take(&told);
-		IGNORED(map_put(&copy->told, str_from_c(own), own) != NULL);
+		IGNORE_RESULT(map_put(&copy->told, str_from_c(own), own));
 		log_info("%s has the name of %s: applications that say only "
 		    STR_FMT " reach neither, and must say more of the key",
 		    row->id, other->id, STR_ARG(name));
@@ -273,8 +273,8 @@ ends_add(struct copy *copy, const struct row *row)
 		other = map_get(ends, rest);
 		if (other != NULL)
 			tell_several(copy, row, other, rest);
-		IGNORED(map_put(ends, rest, (void *)(uintptr_t)(other != NULL ?
-		    &several : row)) != NULL);
+		IGNORE_RESULT(map_put(ends, rest, (void *)(uintptr_t)(other != NULL ?
+		    &several : row)));
 	}
 }
 
@@ -321,7 +321,7 @@ copy_put(struct copy *copy, struct str kind, struct str key, struct value value)
 	if (row == NULL) {
 		row = mem_zalloc(sizeof(*row));
 		row->id = buf_take(&id);
-		IGNORED(map_put(&copy->rows, str_from_c(row->id), row) != NULL);
+		IGNORE_RESULT(map_put(&copy->rows, str_from_c(row->id), row));
 		ends_add(copy, row);
 	}
 	buf_fini(&id);
@@ -731,8 +731,8 @@ instance_find(struct copy *copy, struct str name, ptrdiff_t at,
 		row->of = strlen("circuit ") + key.len;
 		row->id = buf_take(&id);
 		if (instance_renew(copy, row)) {
-			IGNORED(map_put(&copy->rows, str_from_c(row->id),
-			    row) != NULL);
+			IGNORE_RESULT(map_put(&copy->rows, str_from_c(row->id),
+			    row));
 			vec_push(&copy->instances, row);
 		} else {
 			row_free(row);
@@ -759,7 +759,7 @@ copy_instances_poll(struct copy *copy, bool (*used)(void *arg, struct str key),
 		if (row->idle <= COPY_INSTANCE_IDLE)
 			continue;
 		copy->instances.items[i--] = vec_pop(&copy->instances);
-		IGNORED(map_delete(&copy->rows, str_from_c(row->id)) == NULL);
+		IGNORE_RESULT(map_delete(&copy->rows, str_from_c(row->id)));
 		row_free(row);
 	}
 }
@@ -875,7 +875,7 @@ copy_read(struct copy *copy, struct arena *arena, struct str file)
 	if (file.len < len)
 		return false;
 	body = str_from(file.p + len, file.len - len);
-	IGNORED(copy_head(body, head));
+	IGNORE_RESULT(copy_head(body, head));
 	if (memcmp(file.p, head, len) != 0 ||
 	    value_from_msgpack(arena, body, NULL, &value, NULL) != OK ||
 	    wire_check(value, fields, ARRAY_LEN(fields), "state", NULL) != OK)

@@ -60,9 +60,9 @@ ask(struct try *try, const char *url, struct str body)
 	client = http_client_new(&try->loop);
 	try->e = http_call(client, &question, NULL, &try->diag);
 	if (try->e == OK)
-		IGNORED(uv_run(&try->loop, UV_RUN_DEFAULT));
+		IGNORE_RESULT(uv_run(&try->loop, UV_RUN_DEFAULT));
 	http_client_free(client);
-	IGNORED(uv_run(&try->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&try->loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&try->loop) == 0);
 }
 

@@ -126,7 +126,7 @@ static void
 feed_refuse(struct feed *feed, uint64_t revision, const struct diag *diag)
 {
 	feed->refused = revision;
-	IGNORED(snprintf(feed->why, sizeof(feed->why), "%s", diag->text));
+	IGNORE_RESULT(snprintf(feed->why, sizeof(feed->why), "%s", diag->text));
 	feed->acked_ns = 0; /* tell it at the next tick */
 	log_warn("revision %llu refused, the last good state stays: %s",
 	    (unsigned long long)revision, diag->text);

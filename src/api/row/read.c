@@ -31,7 +31,7 @@ word_read(const struct row_field *f, struct value v, void *at)
 	int word = 0;
 
 	if (v.tag == VALUE_STRING)
-		IGNORED(row_word_read((enum row_words)f->words, value_str(v),
+		IGNORE_RESULT(row_word_read((enum row_words)f->words, value_str(v),
 		    &word));
 	*(int *)at = word;
 }

@@ -16,7 +16,7 @@
  *	WORD(name, words, what)		enum row_WORDS, the first where absent
  *	PART(name, kind, what)		struct row_KIND
  *	ANY(name, what)			struct value; undefined where absent
- *	HOLD(key, what)			struct row_hold `hold`; `key` in rows
+ *	HOLD(key, what)			struct row_override `hold`; `key` in rows
  *	ANY_AS(name, key, what)		the same, where the key can be no name
  *
  * Rows were checked when they came in (storage/state/command.def, api/wire/message.def), so
@@ -91,34 +91,34 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 /* K(kind, what), parts before the rows that hold them. */
 #define ROW_KINDS(K) \
 	K(change, "who changed an object last") \
-	K(decided, "the last decision about an object") \
-	K(hold, "what an operator holds for a time") \
+	K(last_decision, "the last decision about an object") \
+	K(override, "what an operator holds for a time") \
 	K(actuator, "who sets a target") \
 	K(lease, "the agent that may set a target") \
-	K(done, "what was done of a target last") \
+	K(last_actuation, "what was done of a target last") \
 	K(permits, "calls that a half-open circuit lets through") \
-	K(machine, "a circuit's machine, or that of one of its zones") \
+	K(breaker_state, "a circuit's machine, or that of one of its zones") \
 	K(target_spec, "what an operator says of a target") \
 	K(circuit_spec, "what an operator says of a circuit") \
-	K(shared, "what targets and circuits both have") \
+	K(object_common, "what targets and circuits both have") \
 	K(target, "a target") \
 	K(circuit, "a circuit") \
 	K(status, "what was seen of an object") \
 	K(agent, "an agent") \
-	K(parts, "machines of a circuit's zones and instances") \
+	K(sub_breakers, "machines of a circuit's zones and instances") \
 	K(data, "the data of a bundle") \
 	K(manifest, "of a bundle") \
-	K(regent, "data.regent of a bundle") \
+	K(bundle_settings, "data.regent of a bundle") \
 	K(window, "what an input's metrics rest on") \
 	K(metrics, "of an input") \
 	K(input, "what policies see of an object") \
-	K(played, "what regent.pipeline plays") \
-	K(moment, "one tick of that") \
+	K(test_scenario, "what regent.pipeline plays") \
+	K(test_step, "one tick of that") \
 	K(version, "a version of a region's bundle") \
-	K(release, "how a region's bundles go out") \
-	K(most, "an object for which a version on its way decided otherwise") \
-	K(compared, "a version on its way, beside the one that decides") \
-	K(passed, "a step that such a version has behind it") \
+	K(rollout_rules, "how a region's bundles go out") \
+	K(divergence, "an object for which a version on its way decided otherwise") \
+	K(rollout_comparison, "a version on its way, beside the one that decides") \
+	K(rollout_step, "a step that such a version has behind it") \
 	K(rollout, "a version on its way") \
 	K(active, "the bundle that decides in a region") \
 	K(pull, "where a document comes from") \
@@ -130,16 +130,16 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 	K(audit, "what was asked of the cluster, and by whom") \
 	K(blob, "the pieces of a bundle or a document") \
 	K(decision, "a decision that was kept") \
-	K(made, "a row that a tick made") \
-	K(stale, "a decision that was dropped") \
+	K(proposed_decision, "a row that a tick made") \
+	K(dropped_decision, "a decision that was dropped") \
 	K(decisions, "what a decide command came to") \
 	K(tape, "what a decision was made of, beside the object's row") \
-	K(past, "a decision in this member's history") \
-	K(minute, "what stood in a region, in its history") \
+	K(history_entry, "a decision in this member's history") \
+	K(checkpoint, "what stood in a region, in its history") \
 	K(result, "what a command gives who sent it") \
-	K(answer, "what a command came to") \
-	K(named, "what a row is about") \
-	K(news, "an object that changed") \
+	K(dedup_result, "what a command came to") \
+	K(object_ref, "what a row is about") \
+	K(change_event, "an object that changed") \
 	K(feed, "what one revision changed")
 
 #define TEXT(name, what) struct str name;
@@ -149,7 +149,7 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 #define WORD(name, words, what) enum row_##words name;
 #define PART(name, kind, what) struct row_##kind name;
 #define ANY(name, what) struct value name;
-#define HOLD(key, what) struct row_hold hold;
+#define HOLD(key, what) struct row_override hold;
 #define ANY_AS(name, key, what) struct value name;
 
 #define ROW_BEGIN(kind) \

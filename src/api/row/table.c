@@ -53,7 +53,7 @@ row_word_read(enum row_words words, struct str text, int *ret)
 	FIELD(name, what, .type = ROW_PART, .part = &row_##kind##_table)
 #define ANY(name, what) FIELD(name, what, .type = ROW_ANY)
 #define HOLD(key, what) \
-	FIELD_AS(hold, key, what, .type = ROW_PART, .part = &row_hold_table)
+	FIELD_AS(hold, key, what, .type = ROW_PART, .part = &row_override_table)
 #define ANY_AS(name, key, what) FIELD_AS(name, key, what, .type = ROW_ANY)
 
 #define ROW_BEGIN(kind) static const struct row_field row_##kind##_fields[] = {

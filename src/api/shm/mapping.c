@@ -71,7 +71,7 @@ open_old(const char *path, unsigned uid, unsigned mode, size_t size)
 	    (st.st_mode & PERMISSIONS) == mode && st.st_nlink == 1 &&
 	    st.st_size == (off_t)size)
 		return fd;
-	IGNORED(close(fd) != 0);
+	IGNORE_RESULT(close(fd));
 	return -1;
 }
 
@@ -84,7 +84,7 @@ open_new(const char *path, unsigned uid, unsigned mode, size_t size,
 	enum err e;
 	int fd;
 
-	IGNORED(snprintf(temp, sizeof(temp), "%s.new", path) < 0);
+	IGNORE_RESULT(snprintf(temp, sizeof(temp), "%s.new", path));
 	if (unlink(temp) != 0 && errno != ENOENT)
 		return err_errno(diag, temp);
 	fd = open(temp, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW,
@@ -100,8 +100,8 @@ open_new(const char *path, unsigned uid, unsigned mode, size_t size,
 	}
 	e = errno != EPERM ? err_errno(diag, path) : err_set(diag, ERR_DENIED,
 	    "%s: may not be given to user %u", path, uid);
-	IGNORED(unlink(temp) != 0);
-	IGNORED(close(fd) != 0);
+	IGNORE_RESULT(unlink(temp));
+	IGNORE_RESULT(close(fd));
 	return e;
 }
 
@@ -127,7 +127,7 @@ circuit_file_open(const char *path, unsigned uid, unsigned mode, size_t size,
 			e = err_errno(diag, path);
 	}
 	if (e != OK)
-		IGNORED(close(file.fd) != 0);
+		IGNORE_RESULT(close(file.fd));
 	else
 		*ret = file;
 	return e;
@@ -159,8 +159,8 @@ circuit_file_close(struct circuit_file *file)
 {
 	if (file->map == NULL)
 		return;
-	IGNORED(munmap(file->map, file->size) != 0);
-	IGNORED(close(file->fd) != 0);
+	IGNORE_RESULT(munmap(file->map, file->size));
+	IGNORE_RESULT(close(file->fd));
 	*file = (struct circuit_file){ .fd = -1 };
 }
 
@@ -196,7 +196,7 @@ on_bus(int number, siginfo_t *info, void *context)
 		errno = saved;
 		return;
 	}
-	IGNORED(sigaction(number, &before, NULL) != 0);
+	IGNORE_RESULT(sigaction(number, &before, NULL));
 	errno = saved;
 }
 

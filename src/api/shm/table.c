@@ -70,14 +70,14 @@ slot_begin(struct circuit_table *table, struct entry *entry, struct str name)
 	entry->mark.version++;
 	store_word(table, entry);
 	words_store(slot->name, CIRCUIT_NAME_SIZE / 8, bytes);
-	IGNORED(map_put(&table->by_name, str_from(entry->name, name.len),
-	    entry) != NULL);
+	IGNORE_RESULT(map_put(&table->by_name, str_from(entry->name, name.len),
+	    entry));
 }
 
 static void
 slot_end(struct circuit_table *table, struct entry *entry)
 {
-	IGNORED(map_delete(&table->by_name, str_from_c(entry->name)) == NULL);
+	IGNORE_RESULT(map_delete(&table->by_name, str_from_c(entry->name)));
 	mem_free(entry->name);
 	entry->name = NULL;
 	entry->mark.used = false;
@@ -303,8 +303,8 @@ adopt(struct circuit_table *table)
 			continue;
 		}
 		entry->name = mem_strdup(name);
-		IGNORED(map_put(&table->by_name, str_from_c(entry->name),
-		    entry) != NULL);
+		IGNORE_RESULT(map_put(&table->by_name, str_from_c(entry->name),
+		    entry));
 		entry->told.generation = UINT64_MAX; /* none that is put */
 	}
 }
@@ -327,8 +327,8 @@ head_init(struct circuit_table *table)
 
 	/* An application that reads it meanwhile asks in vain, once. */
 	if (strncmp(head->socket, socket, sizeof(head->socket)) != 0)
-		IGNORED(snprintf(head->socket, sizeof(head->socket), "%s",
-		    socket) < 0);
+		IGNORE_RESULT(snprintf(head->socket, sizeof(head->socket), "%s",
+		    socket));
 	atomic_store(&head->lanes, table->lanes);
 	if (!table->file.fresh)
 		return;
@@ -477,6 +477,6 @@ circuit_table_close(struct circuit_table *table)
 	entries_free(table);
 	circuit_file_close(&table->file);
 	if (table->lock >= 0)
-		IGNORED(close(table->lock) != 0);
+		IGNORE_RESULT(close(table->lock));
 	mem_free(table);
 }

@@ -106,10 +106,10 @@ read_path(struct applying *a, const char *path)
 		    entry->fts_info == FTS_DP;
 
 		if (entry->fts_level > 0 && entry->fts_name[0] == '.') {
-			IGNORED(fts_set(fts, entry, FTS_SKIP));
+			IGNORE_RESULT(fts_set(fts, entry, FTS_SKIP));
 		} else if (entry->fts_errno != 0) {
 			errno = entry->fts_errno;
-			IGNORED(err_errno(&diag, entry->fts_path));
+			IGNORE_RESULT(err_errno(&diag, entry->fts_path));
 			objects_fail(&a->objects, &diag);
 			n++;
 		} else if (!is_folder &&
@@ -119,10 +119,10 @@ read_path(struct applying *a, const char *path)
 		}
 	}
 	if (fts != NULL)
-		IGNORED(fts_close(fts));
+		IGNORE_RESULT(fts_close(fts));
 	if (n > 0)
 		return;
-	IGNORED(err_set(&diag, ERR_NOTFOUND, "%s: there is no .yaml, .yml or "
+	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: there is no .yaml, .yml or "
 	    ".json file in it", path));
 	objects_fail(&a->objects, &diag);
 }

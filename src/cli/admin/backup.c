@@ -133,7 +133,7 @@ output_close(struct output *output)
 {
 	sha256_free(output->sha);
 	if (output->part != NULL)
-		IGNORED(unlink(output->part) == 0);
+		IGNORE_RESULT(unlink(output->part));
 	if (output->file != NULL && output->fd >= 0)
 		close(output->fd);
 }

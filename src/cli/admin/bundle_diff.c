@@ -140,7 +140,7 @@ run_bundle_diff(const struct call *call)
 			    { "diff", value_string(buf_str(&out)) },
 			    { "last_day", replayed }, { NULL, VALUE_UNDEF } }));
 	else if (out.len == 0)
-		IGNORED(client_complain(EXIT_OK,
+		IGNORE_RESULT(client_complain(EXIT_OK,
 		    "versions %" PRIu64 " and %" PRIu64 " say the same", from,
 		    to));
 	else

@@ -84,7 +84,7 @@ takes_too_long(const struct bundle *bundle)
 	pid_t pid = fork();
 
 	if (pid == 0) {
-		IGNORED(setitimer(ITIMER_PROF, &limit, NULL));
+		IGNORE_RESULT(setitimer(ITIMER_PROF, &limit, NULL));
 		_exit(rego_compile(bundle->sources, bundle->n_policies, &how,
 		    &policy, &(struct rego_errors){ .arena = arena_new() }) != OK);
 	}

@@ -137,7 +137,7 @@ run_use(const struct call *call)
 	change->contexts.current = found->name;
 	code = change_end(change);
 	if (code == EXIT_OK && contexts_overruled() != NULL)
-		IGNORED(client_complain(EXIT_OK, "%s is set, and goes before "
+		IGNORE_RESULT(client_complain(EXIT_OK, "%s is set, and goes before "
 		    "it", contexts_overruled()));
 	return code;
 }

@@ -60,7 +60,7 @@ static void
 tell_newest(const struct history_options *options)
 {
 	if (!options->client.json)
-		IGNORED(client_complain(EXIT_OK, "these are the newest %d: "
+		IGNORE_RESULT(client_complain(EXIT_OK, "these are the newest %d: "
 		    "--limit N shows more", NEWEST));
 }
 
@@ -285,7 +285,7 @@ find_changes(const struct call *call, struct value rows)
 			map_fini(&specs);
 			specs = (struct map){ 0 };
 		} else if (str_starts_with(row.command, STR("delete_"))) {
-			IGNORED(map_delete(&specs, row.key) != NULL);
+			IGNORE_RESULT(map_delete(&specs, row.key));
 		} else if (str_starts_with(row.command, STR("put_"))) {
 			put_read(row.asked, put);
 			was = map_put(&specs, row.key, put);

@@ -257,7 +257,7 @@ run_history(const struct call *call)
 		return code;
 	}
 	if (rows.more)
-		IGNORED(client_complain(EXIT_OK,
+		IGNORE_RESULT(client_complain(EXIT_OK,
 		    "these are the first %u decisions: "
 		    "a shorter --since has the newest",
 		    rows.all.len));

@@ -57,7 +57,7 @@ fail_at(struct taking *taking, const struct str path[], size_t n,
 	va_end(ap);
 	if (objects->n_errors < OBJECTS_ERRORS_MAX)
 		row = yaml_row(taking->text, path, n);
-	IGNORED(err_at(&diag, ERR_INVAL, taking->file, row, row != 0, "%s",
+	IGNORE_RESULT(err_at(&diag, ERR_INVAL, taking->file, row, row != 0, "%s",
 	    buf_cstr(&why)));
 	objects_fail(objects, &diag);
 	buf_fini(&why);

@@ -220,7 +220,7 @@ void
 operate_tell_no_leader(const struct client_options *options, uint64_t leader)
 {
 	if (!options->json && leader == 0)
-		IGNORED(client_complain(EXIT_OK, "there is no leader: nothing "
+		IGNORE_RESULT(client_complain(EXIT_OK, "there is no leader: nothing "
 		    "is decided and nothing can be changed until more than "
 		    "half of the members reach each other"));
 }

@@ -138,7 +138,7 @@ add_course(const struct row_rollout *r, uint64_t active, struct buf *out)
 }
 
 static void
-add_compared(const struct row_compared *c, const char *indent, struct buf *out)
+add_compared(const struct row_rollout_comparison *c, const char *indent, struct buf *out)
 {
 	uint64_t ticks = MAX(c->ticks, (uint64_t)1);
 
@@ -195,9 +195,9 @@ add_story(const struct row_rollout *r, struct buf *out)
 
 	add_by("begun", r->time, r->by, r->note, out);
 	for (uint32_t i = 0; steps.tag == VALUE_ARRAY && i < steps.len; i++) {
-		struct row_passed passed;
+		struct row_rollout_step passed;
 
-		row_passed_read(steps.items[i], &passed);
+		row_rollout_step_read(steps.items[i], &passed);
 		buf_printf(out, "  %s of %" PRIu64 " s",
 		    row_word(ROW_WORDS_step, (int)passed.step),
 		    passed.compared.seconds);

@@ -126,9 +126,9 @@ play_signals(struct trial *trial, struct str records)
 		struct part *part = &trial->parts[i];
 
 		if (started[i])
-			IGNORED(pthread_join(threads[i], NULL));
+			IGNORE_RESULT(pthread_join(threads[i], NULL));
 		else
-			IGNORED(part_play(part));
+			IGNORE_RESULT(part_play(part));
 		if (e == OK && part->e != OK) {
 			e = part->e;
 			trial->diag = part->diag;
@@ -227,9 +227,9 @@ asked_targets(const struct trial *trial, struct value rows)
 {
 	for (uint32_t i = 0; trial->options->target != NULL && i < rows.len;
 	     i++) {
-		struct row_named row;
+		struct row_object_ref row;
 
-		row_named_read(rows.items[i], &row);
+		row_object_ref_read(rows.items[i], &row);
 		if (str_eq_c(row.key, trial->options->target))
 			return value_array(&rows.items[i], 1);
 	}

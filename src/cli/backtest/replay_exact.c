@@ -155,7 +155,7 @@ policy_of(struct replay *replay, const struct row_decision *decision)
 	struct policy *found = &replay->policies[0];
 	char name[2 * SHA256_HEX_SIZE];
 
-	IGNORED(snprintf(name, sizeof(name), STR_FMT "/" STR_FMT,
+	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT "/" STR_FMT,
 	    (int)MIN(decision->sha256.len, (size_t)SHA256_HEX_SIZE - 1),
 	    decision->sha256.p,
 	    (int)MIN(decision->external.len, (size_t)SHA256_HEX_SIZE - 1),
@@ -210,10 +210,10 @@ replay_one(struct replay *replay, struct value row)
 	struct row_decision decision;
 	const struct policy *policy;
 	struct pipeline_again again;
-	struct row_past past;
+	struct row_history_entry past;
 	struct diag diag = { 0 };
 
-	row_past_read(row, &past);
+	row_history_entry_read(row, &past);
 	row_decision_read(past.decision, &decision);
 	policy = policy_of(replay, &decision);
 	replay->n++;
@@ -278,9 +278,9 @@ struct bare {
 static bool
 read_decision(struct value row, struct row_decision *ret)
 {
-	struct row_past past;
+	struct row_history_entry past;
 
-	row_past_read(row, &past);
+	row_history_entry_read(row, &past);
 	row_decision_read(past.decision, ret);
 	return value_defined(past.tape);
 }
@@ -292,13 +292,13 @@ take_taped(void *data, const struct client_answer *answer)
 	struct bare *bare = data;
 
 	for (uint32_t i = 0; answer->code == OK && i < answer->result.len; i++) {
-		struct row_past taped, sought;
+		struct row_history_entry taped, sought;
 
-		row_past_read(answer->result.items[i], &taped);
+		row_history_entry_read(answer->result.items[i], &taped);
 		for (size_t k = 0; value_defined(taped.tape) && k < bare->n; k++) {
 			if (bare->found[k])
 				continue;
-			row_past_read(bare->rows[k], &sought);
+			row_history_entry_read(bare->rows[k], &sought);
 			if (!value_eq(sought.decision, taped.decision))
 				continue;
 			bare->found[k] = true;
@@ -318,8 +318,8 @@ replay_bare(struct replay *replay, const struct value *rows, size_t n)
 	struct row_decision first, last;
 	enum exit_code code;
 
-	IGNORED(read_decision(rows[0], &first));
-	IGNORED(read_decision(rows[n - 1], &last));
+	IGNORE_RESULT(read_decision(rows[0], &first));
+	IGNORE_RESULT(read_decision(rows[n - 1], &last));
 	code = replay_pages(replay->client, replay->call->arena, "history",
 	    wire_object(arena,
 		(struct wire_field[]){

@@ -180,7 +180,7 @@ client_hello(struct client *client, int64_t deadline)
 	    &diag) != OK)
 		return client_fail(client, EXIT_USAGE, "%s", diag.text);
 	/* Whoever does not want us has said why before it closed. */
-	IGNORED(client_send(client, buf_str(&bytes)) != EXIT_OK);
+	IGNORE_RESULT(client_send(client, buf_str(&bytes)));
 	buf_clear(&client->said);
 	buf_fini(&bytes);
 	code = client_receive(client, deadline, &message);
@@ -450,7 +450,7 @@ client_hear(struct client *client, bool wait, struct client_answer *ret)
 	ret->more = said.more;
 	ret->next = said.next;
 	if (ret->code == OK && ret->text[0] != '\0' && !aged && !client->told)
-		IGNORED(client_complain(EXIT_OK, "%s", ret->text));
+		IGNORE_RESULT(client_complain(EXIT_OK, "%s", ret->text));
 	client->told |= value_defined(said.stale_ms);
 	return EXIT_OK;
 }

@@ -220,9 +220,9 @@ reach(const struct addrinfo *at, int64_t deadline, int *ret, struct diag *diag)
 		return e;
 	}
 	/* Who follows decisions notices that the other machine is gone. */
-	IGNORED(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one)));
-	IGNORED(setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle)));
-	IGNORED(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one)));
+	IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one)));
+	IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle)));
+	IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one)));
 	*ret = fd;
 	return OK;
 }

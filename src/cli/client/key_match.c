@@ -69,9 +69,9 @@ meant_keys(const struct client_options *options, struct arena *arena,
 		for (uint32_t i = 0;
 		     code == EXIT_OK && i < rows.all.len && n < MEANT_MAX;
 		     i++) {
-			struct row_named row;
+			struct row_object_ref row;
 
-			row_named_read(rows.all.items[i], &row);
+			row_object_ref_read(rows.all.items[i], &row);
 			if (str_eq_c(row.key, text))
 				goto out;
 			if (is_meant(row.key, text, near != 0))

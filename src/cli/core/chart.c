@@ -209,7 +209,7 @@ svg_chart(const struct chart *chart, int top, struct buf *out)
 		buf_printf(out, "<tspan fill=\"%s\">", svg_colours[i]);
 		add_escaped(chart->lines[i].name, out);
 		buf_add_c(out, ": ");
-		IGNORED(add_legend(chart, i, out));
+		IGNORE_RESULT(add_legend(chart, i, out));
 		buf_add_c(out, "</tspan>\n\t");
 	}
 	buf_printf(out, "</text>\n<path stroke=\"#ccc\" d=\"M%d %dH%d\"/>\n",

@@ -124,7 +124,7 @@ command_complain(struct buf *text)
 {
 	struct diag diag = { 0 };
 
-	IGNORED(file_write_all(STDERR_FILENO, text->data, text->len, &diag));
+	IGNORE_RESULT(file_write_all(STDERR_FILENO, text->data, text->len, &diag));
 	buf_clear(text);
 }
 

@@ -43,7 +43,7 @@ read_choice(const struct option *option, const char *text, unsigned *ret,
 		buf_printf(&names, "%s%s", i > 0 ? ", " : "",
 		    option->choices[i]);
 	}
-	IGNORED(err_set(diag, ERR_INVAL, "--%s must be one of %s, not %s",
+	IGNORE_RESULT(err_set(diag, ERR_INVAL, "--%s must be one of %s, not %s",
 	    option->name, buf_cstr(&names), text));
 	buf_fini(&names);
 	return ERR_INVAL;

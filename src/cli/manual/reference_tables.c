@@ -278,7 +278,7 @@ add_entry(const struct entry *entry, struct buf *out)
 static void
 add_compared(struct buf *out)
 {
-	const struct row_table *table = &row_compared_table;
+	const struct row_table *table = &row_rollout_comparison_table;
 
 	for (size_t i = 0; i < table->n_fields; i++)
 		add_entry(&(struct entry){ table->fields[i].name,

@@ -230,9 +230,9 @@ start_server(const struct bench *b, const char *socket)
 
 	if (pid != 0)
 		return pid;
-	IGNORED(prctl(PR_SET_PDEATHSIG, SIGTERM) != 0);
+	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGTERM));
 	nowhere = open("/dev/null", O_WRONLY);
-	IGNORED(dup2(nowhere, STDERR_FILENO) < 0);
+	IGNORE_RESULT(dup2(nowhere, STDERR_FILENO));
 	_exit((int)serve_run(b->call, &how,
 	    compatible_version(b->options->policy.compatible), read_served,
 	    &watch));
@@ -314,7 +314,7 @@ take_reply(struct bench *b, struct str body, struct measured *so_far)
 	struct value answer = VALUE_UNDEF, metrics, result;
 	int64_t n;
 
-	IGNORED(value_from_json(b->arena, body, &json_limits_default, &answer, NULL));
+	IGNORE_RESULT(value_from_json(b->arena, body, &json_limits_default, &answer, NULL));
 	metrics = value_get(answer, value_string_c("metrics"));
 	for (size_t i = 0; metrics.tag == VALUE_OBJECT && i < metrics.len; i++)
 		if (value_to_int64(metrics.pairs[i].val, &n))
@@ -364,7 +364,7 @@ await_server(struct bench *b, pid_t pid)
 			    "the server does not begin");
 			return ERR_IO;
 		}
-		IGNORED(nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS *
+		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS *
 					  NS_PER_MS },
 		    NULL));
 	}
@@ -413,11 +413,11 @@ run_served(struct bench *b)
 	if (e == OK)
 		e = run_all(b);
 	if (pid > 0) {
-		IGNORED(kill(pid, SIGTERM));
-		IGNORED(waitpid(pid, NULL, 0) < 0);
+		IGNORE_RESULT(kill(pid, SIGTERM));
+		IGNORE_RESULT(waitpid(pid, NULL, 0));
 	}
-	IGNORED(unlink(buf_cstr(&b->socket)));
-	IGNORED(rmdir(folder));
+	IGNORE_RESULT(unlink(buf_cstr(&b->socket)));
+	IGNORE_RESULT(rmdir(folder));
 	buf_fini(&b->socket);
 	return e;
 }

@@ -279,7 +279,7 @@ cover_further(struct evaluation *ev)
 		eval.meter = NULL;
 		eval.print = NULL;
 		eval.builtin_errors = NULL;
-		IGNORED(rego_eval(ev->query, &eval, ev->call->arena, &results,
+		IGNORE_RESULT(rego_eval(ev->query, &eval, ev->call->arena, &results,
 		    &errors));
 	}
 }
@@ -457,7 +457,7 @@ evaluate(struct evaluation *ev)
 	if (!is_traced(ev->options) && !ev->options->partial &&
 	    (e == ERR_EVAL || ev->builtin_errors.list.n > 0))
 		add_stacks(ev);
-	IGNORED(policy_deadline(0));
+	IGNORE_RESULT(policy_deadline(0));
 	command_complain(&ev->printed);
 	if (ev->options->strict_errors && ev->builtin_errors.list.n > 0)
 		e = take_first(ev);
@@ -589,7 +589,7 @@ tell_about(struct evaluation *ev)
 	} else {
 		begin_eval(ev);
 		rego_why(ev->query, &ev->eval, &out);
-		IGNORED(policy_deadline(0));
+		IGNORE_RESULT(policy_deadline(0));
 	}
 	command_print(&out);
 	buf_fini(&out);
@@ -681,7 +681,7 @@ run_again(struct evaluation *first)
 	e = compile(&ev, first->text);
 	if (e == OK)
 		e = run_query(&ev);
-	IGNORED(policy_deadline(0));
+	IGNORE_RESULT(policy_deadline(0));
 	command_complain(&ev.printed);
 	if (e == OK) {
 		stopwatch_add_run(&first->watch, &ev.watch);

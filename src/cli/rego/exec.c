@@ -316,7 +316,7 @@ exec_path(struct executor *x, const char *root)
 			exec_file(x, strncmp(path, "./", 2) == 0 &&
 			    entry->fts_level > 0 ? path + 2 : path);
 	}
-	IGNORED(fts_close(fts));
+	IGNORE_RESULT(fts_close(fts));
 	return code;
 }
 
@@ -408,7 +408,7 @@ close_log(struct executor *x)
 		return;
 	opa_free(x->opa);
 	ledger_free(x->config.log.ledger);
-	IGNORED(uv_run(&x->loop, UV_RUN_DEFAULT) != 0);
+	IGNORE_RESULT(uv_run(&x->loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&x->loop) == 0);
 	metrics_free(x->config.ledger.metrics);
 }
@@ -493,7 +493,7 @@ run_all(struct executor *x)
 		code = exec_stdin(x);
 	for (size_t i = 0; i < x->call->n_args && code == EXIT_OK; i++)
 		code = exec_path(x, x->call->args[i]);
-	IGNORED(policy_deadline(0));
+	IGNORE_RESULT(policy_deadline(0));
 	if (code != EXIT_OK)
 		return code;
 	tell_results(x);

@@ -191,9 +191,9 @@ download(struct reader *r, const char *resource)
 	client = http_client_new(&loop);
 	r->got = http_call(client, &ask, NULL, r->diag);
 	while (r->got == OK && r->archive.p == NULL)
-		IGNORED(uv_run(&loop, UV_RUN_ONCE) != 0);
+		IGNORE_RESULT(uv_run(&loop, UV_RUN_ONCE));
 	http_client_free(client);
-	IGNORED(uv_run(&loop, UV_RUN_DEFAULT) != 0);
+	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&loop) == 0);
 	return r->got;
 }

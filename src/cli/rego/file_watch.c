@@ -50,7 +50,7 @@ add_path(struct watch *watch, const char *path, struct diag *diag)
 			e = add_folder(watch, dirname(name), diag);
 	}
 	if (fts != NULL)
-		IGNORED(fts_close(fts));
+		IGNORE_RESULT(fts_close(fts));
 	mem_free(name);
 	return e;
 }
@@ -104,7 +104,7 @@ watch_has_changed(struct watch *watch)
 	int n = 0;
 
 	while (take_changes(watch) && n++ < WATCH_CHANGES_MAX)
-		IGNORED(poll(&fd, 1, WATCH_QUIET_MS));
+		IGNORE_RESULT(poll(&fd, 1, WATCH_QUIET_MS));
 	return n > 0;
 }
 

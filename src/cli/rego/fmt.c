@@ -232,7 +232,7 @@ write_file(struct fmt *fmt, const char *path, struct str text)
 
 	if (fd < 0) {
 		buf_add_c(&fmt->complaint, "failed to open file for writing: ");
-		IGNORED(path_error(fmt, "open", path));
+		IGNORE_RESULT(path_error(fmt, "open", path));
 		return EXIT_ERROR;
 	}
 	e = policy_replace(fd, text, &diag);

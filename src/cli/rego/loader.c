@@ -27,14 +27,14 @@ policy_deadline(int64_t ns)
 	struct itimerval timer = { 0 };
 
 	/* A timer that is set to nothing is off. */
-	IGNORED(setitimer(ITIMER_REAL, &timer, NULL));
+	IGNORE_RESULT(setitimer(ITIMER_REAL, &timer, NULL));
 	atomic_store(&time_is_over, false);
 	if (ns <= 0)
 		return NULL;
-	IGNORED(sigaction(SIGALRM, &action, NULL));
+	IGNORE_RESULT(sigaction(SIGALRM, &action, NULL));
 	timer.it_value.tv_sec = ns / NS_PER_S;
 	timer.it_value.tv_usec = MAX(ns % NS_PER_S / NS_PER_US, 1);
-	IGNORED(setitimer(ITIMER_REAL, &timer, NULL));
+	IGNORE_RESULT(setitimer(ITIMER_REAL, &timer, NULL));
 	return &time_is_over;
 }
 
@@ -162,7 +162,7 @@ replace_text(int fd, struct str text, struct diag *diag)
 	error = text.len == 0 ? 0 : posix_fallocate(fd, 0, (off_t)text.len);
 	if (error != 0) {
 		/* Some of the room may have been added to the file. */
-		IGNORED(ftruncate(fd, info.st_size) == 0);
+		IGNORE_RESULT(ftruncate(fd, info.st_size));
 		errno = error;
 		return err_errno(diag, "write");
 	}
@@ -374,7 +374,7 @@ add_syntax_errors(struct arena *arena, const struct load *load,
 			    load->faults.items[next] <= i)))
 			avec_push(arena, &all.list, errors->list.items[next++]);
 		if (i < load->sources.n)
-			IGNORED(rego_check_syntax(&load->sources.items[i], 1,
+			IGNORE_RESULT(rego_check_syntax(&load->sources.items[i], 1,
 			    capabilities, &all));
 	}
 	*errors = all;

@@ -48,7 +48,7 @@ lsp_run(const struct call *call)
 	bool go_on = true;
 	ssize_t got;
 
-	IGNORED(inputs_add(call->arena, &paths, NULL, &how) == EXIT_OK);
+	IGNORE_RESULT(inputs_add(call->arena, &paths, NULL, &how));
 	lsp = lsp_new(&how, compatible_version(options->compatible));
 	while (go_on && (got = read(STDIN_FILENO, block, sizeof(block))) > 0) {
 		go_on = lsp_take(lsp, str_from(block, (size_t)got), &out);

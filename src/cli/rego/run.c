@@ -407,8 +407,8 @@ set_terminal(struct shell *shell)
 	const struct sigaction action = { .sa_handler = on_interrupt };
 
 	if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1)
-		IGNORED(setlocale(LC_CTYPE, "C.UTF-8") != NULL);
-	IGNORED(sigaction(SIGINT, &action, NULL));
+		IGNORE_RESULT(setlocale(LC_CTYPE, "C.UTF-8"));
+	IGNORE_RESULT(sigaction(SIGINT, &action, NULL));
 	session_set_cancel(shell->session, &interrupted);
 }
 

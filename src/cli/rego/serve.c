@@ -147,7 +147,7 @@ count(void *owner, const struct http_answer *said)
 	struct serving *s = owner;
 	char code[16];
 
-	IGNORED(snprintf(code, sizeof(code), "%u", said->status));
+	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", said->status));
 	metric_add(s->metrics, METRIC_HTTP_REQUESTS, code, NULL, 1);
 }
 
@@ -284,7 +284,7 @@ close_loop(struct serving *s)
 	uv_close((uv_handle_t *)&s->term, NULL);
 	uv_close((uv_handle_t *)&s->interrupt, NULL);
 	uv_close((uv_handle_t *)&s->timer, NULL);
-	IGNORED(uv_run(&s->loop, UV_RUN_DEFAULT) != 0);
+	IGNORE_RESULT(uv_run(&s->loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&s->loop) == 0);
 	pki_close(s->pki);
 }
@@ -303,7 +303,7 @@ serve(struct serving *s, const struct opa_config *config)
 	}
 	if (listen_all(s, &diag) != OK)
 		return command_usage(s->call->command, "%s", diag.text);
-	IGNORED(uv_run(&s->loop, UV_RUN_DEFAULT) != 0);
+	IGNORE_RESULT(uv_run(&s->loop, UV_RUN_DEFAULT));
 	return EXIT_OK;
 }
 

@@ -266,7 +266,7 @@ is_number(const char *text)
 {
 	char *end;
 
-	IGNORED(strtod(text, &end) > 0);
+	IGNORE_RESULT(strtod(text, &end));
 	return text[0] != '\0' && *end == '\0';
 }
 

@@ -139,7 +139,7 @@ bench_one(struct run *run, struct test_done *done)
 	test.skip = false;
 	done->result = test_run(done->arena, run->policy, &test, &eval);
 	done->result.log = &done->log;
-	IGNORED(policy_deadline(0));
+	IGNORE_RESULT(policy_deadline(0));
 	if (done->result.outcome == TEST_PASS ||
 	    value_defined(done->result.cases))
 		measure_one(run, done);
@@ -161,7 +161,7 @@ cover_further(struct run *run, const struct test_done *done)
 		eval.host = &done->host;
 		eval.trace = &run->cover.sets[i].sink;
 		if (run->cover.wanted[i])
-			IGNORED(test_run(arena, run->policy, done->test, &eval)
+			IGNORE_RESULT(test_run(arena, run->policy, done->test, &eval)
 				    .outcome == TEST_PASS);
 		arena_free(arena);
 	}
@@ -180,13 +180,13 @@ add_stack(struct run *run, struct test_done *done)
 
 	how.trace = true;
 	if (run->traced == NULL)
-		IGNORED(test_compile(run->load.sources.items,
+		IGNORE_RESULT(test_compile(run->load.sources.items,
 		    run->load.sources.n, &how, &run->traced, &errors));
 	if (run->traced != NULL) {
 		again = test_run(done->arena, run->traced, done->test, &eval);
 		trace_take_stacks(&done->result.errors, &again.errors);
 	}
-	IGNORED(policy_deadline(0));
+	IGNORE_RESULT(policy_deadline(0));
 }
 
 /* A test with cases counts as so many as it has. */
@@ -274,9 +274,9 @@ wait_change(struct pool *pool, int64_t until)
 		.tv_nsec = until % NS_PER_S };
 
 	if (until == 0)
-		IGNORED(pthread_cond_wait(&pool->changed, &pool->lock));
+		IGNORE_RESULT(pthread_cond_wait(&pool->changed, &pool->lock));
 	else
-		IGNORED(pthread_cond_timedwait(&pool->changed, &pool->lock,
+		IGNORE_RESULT(pthread_cond_timedwait(&pool->changed, &pool->lock,
 		    &at));
 }
 
@@ -287,7 +287,7 @@ work(void *data)
 	struct pool *pool = worker->pool;
 	struct test_done *done;
 
-	IGNORED(pthread_mutex_lock(&pool->lock));
+	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 	while (pool->next < pool->n) {
 		if (pool->next - pool->told >= TEST_AHEAD_MAX) {
 			wait_change(pool, 0);
@@ -298,14 +298,14 @@ work(void *data)
 		atomic_store(&worker->cancel, false);
 		worker->deadline = clock_mono_ns() +
 		    timeout_of(pool->run->options);
-		IGNORED(pthread_mutex_unlock(&pool->lock));
+		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 		run_plain(pool->run, done, &worker->cancel);
-		IGNORED(pthread_mutex_lock(&pool->lock));
+		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 		worker->deadline = 0;
 		done->ready = true;
 	}
-	IGNORED(pthread_cond_broadcast(&pool->changed));
-	IGNORED(pthread_mutex_unlock(&pool->lock));
+	IGNORE_RESULT(pthread_cond_broadcast(&pool->changed));
+	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 	return NULL;
 }
 
@@ -337,8 +337,8 @@ add_workers(struct pool *pool, size_t n)
 {
 	pthread_attr_t attr;
 
-	IGNORED(pthread_attr_init(&attr));
-	IGNORED(pthread_attr_setstacksize(&attr, TEST_STACK_BYTES));
+	IGNORE_RESULT(pthread_attr_init(&attr));
+	IGNORE_RESULT(pthread_attr_setstacksize(&attr, TEST_STACK_BYTES));
 	while (pool->n_workers < n) {
 		struct worker *worker = &pool->workers[pool->n_workers];
 
@@ -348,7 +348,7 @@ add_workers(struct pool *pool, size_t n)
 			break;
 		pool->n_workers++;
 	}
-	IGNORED(pthread_attr_destroy(&attr));
+	IGNORE_RESULT(pthread_attr_destroy(&attr));
 }
 
 /* False where not one thread can be had. Most suites are over before a second one would
@@ -358,23 +358,23 @@ start(struct pool *pool)
 {
 	pthread_condattr_t clock;
 
-	IGNORED(pthread_mutex_init(&pool->lock, NULL));
-	IGNORED(pthread_condattr_init(&clock));
-	IGNORED(pthread_condattr_setclock(&clock, CLOCK_MONOTONIC));
-	IGNORED(pthread_cond_init(&pool->changed, &clock));
-	IGNORED(pthread_condattr_destroy(&clock));
+	IGNORE_RESULT(pthread_mutex_init(&pool->lock, NULL));
+	IGNORE_RESULT(pthread_condattr_init(&clock));
+	IGNORE_RESULT(pthread_condattr_setclock(&clock, CLOCK_MONOTONIC));
+	IGNORE_RESULT(pthread_cond_init(&pool->changed, &clock));
+	IGNORE_RESULT(pthread_condattr_destroy(&clock));
 	if (pool->run->options->parallel == 0)
 		pool->all_from = clock_mono_ns() + TEST_TELL_MS * NS_PER_MS;
-	IGNORED(pthread_mutex_lock(&pool->lock));
+	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 	add_workers(pool, pool->all_from != 0 ? 1 : pool->parallel);
-	IGNORED(pthread_mutex_unlock(&pool->lock));
+	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 	return pool->n_workers > 0;
 }
 
 static void
 tell_in_order(struct pool *pool)
 {
-	IGNORED(pthread_mutex_lock(&pool->lock));
+	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 	while (pool->told < pool->n) {
 		struct test_done *done = &pool->done[pool->told];
 
@@ -387,19 +387,19 @@ tell_in_order(struct pool *pool)
 			wait_change(pool, end_late(pool));
 			continue;
 		}
-		IGNORED(pthread_mutex_unlock(&pool->lock));
+		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 		finish(pool->run, done);
-		IGNORED(pthread_mutex_lock(&pool->lock));
+		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 		pool->told++;
-		IGNORED(pthread_cond_broadcast(&pool->changed));
+		IGNORE_RESULT(pthread_cond_broadcast(&pool->changed));
 		if (pool->told < pool->n && done[1].ready &&
 		    pool->run->out.len < TEST_TELL_BYTES)
 			continue;
-		IGNORED(pthread_mutex_unlock(&pool->lock));
+		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 		print_told(pool->run);
-		IGNORED(pthread_mutex_lock(&pool->lock));
+		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 	}
-	IGNORED(pthread_mutex_unlock(&pool->lock));
+	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 }
 
 static bool
@@ -418,9 +418,9 @@ run_pool(struct run *run, const struct test_case *const *tests,
 	if (started)
 		tell_in_order(pool);
 	for (size_t i = 0; i < pool->n_workers; i++)
-		IGNORED(pthread_join(pool->workers[i].thread, NULL));
-	IGNORED(pthread_cond_destroy(&pool->changed));
-	IGNORED(pthread_mutex_destroy(&pool->lock));
+		IGNORE_RESULT(pthread_join(pool->workers[i].thread, NULL));
+	IGNORE_RESULT(pthread_cond_destroy(&pool->changed));
+	IGNORE_RESULT(pthread_mutex_destroy(&pool->lock));
 	return started;
 }
 
@@ -454,7 +454,7 @@ test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 		else
 			run_plain(run, &done[i],
 			    policy_deadline(timeout_of(run->options)));
-		IGNORED(policy_deadline(0));
+		IGNORE_RESULT(policy_deadline(0));
 		finish(run, &done[i]);
 		print_told(run);
 	}

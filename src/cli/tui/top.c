@@ -70,12 +70,12 @@ terminal_leave(void)
 		return;
 	terminal.is_ours = 0;
 	n = write(STDOUT_FILENO, terminal.leaves, terminal.len);
-	IGNORED(tcsetattr(STDIN_FILENO, TCSANOW, &terminal.before));
+	IGNORE_RESULT(tcsetattr(STDIN_FILENO, TCSANOW, &terminal.before));
 	dup2(terminal.errors, STDERR_FILENO);
 	if (n >= 0)
 		n = pread(terminal.complaints, text, sizeof(text), 0);
 	if (n > 0)
-		IGNORED(write(STDERR_FILENO, text, (size_t)n) < 0);
+		IGNORE_RESULT(write(STDERR_FILENO, text, (size_t)n));
 }
 
 static void
@@ -238,8 +238,8 @@ take_complaints(struct top *top)
 		n--;
 	for (ssize_t i = 0; i < n; i++)
 		buf_add_byte(&top->said, text[i] == '\n' ? ' ' : text[i]);
-	IGNORED(ftruncate(terminal.complaints, 0) != 0);
-	IGNORED(lseek(terminal.complaints, 0, SEEK_SET) < 0);
+	IGNORE_RESULT(ftruncate(terminal.complaints, 0));
+	IGNORE_RESULT(lseek(terminal.complaints, 0, SEEK_SET));
 }
 
 static void
@@ -423,7 +423,7 @@ force(struct top *top, const struct screen_object *object)
 		return;
 	replicas = strtoll(what, &end, 10);
 	if (!object->circuit && *end != '\0') {
-		IGNORED(client_complain(EXIT_USAGE, "%s is no number of "
+		IGNORE_RESULT(client_complain(EXIT_USAGE, "%s is no number of "
 		    "replicas", what));
 		return;
 	}
@@ -431,12 +431,12 @@ force(struct top *top, const struct screen_object *object)
 		time))
 		return;
 	if (time[0] != '\0' && !clock_parse_duration(time, &ns)) {
-		IGNORED(client_complain(EXIT_USAGE, "%s is no time", time));
+		IGNORE_RESULT(client_complain(EXIT_USAGE, "%s is no time", time));
 		return;
 	}
 	if (!type("why? ", note) || note[0] == '\0')
 		return;
-	IGNORED(ask(top, top->arena,
+	IGNORE_RESULT(ask(top, top->arena,
 	    object->circuit ? "circuit force" : "target set",
 	    (const struct wire_field[]){ { "key", value_string(object->key) },
 		{ "state",
@@ -455,7 +455,7 @@ release(struct top *top, const struct screen_object *object)
 	struct value ignored;
 
 	if (type("why is it released? ", note) && note[0] != '\0')
-		IGNORED(ask(top, top->arena,
+		IGNORE_RESULT(ask(top, top->arena,
 		    object->circuit ? "circuit release" : "target resume",
 		    (const struct wire_field[]){
 			{ "key", value_string(object->key) },
@@ -483,7 +483,7 @@ act(struct top *top, int key)
 	if (top->n != 0) /* it may have come there just before the key */
 		show_line(LINES - 2, object->key, A_BOLD);
 	if (key == '/')
-		IGNORED(type("find (words of a key, or open, stuck, held): ",
+		IGNORE_RESULT(type("find (words of a key, or open, stuck, held): ",
 		    top->filter));
 	else if (top->n == 0)
 		return;
@@ -560,7 +560,7 @@ run_top(const struct call *call)
 		return client_complain(EXIT_USAGE, "this needs a terminal, of a "
 		    "kind that TERM names: regent status says once how all "
 		    "stands");
-	IGNORED(atexit(terminal_leave));
+	IGNORE_RESULT(atexit(terminal_leave));
 	watch(top);
 	move(LINES - 1, 0); /* where there is no other screen to go back to */
 	clrtoeol();

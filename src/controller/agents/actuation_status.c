@@ -38,8 +38,8 @@ hooked_of(struct feed *feed, struct str key)
 		return hooked;
 	hooked = mem_zalloc(sizeof(*hooked));
 	hooked->key = mem_memdup0(key.p, key.len);
-	IGNORED(map_put(&feed->hooked, str_from(hooked->key, key.len),
-	    hooked) != NULL);
+	IGNORE_RESULT(map_put(&feed->hooked, str_from(hooked->key, key.len),
+	    hooked));
 	return hooked;
 }
 
@@ -107,7 +107,7 @@ hooks_expire(struct feed *feed, int64_t now_ns)
 
 		if (hooked->told_ns >= old)
 			continue;
-		IGNORED(map_delete(&feed->hooked, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&feed->hooked, e->key));
 		hooked_free(feed, hooked);
 	}
 }

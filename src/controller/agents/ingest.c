@@ -27,8 +27,8 @@ tell_skew(struct feed *feed, struct str agent)
 	if (now_s != 0 && skewed == NULL) {
 		skewed = mem_zalloc(sizeof(*skewed));
 		skewed->agent = mem_memdup0(agent.p, agent.len);
-		IGNORED(map_put(&feed->skewed, str_from(skewed->agent,
-		    agent.len), skewed) != NULL);
+		IGNORE_RESULT(map_put(&feed->skewed, str_from(skewed->agent,
+		    agent.len), skewed));
 		log_warn("agent " STR_FMT ": its clock is %lld s %s: its "
 		    "buckets are moved", STR_ARG(agent),
 		    (long long)(now_s < 0 ? -now_s : now_s),
@@ -40,7 +40,7 @@ tell_skew(struct feed *feed, struct str agent)
 	if (now_s != 0)
 		return;
 	log_info("agent " STR_FMT ": its clock is right again", STR_ARG(agent));
-	IGNORED(map_delete(&feed->skewed, agent) == NULL);
+	IGNORE_RESULT(map_delete(&feed->skewed, agent));
 	mem_free(skewed->agent);
 	mem_free(skewed);
 }

@@ -94,8 +94,8 @@ lessor_agent(struct lessor *lessor, struct str agent)
 			return NULL;
 		lessee = mem_zalloc(sizeof(*lessee));
 		lessee->agent = mem_memdup0(agent.p, agent.len);
-		IGNORED(map_put(&lessor->lessees, str_from(lessee->agent,
-		    agent.len), lessee) != NULL);
+		IGNORE_RESULT(map_put(&lessor->lessees, str_from(lessee->agent,
+		    agent.len), lessee));
 	}
 	arena_free(lessee->arena);
 	lessee->arena = arena_new();
@@ -248,7 +248,7 @@ count_leases(struct lessor *lessor, int64_t now_ns)
 		lessee->leases = 0;
 		if (lessee->heard_ns >= old_ns)
 			continue;
-		IGNORED(map_delete(&lessor->lessees, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&lessor->lessees, e->key));
 		lessee_free(lessee);
 	}
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;) {
@@ -344,8 +344,8 @@ leased_new(struct lessor *lessor, struct str key, int64_t now_ns)
 	leased->key = mem_memdup0(key.p, key.len);
 	leased->agent = mem_memdup0("", 0);
 	leased->confirmed_ns = now_ns;
-	IGNORED(map_put(&lessor->targets, str_from(leased->key, key.len),
-	    leased) != NULL);
+	IGNORE_RESULT(map_put(&lessor->targets, str_from(leased->key, key.len),
+	    leased));
 	return leased;
 }
 
@@ -389,7 +389,7 @@ lessor_scan_end(struct lessor *lessor, uint64_t number, uint64_t epoch,
 
 		if (leased->seen == number || leased->busy)
 			continue;
-		IGNORED(map_delete(&lessor->targets, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&lessor->targets, e->key));
 		leased_free(lessor, leased);
 	}
 	lessor->scanned = number;

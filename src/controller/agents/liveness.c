@@ -24,8 +24,8 @@ heard_of(struct feed *feed, struct str agent, int64_t now_ns)
 			heard_expire(feed, now_ns);
 		heard = mem_zalloc(sizeof(*heard));
 		heard->agent = mem_memdup0(agent.p, agent.len);
-		IGNORED(map_put(&feed->heard, str_from(heard->agent,
-		    agent.len), heard) != NULL);
+		IGNORE_RESULT(map_put(&feed->heard, str_from(heard->agent,
+		    agent.len), heard));
 	}
 	heard->last_ns = now_ns;
 	heard->left = false;
@@ -59,7 +59,7 @@ heard_expire(struct feed *feed, int64_t now_ns)
 		if (heard->last_ns >= old && feed->heard.n < HEARD_MAX)
 			continue;
 		heard_single(feed, heard);
-		IGNORED(map_delete(&feed->heard, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&feed->heard, e->key));
 		mem_free(heard->agent);
 		mem_free(heard);
 	}

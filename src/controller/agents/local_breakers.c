@@ -64,8 +64,8 @@ owns_take(struct feed *feed, const struct wire_report *report, int64_t now_ns)
 		owned->told_ns = now_ns;
 		owned->bytes = json.len;
 		feed->told_bytes += json.len;
-		IGNORED(map_put(&feed->owned, str_from(owned->agent,
-		    agent.len), owned) != NULL);
+		IGNORE_RESULT(map_put(&feed->owned, str_from(owned->agent,
+		    agent.len), owned));
 	}
 	buf_fini(&json);
 }

@@ -168,7 +168,7 @@ answer_enrol(struct question *q)
 	struct wire_enrol said;
 
 	wire_enrol_read(q->message.fields, &said);
-	IGNORED(heard_of(q->feed, said.agent, clock_mono_ns()) == NULL);
+	IGNORE_RESULT(heard_of(q->feed, said.agent, clock_mono_ns()));
 	message.fields = wire_object(q->arena, WIRE_FIELDS(request,
 	    .cmd = value_string_c("agent register"),
 	    .args = wire_object(q->arena, ARGS_FIELDS(register_agent,
@@ -260,8 +260,7 @@ answer_catch_up(struct question *q)
 
 	catching->q = q;
 	wire_catch_up_read(q->message.fields, &catching->said);
-	IGNORED(heard_of(q->feed, catching->said.agent, clock_mono_ns()) ==
-	    NULL);
+	IGNORE_RESULT(heard_of(q->feed, catching->said.agent, clock_mono_ns()));
 	if (!feed_knows_cluster(q->feed))
 		e = err_set(&diag, ERR_NOLEADER, "this controller joins a "
 		    "cluster, and has nothing yet");
@@ -303,7 +302,7 @@ answer_lease(struct question *q)
 	struct wire_lease said;
 
 	wire_lease_read(q->message.fields, &said);
-	IGNORED(heard_of(q->feed, said.agent, clock_mono_ns()) == NULL);
+	IGNORE_RESULT(heard_of(q->feed, said.agent, clock_mono_ns()));
 	message.fields = wire_object(q->arena, WIRE_FIELDS(request,
 	    .cmd = value_string_c("agent lease"),
 	    .args = q->message.fields,
@@ -416,7 +415,7 @@ answer_ack(struct question *q)
 	heard = heard_of(q->feed, said.agent, clock_mono_ns());
 	heard->revision = said.revision;
 	heard->refused = said.refused;
-	IGNORED(snprintf(heard->why, sizeof(heard->why), STR_FMT,
+	IGNORE_RESULT(snprintf(heard->why, sizeof(heard->why), STR_FMT,
 	    STR_ARG(said.why)));
 	if (heard->refused != 0)
 		log_warn("agent " STR_FMT " refused revision %llu: %s",
@@ -522,7 +521,7 @@ feed_open(struct controller *c, struct diag *diag)
 	enum err e;
 
 	c->feed = feed;
-	feed->strangers.tell = daemon_crowded_tell;
+	feed->strangers.log = daemon_crowded_tell;
 	feed->c = c;
 	MUST(pthread_mutex_init(&feed->mutex, NULL) == 0);
 	feed->fleet = fleet_new();

@@ -57,7 +57,7 @@ struct feed {
 	int64_t told_ns; /* when something was, last */
 	struct map sessions; /* id -> struct session */
 	unsigned hellos; /* in this second */
-	struct crowd strangers; /* who were not let in */
+	struct ratelimited_warning strangers; /* who were not let in */
 	unsigned n_strangers;
 	struct buf said; /* the message in hand */
 	struct map heard; /* agent -> what we know of it */

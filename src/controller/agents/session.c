@@ -39,7 +39,7 @@ session_find(const struct feed *feed, uint64_t id)
 static void
 session_end(struct feed *feed, struct session *session)
 {
-	IGNORED(map_delete(&feed->sessions, key_of(&session->id)) == NULL);
+	IGNORE_RESULT(map_delete(&feed->sessions, key_of(&session->id)));
 	seal_free(session->seal);
 	mem_free(session);
 }
@@ -102,8 +102,7 @@ session_begin(struct feed *feed, struct seal *seal)
 	session->heard_ns = clock_mono_ns();
 	session->until_ns = session->heard_ns +
 	    MIN(life_ns, seal_until_ns(seal) - clock_wall_ns());
-	IGNORED(map_put(&feed->sessions, key_of(&session->id), session) !=
-	    NULL);
+	IGNORE_RESULT(map_put(&feed->sessions, key_of(&session->id), session));
 }
 
 static void
@@ -124,8 +123,10 @@ greet(struct feed *feed, struct bus *bus, struct str hello, uint64_t reply)
 	e = seal_greeted(feed->c->pki, hello, &seal, &diag);
 	if (e != OK) {
 		feed->n_strangers++;
-		crowd_tell(&feed->strangers, "an agent was not let in, the %u. "
-		    "since this start: %s", feed->n_strangers, diag.text);
+		log_warn_ratelimited(&feed->strangers,
+		    "an agent was not let in, the %u. "
+		    "since this start: %s",
+		    feed->n_strangers, diag.text);
 		refuse(bus, reply, 0,
 		    e == ERR_VERSION ? SEAL_VERSION : SEAL_STRANGER);
 		return;
@@ -218,7 +219,7 @@ sessions_may_fetch(struct feed *feed, const struct speaker *who,
 	struct session *session = session_find(feed, who->session);
 
 	if (session != NULL)
-		IGNORED(snprintf(session->fetches, sizeof(session->fetches),
+		IGNORE_RESULT(snprintf(session->fetches, sizeof(session->fetches),
 		    STR_FMT, STR_ARG(sha256)));
 }
 

@@ -169,7 +169,7 @@ has_time(const struct turn *turn)
 }
 
 static void
-try_row(const struct turn *turn, struct value row, const struct row_named *named,
+try_row(const struct turn *turn, struct value row, const struct row_object_ref *named,
     ask_fn *ask)
 {
 	const struct trying *t = turn->t;
@@ -193,10 +193,10 @@ static void
 try_rows(const struct turn *turn, struct value rows, ask_fn *ask)
 {
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct row_named named;
+		struct row_object_ref named;
 		struct state_key parts;
 
-		row_named_read(rows.items[i], &named);
+		row_object_ref_read(rows.items[i], &named);
 		if (state_key_parse(named.key, &parts, NULL) != OK ||
 		    !str_eq(parts.region, turn->region))
 			continue;
@@ -232,7 +232,7 @@ try_all(void *data, struct buf *out)
 	struct pipeline_tick tick = pipeline_tick_of(c->feed->fleet,
 	    ticks_now(0), (int64_t)c->config->scale_ms * NS_PER_MS, NULL);
 
-	IGNORED(nice(TRIAL_NICE) == -1);
+	IGNORE_RESULT(nice(TRIAL_NICE));
 	tick.queried = t->trial->queried;
 	pipeline_tick_circuits(&tick, t->arena, t->circuits);
 	tick.scratch = arena_new();
@@ -261,8 +261,8 @@ add_part(struct trying *t, struct state_view *view, struct str region)
 	char digest[SHA256_HEX_SIZE];
 
 	*part = (struct part){ region, VALUE_UNDEF };
-	IGNORED(state_external(view, region, t->arena, &part->external, digest,
-	    NULL) != OK);
+	IGNORE_RESULT(state_external(view, region, t->arena, &part->external, digest,
+	    NULL));
 }
 
 /* Where does it decide? That of "*" does so where a region has none of its own. */

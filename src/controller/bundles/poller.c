@@ -122,7 +122,7 @@ pull_note(const struct pull *pull, const char *why)
 	if (!row_now(pull, arena, &row))
 		goto out;
 	if (why != NULL)
-		IGNORED(snprintf(line, sizeof(line), "%s", why));
+		IGNORE_RESULT(snprintf(line, sizeof(line), "%s", why));
 	utf8_mend(line);
 	if (str_eq_c(row.error.text, line))
 		goto out;
@@ -356,7 +356,7 @@ pull_reply(void *owner, const struct http_reply *reply)
 		pull->n_failed = 0;
 		bundle_same(pull);
 	} else if (reply->status != 200) {
-		IGNORED(snprintf(why, sizeof(why), "the server answered %u",
+		IGNORE_RESULT(snprintf(why, sizeof(why), "the server answered %u",
 		    reply->status));
 		pull_fail(pull, why);
 	} else {
@@ -436,8 +436,8 @@ pull_of(struct puller *puller, const struct pull_kind *kind,
 		pull->puller = puller;
 		pull->kind = kind;
 		pull->key = mem_memdup0(key.data, key.len);
-		IGNORED(map_put(&puller->pulls, str_from(pull->key, key.len),
-		    pull) != NULL);
+		IGNORE_RESULT(map_put(&puller->pulls, str_from(pull->key, key.len),
+		    pull));
 	}
 	buf_fini(&key);
 	if (pull->revision != revision && !pull->busy) {
@@ -485,7 +485,7 @@ pulls_sweep(struct puller *puller)
 			pull->seen = false;
 			continue;
 		}
-		IGNORED(map_delete(&puller->pulls, entry->key) == NULL);
+		IGNORE_RESULT(map_delete(&puller->pulls, entry->key));
 		metric_forget(puller->c->metrics, pull->kind->pulls, pull->key);
 		metric_forget(puller->c->metrics, pull->kind->pulled_at,
 		    pull->key);

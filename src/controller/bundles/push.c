@@ -173,7 +173,7 @@ read_rules(struct state_view *view, const struct row_active *active,
 {
 	struct buf archive = { 0 };
 	struct bundle bundle;
-	struct row_regent regent;
+	struct row_bundle_settings regent;
 	struct row_data data;
 	uint64_t size;
 	enum err e = state_bundle_read(view, active->sha256, 0, STATE_BUNDLE_MAX,
@@ -183,7 +183,7 @@ read_rules(struct state_view *view, const struct row_active *active,
 		e = bundle_read_archive(arena, buf_str(&archive), &bundle, diag);
 	if (e == OK) {
 		row_data_read(bundle.data, &data);
-		row_regent_read(data.regent, &regent);
+		row_bundle_settings_read(data.regent, &regent);
 		*ret = value_copy(arena, regent.release);
 	}
 	buf_fini(&archive);
@@ -471,7 +471,7 @@ push_start(struct request *request, bool in_steps, net_fn *run, net_fn *done)
 	push->bytes = request->body;
 	push->found = push->release = VALUE_UNDEF;
 	push->in_steps = in_steps;
-	IGNORED(queries_newest(request->c, request->arena, &push->queried));
+	IGNORE_RESULT(queries_newest(request->c, request->arena, &push->queried));
 	vet_init(&push->vet);
 	request->data = push;
 	request->data_free = push_free;

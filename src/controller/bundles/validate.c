@@ -270,7 +270,7 @@ vet_all(struct vet *vet, struct arena *arena, const struct bundle *bundle,
 	    vet_reserved(vet, bundle, policy) &&
 	    vet_check_entry(vet, bundle, policy) &&
 	    vet_compile_tests(vet, arena, with, &tested))
-		IGNORED(vet_test(vet, arena, with, tested));
+		IGNORE_RESULT(vet_test(vet, arena, with, tested));
 	rego_policy_unref(policy);
 	rego_policy_unref(tested);
 }

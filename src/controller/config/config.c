@@ -248,7 +248,7 @@ parse_peer(const char *text, struct cluster_peer *peer, struct diag *diag)
 		return err_set(diag, ERR_INVAL, "peers: %s is not ID=HOST:PORT",
 		    text);
 	peer->id = id;
-	IGNORED(snprintf(peer->address, sizeof(peer->address), "%s",
+	IGNORE_RESULT(snprintf(peer->address, sizeof(peer->address), "%s",
 	    equals + 1));
 	return OK;
 }

@@ -440,7 +440,7 @@ held_need(struct needs *needs, struct value row)
 	struct arena *arena = needs->making->arena;
 	struct row_circuit circuit;
 	struct row_target target;
-	const struct row_hold *hold;
+	const struct row_override *hold;
 	struct need need = { .level = 2, .word = "held" };
 	const char *name;
 
@@ -535,8 +535,8 @@ rollout_needs(struct needs *needs,
 	struct arena *arena = arena_new();
 	struct value rows = value_array(NULL, 0);
 
-	IGNORED(state_list(needs->making->sight.view, STATE_TABLE_ACTIVE, &all,
-		    arena, &rows, NULL) != OK);
+	IGNORE_RESULT(state_list(needs->making->sight.view, STATE_TABLE_ACTIVE, &all,
+		    arena, &rows, NULL));
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_active active;
 
@@ -656,13 +656,13 @@ static struct seen_step
 step_of(struct arena *arena, enum row_object kind, struct value decision)
 {
 	struct row_decision row;
-	struct row_machine machine;
+	struct row_breaker_state machine;
 	struct row_status status;
 	int64_t proposed;
 	int word;
 
 	row_decision_read(decision, &row);
-	row_machine_read(row.circuit, &machine);
+	row_breaker_state_read(row.circuit, &machine);
 	row_status_read(row.status, &status);
 	if (kind == ROW_CIRCUIT)
 		return (struct seen_step){ .tick_s = row.tick / NS_PER_S,
@@ -710,14 +710,14 @@ older_read(void *data)
 	while (older->steps.n < BOARD_PAST_MAX && history_next(reader, &record)) {
 		struct row_decision decision;
 		struct seen_step step;
-		struct row_past past;
+		struct row_history_entry past;
 		struct value body;
 
 		arena_reset(arena);
 		if (record.kind != HISTORY_DECISION || value_from_msgpack(arena,
 		    record.body, &msgpack_limits_default, &body, NULL) != OK)
 			continue;
-		row_past_read(body, &past);
+		row_history_entry_read(body, &past);
 		row_decision_read(past.decision, &decision);
 		step = step_of(request->arena, str_eq_c(decision.kind, "circuit") ?
 		    ROW_CIRCUIT : ROW_TARGET, past.decision);
@@ -800,7 +800,7 @@ decided_value(struct arena *arena, const struct seen_object *object,
 
 /* What an operator holds: {by, note, until}. */
 static struct value
-hold_value(struct arena *arena, const struct row_hold *hold)
+hold_value(struct arena *arena, const struct row_override *hold)
 {
 	return !hold->known ? VALUE_UNDEF : wire_object(arena,
 	    (struct wire_field[]){

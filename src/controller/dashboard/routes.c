@@ -89,7 +89,7 @@ struct view { /* a question, until it is answered */
 	struct arena *arena;
 	struct value args;
 	struct http_later *later;
-	struct sitter *sitter; /* whose place it has */
+	struct quota_holder *sitter; /* whose place it has */
 	struct net_timer *timer; /* rings once the handler has returned */
 	struct http_answer answer;
 };
@@ -120,7 +120,7 @@ view_end(struct view *view)
 	view->answer.fields = fields;
 	view->answer.pack = true;
 	net_timer_free(view->timer);
-	seat_give(&view->c->views, view->sitter);
+	quota_release(&view->c->views, view->sitter);
 	http_later_end(view->later, &view->answer);
 	arena_free(view->arena);
 	mem_free(view);
@@ -228,12 +228,12 @@ static void
 view_start(struct controller *c, const struct http_request *request,
     const struct view *asked, struct http_answer *answer)
 {
-	struct sitter *sitter;
+	struct quota_holder *sitter;
 	struct http_who who;
 	struct view *view;
 
 	http_who(request, &who);
-	sitter = seat_take(&c->views, &who);
+	sitter = quota_acquire(&c->views, &who);
 	if (sitter == NULL) {
 		arena_free(asked->arena);
 		http_fail(answer, 503, "too many questions at once");

@@ -108,9 +108,9 @@ event_tell(struct audience *audience, const char *name, uint64_t revision,
 static struct value
 decision_value(struct arena *arena, const struct row_decision *row)
 {
-	struct row_machine machine;
+	struct row_breaker_state machine;
 
-	row_machine_read(row->circuit, &machine);
+	row_breaker_state_read(row->circuit, &machine);
 	return wire_object(arena, (struct wire_field[]){
 	    { "key", value_string(row->key) },
 	    { "t", value_int(row->time / NS_PER_S) },

@@ -43,8 +43,8 @@ is_news(struct minutes *minutes, struct str name, struct value v)
 	if (told == NULL) {
 		told = mem_zalloc(sizeof(*told) + name.len + 1);
 		memcpy(told->name, name.p, name.len);
-		IGNORED(map_put(&minutes->told, str_from(told->name, name.len),
-			    told) != NULL);
+		IGNORE_RESULT(map_put(&minutes->told, str_from(told->name, name.len),
+			    told));
 	}
 	told->sum = sum;
 	return true;
@@ -67,7 +67,7 @@ static struct value
 row_of(struct arena *arena, const struct minutes_region *region,
     int64_t tick_ns, bool whole, struct minute *minute)
 {
-	struct value row = ROW_WRITE(arena, minute,
+	struct value row = ROW_WRITE(arena, checkpoint,
 	    .region = value_string_c(region->name), .tick = value_int(tick_ns),
 	    .version = value_number_from_u64(arena, region->version),
 	    .external = row_text(str_from_c(region->external)),

@@ -64,7 +64,7 @@ region_renew(struct region *region, struct state_view *view)
 	struct diag diag = { 0 };
 	enum err e;
 
-	IGNORED(state_active(view, name, arena, &row, &diag));
+	IGNORE_RESULT(state_active(view, name, arena, &row, &diag));
 	row_active_read(row, &active);
 	e = state_external(view, name, arena, NULL, digest, &diag);
 	rollout_renew(&region->rollout, view, region->name, &active.rollout, digest);
@@ -104,8 +104,8 @@ region_of(const struct job *job, struct state_view *view, struct str name)
 		region = mem_zalloc(sizeof(*region));
 		region->name = mem_memdup0(name.p, name.len);
 		region->past = ticker->c->past;
-		IGNORED(map_put(&ticker->regions, str_from(region->name,
-		    name.len), region) != NULL);
+		IGNORE_RESULT(map_put(&ticker->regions, str_from(region->name,
+		    name.len), region));
 	}
 	if (region->job != job->number)
 		region_renew(region, view);
@@ -125,7 +125,7 @@ regions_sweep(const struct job *job)
 
 		if (region->job == job->number)
 			continue;
-		IGNORED(map_delete(regions, entry->key) != NULL);
+		IGNORE_RESULT(map_delete(regions, entry->key));
 		rollout_fini(&region->rollout);
 		pipeline_policy_free(region->policy);
 		for (size_t k = 0; k < TICK_KINDS; k++)
@@ -287,11 +287,11 @@ decide_row(void *data, struct value row, struct arena *arena)
 	struct walk *walk = data;
 	struct job *job = walk->job;
 	struct region *region;
-	struct row_named named;
+	struct row_object_ref named;
 	struct state_key parts;
 	struct str key;
 
-	row_named_read(row, &named);
+	row_object_ref_read(row, &named);
 	job->newest_ns = MAX(job->newest_ns, named.tick);
 	if (job->tick_ns == 0 || state_key_parse(named.key, &parts, NULL) != OK)
 		return;
@@ -350,11 +350,11 @@ ticks_look(struct controller *c, struct state_view *view, struct value row,
 	struct region region = { .quiet = true };
 	struct pipeline_result result;
 	struct pipeline_tick tick;
-	struct row_named named;
+	struct row_object_ref named;
 	struct state_key parts;
 	struct diag diag = { 0 };
 
-	row_named_read(row, &named);
+	row_object_ref_read(row, &named);
 	if (state_key_parse(named.key, &parts, &diag) != OK)
 		return VALUE_UNDEF;
 	region.name = mem_memdup0(parts.region.p, parts.region.len);
@@ -395,10 +395,10 @@ watch_row(void *data, struct value row, struct arena *arena)
 {
 	struct walk *walk = data;
 	const struct region *region;
-	struct row_named named;
+	struct row_object_ref named;
 	struct state_key parts;
 
-	row_named_read(row, &named);
+	row_object_ref_read(row, &named);
 	if (state_key_parse(named.key, &parts, NULL) != OK)
 		return;
 	region = region_of(walk->job, walk->view, parts.region);

@@ -75,8 +75,7 @@ object_of(struct gauges *gauges, enum row_object kind, struct str key,
 		for (size_t i = 0; i < GAUGES_MAX; i++)
 			object->last[i] = NAN;
 		object->state = object->machine = object->mode = -1;
-		IGNORED(map_put(map, str_from(object->key, key.len), object) !=
-		    NULL);
+		IGNORE_RESULT(map_put(map, str_from(object->key, key.len), object));
 	}
 	object->seen = tick;
 	return object;
@@ -112,7 +111,7 @@ say_guard(struct gauges *gauges, struct gauge_object *object, const char *guard)
 	if (guard[0] != '\0')
 		metric_set(gauges->metrics, METRIC_HELD_BY, object->key, guard,
 		    1);
-	IGNORED(snprintf(object->guard, sizeof(object->guard), "%s", guard));
+	IGNORE_RESULT(snprintf(object->guard, sizeof(object->guard), "%s", guard));
 }
 
 static void
@@ -187,8 +186,7 @@ gauges_region(struct gauges *gauges, enum row_object kind, const char *region,
 	if (it == NULL) {
 		it = mem_zalloc(sizeof(*it));
 		it->name = mem_strdup(region);
-		IGNORED(map_put(&gauges->regions, str_from_c(it->name), it) !=
-		    NULL);
+		IGNORE_RESULT(map_put(&gauges->regions, str_from_c(it->name), it));
 	}
 	it->seen[kind] = tick;
 	metric_set(gauges->metrics, METRIC_DECIDES, region, NULL,
@@ -213,8 +211,7 @@ object_drop(struct gauges *gauges, enum row_object kind,
 		metric_remove(gauges->metrics, METRIC_CIRCUIT_OPENS,
 		    object->key, NULL);
 	}
-	IGNORED(map_delete(&gauges->objects[kind], str_from_c(object->key)) ==
-	    NULL);
+	IGNORE_RESULT(map_delete(&gauges->objects[kind], str_from_c(object->key)));
 	mem_free(object->key);
 	mem_free(object);
 }
@@ -243,7 +240,7 @@ regions_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
 			continue;
 		metric_forget(gauges->metrics, METRIC_DECIDES, it->name);
 		metric_forget(gauges->metrics, METRIC_EVAL_TIME, it->name);
-		IGNORED(map_delete(&gauges->regions, entry->key) == NULL);
+		IGNORE_RESULT(map_delete(&gauges->regions, entry->key));
 		mem_free(it->name);
 		mem_free(it);
 	}

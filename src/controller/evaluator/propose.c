@@ -16,16 +16,16 @@ result_of(struct job *job, const struct outcome *outcome)
 	struct value *trace;
 
 	if (value_defined(result->row))
-		return ROW_REWRITE(arena, result->row, made, .input = VALUE_NIL,
+		return ROW_REWRITE(arena, result->row, proposed_decision, .input = VALUE_NIL,
 		    .memory = VALUE_NIL, .quiet = VALUE_NIL);
 	if (job->kind == TICK_CIRCUITS)
-		return ROW_WRITE(arena, made, .key = value_string(outcome->key),
+		return ROW_WRITE(arena, proposed_decision, .key = value_string(outcome->key),
 		    .circuit = ROW_WRITE(arena, circuit, .state =
 			row_word_value(ROW_WORDS_state, result->state)));
 	trace = arena_array(arena, result->n_trace, sizeof(*trace));
 	for (size_t i = 0; i < result->n_trace; i++)
 		trace[i] = value_string_c(result->trace[i]);
-	return ROW_WRITE(arena, made, .key = value_string(outcome->key),
+	return ROW_WRITE(arena, proposed_decision, .key = value_string(outcome->key),
 	    .proposed = value_int(result->proposed),
 	    .desired = value_int(result->desired),
 	    .trace = value_array(trace, result->n_trace));
@@ -53,14 +53,14 @@ log_all(void *data)
 		const struct pipeline_result *result = &outcome->result;
 		struct opa_decision decision = { .path = outcome->package,
 			.input = result->input, .at_ns = job->tick_ns };
-		struct row_made made;
+		struct row_proposed_decision made;
 		struct state_key parts;
 		struct diag diag = { 0 };
 
 		if (map_has(&job->stale, outcome->key) ||
 		    !job_logs(job, outcome))
 			continue;
-		row_made_read(result->row, &made);
+		row_proposed_decision_read(result->row, &made);
 		if (!value_defined(decision.input))
 			decision.input = made.input;
 		decision.result = result_of(job, outcome);
@@ -156,12 +156,12 @@ decide_done(enum err e, const struct state_result *result, void *data)
 	row_decisions_read(e == OK ? result->value : VALUE_UNDEF, &made);
 	for (uint32_t i = 0; made.stale.tag == VALUE_ARRAY &&
 	    i < made.stale.len; i++) {
-		struct row_stale stale;
+		struct row_dropped_decision stale;
 
-		row_stale_read(made.stale.items[i], &stale);
+		row_dropped_decision_read(made.stale.items[i], &stale);
 		/* Of what was not decided there is nothing to say. */
-		IGNORED(map_put(&job->stale, str_from(arena_strndup(job->arena,
-		    stale.key.p, stale.key.len), stale.key.len), job) != NULL);
+		IGNORE_RESULT(map_put(&job->stale, str_from(arena_strndup(job->arena,
+		    stale.key.p, stale.key.len), stale.key.len), job));
 		log_debug("tick: " STR_FMT " dropped: " STR_FMT,
 		    STR_ARG(stale.key), STR_ARG(stale.reason));
 	}

@@ -72,8 +72,8 @@ group_of(struct seen *seen, struct str key)
 	group = mem_zalloc(sizeof(*group));
 	group->name = mem_memdup0(name.p, name.len);
 	group->region = str_from(group->name, (size_t)region);
-	IGNORED(map_put(&seen->groups, str_from(group->name, name.len),
-		    group) != NULL);
+	IGNORE_RESULT(map_put(&seen->groups, str_from(group->name, name.len),
+		    group));
 	return group;
 }
 
@@ -90,8 +90,8 @@ object_of(struct seen *seen, enum row_object kind, struct str key)
 	object->group = group_of(seen, key);
 	*(kind == ROW_CIRCUIT ? &object->group->circuits :
 				&object->group->targets) += 1;
-	IGNORED(map_put(&seen->objects, str_from(object->key, key.len),
-		    object) != NULL);
+	IGNORE_RESULT(map_put(&seen->objects, str_from(object->key, key.len),
+		    object));
 	seen->unsorted = true;
 	return object;
 }
@@ -124,12 +124,11 @@ object_drop(struct seen *seen, struct seen_object *object)
 	*(object->kind == ROW_CIRCUIT ? &group->circuits :
 					&group->targets) -= 1;
 	if (group->targets + group->circuits == 0) {
-		IGNORED(map_delete(&seen->groups, str_from_c(group->name)) ==
-		    NULL);
+		IGNORE_RESULT(map_delete(&seen->groups, str_from_c(group->name)));
 		mem_free(group->name);
 		mem_free(group);
 	}
-	IGNORED(map_delete(&seen->objects, str_from_c(object->key)) == NULL);
+	IGNORE_RESULT(map_delete(&seen->objects, str_from_c(object->key)));
 	for (size_t i = 0; i < SEEN_LINES_MAX; i++)
 		mem_free(object->lines[i].points);
 	vec_fini(&object->steps);
@@ -220,8 +219,7 @@ name_of(struct seen *seen, struct str name)
 	if (known != NULL || seen->names.n == SEEN_NAMES_MAX)
 		return known;
 	known = mem_memdup0(name.p, name.len);
-	IGNORED(map_put(&seen->names, str_from(known, name.len), known) !=
-	    NULL);
+	IGNORE_RESULT(map_put(&seen->names, str_from(known, name.len), known));
 	return known;
 }
 
@@ -373,7 +371,7 @@ seen_target(struct seen *seen, struct str key, int64_t tick_s,
 		why = str_from_c(result->unusual);
 	else
 		why = str_from_c(result->text == NULL ? "" : result->text);
-	IGNORED(snprintf(object->why, sizeof(object->why), STR_FMT,
+	IGNORE_RESULT(snprintf(object->why, sizeof(object->why), STR_FMT,
 	    STR_ARG(why)));
 	utf8_mend(object->why);
 	step_add_said(object, tick_s, result);
@@ -435,9 +433,9 @@ seen_hold(struct seen *seen, struct value rows)
 		((struct seen_object *)entry->data)->held = false;
 	for (uint32_t i = 0; rows.tag == VALUE_ARRAY && i < rows.len; i++) {
 		struct seen_object *object;
-		struct row_named named;
+		struct row_object_ref named;
 
-		row_named_read(rows.items[i], &named);
+		row_object_ref_read(rows.items[i], &named);
 		object = map_get(&seen->objects, named.key);
 		if (object != NULL)
 			object->held = true;
@@ -583,7 +581,7 @@ matches(const struct seen_object *object, const struct seen_query *query,
 		return false;
 	if (words->n == 0)
 		return true;
-	IGNORED(snprintf(text, sizeof(text), "%s %s %s", object->key,
+	IGNORE_RESULT(snprintf(text, sizeof(text), "%s %s %s", object->key,
 	    row_word(ROW_WORDS_object, (int)object->kind),
 	    seen_need_word(seen_need_of(object))));
 	for (char *c = text; *c != '\0'; c++)
@@ -710,7 +708,7 @@ number_value(struct arena *arena, float number)
 
 	if (number == 0 || fabsf(number) >= 100)
 		return value_int(fabsf(number) < 1e15f ? llroundf(number) : 0);
-	IGNORED(snprintf(text, sizeof(text), "%.3g", (double)number));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "%.3g", (double)number));
 	return value_number_from_double(arena, strtod(text, NULL));
 }
 

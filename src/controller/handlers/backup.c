@@ -79,7 +79,7 @@ make_file(struct backup *backup)
 {
 	char path[PATH_MAX];
 
-	IGNORED(snprintf(path, sizeof(path), "%s/backup.XXXXXX",
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/backup.XXXXXX",
 	    backup->c->config->directory));
 	backup->fd = mkostemp(path, O_CLOEXEC);
 	if (backup->fd < 0 || unlink(path) != 0)

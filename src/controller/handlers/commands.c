@@ -571,9 +571,9 @@ held_value(struct request *request, struct value rows)
 	size_t n = 0;
 
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct row_named named;
+		struct row_object_ref named;
 
-		row_named_read(rows.items[i], &named);
+		row_object_ref_read(rows.items[i], &named);
 		if (!people_see(request, named.raw))
 			continue;
 		items[n++] = wire_part(arena, named.mode.len == 0 ? named.raw :

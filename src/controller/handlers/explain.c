@@ -21,7 +21,7 @@ struct explain {
 	struct request *request;
 	enum row_object kind;
 	struct value object; /* in the request's arena, as these: */
-	struct row_named named; /* the same */
+	struct row_object_ref named; /* the same */
 	struct value newest; /* decision, where it kept no input; or UNDEF */
 	struct row_decision decision; /* the newest that kept its input, or at
 				       * all */
@@ -44,7 +44,7 @@ struct explain {
 static void
 explain_fail(struct explain *explain, const char *why)
 {
-	IGNORED(snprintf(explain->why, sizeof(explain->why), "%s", why));
+	IGNORE_RESULT(snprintf(explain->why, sizeof(explain->why), "%s", why));
 }
 
 /* -- on a worker ------------------------------------------------------------------ */
@@ -368,7 +368,7 @@ find_past(struct explain *explain, int64_t until_ns)
 	struct value body = VALUE_UNDEF;
 	struct history_reader *reader;
 	struct history_record record;
-	struct row_past row;
+	struct row_history_entry row;
 
 	if (past == NULL)
 		return VALUE_UNDEF;
@@ -378,7 +378,7 @@ find_past(struct explain *explain, int64_t until_ns)
 	    NULL) != OK)
 		body = VALUE_UNDEF;
 	history_reader_free(reader);
-	row_past_read(body, &row);
+	row_history_entry_read(body, &row);
 	return row.decision;
 }
 
@@ -439,7 +439,7 @@ explain_run(void *data)
 	else if (explain->has_queried)
 		explain_target_now(explain);
 	else
-		IGNORED(snprintf(explain->now_why_not,
+		IGNORE_RESULT(snprintf(explain->now_why_not,
 		    sizeof(explain->now_why_not), "what Prometheus answered "
 		    "is known to the controller that leads"));
 }
@@ -542,7 +542,7 @@ explain_object(struct request *request)
 	    ROW_TARGET;
 	e = state_get(view, explain->kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT :
 	    STATE_TABLE_TARGET, key, request->arena, &explain->object, &diag);
-	row_named_read(explain->object, &explain->named);
+	row_object_ref_read(explain->object, &explain->named);
 	row_target_read(explain->kind == ROW_CIRCUIT ? VALUE_UNDEF : explain->object,
 	    &target);
 	if (e == OK)

@@ -121,7 +121,7 @@ told(struct reading *reading, const struct history_record *record)
 {
 	struct arena *arena = reading->request->arena;
 	struct value body = VALUE_UNDEF;
-	struct row_past past;
+	struct row_history_entry past;
 
 	if (record->kind != HISTORY_DECISION &&
 	    (record->kind != HISTORY_MINUTE || !reading->asked.minutes))
@@ -131,8 +131,8 @@ told(struct reading *reading, const struct history_record *record)
 	if (reading->e != OK)
 		return VALUE_UNDEF;
 	if (record->kind == HISTORY_MINUTE)
-		return ROW_WRITE(arena, past, .minute = body);
-	row_past_read(body, &past);
+		return ROW_WRITE(arena, history_entry, .minute = body);
+	row_history_entry_read(body, &past);
 	if (reading->asked.taped && !value_defined(past.tape) &&
 	    reading->request->asked.cursor.len == 0)
 		reading->lacks_s += NO_TAPE_S;
@@ -293,7 +293,7 @@ read_named(struct reading *reading, struct str digest)
 		    "no decision that is kept here names it");
 	e = history_named(c->past->history, digest, &reading->bytes,
 	    &reading->diag);
-	IGNORED(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
+	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
 	if (e == ERR_NOTFOUND)
 		e = past_find(c, name, &reading->bytes, &reading->diag);
 	return e != OK || reading->bytes.len != 0 ?

@@ -45,7 +45,7 @@ roster_part(struct controller *c, uint64_t id, const char *what)
 {
 	char by[32];
 
-	IGNORED(snprintf(by, sizeof(by), "member/%" PRIu64, c->config->id));
+	IGNORE_RESULT(snprintf(by, sizeof(by), "member/%" PRIu64, c->config->id));
 	note(c, str_from_c(by), "member", id, what);
 }
 

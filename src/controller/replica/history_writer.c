@@ -24,13 +24,13 @@ enum {
 
 static void
 add_decision(struct past *past, struct arena *arena,
-    const struct row_past_values *values, struct history_record *record)
+    const struct row_history_entry_values *values, struct history_record *record)
 {
 	struct row_decision decision;
 	struct buf body = { 0 };
 
 	row_decision_read(values->decision, &decision);
-	value_to_msgpack(row_write(&row_past_table, arena, values), &body);
+	value_to_msgpack(row_write(&row_history_entry_table, arena, values), &body);
 	record->kind = HISTORY_DECISION;
 	record->key = decision.key;
 	record->names[0] = decision.sha256;
@@ -45,10 +45,10 @@ static void
 add_minute(struct past *past, struct arena *arena, struct value row,
     struct history_record *record)
 {
-	struct row_minute minute;
+	struct row_checkpoint minute;
 	struct buf body = { 0 };
 
-	row_minute_read(row, &minute);
+	row_checkpoint_read(row, &minute);
 	value_to_msgpack(row, &body);
 	record->kind = HISTORY_MINUTE;
 	record->key = str_from_c(arena_printf(arena, STR_FMT "/*",
@@ -69,7 +69,7 @@ past_take(struct controller *c, const struct state_results *results)
 		const struct state_decided *decided = &results->decided[i];
 
 		add_decision(c->past, results->arena,
-		    &(struct row_past_values){ .decision = decided->decision,
+		    &(struct row_history_entry_values){ .decision = decided->decision,
 			.was = decided->was,
 			.tape = decided->tape },
 		    &(struct history_record){ .timeline = results->timeline,
@@ -138,7 +138,7 @@ add_rows(struct past *past, struct arena *arena, struct value rows,
 							       0;
 		last->revision = row.revision;
 		add_decision(past, arena,
-		    &(struct row_past_values){ .decision = rows.items[i] },
+		    &(struct row_history_entry_values){ .decision = rows.items[i] },
 		    &(struct history_record){ .timeline = timeline,
 			.revision = row.revision,
 			.place = last->place,
@@ -213,7 +213,7 @@ past_offer(struct past *past, const char *digest, struct value documents)
 	struct past_offer offer = { .until_ns = clock_mono_ns() +
 		OFFER_S * NS_PER_S };
 
-	IGNORED(snprintf(offer.digest, sizeof(offer.digest), "%s", digest));
+	IGNORE_RESULT(snprintf(offer.digest, sizeof(offer.digest), "%s", digest));
 	value_to_json(documents, JSON_COMPACT, &offer.json);
 	MUST(pthread_mutex_lock(&past->lock) == 0);
 	vec_push(&past->offers, offer);
@@ -245,7 +245,7 @@ past_keep(struct past *past, const char *digest)
 
 	/* What fails here is tried again, and said, once a record names it. */
 	if (!history_has(past->history, digest) && find_offer(past, digest, &json))
-		IGNORED(history_keep(past->history, digest, buf_str(&json), &diag));
+		IGNORE_RESULT(history_keep(past->history, digest, buf_str(&json), &diag));
 	buf_fini(&json);
 }
 
@@ -380,7 +380,7 @@ past_open(struct controller *c)
 	past = mem_zalloc(sizeof(*past));
 	past->c = c;
 	past->arena = arena_new();
-	IGNORED(snprintf(dir, sizeof(dir), "%s/history", c->config->directory));
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/history", c->config->directory));
 	if (history_open(dir, &options, &past->history, &diag) != OK) {
 		log_error("history is not kept: %s", diag.text);
 		arena_free(past->arena);

@@ -29,7 +29,7 @@ static const enum metric_id of_members[] = { METRIC_MEMBER_UP,
 static void
 write_id(uint64_t id, char out[24])
 {
-	IGNORED(snprintf(out, 24, "%llu", (unsigned long long)id));
+	IGNORE_RESULT(snprintf(out, 24, "%llu", (unsigned long long)id));
 }
 
 /* An alert would wait for ever for one that was removed. */
@@ -113,7 +113,7 @@ say_state(struct members *members)
 
 	if (state_view_open(c->state, &view, NULL) != OK)
 		return;
-	IGNORED(state_status(view, &status, NULL) != OK);
+	IGNORE_RESULT(state_status(view, &status, NULL));
 	state_view_close(view);
 	metric_set(c->metrics, METRIC_STATE_BYTES, NULL, NULL,
 	    (double)status.bytes);

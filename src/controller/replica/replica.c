@@ -70,8 +70,8 @@ restart(void *data)
 	const struct controller *c = data;
 
 	for (int fd = STDERR_FILENO + 1; fd < FILES_MAX; fd++)
-		IGNORED(fcntl(fd, F_SETFD, FD_CLOEXEC));
-	IGNORED(execv("/proc/self/exe", c->config->argv));
+		IGNORE_RESULT(fcntl(fd, F_SETFD, FD_CLOEXEC));
+	IGNORE_RESULT(execv("/proc/self/exe", c->config->argv));
 	die("it cannot be started again", data);
 }
 
@@ -93,7 +93,7 @@ removed(const char *why, void *data)
 	log_error("%s: this controller ends, and does not start again from %s. "
 	    "regentd join there makes a new member of it", why,
 	    c->config->directory);
-	IGNORED(kill(getpid(), SIGTERM)); /* in order: who waits hears of it */
+	IGNORE_RESULT(kill(getpid(), SIGTERM)); /* in order: who waits hears of it */
 }
 
 static void
@@ -111,7 +111,7 @@ lost(const char *why, void *data)
 	log_error("%s: this member begins anew from the others, and votes once "
 	    "it has everything; what it had is kept in %s/before", why,
 	    c->config->directory);
-	IGNORED(sleep(1) != 0); /* no hurry, should it happen again */
+	IGNORE_RESULT(sleep(1)); /* no hurry, should it happen again */
 	restart(data);
 }
 
@@ -137,7 +137,7 @@ make_entry(const struct cluster_command commands[], size_t n, struct buf *entry,
 		    commands[i].len - SUBJECT_SIZE)))
 			break;
 		if (memcmp(bytes, none, SUBJECT_SIZE) != 0)
-			IGNORED(map_put(&subjects, subject, c));
+			IGNORE_RESULT(map_put(&subjects, subject, c));
 	}
 	assert(i > 0);
 	map_fini(&subjects);
@@ -395,7 +395,7 @@ static void
 on_crash(int number)
 {
 	UNUSED(number);
-	IGNORED(write(STDERR_FILENO, crash_text, strlen(crash_text)) < 0);
+	IGNORE_RESULT(write(STDERR_FILENO, crash_text, strlen(crash_text)));
 	_exit(EXIT_FAILURE);
 }
 
@@ -409,10 +409,10 @@ open_state(struct controller *c, const char *dir, uint64_t *ret_index,
 	char why[DIAG_TEXT_MAX];
 	enum err e = file_make_dirs(dir, diag);
 
-	IGNORED(snprintf(crash_text, sizeof(crash_text),
+	IGNORE_RESULT(snprintf(crash_text, sizeof(crash_text),
 	    "regentd: %s " STATE_DAMAGED "\n", dir));
 	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
-		IGNORED(sigaction(crashes[i], &crash, &before[i]));
+		IGNORE_RESULT(sigaction(crashes[i], &crash, &before[i]));
 	if (e == OK)
 		e = state_open(dir, &store, &c->state, diag);
 	if (e == OK)
@@ -420,10 +420,10 @@ open_state(struct controller *c, const char *dir, uint64_t *ret_index,
 	if (e == OK)
 		e = verify_state(c, ret_index, diag);
 	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
-		IGNORED(sigaction(crashes[i], &before[i], NULL));
+		IGNORE_RESULT(sigaction(crashes[i], &before[i], NULL));
 	if (e != ERR_CORRUPT)
 		return e;
-	IGNORED(snprintf(why, sizeof(why), "%s", diag->text));
+	IGNORE_RESULT(snprintf(why, sizeof(why), "%s", diag->text));
 	return err_set(diag, e, "%s " STATE_DAMAGED " (%s)", dir, why);
 }
 
@@ -443,13 +443,13 @@ note_version(const char *dir, enum err e, struct diag *diag)
 	struct buf text = { 0 };
 	char path[PATH_MAX], why[DIAG_TEXT_MAX];
 
-	IGNORED(snprintf(path, sizeof(path), "%s/version", dir));
-	IGNORED(file_read_regular(path, VERSION_BYTES_MAX, &text, NULL) == OK);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/version", dir));
+	IGNORE_RESULT(file_read_regular(path, VERSION_BYTES_MAX, &text, NULL));
 	if (e == OK && !str_eq_c(buf_str(&text), REGENT_VERSION "\n")) {
 		e = file_write_atomic(path, REGENT_VERSION "\n",
 		    sizeof(REGENT_VERSION), diag);
 	} else if (e == ERR_VERSION && text.len > 1) {
-		IGNORED(snprintf(why, sizeof(why), "%s", diag->text));
+		IGNORE_RESULT(snprintf(why, sizeof(why), "%s", diag->text));
 		e = err_set(diag, e, "%s; regentd %.*s worked here last, and "
 		    "reads it", why, (int)text.len - 1, text.data);
 	}
@@ -488,7 +488,7 @@ replica_open(struct controller *c, struct diag *diag)
 	if (cluster_must_renew(config->directory))
 		e = replica_rejoin(config, diag);
 	/* Beside the cluster's own files: each locks its directory. */
-	IGNORED(snprintf(dir, sizeof(dir), "%s/state", config->directory));
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", config->directory));
 	if (e == OK)
 		e = open_state(c, dir, &options.applied_index, diag);
 	if (e == OK)

@@ -44,7 +44,7 @@ ticks_rows(struct state_view *view, enum state_table table, struct str region,
 {
 	struct state_list_query query = { .region = region };
 	VEC(struct value) rows = { 0 };
-	struct row_named last;
+	struct row_object_ref last;
 	enum err e;
 
 	for (;;) {
@@ -58,7 +58,7 @@ ticks_rows(struct state_view *view, enum state_table table, struct str region,
 			avec_push(arena, &rows, part.items[i]);
 		if (part.len < STATE_LIST_MAX)
 			break;
-		row_named_read(part.items[part.len - 1], &last);
+		row_object_ref_read(part.items[part.len - 1], &last);
 		query.after = last.key;
 	}
 	*ret = value_array(rows.items, rows.n);

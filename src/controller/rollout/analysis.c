@@ -67,7 +67,7 @@ static void
 take_row(struct rollout *r, const struct row_rollout *row)
 {
 	struct row_rollout was = r->row;
-	struct row_compared *sums = &r->row.compared, state;
+	struct row_rollout_comparison *sums = &r->row.compared, state;
 
 	arena_free(r->arena);
 	r->arena = arena_new();
@@ -115,8 +115,8 @@ onlooker_of(struct rollout *r, struct str key)
 	if (onlooker == NULL) {
 		onlooker = mem_zalloc(sizeof(*onlooker) + key.len);
 		memcpy(onlooker->key, key.p, key.len);
-		IGNORED(map_put(&r->onlookers, str_from(onlooker->key, key.len),
-			    onlooker) != NULL);
+		IGNORE_RESULT(map_put(&r->onlookers, str_from(onlooker->key, key.len),
+			    onlooker));
 	}
 	return &onlooker->beside;
 }
@@ -152,10 +152,10 @@ take_target(struct rollout *r, struct value row,
 						      &beside->acts;
 	const struct pipeline_said *then = r->canary ? &beside->acts :
 						       &beside->aside;
-	struct row_named named;
+	struct row_object_ref named;
 
 	pipeline_compare(&r->row.compared, now, then);
-	row_named_read(row, &named);
+	row_object_ref_read(row, &named);
 	if (now->failure == PIPELINE_GOOD && then->failure == PIPELINE_GOOD)
 		diary_take(&r->diary, ROW_TARGET, named.key, tick_s,
 		    now->wants, then->wants);
@@ -266,7 +266,7 @@ rollout_judge(struct rollout *r, const struct pipeline_policy *policy,
     const struct pipeline_tick *tick, struct arena *arena,
     struct state_command ret[ROLLOUT_SAYS_MAX])
 {
-	struct row_compared *sums = &r->row.compared;
+	struct row_rollout_comparison *sums = &r->row.compared;
 	const char *reason;
 	bool over;
 

@@ -27,7 +27,7 @@ struct rollout { /* of one region; starts zeroed */
 	bool canary; /* and does the version decide for it? */
 	bool canaries; /* did it for any, since a tick of targets ended? */
 	unsigned n_none; /* of these ticks without any, in a row */
-	uint64_t first; /* of row_compared, as it becomes */
+	uint64_t first; /* of row_rollout_comparison, as it becomes */
 	VEC(struct value) examples; /* of this tick; in the arena */
 	struct diary diary; /* of the step */
 };

@@ -95,19 +95,19 @@ take_history(const struct replay *replay, struct candidate *candidate)
 		bool decision = record.kind == HISTORY_DECISION;
 		struct value body = VALUE_UNDEF;
 		struct arena *arena;
-		struct row_past past;
+		struct row_history_entry past;
 
 		if (decision && record.time_ns > from_ns &&
 		    !candidate_lacks(candidate, record.key))
 			continue;
 		arena = arena_new();
-		IGNORED(value_from_msgpack(arena, record.body,
-			    &msgpack_limits_default, &body, NULL) != OK);
-		row_past_read(body, &past);
-		IGNORED(candidate_take(candidate,
+		IGNORE_RESULT(value_from_msgpack(arena, record.body,
+			    &msgpack_limits_default, &body, NULL));
+		row_history_entry_read(body, &past);
+		IGNORE_RESULT(candidate_take(candidate,
 			    decision ? past.decision :
-				       ROW_WRITE(arena, past, .minute = body),
-			    NULL) != OK);
+				       ROW_WRITE(arena, history_entry, .minute = body),
+			    NULL));
 		arena_free(arena);
 	}
 }
@@ -136,7 +136,7 @@ take_signals(const struct replay *replay, struct candidate *candidate)
 static const char *
 judge(const struct replay *replay, const struct row_rollout *rollout)
 {
-	const struct row_compared *sums = &rollout->compared;
+	const struct row_rollout_comparison *sums = &rollout->compared;
 
 	if (sums->ticks < RELEASE_TICKS_MIN && sums->failed != 0)
 		return arena_printf(replay->arena,
@@ -158,7 +158,7 @@ replay_run(void *data, struct buf *out)
 	struct candidate *candidate;
 	const char *reason;
 
-	IGNORED(nice(REPLAY_NICE) == -1);
+	IGNORE_RESULT(nice(REPLAY_NICE));
 	if (candidate_new(&replay->options, replay->targets, &candidate,
 		NULL) != OK ||
 	    candidate_circuits(candidate, replay->circuits, NULL) != OK)
@@ -232,8 +232,8 @@ read_policies(struct replay *replay, struct state_view *view,
 	    digest, diag);
 
 	if (e == OK)
-		IGNORED(ticks_policy(view, active, external, &replay->now,
-			    &errors, diag) != OK);
+		IGNORE_RESULT(ticks_policy(view, active, external, &replay->now,
+			    &errors, diag));
 	errors.list.n = 0;
 	if (e == OK &&
 	    ticks_policy(view, &then, external, &replay->then, &errors, diag) !=
@@ -356,8 +356,8 @@ replays_take(void *data)
 	replays->runs = false;
 	replays->tries = end == APART_HANGS ? replays->tries + 1 : APART_TRIES;
 	if (end == APART_DONE)
-		IGNORED(value_from_json(replay->arena, buf_str(&said),
-			    &json_limits_default, &value, NULL) != OK);
+		IGNORE_RESULT(value_from_json(replay->arena, buf_str(&said),
+			    &json_limits_default, &value, NULL));
 	row_rollout_read(value, &replay->found);
 	if (!replay->found.known)
 		replay->found.reason = STR("its replay came to no end: it took "

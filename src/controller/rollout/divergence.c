@@ -7,7 +7,7 @@
 static const uint64_t lengths_s[] = { 60, 300, 1800, 3600 };
 
 struct tally {
-	struct row_most most;
+	struct row_divergence most;
 	char key[]; /* without an end */
 };
 
@@ -25,7 +25,7 @@ column(struct diary_period *period, size_t i)
 
 /* -- objects ------------------------------------------------------------------------ */
 
-static struct row_most *
+static struct row_divergence *
 most_of(struct diary *diary, struct str key)
 {
 	struct tally *tally = map_get(&diary->tallies, key);
@@ -34,7 +34,7 @@ most_of(struct diary *diary, struct str key)
 		tally = mem_zalloc(sizeof(*tally) + key.len);
 		memcpy(tally->key, key.p, key.len);
 		tally->most.key = str_from(tally->key, key.len);
-		IGNORED(map_put(&diary->tallies, tally->most.key, tally) != NULL);
+		IGNORE_RESULT(map_put(&diary->tallies, tally->most.key, tally));
 	}
 	return &tally->most;
 }
@@ -49,7 +49,7 @@ void
 diary_take(struct diary *diary, enum row_object kind, struct str key,
     uint64_t tick_s, uint32_t now, uint32_t then)
 {
-	struct row_most *most;
+	struct row_divergence *most;
 
 	if (kind != ROW_CIRCUIT) {
 		diary->tick.targets++;
@@ -71,14 +71,14 @@ diary_take(struct diary *diary, enum row_object kind, struct str key,
 }
 
 static bool
-is_circuit(const struct row_most *most)
+is_circuit(const struct row_divergence *most)
 {
 	return str_find(most->key, STR("/circuit/"), 0) >= 0;
 }
 
 /* A circuit differs at single ticks, and each of these matters. */
 static bool
-is_before(const struct row_most *a, const struct row_most *b)
+is_before(const struct row_divergence *a, const struct row_divergence *b)
 {
 	if (is_circuit(a) != is_circuit(b))
 		return is_circuit(a);
@@ -89,7 +89,7 @@ is_before(const struct row_most *a, const struct row_most *b)
 static struct value
 most_value(const struct diary *diary, struct arena *arena)
 {
-	const struct row_most *best[DIARY_MOST_MAX + 1];
+	const struct row_divergence *best[DIARY_MOST_MAX + 1];
 	struct value *items = arena_array(arena, DIARY_MOST_MAX,
 	    sizeof(*items));
 	const struct map_entry *entry;
@@ -105,7 +105,7 @@ most_value(const struct diary *diary, struct arena *arena)
 		n += n < DIARY_MOST_MAX;
 	}
 	for (size_t i = 0; i < n; i++)
-		items[i] = ROW_WRITE(arena, most,
+		items[i] = ROW_WRITE(arena, divergence,
 		    .key = value_copy(arena, value_string(best[i]->key)),
 		    .times = wire_u64(arena, best[i]->times),
 		    .first = wire_u64(arena, best[i]->first),
@@ -194,7 +194,7 @@ period_read(struct value row, struct diary_period *ret)
 
 void
 diary_write(struct diary *diary, uint64_t tick_s, struct arena *arena,
-    struct row_compared *compared)
+    struct row_rollout_comparison *compared)
 {
 	diary->tick.from_s = tick_s;
 	diary->tick.ticks = 1;
@@ -205,7 +205,7 @@ diary_write(struct diary *diary, uint64_t tick_s, struct arena *arena,
 }
 
 void
-diary_read(struct diary *diary, const struct row_compared *compared)
+diary_read(struct diary *diary, const struct row_rollout_comparison *compared)
 {
 	struct value periods = compared->periods, list = compared->most;
 
@@ -216,9 +216,9 @@ diary_read(struct diary *diary, const struct row_compared *compared)
 		if (period_read(periods.items[i], &diary->periods[diary->n]))
 			diary->n++;
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		struct row_most read, *most;
+		struct row_divergence read, *most;
 
-		row_most_read(list.items[i], &read);
+		row_divergence_read(list.items[i], &read);
 		most = most_of(diary, read.key);
 		read.key = most->key;
 		read.raw = VALUE_UNDEF;

@@ -27,7 +27,7 @@ struct diary { /* starts zeroed */
 };
 
 /* Forgets all, and goes on from what was written. */
-void diary_read(struct diary *diary, const struct row_compared *compared);
+void diary_read(struct diary *diary, const struct row_rollout_comparison *compared);
 void diary_fini(struct diary *diary);
 
 /* What the version that decides said of an object, and the one on its way. Of a circuit that
@@ -37,4 +37,4 @@ void diary_take(struct diary *diary, enum row_object kind, struct str key,
     uint64_t tick_s, uint32_t now, uint32_t then);
 /* A tick of targets is over: sets the two fields, in `arena`. */
 void diary_write(struct diary *diary, uint64_t tick_s, struct arena *arena,
-    struct row_compared *compared);
+    struct row_rollout_comparison *compared);

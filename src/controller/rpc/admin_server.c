@@ -39,7 +39,7 @@ struct admin {
 	struct net_listener *listener;
 	struct net_listener *remote; /* NULL = nobody comes from elsewhere */
 	struct session *sessions;
-	struct crowd crowd, strangers;
+	struct ratelimited_warning crowd, strangers;
 	unsigned n_strangers;
 };
 
@@ -57,9 +57,9 @@ static const struct net_stream_config admin_stream = {
 static void
 session_send_limit(struct value id, const char *why, struct buf *bytes)
 {
-	IGNORED(wire_encode_fields(WIRE_ANSWER, WIRE_FIELDS(answer,
+	IGNORE_RESULT(wire_encode_fields(WIRE_ANSWER, WIRE_FIELDS(answer,
 	    .id = id, .code = value_string_c(err_name(ERR_LIMIT)),
-	    .text = value_string_c(why)), STR(""), bytes, NULL) != OK);
+	    .text = value_string_c(why)), STR(""), bytes, NULL));
 }
 
 static void
@@ -188,9 +188,10 @@ session_place(struct session *session)
 	if (n_own >= ADMIN_SESSIONS_MAX * LIMIT_PERSON_SHARE / 100)
 		oldest = own;
 	if (n >= ADMIN_SESSIONS_MAX)
-		crowd_tell(&session->admin->crowd, "all %u sessions of operators "
-		    "are taken, %u of them by %s, who wants another one", n,
-		    n_own, session->person.name);
+		log_warn_ratelimited(&session->admin->crowd,
+		    "all %u sessions of operators "
+		    "are taken, %u of them by %s, who wants another one",
+		    n, n_own, session->person.name);
 	if (n >= ADMIN_SESSIONS_MAX && oldest == NULL) {
 		session_refuse(session, "all sessions that there may be wait "
 		    "for answers: try again soon");
@@ -351,12 +352,12 @@ session_open(struct net_stream *stream, void *data)
 	if (person_of(admin->c, stream, &session->person, &diag) != OK) {
 		session_refuse(session, diag.text);
 	} else if (people_role(admin->c, &session->person) == NULL) {
-		IGNORED(snprintf(why, sizeof(why), "%s has no role here: an "
+		IGNORE_RESULT(snprintf(why, sizeof(why), "%s has no role here: an "
 		    "admin grants one with regent role grant %s viewer",
 		    session->person.name, session->person.name));
 		session_refuse(session, why);
 	} else if (session->remote) { /* it has proved who it is */
-		IGNORED(session_place(session));
+		IGNORE_RESULT(session_place(session));
 	}
 }
 
@@ -367,8 +368,10 @@ stranger(const struct diag *diag, void *data)
 	struct admin *admin = data;
 
 	admin->n_strangers++;
-	crowd_tell(&admin->strangers, "an operator was not let in, the %u. since "
-	    "this start: %s", admin->n_strangers, diag->text);
+	log_warn_ratelimited(&admin->strangers,
+	    "an operator was not let in, the %u. since "
+	    "this start: %s",
+	    admin->n_strangers, diag->text);
 }
 
 static void
@@ -447,7 +450,7 @@ admin_open(struct controller *c, struct diag *diag)
 	if (e != OK)
 		return e;
 	c->admin = mem_zalloc(sizeof(*c->admin));
-	c->admin->crowd.tell = c->admin->strangers.tell = daemon_crowded_tell;
+	c->admin->crowd.log = c->admin->strangers.log = daemon_crowded_tell;
 	c->admin->c = c;
 	e = net_listen(&c->loop, &address, &config, &admin_ops, c->admin,
 	    &c->admin->listener, diag);

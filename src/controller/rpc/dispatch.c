@@ -103,7 +103,7 @@ request_fail(struct request *request, enum err code, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	utf8_mend(text);
 	request_end(request, code, text);

@@ -27,10 +27,10 @@ name_user(const struct controller *c, uid_t uid, char ret[PERSON_MAX])
 	if (getpwuid_r(uid, &entry, bytes, sizeof(bytes), &found) == 0 &&
 	    found != NULL && strlen(found->pw_name) <= NAME_ID_BYTES &&
 	    name_is(NAME_TEXT, str_from_c(found->pw_name)))
-		IGNORED(snprintf(ret, PERSON_MAX, "%s@%" PRIu64, found->pw_name,
+		IGNORE_RESULT(snprintf(ret, PERSON_MAX, "%s@%" PRIu64, found->pw_name,
 		    c->config->id));
 	else
-		IGNORED(snprintf(ret, PERSON_MAX, "%u@%" PRIu64, (unsigned)uid,
+		IGNORE_RESULT(snprintf(ret, PERSON_MAX, "%u@%" PRIu64, (unsigned)uid,
 		    c->config->id));
 }
 
@@ -49,7 +49,7 @@ person_of_http(const struct controller *c, const struct http_who *who,
 	if (who->local)
 		person_of_user(c, who->uid, ret);
 	else if (who->certified && who->identity.kind == PKI_OPERATOR)
-		IGNORED(snprintf(ret->name, sizeof(ret->name), "%s",
+		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s",
 		    who->identity.name));
 	return ret->name[0] != '\0';
 }
@@ -68,7 +68,7 @@ person_of(const struct controller *c, const struct net_stream *stream,
 		if (identity->kind != PKI_OPERATOR)
 			return err_set(diag, ERR_DENIED, "has the certificate "
 			    "of a program, not of an operator");
-		IGNORED(snprintf(ret->name, sizeof(ret->name), "%s",
+		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s",
 		    identity->name));
 		return OK;
 	}
@@ -162,12 +162,12 @@ bool
 people_see(const struct request *request, struct value row)
 {
 	int role = STATE_NOTHING;
-	struct row_named named;
+	struct row_object_ref named;
 	struct str region;
 
 	if (!request->ruled)
 		return true;
-	row_named_read(row, &named);
+	row_object_ref_read(row, &named);
 	region = named.key.len != 0 ? region_of_key(named.key) : named.region;
 	return role_of(request->c, request->principal, region.len == 0 ?
 	    STR("*") : region, &role, NULL) == OK && role != STATE_NOTHING;

@@ -154,11 +154,11 @@ desired_judge(enum err code, const char *text, struct value row, uint64_t *ret,
 	if (code == OK)
 		code = desired_read(row, ret, diag);
 	else if (code == ERR_NOLEADER || code == ERR_TIMEOUT)
-		IGNORED(err_set(diag, code, "no majority of Regent's controllers "
+		IGNORE_RESULT(err_set(diag, code, "no majority of Regent's controllers "
 		    "confirms what is decided: regent cluster status says which "
 		    "are away"));
 	else
-		IGNORED(err_set(diag, code, "%s", text));
+		IGNORE_RESULT(err_set(diag, code, "%s", text));
 	switch (code) {
 	case OK:
 		return 200;

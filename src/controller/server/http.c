@@ -89,7 +89,7 @@ role_of(void *owner, const struct pki_identity *who)
 
 	if (who->kind == PKI_MEMBER)
 		return HTTP_VIEWER;
-	IGNORED(snprintf(person.name, sizeof(person.name), "%s", who->name));
+	IGNORE_RESULT(snprintf(person.name, sizeof(person.name), "%s", who->name));
 	return who->kind == PKI_OPERATOR && people_role(owner, &person) !=
 	    NULL ? HTTP_VIEWER : HTTP_ANYBODY;
 }
@@ -150,13 +150,16 @@ web_open(struct controller *c, struct diag *diag)
 		.routes = web_routes,
 		.n_routes = ARRAY_LEN(web_routes),
 	};
-	const struct crowd crowd = { .tell = daemon_crowded_tell };
+	const struct ratelimited_warning crowd = { .log = daemon_crowded_tell };
 	enum err e = rest_open(c, diag);
 
-	c->scalings = (struct seats){ .what = "streams for KEDA",
-		.max = CONTROLLER_SCALINGS_MAX, .crowd = crowd };
-	c->views = (struct seats){ .what = "places for a page's questions",
-		.max = CONTROLLER_VIEWS_MAX, .crowd = crowd };
+	c->scalings = (struct client_quota){ .resource = "streams for KEDA",
+		.max = CONTROLLER_SCALINGS_MAX, .warning = crowd };
+	c->views = (struct client_quota){
+		.resource = "places for a page's questions",
+		.max = CONTROLLER_VIEWS_MAX,
+		.warning = crowd
+	};
 	if (e != OK || config.door.address[0] == '\0')
 		return e;
 	c->web = mem_zalloc(sizeof(*c->web));

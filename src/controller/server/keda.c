@@ -25,7 +25,7 @@ struct scaling { /* a question, or a stream */
 	bool asking; /* its answer is still to come */
 	void (*tell)(struct grpc_call *call, uint64_t desired); /* NULL: a stream */
 	char key[STATE_KEY_TEXT_MAX]; /* that is streamed */
-	struct sitter *sitter; /* of a stream, whose place it has */
+	struct quota_holder *sitter; /* of a stream, whose place it has */
 	struct net_timer *timer;
 	bool told, active; /* as it was told */
 	uint64_t looked; /* the revision that this is of */
@@ -124,7 +124,7 @@ static void
 scaling_free(struct scaling *scaling)
 {
 	net_timer_free(scaling->timer);
-	seat_give(&scaling->c->scalings, scaling->sitter);
+	quota_release(&scaling->c->scalings, scaling->sitter);
 	request_free(scaling->request);
 	mem_free(scaling);
 }
@@ -209,17 +209,17 @@ stream_poll(void *data)
 static void
 stream_start(struct scaling *scaling, struct value row, uint64_t desired)
 {
-	struct row_named named;
+	struct row_object_ref named;
 	struct http_who who;
 
 	grpc_who(scaling->call, &who);
-	scaling->sitter = seat_take(&scaling->c->scalings, &who);
+	scaling->sitter = quota_acquire(&scaling->c->scalings, &who);
 	if (scaling->sitter == NULL) {
 		scaling_fail(scaling, 429, "too many streams at once");
 		return;
 	}
-	row_named_read(row, &named);
-	IGNORED(snprintf(scaling->key, sizeof(scaling->key), STR_FMT,
+	row_object_ref_read(row, &named);
+	IGNORE_RESULT(snprintf(scaling->key, sizeof(scaling->key), STR_FMT,
 	    STR_ARG(named.key)));
 	scaling->timer = net_timer_new(&scaling->c->loop, stream_poll, scaling);
 	net_timer_start(scaling->timer, STREAM_MS, STREAM_MS);

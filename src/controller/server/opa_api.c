@@ -88,7 +88,7 @@ place_load(struct place *place, struct state_view *view,
 	}
 	if (errors.list.n != 0) {
 		rego_errors_format(&errors, &why);
-		IGNORED(err_set(diag, e, "%.900s", buf_cstr(&why)));
+		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&why)));
 	}
 	if (e == OK) {
 		place->activation = active->activation;
@@ -131,11 +131,11 @@ place_renew(struct rest *rest, struct state_view *view, struct str name,
 
 	if (place == NULL) {
 		place = mem_zalloc(sizeof(*place));
-		IGNORED(snprintf(place->name, sizeof(place->name), STR_FMT,
+		IGNORE_RESULT(snprintf(place->name, sizeof(place->name), STR_FMT,
 		    STR_ARG(name)));
 		place->opa = place_opa(rest, place->name);
-		IGNORED(map_put(&rest->places, str_from_c(place->name),
-		    place) != NULL);
+		IGNORE_RESULT(map_put(&rest->places, str_from_c(place->name),
+		    place));
 	}
 	e = state_active(view, name, arena, &row, diag);
 	row_active_read(row, &active);
@@ -195,7 +195,7 @@ rest_has_bundle(struct controller *c)
 	if (state_view_open(c->state, &view, NULL) != OK)
 		return false;
 	arena = arena_new();
-	IGNORED(list(view, STR(""), arena, &choice, NULL));
+	IGNORE_RESULT(list(view, STR(""), arena, &choice, NULL));
 	arena_free(arena);
 	state_view_close(view);
 	return choice.n > 0;
@@ -303,7 +303,7 @@ logged_renew(struct rest *rest, struct str region, struct diag *diag)
 	state_view_close(view);
 	if (e != OK)
 		return e;
-	IGNORED(snprintf(rest->logged_region, sizeof(rest->logged_region),
+	IGNORE_RESULT(snprintf(rest->logged_region, sizeof(rest->logged_region),
 	    STR_FMT, STR_ARG(region)));
 	rest->logged_ns = clock_mono_ns();
 	return OK;
@@ -461,7 +461,7 @@ rest_open(struct controller *c, struct diag *diag)
 		return e;
 	rest = mem_zalloc(sizeof(*rest));
 	rest->c = c;
-	IGNORED(snprintf(rest->id, sizeof(rest->id), "%llu",
+	IGNORE_RESULT(snprintf(rest->id, sizeof(rest->id), "%llu",
 	    (unsigned long long)c->config->id));
 	MUST(pthread_mutex_init(&rest->lock, NULL) == 0);
 	rest->server = opa_server_new(&c->loop, REST_THREADS,

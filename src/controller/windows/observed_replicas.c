@@ -15,7 +15,7 @@ observed_of(struct map *map, struct str key)
 		return seen;
 	seen = mem_zalloc(sizeof(*seen));
 	seen->key = mem_memdup0(key.p, key.len);
-	IGNORED(map_put(map, str_from(seen->key, key.len), seen) != NULL);
+	IGNORE_RESULT(map_put(map, str_from(seen->key, key.len), seen));
 	return seen;
 }
 
@@ -50,7 +50,7 @@ observed_take(struct map *map, struct str agent, struct value list,
 		if (seen == NULL)
 			continue; /* others of the list may be known */
 		if (!sure) {
-			IGNORED(snprintf(seen->agent, sizeof(seen->agent),
+			IGNORE_RESULT(snprintf(seen->agent, sizeof(seen->agent),
 			    STR_FMT, STR_ARG(agent)));
 			seen->sure_ns = wall_ns;
 		}
@@ -76,7 +76,7 @@ observed_expire(struct map *map, int64_t wall_ns)
 
 		if (seen->at_ns >= old_ns)
 			continue;
-		IGNORED(map_delete(map, e->key) == NULL);
+		IGNORE_RESULT(map_delete(map, e->key));
 		mem_free(seen->key);
 		mem_free(seen);
 	}

@@ -43,7 +43,7 @@ void
 slots_path(const struct slots *slots, unsigned width_s, int64_t start_s,
     char path[SLOTS_PATH_MAX])
 {
-	IGNORED(snprintf(path, SLOTS_PATH_MAX, "%s/%u-%lld", slots->dir,
+	IGNORE_RESULT(snprintf(path, SLOTS_PATH_MAX, "%s/%u-%lld", slots->dir,
 	    width_s, (long long)start_s));
 }
 
@@ -157,8 +157,8 @@ replace_open(const struct slots *slots, struct str bytes)
 	struct diag diag = { 0 };
 	int fd;
 
-	IGNORED(snprintf(path, sizeof(path), "%s/open", slots->dir));
-	IGNORED(snprintf(new, sizeof(new), "%s/open.new", slots->dir));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/open", slots->dir));
+	IGNORE_RESULT(snprintf(new, sizeof(new), "%s/open.new", slots->dir));
 	fd = open(new, O_WRONLY | O_TRUNC | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0 || file_write_all(fd, bytes.p, bytes.len, &diag) != OK ||
 	    rename(new, path) != 0)
@@ -183,7 +183,7 @@ write_span(struct slots *slots, int64_t start_s, unsigned width_s, bool fresh,
 	if (span.known_s != 0 &&
 	    (!fresh || fleet_slot_write(fleet, &span, true, buf) == 0) &&
 	    always)
-		IGNORED(fleet_slot_write(fleet, &span, false, buf) == 0);
+		IGNORE_RESULT(fleet_slot_write(fleet, &span, false, buf));
 	fleet_unlock(slots->c);
 }
 
@@ -385,7 +385,7 @@ read_back(struct slots *slots)
 	size_t n = slots_files(slots, &files), i, read = 0;
 	char path[SLOTS_PATH_MAX];
 
-	IGNORED(snprintf(path, sizeof(path), "%s/open", slots->dir));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/open", slots->dir));
 	read_path(slots, path, slots->now_s - BACK_S);
 	for (i = n; i-- > 0;) {
 		int64_t back = read < 2 ?
@@ -420,7 +420,7 @@ slots_open(struct controller *c)
 	slots->max_bytes = c->config->slots_mib << 20;
 	slots->now_s = now_s;
 	slots_begin(slots, now_s);
-	IGNORED(snprintf(slots->dir, sizeof(slots->dir), "%s/slots",
+	IGNORE_RESULT(snprintf(slots->dir, sizeof(slots->dir), "%s/slots",
 	    c->config->directory));
 	if (file_make_dirs(slots->dir, &diag) != OK) {
 		log_error("closed slots are not kept: %s", diag.text);

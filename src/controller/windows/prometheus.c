@@ -87,7 +87,7 @@ want_add(struct round *round, struct str key, struct value name,
 		ask = ask_add(round, text, round->tick_ns);
 		if (ask == NULL)
 			return;
-		IGNORED(map_put(&round->by_text, text, ask) != NULL);
+		IGNORE_RESULT(map_put(&round->by_text, text, ask));
 	}
 	want = (struct want){ key, value_str(name), ask };
 	avec_push(round->arena, &round->wants, want);
@@ -138,8 +138,8 @@ round_list(void *data)
 	struct diag diag = { 0 };
 
 	if (state_view_open(round->queries->c->state, &view, &diag) == OK) {
-		IGNORED(ticks_each(view, STATE_TABLE_TARGET, wants_add, round,
-			    &diag) == OK);
+		IGNORE_RESULT(ticks_each(view, STATE_TABLE_TARGET, wants_add, round,
+			    &diag));
 		state_view_close(view);
 	}
 	befores_add(round);

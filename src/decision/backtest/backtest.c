@@ -29,7 +29,7 @@ struct candidate {
 	struct fleet *fleet;
 	struct pipeline_tick tick;
 	struct pipeline_active other; /* beside it; without a policy: nobody */
-	struct row_compared compared;
+	struct row_rollout_comparison compared;
 	int64_t next_s; /* the next tick */
 	int64_t from_point, to_point; /* of time lines, that are of this one */
 	int64_t heard_s; /* where the newest slot ends; 0 = there was none */
@@ -109,13 +109,13 @@ take_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
 }
 
 static enum err
-take_minute(struct candidate *c, const struct row_minute *minute,
+take_minute(struct candidate *c, const struct row_checkpoint *minute,
     struct diag *diag)
 {
 	int64_t tick_s = minute->tick / NS_PER_S;
 	enum err e;
 
-	IGNORED(snprintf(c->external, sizeof(c->external), STR_FMT,
+	IGNORE_RESULT(snprintf(c->external, sizeof(c->external), STR_FMT,
 	    STR_ARG(minute->external)));
 	e = take_map(c, tick_s, CHANGE_THERE, minute->observed, diag);
 	return e != OK ?
@@ -127,11 +127,11 @@ enum err
 candidate_take(struct candidate *c, struct value row, struct diag *diag)
 {
 	struct row_decision decision;
-	struct row_minute minute;
-	struct row_past past;
+	struct row_checkpoint minute;
+	struct row_history_entry past;
 
-	row_past_read(row, &past);
-	row_minute_read(past.minute, &minute);
+	row_history_entry_read(row, &past);
+	row_checkpoint_read(past.minute, &minute);
 	if (minute.known)
 		return take_minute(c, &minute, diag);
 	row_decision_read(row, &decision);
@@ -159,8 +159,8 @@ query_take(struct candidate_target *target, struct str answer)
 		target->monitored = arena_new();
 	arena_reset(target->monitored);
 	target->queried = VALUE_UNDEF;
-	IGNORED(value_from_msgpack(target->monitored, answer,
-		    &msgpack_limits_default, &target->queried, NULL) != OK);
+	IGNORE_RESULT(value_from_msgpack(target->monitored, answer,
+		    &msgpack_limits_default, &target->queried, NULL));
 }
 
 /* What happened until a tick. */
@@ -222,7 +222,7 @@ differ(struct candidate_target *target, int64_t tick_ns,
 	*last = (struct candidate_difference){ .tick_ns = tick_ns,
 		.was = target->was.number,
 		.would = target->would.number };
-	IGNORED(snprintf(last->reason, sizeof(last->reason), "%s",
+	IGNORE_RESULT(snprintf(last->reason, sizeof(last->reason), "%s",
 	    buf_cstr(&text)));
 	utf8_mend(last->reason);
 	buf_fini(&text);
@@ -298,7 +298,7 @@ decide(struct candidate *c, struct candidate_target *target)
 	struct value_pair queried = { value_string(target->key),
 		target->queried };
 	struct pipeline_result result;
-	struct row_made made;
+	struct row_proposed_decision made;
 
 	c->tick.queried = value_defined(target->queried) ?
 	    value_object_from(&queried, 1) :
@@ -312,7 +312,7 @@ decide(struct candidate *c, struct candidate_target *target)
 	pipeline_target(&c->tick, target->state, &observed, c->tick_arena,
 	    &result);
 	compare(c, target);
-	row_made_read(result.row, &made);
+	row_proposed_decision_read(result.row, &made);
 	if (made.known && !made.quiet)
 		target->would.number = result.desired;
 	if (made.known)
@@ -536,7 +536,7 @@ target_init(struct candidate *c, struct candidate_target *target,
 	target->would.points = points_new(c->arena);
 	for (size_t i = 0; i < ARRAY_LEN(target->arenas); i++)
 		target->arenas[i] = arena_new();
-	IGNORED(map_put(&c->places, target->key, target) != NULL);
+	IGNORE_RESULT(map_put(&c->places, target->key, target));
 }
 
 enum err
@@ -612,13 +612,13 @@ distance(const struct candidate_target *target)
 	return MAX(target->now, target->then) - MIN(target->now, target->then);
 }
 
-struct row_compared
+struct row_rollout_comparison
 candidate_compared(const struct candidate *c, struct arena *arena)
 {
 	const struct candidate_target *worst[RELEASE_EXAMPLES_MAX];
 	struct value *rows = arena_array(arena, RELEASE_EXAMPLES_MAX,
 	    sizeof(*rows));
-	struct row_compared compared = c->compared;
+	struct row_rollout_comparison compared = c->compared;
 	uint64_t ticks = MAX(compared.ticks, (uint64_t)1);
 	size_t n = 0;
 

@@ -116,7 +116,7 @@ void candidate_begin(struct candidate *candidate,
 void candidate_beside(struct candidate *candidate,
     const struct pipeline_policy *policy);
 /* What was found, in `arena`, with the targets for which they differ most as examples. */
-struct row_compared candidate_compared(const struct candidate *candidate,
+struct row_rollout_comparison candidate_compared(const struct candidate *candidate,
     struct arena *arena);
 /* Whole records. ERR_CORRUPT. */
 MUST_CHECK enum err candidate_signals(struct candidate *candidate,

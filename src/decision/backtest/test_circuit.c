@@ -435,7 +435,7 @@ answer_value(struct circuit_tick *t, const struct breaker_decision *decision)
 	for (size_t i = 0; i < decision->n_trace; i++)
 		trace[i] = arena_strdup(arena, decision->trace[i]);
 	if (decision->changed)
-		IGNORED(!ask_settings(&t->object, t->input, &settings));
+		IGNORE_RESULT(!ask_settings(&t->object, t->input, &settings));
 	return OBJECT(arena,
 	    { "proposed", t->has_verdict ? value_bool(t->verdict.open) : VALUE_NIL },
 	    { "state", row_word_value(ROW_WORDS_state, (int)b->state) },
@@ -465,7 +465,7 @@ generation_begin(struct series *s, const struct breaker_decision *decision)
 }
 
 static enum err
-tick_read(struct circuit_tick *t, const struct row_moment *moment)
+tick_read(struct circuit_tick *t, const struct row_test_step *moment)
 {
 	static const char *const names[] = { "time", "input", "agents",
 		"probes", NULL };
@@ -482,7 +482,7 @@ tick_read(struct circuit_tick *t, const struct row_moment *moment)
 
 enum err
 series_circuit_tick(struct series *s, uint32_t i,
-    const struct row_moment *moment, struct value *ret)
+    const struct row_test_step *moment, struct value *ret)
 {
 	struct circuit_tick t = { .s = s, .i = i };
 	struct breaker_decision decision;

@@ -203,12 +203,12 @@ target_tick(struct series *s, uint32_t i, struct value input, struct value *ret)
 static enum err
 tick_run(struct series *s, uint32_t i, struct value entry, struct value *ret)
 {
-	struct row_moment moment;
+	struct row_test_step moment;
 	enum err e;
 
 	if (entry.tag != VALUE_OBJECT)
 		return series_fail(s, i, ": an object is due");
-	row_moment_read(entry, &moment);
+	row_test_step_read(entry, &moment);
 	e = time_read(s, i, moment.time);
 	if (e != OK)
 		return e;
@@ -299,7 +299,7 @@ entry_read(struct series *s, struct value entry)
 
 /* The row of an object that nobody decided yet. */
 static enum err
-row_begin(struct series *s, const struct row_played *played, struct value spec)
+row_begin(struct series *s, const struct row_test_scenario *played, struct value spec)
 {
 	row_circuit_read(VALUE_UNDEF, &s->circuit);
 	row_target_read(VALUE_UNDEF, &s->target);
@@ -321,11 +321,11 @@ static enum err
 series_begin(struct series *s, struct value target)
 {
 	struct value spec = spec_of(s->call->arena, target);
-	struct row_played played;
+	struct row_test_scenario played;
 	struct diag why = { 0 };
 	enum err e;
 
-	row_played_read(target, &played);
+	row_test_scenario_read(target, &played);
 	e = kind_read(s, played.kind);
 	if (e != OK)
 		return e;
@@ -426,16 +426,16 @@ pipeline_tester_policy(const struct pipeline_tester *tester,
 	struct pipeline_policy *policy = mem_zalloc(sizeof(*policy));
 	struct rego_errors errors = { .arena = call->arena };
 	const char *scales = tester->scaling, *breaks = tester->circuit;
-	struct row_played played;
+	struct row_test_scenario played;
 	enum err e;
 
 	rego_policy_ref(tester->policy.rego);
 	policy->rego = tester->policy.rego;
 	policy->data = call->data;
-	row_played_read(target, &played);
+	row_test_scenario_read(target, &played);
 	e = entry_path(call->arena, policy->rego, "target", played.entry,
 	    &scales, diag);
-	row_played_read(circuit, &played);
+	row_test_scenario_read(circuit, &played);
 	if (e == OK)
 		e = entry_path(call->arena, policy->rego, "circuit",
 		    played.entry, &breaks, diag);

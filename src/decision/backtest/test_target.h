@@ -52,4 +52,4 @@ series_fail(const struct series *s, uint32_t i, const char *what)
 
 MUST_CHECK enum err series_circuit_begin(struct series *s);
 MUST_CHECK enum err series_circuit_tick(struct series *s, uint32_t i,
-    const struct row_moment *moment, struct value *ret);
+    const struct row_test_step *moment, struct value *ret);

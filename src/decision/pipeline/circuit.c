@@ -172,7 +172,7 @@ demands(void *ctx, const struct signal_share **ret_shares,
 static enum err
 breaker_read(struct deciding *d, struct diag *diag)
 {
-	const struct row_machine *state = &d->state;
+	const struct row_breaker_state *state = &d->state;
 	const struct row_circuit *row = d->object.circuit;
 	struct breaker *b = &d->breaker;
 
@@ -333,7 +333,7 @@ machine_value(struct deciding *d, struct value input)
 	struct arena *arena = d->object.arena;
 	bool freeze = d->was.state == ROW_CLOSED || b->state == ROW_CLOSED;
 
-	return ROW_WRITE(arena, machine,
+	return ROW_WRITE(arena, breaker_state,
 	    .state = row_word_value(ROW_WORDS_state, (int)b->state),
 	    .since = value_int(b->since_ns),
 	    .opens = value_number_from_u64(arena, b->opens),
@@ -366,9 +366,9 @@ enum { MACHINES_MAX = 1 + SIGNAL_ZONES_MAX };
 static struct value
 parts_of(const struct machines *all, struct value from)
 {
-	struct row_parts parts;
+	struct row_sub_breakers parts;
 
-	row_parts_read(from, &parts);
+	row_sub_breakers_read(from, &parts);
 	return all->by_instance ? parts.instances : parts.zones;
 }
 
@@ -408,7 +408,7 @@ zone_add(struct machines *all, struct str zone)
 	*d = (struct deciding){ .object = own->object, .zone = zone,
 		.settings = own->settings,
 		.memory = memory == NULL ? VALUE_UNDEF : *memory };
-	row_machine_read(state == NULL ? VALUE_UNDEF : *state, &d->state);
+	row_breaker_state_read(state == NULL ? VALUE_UNDEF : *state, &d->state);
 	*(all->by_instance ? &d->object.instance : &d->object.zone) = zone;
 	zone = signal_zone_key(buffer, own->object.key, zone);
 	d->signal = str_from(arena_strndup(own->object.arena, zone.p, zone.len),
@@ -430,9 +430,9 @@ zones_find(struct machines *all)
 
 	for (uint32_t i = 0; states.tag == VALUE_OBJECT && i < states.len;
 	    i++) {
-		struct row_machine state;
+		struct row_breaker_state state;
 
-		row_machine_read(states.pairs[i].val, &state);
+		row_breaker_state_read(states.pairs[i].val, &state);
 		if (state.state != ROW_CLOSED)
 			zone_add(all, value_str(states.pairs[i].key));
 	}
@@ -727,9 +727,9 @@ row_of(struct machines *all, struct deciding *lead, bool *ret_quiet)
 	    (!value_defined(before) && status.len == 0)))
 		return VALUE_UNDEF;
 	if (*ret_quiet)
-		return object_row(object, true, &(const struct row_made_values){
+		return object_row(object, true, &(const struct row_proposed_decision_values){
 		    .status = status, .memory = memory });
-	return object_row(object, false, &(const struct row_made_values){
+	return object_row(object, false, &(const struct row_proposed_decision_values){
 	    .circuit = circuit_value(all, settings),
 	    .reason = value_string_c(reason_of(all, lead)),
 	    .trace = trace_value(all),
@@ -864,10 +864,10 @@ look_value(struct machines *all)
 }
 
 /* The row's own machine, whose fields stand among its others. */
-static struct row_machine
+static struct row_breaker_state
 machine_of(const struct row_circuit *row)
 {
-	return (struct row_machine){ .known = row->known, .raw = row->raw,
+	return (struct row_breaker_state){ .known = row->known, .raw = row->raw,
 		.state = row->state, .since = row->since, .opens = row->opens,
 		.open_until = row->open_until, .generation = row->generation,
 		.permits = row->permits, .frozen = row->frozen };

@@ -82,9 +82,9 @@ zone_states(struct arena *arena, const struct row_circuit *row)
 		return VALUE_UNDEF;
 	pairs = arena_array(arena, zones.len, sizeof(*pairs));
 	for (uint32_t i = 0; i < zones.len; i++) {
-		struct row_machine zone;
+		struct row_breaker_state zone;
 
-		row_machine_read(zones.pairs[i].val, &zone);
+		row_breaker_state_read(zones.pairs[i].val, &zone);
 		pairs[i] = (struct value_pair){ zones.pairs[i].key,
 			row_word_value(ROW_WORDS_state, (int)zone.state) };
 	}

@@ -75,8 +75,8 @@ struct object {
 	struct str service;
 	uint64_t revision, version;
 	const struct row_change *changed;
-	const struct row_decided *decided;
-	const struct row_hold *hold; /* an operator's that is on; NULL = none */
+	const struct row_last_decision *decided;
+	const struct row_override *hold; /* an operator's that is on; NULL = none */
 	const char *ended; /* one that ended at this tick, else NULL */
 	/* Of a circuit that is decided by zone: the zone in hand ("" = that of
 	 * agents without), and what is seen of all. */
@@ -130,7 +130,7 @@ void object_breaker_settings(struct object *object,
 
 /* The row of a decide command: `more` beside what every row has. */
 struct value object_row(struct object *object, bool quiet,
-    const struct row_made_values *more);
+    const struct row_proposed_decision_values *more);
 
 /* -- asking the policy (answer.c) ----------------------------------------- */
 
@@ -195,7 +195,7 @@ struct deciding {
 	/* Where its calls stand among the signals, and what the machine was:
 	 * the object's own key and row, or those of one of its zones. */
 	struct str signal, zone;
-	struct row_machine state;
+	struct row_breaker_state state;
 	struct value memory;
 	struct breaker was;
 	struct breaker_decision decision;

@@ -262,18 +262,18 @@ enum {
 };
 
 /* Adds what was said of a target, by the version that decides and the one on its way. */
-void pipeline_compare(struct row_compared *sums, const struct pipeline_said *now,
+void pipeline_compare(struct row_rollout_comparison *sums, const struct pipeline_said *now,
     const struct pipeline_said *then);
 /* The same of a circuit that was closed: would it deny calls now, all or some? */
-void pipeline_compare_circuit(struct row_compared *sums,
+void pipeline_compare_circuit(struct row_rollout_comparison *sums,
     const struct pipeline_result *now, const struct pipeline_result *then);
 /* A tick of targets is over, which lasted so long. */
-void pipeline_compare_end(struct row_compared *sums, int64_t period_ns);
-/* One of row_compared.examples: what is asked for now, and then. */
+void pipeline_compare_end(struct row_rollout_comparison *sums, int64_t period_ns);
+/* One of row_rollout_comparison.examples: what is asked for now, and then. */
 struct value pipeline_example(struct arena *arena, struct str key,
     struct value now, struct value then);
 struct value pipeline_compared(struct arena *arena,
-    const struct row_compared *sums);
+    const struct row_rollout_comparison *sums);
 /* Why the rollout must stop, by its region's rules and those that `policy` (which
  * decides there; or NULL) has in data.regent.release.deny; NULL = it need not. */
 const char *pipeline_release_judge(const struct pipeline_policy *policy,

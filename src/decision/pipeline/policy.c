@@ -82,7 +82,7 @@ enum err
 policy_regent_read(struct pipeline_policy *policy, struct diag *diag)
 {
 	struct value regent;
-	struct row_regent parts;
+	struct row_bundle_settings parts;
 	struct row_data data;
 	uint32_t i;
 	enum err e;
@@ -97,14 +97,14 @@ policy_regent_read(struct pipeline_policy *policy, struct diag *diag)
 		    value_type_name(regent));
 	for (i = 0; i < regent.len; i++) {
 		struct str key = key_text(regent.pairs[i].key);
-		const char *nearest = key_nearest(&row_regent_table, key);
+		const char *nearest = key_nearest(&row_bundle_settings_table, key);
 
 		if (!str_eq_c(key, nearest))
 			return err_set(diag, ERR_INVAL, "data.regent: unknown "
 			    "key \"" STR_FMT "\"; the nearest is \"%s\"",
 			    STR_ARG(key), nearest);
 	}
-	row_regent_read(regent, &parts);
+	row_bundle_settings_read(regent, &parts);
 	e = release_check(parts.release, diag);
 	if (e != OK)
 		return e;

@@ -178,7 +178,7 @@ uncontested(struct arena *arena, struct value status)
 /* In the order in which a decision is made; NULL = all of it is the same. */
 static const char *
 difference(struct arena *arena, const struct row_decision *then,
-    const struct row_made *now)
+    const struct row_proposed_decision *now)
 {
 	const struct {
 		const char *name;
@@ -273,12 +273,12 @@ pipeline_again(const struct pipeline_policy *policy, struct value from,
 	struct pipeline_result result;
 	struct row_decision decision;
 	struct pipeline_tick tick;
-	struct row_past past;
+	struct row_history_entry past;
 	struct row_tape tape;
-	struct row_made made;
+	struct row_proposed_decision made;
 	struct fleet *fleet;
 
-	row_past_read(from, &past);
+	row_history_entry_read(from, &past);
 	row_decision_read(past.decision, &decision);
 	row_tape_read(past.tape, &tape);
 	if (!tape.known || past.was.tag != VALUE_OBJECT)
@@ -294,7 +294,7 @@ pipeline_again(const struct pipeline_policy *policy, struct value from,
 		pipeline_circuit(&tick, past.was, arena, &result);
 	else
 		pipeline_target(&tick, past.was, &observed, arena, &result);
-	row_made_read(result.row, &made);
+	row_proposed_decision_read(result.row, &made);
 	*ret = (struct pipeline_again){ .program = tape.program,
 		.differs = difference(arena, &decision, &made) };
 	if (ret->differs != NULL && fleet_tape_lacks(fleet) != NULL)

@@ -64,7 +64,7 @@ release_check(struct value release, struct diag *diag)
 		struct value value = release.pairs[i].val;
 		struct str name = key.tag == VALUE_STRING ? value_str(key) :
 							    STR("?");
-		const char *nearest = key_nearest(&row_release_table, name);
+		const char *nearest = key_nearest(&row_rollout_rules_table, name);
 		int64_t max = str_ends_with(name, STR("_s")) ? STEP_S_MAX :
 		    str_eq_c(name, "canary_percent")	     ? 100 :
 							       PERCENT_MAX,
@@ -96,7 +96,7 @@ release_check(struct value release, struct diag *diag)
 /* -- sums ----------------------------------------------------------------- */
 
 void
-pipeline_compare(struct row_compared *sums, const struct pipeline_said *now,
+pipeline_compare(struct row_rollout_comparison *sums, const struct pipeline_said *now,
     const struct pipeline_said *then)
 {
 	sums->targets++;
@@ -121,7 +121,7 @@ has_answered(const struct pipeline_result *result)
 }
 
 void
-pipeline_compare_circuit(struct row_compared *sums,
+pipeline_compare_circuit(struct row_rollout_comparison *sums,
     const struct pipeline_result *now, const struct pipeline_result *then)
 {
 	sums->circuits++;
@@ -135,7 +135,7 @@ pipeline_compare_circuit(struct row_compared *sums,
 }
 
 void
-pipeline_compare_end(struct row_compared *sums, int64_t period_ns)
+pipeline_compare_end(struct row_rollout_comparison *sums, int64_t period_ns)
 {
 	uint64_t *const counts[] = { &sums->ticks, &sums->targets,
 		&sums->differ, &sums->halved, &sums->now, &sums->then,
@@ -163,9 +163,9 @@ pipeline_example(struct arena *arena, struct str key, struct value now,
 }
 
 struct value
-pipeline_compared(struct arena *arena, const struct row_compared *sums)
+pipeline_compared(struct arena *arena, const struct row_rollout_comparison *sums)
 {
-	const struct row_table *table = &row_compared_table;
+	const struct row_table *table = &row_rollout_comparison_table;
 	struct value_pair *pairs = arena_array(arena, table->n_fields,
 	    sizeof(*pairs));
 	size_t n = 0;
@@ -196,7 +196,7 @@ is_over(uint64_t part, uint64_t whole, uint64_t percent)
 
 /* By the region's limits. */
 static const char *
-judge_sums(const struct row_release *limits, const struct row_compared *sums,
+judge_sums(const struct row_rollout_rules *limits, const struct row_rollout_comparison *sums,
     struct arena *arena)
 {
 	unsigned long long now = sums->now / sums->ticks;

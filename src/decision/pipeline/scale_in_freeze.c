@@ -14,9 +14,9 @@ worst_state(const struct row_circuit *row)
 
 	for (uint32_t i = 0; row->zones.tag == VALUE_OBJECT &&
 	    i < row->zones.len; i++) {
-		struct row_machine zone;
+		struct row_breaker_state zone;
 
-		row_machine_read(row->zones.pairs[i].val, &zone);
+		row_breaker_state_read(row->zones.pairs[i].val, &zone);
 		if (zone.state == ROW_OPEN || worst == ROW_CLOSED)
 			worst = zone.state;
 	}
@@ -72,9 +72,9 @@ closed_since(const struct row_circuit *row)
 
 	for (uint32_t i = 0; row->zones.tag == VALUE_OBJECT &&
 	    i < row->zones.len; i++) {
-		struct row_machine zone;
+		struct row_breaker_state zone;
 
-		row_machine_read(row->zones.pairs[i].val, &zone);
+		row_breaker_state_read(row->zones.pairs[i].val, &zone);
 		if (zone.opens != 0)
 			since = MAX(since, zone.since);
 	}
@@ -172,9 +172,9 @@ pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
 	struct value_pair *pairs = arena_array(arena, rows.len, sizeof(*pairs));
 
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct row_named row;
+		struct row_object_ref row;
 
-		row_named_read(rows.items[i], &row);
+		row_object_ref_read(rows.items[i], &row);
 		pairs[i] = (struct value_pair){ value_string(row.key),
 			rows.items[i] };
 	}

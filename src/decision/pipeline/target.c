@@ -553,11 +553,11 @@ row_of(struct targeting *d, const struct scale_decision *decision,
 		return VALUE_UNDEF;
 	if (*ret_quiet)
 		return object_row(object, true,
-		    &(const struct row_made_values){ .status = status,
+		    &(const struct row_proposed_decision_values){ .status = status,
 			.memory = memory,
 			.usual = d->usual });
 	return object_row(object, false,
-	    &(const struct row_made_values){
+	    &(const struct row_proposed_decision_values){
 		.proposed = d->in.proposal.answer == DECIDE_NUMBER ?
 		    value_int(decision->raw) :
 		    VALUE_UNDEF,

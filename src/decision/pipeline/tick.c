@@ -192,7 +192,7 @@ key_split(struct object *object)
 }
 
 static const char *
-hold_name(const struct object *object, const struct row_hold *hold)
+hold_name(const struct object *object, const struct row_override *hold)
 {
 	if (object->circuit != NULL)
 		return object->circuit->mode == ROW_HELD_OPEN ?
@@ -201,7 +201,7 @@ hold_name(const struct object *object, const struct row_hold *hold)
 }
 
 static const char *
-hold_text(const struct object *object, const struct row_hold *hold, bool until)
+hold_text(const struct object *object, const struct row_override *hold, bool until)
 {
 	char time[RFC3339_MAX];
 	struct buf text = { 0 };
@@ -311,11 +311,11 @@ object_fail(struct object *object, enum pipeline_failure failure,
 }
 
 struct value
-object_row(struct object *object, bool quiet, const struct row_made_values *more)
+object_row(struct object *object, bool quiet, const struct row_proposed_decision_values *more)
 {
 	const struct pipeline_tick *tick = object->tick;
 	const char *external = tick->active.external;
-	struct row_made_values row = *more;
+	struct row_proposed_decision_values row = *more;
 
 	row.activation = value_number_from_u64(object->arena,
 	    tick->active.activation);
@@ -333,5 +333,5 @@ object_row(struct object *object, bool quiet, const struct row_made_values *more
 	row.tick = value_int(tick->tick_ns);
 	row.version = value_number_from_u64(object->arena,
 	    tick->active.version);
-	return row_write(&row_made_table, object->arena, &row);
+	return row_write(&row_proposed_decision_table, object->arena, &row);
 }

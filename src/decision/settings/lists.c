@@ -33,7 +33,7 @@ keys_check(struct value row, const struct keys *keys, struct diag *diag)
 			nearest_try(&nearest, str_from_c(keys->names[i]));
 		if (i < keys->n)
 			continue;
-		IGNORED(nearest_fail(&nearest, "key", &why) != OK);
+		IGNORE_RESULT(nearest_fail(&nearest, "key", &why));
 		return err_set(diag, ERR_INVAL, ": %s", why.text);
 	}
 	return OK;

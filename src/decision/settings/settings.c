@@ -78,7 +78,7 @@ word_parse(const struct decide_setting *s, struct value v, int64_t *ret,
 		rest.p += known.len + (bar >= 0);
 		rest.len -= known.len + (bar >= 0);
 	}
-	IGNORED(nearest_fail(&nearest, "word", &why) != OK);
+	IGNORE_RESULT(nearest_fail(&nearest, "word", &why));
 	return err_set(diag, ERR_INVAL, "%s (%s): %s", s->name, s->words,
 	    why.text);
 }

@@ -50,13 +50,13 @@ static struct verdict
 verdict_read(const struct regent *r, struct value row)
 {
 	size_t n = (size_t)r->loop->scenario->agents;
-	struct row_machine machine;
+	struct row_breaker_state machine;
 	struct value agents;
 	struct verdict ret;
 	uint32_t *each;
 	char name[LOOP_NAME_SIZE];
 
-	row_machine_read(row, &machine);
+	row_breaker_state_read(row, &machine);
 	ret = (struct verdict){ .generation = machine.generation,
 		.state = machine.state };
 	if (ret.state == ROW_HALF_OPEN)

@@ -126,11 +126,11 @@ kept_tell(const struct kept *kept, int64_t at_s, const char *object,
     struct value was, struct value is)
 {
 	const struct loop_options *o = kept->loop->options;
-	struct row_shared row;
+	struct row_object_common row;
 
 	if (o->decided == NULL || value_eq(was, is))
 		return;
-	row_shared_read(kept->row, &row);
+	row_object_common_read(kept->row, &row);
 	o->decided(o->ctx,
 	    &(struct loop_decision){ at_s, object, was, is, row.reason });
 }
@@ -139,13 +139,13 @@ bool
 kept_commit(struct kept *kept, struct value decided)
 {
 	struct arena *arena = kept->tick_arena, *other;
-	struct row_made made;
+	struct row_proposed_decision made;
 	struct value after;
 
-	row_made_read(decided, &made);
+	row_proposed_decision_read(decided, &made);
 	if (!made.known)
 		return false;
-	after = ROW_REWRITE(arena, kept->row, shared,
+	after = ROW_REWRITE(arena, kept->row, object_common,
 	    .tick = value_int(made.tick), .memory = made.memory,
 	    .status = made.status, .proposed = made.proposed,
 	    .desired = made.desired == UINT64_MAX ? VALUE_UNDEF :

@@ -40,7 +40,7 @@ reporter_new(struct str key, size_t n_agents, size_t n_instances)
 	r->buckets = mem_calloc(n_instances + 1, sizeof(*r->buckets));
 	r->names = mem_calloc(n_instances + 1, sizeof(*r->names));
 	for (size_t i = 0; i < n_instances; i++)
-		IGNORED(instance_name(r->names[i], i) == NULL);
+		IGNORE_RESULT(instance_name(r->names[i], i));
 	return r;
 }
 
@@ -217,8 +217,7 @@ reporter_send(struct reporter *r, int64_t start_s)
 			    str_from_c(r->names[i]);
 		}
 		report.agent = str_from_c(agent_name(name, a));
-		IGNORED(fleet_add(r->fleet, &report, start_s + 1) !=
-		    SIGNAL_TAKEN);
+		IGNORE_RESULT(fleet_add(r->fleet, &report, start_s + 1));
 		for (size_t i = 0; i < each; i++)
 			if (seen[i].used)
 				seen[i] = (struct seen){ .held = seen[i].held };
@@ -228,13 +227,13 @@ reporter_send(struct reporter *r, int64_t start_s)
 const char *
 agent_name(char name[LOOP_NAME_SIZE], size_t i)
 {
-	IGNORED(snprintf(name, LOOP_NAME_SIZE, "a%zu", i) < 0);
+	IGNORE_RESULT(snprintf(name, LOOP_NAME_SIZE, "a%zu", i));
 	return name;
 }
 
 const char *
 instance_name(char name[LOOP_NAME_SIZE], size_t i)
 {
-	IGNORED(snprintf(name, LOOP_NAME_SIZE, "i-%zu", i) < 0);
+	IGNORE_RESULT(snprintf(name, LOOP_NAME_SIZE, "i-%zu", i));
 	return name;
 }

@@ -155,7 +155,7 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 	    t->kept.tick_arena, &result);
 	if (kept_check(&t->kept, &result, diag) != OK)
 		return ERR_EVAL;
-	IGNORED(kept_commit(&t->kept, result.row));
+	IGNORE_RESULT(kept_commit(&t->kept, result.row));
 	t->decided = result.desired;
 	kept_tell(&t->kept, at_s, "target", value_int(was),
 	    value_int(t->decided));

@@ -107,10 +107,10 @@ static enum err
 key_read(struct arena *arena, const struct pipeline_policy *policy,
     struct value target, const char **ret, struct diag *diag)
 {
-	struct row_played played;
+	struct row_test_scenario played;
 	struct signal_watch watch;
 
-	row_played_read(target, &played);
+	row_test_scenario_read(target, &played);
 	*ret = NULL;
 	if (played.key.len == 0)
 		return OK;

@@ -28,7 +28,7 @@ client_now_ns(void)
 {
 	struct timespec ts = { 0 };
 
-	IGNORED(clock_gettime(CLOCK_MONOTONIC_COARSE, &ts) != 0);
+	IGNORE_RESULT(clock_gettime(CLOCK_MONOTONIC_COARSE, &ts));
 	return (int64_t)ts.tv_sec * NS_PER_S + ts.tv_nsec;
 }
 
@@ -163,7 +163,7 @@ own_forget(void)
 static void
 own_watch(void)
 {
-	IGNORED(pthread_atfork(NULL, NULL, own_forget) != 0);
+	IGNORE_RESULT(pthread_atfork(NULL, NULL, own_forget));
 }
 
 /* Takes a free word; false where none is near. */
@@ -204,7 +204,7 @@ let_slowly(struct regent_circuit *circuit,
 	if (++own.n == OWN_AFTER && own_take(circuit, lane, report_key(
 	    answer->ticket, answer->began, RING_BEGAN, 0)))
 		return;
-	IGNORED(lane_add(&circuit->ring->lanes[lane],
+	IGNORE_RESULT(lane_add(&circuit->ring->lanes[lane],
 	    report_key(answer->ticket, answer->began, RING_BEGAN, 0)));
 }
 
@@ -283,8 +283,7 @@ static void
 deny(struct regent_circuit_answer *answer, const char *reason)
 {
 	answer->allow = false;
-	IGNORED(snprintf(answer->reason, sizeof(answer->reason), "%s", reason) <
-	    0);
+	IGNORE_RESULT(snprintf(answer->reason, sizeof(answer->reason), "%s", reason));
 }
 
 /* One that is neither closed nor lapsed. */
@@ -346,7 +345,7 @@ client_tell(struct regent_circuit *circuit,
 	if (answer->allow)
 		let_through(circuit, answer);
 	else
-		IGNORED(client_push(circuit,
+		IGNORE_RESULT(client_push(circuit,
 		    report_key(answer->ticket, 0, RING_DENIED, 0)));
 }
 
@@ -354,7 +353,7 @@ static __attribute__((noinline)) bool
 check_slowly(struct regent_circuit *circuit, struct str caller,
     struct regent_circuit_answer *answer)
 {
-	IGNORED(client_check(circuit, caller, answer));
+	IGNORE_RESULT(client_check(circuit, caller, answer));
 	client_tell(circuit, answer);
 	return answer->allow;
 }
@@ -483,7 +482,7 @@ regent_circuit_open(const char *dir, const char *name,
 		mem_free(circuit);
 		return e;
 	}
-	IGNORED(pthread_once(&own_once, own_watch) != 0);
+	IGNORE_RESULT(pthread_once(&own_once, own_watch));
 	circuit->dir = mem_strdup(dir);
 	circuit->name = mem_memdup0(name, len);
 	client_renew(circuit, client_now_ns());

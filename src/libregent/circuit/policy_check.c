@@ -36,7 +36,7 @@ now_ns(void)
 {
 	struct timespec ts = { 0 };
 
-	IGNORED(clock_gettime(CLOCK_MONOTONIC, &ts) != 0);
+	IGNORE_RESULT(clock_gettime(CLOCK_MONOTONIC, &ts));
 	return (int64_t)ts.tv_sec * NS_PER_S + ts.tv_nsec;
 }
 
@@ -56,7 +56,7 @@ idle_take(struct regent_circuit *circuit)
 			int fd = atomic_exchange(&circuit->idle[i], 0) - 1;
 
 			if (fd >= 0)
-				IGNORED(close(fd) != 0);
+				IGNORE_RESULT(close(fd));
 		}
 	for (i = 0; i < CLIENT_IDLE_MAX; i++) {
 		int fd = atomic_exchange(&circuit->idle[i], 0) - 1;
@@ -79,7 +79,7 @@ idle_give(struct regent_circuit *circuit, int fd)
 		    fd + 1))
 			return;
 	}
-	IGNORED(close(fd) != 0);
+	IGNORE_RESULT(close(fd));
 }
 
 static int
@@ -96,7 +96,7 @@ open_socket(const struct regent_circuit *circuit)
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd >= 0 &&
 	    connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
-		IGNORED(close(fd) != 0);
+		IGNORE_RESULT(close(fd));
 		fd = -1;
 	}
 	return fd;
@@ -252,7 +252,7 @@ ask_once(struct regent_circuit *circuit, const struct question *question,
 	if (ok && answer->keep)
 		idle_give(circuit, fd);
 	else
-		IGNORED(close(fd) != 0);
+		IGNORE_RESULT(close(fd));
 	return ok;
 }
 
@@ -286,11 +286,11 @@ client_announce(struct regent_circuit *circuit)
 
 	if (fd < 0)
 		return;
-	IGNORED(path_add(path, sizeof(path), circuit->name) == 0);
+	IGNORE_RESULT(path_add(path, sizeof(path), circuit->name));
 	len = (size_t)snprintf(head, HEAD_MAX, "GET /v1/circuits/%s?look "
 	    "HTTP/1.1\r\nHost: regent\r\nConnection: close\r\n\r\n", path);
-	IGNORED(send(fd, head, len, MSG_NOSIGNAL) < 0);
-	IGNORED(close(fd) != 0);
+	IGNORE_RESULT(send(fd, head, len, MSG_NOSIGNAL));
+	IGNORE_RESULT(close(fd));
 }
 
 static void
@@ -303,7 +303,7 @@ question_init(struct question *question, const char *key, struct str request,
 
 	question->deadline_ns = now_ns() + (int64_t)timeout_us * NS_PER_US;
 	question->body = request;
-	IGNORED(path_add(path, sizeof(path), key) == 0);
+	IGNORE_RESULT(path_add(path, sizeof(path), key));
 	question->head_len = (size_t)snprintf(question->head, HEAD_MAX,
 	    "POST /v1/circuits/%s/check HTTP/1.1\r\nHost: regent\r\n"
 	    "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
@@ -321,8 +321,8 @@ answer_read(const struct answer_bytes *bytes,
 	    !scan_answer(bytes->body, &said))
 		return;
 	if (!said.allow) {
-		IGNORED(snprintf(answer->reason, sizeof(answer->reason), "%s",
-		    said.reason) < 0);
+		IGNORE_RESULT(snprintf(answer->reason, sizeof(answer->reason), "%s",
+		    said.reason));
 		if (said.retry_after_ms > 0)
 			answer->retry_after_ms = said.retry_after_ms;
 		return;
@@ -376,7 +376,7 @@ regent_circuit_close(struct regent_circuit *circuit)
 		int fd = atomic_load(&circuit->idle[i]) - 1;
 
 		if (fd >= 0)
-			IGNORED(close(fd) != 0);
+			IGNORE_RESULT(close(fd));
 	}
 	client_unmap(circuit);
 	mem_free(circuit->dir);

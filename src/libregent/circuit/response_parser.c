@@ -182,7 +182,7 @@ skip_value(struct scan *s, unsigned depth)
 		s->bad |= !take(s, close);
 	} else if (!take_word(s, STR("true")) && !take_word(s, STR("false")) &&
 	    !take_word(s, STR("null"))) {
-		IGNORED(take_number(s) != 0);
+		IGNORE_RESULT(take_number(s));
 	}
 }
 
@@ -196,7 +196,7 @@ take_member(struct scan *s, struct scan_answer *ret, bool *ret_allow)
 	if (s->bad)
 		return;
 	if (strcmp(key, "allow") == 0) {
-		IGNORED(peek(s) == '\0');
+		IGNORE_RESULT(peek(s) == '\0');
 		ret->allow = take_word(s, STR("true"));
 		s->bad |= !ret->allow && !take_word(s, STR("false"));
 		*ret_allow = true;

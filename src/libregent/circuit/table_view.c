@@ -36,18 +36,18 @@ client_map(struct regent_circuit *circuit)
 		return 0;
 	}
 	if (table != MAP_FAILED)
-		IGNORED(munmap(table, sizeof(*circuit->table)) != 0);
+		IGNORE_RESULT(munmap(table, sizeof(*circuit->table)));
 	if (ring != MAP_FAILED)
-		IGNORED(munmap(ring, sizeof(*circuit->ring)) != 0);
+		IGNORE_RESULT(munmap(ring, sizeof(*circuit->ring)));
 	return ENOMEM;
 }
 
 void
 client_unmap(struct regent_circuit *circuit)
 {
-	IGNORED(munmap((void *)(uintptr_t)circuit->table,
-	    sizeof(*circuit->table)) != 0);
-	IGNORED(munmap(circuit->ring, sizeof(*circuit->ring)) != 0);
+	IGNORE_RESULT(munmap((void *)(uintptr_t)circuit->table,
+	    sizeof(*circuit->table)));
+	IGNORE_RESULT(munmap(circuit->ring, sizeof(*circuit->ring)));
 }
 
 static bool
@@ -93,18 +93,18 @@ find_table(struct regent_circuit *circuit)
 	struct stat st;
 	int fd;
 
-	IGNORED(snprintf(path, sizeof(path), "%s/" CIRCUIT_TABLE_FILE,
-	    circuit->dir) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_TABLE_FILE,
+	    circuit->dir));
 	if (stat(path, &st) != 0 || is_mapped(&circuit->table_file, &st))
 		return;
 	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	if (fd < 0)
 		return;
 	if (fstat(fd, &st) == 0 && is_table(fd, &st))
-		IGNORED(map_over((void *)(uintptr_t)circuit->table,
+		IGNORE_RESULT(map_over((void *)(uintptr_t)circuit->table,
 		    sizeof(*circuit->table), fd, PROT_READ, &st,
 		    &circuit->table_file));
-	IGNORED(close(fd) != 0);
+	IGNORE_RESULT(close(fd));
 }
 
 static bool
@@ -122,8 +122,8 @@ map_ring(struct regent_circuit *circuit)
 	struct stat st;
 	int fd;
 
-	IGNORED(snprintf(path, sizeof(path), "%s/" CIRCUIT_RING_FILE,
-	    circuit->dir, (unsigned)geteuid()) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_RING_FILE,
+	    circuit->dir, (unsigned)geteuid()));
 	if (stat(path, &st) != 0 || is_mapped(&circuit->ring_file, &st))
 		return circuit->ring_file.ino != 0;
 	fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -131,7 +131,7 @@ map_ring(struct regent_circuit *circuit)
 		mapped = map_over(circuit->ring, sizeof(*circuit->ring), fd,
 		    PROT_READ | PROT_WRITE, &st, &circuit->ring_file);
 	if (fd >= 0)
-		IGNORED(close(fd) != 0);
+		IGNORE_RESULT(close(fd));
 	return mapped || circuit->ring_file.ino != 0;
 }
 
@@ -230,12 +230,12 @@ client_renew(struct regent_circuit *circuit, int64_t now_ns)
 	if (renewer == self ||
 	    !atomic_compare_exchange_strong(&circuit->renewer, &renewer, self))
 		return;
-	IGNORED(pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel) != 0);
+	IGNORE_RESULT(pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel));
 	find_table(circuit);
 	find_ring(circuit);
 	find_name(circuit);
 	atomic_store(&circuit->renew_ns, now_ns + CLIENT_RENEW_MS * NS_PER_MS);
 	atomic_store(&circuit->renewer, 0);
-	IGNORED(pthread_setcancelstate(cancel, NULL) != 0);
+	IGNORE_RESULT(pthread_setcancelstate(cancel, NULL));
 	errno = saved;
 }

@@ -73,9 +73,9 @@ listener_bind(struct listener *listener, const struct net_address *address,
 	if (bind(listener->fd, sockaddr, address->len) != 0)
 		return err_errno(diag, address->text);
 	if (listener->path != NULL)
-		IGNORED(chmod(listener->path, LISTEN_MODE));
+		IGNORE_RESULT(chmod(listener->path, LISTEN_MODE));
 	/* As much as the machine allows. */
-	IGNORED(setsockopt(listener->fd, SOL_SOCKET, SO_RCVBUF, &size,
+	IGNORE_RESULT(setsockopt(listener->fd, SOL_SOCKET, SO_RCVBUF, &size,
 	    sizeof(size)));
 	if (getsockname(listener->fd, (struct sockaddr *)&bound, &len) == 0 &&
 	    bound.ss_family != AF_UNIX)
@@ -92,7 +92,7 @@ listener_closed(uv_handle_t *handle)
 
 	close(listener->fd);
 	if (listener->path != NULL)
-		IGNORED(unlink(listener->path));
+		IGNORE_RESULT(unlink(listener->path));
 	mem_free(listener->path);
 	mem_free(listener);
 }

@@ -15,7 +15,7 @@ add_here(struct buf *buf)
 
 	if (file_read("/proc/sys/kernel/random/boot_id", 64, buf, NULL) != OK)
 		buf_add_c(buf, "no boot");
-	IGNORED(stat("/proc/self/ns/net", &st));
+	IGNORE_RESULT(stat("/proc/self/ns/net", &st));
 	buf_printf(buf, " %llu", (unsigned long long)st.st_ino);
 }
 

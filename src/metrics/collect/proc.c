@@ -168,7 +168,7 @@ group_read_process(const char *pid_file, struct group_seen *ret,
 		    pid_file);
 		goto out;
 	}
-	IGNORED(snprintf(dir, sizeof(dir), "/proc/%ld", pid));
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "/proc/%ld", pid));
 	e = read_text(dir, "stat", &text, diag);
 	if (e == OK)
 		e = parse_stat(&text, &seen, diag);

@@ -118,7 +118,7 @@ series_of(struct push *push, const struct expose_sample *s)
 	series->is_times = is_times;
 	series->n_wishes = n;
 	memcpy(series->wishes, wishes, n * sizeof(*wishes));
-	IGNORED(map_put(&push->series, series->key, series) != NULL);
+	IGNORE_RESULT(map_put(&push->series, series->key, series));
 	return series;
 }
 
@@ -383,7 +383,7 @@ gauges_repeat(struct push *push, const struct series *series)
 		if (wish->rule->kind == SOURCE_KIND_GAUGE &&
 		    !isnan(wish->gauge) && source_draft_gauge(wish->rule,
 		    wish->gauge, wish->to, &push->draft))
-			IGNORED(!tally_put(push->tally, &push->draft.take, 1));
+			IGNORE_RESULT(!tally_put(push->tally, &push->draft.take, 1));
 	}
 }
 
@@ -402,7 +402,7 @@ push_poll(struct push *push, int64_t now_ms)
 			gauges_repeat(push, series);
 		if (now_ms - series->heard_ms <= PUSH_GAP_MS)
 			continue;
-		IGNORED(map_delete(&push->series, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&push->series, e->key));
 		series_free(push, series);
 	}
 	tally_poll(push->tally);

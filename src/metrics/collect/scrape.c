@@ -96,7 +96,7 @@ scrape_forget(struct scrape *scrape, uint64_t round)
 
 		if (counter->round >= round)
 			continue;
-		IGNORED(map_delete(&scrape->counters, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&scrape->counters, e->key));
 		counter_free(counter);
 	}
 	for (i = 0; (e = map_next(&scrape->histograms, &i)) != NULL;) {
@@ -104,7 +104,7 @@ scrape_forget(struct scrape *scrape, uint64_t round)
 
 		if (h->round >= round)
 			continue;
-		IGNORED(map_delete(&scrape->histograms, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&scrape->histograms, e->key));
 		histogram_free(h);
 	}
 }
@@ -140,8 +140,8 @@ counter_grew(struct scrape *scrape, const struct expose_sample *s, double *ret)
 			return false;
 		counter = mem_zalloc(sizeof(*counter));
 		counter->key = mem_memdup0(s->series.p, s->series.len);
-		IGNORED(map_put(&scrape->counters, str_from(counter->key,
-		    s->series.len), counter) != NULL);
+		IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key,
+		    s->series.len), counter));
 	}
 	*ret = s->value < counter->last ? s->value : s->value - counter->last;
 	counter->last = s->value;
@@ -199,8 +199,7 @@ histogram_of(struct scrape *scrape, const struct source_sample *sample)
 	}
 	h->buckets = mem_calloc(SCRAPE_BUCKETS_MAX, sizeof(*h->buckets));
 	h->key = mem_memdup0(key.p, key.len);
-	IGNORED(map_put(&scrape->histograms, str_from(h->key, key.len), h) !=
-	    NULL);
+	IGNORE_RESULT(map_put(&scrape->histograms, str_from(h->key, key.len), h));
 	return h;
 }
 
@@ -390,7 +389,7 @@ scrape_done(void *owner, const struct http_reply *reply)
 		return;
 	}
 	if (reply->status != 200) {
-		IGNORED(snprintf(text, sizeof(text), "HTTP status %u",
+		IGNORE_RESULT(snprintf(text, sizeof(text), "HTTP status %u",
 		    reply->status));
 		scrape_up(scrape, false, text);
 		return;

@@ -57,8 +57,8 @@ stream_of(struct tally *tally, const struct source_take *take)
 	stream = mem_zalloc(sizeof(*stream));
 	stream->id = mem_memdup0(tally->id.data, tally->id.len);
 	stream->id_len = tally->id.len;
-	IGNORED(map_put(&tally->streams, str_from(stream->id, stream->id_len),
-	    stream) != NULL);
+	IGNORE_RESULT(map_put(&tally->streams, str_from(stream->id, stream->id_len),
+	    stream));
 	return stream;
 }
 
@@ -145,7 +145,7 @@ tally_put(struct tally *tally, const struct source_take *take, unsigned seconds)
 		now.has_replicas = now.has_ready = false;
 		now.n_gauges = 0;
 		now.endpoint = endpoint_of(tally, stream);
-		IGNORED(!tally->owner->take(tally->owner->arg, &now));
+		IGNORE_RESULT(!tally->owner->take(tally->owner->arg, &now));
 	}
 	return true;
 }
@@ -220,7 +220,7 @@ tally_poll(struct tally *tally)
 				    SOURCE_UNKNOWN);
 			continue;
 		}
-		IGNORED(map_delete(&tally->streams, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&tally->streams, e->key));
 		stream_free(stream);
 	}
 }

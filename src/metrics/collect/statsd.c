@@ -173,7 +173,7 @@ gauges_forget_one(struct statsd *statsd)
 {
 	struct gauge *oldest = statsd->used.newer;
 
-	IGNORED(map_delete(&statsd->gauges, str_from_c(oldest->key)) == NULL);
+	IGNORE_RESULT(map_delete(&statsd->gauges, str_from_c(oldest->key)));
 	gauge_leave(oldest);
 	gauge_free(oldest);
 }
@@ -194,8 +194,8 @@ gauge_of(struct statsd *statsd)
 			gauges_forget_one(statsd);
 		gauge = mem_zalloc(sizeof(*gauge));
 		gauge->key = mem_memdup0(statsd->key.data, statsd->key.len);
-		IGNORED(map_put(&statsd->gauges, str_from(gauge->key,
-		    statsd->key.len), gauge) != NULL);
+		IGNORE_RESULT(map_put(&statsd->gauges, str_from(gauge->key,
+		    statsd->key.len), gauge));
 	} else {
 		gauge_leave(gauge);
 	}

@@ -91,7 +91,7 @@ read_sample(struct value sample, double *ret, char why[PROMQL_WHY_MAX])
 	*ret = number;
 	return PROMQL_NUMBER;
 bad:
-	IGNORED(snprintf(why, PROMQL_WHY_MAX, "a sample is no number"));
+	IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX, "a sample is no number"));
 	return PROMQL_FAILED;
 }
 
@@ -104,7 +104,7 @@ read_data(struct value data, double *ret, char why[PROMQL_WHY_MAX])
 	if (is_text(type, "scalar"))
 		return read_sample(result, ret, why);
 	if (!is_text(type, "vector") || result.tag != VALUE_ARRAY) {
-		IGNORED(snprintf(why, PROMQL_WHY_MAX,
+		IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX,
 		    "the query gives neither a vector nor a scalar"));
 		return PROMQL_FAILED;
 	}
@@ -112,7 +112,7 @@ read_data(struct value data, double *ret, char why[PROMQL_WHY_MAX])
 		return PROMQL_NOTHING;
 	if (result.len == 1)
 		return read_sample(at(result.items[0], "value"), ret, why);
-	IGNORED(snprintf(why, PROMQL_WHY_MAX,
+	IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX,
 	    "the query gives %u series: aggregate them, as with sum()",
 	    (unsigned)result.len));
 	return PROMQL_MANY;
@@ -135,11 +135,11 @@ promql_read(unsigned status, struct str body, double *ret,
 	if (is_text(at(all, "status"), "success"))
 		answer = read_data(at(all, "data"), ret, why);
 	else if (error.tag == VALUE_STRING)
-		IGNORED(snprintf(why, PROMQL_WHY_MAX, STR_FMT,
+		IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX, STR_FMT,
 		    (int)MIN(value_str(error).len, (size_t)PROMQL_WHY_MAX),
 		    value_str(error).p));
 	if (answer == PROMQL_FAILED && why[0] == '\0')
-		IGNORED(snprintf(why, PROMQL_WHY_MAX,
+		IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX,
 		    "no answer of a Prometheus server, but status %u", status));
 	utf8_mend(why);
 	arena_free(arena);

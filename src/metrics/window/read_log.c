@@ -121,8 +121,8 @@ place_of(struct tape *tape, struct str name)
 		return (int64_t)place - 1;
 	name = str_from(arena_strndup(tape->arena, name.p, name.len), name.len);
 	avec_push(tape->arena, &tape->names, value_string(name));
-	IGNORED(map_put(&tape->places, name,
-		    (void *)(uintptr_t)tape->names.n) != NULL);
+	IGNORE_RESULT(map_put(&tape->places, name,
+		    (void *)(uintptr_t)tape->names.n));
 	return (int64_t)tape->names.n - 1;
 }
 
@@ -184,7 +184,7 @@ ask(const struct fleet *fleet, enum question question, struct str key,
 		}
 	}
 	if (tape->plays && !t.known && tape->lacks[0] == '\0')
-		IGNORED(snprintf(tape->lacks, sizeof(tape->lacks),
+		IGNORE_RESULT(snprintf(tape->lacks, sizeof(tape->lacks),
 		    "question %d "
 		    "about " STR_FMT " (%lld, %lld)",
 		    question, STR_ARG(key), (long long)x, (long long)y));
@@ -553,8 +553,8 @@ fleet_of_tape(struct arena *arena, struct value from)
 		    value_string_c("");
 
 		avec_push(arena, &tape->names, name);
-		IGNORED(map_put(&tape->places, value_str(name),
-			    (void *)(uintptr_t)tape->names.n) != NULL);
+		IGNORE_RESULT(map_put(&tape->places, value_str(name),
+			    (void *)(uintptr_t)tape->names.n));
 	}
 	for (uint32_t i = 0; notes.tag == VALUE_ARRAY && i < notes.len; i++)
 		if (notes.items[i].tag == VALUE_ARRAY)

@@ -38,8 +38,8 @@ endpoint_of(struct series *series, struct str name)
 		return endpoint;
 	endpoint = mem_zalloc(sizeof(*endpoint));
 	endpoint->name = mem_memdup0(name.p, name.len);
-	IGNORED(map_put(&series->endpoints, str_from(endpoint->name,
-	    name.len), endpoint) != NULL);
+	IGNORE_RESULT(map_put(&series->endpoints, str_from(endpoint->name,
+	    name.len), endpoint));
 	return endpoint;
 }
 
@@ -132,7 +132,7 @@ twice_expire(struct series *series, int64_t before)
 
 		if (endpoint->last_s >= before)
 			continue;
-		IGNORED(map_delete(&series->endpoints, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&series->endpoints, e->key));
 		if (series->twice == endpoint)
 			series->twice = NULL;
 		endpoint_free(endpoint);

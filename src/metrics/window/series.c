@@ -172,7 +172,7 @@ series_part(struct series *series, struct agent *agent)
 	if (series->is_circuit)
 		prefix_init(&part->seconds, RING_SECONDS,
 		    sizeof(struct shares));
-	IGNORED(map_put(&series->parts, name, part) != NULL);
+	IGNORE_RESULT(map_put(&series->parts, name, part));
 	return part;
 }
 
@@ -303,8 +303,7 @@ series_drop_part(struct series *series, struct part *part)
 			ten->own = NULL;
 			ten->top = NULL;
 		}
-	IGNORED(map_delete(&series->parts, str_from_c(part->agent->name)) ==
-	    NULL);
+	IGNORE_RESULT(map_delete(&series->parts, str_from_c(part->agent->name)));
 	part_free(part);
 }
 

@@ -58,8 +58,8 @@ fleet_agent(struct fleet *fleet, struct str name)
 		return agent;
 	agent = mem_zalloc(sizeof(*agent));
 	agent->name = mem_memdup0(name.p, name.len);
-	IGNORED(map_put(&fleet->agents, str_from(agent->name, name.len),
-	    agent) != NULL);
+	IGNORE_RESULT(map_put(&fleet->agents, str_from(agent->name, name.len),
+	    agent));
 	return agent;
 }
 
@@ -72,8 +72,7 @@ put_series(struct fleet *fleet, struct str key)
 	if (fleet->round == 0)
 		series_keep(series, &keep_s, 1);
 
-	IGNORED(map_put(&fleet->keys, str_from(series->key, key.len), series) !=
-	    NULL);
+	IGNORE_RESULT(map_put(&fleet->keys, str_from(series->key, key.len), series));
 	return series;
 }
 
@@ -611,7 +610,7 @@ fleet_expire(struct fleet *fleet, int64_t now_s)
 		if (series->watched != 0 || series->last_s >= before)
 			continue;
 		series_named(fleet, series);
-		IGNORED(map_delete(&fleet->keys, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&fleet->keys, e->key));
 		series_free(series);
 	}
 	for (i = 0; (e = map_next(&fleet->agents, &i)) != NULL;) {
@@ -619,7 +618,7 @@ fleet_expire(struct fleet *fleet, int64_t now_s)
 
 		if (agent->presence.last_s >= before || agent->n_unknown != 0)
 			continue;
-		IGNORED(map_delete(&fleet->agents, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&fleet->agents, e->key));
 		agent_free(agent);
 	}
 	count_bytes(fleet);

@@ -46,7 +46,7 @@ zones_series(struct fleet *fleet, struct series *series, struct str zone)
 	if (found == NULL)
 		return NULL;
 	series_keep(found, found->said_s, found->n_said);
-	IGNORED(map_put(&series->zones, zone_of(found), found) != NULL);
+	IGNORE_RESULT(map_put(&series->zones, zone_of(found), found));
 	return found;
 }
 
@@ -78,7 +78,7 @@ zones_expire(struct fleet *fleet, struct series *series, int64_t before)
 		if (zone->last_s >= before &&
 		    (series->by_zone || series->by_instance))
 			continue;
-		IGNORED(map_delete(&series->zones, e->key) == NULL);
+		IGNORE_RESULT(map_delete(&series->zones, e->key));
 		if (zone->watched != 0) {
 			zone->watched = 0;
 			fleet->n_unknown++;

@@ -49,8 +49,8 @@ struct grpc_server {
 	unsigned handles; /* open uv handles: its own, and each connection's */
 	unsigned places, host_places, n_conns;
 	struct conn *conns; /* the newest first */
-	struct seats calls;
-	struct crowd crowd;
+	struct client_quota calls;
+	struct ratelimited_warning crowd;
 	size_t partial; /* bytes of messages that are not whole */
 	struct net_greeting greeting;
 	bool greets_later; /* some strangers wait for the timer */
@@ -328,7 +328,8 @@ find_place(struct grpc_server *server, const struct sockaddr_storage *from)
 	if (idle != NULL)
 		conn_close(idle);
 	else
-		crowd_tell(&server->crowd, "%u of %u connections for gRPC are taken, "
+		log_warn_ratelimited(&server->crowd,
+		    "%u of %u connections for gRPC are taken, "
 		    "%u of them by one machine that wants another one",
 		    server->n_conns, server->places, same);
 	return idle != NULL;
@@ -344,7 +345,7 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 	const int on = 1;
 
 	if (from->ss_family != AF_UNIX)
-		IGNORED(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on,
+		IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on,
 		    sizeof(on)));
 	conn->server = server;
 	conn->fd = fd;
@@ -384,7 +385,7 @@ server_ready(uv_poll_t *poll, int status, int events)
 	if (fd < 0) {
 		/* There may be no file left: server_poll() tries again. */
 		if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED)
-			IGNORED(uv_poll_stop(poll));
+			IGNORE_RESULT(uv_poll_stop(poll));
 		return;
 	}
 	if (find_place(server, &from))
@@ -455,9 +456,9 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
 	}
 	server->config = *config;
 	server->loop = loop;
-	server->crowd.tell = config->door.crowded;
-	server->calls = (struct seats){ .what = "calls by gRPC",
-		.max = GRPC_CALLS_ALL_MAX, .crowd = server->crowd };
+	server->crowd.log = config->door.crowded;
+	server->calls = (struct client_quota){ .resource = "calls by gRPC",
+		.max = GRPC_CALLS_ALL_MAX, .warning = server->crowd };
 	server->places = net_places(GRPC_CONNECTIONS_MAX, PLACES_PERCENT);
 	if (server->door.remote)
 		server->host_places = MAX(server->places *

@@ -55,7 +55,7 @@ struct call {
 	struct grpc_session *session;
 	int32_t stream;
 	const struct grpc_method *method; /* NULL until its headers are there */
-	struct sitter *sitter; /* whose place it has; the same */
+	struct quota_holder *sitter; /* whose place it has; the same */
 	enum http_role token; /* of the one that was shown */
 	struct buf headers; /* the values, one behind the other; until they are read */
 	struct {
@@ -131,10 +131,10 @@ submit_status(struct call *call)
 		all[n++] = header("grpc-message", buf_cstr(&text));
 	/* Where these fail the stream has ended, and the call with it. */
 	if (call->responded)
-		IGNORED(nghttp2_submit_trailer(h2, call->stream, all + 2,
+		IGNORE_RESULT(nghttp2_submit_trailer(h2, call->stream, all + 2,
 		    n - 2));
 	else
-		IGNORED(nghttp2_submit_response(h2, call->stream, all, n,
+		IGNORE_RESULT(nghttp2_submit_response(h2, call->stream, all, n,
 		    NULL));
 	call->responded = true;
 	buf_fini(&text);
@@ -181,9 +181,9 @@ call_resume(struct call *call)
 		.read_callback = read_answer };
 
 	if (call->responded)
-		IGNORED(nghttp2_session_resume_data(session->h2, call->stream));
+		IGNORE_RESULT(nghttp2_session_resume_data(session->h2, call->stream));
 	else
-		IGNORED(nghttp2_submit_response(session->h2, call->stream,
+		IGNORE_RESULT(nghttp2_submit_response(session->h2, call->stream,
 		    headers, ARRAY_LEN(headers), &provider));
 	call->responded = true;
 }
@@ -260,7 +260,7 @@ call_consume(struct call *call, size_t len)
 	if (call->held || call->owed == 0)
 		return;
 	/* It fails where the stream has just ended. */
-	IGNORED(nghttp2_session_consume_stream(call->session->h2, call->stream,
+	IGNORE_RESULT(nghttp2_session_consume_stream(call->session->h2, call->stream,
 	    call->owed));
 	call->owed = 0;
 }
@@ -273,7 +273,7 @@ grpc_end(struct grpc_call *shown, enum grpc_status status, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	call_end(call_of(shown), status, text);
 	session_wake(session);
@@ -383,7 +383,7 @@ may_call(struct call *call, const struct grpc_method *method)
 		call->shown.role = who.certified && door->role != NULL ?
 		    door->role(door->owner, &who.identity) : HTTP_ANYBODY;
 	if (call->shown.role >= method->role) {
-		call->sitter = seat_take(owner->calls, &who);
+		call->sitter = quota_acquire(owner->calls, &who);
 		if (call->sitter == NULL)
 			call_end(call, GRPC_RESOURCE_EXHAUSTED,
 			    "too many calls at once");
@@ -638,7 +638,7 @@ on_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	if (call != NULL && !call->heard_all &&
 	    frame->hd.type == NGHTTP2_HEADERS &&
 	    (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
-		IGNORED(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE,
+		IGNORE_RESULT(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE,
 		    call->stream, NGHTTP2_NO_ERROR));
 	return 0;
 }
@@ -653,7 +653,7 @@ call_free(struct call *call)
 	*call->link = call->next;
 	if (call->next != NULL)
 		call->next->link = call->link;
-	seat_give(session->owner.calls, call->sitter);
+	quota_release(session->owner.calls, call->sitter);
 	session->n_calls--;
 	session->partial -= call->in.len;
 	session->unread -= call->out.len - call->out_at;
@@ -795,7 +795,7 @@ grpc_session_stop(struct grpc_session *session)
 	    call = call->next)
 		if (!call->ended)
 			call_cancel(call, GRPC_UNAVAILABLE, "stopping");
-	IGNORED(nghttp2_submit_goaway(session->h2, NGHTTP2_FLAG_NONE,
+	IGNORE_RESULT(nghttp2_submit_goaway(session->h2, NGHTTP2_FLAG_NONE,
 	    nghttp2_session_get_last_proc_stream_id(session->h2),
 	    NGHTTP2_NO_ERROR, NULL, 0));
 	session->busy = false;

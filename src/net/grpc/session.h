@@ -10,7 +10,7 @@ struct grpc_session;
 struct grpc_session_owner {
 	const struct grpc_config *config;
 	const struct http_door *door;
-	struct seats *calls; /* of all sessions */
+	struct client_quota *calls; /* of all sessions */
 	/* There is something to write, and nobody reads now. Not to be written at once,
 	 * but soon. */
 	void (*wake)(void *data);

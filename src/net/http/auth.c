@@ -28,7 +28,7 @@ listen_on(const struct http_door *door, int fd, const struct sockaddr *address,
 {
 	int on = 1;
 
-	IGNORED(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)));
+	IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)));
 	if (bind(fd, address, len) != 0 || listen(fd, DOOR_BACKLOG) != 0)
 		return err_errno(diag, door->config.address);
 	return OK;
@@ -110,7 +110,7 @@ void
 http_door_close(struct http_door *door)
 {
 	if (door->unix_path != NULL)
-		IGNORED(unlink(door->unix_path));
+		IGNORE_RESULT(unlink(door->unix_path));
 	mem_free(door->unix_path);
 	tokens_free(door->tokens);
 	*door = (struct http_door){ 0 };

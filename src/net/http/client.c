@@ -94,7 +94,7 @@ call_detach(struct http_call *call)
 	else
 		client->calls = call->next;
 	client->n_calls--;
-	IGNORED(libcurl.multi_remove_handle(client->multi, call->easy) != 0);
+	IGNORE_RESULT(libcurl.multi_remove_handle(client->multi, call->easy));
 }
 
 static void
@@ -141,15 +141,15 @@ call_report(struct http_call *call, CURLcode code)
 	};
 	long status = 0;
 
-	IGNORED(libcurl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE,
-	    &status) != CURLE_OK);
+	IGNORE_RESULT(libcurl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE,
+	    &status));
 	reply.status = (unsigned)status;
 	if (reply.e == ERR_LIMIT)
 		reply.text = "the answer is too long";
 	else if (reply.e == ERR_CANCELLED)
 		reply.text = "it was too late to ask";
 	else if (reply.e == ERR_DENIED)
-		IGNORED(snprintf(call->text, sizeof(call->text), "%s may not "
+		IGNORE_RESULT(snprintf(call->text, sizeof(call->text), "%s may not "
 		    "be reached from here", call->refused));
 	if (reply.text[0] == '\0' && reply.e != OK)
 		reply.text = call->text[0] != '\0' ? call->text :
@@ -172,8 +172,8 @@ client_deliver(struct http_client *client)
 		struct http_call *call = NULL;
 
 		assert(message->msg == CURLMSG_DONE);
-		IGNORED(libcurl.easy_getinfo(message->easy_handle,
-		    CURLINFO_PRIVATE, &call) != CURLE_OK);
+		IGNORE_RESULT(libcurl.easy_getinfo(message->easy_handle,
+		    CURLINFO_PRIVATE, &call));
 		assert(call != NULL);
 		call_detach(call); /* its callback may free the client */
 		call_report(call, code);
@@ -227,7 +227,7 @@ watch_new(struct http_client *client, curl_socket_t fd)
 	}
 	watch->poll.data = watch;
 	client->handles++;
-	IGNORED(libcurl.multi_assign(client->multi, fd, watch) != CURLM_OK);
+	IGNORE_RESULT(libcurl.multi_assign(client->multi, fd, watch));
 	return watch;
 }
 
@@ -396,7 +396,7 @@ write_address(const struct sockaddr *to, char ret[INET6_ADDRSTRLEN])
 	    sin_addr;
 
 	if (inet_ntop(to->sa_family, at, ret, INET6_ADDRSTRLEN) == NULL)
-		IGNORED(snprintf(ret, INET6_ADDRSTRLEN, "its address"));
+		IGNORE_RESULT(snprintf(ret, INET6_ADDRSTRLEN, "its address"));
 }
 
 /* curl is about to connect: names are addresses by now, whoever owns them. */
@@ -662,7 +662,7 @@ http_client_free(struct http_client *client)
 	while (client->calls != NULL)
 		http_call_cancel(client->calls);
 	/* Closes idle connections, whose watches go with them. */
-	IGNORED(libcurl.multi_cleanup(client->multi) != CURLM_OK);
+	IGNORE_RESULT(libcurl.multi_cleanup(client->multi));
 	uv_close((uv_handle_t *)&client->timer, timer_closed);
 }
 

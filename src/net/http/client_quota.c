@@ -1,4 +1,4 @@
-/* Places that somebody has for long. */
+/* Per-client quota for long-lived requests. */
 #include "net/http/client_quota.h"
 
 #include <stdarg.h>
@@ -7,88 +7,92 @@
 #include "base/limit.h"
 
 enum {
-	CROWD_TELL_S = 60,
-	CROWD_TEXT_MAX = PKI_URI_MAX + 200,
+	WARNING_INTERVAL_S = 60,
+	WARNING_TEXT_MAX = PKI_URI_MAX + 200,
 };
 
-struct sitter {
+struct quota_holder {
 	char name[PKI_URI_MAX];
-	unsigned n;
+	unsigned n_slots;
 };
 
 void
-crowd_tell(struct crowd *crowd, const char *fmt, ...)
+log_warn_ratelimited(struct ratelimited_warning *warning, const char *fmt, ...)
 {
 	int64_t now_ns = clock_mono_ns();
-	char text[CROWD_TEXT_MAX];
+	char text[WARNING_TEXT_MAX];
 	va_list ap;
 
-	if (crowd->tell == NULL || (crowd->told_ns != 0 &&
-	    now_ns - crowd->told_ns < CROWD_TELL_S * NS_PER_S))
+	if (warning->log == NULL || (warning->last_logged_ns != 0 &&
+	    now_ns - warning->last_logged_ns < WARNING_INTERVAL_S * NS_PER_S))
 		return;
-	crowd->told_ns = now_ns;
+	warning->last_logged_ns = now_ns;
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	crowd->tell(text);
+	warning->log(text);
 }
 
-/* False where that may be anybody. */
+/* Writes the client's name to `out`. Returns false if the client is anonymous. */
 static bool
-name_of(const struct http_who *who, char out[PKI_URI_MAX])
+get_client_name(const struct http_who *principal, char out[PKI_URI_MAX])
 {
-	if (who->certified)
-		pki_identity_write(&who->identity, out);
-	else if (who->token != HTTP_ANYBODY)
-		IGNORED(snprintf(out, PKI_URI_MAX, "the token in line %u",
-		    who->token_line));
-	else if (who->local)
-		IGNORED(snprintf(out, PKI_URI_MAX, "user %u",
-		    (unsigned)who->uid));
+	if (principal->certified)
+		pki_identity_write(&principal->identity, out);
+	else if (principal->token != HTTP_ANYBODY)
+		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "the token in line %u",
+		    principal->token_line));
+	else if (principal->local)
+		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "user %u",
+		    (unsigned)principal->uid));
 	else
-		IGNORED(snprintf(out, PKI_URI_MAX, "%s", who->machine[0] == '\0' ?
-		    "somebody" : who->machine));
-	return who->certified || who->token != HTTP_ANYBODY || who->local ||
-	    who->machine[0] != '\0';
+		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "%s",
+		    principal->machine[0] == '\0' ? "somebody" :
+						    principal->machine));
+	return principal->certified || principal->token != HTTP_ANYBODY ||
+	    principal->local || principal->machine[0] != '\0';
 }
 
-struct sitter *
-seat_take(struct seats *seats, const struct http_who *who)
+struct quota_holder *
+quota_acquire(struct client_quota *quota, const struct http_who *principal)
 {
 	char name[PKI_URI_MAX];
-	unsigned most = name_of(who, name) ?
-	    MAX(seats->max * LIMIT_PERSON_SHARE / 100, 1u) : seats->max;
-	struct sitter *sitter = map_get(&seats->sitters, str_from_c(name));
+	unsigned client_max = get_client_name(principal, name) ?
+	    MAX(quota->max * LIMIT_PERSON_SHARE / 100, 1u) : quota->max;
+	struct quota_holder *holder = map_get(&quota->holders, str_from_c(name));
 
-	if (seats->n >= seats->max || (sitter != NULL && sitter->n >= most)) {
-		crowd_tell(&seats->crowd, "%u of %u %s are taken, %u of them by "
-		    "%s, who gets no more", seats->n, seats->max, seats->what,
-		    sitter == NULL ? 0 : sitter->n, name);
+	if (quota->n >= quota->max ||
+	    (holder != NULL && holder->n_slots >= client_max)) {
+		log_warn_ratelimited(&quota->warning,
+		    "quota exceeded: used=%u max=%u "
+		    "resource=%s client_used=%u client=%s",
+		    quota->n, quota->max, quota->resource,
+		    holder == NULL ? 0 : holder->n_slots, name);
 		return NULL;
 	}
-	if (sitter == NULL) {
-		sitter = mem_zalloc(sizeof(*sitter));
-		memcpy(sitter->name, name, strlen(name) + 1);
-		IGNORED(map_put(&seats->sitters, str_from_c(sitter->name),
-		    sitter) != NULL);
+	if (holder == NULL) {
+		holder = mem_zalloc(sizeof(*holder));
+		memcpy(holder->name, name, strlen(name) + 1);
+		IGNORE_RESULT(map_put(&quota->holders, str_from_c(holder->name),
+		    holder));
 	}
-	sitter->n++;
-	seats->n++;
-	return sitter;
+	holder->n_slots++;
+	quota->n++;
+	return holder;
 }
 
 void
-seat_give(struct seats *seats, struct sitter *sitter)
+quota_release(struct client_quota *quota, struct quota_holder *holder)
 {
-	if (sitter == NULL)
+	if (holder == NULL)
 		return;
-	seats->n--;
-	if (--sitter->n != 0)
+	quota->n--;
+	if (--holder->n_slots != 0)
 		return;
-	IGNORED(map_delete(&seats->sitters, str_from_c(sitter->name)) == NULL);
-	mem_free(sitter);
-	if (seats->n != 0)
+	IGNORE_RESULT(map_delete(&quota->holders, str_from_c(holder->name)));
+	mem_free(holder);
+	if (quota->n != 0)
 		return;
-	map_fini(&seats->sitters);
-	seats->sitters = (struct map){ 0 };
+	map_fini(&quota->holders);
+	quota->holders = (struct map){ 0 };
 }

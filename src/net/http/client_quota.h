@@ -1,29 +1,38 @@
-/* Places that somebody has for long: event streams, calls that go on. Nobody keeps all
- * others out: one certificate, token, user or other machine has a share of them
- * (LIMIT_PERSON_SHARE). Who comes from this machine and shows nothing may be anybody,
- * and has no share of his own. */
+/* Per-client quota for long-lived requests (server-sent events, gRPC streams).
+ *
+ * One certificate, token, user or remote host may use at most
+ * LIMIT_PERSON_SHARE percent of the slots, so that it cannot starve other
+ * clients. Anonymous local clients cannot be distinguished from each other, so
+ * only the total limit applies to them. */
 #pragma once
 
 #include "net/http/auth.h"
 
-/* Says that places have run out, once in a while. */
-struct crowd { /* starts zeroed, but for `tell` */
-	void (*tell)(const char *text); /* NULL = nobody hears it */
-	int64_t told_ns;
+/* A warning that is logged at most once per minute. */
+struct ratelimited_warning { /* Zero-initialize, then set `log`. */
+	void (*log)(const char *text); /* NULL discards the warning. */
+	int64_t last_logged_ns;
 };
-void crowd_tell(struct crowd *crowd, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
-struct seats { /* starts zeroed, but for what stands first */
-	const char *what; /* "event streams" */
+/* Formats a warning and passes it to the callback, unless one was logged in the
+ * last minute. Not thread-safe. */
+void log_warn_ratelimited(struct ratelimited_warning *warning, const char *fmt,
+    ...) PRINTF_LIKE(2, 3);
+
+struct client_quota { /* Zero-initialize, then set `resource` and `max`. */
+	const char *resource; /* For log lines: "event streams". */
 	unsigned max;
-	struct crowd crowd;
+	struct ratelimited_warning warning;
 	unsigned n;
-	struct map sitters; /* by name */
+	struct map holders; /* Maps client names to their holders. */
 };
 
-struct sitter; /* who has some of them */
+struct quota_holder; /* A client that holds at least one slot. */
 
-/* NULL where there is none for him. */
-struct sitter *seat_take(struct seats *seats, const struct http_who *who);
-/* NULL is fine. Once all were given back there is nothing to free. */
-void seat_give(struct seats *seats, struct sitter *sitter);
+/* Acquires a slot for the client. Returns NULL and logs a warning if the total
+ * or the client's share is used up. Not thread-safe. */
+struct quota_holder *quota_acquire(struct client_quota *quota,
+    const struct http_who *principal);
+/* Releases a slot; `holder` may be NULL. A quota with no slots in use owns no
+ * memory. */
+void quota_release(struct client_quota *quota, struct quota_holder *holder);

@@ -62,7 +62,7 @@ visitor_is_late(const struct visitor *visitor, int64_t now_ns)
 static void
 visitor_end(struct visitor *visitor)
 {
-	IGNORED(shutdown(visitor->fd, SHUT_RDWR));
+	IGNORE_RESULT(shutdown(visitor->fd, SHUT_RDWR));
 	lobby_dismiss(visitor->among->lobby, visitor->connection);
 	visitor->since_ns = INT64_MAX; /* once is enough */
 }
@@ -164,8 +164,10 @@ visitor_comes(struct visitors *visitors, struct MHD_Connection *connection,
 	visitors->n++;
 	visitors_make_room(visitors);
 	if (visitors->n == visitors->places)
-		crowd_tell(&visitors->crowd, "all %u connections for HTTP are "
-		    "taken: others wait", visitors->places);
+		log_warn_ratelimited(&visitors->crowd,
+		    "all %u connections for HTTP are "
+		    "taken: others wait",
+		    visitors->places);
 	return visitor;
 }
 

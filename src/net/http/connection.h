@@ -13,7 +13,7 @@ struct visitor;
 struct visitors { /* of a server */
 	unsigned places, n;
 	unsigned host_places; /* of one other machine; 0 = all */
-	struct crowd crowd;
+	struct ratelimited_warning crowd;
 	struct lobby *lobby; /* NULL = in the clear */
 	struct visitor *newest;
 	uint64_t round; /* in which each has one question answered */

@@ -38,7 +38,7 @@ gzip_unpack(struct str bytes, size_t max, struct buf *out, struct diag *diag)
 		if (status == Z_STREAM_END && stream.avail_in > 0)
 			status = inflateReset(&stream);
 	}
-	IGNORED(inflateEnd(&stream));
+	IGNORE_RESULT(inflateEnd(&stream));
 	if (out->len - before > max)
 		return err_set(diag, ERR_LIMIT,
 		    "compressed request body too large");
@@ -65,12 +65,12 @@ gzip_pack(struct buf *text)
 		do {
 			stream.next_out = piece;
 			stream.avail_out = sizeof(piece);
-			IGNORED(deflate(&stream,
+			IGNORE_RESULT(deflate(&stream,
 			    rest.len == 0 ? Z_FINISH : Z_NO_FLUSH));
 			buf_add(&out, piece, sizeof(piece) - stream.avail_out);
 		} while (stream.avail_out == 0);
 	} while (rest.len > 0);
-	IGNORED(deflateEnd(&stream));
+	IGNORE_RESULT(deflateEnd(&stream));
 	buf_fini(text);
 	*text = out;
 }

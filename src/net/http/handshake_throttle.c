@@ -56,7 +56,7 @@ list_remove(struct MHD_Connection **list, size_t *n,
 static void
 drop_unread(int fd)
 {
-	IGNORED(recv(fd, NULL, UNREAD_MAX, MSG_TRUNC | MSG_DONTWAIT));
+	IGNORE_RESULT(recv(fd, NULL, UNREAD_MAX, MSG_TRUNC | MSG_DONTWAIT));
 }
 
 /* libmicrohttpd has it again; false where it had it all the time. */
@@ -82,7 +82,7 @@ void
 lobby_goes(struct lobby *lobby, struct MHD_Connection *connection)
 {
 	if (lobby != NULL)
-		IGNORED(list_remove(lobby->greeting.items, &lobby->greeting.n,
+		IGNORE_RESULT(list_remove(lobby->greeting.items, &lobby->greeting.n,
 		    connection));
 }
 
@@ -112,7 +112,7 @@ lobby_sweep(struct lobby *lobby)
 			continue;
 		if (epoll_ctl(lobby->fd, EPOLL_CTL_ADD, socket_of(connection),
 		    &event) != 0) {
-			IGNORED(shutdown(socket_of(connection), SHUT_RDWR));
+			IGNORE_RESULT(shutdown(socket_of(connection), SHUT_RDWR));
 			continue;
 		}
 		mhd.suspend_connection(connection);
@@ -209,7 +209,7 @@ lobby_free(struct lobby *lobby)
 	if (lobby == NULL)
 		return;
 	for (size_t i = 0; i < lobby->waiting.n; i++) {
-		IGNORED(shutdown(socket_of(lobby->waiting.items[i]), SHUT_RDWR));
+		IGNORE_RESULT(shutdown(socket_of(lobby->waiting.items[i]), SHUT_RDWR));
 		mhd.resume_connection(lobby->waiting.items[i]);
 	}
 	uv_close((uv_handle_t *)&lobby->poll, lobby_closed);

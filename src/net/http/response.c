@@ -31,7 +31,7 @@ http_fail(struct http_answer *answer, unsigned status, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	utf8_mend(text); /* of what was asked, any bytes may be in it */
 	answer->status = status;

@@ -292,7 +292,7 @@ static void
 add_header(struct MHD_Response *response, const char *name, const char *value)
 {
 	if (value != NULL)
-		IGNORED(mhd.add_response_header(response, name, value));
+		IGNORE_RESULT(mhd.add_response_header(response, name, value));
 }
 
 static void
@@ -323,7 +323,7 @@ answer_headers(const struct http_server *server, struct MHD_Response *response,
 		add_header(response, MHD_HTTP_HEADER_VARY, "Accept-Encoding");
 	for (; field != NULL && field->name != NULL; field++)
 		add_header(response, field->name, field->value);
-	IGNORED(snprintf(retry, sizeof(retry), "%u", answer->retry_after_s));
+	IGNORE_RESULT(snprintf(retry, sizeof(retry), "%u", answer->retry_after_s));
 	if (answer->retry_after_s != 0)
 		add_header(response, MHD_HTTP_HEADER_RETRY_AFTER, retry);
 	if (answer->status == MHD_HTTP_UNAUTHORIZED)
@@ -406,8 +406,8 @@ http_headers(const struct http_request *request,
 	const struct pending *pending = request->state;
 	struct header_reader reader = { fn, ctx };
 
-	IGNORED(mhd.get_connection_values(pending->connection, MHD_HEADER_KIND,
-	    header_read, &reader) < 0);
+	IGNORE_RESULT(mhd.get_connection_values(pending->connection, MHD_HEADER_KIND,
+	    header_read, &reader));
 }
 
 const char *
@@ -499,7 +499,7 @@ http_later_abort(struct http_server *server)
 		pending_resume(server->later);
 	}
 	streams_abort(&server->streams);
-	IGNORED(mhd.run(server->daemon));
+	IGNORE_RESULT(mhd.run(server->daemon));
 }
 
 struct http_stream *
@@ -675,7 +675,7 @@ http_run(struct http_server *server, int64_t questions_ms)
 	server->running = true;
 	server->run_ends_ns = clock_mono_ns() + questions_ms * NS_PER_MS;
 	visitors_go_on(&server->visitors);
-	IGNORED(mhd.run(server->daemon));
+	IGNORE_RESULT(mhd.run(server->daemon));
 	server->running = false;
 	lobby_sweep(server->visitors.lobby);
 	if (server->held != NULL)
@@ -706,7 +706,7 @@ http_poll(uv_timer_t *timer)
 static void
 http_soon(uv_idle_t *soon)
 {
-	IGNORED(uv_idle_stop(soon));
+	IGNORE_RESULT(uv_idle_stop(soon));
 	http_run(soon->data, LIMIT_TURN_MS);
 }
 
@@ -718,7 +718,7 @@ http_run_soon(void *data)
 	struct http_server *server = data;
 
 	if (!server->stopping)
-		IGNORED(uv_idle_start(&server->soon, http_soon));
+		IGNORE_RESULT(uv_idle_start(&server->soon, http_soon));
 }
 
 static void
@@ -794,12 +794,12 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	server->config = *config;
 	server->streams.run = http_run_soon;
 	server->streams.server = server;
-	server->streams.seats = (struct seats){ .what = "event streams",
+	server->streams.seats = (struct client_quota){ .resource = "event streams",
 		.max = HTTP_STREAMS_MAX,
-		.crowd = { .tell = config->door.crowded } };
+		.warning = { .log = config->door.crowded } };
 	server->visitors.places = net_places(HTTP_CONNECTIONS_MAX,
 	    PLACES_PERCENT);
-	server->visitors.crowd.tell = config->door.crowded;
+	server->visitors.crowd.log = config->door.crowded;
 	e = foreign_load_server(diag);
 	if (e == OK)
 		e = http_door_open(&server->door, &config->door, &fd, diag);

@@ -11,7 +11,7 @@
 struct http_stream {
 	struct streams *streams; /* NULL: libmicrohttpd is done with it */
 	struct MHD_Connection *connection;
-	struct sitter *sitter; /* whose place it has; NULL once it is given back */
+	struct quota_holder *sitter; /* whose place it has; NULL once it is given back */
 	struct buf bytes;
 	size_t sent; /* of these */
 	bool suspended;
@@ -41,7 +41,7 @@ stream_wake(struct http_stream *stream)
 static void
 stream_leave(struct http_stream *stream)
 {
-	seat_give(&stream->streams->seats, stream->sitter);
+	quota_release(&stream->streams->seats, stream->sitter);
 	stream->sitter = NULL;
 }
 
@@ -64,10 +64,10 @@ stream_new(struct streams *streams, struct MHD_Connection *connection,
     const struct http_who *who)
 {
 	struct http_stream *stream;
-	struct sitter *sitter;
+	struct quota_holder *sitter;
 
 	streams_sweep(streams);
-	sitter = seat_take(&streams->seats, who);
+	sitter = quota_acquire(&streams->seats, who);
 	if (sitter == NULL)
 		return NULL;
 	stream = mem_zalloc(sizeof(*stream));

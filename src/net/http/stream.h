@@ -8,7 +8,7 @@
 
 struct streams { /* of a server */
 	struct http_stream *newest;
-	struct seats seats;
+	struct client_quota seats;
 	void (*run)(void *server); /* has libmicrohttpd go on, soon */
 	void *server;
 };

@@ -201,7 +201,7 @@ net_unix_clear(const char *path, int type, struct diag *diag)
 	if (fd < 0)
 		return err_errno(diag, "socket");
 	status = connect(fd, (const struct sockaddr *)&un, sizeof(un));
-	IGNORED(close(fd) != 0);
+	IGNORE_RESULT(close(fd));
 	if (status == 0)
 		return err_set(diag, ERR_EXISTS,
 		    "%s: another process listens there", path);

@@ -50,8 +50,8 @@ place_join(struct places *places, struct place *place, struct str machine)
 	if (host == NULL) {
 		host = mem_zalloc(sizeof(*host));
 		host->name = mem_memdup0(machine.p, machine.len);
-		IGNORED(map_put(&places->hosts, str_from(host->name,
-		    machine.len), host) != NULL);
+		IGNORE_RESULT(map_put(&places->hosts, str_from(host->name,
+		    machine.len), host));
 	}
 	host->n++;
 	places->n_all++;
@@ -73,7 +73,7 @@ place_leave(struct places *places, struct place *place)
 	place->host = NULL;
 	if (--host->n != 0)
 		return;
-	IGNORED(map_delete(&places->hosts, str_from_c(host->name)) == NULL);
+	IGNORE_RESULT(map_delete(&places->hosts, str_from_c(host->name)));
 	mem_free(host->name);
 	mem_free(host);
 }

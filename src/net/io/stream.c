@@ -78,7 +78,7 @@ net_stream_shut(struct net_stream *stream, enum err why, const char *text)
 	stream->state = CLOSING;
 	stream->why = why;
 	if (why != OK)
-		IGNORED(err_set(&stream->diag, why, "%s: %s", stream->peer,
+		IGNORE_RESULT(err_set(&stream->diag, why, "%s: %s", stream->peer,
 		    text));
 	uv_close(&stream->h.handle, on_closed);
 	uv_close((uv_handle_t *)&stream->timer, on_closed);
@@ -266,7 +266,7 @@ flush(struct net_stream *stream)
 	stream->gathered = (struct buf){ 0 };
 	stream->queued -= bytes.len;
 	if (bytes.len != 0 && stream->state != CLOSING)
-		IGNORED(put_plain(stream, &bytes) != OK);
+		IGNORE_RESULT(put_plain(stream, &bytes));
 	buf_fini(&bytes);
 }
 
@@ -410,7 +410,7 @@ opened(struct net_stream *stream)
 	stream->frame_at = stream->idle_at = stream->write_at = now;
 	timer_start(stream, UINT64_MAX);
 	buf_add_str(&greeting, stream->config.framing->greeting);
-	IGNORED(greeting.len != 0 && put_plain(stream, &greeting) != OK);
+	IGNORE_RESULT(greeting.len != 0 && put_plain(stream, &greeting) != OK);
 	if (stream->ops->on_open != NULL)
 		stream->ops->on_open(stream, stream->data);
 }
@@ -432,7 +432,7 @@ decipher(struct net_stream *stream)
 	e = pki_session_read(stream->session, stream->raw.data, stream->raw.len,
 	    &stream->in, &out, &diag);
 	buf_clear(&stream->raw);
-	IGNORED(out.len != 0 && put(stream, &out) != OK);
+	IGNORE_RESULT(out.len != 0 && put(stream, &out) != OK);
 	buf_fini(&out);
 	if (e != OK)
 		net_stream_shut(stream, e, diag.text);
@@ -486,7 +486,7 @@ greet(struct net_stream *stream)
 	if (!net_greeting_may(greeting, now)) {
 		if (stream->waits_at == 0)
 			stream->waits_at = now;
-		IGNORED(uv_read_stop(&stream->h.stream));
+		IGNORE_RESULT(uv_read_stop(&stream->h.stream));
 		timer_start(stream, NET_GREETING_MS);
 		return;
 	}
@@ -497,7 +497,7 @@ greet(struct net_stream *stream)
 	stream->connect_at += now - stream->waits_at;
 	stream->waits_at = 0;
 	if (stream->state != CLOSING)
-		IGNORED(uv_read_start(&stream->h.stream, on_alloc, on_read));
+		IGNORE_RESULT(uv_read_start(&stream->h.stream, on_alloc, on_read));
 }
 
 static void
@@ -547,8 +547,8 @@ net_stream_connected(struct net_stream *stream)
 	int status;
 
 	if (stream->h.handle.type == UV_TCP) {
-		IGNORED(uv_tcp_nodelay(&stream->h.tcp, 1));
-		IGNORED(uv_tcp_keepalive(&stream->h.tcp, 1, KEEPALIVE_S));
+		IGNORE_RESULT(uv_tcp_nodelay(&stream->h.tcp, 1));
+		IGNORE_RESULT(uv_tcp_keepalive(&stream->h.tcp, 1, KEEPALIVE_S));
 	}
 	status = uv_read_start(&stream->h.stream, on_alloc, on_read);
 	if (status != 0) {
@@ -735,7 +735,7 @@ net_stream_finish(struct net_stream *stream)
 		return;
 	}
 	stream->state = FINISHING;
-	IGNORED(uv_read_stop(&stream->h.stream));
+	IGNORE_RESULT(uv_read_stop(&stream->h.stream));
 }
 
 void
@@ -744,7 +744,7 @@ net_stream_pause(struct net_stream *stream)
 	if (stream->state != OPENED || stream->paused)
 		return;
 	stream->paused = true;
-	IGNORED(uv_read_stop(&stream->h.stream));
+	IGNORE_RESULT(uv_read_stop(&stream->h.stream));
 }
 
 void
@@ -755,7 +755,7 @@ net_stream_resume(struct net_stream *stream)
 	stream->paused = false;
 	stream->rest_until = 0;
 	stream->frame_at = stream->idle_at = uv_now(stream->timer.loop);
-	IGNORED(uv_read_start(&stream->h.stream, on_alloc, on_read));
+	IGNORE_RESULT(uv_read_start(&stream->h.stream, on_alloc, on_read));
 	timer_start(stream, 0); /* frames that are in the buffer already */
 }
 

@@ -166,8 +166,7 @@ pool_thread(void *data)
 	struct net_pool *pool = data;
 	struct job *job;
 
-	IGNORED(pthread_setschedparam(pthread_self(), SCHED_BATCH, &param) !=
-	    0);
+	IGNORE_RESULT(pthread_setschedparam(pthread_self(), SCHED_BATCH, &param));
 	while ((job = pool_take(pool)) != NULL) {
 		job->run(job->data);
 		net_mailbox_post(pool->mailbox, job_done, job);
@@ -256,7 +255,7 @@ net_loop_prompt(void)
 		.policy = SCHED_OTHER, .flags = KERNEL_RESET_ON_FORK,
 		.nice = getpriority(PRIO_PROCESS, 0), .runtime = PROMPT_NS };
 
-	IGNORED(syscall(SYS_sched_setattr, 0, &attr, 0) != 0);
+	IGNORE_RESULT(syscall(SYS_sched_setattr, 0, &attr, 0));
 }
 
 struct net_timer {

@@ -16,7 +16,7 @@ pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret,
 	struct buf text = { 0 };
 	enum err e = file_read_regular(path, PKI_FILE_MAX, &text, diag);
 
-	IGNORED(buf_cstr(&text)); /* an empty file is a text, too */
+	IGNORE_RESULT(buf_cstr(&text)); /* an empty file is a text, too */
 	if (e == OK)
 		e = pki_read_certs(path, &text, &certs, diag);
 	buf_fini(&text);

@@ -298,7 +298,7 @@ bus_freed(uv_handle_t *handle)
 	if (bus->hung)
 		return;
 	net_bell_fini(bell);
-	IGNORED(pthread_mutex_destroy(&bus->mutex));
+	IGNORE_RESULT(pthread_mutex_destroy(&bus->mutex));
 	mem_free(bus);
 }
 
@@ -307,7 +307,7 @@ socket_close(void *arg)
 {
 	nng_socket *socket = arg;
 
-	IGNORED(nng_close(*socket));
+	IGNORE_RESULT(nng_close(*socket));
 	return NULL;
 }
 
@@ -464,7 +464,7 @@ bus_dial_tls(struct bus *bus, const char *url)
 	char tls_url[BUS_URL_MAX];
 	int rv;
 
-	IGNORED(snprintf(tls_url, sizeof(tls_url), "tls+%s", url));
+	IGNORE_RESULT(snprintf(tls_url, sizeof(tls_url), "tls+%s", url));
 	rv = nng_dialer_create(&bus->dialer, bus->socket, tls_url);
 	if (rv != 0)
 		return rv;
@@ -477,7 +477,7 @@ bus_dial_tls(struct bus *bus, const char *url)
 	if (config != NULL)
 		nng_tls_config_free(config);
 	if (rv != 0)
-		IGNORED(nng_dialer_close(bus->dialer));
+		IGNORE_RESULT(nng_dialer_close(bus->dialer));
 	return rv;
 }
 
@@ -489,7 +489,7 @@ bus_dial(struct bus *bus, const char *url, struct diag *diag)
 	if (bus->subscriber != NULL)
 		return subscriber_dial(bus->subscriber, url, bus->pki, diag);
 	if (bus->dialled)
-		IGNORED(nng_dialer_close(bus->dialer));
+		IGNORE_RESULT(nng_dialer_close(bus->dialer));
 	bus->dialled = false;
 	rv = bus_is_tls(bus, url) ? bus_dial_tls(bus, url) :
 	    nng_dial(bus->socket, url, &bus->dialer, NNG_FLAG_NONBLOCK);

@@ -149,7 +149,7 @@ wait_for_turn(struct client *client)
 	struct server *server = client->server;
 
 	queue_add(&server->waiting, client);
-	IGNORED(uv_idle_start(&server->idle, idle));
+	IGNORE_RESULT(uv_idle_start(&server->idle, idle));
 }
 
 /* May it ask one more question? */
@@ -230,7 +230,7 @@ take_turns(struct server *server)
 		server->spent_ns = spent_ns + clock_mono_ns() - begin_ns;
 	}
 	if (server->waiting.first == NULL)
-		IGNORED(uv_idle_stop(&server->idle));
+		IGNORE_RESULT(uv_idle_stop(&server->idle));
 }
 
 static void

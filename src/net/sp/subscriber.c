@@ -151,7 +151,7 @@ find_host(struct subscriber *s)
 	const char *colon = strrchr(s->place, ':');
 	char host[URL_MAX];
 
-	IGNORED(snprintf(host, sizeof(host), "%.*s", (int)(colon - s->place),
+	IGNORE_RESULT(snprintf(host, sizeof(host), "%.*s", (int)(colon - s->place),
 	    s->place));
 	search->subscriber = s;
 	if (uv_getaddrinfo(s->loop, &search->req, on_found, host, colon + 1,
@@ -221,7 +221,7 @@ subscriber_dial(struct subscriber *s, const char *url, struct pki *pki,
 		    "%s: tcp://HOST:PORT or ipc://PATH is due", url);
 	s->is_ipc = str_starts_with(str_from_c(url), STR("ipc://"));
 	s->pki = s->is_ipc ? NULL : pki;
-	IGNORED(snprintf(s->place, sizeof(s->place), "%s", at + 3));
+	IGNORE_RESULT(snprintf(s->place, sizeof(s->place), "%s", at + 3));
 	s->wait_ms = REDIAL_MIN_MS;
 	hang_up(s);
 	net_timer_start(s->timer, 0, 0);

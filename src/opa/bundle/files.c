@@ -143,7 +143,7 @@ bundle_files_begin(struct bundle_files *files, const char *path,
 	if (map_has(&files->paths, str_from_c(copy)))
 		return err_at(diag, ERR_REFUSED, path, 0, 0,
 		    "the path is in the bundle twice");
-	IGNORED(map_put(&files->paths, str_from_c(copy), copy));
+	IGNORE_RESULT(map_put(&files->paths, str_from_c(copy), copy));
 	*ret_path = copy;
 	return OK;
 }

@@ -206,7 +206,7 @@ bundle_version_of(const struct bundle *bundle, struct rego_globs *globs,
 	int64_t number = REGO_V1;
 	bool found = false;
 
-	IGNORED(snprintf(full, sizeof(full), "/%s", path));
+	IGNORE_RESULT(snprintf(full, sizeof(full), "/%s", path));
 	/* The first in the order of the patterns, which is the object's. */
 	for (uint32_t i = 0; files != NULL && i < files->len && !found; i++) {
 		struct diag inner = { 0 };
@@ -218,7 +218,7 @@ bundle_version_of(const struct bundle *bundle, struct rego_globs *globs,
 			version = &files->pairs[i].val;
 	}
 	if (version != NULL)
-		IGNORED(value_to_int64(*version, &number)); /* 0, 1 or 2 */
+		IGNORE_RESULT(value_to_int64(*version, &number)); /* 0, 1 or 2 */
 	*ret = (enum rego_version)number;
 	*ret_stated = version != NULL;
 	return OK;

@@ -180,7 +180,7 @@ read_list(struct value payload, struct map *list, struct diag *diag)
 		e = text_of(*file, "name", &name, diag);
 		if (e != OK)
 			return e;
-		IGNORED(map_put(list, name, (void *)(uintptr_t)file));
+		IGNORE_RESULT(map_put(list, name, (void *)(uintptr_t)file));
 	}
 	return OK;
 }
@@ -242,7 +242,7 @@ check_files(const struct bundle_files *files, struct map *list,
 		if (!is_excluded(verifier, file->path))
 			e = check_file(arena, file, list, diag);
 		if (e == OK)
-			IGNORED(map_delete(list, str_from_c(file->path)));
+			IGNORE_RESULT(map_delete(list, str_from_c(file->path)));
 	}
 	left = map_next(list, &at);
 	if (e == OK && left != NULL)

@@ -62,11 +62,11 @@ lines_write(struct lines *lines, struct str events, struct ledger_count *count)
 		lines->torn = e != OK;
 	}
 	if (lines->path != NULL && fd >= 0)
-		IGNORED(close(fd) != 0);
+		IGNORE_RESULT(close(fd));
 	if (e == OK) {
 		count->written += n;
 		return;
 	}
 	count->lost += n;
-	IGNORED(snprintf(count->why, sizeof(count->why), "%s", diag.text));
+	IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "%s", diag.text));
 }

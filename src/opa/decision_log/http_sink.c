@@ -139,7 +139,7 @@ make_array(struct upload *upload, struct ledger_count *count)
 			continue;
 		}
 		count->lost++;
-		IGNORED(snprintf(count->why, sizeof(count->why), "an event of "
+		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "an event of "
 		    "%zu bytes, packed, is more than one upload may have",
 		    text.len));
 		spool_take(upload->spool);
@@ -166,15 +166,15 @@ upload_work(struct upload *upload, struct str events,
 	upload->taken = false;
 	/* Also where the disk has no room for them: what the collector takes is
 	 * removed there. */
-	IGNORED(spool_add(upload->spool, events, &diag) != OK);
+	IGNORE_RESULT(spool_add(upload->spool, events, &diag));
 	if (upload->wanted && read_secrets(upload, &diag) == OK)
 		make_array(upload, count);
 	lost = spool_lost(upload->spool) - lost;
 	count->lost += lost;
 	if (diag.code != OK)
-		IGNORED(snprintf(count->why, sizeof(count->why), "%s",
+		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "%s",
 		    diag.text));
 	else if (lost > 0)
-		IGNORED(snprintf(count->why, sizeof(count->why), "the spool "
+		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "the spool "
 		    "is full, or its files are damaged"));
 }

@@ -23,7 +23,7 @@ ledger_lose(struct ledger *ledger, const char *fmt, ...)
 	MUST(pthread_mutex_lock(&ledger->lock) == 0);
 	missed->lost++;
 	if (missed->why[0] == '\0')
-		IGNORED(vsnprintf(missed->why, sizeof(missed->why), fmt, ap));
+		IGNORE_RESULT(vsnprintf(missed->why, sizeof(missed->why), fmt, ap));
 	MUST(pthread_mutex_unlock(&ledger->lock) == 0);
 	va_end(ap);
 }

@@ -83,7 +83,7 @@ static void
 path_of(const struct spool *spool, const struct segment *segment,
     char path[PATH_BYTES])
 {
-	IGNORED(snprintf(path, PATH_BYTES, "%s/%012llu-%llu", spool->dir,
+	IGNORE_RESULT(snprintf(path, PATH_BYTES, "%s/%012llu-%llu", spool->dir,
 	    (unsigned long long)segment->number,
 	    (unsigned long long)segment->offset));
 }
@@ -110,7 +110,7 @@ read_at(const struct spool *spool, const struct segment *segment,
 		offset += (uint64_t)MAX(n, 0);
 		max -= (size_t)MAX(n, 0);
 	}
-	IGNORED(close(fd) != 0);
+	IGNORE_RESULT(close(fd));
 	return n < 0 ? ERR_IO : OK;
 }
 
@@ -120,7 +120,7 @@ remove_oldest(struct spool *spool)
 	char path[PATH_BYTES];
 
 	path_of(spool, &spool->segments.items[0], path);
-	IGNORED(unlink(path) != 0);
+	IGNORE_RESULT(unlink(path));
 	spool->segments.n--;
 	memmove(spool->segments.items, spool->segments.items + 1,
 	    spool->segments.n * sizeof(*spool->segments.items));
@@ -136,7 +136,7 @@ lose_oldest(struct spool *spool)
 	for (uint64_t at = segment->offset; at < segment->size;
 	    at += READ_BYTES) {
 		buf_clear(&text);
-		IGNORED(read_at(spool, segment, at, READ_BYTES, &text) == OK);
+		IGNORE_RESULT(read_at(spool, segment, at, READ_BYTES, &text));
 		spool->lost += spool_count(buf_str(&text));
 	}
 	buf_fini(&text);
@@ -174,7 +174,7 @@ find_segment(struct spool *spool, const char *name)
 	if (segment.offset == offset)
 		vec_push(&spool->segments, segment);
 	else
-		IGNORED(unlink(path) != 0);
+		IGNORE_RESULT(unlink(path));
 }
 
 enum err
@@ -289,7 +289,7 @@ append(struct spool *spool, struct str lines, struct diag *diag)
 	spool->open_end = e != OK;
 	if (fstat(fd, &st) == 0)
 		segment->size = (uint64_t)st.st_size;
-	IGNORED(close(fd) != 0);
+	IGNORE_RESULT(close(fd));
 	return e;
 }
 
@@ -425,5 +425,5 @@ spool_take(struct spool *spool)
 	path_of(spool, oldest, before);
 	oldest->offset = spool->given_offset;
 	path_of(spool, oldest, path);
-	IGNORED(rename(before, path) != 0);
+	IGNORE_RESULT(rename(before, path));
 }

@@ -59,13 +59,13 @@ path(struct exchange *x)
 
 	if (str_starts_with(rest, STR("/v1/policies/")) ||
 	    str_starts_with(rest, STR("/v1/compile/")))
-		IGNORED(ask_unescape(x->arena, rest, false, &rest));
+		IGNORE_RESULT(ask_unescape(x->arena, rest, false, &rest));
 	while (rest.len > 0) {
 		ptrdiff_t slash = str_find(rest, STR("/"), 1);
 		size_t len = slash < 0 ? rest.len : (size_t)slash;
 		struct str part = str_from(rest.p + 1, len - 1);
 
-		IGNORED(ask_unescape(x->arena, part, false, &part));
+		IGNORE_RESULT(ask_unescape(x->arena, part, false, &part));
 		avec_push(x->arena, &list, value_string(part));
 		rest = str_from(rest.p + len, rest.len - len);
 	}

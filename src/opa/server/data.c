@@ -93,7 +93,7 @@ data_post(struct exchange *x)
 	stopwatch_start(&x->watch);
 	if (ask_document(x, &body, &diag) == OK && value_defined(body) &&
 	    body.tag != VALUE_OBJECT && body.tag != VALUE_NULL)
-		IGNORED(err_set(&diag, ERR_INVAL, "expected an object, got %s",
+		IGNORE_RESULT(err_set(&diag, ERR_INVAL, "expected an object, got %s",
 		    value_type_name(body)));
 	if (diag.code != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL,

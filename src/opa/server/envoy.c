@@ -49,7 +49,7 @@ read_form(struct arena *arena, struct str text)
 		list = map_get(&names, name);
 		if (list == NULL) {
 			list = arena_zalloc(arena, sizeof(*list));
-			IGNORED(map_put(&names, name, list) == NULL);
+			IGNORE_RESULT(map_put(&names, name, list));
 		}
 		avec_push(arena, list, value_string(value));
 	}

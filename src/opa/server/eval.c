@@ -55,7 +55,7 @@ ask_path_query(struct exchange *x, struct str path, struct str *ret,
 		path = str_from(path.p + len, path.len - len);
 		if (part.len == 0)
 			continue;
-		IGNORED(ask_unescape(x->arena, part, false, &part));
+		IGNORE_RESULT(ask_unescape(x->arena, part, false, &part));
 		if (memchr(part.p, '"', part.len) != NULL) {
 			reply_fail(x, 500, "internal_error", NULL,
 			    "invalid_parameter: invalid path: invalid ref "

@@ -27,7 +27,7 @@ why_unbundled(const struct http_request *request)
 	struct str query = str_from_c(http_target(request));
 	const char *why = NULL;
 
-	IGNORED(ask_cut(&query, '?').len);
+	IGNORE_RESULT(ask_cut(&query, '?').len);
 	ask_read_params(&x, query);
 	if (ask_flag(&x, "bundles") || ask_flag(&x, "bundle"))
 		why = "one or more bundles are not activated";

@@ -10,8 +10,8 @@ note_rule(struct labels *labels, const struct ast_rule *rule)
 	if (map_get(&labels->seen,
 		str_from((const char *)&rule, sizeof(rule))) != NULL)
 		return;
-	IGNORED(map_put(&labels->seen, str_from(arena_memdup(labels->arena, &rule,
-	    sizeof(rule)), sizeof(rule)), labels) != NULL);
+	IGNORE_RESULT(map_put(&labels->seen, str_from(arena_memdup(labels->arena, &rule,
+	    sizeof(rule)), sizeof(rule)), labels));
 	said = rego_query_labels(labels->query, rule, labels->arena);
 	if (!value_defined(said))
 		return;

@@ -23,7 +23,7 @@ name_of(struct exchange *x)
 {
 	struct str name;
 
-	IGNORED(ask_unescape(x->arena, x->path, false, &name));
+	IGNORE_RESULT(ask_unescape(x->arena, x->path, false, &name));
 	return name;
 }
 

@@ -69,7 +69,7 @@ list_allowed(struct opa_answer *answer, struct str path)
 		size_t len = strlen(answer->allow);
 
 		if (routes[i].fn != NULL && matches_path(&routes[i], path, &rest))
-			IGNORED(snprintf(answer->allow + len, sizeof(answer->allow) - len,
+			IGNORE_RESULT(snprintf(answer->allow + len, sizeof(answer->allow) - len,
 			    "%s%s", len > 0 ? ", " : "", routes[i].method));
 	}
 }

@@ -264,8 +264,8 @@ world_keep(struct world *world, struct str text, struct rego_query *query)
 	room = world->queries.n < OPA_QUERIES_MAX &&
 	    !map_has(&world->queries, text);
 	if (room)
-		IGNORED(map_put(&world->queries, str_from(arena_strndup(
-		    world->arena, text.p, text.len), text.len), query) != NULL);
+		IGNORE_RESULT(map_put(&world->queries, str_from(arena_strndup(
+		    world->arena, text.p, text.len), text.len), query));
 	MUST(pthread_mutex_unlock(&world->lock) == 0);
 	return room;
 }

@@ -143,7 +143,7 @@ all_integral(struct builtin_ctx *ctx, const struct value *args, unsigned n)
 
 	for (i = 0; i < n; i++) {
 		if (!value_is_integral(args[i])) {
-			IGNORED(builtin_type_fail(ctx, "operand %u must be "
+			IGNORE_RESULT(builtin_type_fail(ctx, "operand %u must be "
 			    "integer number but got floating-point number",
 			    i + 1));
 			return false;
@@ -290,7 +290,7 @@ bad_number(struct builtin_ctx *ctx, struct str s, const char *why)
 	struct buf quoted = { 0 };
 
 	value_to_rego(value_string(s), &quoted);
-	IGNORED(builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s",
+	IGNORE_RESULT(builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s",
 	    buf_cstr(&quoted), why));
 	buf_fini(&quoted);
 	return BUILTIN_ERROR;

@@ -131,7 +131,7 @@ lower_case(struct builtin_ctx *ctx, struct value text)
 	struct value ret = text;
 
 	/* Only the memory may end, of which the evaluation hears anyway. */
-	IGNORED(builtin_lower(ctx, &text, &ret) != BUILTIN_OK);
+	IGNORE_RESULT(builtin_lower(ctx, &text, &ret));
 	return ret;
 }
 

@@ -19,7 +19,7 @@ integer(struct builtin_ctx *ctx, unsigned pos, struct value v, mpz_t out)
 	struct str s;
 
 	if (!value_is_integral(v)) {
-		IGNORED(builtin_type_fail(ctx, "operand %u must be integer "
+		IGNORE_RESULT(builtin_type_fail(ctx, "operand %u must be integer "
 		    "number but got floating-point number", pos));
 		return false;
 	}
@@ -45,7 +45,7 @@ from_mpz(struct builtin_ctx *ctx, mpz_t z, struct value *ret)
 		return builtin_no_room(ctx);
 	}
 	text = arena_alloc(ctx->arena, size);
-	IGNORED(mpz_get_str(text, 10, z) == NULL);
+	IGNORE_RESULT(mpz_get_str(text, 10, z));
 	mpz_clear(z);
 	e = value_number_parse(ctx->arena, str_from_c(text), ret, &ctx->diag);
 	return builtin_status_of(ctx, e);
@@ -115,7 +115,7 @@ shift_count(struct builtin_ctx *ctx, struct value v, mp_bitcnt_t *ret)
 		return false;
 	if (mpz_sgn(b) < 0) {
 		mpz_clear(b);
-		IGNORED(builtin_type_fail(ctx, "operand 2 must be an unsigned "
+		IGNORE_RESULT(builtin_type_fail(ctx, "operand 2 must be an unsigned "
 		    "integer number but got a negative integer"));
 		return false;
 	}
@@ -206,7 +206,7 @@ builtin_format_int(struct builtin_ctx *ctx, const struct value *args,
 		return builtin_no_room(ctx);
 	}
 	text = arena_alloc(ctx->arena, size);
-	IGNORED(mpz_get_str(text, (int)base, z) == NULL);
+	IGNORE_RESULT(mpz_get_str(text, (int)base, z));
 	mpz_clear(z);
 	*ret = value_string_c(text);
 	return BUILTIN_OK;

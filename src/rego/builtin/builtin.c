@@ -39,7 +39,7 @@ refuse(struct builtin_ctx *ctx, unsigned pos, const char *spec, size_t n,
 	}
 	if (n > 1)
 		buf_add_c(&want, "}");
-	IGNORED(builtin_operand_fail(ctx, pos, buf_cstr(&want), got));
+	IGNORE_RESULT(builtin_operand_fail(ctx, pos, buf_cstr(&want), got));
 	buf_fini(&want);
 }
 

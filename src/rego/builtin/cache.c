@@ -51,10 +51,9 @@ cache_add_pattern(struct builtin_ctx *ctx, struct str key,
 	    cache->pattern_bytes + bytes > CACHE_BYTES_MAX)
 		patterns_clear(cache);
 	cache->pattern_bytes += bytes + key.len;
-	IGNORED(map_put(&cache->patterns,
+	IGNORE_RESULT(map_put(&cache->patterns,
 	    str_from(mem_memdup0(key.p, key.len), key.len),
-	    memcpy(mem_alloc(sizeof(pattern)), &pattern, sizeof(pattern))) !=
-	    NULL);
+	    memcpy(mem_alloc(sizeof(pattern)), &pattern, sizeof(pattern))));
 }
 
 void

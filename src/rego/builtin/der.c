@@ -369,7 +369,7 @@ der_base64(struct builtin_ctx *ctx, struct der bytes)
 	    bytes.len)), ret = value_string_c("");
 
 	/* Only the memory may end, of which the evaluation hears anyway. */
-	IGNORED(builtin_base64_encode(ctx, &of, &ret) != BUILTIN_OK);
+	IGNORE_RESULT(builtin_base64_encode(ctx, &of, &ret));
 	return ret;
 }
 
@@ -381,6 +381,6 @@ der_string(struct builtin_ctx *ctx, struct der bytes)
 
 	sink_init(&sink, ctx);
 	sink_add(&sink, (const char *)bytes.p, bytes.len);
-	IGNORED(sink_end(&sink, &ret) != BUILTIN_OK);
+	IGNORE_RESULT(sink_end(&sink, &ret));
 	return ret;
 }

@@ -319,7 +319,7 @@ query_unescape(struct builtin_ctx *ctx, struct str s, struct value *ret)
 			sink_drop(&sink);
 			value_to_rego(value_string(str_from(s.p + i,
 			    MIN(s.len - i, 3))), &quoted);
-			IGNORED(builtin_fail(ctx, "invalid URL escape %s",
+			IGNORE_RESULT(builtin_fail(ctx, "invalid URL escape %s",
 			    buf_cstr(&quoted)));
 			buf_fini(&quoted);
 			return BUILTIN_ERROR;

@@ -182,7 +182,7 @@ read_precision(struct printer *p, struct format *f)
 	read_index(p);
 	if (!more(p) || peek(p) != '*') {
 		f->prec = 0;
-		IGNORED(read_number(p, p->format.len, &f->prec));
+		IGNORE_RESULT(read_number(p, p->format.len, &f->prec));
 		f->has_prec = true;
 		return;
 	}

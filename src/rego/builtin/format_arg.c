@@ -236,11 +236,10 @@ rebase(struct str decimal, uint32_t verb, struct buf *out)
 		return;
 	}
 	text = mem_memdup0(decimal.p, decimal.len);
-	IGNORED(mpz_init_set_str(z, text, 10) != 0);
+	IGNORE_RESULT(mpz_init_set_str(z, text, 10));
 	mem_free(text);
 	text = mem_alloc(mpz_sizeinbase(z, (int)base_of(verb)) + 2);
-	IGNORED(mpz_get_str(text, verb == 'X' ? -16 : (int)base_of(verb), z) ==
-	    NULL);
+	IGNORE_RESULT(mpz_get_str(text, verb == 'X' ? -16 : (int)base_of(verb), z));
 	buf_add_c(out, text);
 	mem_free(text);
 	mpz_clear(z);

@@ -50,7 +50,7 @@ add_rune(struct translation *t, uint32_t rune)
 {
 	char text[16];
 
-	IGNORED(snprintf(text, sizeof(text), "\\x{%x}", (unsigned)rune));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "\\x{%x}", (unsigned)rune));
 	sink_c(&t->out, text);
 }
 
@@ -69,7 +69,7 @@ add_single(struct translation *t)
 	for (i = 0; i < t->delimiters.len; i++) {
 		struct str s = value_str(t->delimiters.items[i]);
 
-		IGNORED(utf8_decode(s.p, s.len, &rune) == 0);
+		IGNORE_RESULT(utf8_decode(s.p, s.len, &rune));
 		add_rune(t, rune);
 	}
 	sink_byte(&t->out, ']');
@@ -208,7 +208,7 @@ translate(struct translation *t, struct value *ret)
 			sink_drop(&t->out);
 			return BUILTIN_HALT;
 		}
-		IGNORED(add_element(t));
+		IGNORE_RESULT(add_element(t));
 	}
 	if (t->error == NULL && t->depth > 0)
 		t->error = "unclosed `{`";

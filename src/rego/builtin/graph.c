@@ -192,7 +192,7 @@ static void
 leave(struct path_search *s)
 {
 	s->on_path[vec_pop(&s->path)]--;
-	IGNORED(vec_pop(&s->next) == 0);
+	IGNORE_RESULT(vec_pop(&s->next));
 }
 
 /* Adds the current path to the result. */

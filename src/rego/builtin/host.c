@@ -30,9 +30,8 @@ ask_tests(struct builtin_ctx *ctx, rego_tests_fn *fn, const struct value *args,
 	struct rego_host_call call = builtin_host_call(ctx, args);
 
 	if (fn == NULL) {
-		IGNORED(err_set(&ctx->diag, ERR_UNSUPPORTED,
-		    "only tests may call it, and not within each other") !=
-		    OK);
+		IGNORE_RESULT(err_set(&ctx->diag, ERR_UNSUPPORTED,
+		    "only tests may call it, and not within each other"));
 		return BUILTIN_HALT;
 	}
 	return fn(ctx->host->ctx, &call, ret, &ctx->diag) == OK ? BUILTIN_OK :

@@ -98,7 +98,7 @@ answer_once(struct builtin_ctx *ctx, ask_fn *ask, const struct value *args,
 		enum err e = ask(ctx, &call, ret);
 
 		if (e == ERR_CANCELLED || e == ERR_LIMIT) {
-			IGNORED(ctx->spend(ctx, 0)); /* it says so */
+			IGNORE_RESULT(ctx->spend(ctx, 0)); /* it says so */
 			return BUILTIN_HALT;
 		}
 		next = arena_alloc(asked->arena, sizeof(*next));
@@ -111,7 +111,7 @@ answer_once(struct builtin_ctx *ctx, ask_fn *ask, const struct value *args,
 		one = asked->last = next;
 	}
 	if (one->e != OK) {
-		IGNORED(err_set(&ctx->diag, one->e, "%s", one->text));
+		IGNORE_RESULT(err_set(&ctx->diag, one->e, "%s", one->text));
 		return BUILTIN_ERROR;
 	}
 	*ret = one->answer;
@@ -124,8 +124,8 @@ can_ask(struct builtin_ctx *ctx)
 {
 	if (ctx->host != NULL && ctx->host->net != NULL)
 		return true;
-	IGNORED(err_set(&ctx->diag, ERR_UNSUPPORTED,
-		    "other machines cannot be asked from here") != OK);
+	IGNORE_RESULT(err_set(&ctx->diag, ERR_UNSUPPORTED,
+		    "other machines cannot be asked from here"));
 	return false;
 }
 

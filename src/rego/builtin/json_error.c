@@ -34,7 +34,7 @@ bad(struct scan *scan, const char *where)
 		snprintf(text, sizeof(text), "\\u00ad");
 	else if (c >= 0xa0) /* taken for a letter of Latin-1 */
 		text[utf8_encode(c, text)] = '\0';
-	IGNORED(err_set(scan->diag, ERR_SYNTAX, "invalid character '%s' %s",
+	IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "invalid character '%s' %s",
 	    text, where));
 	return false;
 }
@@ -42,7 +42,7 @@ bad(struct scan *scan, const char *where)
 static bool
 ends(struct scan *scan)
 {
-	IGNORED(err_set(scan->diag, ERR_SYNTAX, "unexpected EOF"));
+	IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "unexpected EOF"));
 	return false;
 }
 
@@ -229,7 +229,7 @@ scan_open(struct scan *scan, bool *ret_empty)
 	bool object = here(scan) == '{';
 
 	if (scan->open.len == JSON_ERROR_DEPTH_MAX) {
-		IGNORED(err_set(scan->diag, ERR_SYNTAX, "exceeded max depth"));
+		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "exceeded max depth"));
 		return false;
 	}
 	buf_add_byte(&scan->open, here(scan));
@@ -280,11 +280,11 @@ scan_rest(struct scan *scan)
 		return;
 	rest = str_from(scan->s.p + from, scan->i - from);
 	if (rest.p[0] == 't' || rest.p[0] == 'f')
-		IGNORED(err_set(scan->diag, ERR_SYNTAX, "error: invalid "
+		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "error: invalid "
 		    "character '%%!s(bool=" STR_FMT ")' after top-level value",
 		    STR_ARG(rest)));
 	else
-		IGNORED(err_set(scan->diag, ERR_SYNTAX, "error: invalid "
+		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "error: invalid "
 		    "character '" STR_FMT "' after top-level value",
 		    (int)(rest.len - 2 * (rest.p[0] == '"')),
 		    rest.p + (rest.p[0] == '"')));
@@ -297,7 +297,7 @@ builtin_json_error(struct str text, struct diag *diag)
 
 	skip_space(&scan);
 	if (at_end(&scan))
-		IGNORED(err_set(diag, ERR_SYNTAX, "EOF"));
+		IGNORE_RESULT(err_set(diag, ERR_SYNTAX, "EOF"));
 	else if (scan_value(&scan))
 		scan_rest(&scan);
 	buf_fini(&scan.open);

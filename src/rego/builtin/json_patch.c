@@ -108,9 +108,9 @@ index_of(struct value key, size_t len)
 	int64_t index = (int64_t)len;
 
 	if (key.tag != VALUE_STRING)
-		IGNORED(value_plain_int(key, &index));
+		IGNORE_RESULT(value_plain_int(key, &index));
 	else if (!str_eq(value_str(key), STR("-")))
-		IGNORED(index_number(value_str(key), &index));
+		IGNORE_RESULT(index_number(value_str(key), &index));
 	return index;
 }
 
@@ -142,7 +142,7 @@ no_such_path(struct builtin_ctx *ctx, struct value v, struct value key)
 	value_to_rego(v, &text);
 	if (scalar)
 		buf_printf(&text, " (type: %s)", scalar_type(v));
-	IGNORED(builtin_fail(ctx, "%s", buf_cstr(&text)));
+	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&text)));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }
@@ -156,7 +156,7 @@ no_such_child(struct builtin_ctx *ctx, struct value key)
 	if (!builtin_whole(ctx, key))
 		return builtin_no_room(ctx);
 	value_to_rego(key, &text);
-	IGNORED(builtin_fail(ctx, "cannot delete child key %s that does not "
+	IGNORE_RESULT(builtin_fail(ctx, "cannot delete child key %s that does not "
 	    "exist", buf_cstr(&text)));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
@@ -169,7 +169,7 @@ no_collection(struct builtin_ctx *ctx, struct value v)
 	struct buf text = { 0 };
 
 	value_to_rego(v, &text);
-	IGNORED(builtin_fail(ctx, "expected composite type, found value: %s "
+	IGNORE_RESULT(builtin_fail(ctx, "expected composite type, found value: %s "
 	    "(type: %s)", buf_cstr(&text), scalar_type(v)));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
@@ -317,7 +317,7 @@ no_such_member(struct builtin_ctx *ctx, struct value key, struct value new)
 	value_to_rego(key, &text);
 	buf_add_c(&text, " does not equal value to be inserted ");
 	value_to_rego(new, &text);
-	IGNORED(builtin_fail(ctx, "%s", buf_cstr(&text)));
+	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&text)));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }
@@ -372,7 +372,7 @@ attribute(struct builtin_ctx *ctx, struct value op, const char *name,
 	const struct value *v = value_object_get_c(op, name);
 
 	if (v == NULL) {
-		IGNORED(builtin_fail(ctx, "missing required attribute '%s'",
+		IGNORE_RESULT(builtin_fail(ctx, "missing required attribute '%s'",
 		    name));
 		return false;
 	}
@@ -411,7 +411,7 @@ test(struct builtin_ctx *ctx, struct value doc, struct value path,
 	value_to_rego(want, &text);
 	buf_add_c(&text, "\n\nFound: ");
 	value_to_rego(got, &text);
-	IGNORED(builtin_fail(ctx, "%s", buf_cstr(&text)));
+	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&text)));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }

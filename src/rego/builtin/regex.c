@@ -288,7 +288,7 @@ builtin_regex_split(struct builtin_ctx *ctx, const struct value *args,
 	}
 	while ((status = finder_next(&f, &found)) == BUILTIN_OK && found) {
 		end = f.places[0];
-		IGNORED(builtin_slice(text, begin, end - begin, &part));
+		IGNORE_RESULT(builtin_slice(text, begin, end - begin, &part));
 		if (f.places[1] != 0)
 			status = list_add(&list, part);
 		if (status != BUILTIN_OK)
@@ -296,7 +296,7 @@ builtin_regex_split(struct builtin_ctx *ctx, const struct value *args,
 		begin = f.places[1];
 	}
 	if (status == BUILTIN_OK && end != text.len) {
-		IGNORED(builtin_slice(text, begin, text.len - begin, &part));
+		IGNORE_RESULT(builtin_slice(text, begin, text.len - begin, &part));
 		status = list_add(&list, part);
 	}
 	*ret = list_end(&list);
@@ -444,7 +444,7 @@ unbalanced(struct builtin_ctx *ctx, struct str template)
 
 	sink_init(&quoted, ctx);
 	sink_quote(&quoted, template);
-	IGNORED(builtin_fail(ctx, "unbalanced braces in " STR_FMT,
+	IGNORE_RESULT(builtin_fail(ctx, "unbalanced braces in " STR_FMT,
 	    STR_ARG(buf_str(&quoted.buf))));
 	sink_drop(&quoted);
 	return BUILTIN_ERROR;

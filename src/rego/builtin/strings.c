@@ -171,7 +171,7 @@ split(struct builtin_ctx *ctx, struct value text, struct value sep,
 			end = from + rune_len(s, from);
 		else
 			end = i == n - 1 ? s.len : (size_t)str_find(s, d, from);
-		IGNORED(builtin_slice(text, from, end - from, &items[i]));
+		IGNORE_RESULT(builtin_slice(text, from, end - from, &items[i]));
 		from = end + d.len;
 	}
 	*ret = value_array(items, n);

@@ -55,7 +55,7 @@ is_cut(const char *p, size_t len, const struct str *set)
 
 	if (set != NULL)
 		return str_find(*set, str_from(p, len), 0) >= 0;
-	IGNORED(utf8_decode(p, len, &rune) == 0);
+	IGNORE_RESULT(utf8_decode(p, len, &rune));
 	return rune_is_space(rune);
 }
 

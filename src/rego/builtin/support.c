@@ -17,9 +17,9 @@ builtin_fail(struct builtin_ctx *ctx, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	IGNORED(err_set(&ctx->diag, ERR_EVAL, "%s", text));
+	IGNORE_RESULT(err_set(&ctx->diag, ERR_EVAL, "%s", text));
 	return BUILTIN_ERROR;
 }
 
@@ -30,9 +30,9 @@ builtin_type_fail(struct builtin_ctx *ctx, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	IGNORED(err_set(&ctx->diag, ERR_EVAL, "%s", text));
+	IGNORE_RESULT(err_set(&ctx->diag, ERR_EVAL, "%s", text));
 	return BUILTIN_TYPE_ERROR;
 }
 
@@ -72,7 +72,7 @@ builtin_element_fail(struct builtin_ctx *ctx, unsigned pos, const char *want,
 enum builtin_status
 builtin_no_room(struct builtin_ctx *ctx)
 {
-	IGNORED(err_set(&ctx->diag, ERR_LIMIT,
+	IGNORE_RESULT(err_set(&ctx->diag, ERR_LIMIT,
 	    "the result exceeds the memory limit of the evaluation"));
 	return BUILTIN_HALT;
 }
@@ -105,7 +105,7 @@ builtin_status_of(struct builtin_ctx *ctx, enum err e)
 	if (e == OK)
 		return BUILTIN_OK;
 	if (ctx->diag.text[0] == '\0')
-		IGNORED(err_set(&ctx->diag, e, "%s", err_text(e)));
+		IGNORE_RESULT(err_set(&ctx->diag, e, "%s", err_text(e)));
 	return e == ERR_LIMIT ? BUILTIN_HALT : BUILTIN_ERROR;
 }
 
@@ -132,10 +132,10 @@ builtin_int(struct builtin_ctx *ctx, unsigned pos, struct value v, int64_t *ret)
 	if (value_plain_int(v, ret))
 		return true;
 	if (value_is_number(v))
-		IGNORED(builtin_type_fail(ctx, "operand %u must be integer "
+		IGNORE_RESULT(builtin_type_fail(ctx, "operand %u must be integer "
 		    "number but got floating-point number", pos));
 	else
-		IGNORED(builtin_operand_fail(ctx, pos, "number", v));
+		IGNORE_RESULT(builtin_operand_fail(ctx, pos, "number", v));
 	return false;
 }
 
@@ -150,7 +150,7 @@ static bool
 affordable(struct builtin_ctx *ctx, size_t n, size_t size)
 {
 	if (n > UINT32_MAX || !arena_room(ctx->arena, n * size)) {
-		IGNORED(builtin_no_room(ctx));
+		IGNORE_RESULT(builtin_no_room(ctx));
 		return false;
 	}
 	return builtin_work(ctx, n);

@@ -36,8 +36,8 @@ time_zone(struct builtin_ctx *ctx, struct str name, const struct tz **ret)
 			    CACHE_ZONES_MAX);
 		if (tz_load(name, &tz, &ctx->diag) != OK)
 			return BUILTIN_ERROR;
-		IGNORED(map_put(&cache->zones, str_from(mem_memdup0(name.p,
-		    name.len), name.len), tz) != NULL);
+		IGNORE_RESULT(map_put(&cache->zones, str_from(mem_memdup0(name.p,
+		    name.len), name.len), tz));
 	}
 	*ret = tz;
 	return BUILTIN_OK;
@@ -423,7 +423,7 @@ bad_duration(struct builtin_ctx *ctx, struct str s, const char *why,
 		buf_add_c(&text, " in duration ");
 	}
 	value_to_rego(value_string(s), &text);
-	IGNORED(builtin_fail(ctx, "%s", buf_cstr(&text)));
+	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&text)));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }

@@ -656,7 +656,7 @@ cannot_parse(struct builtin_ctx *ctx, struct str text, struct str layout,
 	quote(&out, rest);
 	buf_add_c(&out, " as ");
 	quote(&out, element);
-	IGNORED(builtin_fail(ctx, "%s", buf_cstr(&out)));
+	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&out)));
 	buf_fini(&out);
 	return BUILTIN_ERROR;
 }
@@ -673,7 +673,7 @@ bad_text(struct builtin_ctx *ctx, struct str text, const char *what,
 	buf_printf(&out, ": %s", what);
 	if (extra != NULL)
 		quote(&out, *extra);
-	IGNORED(builtin_fail(ctx, "%s", buf_cstr(&out)));
+	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&out)));
 	buf_fini(&out);
 	return BUILTIN_ERROR;
 }
@@ -750,7 +750,7 @@ parse(struct builtin_ctx *ctx, struct str layout, struct str text,
 			    chunk.text);
 		if (r.range != NULL) {
 			buf_printf(&range, "%s out of range", r.range);
-			IGNORED(bad_text(ctx, text, buf_cstr(&range), NULL));
+			IGNORE_RESULT(bad_text(ctx, text, buf_cstr(&range), NULL));
 			buf_fini(&range);
 			return BUILTIN_ERROR;
 		}

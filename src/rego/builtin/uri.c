@@ -42,7 +42,7 @@ fail(struct uri *u, const char *what, const struct str *quoted,
 	if (quoted != NULL)
 		sink_quote(&text, *quoted);
 	sink_c(&text, rest);
-	IGNORED(builtin_fail(u->ctx, STR_FMT, STR_ARG(buf_str(&text.buf))));
+	IGNORE_RESULT(builtin_fail(u->ctx, STR_FMT, STR_ARG(buf_str(&text.buf))));
 	sink_drop(&text);
 	return false;
 }

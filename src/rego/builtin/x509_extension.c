@@ -209,7 +209,7 @@ add_uri(struct builtin_ctx *ctx, struct str text, struct list *uris,
 	if (!domain_is_valid(value_str(host), false))
 		return builtin_fail(ctx, "x509: cannot parse URI \"" STR_FMT
 		    "\": invalid domain", STR_ARG(text));
-	IGNORED(!uri_text(ctx, text, &out));
+	IGNORE_RESULT(!uri_text(ctx, text, &out));
 	whole = der_string(ctx,
 	    (struct der){ (const unsigned char *)buf_str(&out).p, out.len });
 	buf_fini(&out);

@@ -106,19 +106,19 @@ static void
 add_code(char text[16], uint32_t rune)
 {
 	if (rune <= 0xff)
-		IGNORED(snprintf(text, 16, "\\x%02X", (unsigned)rune));
+		IGNORE_RESULT(snprintf(text, 16, "\\x%02X", (unsigned)rune));
 	else if (rune <= 0xffff)
-		IGNORED(snprintf(text, 16, "\\u%04X", (unsigned)rune));
+		IGNORE_RESULT(snprintf(text, 16, "\\u%04X", (unsigned)rune));
 	else
-		IGNORED(snprintf(text, 16, "\\U%08X", (unsigned)rune));
+		IGNORE_RESULT(snprintf(text, 16, "\\U%08X", (unsigned)rune));
 	if (rune == 0)
-		IGNORED(snprintf(text, 16, "\\0"));
+		IGNORE_RESULT(snprintf(text, 16, "\\0"));
 	if (rune == 0x85)
-		IGNORED(snprintf(text, 16, "\\N"));
+		IGNORE_RESULT(snprintf(text, 16, "\\N"));
 	if (rune == 0xa0)
-		IGNORED(snprintf(text, 16, "\\_"));
+		IGNORE_RESULT(snprintf(text, 16, "\\_"));
 	if (rune == 0x2028 || rune == 0x2029)
-		IGNORED(snprintf(text, 16, "\\%c", rune == 0x2028 ? 'L' : 'P'));
+		IGNORE_RESULT(snprintf(text, 16, "\\%c", rune == 0x2028 ? 'L' : 'P'));
 }
 
 static void
@@ -353,9 +353,9 @@ compare_keys(const void *a, const void *b)
 	in_digits = i > 0 && has_digit(x, i - 1);
 	while (i > 0 && ((unsigned char)x.p[i] & 0xc0) == 0x80)
 		i--;
-	IGNORED(utf8_decode(x.p + i, x.len - i, &rune) == 0);
+	IGNORE_RESULT(utf8_decode(x.p + i, x.len - i, &rune));
 	letter_x = regex_is_letter(rune);
-	IGNORED(utf8_decode(y.p + i, y.len - i, &rune) == 0);
+	IGNORE_RESULT(utf8_decode(y.p + i, y.len - i, &rune));
 	letter_y = regex_is_letter(rune);
 	if (letter_x != letter_y)
 		return in_digits == letter_x ? -1 : 1;

@@ -51,7 +51,7 @@ need_key(struct reader *r, const struct ir_stmt *path)
 	condition.value = r->func->constants[~path->args[--above.n_args]];
 	if (condition.value.tag != VALUE_STRING)
 		return;
-	IGNORED(document_of(r, path, &is_new) == NULL);
+	IGNORE_RESULT(document_of(r, path, &is_new));
 	condition.document = document_of(r, &above, &ignored)->id;
 	if (r->conditions.n == 0 || vec_last(&r->conditions).block != r->block)
 		vec_push(&r->conditions, condition);

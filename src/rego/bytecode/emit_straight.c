@@ -218,10 +218,10 @@ emit_straight(const struct straight *straight, unsigned rule, struct buf *out)
 	bool *labels = mem_calloc(straight->n, sizeof(*labels));
 	char name[32];
 
-	IGNORED(snprintf(name, sizeof(name), "constants_%u", rule));
+	IGNORE_RESULT(snprintf(name, sizeof(name), "constants_%u", rule));
 	write_table(name, straight->constants, straight->n_constants, out);
 	for (w.in = straight->instrs; w.in < end; w.in++) {
-		IGNORED(snprintf(name, sizeof(name), "own_%u_%u", rule, number_of(&w)));
+		IGNORE_RESULT(snprintf(name, sizeof(name), "own_%u_%u", rule, number_of(&w)));
 		write_own(&w, name);
 	}
 	write_head(&w);

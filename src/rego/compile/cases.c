@@ -206,7 +206,7 @@ count_path(struct arena *arena, struct map *seen,
 	number = map_get(seen, buf_str(&path));
 	if (number == NULL) {
 		number = arena_zalloc(arena, sizeof(*number));
-		IGNORED(map_put(seen, str_from(arena_strndup(arena,
+		IGNORE_RESULT(map_put(seen, str_from(arena_strndup(arena,
 		    path.data, path.len), path.len), number));
 	}
 	buf_fini(&path);

@@ -177,7 +177,7 @@ tell_failing(struct why *w, unsigned indent, const struct place *place)
 	const char *failure, *builtin;
 	struct place next = { place->scene, place->body, place->n + 1 };
 
-	IGNORED(why_ask_holds(w, &next));
+	IGNORE_RESULT(why_ask_holds(w, &next));
 	failure = w->failure;
 	builtin = w->builtin_error;
 	if (written->loc->row != 0)

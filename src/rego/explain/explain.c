@@ -45,7 +45,7 @@ add_result(struct why *w, const struct scene *scene,
 	    rule->head.value : rule->head.key;
 	struct vm_rows rows = { 0 };
 
-	IGNORED(why_ask_term(w, &place, NULL, term, &rows));
+	IGNORE_RESULT(why_ask_term(w, &place, NULL, term, &rows));
 	if (rule->is_default)
 		buf_add_c(w->out, "gives ");
 	else if (rule->head.value == NULL)
@@ -206,7 +206,7 @@ tell_rules(struct why *w, unsigned indent, const struct scene *world,
 				break;
 	}
 	if (!any && fallback != NULL)
-		IGNORED(tell_rule(w, indent, world, fallback, subject));
+		IGNORE_RESULT(tell_rule(w, indent, world, fallback, subject));
 }
 
 /* All paths with rules at or below a node, a line each. Recursion is as deep as
@@ -219,7 +219,7 @@ tell_package(struct why *w, unsigned indent, const struct scene *world,
 
 	if (node->n_rules > 0) {
 		if (node->rules[0]->head.args.n == 0 && why_begin(w, indent)) {
-			IGNORED(tell_value(w, world, &subject).tag);
+			IGNORE_RESULT(tell_value(w, world, &subject).tag);
 			why_end(w);
 		}
 		return;
@@ -239,7 +239,7 @@ tell_node(struct why *w, unsigned indent, const struct scene *scene,
 	if (w->depth >= WHY_DEPTH_MAX || !why_begin(w, indent))
 		return;
 	w->depth++;
-	IGNORED(tell_value(w, scene, subject).tag);
+	IGNORE_RESULT(tell_value(w, scene, subject).tag);
 	why_end(w);
 	tell_rules(w, indent + 1, scene, subject);
 	w->depth--;

@@ -194,7 +194,7 @@ why_parts(struct why *w, const struct place *place, const struct ast_expr *expr)
 	for (size_t i = 0; i < parts.n; i++) {
 		struct vm_rows rows = { 0 };
 
-		IGNORED(why_ask_term(w, place, expr, parts.items[i], &rows));
+		IGNORE_RESULT(why_ask_term(w, place, expr, parts.items[i], &rows));
 		buf_add_c(w->out, i == 0 ? ", where " : ", ");
 		why_source(w, part_text(w->arena, parts.items[i]));
 		buf_add_c(w->out, " is ");

@@ -35,8 +35,8 @@ index_nodes(struct value list, const char *key, struct map *ret)
 		struct str name = value_str(gql_get(list.items[i], key));
 
 		if (!map_has(ret, name))
-			IGNORED(map_put(ret, name,
-			    (void *)(uintptr_t)&list.items[i]) != NULL);
+			IGNORE_RESULT(map_put(ret, name,
+			    (void *)(uintptr_t)&list.items[i]));
 	}
 }
 
@@ -326,7 +326,7 @@ walk_by_name(struct gql_check *c, const struct gql_type *parent,
 	const struct gql_type *type;
 
 	if (!c->behind)
-		IGNORED(map_put(&c->named, value_str(name), c) != NULL);
+		IGNORE_RESULT(map_put(&c->named, value_str(name), c));
 	walk_directives(c, gql_get(node, "Directives"), "FRAGMENT_SPREAD");
 	if (fragment == NULL) {
 		gql_error(c, node, "Unknown fragment \"" STR_FMT "\".",
@@ -389,7 +389,7 @@ top_fields(struct gql_check *c, struct value list, unsigned depth,
 		if (of == NULL || !builtin_work(c->ctx, NODE_WORK))
 			return false;
 		if (kind != GQL_FIELD)
-			IGNORED(top_fields(c, gql_get(*of, "SelectionSet"),
+			IGNORE_RESULT(top_fields(c, gql_get(*of, "SelectionSet"),
 			    depth - 1, ret));
 		else if (gql_named(c->ctx, list_value(ret), name) == NULL)
 			list_add(c->ctx, ret, node);
@@ -407,7 +407,7 @@ check_subscription(struct gql_check *c, struct value node)
 	    NAME(name));
 
 	/* Fragments that hold themselves are an error elsewhere. */
-	IGNORED(top_fields(c, gql_get(node, "SelectionSet"), 32, &fields));
+	IGNORE_RESULT(top_fields(c, gql_get(node, "SelectionSet"), 32, &fields));
 	if (fields.n > 1)
 		gql_error(c, fields.items[1], "%s must select only one top "
 		    "level field.", who);

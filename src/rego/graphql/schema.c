@@ -214,7 +214,7 @@ fail(struct gql_schema *s, struct value position, const char *fmt, ...)
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
-	IGNORED(builtin_fail(s->ctx, "%s", buf_cstr(&text)));
+	IGNORE_RESULT(builtin_fail(s->ctx, "%s", buf_cstr(&text)));
 	buf_fini(&text);
 }
 
@@ -253,7 +253,7 @@ new_type(struct gql_schema *s, struct value node)
 	type->name = gql_get(node, "Name");
 	type->kind = gql_get(node, "Kind");
 	type->position = AT(node);
-	IGNORED(map_put(&s->types, value_str(type->name), type) != NULL);
+	IGNORE_RESULT(map_put(&s->types, value_str(type->name), type));
 	add_type(s, &s->sorted, type);
 	return type;
 }
@@ -344,8 +344,8 @@ read_directives(struct gql_schema *s, struct value document, bool builtin)
 		if (again)
 			fail(s, AT(list.items[i]), "Cannot redeclare directive "
 			    STR_FMT ".", NAME(name));
-		IGNORED(map_put(&s->directives, value_str(name),
-		    (void *)(uintptr_t)&list.items[i]) != NULL);
+		IGNORE_RESULT(map_put(&s->directives, value_str(name),
+		    (void *)(uintptr_t)&list.items[i]));
 	}
 	for (uint32_t i = 0; more.tag == VALUE_ARRAY && i < more.len; i++)
 		if (gql_directive_find(s, gql_get(more.items[i], "Name")) ==
@@ -876,7 +876,7 @@ check_roots(struct gql_schema *s)
 		for (size_t i = 0; i < own->fields.n; i++)
 			list_add(s->ctx, &s->roots[0]->fields,
 			    own->fields.items[i]);
-	IGNORED(map_delete(&s->types, STR("__Query")) != NULL);
+	IGNORE_RESULT(map_delete(&s->types, STR("__Query")));
 }
 
 /* -- the whole ------------------------------------------------------------- */

@@ -163,7 +163,7 @@ shape_document(struct builtin_ctx *ctx, enum node node, struct value v,
 {
 	if (value_depth(v) <= 4 * GQL_DEPTH_MAX && shape(ctx, node, v, ret))
 		return true;
-	IGNORED(builtin_fail(ctx, "json: the object is no document of "
+	IGNORE_RESULT(builtin_fail(ctx, "json: the object is no document of "
 	    "GraphQL"));
 	return false;
 }

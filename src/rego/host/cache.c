@@ -69,7 +69,7 @@ cache_free(struct cache *cache)
 	while ((entry = map_next(&cache->kept, &i)) != NULL)
 		arena_free(((struct kept *)entry->data)->arena);
 	map_fini(&cache->kept);
-	IGNORED(pthread_mutex_destroy(&cache->lock));
+	IGNORE_RESULT(pthread_mutex_destroy(&cache->lock));
 	mem_free(cache);
 }
 
@@ -104,14 +104,14 @@ find(struct cache *cache, struct str key, struct arena *arena,
 	const struct kept *kept;
 	bool found;
 
-	IGNORED(pthread_mutex_lock(&cache->lock));
+	IGNORE_RESULT(pthread_mutex_lock(&cache->lock));
 	kept = map_get(&cache->kept, key);
 	found = kept != NULL && arena_room(arena, kept->bytes);
 	if (found) {
 		*ret = copy_reply(arena, &kept->reply);
 		*ret_until_ns = kept->until_ns;
 	}
-	IGNORED(pthread_mutex_unlock(&cache->lock));
+	IGNORE_RESULT(pthread_mutex_unlock(&cache->lock));
 	return found;
 }
 
@@ -127,16 +127,16 @@ keep(struct cache *cache, struct str key, const struct rego_reply *reply,
 		.reply = copy_reply(arena, reply),
 		.until_ns = until_ns };
 	kept->bytes = arena_bytes(arena);
-	IGNORED(pthread_mutex_lock(&cache->lock));
+	IGNORE_RESULT(pthread_mutex_lock(&cache->lock));
 	drop(cache, key);
 	if (kept->bytes <= cache->bytes_max) {
 		make_room(cache, kept->bytes);
 		cache->bytes += kept->bytes;
-		IGNORED(map_put(&cache->kept, kept->key, kept) != NULL);
+		IGNORE_RESULT(map_put(&cache->kept, kept->key, kept));
 	} else {
 		arena_free(arena);
 	}
-	IGNORED(pthread_mutex_unlock(&cache->lock));
+	IGNORE_RESULT(pthread_mutex_unlock(&cache->lock));
 }
 
 /* -- what a server allows --------------------------------------------------- */

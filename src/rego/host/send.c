@@ -57,8 +57,8 @@ void
 lines_free(struct lines *lines)
 {
 	if (lines->idle != NULL)
-		IGNORED(libcurl.multi_cleanup(lines->idle) != CURLM_OK);
-	IGNORED(pthread_mutex_destroy(&lines->lock));
+		IGNORE_RESULT(libcurl.multi_cleanup(lines->idle));
+	IGNORE_RESULT(pthread_mutex_destroy(&lines->lock));
 	mem_free(lines);
 }
 
@@ -68,10 +68,10 @@ lines_swap(struct lines *lines, CURLM *with)
 {
 	CURLM *there;
 
-	IGNORED(pthread_mutex_lock(&lines->lock));
+	IGNORE_RESULT(pthread_mutex_lock(&lines->lock));
 	there = lines->idle;
 	lines->idle = with;
-	IGNORED(pthread_mutex_unlock(&lines->lock));
+	IGNORE_RESULT(pthread_mutex_unlock(&lines->lock));
 	return there;
 }
 
@@ -163,8 +163,8 @@ static const char *
 shown_url(struct exchange *x)
 {
 	if (url_part(x, CURLUPART_PASSWORD)[0] != '\0')
-		IGNORED(libcurl.url_set(x->url, CURLUPART_PASSWORD, "***",
-			    0) != CURLUE_OK);
+		IGNORE_RESULT(libcurl.url_set(x->url, CURLUPART_PASSWORD, "***",
+			    0));
 	return url_part(x, CURLUPART_URL);
 }
 
@@ -465,16 +465,16 @@ perform(struct exchange *x)
 	while (running > 0 && !is_cancelled(x->sending->call)) {
 		MUST(libcurl.multi_perform(multi, &running) == CURLM_OK);
 		if (running > 0)
-			IGNORED(libcurl.multi_poll(multi, NULL, 0, WAIT_MS,
-				    NULL) != CURLM_OK);
+			IGNORE_RESULT(libcurl.multi_poll(multi, NULL, 0, WAIT_MS,
+				    NULL));
 	}
 	message = libcurl.multi_info_read(multi, &left);
 	if (message != NULL)
 		code = message->data.result;
-	IGNORED(libcurl.multi_remove_handle(multi, x->easy) != CURLM_OK);
+	IGNORE_RESULT(libcurl.multi_remove_handle(multi, x->easy));
 	multi = lines_swap(x->sending->lines, multi);
 	if (multi != NULL) /* another thread's came back before */
-		IGNORED(libcurl.multi_cleanup(multi) != CURLM_OK);
+		IGNORE_RESULT(libcurl.multi_cleanup(multi));
 	return code;
 }
 
@@ -489,12 +489,12 @@ perform_quietly(struct exchange *x)
 
 	sigemptyset(&pipe);
 	sigaddset(&pipe, SIGPIPE);
-	IGNORED(sigpending(&waiting));
-	IGNORED(pthread_sigmask(SIG_BLOCK, &pipe, &before));
+	IGNORE_RESULT(sigpending(&waiting));
+	IGNORE_RESULT(pthread_sigmask(SIG_BLOCK, &pipe, &before));
 	code = perform(x);
 	if (sigismember(&waiting, SIGPIPE) != 1)
-		IGNORED(sigtimedwait(&pipe, NULL, &now) == SIGPIPE);
-	IGNORED(pthread_sigmask(SIG_SETMASK, &before, NULL));
+		IGNORE_RESULT(sigtimedwait(&pipe, NULL, &now));
+	IGNORE_RESULT(pthread_sigmask(SIG_SETMASK, &before, NULL));
 	return code;
 }
 
@@ -548,8 +548,8 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 	if (code != CURLE_OK) {
 		e = fail(x, code, diag);
 	} else {
-		IGNORED(libcurl.easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE,
-			    &status) != CURLE_OK);
+		IGNORE_RESULT(libcurl.easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE,
+			    &status));
 		drop_headers(x);
 		*ret = (struct rego_reply){ .status = (unsigned)status,
 			.reason = x->reason,
@@ -636,7 +636,7 @@ wait_before(uint64_t retry, const struct rego_host_call *call)
 	ms += (int64_t)(rng_os_u64() % (uint64_t)ms) / 5;
 	until = clock_mono_ns() + ms * NS_PER_MS;
 	while (clock_mono_ns() < until && !is_cancelled(call))
-		IGNORED(nanosleep(&(struct timespec){ .tv_nsec =
+		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec =
 							  MIN(ms,
 							      (int64_t)
 								  WAIT_MS) *

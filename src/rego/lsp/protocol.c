@@ -47,9 +47,9 @@ lsp_offset(const struct lsp *lsp, struct str text, struct value position)
 	size_t i = 0;
 
 	if (line != NULL)
-		IGNORED(value_to_int64(*line, &row));
+		IGNORE_RESULT(value_to_int64(*line, &row));
 	if (column != NULL)
-		IGNORED(value_to_int64(*column, &left));
+		IGNORE_RESULT(value_to_int64(*column, &left));
 	at = line_at(text, (uint64_t)MAX(row, 0));
 	while (i < at.len && left > 0) {
 		unsigned len;

@@ -159,7 +159,7 @@ lsp_check(struct lsp *lsp, struct buf *out)
 	errors.arena = lsp->arena;
 	how.errors_max = LSP_ERRORS_MAX;
 	sources = lsp_sources(lsp, lsp->arena, false, &n);
-	IGNORED(rego_compile(sources, n, &how, &policy, &errors));
+	IGNORE_RESULT(rego_compile(sources, n, &how, &policy, &errors));
 	rego_policy_unref(policy);
 	/* Those that had errors are told again, as they may have none now. */
 	for (size_t i = 0; i < errors.list.n; i++) {

@@ -33,7 +33,7 @@ lsp_read(struct lsp *lsp)
 		.ignore = hidden,
 		.n_ignore = ARRAY_LEN(hidden) };
 	if (lsp->root != NULL)
-		IGNORED(load_path(lsp->disk, lsp->root, lsp->version,
+		IGNORE_RESULT(load_path(lsp->disk, lsp->root, lsp->version,
 		    &lsp->load, &errors));
 	lsp->changed = true;
 }

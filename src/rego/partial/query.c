@@ -78,7 +78,7 @@ name_document(struct residue *r, struct ast_term *term)
 	r->p->in_world = true;
 	if (ref.n > 1 && ref.items[1]->kind == TERM_SCALAR &&
 	    partial_is_virtual(r->p, &ref)) {
-		IGNORED(partial_each_node(r->p, &ref, name_node, r));
+		IGNORE_RESULT(partial_each_node(r->p, &ref, name_node, r));
 		term->list = in_answer(r->p, &ref, 1)->list;
 	} else {
 		r->needs_input |= !partial_each_node(r->p, &ref, has_no_rules, NULL);

@@ -270,7 +270,7 @@ follow(struct chain *c, const struct ir_stmt *scan, uint32_t most)
 	c->outer = MAX(scan->target, scan->b);
 	c->borrowed = INT32_MAX;
 	c->join = (struct ir_join){ 0 };
-	IGNORED(fix(c, scan->a));
+	IGNORE_RESULT(fix(c, scan->a));
 	for (uint32_t i = 0; i < block->n && n < most; i++) {
 		const struct ir_stmt *stmt = &block->stmts[i];
 
@@ -346,7 +346,7 @@ join_of(struct planner *p, const struct ir_stmt *scan,
 	}
 	if (helpful == 0)
 		return NULL;
-	IGNORED(follow(&chain, scan, helpful));
+	IGNORE_RESULT(follow(&chain, scan, helpful));
 	join = arena_memdup(p->arena, &chain.join, sizeof(chain.join));
 	join->lasts = of_data && join->n_fixed == 1 && !join->wide;
 	join->keys = keys_block(p, &chain, 0);

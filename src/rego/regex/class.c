@@ -319,7 +319,7 @@ unicode_class(struct parser *p, struct class *class)
 		    (size_t)end - p->at - 1);
 		p->at = (size_t)end + 1;
 	} else {
-		IGNORED(take(p) == 0);
+		IGNORE_RESULT(take(p));
 		name = since(p, from + 2);
 	}
 	if (name.len > 0 && name.p[0] == '^') {

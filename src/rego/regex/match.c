@@ -278,7 +278,7 @@ rune_before(struct str text, size_t at)
 	do
 		from--;
 	while (from > 0 && ((unsigned char)text.p[from] & 0xc0) == 0x80);
-	IGNORED(utf8_decode(text.p + from, at - from, &rune) == 0);
+	IGNORE_RESULT(utf8_decode(text.p + from, at - from, &rune));
 	return rune;
 }
 
@@ -338,7 +338,7 @@ run(struct search *s)
 			work = 0;
 		}
 		if (re->asserts) {
-			IGNORED(rune_at(s, s->at + width, &after) == 0);
+			IGNORE_RESULT(rune_at(s, s->at + width, &after));
 			s->holds = assertions_between(s->rune, after);
 		}
 		step(s, width);

@@ -70,7 +70,7 @@ add_text(struct sink *sink, const struct place *place, const char *fmt,
 			sink_str(sink, va_arg(ap, struct str));
 			break;
 		case 'd':
-			IGNORED(snprintf(number, sizeof(number), "%lld",
+			IGNORE_RESULT(snprintf(number, sizeof(number), "%lld",
 			    va_arg(ap, long long)));
 			sink_c(sink, number);
 			break;
@@ -101,9 +101,9 @@ add_error(struct checker *c, struct result *result, const struct place *place,
 	sink_str(&whole, buf_str(&field.buf));
 	sink_c(&whole, ": ");
 	sink_str(&whole, buf_str(&text.buf));
-	IGNORED(stop(c, sink_end(&field, &parts[0])));
-	IGNORED(stop(c, sink_end(&text, &parts[1])));
-	IGNORED(stop(c, sink_end(&whole, &parts[2])));
+	IGNORE_RESULT(stop(c, sink_end(&field, &parts[0])));
+	IGNORE_RESULT(stop(c, sink_end(&text, &parts[1])));
+	IGNORE_RESULT(stop(c, sink_end(&whole, &parts[2])));
 	pairs = builtin_pairs(c->ctx, 4);
 	if (stop(c, pairs == NULL ? BUILTIN_HALT : BUILTIN_OK))
 		return;
@@ -123,7 +123,7 @@ merge(struct checker *c, struct result *result, const struct result *from)
 	for (i = 0; i < from->errors.n; i++) {
 		if (!arena_room(c->ctx->arena, (result->errors.cap + 8) * 2 *
 		    sizeof(struct value))) {
-			IGNORED(stop(c, builtin_no_room(c->ctx)));
+			IGNORE_RESULT(stop(c, builtin_no_room(c->ctx)));
 			return;
 		}
 		avec_push(c->ctx->arena, &result->errors,
@@ -185,7 +185,7 @@ check_number(struct checker *c, const struct schema *s, struct value v,
 	bool multiple = true;
 
 	if (value_defined(s->multiple_of))
-		IGNORED(stop(c,
+		IGNORE_RESULT(stop(c,
 		    schema_is_multiple(c->ctx, v, s->multiple_of, &multiple)));
 	if (!multiple)
 		add_error(c, result, place, "multiple_of",
@@ -235,7 +235,7 @@ matches(struct checker *c, struct str pattern, struct str text)
 	status = pattern_regex(c->ctx, pattern, &regex);
 	if (status == BUILTIN_OK)
 		status = pattern_match(c->ctx, regex, text, &v);
-	IGNORED(stop(c, status));
+	IGNORE_RESULT(stop(c, status));
 	return v.tag == VALUE_TRUE;
 }
 
@@ -294,7 +294,7 @@ check_common(struct checker *c, const struct schema *s, struct value v,
 			check_enum(c, s, text, place, result);
 	}
 	if (value_defined(s->format) && v.tag == VALUE_STRING) {
-		IGNORED(stop(c, schema_format(c->ctx, value_str(s->format),
+		IGNORE_RESULT(stop(c, schema_format(c->ctx, value_str(s->format),
 		    value_str(v), &ok)));
 		if (!ok)
 			add_error(c, result, place, "format",
@@ -367,7 +367,7 @@ check_unique(struct checker *c, struct value v, const struct place *place,
 	size_t i;
 
 	if (!arena_room(c->ctx->arena, v.len * sizeof(*all))) {
-		IGNORED(stop(c, builtin_no_room(c->ctx)));
+		IGNORE_RESULT(stop(c, builtin_no_room(c->ctx)));
 		return;
 	}
 	all = arena_array(c->ctx->arena, v.len, sizeof(*all));
@@ -723,15 +723,15 @@ check(struct checker *c, const struct schema *s, struct value v,
 	if (c->status != BUILTIN_OK)
 		return;
 	if (c->depth >= SCHEMA_DEPTH_MAX) {
-		IGNORED(stop(c, schema_too_deep(c->ctx)));
+		IGNORE_RESULT(stop(c, schema_too_deep(c->ctx)));
 		return;
 	}
 	if (!arena_room(c->ctx->arena, sizeof(struct result))) {
-		IGNORED(stop(c, builtin_no_room(c->ctx)));
+		IGNORE_RESULT(stop(c, builtin_no_room(c->ctx)));
 		return;
 	}
 	if (!builtin_work(c->ctx, SCHEMA_NODE_WORK)) {
-		IGNORED(stop(c, BUILTIN_HALT));
+		IGNORE_RESULT(stop(c, BUILTIN_HALT));
 		return;
 	}
 	c->depth++;

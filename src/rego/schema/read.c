@@ -552,7 +552,7 @@ read_reference(struct schema_reader *r, struct value v, struct schema *s,
 		return true;
 	}
 	target = arena_zalloc(r->ctx->arena, sizeof(*target));
-	IGNORED(map_put(&r->read, ref, target) != NULL);
+	IGNORE_RESULT(map_put(&r->read, ref, target));
 	*ret_done = true;
 	s->ref = target;
 	if (!schema_resolve(r, ref, &document))

@@ -23,7 +23,7 @@ schema_refuse(struct schema_reader *r, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	r->status = builtin_fail(r->ctx, "%s", text);
 	return false;
@@ -32,7 +32,7 @@ schema_refuse(struct schema_reader *r, const char *fmt, ...)
 enum builtin_status
 schema_too_deep(struct builtin_ctx *ctx)
 {
-	IGNORED(err_set(&ctx->diag, ERR_LIMIT,
+	IGNORE_RESULT(err_set(&ctx->diag, ERR_LIMIT,
 	    "the schema nests more than %d levels deep", SCHEMA_DEPTH_MAX));
 	return BUILTIN_HALT;
 }
@@ -218,7 +218,7 @@ put_document(struct schema_reader *r, struct str at, struct value v,
 	struct schema_document *d = arena_alloc(r->ctx->arena, sizeof(*d));
 
 	*d = (struct schema_document){ v, draft };
-	IGNORED(map_put(&r->documents, at, d) != NULL);
+	IGNORE_RESULT(map_put(&r->documents, at, d));
 }
 
 /* An object is known by where its pairs are: they are not copied. */
@@ -246,7 +246,7 @@ put_absolute(struct schema_reader *r, struct value object, struct str ref)
 	*key = object;
 	*s = ref;
 	if (map_get(&r->absolute, identity(key)) == NULL)
-		IGNORED(map_put(&r->absolute, identity(key), s) != NULL);
+		IGNORE_RESULT(map_put(&r->absolute, identity(key), s));
 }
 
 static bool

@@ -149,7 +149,7 @@ take_maps(struct reader *r, const struct yaml_node *node,
 	*ret = node;
 	for (size_t i = 0; i < node->n; i++)
 		if (has_kind(r, node->items[i], YAML_KIND_MAPPING, type_map))
-			IGNORED(yaml_node_twice(node->items[i], &r->errors));
+			IGNORE_RESULT(yaml_node_twice(node->items[i], &r->errors));
 }
 
 static void
@@ -158,13 +158,13 @@ take_field(struct reader *r, struct str name, const struct yaml_node *node)
 	struct ast_annotation *a = r->a;
 
 	if (str_eq_c(name, "scope"))
-		IGNORED(take_text(r, node, &a->scope_word));
+		IGNORE_RESULT(take_text(r, node, &a->scope_word));
 	else if (str_eq_c(name, "title"))
-		IGNORED(take_text(r, node, &a->title));
+		IGNORE_RESULT(take_text(r, node, &a->title));
 	else if (str_eq_c(name, "entrypoint"))
 		take_bool(r, node, &a->entrypoint);
 	else if (str_eq_c(name, "description"))
-		IGNORED(take_text(r, node, &a->description));
+		IGNORE_RESULT(take_text(r, node, &a->description));
 	else if (str_eq_c(name, "organizations"))
 		take_texts(r, node);
 	else if (str_eq_c(name, "related_resources")) {
@@ -596,7 +596,7 @@ add_hint(const struct ast_comment *comment, struct buf *error)
 		uint32_t rune = 0xfffd;
 
 		if (*at != ':')
-			IGNORED(utf8_decode(at, s.len - (size_t)colon - 1,
+			IGNORE_RESULT(utf8_decode(at, s.len - (size_t)colon - 1,
 			    &rune));
 		if (rune == ' ' || rune == '\t')
 			break;

@@ -122,7 +122,7 @@ parse_in(struct parser *p, struct ast_term *lhs, bool key_value, size_t offset)
 	while (lhs != NULL && goes_on) {
 		struct ast_term *op, *rhs;
 
-		IGNORED(parse_word_as_ref(p));
+		IGNORE_RESULT(parse_word_as_ref(p));
 		if (p->tok.kind != TOKEN_IN)
 			break;
 		op = operator_term(p, "internal", "member_2");

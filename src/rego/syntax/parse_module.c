@@ -452,7 +452,7 @@ hint_statement(struct parser *p, struct str name, unsigned row, bool faulty)
 	if (p->version != REGO_V0 || p->also_v1)
 		return;
 	if (p->faulty_row == row)
-		IGNORED(hint_keyword(p, n - 1 - faulty, name));
+		IGNORE_RESULT(hint_keyword(p, n - 1 - faulty, name));
 	p->faulty_row = faulty && !hint_keyword(p, n - 1, name) ? row : 0;
 }
 

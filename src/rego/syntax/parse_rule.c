@@ -641,15 +641,15 @@ parse_rules(struct parser *p, struct ast_module *module)
 
 	rule->loc = parser_loc(p);
 	rule->module = module;
-	IGNORED(parse_word_as_ref(p));
+	IGNORE_RESULT(parse_word_as_ref(p));
 	if (p->tok.kind == TOKEN_DEFAULT) {
 		parser_scan(p);
 		rule->is_default = true;
-		IGNORED(parse_word_as_ref(p));
+		IGNORE_RESULT(parse_word_as_ref(p));
 	}
 	if (p->tok.kind != TOKEN_IDENT) {
 		if (rule->is_default)
-			IGNORED(keyword_names_rule(p, true));
+			IGNORE_RESULT(keyword_names_rule(p, true));
 		return false;
 	}
 	if (!parse_head(p, &rule->head, rule->is_default))
@@ -681,7 +681,7 @@ refuse_statement(struct parser *p, const struct ast_body *body, const char *fmt,
 {
 	char text[160];
 
-	IGNORED(snprintf(text, sizeof(text), "%s%s", what, fmt));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "%s%s", what, fmt));
 	parser_fault(p, body->exprs[0]->loc, "%s", text);
 	return false;
 }

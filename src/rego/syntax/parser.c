@@ -177,7 +177,7 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 		return;
 	}
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	if (p->hint != NULL)
 		rego_error_add(&p->errors, REGO_PARSE, loc, "%s (hint: %s)",
@@ -195,7 +195,7 @@ parser_fault(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 	char text[512];
 
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	rego_error_add(&p->faults, REGO_PARSE, loc, "%s", text);
 }
@@ -225,7 +225,7 @@ parser_illegal(struct parser *p, const char *fmt, ...)
 		return;
 	}
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(note, sizeof(note), fmt, ap));
+	IGNORE_RESULT(vsnprintf(note, sizeof(note), fmt, ap));
 	va_end(ap);
 	parser_error(p, &loc, "unexpected %s %s: %s", token_text(p->tok.kind),
 	    token_is_word(p->tok.kind) ? "keyword" : "token", note);

@@ -111,7 +111,7 @@ add_verb(struct str s, size_t from, struct buf *out)
 		verb_star_or_number(&v, "%!(BADPREC)", out);
 	}
 	if (!indexed)
-		IGNORED(verb_index(&v));
+		IGNORE_RESULT(verb_index(&v));
 	if (v.i >= s.len) {
 		buf_add_c(out, "%!(NOVERB)");
 		return s.len;

@@ -30,7 +30,7 @@ static PRINTF_LIKE(2, 3) bool fail(struct runner *r, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORED(vsnprintf(text, sizeof(text), fmt, ap));
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	r->status = builtin_fail(r->ctx, "template: template: executing "
 	    "\"template\": %s", text);
@@ -360,12 +360,12 @@ escape_of(char c, bool html, char scratch[8])
 		return c == '\0' ? "\xef\xbf\xbd" :
 		    at == NULL ? NULL : entities[at - special];
 	if (c == '\\' || c == '\'' || c == '"') {
-		IGNORED(snprintf(scratch, 8, "\\%c", c));
+		IGNORE_RESULT(snprintf(scratch, 8, "\\%c", c));
 		return scratch;
 	}
 	if (at == NULL && c != '=' && (unsigned char)c >= ' ')
 		return NULL;
-	IGNORED(snprintf(scratch, 8, "\\u%04X", (unsigned)c));
+	IGNORE_RESULT(snprintf(scratch, 8, "\\u%04X", (unsigned)c));
 	return scratch;
 }
 
@@ -636,7 +636,7 @@ run_range(struct runner *r, const struct action *a, struct variable over,
 
 	if (value_defined(over.v) && !count && over.v.tag != VALUE_ARRAY &&
 	    over.v.tag != VALUE_OBJECT) {
-		IGNORED(fail(r, "range can't iterate over that type"));
+		IGNORE_RESULT(fail(r, "range can't iterate over that type"));
 		return FLOW_FAILED;
 	}
 	n = count ? over.v.i : value_defined(over.v) ? over.v.len : 0;
@@ -665,7 +665,7 @@ run_template(struct runner *r, const struct action *a, struct variable dot)
 	enum flow flow;
 
 	if (list == NULL) {
-		IGNORED(fail(r, "template \"" STR_FMT "\" not defined",
+		IGNORE_RESULT(fail(r, "template \"" STR_FMT "\" not defined",
 		    STR_ARG(a->text)));
 		return FLOW_FAILED;
 	}
@@ -724,7 +724,7 @@ run_list(struct runner *r, const struct action_list *list, struct variable dot)
 	size_t i;
 
 	if (++r->depth > TEMPLATE_DEPTH_MAX) {
-		IGNORED(fail(r, "exceeded maximum template depth (%d)",
+		IGNORE_RESULT(fail(r, "exceeded maximum template depth (%d)",
 		    TEMPLATE_DEPTH_MAX));
 		return FLOW_FAILED;
 	}
@@ -742,7 +742,7 @@ template_run(struct builtin_ctx *ctx, const struct template *template,
 	struct runner r = { .ctx = ctx, .template = template, .out = out };
 
 	set_variable(&r, STR(""), plain(data));
-	IGNORED(run_list(&r, &template->main, plain(data)) == FLOW_FAILED);
+	IGNORE_RESULT(run_list(&r, &template->main, plain(data)));
 	return r.status;
 }
 

@@ -619,7 +619,7 @@ tool_required(const struct rego_source *sources, size_t n, struct buf *out,
 	size_t n_builtins;
 	enum err e = OK;
 
-	IGNORED(builtin_all(&n_builtins));
+	IGNORE_RESULT(builtin_all(&n_builtins));
 	asked.builtins = arena_zalloc(errors->arena, n_builtins);
 	for (size_t i = 0; i < n; i++) {
 		if (parse_annotated(errors->arena, sources[i].file,

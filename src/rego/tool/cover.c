@@ -82,7 +82,7 @@ add_range(struct arena *arena, struct cover_ranges *ranges,
 	if (map_has(&ranges->seen, key))
 		return;
 	key.p = arena_strndup(arena, key.p, key.len);
-	IGNORED(map_put(&ranges->seen, key, ranges) != NULL);
+	IGNORE_RESULT(map_put(&ranges->seen, key, ranges));
 	avec_push(arena, &ranges->list, *range);
 }
 
@@ -95,7 +95,7 @@ ranges_of(struct cover *cover, struct map *files, const char *file)
 		return ranges;
 	ranges = arena_zalloc(cover->arena, sizeof(*ranges));
 	ranges->file = arena_strdup(cover->arena, file);
-	IGNORED(map_put(files, str_from_c(ranges->file), ranges) != NULL);
+	IGNORE_RESULT(map_put(files, str_from_c(ranges->file), ranges));
 	return ranges;
 }
 
@@ -287,7 +287,7 @@ add_double(double x, struct buf *out)
 	char text[32];
 
 	for (int digits = 3; digits <= 17; digits++) {
-		IGNORED(snprintf(text, sizeof(text), "%.*g", digits, x));
+		IGNORE_RESULT(snprintf(text, sizeof(text), "%.*g", digits, x));
 		if (strtod(text, NULL) == x)
 			break;
 	}

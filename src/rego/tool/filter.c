@@ -330,7 +330,7 @@ check_expr(struct checking *c, const struct ast_expr *expr)
 		refuse(c, "\"every\" not permitted");
 	} else if (expr->kind == EXPR_CALL) {
 		if (expr->negated)
-			IGNORED(is_able(c, expr->loc, FILTER_NOT,
+			IGNORE_RESULT(is_able(c, expr->loc, FILTER_NOT,
 			    "\"not\" not permitted", "not"));
 		check_call(c, expr);
 	} else {

@@ -183,7 +183,7 @@ read_data(struct loader *l, const char *path, struct str text)
 	if (e != OK)
 		add_diag(l->errors, path, &diag);
 	else
-		IGNORED(load_add_data(l->arena, path, put_in_place(l, doc),
+		IGNORE_RESULT(load_add_data(l->arena, path, put_in_place(l, doc),
 		    l->load, l->errors));
 }
 
@@ -334,7 +334,7 @@ entries(struct loader *l, const char *path, size_t *ret_n)
 		    strcmp(entry->d_name, "..") != 0)
 			avec_push(l->arena, &names, ((struct entry){
 			    arena_strdup(l->arena, entry->d_name), entry->d_type }));
-	IGNORED(closedir(dir));
+	IGNORE_RESULT(closedir(dir));
 	if (names.n > 0)
 		qsort(names.items, names.n, sizeof(*names.items), entry_cmp);
 	*ret_n = names.n;

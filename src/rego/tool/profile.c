@@ -28,7 +28,7 @@ find_line(struct profile *profile, const struct ast_loc *loc)
 	line = arena_zalloc(profile->arena, sizeof(*line));
 	line->loc = loc;
 	name.p = arena_strndup(profile->arena, name.p, name.len);
-	IGNORED(map_put(&profile->lines, name, line) != NULL);
+	IGNORE_RESULT(map_put(&profile->lines, name, line));
 	return line;
 }
 

@@ -565,7 +565,7 @@ answer_query(struct session *session, struct rego_policy *policy,
 	listeners_init(&listeners);
 	if (is_traced(session))
 		eval.trace = &sink;
-	IGNORED(rego_eval(query, &eval, session->scratch, &report.results,
+	IGNORE_RESULT(rego_eval(query, &eval, session->scratch, &report.results,
 	    &errors));
 	if (collected.list.n > 0) { /* the first is fatal, but not at once */
 		errors.list.n = 0;

@@ -118,7 +118,7 @@ read_module(struct arena *arena, struct str source, struct rest_parts *ret,
 	enum err e = layout(arena, source, &laid, &module, errors);
 
 	if (e == OK) {
-		IGNORED(show_json(module, &plain, &json));
+		IGNORE_RESULT(show_json(module, &plain, &json));
 		part.text = keep(arena, &laid);
 		part.json = keep(arena, &json);
 		avec_push(arena, &ret->list, part);

@@ -103,7 +103,7 @@ read_folder(struct reader *r, const char *path)
 		    strcmp(entry->d_name, "..") != 0)
 			e = read_entry(r, path, entry->d_name);
 	}
-	IGNORED(closedir(dir));
+	IGNORE_RESULT(closedir(dir));
 	return e;
 }
 

@@ -22,7 +22,7 @@ tool_show(const struct rego_source *source, const struct tool_show *how,
 		return e;
 	ast_sort_module(errors->arena, module);
 	if (how->json) {
-		IGNORED(show_json(module, &options, &json));
+		IGNORE_RESULT(show_json(module, &options, &json));
 		if (how->compact) {
 			buf_add_str(out, buf_str(&json));
 		} else {

@@ -42,7 +42,7 @@ note_value(struct trace_log *log, const struct trace_event *event)
 	if (event->text.len == 0)
 		return;
 	value = arena_memdup(log->arena, &event->value, sizeof(*value));
-	IGNORED(map_put(&log->values, event->text, value) != NULL);
+	IGNORE_RESULT(map_put(&log->values, event->text, value));
 }
 
 /* What a node speaks of. */
@@ -456,7 +456,7 @@ name_files(struct arena *arena, const struct trace_items *items,
 		    file.len + 1 + (size_t)snprintf(NULL, 0, "%u", loc->row));
 		if (is_in_query(loc) || map_has(ret_names, file))
 			continue;
-		IGNORED(map_put(ret_names, file, (void *)loc->file));
+		IGNORE_RESULT(map_put(ret_names, file, (void *)loc->file));
 		avec_push(arena, &files, loc->file);
 	}
 	if (widest <= LOCATION_WIDTH)
@@ -464,7 +464,7 @@ name_files(struct arena *arena, const struct trace_items *items,
 	names = arena_memdup(arena, files.items, files.n * sizeof(*names));
 	path_shorten(arena, names, files.n, LOCATION_WIDTH, widest);
 	for (size_t i = 0; i < files.n; i++)
-		IGNORED(map_put(ret_names, str_from_c(files.items[i]),
+		IGNORE_RESULT(map_put(ret_names, str_from_c(files.items[i]),
 		    (void *)names[i]));
 }
 
@@ -804,7 +804,7 @@ trace_add_stacks(struct rego_policy *traced, struct str query,
 	again.print = NULL;
 	again.builtin_errors = builtin_errors != NULL ? &builtin : NULL;
 	if (rego_prepare(traced, query, options, &prepared, &own) == OK)
-		IGNORED(rego_eval(prepared, &again, arena, &results, &own));
+		IGNORE_RESULT(rego_eval(prepared, &again, arena, &results, &own));
 	trace_take_stacks(errors, &own);
 	if (builtin_errors != NULL)
 		trace_take_stacks(builtin_errors, &builtin);

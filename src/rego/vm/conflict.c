@@ -134,7 +134,7 @@ conflicts_list(struct vm *vm, struct frame *frame)
 	vm->ctx.print = NULL; /* all of it was printed already */
 	frame->conflicts = &conflicts;
 	frame_reset(frame, NULL);
-	IGNORED(vm_exec(vm, frame, frame->func->body));
+	IGNORE_RESULT(vm_exec(vm, frame, frame->func->body));
 	vm->failure = ERR_EVAL;
 	errors->list.n = n_errors; /* what else went wrong is not the cause */
 	if (conflicts.n < 2)

@@ -281,7 +281,7 @@ join_prepare(struct vm *vm, const struct ir_func *func,
 	    !value_is_collection(*source) || source->len < VM_JOIN_MIN)
 		return vm->failure == OK;
 	/* The first time that only notes it. */
-	IGNORED(find_index(vm, joins, &frame, scan->join) != NULL);
+	IGNORE_RESULT(find_index(vm, joins, &frame, scan->join));
 	index = find_index(vm, joins, &frame, scan->join);
 	return index == NULL ||
 	    make_index(vm, &frame, scan, *source, joins->arena, index);

@@ -46,8 +46,8 @@ attempt(struct maker *m, const struct ir_stmt *scan)
 		return;
 	m->scan = scan;
 	m->eval.limits.fuel = MIN(STEADY_FUEL - m->used, STEADY_FUEL / 2);
-	IGNORED(vm_run_job(m->program, &m->eval, m->scratch, &errors, compute,
-	    m) != OK);
+	IGNORE_RESULT(vm_run_job(m->program, &m->eval, m->scratch, &errors, compute,
+	    m));
 	arena_reset(m->scratch);
 }
 

@@ -285,16 +285,16 @@ run(struct vm *vm, const struct ir_func *query)
 		vm->expr = NULL;
 		vm->expr_loc = NULL;
 		vm->traced_calls = NULL;
-		IGNORED(!vm_enter(vm, query, NULL, &ignored));
+		IGNORE_RESULT(!vm_enter(vm, query, NULL, &ignored));
 	} else if (vm->eval->steady != NULL &&
 	    (known = vm_known(vm, rule)) != NULL) {
 		vm->value = *known;
-		IGNORED(!vm_whole(vm, vm->value));
+		IGNORE_RESULT(!vm_whole(vm, vm->value));
 	} else if (vm->quiet && vm->depth_limit > CODE_SPLICE_DEPTH &&
 		rule->code->spliced->n_locals <= VM_STACK_FIRST ?
 	    enter_first(vm, rule) :
 	    vm_enter(vm, rule, NULL, &vm->value)) {
-		IGNORED(!vm_whole(vm, vm->value));
+		IGNORE_RESULT(!vm_whole(vm, vm->value));
 	}
 	return vm_end(vm);
 }
@@ -342,6 +342,6 @@ vm_run_job(const struct ir_program *program, const struct rego_eval *eval,
 	vm.errors = errors;
 	vm.rows = NULL;
 	vm_begin(&vm, first);
-	IGNORED(!job(&vm, arg));
+	IGNORE_RESULT(!job(&vm, arg));
 	return vm_end(&vm);
 }

@@ -23,7 +23,7 @@ void
 history_path(const struct history *history, uint64_t number, bool packed,
     char path[HISTORY_PATH_MAX])
 {
-	IGNORED(snprintf(path, HISTORY_PATH_MAX, "%s/%llu%s", history->dir,
+	IGNORE_RESULT(snprintf(path, HISTORY_PATH_MAX, "%s/%llu%s", history->dir,
 	    (unsigned long long)number, packed ? ".pack" : ""));
 }
 
@@ -31,7 +31,7 @@ void
 history_named_path(const struct history *history, const char *digest,
     char path[HISTORY_PATH_MAX])
 {
-	IGNORED(snprintf(path, HISTORY_PATH_MAX, "%s/named/%s", history->dir,
+	IGNORE_RESULT(snprintf(path, HISTORY_PATH_MAX, "%s/named/%s", history->dir,
 	    digest));
 }
 
@@ -109,7 +109,7 @@ open_chapter(struct history *history, uint64_t number, bool packed)
 		return;
 	}
 	history->damaged += e != OK || chapter->records != 0;
-	IGNORED(unlink(path) != 0);
+	IGNORE_RESULT(unlink(path));
 	chapter_free(chapter);
 }
 
@@ -155,7 +155,7 @@ open_chapters(struct history *history)
 			continue;
 		}
 		history_path(history, number, false, path);
-		IGNORED(unlink(path) != 0);
+		IGNORE_RESULT(unlink(path));
 	}
 	if (dir != NULL)
 		closedir(dir);
@@ -171,10 +171,10 @@ named_put(struct history *history, const char *digest, uint64_t bytes)
 
 	if (named == NULL) {
 		named = mem_zalloc(sizeof(*named));
-		IGNORED(snprintf(named->digest, sizeof(named->digest), "%s",
+		IGNORE_RESULT(snprintf(named->digest, sizeof(named->digest), "%s",
 		    digest));
-		IGNORED(map_put(&history->named, str_from_c(named->digest),
-			    named) != NULL);
+		IGNORE_RESULT(map_put(&history->named, str_from_c(named->digest),
+			    named));
 	}
 	named->bytes = bytes;
 	named->fresh = true;
@@ -238,7 +238,7 @@ history_close(struct history *history)
 
 	if (history == NULL)
 		return;
-	IGNORED(history_write(history, NULL) != OK);
+	IGNORE_RESULT(history_write(history, NULL));
 	if (history->fd >= 0)
 		close(history->fd);
 	for (size_t i = 0; i < history->chapters.n; i++)
@@ -283,7 +283,7 @@ history_add(struct history *history, const struct history_record *record)
 	chapter_note(&history->written, &own);
 	history->last = history->written.last;
 	if (history->waiting.len >= BATCH_BYTES)
-		IGNORED(history_write(history, NULL) != OK);
+		IGNORE_RESULT(history_write(history, NULL));
 }
 
 struct history_record
@@ -323,7 +323,7 @@ write_batch(struct history *history, struct chapter *chapter, struct str batch,
 	e = file_write_all(history->fd, batch.p, batch.len, diag);
 	/* What stands behind a piece of a batch would not be read. */
 	if (e != OK)
-		IGNORED(ftruncate(history->fd, (off_t)chapter->bytes) != 0);
+		IGNORE_RESULT(ftruncate(history->fd, (off_t)chapter->bytes));
 	return e;
 }
 
@@ -378,7 +378,7 @@ history_lacks(struct history *history, char ret[SHA256_HEX_SIZE])
 		     !found && (e = map_next(names, &k)) != NULL;) {
 			found = !map_has(&history->named, e->key);
 			if (found)
-				IGNORED(snprintf(ret, SHA256_HEX_SIZE, STR_FMT,
+				IGNORE_RESULT(snprintf(ret, SHA256_HEX_SIZE, STR_FMT,
 				    STR_ARG(e->key)));
 		}
 	}
@@ -440,7 +440,7 @@ history_named(struct history *history, struct str digest, struct buf *ret,
 	if (hex_decode(digest, bytes, sizeof(bytes)) != OK)
 		return err_set(diag, ERR_INVAL, "no digest: " STR_FMT,
 		    (int)MIN(digest.len, (size_t)SHA256_HEX_SIZE), digest.p);
-	IGNORED(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
+	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
 	history_named_path(history, name, path);
 	e = file_read(path, HISTORY_NAMED_MAX, &file, diag);
 	piece = piece_of(buf_str(&file));

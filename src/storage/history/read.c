@@ -92,8 +92,7 @@ load(struct history_reader *reader, uint64_t number)
 			continue;
 		if (!packed) {
 			reader->loaded.bytes = file;
-			IGNORED(chapter_scan(buf_str(&file), &reader->loaded) ==
-			    0);
+			IGNORE_RESULT(chapter_scan(buf_str(&file), &reader->loaded));
 			return;
 		}
 		if (chapter_unpack(buf_str(&file), &reader->query,

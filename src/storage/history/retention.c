@@ -33,7 +33,7 @@ pack_chapter(struct history *history, uint64_t number, struct diag *diag)
 	history_path(history, number, true, packed);
 	e = file_read(path, CHAPTER_MAX, &loaded.bytes, diag);
 	if (e == OK) {
-		IGNORED(chapter_scan(buf_str(&loaded.bytes), &loaded) == 0);
+		IGNORE_RESULT(chapter_scan(buf_str(&loaded.bytes), &loaded));
 		for (size_t i = 0; i < loaded.records.n; i++)
 			chapter_note(&all, &loaded.records.items[i]);
 		chapter_pack(&all, &loaded, &file);
@@ -50,7 +50,7 @@ pack_chapter(struct history *history, uint64_t number, struct diag *diag)
 	}
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	if (e == OK)
-		IGNORED(unlink(path) != 0);
+		IGNORE_RESULT(unlink(path));
 	chapter_fini(&all);
 	loaded_fini(&loaded);
 	buf_fini(&file);
@@ -66,7 +66,7 @@ drop_oldest(struct history *history)
 	char path[HISTORY_PATH_MAX];
 
 	history_path(history, chapter->first.number, chapter->packed, path);
-	IGNORED(unlink(path) != 0);
+	IGNORE_RESULT(unlink(path));
 	chapter_fini(chapter);
 	mem_free(chapter);
 	history->chapters.n--;
@@ -93,7 +93,7 @@ drop_named(struct history *history, struct named *named)
 
 	history_named_path(history, named->digest, path);
 	if (named->bytes != 0)
-		IGNORED(unlink(path) != 0);
+		IGNORE_RESULT(unlink(path));
 	named->bytes = 0;
 }
 
@@ -114,7 +114,7 @@ sweep_named(struct history *history, uint64_t max_bytes)
 			if (fresh)
 				continue;
 			drop_named(history, named);
-			IGNORED(map_delete(&history->named, e->key) == NULL);
+			IGNORE_RESULT(map_delete(&history->named, e->key));
 			mem_free(named);
 			continue;
 		}

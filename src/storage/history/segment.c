@@ -47,7 +47,7 @@ name_add(struct chapter *chapter, struct str name)
 	    map_has(&chapter->names, name))
 		return;
 	name = str_from(mem_memdup0(name.p, name.len), name.len);
-	IGNORED(map_put(&chapter->names, name, chapter) != NULL);
+	IGNORE_RESULT(map_put(&chapter->names, name, chapter));
 }
 
 void

@@ -354,7 +354,7 @@ store_restore(struct store *store, struct str dump, struct diag *diag)
 	if (e == OK)
 		e = build(store, &loader, &stamp, diag);
 	if (e != OK) {
-		IGNORED(file_remove_tree(store->next, NULL));
+		IGNORE_RESULT(file_remove_tree(store->next, NULL));
 		return e;
 	}
 

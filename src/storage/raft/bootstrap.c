@@ -108,7 +108,7 @@ bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[],
 	if (e == OK)
 		e = disk_init(&disk, &loop, dir, &first, diag);
 	if (e != OK) {
-		IGNORED(uv_loop_close(&loop));
+		IGNORE_RESULT(uv_loop_close(&loop));
 		return e;
 	}
 	status = raft_init(&raft, &disk.io, &fsm, id, "");
@@ -126,7 +126,7 @@ bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[],
 	raft_close(&raft, on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	disk_fini(&disk);
-	IGNORED(uv_loop_close(&loop));
+	IGNORE_RESULT(uv_loop_close(&loop));
 	return e;
 }
 

@@ -127,7 +127,7 @@ get_append_entries(struct cursor *cursor, struct raft_append_entries *append)
 		    entry->buf.len > CODEC_ENTRY_MAX || size > data.left)
 			cursor->bad = true;
 	}
-	IGNORED(take(cursor, size) == NULL);
+	IGNORE_RESULT(take(cursor, size));
 }
 
 static void

@@ -141,8 +141,8 @@ refuse(struct conn *conn, struct peer *peer, unsigned flags, const char *text)
 		buf_add(&before, index, sizeof(index));
 	}
 	note_refused(conn->peers, peer, text);
-	IGNORED(conn_send(conn, KIND_REFUSED, flags, buf_str(&before),
-	    str_from_c(text)) != OK);
+	IGNORE_RESULT(conn_send(conn, KIND_REFUSED, flags, buf_str(&before),
+	    str_from_c(text)));
 	buf_fini(&before);
 	net_stream_finish(conn->stream);
 }
@@ -212,10 +212,10 @@ see_unknown(struct conn *conn, const struct member_claim *claim)
 		return NULL;
 	}
 	if (claim->conf_index != 0)
-		IGNORED(err_set(&diag, ERR_REFUSED, "member %" PRIu64
+		IGNORE_RESULT(err_set(&diag, ERR_REFUSED, "member %" PRIu64
 		    " is not in the cluster, or no more", claim->from));
 	else
-		IGNORED(err_set(&diag, ERR_REFUSED, "member %" PRIu64
+		IGNORE_RESULT(err_set(&diag, ERR_REFUSED, "member %" PRIu64
 		    " is not in the cluster yet: regent cluster add %" PRIu64
 		    " %s lets it in",
 		    claim->from, claim->from, claim->address));
@@ -235,7 +235,7 @@ claimant(struct conn *conn, const struct member_claim *claim)
 			return see_unknown(conn, claim);
 		if (conn->peer == NULL || conn->peer == peer)
 			return peer;
-		IGNORED(err_set(&diag, ERR_REFUSED,
+		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
 		    "member %" PRIu64 " is not whom we dialed", claim->from));
 	}
 	refuse(conn, conn->peer, 0, diag.text);
@@ -378,8 +378,8 @@ vitals_send(struct conn *conn, enum kind kind)
 	bytes_put_u64(bytes + 26, vitals.last_index);
 	bytes_put_u64(bytes + 34, (uint64_t)vitals.clock_ns);
 	bytes_put_u64(bytes + 42, vitals.digest_index);
-	IGNORED(conn_send(conn, kind, 0, (struct str){ NULL, 0 },
-	    str_from((char *)bytes, sizeof(bytes))) != OK);
+	IGNORE_RESULT(conn_send(conn, kind, 0, (struct str){ NULL, 0 },
+	    str_from((char *)bytes, sizeof(bytes))));
 }
 
 /* The first word counts: what came later may rest on this member's help. */

@@ -546,7 +546,7 @@ guard_set_term(struct raft_io *io, raft_term term)
 	struct guard *guard = io->impl;
 	int status = guard->backend->set_term(guard->backend, term);
 
-	IGNORED(storage_failed(guard, status, "writing the term"));
+	IGNORE_RESULT(storage_failed(guard, status, "writing the term"));
 	return answer(guard, status);
 }
 
@@ -556,7 +556,7 @@ guard_set_vote(struct raft_io *io, raft_id server_id)
 	struct guard *guard = io->impl;
 	int status = guard->backend->set_vote(guard->backend, server_id);
 
-	IGNORED(storage_failed(guard, status, "writing the vote"));
+	IGNORE_RESULT(storage_failed(guard, status, "writing the vote"));
 	return answer(guard, status);
 }
 
@@ -663,7 +663,7 @@ guard_append(struct raft_io *io, struct raft_io_append *req,
 	if (status != 0) {
 		guard->pending--;
 		raft_free(append);
-		IGNORED(storage_failed(guard, status, "writing the log"));
+		IGNORE_RESULT(storage_failed(guard, status, "writing the log"));
 	}
 	return answer(guard, status);
 }
@@ -678,7 +678,7 @@ guard_truncate(struct raft_io *io, raft_index index)
 		return RAFT_CORRUPT;
 	status = guard->backend->truncate(guard->backend, index);
 
-	IGNORED(storage_failed(guard, status, "truncating the log"));
+	IGNORE_RESULT(storage_failed(guard, status, "truncating the log"));
 	return answer(guard, status);
 }
 
@@ -714,7 +714,7 @@ guard_snapshot_put(struct raft_io *io, unsigned trailing,
 	    &put->req, snapshot, on_put);
 	if (status != 0) {
 		raft_free(put);
-		IGNORED(storage_failed(guard, status, "writing a snapshot"));
+		IGNORE_RESULT(storage_failed(guard, status, "writing a snapshot"));
 	}
 	return answer(guard, status);
 }
@@ -747,7 +747,7 @@ guard_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
 	    on_get);
 	if (status != 0) {
 		raft_free(get);
-		IGNORED(storage_failed(guard, status, "reading a snapshot"));
+		IGNORE_RESULT(storage_failed(guard, status, "reading a snapshot"));
 	}
 	return answer(guard, status);
 }

@@ -174,7 +174,7 @@ dedup_get(struct apply *a, const struct state_command *c,
     struct state_result *ret)
 {
 	struct store_key key = dedup_key(c->client, c->seq);
-	struct row_answer answer;
+	struct row_dedup_result answer;
 	struct value row;
 	enum err e = row_get(a->txn, STORE_DEDUP, &key, a->arena, &row,
 	    a->diag);
@@ -183,7 +183,7 @@ dedup_get(struct apply *a, const struct state_command *c,
 		return dedup_gone(a, c, ret);
 	if (e != OK)
 		return e;
-	row_answer_read(row, &answer);
+	row_dedup_result_read(row, &answer);
 	ret->code = str_eq_c(answer.code, "OK") ? OK :
 	    err_from_name(arena_strndup(a->arena, answer.code.p,
 	    answer.code.len));
@@ -251,7 +251,7 @@ dedup_put(struct apply *a, const struct state_command *c,
 	struct value row;
 	enum err e;
 
-	row = ROW_WRITE(a->arena, answer,
+	row = ROW_WRITE(a->arena, dedup_result,
 	    .code = value_string_c(err_name(result->code)),
 	    .text = value_string_c(result->text),
 	    .revision = wire_u64(a->arena, result->revision),
@@ -259,7 +259,7 @@ dedup_put(struct apply *a, const struct state_command *c,
 	e = row_put(a->txn, STORE_DEDUP, &key, row, a->diag);
 	if (e == ERR_LIMIT) /* the code is what a repetition must not lose */
 		e = row_put(a->txn, STORE_DEDUP, &key, ROW_REWRITE(a->arena,
-		    row, answer, .value = VALUE_NIL), a->diag);
+		    row, dedup_result, .value = VALUE_NIL), a->diag);
 	if (e != OK)
 		return e;
 	place = place_key(a->counters.n[COUNTER_DEDUP_NEXT]++);

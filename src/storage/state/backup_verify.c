@@ -102,7 +102,7 @@ need_blob(struct judge *j, struct str sha256, uint64_t size)
 	size_t from = 0, to = j->blobs.n;
 	char name[SHA256_HEX_SIZE];
 
-	IGNORED(hex_decode(sha256, digest, sizeof(digest)) == OK);
+	IGNORE_RESULT(hex_decode(sha256, digest, sizeof(digest)));
 	hex_encode(digest, sizeof(digest), name);
 	if (!str_eq_c(sha256, name))
 		return err_set(j->diag, ERR_INVAL, "a digest is none");
@@ -227,7 +227,7 @@ judge_agent(struct judge *j, struct value value, struct store_key *ret)
 
 /* What is put together with the row that there may be now must fit a row. */
 static enum err
-judge_size(struct judge *j, struct value spec, const struct row_hold *hold,
+judge_size(struct judge *j, struct value spec, const struct row_override *hold,
     const struct row_change *changed)
 {
 	enum { HOLD_MAX = 2048 };

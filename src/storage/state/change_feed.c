@@ -167,10 +167,10 @@ stream_delete(struct apply *a, struct str region)
 static struct value
 public_value(struct arena *arena, struct value row)
 {
-	struct row_named object;
+	struct row_object_ref object;
 
-	row_named_read(row, &object);
-	return ROW_REWRITE(arena, row, shared, .memory = VALUE_NIL,
+	row_object_ref_read(row, &object);
+	return ROW_REWRITE(arena, row, object_common, .memory = VALUE_NIL,
 	    .status = VALUE_NIL, .usual = VALUE_NIL, .tick = VALUE_NIL,
 	    .proposed = VALUE_NIL,
 	    .changed = !object.changed.known ?
@@ -213,7 +213,7 @@ change_value(struct store_txn *txn, struct str region,
 		return e;
 	if (e == OK && row.tag != VALUE_NULL)
 		row = public_value(arena, row);
-	*ret = ROW_WRITE(arena, news,
+	*ret = ROW_WRITE(arena, change_event,
 	    .kind = value_string_c(change->kind), .key = key,
 	    .value = e == OK ? row : VALUE_NIL);
 	return OK;
@@ -310,7 +310,7 @@ feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
 			return e;
 		if (!does)
 			continue;
-		rows[n] = ROW_REWRITE(a->arena, values[n], news,
+		rows[n] = ROW_REWRITE(a->arena, values[n], change_event,
 		    .value = VALUE_NIL);
 		n++;
 	}
@@ -477,12 +477,12 @@ struct part {
 static void
 part_add(struct part *part, struct value change)
 {
-	struct row_news news;
+	struct row_change_event news;
 
 	buf_clear(&part->bytes);
 	value_to_msgpack(change, &part->bytes);
 	part->room -= MIN(part->room, part->bytes.len);
-	row_news_read(change, &news);
+	row_change_event_read(change, &news);
 	part->place.kind = news.kind;
 	part->place.key = news.key;
 	avec_push(part->arena, &part->changes, change);
@@ -530,14 +530,14 @@ static enum err
 difference(struct part *part, bool *ret_over)
 {
 	const struct value last = part->place.kind.len == 0 ? VALUE_UNDEF :
-	    ROW_WRITE(part->arena, news,
+	    ROW_WRITE(part->arena, change_event,
 	    .kind = value_string(part->place.kind),
 	    .key = value_string(part->place.key));
 	struct value named;
 	enum err e = walk(part, part->place.since, &named);
 
 	for (uint32_t i = 0; e == OK && i < named.len; i++) {
-		struct row_news news;
+		struct row_change_event news;
 		struct change change;
 		struct value value;
 
@@ -545,7 +545,7 @@ difference(struct part *part, bool *ret_over)
 			continue;
 		if (part->room == 0)
 			return OK;
-		row_news_read(named.items[i], &news);
+		row_change_event_read(named.items[i], &news);
 		change = (struct change){ .key = news.key,
 			.kind = arena_strndup(part->arena, news.kind.p,
 			    news.kind.len) };
@@ -582,14 +582,14 @@ whole_table(struct part *part, enum store_table table, const char *kind,
 		return e;
 	while (part->room > 0 &&
 	    (e = store_cursor_next(cursor, &key, &bytes, part->diag)) == OK) {
-		struct row_named named;
+		struct row_object_ref named;
 		struct value row;
 
 		e = row_decode(part->arena, bytes, &row, part->diag);
 		if (e != OK)
 			break;
-		row_named_read(row, &named);
-		part_add(part, ROW_WRITE(part->arena, news,
+		row_object_ref_read(row, &named);
+		part_add(part, ROW_WRITE(part->arena, change_event,
 		    .kind = value_string_c(kind),
 		    .key = value_string(named.key),
 		    .value = public_value(part->arena, row)));
@@ -602,9 +602,9 @@ whole_table(struct part *part, enum store_table table, const char *kind,
 static bool
 is_gone(struct value change)
 {
-	struct row_news news;
+	struct row_change_event news;
 
-	row_news_read(change, &news);
+	row_change_event_read(change, &news);
 	return !value_defined(news.value);
 }
 

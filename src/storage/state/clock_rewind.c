@@ -37,7 +37,7 @@ moved(struct apply *a, const struct args_rewind *r, struct value v)
 /* An operator's hold that was set before keeps its end. */
 static struct value
 hold_moved(struct apply *a, const struct args_rewind *r,
-    const struct row_hold *hold)
+    const struct row_override *hold)
 {
 	return hold->time > r->to ? moved(a, r, hold->raw) : VALUE_UNDEF;
 }
@@ -90,11 +90,11 @@ static enum err
 kept_put(struct apply *a, enum store_table table, const struct kept *kept)
 {
 	struct value row = kept->row;
-	struct row_named named;
+	struct row_object_ref named;
 	struct state_key parts;
 	enum err e;
 
-	row_named_read(row, &named);
+	row_object_ref_read(row, &named);
 	e = state_key_parse(named.key, &parts, a->diag);
 	if (e != OK)
 		return ERR_CORRUPT;

@@ -22,7 +22,7 @@ struct decided { /* one row in hand */
 	struct row_active active; /* of the region */
 };
 
-static const struct row_hold *
+static const struct row_override *
 hold_of(const struct decided *d)
 {
 	return d->kind == ROW_CIRCUIT ? &d->machine.hold : &d->target.hold;
@@ -157,7 +157,7 @@ object_after(struct apply *a, const struct decided *d)
 	struct value machine = row->circuit, object;
 	struct value revision = wire_u64(a->arena, a->revision);
 
-	object = ROW_REWRITE(a->arena, d->object, shared,
+	object = ROW_REWRITE(a->arena, d->object, object_common,
 	    .tick = value_int(row->tick), .memory = row->memory,
 	    .status = row->status, .usual = wire_text(row->usual));
 	if (d->ended)
@@ -168,12 +168,12 @@ object_after(struct apply *a, const struct decided *d)
 	    i++)
 		object = value_object_with(a->arena, object,
 		    machine.pairs[i].key, machine.pairs[i].val);
-	return ROW_REWRITE(a->arena, object, shared,
+	return ROW_REWRITE(a->arena, object, object_common,
 	    .desired = row->desired == UINT64_MAX ? VALUE_UNDEF :
 		wire_u64(a->arena, row->desired),
 	    .proposed = row->proposed, .reason = wire_text(row->reason),
 	    .version = wire_u64(a->arena, row->version), .revision = revision,
-	    .decided = ROW_WRITE(a->arena, decided, .revision = revision,
+	    .decided = ROW_WRITE(a->arena, last_decision, .revision = revision,
 		.time = value_int(a->time), .tick = value_int(row->tick)));
 }
 
@@ -387,7 +387,7 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 		if (reason == NULL)
 			e = decided_apply(a, &d, &reason);
 		if (reason != NULL)
-			stale[n++] = ROW_WRITE(a->arena, stale,
+			stale[n++] = ROW_WRITE(a->arena, dropped_decision,
 			    .key = value_string(d.row.key),
 			    .reason = value_string_c(reason));
 	}

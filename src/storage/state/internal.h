@@ -216,7 +216,7 @@ command_fn apply_grant, apply_revoke, apply_put_key, apply_delete_key;
 command_fn apply_put_token, apply_use_token;
 
 /* Does an operator hold the object at `tick`? */
-bool hold_is_on(const struct row_hold *hold, int64_t tick);
+bool hold_is_on(const struct row_override *hold, int64_t tick);
 /* `object` without what an operator held. */
 struct value hold_ended(struct apply *a, struct value object,
     enum row_object kind);

@@ -181,7 +181,7 @@ apply_done_target(struct apply *a, const struct state_command *c,
 		    " is not one that could be done now",
 		    (unsigned long long)args.revision, STR_ARG(l.text));
 	return leased_put(a, &l, ROW_REWRITE(a->arena, l.row, target,
-	    .done = ROW_WRITE(a->arena, done,
+	    .done = ROW_WRITE(a->arena, last_actuation,
 		.revision = wire_u64(a->arena, args.revision),
 		.desired = wire_u64(a->arena, args.desired),
 		.agent = value_string(lease->agent),

@@ -97,7 +97,7 @@ object_put(struct apply *a, struct object *o, enum row_object kind,
 {
 	enum err e;
 
-	row = ROW_REWRITE(a->arena, row, shared, .key = value_string(o->text),
+	row = ROW_REWRITE(a->arena, row, object_common, .key = value_string(o->text),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, object_table(kind), &o->key, row, a->diag);
 	if (e == OK)
@@ -136,7 +136,7 @@ object_delete(struct apply *a, struct str key, enum row_object kind,
 static struct value
 hold_value(struct apply *a, uint64_t ns, struct str note)
 {
-	return ROW_WRITE(a->arena, hold,
+	return ROW_WRITE(a->arena, override,
 	    .by = value_string(a->by), .time = value_int(a->time),
 	    .until = ns == 0 ? VALUE_UNDEF :
 		value_int(a->time + (int64_t)ns),
@@ -144,7 +144,7 @@ hold_value(struct apply *a, uint64_t ns, struct str note)
 }
 
 bool
-hold_is_on(const struct row_hold *hold, int64_t tick)
+hold_is_on(const struct row_override *hold, int64_t tick)
 {
 	return hold->known && hold->until > tick;
 }
@@ -296,7 +296,7 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 		    (unsigned long long)clamp(0, spec),
 		    (unsigned long long)clamp(UINT32_MAX, spec));
 	hold = ROW_REWRITE(a->arena, hold_value(a, args.for_ns, args.note),
-	    hold, .replicas = wire_u64(a->arena, asked),
+	    override, .replicas = wire_u64(a->arena, asked),
 	    .kind = row_word_value(ROW_WORDS_held,
 		set ? ROW_AT_SIZE : ROW_AS_IS));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
@@ -497,11 +497,11 @@ circuit_restore(struct apply *a, struct object *o, struct value was)
 enum err
 object_restore(struct apply *a, enum row_object kind, struct value was)
 {
-	struct row_named named;
+	struct row_object_ref named;
 	struct object o;
 	enum err e;
 
-	row_named_read(was, &named);
+	row_object_ref_read(was, &named);
 	e = object_get(a, named.key, kind, &o);
 	if (e != OK)
 		return e;

@@ -84,7 +84,7 @@ subject_of(struct apply *a, const struct state_command *c,
 enum err
 revision_check(struct apply *a, const struct state_command *c)
 {
-	struct row_named row = { .revision = 0 };
+	struct row_object_ref row = { .revision = 0 };
 	struct value value = VALUE_UNDEF;
 	struct args_about about;
 	struct subject subject;
@@ -99,7 +99,7 @@ revision_check(struct apply *a, const struct state_command *c)
 	} else {
 		e = row_get(a->txn, subject.table, &subject.key, a->arena,
 		    &value, a->diag);
-		row_named_read(value, &row);
+		row_object_ref_read(value, &row);
 	}
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;

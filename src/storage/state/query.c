@@ -208,13 +208,13 @@ state_list_page(struct state_view *view, enum state_table table,
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
-		struct row_named named;
+		struct row_object_ref named;
 		struct value row;
 
 		e = list_row(view, table, key, bytes, arena, &row, diag);
 		if (e != OK)
 			break;
-		row_named_read(row, &named);
+		row_object_ref_read(row, &named);
 		if (q->region.len > 0 && named.region.len > 0 &&
 		    !str_eq(q->region, named.region))
 			continue;
@@ -249,9 +249,9 @@ state_list(struct state_view *view, enum state_table table,
 static bool
 in_region(struct value row, struct str region)
 {
-	struct row_named named;
+	struct row_object_ref named;
 
-	row_named_read(row, &named);
+	row_object_ref_read(row, &named);
 	return region.len == 0 || str_is_below(named.key, region);
 }
 

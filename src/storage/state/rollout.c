@@ -72,7 +72,7 @@ bool
 state_rollout_has(const struct row_rollout *rollout, struct str key,
     struct value row)
 {
-	const struct row_release *release = &rollout->release;
+	const struct row_rollout_rules *release = &rollout->release;
 	uint64_t place;
 
 	if (!state_rollout_is_on(rollout) || rollout->step != ROW_STEP_CANARY)
@@ -104,7 +104,7 @@ rollout_put(struct apply *a, const struct row_active *active,
 
 /* The first from this one on that the region's rules have. */
 static enum row_step
-step_from(const struct row_release *release, enum row_step step)
+step_from(const struct row_rollout_rules *release, enum row_step step)
 {
 	if (step == ROW_STEP_REPLAY && release->replay_s == 0)
 		step = ROW_STEP_SHADOW;
@@ -148,7 +148,7 @@ passed(struct apply *a, const struct row_rollout *was, struct str note)
 	     was->passed.tag == VALUE_ARRAY && i < was->passed.len; i++)
 		avec_push(a->arena, &steps, was->passed.items[i]);
 	avec_push(a->arena, &steps,
-	    ROW_WRITE(a->arena, passed,
+	    ROW_WRITE(a->arena, rollout_step,
 		.step = row_word_value(ROW_WORDS_step, (int)was->step),
 		.since = value_int(was->since), .until = value_int(a->time),
 		.compared = was->compared.raw, .reason = row_text(was->reason),
@@ -172,7 +172,7 @@ enter(struct apply *a, const struct row_active *active, struct value rollout,
 	    .course = row_word_value(ROW_WORDS_course, ROW_GOING),
 	    .reason = VALUE_NIL, .taken_back = VALUE_NIL,
 	    .since = value_int(a->time),
-	    .compared = ROW_WRITE(a->arena, compared,
+	    .compared = ROW_WRITE(a->arena, rollout_comparison,
 		.first = wire_u64(a->arena, was.compared.first)));
 	if (step == ROW_STEP_ALL)
 		return finish(a, active, rollout, ret);

@@ -78,7 +78,7 @@ check_streams(struct state_view *view, const struct state_change_query *q,
 /* The object's row as it is now; null where it is gone. */
 static enum err
 value_now(struct state_view *view, const struct told *told,
-    const struct row_news *news, struct arena *arena, struct value *ret,
+    const struct row_change_event *news, struct arena *arena, struct value *ret,
     struct diag *diag)
 {
 	struct state_key parts;
@@ -112,7 +112,7 @@ struct changes {
 
 static void
 changes_push(struct changes *changes, struct arena *arena,
-    const struct told *told, const struct row_news *news, struct value now)
+    const struct told *told, const struct row_change_event *news, struct value now)
 {
 	struct str name = str_from_c(arena_printf(arena,
 	    STR_FMT " " STR_FMT " " STR_FMT, STR_ARG(told->region),
@@ -123,10 +123,10 @@ changes_push(struct changes *changes, struct arena *arena,
 		changes->v.items[*place] = VALUE_UNDEF;
 	} else {
 		place = arena_alloc(arena, sizeof(*place));
-		IGNORED(map_put(&changes->last, name, place) != NULL);
+		IGNORE_RESULT(map_put(&changes->last, name, place));
 	}
 	*place = changes->v.n;
-	avec_push(arena, &changes->v, ROW_WRITE(arena, news,
+	avec_push(arena, &changes->v, ROW_WRITE(arena, change_event,
 	    .revision = wire_u64(arena, told->revision),
 	    .region = value_string(told->region),
 	    .kind = value_string(news->kind),
@@ -154,16 +154,16 @@ changes_add(struct state_view *view, const struct told *told,
 	struct value list = told->feed.changes;
 
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		struct row_named row;
-		struct row_news news;
+		struct row_object_ref row;
+		struct row_change_event news;
 		struct value now;
 		enum err e;
 
-		row_news_read(list.items[i], &news);
+		row_change_event_read(list.items[i], &news);
 		e = value_now(view, told, &news, arena, &now, diag);
 		if (e != OK)
 			return e;
-		row_named_read(now, &row);
+		row_object_ref_read(now, &row);
 		if (row.revision > told->revision)
 			continue; /* a later row of the feed tells it */
 		changes_push(changes, arena, told, &news, now);

@@ -162,7 +162,7 @@ yaml_read(struct yaml_reader *r, union yaml_made *ret)
 		return read_content(r, ret);
 	anchor = arena_zalloc(r->arena, sizeof(*anchor));
 	name = arena_strdup(r->arena, name);
-	IGNORED(map_put(&r->anchors, str_from_c(name), anchor) != NULL);
+	IGNORE_RESULT(map_put(&r->anchors, str_from_c(name), anchor));
 	r->deepest = r->depth;
 	e = read_content(r, ret);
 	if (e != OK)

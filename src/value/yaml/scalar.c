@@ -198,7 +198,7 @@ go_double(struct arena *arena, double d)
 	int n = 0, exp, len;
 
 	do
-		IGNORED(snprintf(digits, sizeof(digits), "%.*e", n, d));
+		IGNORE_RESULT(snprintf(digits, sizeof(digits), "%.*e", n, d));
 	while (strtod(digits, NULL) != d && n++ < 16);
 	exp = atoi(strchr(digits, 'e') + 1);
 	*strchr(digits, 'e') = '\0';
@@ -268,7 +268,7 @@ yaml_key_text(const struct yaml_scalar *scalar, struct buf *out)
 		return;
 	}
 	do
-		IGNORED(snprintf(digits, sizeof(digits), "%.*e", n, (double)f));
+		IGNORE_RESULT(snprintf(digits, sizeof(digits), "%.*e", n, (double)f));
 	while (strtof(digits, NULL) != f && n++ < 9);
 	exp = atoi(strchr(digits, 'e') + 1);
 	if (exp < -4 || exp >= 6)

@@ -217,7 +217,7 @@ on_question(void *owner, struct str bytes, uint64_t reply)
 		world->acked = wire_u64_or(message.fields, "revision", 0);
 		world->refused = wire_u64_or(message.fields, "refused", 0);
 		why = wire_str_or(message.fields, "why", STR(""));
-		IGNORED(snprintf(world->why, sizeof(world->why), STR_FMT,
+		IGNORE_RESULT(snprintf(world->why, sizeof(world->why), STR_FMT,
 		    STR_ARG(why)));
 	}
 	world->bye |= message.type == WIRE_BYE;
@@ -417,7 +417,7 @@ world_quiet(struct world *world)
 	int i;
 
 	for (i = 0; i < 3; i++) {
-		IGNORED(uv_run(&world->agent.loop, UV_RUN_NOWAIT));
+		IGNORE_RESULT(uv_run(&world->agent.loop, UV_RUN_NOWAIT));
 		usleep(20000);
 	}
 }

@@ -98,7 +98,7 @@ ask(struct program *p, const char *request)
 	ssize_t n;
 	int fd = socket(AF_UNIX, SOCK_STREAM, 0);
 
-	IGNORED(snprintf(address.sun_path, sizeof(address.sun_path), "%s",
+	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%s",
 	    p->socket));
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience,
 	    sizeof(patience)), 0);

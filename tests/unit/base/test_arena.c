@@ -64,8 +64,8 @@ a_reset_forgets_everything(void **state)
 
 	UNUSED(state);
 	for (round = 0; round < 50; round++) {
-		IGNORED(arena_zalloc(arena, 100000) == NULL);
-		IGNORED(arena_zalloc(arena, 100) == NULL);
+		IGNORE_RESULT(arena_zalloc(arena, 100000));
+		IGNORE_RESULT(arena_zalloc(arena, 100));
 		arena_reset(arena);
 		assert_int_equal(arena_bytes(arena), 0);
 	}

@@ -38,7 +38,7 @@ path_in(void **state, const char *name)
 {
 	static char path[300];
 
-	IGNORED(snprintf(path, sizeof(path), "%s/%s", (char *)*state, name));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/%s", (char *)*state, name));
 	return path;
 }
 

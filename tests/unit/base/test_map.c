@@ -16,7 +16,7 @@ static char names[KEYS][8];
 static struct str
 key_of(unsigned i)
 {
-	IGNORED(snprintf(names[i], sizeof(names[i]), "k%u", i));
+	IGNORE_RESULT(snprintf(names[i], sizeof(names[i]), "k%u", i));
 	return str_from_c(names[i]);
 }
 
@@ -61,8 +61,8 @@ iteration_goes_by_insertion(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < KEYS; i++)
-		IGNORED(map_put(&map, key_of(i), names[i]) != NULL);
-	IGNORED(map_delete(&map, key_of(1)) == NULL);
+		IGNORE_RESULT(map_put(&map, key_of(i), names[i]));
+	IGNORE_RESULT(map_delete(&map, key_of(1)));
 	for (i = 0; (e = map_next(&map, &at)) != NULL; i++) {
 		i += i == 1;
 		assert_ptr_equal(e->data, names[i]);

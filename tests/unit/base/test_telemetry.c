@@ -76,7 +76,7 @@ series_have_a_limit(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < METRIC_SERIES_MAX + 10; i++) {
-		IGNORED(snprintf(name, sizeof(name), "t%d", i));
+		IGNORE_RESULT(snprintf(name, sizeof(name), "t%d", i));
 		metric_set(metrics, METRIC_DESIRED, name, NULL, 1);
 	}
 	assert_true(metric_value(metrics, METRIC_DESIRED, "t0", NULL) == 1);
@@ -119,7 +119,7 @@ too_many_series_are_dropped_and_counted(void **state)
 
 	UNUSED(state);
 	for (int i = 0; i < METRIC_SERIES_MAX + 5; i++) {
-		IGNORED(snprintf(name, sizeof(name), "t%d", i));
+		IGNORE_RESULT(snprintf(name, sizeof(name), "t%d", i));
 		metric_set(metrics, METRIC_DESIRED, name, NULL, 1);
 	}
 	assert_true(metric_value(metrics, METRIC_DROPPED, NULL, NULL) == 5);

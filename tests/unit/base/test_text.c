@@ -253,7 +253,7 @@ an_error_says_where_it_happened(void **state)
 	    "way"), ERR_SYNTAX);
 	diag_format(&diag, out, sizeof(out));
 	assert_string_equal(out, "a.rego:3:7: no way");
-	IGNORED(err_at(&diag, ERR_SYNTAX, "a.rego", 3, 0, "no way"));
+	IGNORE_RESULT(err_at(&diag, ERR_SYNTAX, "a.rego", 3, 0, "no way"));
 	diag_format(&diag, out, sizeof(out));
 	assert_string_equal(out, "a.rego:3: no way");
 	assert_string_equal(err_name(ERR_NOTLEADER), "NOTLEADER");

@@ -139,8 +139,8 @@ damaged_files_are_refused(void **state)
 	for (i = 0; i < bytes.len; i++) {
 		bytes.data[i] = (char)~bytes.data[i];
 		if (tz_parse(buf_str(&bytes), &tz, &diag) == OK) {
-			IGNORED(tz_at(tz, at(2100, 1, 1)).seconds);
-			IGNORED(tz_at(tz, at(1900, 1, 1)).seconds);
+			IGNORE_RESULT(tz_at(tz, at(2100, 1, 1)).seconds);
+			IGNORE_RESULT(tz_at(tz, at(1900, 1, 1)).seconds);
 			tz_free(tz);
 		}
 		bytes.data[i] = (char)~bytes.data[i];

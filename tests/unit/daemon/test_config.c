@@ -96,7 +96,7 @@ the_file_is_read_and_flags_win_over_it(void **state)
 	char path[64];
 
 	UNUSED(state);
-	IGNORED(snprintf(path, sizeof(path), "/tmp/regent-config-%d",
+	IGNORE_RESULT(snprintf(path, sizeof(path), "/tmp/regent-config-%d",
 	    (int)getpid()));
 	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag),
 	    OK);

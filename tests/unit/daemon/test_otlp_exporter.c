@@ -107,7 +107,7 @@ many_series_are_several_requests(void **state)
 
 	UNUSED(state);
 	for (int i = 0; i <= EXPORT_POINTS_MAX; i++) {
-		IGNORED(snprintf(name, sizeof(name), "%d", i));
+		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", i));
 		metric_add(metrics, METRIC_TICKS, name, NULL, 1);
 	}
 	assert_int_equal(export_write(metrics, &who, 1, &at, &out),

@@ -837,7 +837,7 @@ what_uses_no_chance_keeps_nothing(void **state)
 	struct value used = VALUE_UNDEF;
 
 	UNUSED(state);
-	IGNORED(!value_defined(chance(arena, query, 1, VALUE_UNDEF, &used)));
+	IGNORE_RESULT(!value_defined(chance(arena, query, 1, VALUE_UNDEF, &used)));
 	assert_int_equal(used.tag, VALUE_OBJECT);
 	assert_int_equal(used.len, 0);
 	rego_query_free(query);

@@ -161,11 +161,11 @@ what_is_wrong_in_any_part_is_the_same_error(void **state)
 		arena_reset(f->arena);
 		refused += value_from_json(f->arena, buf_str(&f->d.text), &json,
 			       &v[0], &all[0]) != OK;
-		IGNORED(value_parts_from_json(f->arena, buf_str(&f->d.text),
+		IGNORE_RESULT(value_parts_from_json(f->arena, buf_str(&f->d.text),
 		    &json, parts, &w[0], NULL, &some[0]));
-		IGNORED(value_from_msgpack(f->arena, buf_str(&packed), &pack,
+		IGNORE_RESULT(value_from_msgpack(f->arena, buf_str(&packed), &pack,
 		    &v[1], &all[1]));
-		IGNORED(value_parts_from_msgpack(f->arena, buf_str(&packed),
+		IGNORE_RESULT(value_parts_from_msgpack(f->arena, buf_str(&packed),
 		    &pack, parts, &w[1], NULL, &some[1]));
 		for (int k = 0; k < 2; k++) {
 			expect_same_diag(&all[k], &some[k]);

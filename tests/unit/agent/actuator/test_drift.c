@@ -16,7 +16,7 @@ static struct level level;
 static bool
 see(uint64_t observed, int64_t at_s)
 {
-	IGNORED(level_see(&level, observed, 6, PROGRESS_S, at_s * NS_PER_S));
+	IGNORE_RESULT(level_see(&level, observed, 6, PROGRESS_S, at_s * NS_PER_S));
 	return level_is_lost(&level, PROGRESS_S, at_s * NS_PER_S);
 }
 

@@ -263,6 +263,6 @@ main(void)
 	};
 
 	/* As the agent does: a closed pipe is an error, not a death. */
-	IGNORED(signal(SIGPIPE, SIG_IGN) == SIG_ERR);
+	IGNORE_RESULT(signal(SIGPIPE, SIG_IGN));
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -72,7 +72,7 @@ begin(struct world *world)
 	assert_int_equal(uv_loop_init(&world->loop), 0);
 	assert_int_equal(http_server_new(&world->loop, &config,
 	    &world->server, &diag), OK);
-	IGNORED(snprintf(world->url, sizeof(world->url),
+	IGNORE_RESULT(snprintf(world->url, sizeof(world->url),
 	    "http://127.0.0.1:%u/", http_server_port(world->server)));
 	assert_int_equal(kube_open(&world->loop, &said, &world->kube, &diag),
 	    OK);
@@ -86,7 +86,7 @@ end(struct world *world)
 	while (uv_run(&world->loop, UV_RUN_DEFAULT) != 0)
 		; /* runs that ended just now have stopped it */
 	assert_int_equal(uv_loop_close(&world->loop), 0);
-	IGNORED(unlink(world->token));
+	IGNORE_RESULT(unlink(world->token));
 }
 
 static void
@@ -96,9 +96,9 @@ on_end(void *owner, const struct hook_result *result)
 
 	world->ended++;
 	world->e = result->e;
-	IGNORED(snprintf(world->output, sizeof(world->output), STR_FMT,
+	IGNORE_RESULT(snprintf(world->output, sizeof(world->output), STR_FMT,
 	    STR_ARG(result->output)));
-	IGNORED(snprintf(world->errors, sizeof(world->errors), STR_FMT,
+	IGNORE_RESULT(snprintf(world->errors, sizeof(world->errors), STR_FMT,
 	    STR_ARG(result->errors)));
 	uv_stop(&world->loop);
 }
@@ -121,7 +121,7 @@ run(struct world *world, enum workload_job job, int64_t until_ns)
 
 	assert_int_equal(start(world, job, until_ns), OK);
 	while (world->ended == ended)
-		IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+		IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 }
 
 static void
@@ -195,7 +195,7 @@ a_token_does_not_travel_in_the_clear(void **state)
 	UNUSED(state);
 	assert_int_equal(kube_open(NULL, &said, &kube, &diag), ERR_INVAL);
 	said.url = "";
-	IGNORED(unsetenv("KUBERNETES_SERVICE_HOST"));
+	IGNORE_RESULT(unsetenv("KUBERNETES_SERVICE_HOST"));
 	assert_int_equal(kube_open(NULL, &said, &kube, &diag), ERR_INVAL);
 }
 

@@ -489,7 +489,7 @@ begin_pool(struct world *world, unsigned n)
 	    "printf '{\"replicas\":%s}' $(cat $0/pool)");
 	world->config.observe_ms = 100;
 	world_close(world);
-	IGNORED(file_write_atomic(arena_printf(world->arena, "%s/pool",
+	IGNORE_RESULT(file_write_atomic(arena_printf(world->arena, "%s/pool",
 	    world->config.directory), n == 7 ? "7" : "2", 1, NULL));
 	world_open(world);
 }

@@ -22,7 +22,7 @@ on_reply(void *owner, const struct http_reply *reply)
 
 	assert_int_equal(reply->e, OK);
 	scene->status = reply->status;
-	IGNORED(snprintf(scene->body, sizeof(scene->body), STR_FMT,
+	IGNORE_RESULT(snprintf(scene->body, sizeof(scene->body), STR_FMT,
 	    STR_ARG(reply->body)));
 }
 
@@ -40,7 +40,7 @@ ask(struct scene *scene, const char *method, const char *path, const char *body)
 		.body = str_from_c(body), .fn = on_reply, .owner = scene };
 	struct diag diag = { 0 };
 
-	IGNORED(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s",
+	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s",
 	    http_server_port(scene->world.agent.http), path));
 	scene->status = 0;
 	assert_int_equal(http_call(scene->client, &what, NULL, &diag), OK);

@@ -59,7 +59,7 @@ begin(struct scene *scene, const char *policy, const char *circuit)
 	*scene = (struct scene){ 0 };
 	world_start(world, 1);
 	scene->sha256 = world_bundle(world, policy);
-	IGNORED(world_directory(world) == NULL);
+	IGNORE_RESULT(world_directory(world));
 	world->config.http_address = "127.0.0.1:0";
 	world->revision = 5;
 	world->rows = rows_of(scene, scene->sha256, circuit);
@@ -82,7 +82,7 @@ on_reply(void *owner, const struct http_reply *reply)
 
 	assert_int_equal(reply->e, OK);
 	scene->status = reply->status;
-	IGNORED(snprintf(scene->body, sizeof(scene->body), STR_FMT,
+	IGNORE_RESULT(snprintf(scene->body, sizeof(scene->body), STR_FMT,
 	    STR_ARG(reply->body)));
 }
 
@@ -100,7 +100,7 @@ post(struct scene *scene, const char *name, const char *body)
 		.body = str_from_c(body), .fn = on_reply, .owner = scene };
 	struct diag diag = { 0 };
 
-	IGNORED(snprintf(url, sizeof(url), "http://127.0.0.1:%u/v1/circuits/"
+	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u/v1/circuits/"
 	    "%s/check", http_server_port(scene->world.agent.http), name));
 	scene->status = 0;
 	assert_int_equal(http_call(scene->client, &ask, NULL, &diag), OK);

@@ -107,7 +107,7 @@ what_is_in_shadow_denies_nothing(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(states); i++) {
 		char text[128];
 
-		IGNORED(snprintf(text, sizeof(text), "\"state\":\"%s\","
+		IGNORE_RESULT(snprintf(text, sizeof(text), "\"state\":\"%s\","
 		    "\"spec\":{\"mode\":\"shadow\"}", states[i]));
 		begin(&world, text);
 		assert_true(check(&world, 0).allow);
@@ -284,8 +284,8 @@ who_calls_for_long_keeps_its_probe_as_long(void **state)
 	UNUSED(state);
 	begin(&world, patient);
 	flight_began(&world.agent, STR(KEY), FLIGHT_ASKED, 2, 0, 1);
-	IGNORED(flight_answered(&world.agent, STR(KEY), &generation, 1, false,
-	    S(8), S(9)) == 0);
+	IGNORE_RESULT(flight_answered(&world.agent, STR(KEY), &generation, 1, false,
+	    S(8), S(9)));
 	assert_true(check(&world, S(10)).allow);
 	assert_false(check(&world, S(21)).allow);
 	assert_true(check(&world, S(23)).allow);
@@ -393,7 +393,7 @@ is_let(struct world *world, unsigned caller)
 	struct gate_answer answer;
 	char name[16];
 
-	IGNORED(snprintf(name, sizeof(name), "user-%u", caller));
+	IGNORE_RESULT(snprintf(name, sizeof(name), "user-%u", caller));
 	assert_true(gate_check(&world->agent, STR(KEY), str_from_c(name),
 	    S(100), &answer));
 	return answer.allow;
@@ -480,9 +480,9 @@ it_does_not_matter_which_outcomes_come_first(void **state)
 			for (int k = 0; k < 2; k++) {
 				bool failed = k != failed_first;
 
-				IGNORED(gate_settle(&world.agent, STR(KEY), 3,
+				IGNORE_RESULT(gate_settle(&world.agent, STR(KEY), 3,
 				    failed ? 12 : 8, failed, S(20),
-				    &stale) == 0);
+				    &stale));
 			}
 		}
 		told(&world, 1, 2);

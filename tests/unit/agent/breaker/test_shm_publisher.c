@@ -63,7 +63,7 @@ check(struct rig *rig)
 {
 	struct regent_circuit_answer answer;
 
-	IGNORED(regent_circuit_check(rig->circuit, &answer));
+	IGNORE_RESULT(regent_circuit_check(rig->circuit, &answer));
 	return answer;
 }
 

@@ -224,7 +224,7 @@ count(struct world *world, const char *key, const char *as,
 	size_t logs;
 	uint64_t n = 0;
 
-	IGNORED(read_told(&entry, told).over);
+	IGNORE_RESULT(read_told(&entry, told).over);
 	logs = proto_begin(&message, 2);
 	proto_add_bytes(&message, 1, buf_str(&entry));
 	proto_end(&message, logs);

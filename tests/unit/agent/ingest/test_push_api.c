@@ -72,7 +72,7 @@ a_target_reports_under_its_service(void **state)
 
 	UNUSED(state);
 	begin(&world);
-	IGNORED(post(&world, "{\"outcomes\":[{\"target\":\"" TARGET "\","
+	IGNORE_RESULT(post(&world, "{\"outcomes\":[{\"target\":\"" TARGET "\","
 	    "\"ok\":true}]}").len);
 	bucket = closed(&world).items[0];
 	assert_true(str_eq_c(wire_str_or(bucket, "key", STR("")),
@@ -143,17 +143,17 @@ probes_are_known_without_their_generation(void **state)
 	    "\"value\":{\"state\":\"half_open\",\"mode\":\"auto\","
 	    "\"generation\":4,\"permits\":{\"agents\":{\"a1\":9}}}}]");
 	/* Nobody was let through yet. */
-	IGNORED(post(&world, MANY(ENDED("\"ok\":true"))).len);
+	IGNORE_RESULT(post(&world, MANY(ENDED("\"ok\":true"))).len);
 	for (int i = 0; i < 5; i++)
 		probe(&world);
 	/* It began before them; never made, a health check, given up: no
 	 * probes, and their permits are free. */
-	IGNORED(post(&world, MANY(
+	IGNORE_RESULT(post(&world, MANY(
 	    ENDED("\"ok\":false,\"duration_ms\":5000") ","
 	    ENDED("\"rejected\":true,\"generation\":4") ","
 	    ENDED("\"health\":true,\"ok\":true,\"generation\":4") ","
 	    ENDED("\"neutral\":true"))).len);
-	IGNORED(post(&world, MANY(
+	IGNORE_RESULT(post(&world, MANY(
 	    ENDED("\"ok\":true,\"duration_ms\":50") ","
 	    ENDED("\"ok\":false") "," ENDED("\"ok\":true"))).len);
 	bucket = closed(&world).items[0];

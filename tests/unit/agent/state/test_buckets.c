@@ -167,7 +167,7 @@ silence_is_reported_and_ends(void **state)
 		assert_int_equal(buckets.len, 1);
 		assert_int_equal(number(buckets.items[0], "start"), now - 1);
 	}
-	IGNORED(outcomes_close(outcomes, arena, 701).len);
+	IGNORE_RESULT(outcomes_close(outcomes, arena, 701).len);
 	assert_int_equal(outcomes_close(outcomes, arena, 702).len, 0);
 	arena_free(arena);
 	outcomes_free(outcomes);
@@ -216,7 +216,7 @@ a_clock_that_is_set_back_stops_nothing(void **state)
 	UNUSED(state);
 	add(outcomes, (struct outcome){ .duration_ms = 1 }, 5000);
 	add(outcomes, (struct outcome){ .duration_ms = 1 }, 1000);
-	IGNORED(outcomes_close(outcomes, arena, 1001).len);
+	IGNORE_RESULT(outcomes_close(outcomes, arena, 1001).len);
 	add(outcomes, (struct outcome){ .duration_ms = 1 }, 1001);
 	buckets = outcomes_close(outcomes, arena, 1002);
 	assert_int_equal(buckets.len, 1);
@@ -236,7 +236,7 @@ there_is_a_most_of_keys(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < OUTCOME_KEYS_MAX + 10; i++) {
-		IGNORED(snprintf(key, sizeof(key), "key-%d", i));
+		IGNORE_RESULT(snprintf(key, sizeof(key), "key-%d", i));
 		taken += outcomes_add(outcomes, str_from_c(key), &outcome, 1);
 	}
 	assert_int_equal(taken, OUTCOME_KEYS_MAX);

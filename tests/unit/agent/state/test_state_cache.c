@@ -322,11 +322,11 @@ told_by(struct kept *kept, uint64_t revision, const char *changes)
 	assert_int_equal(copy_publish(kept->copy, 2, revision - 1, revision,
 	    json(kept, changes), NULL), COPY_TAKEN);
 	assert_true(dup2(standard, STDERR_FILENO) >= 0);
-	IGNORED(close(standard));
+	IGNORE_RESULT(close(standard));
 	rewind(log);
 	while (fgets(line, sizeof(line), log) != NULL)
 		n += strstr(line, "reach neither") != NULL;
-	IGNORED(fclose(log));
+	IGNORE_RESULT(fclose(log));
 	return n;
 }
 

@@ -99,7 +99,7 @@ what_is_written_has_the_names_by_which_it_is_read(void **state)
 	struct value row = ROW_WRITE(arena, circuit,
 	    .state = row_word_value(ROW_WORDS_state, ROW_OPEN),
 	    .opens = value_int(0), .reason = VALUE_UNDEF,
-	    .hold = ROW_WRITE(arena, hold, .by = value_string(STR("ann"))));
+	    .hold = ROW_WRITE(arena, override, .by = value_string(STR("ann"))));
 	struct row_circuit c;
 
 	UNUSED(state);

@@ -203,7 +203,7 @@ ask_in_processes(struct crowd *crowd)
 			    0)
 				_exit(1);
 		for (k = 0; k < CROWD; k++)
-			IGNORED(pthread_join(threads[k], NULL) != 0);
+			IGNORE_RESULT(pthread_join(threads[k], NULL));
 		_exit(0);
 	}
 }

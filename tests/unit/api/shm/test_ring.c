@@ -19,8 +19,8 @@ map_ring(const struct world *world, int *ret_fd)
 	struct circuit_ring_map *map;
 	char path[128];
 
-	IGNORED(snprintf(path, sizeof(path), "%s/ring.%u", world->dir,
-	    geteuid()) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", world->dir,
+	    geteuid()));
 	*ret_fd = open(path, O_RDWR | O_CLOEXEC);
 	assert_true(*ret_fd >= 0);
 	map = mmap(NULL, sizeof(*map), PROT_READ | PROT_WRITE, MAP_SHARED,
@@ -327,8 +327,8 @@ a_lease_on_a_ring_holds_nobody_up(void **state)
 	assert_true(signal(SIGIO, SIG_IGN) != SIG_ERR);
 	world_begin(&world, "");
 	circuit_ring_close(world.ring);
-	IGNORED(snprintf(path, sizeof(path), "%s/ring.%u", world.dir,
-	    geteuid()) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", world.dir,
+	    geteuid()));
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(fstat(fd, &before), 0);
 	if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0)
@@ -358,8 +358,8 @@ report_many(const struct world *world, unsigned seed, unsigned n)
 
 	rng_seed(&rng, seed);
 	for (i = 0; i < n; i++) {
-		IGNORED(!regent_circuit_check(circuit, &answer));
-		IGNORED(!regent_circuit_report(circuit, &answer,
+		IGNORE_RESULT(!regent_circuit_check(circuit, &answer));
+		IGNORE_RESULT(!regent_circuit_report(circuit, &answer,
 		    i % 100 == 0 ? REGENT_CALL_FAILED : REGENT_CALL_OK,
 		    (int64_t)(1000000 + rng_below(&rng, 9000000))));
 	}
@@ -415,8 +415,7 @@ nothing_is_lost_or_counted_twice(void **state)
 					_exit(1);
 			}
 			for (k = 0; k < CROWD; k++) {
-				IGNORED(pthread_join(workers[k].thread, NULL) !=
-				    0);
+				IGNORE_RESULT(pthread_join(workers[k].thread, NULL));
 				dropped[i] += workers[k].dropped;
 			}
 			_exit(0);
@@ -465,8 +464,8 @@ a_writer_that_is_killed_leaves_nothing_stuck(void **state)
 			struct regent_circuit_answer answer;
 
 			for (;;) {
-				IGNORED(regent_circuit_check(circuit, &answer));
-				IGNORED(regent_circuit_report(circuit, &answer,
+				IGNORE_RESULT(regent_circuit_check(circuit, &answer));
+				IGNORE_RESULT(regent_circuit_report(circuit, &answer,
 				    0, 1000 << (*made % 20)));
 				++*(volatile uint64_t *)made;
 			}
@@ -499,7 +498,7 @@ an_agent_that_is_killed_leaves_nothing_stuck(void **state)
 
 		assert_true(pid >= 0);
 		while (pid == 0)
-			IGNORED(!world_drain(&world));
+			IGNORE_RESULT(!world_drain(&world));
 		assert_int_equal(report_many(&world, round, 2000 + 131 * round),
 		    0);
 		assert_int_equal(kill(pid, SIGKILL), 0);

@@ -236,7 +236,7 @@ an_agent_that_comes_later_is_noticed(void **state)
 
 	UNUSED(state);
 	world_begin(&world, "");
-	IGNORED(snprintf(dir, sizeof(dir), "%s/later", world.dir) < 0);
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/later", world.dir));
 	assert_int_equal(regent_circuit_open(dir, "payments", &circuit), 0);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_UNKNOWN);
 	assert_int_equal(circuit_table_open(dir, "", &table, NULL), OK);
@@ -299,10 +299,10 @@ files_that_were_removed_and_made_again_are_found(void **state)
 	UNUSED(state);
 	world_begin(&world, "");
 	circuit = world_open(&world, KEY);
-	IGNORED(snprintf(path, sizeof(path), "%s/table", world.dir) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", world.dir));
 	assert_int_equal(unlink(path), 0);
-	IGNORED(snprintf(path, sizeof(path), "%s/ring.%u", world.dir,
-	    geteuid()) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", world.dir,
+	    geteuid()));
 	assert_int_equal(unlink(path), 0);
 	world_restart(&world, "");
 	world_tell(&world, CIRCUIT_CLOSED, 1);
@@ -313,7 +313,7 @@ files_that_were_removed_and_made_again_are_found(void **state)
 		usleep(10000);
 		for (k = 0; k < 200; k++)
 			answer = check(circuit);
-		IGNORED(regent_circuit_report(circuit, &answer, 0, 1));
+		IGNORE_RESULT(regent_circuit_report(circuit, &answer, 0, 1));
 		assert_true(world_drain(&world));
 	}
 	assert_int_equal(world.calls, 1);
@@ -335,7 +335,7 @@ a_table_that_is_damaged_or_gone_is_made_again(void **state)
 
 	UNUSED(state);
 	world_begin(&world, "");
-	IGNORED(snprintf(path, sizeof(path), "%s/table", world.dir) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", world.dir));
 	assert_false(circuit_table_mend(world.table, &diag));
 	for (how = 0; how < 2; how++) {
 		assert_int_equal(how == 0 ? truncate(path, 0) : unlink(path),
@@ -379,7 +379,7 @@ mode_of(const struct world *world, const char *name)
 	char path[128];
 	struct stat st;
 
-	IGNORED(snprintf(path, sizeof(path), "%s/%s", world->dir, name) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/%s", world->dir, name));
 	assert_int_equal(stat(path, &st), 0);
 	assert_int_equal(st.st_uid, geteuid());
 	return st.st_mode & 07777;
@@ -393,7 +393,7 @@ all_may_read_the_table_and_nobody_else_the_ring(void **state)
 
 	UNUSED(state);
 	world_begin(&world, "");
-	IGNORED(snprintf(ring, sizeof(ring), "ring.%u", geteuid()) < 0);
+	IGNORE_RESULT(snprintf(ring, sizeof(ring), "ring.%u", geteuid()));
 	assert_int_equal(mode_of(&world, "table"), 0644);
 	assert_int_equal(mode_of(&world, ring), 0600);
 	assert_int_equal(mode_of(&world, "lock"), 0600);
@@ -410,14 +410,14 @@ a_new_directory_is_for_all_to_enter(void **state)
 
 	UNUSED(state);
 	world_begin(&world, "");
-	IGNORED(snprintf(dir, sizeof(dir), "%s/a/b", world.dir) < 0);
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/a/b", world.dir));
 	assert_int_equal(circuit_table_open(dir, "", &table, NULL), OK);
 	assert_int_equal(mode_of(&world, "a"), 0755);
 	assert_int_equal(mode_of(&world, "a/b"), 0755);
 	assert_int_equal(mode_of(&world, "a/b/table"), 0644);
 	circuit_table_close(table);
 	world_end(&world);
-	IGNORED(umask(before) != 077);
+	IGNORE_RESULT(umask(before));
 }
 
 static void
@@ -443,7 +443,7 @@ a_damaged_table_is_replaced(void **state)
 
 	UNUSED(state);
 	world_begin(&world, "");
-	IGNORED(snprintf(path, sizeof(path), "%s/table", world.dir) < 0);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", world.dir));
 	circuit_table_close(world.table);
 	assert_int_equal(truncate(path, 1000), 0);
 	assert_int_equal(circuit_table_open(world.dir, "", &world.table, NULL),
@@ -470,7 +470,7 @@ a_full_table_says_so_and_makes_room_again(void **state)
 	world_begin(&world, "");
 	circuit_table_begin(world.table);
 	for (i = 0; i < CIRCUIT_SLOTS_MAX - 1; i++) {
-		IGNORED(snprintf(name, sizeof(name), "eu/a/circuit/%u", i) < 0);
+		IGNORE_RESULT(snprintf(name, sizeof(name), "eu/a/circuit/%u", i));
 		assert_true(circuit_table_put(world.table, str_from_c(name),
 		    &world.entry));
 	}
@@ -502,8 +502,8 @@ read_on(void *data)
 
 	while (!atomic_load(&reader->stop)) {
 		regent_circuit_look(reader->circuit, &status);
-		IGNORED(snprintf(due, sizeof(due), "{\"n\":%llu}",
-		    (unsigned long long)status.generation) < 0);
+		IGNORE_RESULT(snprintf(due, sizeof(due), "{\"n\":%llu}",
+		    (unsigned long long)status.generation));
 		if (status.permits != status.generation * 7 ||
 		    strcmp(status.settings, due) != 0)
 			atomic_store(&reader->torn, true);
@@ -524,8 +524,8 @@ a_circuit_is_read_before_a_change_or_after_it(void **state)
 	world_begin(&world, "");
 	reader.circuit = world_open(&world, KEY);
 	for (i = 1; i <= 20000; i++) {
-		IGNORED(snprintf(text, sizeof(text), "{\"n\":%llu}",
-		    (unsigned long long)i) < 0);
+		IGNORE_RESULT(snprintf(text, sizeof(text), "{\"n\":%llu}",
+		    (unsigned long long)i));
 		world.entry.permits = (uint32_t)(7 * i);
 		world.entry.settings = str_from_c(text);
 		world_tell(&world, (unsigned)i % 3, i);

@@ -294,9 +294,9 @@ tell(struct live *live, const char *row)
 static void
 commit(struct live *live, const struct pipeline_result *result)
 {
-	struct row_made made;
+	struct row_proposed_decision made;
 
-	row_made_read(result->row, &made);
+	row_proposed_decision_read(result->row, &made);
 	if (made.known && !made.quiet) {
 		tell(live,
 		    arena_printf(live->arena,

@@ -19,7 +19,7 @@ begin(bool leads)
 	    json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	does(m.f, STATE_REGISTER_AGENT,
 	    json(m.f, "{\"agent\":\"n2\",\"region\":\"eu\"}"));
-	IGNORED(map_put(&feed.heard, STR("n2"), &feed) != NULL);
+	IGNORE_RESULT(map_put(&feed.heard, STR("n2"), &feed));
 	forget_open(&m.c);
 }
 
@@ -74,8 +74,8 @@ who_lives_hides_nobody_who_is_gone(void **state)
 		    "{\"agent\":\"a%d\",\"region\":\"eu\"}", i);
 
 		does(m.f, STATE_REGISTER_AGENT, args);
-		IGNORED(map_put(&feed.heard, str_from_c(arena_printf(m.f->arena,
-		    "a%d", i)), &feed) != NULL);
+		IGNORE_RESULT(map_put(&feed.heard, str_from_c(arena_printf(m.f->arena,
+		    "a%d", i)), &feed));
 	}
 	for (int i = 0; i < 7; i++) {
 		ring();

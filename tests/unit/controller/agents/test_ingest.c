@@ -41,7 +41,7 @@ close_world(void **state)
 	heard_expire(&w->feed, INT64_MAX);
 	owns_expire(&w->feed, INT64_MAX);
 	reports_close(&w->feed);
-	IGNORED(uv_run(&w->c.loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&w->c.loop, UV_RUN_DEFAULT));
 	assert_int_equal(uv_loop_close(&w->c.loop), 0);
 	map_fini(&w->feed.heard);
 	map_fini(&w->feed.owned);
@@ -97,7 +97,7 @@ reports(struct world *w, const char *result)
 static void
 let_go_on(struct world *w)
 {
-	IGNORED(uv_run(&w->c.loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&w->c.loop, UV_RUN_DEFAULT));
 	assert_null(w->feed.late);
 	assert_int_equal(w->feed.late_bytes, 0);
 }

@@ -83,8 +83,8 @@ propose(struct play *p, struct member *member, const struct lessor_grant *grant)
 	p->n_pending++;
 	*g = (struct grant){ .member = member, .due_ns = up_to(p, 400),
 		.epoch = member->lessor.epoch, .hold_ms = grant->hold_ms };
-	IGNORED(snprintf(g->agent, sizeof(g->agent), "%s",
-	    grant->lessee->agent) < 0);
+	IGNORE_RESULT(snprintf(g->agent, sizeof(g->agent), "%s",
+	    grant->lessee->agent));
 	for (size_t i = 0; i < TARGETS; i++)
 		if (str_eq_c(p->rows[i].key, grant->leased->key))
 			g->row = &p->rows[i];

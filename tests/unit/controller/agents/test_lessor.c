@@ -622,7 +622,7 @@ agents_beyond_the_limit_are_not_remembered(void **state)
 	char name[16];
 
 	for (int i = 0; i < LESSOR_AGENTS_MAX; i++) {
-		IGNORED(snprintf(name, sizeof(name), "a%d", i) < 0);
+		IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", i));
 		assert_non_null(lessor_agent(&w->lessor, str_from_c(name)));
 	}
 	assert_null(lessor_agent(&w->lessor, STR("one more")));

@@ -63,7 +63,7 @@ who_is_silent_is_forgotten(void **state)
 {
 	struct world *w = *state;
 
-	IGNORED(heard_of(&w->feed, STR("a"), S(100)) == NULL);
+	IGNORE_RESULT(heard_of(&w->feed, STR("a"), S(100)));
 	heard_expire(&w->feed, S(100) + AGENT_GONE_MS * NS_PER_MS);
 	assert_int_equal(w->feed.heard.n, 1);
 	heard_expire(&w->feed, S(100) + AGENT_GONE_MS * NS_PER_MS + 1);
@@ -94,7 +94,7 @@ there_is_always_room_for_who_speaks_now(void **state)
 	char name[16];
 
 	for (int i = 0; i < HEARD_MAX + 100; i++) {
-		IGNORED(snprintf(name, sizeof(name), "a%d", i) < 0);
+		IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", i));
 		assert_string_equal(heard_of(&w->feed, str_from_c(name),
 		    S(100))->agent, name);
 		assert_true(w->feed.heard.n <= HEARD_MAX);

@@ -276,9 +276,9 @@ what_was_said_is_not_heard_again(void **state)
 
 	UNUSED(state);
 	write_bye(&message, "n1");
-	IGNORED(seal_ask(seal, buf_str(&message), &sealed) == 0);
+	IGNORE_RESULT(seal_ask(seal, buf_str(&message), &sealed));
 	assert_int_equal(seal_kind_of(asks(buf_str(&sealed))), SEAL_MESSAGE);
-	IGNORED(asks(buf_str(&sealed)).len);
+	IGNORE_RESULT(asks(buf_str(&sealed)).len);
 	assert_int_equal(refused(), SEAL_REPEATED);
 	assert_int_equal(w.heard, 1);
 	buf_fini(&message);
@@ -295,9 +295,9 @@ without_a_session_nothing_is_heard(void **state)
 
 	UNUSED(state);
 	write_bye(&message, "n1");
-	IGNORED(asks(buf_str(&message)).len); /* as it is */
+	IGNORE_RESULT(asks(buf_str(&message)).len); /* as it is */
 	assert_int_equal(refused(), SEAL_UNKNOWN);
-	IGNORED(asks(STR("")).len);
+	IGNORE_RESULT(asks(STR("")).len);
 	assert_int_equal(refused(), SEAL_UNKNOWN);
 	sessions_close(&w.feed); /* the member has a new certificate */
 	assert_false(says(seal, &message));
@@ -343,7 +343,7 @@ refuses(const struct pki *pki, enum seal_why why)
 	struct buf hello = { 0 };
 
 	seal_free(seal_new(pki, &hello));
-	IGNORED(asks(buf_str(&hello)).len);
+	IGNORE_RESULT(asks(buf_str(&hello)).len);
 	assert_int_equal(refused(), why);
 	assert_int_equal(w.feed.sessions.n, 0);
 	buf_fini(&hello);
@@ -362,7 +362,7 @@ only_agents_are_greeted_and_not_too_many_at_once(void **state)
 	refuses(late, SEAL_STRANGER);
 	seal_free(seal_new(w.agent, &hello));
 	hello.data[1]++; /* the protocol's version */
-	IGNORED(asks(buf_str(&hello)).len);
+	IGNORE_RESULT(asks(buf_str(&hello)).len);
 	assert_int_equal(refused(), SEAL_VERSION);
 	w.feed.hellos = 1000; /* in this second */
 	refuses(w.agent, SEAL_BUSY);

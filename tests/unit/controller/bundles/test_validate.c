@@ -387,7 +387,7 @@ stop_child(void *data)
 			*pid = 0;
 		fclose(file);
 	}
-	IGNORED(kill(*pid, SIGSTOP) != 0);
+	IGNORE_RESULT(kill(*pid, SIGSTOP));
 	return NULL;
 }
 

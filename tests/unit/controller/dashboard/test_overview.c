@@ -297,7 +297,7 @@ a_person_sees_the_own_regions(void **state)
 	tick_target(FAR, 4, "", true);
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\"}"));
 	m.ruled = true;
-	IGNORED(ask("board now", "{}").len);
+	IGNORE_RESULT(ask("board now", "{}").len);
 	answered(ERR_DENIED, "has none");
 	assert_int_equal(m.n_log, 0); /* who only looks is not in the audit */
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
@@ -310,9 +310,9 @@ a_person_sees_the_own_regions(void **state)
 	assert_int_equal(at(v, "marks").len, 1);
 	v = ask("board objects", "{}");
 	assert_int_equal(at(v, "objects").len, 1);
-	IGNORED(ask("board history", "{\"key\":\"" WEB "\"}").len);
+	IGNORE_RESULT(ask("board history", "{\"key\":\"" WEB "\"}").len);
 	answered(ERR_DENIED, "region eu");
-	IGNORED(ask("board history", "{\"key\":\"" FAR "\"}").len);
+	IGNORE_RESULT(ask("board history", "{\"key\":\"" FAR "\"}").len);
 	answered(OK, NULL);
 }
 
@@ -398,12 +398,12 @@ a_history_has_as_many_points_as_are_asked_for(void **state)
 	assert_int_equal(at(v, "known").i, tick_s - 10);
 	v = ask("board history", "{\"key\":\"" FAR "\"}");
 	is(v, "limits", "{\"min\":1}");
-	IGNORED(ask("board history", "{\"key\":\"" WEB "\",\"begin\":9,"
+	IGNORE_RESULT(ask("board history", "{\"key\":\"" WEB "\",\"begin\":9,"
 	    "\"end\":8}").len);
 	answered(ERR_INVAL, "ends before");
-	IGNORED(ask("board history", "{\"key\":\"eu/a/b/c\"}").len);
+	IGNORE_RESULT(ask("board history", "{\"key\":\"eu/a/b/c\"}").len);
 	answered(ERR_NOTFOUND, "there is no target or circuit eu/a/b/c");
-	IGNORED(ask("board history", "{}").len);
+	IGNORE_RESULT(ask("board history", "{}").len);
 	answered(ERR_INVAL, "key");
 }
 
@@ -504,11 +504,11 @@ a_bundle_that_cannot_be_read_is_told(void **state)
 {
 	UNUSED(state);
 	push(m.f, "eu", 'a', true);
-	IGNORED(ask("board files", "{\"region\":\"eu\",\"version\":1}").len);
+	IGNORE_RESULT(ask("board files", "{\"region\":\"eu\",\"version\":1}").len);
 	work();
 	assert_int_equal(m.answer.n, 1);
 	assert_int_not_equal(m.answer.code, OK);
-	IGNORED(ask("board files", "{\"region\":\"eu\",\"version\":9}").len);
+	IGNORE_RESULT(ask("board files", "{\"region\":\"eu\",\"version\":9}").len);
 	answered(ERR_NOTFOUND, "eu/9");
 }
 
@@ -522,7 +522,7 @@ agents_are_counted_by_version_and_region(void **state)
 		does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"a%d\","
 		    "\"region\":\"%s\",\"program\":\"regent-agent 1\"}", i,
 		    i == 2 ? "us" : "eu"));
-	IGNORED(ask("board agents", "{}").len);
+	IGNORE_RESULT(ask("board agents", "{}").len);
 	work();
 	answered(OK, NULL);
 	v = m.answer.result;

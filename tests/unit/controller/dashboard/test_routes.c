@@ -205,7 +205,7 @@ ann_is(const char *role, const char *region)
 {
 	http.who = (struct http_who){ .certified = true,
 		.identity.kind = PKI_OPERATOR };
-	IGNORED(snprintf(http.who.identity.name,
+	IGNORE_RESULT(snprintf(http.who.identity.name,
 	    sizeof(http.who.identity.name), "ann"));
 	if (role != NULL)
 		does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"ann\","

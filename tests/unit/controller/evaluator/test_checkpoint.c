@@ -49,9 +49,9 @@ told(int64_t tick_s, const char *external)
 	const char *kept;
 
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct row_minute row;
+		struct row_checkpoint row;
 
-		row_minute_read(rows.items[i], &row);
+		row_checkpoint_read(rows.items[i], &row);
 		buf_printf(&text, STR_FMT " %u%s ", STR_ARG(row.region),
 		    row.observed.len, row.whole ? "!" : "");
 	}
@@ -98,7 +98,7 @@ many_targets_are_several_rows(void **state)
 	const struct minutes_region region = { "eu", 1, "" };
 	struct minutes_target *targets = arena_array(arena, N,
 	    sizeof(*targets));
-	struct row_minute row;
+	struct row_checkpoint row;
 	struct value rows;
 	uint32_t n = 0;
 
@@ -113,7 +113,7 @@ many_targets_are_several_rows(void **state)
 	    arena);
 	assert_int_equal(rows.len, 3);
 	for (uint32_t i = 0; i < rows.len; i++) {
-		row_minute_read(rows.items[i], &row);
+		row_checkpoint_read(rows.items[i], &row);
 		assert_true(row.whole);
 		n += row.observed.len;
 	}

@@ -23,7 +23,7 @@ tick(struct share *share, int64_t took_ns, int64_t now_ns)
 		if (!share_allows(share, number, key, now_ns))
 			continue;
 		decided[n++] = keys[i];
-		IGNORED(share_spend(share, key, took_ns, now_ns));
+		IGNORE_RESULT(share_spend(share, key, took_ns, now_ns));
 	}
 	decided[n] = '\0';
 	return decided;

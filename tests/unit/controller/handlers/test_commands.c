@@ -113,9 +113,9 @@ keys(void)
 	answered(OK, NULL);
 	assert_int_equal(rows.tag, VALUE_ARRAY);
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct row_named row;
+		struct row_object_ref row;
 
-		row_named_read(rows.items[i], &row);
+		row_object_ref_read(rows.items[i], &row);
 		all = arena_printf(m.f->arena, "%s" STR_FMT " ", all,
 		    STR_ARG(row.key.len != 0 ? row.key : row.region));
 	}

@@ -36,7 +36,7 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret)
 static int
 begin(void **state)
 {
-	IGNORED(member_open(state) != 0);
+	IGNORE_RESULT(member_open(state));
 	strcpy(dir, "/tmp/regent-past-XXXXXX");
 	assert_non_null(mkdtemp(dir));
 	config = (struct controller_config){ .directory = dir,
@@ -147,7 +147,7 @@ what_entries_decide_is_told(void **state)
 static void
 a_decision_is_kept_with_what_it_was_made_of(void **state)
 {
-	struct row_past past;
+	struct row_history_entry past;
 	struct row_target was;
 	struct row_tape tape;
 
@@ -159,9 +159,9 @@ a_decision_is_kept_with_what_it_was_made_of(void **state)
 	work();
 	answered(OK, NULL);
 	assert_int_equal(m.answer.result.len, 2);
-	row_past_read(m.answer.result.items[0], &past);
+	row_history_entry_read(m.answer.result.items[0], &past);
 	assert_false(value_defined(past.tape));
-	row_past_read(m.answer.result.items[1], &past);
+	row_history_entry_read(m.answer.result.items[1], &past);
 	row_target_read(past.was, &was);
 	row_tape_read(past.tape, &tape);
 	assert_int_equal(was.desired, 2);
@@ -209,7 +209,7 @@ minutes_are_kept_in_their_order(void **state)
 	struct history_reader *reader;
 	struct history_record record;
 	struct value body;
-	struct row_minute minute;
+	struct row_checkpoint minute;
 
 	UNUSED(state);
 	start();
@@ -230,7 +230,7 @@ minutes_are_kept_in_their_order(void **state)
 	assert_int_equal(value_from_msgpack(m.f->arena, record.body,
 			     &msgpack_limits_default, &body, NULL),
 	    OK);
-	row_minute_read(body, &minute);
+	row_checkpoint_read(body, &minute);
 	assert_int_equal(minute.tick, 20);
 	assert_true(history_next(reader, &record));
 	assert_false(history_next(reader, &record));

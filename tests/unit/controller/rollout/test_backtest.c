@@ -170,14 +170,14 @@ static void
 what_comes_to_the_same_goes_on_to_the_shadow(void **state)
 {
 	struct row_rollout going;
-	struct row_passed passed;
+	struct row_rollout_step passed;
 
 	UNUSED(state);
 	there_is_a_past_of(PAST_S);
 	going = replayed("input.metrics.request_rate + 0");
 	assert_int_equal(going.course, ROW_GOING);
 	assert_int_equal(going.step, ROW_STEP_SHADOW);
-	row_passed_read(going.passed.items[0], &passed);
+	row_rollout_step_read(going.passed.items[0], &passed);
 	assert_true(passed.compared.targets > 50);
 	assert_int_equal(passed.compared.differ, 0);
 }

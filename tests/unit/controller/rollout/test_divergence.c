@@ -19,10 +19,10 @@ assert_json(struct value value, const char *due)
 
 /* The version has 3 replicas instead of 5 in the second hour, and another member leads at
  * each hundredth tick. */
-static struct row_compared
+static struct row_rollout_comparison
 live(struct arena *arena, uint64_t seconds)
 {
-	struct row_compared compared = { 0 };
+	struct row_rollout_comparison compared = { 0 };
 	struct diary diary = { 0 };
 
 	for (uint64_t s = 0; s < seconds; s += TICK_S) {
@@ -41,7 +41,7 @@ static void
 periods_grow_and_lose_no_tick(void **state)
 {
 	struct arena *arena = arena_new();
-	struct row_compared compared = live(arena, 48 * 60);
+	struct row_rollout_comparison compared = live(arena, 48 * 60);
 
 	UNUSED(state);
 	assert_int_equal(compared.periods.len, 48);
@@ -65,7 +65,7 @@ static void
 after_two_days_the_oldest_hour_goes(void **state)
 {
 	struct arena *arena = arena_new();
-	struct row_compared compared = live(arena, 49 * HOUR_S);
+	struct row_rollout_comparison compared = live(arena, 49 * HOUR_S);
 
 	UNUSED(state);
 	assert_int_equal(compared.periods.len, DIARY_PERIODS_MAX);
@@ -78,7 +78,7 @@ static void
 circuits_are_named_first_and_then_who_differs_most_often(void **state)
 {
 	struct arena *arena = arena_new();
-	struct row_compared compared = { 0 };
+	struct row_rollout_comparison compared = { 0 };
 	struct diary diary = { 0 };
 
 	UNUSED(state);

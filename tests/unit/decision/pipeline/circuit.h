@@ -38,7 +38,7 @@ second(struct world *w, unsigned n_agents, uint64_t requests, uint64_t errors)
 	unsigned i;
 
 	for (i = 0; i < n_agents; i++) {
-		IGNORED(snprintf(name, sizeof(name), "a%u", i) < 0);
+		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
 		world_report(w, name, &(struct signal_bucket){
 		    .key = STR(KEY), .start_s = world_now(w) - 1,
 		    .sums = { .requests = requests, .errors = errors } });
@@ -55,7 +55,7 @@ probing_second(struct world *w, unsigned n_agents, uint64_t ok, uint64_t failed)
 	unsigned i;
 
 	for (i = 0; i < n_agents; i++) {
-		IGNORED(snprintf(name, sizeof(name), "a%u", i) < 0);
+		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
 		world_report(w, name, &(struct signal_bucket){
 		    .key = STR(KEY), .start_s = world_now(w) - 1,
 		    .sums = { .requests = ok + failed, .errors = failed,

@@ -185,8 +185,8 @@ world_again(struct world *w, enum row_object kind)
 		return;
 	tape = pipeline_tape(&w->tick, (struct fleet *)(uintptr_t)w->tick.fleet,
 	    kind, w->row, &w->observed, w->arena);
-	value_to_msgpack(row_write(&row_past_table, w->arena,
-			     &(struct row_past_values){
+	value_to_msgpack(row_write(&row_history_entry_table, w->arena,
+			     &(struct row_history_entry_values){
 				 .decision = w->result.row,
 				 .was = w->row,
 				 .tape = tape }),

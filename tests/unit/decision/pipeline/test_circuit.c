@@ -118,7 +118,7 @@ one_sick_agent_of_ten_opens_nothing(void **state)
 	circuit_world(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 100; i++) {
 		for (k = 0; k < 10; k++) {
-			IGNORED(snprintf(name, sizeof(name), "a%d", k) < 0);
+			IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", k));
 			world_report(&w, name, &(struct signal_bucket){
 			    .key = STR(KEY), .start_s = world_now(&w) - 1,
 			    .sums = { .requests = k == 0 ? 1000 : 10,

@@ -133,7 +133,7 @@ report_second(struct loop *l, int64_t second, double rate, bool broken)
 				.epoch = 1, .seq = l->seq[at],
 				.buckets = pairs[at].buckets, .n_buckets = 2 };
 
-			IGNORED(snprintf(name, sizeof(name), "a%u", at) < 0);
+			IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", at));
 			report.agent = str_from_c(name);
 			assert_int_equal(fleet_add(l->fleets[i], &report,
 			    second + 1), SIGNAL_TAKEN);

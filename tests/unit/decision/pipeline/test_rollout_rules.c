@@ -45,7 +45,7 @@ who_only_looks_on_decides_nothing(void **state)
 	w.tick.beside = &beside;
 	pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
 	assert_non_null(w.result.contested); /* all that is said of it */
-	watched = ROW_REWRITE(w.arena, w.result.row, made,
+	watched = ROW_REWRITE(w.arena, w.result.row, proposed_decision,
 	    .status = ROW_REWRITE(w.arena, world_get(w.result.row, "status"),
 		status, .contested = VALUE_NIL));
 	assert_true(value_eq(alone, watched));
@@ -129,7 +129,7 @@ a_circuit_that_lets_a_share_through_counts_as_opened(void **state)
 {
 	const struct pipeline_result closed = { .state = ROW_CLOSED };
 	const struct pipeline_result some = { .state = ROW_HALF_OPEN };
-	struct row_compared sums = { .circuits = 0 };
+	struct row_rollout_comparison sums = { .circuits = 0 };
 
 	UNUSED(state);
 	pipeline_compare_circuit(&sums, &some, &some);

@@ -101,14 +101,14 @@ rules_of_releases_are_those_of_the_table(void **state)
 {
 	static const char *const path[] = { "properties", "release", "properties",
 		NULL };
-	struct row_release defaults;
+	struct row_rollout_rules defaults;
 	struct world w;
 	struct value rules;
 
 	UNUSED(state);
 	world_init(&w, NULL, NULL, "{}");
 	rules = value_path_c(schema_read(&w, "settings"), path);
-	row_release_read(VALUE_UNDEF, &defaults);
+	row_rollout_rules_read(VALUE_UNDEF, &defaults);
 #define COUNT(name, fallback, what) \
 	assert_int_equal(world_int(world_get(rules, #name), "default"), \
 	    defaults.name); \

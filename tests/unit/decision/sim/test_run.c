@@ -35,7 +35,7 @@ see(const struct loop_scenario *s, uint64_t seed, const char *rule)
 {
 	struct seen seen = { 0 };
 
-	IGNORED(run_of(s, (struct loop_options){ .seed = seed,
+	IGNORE_RESULT(run_of(s, (struct loop_options){ .seed = seed,
 	    .second = count_second, .step = count_step, .ctx = &seen,
 	    .rule = loop_rule_find(rule) }).good < 0);
 	return seen;

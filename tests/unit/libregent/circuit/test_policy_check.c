@@ -54,8 +54,8 @@ fake_serve(struct fake *fake, int fd)
 	memcpy(fake->request, text, sizeof(fake->request) - 1);
 	atomic_fetch_add(&fake->requests, 1);
 	if (fake->answer != NULL)
-		IGNORED(file_write_all(fd, fake->answer, strlen(fake->answer),
-		    NULL) != OK);
+		IGNORE_RESULT(file_write_all(fd, fake->answer, strlen(fake->answer),
+		    NULL));
 	return !fake->hang_up;
 }
 
@@ -72,16 +72,16 @@ fake_run(void *data)
 			continue;
 		if (ready[0].revents != 0) {
 			if (ready[1].fd >= 0)
-				IGNORED(close(ready[1].fd) != 0);
+				IGNORE_RESULT(close(ready[1].fd));
 			ready[1].fd = accept(fake->listener, NULL, NULL);
 			atomic_fetch_add(&fake->connections, 1);
 		} else if (!fake_serve(fake, ready[1].fd)) {
-			IGNORED(close(ready[1].fd) != 0);
+			IGNORE_RESULT(close(ready[1].fd));
 			ready[1].fd = -1;
 		}
 	}
 	if (ready[1].fd >= 0)
-		IGNORED(close(ready[1].fd) != 0);
+		IGNORE_RESULT(close(ready[1].fd));
 	return NULL;
 }
 
@@ -92,12 +92,12 @@ begin(struct fake *fake, const char *answer)
 
 	*fake = (struct fake){ .answer = answer };
 	world_begin(&fake->world, "");
-	IGNORED(snprintf(fake->path, sizeof(fake->path), "%s/http",
-	    fake->world.dir) < 0);
+	IGNORE_RESULT(snprintf(fake->path, sizeof(fake->path), "%s/http",
+	    fake->world.dir));
 	world_restart(&fake->world, fake->path);
 	world_tell(&fake->world, OPEN, 1);
-	IGNORED(snprintf(address.sun_path, sizeof(address.sun_path), "%.100s",
-	    fake->path) < 0);
+	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%.100s",
+	    fake->path));
 	fake->listener = socket(AF_UNIX, SOCK_STREAM, 0);
 	assert_int_equal(bind(fake->listener, (struct sockaddr *)&address,
 	    sizeof(address)), 0);
@@ -372,6 +372,6 @@ main(void)
 		cmocka_unit_test(without_a_socket_the_tables_answer_stands),
 	};
 
-	IGNORED(signal(SIGPIPE, SIG_IGN) == SIG_ERR);
+	IGNORE_RESULT(signal(SIGPIPE, SIG_IGN));
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -86,7 +86,7 @@ gather_told(void *arg, const char *source, const char *what, double value)
 			break;
 	assert_true(i < GATHER_FACTS_MAX);
 	gather->n_facts = MAX(gather->n_facts, i + 1);
-	IGNORED(snprintf(gather->facts[i].what, sizeof(gather->facts[i].what),
+	IGNORE_RESULT(snprintf(gather->facts[i].what, sizeof(gather->facts[i].what),
 	    "%s", what));
 	gather->facts[i].value = value;
 }

@@ -106,7 +106,7 @@ a_line_that_is_not_one_is_passed_over(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
-		IGNORED(snprintf(text, sizeof(text), "%s\nok 1\n", bad[i]));
+		IGNORE_RESULT(snprintf(text, sizeof(text), "%s\nok 1\n", bad[i]));
 		check(text, "bad\nuntyped ok ok{} 1\n");
 	}
 	assert_string_equal(read_all(arena, STR("m{a=\"b\0c\"} 1\n")), "bad\n");

@@ -102,7 +102,7 @@ a_name_that_cannot_be_made_is_not_wanted(void **state)
 	for (i = 0; i < ARRAY_LEN(targets); i++) {
 		struct scene *scene;
 
-		IGNORED(snprintf(yaml, sizeof(yaml), "[{match: 'm.*', "
+		IGNORE_RESULT(snprintf(yaml, sizeof(yaml), "[{match: 'm.*', "
 		    "target: '%s', signal: requests}]", targets[i]));
 		scene = scene_new(yaml);
 		assert_null(named(scene, i < 5 ? "m.a" : name, NULL, 0));

@@ -75,7 +75,7 @@ world_free(struct world *world)
 	scrapes_close(world->scrapes);
 	http_server_free(world->server);
 	uv_close((uv_handle_t *)&world->step, NULL);
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	assert_int_equal(uv_loop_close(&world->loop), 0);
 	arena_free(world->arena);
 	mem_free(world);
@@ -101,7 +101,7 @@ scrape(struct world *world, const char *text)
 	scrapes_poll(world->scrapes); /* asks */
 	world->deadline_ns = clock_mono_ns() + WAIT_MS * NS_PER_MS;
 	uv_timer_start(&world->step, world_step, STEP_MS, STEP_MS);
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	uv_timer_stop(&world->step);
 	scrapes_poll(world->scrapes);
 }

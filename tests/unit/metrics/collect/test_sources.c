@@ -50,7 +50,7 @@ world_free(struct world *world)
 
 	sources_close(world->sources);
 	uv_close((uv_handle_t *)&world->step, NULL);
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	assert_int_equal(uv_loop_close(&world->loop), 0);
 	assert_int_equal(file_remove_tree(world->dir, &diag), OK);
 	arena_free(world->arena);
@@ -73,7 +73,7 @@ wait_requests(struct world *world, uint64_t n)
 	world->requests = n;
 	world->deadline_ns = clock_mono_ns() + WAIT_MS * NS_PER_MS;
 	uv_timer_start(&world->step, world_step, STEP_MS, STEP_MS);
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	uv_timer_stop(&world->step);
 	assert_int_equal(gather_get(&world->gather, "a")->sums.requests, n);
 }
@@ -96,12 +96,12 @@ datagrams_come_by_udp_and_by_a_path(void **state)
 	    &diag) != OK)
 		fail_msg("%s", diag.text);
 	udp.sin_port = htons((uint16_t)sources_statsd_port(world->sources));
-	IGNORED(snprintf(local.sun_path, sizeof(local.sun_path), "%s/statsd",
+	IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s/statsd",
 	    world->dir));
 	for (i = 0; i < 100; i++) { /* more than one batch */
 		assert_int_equal(sendto(fd_udp, "a.ok:1|c\nb.ok:1|c", 17, 0,
 		    (struct sockaddr *)&udp, sizeof(udp)), 17);
-		IGNORED(uv_run(&world->loop, UV_RUN_NOWAIT));
+		IGNORE_RESULT(uv_run(&world->loop, UV_RUN_NOWAIT));
 	}
 	wait_requests(world, 100);
 	assert_int_equal(sendto(fd_local, "a.ok:5|c", 8, 0,
@@ -125,7 +125,7 @@ a_path_of_a_start_before_is_taken_over_and_removed(void **state)
 
 	UNUSED(state);
 	/* One that was killed leaves its socket's file. */
-	IGNORED(snprintf(local.sun_path, sizeof(local.sun_path), "%s", path));
+	IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s", path));
 	assert_int_equal(bind(fd, (struct sockaddr *)&local, sizeof(local)), 0);
 	assert_int_equal(try_open(world, yaml, &diag), ERR_EXISTS);
 	close(fd);
@@ -133,7 +133,7 @@ a_path_of_a_start_before_is_taken_over_and_removed(void **state)
 	assert_int_equal(access(path, F_OK), 0);
 	sources_close(world->sources);
 	world->sources = NULL;
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	assert_int_not_equal(access(path, F_OK), 0);
 	world_free(world);
 }

@@ -331,9 +331,9 @@ many_keys_take_several_records(void **state)
 			.n_latency = ARRAY_LEN(pairs),
 			.sums.requests = ARRAY_LEN(pairs) } };
 
-		IGNORED(snprintf(key, sizeof(key), "eu/a/b/%zu", i));
+		IGNORE_RESULT(snprintf(key, sizeof(key), "eu/a/b/%zu", i));
 		sent.bucket.key = str_from_c(key);
-		IGNORED(world_send(fleet, &sent, START) == SIGNAL_TAKEN);
+		IGNORE_RESULT(world_send(fleet, &sent, START));
 	}
 	assert_int_equal(fleet_slot_write(fleet, &(struct slot_span){ START,
 	    SIGNAL_TEN_S, 10 }, true, &disk), fleet_counts(fleet, START).keys);

@@ -529,9 +529,9 @@ late_reports_of_most_agents_fill_a_hole(void **state)
 				.key = TARGET, .start_s = s } };
 
 			/* Twice in one second is still one agent. */
-			IGNORED(world_send(fleet, &sent, NOW + 22));
+			IGNORE_RESULT(world_send(fleet, &sent, NOW + 22));
 			sent.seq += 100;
-			IGNORED(world_send(fleet, &sent, NOW + 22));
+			IGNORE_RESULT(world_send(fleet, &sent, NOW + 22));
 		}
 		fleet_listen(fleet, NOW + 23 + a);
 		assert_int_equal(known(fleet, 60, NOW + 22),

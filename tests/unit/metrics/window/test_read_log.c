@@ -56,8 +56,8 @@ a_tape_answers_as_the_fleet_did(void **state)
 		assert_int_equal(fleet_run(fleets[i], CIRCUIT, 10, NOW), 0);
 		assert_int_equal(fleet_runs(fleets[i], CIRCUIT, 10, NOW, runs[i],
 		    4), 2);
-		IGNORED(fleet_flow(fleets[i], CIRCUIT, 0, NOW - SIGNAL_SECONDS, NOW,
-		    flows[i]) == 0);
+		IGNORE_RESULT(fleet_flow(fleets[i], CIRCUIT, 0, NOW - SIGNAL_SECONDS, NOW,
+		    flows[i]));
 		if (i == 0)
 			fleets[1] = fleet_of_tape(arena, sent(arena,
 			    fleet_tape(fleets[0])));
@@ -82,7 +82,7 @@ what_was_not_asked_then_is_named(void **state)
 
 	UNUSED(state);
 	fleet_tape_begin(fleet, arena, 0);
-	IGNORED(world_read(fleet, CIRCUIT, 30, NOW) == NULL);
+	IGNORE_RESULT(world_read(fleet, CIRCUIT, 30, NOW));
 	again = fleet_of_tape(arena, fleet_tape(fleet));
 	assert_false(world_read(again, TARGET, 30, NOW)->known);
 	assert_non_null(strstr(fleet_tape_lacks(again), "deployment/web"));

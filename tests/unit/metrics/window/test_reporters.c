@@ -51,7 +51,7 @@ report_each_second(struct fleet *fleet, const char *agent, int64_t from_s,
 			.bucket = { .key = TARGET, .start_s = s + ahead_s - 1,
 			.sums.requests = 10 } };
 
-		IGNORED(world_send(fleet, &sent, s) != SIGNAL_TAKEN);
+		IGNORE_RESULT(world_send(fleet, &sent, s));
 	}
 }
 
@@ -250,7 +250,7 @@ each_zone_has_windows_of_its_own(void **state)
 				str_from_c(zone), .epoch = 1, .seq = seq++,
 				.buckets = &bucket, .n_buckets = 1 };
 
-			IGNORED(snprintf(name, sizeof(name), "n%u", i) < 0);
+			IGNORE_RESULT(snprintf(name, sizeof(name), "n%u", i));
 			report.agent = str_from_c(name);
 			assert_int_equal(fleet_add(fleet, &report, s),
 			    SIGNAL_TAKEN);
@@ -343,9 +343,9 @@ junk_leaves_room_for_what_is_watched(void **state)
 		for (i = 0; i < 1100; i++) {
 			struct sent sent = { .epoch = 1, .seq = i };
 
-			IGNORED(snprintf(agent, sizeof(agent), "a%u", a));
+			IGNORE_RESULT(snprintf(agent, sizeof(agent), "a%u", a));
 			sent.agent = agent;
-			IGNORED(snprintf(key, sizeof(key), "eu/x/y/%u",
+			IGNORE_RESULT(snprintf(key, sizeof(key), "eu/x/y/%u",
 			    a * 10000 + i));
 			sent.bucket = (struct signal_bucket){
 				.key = str_from_c(key), .start_s = NOW
@@ -359,7 +359,7 @@ junk_leaves_room_for_what_is_watched(void **state)
 	assert_int_equal(fleet_counts(fleet, NOW).unknown, SIGNAL_UNKNOWN_MAX);
 	fleet_watch_begin(fleet);
 	for (i = 0; i < 2000; i++) {
-		IGNORED(snprintf(key, sizeof(key), "eu/shop/target/%u", i));
+		IGNORE_RESULT(snprintf(key, sizeof(key), "eu/shop/target/%u", i));
 		watch.key = str_from_c(key);
 		fleet_watch(fleet, &watch);
 	}

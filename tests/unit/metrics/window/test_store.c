@@ -45,7 +45,7 @@ bucket_at(unsigned a, int64_t s)
 static struct str
 agent_name(unsigned a)
 {
-	IGNORED(snprintf(names[a], sizeof(names[a]), "n%u", a));
+	IGNORE_RESULT(snprintf(names[a], sizeof(names[a]), "n%u", a));
 	return str_from_c(names[a]);
 }
 
@@ -283,8 +283,8 @@ coverage_is_who_reports_over_who_should(void **state)
 	fleet_read(fleet, KEY, 10, NOW, &stats);
 	assert_false(stats.known);
 	for (a = 0; a < 4; a++)
-		IGNORED(send(fleet, a, NOW - 20, NOW - 20));
-	IGNORED(send(fleet, 0, NOW - 1, NOW));
+		IGNORE_RESULT(send(fleet, a, NOW - 20, NOW - 20));
+	IGNORE_RESULT(send(fleet, 0, NOW - 1, NOW));
 	fleet_read(fleet, KEY, 10, NOW, &stats);
 	assert_int_equal(stats.agents_seen, 4);
 	assert_int_equal(stats.agents_now, 1);

@@ -165,14 +165,14 @@ static inline void
 client_say(struct client *client, struct client_call *call, struct str message)
 {
 	client_frame(&call->said, message);
-	IGNORED(nghttp2_session_resume_data(client->h2, call->stream));
+	IGNORE_RESULT(nghttp2_session_resume_data(client->h2, call->stream));
 }
 
 static inline void
 client_end(struct client *client, struct client_call *call)
 {
 	call->goes_on = false;
-	IGNORED(nghttp2_session_resume_data(client->h2, call->stream));
+	IGNORE_RESULT(nghttp2_session_resume_data(client->h2, call->stream));
 }
 
 /* "name: value", besides those that all have; or instead of one of these. */

@@ -175,7 +175,7 @@ pester(struct visit *visit, SSL *ssl, int fd)
 		assert_true(SSL_key_update(ssl, SSL_KEY_UPDATE_REQUESTED) == 1 &&
 		    SSL_do_handshake(ssl) == 1);
 	len = BIO_get_mem_data(SSL_get_wbio(ssl), &bytes);
-	IGNORED(file_write_all(fd, bytes, (size_t)len, NULL));
+	IGNORE_RESULT(file_write_all(fd, bytes, (size_t)len, NULL));
 	len = poll(&closed, 1, PATIENCE_S * 1000);
 	atomic_store(&choked, false);
 	return len > 0;
@@ -230,7 +230,7 @@ visit_main(void *arg)
 	close(fd);
 	while (visit->beside > 0)
 		close(fds[--visit->beside]);
-	IGNORED(uv_async_send(&visit->done));
+	IGNORE_RESULT(uv_async_send(&visit->done));
 	return NULL;
 }
 
@@ -351,7 +351,7 @@ who_reads_nothing_is_told_little(void **state)
 
 	made_issue(made, "ours", "member/1", MADE_YEAR, "m1");
 	visit.door.pki = made_open(made, "m1");
-	IGNORED(serve(&visit));
+	IGNORE_RESULT(serve(&visit));
 	assert_true(visit.was_closed);
 	client_fini(&visit.client);
 	pki_close(visit.door.pki);
@@ -428,7 +428,7 @@ nobody_is_gone_while_he_is_told(void **state)
 	    NGHTTP2_FLAG_NONE, &wide, 1), 0);
 	assert_int_equal(nghttp2_session_set_local_window_size(visit.client.h2,
 	    NGHTTP2_FLAG_NONE, 0, 4 << 20), 0);
-	IGNORED(client_ask(&visit.client, "/t.T/Keep", STR("hello"), NULL));
+	IGNORE_RESULT(client_ask(&visit.client, "/t.T/Keep", STR("hello"), NULL));
 	client_write(&visit.client, &out);
 	assert_int_equal(write(fd, out.data, out.len), out.len);
 	while (kept == NULL)

@@ -8,7 +8,7 @@ struct world {
 	struct grpc_session *session;
 	struct client client;
 	struct http_door door;
-	struct seats calls;
+	struct client_quota calls;
 	struct buf log; /* what methods saw */
 	struct grpc_call *kept; /* answered later */
 	unsigned woken;
@@ -83,7 +83,7 @@ setup(void **state)
 		.who = who, .data = world };
 
 	world->door.loopback = true;
-	world->calls = (struct seats){ .what = "calls", .max = 10 };
+	world->calls = (struct client_quota){ .resource = "calls", .max = 10 };
 	world->door.config.owner = world;
 	world->session = grpc_session_new(&owner);
 	client_init(&world->client);
@@ -429,7 +429,7 @@ headers_without_an_end_have_a_time(void **state)
 	struct buf bytes = { 0 };
 
 	carry(world);
-	IGNORED(client_ask(&world->client, "/t.T/Echo", STR("hello"), NULL));
+	IGNORE_RESULT(client_ask(&world->client, "/t.T/Echo", STR("hello"), NULL));
 	client_write(&world->client, &bytes);
 	bytes.data[FLAGS] &= (char)~NGHTTP2_FLAG_END_HEADERS;
 	assert_true(grpc_session_read(world->session, bytes.data, FRAME_HEAD +

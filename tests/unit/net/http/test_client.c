@@ -111,7 +111,7 @@ static const struct http_route routes[] = {
 static void
 keep(char *out, size_t size, struct str s)
 {
-	IGNORED(snprintf(out, size, STR_FMT, (int)MIN(s.len, size - 1), s.p));
+	IGNORE_RESULT(snprintf(out, size, STR_FMT, (int)MIN(s.len, size - 1), s.p));
 }
 
 static void
@@ -156,7 +156,7 @@ world_free(struct world *world)
 {
 	http_client_free(world->client);
 	http_server_free(world->server);
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	assert_int_equal(uv_loop_close(&world->loop), 0);
 	mem_free(world);
 }
@@ -169,7 +169,7 @@ ask(struct world *world, unsigned port, const char *path,
 	char url[128];
 	struct diag diag = { 0 };
 
-	IGNORED(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s", port,
+	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s", port,
 	    path));
 	copy.url = url;
 	copy.fn = on_reply;
@@ -181,7 +181,7 @@ static void
 wait_replies(struct world *world, size_t n)
 {
 	world->wanted = n;
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	assert_int_equal(world->n_seen, n);
 }
 
@@ -214,9 +214,9 @@ bare_main(void *arg)
 
 	if (fd < 0)
 		return NULL;
-	IGNORED(read(fd, bare->request, sizeof(bare->request) - 1) < 0);
+	IGNORE_RESULT(read(fd, bare->request, sizeof(bare->request) - 1));
 	if (bare->head != NULL)
-		IGNORED(file_write_all(fd, bare->head, strlen(bare->head),
+		IGNORE_RESULT(file_write_all(fd, bare->head, strlen(bare->head),
 		    &diag));
 	for (i = 0; bare->answer != NULL && i < MAX(bare->times, 1); i++)
 		if (file_write_all(fd, bare->answer, strlen(bare->answer),
@@ -248,7 +248,7 @@ bare_start(struct bare *bare)
 static void
 bare_end(struct bare *bare)
 {
-	IGNORED(shutdown(bare->fd, SHUT_RDWR));
+	IGNORE_RESULT(shutdown(bare->fd, SHUT_RDWR));
 	assert_int_equal(pthread_join(bare->thread, NULL), 0);
 	close(bare->fd);
 }
@@ -543,7 +543,7 @@ who_waits_when_the_server_stops_is_told(void **state)
 	UNUSED(state);
 	ask(world, port_of(world), "/later/x", &(struct http_ask){ 0 }, NULL);
 	world->later_wanted = 1;
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	assert_int_equal(world->n_seen, 0);
 	http_server_free(world->server);
 	world->server = NULL;
@@ -561,7 +561,7 @@ who_asked_may_be_gone_by_then(void **state)
 	UNUSED(state);
 	ask(world, port_of(world), "/later/x", &(struct http_ask){ 0 }, &call);
 	world->later_wanted = 1;
-	IGNORED(uv_run(&world->loop, UV_RUN_DEFAULT));
+	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
 	http_call_cancel(call);
 	ask(world, port_of(world), "/later/y", &(struct http_ask){ 0 }, NULL);
 	wait_replies(world, 1);

@@ -24,13 +24,13 @@ tell(const char *text)
 
 /* How many does he get? They are added to `taken`. */
 static unsigned
-take_all(struct seats *seats, const struct http_who *who,
-    struct sitter *taken[ALL])
+take_all(struct client_quota *seats, const struct http_who *who,
+    struct quota_holder *taken[ALL])
 {
-	struct sitter *sitter;
+	struct quota_holder *sitter;
 	unsigned n = 0;
 
-	while ((sitter = seat_take(seats, who)) != NULL) {
+	while ((sitter = quota_acquire(seats, who)) != NULL) {
 		taken[seats->n - 1] = sitter;
 		n++;
 	}
@@ -53,9 +53,9 @@ nobody_keeps_all_others_out(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(others); i++) {
-		struct seats seats = { .what = "streams", .max = ALL,
-			.crowd = { .tell = tell } };
-		struct sitter *taken[ALL];
+		struct client_quota seats = { .resource = "streams", .max = ALL,
+			.warning = { .log = tell } };
+		struct quota_holder *taken[ALL];
 
 		n_told = 0;
 		assert_int_equal(take_all(&seats, &ann, taken), SHARE);
@@ -65,7 +65,7 @@ nobody_keeps_all_others_out(void **state)
 		assert_int_equal(take_all(&seats, &others[i], taken), SHARE);
 		assert_int_equal(n_told, 1); /* once in a while */
 		for (size_t k = 0; k < ALL; k++)
-			seat_give(&seats, taken[k]);
+			quota_release(&seats, taken[k]);
 		assert_int_equal(seats.n, 0);
 	}
 }
@@ -75,13 +75,13 @@ static void
 who_is_not_known_has_no_share(void **state)
 {
 	const struct http_who anybody = { .here = true };
-	struct seats seats = { .what = "streams", .max = ALL };
-	struct sitter *taken[ALL];
+	struct client_quota seats = { .resource = "streams", .max = ALL };
+	struct quota_holder *taken[ALL];
 
 	UNUSED(state);
 	assert_int_equal(take_all(&seats, &anybody, taken), ALL);
 	for (size_t k = 0; k < ALL; k++)
-		seat_give(&seats, taken[k]);
+		quota_release(&seats, taken[k]);
 }
 
 int

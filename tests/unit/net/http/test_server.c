@@ -108,7 +108,7 @@ tell(uv_timer_t *timer)
 	if (telling.flood || --telling.pieces == 0) {
 		http_stream_end(telling.stream);
 		telling.stream = NULL;
-		IGNORED(uv_timer_stop(timer));
+		IGNORE_RESULT(uv_timer_stop(timer));
 	}
 }
 
@@ -197,7 +197,7 @@ client_connect(struct client *client)
 	if (client->port != 0) {
 		rv = connect(fd, (struct sockaddr *)&tcp, sizeof(tcp));
 	} else {
-		IGNORED(snprintf(local.sun_path, sizeof(local.sun_path), "%s",
+		IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s",
 		    client->path));
 		rv = connect(fd, (struct sockaddr *)&local, sizeof(local));
 	}
@@ -220,7 +220,7 @@ crowd(struct client *client, int fds[CROWD_MAX])
 {
 	char request[128], answer[4096];
 
-	IGNORED(snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\n"
+	IGNORE_RESULT(snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\n"
 	    "Host: localhost\r\n\r\n", client->asks));
 	for (unsigned i = 0; i < client->beside; i++) {
 		fds[i] = client_connect(client);
@@ -243,14 +243,14 @@ client_main(void *arg)
 	crowd(client, fds);
 	fd = client_connect(client);
 	be_patient(fd);
-	IGNORED(file_write_all(fd, client->request.p, client->request.len,
+	IGNORE_RESULT(file_write_all(fd, client->request.p, client->request.len,
 	    &diag));
 	while ((n = read(fd, piece, sizeof(piece))) > 0)
 		buf_add(&client->answer, piece, (size_t)n);
 	close(fd);
 	while (client->beside > 0)
 		close(fds[--client->beside]);
-	IGNORED(uv_async_send(&client->done));
+	IGNORE_RESULT(uv_async_send(&client->done));
 	return NULL;
 }
 
@@ -512,7 +512,7 @@ a_unix_socket_serves_as_well(void **state)
 	char *answer;
 
 	UNUSED(state);
-	IGNORED(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
+	IGNORE_RESULT(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
 	    (int)getpid()));
 	answer = exchange(address, STR("GET /v1/things/x" HEAD "\r\n"));
 	assert_non_null(strstr(answer, "[x]"));
@@ -570,7 +570,7 @@ a_unix_socket_takes_nothing_away(void **state)
 	uv_loop_t loop;
 
 	UNUSED(state);
-	IGNORED(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
+	IGNORE_RESULT(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
 	    (int)getpid()));
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(file_write_atomic(path, "x", 1, NULL), OK);
@@ -665,7 +665,7 @@ no_handler_ends_its_own_later(void **state)
 
 	UNUSED(state);
 	if (pid == 0) {
-		IGNORED(setrlimit(RLIMIT_CORE, &none));
+		IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
 		mem_free(exchange("127.0.0.1:0",
 		    STR("GET /v1/hurry" HEAD "\r\n")));
 		_exit(0);

@@ -345,7 +345,7 @@ writing_to_who_went_away_ends_only_the_stream(void **state)
 	    sizeof(linger)), 0);
 	close(fd);
 	for (int i = 0; i < 3; i++)
-		IGNORED(net_stream_send(server.stream, "abc", 3) != OK);
+		IGNORE_RESULT(net_stream_send(server.stream, "abc", 3));
 	run_until(&server.n_closed, 1);
 	assert_int_not_equal(server.why, OK);
 }

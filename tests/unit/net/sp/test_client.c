@@ -65,7 +65,7 @@ box_fini(struct box *box)
 static void
 box_got(struct box *box, struct str bytes)
 {
-	IGNORED(snprintf(box->last, sizeof(box->last), STR_FMT,
+	IGNORE_RESULT(snprintf(box->last, sizeof(box->last), STR_FMT,
 	    STR_ARG(bytes)));
 	if (++box->got >= box->wanted)
 		uv_stop(&box->loop);
@@ -101,7 +101,7 @@ url_of(struct bus *bus)
 {
 	static char url[64];
 
-	IGNORED(snprintf(url, sizeof(url), "tcp://127.0.0.1:%u",
+	IGNORE_RESULT(snprintf(url, sizeof(url), "tcp://127.0.0.1:%u",
 	    bus_port(bus)));
 	return url;
 }
@@ -260,7 +260,7 @@ a_thousand_moves_lose_no_request(void **state)
 	for (i = 0; i < 2; i++) {
 		/* Both answer through box.server: lanes are per bus. */
 		reps[i] = listening(&box, BUS_REP, on_request);
-		IGNORED(snprintf(urls[i], sizeof(urls[i]), "%s",
+		IGNORE_RESULT(snprintf(urls[i], sizeof(urls[i]), "%s",
 		    url_of(reps[i])));
 	}
 	req = opened(&box, BUS_REQ, NULL);
@@ -326,8 +326,8 @@ main(void)
 
 	failed = cmocka_run_group_tests(tests, NULL, NULL);
 	/* A close that hangs in nng hangs here as well, as in the daemons. */
-	IGNORED(signal(SIGALRM, leave) == SIG_ERR);
-	IGNORED(alarm(FINI_S));
+	IGNORE_RESULT(signal(SIGALRM, leave));
+	IGNORE_RESULT(alarm(FINI_S));
 	nng_fini();
 	return failed;
 }

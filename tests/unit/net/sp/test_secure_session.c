@@ -157,7 +157,7 @@ no_question_is_heard_twice(void **state)
 	uint64_t number;
 
 	for (size_t i = 0; i < ARRAY_LEN(said); i++)
-		IGNORED(seal_ask(w->here, STR("x"), &said[i]) == 0);
+		IGNORE_RESULT(seal_ask(w->here, STR("x"), &said[i]));
 	/* The second, the first, and each of them again. */
 	for (size_t i = 0; i < 4; i++)
 		assert_int_equal(asked(w, buf_str(&said[i % 2 == 0]), &plain,
@@ -190,7 +190,7 @@ no_message_is_changed(void **state)
 	struct world *w = *state;
 	struct buf bytes = { 0 };
 
-	IGNORED(seal_ask(w->here, STR("set it to 5"), &bytes) == 0);
+	IGNORE_RESULT(seal_ask(w->here, STR("set it to 5"), &bytes));
 	no_byte_may_change(buf_str(&bytes), hears_question, w);
 	assert_true(hears_question(w, buf_str(&bytes)));
 	buf_fini(&bytes);

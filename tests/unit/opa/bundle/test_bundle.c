@@ -39,7 +39,7 @@ teardown(void **state)
 {
 	struct fixture *f = *state;
 
-	IGNORED(file_remove_tree(f->dir, NULL));
+	IGNORE_RESULT(file_remove_tree(f->dir, NULL));
 	buf_fini(&f->tar);
 	arena_free(f->arena);
 	mem_free(f);

@@ -38,7 +38,7 @@ collect(void *owner, const struct http_request *request,
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
 
-	IGNORED(snprintf(world->token, sizeof(world->token), "%s",
+	IGNORE_RESULT(snprintf(world->token, sizeof(world->token), "%s",
 	    http_header(request, "Authorization")));
 	if (world->refuses > 0) {
 		world->refuses--;
@@ -76,7 +76,7 @@ setup(void **state)
 	world->metrics = metrics_new();
 	assert_int_equal(http_server_new(&world->loop, &config, &world->server,
 	    &diag), OK);
-	IGNORED(snprintf(world->url, sizeof(world->url), "http://127.0.0.1:%u/c",
+	IGNORE_RESULT(snprintf(world->url, sizeof(world->url), "http://127.0.0.1:%u/c",
 	    http_server_port(world->server)));
 	*state = world;
 	return 0;
@@ -155,7 +155,7 @@ expect_all(const struct world *world, unsigned n)
 		char due[32];
 		ptrdiff_t found;
 
-		IGNORED(snprintf(due, sizeof(due), "{\"n\":%u,", i));
+		IGNORE_RESULT(snprintf(due, sizeof(due), "{\"n\":%u,", i));
 		found = str_find(buf_str(&world->got), str_from_c(due), at);
 		assert_true(found >= (ptrdiff_t)at);
 		at = (size_t)found + 1;

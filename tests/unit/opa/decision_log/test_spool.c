@@ -69,7 +69,7 @@ expect(struct place *place, size_t max, const char *due)
 {
 	struct buf found = { 0 };
 
-	IGNORED(spool_peek(place->spool, max, &found) == 0);
+	IGNORE_RESULT(spool_peek(place->spool, max, &found));
 	assert_string_equal(buf_cstr(&found), due);
 	buf_fini(&found);
 }
@@ -86,7 +86,7 @@ oldest(const struct place *place, char ret[128])
 		if (entry->d_name[0] != '.' &&
 		    (ret[0] == '\0' || strcmp(entry->d_name, ret +
 		    strlen(place->dir) + 1) < 0))
-			IGNORED(snprintf(ret, 128, "%s/%.40s", place->dir,
+			IGNORE_RESULT(snprintf(ret, 128, "%s/%.40s", place->dir,
 			    entry->d_name));
 	closedir(dir);
 }
@@ -173,7 +173,7 @@ without_room_the_oldest_are_lost_and_counted(void **state)
 	size_t n;
 
 	for (unsigned i = 0; i < 200; i++) {
-		IGNORED(snprintf(event, sizeof(event), "{%03u%0900u}\n", i, 0u));
+		IGNORE_RESULT(snprintf(event, sizeof(event), "{%03u%0900u}\n", i, 0u));
 		add(place, event);
 		assert_true(spool_bytes(place->spool) <= ROOM);
 	}
@@ -197,7 +197,7 @@ what_was_given_may_be_lost_meanwhile(void **state)
 
 	add(place, "{first}\n");
 	expect(place, ALL, "{first}");
-	IGNORED(snprintf(event, sizeof(event), "{%0900u}\n", 0u));
+	IGNORE_RESULT(snprintf(event, sizeof(event), "{%0900u}\n", 0u));
 	for (unsigned i = 0; i < 200; i++)
 		add(place, event);
 	spool_take(place->spool);

@@ -24,7 +24,7 @@ prepare(struct arena *arena, const char *rules, bool trace)
 
 	if (rego_compile(&source, 1, &options, &policy, &errors) != OK)
 		return NULL;
-	IGNORED(rego_prepare(policy, STR("data.p.q"), NULL, &query, &errors));
+	IGNORE_RESULT(rego_prepare(policy, STR("data.p.q"), NULL, &query, &errors));
 	rego_policy_unref(policy);
 	return query;
 }

@@ -122,7 +122,7 @@ grouping_and_joining_take_steps_for_each_row_once(void **state)
 		uint64_t few = steps_of(linear[i], FEW, USUAL, true, &out);
 		uint64_t many;
 
-		IGNORED(steps_of(linear[i], FEW, TRACED, true, &all));
+		IGNORE_RESULT(steps_of(linear[i], FEW, TRACED, true, &all));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		many = steps_of(linear[i], MANY, USUAL, true, &out);
 		if (many > 10 * few)
@@ -189,11 +189,11 @@ what_comes_out_is_what_all_rows_give(void **state)
 	for (size_t i = 0; i < 2 * ARRAY_LEN(same); i++) {
 		struct buf out = { 0 }, all = { 0 };
 
-		IGNORED(steps_of(same[i / 2], 40, USUAL, i % 2 != 0, &out));
-		IGNORED(steps_of(same[i / 2], 40, TRACED, i % 2 != 0, &all));
+		IGNORE_RESULT(steps_of(same[i / 2], 40, USUAL, i % 2 != 0, &out));
+		IGNORE_RESULT(steps_of(same[i / 2], 40, TRACED, i % 2 != 0, &all));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		buf_clear(&out);
-		IGNORED(steps_of(same[i / 2], 40, STEADY, i % 2 != 0, &out));
+		IGNORE_RESULT(steps_of(same[i / 2], 40, STEADY, i % 2 != 0, &out));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		buf_fini(&out);
 		buf_fini(&all);

@@ -25,7 +25,7 @@ set_up(void **state)
 
 	f->arena = arena_new();
 	f->errors.arena = f->arena;
-	IGNORED(snprintf(f->dir, sizeof(f->dir), "/tmp/test_tool_XXXXXX"));
+	IGNORE_RESULT(snprintf(f->dir, sizeof(f->dir), "/tmp/test_tool_XXXXXX"));
 	assert_non_null(mkdtemp(f->dir));
 	*state = f;
 	return 0;

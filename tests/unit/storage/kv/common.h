@@ -22,7 +22,7 @@ temporary_dir(void)
 
 	buf_printf(&path, "%s/regent-store-XXXXXX",
 	    base == NULL ? "/tmp" : base);
-	IGNORED(buf_cstr(&path));
+	IGNORE_RESULT(buf_cstr(&path));
 	assert_non_null(mkdtemp(path.data));
 	return buf_take(&path);
 }

@@ -383,7 +383,7 @@ on_load(void *data)
 				break;
 		}
 		if (cluster_is_leader(node.cluster))
-			IGNORED(cluster_read(node.cluster, on_read, NULL));
+			IGNORE_RESULT(cluster_read(node.cluster, on_read, NULL));
 	}
 	publish_status();
 }

@@ -683,8 +683,8 @@ expect_closed(const void *bytes, size_t len)
 
 	assert_int_equal(net_address_parse(sides[1].address.address, &address,
 	    NULL), OK);
-	IGNORED(connect(fd, (struct sockaddr *)&address.sockaddr,
-	    address.len) != 0);
+	IGNORE_RESULT(connect(fd, (struct sockaddr *)&address.sockaddr,
+	    address.len));
 	for (int i = 0; i < 20; i++)
 		uv_run(&loop, UV_RUN_NOWAIT);
 	assert_int_equal(write(fd, bytes, len), (ssize_t)len);

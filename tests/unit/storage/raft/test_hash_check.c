@@ -74,7 +74,7 @@ who_is_ahead_is_compared_once_we_are_there(void **state)
 	for (uint64_t i = 101; i <= 110; i++)
 		agree_applied(&agree, i, 1000 + i);
 	/* What it says next is ahead again; what it said is not forgotten. */
-	IGNORED(agree_heard(&agree, 2, 120, 6) != other);
+	IGNORE_RESULT(agree_heard(&agree, 2, 120, 6));
 	assert_int_equal(other->differs_at, 103);
 }
 

@@ -87,7 +87,7 @@ read_file(uint64_t id, const char *name, struct buf *buf)
 
 	node_path(id, name, path);
 	buf_clear(buf);
-	IGNORED(file_read(path, 1 << 30, buf, NULL) != OK);
+	IGNORE_RESULT(file_read(path, 1 << 30, buf, NULL));
 }
 
 static bool
@@ -115,8 +115,8 @@ look(uint64_t id)
 	struct buf buf = { 0 };
 
 	read_file(id, "status", &buf);
-	IGNORED(sscanf(buf_cstr(&buf), "%" SCNu64 " %" SCNu64 " %d %u",
-	    &seen.applied, &seen.committed, &seen.role, &seen.n_reads) != 4);
+	IGNORE_RESULT(sscanf(buf_cstr(&buf), "%" SCNu64 " %" SCNu64 " %d %u",
+	    &seen.applied, &seen.committed, &seen.role, &seen.n_reads));
 	buf_fini(&buf);
 	return seen;
 }
@@ -170,7 +170,7 @@ pause_load(bool on)
 	if (on)
 		close(open(path, O_CREAT | O_WRONLY, 0600));
 	else
-		IGNORED(unlink(path) != 0);
+		IGNORE_RESULT(unlink(path));
 }
 
 static bool

@@ -44,7 +44,7 @@ fixture_new(void)
 
 	buf_printf(&path, "%s/regent-state-XXXXXX",
 	    base == NULL ? "/tmp" : base);
-	IGNORED(buf_cstr(&path));
+	IGNORE_RESULT(buf_cstr(&path));
 	assert_non_null(mkdtemp(path.data));
 	f->dir = buf_take(&path);
 	f->arena = arena_new();

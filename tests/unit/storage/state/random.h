@@ -27,7 +27,7 @@ random_row(struct fixture *f, struct rng *rng)
 	struct value active = VALUE_UNDEF, result;
 	struct str region = str_from(key, 2);
 
-	IGNORED(state_active(view, region, f->arena, &active, NULL));
+	IGNORE_RESULT(state_active(view, region, f->arena, &active, NULL));
 	state_view_close(view);
 	result = json(f, "{\"kind\":\"%s\",\"key\":\"%s\",\"revision\":%llu,"
 	    "\"activation\":%llu,\"version\":1,\"tick\":%lld,"

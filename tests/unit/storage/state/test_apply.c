@@ -237,7 +237,7 @@ what_a_target_had_by_the_hour_stays_until_it_is_new(void **state)
 
 	put_target(f, CHECKOUT, 1, 10);
 	args = decision(f, 1, 0, 10, 7);
-	row = ROW_REWRITE(f->arena, wire_get(args, "rows").items[0], made,
+	row = ROW_REWRITE(f->arena, wire_get(args, "rows").items[0], proposed_decision,
 	    .usual = usual);
 	args = value_object_with(f->arena, args, value_string_c("rows"),
 	    value_array(&row, 1));

@@ -153,7 +153,7 @@ a_damaged_entry_is_an_error_and_changes_nothing(void **state)
 		assert_int_equal(apply_and_commit(f->state, 2, 1,
 		    str_from(bytes.p, len), &results, &f->diag), ERR_CORRUPT);
 	copy[bytes.len - 1] = 'x'; /* in the padding, or the command's text */
-	IGNORED(apply_and_commit(f->state, 1, 1, str_from(copy, bytes.len),
+	IGNORE_RESULT(apply_and_commit(f->state, 1, 1, str_from(copy, bytes.len),
 	    &results, NULL));
 	state_results_free(results);
 	after = status_of(f);

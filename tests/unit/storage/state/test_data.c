@@ -47,7 +47,7 @@ a_region_sees_its_own_documents_over_those_of_all(void **state)
 	assert_string_not_equal(first, second);
 	does(f, STATE_DELETE_DATA,
 	    json(f, "{\"region\":\"eu\",\"path\":\"calendar\"}"));
-	IGNORED(external(f, "eu", &first) == NULL);
+	IGNORE_RESULT(external(f, "eu", &first));
 	assert_string_equal(first, second);
 }
 
@@ -162,7 +162,7 @@ there_are_only_so_many_documents(void **state)
 	char path[16];
 
 	for (int i = 0; i < STATE_DATA_DOCS_MAX; i++) {
-		IGNORED(snprintf(path, sizeof(path), "d%d", i));
+		IGNORE_RESULT(snprintf(path, sizeof(path), "d%d", i));
 		puts_document(f, "*", path, "1");
 	}
 	assert_int_equal(put_document(f, "*", "more", "1", "")->code, ERR_LIMIT);

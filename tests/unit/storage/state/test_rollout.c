@@ -215,7 +215,7 @@ static void
 a_step_that_failed_is_followed_by_none_unless_somebody_says_why(void **state)
 {
 	struct fixture *f = *state;
-	struct row_passed passed;
+	struct row_rollout_step passed;
 
 	starts(f, "{" NO_REPLAY "}");
 	assert_int_equal(leader_turns(f, "shadow",
@@ -237,7 +237,7 @@ a_step_that_failed_is_followed_by_none_unless_somebody_says_why(void **state)
 	assert_int_equal(active(f).rollout.reason.len, 0);
 	/* Who reads of it later sees that. */
 	assert_int_equal(active(f).rollout.passed.len, 1);
-	row_passed_read(active(f).rollout.passed.items[0], &passed);
+	row_rollout_step_read(active(f).rollout.passed.items[0], &passed);
 	assert_int_equal(passed.step, ROW_STEP_SHADOW);
 	assert_true(str_eq_c(passed.reason, "it halves all"));
 	assert_true(str_eq_c(passed.note, "it is meant"));
