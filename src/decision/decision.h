@@ -1,55 +1,57 @@
-/* The front door of decide: from a proposal to a decision, and when a circuit
- * opens. Pure: time comes in as the tick's, nothing is read or written.
+/* Scaling guards and the circuit breaker state machine, with their settings.
  *
- * Policy proposes, guards dispose. A guard gets the number as the guards before
- * it left it, and adds a line to the trace only when it changed the number (an
- * operator's hold is always told). What
- * guards must remember between ticks is one value of at most a few hundred
- * bytes, which is replicated with the decision; so whoever leads next goes on
- * where the last one stopped.
+ * Everything here is a pure function: the caller passes the tick's time, and
+ * nothing does I/O. The functions are thread-safe as long as their arguments
+ * are not shared.
  *
- * Invariants (tests/unit/decide):
- *  1. A decision is within the bounds.
- *  2. Without evidence nothing is taken away, and no circuit changes.
- *  3. A number differs from that at the beginning of the period by no more than
- *     the rates allow (what was added and taken away in it counts together, as
- *     the Kubernetes HPA counts).
- *  4. One agent cannot open the circuit of others: enough must see it, and
- *     those without the worst must see it together.
- *  5. Permits of one generation never sum to more than the setting; those of
- *     the ramp, to more than its share of the calls before it opened.
- *  6. Bounds, floors and an operator's hold apart, no chain of guards gives a
- *     number outside of what lies between the proposal (of the windows that
- *     are asked, the farthest) and the number that stands; and none above what
- *     stands unless more is asked for than there are. "One less than there are"
- *     is no scale-out, however many there are that were not asked for:
- *     instances that drain, or those of a rolling update. */
+ * A policy proposes a replica count and a chain of guards limits it. Each guard
+ * receives the count that the previous guard left, and adds a trace line only
+ * if it changes the count (an operator's override is always traced). The state
+ * that guards keep between ticks is one value of a few hundred bytes. It is
+ * replicated with the decision, so a new leader continues where the old one
+ * stopped.
+ *
+ * Invariants (tested in tests/unit/decision):
+ * 1. A decision is within the target's bounds.
+ * 2. Without evidence, no replica is removed and no circuit changes state.
+ * 3. The count differs from the count at the start of the period by no more
+ *    than the rate limits allow. Additions and removals are netted, as in the
+ *    Kubernetes HPA.
+ * 4. One agent cannot open a circuit for the others: a quorum must see the
+ *    failures, also with the worst agent excluded.
+ * 5. The permits of one generation never exceed the setting. During a ramp they
+ *    never exceed the step's share of the traffic before the circuit opened.
+ * 6. Apart from bounds, floors and overrides, the guards return a count between
+ *    the current desired count and the most distant proposal of any window.
+ *    They exceed the desired count only if the proposal exceeds the observed
+ *    count. Draining or surge instances therefore never turn "one fewer than
+ *    observed" into a scale-out. */
 #pragma once
 
 #include "api/row/row.h"
 #include "metrics/window/window.h"
 
-/* -- settings ------------------------------------------------------------- */
+/* Settings */
 
 enum {
-	SETTING_LIST_MAX = 32, /* rows of a list among the settings */
-	SETTING_NAME_MAX = 128, /* bytes of a name in one */
+	SETTING_LIST_MAX = 32, /* Entries in a list setting. */
+	SETTING_NAME_MAX = 128, /* Bytes of a name in a list setting. */
 };
 
-struct scale_metric { /* what is known of a metric */
+struct scale_metric { /* One entry of the `metrics` setting. */
 	struct str name;
-	bool inverse; /* half as many replicas, twice the value */
-	bool optional; /* where it is absent the others decide */
+	bool inverse; /* The value doubles when the replicas are halved. */
+	bool optional; /* The other metrics decide if this one is absent. */
 	bool has_above, has_below;
-	double above; /* scale-out only where one metric is above its own */
-	double below; /* scale-in only where each is below its own */
+	double above; /* Scale-out requires one metric above this threshold. */
+	double below; /* Scale-in requires every metric below this threshold. */
 };
-struct scale_floor { /* at least so many between two minutes of a day */
+struct scale_floor { /* A scheduled minimum for a time of day. */
 	struct tz *tz;
 	struct str zone;
-	const char *version; /* of the time zones; NULL = not known */
-	unsigned days; /* on which it begins: bit 0 is Sunday */
-	unsigned from_min, to_min; /* from > to ends on the next day */
+	const char *version; /* Time zone database version, or NULL. */
+	unsigned days; /* Start days as a bit mask; bit 0 is Sunday. */
+	unsigned from_min, to_min; /* Minutes of the day; from > to ends the next day. */
 	uint32_t replicas;
 };
 struct setting_metrics {
@@ -77,17 +79,19 @@ struct breaker_settings {
 #include "decision/settings/settings.def"
 };
 
-/* The words, in the order of the table. */
+/* Values of the enumerated settings, in the order of settings.def. */
 enum { SCALE_ZERO_NEVER, SCALE_ZERO_ALLOWED };
 enum { SCALE_PREFER_AVAILABILITY, SCALE_PREFER_COST };
-/* Both by default, since one rise of the load is one step. A long window holds what
- * was measured before the step, and asked for 11 replicas where 6 were right. To
- * leave that out of it would do, too, but a window that begins anew with each step
- * says little when most is due. So both must ask for the first step; the short one
- * says how large it is, and alone asks for more until the long one holds nothing
- * older. Of the recorded series (contrib/bench decisions) this serves more with
- * fewer steps and replicas than the long window alone, and a flash crowd is met
- * sooner than by the Kubernetes HPA. */
+/* Values of the `windows` setting: which decisions consult the short window.
+ *
+ * The default is BOTH, so that one rise in load causes one step. The long
+ * window still holds samples from before the last step, and on its own proposed
+ * 11 replicas where 6 were right. Restarting the window at each step was
+ * rejected, because it would have few samples when load is highest. Instead
+ * both windows must propose the first step. The short window sets its size, and
+ * alone decides further steps until the long window holds no older samples. On
+ * the recorded series (contrib/bench decisions) this serves more load with
+ * fewer steps and replicas than the long window alone. */
 enum {
 	SCALE_WINDOWS_OFF,
 	SCALE_WINDOWS_IN,
@@ -96,414 +100,436 @@ enum {
 };
 enum { SCALE_SELECT_MAX, SCALE_SELECT_MIN, SCALE_SELECT_DISABLED };
 
-/* The table, for help, documents and the schema. */
+/* Describes one setting, for help, the manual and the JSON Schema. */
 struct decide_setting {
-	enum row_object kind; /* whose it is */
+	enum row_object kind; /* Target or circuit. */
 	const char *name, *unit, *help;
-	const char *words; /* "never|allowed"; NULL for numbers and lists */
+	const char *words; /* "never|allowed"; NULL for numbers and lists. */
 	bool list;
-	int64_t initial, min, max; /* of a word, its place among them */
+	int64_t initial, min, max; /* For an enumerated setting, indexes into `choices`. */
 };
+
+/* Returns the static table of all settings, and its length in `ret_n`. */
 const struct decide_setting *decide_setting_table(size_t *ret_n);
 
+/* Sets all scaling settings to their defaults. */
 void scale_settings_init(struct scale_settings *settings);
+
+/* Sets all circuit settings to their defaults. */
 void breaker_settings_init(struct breaker_settings *settings);
 
-/* What one layer says of the settings: read once, applied at every tick.
- * Immutable. */
+/* The settings that one source (bundle or spec) overrides. A layer is parsed
+ * once, applied at every tick, and immutable. */
 struct setting_layer;
-/* Reads the object `map` (undefined and null say nothing). ERR_INVAL names the
- * key, and for an unknown one the nearest there is. Reads time zones. */
+/* Parses the object `map` into a new layer, which the caller frees. Undefined
+ * and null give an empty layer. Loads time zones from disk. Returns ERR_INVAL
+ * with the offending key, and suggests the closest name for an unknown key. */
 MUST_CHECK enum err setting_layer_new(enum row_object kind, struct value map,
     struct setting_layer **ret, struct diag *diag);
-void setting_layer_free(struct setting_layer *layer); /* NULL is fine */
-/* Sets what the layer says (NULL: nothing) and leaves the rest; a list is
- * replaced as a whole, and borrowed from the layer. */
+
+/* Frees a layer; `layer` may be NULL. */
+void setting_layer_free(struct setting_layer *layer);
+/* Overwrites the settings that `layer` contains; `layer` may be NULL. A list is
+ * replaced as a whole and borrowed from the layer. */
 void scale_settings_apply(struct scale_settings *settings,
     const struct setting_layer *layer);
+
+/* Overwrites the circuit settings that `layer` contains; `layer` may be NULL. */
 void breaker_settings_apply(struct breaker_settings *settings,
     const struct setting_layer *layer);
 
 enum { SETTING_LAYERS = 3 };
-/* Where the bundle may say something of REGION/REST, from the widest to the
- * narrowest: "*", REST, and all of it. */
+/* Returns the keys under which a bundle may configure the object REGION/REST,
+ * from least to most specific: "*", REST and the full key. The results borrow
+ * from `key`. */
 void setting_keys(struct str key, struct str ret[SETTING_LAYERS]);
-/* What an operator's spec says of settings, as one layer: some of a circuit's
- * stand in it beside its member `settings`, and are the last word. NULL where it
- * says nothing. */
+/* Builds the layer of an object's spec from its `settings` member. Circuit
+ * settings that are written directly in the spec take precedence. Sets *ret to
+ * NULL if the spec has no settings. Returns ERR_INVAL for a bad setting. */
 MUST_CHECK enum err setting_layer_of_spec(enum row_object kind,
     struct value spec, struct value settings, struct setting_layer **ret,
     struct diag *diag);
 
-/* -- scaling -------------------------------------------------------------- */
+/* Scaling */
 
 enum {
 	SCALE_REPLICAS_MAX = 100000,
-	SCALE_SLOTS_MAX = 32, /* remembered recommendations, events */
-	SCALE_SLOTS_PER_WINDOW = 30, /* a slot's width: window / this */
-	SCALE_HISTORY_MAX = 5, /* past decisions that the policy sees */
-	SCALE_REVERSALS_MAX = 16, /* of direction that are remembered */
-	SCALE_WHAT_IF_MAX = 8, /* questions before one scale-in */
+	SCALE_SLOTS_MAX = 32, /* Stored recommendations or scaling events. */
+	SCALE_SLOTS_PER_WINDOW = 30, /* A slot spans window / this. */
+	SCALE_HISTORY_MAX = 5, /* Past decisions that the policy sees. */
+	SCALE_REVERSALS_MAX = 16, /* Stored changes of direction. */
+	SCALE_WHAT_IF_MAX = 8, /* Hypothetical evaluations before one scale-in. */
 };
 
 enum decide_answer {
-	DECIDE_NUMBER, /* replicas (or, of a circuit, a verdict) */
-	DECIDE_UNDEFINED, /* no opinion: keep */
-	DECIDE_FAILED, /* an error, or nothing that can be used: keep */
+	DECIDE_NUMBER, /* The policy returned replicas, or a circuit verdict. */
+	DECIDE_UNDEFINED, /* The policy has no opinion; nothing changes. */
+	DECIDE_FAILED, /* Evaluation failed or the result is unusable; nothing changes. */
 };
 
 struct scale_proposal {
 	enum decide_answer answer;
-	uint32_t replicas; /* with DECIDE_NUMBER */
-	bool has_ratio; /* the policy gave one */
+	uint32_t replicas; /* Valid with POLICY_DEFINED. */
+	bool has_ratio; /* The policy returned a load ratio. */
 	double ratio;
-	const char *why; /* there is no number; NULL where it goes without */
-	/* Of several proposals: "cpu 7, latency 4", else NULL; and one that
-	 * should have been there and is not, else NULL. */
+	const char *why; /* Explains a missing count; may be NULL. */
+	/* With several proposals, `parts` lists them ("cpu 7, latency 4") and
+	 * `missing` names a required one that is absent. Both may be NULL. */
 	const char *parts, *missing;
 };
 
-/* A question to the policy about what is not so. */
+/* Describes a hypothetical input with which a guard evaluates the policy again. */
 struct scale_question {
-	uint32_t observed; /* replicas that it sees */
-	double load; /* times what metrics inverse to size are */
-	bool narrow; /* with the short window's metrics */
-	/* So many of the worst calls went well. */
+	uint32_t observed; /* Replica count in the input. */
+	double load; /* Factor for metrics that are inverse to the size. */
+	bool narrow; /* Use the short window's metrics. */
+	/* Count this many of the worst calls as successful. */
 	uint64_t forgiven;
-	bool unused; /* without cpu_avg and memory_avg */
-	bool filled; /* with what silent agents called, and said of gauges */
-	bool unqueried; /* without what monitoring answered */
+	bool unused; /* Omit cpu_avg and memory_avg. */
+	bool filled; /* Impute the calls and gauges of missing agents. */
+	bool unqueried; /* Omit the results of Prometheus queries. */
 };
 
 struct decide_evidence {
-	bool warm; /* windows go back as far as they should */
-	uint64_t samples; /* calls, or gauges where no calls are counted */
+	bool warm; /* The windows cover their full length. */
+	uint64_t samples; /* Calls, or gauge samples if no calls are counted. */
 	double coverage;
 	unsigned agents_now;
-	unsigned unanswered; /* questions to monitoring without an answer */
-	bool queried; /* others have one, of a minute or so in both windows */
-	/* NULL, or what is known and what it is with silent agents. */
+	unsigned unanswered; /* Prometheus queries without a result. */
+	bool queried; /* Some query has a result, which both windows share. */
+	/* Compares reported and imputed metrics if agents are missing;
+	 * otherwise NULL. */
 	const char *silent;
-	/* Calls in a second: of the last ten seconds, and of those that were
-	 * before them in the same minute. Both 0 where that is not known. */
+	/* Calls per second in the last 10 s, and earlier in the same minute.
+	 * Both are 0 if unknown. */
 	double rate, rate_before;
 };
 
 struct scale_input {
 	const struct scale_settings *settings;
-	int64_t tick_ns, period_ns; /* of ticks */
-	uint64_t activation; /* of the policy; recommendations are its own */
-	uint32_t desired; /* what stands */
+	int64_t tick_ns, period_ns; /* The period is the interval between ticks. */
+	uint64_t activation; /* Recommendations belong to one policy activation. */
+	uint32_t desired; /* The current decision. */
 	bool observed_known;
 	uint32_t observed;
-	int64_t observed_since_ns; /* that there are so many; 0 = for long */
+	int64_t observed_since_ns; /* When `observed` last changed; 0 = long ago. */
 	bool ready_known;
-	uint32_t ready; /* of those observed; the others start */
-	bool observe; /* another scaler acts: nothing is waited for */
-	uint32_t min, max; /* the operator's */
-	/* What an operator holds the target at; NULL = nothing. Text for the
-	 * trace: who and why. */
+	uint32_t ready; /* Ready replicas; the other observed ones are starting. */
+	bool observe; /* Another autoscaler acts, so Regent waits for nothing. */
+	uint32_t min, max; /* Bounds from the target's spec. */
+	/* Describes an operator's override for the trace (user and reason), or NULL. */
 	const char *hold;
 	uint32_t hold_replicas;
 	struct decide_evidence evidence;
 	struct scale_proposal proposal;
-	/* NULL, or why nothing may be taken away, and why nothing may be added:
-	 * an open circuit in front of the target, or behind it. */
+	/* Reasons that block scale-in and scale-out, or NULL: an open circuit
+	 * upstream or downstream of the target. */
 	const char *freeze_in, *freeze_out;
 	struct scale_proposal (*propose)(void *ctx,
-	    const struct scale_question *question);
-	/* A metric that the policy sees; false where there is none. */
+	    const struct scale_question *variant);
+	/* Reads a metric of the policy's input. Returns false if it is absent. */
 	bool (*metric)(void *ctx, struct str name, double *ret);
 	void *ctx;
 };
 
-struct scale_slot { /* numbers asked for until `end_ns` */
+struct scale_slot { /* The range of recommendations until `end_ns`. */
 	int64_t end_ns;
 	uint32_t low, high;
 };
-struct scale_event { /* replicas added or taken away until `end_ns` */
+struct scale_event { /* Replicas added or removed until `end_ns`. */
 	int64_t end_ns;
 	uint32_t n;
 };
-struct scale_past { /* a decision */
+struct scale_past { /* A past decision. */
 	int64_t tick_ns;
 	uint32_t desired, proposed;
 };
 
-/* Starts zeroed: a target that was never decided. */
+/* State of the guards between ticks. All zeros is a target without decisions. */
 struct scale_memory {
 	bool used;
 	uint64_t activation;
-	/* Recommendations: past ones, and the one that lasts until now. */
+	/* Past recommendations, and the current one. */
 	struct scale_slot slots[SCALE_SLOTS_MAX];
 	unsigned n_slots;
 	bool asked;
 	uint32_t last;
 	struct scale_event ups[SCALE_SLOTS_MAX], downs[SCALE_SLOTS_MAX];
 	unsigned n_ups, n_downs;
-	int64_t scaled_ns; /* when the number last changed; 0 = never */
-	/* Not as desired since: the last progress towards it. */
-	int64_t progress_ns; /* 0 = as desired, or not known */
+	int64_t scaled_ns; /* Last change of the count; 0 = never. */
+	/* The last progress of the observed count toward the desired count. */
+	int64_t progress_ns; /* 0 = converged or unknown. */
 	uint32_t progress;
-	char cause[16]; /* what held the number last: a guard's name */
-	int64_t start_ns; /* since when no more are ready; 0 = none start */
-	uint32_t ready; /* the most since then */
-	uint32_t given_up; /* of those that are not: they start no more */
-	int64_t blind_ns; /* since when there is no evidence; 0 = there is */
-	int64_t dropped_ns; /* when the calls fell at once; 0 = never */
-	/* Which of the last ticks asked for more, or for fewer: bit 0 is the
-	 * newest. */
+	char cause[16]; /* Name of the guard that last limited the count. */
+	int64_t start_ns; /* Last increase of ready replicas; 0 = none is starting. */
+	uint32_t ready; /* Highest ready count since then. */
+	uint32_t given_up; /* Unready replicas that no longer count as starting. */
+	int64_t blind_ns; /* Start of missing evidence; 0 = evidence exists. */
+	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
+	/* Recent ticks that proposed more or fewer replicas; bit 0 is the newest. */
 	uint32_t up_bits, down_bits;
-	int direction; /* of the last change: 1 up, -1 down, 0 none yet */
-	int64_t reversals[SCALE_REVERSALS_MAX]; /* oldest first */
+	int direction; /* Last change: 1 up, -1 down, 0 none yet. */
+	int64_t reversals[SCALE_REVERSALS_MAX]; /* Oldest first. */
 	unsigned n_reversals;
-	/* In `observe`: does the other scaler agree, since when, and for how
-	 * long it did and did not before. */
+	/* In observe mode: whether the other autoscaler agrees, since when, and
+	 * the earlier totals of agreement and disagreement. */
 	bool compared, agrees;
 	int64_t compared_ns, agreed_ns, differed_ns;
-	struct scale_past history[SCALE_HISTORY_MAX]; /* oldest first */
+	struct scale_past history[SCALE_HISTORY_MAX]; /* Oldest first. */
 	unsigned n_history;
 };
-/* Nothing but the numbers: equal memories, equal values. */
+/* Encodes `memory` as a value in `arena`. The encoding is canonical: equal
+ * states give equal values. */
 struct value scale_memory_value(struct arena *arena,
     const struct scale_memory *memory);
-/* What is undefined or damaged reads as a zeroed memory; a format that is not
- * known is ERR_VERSION. */
+/* Decodes guard state. Undefined or damaged fields read as zero. Returns
+ * ERR_VERSION for an unknown format. */
 MUST_CHECK enum err scale_memory_read(struct value value,
     struct scale_memory *ret, struct diag *diag);
 
-/* What was asked for so far is that of `own`, which is another policy's memory of the
- * same target; what was done stays. */
+/* Replaces the recommendations in `memory` with those of `source`, the state of
+ * another policy for the same target. The record of past scaling actions is
+ * kept. */
 void scale_memory_adopt(struct scale_memory *memory,
-    const struct scale_memory *own);
+    const struct scale_memory *source);
 
 struct scale_decision {
 	uint32_t desired;
-	uint32_t raw; /* what the policy asked for; `desired` if nothing */
+	uint32_t raw; /* The policy's proposal, or `desired` if there was none. */
 	bool stuck;
-	/* Of those times in which another scaler was watched. */
+	/* Comparison with another autoscaler, in observe mode. */
 	bool compared, agrees;
-	double agreement; /* the share in which it agreed, 0 to 1 */
-	/* "raw 7", "rates 5 (at most ...)", "final 5": joined by " → " it
-	 * reads as a sentence. In the arena. */
+	double agreement; /* Fraction of the time in agreement, 0 to 1. */
+	/* Trace lines such as "raw 7", "rates 5 (at most ...)" and "final 5",
+	 * allocated in the arena. They are displayed joined by " → ". */
 	const char *const *trace;
 	size_t n_trace;
-	/* Which guard held the number ("rates"), "failed", "undefined" or "";
-	 * the same as memory->cause. */
+	/* The guard that limited the count ("rates"), "failed", "undefined" or
+	 * "". It equals memory->cause. */
 	const char *cause;
 };
-/* Decides, and brings `memory` up to date. */
+/* Runs the proposal through all guards and updates `memory`. The texts in `ret`
+ * are allocated in `arena`. */
 void scale_decide(struct arena *arena, const struct scale_input *input,
     struct scale_memory *memory, struct scale_decision *ret);
 
-/* -- what is usual ----------------------------------------------------------
+/* Anomaly detection
  *
- * A target is unusual while it is far from what it had at this hour of the last days,
- * which a text that is kept with it knows (usual.c). That is told, and changes no
- * decision. */
+ * A target is anomalous while its size is far from its size at the same hour of
+ * recent days. The baseline is a compact string stored with the target
+ * (baseline.c). An anomaly is reported, and never changes a decision. */
 
 enum {
-	USUAL_DAYS = 7, /* that are known at most */
-	USUAL_APART = 2, /* replicas; what is nearer is never far */
+	USUAL_DAYS = 7, /* Days that the baseline covers. */
+	USUAL_APART = 2, /* A smaller difference in replicas is never an anomaly. */
 };
 
-/* The text with what the target has in this hour, counted from any hour on: `usual`
- * itself where that says nothing new, else a new one in the arena. */
-struct str usual_add(struct arena *arena, struct str usual, int64_t hour,
+/* Records the target's size for `hour`, which may count from any epoch. Returns
+ * `baseline` itself if nothing changes, and otherwise a new string in `arena`. */
+struct str usual_add(struct arena *arena, struct str baseline, int64_t hour,
     uint32_t replicas);
 
 struct usual_band {
-	unsigned days; /* of which something is known; 0 = the others are not */
+	unsigned days; /* Days with data; with 0 the other fields are invalid. */
 	uint32_t low, high;
 };
-/* What the target had around this hour of the days before. */
-struct usual_band usual_at(struct str usual, int64_t hour);
-/* Are these replicas more than so many percent above the band, or as far below it?
- * `was` = it was so at the last tick. With 0 percent nothing is far. */
+/* Returns the range of sizes around this hour on the previous days. */
+struct usual_band usual_at(struct str baseline, int64_t hour);
+/* Returns true if `replicas` is more than `percent` above or below the band.
+ * `was_anomalous` is the previous tick's result, for hysteresis. A `percent` of
+ * 0 disables detection. */
 bool usual_is_far(const struct usual_band *band, uint32_t replicas,
-    int64_t percent, bool was);
+    int64_t percent, bool was_anomalous);
 
-/* -- circuits -------------------------------------------------------------
+/* Circuit breaking
  *
- * A circuit is allowed to help only. The policy says whether something is wrong,
- * and enough agents must agree. What is done then follows from the calls:
+ * A circuit rejects calls only while that helps. The policy decides whether the
+ * dependency is unhealthy, and a quorum of agents must agree. The response then
+ * depends on the calls:
  *
- *	most are not answered	none pass for a while (open), then some probes
- *				(half open) until these go well. An operator's
- *				settings say for how long, and how many.
- *	fewer fail, or some	a trial (half open): half of what is still answered
- *	probes go well		passes. If fewer fail now, it helps. If as many
- *				do, denying cures nothing: all pass again, and it
- *				is not tried again for ten minutes, then longer.
- *				It is closed then, or half open as long as half or
- *				more fail.
- *	it helped, or probes	a limit (half open): as many calls pass as were
- *	went well		seen to be answered, and more from time to time,
- *				until all fit (closed).
+ * - Most calls get no response. The circuit opens, then admits a few probes
+ *   (half-open) until they succeed. Settings give the duration and the number.
+ * - Fewer calls fail, or some probes succeed. A load-shedding trial (half-open)
+ *   admits half of the current goodput. If the failure rate stays the same,
+ *   shedding is ineffective: all calls are admitted, and the next trial waits
+ *   for ten minutes, then longer. The circuit closes, or stays half-open while
+ *   at least half of the calls fail.
+ * - The trial helped, or the probes succeeded. An adaptive rate limit
+ *   (half-open) admits the observed goodput, and grows until all calls fit
+ *   (closed).
  *
- * What the policy finds wrong beside failed and slow calls (a percentile, the
- * hour) no trial can judge: it opens the circuit as in the first row. */
+ * A trial cannot evaluate conditions other than failed and slow calls, such as
+ * a percentile or the time of day. Those always open the circuit. */
 
 enum breaker_mode {
 	BREAKER_AUTO,
 	BREAKER_HELD_OPEN,
 	BREAKER_HELD_CLOSED,
-	BREAKER_SHADOW, /* decided, and calls go on all the same */
+	BREAKER_SHADOW, /* Decisions are recorded but not enforced. */
 };
-enum breaker_stage { /* of ROW_HALF_OPEN */
-	BREAKER_PROBES, /* and their ramp: permits that are counted */
-	BREAKER_TRIAL, /* a share: does it help? */
-	BREAKER_LIMIT, /* a share: as much as is answered */
-	BREAKER_TOLD, /* the share that the policy answered */
-	BREAKER_VAIN, /* all: most fail, however few pass */
+enum breaker_stage { /* Substates of ROW_HALF_OPEN. */
+	BREAKER_PROBES, /* Probes and their ramp use counted permits. */
+	BREAKER_TRIAL, /* A trial tests whether shedding helps. */
+	BREAKER_LIMIT, /* A rate limit follows the observed goodput. */
+	BREAKER_TOLD, /* The policy set the admitted share. */
+	BREAKER_VAIN, /* All calls pass, because shedding did not help. */
 };
 enum {
-	BREAKER_VOTERS_MAX = 256, /* of more agents a sample is asked */
-	BREAKER_LEVEL_MAX = 20, /* doublings of the open time */
-	BREAKER_RAMP_MAX = 1000000, /* calls of one step of the ramp */
-	BREAKER_SUDDEN_S = 3, /* most failed in these: it opens at once */
+	BREAKER_VOTERS_MAX = 256, /* Larger fleets are sampled. */
+	BREAKER_LEVEL_MAX = 20, /* Doublings of the open duration. */
+	BREAKER_RAMP_MAX = 1000000, /* Calls in one step of the ramp. */
+	BREAKER_SUDDEN_S = 3, /* Window for detecting a sudden outage. */
 };
 
-/* What callers meet, whatever the machine would do: the one place that says so.
- * Nobody obeys a circuit in shadow. */
+/* Returns the state that callers experience, given the mode. A circuit in
+ * shadow mode is always closed for callers. */
 enum row_state breaker_effective(enum breaker_mode mode, enum row_state state);
 
 /* The replicated state of one circuit. */
 struct breaker {
 	enum row_state state;
 	enum breaker_mode mode;
-	int64_t since_ns; /* of the state */
-	/* Of OPEN; of HALF_OPEN its first deadline, or the end of the ramp's
-	 * step. */
+	int64_t since_ns; /* When the current state began. */
+	/* The end of the open state. In the half-open state, the first probe
+	 * deadline or the end of the ramp step. */
 	int64_t open_until_ns;
-	uint64_t opens; /* ever */
-	uint64_t generation; /* of words to the agents that let calls through */
-	/* Memory. */
-	unsigned level; /* doublings of the open time so far, less the decay */
-	uint64_t carried; /* probes that went well in earlier generations */
-	int64_t asked_ns; /* PROBES: when calls were first seen; 0 */
-	unsigned step; /* PROBES: 0, else of the ramp */
-	uint64_t before; /* calls in 1,000 s, before it opened */
-	int64_t down_ns; /* OPEN and PROBES: since when nothing goes well */
+	uint64_t opens; /* Total number of openings. */
+	uint64_t generation; /* Counts the admission updates sent to agents. */
+	/* The remaining fields are stored by breaker_memory_value(). */
+	unsigned level; /* Doublings of the open duration, less the decay. */
+	uint64_t carried; /* Successful probes of earlier generations. */
+	int64_t asked_ns; /* PROBES: when demand was first seen, or 0. */
+	unsigned step; /* PROBES: the ramp step, or 0. */
+	uint64_t before; /* Calls per 1,000 s before the circuit opened. */
+	int64_t down_ns; /* OPEN and PROBES: start of the outage. */
 	enum breaker_stage stage;
-	/* Of the share: calls a second, or shares from 0 to 1, all in
-	 * thousandths, so that they are the same after they were written. */
-	double share; /* percent of the calls that pass */
-	double limit; /* calls that pass */
-	double next; /* ... if it helps, or when probes went well */
-	double top; /* that were seen to be answered */
-	double was; /* share that failed before fewer calls passed */
-	double base; /* share that fails however few pass ... */
-	int64_t again_ns; /* ... for which nothing is tried until then */
-	unsigned trials; /* that did not help, one after the other */
-	int64_t word_ns; /* when `limit` was last changed */
-	int64_t turned_ns; /* when `share` last followed the callers */
-	int64_t grow_ns; /* the limit does not grow before */
-	int64_t calm_ns; /* calls pile up: counted since then */
-	/* Steps up and down, one after the other; of PROBES, those that failed. */
+	/* Load-shedding state. Rates are calls per second and ratios are 0 to
+	 * 1. All are rounded to thousandths, so that they survive encoding
+	 * unchanged. */
+	double share; /* Percentage of calls admitted. */
+	double limit; /* Admitted rate. */
+	double next; /* Limit to use after a successful trial or probes. */
+	double top; /* Highest observed goodput. */
+	double was; /* Failure ratio before shedding began. */
+	double base; /* Failure ratio that shedding does not reduce. */
+	int64_t again_ns; /* No trial starts before this time at that ratio. */
+	unsigned trials; /* Consecutive ineffective trials. */
+	int64_t word_ns; /* Last change of `limit`. */
+	int64_t turned_ns; /* Last adjustment of `share` to the demand. */
+	int64_t grow_ns; /* The limit does not grow before this time. */
+	int64_t calm_ns; /* Backlog is counted from this time. */
+	/* Consecutive increases and decreases of the limit. In PROBES,
+	 * `n_decreases` counts failed rounds. */
 	unsigned better, worse;
-	/* Since when an operator holds it closed though it was not; 0. */
+	/* When an override forced a non-closed circuit closed, or 0. */
 	int64_t held_ns;
 };
+
+/* Encodes the breaker's internal state as a value in `arena`. */
 struct value breaker_memory_value(struct arena *arena,
     const struct breaker *breaker);
-/* As scale_memory_read. */
+/* Decodes the internal state into `breaker`, keeping its public fields.
+ * Undefined or damaged fields read as zero. Returns ERR_VERSION for an unknown
+ * format. */
 MUST_CHECK enum err breaker_memory_read(struct value value,
     struct breaker *breaker, struct diag *diag);
 
-struct breaker_permit { /* probes that one agent may let through */
+struct breaker_permit { /* The probes that one agent may admit. */
 	struct str agent;
 	uint32_t n;
 };
 
-/* The last minute of calls, the newest second last: all of them, and those that
- * were let through under the newest generation. */
+/* Per-second call counts for the last minute, oldest first: all calls, and the
+ * calls admitted under the newest generation. */
 struct breaker_flows {
 	struct signal_flow all[SIGNAL_SECONDS], word[SIGNAL_SECONDS];
 };
 
-struct breaker_verdict { /* the policy's */
+struct breaker_verdict { /* The policy's result for a circuit. */
 	bool open;
-	bool has_admit; /* it says which share of the calls may pass, */
-	double admit; /* from 0 to 1 */
+	bool has_admit; /* The policy returned a share to admit. */
+	double admit; /* 0 to 1. */
 };
 
 struct breaker_input {
 	const struct breaker_settings *settings;
 	struct str key;
 	int64_t tick_ns;
-	struct decide_evidence evidence; /* of the window, samples = calls */
-	uint64_t bad; /* calls of these that failed or were slow */
-	uint64_t in_a_row; /* calls that failed one after the other */
-	unsigned bound; /* agents that are expected to report it */
-	bool local; /* each agent opens its own: nothing is decided here */
-	bool apart; /* of one instance: callers have others to go to */
-	/* Is something wrong, by the calls of the window, or (`sudden`) of the
-	 * last BREAKER_SUDDEN_S? DECIDE_NUMBER where the policy has a verdict.
-	 * Asked while the circuit is closed, and of a share that it told. */
+	struct decide_evidence evidence; /* For the window; samples are calls. */
+	uint64_t bad; /* Failed or slow calls in the window. */
+	uint64_t in_a_row; /* Consecutive failed calls. */
+	unsigned bound; /* Agents that are expected to report this circuit. */
+	bool local; /* Each agent runs its own breaker; nothing is decided here. */
+	bool apart; /* Covers one instance; callers have alternatives. */
+	/* Evaluates the policy over the window or, with `sudden`, over the last
+	 * BREAKER_SUDDEN_S. Returns POLICY_DEFINED if there is a verdict.
+	 * Called while the circuit is closed or the policy sets the share. */
 	enum decide_answer (*judge)(void *ctx, bool sudden,
 	    struct breaker_verdict *ret);
-	/* The agents that saw calls, and whether the policy would open the
-	 * circuit for what one of them saw, or for other sums of all (agent
-	 * ""). Asked only if it wants it open, and of the same calls. */
+	/* `voters` returns the agents that made calls. `agrees` evaluates the
+	 * policy over one agent's calls, or over a custom sum (agent ""). Both
+	 * are called only after an "open" verdict, and use the same window. */
 	size_t (*voters)(void *ctx, const struct signal_share **ret_shares);
 	bool (*agrees)(void *ctx, const struct signal_share *share);
-	/* Asked only if calls fail, or a share of them passes. */
+	/* Called only if calls fail or are being shed. */
 	const struct breaker_flows *(*flows)(void *ctx);
 	void *ctx;
-	/* HALF_OPEN: outcomes of this generation's probes, and whether calls
-	 * were made or turned away since it began. */
+	/* HALF_OPEN: probe outcomes of this generation, and whether any call
+	 * was made or rejected since it began. */
 	uint64_t probes_ok, probes_failed;
 	bool demand;
-	uint64_t rate; /* calls in 1,000 s of the window */
-	/* The agents with what they called and turned away in the last
-	 * seconds, by name, and how many seconds that were. Asked only for the
-	 * ramp. */
+	uint64_t rate; /* Calls per 1,000 s in the window. */
+	/* Returns each agent's recent admitted and rejected calls, sorted by
+	 * name, and the seconds that they cover. Called only during the ramp. */
 	size_t (*demands)(void *ctx, const struct signal_share **ret_shares,
 	    unsigned *ret_seconds);
-	/* The agents that may be given permits; those with calls to make
-	 * first. Asked only when there are permits to give. */
+	/* Returns the agents that can receive permits, those with demand first.
+	 * Called only when permits are assigned. */
 	size_t (*agents)(void *ctx, const struct str **ret_agents,
 	    size_t *ret_n_first);
 };
 
 struct breaker_decision {
-	bool changed; /* state, permits or share: a decision */
-	bool asked; /* the policy was */
-	enum decide_answer answer; /* then */
-	const char *kept; /* why it is not open, though it may be: "", "evidence",
-			   * "quorum", "failed" or "no_help" */
-	bool in_vain; /* it was found just now that denying does not help */
-	const char *reason; /* "" where nothing changed */
+	bool changed; /* State, permits or share changed. */
+	bool asked; /* The policy was evaluated. */
+	enum decide_answer answer; /* Valid if it was evaluated. */
+	/* Why the circuit did not open: "", "evidence", "quorum", "failed" or
+	 * "no_help". */
+	const char *kept;
+	bool in_vain; /* Shedding was found ineffective at this tick. */
+	const char *reason; /* Empty if nothing changed. */
 	const char *const *trace;
 	size_t n_trace;
-	/* With a new generation; sums to at most settings->permits, or in the
-	 * ramp to `share` percent of the calls of its `over_ms`. */
+	/* Permits of a new generation. They sum to at most settings->permits
+	 * or, during the ramp, to `share` percent of the calls expected in
+	 * `over_ms`. */
 	const struct breaker_permit *permits;
 	size_t n_permits;
-	double share; /* percent of the calls that pass; 0 = only permits do */
-	int64_t over_ms; /* in which permits are to be used; 0 = at once */
+	double share; /* Percentage admitted; 0 = only calls with permits. */
+	int64_t over_ms; /* Time over which permits are spread; 0 = none. */
 };
-/* One tick of the machine: changes `breaker`. */
+/* Advances the state machine by one tick and updates `breaker`. The contents of
+ * `ret` are allocated in `arena`. */
 void breaker_decide(struct arena *arena, const struct breaker_input *input,
     struct breaker *breaker, struct breaker_decision *ret);
 
-/* Shares out `n` permits over the first `n_first` agents, which have calls to
- * make, or over all where those are none: each as much as the others (one more
- * at most); who gets more, or any at all, by the hash of key, generation and
- * agent. Pairs by agent; sum <= n. */
+/* Distributes `n` permits evenly over the first `n_first` agents, which have
+ * demand, or over all agents if none has. Rendezvous hashing of key, generation
+ * and agent assigns the remainder. Returns the number of entries in *ret, which
+ * is sorted by agent and allocated in `arena`. The permits sum to at most `n`. */
 size_t breaker_share(struct arena *arena, struct str key, uint64_t generation,
     uint32_t n, const struct str *agents, size_t n_agents, size_t n_first,
     const struct breaker_permit **ret);
-/* Shares out `n` permits in proportion to what each called and turned away;
- * what is left over goes to the largest remainders, and then by name. Pairs as
- * the shares; sum = n, or 0 where nobody called. */
+/* Distributes `n` permits in proportion to each agent's demand, by the largest
+ * remainder method. Returns the number of entries in *ret, which keeps the
+ * order of `shares` and is allocated in `arena`. The permits sum to `n`, or to
+ * 0 without demand. */
 size_t breaker_apportion(struct arena *arena, uint64_t n,
     const struct signal_share *shares, size_t n_shares,
     const struct breaker_permit **ret);
-/* The longest time that it stays open, also where no operator sets one. */
+/* Returns the maximum open duration: the setting, or its default. */
 int64_t breaker_longest_ms(const struct breaker_settings *settings);
-/* How long the circuit stays open the `opens`-th time at this level, where each
- * failed try doubles it. */
+/* Returns the open duration for the given opening, with exponential backoff by
+ * `level` and deterministic jitter. */
 int64_t breaker_open_ns(const struct breaker_settings *settings, struct str key,
     uint64_t opens, unsigned level);

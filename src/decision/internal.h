@@ -1,4 +1,4 @@
-/* What the files of decide share. */
+/* Internal interfaces of the scaling guards, the settings and the circuit breaker. */
 #pragma once
 
 #include "base/suggest.h"
@@ -6,114 +6,125 @@
 
 #define S_TO_NS(s) ((s)*NS_PER_S)
 
-/* -- guards --------------------------------------------------------------- */
+/* Guards */
 
-/* One target in hand: what a guard may look at, and the number it may change.
- * A guard that changes `n` says why in `why`. */
+/* The context that passes through the guard chain for one target. A guard that
+ * changes `n` sets `reason`. */
 struct guarded {
 	struct arena *arena;
 	const struct scale_input *input;
 	struct scale_memory *memory;
 	uint32_t n;
 	const char *why;
-	/* What is remembered as asked for: a vote that is lost does not begin
-	 * the time of stabilisation anew. */
+	/* The count to store as this tick's recommendation, if `outvoted`. A
+	 * lost vote must not restart the stabilization window. */
 	bool outvoted;
 	uint32_t wanted;
-	bool always; /* its line is for the trace though it changed nothing */
+	bool always; /* Trace this guard even if it changed nothing. */
 };
 typedef void guard_function(struct guarded *g);
-/* What stands stays. */
-void guard_keep(struct guarded *g, const char *why);
+/* Keeps the current desired count, for the given reason. */
+void guard_keep(struct guarded *g, const char *reason);
 
 #define GUARD(name, what) guard_function guard_##name;
 #include "decision/scaling/guard.def"
 
-/* Adds `n` to the events as of `now_ns`, in slots of a share of `period_ns`;
- * drops those that are older than the period. */
+/* Records a scaling event of `n` replicas at `now_ns`, in slots that divide
+ * `period_ns`. Drops events older than the period. */
 void events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
     int64_t now_ns, int64_t period_ns);
-/* How many within (now - period, now]. */
+/* Returns the replicas of all events in (now - period, now]. */
 uint64_t events_sum(const struct scale_event *events, unsigned n_events,
     int64_t now_ns, int64_t period_ns);
 
-/* Remembers a change of the number; `direction` is 1 or -1. */
+/* Records a change of the count for flap detection; `direction` is 1 or -1. */
 void flaps_add(struct scale_memory *memory, int direction, int64_t now_ns,
     int64_t period_ns);
 
-/* -- settings ------------------------------------------------------------- */
+/* Settings */
 
-struct setting_set { /* one number that a layer sets */
+struct setting_set { /* One numeric setting of a layer. */
 	size_t offset;
 	int64_t n;
 };
 struct setting_layer {
 	struct arena *arena;
 	VEC(struct setting_set) sets;
-	VEC(struct tz *) zones; /* to be freed */
+	VEC(struct tz *) zones; /* Owned by the layer. */
 #define TARGET_LIST(name, help) \
 	bool has_##name; \
 	struct setting_##name name;
 #include "decision/settings/settings.def"
 };
-/* Reads the list `name` into the layer. A text of `diag` begins with the place
- * in the list. */
+/* Parses the list setting `name` into the layer. On ERR_INVAL the message
+ * starts with the position in the list. */
 MUST_CHECK enum err setting_list_read(struct setting_layer *layer,
     const char *name, struct value v, struct diag *diag);
 
 
-/* -- circuits ------------------------------------------------------------- */
+/* Circuit breaker */
 
-/* One circuit at one tick. */
+/* The context of one circuit at one tick. */
 struct machine {
 	struct arena *arena;
 	const struct breaker_input *input;
 	struct breaker *breaker;
 	struct breaker_decision *ret;
 	VEC(const char *) trace;
-	const struct breaker_flows *flows; /* once asked for */
-	double was; /* share that fails, if that is why something is done */
+	const struct breaker_flows *flows; /* Loaded on first use. */
+	double was; /* The failure ratio that triggered the transition. */
 };
 #define TRACE(m, ...) \
 	avec_push((m)->arena, &(m)->trace, \
 	    (const char *)arena_printf((m)->arena, __VA_ARGS__))
 
-/* To another state, with the reason for people. */
-void machine_close(struct machine *m, const char *why);
-/* None pass for a while: how long that is follows from what happened so far. */
-void machine_open(struct machine *m, const char *why);
+/* Closes the circuit. `reason` is shown to users and must outlive the arena's use. */
+void machine_close(struct machine *m, const char *reason);
+/* Opens the circuit, for a duration that follows from earlier failures. */
+void machine_open(struct machine *m, const char *reason);
 
-/* Do enough agents see for themselves what the policy saw in the sum? */
-bool quorum_agrees(struct machine *m, const char **ret_why);
+/* Returns true if enough agents individually confirm the policy's verdict on
+ * the fleet's total. Sets *ret_reason to a description of the vote. */
+bool quorum_agrees(struct machine *m, const char **ret_reason);
 
-/* Open, and then probes (probe.c). */
-void probe_begin(struct machine *m, const char *why);
+/* Enters the half-open state with a new generation of probe permits. */
+void probe_begin(struct machine *m, const char *reason);
+
+/* Advances an open circuit, or a half-open circuit that is probing. */
 void probe_tick(struct machine *m);
 
-/* A share of the calls (throttle.c). */
+/* The possible responses to an "open" verdict (throttle.c). */
 enum throttle_way {
-	THROTTLE_WAIT, /* the newest calls go well again */
-	THROTTLE_OPEN, /* most are not answered: there is little to lose */
+	THROTTLE_WAIT, /* The most recent calls already succeed again. */
+	THROTTLE_OPEN, /* Most calls get no response, so little is lost. */
 	THROTTLE_TRY,
-	THROTTLE_IN_VAIN, /* as many failed before, however few passed */
+	THROTTLE_IN_VAIN, /* Shedding did not reduce this failure ratio before. */
 };
-/* What is to be done against that which the policy sees. */
+/* Chooses the response to an "open" verdict. */
 enum throttle_way throttle_choose(struct machine *m, bool sudden);
-/* Did most calls fail in the last seconds, in which there were enough? */
+/* Returns true if there were enough calls in the last BREAKER_SUDDEN_S and most
+ * failed. */
 bool throttle_sudden(struct machine *m);
-/* How much was answered, before anything is denied. */
+/* Records the goodput before any call is rejected. */
 void throttle_remember(struct machine *m);
-/* Half open, with a share of the calls: a trial, after which all pass or a
- * limit; the limit at once, since probes went well; what the policy said. */
-void throttle_try(struct machine *m, const char *why);
-void throttle_limit(struct machine *m, const char *why);
-/* Too many probes failed, though few pass. If some of them went well it may not be
- * the load: all pass, or a trial looks. Else nothing happens, and it is false. */
+/* Starts a load-shedding trial, which ends in a rate limit or in admitting all
+ * calls. */
+void throttle_try(struct machine *m, const char *reason);
+
+/* Applies the rate limit, after a successful trial or successful probes. */
+void throttle_limit(struct machine *m, const char *reason);
+/* Handles failed probes. If some succeeded, load may not be the cause: the
+ * function admits all calls or starts a trial, and returns true. Otherwise it
+ * changes nothing and returns false. */
 bool throttle_doubt(struct machine *m, uint64_t ok, uint64_t failed);
-void throttle_tell(struct machine *m, double share, const char *why);
+
+/* Admits the share of calls (0 to 1) that the policy returned. */
+void throttle_tell(struct machine *m, double share, const char *reason);
+
+/* Advances a half-open circuit that is shedding load. */
 void throttle_tick(struct machine *m);
 
-/* -- hashes --------------------------------------------------------------- */
+/* Hashing */
 
-/* The same on every machine, unlike hash_bytes. */
+/* Returns a hash that is identical on every host, unlike hash_bytes(). */
 uint64_t decide_hash(struct str text, uint64_t seed);

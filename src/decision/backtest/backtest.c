@@ -1,4 +1,5 @@
-/* A replay of targets; candidate.h has the idea. */
+/* Backtesting: replays recorded metrics through a candidate policy and compares
+ * its decisions with the recorded ones. */
 #include "decision/backtest/backtest.h"
 #include "decision/backtest/change_log.h"
 
@@ -6,40 +7,40 @@
 #include <stdio.h>
 
 enum {
-	RENEW_S =
-	    600 /* from one look at what the fleet may forget to the next */
+	EXPIRE_INTERVAL_S =
+	    600 /* Interval for expiring old metric windows. */
 };
 
 struct circuit {
 	struct value raw,
-	    closed; /* rows: as it is, and as if nothing had been */
-	bool wrong; /* it would not have been closed at the last tick */
+	    closed; /* The current row, and a copy in the closed state. */
+	bool tripped; /* The previous tick would have left the closed state. */
 };
 
 struct candidate {
 	struct candidate_options options;
-	struct arena *arena; /* of all */
-	struct arena *tick_arena; /* of one decision */
+	struct arena *arena; /* Lives as long as the backtest. */
+	struct arena *tick_arena; /* Reset for each decision. */
 	struct candidate_target *targets;
 	size_t n_targets;
 	VEC(struct circuit) circuits;
-	struct map places; /* key -> struct candidate_target */
+	struct map targets_by_key; /* Maps keys to entries of `targets`. */
 	struct changes changes;
 	char external[SHA256_HEX_SIZE];
 	struct fleet *fleet;
 	struct pipeline_tick tick;
-	struct pipeline_active other; /* beside it; without a policy: nobody */
+	struct pipeline_active shadow; /* The shadow; its policy may be NULL. */
 	struct row_rollout_comparison compared;
-	int64_t next_s; /* the next tick */
-	int64_t from_point, to_point; /* of time lines, that are of this one */
-	int64_t heard_s; /* where the newest slot ends; 0 = there was none */
-	struct candidate_known known;
+	int64_t next_s; /* Time of the next tick. */
+	int64_t from_point, to_point; /* Timeline points that this tick covers. */
+	int64_t metrics_end_s; /* End of the newest metric block; 0 = none yet. */
+	struct candidate_known coverage;
 };
 
-/* -- history ------------------------------------------------------------------------ */
+/* History */
 
 static uint32_t
-count_of(struct value v)
+parse_replicas(struct value v)
 {
 	int64_t n;
 
@@ -50,13 +51,14 @@ count_of(struct value v)
 }
 
 static enum err
-take_decision(struct candidate *c, const struct row_decision *decision,
+add_decision(struct candidate *c, const struct row_decision *decision,
     struct diag *diag)
 {
-	struct candidate_target *target = map_get(&c->places, decision->key);
+	struct candidate_target *target = map_get(&c->targets_by_key,
+	    decision->key);
 	struct change change = { .tick_s = decision->tick / NS_PER_S,
 		.kind = CHANGE_DECIDED,
-		.needed = count_of(decision->proposed) };
+		.needed = parse_replicas(decision->proposed) };
 	struct row_circuit circuit;
 
 	row_circuit_read(decision->circuit, &circuit);
@@ -64,20 +66,20 @@ take_decision(struct candidate *c, const struct row_decision *decision,
 	    value_eq(decision->before,
 		row_word_value(ROW_WORDS_state, ROW_CLOSED)) &&
 	    change.tick_s >= c->options.from_s)
-		c->known.opened++;
+		c->coverage.opened++;
 	if (target == NULL || decision->desired > SCALE_REPLICAS_MAX)
 		return OK;
-	if (!target->decided && count_of(decision->before) != UINT32_MAX)
-		target->was.number = count_of(decision->before);
+	if (!target->decided && parse_replicas(decision->before) != UINT32_MAX)
+		target->was.number = parse_replicas(decision->before);
 	target->decided = true;
 	change.target = (uint32_t)(target - c->targets);
 	change.number = (uint32_t)decision->desired;
 	return changes_add(&c->changes, &change, diag);
 }
 
-/* Of each target a list with its replicas, or what monitoring answered. */
+/* Logs one change per target in `map`: observed replicas or query results. */
 static enum err
-take_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
+add_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
     struct value map, struct diag *diag)
 {
 	struct buf bytes = { 0 };
@@ -89,7 +91,7 @@ take_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
 		const struct candidate_target *target = pair->key.tag !=
 			VALUE_STRING ?
 		    NULL :
-		    map_get(&c->places, value_str(pair->key));
+		    map_get(&c->targets_by_key, value_str(pair->key));
 		struct change change = { .tick_s = tick_s, .kind = kind };
 
 		if (target == NULL)
@@ -99,7 +101,7 @@ take_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
 		if (kind == CHANGE_QUERIED)
 			value_to_msgpack(pair->val, &bytes);
 		else
-			change.number = count_of(value_get(pair->val,
+			change.number = parse_replicas(value_get(pair->val,
 			    value_int(0)));
 		change.queried = buf_str(&bytes);
 		e = changes_add(&c->changes, &change, diag);
@@ -109,39 +111,39 @@ take_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
 }
 
 static enum err
-take_minute(struct candidate *c, const struct row_checkpoint *minute,
+add_checkpoint(struct candidate *c, const struct row_checkpoint *checkpoint,
     struct diag *diag)
 {
-	int64_t tick_s = minute->tick / NS_PER_S;
+	int64_t tick_s = checkpoint->tick / NS_PER_S;
 	enum err e;
 
 	IGNORE_RESULT(snprintf(c->external, sizeof(c->external), STR_FMT,
-	    STR_ARG(minute->external)));
-	e = take_map(c, tick_s, CHANGE_THERE, minute->observed, diag);
+	    STR_ARG(checkpoint->external)));
+	e = add_map(c, tick_s, CHANGE_THERE, checkpoint->observed, diag);
 	return e != OK ?
 	    e :
-	    take_map(c, tick_s, CHANGE_QUERIED, minute->queried, diag);
+	    add_map(c, tick_s, CHANGE_QUERIED, checkpoint->queried, diag);
 }
 
 enum err
 candidate_take(struct candidate *c, struct value row, struct diag *diag)
 {
 	struct row_decision decision;
-	struct row_checkpoint minute;
-	struct row_history_entry past;
+	struct row_checkpoint checkpoint;
+	struct row_history_entry entry;
 
-	row_history_entry_read(row, &past);
-	row_checkpoint_read(past.minute, &minute);
-	if (minute.known)
-		return take_minute(c, &minute, diag);
+	row_history_entry_read(row, &entry);
+	row_checkpoint_read(entry.minute, &checkpoint);
+	if (checkpoint.known)
+		return add_checkpoint(c, &checkpoint, diag);
 	row_decision_read(row, &decision);
-	return take_decision(c, &decision, diag);
+	return add_decision(c, &decision, diag);
 }
 
 bool
 candidate_lacks(const struct candidate *c, struct str key)
 {
-	const struct candidate_target *target = map_get(&c->places, key);
+	const struct candidate_target *target = map_get(&c->targets_by_key, key);
 
 	return target != NULL && !target->decided;
 }
@@ -153,19 +155,19 @@ candidate_external(const struct candidate *c)
 }
 
 static void
-query_take(struct candidate_target *target, struct str answer)
+set_query_result(struct candidate_target *target, struct str encoded)
 {
 	if (target->monitored == NULL)
 		target->monitored = arena_new();
 	arena_reset(target->monitored);
 	target->queried = VALUE_UNDEF;
-	IGNORE_RESULT(value_from_msgpack(target->monitored, answer,
+	IGNORE_RESULT(value_from_msgpack(target->monitored, encoded,
 		    &msgpack_limits_default, &target->queried, NULL));
 }
 
-/* What happened until a tick. */
+/* Applies the logged changes up to a tick. */
 static void
-changes_play(struct candidate *c, int64_t tick_s)
+apply_changes(struct candidate *c, int64_t tick_s)
 {
 	struct change change;
 
@@ -175,7 +177,7 @@ changes_play(struct candidate *c, int64_t tick_s)
 		if (change.kind == CHANGE_THERE) {
 			target->there = change.number;
 		} else if (change.kind == CHANGE_QUERIED) {
-			query_take(target, change.queried);
+			set_query_result(target, change.queried);
 		} else {
 			target->was.number = change.number;
 			target->needed = change.needed == UINT32_MAX ?
@@ -185,32 +187,32 @@ changes_play(struct candidate *c, int64_t tick_s)
 	}
 }
 
-/* -- figures ------------------------------------------------------------------------ */
+/* Statistics */
 
 static void
-course_add(struct candidate_course *course, const struct candidate *c,
+series_add(struct candidate_course *series, const struct candidate *c,
     uint32_t needed)
 {
-	struct candidate_figures *figures = &course->figures;
+	struct candidate_figures *stats = &series->figures;
 	double minutes = c->options.period_s / 60.0;
-	int direction = (course->number > course->before) -
-	    (course->number < course->before);
+	int direction = (series->number > series->before) -
+	    (series->number < series->before);
 
-	figures->replica_hours += course->number * minutes / 60;
-	if (course->number < needed)
-		figures->short_minutes += minutes;
+	stats->replica_hours += series->number * minutes / 60;
+	if (series->number < needed)
+		stats->short_minutes += minutes;
 	for (int64_t i = c->from_point; i <= c->to_point; i++)
-		course->points[i] = course->number;
-	course->before = course->number;
+		series->points[i] = series->number;
+	series->before = series->number;
 	if (direction == 0)
 		return;
-	figures->changes++;
-	figures->reversals += direction == -course->direction;
-	course->direction = direction;
+	stats->changes++;
+	stats->reversals += direction == -series->direction;
+	series->direction = direction;
 }
 
 static void
-differ(struct candidate_target *target, int64_t tick_ns,
+record_divergence(struct candidate_target *target, int64_t tick_ns,
     const struct pipeline_result *result)
 {
 	struct candidate_difference *last = &target->last;
@@ -230,9 +232,10 @@ differ(struct candidate_target *target, int64_t tick_ns,
 		target->first = *last;
 }
 
-/* -- ticks -------------------------------------------------------------------------- */
+/* Ticks */
 
-/* The row as the state would have it: what is not said of it nobody reads. */
+/* Builds the target's row as the state machine would store it, with only the
+ * fields that the pipeline reads. */
 static void
 commit(struct candidate_target *target, struct value status,
     struct value memory, int64_t tick_ns)
@@ -251,99 +254,102 @@ commit(struct candidate_target *target, struct value status,
 	    .memory = value_copy(arena, memory));
 }
 
-/* Where another scaler has the target, it has it in a replay, too. */
+/* Returns the observation for a tick. In observe mode another autoscaler sets
+ * the size, so the recorded size is used. */
 static struct pipeline_observed
-observed_of(const struct candidate_target *target, int64_t tick_ns)
+get_observation(const struct candidate_target *target, int64_t tick_ns)
 {
 	bool known = target->there != UINT32_MAX;
-	bool other = target->row.spec.mode == ROW_OBSERVE;
+	bool external_scaler = target->row.spec.mode == ROW_OBSERVE;
 
 	return (struct pipeline_observed){ .known = known,
 		.at_ns = tick_ns,
-		.replicas = other ? target->there : target->would.number,
-		.measured = other ? 0 :
+		.replicas = external_scaler ? target->there : target->would.number,
+		.measured = external_scaler ? 0 :
 		    known	  ? target->there :
 				    target->was.number };
 }
 
-/* Is it another number than was decided, and not the same two as at the tick before? */
+/* Returns true if the counts differ, and the pair is not the same as at the
+ * previous tick. */
 static bool
-is_news(const struct candidate_target *target)
+is_new_divergence(const struct candidate_target *target)
 {
-	const struct candidate_course *was = &target->was;
-	const struct candidate_course *would = &target->would;
+	const struct candidate_course *recorded = &target->was;
+	const struct candidate_course *candidate = &target->would;
 
-	return was->number != would->number &&
-	    (was->before == would->before || was->number != was->before ||
-		would->number != would->before);
+	return recorded->number != candidate->number &&
+	    (recorded->before == candidate->before ||
+		recorded->number != recorded->before ||
+		candidate->number != candidate->before);
 }
 
 static void
 compare(struct candidate *c, struct candidate_target *target)
 {
-	const struct pipeline_beside *beside = &target->beside;
+	const struct pipeline_beside *shadow = &target->beside;
 
-	if (c->tick.beside == NULL || !beside->asked)
+	if (c->tick.beside == NULL || !shadow->asked)
 		return;
-	pipeline_compare(&c->compared, &beside->acts, &beside->aside);
-	target->now += beside->acts.wants;
-	target->then += beside->aside.wants;
+	pipeline_compare(&c->compared, &shadow->acts, &shadow->aside);
+	target->now += shadow->acts.wants;
+	target->then += shadow->aside.wants;
 }
 
 static void
 decide(struct candidate *c, struct candidate_target *target)
 {
 	int64_t tick_ns = c->tick.tick_ns;
-	struct pipeline_observed observed = observed_of(target, tick_ns);
+	struct pipeline_observed observed = get_observation(target, tick_ns);
 	struct value_pair queried = { value_string(target->key),
 		target->queried };
 	struct pipeline_result result;
-	struct row_proposed_decision made;
+	struct row_proposed_decision proposed;
 
 	c->tick.queried = value_defined(target->queried) ?
 	    value_object_from(&queried, 1) :
 	    VALUE_UNDEF;
-	if (c->other.policy != NULL) {
+	if (c->shadow.policy != NULL) {
 		c->tick.beside = &target->beside;
-		target->beside.active = c->other;
+		target->beside.active = c->shadow;
 		target->beside.asked = false;
 	}
 	arena_reset(c->tick_arena);
 	pipeline_target(&c->tick, target->state, &observed, c->tick_arena,
 	    &result);
 	compare(c, target);
-	row_proposed_decision_read(result.row, &made);
-	if (made.known && !made.quiet)
+	row_proposed_decision_read(result.row, &proposed);
+	if (proposed.known && !proposed.quiet)
 		target->would.number = result.desired;
-	if (made.known)
-		commit(target, made.status, made.memory, tick_ns);
-	if (is_news(target))
-		differ(target, tick_ns, &result);
+	if (proposed.known)
+		commit(target, proposed.status, proposed.memory, tick_ns);
+	if (is_new_divergence(target))
+		record_divergence(target, tick_ns, &result);
 	if (target->would.number != target->was.number)
 		target->other_minutes += c->options.period_s / 60.0;
-	course_add(&target->was, c, target->needed);
-	course_add(&target->would, c, target->needed);
-	c->tick.queried = VALUE_UNDEF; /* it is of this target alone */
+	series_add(&target->was, c, target->needed);
+	series_add(&target->would, c, target->needed);
+	c->tick.queried = VALUE_UNDEF; /* The results belong to this target only. */
 }
 
-/* Would the circuit, if it were closed, let all calls pass? */
+/* Evaluates a circuit as if it were closed, and counts new openings. */
 static void
-judge(struct candidate *c, struct circuit *circuit)
+evaluate_circuit(struct candidate *c, struct circuit *circuit)
 {
-	struct pipeline_tick other = c->tick;
-	struct pipeline_result result, aside;
-	bool was = circuit->wrong;
+	struct pipeline_tick shadow_tick = c->tick;
+	struct pipeline_result result, shadow_result;
+	bool was_tripped = circuit->tripped;
 
 	arena_reset(c->tick_arena);
 	pipeline_circuit(&c->tick, circuit->closed, c->tick_arena, &result);
-	if (c->other.policy != NULL) {
-		other.active = c->other;
-		pipeline_circuit(&other, circuit->closed, c->tick_arena,
-		    &aside);
-		pipeline_compare_circuit(&c->compared, &result, &aside);
+	if (c->shadow.policy != NULL) {
+		shadow_tick.active = c->shadow;
+		pipeline_circuit(&shadow_tick, circuit->closed, c->tick_arena,
+		    &shadow_result);
+		pipeline_compare_circuit(&c->compared, &result, &shadow_result);
 	}
-	circuit->wrong = result.state != ROW_CLOSED;
-	c->known.would_open += circuit->wrong && !was;
+	circuit->tripped = result.state != ROW_CLOSED;
+	c->coverage.would_open += circuit->tripped && !was_tripped;
 }
 
 static void
@@ -357,9 +363,9 @@ watch(struct candidate *c, enum row_object kind, struct value row)
 		fleet_watch(c->fleet, &watch);
 }
 
-/* The fleet keeps what the candidate's settings want to see, and no more. */
+/* Expires old metrics, and subscribes to those that the candidate's settings need. */
 static void
-renew(struct candidate *c, int64_t tick_s)
+refresh_subscriptions(struct candidate *c, int64_t tick_s)
 {
 	fleet_expire(c->fleet, tick_s);
 	fleet_watch_begin(c->fleet);
@@ -370,12 +376,12 @@ renew(struct candidate *c, int64_t tick_s)
 	fleet_watch_end(c->fleet);
 }
 
-/* It begins with what was decided then. */
+/* Starts each target at its recorded count. */
 static void
 begin(struct candidate *c, int64_t tick_s)
 {
-	changes_play(c, tick_s - 1);
-	c->known.from_s = tick_s - (int64_t)c->options.period_s;
+	apply_changes(c, tick_s - 1);
+	c->coverage.from_s = tick_s - (int64_t)c->options.period_s;
 	for (size_t i = 0; i < c->n_targets; i++) {
 		struct candidate_target *target = &c->targets[i];
 
@@ -386,9 +392,9 @@ begin(struct candidate *c, int64_t tick_s)
 	}
 }
 
-/* The point of a time line that a tick ends. */
+/* Returns the timeline point at which a tick ends. */
 static int64_t
-point_of(const struct candidate *c, int64_t tick_s)
+timeline_point(const struct candidate *c, int64_t tick_s)
 {
 	int64_t from_s = c->options.from_s;
 	int64_t length_s = MAX(c->options.to_s - from_s, (int64_t)1);
@@ -403,7 +409,7 @@ has_time(const struct candidate *c)
 	return c->options.go_on == NULL || c->options.go_on();
 }
 
-/* All that is decided at a tick; false where the time for it is over. */
+/* Evaluates all objects for one tick. Returns false if the time limit was reached. */
 static bool
 decide_all(struct candidate *c)
 {
@@ -415,7 +421,7 @@ decide_all(struct candidate *c)
 	for (size_t i = 0; i < c->circuits.n; i++) {
 		if (!has_time(c))
 			return false;
-		judge(c, &c->circuits.items[i]);
+		evaluate_circuit(c, &c->circuits.items[i]);
 	}
 	return true;
 }
@@ -425,24 +431,24 @@ tick(struct candidate *c, int64_t tick_s)
 {
 	if (!has_time(c))
 		return;
-	c->to_point = point_of(c, tick_s);
+	c->to_point = timeline_point(c, tick_s);
 	c->from_point = MIN(c->to_point,
-	    point_of(c, tick_s - (int64_t)c->options.period_s) + 1);
-	if (c->known.from_s == 0)
+	    timeline_point(c, tick_s - (int64_t)c->options.period_s) + 1);
+	if (c->coverage.from_s == 0)
 		begin(c, tick_s);
-	changes_play(c, tick_s);
+	apply_changes(c, tick_s);
 	fleet_slots_done(c->fleet);
 	c->tick.tick_ns = tick_s * NS_PER_S;
 	if (!decide_all(c))
 		return;
 	c->compared.ticks++;
 	c->compared.seconds += c->options.period_s;
-	c->known.to_s = tick_s;
-	if (tick_s % RENEW_S == 0)
-		renew(c, tick_s);
+	c->coverage.to_s = tick_s;
+	if (tick_s % EXPIRE_INTERVAL_S == 0)
+		refresh_subscriptions(c, tick_s);
 }
 
-/* -- signals ------------------------------------------------------------------------ */
+/* Metrics */
 
 static void
 ticks_until(struct candidate *c, int64_t end_s)
@@ -452,29 +458,30 @@ ticks_until(struct candidate *c, int64_t end_s)
 		tick(c, c->next_s);
 }
 
-/* A slot begins: all before it is there, but for what comes late. */
+/* Handles the start of a metric block. All earlier data has arrived, except
+ * late reports, so earlier ticks can be evaluated. */
 static void
 slot_begin(struct candidate *c, const struct slot_span *span)
 {
 	int64_t end_s = span->start_s + (int64_t)span->width_s;
-	int64_t gap_s = span->start_s - c->heard_s;
+	int64_t gap_s = span->start_s - c->metrics_end_s;
 
-	if (end_s <= c->heard_s)
+	if (end_s <= c->metrics_end_s)
 		return;
-	if (c->heard_s == 0) {
-		/* Only what the slots themselves say is known. */
+	if (c->metrics_end_s == 0) {
+		/* Coverage starts with the first block. */
 		fleet_listen(c->fleet, span->start_s);
 		while (c->next_s < end_s)
 			c->next_s += c->options.period_s;
-	} else if (gap_s > c->known.gap_s &&
+	} else if (gap_s > c->coverage.gap_s &&
 	    span->start_s > c->options.from_s) {
-		c->known.gap_s = gap_s;
-		c->known.gap_from_s = c->heard_s;
+		c->coverage.gap_s = gap_s;
+		c->coverage.gap_from_s = c->metrics_end_s;
 	}
 	ticks_until(c, span->start_s);
-	c->heard_s = end_s;
+	c->metrics_end_s = end_s;
 	if (end_s > c->options.from_s && end_s <= c->options.to_s)
-		c->known.known_s += span->known_s;
+		c->coverage.known_s += span->known_s;
 }
 
 enum err
@@ -487,14 +494,15 @@ candidate_signals(struct candidate *c, struct str records, struct diag *diag)
 	while (e == OK && records.len != 0) {
 		if (records.len < SLOT_HEADER)
 			return err_set(diag, ERR_CORRUPT,
-			    "a closed slot: cut off");
+			    "cannot read metric block: the record is truncated");
 		e = slot_peek(records, &size, &span, diag);
 		if (e != OK || size > records.len ||
 		    span.width_s != c->options.period_s)
 			return e != OK ?
 			    e :
 			    err_set(diag, ERR_CORRUPT,
-				"a closed slot: not as it was asked for");
+				"cannot read metric block: unexpected size or "
+				"width");
 		slot_begin(c, &span);
 		e = fleet_slot_read(c->fleet, str_from(records.p, size), diag);
 		records = str_from(records.p + size, records.len - size);
@@ -505,11 +513,11 @@ candidate_signals(struct candidate *c, struct str records, struct diag *diag)
 void
 candidate_end(struct candidate *c)
 {
-	if (c->heard_s != 0)
-		ticks_until(c, c->heard_s);
+	if (c->metrics_end_s != 0)
+		ticks_until(c, c->metrics_end_s);
 }
 
-/* -- all of it ---------------------------------------------------------------------- */
+/* Lifecycle and results */
 
 static double *
 points_new(struct arena *arena)
@@ -536,7 +544,7 @@ target_init(struct candidate *c, struct candidate_target *target,
 	target->would.points = points_new(c->arena);
 	for (size_t i = 0; i < ARRAY_LEN(target->arenas); i++)
 		target->arenas[i] = arena_new();
-	IGNORE_RESULT(map_put(&c->places, target->key, target));
+	IGNORE_RESULT(map_put(&c->targets_by_key, target->key, target));
 }
 
 enum err
@@ -546,7 +554,8 @@ candidate_new(const struct candidate_options *options, struct value targets,
 	struct candidate *c;
 
 	if (targets.len > CANDIDATE_TARGETS_MAX)
-		return err_set(diag, ERR_LIMIT, "%u targets, %d are the most",
+		return err_set(diag, ERR_LIMIT, "cannot replay %u targets: the "
+		    "limit is %d",
 		    targets.len, CANDIDATE_TARGETS_MAX);
 	c = mem_zalloc(sizeof(*c));
 	c->options = *options;
@@ -569,7 +578,8 @@ candidate_circuits(struct candidate *c, struct value circuits,
     struct diag *diag)
 {
 	if (circuits.len > CANDIDATE_TARGETS_MAX)
-		return err_set(diag, ERR_LIMIT, "%u circuits, %d are the most",
+		return err_set(diag, ERR_LIMIT, "cannot replay %u circuits: "
+		    "the limit is %d",
 		    circuits.len, CANDIDATE_TARGETS_MAX);
 	for (uint32_t i = 0; i < circuits.len; i++) {
 		struct row_circuit row;
@@ -594,13 +604,13 @@ candidate_begin(struct candidate *c, const struct pipeline_policy *policy)
 		.activation = 1,
 		.external = c->external });
 	c->tick.scratch = arena_new();
-	renew(c, c->options.from_s);
+	refresh_subscriptions(c, c->options.from_s);
 }
 
 void
 candidate_beside(struct candidate *c, const struct pipeline_policy *policy)
 {
-	c->other = (struct pipeline_active){ .policy = policy,
+	c->shadow = (struct pipeline_active){ .policy = policy,
 		.version = 2,
 		.activation = 2,
 		.external = c->external };
@@ -629,7 +639,7 @@ candidate_compared(const struct candidate *c, struct arena *arena)
 		while (at > 0 && distance(worst[at - 1]) < distance(target))
 			at--;
 		if (at == RELEASE_EXAMPLES_MAX || distance(target) < ticks)
-			continue; /* that is less than one replica */
+			continue; /* The average difference is below one replica. */
 		n = MIN(n + 1, (size_t)RELEASE_EXAMPLES_MAX);
 		memmove(&worst[at + 1], &worst[at],
 		    (n - at - 1) * sizeof(worst[0]));
@@ -653,7 +663,7 @@ candidate_free(struct candidate *c)
 			arena_free(c->targets[i].arenas[k]);
 		arena_free(c->targets[i].monitored);
 	}
-	map_fini(&c->places);
+	map_fini(&c->targets_by_key);
 	changes_fini(&c->changes);
 	fleet_free(c->fleet);
 	arena_free(c->tick.scratch);
@@ -672,5 +682,5 @@ candidate_targets(const struct candidate *c, size_t *ret_n)
 struct candidate_known
 candidate_known(const struct candidate *c)
 {
-	return c->known;
+	return c->coverage;
 }

@@ -1,4 +1,4 @@
-/* Packed changes: numbers of base 128, the time as seconds since the one before. */
+/* The backtest's change log, encoded as varints with delta-encoded timestamps. */
 #include "decision/backtest/change_log.h"
 
 #include <assert.h>
@@ -8,125 +8,125 @@
 enum { BLOCK_BYTES = 1 << 20, KINDS = 3 };
 
 void
-changes_fini(struct changes *changes)
+changes_fini(struct changes *log)
 {
-	for (size_t i = 0; i < changes->blocks.n; i++)
-		buf_fini(&changes->blocks.items[i]);
-	vec_fini(&changes->blocks);
+	for (size_t i = 0; i < log->blocks.n; i++)
+		buf_fini(&log->blocks.items[i]);
+	vec_fini(&log->blocks);
 }
 
-/* -- adding -------------------------------------------------------------------- */
+/* Writing */
 
 static struct buf *
-last_block(struct changes *changes)
+last_block(struct changes *log)
 {
-	struct buf *last = changes->blocks.n == 0 ?
+	struct buf *last = log->blocks.n == 0 ?
 	    NULL :
-	    &changes->blocks.items[changes->blocks.n - 1];
+	    &log->blocks.items[log->blocks.n - 1];
 
 	if (last != NULL && last->len < BLOCK_BYTES)
 		return last;
-	vec_push(&changes->blocks, ((struct buf){ 0 }));
-	return &changes->blocks.items[changes->blocks.n - 1];
+	vec_push(&log->blocks, ((struct buf){ 0 }));
+	return &log->blocks.items[log->blocks.n - 1];
 }
 
 enum err
-changes_add(struct changes *changes, const struct change *change,
+changes_add(struct changes *log, const struct change *change,
     struct diag *diag)
 {
-	int64_t tick_s = MAX(change->tick_s, changes->added_s);
-	struct buf *block = last_block(changes);
+	int64_t tick_s = MAX(change->tick_s, log->added_s);
+	struct buf *block = last_block(log);
 	size_t before = block->len;
 
-	if (changes->bytes > CHANGES_BYTES_MAX)
+	if (log->bytes > CHANGES_BYTES_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "decisions and changes take more than %d MiB: a shorter "
-		    "--since has fewer",
+		    "cannot replay: the history needs more than %d MiB; use a "
+		    "shorter --since",
 		    CHANGES_BYTES_MAX >> 20);
 	proto_add_number(block,
 	    (uint64_t)change->target * KINDS + change->kind);
-	proto_add_number(block, (uint64_t)(tick_s - changes->added_s));
+	proto_add_number(block, (uint64_t)(tick_s - log->added_s));
 	if (change->kind == CHANGE_QUERIED) {
 		proto_add_number(block, change->queried.len);
 		buf_add_str(block, change->queried);
 	} else {
-		/* What is not known is 0 then. */
+		/* Adding 1 makes "unknown" a one-byte 0. */
 		proto_add_number(block, (uint32_t)(change->number + 1));
 		proto_add_number(block, (uint32_t)(change->needed + 1));
 	}
-	changes->added_s = tick_s;
-	changes->bytes += block->len - before;
+	log->added_s = tick_s;
+	log->bytes += block->len - before;
 	return OK;
 }
 
-/* -- reading ------------------------------------------------------------------- */
+/* Reading */
 
 static uint64_t
-take(struct proto *in)
+read_varint(struct proto *in)
 {
 	uint64_t n = 0;
-	bool there = proto_next_number(in, &n);
+	bool ok = proto_next_number(in, &n);
 
-	assert(there);
+	assert(ok);
 	return n;
 }
 
-/* The block with the next one; NULL where all are read. */
+/* Returns the block that holds the next change, or NULL at the end. */
 static const struct buf *
-next_block(struct changes *changes)
+next_block(struct changes *log)
 {
 	struct buf *block;
 
-	while (changes->block < changes->blocks.n) {
-		block = &changes->blocks.items[changes->block];
-		if (changes->at < block->len)
+	while (log->block < log->blocks.n) {
+		block = &log->blocks.items[log->block];
+		if (log->at < block->len)
 			return block;
-		if (changes->block + 1 == changes->blocks.n)
-			break; /* more may be added to it */
+		if (log->block + 1 == log->blocks.n)
+			break; /* The last block may still grow. */
 		buf_fini(block);
-		changes->block++;
-		changes->at = 0;
+		log->block++;
+		log->at = 0;
 	}
 	return NULL;
 }
 
 static bool
-read_next(struct changes *changes)
+read_next(struct changes *log)
 {
-	const struct buf *block = next_block(changes);
-	struct change *next = &changes->next;
+	const struct buf *block = next_block(log);
+	struct change *next = &log->next;
 	struct proto in;
 	uint64_t n;
 
 	if (block == NULL)
 		return false;
-	in = proto_from(str_from(block->data + changes->at,
-	    block->len - changes->at));
-	n = take(&in);
+	in = proto_from(str_from(block->data + log->at,
+	    block->len - log->at));
+	n = read_varint(&in);
 	*next = (struct change){ .target = (uint32_t)(n / KINDS),
 		.kind = (enum change_kind)(n % KINDS),
-		.tick_s = next->tick_s + (int64_t)take(&in),
+		.tick_s = next->tick_s + (int64_t)read_varint(&in),
 		.queried = STR("") };
 	if (next->kind == CHANGE_QUERIED) {
-		n = take(&in);
+		n = read_varint(&in);
 		next->queried = str_from((const char *)in.p, (size_t)n);
 		in.p += n;
 	} else {
-		next->number = (uint32_t)take(&in) - 1;
-		next->needed = (uint32_t)take(&in) - 1;
+		next->number = (uint32_t)read_varint(&in) - 1;
+		next->needed = (uint32_t)read_varint(&in) - 1;
 	}
-	changes->at = (size_t)((const char *)in.p - block->data);
+	log->at = (size_t)((const char *)in.p - block->data);
 	return true;
 }
 
 bool
-changes_next(struct changes *changes, int64_t until_s, struct change *ret)
+changes_next(struct changes *log, int64_t until_s, struct change *ret)
 {
-	if (!changes->has_next)
-		changes->has_next = read_next(changes);
-	if (!changes->has_next || changes->next.tick_s > until_s)
+	if (!log->has_next)
+		log->has_next = read_next(log);
+	if (!log->has_next || log->next.tick_s > until_s)
 		return false;
-	changes->has_next = false;
-	*ret = changes->next;
+	log->has_next = false;
+	*ret = log->next;
 	return true;
 }

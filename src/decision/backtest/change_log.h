@@ -1,38 +1,41 @@
-/* What changed beside the signals in many days, in the order in which it happened:
- * millions of changes, of a few bytes each. What was read is gone. */
+/* A compact in-memory queue of the decisions, observations and query results of
+ * many days, in time order. It holds millions of changes of a few bytes each,
+ * and frees them as they are read. Not thread-safe. */
 #pragma once
 
 #include "value/value.h"
 
-enum { CHANGES_BYTES_MAX = 256 << 20 }; /* a replay has two of them */
+enum { CHANGES_BYTES_MAX = 256 << 20 }; /* Per log; a backtest may use two. */
 
 struct change {
 	int64_t tick_s;
-	uint32_t target; /* by its place */
+	uint32_t target; /* Index of the target. */
 	enum change_kind {
 		CHANGE_DECIDED,
-		CHANGE_THERE, /* replicas, as they were observed */
-		CHANGE_QUERIED, /* what monitoring answered */
+		CHANGE_THERE, /* The observed replicas changed. */
+		CHANGE_QUERIED, /* A Prometheus query result changed. */
 	} kind;
 	uint32_t number,
-	    needed; /* UINT32_MAX = not known; the last of a decision */
-	struct str queried; /* a value in MessagePack */
+	    needed; /* UINT32_MAX = unknown; `needed` is the proposal. */
+	struct str queried; /* A MessagePack value. */
 };
 
-struct changes { /* starts zeroed */
-	VEC(struct buf) blocks; /* a change stands in one of them */
-	uint64_t bytes; /* that were added */
-	int64_t added_s; /* the last one */
-	/* Where it is read: */
+struct changes { /* Zero-initialize before use. */
+	VEC(struct buf) blocks; /* A change never spans two blocks. */
+	uint64_t bytes; /* Total bytes added. */
+	int64_t added_s; /* Time of the last change. */
+	/* The read position. */
 	size_t block, at;
 	struct change next;
 	bool has_next;
 };
 
-void changes_fini(struct changes *changes);
-/* One that comes late happens with the one before. ERR_LIMIT. */
-MUST_CHECK enum err changes_add(struct changes *changes,
+/* Frees the log's blocks. */
+void changes_fini(struct changes *log);
+/* Appends a copy of `change`. An out-of-order change gets the time of the
+ * previous one. Returns ERR_LIMIT above CHANGE_LOG_BYTES_MAX. */
+MUST_CHECK enum err changes_add(struct changes *log,
     const struct change *change, struct diag *diag);
-/* The next one, which lives until the next call; false where it happened after `until_s`,
- * or there is none. */
-bool changes_next(struct changes *changes, int64_t until_s, struct change *ret);
+/* Removes the next change, which is valid until the next call. Returns false if
+ * the log is empty or the change is later than `until_s`. */
+bool changes_next(struct changes *log, int64_t until_s, struct change *ret);

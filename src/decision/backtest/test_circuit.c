@@ -1,29 +1,30 @@
-/* regent.pipeline of a circuit: the machine and its quorum (decide), on
- * documents that a test gives. Who saw what comes from the test as well: with
- * {"agents": {NAME: {requests, errors, slow, rejected}}} each of them votes by
- * the policy on its own calls; without, one agent saw it all. */
+/* The `regent.pipeline` builtin for circuits: runs the breaker state machine
+ * and its quorum on the inputs of a Rego test.
+ *
+ * With {"agents": {NAME: {requests, errors, slow, rejected}}}, each agent votes
+ * on its own calls. Without it, a single agent made all calls. */
 #include <math.h>
 
 #include "decision/backtest/test_target.h"
 
-/* One tick. */
+/* The context of one tick. */
 struct circuit_tick {
 	struct series *s;
 	uint32_t i;
 	struct object object;
 	struct breaker_settings settings;
 	struct breaker_input in;
-	struct value input; /* of the policy, and of that: */
+	struct value input; /* The policy's input. */
 	struct row_metrics metrics;
-	struct signal_share *shares; /* by name */
+	struct signal_share *shares; /* Sorted by agent name. */
 	size_t n_shares;
-	bool by_agent; /* the test said who saw what */
+	bool by_agent; /* The test gave calls per agent. */
 	struct signal_share sum;
-	/* How calls ended since the tick before that a half open circuit let
-	 * through, where the test says it. */
+	/* Outcomes of the calls that the half-open circuit admitted since the
+	 * previous tick, if the test gave them. */
 	bool has_probes;
 	uint64_t ok, failed;
-	bool has_verdict; /* the policy's: */
+	bool has_verdict; /* The policy returned `verdict`. */
 	struct breaker_verdict verdict;
 };
 
@@ -31,15 +32,15 @@ enum err
 series_circuit_begin(struct series *s)
 {
 	if (s->circuit.spec.scope == ROW_AGENT)
-		return err_set(s->diag, ERR_INVAL, "circuit.scope: with "
-		    "\"agent\" no controller decides; test the policy "
-		    "without it");
+		return err_set(s->diag, ERR_INVAL, "circuit.scope: controllers "
+		    "do not decide circuits with scope \"agent\"; remove it "
+		    "to test the policy");
 	s->breaker = (struct breaker){ .state = ROW_CLOSED,
 		.mode = circuit_mode(&s->circuit) };
 	return OK;
 }
 
-/* -- what the test says --------------------------------------------------- */
+/* Parsing the test's input */
 
 static enum err
 count_read(struct circuit_tick *t, struct value from, const char *where,
@@ -52,20 +53,20 @@ count_read(struct circuit_tick *t, struct value from, const char *where,
 	    !value_to_int64(v, &n) || n < 0 ||
 	    (uint64_t)n > SIGNAL_COUNT_MAX))
 		return series_fail(t->s, t->i, arena_printf(
-		    t->s->call->arena, "%s.%s: a count from 0 to 10^9 is due",
+		    t->s->call->arena, "%s.%s: expected a count from 0 to 10^9",
 		    where, name));
 	*ret = (uint64_t)n;
 	return OK;
 }
 
-/* What is none of `names` is a mistake of the test. */
+/* Checks that `object` is an object and has no key outside `names`. */
 static enum err
 keys_check(struct circuit_tick *t, struct value object, const char *where,
     const char *const *names)
 {
 	if (object.tag != VALUE_OBJECT)
 		return series_fail(t->s, t->i, arena_printf(
-		    t->s->call->arena, "%s: an object is due", where));
+		    t->s->call->arena, "%s: expected an object", where));
 	for (uint32_t i = 0; i < object.len; i++) {
 		struct value key = object.pairs[i].key;
 		const char *const *name = names;
@@ -75,7 +76,7 @@ keys_check(struct circuit_tick *t, struct value object, const char *where,
 			name++;
 		if (*name == NULL)
 			return series_fail(t->s, t->i, arena_printf(
-			    t->s->call->arena, "%s: there is no \"%s\" in it",
+			    t->s->call->arena, "%s: unknown key \"%s\"",
 			    where, key.tag != VALUE_STRING ? "?" :
 			    arena_strndup(t->s->call->arena, key.text,
 			    key.len)));
@@ -95,7 +96,7 @@ share_read(struct circuit_tick *t, struct value name, struct value counts,
 	enum err e;
 
 	if (name.tag != VALUE_STRING)
-		return series_fail(t->s, t->i, ".agents: names are due");
+		return series_fail(t->s, t->i, ".agents: keys must be agent names");
 	ret->agent = value_str(name);
 	where = arena_printf(t->s->call->arena, ".agents[\"" STR_FMT "\"]",
 	    STR_ARG(ret->agent));
@@ -105,7 +106,7 @@ share_read(struct circuit_tick *t, struct value name, struct value counts,
 	if (e == OK && (ret->errors > ret->requests ||
 	    ret->slow > ret->requests))
 		e = series_fail(t->s, t->i, arena_printf(t->s->call->arena,
-		    "%s: more bad calls than requests", where));
+		    "%s: errors or slow calls exceed requests", where));
 	return e;
 }
 
@@ -118,8 +119,8 @@ agents_read(struct circuit_tick *t, struct value agents)
 	if (!t->by_agent)
 		return OK;
 	if (agents.tag != VALUE_OBJECT || agents.len > SERIES_AGENTS_MAX)
-		return series_fail(t->s, t->i, ".agents: an object of at "
-		    "most 1000 agents is due");
+		return series_fail(t->s, t->i, ".agents: expected an object "
+		    "with at most 1000 agents");
 	t->shares = arena_zalloc(t->s->arena,
 	    (agents.len + 1) * sizeof(*t->shares));
 	for (uint32_t i = 0; e == OK && i < agents.len; i++) {
@@ -135,8 +136,8 @@ agents_read(struct circuit_tick *t, struct value agents)
 	return e;
 }
 
-/* Outcomes of what was let through since the tick before: of this generation,
- * and of no more than it has permits. */
+/* Adds the probe outcomes since the previous tick to the generation's totals,
+ * capped at its permits. */
 static enum err
 probes_read(struct circuit_tick *t, struct value probes)
 {
@@ -160,12 +161,13 @@ probes_read(struct circuit_tick *t, struct value probes)
 	return OK;
 }
 
-/* -- documents ------------------------------------------------------------ */
+/* Building the policy's input */
 
-/* What controllers would make of such calls. Of several seconds in which all
- * calls failed it is only known that they did: then all are in a row. */
+/* Computes the metrics that a controller would derive from these counts. The
+ * order of calls is unknown, so failures count as consecutive only if all calls
+ * failed. */
 static struct value
-metrics_of(struct circuit_tick *t, const struct signal_share *share)
+build_metrics(struct circuit_tick *t, const struct signal_share *share)
 {
 	struct arena *arena = t->s->arena;
 	struct signal_stats stats = { .known = true, .agents_now = 1,
@@ -185,7 +187,7 @@ metrics_of(struct circuit_tick *t, const struct signal_share *share)
 }
 
 static struct value
-window_of(struct circuit_tick *t, uint64_t samples)
+build_window(struct circuit_tick *t, uint64_t samples)
 {
 	return OBJECT(t->s->arena,
 	    { "coverage", value_number_from_double(t->s->arena,
@@ -194,72 +196,75 @@ window_of(struct circuit_tick *t, uint64_t samples)
 	    { "seconds", value_int(t->settings.window_s) });
 }
 
-/* The test's document, with what it leaves out as if all went well. */
+/* Builds the input from the test's document, with healthy defaults for omitted
+ * fields. */
 static void
-input_make(struct circuit_tick *t, struct value input)
+build_input(struct circuit_tick *t, struct value input)
 {
 	struct series *s = t->s;
 	struct signal_stats none = { .known = false };
 	struct decide_evidence *evidence = &t->in.evidence;
 	struct row_window window;
-	struct row_input seen;
-	struct value plain;
+	struct row_input parsed;
+	struct value defaults;
 
-	row_input_read(input, &seen);
-	window = seen.window;
+	row_input_read(input, &parsed);
+	window = parsed.window;
 	evidence->warm = true;
 	evidence->coverage = value_is_number(window.coverage) ?
 	    value_to_double(window.coverage) : 1;
 	evidence->agents_now = evidence->coverage > 0;
 	evidence->samples = window.samples != UINT64_MAX ? window.samples :
 	    t->by_agent ? t->sum.requests : SERIES_SAMPLES;
-	plain = input_or_else(s->arena, OBJECT(s->arena,
-	    { "metrics", t->by_agent ? metrics_of(t, &t->sum) :
+	defaults = input_or_else(s->arena, OBJECT(s->arena,
+	    { "metrics", t->by_agent ? build_metrics(t, &t->sum) :
 	    value_object_from(NULL, 0) },
-	    { "window", window_of(t, evidence->samples) }),
+	    { "window", build_window(t, evidence->samples) }),
 	    input_circuit(&t->object, &none, 0, &s->breaker));
-	t->input = input_or_else(s->arena, input, plain);
-	row_input_read(t->input, &seen);
-	row_metrics_read(seen.metrics, &t->metrics);
+	t->input = input_or_else(s->arena, input, defaults);
+	row_input_read(t->input, &parsed);
+	row_metrics_read(parsed.metrics, &t->metrics);
 }
 
-/* -- calls, second by second ---------------------------------------------- */
+/* Per-second call counts */
 
 static double
-rate_of(struct value v)
+parse_ratio(struct value v)
 {
 	return value_is_number(v) ? MIN(MAX(value_to_double(v), 0), 1) : 0;
 }
 
-/* Of so many a second, those of the second `at_s`: parts add up. */
+/* Returns the whole number of calls in second `at_s` at a fractional rate. The
+ * results add up to the rate. */
 static uint64_t
-part(double a_second, int64_t at_s)
+calls_in_second(double per_second, int64_t at_s)
 {
-	double before = floor(a_second * (double)(at_s % SIGNAL_SECONDS));
+	double before = floor(per_second * (double)(at_s % SIGNAL_SECONDS));
 
-	return (uint64_t)(floor(a_second * (double)(at_s % SIGNAL_SECONDS +
+	return (uint64_t)(floor(per_second * (double)(at_s % SIGNAL_SECONDS +
 	    1)) - before);
 }
 
-/* What the metrics make of one second, of which the circuit lets a share through;
- * or how the calls ended that it did. */
+/* Synthesizes one second of calls from the metrics and the admitted share, or
+ * from the probe outcomes. */
 static struct signal_flow
-flow_of(struct circuit_tick *t, int64_t at_s)
+synthesize_second(struct circuit_tick *t, int64_t at_s)
 {
 	const struct breaker *b = &t->s->breaker;
 	double calls = (double)t->in.evidence.samples /
 	    (double)t->settings.window_s;
 	double share = b->state == ROW_CLOSED ? 1 : b->share / 100;
-	double let = calls * share, errors = rate_of(t->metrics.error_rate);
-	double bad = MAX(errors, rate_of(t->metrics.slow_rate));
-	struct signal_flow f = { .failed = part(let * errors, at_s),
-		.late = part(let * (bad - errors), at_s),
-		.good = part(let * (1 - bad), at_s),
-		.denied = part(calls - let, at_s) };
+	double admitted = calls * share,
+	       errors = parse_ratio(t->metrics.error_rate);
+	double bad = MAX(errors, parse_ratio(t->metrics.slow_rate));
+	struct signal_flow f = { .failed = calls_in_second(admitted * errors, at_s),
+		.late = calls_in_second(admitted * (bad - errors), at_s),
+		.good = calls_in_second(admitted * (1 - bad), at_s),
+		.denied = calls_in_second(calls - admitted, at_s) };
 
 	if (t->has_probes && b->state == ROW_HALF_OPEN) {
 		f = (struct signal_flow){ .good = t->ok, .failed = t->failed };
-		f.denied = part(calls, at_s);
+		f.denied = calls_in_second(calls, at_s);
 		f.denied -= MIN(f.denied, f.good + f.failed);
 	}
 	f.answered = f.good + f.late;
@@ -267,36 +272,37 @@ flow_of(struct circuit_tick *t, int64_t at_s)
 	return f;
 }
 
-/* The seconds since the tick before were as this one; while the circuit is closed
- * all of the window was, for that is what metrics say. */
+/* Shifts the per-second history by one tick and fills it from this tick's
+ * metrics. While the circuit is closed it fills the whole window, which the
+ * metrics describe. */
 static void
-flows_move(struct circuit_tick *t)
+advance_flows(struct circuit_tick *t)
 {
 	struct breaker_flows *flows = &t->s->flows;
-	int64_t by = t->s->breaker.state == ROW_CLOSED ?
+	int64_t shift = t->s->breaker.state == ROW_CLOSED ?
 	    t->settings.window_s : t->s->tick.period_ns / NS_PER_S;
 
-	by = MIN(MAX(by, (int64_t)1), (int64_t)SIGNAL_SECONDS);
-	for (int64_t i = 0; i + by < SIGNAL_SECONDS; i++) {
-		flows->all[i] = flows->all[i + by];
-		flows->word[i] = flows->word[i + by];
+	shift = MIN(MAX(shift, (int64_t)1), (int64_t)SIGNAL_SECONDS);
+	for (int64_t i = 0; i + shift < SIGNAL_SECONDS; i++) {
+		flows->all[i] = flows->all[i + shift];
+		flows->word[i] = flows->word[i + shift];
 	}
-	for (int64_t i = SIGNAL_SECONDS - by; i < SIGNAL_SECONDS; i++)
-		flows->all[i] = flows->word[i] = flow_of(t, i);
+	for (int64_t i = SIGNAL_SECONDS - shift; i < SIGNAL_SECONDS; i++)
+		flows->all[i] = flows->word[i] = synthesize_second(t, i);
 }
 
-/* -- what the machine asks back ------------------------------------------- */
+/* Callbacks of the state machine */
 
 static enum decide_answer
-judge(void *ctx, bool sudden, struct breaker_verdict *ret)
+evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 {
 	struct circuit_tick *t = ctx;
-	enum decide_answer answer = ask_circuit(&t->object, t->input, ret);
+	enum decide_answer outcome = ask_circuit(&t->object, t->input, ret);
 
-	UNUSED(sudden); /* the test says what is seen, for any window */
-	t->has_verdict = answer == DECIDE_NUMBER;
+	UNUSED(sudden); /* The test's input applies to every window. */
+	t->has_verdict = outcome == DECIDE_NUMBER;
 	t->verdict = *ret;
-	return answer;
+	return outcome;
 }
 
 static size_t
@@ -314,7 +320,7 @@ flows(void *ctx)
 	return &((struct circuit_tick *)ctx)->s->flows;
 }
 
-/* The metrics of the test, but for failures. */
+/* Returns the test's metrics with all failures set to zero. */
 static struct value
 without_failures(struct circuit_tick *t)
 {
@@ -333,21 +339,21 @@ agrees(void *ctx, const struct signal_share *share)
 {
 	struct circuit_tick *t = ctx;
 	struct arena *arena = t->s->arena;
-	struct object own = t->object;
+	struct object scratch = t->object;
 	struct value input = t->input;
 	struct breaker_verdict verdict;
 
 	if (t->by_agent && share->requests != t->sum.requests) {
 		input = value_object_with(arena, input,
-		    value_string_c("metrics"), metrics_of(t, share));
+		    value_string_c("metrics"), build_metrics(t, share));
 		input = value_object_with(arena, input,
-		    value_string_c("window"), window_of(t, share->requests));
+		    value_string_c("window"), build_window(t, share->requests));
 	} else if (share->agent.len == 0 && share->errors == 0 &&
 	    share->slow == 0) {
 		input = value_object_with(arena, input,
 		    value_string_c("metrics"), without_failures(t));
 	}
-	return ask_circuit(&own, input, &verdict) == DECIDE_NUMBER &&
+	return ask_circuit(&scratch, input, &verdict) == DECIDE_NUMBER &&
 	    verdict.open;
 }
 
@@ -375,9 +381,9 @@ demands(void *ctx, const struct signal_share **ret_shares,
 	return voters(ctx, ret_shares);
 }
 
-/* -- one tick ------------------------------------------------------------- */
+/* Running one tick */
 
-/* One that saw it all, where the test does not say who did. */
+/* Attributes all calls to one agent, unless the test listed agents. */
 static void
 shares_default(struct circuit_tick *t)
 {
@@ -391,7 +397,7 @@ shares_default(struct circuit_tick *t)
 }
 
 static void
-machine_input(struct circuit_tick *t)
+init_breaker_input(struct circuit_tick *t)
 {
 	struct breaker_input *in = &t->in;
 
@@ -399,7 +405,7 @@ machine_input(struct circuit_tick *t)
 	in->key = t->object.key;
 	in->tick_ns = t->s->tick.tick_ns;
 	in->bound = (unsigned)t->n_shares;
-	in->judge = judge;
+	in->judge = evaluate_policy;
 	in->flows = flows;
 	in->voters = voters;
 	in->agrees = agrees;
@@ -407,8 +413,8 @@ machine_input(struct circuit_tick *t)
 	in->demands = demands;
 	in->ctx = t;
 	in->in_a_row = t->metrics.consecutive_failures;
-	in->bad = rate_of(t->metrics.error_rate) +
-	    rate_of(t->metrics.slow_rate) > 0;
+	in->bad = parse_ratio(t->metrics.error_rate) +
+	    parse_ratio(t->metrics.slow_rate) > 0;
 	in->demand = t->sum.requests + t->sum.rejected != 0;
 	in->rate = (t->sum.requests + t->sum.rejected) * 1000 /
 	    (uint64_t)t->settings.window_s;
@@ -422,7 +428,7 @@ text_or_none(struct circuit_tick *t, const char *text)
 }
 
 static struct value
-answer_value(struct circuit_tick *t, const struct breaker_decision *decision)
+build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 {
 	const struct breaker *b = &t->s->breaker;
 	struct arena *arena = t->s->call->arena;
@@ -454,7 +460,7 @@ answer_value(struct circuit_tick *t, const struct breaker_decision *decision)
 	    { "trace", texts_value(arena, trace, decision->n_trace) });
 }
 
-/* What the new generation lets through. */
+/* Resets the counters for a new generation of permits. */
 static void
 generation_begin(struct series *s, const struct breaker_decision *decision)
 {
@@ -465,24 +471,24 @@ generation_begin(struct series *s, const struct breaker_decision *decision)
 }
 
 static enum err
-tick_read(struct circuit_tick *t, const struct row_test_step *moment)
+tick_read(struct circuit_tick *t, const struct row_test_step *step)
 {
 	static const char *const names[] = { "time", "input", "agents",
 		"probes", NULL };
-	enum err e = keys_check(t, moment->raw, "", names);
+	enum err e = keys_check(t, step->raw, "", names);
 
 	if (e == OK)
-		e = agents_read(t, moment->agents);
+		e = agents_read(t, step->agents);
 	if (e == OK)
-		e = probes_read(t, moment->probes);
+		e = probes_read(t, step->probes);
 	if (e == OK)
-		input_make(t, moment->input);
+		build_input(t, step->input);
 	return e;
 }
 
 enum err
 series_circuit_tick(struct series *s, uint32_t i,
-    const struct row_test_step *moment, struct value *ret)
+    const struct row_test_step *step, struct value *ret)
 {
 	struct circuit_tick t = { .s = s, .i = i };
 	struct breaker_decision decision;
@@ -492,17 +498,17 @@ series_circuit_tick(struct series *s, uint32_t i,
 	if (!object_init_circuit(&t.object, &s->tick, &s->circuit, s->arena))
 		return err_set(s->diag, ERR_INVAL, SERIES_BAD_KEY, "circuit");
 	object_breaker_settings(&t.object, &t.settings);
-	e = tick_read(&t, moment);
+	e = tick_read(&t, step);
 	if (e == OK) {
 		shares_default(&t);
-		machine_input(&t);
-		flows_move(&t);
+		init_breaker_input(&t);
+		advance_flows(&t);
 		breaker_decide(s->arena, &t.in, &s->breaker, &decision);
 		if (decision.changed)
 			s->share = decision.share;
 		if (s->breaker.generation != before)
 			generation_begin(s, &decision);
-		*ret = answer_value(&t, &decision);
+		*ret = build_result(&t, &decision);
 	}
 	object_fini(&t.object);
 	return e;

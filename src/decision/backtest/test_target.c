@@ -1,18 +1,19 @@
-/* regent.pipeline: the guards in tests of policies. Inputs come from the test
- * instead of windows and rows; all that follows is the code that decides. */
+/* The `regent.pipeline` builtin, which lets Rego tests run a policy through the
+ * scaling guards. The test supplies the inputs; everything after that is
+ * production code. */
 #include "decision/backtest/test_target.h"
 
 enum {
-	SERIES_FUEL = 1000, /* of the test, a tick and what the policy costs */
+	SERIES_FUEL = 1000, /* Fuel charged per tick, besides the policy's own. */
 };
 
 struct pipeline_tester {
-	struct pipeline_policy policy; /* without data */
-	char *scaling, *circuit; /* the packages that it asks */
+	struct pipeline_policy policy; /* Has no data document. */
+	char *scaling, *circuit; /* Paths of the entry point packages. */
 	struct rego_host host;
 };
 
-/* -- one tick's input ----------------------------------------------------- */
+/* Parsing one tick's input */
 
 static enum err
 time_read(struct series *s, uint32_t i, struct value v)
@@ -21,12 +22,13 @@ time_read(struct series *s, uint32_t i, struct value v)
 
 	if (v.tag == VALUE_STRING ? !clock_parse_rfc3339(value_str(v), &now) :
 	    !value_is_number(v) || !value_to_int64(v, &now))
-		return series_fail(s, i, ".time: neither an RFC 3339 text nor "
-		    "nanoseconds");
+		return series_fail(s, i, ".time: expected an RFC 3339 "
+		    "timestamp or nanoseconds");
 	if (now <= 0 || (i > 0 && now <= before))
-		return series_fail(s, i, ".time: it is not after the one before");
+		return series_fail(s, i, ".time: must be later than the "
+		    "previous tick");
 	s->tick.tick_ns = now;
-	/* What the second tick will be after this one, as it is without tests. */
+	/* The first tick has no predecessor, so it uses the production interval. */
 	s->tick.period_ns = i > 0 ? now - before : NS_PER_S *
 	    (s->kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S);
 	return OK;
@@ -46,11 +48,12 @@ evidence_read(struct targeting *d)
 	evidence->agents_now = evidence->coverage > 0;
 }
 
-/* The highest rate of the minute before stands for how many called. */
+/* Derives the current request rate, and the highest rate of the last minute,
+ * for the traffic drop guard. */
 static void
 rates_read(struct series *s, struct targeting *d)
 {
-	struct row_metrics wide, narrow;
+	struct row_metrics long_window, short_window;
 	struct row_input last;
 	struct decide_evidence *evidence = &d->in.evidence;
 	int64_t now = s->tick.tick_ns;
@@ -60,25 +63,27 @@ rates_read(struct series *s, struct targeting *d)
 		if (s->rates[i].tick_ns >= now - 60 * NS_PER_S)
 			s->rates[n++] = s->rates[i];
 	s->n_rates = n;
-	row_metrics_read(d->seen.metrics, &wide);
+	row_metrics_read(d->seen.metrics, &long_window);
 	row_input_read(d->seen.window.narrow, &last);
-	row_metrics_read(last.metrics, &narrow);
-	if (!value_is_number(wide.request_rate))
+	row_metrics_read(last.metrics, &short_window);
+	if (!value_is_number(long_window.request_rate))
 		return;
 	for (i = 0; i < n; i++)
 		evidence->rate_before = MAX(evidence->rate_before,
 		    s->rates[i].rate);
-	evidence->rate = value_to_double(value_is_number(narrow.request_rate) ?
-	    narrow.request_rate : wide.request_rate);
+	evidence->rate =
+	    value_to_double(value_is_number(short_window.request_rate) ?
+		    short_window.request_rate :
+		    long_window.request_rate);
 	if (n == SERIES_RATES_MAX)
 		memmove(s->rates, s->rates + 1, --n * sizeof(*s->rates));
 	s->rates[n] = (struct series_rate){ now,
-		value_to_double(wide.request_rate) };
+		value_to_double(long_window.request_rate) };
 	s->n_rates = n + 1;
 }
 
-/* Those that came at once were there when the test's metrics were measured;
- * those that took their time have just come. */
+/* Sets when the observed count was reached. Replicas that appeared at once
+ * count as already measured; delayed replicas count as new. */
 static void
 since_read(struct series *s, struct targeting *d)
 {
@@ -91,7 +96,7 @@ since_read(struct series *s, struct targeting *d)
 	d->in.observed_since_ns = s->since_ns;
 }
 
-/* Any circuit in the input is one that the target depends on. */
+/* Treats every circuit in the input as a dependency of the target. */
 static void
 circuits_read(struct targeting *d)
 {
@@ -101,11 +106,11 @@ circuits_read(struct targeting *d)
 
 	for (i = 0; circuits.tag == VALUE_OBJECT && i < circuits.len; i++) {
 		struct value name = circuits.pairs[i].key;
-		struct row_status seen; /* its state, as text */
+		struct row_status status; /* Only its state is used. */
 
-		row_status_read(circuits.pairs[i].val, &seen);
-		if (name.tag != VALUE_STRING || seen.state.len == 0 ||
-		    str_eq_c(seen.state, "closed"))
+		row_status_read(circuits.pairs[i].val, &status);
+		if (name.tag != VALUE_STRING || status.state.len == 0 ||
+		    str_eq_c(status.state, "closed"))
 			continue;
 		d->in.freeze_in = d->in.freeze_out = arena_printf(arena,
 		    "circuit " STR_FMT " is open", STR_ARG(value_str(name)));
@@ -113,8 +118,7 @@ circuits_read(struct targeting *d)
 	}
 }
 
-/* A number of replicas, as the test has it; more than there can be where it is
- * none. */
+/* Parses a replica count. Returns SCALE_REPLICAS_MAX if it is invalid. */
 static uint32_t
 replicas_read(struct value v)
 {
@@ -144,14 +148,14 @@ input_read(struct series *s, uint32_t i, struct targeting *d,
 	in->observed_known = value_defined(d->seen.current_replicas);
 	in->observed = replicas_read(d->seen.current_replicas);
 	if (in->observed_known && in->observed >= SCALE_REPLICAS_MAX)
-		return series_fail(s, i, ".input.current_replicas: neither a "
-		    "number of replicas nor null");
+		return series_fail(s, i, ".input.current_replicas: expected a "
+		    "replica count or null");
 	in->ready_known = in->observed_known &&
 	    value_defined(d->seen.ready_replicas);
 	in->ready = replicas_read(d->seen.ready_replicas);
 	if (in->ready_known && in->ready > in->observed)
-		return series_fail(s, i, ".input.ready_replicas: not how many "
-		    "of current_replicas are ready");
+		return series_fail(s, i, ".input.ready_replicas: expected a "
+		    "count of at most current_replicas");
 	evidence_read(d);
 	rates_read(s, d);
 	since_read(s, d);
@@ -159,10 +163,10 @@ input_read(struct series *s, uint32_t i, struct targeting *d,
 	return OK;
 }
 
-/* -- one tick ------------------------------------------------------------- */
+/* Running one tick */
 
 static struct value
-answer_value(struct series *s, const struct targeting *d,
+build_result(struct series *s, const struct targeting *d,
     const struct scale_decision *decision)
 {
 	struct arena *arena = s->call->arena;
@@ -193,7 +197,7 @@ target_tick(struct series *s, uint32_t i, struct value input, struct value *ret)
 	e = input_read(s, i, &d, input);
 	if (e == OK) {
 		target_decide(&d, &decision);
-		*ret = answer_value(s, &d, &decision);
+		*ret = build_result(s, &d, &decision);
 		s->desired = decision.desired;
 	}
 	object_fini(&d.object);
@@ -203,27 +207,27 @@ target_tick(struct series *s, uint32_t i, struct value input, struct value *ret)
 static enum err
 tick_run(struct series *s, uint32_t i, struct value entry, struct value *ret)
 {
-	struct row_test_step moment;
+	struct row_test_step step;
 	enum err e;
 
 	if (entry.tag != VALUE_OBJECT)
-		return series_fail(s, i, ": an object is due");
-	row_test_step_read(entry, &moment);
-	e = time_read(s, i, moment.time);
+		return series_fail(s, i, ": expected an object");
+	row_test_step_read(entry, &step);
+	e = time_read(s, i, step.time);
 	if (e != OK)
 		return e;
-	if (moment.input.tag != VALUE_OBJECT)
-		return series_fail(s, i, ".input: an object is due");
+	if (step.input.tag != VALUE_OBJECT)
+		return series_fail(s, i, ".input: expected an object");
 	arena_reset(s->arena);
-	return s->kind == ROW_CIRCUIT ? series_circuit_tick(s, i, &moment, ret) :
-	    target_tick(s, i, moment.input, ret);
+	return s->kind == ROW_CIRCUIT ? series_circuit_tick(s, i, &step, ret) :
+	    target_tick(s, i, step.input, ret);
 }
 
-/* -- all of them ---------------------------------------------------------- */
+/* Running the series */
 
-/* The object without what is none of a spec. */
+/* Returns the object without the keys that are not part of a spec. */
 static struct value
-spec_of(struct arena *arena, struct value object)
+extract_spec(struct arena *arena, struct value object)
 {
 	static const char *const others[] = { "kind", "key", "desired",
 		"entry" };
@@ -245,23 +249,23 @@ spec_of(struct arena *arena, struct value object)
 	return value_object_from(pairs, n);
 }
 
-/* "kind": what the first argument is. */
+/* Parses the `kind` of the builtin's first argument. */
 static enum err
 kind_read(struct series *s, struct value kind)
 {
-	int word = ROW_TARGET;
+	int index = ROW_TARGET;
 	bool known = kind.tag == VALUE_STRING &&
-	    row_word_read(ROW_WORDS_object, value_str(kind), &word);
+	    row_word_read(ROW_WORDS_object, value_str(kind), &index);
 
-	s->kind = (enum row_object)word;
-	s->what = row_word(ROW_WORDS_object, word);
+	s->kind = (enum row_object)index;
+	s->what = row_word(ROW_WORDS_object, index);
 	return !value_defined(kind) || known ? OK : err_set(s->diag, ERR_INVAL,
-	    "target.kind: \"target\" or \"circuit\" is due");
+	    "target.kind: expected \"target\" or \"circuit\"");
 }
 
-/* Where `entry` names another package than the usual one, *path is that. */
+/* Sets *path to the package that `entry` names, if it is defined. */
 static enum err
-entry_path(struct arena *arena, struct rego_policy *rego, const char *what,
+entry_path(struct arena *arena, struct rego_policy *rego, const char *kind_name,
     struct value entry, const char **path, struct diag *diag)
 {
 	const char *named;
@@ -270,11 +274,12 @@ entry_path(struct arena *arena, struct rego_policy *rego, const char *what,
 		return OK;
 	if (entry.tag != VALUE_STRING)
 		return err_set(diag, ERR_INVAL,
-		    "%s.entry: the path of a package is due", what);
+		    "%s.entry: expected a package path", kind_name);
 	named = arena_printf(arena, "data." STR_FMT, STR_ARG(value_str(entry)));
 	if (!rego_policy_has_path(rego, named))
-		return err_set(diag, ERR_INVAL, "%s.entry: there is no %s",
-		    what, named);
+		return err_set(diag, ERR_INVAL, "%s.entry: package %s does not "
+		    "exist",
+		    kind_name, named);
 	*path = named;
 	return OK;
 }
@@ -293,72 +298,74 @@ entry_read(struct series *s, struct value entry)
 	memset(s->policy.queries, 0, sizeof(s->policy.queries));
 	s->owns_queries = true;
 	return policy_prepare(&s->policy, path, path, &errors) == OK ? OK :
-	    err_set(s->diag, ERR_INVAL, "%s.entry: %s cannot be asked",
+	    err_set(s->diag, ERR_INVAL, "%s.entry: cannot compile a query for %s",
 	    s->what, path);
 }
 
-/* The row of an object that nobody decided yet. */
+/* Initializes the row of an object that has no decision yet. */
 static enum err
-row_begin(struct series *s, const struct row_test_scenario *played, struct value spec)
+row_begin(struct series *s, const struct row_test_scenario *scenario,
+    struct value spec)
 {
 	row_circuit_read(VALUE_UNDEF, &s->circuit);
 	row_target_read(VALUE_UNDEF, &s->target);
 	row_circuit_spec_read(spec, &s->circuit.spec);
 	row_target_spec_read(spec, &s->target.spec);
-	s->circuit.key = played->key.len != 0 ? played->key :
+	s->circuit.key = scenario->key.len != 0 ? scenario->key :
 	    STR("test/test/circuit/test");
-	s->target.key = played->key.len != 0 ? played->key :
+	s->target.key = scenario->key.len != 0 ? scenario->key :
 	    STR("test/test/deployment/test");
 	if (s->kind == ROW_CIRCUIT)
 		return series_circuit_begin(s);
-	s->desired = replicas_of(played->desired != UINT64_MAX ?
-	    played->desired : played->replicas != UINT64_MAX ?
-	    played->replicas : played->min);
+	s->desired = replicas_of(scenario->desired != UINT64_MAX ?
+	    scenario->desired : scenario->replicas != UINT64_MAX ?
+	    scenario->replicas : scenario->min);
 	return OK;
 }
 
 static enum err
 series_begin(struct series *s, struct value target)
 {
-	struct value spec = spec_of(s->call->arena, target);
-	struct row_test_scenario played;
-	struct diag why = { 0 };
+	struct value spec = extract_spec(s->call->arena, target);
+	struct row_test_scenario scenario;
+	struct diag cause = { 0 };
 	enum err e;
 
-	row_test_scenario_read(target, &played);
-	e = kind_read(s, played.kind);
+	row_test_scenario_read(target, &scenario);
+	e = kind_read(s, scenario.kind);
 	if (e != OK)
 		return e;
-	e = pipeline_check_spec(s->kind, spec, &why);
+	e = pipeline_check_spec(s->kind, spec, &cause);
 	if (e == OK)
-		e = policy_regent_read(&s->policy, &why);
+		e = policy_regent_read(&s->policy, &cause);
 	if (e != OK)
-		return err_set(s->diag, e, "%s: %s", s->what, why.text);
-	e = entry_read(s, played.entry);
-	return e == OK ? row_begin(s, &played, spec) : e;
+		return err_set(s->diag, e, "%s: %s", s->what, cause.text);
+	e = entry_read(s, scenario.entry);
+	return e == OK ? row_begin(s, &scenario, spec) : e;
 }
 
 static enum err
 series_run(struct series *s, struct value *ret)
 {
-	struct value list = s->call->args[1], *answers;
+	struct value list = s->call->args[1], *results;
 	uint32_t i;
 	enum err e;
 
 	if (list.len > PIPELINE_SERIES_MAX)
-		return err_set(s->diag, ERR_LIMIT, "%u ticks, %d are the most",
+		return err_set(s->diag, ERR_LIMIT, "the series has %u ticks; "
+		    "the limit is %d",
 		    list.len, PIPELINE_SERIES_MAX);
 	e = series_begin(s, s->call->args[0]);
-	answers = arena_array(s->call->arena, list.len, sizeof(*answers));
+	results = arena_array(s->call->arena, list.len, sizeof(*results));
 	for (i = 0; e == OK && i < list.len; i++) {
 		if (!s->call->spend(s->call, SERIES_FUEL + s->fuel))
 			return err_set(s->diag, ERR_LIMIT,
-			    "the test's limits are reached");
+			    "the test exceeded its evaluation limits");
 		s->fuel = 0;
-		e = tick_run(s, i, list.items[i], &answers[i]);
+		e = tick_run(s, i, list.items[i], &results[i]);
 	}
 	if (e == OK)
-		*ret = value_array(answers, list.len);
+		*ret = value_array(results, list.len);
 	return e;
 }
 
@@ -384,7 +391,7 @@ run(void *ctx, const struct rego_host_call *call, struct value *ret,
 	return e;
 }
 
-/* -- the host ------------------------------------------------------------- */
+/* Host interface */
 
 enum err
 pipeline_tester_new(struct rego_policy *policy, const char *scaling,
@@ -425,27 +432,29 @@ pipeline_tester_policy(const struct pipeline_tester *tester,
 {
 	struct pipeline_policy *policy = mem_zalloc(sizeof(*policy));
 	struct rego_errors errors = { .arena = call->arena };
-	const char *scales = tester->scaling, *breaks = tester->circuit;
-	struct row_test_scenario played;
+	const char *scaling_path = tester->scaling, *circuit_path = tester->circuit;
+	struct row_test_scenario scenario;
 	enum err e;
 
 	rego_policy_ref(tester->policy.rego);
 	policy->rego = tester->policy.rego;
 	policy->data = call->data;
-	row_test_scenario_read(target, &played);
-	e = entry_path(call->arena, policy->rego, "target", played.entry,
-	    &scales, diag);
-	row_test_scenario_read(circuit, &played);
+	row_test_scenario_read(target, &scenario);
+	e = entry_path(call->arena, policy->rego, "target", scenario.entry,
+	    &scaling_path, diag);
+	row_test_scenario_read(circuit, &scenario);
 	if (e == OK)
 		e = entry_path(call->arena, policy->rego, "circuit",
-		    played.entry, &breaks, diag);
+		    scenario.entry, &circuit_path, diag);
 	if (e == OK)
-		e = pipeline_check_rules(policy->rego, scales, breaks, diag);
+		e = pipeline_check_rules(policy->rego, scaling_path,
+		    circuit_path, diag);
 	if (e == OK)
 		e = policy_regent_read(policy, diag);
-	if (e == OK && policy_prepare(policy, scales, breaks, &errors) != OK)
-		e = err_set(diag, ERR_INVAL, "%s and %s cannot be asked",
-		    scales, breaks);
+	if (e == OK &&
+	    policy_prepare(policy, scaling_path, circuit_path, &errors) != OK)
+		e = err_set(diag, ERR_INVAL, "cannot compile queries for %s and %s",
+		    scaling_path, circuit_path);
 	if (e == OK)
 		*ret = policy;
 	else

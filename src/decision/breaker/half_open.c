@@ -1,19 +1,21 @@
-/* Open, and the way back by probes. Nothing passes until the time is over; then a
- * few calls do, fleet-wide, and what becomes of them says whether it opens again.
- * An idle circuit stays as it is: the time for probes begins when there are calls
- * to make.
+/* The open and half-open states of the circuit breaker: recovery through probes
+ * and a slow-start ramp.
  *
- * Probes that went well are no load. So half open goes on: with as many calls as
- * were answered before (throttle.c), or where an operator sets `ramp_s` in steps
- * that last so long each. Those are shares of the calls that there were before it
- * opened, each as a generation of permits; their calls are judged as probes are,
- * and a step without calls passes by itself. */
+ * An open circuit rejects all calls until its timer expires. Then the fleet
+ * admits a few probes, whose outcomes decide whether it opens again. The probe
+ * deadline starts only when there is demand, so an idle circuit stays
+ * half-open.
+ *
+ * Successful probes do not prove that the dependency can take full load. The
+ * circuit therefore stays half-open, either under a rate limit (throttle.c) or,
+ * if `ramp_s` is set, in steps of that duration. Each step is a generation of
+ * permits for a share of the earlier traffic. Its calls are evaluated like
+ * probes, and a step without calls succeeds. */
 #include "decision/internal.h"
 
-/* Begins a generation of permits. With nobody to give them to, nothing
- * happens: who would close it again? */
+/* Without agents the circuit stays open, because no probe could close it. */
 void
-probe_begin(struct machine *m, const char *why)
+probe_begin(struct machine *m, const char *reason)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
@@ -34,18 +36,19 @@ probe_begin(struct machine *m, const char *why)
 	b->open_until_ns = in->tick_ns + in->settings->probe_ms * NS_PER_MS;
 	b->asked_ns = 0;
 	m->ret->changed = true;
-	m->ret->reason = arena_printf(m->arena, "%s; %u probes among %zu "
-	    "agents", why, n, m->ret->n_permits);
+	m->ret->reason = arena_printf(m->arena, "%s; %u probes assigned to %zu "
+	    "agents", reason, n, m->ret->n_permits);
 	TRACE(m, "half_open (generation %llu)",
 	    (unsigned long long)b->generation);
 }
 
-/* -- the ramp ------------------------------------------------------------- */
+/* Ramp */
 
-static const unsigned ramp_shares[] = { 5, 25, 50 }; /* percent, then all */
+/* Percent per step; then the circuit closes. */
+static const unsigned ramp_shares[] = { 5, 25, 50 };
 
-/* How many calls the share is of what there was, or of what there is if that is
- * less; never fewer than the probes were. */
+/* Returns the permits of a ramp step: `share` percent of the earlier or the
+ * current demand, whichever is lower, and at least the number of probes. */
 static uint64_t
 ramp_calls(struct machine *m, unsigned share, const struct signal_share *shares,
     size_t n, unsigned seconds)
@@ -63,9 +66,9 @@ ramp_calls(struct machine *m, unsigned share, const struct signal_share *shares,
 	return MIN(MAX(rate, (uint64_t)s->permits), (uint64_t)BREAKER_RAMP_MAX);
 }
 
-/* Nobody calls: the step passes all the same, with permits for nobody. */
+/* Starts a ramp step. Without demand, the step has no permits and still elapses. */
 static void
-go_ramp(struct machine *m, unsigned step, const char *why)
+start_ramp_step(struct machine *m, unsigned step, const char *reason)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
@@ -84,9 +87,9 @@ go_ramp(struct machine *m, unsigned step, const char *why)
 	b->asked_ns = 0;
 	m->ret->changed = true;
 	m->ret->reason = arena_printf(m->arena,
-	    "%s; %u %% of the calls for %lld s", why, share,
+	    "%s; admitting %u%% of calls for %lld s", reason, share,
 	    (long long)in->settings->ramp_s);
-	TRACE(m, "half_open (%u %%, generation %llu)", share,
+	TRACE(m, "half_open (%u%%, generation %llu)", share,
 	    (unsigned long long)b->generation);
 }
 
@@ -99,24 +102,24 @@ ramp_tick(struct machine *m)
 	struct breaker *b = m->breaker;
 	bool failing = in->probes_failed * 100 >
 	    (uint64_t)s->probe_failures * total;
-	bool over = in->tick_ns >= b->open_until_ns;
+	bool expired = in->tick_ns >= b->open_until_ns;
 
 	if (total != 0)
 		TRACE(m, "calls %llu good, %llu bad",
 		    (unsigned long long)in->probes_ok,
 		    (unsigned long long)in->probes_failed);
-	if (failing && (over || total >= (uint64_t)s->successes))
-		machine_open(m, "calls failed on the way up");
-	else if (over && b->step < ARRAY_LEN(ramp_shares) && s->ramp_s > 0)
-		go_ramp(m, b->step + 1, "the calls go well");
-	else if (over)
-		machine_close(m, "the calls go well");
+	if (failing && (expired || total >= (uint64_t)s->successes))
+		machine_open(m, "calls failed during the ramp");
+	else if (expired && b->step < ARRAY_LEN(ramp_shares) && s->ramp_s > 0)
+		start_ramp_step(m, b->step + 1, "calls succeed");
+	else if (expired)
+		machine_close(m, "calls succeed");
 }
 
-/* -- half open ------------------------------------------------------------ */
+/* Probes */
 
-/* Some that went well are worth a look; but not where an operator says how it comes
- * back (`ramp_s`). */
+/* Handles a failed round of probes. Partial success may lead to a trial, unless
+ * `ramp_s` prescribes the recovery. */
 static void
 probes_failed(struct machine *m)
 {
@@ -128,16 +131,16 @@ probes_failed(struct machine *m)
 }
 
 static void
-deadline(struct machine *m, bool failing)
+on_probe_deadline(struct machine *m, bool failing)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
 
 	if (in->probes_ok + in->probes_failed == 0) {
-		/* No evidence that it got worse: the time does not grow. */
+		/* There is no evidence of failure, so the backoff must not grow. */
 		if (in->settings->max_open_ms != 0 && b->level > 0)
 			b->level--;
-		machine_open(m, "no probe was answered");
+		machine_open(m, "no probe completed");
 	} else if (failing) {
 		probes_failed(m);
 	} else {
@@ -168,30 +171,30 @@ half_open_tick(struct machine *m)
 		TRACE(m, "probes %llu good, %llu bad",
 		    (unsigned long long)(ok + b->carried),
 		    (unsigned long long)failed);
-	/* Too many, even if all that are still out go well. */
+	/* The limit is exceeded even if all outstanding probes succeed. */
 	if (failed * 100 > (uint64_t)s->probe_failures * MAX(permits, total)) {
 		probes_failed(m);
 		return;
 	}
 	if (total != 0 && !failing &&
 	    (ok + b->carried >= needed || total >= permits)) {
-		const char *why = arena_printf(m->arena,
-		    "%llu probes went well",
+		const char *reason = arena_printf(m->arena,
+		    "%llu probes succeeded",
 		    (unsigned long long)(ok + b->carried));
 
 		if (s->ramp_s > 0)
-			go_ramp(m, 1, why);
+			start_ramp_step(m, 1, reason);
 		else if (s->ramp_s == 0)
-			machine_close(m, why);
+			machine_close(m, reason);
 		else
-			throttle_limit(m, why);
+			throttle_limit(m, reason);
 		return;
 	}
 	if (b->asked_ns == 0 && (in->demand || total != 0))
 		b->asked_ns = in->tick_ns;
 	if (b->asked_ns != 0 &&
 	    in->tick_ns - b->asked_ns >= s->probe_ms * NS_PER_MS)
-		deadline(m, failing);
+		on_probe_deadline(m, failing);
 }
 
 void
@@ -200,5 +203,5 @@ probe_tick(struct machine *m)
 	if (m->breaker->state == ROW_HALF_OPEN)
 		half_open_tick(m);
 	else if (m->input->tick_ns >= m->breaker->open_until_ns)
-		probe_begin(m, "the time has passed");
+		probe_begin(m, "the open period ended");
 }

@@ -1,12 +1,12 @@
-/* Who gets permits: rendezvous hashing (Thaler, Ravishankar 1998). Each agent
- * has a rank that depends on the circuit, the generation and its own name; the
- * highest ranks get what there is. Others come and go without changing it. */
+/* Assigns probe permits to agents by rendezvous hashing (Thaler and Ravishankar
+ * 1998). An agent's rank depends only on the circuit, the generation and its
+ * name, so other agents can join or leave without changing it. */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "decision/internal.h"
 
-/* FNV-1a, then mixed so that all bits depend on all bytes. */
+/* FNV-1a, with a final mix so that every bit depends on every byte. */
 uint64_t
 decide_hash(struct str text, uint64_t seed)
 {
@@ -17,20 +17,20 @@ decide_hash(struct str text, uint64_t seed)
 	return rng_mix(h);
 }
 
-struct ranked {
+struct ranked_agent {
 	struct str agent;
-	bool first;
+	bool has_demand;
 	uint64_t rank;
 };
 
-/* Those with calls first, then the higher rank, then the name. */
+/* Orders agents with demand first, then by descending rank, then by name. */
 static int
 by_rank(const void *a, const void *b)
 {
-	const struct ranked *x = a, *y = b;
+	const struct ranked_agent *x = a, *y = b;
 
-	if (x->first != y->first)
-		return x->first ? -1 : 1;
+	if (x->has_demand != y->has_demand)
+		return x->has_demand ? -1 : 1;
 	if (x->rank != y->rank)
 		return x->rank > y->rank ? -1 : 1;
 	return str_cmp(x->agent, y->agent);
@@ -48,10 +48,10 @@ breaker_share(struct arena *arena, struct str key, uint64_t generation,
     uint32_t n, const struct str *agents, size_t n_agents, size_t n_first,
     const struct breaker_permit **ret)
 {
-	/* Agents without calls would leave theirs unused. */
-	size_t n_among = n_first != 0 ? n_first : n_agents;
-	size_t n_chosen = MIN((size_t)n, n_among);
-	struct ranked *ranked = arena_array(arena, n_agents, sizeof(*ranked));
+	/* Agents without demand would leave their permits unused. */
+	size_t n_eligible = n_first != 0 ? n_first : n_agents;
+	size_t n_chosen = MIN((size_t)n, n_eligible);
+	struct ranked_agent *ranked = arena_array(arena, n_agents, sizeof(*ranked));
 	struct breaker_permit *permits = arena_array(arena, n_chosen,
 	    sizeof(*permits));
 	uint64_t seed = decide_hash(key, generation);
@@ -61,7 +61,7 @@ breaker_share(struct arena *arena, struct str key, uint64_t generation,
 	if (n_chosen == 0)
 		return 0;
 	for (size_t i = 0; i < n_agents; i++)
-		ranked[i] = (struct ranked){ agents[i], i < n_first,
+		ranked[i] = (struct ranked_agent){ agents[i], i < n_first,
 			decide_hash(agents[i], seed) };
 	qsort(ranked, n_agents, sizeof(*ranked), by_rank);
 	for (size_t i = 0; i < n_chosen; i++)
@@ -71,11 +71,11 @@ breaker_share(struct arena *arena, struct str key, uint64_t generation,
 	return n_chosen;
 }
 
-/* -- in proportion -------------------------------------------------------- */
+/* Proportional assignment */
 
 struct part {
-	size_t i; /* of the share */
-	uint64_t left; /* remainder */
+	size_t i; /* Index of the share. */
+	uint64_t remainder;
 };
 
 static int
@@ -83,13 +83,13 @@ by_remainder(const void *a, const void *b)
 {
 	const struct part *x = a, *y = b;
 
-	if (x->left != y->left)
-		return x->left > y->left ? -1 : 1;
+	if (x->remainder != y->remainder)
+		return x->remainder > y->remainder ? -1 : 1;
 	return x->i < y->i ? -1 : x->i > y->i;
 }
 
-/* Counts are at most SIGNAL_COUNT_MAX a second, and `n` is bounded: no product
- * overflows. */
+/* Counts are at most SIGNAL_COUNT_MAX per second and `n` is bounded, so no
+ * product overflows. */
 size_t
 breaker_apportion(struct arena *arena, uint64_t n,
     const struct signal_share *shares, size_t n_shares,
@@ -108,7 +108,7 @@ breaker_apportion(struct arena *arena, uint64_t n,
 		return 0;
 	n = MIN(n, (uint64_t)BREAKER_RAMP_MAX);
 	for (size_t i = 0; i < n_shares; i++) {
-		/* In floating point to 53 bits, which is more than n has. */
+		/* A double has 53 bits of precision, which is more than `n` needs. */
 		double exact = (double)n * ((double)(shares[i].requests +
 		    shares[i].rejected) / (double)total);
 		uint64_t whole = MIN((uint64_t)exact, n - given);

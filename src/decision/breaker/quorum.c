@@ -1,5 +1,6 @@
-/* Who must agree before a circuit opens: one agent sees its own trouble, and that
- * of its network, and must not cut off the others. */
+/* The quorum of agents that must agree before a circuit opens. One agent may
+ * see only a fault of its own host or network, which must not cut off the
+ * others. */
 #include <stdlib.h>
 
 #include "decision/internal.h"
@@ -19,8 +20,8 @@ voter_by_rank(const void *a, const void *b)
 	return str_cmp(x->share->agent, y->share->agent);
 }
 
-/* The agents that saw calls; of very many, a sample that changes with each
- * opening and is the same on every machine. */
+/* Returns the agents that made calls. Above BREAKER_VOTERS_MAX it returns a
+ * deterministic sample that changes with each opening. */
 static size_t
 voters_get(struct machine *m, struct voter **ret)
 {
@@ -41,9 +42,9 @@ voters_get(struct machine *m, struct voter **ret)
 	return BREAKER_VOTERS_MAX;
 }
 
-/* Would the policy open it for what all saw but the agent with the most
- * failures? Where calls are few, one failure of a healthy agent looks like the
- * share that a sick one has: votes alone would not tell them apart. */
+/* Returns true if the policy still opens the circuit without the agent that has
+ * the most failures. At low traffic, a single failure on a healthy agent gives
+ * the same ratio as a faulty agent, so votes alone cannot distinguish them. */
 static bool
 holds_without_worst(struct machine *m, const struct voter *voters, size_t n)
 {
@@ -55,9 +56,10 @@ holds_without_worst(struct machine *m, const struct voter *voters, size_t n)
 		return true;
 	for (size_t i = 0; i < n; i++) {
 		const struct signal_share *share = voters[i].share;
-		const struct signal_share *most = voters[worst].share;
+		const struct signal_share *worst_share = voters[worst].share;
 
-		if (share->errors + share->slow > most->errors + most->slow)
+		if (share->errors + share->slow >
+		    worst_share->errors + worst_share->slow)
 			worst = i;
 		rest.requests += share->requests;
 		rest.errors += share->errors;
@@ -70,37 +72,38 @@ holds_without_worst(struct machine *m, const struct voter *voters, size_t n)
 	rest.rejected -= voters[worst].share->rejected;
 	if (in->agrees(in->ctx, &rest))
 		return true;
-	TRACE(m, "quorum not without agent " STR_FMT,
+	TRACE(m, "quorum depends on agent " STR_FMT,
 	    STR_ARG(voters[worst].share->agent));
 	return false;
 }
 
 bool
-quorum_agrees(struct machine *m, const char **ret_why)
+quorum_agrees(struct machine *m, const char **ret_reason)
 {
 	const struct breaker_input *in = m->input;
 	const struct breaker_settings *s = in->settings;
 	uint64_t volume = MIN((uint64_t)MIN(s->quorum_volume, s->min_volume),
-	    in->evidence.samples), seen = 0;
+	    in->evidence.samples), agreed_calls = 0;
 	struct voter *voters;
-	size_t n = voters_get(m, &voters), agreed = 0, bound, k;
+	size_t n = voters_get(m, &voters), agreed = 0, n_expected, required;
 
-	bound = MAX((size_t)in->bound, n);
-	k = MAX((n * (size_t)s->quorum_percent + 99) / 100, (size_t)2);
-	k = MIN(k, bound);
-	for (size_t i = 0; i < n && (agreed < k || seen < volume); i++) {
+	n_expected = MAX((size_t)in->bound, n);
+	required = MAX((n * (size_t)s->quorum_percent + 99) / 100, (size_t)2);
+	required = MIN(required, n_expected);
+	for (size_t i = 0;
+	     i < n && (agreed < required || agreed_calls < volume); i++) {
 		if (!in->agrees(in->ctx, voters[i].share))
 			continue;
 		agreed++;
-		seen += voters[i].share->requests;
+		agreed_calls += voters[i].share->requests;
 	}
-	if (bound == 1)
-		TRACE(m, "quorum 1 of 1 (a fleet of one agent opens alone)");
+	if (n_expected == 1)
+		TRACE(m, "quorum 1 of 1 (a single agent is its own quorum)");
 	else
-		TRACE(m, "quorum %zu of %zu agents agree (%zu must, with "
-		    "%llu calls)", agreed, n, k, (unsigned long long)volume);
-	*ret_why = bound == 1 ? "the only agent sees it" :
-	    arena_printf(m->arena, "%zu agents see it", agreed);
-	return n != 0 && agreed >= k && seen >= volume &&
+		TRACE(m, "quorum %zu of %zu agents agree (%zu required, with "
+		    "%llu calls)", agreed, n, required, (unsigned long long)volume);
+	*ret_reason = n_expected == 1 ? "the only agent reports failures" :
+	    arena_printf(m->arena, "%zu agents report failures", agreed);
+	return n != 0 && agreed >= required && agreed_calls >= volume &&
 	    holds_without_worst(m, voters, n);
 }

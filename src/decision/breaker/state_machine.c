@@ -1,22 +1,22 @@
-/* The circuit's machine: which state is next, and who says so. What each state
- * does while it lasts is in probe.c and throttle.c.
+/* The circuit breaker state machine: closed, open and half-open. half_open.c
+ * and throttle.c implement the half-open stages.
  *
- *	         most are not answered          time passed
- *	CLOSED ------------------------> OPEN -------------> HALF_OPEN: probes
- *	 ^ |  ^                           ^ ^                  |       |
- *	 | |  |                           | +--- they fail ----+       | go well
- *	 | |  |                 most fail |                            v
- *	 | |  +------- all fit ----------HALF_OPEN: a limit <----------+
- *	 | |                              ^
- *	 | | some fail        fewer fail  |
- *	 | +---------------> HALF_OPEN: a trial
- *	 |                        |
- *	 +---- as many fail ------+   (where that is the half or more it is half
- *	                               open still, and all pass)
+ *   from              condition                      to
+ *   CLOSED            most calls get no response     OPEN
+ *   CLOSED            some calls fail                HALF_OPEN trial
+ *   OPEN              the timer expires              HALF_OPEN probes
+ *   HALF_OPEN probes  probes fail                    OPEN
+ *   HALF_OPEN probes  probes succeed                 HALF_OPEN limit
+ *   HALF_OPEN trial   fewer calls fail               HALF_OPEN limit
+ *   HALF_OPEN trial   as many calls fail             CLOSED (*)
+ *   HALF_OPEN limit   most calls fail                OPEN
+ *   HALF_OPEN limit   all calls fit                  CLOSED
  *
- * The policy is asked only while the circuit is closed and there is evidence;
- * missing evidence changes nothing, in any state. While it is half open nothing
- * but the calls of this generation counts. */
+ *   (*) If at least half fail, it stays half-open and admits all calls.
+ *
+ * The policy is evaluated only while the circuit is closed and there is
+ * evidence. Missing evidence never changes the state. In the half-open state
+ * only calls of the current generation count. */
 #include "decision/internal.h"
 
 enum row_state
@@ -32,36 +32,37 @@ breaker_effective(enum breaker_mode mode, enum row_state state)
 	return effective[mode];
 }
 
-/* -- to another state ----------------------------------------------------- */
+/* Transitions */
 
-enum { OPEN_MOST_MS = 60000, OPEN_PART = 30 };
+enum { DEFAULT_MAX_OPEN_MS = 60000, OUTAGE_DIVISOR = 30 };
 
 int64_t
 breaker_longest_ms(const struct breaker_settings *settings)
 {
 	return settings->max_open_ms != 0 ? settings->max_open_ms :
-	    MAX(settings->open_ms, (int64_t)OPEN_MOST_MS);
+	    MAX(settings->open_ms, (int64_t)DEFAULT_MAX_OPEN_MS);
 }
 
 int64_t
 breaker_open_ns(const struct breaker_settings *settings, struct str key,
     uint64_t opens, unsigned level)
 {
-	int64_t most = breaker_longest_ms(settings) * NS_PER_MS;
-	int64_t ns = settings->open_ms * NS_PER_MS, spread, by;
+	int64_t max_ns = breaker_longest_ms(settings) * NS_PER_MS;
+	int64_t ns = settings->open_ms * NS_PER_MS, spread, jitter;
 
-	for (; level > 0 && ns < most; level--)
+	for (; level > 0 && ns < max_ns; level--)
 		ns *= 2;
-	ns = MIN(ns, most);
+	ns = MIN(ns, max_ns);
 	spread = ns / 100 * settings->jitter;
-	by = (int64_t)(decide_hash(key, opens) % (uint64_t)(2 * spread + 1)) -
+	jitter = (int64_t)(decide_hash(key, opens) % (uint64_t)(2 * spread + 1)) -
 	    spread;
-	return MIN(ns + by, most);
+	return MIN(ns + jitter, max_ns);
 }
 
-/* How long now: each failed try doubles the time, where an operator says up to
- * which. Else it is a share of the time that it lasts: then what is down for a
- * minute is tried every few seconds, and what is down for a day once a minute. */
+/* Returns the duration of this opening. If `max_open_ms` is set, each failed
+ * attempt doubles it (exponential backoff). Otherwise it is a fraction of the
+ * outage so far: a one-minute outage is probed every few seconds, and a one-day
+ * outage once a minute. */
 static int64_t
 open_ns(const struct machine *m, bool first)
 {
@@ -73,19 +74,19 @@ open_ns(const struct machine *m, bool first)
 
 	if (s->max_open_ms != 0)
 		return ns;
-	return MIN(MAX(ns, (m->input->tick_ns - b->down_ns) / OPEN_PART),
+	return MIN(MAX(ns, (m->input->tick_ns - b->down_ns) / OUTAGE_DIVISOR),
 	    breaker_longest_ms(s) * NS_PER_MS);
 }
 
 void
-machine_open(struct machine *m, const char *why)
+machine_open(struct machine *m, const char *reason)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
 	bool first = b->state == ROW_CLOSED;
 	int64_t ns;
 
-	/* Probes that fail make it last. */
+	/* Failed probes continue the current outage. */
 	if (b->state != ROW_HALF_OPEN || b->stage != BREAKER_PROBES ||
 	    b->down_ns == 0) {
 		b->down_ns = in->tick_ns;
@@ -107,14 +108,14 @@ machine_open(struct machine *m, const char *why)
 	b->carried = 0;
 	b->asked_ns = 0;
 	m->ret->changed = true;
-	m->ret->reason = arena_printf(m->arena, "%s; open for %.1f s", why,
+	m->ret->reason = arena_printf(m->arena, "%s; open for %.1f s", reason,
 	    (double)ns / (double)NS_PER_S);
-	TRACE(m, "open (for %.1f s, time %llu)", (double)ns / (double)NS_PER_S,
+	TRACE(m, "open (for %.1f s, opening %llu)", (double)ns / (double)NS_PER_S,
 	    (unsigned long long)b->opens);
 }
 
 void
-machine_close(struct machine *m, const char *why)
+machine_close(struct machine *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
 
@@ -128,11 +129,11 @@ machine_close(struct machine *m, const char *why)
 	b->carried = 0;
 	b->asked_ns = 0;
 	m->ret->changed = true;
-	m->ret->reason = why;
+	m->ret->reason = reason;
 	TRACE(m, "closed");
 }
 
-/* -- closed --------------------------------------------------------------- */
+/* The closed state */
 
 static bool
 has_evidence(struct machine *m)
@@ -140,7 +141,7 @@ has_evidence(struct machine *m)
 	const struct decide_evidence *e = &m->input->evidence;
 	const struct breaker_settings *s = m->input->settings;
 
-	/* Of few calls it says much if none of them goes well. */
+	/* A few calls are enough evidence if all of them failed. */
 	return e->warm && e->agents_now != 0 &&
 	    e->coverage * 100 >= (double)s->min_coverage &&
 	    (e->samples >= (uint64_t)s->min_volume ||
@@ -148,10 +149,11 @@ has_evidence(struct machine *m)
 	    m->input->in_a_row >= (uint64_t)s->consecutive_failures));
 }
 
-/* Is something wrong? Where the window is long it has hardly seen what began just
- * now: the last seconds are judged, too, if most of their calls failed. */
+/* Returns true if the policy wants to open the circuit. A long window dilutes
+ * an outage that has just begun, so the last seconds are evaluated as well if
+ * most of their calls failed. */
 static bool
-policy_objects(struct machine *m, struct breaker_verdict *verdict,
+policy_wants_open(struct machine *m, struct breaker_verdict *verdict,
     bool *ret_sudden)
 {
 	const struct breaker_input *in = m->input;
@@ -170,14 +172,14 @@ policy_objects(struct machine *m, struct breaker_verdict *verdict,
 }
 
 static void
-go_open(struct machine *m, const char *why)
+trip(struct machine *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
-	int64_t calm = (m->input->tick_ns - b->since_ns) /
+	int64_t decay = (m->input->tick_ns - b->since_ns) /
 	    (m->input->settings->decay_s * NS_PER_S);
 
-	b->level = calm >= (int64_t)b->level ? 0 : b->level - (unsigned)calm;
-	machine_open(m, why);
+	b->level = decay >= (int64_t)b->level ? 0 : b->level - (unsigned)decay;
+	machine_open(m, reason);
 }
 
 static void
@@ -186,8 +188,8 @@ closed_tick(struct machine *m)
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
 	struct breaker_verdict verdict = { .open = false };
-	enum throttle_way way = THROTTLE_OPEN;
-	const char *why;
+	enum throttle_way action = THROTTLE_OPEN;
+	const char *reason;
 	bool sudden;
 
 	if (b->again_ns != 0 && in->tick_ns >= b->again_ns)
@@ -199,33 +201,33 @@ closed_tick(struct machine *m)
 			m->ret->kept = "evidence";
 		return;
 	}
-	if (!policy_objects(m, &verdict, &sudden))
+	if (!policy_wants_open(m, &verdict, &sudden))
 		return;
 	TRACE(m, "policy open (%llu calls)",
 	    (unsigned long long)in->evidence.samples);
-	/* Where there are others, none of its calls is lost. */
+	/* Ejecting one instance loses no calls, so it needs no trial. */
 	if (!verdict.has_admit && !in->apart)
-		way = throttle_choose(m, sudden);
-	if (way == THROTTLE_IN_VAIN || way == THROTTLE_WAIT)
+		action = throttle_choose(m, sudden);
+	if (action == THROTTLE_IN_VAIN || action == THROTTLE_WAIT)
 		return;
-	if (!quorum_agrees(m, &why)) {
+	if (!quorum_agrees(m, &reason)) {
 		m->ret->kept = "quorum";
 		return;
 	}
 	throttle_remember(m);
 	if (verdict.has_admit)
-		throttle_tell(m, verdict.admit, why);
-	else if (way == THROTTLE_TRY)
-		throttle_try(m, why);
+		throttle_tell(m, verdict.admit, reason);
+	else if (action == THROTTLE_TRY)
+		throttle_try(m, reason);
 	else
-		go_open(m, why);
+		trip(m, reason);
 }
 
-/* -- one tick ------------------------------------------------------------- */
+/* Running one tick */
 
-/* Where calls go on, nothing is learned of probes, trials or limits. So it says
- * once what it would begin with, and that it would be over when the policy has
- * nothing against the calls any more. */
+/* Advances a circuit in shadow mode. No call is rejected, so probes, trials and
+ * limits would measure nothing. The circuit records its first transition, and
+ * closes when the policy no longer wants it open. */
 static void
 shadow_tick(struct machine *m)
 {
@@ -234,20 +236,20 @@ shadow_tick(struct machine *m)
 	bool sudden;
 
 	if (m->input->tick_ns >= m->breaker->open_until_ns && e->warm &&
-	    e->samples != 0 && !policy_objects(m, &verdict, &sudden) &&
+	    e->samples != 0 && !policy_wants_open(m, &verdict, &sudden) &&
 	    m->ret->answer == DECIDE_NUMBER)
-		machine_close(m, "the calls go well again");
+		machine_close(m, "calls succeed again");
 }
 
-/* What it was before an operator held it closed does not come back: calls went on
- * since then, and are the evidence. */
+/* Handles the end of a forced-closed override. The earlier state is not
+ * restored, because the calls admitted since then are better evidence. */
 static void
-released(struct machine *m)
+on_override_end(struct machine *m)
 {
 	struct breaker *b = m->breaker;
 
-	machine_close(m, "the calls went on while it was forced closed: it is "
-	    "judged by these");
+	machine_close(m, "the override ended; evaluating the calls admitted "
+	    "while it was forced closed");
 	b->since_ns = b->held_ns;
 	b->held_ns = 0;
 }
@@ -258,7 +260,7 @@ state_tick(struct machine *m)
 	const struct breaker *b = m->breaker;
 
 	if (b->held_ns != 0)
-		released(m);
+		on_override_end(m);
 	else if (b->state == ROW_CLOSED)
 		closed_tick(m);
 	else if (b->mode == BREAKER_SHADOW)
@@ -287,7 +289,7 @@ breaker_decide(struct arena *arena, const struct breaker_input *input,
 	if (!input->local)
 		state_tick(&m);
 	else if (breaker->state != ROW_CLOSED)
-		machine_close(&m, "each agent opens its own");
+		machine_close(&m, "each agent runs a local breaker");
 	ret->trace = m.trace.items;
 	ret->n_trace = m.trace.n;
 }

@@ -1,50 +1,50 @@
-/* A share of the calls: as many a second as the service was seen to answer, and
- * none are denied for which that changes nothing.
+/* Adaptive load shedding (client-side throttling): admits as many calls per
+ * second as the dependency was observed to serve, and rejects none if that does
+ * not help.
  *
- *	trial	half of what is still answered passes. Calls say one after the
- *		other whether as many fail as before, or a quarter of that (the
- *		sequential test of Wald 1945): two good ones are enough after a
- *		full failure, thirty where one in seven failed.
- *	vain	as many fail: all pass. Where that is the half or more it does
- *		not close, for it does not look well, but it denies nothing
- *		either until next to no call goes well.
- *	limit	it begins a little below the best that was answered, grows a
- *		little from time to time, and gives way where calls fail or pile
- *		up. Agents get it as a share; there may be more callers than there
- *		were, and some try again when they are denied: so the share
- *		follows what was let through, and the limit stands. What was
- *		answered is the most that the service can do only where more
- *		was asked for; else the limit doubles while all goes well.
+ * - Trial: half of the current goodput is admitted. A sequential probability
+ *   ratio test (Wald 1945) decides between the earlier failure ratio and a
+ *   quarter of it. Two successes suffice after a total outage, and thirty if
+ *   one call in seven failed.
+ * - Ineffective: the failure ratio did not drop, so all calls are admitted. If
+ *   at least half fail, the circuit stays half-open, and rejects nothing until
+ *   almost every call fails.
+ * - Limit: the rate starts just below the peak goodput, grows in small steps,
+ *   and backs off when calls fail or queue up. Agents receive it as a share of
+ *   their calls. Demand varies and rejected clients retry, so the share is
+ *   adjusted to keep the admitted rate at the limit. Goodput indicates capacity
+ *   only if demand exceeded it; otherwise the limit doubles while calls
+ *   succeed.
  *
- * What was rejected: a limit that is multiplied by what passes now (false alarms
- * make it sink to nothing), steps of more than 5 % where it is full (too much
- * shows after 7 s, and then a second of work waits), and to judge by ended calls
- * alone (those that hang end nowhere). Each number here can be 20 % off without
- * much of a difference.
+ * Rejected designs: multiplying the limit by the current admitted rate (false
+ * alarms drive it to zero); steps above 5% near capacity (overload shows after
+ * 7 s, when a second of work is already queued); counting only completed calls
+ * (hanging calls never complete). Each constant can vary by 20% with little
+ * effect.
  *
  * Invariants (tests/unit/decision/breaker/test_throttle.c):
- *  1. A trial ends: within 20 s, or a minute where old calls are still being
- *     worked off.
- *  2. A share is never so small that nothing is learned of the service.
- *  3. While all calls go well the limit grows until all fit. */
+ * 1. A trial ends within 20 s, or within a minute while a backlog drains.
+ * 2. The share is never too small to observe the dependency.
+ * 3. While all calls succeed, the limit grows until all of them fit. */
 #include <math.h>
 
 #include "decision/internal.h"
 
 enum {
-	/* A tick is decided some seconds late, and takes one to the agents. */
-	WORD_S = 4,
-	ENOUGH = 20, /* calls that say something */
-	FEW = ENOUGH / 4, /* a second: how many it can do is not seen by these */
+	/* A tick is evaluated a few seconds late, and takes one more to reach
+	 * the agents. */
+	PROPAGATION_S = 4,
+	MIN_CALLS = 20, /* Calls needed for a significant sample. */
+	MIN_RATE = MIN_CALLS / 4, /* Calls per second too few to indicate capacity. */
 	TRIAL_MIN_S = 8,
 	TRIAL_MAX_S = 20,
-	DRAIN_MAX_S = 60, /* calls of before are not waited for longer */
-	AGAIN_S = 600, /* and twice as long each time */
-	AGAIN_DOUBLINGS = 6,
-	TOP_UNKNOWN = 1000000000, /* calls a second: more than anybody makes */
+	DRAIN_MAX_S = 60, /* Longest wait for a backlog to drain. */
+	TRIAL_BACKOFF_S = 600, /* Delay before the next trial; doubles each time. */
+	TRIAL_BACKOFF_DOUBLINGS = 6,
+	PEAK_UNKNOWN = 1000000000, /* Calls per second; stands for "unknown". */
 };
 
-/* -- calls ---------------------------------------------------------------- */
+/* Call statistics */
 
 static int64_t
 tick_s(const struct machine *m)
@@ -52,11 +52,11 @@ tick_s(const struct machine *m)
 	return m->input->tick_ns / NS_PER_S;
 }
 
-/* Since when all calls are those of the newest word. */
+/* Returns the time from which all agents apply the newest limit. */
 static int64_t
-word_s(const struct machine *m)
+limit_effective_s(const struct machine *m)
 {
-	return m->breaker->word_ns / NS_PER_S + WORD_S;
+	return m->breaker->word_ns / NS_PER_S + PROPAGATION_S;
 }
 
 static const struct breaker_flows *
@@ -67,7 +67,7 @@ flows(struct machine *m)
 	return m->flows;
 }
 
-/* Of the seconds from `from_s` before `to_s`, as far as they are known. */
+/* Sums the known seconds in [from_s, to_s). */
 static struct signal_flow
 sum(const struct machine *m, const struct signal_flow *seconds, int64_t from_s,
     int64_t to_s)
@@ -95,55 +95,58 @@ count(struct signal_flow f)
 	return (double)(f.good + f.failed + f.late);
 }
 
-/* The share that is not as it should be. */
+/* Returns the ratio of failed or slow calls. */
 static double
-bad(struct signal_flow f)
+failure_ratio(struct signal_flow f)
 {
 	return count(f) > 0 ? (double)(f.failed + f.late) / count(f) : 0;
 }
 
-/* At most half were answered, and not by chance. Slow is not failed: who waited
- * has an answer, which a circuit would take away. */
+/* Returns true if at most half of the calls got a response, by a margin of
+ * `sigmas` standard deviations. Slow calls count as responses, which opening
+ * the circuit would lose. */
 static bool
 most_fail(struct signal_flow f, double sigmas)
 {
-	return count(f) >= ENOUGH &&
+	return count(f) >= MIN_CALLS &&
 	    (double)f.answered <= count(f) / 2 - sigmas * sqrt(count(f)) / 2;
 }
 
-/* Next to none: there is nothing to lose. */
+/* Returns true if fewer than 5% of the calls got a response. */
 static bool
-is_lost(struct signal_flow f)
+almost_all_fail(struct signal_flow f)
 {
-	return count(f) >= ENOUGH && (double)f.answered < count(f) / 20;
+	return count(f) >= MIN_CALLS && (double)f.answered < count(f) / 20;
 }
 
-/* More than when denying did not help, and not by chance. */
+/* Returns true if the failure ratio is significantly above the level at which
+ * shedding was ineffective. */
 static bool
 more_fail(const struct machine *m, struct signal_flow f)
 {
-	double share = bad(f), base = m->breaker->base;
+	double share = failure_ratio(f), base = m->breaker->base;
 
-	return count(f) >= ENOUGH && share >= base + 0.1 &&
+	return count(f) >= MIN_CALLS && share >= base + 0.1 &&
 	    share - 2 * sqrt(share * (1 - share) / count(f)) > base;
 }
 
-/* The newest seconds with so many calls. */
+/* Sums the most recent seconds, from `min_s` up to `max_s` of them, until they
+ * contain `calls` calls. */
 static struct signal_flow
-newest(const struct machine *m, const struct signal_flow *seconds, int least_s,
-    int most_s, double calls, int64_t *ret_from_s)
+sum_recent(const struct machine *m, const struct signal_flow *seconds, int min_s,
+    int max_s, double calls, int64_t *ret_from_s)
 {
-	int64_t from_s = tick_s(m) - least_s;
+	int64_t from_s = tick_s(m) - min_s;
 	struct signal_flow f = sum(m, seconds, from_s, tick_s(m));
 
-	while (count(f) < calls && from_s > tick_s(m) - most_s)
+	while (count(f) < calls && from_s > tick_s(m) - max_s)
 		f = sum(m, seconds, --from_s, tick_s(m));
 	if (ret_from_s != NULL)
 		*ret_from_s = from_s;
 	return f;
 }
 
-/* Calls a second that somebody wants to make; they may have begun just now. */
+/* Returns the demand in calls per second, ignoring idle seconds before it began. */
 static double
 demand(struct machine *m)
 {
@@ -159,21 +162,23 @@ demand(struct machine *m)
 	return MAX((double)(f.let + f.denied) / (double)(now - from), 0.1);
 }
 
-/* Good answers a second, in the best four seconds. */
+/* Returns the responses per second in the best four-second span of the last
+ * `seconds`. */
 static double
-best(struct machine *m, int seconds)
+peak_goodput(struct machine *m, int seconds)
 {
 	int64_t now = tick_s(m);
-	uint64_t most = 0;
+	uint64_t peak = 0;
 
 	for (int64_t s = now - seconds + 4; s <= now; s++)
-		most = MAX(most, sum(m, flows(m)->all, s - 4, s).answered);
-	return (double)most / 4;
+		peak = MAX(peak, sum(m, flows(m)->all, s - 4, s).answered);
+	return (double)peak / 4;
 }
 
-/* Above 0: as many fail as before; below: a quarter of that. */
+/* Returns the log-likelihood ratio of the sequential test. Positive values
+ * favor the earlier failure ratio, and negative values a quarter of it. */
 static double
-evidence(const struct machine *m, struct signal_flow f)
+log_likelihood_ratio(const struct machine *m, struct signal_flow f)
 {
 	double p = MIN(MAX(m->breaker->was, 0.01), 0.95), q = p / 4;
 
@@ -181,7 +186,7 @@ evidence(const struct machine *m, struct signal_flow f)
 	    (double)f.good * log((1 - p) / (1 - q));
 }
 
-/* -- words to the agents -------------------------------------------------- */
+/* Admission updates for the agents */
 
 static double
 rounded(double d)
@@ -189,24 +194,25 @@ rounded(double d)
 	return floor(d * 1000 + 0.5) / 1000;
 }
 
-/* Says which share passes. */
+/* Sets the admitted percentage. */
 static void
-say(struct machine *m, double share, const char *why)
+set_share(struct machine *m, double share, const char *reason)
 {
 	struct breaker *b = m->breaker;
 
 	b->share = rounded(MIN(MAX(share, 0.001), 100));
 	m->ret->share = b->share;
 	m->ret->changed = true;
-	m->ret->reason = why;
-	TRACE(m, "half_open (%.3g %%, generation %llu)", b->share,
+	m->ret->reason = reason;
+	TRACE(m, "half_open (%.3g%%, generation %llu)", b->share,
 	    (unsigned long long)b->generation);
 }
 
-/* A new word: `share` of the calls, which are `limit` a second. */
+/* Starts a generation that admits `share` percent, which is `limit` calls per
+ * second. */
 static void
-say_new(struct machine *m, enum breaker_stage stage, double limit, double share,
-    const char *why)
+start_generation(struct machine *m, enum breaker_stage stage, double limit,
+    double share, const char *reason)
 {
 	struct breaker *b = m->breaker;
 
@@ -223,17 +229,17 @@ say_new(struct machine *m, enum breaker_stage stage, double limit, double share,
 	b->open_until_ns = 0;
 	b->carried = 0;
 	b->asked_ns = 0;
-	say(m, share, why);
+	set_share(m, share, reason);
 }
 
-/* Probes: where fewer pass nobody sees the service get well. */
+/* Returns the minimum rate at which a recovery can still be observed. */
 static double
-at_least(double demand)
+min_probe_rate(double demand)
 {
 	return MIN(MAX(0.003 * demand, 1), 0.2 * demand);
 }
 
-/* -- closed: what is to be done ------------------------------------------- */
+/* Choosing a response in the closed state */
 
 bool
 throttle_sudden(struct machine *m)
@@ -243,15 +249,16 @@ throttle_sudden(struct machine *m)
 	struct signal_flow f = sum(m, flows(m)->all, now - BREAKER_SUDDEN_S,
 	    now);
 
-	/* Twice as many calls in that time as `min_volume` asks for. */
-	return bad(f) >= MAX(0.5, m->breaker->base + 0.1) && count(f) >=
-	    MAX(ENOUGH, 2.0 * BREAKER_SUDDEN_S * (double)s->min_volume /
+	/* Require twice the call rate that `min_volume` implies. */
+	return failure_ratio(f) >= MAX(0.5, m->breaker->base + 0.1) && count(f) >=
+	    MAX(MIN_CALLS, 2.0 * BREAKER_SUDDEN_S * (double)s->min_volume /
 	    (double)s->window_s);
 }
 
-/* Would the policy open it though no call had failed? */
+/* Returns true if failed calls caused the verdict: the policy would not open
+ * the circuit without them. */
 static bool
-is_of_calls(struct machine *m)
+caused_by_failures(struct machine *m)
 {
 	const struct breaker_input *in = m->input;
 	struct signal_share none = { .requests = in->evidence.samples };
@@ -266,43 +273,47 @@ throttle_choose(struct machine *m, bool sudden)
 	int64_t at = tick_s(m);
 	struct signal_flow now, last, all;
 
-	if (!is_of_calls(m))
+	if (!caused_by_failures(m))
 		return THROTTLE_OPEN;
-	now = newest(m, flows(m)->all, sudden ? BREAKER_SUDDEN_S - 1 : 5, 30,
+	now = sum_recent(m, flows(m)->all, sudden ? BREAKER_SUDDEN_S - 1 : 5, 30,
 	    100, NULL);
 	last = sum(m, flows(m)->all, at - BREAKER_SUDDEN_S, at);
 	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s,
 	    (int64_t)SIGNAL_SECONDS), at);
-	if (b->base > 0 && now.answered != 0 && !is_lost(now) &&
-	    !is_lost(last) && (!more_fail(m, now) || !more_fail(m, all)))
+	if (b->base > 0 && now.answered != 0 && !almost_all_fail(now) &&
+	    !almost_all_fail(last) && (!more_fail(m, now) || !more_fail(m, all)))
 		return THROTTLE_IN_VAIN;
-	m->was = rounded(most_fail(last, 0) ? MAX(bad(now), bad(last)) :
-	    bad(now));
-	if (most_fail(now, 0) || most_fail(last, 0) || count(now) < ENOUGH)
+	m->was = rounded(most_fail(last, 0) ?
+		MAX(failure_ratio(now), failure_ratio(last)) :
+		failure_ratio(now));
+	if (most_fail(now, 0) || most_fail(last, 0) || count(now) < MIN_CALLS)
 		return THROTTLE_OPEN;
-	return bad(now) < bad(all) / 2 ? THROTTLE_WAIT : THROTTLE_TRY;
+	return failure_ratio(now) < failure_ratio(all) / 2 ? THROTTLE_WAIT :
+							     THROTTLE_TRY;
 }
 
-/* Half of what is answered now: fewer would say as much, later. */
+/* Starts a trial at half of the current goodput. A lower rate would give the
+ * same result more slowly. */
 static void
-begin_trial(struct machine *m, double answered, const char *why)
+begin_trial(struct machine *m, double goodput, const char *reason)
 {
-	double wanted = demand(m);
-	double limit = MAX(answered / 2, at_least(wanted));
+	double demand_rate = demand(m);
+	double limit = MAX(goodput / 2, min_probe_rate(demand_rate));
 
-	say_new(m, BREAKER_TRIAL, limit, 100 * limit / wanted,
-	    arena_printf(m->arena, "%s; %.3g %% fail: fewer calls pass, to see "
-	    "whether that helps", why, 100 * m->breaker->was));
+	start_generation(m, BREAKER_TRIAL, limit, 100 * limit / demand_rate,
+	    arena_printf(m->arena, "%s; %.3g%% of calls fail: shedding load to "
+	    "test whether that helps", reason, 100 * m->breaker->was));
 }
 
-/* The same, where calls pass. */
+/* Starts a trial from the most recent goodput. */
 static void
-begin_trial_now(struct machine *m, const char *why)
+begin_trial_now(struct machine *m, const char *reason)
 {
 	int64_t from_s;
-	struct signal_flow f = newest(m, flows(m)->all, 1, 10, ENOUGH, &from_s);
+	struct signal_flow f = sum_recent(m, flows(m)->all, 1, 10, MIN_CALLS,
+	    &from_s);
 
-	begin_trial(m, (double)f.answered / (double)(tick_s(m) - from_s), why);
+	begin_trial(m, (double)f.answered / (double)(tick_s(m) - from_s), reason);
 }
 
 void
@@ -310,98 +321,100 @@ throttle_remember(struct machine *m)
 {
 	struct breaker *b = m->breaker;
 	double calls = (double)m->input->rate / 1000;
-	double seen = best(m, SIGNAL_SECONDS);
+	double goodput = peak_goodput(m, SIGNAL_SECONDS);
 
 	b->before = m->input->rate;
 	b->was = m->was;
-	/* It failed all the time: that says nothing of how many it can do. */
-	if (seen < calls / 4)
-		seen = calls;
-	/* Nor do a few calls, or no more of them than before it failed: it
-	 * answered what there was. */
-	b->next = rounded(MAX(0.95 * seen, FEW));
-	b->top = seen < FEW || demand(m) < 1.2 * seen ? TOP_UNKNOWN :
-	    rounded(seen);
+	/* Goodput during a continuous failure does not indicate capacity. */
+	if (goodput < calls / 4)
+		goodput = calls;
+	/* Neither does goodput at very low traffic, or goodput that matched the
+	 * demand. */
+	b->next = rounded(MAX(0.95 * goodput, MIN_RATE));
+	b->top = goodput < MIN_RATE || demand(m) < 1.2 * goodput ? PEAK_UNKNOWN :
+	    rounded(goodput);
 }
 
 void
-throttle_try(struct machine *m, const char *why)
+throttle_try(struct machine *m, const char *reason)
 {
-	begin_trial_now(m, why);
+	begin_trial_now(m, reason);
 }
 
-/* -- a limit -------------------------------------------------------------- */
+/* Rate limit */
 
 static void
-set_limit(struct machine *m, double limit, const char *why)
+set_limit(struct machine *m, double limit, const char *reason)
 {
 	struct breaker *b = m->breaker;
-	double wanted = demand(m), share;
+	double demand_rate = demand(m), share;
 
-	limit = MAX(limit, at_least(wanted));
+	limit = MAX(limit, min_probe_rate(demand_rate));
 	if (b->state == ROW_HALF_OPEN && b->stage == BREAKER_LIMIT)
 		share = b->share * limit / b->limit;
 	else
-		share = 100 * limit / wanted;
+		share = 100 * limit / demand_rate;
 	if (b->stage != BREAKER_LIMIT)
-		b->calm_ns = m->input->tick_ns + WORD_S * NS_PER_S;
-	say_new(m, BREAKER_LIMIT, limit, share,
-	    arena_printf(m->arena, "%s: %.3g calls a second pass", why, limit));
+		b->calm_ns = m->input->tick_ns + PROPAGATION_S * NS_PER_S;
+	start_generation(m, BREAKER_LIMIT, limit, share,
+	    arena_printf(m->arena, "%s: admitting %.3g calls/s", reason, limit));
 }
 
 void
-throttle_limit(struct machine *m, const char *why)
+throttle_limit(struct machine *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
 
-	/* Not even seen before it opened: all that there were then. */
+	/* No goodput was recorded, so use the traffic before the circuit opened. */
 	if (b->next <= 0)
 		b->next = rounded((double)b->before / 1000);
 	b->top = MAX(b->top, b->next);
-	/* Near the best that was seen it stays for a while. */
+	/* Near the peak goodput, hold the limit for 10 s before raising it. */
 	b->grow_ns = m->input->tick_ns +
 	    (b->next < 0.9 * b->top ? 0 : 10) * NS_PER_S;
-	set_limit(m, b->next, why);
+	set_limit(m, b->next, reason);
 }
 
-/* The share follows the callers, so that the limit stands. */
+/* Adjusts the share if the admitted rate deviates significantly from the limit.
+ * Returns true if it did. */
 static bool
-strays(struct machine *m)
+adjust_share(struct machine *m)
 {
 	struct breaker *b = m->breaker;
 	int64_t now = tick_s(m);
-	int64_t from = MAX(b->turned_ns / NS_PER_S + WORD_S, now - 20);
-	double let, due = b->limit * (double)(now - from);
+	int64_t from = MAX(b->turned_ns / NS_PER_S + PROPAGATION_S, now - 20);
+	double admitted, expected = b->limit * (double)(now - from);
 
 	if (now - from < 4)
 		return false;
-	let = (double)sum(m, flows(m)->word, from, now).let;
-	if (fabs(let - due) < 3 * sqrt(due) + 0.02 * due)
+	admitted = (double)sum(m, flows(m)->word, from, now).let;
+	if (fabs(admitted - expected) < 3 * sqrt(expected) + 0.02 * expected)
 		return false;
 	b->turned_ns = m->input->tick_ns;
-	say(m, b->share * due / MAX(let, 1), arena_printf(m->arena,
-	    "the share follows the callers: %.3g calls a second pass, %.3g "
-	    "may", let / (double)(now - from), b->limit));
+	set_share(m, b->share * expected / MAX(admitted, 1),
+	    arena_printf(m->arena,
+		"share adjusted to demand: %.3g calls/s admitted, limit %.3g",
+		admitted / (double)(now - from), b->limit));
 	return true;
 }
 
-/* More than it can do. */
+/* Lowers the limit, which exceeds the dependency's capacity. */
 static void
-give_way(struct machine *m, bool fails)
+decrease_limit(struct machine *m, bool fails)
 {
 	struct breaker *b = m->breaker;
 
-	b->top = rounded(best(m, 30));
+	b->top = rounded(peak_goodput(m, 30));
 	b->better = 0;
 	b->worse += fails;
 	b->grow_ns = m->input->tick_ns + (fails ? 8 : 30) * NS_PER_S;
-	b->calm_ns = m->input->tick_ns + (WORD_S + 4) * NS_PER_S;
+	b->calm_ns = m->input->tick_ns + (PROPAGATION_S + 4) * NS_PER_S;
 	set_limit(m, (fails ? 0.85 : 0.95) * b->top,
-	    fails ? "calls fail" : "calls pile up");
+	    fails ? "calls fail" : "calls are queuing up");
 }
 
 static void
-go_up(struct machine *m)
+increase_limit(struct machine *m)
 {
 	struct breaker *b = m->breaker;
 	double step = 0.04 * (double)(1 << MIN(MAX((int)b->better - 2, 0), 4));
@@ -409,39 +422,40 @@ go_up(struct machine *m)
 
 	b->worse = 0;
 	if (b->limit < 0.9 * b->top)
-		next = MIN(2 * b->limit + FEW, 0.95 * b->top);
+		next = MIN(2 * b->limit + MIN_RATE, 0.95 * b->top);
 	else
 		b->better = MIN(b->better + 1, 100);
-	set_limit(m, next, "calls go well");
+	set_limit(m, next, "calls succeed");
 }
 
-/* Not even that many are answered. */
+/* Opens the circuit, because even the reduced load fails. */
 static void
-go_down(struct machine *m, struct signal_flow f, const char *why)
+reopen(struct machine *m, struct signal_flow f, const char *reason)
 {
-	m->breaker->was = rounded(bad(f));
-	machine_open(m, why);
+	m->breaker->was = rounded(failure_ratio(f));
+	machine_open(m, reason);
 }
 
-/* Too much by far. If it held for a while, what was answered then is what it can
- * do; else half of it is tried, and the way up is short. */
+/* Opens the circuit because the limit is far too high. The next limit is the
+ * goodput that was sustained, and at least half of the current limit. */
 static void
-give_in(struct machine *m, struct signal_flow f)
+reopen_overloaded(struct machine *m, struct signal_flow f)
 {
 	struct breaker *b = m->breaker;
-	int64_t lasts = tick_s(m) - b->since_ns / NS_PER_S;
-	double done = best(m, (int)MIN(lasts, (int64_t)SIGNAL_SECONDS));
+	int64_t duration_s = tick_s(m) - b->since_ns / NS_PER_S;
+	double done = peak_goodput(m,
+	    (int)MIN(duration_s, (int64_t)SIGNAL_SECONDS));
 
 	b->next = rounded(MAX(MIN(0.85 * done, 0.95 * b->limit), b->limit / 2));
-	if (b->top >= TOP_UNKNOWN)
+	if (b->top >= PEAK_UNKNOWN)
 		b->top = b->limit;
-	go_down(m, f, "most calls fail");
+	reopen(m, f, "most calls fail");
 }
 
-/* Most calls go on, whatever the share says: who makes them does not ask, or
- * nobody wants to call more. */
+/* Returns true if most calls are admitted regardless of the share: callers
+ * ignore the circuit, or there is no more demand. */
 static bool
-passes_anyway(const struct machine *m, struct signal_flow f)
+is_limit_unused(const struct machine *m, struct signal_flow f)
 {
 	double calls = (double)(f.let + f.denied);
 
@@ -453,95 +467,97 @@ static void
 limit_tick(struct machine *m)
 {
 	struct breaker *b = m->breaker;
-	int64_t now = tick_s(m), lasts = now - b->word_ns / NS_PER_S;
-	int most_s = (int)MIN(MAX(now - word_s(m), 0), 30);
-	struct signal_flow f = newest(m, flows(m)->word, MIN(most_s, 2),
-	    most_s, ENOUGH, NULL), waits;
+	int64_t now = tick_s(m), duration_s = now - b->word_ns / NS_PER_S;
+	int max_s = (int)MIN(MAX(now - limit_effective_s(m), 0), 30);
+	struct signal_flow f = sum_recent(m, flows(m)->word, MIN(max_s, 2),
+	    max_s, MIN_CALLS, NULL), backlog;
 	bool fails = more_fail(m, f);
 
 	if (fails && most_fail(f, 0)) {
-		give_in(m, f);
+		reopen_overloaded(m, f);
 		return;
 	}
 	if (fails && b->worse > 1) {
-		b->was = rounded(bad(f));
+		b->was = rounded(failure_ratio(f));
 		b->next = b->limit;
-		begin_trial_now(m, "calls fail still");
+		begin_trial_now(m, "calls still fail");
 		return;
 	}
-	/* What waited is done first. */
-	if (lasts < (b->better != 0 ? WORD_S + 3 : WORD_S + 4))
+	/* Let the backlog drain first. */
+	if (duration_s < (b->better != 0 ? PROPAGATION_S + 3 : PROPAGATION_S + 4))
 		return;
-	waits = sum(m, flows(m)->all, MAX(now - 15, b->calm_ns / NS_PER_S),
+	backlog = sum(m, flows(m)->all, MAX(now - 15, b->calm_ns / NS_PER_S),
 	    now);
-	if (fails || (double)waits.let - (double)waits.ended > MAX(10, 0.02 *
+	if (fails || (double)backlog.let - (double)backlog.ended > MAX(10, 0.02 *
 	    (double)sum(m, flows(m)->all, now - 4, now).let))
-		give_way(m, fails);
-	else if (b->share >= 100 || passes_anyway(m, waits))
+		decrease_limit(m, fails);
+	else if (b->share >= 100 || is_limit_unused(m, backlog))
 		machine_close(m, "all calls fit");
-	else if (!strays(m) && m->input->tick_ns >= b->grow_ns)
-		go_up(m);
+	else if (!adjust_share(m) && m->input->tick_ns >= b->grow_ns)
+		increase_limit(m);
 }
 
-/* -- a trial -------------------------------------------------------------- */
+/* Trial */
 
 static bool
 fewer_fail(struct machine *m)
 {
-	for (int64_t from = tick_s(m) - 1; from >= word_s(m); from--)
-		if (evidence(m, sum(m, flows(m)->word, from, tick_s(m))) < -4)
+	for (int64_t from = tick_s(m) - 1; from >= limit_effective_s(m); from--)
+		if (log_likelihood_ratio(m,
+			sum(m, flows(m)->word, from, tick_s(m))) < -4)
 			return true;
 	return false;
 }
 
-/* Denying cures nothing: all pass again. Where most fail it does not look well, and
- * is not closed. */
+/* Admits all calls, because shedding is ineffective. The circuit stays
+ * half-open if most calls fail. */
 static void
-leave_alone(struct machine *m, struct signal_flow f)
+mark_ineffective(struct machine *m, struct signal_flow f)
 {
 	struct breaker *b = m->breaker;
-	int64_t lasts = AGAIN_S;
-	const char *why;
+	int64_t duration_s = TRIAL_BACKOFF_S;
+	const char *reason;
 
-	/* After a time without, it is another trouble. */
-	if (m->input->tick_ns - b->again_ns > AGAIN_S * NS_PER_S)
+	/* After a long healthy period this is a new incident. */
+	if (m->input->tick_ns - b->again_ns > TRIAL_BACKOFF_S * NS_PER_S)
 		b->trials = 0;
-	lasts <<= MIN(b->trials, (unsigned)AGAIN_DOUBLINGS);
+	duration_s <<= MIN(b->trials, (unsigned)TRIAL_BACKOFF_DOUBLINGS);
 	b->trials++;
-	b->base = rounded(count(f) < ENOUGH ? b->was : MAX(b->was, bad(f)));
-	b->again_ns = m->input->tick_ns + lasts * NS_PER_S;
-	why = arena_printf(m->arena, "denying calls does not help: %.3g %% "
-	    "fail with %s, %.3g %% with all; not tried again for %lld min",
-	    100 * bad(f), b->share <= 0 ? "a few probes" :
-	    arena_printf(m->arena, "%.3g %% of the calls", b->share),
-	    100 * b->was, (long long)(lasts / 60));
-	if (count(f) < ENOUGH ? b->was >= 0.5 : most_fail(f, 0))
-		say_new(m, BREAKER_VAIN, demand(m), 100, why);
+	b->base = rounded(count(f) < MIN_CALLS ? b->was :
+						 MAX(b->was, failure_ratio(f)));
+	b->again_ns = m->input->tick_ns + duration_s * NS_PER_S;
+	reason = arena_printf(m->arena, "rejecting calls does not help: %.3g%% "
+	    "fail with %s, %.3g%% with all; next trial in %lld min",
+	    100 * failure_ratio(f), b->share <= 0 ? "a few probes" :
+	    arena_printf(m->arena, "%.3g%% of the calls", b->share),
+	    100 * b->was, (long long)(duration_s / 60));
+	if (count(f) < MIN_CALLS ? b->was >= 0.5 : most_fail(f, 0))
+		start_generation(m, BREAKER_VAIN, demand(m), 100, reason);
 	else
-		machine_close(m, why);
+		machine_close(m, reason);
 	m->ret->kept = "no_help";
 	m->ret->in_vain = true;
 }
 
 static void
-give_up(struct machine *m, struct signal_flow f)
+end_trial(struct machine *m, struct signal_flow f)
 {
 	struct breaker *b = m->breaker;
 
-	if (count(f) < ENOUGH && evidence(m, f) < 4)
-		machine_close(m, "there are too few calls to say more");
-	/* More likely fewer fail, or the trouble is over: that it did not help
-	 * would be wrong, and keep it from helping the next time. */
-	else if (evidence(m, f) < 0 && !most_fail(f, 0))
-		machine_close(m, arena_printf(m->arena, "%.3g %% fail now, and "
-		    "not %.3g %%", 100 * bad(f), 100 * b->was));
+	if (count(f) < MIN_CALLS && log_likelihood_ratio(m, f) < 4)
+		machine_close(m, "too few calls for a conclusion");
+	/* An improvement is more likely than not. Recording the trial as
+	 * ineffective would wrongly suppress the next one. */
+	else if (log_likelihood_ratio(m, f) < 0 && !most_fail(f, 0))
+		machine_close(m, arena_printf(m->arena, "the failure rate fell "
+		    "to %.3g%% from %.3g%%", 100 * failure_ratio(f), 100 * b->was));
 	else
-		leave_alone(m, f);
+		mark_ineffective(m, f);
 }
 
-/* Calls of before are being worked off: those wait that came since. */
+/* Returns true if the dependency is working off a backlog, which delays newer calls. */
 static bool
-drains(struct machine *m)
+is_draining(struct machine *m)
 {
 	struct signal_flow f = sum(m, flows(m)->all, tick_s(m) - 4, tick_s(m));
 
@@ -554,15 +570,16 @@ throttle_doubt(struct machine *m, uint64_t ok, uint64_t failed)
 	const struct breaker *b = m->breaker;
 	struct signal_flow f = { .good = ok, .answered = ok, .failed = failed };
 
-	/* Of what the policy alone sees wrong nothing is learned. */
+	/* A trial cannot evaluate a verdict that failed calls did not cause. */
 	if (b->was <= 0 || (double)ok < count(f) / 10)
 		return false;
-	/* Where none did before, it may end just now: a trial will show it. */
-	if (b->worse == 0 && evidence(m, f) >= 4 && !drains(m))
-		leave_alone(m, f);
+	/* If earlier rounds failed completely, the outage may be ending, which
+	 * a trial shows. */
+	if (b->worse == 0 && log_likelihood_ratio(m, f) >= 4 && !is_draining(m))
+		mark_ineffective(m, f);
 	else
 		begin_trial(m, (double)ok / count(f) * MAX(b->next,
-		    (double)b->before / 1000), "some probes went well");
+		    (double)b->before / 1000), "some probes succeeded");
 	return true;
 }
 
@@ -570,70 +587,75 @@ static void
 trial_tick(struct machine *m)
 {
 	struct breaker *b = m->breaker;
-	int64_t now = tick_s(m), lasts = now - b->word_ns / NS_PER_S;
-	struct signal_flow f = newest(m, flows(m)->word, 1, 5, ENOUGH, NULL);
+	int64_t now = tick_s(m), duration_s = now - b->word_ns / NS_PER_S;
+	struct signal_flow f = sum_recent(m, flows(m)->word, 1, 5, MIN_CALLS, NULL);
 
-	if (is_lost(f) || (b->was < 0.5 && most_fail(f, 2))) {
-		go_down(m, f, "now most calls fail");
+	if (almost_all_fail(f) || (b->was < 0.5 && most_fail(f, 2))) {
+		reopen(m, f, "most calls now fail");
 		return;
 	}
 	if (fewer_fail(m)) {
 		throttle_limit(m, "fewer calls fail");
 		return;
 	}
-	f = sum(m, flows(m)->word, MAX(word_s(m) + 1, now - TRIAL_MAX_S), now);
-	if (lasts < TRIAL_MIN_S || (evidence(m, f) < 4 && lasts < TRIAL_MAX_S))
+	f = sum(m, flows(m)->word,
+	    MAX(limit_effective_s(m) + 1, now - TRIAL_MAX_S), now);
+	if (duration_s < TRIAL_MIN_S ||
+	    (log_likelihood_ratio(m, f) < 4 && duration_s < TRIAL_MAX_S))
 		return;
-	if (lasts >= DRAIN_MAX_S || !drains(m))
-		give_up(m, f);
+	if (duration_s >= DRAIN_MAX_S || !is_draining(m))
+		end_trial(m, f);
 }
 
-/* -- in vain -------------------------------------------------------------- */
+/* Ineffective shedding */
 
-/* All pass, though most fail: until they do not, or it is another trouble. */
+/* Admits all calls although most fail, until they recover or the failure ratio
+ * changes. */
 static void
-vain_tick(struct machine *m)
+ineffective_tick(struct machine *m)
 {
 	struct breaker *b = m->breaker;
-	struct signal_flow now = newest(m, flows(m)->word, BREAKER_SUDDEN_S, 30,
+	struct signal_flow now = sum_recent(m, flows(m)->word, BREAKER_SUDDEN_S, 30,
 	    100, NULL);
-	struct signal_flow all = sum(m, flows(m)->word, word_s(m), tick_s(m));
-	bool again = m->input->tick_ns >= b->again_ns;
+	struct signal_flow all = sum(m, flows(m)->word, limit_effective_s(m),
+	    tick_s(m));
+	bool trial_due = m->input->tick_ns >= b->again_ns;
 
 	m->ret->kept = "no_help";
-	if (is_lost(now)) {
+	if (almost_all_fail(now)) {
 		m->ret->kept = "";
-		go_down(m, now, "next to no call goes well now");
-	} else if (count(now) >= ENOUGH && !most_fail(now, -2)) {
-		machine_close(m, "most calls go well");
-	} else if (again || (more_fail(m, now) && more_fail(m, all))) {
+		reopen(m, now, "almost all calls now fail");
+	} else if (count(now) >= MIN_CALLS && !most_fail(now, -2)) {
+		machine_close(m, "most calls succeed");
+	} else if (trial_due || (more_fail(m, now) && more_fail(m, all))) {
 		m->ret->kept = "";
-		b->was = rounded(bad(now));
-		b->base = again ? 0 : b->base;
+		b->was = rounded(failure_ratio(now));
+		b->base = trial_due ? 0 : b->base;
 		begin_trial_now(m,
-		    again ? "it is time to try again" : "more calls fail");
+		    trial_due ? "the next trial is scheduled now" :
+				"more calls fail");
 	}
 }
 
-/* -- the policy's share --------------------------------------------------- */
+/* Share set by the policy */
 
 void
-throttle_tell(struct machine *m, double share, const char *why)
+throttle_tell(struct machine *m, double share, const char *reason)
 {
-	double wanted = demand(m);
-	double limit = MAX(share * wanted, at_least(wanted));
+	double demand_rate = demand(m);
+	double limit = MAX(share * demand_rate, min_probe_rate(demand_rate));
 
-	say_new(m, BREAKER_TOLD, limit, 100 * limit / wanted,
-	    arena_printf(m->arena, "%s; the policy admits %.3g %%", why,
+	start_generation(m, BREAKER_TOLD, limit, 100 * limit / demand_rate,
+	    arena_printf(m->arena, "%s; the policy admits %.3g%%", reason,
 	    100 * share));
 }
 
 static void
-told_tick(struct machine *m)
+policy_share_tick(struct machine *m)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker_verdict verdict = { .open = false };
-	double wanted, share;
+	double demand_rate, share;
 
 	m->ret->asked = true;
 	m->ret->answer = in->judge(in->ctx, false, &verdict);
@@ -642,15 +664,15 @@ told_tick(struct machine *m)
 	if (m->ret->answer != DECIDE_NUMBER)
 		return;
 	if (!verdict.open) {
-		machine_close(m, "the policy admits all");
+		machine_close(m, "the policy admits all calls");
 		return;
 	}
 	if (!verdict.has_admit) {
-		machine_open(m, "the policy admits none");
+		machine_open(m, "the policy admits no calls");
 		return;
 	}
-	wanted = demand(m);
-	share = 100 * MAX(verdict.admit, at_least(wanted) / wanted);
+	demand_rate = demand(m);
+	share = 100 * MAX(verdict.admit, min_probe_rate(demand_rate) / demand_rate);
 	if (fabs(share - m->breaker->share) >= 1)
 		throttle_tell(m, verdict.admit, "the policy's share changed");
 }
@@ -668,10 +690,10 @@ throttle_tick(struct machine *m)
 		limit_tick(m);
 		break;
 	case BREAKER_VAIN:
-		vain_tick(m);
+		ineffective_tick(m);
 		break;
 	case BREAKER_TOLD:
-		told_tick(m);
+		policy_share_tick(m);
 		break;
 	case BREAKER_PROBES:
 		break; /* probe.c */

@@ -1,41 +1,41 @@
-/* Memory to values and back. The keys are short, for they are written with
- * every decision; what is 0 is left out. Reading trusts nothing: what is
- * damaged reads as a memory that remembers nothing of it. */
+/* Encodes and decodes the persisted state of guards and breakers. Keys are
+ * short and zeros are omitted, because the state is written with every
+ * decision. Decoding is defensive: a damaged field reads as zero. */
 #include <assert.h>
 
 #include "decision/internal.h"
 #include "regent/version.h"
 
-/* An object under construction: pairs are added, then it is made. */
-struct maker {
+/* Collects the pairs of an object. */
+struct builder {
 	struct arena *arena;
 	struct value_pair pairs[24];
 	size_t n;
 };
 
 static void
-add(struct maker *maker, const char *key, struct value v)
+add(struct builder *builder, const char *key, struct value v)
 {
-	assert(maker->n < ARRAY_LEN(maker->pairs));
-	maker->pairs[maker->n++] = (struct value_pair){ value_string_c(key),
+	assert(builder->n < ARRAY_LEN(builder->pairs));
+	builder->pairs[builder->n++] = (struct value_pair){ value_string_c(key),
 		v };
 }
 
 static void
-add_u64(struct maker *maker, const char *key, uint64_t n)
+add_u64(struct builder *builder, const char *key, uint64_t n)
 {
 	if (n != 0)
-		add(maker, key, value_number_from_u64(maker->arena, n));
+		add(builder, key, value_number_from_u64(builder->arena, n));
 }
 
 static struct value
-made(struct maker *maker)
+builder_finish(struct builder *builder)
 {
-	return value_object_from(arena_memdup(maker->arena, maker->pairs,
-	    maker->n * sizeof(*maker->pairs)), maker->n);
+	return value_object_from(arena_memdup(builder->arena, builder->pairs,
+	    builder->n * sizeof(*builder->pairs)), builder->n);
 }
 
-/* 0 where it is absent or not in 0..max. */
+/* Returns the number, or 0 if it is absent or outside 0..max. */
 static int64_t
 number(const struct value *v, int64_t max)
 {
@@ -62,9 +62,9 @@ get_u64(struct value map, const char *key)
 	return v != NULL && value_to_u64(*v, &n) ? n : 0;
 }
 
-/* -- lists of short rows of numbers --------------------------------------- */
+/* Lists of numeric tuples */
 
-/* A time and one or two counts. */
+/* Encodes a time and one or two counts. */
 static struct value
 row_value(struct arena *arena, int64_t at_ns, uint32_t a, const uint32_t *b)
 {
@@ -77,7 +77,7 @@ row_value(struct arena *arena, int64_t at_ns, uint32_t a, const uint32_t *b)
 	return value_array(items, b != NULL ? 3 : 2);
 }
 
-/* Fills `ret` from list[i]; false where it is no row of `n` numbers. */
+/* Decodes list[i] into `ret`. Returns false unless it is a tuple of `n` numbers. */
 static bool
 history_row(struct value list, uint32_t i, uint32_t n, int64_t *ret)
 {
@@ -97,7 +97,7 @@ history_row(struct value list, uint32_t i, uint32_t n, int64_t *ret)
 }
 
 static struct value
-list_of(struct value map, const char *key)
+get_list(struct value map, const char *key)
 {
 	const struct value *v = value_object_find(map, key);
 
@@ -105,16 +105,16 @@ list_of(struct value map, const char *key)
 }
 
 static void
-add_events(struct maker *maker, const char *key,
+add_events(struct builder *builder, const char *key,
     const struct scale_event *events, unsigned n)
 {
-	struct value *rows = arena_array(maker->arena, n, sizeof(*rows));
+	struct value *rows = arena_array(builder->arena, n, sizeof(*rows));
 
 	for (unsigned i = 0; i < n; i++)
-		rows[i] = row_value(maker->arena, events[i].end_ns, events[i].n,
+		rows[i] = row_value(builder->arena, events[i].end_ns, events[i].n,
 		    NULL);
 	if (n != 0)
-		add(maker, key, value_array(rows, n));
+		add(builder, key, value_array(rows, n));
 }
 
 static unsigned
@@ -131,43 +131,43 @@ events_read(struct value list, struct scale_event *events)
 }
 
 static void
-add_slots(struct maker *maker, const struct scale_memory *m)
+add_slots(struct builder *builder, const struct scale_memory *m)
 {
-	struct value *rows = arena_array(maker->arena, m->n_slots,
+	struct value *rows = arena_array(builder->arena, m->n_slots,
 	    sizeof(*rows));
 
 	for (unsigned i = 0; i < m->n_slots; i++)
-		rows[i] = row_value(maker->arena, m->slots[i].end_ns,
+		rows[i] = row_value(builder->arena, m->slots[i].end_ns,
 		    m->slots[i].low, &m->slots[i].high);
 	if (m->n_slots != 0)
-		add(maker, "slots", value_array(rows, m->n_slots));
+		add(builder, "slots", value_array(rows, m->n_slots));
 }
 
 static void
-add_history(struct maker *maker, const struct scale_memory *m)
+add_history(struct builder *builder, const struct scale_memory *m)
 {
-	struct value *rows = arena_array(maker->arena, m->n_history,
+	struct value *rows = arena_array(builder->arena, m->n_history,
 	    sizeof(*rows));
 
 	for (unsigned i = 0; i < m->n_history; i++)
-		rows[i] = row_value(maker->arena, m->history[i].tick_ns,
+		rows[i] = row_value(builder->arena, m->history[i].tick_ns,
 		    m->history[i].desired, &m->history[i].proposed);
 	if (m->n_history != 0)
-		add(maker, "history", value_array(rows, m->n_history));
+		add(builder, "history", value_array(rows, m->n_history));
 }
 
-/* [direction, time ...] */
+/* Encodes [direction, time...]. */
 static void
-add_reversals(struct maker *maker, const struct scale_memory *m)
+add_reversals(struct builder *builder, const struct scale_memory *m)
 {
-	struct value *items = arena_array(maker->arena, m->n_reversals + 1,
+	struct value *items = arena_array(builder->arena, m->n_reversals + 1,
 	    sizeof(*items));
 
 	items[0] = value_int(m->direction);
 	for (unsigned i = 0; i < m->n_reversals; i++)
 		items[i + 1] = value_int(m->reversals[i]);
 	if (m->direction != 0)
-		add(maker, "turns", value_array(items, m->n_reversals + 1));
+		add(builder, "turns", value_array(items, m->n_reversals + 1));
 }
 
 static void
@@ -185,16 +185,16 @@ reversals_read(struct value list, struct scale_memory *m)
 		    INT64_MAX);
 }
 
-/* [agrees, since, agreed, differed] */
+/* Encodes [agrees, since, agreed, differed]. */
 static void
-add_compared(struct maker *maker, const struct scale_memory *m)
+add_compared(struct builder *builder, const struct scale_memory *m)
 {
 	const struct value items[] = { value_int(!m->compared ? 2 :
 	    m->agrees), value_int(m->compared_ns), value_int(m->agreed_ns),
 		value_int(m->differed_ns) };
 
 	if (m->compared || m->agreed_ns != 0 || m->differed_ns != 0)
-		add(maker, "compared", value_array(arena_memdup(maker->arena,
+		add(builder, "compared", value_array(arena_memdup(builder->arena,
 		    items, sizeof(items)), ARRAY_LEN(items)));
 }
 
@@ -210,60 +210,60 @@ compared_read(struct value list, struct scale_memory *m)
 	m->differed_ns = number(&list.items[3], INT64_MAX);
 }
 
-/* -- scaling -------------------------------------------------------------- */
+/* Scaling state */
 
 struct value
 scale_memory_value(struct arena *arena, const struct scale_memory *m)
 {
-	struct maker maker = { .arena = arena };
+	struct builder builder = { .arena = arena };
 
-	/* In the order of their names, so that sorting finds them sorted. */
-	add_u64(&maker, "activation", m->activation);
-	add_u64(&maker, "blind", (uint64_t)m->blind_ns);
+	/* Keys are added in sorted order, which makes the final sort cheap. */
+	add_u64(&builder, "activation", m->activation);
+	add_u64(&builder, "blind", (uint64_t)m->blind_ns);
 	if (m->cause[0] != '\0')
-		add(&maker, "cause",
+		add(&builder, "cause",
 		    value_string_c(arena_strdup(arena, m->cause)));
-	add_compared(&maker, m);
-	add_u64(&maker, "down_bits", m->down_bits);
-	add_events(&maker, "downs", m->downs, m->n_downs);
-	add_u64(&maker, "dropped", (uint64_t)m->dropped_ns);
-	add_u64(&maker, "format", REGENT_FORMAT_MEMORY);
-	add_u64(&maker, "given_up", m->given_up);
-	add_history(&maker, m);
+	add_compared(&builder, m);
+	add_u64(&builder, "down_bits", m->down_bits);
+	add_events(&builder, "downs", m->downs, m->n_downs);
+	add_u64(&builder, "dropped", (uint64_t)m->dropped_ns);
+	add_u64(&builder, "format", REGENT_FORMAT_MEMORY);
+	add_u64(&builder, "given_up", m->given_up);
+	add_history(&builder, m);
 	if (m->asked)
-		add(&maker, "last", value_int(m->last));
-	add_u64(&maker, "progress", m->progress);
-	add_u64(&maker, "progress_at", (uint64_t)m->progress_ns);
-	add_u64(&maker, "ready", m->ready);
-	add_u64(&maker, "scaled", (uint64_t)m->scaled_ns);
-	add_slots(&maker, m);
-	add_u64(&maker, "start", (uint64_t)m->start_ns);
-	add_reversals(&maker, m);
-	add_u64(&maker, "up_bits", m->up_bits);
-	add_events(&maker, "ups", m->ups, m->n_ups);
-	return made(&maker);
+		add(&builder, "last", value_int(m->last));
+	add_u64(&builder, "progress", m->progress);
+	add_u64(&builder, "progress_at", (uint64_t)m->progress_ns);
+	add_u64(&builder, "ready", m->ready);
+	add_u64(&builder, "scaled", (uint64_t)m->scaled_ns);
+	add_slots(&builder, m);
+	add_u64(&builder, "start", (uint64_t)m->start_ns);
+	add_reversals(&builder, m);
+	add_u64(&builder, "up_bits", m->up_bits);
+	add_events(&builder, "ups", m->ups, m->n_ups);
+	return builder_finish(&builder);
 }
 
 static void
 lists_read(struct value map, struct scale_memory *m)
 {
-	struct value list = list_of(map, "slots");
+	struct value list = get_list(map, "slots");
 	int64_t row[3];
 
 	while (m->n_slots < SCALE_SLOTS_MAX &&
 	    history_row(list, m->n_slots, 3, row))
 		m->slots[m->n_slots++] = (struct scale_slot){ row[0],
 			(uint32_t)row[1], (uint32_t)row[2] };
-	list = list_of(map, "history");
+	list = get_list(map, "history");
 	while (m->n_history < SCALE_HISTORY_MAX &&
 	    history_row(list, m->n_history, 3, row))
 		m->history[m->n_history++] = (struct scale_past){ row[0],
 			(uint32_t)row[1], (uint32_t)row[2] };
-	m->n_ups = events_read(list_of(map, "ups"), m->ups);
-	m->n_downs = events_read(list_of(map, "downs"), m->downs);
+	m->n_ups = events_read(get_list(map, "ups"), m->ups);
+	m->n_downs = events_read(get_list(map, "downs"), m->downs);
 }
 
-/* Up to format 1 it was not named; what is absent there begins empty. */
+/* Checks the format number. Format 1 had none. */
 static enum err
 format_check(struct value map, struct diag *diag)
 {
@@ -274,8 +274,8 @@ format_check(struct value map, struct diag *diag)
 		format = INT64_MAX;
 	if (format >= 1 && format <= REGENT_FORMAT_MEMORY)
 		return OK;
-	return err_set(diag, ERR_VERSION, "the guards' memory has format "
-	    "%lld, and %d is the newest that is known here",
+	return err_set(diag, ERR_VERSION, "cannot read guard state: it has "
+	    "format %lld, and this version supports up to %d",
 	    (long long)format, REGENT_FORMAT_MEMORY);
 }
 
@@ -310,15 +310,14 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	if (v != NULL && v->tag == VALUE_STRING && v->len < sizeof(ret->cause))
 		memcpy(ret->cause, v->text, v->len);
 	lists_read(map, ret);
-	reversals_read(list_of(map, "turns"), ret);
-	compared_read(list_of(map, "compared"), ret);
+	reversals_read(get_list(map, "turns"), ret);
+	compared_read(get_list(map, "compared"), ret);
 	return OK;
 }
 
-/* -- circuits ------------------------------------------------------------- */
+/* Breaker state */
 
-/* What is remembered of a circuit: name, member, and the most that is believed.
- */
+/* X(key, member, maximum): the persisted integers of a breaker. */
 #define BREAKER_NUMBERS(X) \
 	X("asked", asked_ns, INT64_MAX) \
 	X("better", better, 1000) \
@@ -343,10 +342,10 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	X("base", base)
 
 static void
-add_rate(struct maker *maker, const char *key, double d)
+add_rate(struct builder *builder, const char *key, double d)
 {
 	if (d > 0)
-		add(maker, key, value_number_from_double(maker->arena, d));
+		add(builder, key, value_number_from_double(builder->arena, d));
 }
 
 static double
@@ -361,18 +360,18 @@ get_rate(struct value map, const char *key)
 struct value
 breaker_memory_value(struct arena *arena, const struct breaker *b)
 {
-	struct maker maker = { .arena = arena };
+	struct builder builder = { .arena = arena };
 
-	add_u64(&maker, "format", REGENT_FORMAT_MEMORY);
-	add_u64(&maker, "carried", b->carried);
-	add_u64(&maker, "before", b->before);
-#define X(name, member, max) add_u64(&maker, name, (uint64_t)b->member);
+	add_u64(&builder, "format", REGENT_FORMAT_MEMORY);
+	add_u64(&builder, "carried", b->carried);
+	add_u64(&builder, "before", b->before);
+#define X(name, member, max) add_u64(&builder, name, (uint64_t)b->member);
 	BREAKER_NUMBERS(X)
 #undef X
-#define X(name, member) add_rate(&maker, name, b->member);
+#define X(name, member) add_rate(&builder, name, b->member);
 	BREAKER_RATES(X)
 #undef X
-	return made(&maker);
+	return builder_finish(&builder);
 }
 
 enum err

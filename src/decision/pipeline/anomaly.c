@@ -1,12 +1,14 @@
-/* Marks of a target that is far from what it had at this hour of the last days, or from
- * what another version would do with it. People look at these; the decision stays. */
+/* Anomaly detection: flags a target whose size is far from its baseline for
+ * this hour, or from a candidate version's decision. The flags are
+ * informational and never change a decision. */
 #include "decision/pipeline/internal.h"
 
 enum { HOUR_S = 3600 };
 
-/* Hours of each target begin at another time, so that not all are written at once. */
+/* Returns the current hour with a per-target offset, so that baselines are not
+ * all written at once. */
 static int64_t
-hour_of(const struct object *object)
+baseline_hour(const struct object *object)
 {
 	return (object_tick_s(object) +
 		   (int64_t)(pipeline_seed(object->key, 0) % HOUR_S)) /
@@ -14,7 +16,7 @@ hour_of(const struct object *object)
 }
 
 static const char *
-had(const struct targeting *d, const struct usual_band *band)
+describe_baseline(const struct targeting *d, const struct usual_band *band)
 {
 	struct arena *arena = d->object.arena;
 
@@ -26,44 +28,48 @@ had(const struct targeting *d, const struct usual_band *band)
 		band->high, band->days);
 }
 
-/* What the other version would have, if that is quite another number. */
+/* Describes the candidate version's decision if it is far from `desired`;
+ * otherwise returns NULL. */
 static const char *
-contested(const struct targeting *d, uint32_t desired, bool was)
+describe_divergence(const struct targeting *d, uint32_t desired, bool was_divergent)
 {
-	const struct pipeline_beside *beside = d->object.tick->beside;
-	struct usual_band said;
+	const struct pipeline_beside *shadow = d->object.tick->beside;
+	struct usual_band candidate;
 
-	if (beside == NULL || !beside->asked ||
-	    beside->aside.failure != PIPELINE_GOOD)
+	if (shadow == NULL || !shadow->asked ||
+	    shadow->aside.failure != PIPELINE_GOOD)
 		return NULL;
-	said.low = said.high = beside->aside.desired;
-	return !usual_is_far(&said, desired, d->settings.unusual_percent, was) ?
+	candidate.low = candidate.high = shadow->aside.desired;
+	return !usual_is_far(&candidate, desired, d->settings.unusual_percent,
+		   was_divergent) ?
 	    NULL :
-	    arena_printf(d->object.arena, "version %llu would have %u",
-		(unsigned long long)beside->active.version,
-		beside->aside.desired);
+	    arena_printf(d->object.arena, "version %llu would decide %u",
+		(unsigned long long)shadow->active.version,
+		shadow->aside.desired);
 }
 
 void
 target_mark(struct targeting *d, uint32_t desired)
 {
 	const struct object *object = &d->object;
-	struct str usual = object->target->usual, now;
-	int64_t hour = hour_of(object);
-	struct usual_band band = usual_at(usual, hour);
+	struct str baseline = object->target->usual, updated;
+	int64_t hour = baseline_hour(object);
+	struct usual_band band = usual_at(baseline, hour);
 
 	row_status_read(object->status, &d->before);
-	/* What an operator holds is meant so, and says nothing of other days. */
+	/* An override is intentional, so it is not anomalous and does not enter
+	 * the baseline. */
 	if (object->hold != NULL)
 		return;
 	if (band.days >= d->settings.unusual_days &&
 	    usual_is_far(&band, desired, d->settings.unusual_percent,
 		d->before.unusual.len != 0))
-		d->unusual = had(d, &band);
-	d->contested = contested(d, desired, d->before.contested.len != 0);
+		d->unusual = describe_baseline(d, &band);
+	d->contested = describe_divergence(d, desired,
+	    d->before.contested.len != 0);
 	if (!object->tick->keeps_usual)
 		return;
-	now = usual_add(object->arena, usual, hour, desired);
-	if (now.p != usual.p)
-		d->usual = value_string(now);
+	updated = usual_add(object->arena, baseline, hour, desired);
+	if (updated.p != baseline.p)
+		d->usual = value_string(updated);
 }
