@@ -23,22 +23,22 @@ struct apply_options {
 #define AT(field) offsetof(struct apply_options, field)
 static const struct option apply_table[] = {
 	{ "file", 'f', OPTION_LIST, AT(files), "PATH",
-	    "a file, a folder with .yaml, .yml and .json files, or - for "
-	    "standard input; may be repeated",
+	    "Read a file, a directory of .yaml, .yml and .json files, or - for "
+	    "standard input (repeatable)",
 	    NULL },
 	{ "dry-run", 0, OPTION_FLAG, AT(dry_run), NULL,
-	    "changes nothing, and ends with status 1 where something would "
-	    "change",
+	    "Show the changes without applying them; exit with status 1 if "
+	    "there are any",
 	    NULL },
 	{ "name", 0, OPTION_TEXT, AT(name), "NAME",
-	    "puts this name on the objects, as their label " OBJECTS_OWNER,
+	    "Mark the objects with this owner name, in the label " OBJECTS_OWNER,
 	    NULL },
 	{ "prune", 0, OPTION_FLAG, AT(prune), NULL,
-	    "deletes objects that have the name of --name, and stand in no file "
-	    "any more",
+	    "Delete objects that are owned by --name and no longer appear in "
+	    "the files",
 	    NULL },
 	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT",
-	    "why, for those who read the history", NULL },
+	    "Record a reason in the audit log", NULL },
 	OPTION_NEW_REGION(AT(new_region)), CLIENT_OPTIONS, { 0 }
 };
 #undef AT
@@ -348,17 +348,18 @@ run_apply(const struct call *call)
 const struct command command_apply = {
 	.name = "apply",
 	.arguments = "",
-	.summary = "has targets and circuits be what files say",
+	.summary = "Create or update targets and circuits from files",
 	.about =
-	    "Each file has targets, circuits, or both, with keys and what target "
-	    "put and circuit put take below them, such as\n"
-	    "targets: {eu/shop/deployment/web: {min: 2, max: 10}}\n"
-	    "Files are checked first: where one is wrong all errors are "
-	    "shown, and nothing is changed. What differs is shown field by "
-	    "field, and changed one object after the other. One that "
-	    "somebody else changed meanwhile is left alone, and ends the "
-	    "command; the next apply goes on from there. Who puts an object "
-	    "by hand, without the label of --name, keeps it from --prune.",
+	    "Each file maps keys to specs under targets, circuits or both. The "
+	    "specs are those of target put and circuit put, for "
+	    "example:\ntargets: {eu/shop/deployment/web: {min: 2, max: "
+	    "10}}\nAll files are validated first. If any is invalid, every "
+	    "error is reported and nothing is changed. Differences are shown "
+	    "field by field and applied one object at a time. If another "
+	    "client modifies an object concurrently, the command leaves that "
+	    "object unchanged and stops; run it again to continue. --prune "
+	    "never deletes an object that was replaced without the --name "
+	    "label.",
 	.options = apply_table,
 	.options_size = sizeof(struct apply_options),
 	.run = run_apply,

@@ -28,9 +28,9 @@ static const struct backup_options defaults = {
 static const struct option backup_table[] = { CLIENT_OPTIONS, { 0 } };
 static const struct option restore_table[] = { CLIENT_OPTIONS,
 	{ "note", 'n', OPTION_TEXT, offsetof(struct backup_options, note),
-	    "TEXT", "why, for those who read the history", NULL },
+	    "TEXT", "Record a reason in the audit log", NULL },
 	{ "yes", 'y', OPTION_FLAG, offsetof(struct backup_options, yes), NULL,
-	    "does not ask", NULL },
+	    "Do not prompt for confirmation", NULL },
 	{ 0 } };
 
 /* -- a file that is being written ------------------------------------------- */
@@ -340,13 +340,13 @@ const struct command command_backup = {
 	.arguments = "FILE",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "writes the state of a cluster to a file",
-	.about = "Any member can be asked, while the cluster works; FILE - is "
-	    "standard output. The backup has what people wrote: bundles and "
-	    "which of them are active, documents, targets and circuits with "
-	    "their sizes and holds, roles, public keys; and the agents. It has "
-	    "no private key, and no history: neither decisions nor the audit. "
-	    "Without --timeout it waits for a minute.",
+	.summary = "Save a backup of the cluster state to a file",
+	.about = "Any member can take a backup while the cluster is running. "
+	    "Use - as FILE to write to standard output. A backup contains "
+	    "bundles and their active versions, data documents, targets and "
+	    "circuits with their replica counts and overrides, roles, public "
+	    "signing keys and registered agents. It contains no private "
+	    "keys, decision history or audit log. The default timeout is 1m.",
 	.options = backup_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct backup_options),
@@ -358,13 +358,14 @@ const struct command command_restore = {
 	.arguments = "FILE",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "makes what a backup has the state of a cluster",
-	.about = "The cluster may be the one that the backup is of, or a new one. "
-	    "All members change at once, and agents follow by themselves. What "
-	    "people wrote since is lost. What the system found out stays where "
-	    "the object is there now: a target keeps its size, within the "
-	    "restored bounds and unless somebody holds it, and a circuit that "
-	    "is open stays open. The audit goes on, and says who restored what.",
+	.summary = "Restore the cluster state from a backup",
+	.about = "Restore into the original cluster or a new one. All members "
+	    "switch atomically, and agents resynchronize automatically. "
+	    "Configuration changes made after the backup are lost. Objects "
+	    "that still exist keep their runtime state: a target keeps its "
+	    "replica count, within the restored bounds and unless it has an "
+	    "override, and an open circuit stays open. The audit log is kept "
+	    "and records the restore.",
 	.options = restore_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct backup_options),

@@ -13,9 +13,9 @@ struct diff_options {
 
 static const struct option diff_table[] = {
 	{ "region", 'r', OPTION_TEXT, offsetof(struct diff_options, region),
-	    "REGION", "whose bundle", NULL },
+	    "REGION", "Compare bundles of this region", NULL },
 	{ "text", 0, OPTION_FLAG, offsetof(struct diff_options, text), NULL,
-	    "only the difference of the files, which takes no time", NULL },
+	    "Show only the file differences and skip the backtest", NULL },
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
 	{ 0 },
@@ -163,11 +163,11 @@ const struct command command_bundle_diff = {
 	.arguments = "VERSION [VERSION]",
 	.args_min = 1,
 	.args_max = 2,
-	.summary = "shows what a version says that another does not",
+	.summary = "Compare two bundle versions",
 	.about =
-	    "The files of both, line by line; with one version, beside the one "
-	    "that decides. Below it what the second would have decided in the last "
-	    "day, where signals of that are kept.",
+	    "Prints a unified diff of the bundles' files. With one VERSION, "
+	    "compares it with the active version. If metrics are available, "
+	    "also backtests the second version against the last 24 hours.",
 	.options = diff_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct diff_options),

@@ -13,7 +13,7 @@ struct members_options {
 
 static const struct option asks_table[] = { CLIENT_OPTIONS,
 	{ "note", 'n', OPTION_TEXT, offsetof(struct members_options, note),
-	    "TEXT", "why, for those who read the history", NULL },
+	    "TEXT", "Record a reason in the audit log", NULL },
 	{ 0 } };
 static const struct option plain_table[] = { CLIENT_OPTIONS, { 0 } };
 
@@ -72,24 +72,28 @@ run_one(const struct call *call)
 	}
 
 MEMBERS(cluster_add, "cluster add", "ID HOST:PORT", 2, 2, run_add, asks_table,
-    "lets a member in",
-    "On its machine, regentd join makes the member's directory, once, and then it "
-    "is started as any other. Before or after that, this command lets it in. It "
-    "learns everything, which regent cluster status shows, and votes from then "
-    "on by itself. An id may be used again once its member was removed.");
+    "Add a member to the cluster",
+    "On the new host, run regentd join once to initialize the data directory, "
+    "then start regentd as usual. Run this command before or after that. The "
+    "member joins as a learner and becomes a voter automatically when it has "
+    "caught up; regent cluster status shows its progress. The ID of a "
+    "removed member can be reused.");
 MEMBERS(cluster_remove, "cluster remove", "ID", 1, 1, run_one, asks_table,
-    "removes a member",
-    "Refused where too few of those that are left would be there. A leader hands "
-    "over first. The member hears of it, ends, and does not start again; one "
-    "that is away does so when it comes back.");
+    "Remove a member from the cluster",
+    "The request is rejected if the remaining members would not form a quorum. "
+    "A leader transfers leadership first. The removed member shuts down and "
+    "refuses to start again; a member that is down does so when it "
+    "reconnects.");
 MEMBERS(cluster_transfer, "cluster transfer", "[ID]", 0, 1, run_one,
-    plain_table, "has another member lead",
-    "Without an ID the one that can take over best. A controller that is stopped "
-    "does this by itself.");
+    plain_table, "Transfer leadership to another member",
+    "Without an ID, the leader chooses the best candidate. A controller also "
+    "transfers leadership automatically when it shuts down.");
 MEMBERS(cluster_recover, "cluster recover", "", 0, 0, run_one, plain_table,
-    "has this member go on alone, where most others are lost for good",
-    "For the day when more than half of the members are lost and do not come back. "
-    "Asked of a member that is left, best of the one that applied most, it makes "
-    "what that one has the state of the cluster: it starts again, and leads "
-    "alone. What only the lost ones had is gone. Others that come back begin anew "
-    "from it, and vote again. Refused while another member is heard.");
+    "Recover from permanent quorum loss with a single member",
+    "Use this command only if a majority of the members is permanently lost. "
+    "Run it against a surviving member, preferably the one with the highest "
+    "applied index. That member restarts as the leader of a single-voter "
+    "cluster, and its state becomes the cluster state. Entries that only the "
+    "lost members had are discarded. Members that return resynchronize from "
+    "it and become voters again. The request is rejected while another "
+    "member is reachable.");

@@ -12,21 +12,23 @@ struct careful_options {
 /* The rows of a table of options, for the member of this type in `type`. */
 #define CAREFUL_OPTIONS(type, member) \
 	{ "yes", 'y', OPTION_FLAG, offsetof(type, member.yes), NULL, \
-	    "does not ask, whatever the new version answers", NULL }, \
+	    "Do not prompt for confirmation, whatever the dry run finds", NULL }, \
 	{ "strict", 0, OPTION_FLAG, offsetof(type, member.strict), NULL, \
-	    "changes nothing if there is anything to ask about", NULL }, \
+	    "Abort if the dry run reports any warning", NULL }, \
 	{ "change", 0, OPTION_NUMBER, offsetof(type, member.change), \
-	    "PERCENT", "numbers may change by so much unmentioned (50)", NULL }
+	    "PERCENT", "Warn if a replica count changes by more than this " \
+	    "percentage (default 50)", NULL }
 
 /* What their help says of it. */
 #define CAREFUL_ABOUT \
-	"Before a version decides, its policies are asked once what they say of " \
-	"each target and circuit of the region as it is now, for some seconds at " \
-	"most. Where they fail, have no answer or quite another one than those that " \
-	"decide now, or name what the input has not, standard error says so, and on " \
-	"a terminal you are asked whether to go on. Elsewhere it goes on, unless " \
-	"--strict is said. A " \
-	"rollback is neither tried nor asked about."
+	"Before activation, the controller performs a dry run: it evaluates " \
+	"the new version once against the live input of every target and " \
+	"circuit in the region, for a few seconds at most. Evaluation " \
+	"errors, undefined results, results that differ widely from the " \
+	"active version's and references to unknown input fields are " \
+	"reported on standard error. On a terminal you are then asked to " \
+	"confirm. Otherwise the command continues unless --strict is set. A " \
+	"rollback skips the dry run and the prompt."
 
 /* Names of the input that are misspelt in a bundle for the region answer nothing, and no
  * trial sees it where there is a default: they are told as check does, and asked about. */

@@ -231,19 +231,20 @@ static const struct option set_table[] = { CLIENT_OPTIONS_WHERE, { 0 } };
 		.run = run_##ident, \
 	}
 
-CONTEXT(list, "list", "", 0, "lists the controllers that have a name here",
-    "They stand in the file that REGENT_CONTEXTS names, or in "
+CONTEXT(list, "list", "", 0, "List contexts",
+    "Contexts are stored in the file named by REGENT_CONTEXTS, or in "
     "~/.config/regent/contexts.yaml.",
     list_table);
-CONTEXT(use, "use", "NAME", 1, "has commands ask these controllers from now on",
-    "Unless an option or the environment names others: --socket, --server, "
-    "--context, REGENT_SERVER, REGENT_SOCKET and REGENT_CONTEXT go before it, "
-    "in this order.", NULL);
-CONTEXT(set, "set", "NAME", 1, "gives controllers a name here",
-    "Either --server with --pki, or --socket. Nothing is asked of them yet. With "
-    "--context all a command goes to each cluster that has a name: status, "
-    "cluster status and every list ask them in turn, and one that does not answer "
-    "hides none of the others. bundle push and bundle rollback are done in each "
-    "that has the region, up to the first that refuses, and then say where.",
+CONTEXT(use, "use", "NAME", 1, "Set the current context",
+    "The following take precedence over the current context, in this order: "
+    "--socket, --server, --context, REGENT_SERVER, REGENT_SOCKET and "
+    "REGENT_CONTEXT.", NULL);
+CONTEXT(set, "set", "NAME", 1, "Create or update a context",
+    "A context is a name for a cluster's connection settings: either --server "
+    "with --pki, or --socket. This command does not contact the cluster. "
+    "With --context all, status, cluster status and the list commands query "
+    "every context in turn and continue if one is unreachable. bundle push "
+    "and bundle rollback run in every cluster that has the region, stop at "
+    "the first failure, and report which clusters were changed.",
     set_table);
-CONTEXT(delete, "delete", "NAME", 1, "forgets such a name", NULL, NULL);
+CONTEXT(delete, "delete", "NAME", 1, "Delete a context", NULL, NULL);

@@ -17,14 +17,15 @@ struct data_options {
 #define AT(field) offsetof(struct data_options, field)
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-	    "for the policies of this region; without it, of all", NULL }
+	    "Select the documents of this region (default: those shared by all " \
+	    "regions)", NULL }
 #define OPTION_NOTE \
 	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", \
-	    "why, for those who read the history", NULL }
+	    "Record a reason in the audit log", NULL }
 
 static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N",
-	    "at most so many rows (all)", NULL },
+	    "Show at most N rows (default all)", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
 static const struct option show_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	CLIENT_OPTION_STALE, { 0 } };
@@ -37,7 +38,7 @@ static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_NEW_REGION(AT(new_region)),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "every", 'e', OPTION_DURATION, AT(every_ns), "TIME",
-	    "from one fetch to the next: 30s, 5m, 1h ... (5m)", NULL },
+	    "Poll at this interval, such as 30s, 5m or 1h (default 5m)", NULL },
 	{ 0 } };
 
 static const struct data_options defaults = {
@@ -168,12 +169,13 @@ run_data_list(const struct call *call)
 /* -- the commands ------------------------------------------------------------- */
 
 #define ABOUT_DATA \
-	"Documents are slow data from elsewhere: calendars, lists of degraded " \
-	"services. Policies see the document at PATH a/b as data.external.a.b. " \
-	"A region's own document goes over one of all regions at the same path. " \
-	"The active bundles are tested with a document before it is kept: one " \
-	"that makes their own tests fail, or that clashes with their rules, is " \
-	"refused, and what there was stays."
+	"Data documents hold slowly changing external data, such as calendars " \
+	"or lists of degraded services. Policies read the document at PATH " \
+	"a/b as data.external.a.b. A regional document takes precedence over " \
+	"a shared one at the same path. The tests of the active bundles run " \
+	"against a document before it is stored. If a test fails or the " \
+	"document conflicts with a rule, the document is rejected and the " \
+	"previous one is kept."
 
 #define DATA(ident, words, arguments_, n, summary_, about_, table) \
 	const struct command command_##ident = { \
@@ -190,15 +192,16 @@ run_data_list(const struct call *call)
 	}
 
 DATA(data_put, "data put", "PATH FILE", 2,
-    "gives policies a document, from JSON or YAML", ABOUT_DATA, put_table);
+    "Create or replace a data document from JSON or YAML", ABOUT_DATA, put_table);
 DATA(data_pull, "data pull", "PATH URL", 2,
-    "has the leader fetch a document again and again",
-    "What comes is checked and kept as by data put. A fetch that fails, is "
-    "too long or is refused leaves the last good document in place, and data "
-    "list says why. data put at the same path ends it, as does data delete.",
+    "Poll a URL for a data document",
+    "The leader polls the URL, then validates and stores the response as data "
+    "put does. If a fetch fails or the document is too large or rejected, "
+    "the last good document is kept and data list shows the error. data put "
+    "or data delete on the same path stops the polling.",
     pull_table);
-DATA(data_list, "data list", "", 0, "lists the documents", NULL, list_table);
-DATA(data_show, "data show", "PATH", 1, "shows a document", NULL, show_table);
-DATA(data_delete, "data delete", "PATH", 1, "removes a document",
-    "Policies see nothing at its path then; what they leave undefined keeps "
-    "what was decided.", note_table);
+DATA(data_list, "data list", "", 0, "List data documents", NULL, list_table);
+DATA(data_show, "data show", "PATH", 1, "Show a data document", NULL, show_table);
+DATA(data_delete, "data delete", "PATH", 1, "Delete a data document",
+    "The path becomes undefined for policies. If a policy's result is then "
+    "undefined, the previous decision stays in effect.", note_table);

@@ -23,26 +23,27 @@ static const struct history_options defaults = { .since = UINT64_MAX };
 #define AT(field) offsetof(struct history_options, field)
 #define OPTION_LIMIT \
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \
-	    "at most so many (100)", NULL }
+	    "Show at most N rows (default 100)", NULL }
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-	    "of this region; * stands for those without their own", NULL }
+	    "Select this region; * is the default for regions without their " \
+	    "own bundle", NULL }
 
 static const struct option decisions_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
-	    "of this target or circuit only", NULL },
+	    "Select only this target or circuit", NULL },
 	OPTION_LIMIT,
 	{ "follow", 'f', OPTION_FLAG, AT(follow), NULL,
-	    "goes on with new ones as they come", NULL },
+	    "Stream new decisions as they are made", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
 static const struct option audit_table[] = { CLIENT_OPTIONS, OPTION_LIMIT,
 	CLIENT_OPTION_STALE, { 0 } };
 static const struct option watch_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	{ "since", 0, OPTION_NUMBER, AT(since), "REVISION",
-	    "begins with what changed behind it, not with what changes now",
+	    "Start after this revision (default: the current revision)",
 	    NULL },
 	{ "once", 0, OPTION_FLAG, AT(once), NULL,
-	    "ends with the newest change that there is", NULL },
+	    "Exit after reaching the current revision", NULL },
 	{ 0 } };
 
 static struct value
@@ -472,14 +473,15 @@ run_watch(const struct call *call)
 		.run = run_##ident, \
 	}
 
-HISTORY(decisions, "decisions", "shows decisions, newest last", NULL,
+HISTORY(decisions, "decisions", "List recent decisions, newest last", NULL,
     decisions_table);
-HISTORY(audit_list, "audit list", "who changed what and why, newest first",
+HISTORY(audit_list, "audit list", "List audit log entries, newest first",
     NULL, audit_table);
-HISTORY(watch, "watch", "tells each change of an object as it comes",
-    "A line for each target, circuit, active bundle and document that changed, with "
-    "the revision; with --json an object, whose `value` is the row as it is now, "
-    "or null where it is gone. An object that changed several times meanwhile is "
-    "told once. To keep a copy: note the revision that regent status tells, "
-    "read the lists, and watch --since that. The newest 10,000 revisions are kept; "
-    "where some of what changed is not, that is the answer.", watch_table);
+HISTORY(watch, "watch", "Stream changes to targets, circuits, bundles and data",
+    "Prints one line, with its revision, for each target, circuit, active "
+    "bundle or data document that changes. With --json, each line is an "
+    "object whose `value` is the current row, or null after a deletion. "
+    "Several changes to one object may be coalesced. To maintain a replica "
+    "(list and watch), note the revision from regent status, read the lists, "
+    "then run watch --since with that revision. The last 10,000 revisions "
+    "are retained; an older --since is an error.", watch_table);

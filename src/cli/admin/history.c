@@ -22,12 +22,13 @@ static const char *const outputs[] = { "table", "json", "csv", "svg", NULL };
 #define AT(field) offsetof(struct past_options, field)
 static const struct option past_table[] = {
 	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
-	    "the last 30m, 24h ... (24h)", NULL },
+	    "Show this period, such as 30m or 7d (default 24h)", NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
-	    "for people, for programs, for a spreadsheet, or a picture",
+	    "Set the output format",
 	    outputs },
 	{ "all", 'a', OPTION_FLAG, AT(all), NULL,
-	    "also decisions that changed neither number nor state", NULL },
+	    "Include decisions that changed neither the replica count nor the "
+	    "state", NULL },
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
 	{ 0 },
@@ -275,14 +276,14 @@ run_history(const struct call *call)
 		.args_max = 1, \
 		.summary = summary_, \
 		.about = \
-		    "Decisions of the last 7 days, as the controller that is " \
-		    "asked kept them; where it was away, or has less, it says so. " \
-		    "Times are UTC.", \
+		    "Shows decisions from the last 7 days, as stored by the " \
+		    "controller that receives the request. Gaps in that " \
+		    "controller's history are reported. Times are in UTC.", \
 		.options = past_table, \
 		.defaults = &defaults, \
 		.options_size = sizeof(struct past_options), \
 		.run = run_history, \
 	}
 
-HISTORY(target, "how a target's number changed in the last days, and why");
-HISTORY(circuit, "when a circuit opened and closed in the last days, and why");
+HISTORY(target, "Show the scaling history of a target");
+HISTORY(circuit, "Show the state history of a circuit");

@@ -32,27 +32,30 @@ struct operate_options {
 #define AT(field) offsetof(struct operate_options, field)
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-	    "of this region; * stands for those without their own", NULL }
+	    "Select this region; * is the default for regions without their " \
+	    "own bundle", NULL }
 #define OPTION_NOTE \
 	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", \
-	    "why, for those who read the history", NULL }
+	    "Record a reason in the audit log", NULL }
 
 #define OPTION_FOR \
 	{ "for", 0, OPTION_DURATION, AT(hold_ns), "TIME", \
-		"ends by itself after 90s, 30m, 2h, 1d ... (30d at most)", \
+		"Expire the override after this duration, such as 30m or 1d " \
+		"(at most 30d)", \
 		NULL }, \
 	{ \
 		"until", 0, OPTION_UNTIL, AT(hold_ns), "TIME", \
-		    "or then: 18:00 in UTC, or 2026-01-31T18:00:00+01:00", \
+		    "Expire the override at this time, such as 18:00 (UTC) or " \
+		    "2026-01-31T18:00:00+01:00", \
 		    NULL \
 	}
 
 #define OPTION_WITHIN \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-	    "in this region; without it, in all", NULL }
+	    "Limit to this region (default: all regions)", NULL }
 #define OPTION_LIMIT \
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \
-	    "at most so many rows (all)", NULL }
+	    "Show at most N rows (default all)", NULL }
 
 static const struct operate_options defaults = { .hold_ns = -1,
 	.if_revision = UINT64_MAX, .careful = { .change = UINT64_MAX },
@@ -84,7 +87,7 @@ static const struct option hold_table[] = { CLIENT_OPTIONS, OPTION_FOR,
 static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "no-activate", 0, OPTION_FLAG, AT(no_activate), NULL,
-	    "keeps it as a version, and lets the active one decide on", NULL },
+	    "Store the bundle as a new version without activating it", NULL },
 	OPTION_NEW_REGION(AT(new_region)),
 	CAREFUL_OPTIONS(struct operate_options, careful),
 	SIGNING_ALG(struct operate_options, signing),
@@ -93,12 +96,12 @@ static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_NEW_REGION(AT(new_region)),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "every", 'e', OPTION_DURATION, AT(every_ns), "TIME",
-	    "from one fetch to the next: 30s, 5m, 1h ... (1m)", NULL },
+	    "Poll at this interval, such as 30s, 5m or 1h (default 1m)", NULL },
 	{ "stop", 0, OPTION_FLAG, AT(stop), NULL,
-	    "ends it; the version that decides stays", NULL }, { 0 } };
+	    "Stop polling and keep the active version", NULL }, { 0 } };
 #define OPTION_VERSION \
 	{ "version", 'v', OPTION_ORDINAL, AT(version), "N", \
-	    "which version", NULL }
+	    "Select this bundle version", NULL }
 static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
 	{ 0 } };
@@ -832,90 +835,96 @@ run_agent_delete(const struct call *call)
 #define run_explain_circuit explain
 
 OPERATE(cluster_status, "cluster status", "", 0,
-    "asks all members: role, term, applied index, state hash", client_table);
+    "Show each member's role, term, applied index and state hash", client_table);
 EXPLAINED(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,
-    "has a bundle checked, kept and activated", push_table,
+    "Validate, store and activate a bundle", push_table,
     CAREFUL_ABOUT
-    "\n\nThe bundle's tests take their time: without --timeout it "
-    "waits for a minute.");
+    "\n\nThe controller also runs the bundle's tests, so the default timeout "
+    "is 1m.");
 const struct command command_bundle_pull = {
 	.name = "bundle pull",
 	.arguments = "[URL]",
 	.args_max = 1,
-	.summary = "has the leader fetch a region's bundle again and again",
-	.about = "What is new at the URL is checked, kept and activated as by "
-	    "bundle push. A bundle that cannot be fetched or is refused leaves "
-	    "the active one in place, and bundle pull without a URL, which lists "
-	    "what is pulled, says why. What an operator pushes, activates or "
-	    "rolls back to decides until there is a new bundle at the URL. "
-	    "Servers that want a token get the one that a controller's "
-	    "pull-tokens names.",
+	.summary = "Poll a URL for a region's bundle",
+	.about = "The leader polls the URL, then validates, stores and "
+	    "activates each new bundle as bundle push does. If a bundle "
+	    "cannot be fetched or is rejected, the active version is kept. "
+	    "Without a URL, the command lists the configured sources and "
+	    "their last errors. A version that an operator pushes, activates "
+	    "or rolls back to stays active until the URL serves a new "
+	    "bundle. Bearer tokens for the server come from the controller's "
+	    "pull-tokens setting.",
 	.options = pull_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct operate_options),
 	.run = run_bundle_pull,
 };
-OPERATE(bundle_list, "bundle list", "", 0, "lists the versions", list_table);
+OPERATE(bundle_list, "bundle list", "", 0, "List bundle versions", list_table);
 OPERATE(bundle_show, "bundle show", "", 0,
-    "shows the active version, or another", one_version_table);
-EXPLAINED(bundle_activate, "bundle activate", "", 0, "lets a version decide",
+    "Show the active bundle version, or the one given by --version",
+    one_version_table);
+EXPLAINED(bundle_activate, "bundle activate", "", 0, "Activate a stored bundle "
+    "version",
     activate_table, CAREFUL_ABOUT);
 OPERATE(bundle_rollback, "bundle rollback", "", 0,
-    "goes back to what decided before", version_table);
+    "Roll back to the previously active bundle version", version_table);
 OPERATE(bundle_delete, "bundle delete", "", 0,
-    "removes versions: all of a region, or one", version_table);
-OPERATE(region_list, "region list", "", 0, "lists regions", read_table);
+    "Delete one bundle version, or all versions of a region", version_table);
+OPERATE(region_list, "region list", "", 0, "List regions", read_table);
 OPERATE(region_delete, "region delete", "REGION", 1,
-    "removes a region where nothing is left", note_table);
+    "Delete an empty region", note_table);
 OPERATE(target_put, "target put", "KEY FILE", 2,
-    "creates or replaces REGION/NAMESPACE/KIND/NAME from YAML or JSON",
+    "Create or replace a target (REGION/NAMESPACE/KIND/NAME) from YAML or JSON",
     put_table);
-OPERATE(target_list, "target list", "", 0, "lists targets", list_table);
-OPERATE(target_show, "target show", "KEY", 1, "shows a target", read_table);
-OPERATE(target_delete, "target delete", "KEY", 1, "removes a target",
+OPERATE(target_list, "target list", "", 0, "List targets", list_table);
+OPERATE(target_show, "target show", "KEY", 1, "Show a target", read_table);
+OPERATE(target_delete, "target delete", "KEY", 1, "Delete a target",
     note_table);
 OPERATE(target_pause, "target pause", "KEY", 1,
-    "keeps a target at its size, whatever policy says", hold_table);
+    "Override a target to keep its current replica count", hold_table);
 OPERATE(target_set, "target set", "KEY N", 2,
-    "keeps a target at N replicas, whatever policy says", hold_table);
+    "Override a target to run N replicas", hold_table);
 OPERATE(target_resume, "target resume", "KEY", 1,
-    "lets policy size a target again", note_table);
+    "Remove a target's override and resume autoscaling", note_table);
 OPERATE(circuit_put, "circuit put", "KEY FILE", 2,
-    "creates or replaces REGION/NAMESPACE/circuit/NAME from YAML or JSON",
+    "Create or replace a circuit (REGION/NAMESPACE/circuit/NAME) from YAML or JSON",
     put_table);
-OPERATE(circuit_list, "circuit list", "", 0, "lists circuits", list_table);
-OPERATE(circuit_show, "circuit show", "KEY", 1, "shows a circuit", read_table);
-OPERATE(circuit_delete, "circuit delete", "KEY", 1, "removes a circuit",
+OPERATE(circuit_list, "circuit list", "", 0, "List circuits", list_table);
+OPERATE(circuit_show, "circuit show", "KEY", 1, "Show a circuit", read_table);
+OPERATE(circuit_delete, "circuit delete", "KEY", 1, "Delete a circuit",
     note_table);
 OPERATE(circuit_force, "circuit force", "KEY open|closed", 2,
-    "holds a circuit, whatever policy says", hold_table);
+    "Override a circuit to be open or closed", hold_table);
 OPERATE(circuit_release, "circuit release", "KEY", 1,
-    "lets policy rule a circuit again", note_table);
+    "Remove a circuit's override", note_table);
 OPERATE(explain_target, "explain target", "KEY", 1,
-    "why a target has its size: input, rules, each guard", read_table);
+    "Explain a target's replica count: input, rules and guards", read_table);
 OPERATE(explain_circuit, "explain circuit", "KEY", 1,
-    "why a circuit is open or closed", read_table);
-EXPLAINED(role_grant, "role grant", "WHO ROLE", 2,
-    "lets a person do something, in one region or in all", grant_table,
-    "WHO is the name in a certificate (ann, of operator/ann), or USER@MEMBER, a "
-    "user of a controller's machine (bob@1). A viewer reads. An operator also "
-    "holds targets and circuits, and rolls bundles back. An author also changes "
-    "bundles, documents, targets and circuits. An admin also grants roles. Root "
-    "and the controller's user may do everything at its admin socket, always. In "
-    "a region counts what is granted there or for all, whichever is more.");
-OPERATE(role_revoke, "role revoke", "WHO", 1,
-    "ends what grant began, in one region or everywhere", role_table);
-OPERATE(role_list, "role list", "", 0, "who may do what", within_table);
+    "Explain why a circuit is open or closed", read_table);
+EXPLAINED(role_grant, "role grant", "USER ROLE", 2,
+    "Grant an RBAC role in one region or in all regions", grant_table,
+    "USER is the name in a client certificate (ann for operator/ann), or "
+    "NAME@MEMBER for a local user on a controller's host (bob@1). ROLE is "
+    "viewer, operator, author or admin. A viewer has read access. An "
+    "operator can also override targets and circuits and roll back bundles. "
+    "An author can also change bundles, data documents, targets and "
+    "circuits. An admin can also grant roles. Root and the controller's own "
+    "user always have full access through the admin socket. In each region, "
+    "the higher of the regional and the global role applies.");
+OPERATE(role_revoke, "role revoke", "USER", 1,
+    "Revoke an RBAC role in one region or in all regions", role_table);
+OPERATE(role_list, "role list", "", 0, "List RBAC role bindings", within_table);
 EXPLAINED(key_put, "key put", "NAME FILE", 2,
-    "has all new bundles signed, of one region or of all", key_table,
-    "FILE has the public key, as PEM. Where a region has keys, its own or those of "
-    "all, controllers take no bundle that none of them has signed. Archives carry "
-    "their signature (regent build --signing-key); directories have none. Versions "
-    "that are there already stay, and may be activated.");
-OPERATE(key_delete, "key delete", "NAME", 1, "ends what key put began",
+    "Add a public key and require signed bundles", key_table,
+    "FILE is a public key in PEM format. If a region has any regional or "
+    "global signing key, controllers accept only bundles that are signed by "
+    "one of those keys. Archives can be signed (regent build --signing-key); "
+    "directories cannot. Versions that are already stored are kept and can "
+    "still be activated.");
+OPERATE(key_delete, "key delete", "NAME", 1, "Remove a bundle signing key",
     role_table);
-OPERATE(key_list, "key list", "", 0, "lists the keys that sign bundles",
+OPERATE(key_list, "key list", "", 0, "List bundle signing keys",
     within_table);
-OPERATE(agent_list, "agent list", "", 0, "lists agents", list_table);
+OPERATE(agent_list, "agent list", "", 0, "List agents", list_table);
 OPERATE(agent_delete, "agent delete", "AGENT", 1,
-    "forgets an agent that is gone; one that runs enrols again", note_table);
+    "Unregister an agent; a running agent registers again", note_table);

@@ -26,9 +26,10 @@ struct init_options {
 
 static const struct option init_table[] = {
 	{ "cluster", 0, OPTION_TEXT, offsetof(struct init_options, cluster),
-	    "NAME", "the cluster's name in all certificates (regent)", NULL },
+	    "NAME", "Set the cluster name in all certificates (default regent)",
+	    NULL },
 	{ "valid", 0, OPTION_DURATION, offsetof(struct init_options, valid_ns),
-	    "TIME", "how long the authority holds (3650d)", NULL },
+	    "TIME", "Set the CA's validity period (default 3650d)", NULL },
 	{ 0 },
 };
 
@@ -59,10 +60,10 @@ const struct command command_pki_init = {
 	.arguments = "DIR",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "makes a cluster's authority, which issues certificates",
-	.about = "DIR gets ca.pem and ca-key.pem. No program needs that folder: "
-	    "keep it where only those who add members, agents and operators "
-	    "can read it, and a copy in a safe place.",
+	.summary = "Create a certificate authority (CA) for a cluster",
+	.about = "Writes ca.pem and ca-key.pem to DIR. No running program "
+	    "needs this directory. Make it readable only by administrators "
+	    "who issue certificates, and keep a backup in a safe place.",
 	.options = init_table,
 	.defaults = &init_defaults,
 	.options_size = sizeof(struct init_options),
@@ -78,11 +79,11 @@ struct issue_options {
 
 static const struct option issue_table[] = {
 	{ "host", 0, OPTION_WORDS, offsetof(struct issue_options, hosts),
-	    "NAME", "a name or address of its machine, for browsers and "
-	    "Prometheus", NULL },
+	    "NAME", "Add a DNS name or IP address (subject alternative name) "
+	    "for browsers and Prometheus", NULL },
 	{ "valid", 0, OPTION_DURATION,
 	    offsetof(struct issue_options, valid_ns), "TIME",
-	    "how long the certificate holds (365d)", NULL },
+	    "Set the certificate's validity period (default 365d)", NULL },
 	{ 0 },
 };
 
@@ -129,11 +130,12 @@ const struct command command_pki_issue = {
 	.arguments = "DIR NAME FOLDER",
 	.args_min = 3,
 	.args_max = 3,
-	.summary = "issues a certificate for a member, an agent or an operator",
-	.about = "DIR is the authority's folder. NAME is member/NUMBER, "
-	    "agent/REGION/ID or operator/NAME. FOLDER gets ca.pem, cert.pem and "
-	    "key.pem, for --pki; where it has them, the certificate is renewed, "
-	    "and programs that use it take the new one within seconds.",
+	.summary = "Issue or renew a certificate for a member, agent or operator",
+	.about = "DIR is the CA directory. NAME is member/NUMBER, "
+	    "agent/REGION/ID or operator/NAME. Writes ca.pem, cert.pem and "
+	    "key.pem to FOLDER, for use with --pki. If FOLDER already has a "
+	    "certificate, it is renewed, and running programs reload it "
+	    "within seconds.",
 	.options = issue_table,
 	.defaults = &issue_defaults,
 	.options_size = sizeof(struct issue_options),
@@ -149,10 +151,11 @@ struct issuer_options {
 
 static const struct option issuer_table[] = {
 	{ "region", 'r', OPTION_TEXT, offsetof(struct issuer_options, region),
-	    "REGION", "of this region's agents only", NULL },
+	    "REGION", "Restrict the issuer to agents of this region", NULL },
 	{ "valid", 0, OPTION_DURATION,
 	    offsetof(struct issuer_options, valid_ns), "TIME",
-	    "how long it may issue, and all that it issued holds (1825d)",
+	    "Set the validity period of the issuer, which also limits its "
+	    "certificates (default 1825d)",
 	    NULL },
 	{ 0 },
 };
@@ -185,12 +188,13 @@ const struct command command_pki_issuer = {
 	.arguments = "DIR FOLDER",
 	.args_min = 2,
 	.args_max = 2,
-	.summary = "makes what lets controllers issue certificates to agents",
-	.about = "DIR is the authority's folder. FOLDER gets issuer.pem and "
-	    "issuer-key.pem, for the folder of --pki of a controller; each may "
-	    "have its own. Then agents enrol with a token (regent agent token), "
-	    "and renew their certificates by themselves. An issuer makes agents "
-	    "only: what else it signs nobody believes.",
+	.summary = "Create an intermediate CA for agent enrollment",
+	.about = "DIR is the CA directory. Writes issuer.pem and "
+	    "issuer-key.pem to FOLDER, which should be a controller's PKI "
+	    "directory; each controller can have its own issuer. Agents can "
+	    "then enroll with a join token (regent agent token) and renew "
+	    "their certificates automatically. Only agent certificates from "
+	    "an issuer are trusted.",
 	.options = issuer_table,
 	.defaults = &issuer_defaults,
 	.options_size = sizeof(struct issuer_options),
@@ -210,8 +214,8 @@ const struct command command_pki_show = {
 	.arguments = "FOLDER",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "says whose credentials a folder has, and until when",
-	.about = "Checks as a program does that starts with --pki FOLDER. Exit "
-	    "status 1 if they cannot be used, or are expired.",
+	.summary = "Show the identity and expiry of a certificate",
+	.about = "Validates the credentials in FOLDER as a program does at "
+	    "startup. Exits with status 1 if they are invalid or expired.",
 	.run = show_run,
 };

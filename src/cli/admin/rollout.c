@@ -19,11 +19,11 @@ static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
 #define OPTIONS_TURN \
 	CLIENT_OPTIONS, \
 	    { "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-		    "of this region", NULL }, \
+		    "Select this region", NULL }, \
 	    OPTION_IF_REVISION(AT(if_revision)), \
 	{ \
 		"note", 'n', OPTION_TEXT, AT(note), "TEXT", \
-		    "why, for those who read the history", NULL \
+		    "Record a reason in the audit log", NULL \
 	}
 
 static const struct option start_table[] = { OPTIONS_TURN,
@@ -31,12 +31,12 @@ static const struct option start_table[] = { OPTIONS_TURN,
 static const struct option turn_table[] = { OPTIONS_TURN, { 0 } };
 static const struct option resume_table[] = { OPTIONS_TURN,
 	{ "force", 0, OPTION_FLAG, AT(force), NULL,
-	    "with the next step, whatever this one found; --note says why",
+	    "Advance to the next step regardless of the analysis (requires --note)",
 	    NULL },
 	{ 0 } };
 static const struct option status_table[] = { CLIENT_OPTIONS,
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
-	    "in this region; without it, in all", NULL },
+	    "Limit to this region (default: all regions)", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
 
 static struct value
@@ -267,18 +267,21 @@ run_status(const struct call *call)
 		.run = function, \
 	}
 
-ROLLOUT(start, "VERSION", 1, "lets a version decide in steps",
-    "First the leader has it decide the last day again (replay), then it is asked "
-    "beside the version that decides, and nothing comes of it (shadow), then it "
-    "decides for a few (canary), at last for all. It goes on by itself, and stops by "
-    "itself where it would do quite another thing: then everything is decided as "
-    "before. regent help rollout says what the region's bundle can say of it. " CAREFUL_ABOUT,
+ROLLOUT(start, "VERSION", 1, "Roll out a bundle version progressively",
+    "A rollout has three steps. In replay, the leader backtests the version "
+    "against the last 24 hours. In shadow, it evaluates the version "
+    "alongside the active one without acting on the results. In canary, the "
+    "version controls a subset of the objects. It is then activated for the "
+    "whole region. The rollout advances automatically, and stops and reverts "
+    "to the active version if the results diverge too much. See regent help "
+    "rollout for the settings. " CAREFUL_ABOUT,
     start_table, run_start);
-ROLLOUT(status, "", 0, "how versions on their way compare", NULL, status_table,
-    run_status);
-ROLLOUT(pause, "", 0, "keeps a version at its step",
-    "It is compared on, and stops where it must.", turn_table, run_turn);
-ROLLOUT(resume, "", 0, "ends a pause, or goes on with the next step", NULL,
-    resume_table, run_turn);
-ROLLOUT(abort, "", 0, "takes a version on its way back", NULL, turn_table,
-    run_turn);
+ROLLOUT(status, "", 0, "Show the progress and analysis of rollouts", NULL,
+    status_table, run_status);
+ROLLOUT(pause, "", 0, "Pause a rollout at its current step",
+    "The analysis continues while the rollout is paused and can still stop it.",
+    turn_table, run_turn);
+ROLLOUT(resume, "", 0, "Resume a paused rollout, or force it to the next step",
+    NULL, resume_table, run_turn);
+ROLLOUT(abort, "", 0, "Abort a rollout and revert to the active version", NULL,
+    turn_table, run_turn);

@@ -221,10 +221,11 @@ static const struct option status_table[] = { CLIENT_OPTIONS, { 0 } };
 const struct command command_status = {
 	.name = "status",
 	.arguments = "",
-	.summary = "is all well, and if not, what is there to look at?",
-	.about = "What needs a person now begins with !, what can wait with ?, and what "
-		 "operators hold with =; below stands the command to go on with. "
-		 "--json tells what this controller says of itself.",
+	.summary = "Show cluster health, alerts and active overrides",
+	.about = "Critical alerts are marked with !, warnings with ? and "
+	    "operator overrides with =. Each is followed by a suggested "
+	    "command. --json prints the status of the controller that "
+	    "receives the request.",
 	.options = status_table,
 	.options_size = sizeof(struct status_options),
 	.run = run_status,

@@ -17,9 +17,9 @@ struct token_options {
 
 static const struct option token_table[] = { CLIENT_OPTIONS,
 	{ "for", 0, OPTION_DURATION, offsetof(struct token_options, for_ns),
-	    "TIME", "how long it may be used (1h; 30d at most)", NULL },
+	    "TIME", "Set the token's lifetime (default 1h, at most 30d)", NULL },
 	{ "note", 'n', OPTION_TEXT, offsetof(struct token_options, note),
-	    "TEXT", "why, for those who read the history", NULL },
+	    "TEXT", "Record a reason in the audit log", NULL },
 	{ 0 } };
 
 static const struct token_options token_defaults = {
@@ -84,13 +84,14 @@ const struct command command_agent_token = {
 	.arguments = "REGION/ID",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "lets an agent get a certificate, once",
-	.about = "Prints a token for regent-agent --enrol. With it that agent makes "
-	    "a key of its own and gets a certificate, once, and renews it by "
-	    "itself. The token begins with the place of the controller that is "
-	    "asked: others can stand there, too. It needs an issuer "
-	    "(regent pki issuer) in the folder of --pki of the controllers, and "
-	    "their http-address where agents reach it.",
+	.summary = "Create a single-use join token for agent enrollment",
+	.about = "Prints a token for regent-agent --join-token. The agent "
+	    "generates a private key, exchanges the token for a certificate, "
+	    "and renews the certificate automatically. The token starts with "
+	    "the URL of the controller that created it; you can substitute "
+	    "another controller's URL. The controllers need an issuer "
+	    "(regent pki issuer) in their PKI directory, and agents must be "
+	    "able to reach their http-address.",
 	.options = token_table,
 	.defaults = &token_defaults,
 	.options_size = sizeof(struct token_options),

@@ -17,20 +17,21 @@ static const char *const replay_outputs[] = { "table", "json", "html", NULL };
 #define AT(field) offsetof(struct replay_options, field)
 static const struct option replay_table[] = {
 	{ "exact", 0, OPTION_FLAG, AT(exact), NULL,
-	    "makes each decision again as it was made", NULL },
+	    "Re-evaluate each recorded decision and verify that the result is "
+	    "identical", NULL },
 	{ "fail-if", 0, OPTION_TEXT, AT(fail_if), "CONDITION",
-	    "ends with status 3 where it holds: 'reversals > 5 or "
-	    "replica_hours > 1.2 * now'",
+	    "Exit with status 3 if the condition is true, such as 'reversals > "
+	    "5 or replica_hours > 1.2 * now'",
 	    NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
-	    "for people, for programs, or a page with time lines",
+	    "Set the output format",
 	    replay_outputs },
 	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
-	    "those of the last 30m, 24h ... (24h)", NULL },
-	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "of this region",
+	    "Replay this period, such as 30m or 7d (default 24h)", NULL },
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region",
 	    NULL },
 	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
-	    "of this target or circuit only", NULL },
+	    "Select only this target or circuit", NULL },
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
 	{ 0 },
@@ -493,18 +494,19 @@ const struct command command_replay = {
 	.name = "replay",
 	.arguments = "[DIR|FILE.tar.gz|VERSION]",
 	.args_max = 1,
-	.summary = "what another policy would have decided in the last days",
+	.summary = "Backtest a policy against recorded metrics",
 	.about =
-	    "The policy gets the signals of then, tick after tick, through the pipeline "
-	    "that decides, with guards' memory and replicas of its own. Told is where, "
-	    "when and why it comes to other numbers. Up to a day each ten seconds are "
-	    "replayed, beyond that each minute.\n"
-	    "With --exact each decision that the controller kept is made again on "
-	    "this machine, from the bundle, the documents, the signals and the guards' "
-	    "memory of then. All come to the same, byte for byte, whatever member made "
-	    "them; where one does not, the first step that differs is told, and the exit "
-	    "status is 1. What another version of Regent decided may differ: both are "
-	    "named then, and it is no error.",
+	    "Runs the policy over the recorded metrics, tick by tick, through "
+	    "the production pipeline with its own guard state and replica "
+	    "counts, and reports where, when and why the results differ. The "
+	    "resolution is 10 seconds for periods of up to one day and one "
+	    "minute for longer periods.\nWith --exact, each recorded "
+	    "decision is re-evaluated locally from its original bundle, "
+	    "data, metrics and guard state. The results must be identical, "
+	    "whichever member made the decision. Otherwise the first step "
+	    "that differs is reported and the exit status is 1. Differences "
+	    "in decisions made by another version of Regent are reported "
+	    "with both versions and are not errors.",
 	.options = replay_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct replay_options),

@@ -30,23 +30,23 @@ static const char *const outputs[] = { "text", "json", "html", NULL };
 #define AT(field) offsetof(struct simulate_options, field)
 static const struct option simulate_table[] = {
 	{ "with", 'w', OPTION_TEXT, AT(with), "DIR",
-	    "another policy, to compare with", NULL },
+	    "Compare with the policy in this directory", NULL },
 	{ "only", 0, OPTION_WORDS, AT(only), "NAME,...",
-	    "these scenarios of the file (all)", NULL },
+	    "Run only these scenarios (default all)", NULL },
 	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
-	    "plays this one, and the circuit of its name: what the bundle says of "
-	    "them holds",
+	    "Simulate this target and the circuit of the same name, with the "
+	    "bundle's settings for them",
 	    NULL },
 	{ "seed", 0, OPTION_NUMBER, AT(seed), "N",
-	    "other callers with other luck (1)", NULL },
+	    "Set the random seed (default 1)", NULL },
 	{ "fail-if", 0, OPTION_TEXT, AT(fail_if), "CONDITION",
-	    "ends with 3 where that holds: 'good < 0.9 or opened > now'; now is "
-	    "the figure of --with",
+	    "Exit with status 3 if the condition is true, such as 'good < 0.9 "
+	    "or opened > now'; now is the value for --with",
 	    NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
-	    "for people, for programs, or a page with time lines", outputs },
+	    "Set the output format", outputs },
 	{ "ignore", 0, OPTION_WORDS, AT(ignore), "PATTERN,...",
-	    "leaves out files and folders of these names", NULL },
+	    "Ignore files and directories that match these patterns", NULL },
 	{ 0 },
 };
 #undef AT
@@ -489,14 +489,15 @@ const struct command command_simulate = {
 	.arguments = "SCENARIOS.yaml DIR",
 	.args_min = 2,
 	.args_max = 2,
-	.summary = "plays what a policy would do to a service in trouble",
+	.summary = "Simulate a policy against load and failure scenarios",
 	.about =
-	    "Callers, a service that can be overrun, its circuit and its replicas are "
-	    "played on this machine; no controller is asked. What decides is what decides "
-	    "in a cluster: the bundle in DIR and the guards. It tells how calls went, and "
-	    "each change with its reason. The same seed gives the same on every machine. "
-	    "The policies that come with Regent have ten scenarios; regent help "
-	    "scenarios has what stands in such a file.",
+	    "Simulates clients, a service that can be overloaded, its circuit "
+	    "breaker and its replicas locally, without a controller. "
+	    "Decisions come from the bundle in DIR and the same guards as in "
+	    "a cluster. The output shows the call outcomes and each change "
+	    "with its reason. A given seed produces the same result on every "
+	    "machine. Ten scenarios ship with Regent's policies; see regent "
+	    "help scenarios for the file format.",
 	.options = simulate_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct simulate_options),

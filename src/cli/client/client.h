@@ -25,39 +25,40 @@ struct client_options {
 #define CLIENT_OPTIONS_WHERE \
 	{ "socket", 's', OPTION_TEXT, \
 	    offsetof(struct client_options, socket), "PATH", \
-	    "the controller's admin socket (REGENT_SOCKET, " \
+	    "Connect to this admin socket (env REGENT_SOCKET, default " \
 	    CONTEXT_SOCKET_DEFAULT ")", NULL }, \
 	{ "server", 0, OPTION_WORDS, \
 	    offsetof(struct client_options, servers), "HOST:PORT", \
-	    "a controller on another machine; of several the first that " \
-	    "answers (REGENT_SERVER)", NULL }, \
+	    "Connect to a remote controller; several are tried in order (env " \
+	    "REGENT_SERVER)", NULL }, \
 	{ "pki", 0, OPTION_TEXT, offsetof(struct client_options, pki), \
-	    "FOLDER", "your certificate for --server (REGENT_PKI)", NULL }
+	    "FOLDER", "Use the client certificate in this directory with " \
+	    "--server (env REGENT_PKI)", NULL }
 #define CLIENT_OPTION_JSON \
 	{ "json", 'j', OPTION_FLAG, offsetof(struct client_options, json), \
-	    NULL, "prints JSON for programs", NULL }
+	    NULL, "Print JSON", NULL }
 /* Of those that read. */
 #define CLIENT_OPTION_STALE \
 	{ "stale", 0, OPTION_FLAG, offsetof(struct client_options, stale), \
-	    NULL, "shows what this controller has, without a word of the " \
-	    "leader, and says how old it is", NULL }
+	    NULL, "Read the controller's local state without contacting the " \
+	    "leader, and report its age", NULL }
 /* Of those that change one: `at` is where the number stands. */
 #define OPTION_IF_REVISION(at) \
 	{ "if-revision", 0, OPTION_NUMBER, at, "N", \
-	    "only if it is still at this revision, as lists tell it; 0 = only if " \
-	    "there is none", NULL }
+	    "Fail unless the object is at this revision; 0 means that it must " \
+	    "not exist", NULL }
 /* Of those that put something in a region. */
 #define OPTION_NEW_REGION(at) \
 	{ "new-region", 0, OPTION_FLAG, at, NULL, \
-	    "it is meant that nothing is in that region yet", NULL }
+	    "Create the region if it does not exist", NULL }
 #define CLIENT_OPTIONS CLIENT_OPTIONS_WHERE, \
 	{ "context", 0, OPTION_TEXT, \
 	    offsetof(struct client_options, context), "NAME", \
-	    "what regent context set calls them (REGENT_CONTEXT); all = each " \
-	    "of them, for status, lists, bundle push and rollback", NULL }, \
+	    "Use this context (env REGENT_CONTEXT); \"all\" runs status, list " \
+	    "commands, bundle push and bundle rollback in every context", NULL }, \
 	{ "timeout", 't', OPTION_DURATION, \
 	    offsetof(struct client_options, timeout_ns), "TIME", \
-	    "how long to wait for an answer (10s)", NULL }, \
+	    "Wait this long for a response (default 10s)", NULL }, \
 	CLIENT_OPTION_JSON
 
 struct client;

@@ -3,7 +3,8 @@
 #include "regent/version.h"
 
 static const struct option version_table[] = {
-	POLICY_REFUSED("check", 'c', "nobody is asked for newer versions"),
+	POLICY_REFUSED("check", 'c', "not supported: regent does not check for "
+	    "updates"),
 	{ 0 },
 };
 
@@ -24,7 +25,7 @@ version_run(const struct call *call)
 const struct command command_version = {
 	.name = "version",
 	.arguments = "",
-	.summary = "prints versions",
+	.summary = "Print version information",
 	.options = version_table,
 	.run = version_run,
 };

@@ -26,24 +26,25 @@ static const char *const plan_formats[] = { "json", NULL };
 #define AT(field) offsetof(struct build_options, field)
 static const struct option build_table[] = {
 	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "reads the paths as bundles", NULL },
+	    "Load the paths as bundles", NULL },
 	{ "output", 'o', OPTION_TEXT, AT(output), "FILE",
 	    "what is written (bundle.tar.gz, or policy.c); - for standard "
 	    "output",
 	    NULL },
 	{ "revision", 'r', OPTION_TEXT, AT(revision), "TEXT",
-	    "the revision that the manifest names", NULL },
+	    "Set the revision in the manifest", NULL },
 	{ "entrypoint", 'e', OPTION_LIST, AT(entrypoints), "PATH",
-	    "a rule or package that will be asked for, such as authz/allow",
+	    "Declare a rule or package as an entrypoint, such as authz/allow "
+	    "(repeatable)",
 	    NULL },
 	{ "prune-unused", 0, OPTION_FLAG, AT(prune), NULL,
-	    "for other targets than rego; there it changes nothing", NULL },
+	    "Accept this flag for OPA compatibility; it has no effect", NULL },
 	{ "follow-symlinks", 0, OPTION_FLAG, AT(links), NULL,
-	    "reads the files that links in a bundle's folder lead to", NULL },
+	    "Follow symbolic links in bundle directories", NULL },
 	{ "optimize", 'O', OPTION_NUMBER, AT(optimize), "LEVEL",
-	    "1: what the entry points read of the data stands as values in the "
-	    "policies; 2: rules also take in those that they name, and have a "
-	    "body for each key of the data that the input may choose",
+	    "Set the optimization level: 1 inlines the data that the "
+	    "entrypoints read; 2 also inlines rules and specializes them for "
+	    "each data key that the input can select",
 	    NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "TARGET",
 	    "plan adds what programs in other languages run: /plan.json; "
@@ -59,7 +60,7 @@ static const struct option build_table[] = {
 	POLICY_UNUSED("partial-namespace", 0, struct build_options, unused),
 	{ "format", 0, OPTION_CHOICE, AT(format), "FORMAT", NULL, plan_formats },
 	POLICY_REFUSED("plan-addons", 0,
-	    "a plan has what its entry points need, and nothing else"),
+	    "not supported: a plan contains only what its entrypoints need"),
 	{ 0 },
 };
 #undef AT
@@ -585,7 +586,7 @@ const struct command command_build = {
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,
-	.summary = "makes a bundle of policies and data",
+	.summary = "Build a bundle from policies and data",
 	.about =
 	    "Policies and data of all paths are checked and written as one "
 	    "bundle, a .tar.gz with its manifest. With -b the paths are "

@@ -11,12 +11,13 @@ struct capabilities_options {
 #define AT(field) offsetof(struct capabilities_options, field)
 static const struct option capabilities_table[] = {
 	{ "current", 0, OPTION_FLAG, AT(current), NULL,
-	    "prints those of this program", NULL },
+	    "Print the capabilities of this program", NULL },
 	{ "version", 0, OPTION_TEXT, AT(version), "VERSION",
-	    "prints those of the OPA of this version", NULL },
+	    "Print the capabilities of this OPA version", NULL },
 	{ "file", 0, OPTION_TEXT, AT(file), "FILE",
-	    "prints those of a capabilities file", NULL },
-	{ "v0-compatible", 0, OPTION_FLAG, AT(v0), NULL, "those for Rego v0",
+	    "Print the capabilities in this file", NULL },
+	{ "v0-compatible", 0, OPTION_FLAG, AT(v0), NULL, "Print the "
+	    "capabilities for Rego v0",
 	    NULL },
 	{ 0 },
 };
@@ -58,9 +59,10 @@ const struct command command_capabilities = {
 	.arguments = "",
 	.args_min = 0,
 	.args_max = 0,
-	.summary = "prints what the engine can do",
-	.about = "Without an option it lists the versions of OPA whose capabilities "
-	    "are known, the newest last; --version takes their patch releases, too.",
+	.summary = "Print the capabilities of the Rego engine",
+	.about = "Without options, lists the OPA versions whose capabilities "
+	    "are known, newest last. --version also accepts their patch "
+	    "releases.",
 	.options = capabilities_table,
 	.options_size = sizeof(struct capabilities_options),
 	.run = capabilities_run,

@@ -15,19 +15,20 @@ static const char *const check_formats[] = { "pretty", "json", NULL };
 #define AT(field) offsetof(struct check_options, field)
 static const struct option check_table[] = {
 	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "reads the paths as bundles", NULL },
+	    "Load the paths as bundles", NULL },
 	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "how errors are written", check_formats },
+	    "Set the error output format", check_formats },
 	POLICY_MAX_ERRORS(struct check_options, max_errors),
 	{ "v0-v1", 0, OPTION_FLAG, AT(both), NULL,
-	    "checks that policies are both Rego v0 and v1", NULL },
+	    "Check that the policies are valid in both Rego v0 and v1", NULL },
 	{ "rego-v1", 0, OPTION_FLAG, AT(both), NULL, NULL, NULL },
 	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
-	    "compiles in strict mode", NULL },
+	    "Enable strict mode", NULL },
 	POLICY_SCHEMA(struct check_options, schema),
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
-	    "asks a controller (REGENT_SOCKET, REGENT_SERVER, or the context) for "
-	    "this region's metrics: gauges and queries of targets", NULL },
+	    "Check metric names against the gauges and queries of this "
+	    "region's targets (needs a controller: REGENT_SOCKET, "
+	    "REGENT_SERVER or the context)", NULL },
 	POLICY_OPTIONS(struct check_options, policy),
 	POLICY_CAPABILITIES(struct check_options, policy),
 	POLICY_VERIFY(struct check_options, policy),
@@ -126,11 +127,11 @@ const struct command command_check = {
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,
-	.summary = "checks that policies parse and compile",
-	.about = "Packages that decide targets and circuits are checked by what they "
-	    "get as input: scaling and circuit_breaker, or those that .manifest "
-	    "names. regent help input has all of it. Another --schema takes its "
-	    "place.",
+	.summary = "Check Rego files for syntax and compile errors",
+	.about = "The packages that decide targets and circuits (scaling and "
+	    "circuit_breaker, or those named in .manifest) are type-checked "
+	    "against Regent's input schemas; see regent help input. --schema "
+	    "replaces those schemas.",
 	.options = check_table,
 	.options_size = sizeof(struct check_options),
 	.run = check_run,

@@ -13,11 +13,11 @@ static const char *const deps_formats[] = { "pretty", "json", NULL };
 #define AT(field) offsetof(struct deps_options, field)
 static const struct option deps_table[] = {
 	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
-	    "reads policies from a file or a folder; may be repeated", NULL },
+	    "Load policies from a file or directory (repeatable)", NULL },
 	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
-	    "reads a bundle; may be repeated", NULL },
+	    "Load a bundle (repeatable)", NULL },
 	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "how the documents are listed", deps_formats },
+	    "Set the output format", deps_formats },
 	POLICY_OPTIONS(struct deps_options, policy),
 	{ 0 },
 };
@@ -65,9 +65,9 @@ const struct command command_deps = {
 	.arguments = "QUERY",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "lists the documents that a query depends on",
-	.about = "Base documents are what comes from outside: data and input. "
-	    "Virtual documents are what rules make.",
+	.summary = "List the documents that a query depends on",
+	.about = "Base documents come from data and input. Virtual documents "
+	    "are computed by rules.",
 	.options = deps_table,
 	.options_size = sizeof(struct deps_options),
 	.run = deps_run,

@@ -29,31 +29,32 @@ static const char *const exec_formats[] = { "json", "pretty", NULL };
 #define AT(field) offsetof(struct exec_options, field)
 static const struct option exec_table[] = {
 	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
-	    "reads a bundle from a folder or .tar.gz; may be repeated", NULL },
+	    "Load a bundle from a directory or .tar.gz file (repeatable)", NULL },
 	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
-	    "reads policies and data from a file or folder; may be repeated",
+	    "Load policies and data from a file or directory (repeatable)",
 	    NULL },
 	{ "decision", 0, OPTION_TEXT, AT(decision), "PATH",
-	    "what is asked for: the path of a rule or package (system/main)",
+	    "Evaluate the rule or package at this path (default system/main)",
 	    NULL },
 	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "how the results are written", exec_formats },
+	    "Set the output format", exec_formats },
 	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
-	    "exits with status 1 if a result is undefined", NULL },
+	    "Exit with status 1 if any result is undefined", NULL },
 	{ "fail-defined", 0, OPTION_FLAG, AT(fail_defined), NULL,
-	    "exits with status 1 if a result is defined", NULL },
+	    "Exit with status 1 if any result is defined", NULL },
 	{ "fail-non-empty", 0, OPTION_FLAG, AT(fail_non_empty), NULL,
-	    "exits with status 1 if a result is defined and not an empty set "
-	    "or array", NULL },
+	    "Exit with status 1 if any result is defined and is not an empty "
+	    "set or array", NULL },
 	{ "stdin-input", 'I', OPTION_FLAG, AT(stdin_input), NULL,
-	    "reads an input from standard input, up to an empty line", NULL },
+	    "Read an input document from standard input, up to the first empty "
+	    "line", NULL },
 	{ "timeout", 0, OPTION_DURATION, AT(timeout), "DURATION",
-	    "stops all evaluation after this time", NULL },
+	    "Cancel all evaluations after this duration", NULL },
 	POLICY_OPTIONS(struct exec_options, policy),
 	POLICY_CAPABILITIES(struct exec_options, policy),
 	POLICY_VERIFY(struct exec_options, policy),
 	CONFIGURATION_OPTIONS(struct exec_options, config,
-	    "bundles, the decision, its log; see below",
+	    "bundles, the default decision and the decision log",
 	    "default_decision=authz/allow"),
 	POLICY_UNUSED_LOG(struct exec_options, unused),
 	{ 0 },
@@ -547,16 +548,17 @@ const struct command command_exec = {
 	.name = "exec",
 	.arguments = "[PATH...]",
 	.args_max = SIZE_MAX,
-	.summary = "asks for one decision about each of many inputs",
-	.about = "Every .json, .yaml and .yml file of the paths is an input; "
-	    "in folders, all below them.\n\n"
-	    "Of OPA's configuration these are obeyed: default_decision; "
-	    "bundles.NAME with resource (file://PATH, or below the URL of its "
-	    "service) and service; services.NAME with url, headers, "
-	    "tls.ca_cert and credentials.bearer (token, token_path, scheme); "
-	    "decision_logs with console, mask_decision and drop_decision; "
-	    "labels. A bundle is asked for once, and no redirect is followed. "
-	    "Other keys are errors. ${NAME} is what the environment has.",
+	.summary = "Evaluate a decision for each of many input files",
+	.about = "Each .json, .yaml and .yml file in the paths is an input "
+	    "document. Directories are searched recursively.\n\nThe "
+	    "following OPA configuration keys are supported: "
+	    "default_decision; bundles.NAME with resource (file://PATH, or a "
+	    "path below the service URL) and service; services.NAME with "
+	    "url, headers, tls.ca_cert and credentials.bearer (token, "
+	    "token_path, scheme); decision_logs with console, mask_decision "
+	    "and drop_decision; labels. Other keys are errors. Each bundle "
+	    "is downloaded once, and redirects are not followed. ${NAME} "
+	    "expands to an environment variable.",
 	.options = exec_table,
 	.options_size = sizeof(struct exec_options),
 	.run = exec_run,

@@ -27,23 +27,23 @@ static const struct fmt_options fmt_defaults = { .check_result = true };
 #define AT(field) offsetof(struct fmt_options, field)
 static const struct option fmt_table[] = {
 	{ "write", 'w', OPTION_FLAG, AT(write), NULL,
-	    "writes the result into the file instead of printing it", NULL },
+	    "Overwrite the files instead of printing the result", NULL },
 	{ "list", 'l', OPTION_FLAG, AT(list), NULL,
-	    "prints only the names of files that are not formatted", NULL },
+	    "List the files that would change", NULL },
 	{ "diff", 'd', OPTION_FLAG, AT(diff), NULL,
-	    "prints only what would change, in colours", NULL },
+	    "Print a colored diff of the changes", NULL },
 	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
-	    "fails (2) if a file is not formatted", NULL },
+	    "Exit with status 2 if a file would change", NULL },
 	{ "check-result", 0, OPTION_FLAG, AT(check_result), NULL,
-	    "parses what it has made (=false: does not)", NULL },
+	    "Verify that the formatted output parses (default true)", NULL },
 	{ "v0-v1", 0, OPTION_FLAG, AT(v0_v1), NULL,
-	    "reads Rego v0, writes what is both v0 and v1", NULL },
+	    "Read Rego v0 and write code that is valid in both v0 and v1", NULL },
 	{ "rego-v1", 0, OPTION_FLAG, AT(rego_v1), NULL, NULL, NULL },
 	{ "drop-v0-imports", 0, OPTION_FLAG, AT(drop_imports), NULL,
-	    "drops imports of rego.v1 and future.keywords", NULL },
+	    "Remove imports of rego.v1 and future.keywords", NULL },
 	COMPATIBLE_OPTIONS(struct fmt_options, compatible),
 	{ "capabilities", 0, OPTION_TEXT, AT(capabilities), "FILE",
-	    "writes for an OPA with these capabilities, or of this version",
+	    "Format for this capabilities file or OPA version",
 	    NULL },
 	{ 0 },
 };
@@ -400,13 +400,13 @@ const struct command command_fmt = {
 	.name = "fmt",
 	.arguments = "[PATH...]",
 	.args_max = SIZE_MAX,
-	.summary = "formats policies",
-	.about = "Without a path it formats standard input. Of a folder all "
-		 "files *.rego in it and below it are formatted. There are no "
-		 "choices of style: the result is what opa fmt makes.\n"
-		 "With --v0-v1 the result means the same to readers of Rego v0 "
-		 "and of v1. Exit status 1 is for input that cannot be read, "
-		 "2 for files that cannot be formatted and for --fail.",
+	.summary = "Format Rego files",
+	.about = "Without a path, formats standard input. Directories are "
+	    "searched recursively for *.rego files. The style is not "
+	    "configurable and matches opa fmt.\nWith --v0-v1, the result has "
+	    "the same meaning in Rego v0 and v1. The exit status is 1 if the "
+	    "input cannot be read, and 2 if a file cannot be formatted or "
+	    "--fail is triggered.",
 	.options = fmt_table,
 	.defaults = &fmt_defaults,
 	.options_size = sizeof(struct fmt_options),

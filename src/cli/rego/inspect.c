@@ -21,9 +21,9 @@ static const char *const inspect_formats[] = { "pretty", "json", NULL };
 #define AT(field) offsetof(struct inspect_options, field)
 static const struct option inspect_table[] = {
 	{ "annotations", 'a', OPTION_FLAG, AT(annotations), NULL,
-	    "lists annotations", NULL },
+	    "List annotations", NULL },
 	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "how it is written", inspect_formats },
+	    "Set the output format", inspect_formats },
 	COMPATIBLE_OPTIONS(struct inspect_options, compatible),
 	{ 0 },
 };
@@ -430,9 +430,8 @@ const struct command command_inspect = {
 	.arguments = "PATH",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "shows what is in a bundle or a policy",
-	.about = "The path is a bundle, a folder that is read as one, or a "
-	    "file whose name ends in .rego.",
+	.summary = "Show the contents of a bundle or Rego file",
+	.about = "PATH is a bundle archive, a bundle directory or a .rego file.",
 	.options = inspect_table,
 	.options_size = sizeof(struct inspect_options),
 	.run = inspect_run,

@@ -12,10 +12,10 @@ enum { COMPATIBLE_MAX = REGO_V2 + 1 };
 extern const char *const compatible_versions[];
 #define COMPATIBLE_OPTIONS(type, field) \
 	{ "compatible", 0, OPTION_PICK, offsetof(type, field), "VERSION", \
-	    "reads policies as this version of OPA does", \
+	    "Parse policies like this major version of OPA", \
 	    compatible_versions }, \
 	{ "v0-compatible", 0, OPTION_FLAG, offsetof(type, field[REGO_V0]), \
-	    NULL, "the same as --compatible=v0", NULL }, \
+	    NULL, "Use Rego v0 (same as --compatible=v0)", NULL }, \
 	{ "v1-compatible", 0, OPTION_FLAG, offsetof(type, field[REGO_V1]), \
 	    NULL, NULL, NULL }
 /* Of several v0 wins over v2, and that over v1, which is also the default. */
@@ -34,13 +34,16 @@ struct policy_options {
 	COMPATIBLE_OPTIONS(type, field.compatible), \
 	{ "ignore", 0, OPTION_WORDS, offsetof(type, field.ignore), \
 	    "PATTERN,...", \
-	    "leaves out files and folders of these names", NULL }
+	    "Ignore files and directories that match these patterns", NULL }
 
 /* Of those that compile them. */
 #define POLICY_CAPABILITIES(type, field) \
-	{ "capabilities", 0, OPTION_TEXT, offsetof(type, field.capabilities), \
-	    "FILE", "policies may use only what this file of capabilities, or " \
-	    "this version of OPA, has", NULL }
+	{ \
+		"capabilities", 0, OPTION_TEXT, \
+		    offsetof(type, field.capabilities), "FILE", \
+		    "Restrict policies to this capabilities file or OPA version", \
+		    NULL \
+	}
 
 /* Of those that read bundles: who must have signed them. */
 #define POLICY_VERIFY(type, field) \
@@ -50,12 +53,12 @@ struct policy_options {
 /* Of those that tell several errors: a uint64_t `field`, 10 by default. */
 #define POLICY_MAX_ERRORS(type, field) \
 	{ "max-errors", 'm', OPTION_NUMBER, offsetof(type, field), "N", \
-	    "stops after so many errors (10)", NULL }
+	    "Stop after N errors (default 10)", NULL }
 
 /* A const char * `field`: where JSON Schemas are; see policy_schemas. */
 #define POLICY_SCHEMA(type, field) \
 	{ "schema", 's', OPTION_TEXT, offsetof(type, field), "PATH", \
-	    "checks types by the input's schema, or a folder of schemas", \
+	    "Type-check against an input JSON Schema or a directory of schemas", \
 	    NULL }
 
 /* Options that opa has, and that we have not. */

@@ -13,7 +13,7 @@ struct lsp_options {
 #define AT(field) offsetof(struct lsp_options, field)
 static const struct option lsp_table[] = {
 	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
-	    "finds what the strict mode finds, too", NULL },
+	    "Also report strict mode errors", NULL },
 	COMPATIBLE_OPTIONS(struct lsp_options, compatible),
 	{ "stdio", 0, OPTION_FLAG, AT(stdio), NULL, NULL, NULL },
 	{ 0 },
@@ -65,13 +65,12 @@ lsp_run(const struct call *call)
 const struct command command_lsp = {
 	.name = "lsp",
 	.arguments = "",
-	.summary = "helps an editor with Rego",
+	.summary = "Run the Rego language server (LSP)",
 	.about =
-	    "It speaks the Language Server Protocol over standard input and "
-	    "output, for the folder that the editor has open: what is wrong, "
-	    "completion, what a name stands for, where it is defined and used, other "
-	    "names for it, and the layout of regent fmt. regent help editors shows how "
-	    "to start it.",
+	    "Implements the Language Server Protocol over standard input and "
+	    "output for the editor's workspace: diagnostics, completion, "
+	    "hover, go to definition, find references, rename and "
+	    "formatting. See regent help editors for setup.",
 	.options = lsp_table,
 	.options_size = sizeof(struct lsp_options),
 	.run = lsp_run,

@@ -13,11 +13,16 @@ struct configuration_options {
  * `example` is a KEY=VALUE. */
 #define CONFIGURATION_OPTIONS(type, field, what, example) \
 	{ "config-file", 'c', OPTION_TEXT, offsetof(type, field.file), "FILE", \
-	    "OPA's configuration: " what, NULL }, \
-	{ "set", 0, OPTION_LIST, offsetof(type, field.set), "KEY=VALUE,...", \
-	    "the same, one by one: " example, NULL }, \
-	{ "set-file", 0, OPTION_LIST, offsetof(type, field.set_files), \
-	    "KEY=FILE,...", "the same, with values that files hold", NULL }
+		"Read an OPA configuration file for " what, NULL }, \
+	    { "set", 0, OPTION_LIST, offsetof(type, field.set), \
+		    "KEY=VALUE,...", \
+		    "Set configuration values, such as " example, NULL }, \
+	{ \
+		"set-file", 0, OPTION_LIST, offsetof(type, field.set_files), \
+		    "KEY=FILE,...", \
+		    "Set configuration values from the contents of files", \
+		    NULL \
+	}
 
 /* An object: the file, what --set says over it, and --set-file over that. ${NAME} in the
  * first two is what the environment has. Services are by their names, also where they are

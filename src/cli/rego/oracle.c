@@ -13,9 +13,9 @@ struct oracle_options {
 #define AT(field) offsetof(struct oracle_options, field)
 static const struct option oracle_table[] = {
 	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
-	    "looks in this bundle or folder, too; may be repeated", NULL },
+	    "Also search this bundle or directory (repeatable)", NULL },
 	{ "stdin-buffer", 0, OPTION_FLAG, AT(buffer), NULL,
-	    "reads the file's text from standard input", NULL },
+	    "Read the file's contents from standard input", NULL },
 	POLICY_OPTIONS(struct oracle_options, policy),
 	POLICY_CAPABILITIES(struct oracle_options, policy),
 	{ 0 },
@@ -124,7 +124,7 @@ const struct command command_oracle_find_definition = {
 	.arguments = "FILE:OFFSET",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "says where the name at a byte of a file is defined",
+	.summary = "Find the definition of the symbol at a byte offset",
 	.options = oracle_table,
 	.options_size = sizeof(struct oracle_options),
 	.run = oracle_run,

@@ -17,10 +17,10 @@ static const char *const parse_formats[] = { "pretty", "json", NULL };
 #define AT(field) offsetof(struct parse_options, field)
 static const struct option parse_table[] = {
 	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "how the tree is written", parse_formats },
+	    "Set the output format", parse_formats },
 	{ "json-include", 0, OPTION_TEXT, AT(include), "LIST",
-	    "what to write besides: locations, comments (which are there by "
-	    "default); a minus leaves out: locations,-comments", NULL },
+	    "Include or exclude (with a minus) locations and comments in JSON, "
+	    "such as locations,-comments (default comments)", NULL },
 	COMPATIBLE_OPTIONS(struct parse_options, compatible),
 	{ 0 },
 };
@@ -96,7 +96,7 @@ const struct command command_parse = {
 	.arguments = "FILE",
 	.args_min = 1,
 	.args_max = SIZE_MAX,
-	.summary = "shows the syntax tree of a policy",
+	.summary = "Print the abstract syntax tree of a Rego file",
 	.options = parse_table,
 	.options_size = sizeof(struct parse_options),
 	.run = parse_run,

@@ -14,10 +14,9 @@ struct move_options {
 #define AT(field) offsetof(struct move_options, field)
 static const struct option move_table[] = {
 	{ "path", 'p', OPTION_LIST, AT(mappings), "FROM:TO",
-	    "what begins with the first reference begins with the second; may "
-	    "be repeated", NULL },
+	    "Replace the reference prefix FROM with TO (repeatable)", NULL },
 	{ "write", 'w', OPTION_FLAG, AT(write), NULL,
-	    "writes the result into the files instead of printing it", NULL },
+	    "Overwrite the files instead of printing the result", NULL },
 	POLICY_OPTIONS(struct move_options, policy),
 	{ 0 },
 };
@@ -129,7 +128,7 @@ const struct command command_refactor_move = {
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,
-	.summary = "renames packages and what refers to them",
+	.summary = "Rename packages and update references to them",
 	.options = move_table,
 	.options_size = sizeof(struct move_options),
 	.run = move_run,

@@ -43,19 +43,19 @@ static const char *const run_formats[] = { "pretty", "json", NULL };
 #define AT(field) offsetof(struct run_options, field)
 static const struct option run_table[] = {
 	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "reads the paths as bundles", NULL },
+	    "Load the paths as bundles", NULL },
 	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "how answers are written", run_formats },
+	    "Set the output format", run_formats },
 	{ "history", 'H', OPTION_TEXT, AT(history), "FILE",
-	    "keeps what was typed (~/.regent_history)", NULL },
-	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL,
-	    "reads files again before a statement when they were changed",
+	    "Store the REPL history in this file (default ~/.regent_history)",
 	    NULL },
+	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL,
+	    "Reload the files when they change", NULL },
 	POLICY_MAX_ERRORS(struct run_options, max_errors),
 	POLICY_OPTIONS(struct run_options, policy),
 	POLICY_VERIFY(struct run_options, policy),
 	{ "skip-verify", 0, OPTION_FLAG, AT(skip_verify), NULL,
-	    "reads bundles whatever --verification-key says", NULL },
+	    "Skip bundle signature verification", NULL },
 	SERVE_OPTIONS(struct run_options, serve),
 	POLICY_UNUSED_LOG(struct run_options, unused),
 #define UNUSED_FLAG(name) POLICY_UNUSED_FLAG(name, struct run_options, unused)
@@ -68,10 +68,12 @@ static const struct option run_table[] = {
 	POLICY_UNUSED("log-level-request", 0, struct run_options, unused),
 	POLICY_UNUSED("ready-timeout", 0, struct run_options, unused),
 	POLICY_UNUSED("shutdown-grace-period", 0, struct run_options, unused),
-	POLICY_REFUSED("shutdown-wait-period", 0, "the server ends when it is told "
-	    "to: wait before that, as in a preStop hook"),
+	POLICY_REFUSED("shutdown-wait-period", 0,
+	    "not supported: delay the "
+	    "signal instead, for example with a preStop hook"),
 #define BY_PKI(name) \
-	POLICY_REFUSED(name, 0, "TLS is that of --pki FOLDER: see regent help access")
+	POLICY_REFUSED(name, 0, "not supported: configure TLS with --pki (see " \
+	    "regent help access)")
 	BY_PKI("tls-cert-file"),
 	BY_PKI("tls-private-key-file"),
 	BY_PKI("tls-ca-cert-file"),
@@ -79,11 +81,16 @@ static const struct option run_table[] = {
 	BY_PKI("tls-cipher-suites"),
 	BY_PKI("min-tls-version"),
 #undef BY_PKI
-	POLICY_REFUSED("diagnostic-addr", 0, "/health and /metrics are at each --addr"),
-	POLICY_REFUSED("h2c", 0, "the server speaks HTTP/1.1"),
-	POLICY_REFUSED("unix-socket-perm", 0, "put the socket in a folder that only "
-	    "its clients may enter"),
-	POLICY_REFUSED("watch-config", 0, "the configuration is read once"),
+	POLICY_REFUSED("diagnostic-addr", 0,
+	    "not supported: every --addr "
+	    "serves /health and /metrics"),
+	POLICY_REFUSED("h2c", 0, "not supported: the server uses HTTP/1.1"),
+	POLICY_REFUSED("unix-socket-perm", 0,
+	    "not supported: restrict the "
+	    "permissions of the socket's directory instead"),
+	POLICY_REFUSED("watch-config", 0,
+	    "not supported: the configuration is "
+	    "read only at startup"),
 	{ 0 },
 };
 #undef AT
@@ -541,20 +548,21 @@ const struct command command_run = {
 	.name = "run",
 	.arguments = "[PATH...]",
 	.args_max = SIZE_MAX,
-	.summary = "starts a shell for statements of Rego, or a server",
+	.summary = "Start a Rego REPL or an OPA-compatible server",
 	.about =
-	    "Queries are answered, rules are kept: x := 1 defines a rule, "
-	    "x asks for it. Policies and data of the paths are loaded first; "
-	    "repl.input:FILE makes a file the input. In a terminal lines can "
-	    "be edited, recalled and completed (Tab). The command help says "
-	    "more.\n\nWith --server the paths are served as `opa run --server` "
-	    "does: clients of OPA's REST API ask for documents at "
-	    "/v1/data/PATH, and may change data and policies, which are gone "
-	    "when it ends. With --watch files are read again when they change, "
-	    "and replace what clients wrote. --set decision_logs.console=true "
-	    "logs each decision on standard error as OPA does; --config-file "
-	    "takes what OPA's has of decision_logs and of the service that gets "
-	    "them.",
+	    "The REPL loads the policies and data in the paths, then evaluates "
+	    "queries and stores rules: x := 1 defines a rule and x queries "
+	    "it. repl.input:FILE loads a file as the input document. On a "
+	    "terminal, line editing, history and Tab completion are "
+	    "available. Type help to list the REPL commands.\n\nWith "
+	    "--server, the paths are served as by `opa run --server`. "
+	    "Clients of OPA's REST API can query /v1/data/PATH and modify "
+	    "data and policies; modifications are kept in memory only. With "
+	    "--watch, changed files are reloaded and replace the clients' "
+	    "modifications. --set decision_logs.console=true logs each "
+	    "decision to standard error in OPA's format. --config-file "
+	    "accepts OPA's decision_logs settings and the service that "
+	    "receives the logs.",
 	.options = run_table,
 	.options_size = sizeof(struct run_options),
 	.run = run_run,

@@ -21,31 +21,34 @@ extern const char *const serve_authorizations[];
 /* The rows of run's table for the member `field` of its `type`. */
 #define SERVE_OPTIONS(type, field) \
 	{ "server", 's', OPTION_FLAG, offsetof(type, field.on), NULL, \
-	    "answers OPA's REST API over HTTP instead", NULL }, \
+	    "Serve OPA's REST API instead of starting the REPL", NULL }, \
 	{ "addr", 'a', OPTION_LIST, offsetof(type, field.addresses), \
-	    "ADDRESS", "where the server listens (localhost:8181): HOST:PORT or " \
-	    "unix://PATH; may be repeated", NULL }, \
+	    "ADDRESS", "Listen on HOST:PORT or unix://PATH (repeatable, " \
+	    "default localhost:8181)", NULL }, \
 	{ "authentication", 0, OPTION_CHOICE, \
 	    offsetof(type, field.authentication), "SCHEME", \
-	    "token: policies see the bearer token as input.identity", \
+	    "Set the authentication scheme (token passes the bearer token as " \
+	    "input.identity)", \
 	    serve_authentications }, \
 	{ "authorization", 0, OPTION_CHOICE, \
 	    offsetof(type, field.authorization), "SCHEME", \
-	    "basic: data.system.authz.allow says which requests are answered", \
+	    "Set the authorization scheme (basic checks each request with " \
+	    "data.system.authz.allow)", \
 	    serve_authorizations }, \
 	{ "decision-ids", 0, OPTION_FLAG, offsetof(type, field.decision_ids), \
-	    NULL, "gives each answer of the server a decision_id", NULL }, \
+	    NULL, "Add a decision_id to each response", NULL }, \
 	CONFIGURATION_OPTIONS(type, field.config, \
-	    "where the server's decision_logs go, and its caching", \
+	    "decision logs and caching", \
 	    "decision_logs.console=true"), \
 	{ "pki", 0, OPTION_TEXT, offsetof(type, field.pki), "FOLDER", \
-	    "certificate and key, with which other machines are served", NULL }, \
+	    "Serve remote clients over TLS with the certificate and key in " \
+	    "this directory", NULL }, \
 	{ "http-tokens", 0, OPTION_TEXT, offsetof(type, field.tokens), "FILE", \
-	    "tokens that other machines may show", NULL }, \
+	    "Accept the bearer tokens in this file from remote clients", NULL }, \
 	{ "http-hosts", 0, OPTION_WORDS, offsetof(type, field.hosts), \
-	    "NAME,...", "names by which others ask for this server", NULL }, \
+	    "NAME,...", "Accept these names in the Host header", NULL }, \
 	{ "insecure", 0, OPTION_FLAG, offsetof(type, field.insecure), NULL, \
-	    "serves other machines in the clear", NULL }
+	    "Serve remote clients without TLS", NULL }
 
 /* How the command line's paths are read. */
 typedef enum err serve_read_fn(const struct call *call, struct arena *arena,

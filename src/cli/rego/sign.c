@@ -11,11 +11,11 @@ struct sign_options {
 #define AT(field) offsetof(struct sign_options, field)
 static const struct option sign_table[] = {
 	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "reads the paths as bundles: must be given", NULL },
+	    "Load the paths as bundles (required)", NULL },
 	SIGNING_SIGN_OPTIONS(struct sign_options, signing),
 	SIGNING_ALG(struct sign_options, signing),
 	{ "output-file-path", 'o', OPTION_TEXT, AT(output), "FOLDER",
-	    "where .signatures.json is written (.)", NULL },
+	    "Write .signatures.json to this directory (default .)", NULL },
 	{ 0 },
 };
 #undef AT
@@ -65,11 +65,11 @@ const struct command command_sign = {
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,
-	.summary = "signs a bundle: writes .signatures.json",
-	.about = "All files of the bundles are listed in the signature, each "
-	    "with its SHA-256 and its path below the folder that has the "
-	    ".manifest. So the signature holds wherever that folder lies; what "
-	    "lies above it is not signed, and named in a warning.",
+	.summary = "Sign a bundle and write .signatures.json",
+	.about = "The signature lists each file of the bundles with its "
+	    "SHA-256 hash and its path relative to the directory that "
+	    "contains .manifest, so it stays valid if that directory moves. "
+	    "Files above that directory are not signed and produce a warning.",
 	.options = sign_table,
 	.defaults = &sign_defaults,
 	.options_size = sizeof(struct sign_options),

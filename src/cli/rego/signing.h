@@ -17,30 +17,29 @@ struct signing_options {
 /* The rows of a command's table for the member `field` of its `type`. */
 #define SIGNING_ALG(type, field) \
 	{ "signing-alg", 0, OPTION_TEXT, offsetof(type, field.alg), "ALG", \
-	    "the algorithm of the signature: RS256 (as without it), RS384, " \
-	    "RS512, PS256..., ES256..., HS256..., EdDSA", NULL }
+	    "Set the signature algorithm: RS256 (default), RS384, RS512, " \
+	    "PS256..., ES256..., HS256... or EdDSA", NULL }
 #define SIGNING_VERIFY_OPTIONS(type, field) \
 	{ "verification-key", 0, OPTION_TEXT, \
 	    offsetof(type, field.verification_key), "KEY", \
-	    "refuses bundles that this key has not signed: the secret (HS*), " \
-	    "or a PEM file with the public key", NULL }, \
+	    "Verify bundle signatures with this HMAC secret or PEM public key " \
+	    "file", NULL }, \
 	{ "verification-key-id", 0, OPTION_TEXT, \
 	    offsetof(type, field.verification_key_id), "NAME", \
-	    "the key's name (default)", NULL }, \
+	    "Set the name of the verification key (default \"default\")", NULL }, \
 	{ "scope", 0, OPTION_TEXT, offsetof(type, field.scope), "SCOPE", \
-	    "what the signature must have as its scope", NULL }, \
+	    "Require this scope in the signature", NULL }, \
 	{ "exclude-files-verify", 0, OPTION_LIST, \
 	    offsetof(type, field.exclude), "PATTERN", \
-	    "does not check files of these names; may be repeated", NULL }
+	    "Exclude matching files from verification (repeatable)", NULL }
 #define SIGNING_SIGN_OPTIONS(type, field) \
 	{ "signing-key", 0, OPTION_TEXT, \
 	    offsetof(type, field.signing_key), "KEY", \
-	    "signs with this key: the secret (HS*), or a PEM file with the " \
-	    "private key", NULL }, \
+	    "Sign with this HMAC secret or PEM private key file", NULL }, \
 	{ "claims-file", 0, OPTION_TEXT, offsetof(type, field.claims), \
-	    "FILE", "more claims for the signature, a JSON object", NULL }, \
+	    "FILE", "Add the claims in this JSON file to the signature", NULL }, \
 	{ "signing-plugin", 0, OPTION_REFUSED, 0, NULL, \
-	    "there are no plugins", NULL }
+	    "not supported: regent has no plugins", NULL }
 
 #define SIGNING_KEY_MISSING "specify the secret (HMAC) or path of the PEM " \
 	"file containing the private key (RSA and ECDSA)"

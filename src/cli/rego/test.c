@@ -15,53 +15,57 @@ static const char *const test_sorts[] = { "none", "duration", NULL };
 #define AT(field) offsetof(struct test_options, field)
 static const struct option test_table[] = {
 	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "reads the paths as bundles", NULL },
+	    "Load the paths as bundles", NULL },
 	{ "verbose", 'v', OPTION_FLAG, AT(verbose), NULL,
-	    "names every test, also those that pass", NULL },
+	    "List every test, including those that pass", NULL },
 	{ "run", 'r', OPTION_TEXT, AT(run), "REGEX",
-	    "runs only tests whose path (data.pkg.test_x) matches", NULL },
+	    "Run only tests whose path (data.pkg.test_x) matches this regular "
+	    "expression",
+	    NULL },
 	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "how the outcome is written", test_formats },
+	    "Set the output format", test_formats },
 	{ "count", 0, OPTION_NUMBER, AT(count), "N",
-	    "runs each test so many times, until one fails", NULL },
+	    "Repeat the tests N times, stopping at the first failure", NULL },
 	{ "parallel", 'p', OPTION_NUMBER, AT(parallel), "N",
-	    "runs so many tests at a time (0: one, and after 20 ms as many as "
-	    "there are processors)", NULL },
+	    "Run N tests in parallel (default: one, then one per CPU after 20 "
+	    "ms)",
+	    NULL },
 	{ "bench", 0, OPTION_FLAG, AT(bench), NULL,
-	    "measures how long the tests that pass take", NULL },
+	    "Benchmark the tests that pass", NULL },
 	{ "benchmem", 0, OPTION_FLAG, AT(bench_memory), NULL,
-	    "tells of memory, too (true)", NULL },
+	    "Report memory use in benchmarks (default true)", NULL },
 	{ "sort", 0, OPTION_CHOICE, AT(sort), "ORDER",
-	    "the order of the outcomes in JSON", test_sorts },
+	    "Sort the results in JSON output", test_sorts },
 	{ "timeout", 0, OPTION_DURATION, AT(timeout), "DURATION",
-	    "stops a test after this time (5s, with --bench 30s)", NULL },
+	    "Cancel a test after this duration (default 5s, or 30s with --bench)",
+	    NULL },
 	POLICY_MAX_ERRORS(struct test_options, max_errors),
 	{ "coverage", 'c', OPTION_FLAG, AT(coverage), NULL,
-	    "tells what the tests evaluate of the policies, and what not",
-	    NULL },
+	    "Report policy coverage", NULL },
 	{ "coverage-runs", 0, OPTION_WORDS, AT(coverage_runs), "KIND,...",
-	    "why something was not: index_excluded, early_exit, or nothing",
+	    "Report why code was not covered: index_excluded, early_exit, or "
+	    "an empty list",
 	    NULL },
 	{ "threshold", 0, OPTION_TEXT, AT(threshold), "PERCENT",
-	    "exits with status 2 if less of the lines are covered", NULL },
-	{ "explain", 0, OPTION_CHOICE, AT(explain), "MODE",
-	    "what is told of failed tests; implies --verbose", test_explains },
-	{ "var-values", 0, OPTION_FLAG, AT(var_values), NULL,
-	    "shows the line that failed, with the values of its variables",
+	    "Exit with status 2 if line coverage is below this percentage",
 	    NULL },
+	{ "explain", 0, OPTION_CHOICE, AT(explain), "MODE",
+	    "Print a trace for failed tests (implies --verbose)",
+	    test_explains },
+	{ "var-values", 0, OPTION_FLAG, AT(var_values), NULL,
+	    "Show the failing expression with its variable values", NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
 	    test_targets },
 	{ "fail-on-empty", 0, OPTION_FLAG, AT(fail_on_empty), NULL,
-	    "exits with status 1 if there is no test", NULL },
+	    "Exit with status 1 if no test ran", NULL },
 	{ "exit-zero-on-skipped", 'z', OPTION_FLAG, AT(exit_zero_on_skipped),
-	    NULL, "skipped tests are no failure", NULL },
+	    NULL, "Exit with status 0 even if tests are skipped", NULL },
 	{ "strict-builtin-errors", 0, OPTION_FLAG, AT(strict_errors), NULL,
-	    "a test with an error of a builtin function is an error", NULL },
+	    "Treat built-in function errors as test errors", NULL },
 	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL,
-	    "runs the tests again whenever a file changes, until Ctrl-C",
+	    "Rerun the tests whenever a file changes", NULL },
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL, "Enable strict mode",
 	    NULL },
-	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
-	    "compiles in strict mode", NULL },
 	POLICY_SCHEMA(struct test_options, schema),
 	POLICY_OPTIONS(struct test_options, policy),
 	POLICY_CAPABILITIES(struct test_options, policy),
@@ -391,24 +395,24 @@ const struct command command_test = {
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,
-	.summary = "runs the tests of policies",
+	.summary = "Run Rego tests",
 	.about =
-	    "A test is a rule whose name begins with test_; it passes "
-	    "when it is true. Rules that begin with todo_test_ are skipped.\n\n"
-	    "A test may call regent.pipeline(target, series) to see what the "
-	    "guards make of data.scaling, tick after tick: target is a spec "
-	    "as for regent target put (and desired, what stands before), "
-	    "series an array of {\"time\", \"input\"}; the answer is an array "
-	    "of {\"proposed\", \"desired\", \"trace\"}. With \"kind\": "
-	    "\"circuit\" it is a circuit of data.circuit_breaker, and the "
-	    "answer has {\"proposed\", \"state\", \"held\", \"reason\", "
-	    "\"opens\", \"permits\", \"trace\"} and more: see "
-	    "policies/README.md.\n\n"
-	    "regent.simulate(scenario) plays a service in trouble, as regent "
-	    "simulate does, under the policies that are tested, and answers "
-	    "with how calls went and what was decided: see regent help "
-	    "scenarios. Tests that call one of them stand in "
-	    "*_pipeline_test.rego, which opa test --ignore passes over.",
+	    "A test is a rule whose name starts with test_. It passes if it is "
+	    "true. Rules that start with todo_test_ are "
+	    "skipped.\n\nregent.pipeline(target, series) runs data.scaling "
+	    "and the guards over a series of ticks. target is a spec as for "
+	    "regent target put, plus desired, the initial replica count. "
+	    "series is an array of {\"time\", \"input\"}. The result is an "
+	    "array of {\"proposed\", \"desired\", \"trace\"}. With \"kind\": "
+	    "\"circuit\", it runs data.circuit_breaker and the result "
+	    "includes {\"proposed\", \"state\", \"reason\", \"opens\", "
+	    "\"permits\", \"trace\"}; see "
+	    "policies/README.md.\n\nregent.simulate(scenario) runs a "
+	    "scenario against the policies under test, as regent simulate "
+	    "does, and returns the call outcomes and decisions; see regent "
+	    "help scenarios. Put tests that call either function in "
+	    "*_pipeline_test.rego files, so that opa test --ignore can skip "
+	    "them.",
 	.options = test_table,
 	.defaults = &test_defaults,
 	.options_size = sizeof(struct test_options),

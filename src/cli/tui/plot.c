@@ -30,10 +30,11 @@ static const char *const outputs[] = { "text", "svg", NULL };
 #define AT(field) offsetof(struct plot_options, field)
 static const struct option plot_table[] = {
 	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
-	    "the last 30m, 2h, 7d ... (3h, which is all that signals go back)",
+	    "Plot this period, such as 30m or 7d (default 3h, the retention of "
+	    "plotted metrics)",
 	    NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
-	    "for a terminal, or a picture", outputs },
+	    "Set the output format", outputs },
 	CLIENT_OPTIONS,
 	{ 0 },
 };
@@ -290,14 +291,16 @@ run_plot(const struct call *call)
 		.args_max = 1, \
 		.summary = summary_, \
 		.about = \
-		    "Signals have a point for each minute: the highest of it. " \
-		    "Times are UTC. What was before this leader led is known " \
-		    "from decisions alone.", \
+		    "Each metric has one point per minute, the maximum of that " \
+		    "minute. Times are in UTC. For the period before the " \
+		    "current leader was elected, only decisions are " \
+		    "available.", \
 		.options = plot_table, \
 		.defaults = &defaults, \
 		.options_size = sizeof(struct plot_options), \
 		.run = run_plot, \
 	}
 
-PLOT(target, "draws what was proposed, decided and there, and the signals");
-PLOT(circuit, "draws when a circuit was open, and the signals");
+PLOT(target, "Plot a target's proposed, desired and observed replicas and its "
+    "metrics");
+PLOT(circuit, "Plot a circuit's state and its metrics");

@@ -577,14 +577,15 @@ static const struct option top_table[] = { CLIENT_OPTIONS, { 0 } };
 const struct command command_top = {
 	.name = "top",
 	.arguments = "",
-	.summary = "shows live how all stands, and lets operators act",
+	.summary = "Show a live view of targets and circuits",
 	.about =
-	    "What needs a person comes first: ! is open or stuck, ? can wait, = is "
-	    "held by an operator. Of targets there are the replicas that are there, "
-	    "wanted and allowed, and the last change; of circuits the state that "
-	    "callers meet, and how many calls fail. Enter explains a line, f forces "
-	    "a circuit or sets a target, r releases it, / finds, Escape ends a "
-	    "question, q all. Times are UTC.",
+	    "Objects that need attention are listed first: ! marks an open "
+	    "circuit or a stuck target, ? a warning and = an operator "
+	    "override. Targets show their observed, desired and maximum "
+	    "replicas and their last change. Circuits show their effective "
+	    "state and error rate. Keys: Enter explains the selected object, "
+	    "f sets an override, r removes it, / filters, Escape cancels a "
+	    "prompt and q quits. Times are in UTC.",
 	.options = top_table,
 	.options_size = sizeof(struct top_options),
 	.run = run_top,
