@@ -1,16 +1,21 @@
 bin_PROGRAMS += regent
 regent_LDADD = $(CLI_LIBS)
 regent_SOURCES = \
+	src/cli/admin/agents.c \
 	src/cli/admin/apply.c \
 	src/cli/admin/apply_diff.c \
+	src/cli/admin/audit.c \
 	src/cli/admin/backup.c \
 	src/cli/admin/bundle_diff.c \
-	src/cli/admin/cluster.c \
+	src/cli/admin/bundles.c \
+	src/cli/admin/circuits.c \
+	src/cli/admin/cluster_members.c \
+	src/cli/admin/cluster_status.c \
 	src/cli/admin/confirm.c \
 	src/cli/admin/confirm.h \
 	src/cli/admin/context.c \
 	src/cli/admin/data.c \
-	src/cli/admin/events.c \
+	src/cli/admin/decisions.c \
 	src/cli/admin/explain.c \
 	src/cli/admin/explain.h \
 	src/cli/admin/history.c \
@@ -18,16 +23,21 @@ regent_SOURCES = \
 	src/cli/admin/manifests.h \
 	src/cli/admin/multi_cluster.c \
 	src/cli/admin/multi_cluster.h \
-	src/cli/admin/operate.c \
-	src/cli/admin/operate.h \
 	src/cli/admin/pki.c \
+	src/cli/admin/regions.c \
+	src/cli/admin/resource.c \
+	src/cli/admin/resource.h \
+	src/cli/admin/roles.c \
 	src/cli/admin/rollout.c \
+	src/cli/admin/signing_keys.c \
 	src/cli/admin/status.c \
-	src/cli/admin/token.c \
+	src/cli/admin/targets.c \
+	src/cli/admin/join_token.c \
+	src/cli/admin/watch.c \
 	src/cli/backtest/fail_if.c \
 	src/cli/backtest/replay.c \
 	src/cli/backtest/replay_exact.c \
-	src/cli/backtest/replay_exact.h \
+	src/cli/backtest/replay.h \
 	src/cli/backtest/report.c \
 	src/cli/backtest/simulate.c \
 	src/cli/client/client.c \
@@ -38,14 +48,20 @@ regent_SOURCES = \
 	src/cli/client/context_file.h \
 	src/cli/client/key_match.c \
 	src/cli/client/key_match.h \
+	src/cli/client/output.c \
 	src/cli/command.def \
 	src/cli/core/chart.c \
 	src/cli/core/chart.h \
+	src/cli/core/cluster_summary.c \
+	src/cli/core/cluster_summary.h \
 	src/cli/core/command.c \
 	src/cli/core/command.h \
 	src/cli/core/escape.c \
+	src/cli/core/escape.h \
 	src/cli/core/example.def \
 	src/cli/core/exit.def \
+	src/cli/core/input_file.c \
+	src/cli/core/input_file.h \
 	src/cli/core/markup.c \
 	src/cli/core/markup.h \
 	src/cli/core/options.c \
@@ -64,6 +80,8 @@ regent_SOURCES = \
 	src/cli/rego/build.c \
 	src/cli/rego/capabilities.c \
 	src/cli/rego/check.c \
+	src/cli/rego/decision_log_config.c \
+	src/cli/rego/decision_log_config.h \
 	src/cli/rego/deps.c \
 	src/cli/rego/eval.c \
 	src/cli/rego/exec.c \
@@ -80,8 +98,6 @@ regent_SOURCES = \
 	src/cli/rego/lsp.c \
 	src/cli/rego/opa_config.c \
 	src/cli/rego/opa_config.h \
-	src/cli/rego/decision_log_config.c \
-	src/cli/rego/decision_log_config.h \
 	src/cli/rego/oracle.c \
 	src/cli/rego/parse.c \
 	src/cli/rego/refactor.c \
@@ -94,7 +110,7 @@ regent_SOURCES = \
 	src/cli/rego/test.c \
 	src/cli/rego/test_report.c \
 	src/cli/rego/test_run.c \
-	src/cli/rego/testing.h \
+	src/cli/rego/test.h \
 	src/cli/tui/plot.c \
 	src/cli/tui/top.c \
 	src/cli/tui/top_render.c \

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "base/text_diff.h"
-#include "cli/backtest/replay_exact.h"
+#include "cli/backtest/replay.h"
 #include "api/row/row.h"
 
 struct diff_options {

@@ -8,7 +8,7 @@
 #include "cli/admin/multi_cluster.h"
 
 #include "cli/client/client.h"
-#include "cli/admin/operate.h"
+#include "cli/admin/resource.h"
 
 /* Commands that are not here ask one cluster, and say so. */
 static const struct {
@@ -172,7 +172,7 @@ static enum exit_code
 clusters_choose(struct span *span)
 {
 	const char *region;
-	enum exit_code code = operate_region(span->call, &region);
+	enum exit_code code = resource_region(span->call, &region);
 	bool found = false;
 
 	if (code != EXIT_OK)

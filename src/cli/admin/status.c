@@ -4,8 +4,8 @@
 #include <inttypes.h>
 
 #include "cli/admin/explain.h"
-#include "cli/admin/operate.h"
-#include "cli/tui/top_render.h"
+#include "cli/admin/resource.h"
+#include "cli/core/cluster_summary.h"
 
 struct status_options {
 	struct client_options client;
@@ -206,13 +206,13 @@ run_status(const struct call *call)
 	add_held(&said, &rest);
 	add_rest(&said, &rest);
 	add_verdict(&board, n, said.active.len != 0, &out);
-	screen_write_there(now, &out);
+	cluster_summary_write(now, &out);
 	buf_add_byte(&out, '\n');
 	buf_add_str(&out, buf_str(&rest));
 	command_print(&out);
 	buf_fini(&rest);
 	buf_fini(&out);
-	operate_tell_no_leader(&options->client, said.leader);
+	resource_warn_no_leader(&options->client, said.leader);
 	return code;
 }
 

@@ -9,7 +9,7 @@
 #include <ctype.h>
 #include <math.h>
 
-#include "cli/backtest/replay_exact.h"
+#include "cli/backtest/replay.h"
 
 /* What may be named. */
 struct figures {

@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <unistd.h>
 
-#include "cli/backtest/replay_exact.h"
+#include "cli/backtest/replay.h"
 
 enum {
 	ASIDE_TARGETS_MAX = 10, /* of more targets minutes will do */

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "cli/backtest/replay_exact.h"
+#include "cli/backtest/replay.h"
 #include "api/row/row.h"
 
 enum {

@@ -4,7 +4,7 @@
 
 #include "cli/core/chart.h"
 #include "cli/core/markup.h"
-#include "cli/backtest/replay_exact.h"
+#include "cli/backtest/replay.h"
 
 enum {
 	TOLD_MAX = 30, /* targets, for people */

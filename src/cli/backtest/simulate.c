@@ -7,7 +7,7 @@
 #include "cli/client/client.h"
 #include "cli/core/markup.h"
 #include "cli/rego/loader.h"
-#include "cli/backtest/replay_exact.h"
+#include "cli/backtest/replay.h"
 #include "decision/sim/sim.h"
 #include "storage/state/state.h"
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "cli/core/command.h"
+#include "cli/core/escape.h"
 #include "cli/client/context_file.h"
 #include "api/wire/wire.h"
 
@@ -146,5 +147,6 @@ void show_value(const struct client_options *options, struct value value);
 void show_time(struct value value, struct buf *out);
 /* The same text, in the arena. */
 const char *show_time_kept(struct arena *arena, int64_t ns);
-/* A value as text for people: strings bare, the rest as JSON. */
-void show_text(struct value value, struct buf *out);
+/* Notes on standard error that a list was cut off after `n_rows` rows. Prints
+ * nothing with --json. */
+void show_truncated(const struct client_options *options, int n_rows);

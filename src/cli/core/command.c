@@ -6,13 +6,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-const struct command *const commands[] = {
-#define X(name) &command_##name,
-#include "cli/command.def"
-#undef X
-	NULL,
-};
-
 const char *
 exit_text(enum exit_code code)
 {
@@ -24,40 +17,6 @@ exit_text(enum exit_code code)
 #undef X
 	}
 	return "";
-}
-
-/* How many of the words the name is, or 0. */
-static size_t
-matches(const char *name, const char *const *words, size_t n)
-{
-	size_t used = 0;
-
-	while (used < n) {
-		size_t len = strcspn(name, " ");
-
-		if (strlen(words[used]) != len ||
-		    strncmp(words[used], name, len) != 0)
-			return 0;
-		used++;
-		if (name[len] == '\0')
-			return used;
-		name += len + 1;
-	}
-	return 0;
-}
-
-const struct command *
-command_find(const char *const *words, size_t n, size_t *ret_used)
-{
-	for (size_t i = 0; commands[i] != NULL; i++) {
-		size_t used = matches(commands[i]->name, words, n);
-
-		if (used > 0) {
-			*ret_used = used;
-			return commands[i];
-		}
-	}
-	return NULL;
 }
 
 enum exit_code
@@ -76,35 +35,6 @@ command_usage(const struct command *command, const char *fmt, ...)
 	command_complain(&text);
 	buf_fini(&text);
 	return EXIT_USAGE;
-}
-
-/* The first word of a command that `word` may have missed by a letter or two. */
-static struct str
-nearest(const char *word)
-{
-	struct str found = { 0 };
-	unsigned best = 3;
-
-	for (size_t i = 0; commands[i] != NULL; i++) {
-		struct str name = str_from(commands[i]->name,
-		    strcspn(commands[i]->name, " "));
-		unsigned distance = str_distance(name, str_from_c(word));
-
-		if (distance < best && distance < name.len)
-			best = distance, found = name;
-	}
-	return found;
-}
-
-enum exit_code
-command_unknown(const struct command *asker, const char *word)
-{
-	struct str meant = nearest(word);
-
-	return meant.len == 0 ?
-	    command_usage(asker, "unknown command %s", word) :
-	    command_usage(asker, "unknown command %s: did you mean " STR_FMT
-		"?", word, STR_ARG(meant));
 }
 
 void

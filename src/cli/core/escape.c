@@ -1,5 +1,5 @@
 /* Values as people read them, wherever they come from. */
-#include "cli/client/client.h"
+#include "cli/core/escape.h"
 
 /* Notes, reasons and what hooks print come from anywhere: nothing in them may
  * command a terminal. */

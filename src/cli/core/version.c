@@ -1,10 +1,10 @@
 /* regent version: of the program, and of what it stores and sends. */
-#include "cli/rego/loader.h"
+#include "cli/core/command.h"
 #include "regent/version.h"
 
 static const struct option version_table[] = {
-	POLICY_REFUSED("check", 'c', "not supported: regent does not check for "
-	    "updates"),
+	{ "check", 'c', OPTION_REFUSED, 0, NULL,
+	    "not supported: regent does not check for updates", NULL },
 	{ 0 },
 };
 

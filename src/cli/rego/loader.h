@@ -2,6 +2,7 @@
 #pragma once
 
 #include "cli/core/command.h"
+#include "cli/core/input_file.h"
 #include "cli/rego/signing.h"
 #include "rego/rego.h"
 #include "rego/tool.h"
@@ -142,10 +143,6 @@ MUST_CHECK enum err policy_check_bundle(struct arena *arena, const char *before,
  * read. */
 void policy_tell_errors(const struct rego_errors *errors, bool bundle,
     struct buf *out);
-
-/* A file's text, or standard input's for "-"; borrowed by the arena. */
-MUST_CHECK enum err policy_text(struct arena *arena, const char *path,
-    struct str *ret, struct diag *diag);
 
 /* Has a file that was opened for writing hold `text`, and closes it. It stays the same
  * file to its owner and links. The room is reserved first: on a full disk the old text

@@ -1,7 +1,7 @@
 /* regent test: runs the tests of policies. */
 #include <stdlib.h>
 
-#include "cli/rego/testing.h"
+#include "cli/rego/test.h"
 #include "cli/rego/file_watch.h"
 #include "decision/sim/sim.h"
 

@@ -2,7 +2,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#include "cli/rego/testing.h"
+#include "cli/rego/test.h"
 
 static const char *const outcome_names[] = { [TEST_PASS] = "PASS",
 	[TEST_FAIL] = "FAIL", [TEST_SKIP] = "SKIPPED",

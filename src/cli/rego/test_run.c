@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/rego/testing.h"
+#include "cli/rego/test.h"
 
 enum {
 	TEST_PARALLEL_MAX = 256,

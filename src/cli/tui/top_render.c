@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 
+#include "cli/core/cluster_summary.h"
+
 enum {
 	KEY_MIN = 16, /* columns */
 	KEY_MAX = 40,
@@ -13,11 +15,6 @@ enum {
 };
 
 #define NOW(FIELD) \
-	FIELD(leader, U64, OPTIONAL, "its id; 0 = there is none") \
-	FIELD(members, U64, OPTIONAL, "how many") \
-	FIELD(away, U64, OPTIONAL, "of these") \
-	FIELD(agents, U64, OPTIONAL, "how many") \
-	FIELD(reporting, U64, OPTIONAL, "of these") \
 	FIELD(needs, LIST, OPTIONAL, "what somebody should look at") \
 	FIELD(more, U64, OPTIONAL, "that are not in the list")
 WIRE_STRUCT(now, NOW)
@@ -227,23 +224,6 @@ screen_write_head(size_t width, struct buf *out)
 }
 
 void
-screen_write_there(struct value answer, struct buf *out)
-{
-	struct now now;
-
-	now_read(answer, &now);
-	if (now.leader == 0)
-		buf_add_c(out, "no controller leads");
-	else
-		buf_printf(out, "controller %" PRIu64 " leads", now.leader);
-	buf_printf(out,
-	    ", %" PRIu64 " of %" PRIu64 " there; %" PRIu64 " of %" PRIu64
-	    " agents report",
-	    now.members - MIN(now.away, now.members), now.members,
-	    now.reporting, now.agents);
-}
-
-void
 screen_write_status(struct value answer, struct buf *out)
 {
 	struct now now;
@@ -258,6 +238,6 @@ screen_write_status(struct value answer, struct buf *out)
 		need_read(now.needs.items[i], &need);
 		needs += need.level < 2;
 	}
-	screen_write_there(answer, out);
+	cluster_summary_write(answer, out);
 	buf_printf(out, "; %" PRIu64 " to look at", needs);
 }

@@ -27,8 +27,6 @@ WIRE_STRUCT(screen_object, SCREEN_OBJECT)
 
 /* 14:05, in UTC as times are everywhere. */
 void screen_write_clock(int64_t time_s, struct buf *out);
-/* Who is there: of the answer to "board now"; */
-void screen_write_there(struct value now, struct buf *out);
 /* and how much is to look at. */
 void screen_write_status(struct value now, struct buf *out);
 /* What the columns of an object's line are called. */

@@ -33,5 +33,5 @@ tests_unit_cli_core_test_options_SOURCES = tests/unit/cli/core/test_options.c \
 	src/cli/core/options.c
 tests_unit_cli_core_test_options_LDADD = $(CLI_LIBS) $(TEST_LIBS)
 tests_unit_cli_tui_test_top_render_SOURCES = tests/unit/cli/tui/test_top_render.c \
-	src/cli/tui/top_render.c
+	src/cli/tui/top_render.c src/cli/core/cluster_summary.c
 tests_unit_cli_tui_test_top_render_LDADD = $(CLI_LIBS) $(TEST_LIBS)

@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "cli/backtest/replay_exact.h"
+#include "cli/backtest/replay.h"
 
 #define KEY "eu/shop/deployment/web"
 #define CIRCUIT "eu/shop/circuit/pay"

@@ -1,0 +1,167 @@
+/* regent audit list: prints the audit log. Derives a field-by-field diff for each
+ * put from the previous put of the same object. */
+#include "api/row/row.h"
+#include "cli/admin/manifests.h"
+#include "cli/client/client.h"
+
+struct audit_options {
+	struct client_options client;
+	uint64_t limit;
+};
+
+#define AT(field) offsetof(struct audit_options, field)
+#define OPTION_LIMIT \
+	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \
+	    "Show at most N rows (default 100)", NULL }
+
+enum { DEFAULT_LIMIT = 100 }; /* rows shown without --limit */
+
+static const struct option audit_table[] = { CLIENT_OPTIONS, OPTION_LIMIT,
+	CLIENT_OPTION_STALE, { 0 } };
+
+/* What was there before a change may have been put long before the first row that is
+ * shown. */
+enum { AUDIT_BEFORE = 1000 /* rows that are read beyond those */ };
+
+#define PUT(FIELD) FIELD(spec, ANY, OPTIONAL, "absent where it is long")
+WIRE_STRUCT(put, PUT)
+
+/* The row of a put, with what that changed in the object, if that is known. */
+static struct value
+with_changes(const struct call *call, struct value row, struct value was,
+    struct value is)
+{
+	const struct audit_options *options = call->options;
+	struct object_change change = { .was = was, .is = is };
+	struct buf text = { 0 };
+
+	if (!value_defined(was) || !value_defined(is))
+		return row;
+	change_find_fields(&change, call->arena);
+	if (options->client.json)
+		return value_object_with(call->arena, row,
+		    value_string_c("changes"),
+		    change_fields_value(&change, call->arena));
+	for (size_t i = 0; i < change.fields.n; i++) {
+		buf_add_c(&text, i == 0 ? "" : ", ");
+		change_write_field(&change, i, &text);
+	}
+	row = value_object_with(call->arena, row, value_string_c("asked"),
+	    value_string_c(change.fields.n == 0 ? "as it was" :
+	    arena_strdup(call->arena, buf_cstr(&text))));
+	buf_fini(&text);
+	return row;
+}
+
+#define HELD(FIELD) \
+	FIELD(for_ns, U64, OPTIONAL, "absent where it is for good") \
+	FIELD(replicas, ANY, OPTIONAL, "of a target") \
+	FIELD(state, ANY, OPTIONAL, "of a circuit")
+WIRE_STRUCT(held, HELD)
+
+/* The row of a hold, with what people say for it: "6 for 2h 30m". */
+static struct value
+with_hold(const struct call *call, struct value row, struct value asked)
+{
+	static const struct {
+		uint64_t ns;
+		char name;
+	} units[] = { { 3600 * NS_PER_S, 'h' }, { 60 * NS_PER_S, 'm' },
+		{ NS_PER_S, 's' } };
+	const struct audit_options *options = call->options;
+	struct buf text = { 0 };
+	struct held held;
+
+	held_read(asked, &held);
+	if (options->client.json)
+		return row;
+	if (value_defined(held.replicas))
+		show_text(held.replicas, &text);
+	else if (value_defined(held.state))
+		show_text(held.state, &text);
+	if (held.for_ns != 0)
+		buf_add_c(&text, text.len == 0 ? "for" : " for");
+	for (size_t i = 0; i < ARRAY_LEN(units); i++) {
+		if (held.for_ns >= units[i].ns)
+			buf_printf(&text, " %llu%c", (unsigned long long)
+			    (held.for_ns / units[i].ns), units[i].name);
+		held.for_ns %= units[i].ns;
+	}
+	row = value_object_with(call->arena, row, value_string_c("asked"),
+	    value_string_c(text.len == 0 ? "-" :
+	    arena_strdup(call->arena, buf_cstr(&text))));
+	buf_fini(&text);
+	return row;
+}
+
+/* From the oldest row on: each put replaces the spec of the one before. */
+static struct value
+find_changes(const struct call *call, struct value rows)
+{
+	struct value *items = arena_array(call->arena, rows.len, sizeof(*items));
+	struct map specs = { 0 }; /* by key of the object: struct put */
+
+	for (uint32_t i = rows.len; i-- > 0;) {
+		struct put *put = arena_zalloc(call->arena, sizeof(*put));
+		const struct put *was;
+		struct row_audit row;
+
+		items[i] = rows.items[i];
+		row_audit_read(items[i], &row);
+		if (str_eq_c(row.command, "pin_target") ||
+		    str_eq_c(row.command, "force_circuit"))
+			items[i] = with_hold(call, items[i], row.asked);
+		if (str_eq_c(row.command, "restore")) {
+			map_fini(&specs);
+			specs = (struct map){ 0 };
+		} else if (str_starts_with(row.command, STR("delete_"))) {
+			IGNORE_RESULT(map_delete(&specs, row.key));
+		} else if (str_starts_with(row.command, STR("put_"))) {
+			put_read(row.asked, put);
+			was = map_put(&specs, row.key, put);
+			items[i] = with_changes(call, items[i], was == NULL ?
+			    VALUE_UNDEF : was->spec, put->spec);
+		}
+	}
+	map_fini(&specs);
+	return value_array(items, rows.len);
+}
+
+static enum exit_code
+run_audit_list(const struct call *call)
+{
+	static const struct show_column columns[] = {
+		{ "NUMBER", "number", false },
+		{ "TIME", "time", true },
+		{ "BY", "by", false },
+		{ "COMMAND", "command", false },
+		{ "OF", "key", false },
+		{ "ASKED", "asked", false },
+		{ "NOTE", "note", false },
+		{ "TEXT", "text", false },
+		{ NULL, NULL, false },
+	};
+	const struct audit_options *options = call->options;
+	uint64_t limit = options->limit == 0 ? DEFAULT_LIMIT : options->limit;
+	struct client_rows rows;
+	enum exit_code code = client_list(&options->client, call->arena,
+	    "audit list", value_object_from(NULL, 0), MIN(limit, (uint64_t)UINT32_MAX) +
+	    AUDIT_BEFORE, &rows);
+
+	if (code != EXIT_OK)
+		return code;
+	show_rows(&options->client, value_array(find_changes(call, rows.all).items,
+	    MIN(limit, (uint64_t)rows.all.len)), columns);
+	if (rows.all.len > limit && options->limit == 0)
+		show_truncated(&options->client, DEFAULT_LIMIT);
+	return EXIT_OK;
+}
+
+const struct command command_audit_list = {
+	.name = "audit list",
+	.arguments = "",
+	.summary = "List audit log entries, newest first",
+	.options = audit_table,
+	.options_size = sizeof(struct audit_options),
+	.run = run_audit_list,
+};

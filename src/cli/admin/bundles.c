@@ -1,0 +1,220 @@
+/* regent bundle: push, list, activate, roll back and delete policy bundle
+ * versions, and configure a bundle source for polling. */
+#include "cli/admin/resource.h"
+#include "opa/bundle/bundle.h"
+
+#define OPTION_VERSION \
+	{ "version", 'v', OPTION_ORDINAL, AT(version), "N", \
+	    "Select this bundle version", NULL }
+
+static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+	{ "no-activate", 0, OPTION_FLAG, AT(no_activate), NULL,
+	    "Store the bundle as a new version without activating it", NULL },
+	OPTION_NEW_REGION(AT(new_region)),
+	CAREFUL_OPTIONS(struct resource_options, careful),
+	SIGNING_ALG(struct resource_options, signing),
+	SIGNING_VERIFY_OPTIONS(struct resource_options, signing), { 0 } };
+
+static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_NEW_REGION(AT(new_region)),
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+	{ "every", 'e', OPTION_DURATION, AT(every_ns), "TIME",
+	    "Poll at this interval, such as 30s, 5m or 1h (default 1m)", NULL },
+	{ "stop", 0, OPTION_FLAG, AT(stop), NULL,
+	    "Stop polling and keep the active version", NULL }, { 0 } };
+
+static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
+	{ 0 } };
+
+static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
+	CAREFUL_OPTIONS(struct resource_options, careful), { 0 } };
+
+static const struct option one_version_table[] = { CLIENT_OPTIONS,
+	OPTION_REGION, OPTION_VERSION, CLIENT_OPTION_STALE, { 0 } };
+
+enum { PUSH_TIMEOUT_S = 60 }; /* of which its tests may have a third */
+
+/* The bundle's archive: the very bytes that the key was found to have signed. */
+static MUST_CHECK enum err
+read_pushed(const struct call *call, const char *path, struct buf *out,
+    struct diag *diag)
+{
+	const struct resource_options *options = call->options;
+	struct bundle_how how = { 0 };
+	enum err e;
+
+	e = signing_verifier(call->arena, &options->signing, &how.verifier,
+	    diag);
+	if (e == OK && how.verifier == NULL &&
+	    (options->signing.alg != NULL || options->signing.scope != NULL ||
+	    options->signing.verification_key_id != NULL ||
+	    options->signing.exclude.n > 0))
+		return err_set(diag, ERR_INVAL, "--verification-key is "
+		    "missing: without it no signature is looked at");
+	how.unverified = how.verifier == NULL;
+	return e == OK ? bundle_pack_path(path, &how, out, diag) : e;
+}
+
+static enum exit_code
+run_bundle_push(const struct call *call)
+{
+	const struct resource_options *options = call->options;
+	struct client_options client = options->client;
+	const char *path = call->args[0];
+	struct buf archive = { 0 };
+	struct diag diag = { 0 };
+	enum exit_code code = EXIT_OK;
+
+	if (options->region == NULL)
+		return command_usage(call->command, "--region is missing");
+	if (client.timeout_ns == 0)
+		client.timeout_ns = PUSH_TIMEOUT_S * NS_PER_S;
+	if (read_pushed(call, path, &archive, &diag) != OK) {
+		buf_fini(&archive);
+		return client_complain_diag(EXIT_REFUSED, &diag);
+	}
+	if (!options->no_activate)
+		code = careful_names(&options->careful, &client, call->arena,
+		    options->region, buf_str(&archive));
+	if (code == EXIT_OK)
+		code = careful_call(&options->careful, &client, call->arena,
+		    "bundle push",
+		    resource_args(call,
+			(struct wire_field[]){
+			    { "activate", value_bool(!options->no_activate) },
+			    { "from", value_string_c(path) },
+			    { NULL, VALUE_UNDEF } }),
+		    buf_str(&archive));
+	buf_fini(&archive);
+	return code;
+}
+
+/* Without a URL it says what is pulled. */
+static enum exit_code
+run_bundle_pull(const struct call *call)
+{
+	static const struct show_column columns[] = {
+		{ "REGION", "region", false },
+		{ "URL", "pull.url", false },
+		{ "REVISION", "revision", false },
+		{ "SHA256", "sha256", false },
+		{ "BY", "pull.by", false },
+		{ "TIME", "pull.time", true },
+		{ "ERROR", "error.text", false },
+		{ "NOTE", "pull.note", false },
+		{ NULL, NULL, false },
+	};
+	const struct resource_options *options = call->options;
+
+	if (call->n_args == 0 && !options->stop)
+		return resource_list(call, "bundle pull list", columns);
+	if (options->region == NULL)
+		return command_usage(call->command, "--region is missing");
+	if (call->n_args != 0 && options->stop)
+		return command_usage(call->command, "--stop takes no URL");
+	if (options->stop)
+		return resource_call_and_print(call, "bundle pull stop", NO_FIELDS);
+	return resource_call_and_print(call, "bundle pull", (struct wire_field[]){
+	    { "url", value_string_c(call->args[0]) },
+	    { "every_ns", value_int(options->every_ns) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static enum exit_code
+run_bundle_list(const struct call *call)
+{
+	static const struct show_column columns[] = {
+		{ "REGION", "region", false },
+		{ "VERSION", "version", false },
+		{ "ACTIVE", "active", false },
+		{ "REVISION", "activation", false },
+		{ "SHA256", "sha256", false },
+		{ "SIZE", "size", false },
+		{ "BY", "by", false },
+		{ "TIME", "time", true },
+		{ "NOTE", "note", false },
+		{ NULL, NULL, false },
+	};
+
+	return resource_list(call, "bundle list", columns);
+}
+
+static enum exit_code
+run_bundle_of_region(const struct call *call, const char *cmd)
+{
+	const struct resource_options *options = call->options;
+
+	if (options->region == NULL)
+		return command_usage(call->command, "--region is missing");
+	return resource_call_and_print(call, cmd, NO_FIELDS);
+}
+
+static enum exit_code
+run_bundle_show(const struct call *call)
+{
+	return run_bundle_of_region(call, "bundle show");
+}
+
+static enum exit_code
+run_bundle_activate(const struct call *call)
+{
+	const struct resource_options *options = call->options;
+
+	if (options->region == NULL)
+		return command_usage(call->command, "--region is missing");
+	if (options->version == 0)
+		return command_usage(call->command, "--version is missing");
+	return careful_call(&options->careful, &options->client, call->arena,
+	    "bundle activate", resource_args(call, NO_FIELDS), STR(""));
+}
+
+static enum exit_code
+run_bundle_rollback(const struct call *call)
+{
+	return run_bundle_of_region(call, "bundle rollback");
+}
+
+static enum exit_code
+run_bundle_delete(const struct call *call)
+{
+	return run_bundle_of_region(call, "bundle delete");
+}
+
+RESOURCE_COMMAND_ABOUT(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,
+    "Validate, store and activate a bundle", push_table,
+    CAREFUL_ABOUT
+    "\n\nThe controller also runs the bundle's tests, so the default timeout "
+    "is 1m.");
+const struct command command_bundle_pull = {
+	.name = "bundle pull",
+	.arguments = "[URL]",
+	.args_max = 1,
+	.summary = "Poll a URL for a region's bundle",
+	.about = "The leader polls the URL, then validates, stores and "
+	    "activates each new bundle as bundle push does. If a bundle "
+	    "cannot be fetched or is rejected, the active version is kept. "
+	    "Without a URL, the command lists the configured sources and "
+	    "their last errors. A version that an operator pushes, activates "
+	    "or rolls back to stays active until the URL serves a new "
+	    "bundle. Bearer tokens for the server come from the controller's "
+	    "pull-tokens setting.",
+	.options = pull_table,
+	.defaults = &resource_defaults,
+	.options_size = sizeof(struct resource_options),
+	.run = run_bundle_pull,
+};
+
+RESOURCE_COMMAND(bundle_list, "bundle list", "", 0, "List bundle versions", resource_list_table);
+RESOURCE_COMMAND(bundle_show, "bundle show", "", 0,
+    "Show the active bundle version, or the one given by --version",
+    one_version_table);
+RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0, "Activate a stored bundle "
+    "version",
+    activate_table, CAREFUL_ABOUT);
+RESOURCE_COMMAND(bundle_rollback, "bundle rollback", "", 0,
+    "Roll back to the previously active bundle version", version_table);
+RESOURCE_COMMAND(bundle_delete, "bundle delete", "", 0,
+    "Delete one bundle version, or all versions of a region", version_table);

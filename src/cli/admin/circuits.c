@@ -1,0 +1,74 @@
+/* regent circuit: create, list, show and delete circuit breakers, and set or
+ * remove their overrides. */
+#include "cli/admin/resource.h"
+
+static enum exit_code
+run_circuit_put(const struct call *call)
+{
+	return resource_put(call, "circuit put");
+}
+
+static enum exit_code
+run_circuit_list(const struct call *call)
+{
+	static const struct show_column columns[] = {
+		{ "CIRCUIT", "key", false },
+		{ "STATE", "state", false },
+		{ "SHARE%", "share", false },
+		{ "MACHINE", "machine", false },
+		{ "MODE", "mode", false },
+		{ "SINCE", "since", true },
+		{ "OPENS", "opens", false },
+		{ "REVISION", "revision", false },
+		/* The reason may be an old one: `explain` says why now. */
+		{ "DECIDED", "decided.time", true },
+		{ "REASON", "reason", false },
+		{ NULL, NULL, false },
+	};
+
+	return resource_list(call, "circuit list", columns);
+}
+
+static enum exit_code
+run_circuit_show(const struct call *call)
+{
+	return resource_call_for_key(call, "circuit show");
+}
+
+static enum exit_code
+run_circuit_delete(const struct call *call)
+{
+	return resource_call_for_key(call, "circuit delete");
+}
+
+static enum exit_code
+run_circuit_force(const struct call *call)
+{
+	return resource_call_and_print(call, "circuit force", (struct wire_field[]){
+	    { "key", value_string_c(call->args[0]) },
+	    { "state", value_string_c(call->args[1]) },
+	    { "for_ns", resource_override_duration(call) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static enum exit_code
+run_circuit_release(const struct call *call)
+{
+	return resource_call_for_key(call, "circuit release");
+}
+
+#define run_explain_circuit resource_explain
+
+RESOURCE_COMMAND(circuit_put, "circuit put", "KEY FILE", 2,
+    "Create or replace a circuit (REGION/NAMESPACE/circuit/NAME) from YAML or JSON",
+    resource_put_table);
+RESOURCE_COMMAND(circuit_list, "circuit list", "", 0, "List circuits", resource_list_table);
+RESOURCE_COMMAND(circuit_show, "circuit show", "KEY", 1, "Show a circuit", resource_read_table);
+RESOURCE_COMMAND(circuit_delete, "circuit delete", "KEY", 1, "Delete a circuit",
+    resource_change_table);
+RESOURCE_COMMAND(circuit_force, "circuit force", "KEY open|closed", 2,
+    "Override a circuit to be open or closed", resource_override_table);
+RESOURCE_COMMAND(circuit_release, "circuit release", "KEY", 1,
+    "Remove a circuit's override", resource_change_table);
+RESOURCE_COMMAND(explain_circuit, "explain circuit", "KEY", 1,
+    "Explain why a circuit is open or closed", resource_read_table);

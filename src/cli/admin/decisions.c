@@ -1,0 +1,173 @@
+/* regent decisions: lists recent scaling and circuit decisions, and optionally
+ * streams new ones. */
+#include "cli/admin/explain.h"
+#include "cli/client/client.h"
+#include "cli/client/key_match.h"
+
+struct decisions_options {
+	struct client_options client;
+	const char *region, *target;
+	uint64_t limit;
+	bool follow;
+};
+
+#define AT(field) offsetof(struct decisions_options, field)
+#define OPTION_REGION \
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
+	    "Select this region; * is the default for regions without their " \
+	    "own bundle", NULL }
+
+#define OPTION_LIMIT \
+	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \
+	    "Show at most N rows (default 100)", NULL }
+
+enum { DEFAULT_LIMIT = 100 }; /* rows shown without --limit */
+
+static const struct option decisions_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
+	    "Select only this target or circuit", NULL },
+	OPTION_LIMIT,
+	{ "follow", 'f', OPTION_FLAG, AT(follow), NULL,
+	    "Stream new decisions as they are made", NULL },
+	CLIENT_OPTION_STALE, { 0 } };
+
+static struct value
+arguments(const struct call *call)
+{
+	const struct decisions_options *options = call->options;
+
+	return wire_object(call->arena, (struct wire_field[]){
+	    { "region", wire_text_c(options->region) },
+	    { "target", wire_text_c(options->target) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+/* The newest rows, as many as are asked for. Where nobody said how many, a word
+ * tells that there are others. */
+static enum exit_code
+read_newest(const struct call *call, const char *cmd, struct value *ret)
+{
+	const struct decisions_options *options = call->options;
+	struct client_rows rows;
+	enum exit_code code = client_list(&options->client, call->arena, cmd,
+	    arguments(call), options->limit == 0 ? DEFAULT_LIMIT : options->limit,
+	    &rows);
+
+	if (code != EXIT_OK)
+		return code;
+	*ret = rows.all;
+	if (rows.more && options->limit == 0)
+		show_truncated(&options->client, DEFAULT_LIMIT);
+	return EXIT_OK;
+}
+
+static void
+show_decisions(const struct client_options *options, struct value rows,
+    bool newest_first)
+{
+	struct buf out = { 0 };
+	uint32_t i;
+
+	for (i = 0; i < rows.len; i++) {
+		struct value row =
+		    rows.items[newest_first ? rows.len - 1 - i : i];
+
+		if (options->json) {
+			value_to_json(row, JSON_COMPACT, &out);
+			buf_add_byte(&out, '\n');
+		} else {
+			decision_line(row, &out);
+		}
+	}
+	command_print(&out);
+	buf_fini(&out);
+}
+
+static enum exit_code
+follow_decisions(const struct call *call)
+{
+	const struct decisions_options *options = call->options;
+	struct client_answer answer = { .more = false };
+	struct client *client;
+	bool first = true;
+	enum exit_code code = client_open(&options->client, call->arena,
+	    &client);
+
+	if (code != EXIT_OK)
+		return code;
+	code = client_ask(client, "decisions", value_merge(call->arena,
+	    arguments(call), wire_object(call->arena, (struct wire_field[]){
+	    { "limit", wire_u64(call->arena, options->limit == 0 ? DEFAULT_LIMIT :
+		options->limit) },
+	    { "follow", value_bool(true) },
+	    { NULL, VALUE_UNDEF } })), STR(""));
+	while (code == EXIT_OK && (first || answer.more)) {
+		struct arena *arena = arena_new();
+
+		client_use(client, arena);
+		code = client_answer(client, !first, &answer);
+		if (code == EXIT_OK)
+			show_decisions(&options->client, answer.result, first);
+		first = false;
+		arena_free(arena);
+	}
+	client_close(client);
+	return code;
+}
+
+static enum exit_code run_decisions(const struct call *call);
+
+/* The same, of the one target or circuit whose key ends so. */
+static enum exit_code
+decisions_of_end(const struct call *call)
+{
+	static const char *const lists[] = { "target list", "circuit list" };
+	struct decisions_options options = *(const struct decisions_options *)
+					      call->options;
+	const char *end = options.target;
+	struct call whole = *call;
+	enum exit_code code = EXIT_OK;
+
+	for (size_t i = 0;
+	     i < ARRAY_LEN(lists) && code == EXIT_OK && options.target == end;
+	     i++)
+		code = keys_whole(&options.client, call->arena, end, lists[i],
+		    &options.target);
+	whole.options = &options;
+	if (code != EXIT_OK || options.target != end)
+		return code != EXIT_OK ? code : run_decisions(&whole);
+	code = client_complain(EXIT_NOTFOUND,
+	    "%s is no whole key, such as "
+	    "eu/shop/deployment/web",
+	    end);
+	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
+		keys_propose(&options.client, call->arena, end, lists[i]);
+	return code;
+}
+
+/* Oldest first, so that the newest stands at the end of the screen. */
+static enum exit_code
+run_decisions(const struct call *call)
+{
+	const struct decisions_options *options = call->options;
+	struct value rows;
+	enum exit_code code;
+
+	if (options->target != NULL && !keys_is_whole(options->target))
+		return decisions_of_end(call);
+	if (options->follow)
+		return follow_decisions(call);
+	code = read_newest(call, "decisions", &rows);
+	if (code == EXIT_OK)
+		show_decisions(&options->client, rows, true);
+	return code;
+}
+
+const struct command command_decisions = {
+	.name = "decisions",
+	.arguments = "",
+	.summary = "List recent decisions, newest last",
+	.options = decisions_table,
+	.options_size = sizeof(struct decisions_options),
+	.run = run_decisions,
+};

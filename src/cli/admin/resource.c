@@ -1,0 +1,222 @@
+/* Request building and output shared by the resource commands: common flags,
+ * key suffix resolution, paged lists and spec files. */
+#include "cli/admin/resource.h"
+#include "cli/admin/explain.h"
+#include "cli/client/key_match.h"
+#include "rego/tool.h"
+
+#define OPTION_FOR \
+	{ "for", 0, OPTION_DURATION, AT(override_ns), "TIME", \
+		"Expire the override after this duration, such as 30m or 1d " \
+		"(at most 30d)", \
+		NULL }, \
+	{ \
+		"until", 0, OPTION_UNTIL, AT(override_ns), "TIME", \
+		    "Expire the override at this time, such as 18:00 (UTC) or " \
+		    "2026-01-31T18:00:00+01:00", \
+		    NULL \
+	}
+
+const struct resource_options resource_defaults = { .override_ns = -1,
+	.if_revision = UINT64_MAX, .careful = { .change = UINT64_MAX },
+	.every_ns = 60 * NS_PER_S };
+
+const struct option resource_read_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE,
+	{ 0 } };
+
+const struct option resource_list_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_LIMIT, CLIENT_OPTION_STALE, { 0 } };
+
+const struct option resource_scoped_list_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
+	OPTION_LIMIT, CLIENT_OPTION_STALE, { 0 } };
+
+const struct option resource_change_table[] = { CLIENT_OPTIONS,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+
+const struct option resource_scoped_change_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+
+const struct option resource_put_table[] = { CLIENT_OPTIONS,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+	OPTION_NEW_REGION(AT(new_region)), { 0 } };
+
+const struct option resource_override_table[] = { CLIENT_OPTIONS, OPTION_FOR,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+
+struct value
+resource_args(const struct call *call, const struct wire_field more[])
+{
+	const struct resource_options *options = call->options;
+	struct wire_field fields[16] = {
+		{ "region", wire_text_c(options->region) },
+		{ "note", wire_text_c(options->note) },
+		{ "version", options->version == 0 ? VALUE_UNDEF :
+		    wire_u64(call->arena, options->version) },
+		{ "if_revision", options->if_revision == UINT64_MAX ?
+		    VALUE_UNDEF : wire_u64(call->arena,
+		    options->if_revision) },
+	};
+	size_t n = 4;
+
+	if (options->new_region)
+		fields[n++] = (struct wire_field){ "new_region",
+			value_bool(true) };
+	for (; more->name != NULL && n + 1 < ARRAY_LEN(fields); more++)
+		fields[n++] = *more;
+	fields[n] = (struct wire_field){ NULL, VALUE_UNDEF };
+	return wire_object(call->arena, fields);
+}
+
+/* Of a command about an object that is there. What it ends for good it must name. */
+static bool
+accepts_key_suffix(const struct command *command)
+{
+	return strncmp(command->arguments, "KEY", 3) == 0 &&
+	    strstr(command->name, " put") == NULL &&
+	    strstr(command->name, " delete") == NULL;
+}
+
+enum exit_code
+resource_call(const struct call *call, const char *cmd, const struct wire_field more[],
+    struct value *ret)
+{
+	const struct resource_options *options = call->options;
+	struct value args = resource_args(call, more);
+	enum exit_code code = EXIT_OK;
+	const char *key = call->n_args == 0 ? "" : call->args[0];
+
+	if (accepts_key_suffix(call->command)) {
+		code = keys_whole(&options->client, call->arena, call->args[0],
+		    keys_list(call->command), &key);
+		args = value_object_with(call->arena, args,
+		    value_string_c("key"), value_string_c(key));
+	}
+	if (code == EXIT_OK)
+		code = client_call(&options->client, call->arena, cmd, args,
+		    STR(""), ret);
+	/* What is refused of a whole key is not refused for that. */
+	if (strncmp(call->command->arguments, "KEY", 3) == 0 &&
+	    strstr(call->command->name, " put") == NULL &&
+	    (code == EXIT_NOTFOUND ||
+		(code == EXIT_REFUSED && !keys_is_whole(key))))
+		keys_propose(&options->client, call->arena, call->args[0],
+		    keys_list(call->command));
+	return code;
+}
+
+enum exit_code
+resource_call_and_print(const struct call *call, const char *cmd,
+    const struct wire_field more[])
+{
+	const struct resource_options *options = call->options;
+	struct value result;
+	enum exit_code code = resource_call(call, cmd, more, &result);
+
+	if (code == EXIT_OK)
+		show_value(&options->client, result);
+	return code;
+}
+
+enum exit_code
+resource_list(const struct call *call, const char *cmd,
+    const struct show_column columns[])
+{
+	const struct resource_options *options = call->options;
+	struct client_rows rows;
+	enum exit_code code = client_list(&options->client, call->arena, cmd,
+	    resource_args(call, NO_FIELDS), options->limit, &rows);
+
+	if (code == EXIT_OK)
+		show_rows(&options->client, rows.all, columns);
+	return code;
+}
+
+enum exit_code
+resource_call_for_key(const struct call *call, const char *cmd)
+{
+	return resource_call_and_print(call, cmd, (struct wire_field[]){
+	    { "key", value_string_c(call->args[0]) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+enum { SPEC_BYTES_MAX = 1 << 20 };
+
+enum exit_code
+resource_put(const struct call *call, const char *cmd)
+{
+	const char *file = call->args[1];
+	struct value spec = VALUE_UNDEF;
+	struct str text;
+	struct diag diag = { 0 };
+	enum exit_code code = client_read(call->arena, file, SPEC_BYTES_MAX,
+	    &text);
+	enum err e;
+
+	if (code != EXIT_OK)
+		return code;
+	e = yaml_to_value(call->arena, text, file, &spec, &diag);
+	if (e == OK && spec.tag != VALUE_OBJECT)
+		e = err_at(&diag, ERR_INVAL, strcmp(file, "-") == 0 ?
+		    "standard input" : file, 0, 0, value_defined(spec) &&
+		    spec.tag != VALUE_NULL ? "fields with values are needed, "
+		    "such as min: 1" : "there is nothing in it");
+	if (e != OK)
+		return client_complain_diag(EXIT_REFUSED, &diag);
+	return resource_call_and_print(call, cmd, (struct wire_field[]){
+	    { "key", value_string_c(call->args[0]) },
+	    { "spec", spec },
+	    { NULL, VALUE_UNDEF } });
+}
+
+struct value
+resource_override_duration(const struct call *call)
+{
+	const struct resource_options *options = call->options;
+
+	return options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns);
+}
+
+enum exit_code
+resource_explain(const struct call *call)
+{
+	const struct resource_options *options = call->options;
+	struct value result;
+	struct buf out = { 0 };
+	enum exit_code code = resource_call(call, "explain", (struct wire_field[]){
+	    { "key", value_string_c(call->args[0]) },
+	    { NULL, VALUE_UNDEF } }, &result);
+
+	if (code != EXIT_OK)
+		return code;
+	if (options->client.json) {
+		show_value(&options->client, result);
+		return EXIT_OK;
+	}
+	explain_write(result, &out);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+enum exit_code
+resource_region(const struct call *call, const char **ret)
+{
+	const struct resource_options *options = call->options;
+
+	if (options->region == NULL)
+		return command_usage(call->command, "--region is missing");
+	if (options->version != 0 || options->if_revision != UINT64_MAX)
+		return command_usage(call->command, "--version and --if-revision "
+		    "mean one cluster: --context NAME says which");
+	*ret = options->region;
+	return EXIT_OK;
+}
+
+void
+resource_warn_no_leader(const struct client_options *options, uint64_t leader)
+{
+	if (!options->json && leader == 0)
+		IGNORE_RESULT(client_complain(EXIT_OK, "there is no leader: nothing "
+		    "is decided and nothing can be changed until more than "
+		    "half of the members reach each other"));
+}

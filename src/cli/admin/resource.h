@@ -1,0 +1,120 @@
+/* Shared implementation of the resource commands (target, circuit, bundle,
+ * region, role, signing-key, agent and cluster status).
+ *
+ * Most of these commands turn their flags into one admin request and print the
+ * response. They share one options struct, and each selects its flags with an
+ * option table. The functions print errors to standard error and return the
+ * exit code. Results are allocated in the call's arena. */
+#pragma once
+
+#include "cli/admin/confirm.h"
+#include "cli/client/client.h"
+#include "cli/rego/signing.h"
+
+/* All options that these commands know; each takes those it needs. */
+struct resource_options {
+	struct client_options client;
+	const char *region, *note;
+	uint64_t version, limit;
+	uint64_t if_revision; /* UINT64_MAX = not said */
+	int64_t override_ns; /* -1 = not said */
+	bool no_activate, new_region;
+	int64_t every_ns; /* of what is pulled */
+	bool stop;
+	struct signing_options signing; /* of what is pushed */
+	struct careful_options careful;
+};
+
+#define AT(field) offsetof(struct resource_options, field)
+
+#define OPTION_REGION \
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
+	    "Select this region; * is the default for regions without their " \
+	    "own bundle", NULL }
+
+#define OPTION_NOTE \
+	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", \
+	    "Record a reason in the audit log", NULL }
+
+#define OPTION_REGION_OR_ALL \
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
+	    "Limit to this region (default: all regions)", NULL }
+
+#define OPTION_LIMIT \
+	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \
+	    "Show at most N rows (default all)", NULL }
+
+#define NO_FIELDS ((const struct wire_field[]){ { NULL, VALUE_UNDEF } })
+
+extern const struct resource_options resource_defaults;
+
+/* Option tables that several resources use. In the scoped tables, a missing
+ * --region means all regions. */
+extern const struct option resource_read_table[];
+extern const struct option resource_list_table[];
+extern const struct option resource_scoped_list_table[];
+extern const struct option resource_change_table[];
+extern const struct option resource_scoped_change_table[];
+extern const struct option resource_put_table[];
+extern const struct option resource_override_table[];
+
+/* Defines command_<ident>, which takes `n` arguments and calls run_<ident>. */
+#define RESOURCE_COMMAND(ident, words, arguments_, n, summary_, table) \
+	RESOURCE_COMMAND_ABOUT(ident, words, arguments_, n, summary_, table, NULL)
+
+#define RESOURCE_COMMAND_ABOUT(ident, words, arguments_, n, summary_, table, about_) \
+	const struct command command_##ident = { \
+		.name = words, \
+		.arguments = arguments_, \
+		.args_min = n, \
+		.args_max = n, \
+		.summary = summary_, \
+		.about = about_, \
+		.options = table, \
+		.defaults = &resource_defaults, \
+		.options_size = sizeof(struct resource_options), \
+		.run = run_##ident, \
+	}
+
+/* Returns the request arguments from the common flags, followed by `extra`,
+ * which ends with a NULL name. */
+struct value resource_args(const struct call *call,
+    const struct wire_field extra[]);
+
+/* Sends the request `cmd` and stores its result in `*ret`. Expands a KEY
+ * argument that is a unique suffix, except for put and delete, and suggests
+ * similar keys if the object is not found. */
+enum exit_code resource_call(const struct call *call, const char *cmd,
+    const struct wire_field extra[], struct value *ret);
+
+/* Calls resource_call and prints the result. */
+enum exit_code resource_call_and_print(const struct call *call, const char *cmd,
+    const struct wire_field extra[]);
+
+/* Sends `cmd` for the key in the first argument and prints the result. */
+enum exit_code resource_call_for_key(const struct call *call, const char *cmd);
+
+/* Fetches the pages of the list `cmd`, up to --limit rows, and prints them. */
+enum exit_code resource_list(const struct call *call, const char *cmd,
+    const struct show_column columns[]);
+
+/* Runs a put command with the arguments KEY FILE. FILE holds the spec as YAML
+ * or JSON; "-" is standard input. */
+enum exit_code resource_put(const struct call *call, const char *cmd);
+
+/* Runs `regent explain` for the target or circuit in the first argument. */
+enum exit_code resource_explain(const struct call *call);
+
+/* Returns --for or --until in nanoseconds, or VALUE_UNDEF if neither is set. */
+struct value resource_override_duration(const struct call *call);
+
+/* Returns the region that a multi-cluster command changes. Returns EXIT_USAGE
+ * if --region is missing, or if --version or --if-revision is set, because those
+ * numbers differ between clusters. */
+MUST_CHECK enum exit_code resource_region(const struct call *call,
+    const char **ret);
+
+/* Prints a warning if `leader` is 0, unless the output is JSON. A member can
+ * respond although the cluster makes no decisions. */
+void resource_warn_no_leader(const struct client_options *options,
+    uint64_t leader);

@@ -1,0 +1,53 @@
+/* regent role: grant, revoke and list RBAC role bindings. */
+#include "cli/admin/resource.h"
+
+static const struct option grant_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
+	OPTION_NEW_REGION(AT(new_region)), OPTION_IF_REVISION(AT(if_revision)),
+	OPTION_NOTE, { 0 } };
+
+static enum exit_code
+run_role_grant(const struct call *call)
+{
+	return resource_call_and_print(call, "role grant", (struct wire_field[]){
+	    { "who", value_string_c(call->args[0]) },
+	    { "role", value_string_c(call->args[1]) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static enum exit_code
+run_role_revoke(const struct call *call)
+{
+	return resource_call_and_print(call, "role revoke", (struct wire_field[]){
+	    { "who", value_string_c(call->args[0]) }, { NULL, VALUE_UNDEF } });
+}
+
+static enum exit_code
+run_role_list(const struct call *call)
+{
+	static const struct show_column columns[] = {
+		{ "WHO", "who", false },
+		{ "REGION", "region", false },
+		{ "ROLE", "role", false },
+		{ "REVISION", "revision", false },
+		{ "BY", "by", false },
+		{ "TIME", "time", true },
+		{ "NOTE", "note", false },
+		{ NULL, NULL, false },
+	};
+
+	return resource_list(call, "role list", columns);
+}
+
+RESOURCE_COMMAND_ABOUT(role_grant, "role grant", "USER ROLE", 2,
+    "Grant an RBAC role in one region or in all regions", grant_table,
+    "USER is the name in a client certificate (ann for operator/ann), or "
+    "NAME@MEMBER for a local user on a controller's host (bob@1). ROLE is "
+    "viewer, operator, author or admin. A viewer has read access. An "
+    "operator can also override targets and circuits and roll back bundles. "
+    "An author can also change bundles, data documents, targets and "
+    "circuits. An admin can also grant roles. Root and the controller's own "
+    "user always have full access through the admin socket. In each region, "
+    "the higher of the regional and the global role applies.");
+RESOURCE_COMMAND(role_revoke, "role revoke", "USER", 1,
+    "Revoke an RBAC role in one region or in all regions", resource_scoped_change_table);
+RESOURCE_COMMAND(role_list, "role list", "", 0, "List RBAC role bindings", resource_scoped_list_table);

@@ -1,0 +1,89 @@
+/* regent target: create, list, show and delete scaling targets, and set or
+ * remove their overrides. */
+#include <stdlib.h>
+
+#include "cli/admin/resource.h"
+
+static enum exit_code
+run_target_put(const struct call *call)
+{
+	return resource_put(call, "target put");
+}
+
+static enum exit_code
+run_target_list(const struct call *call)
+{
+	static const struct show_column columns[] = {
+		{ "TARGET", "key", false },
+		{ "DESIRED", "desired", false },
+		{ "OBSERVED", "status.observed", false },
+		{ "MIN", "spec.min", false },
+		{ "MAX", "spec.max", false },
+		{ "HELD", "pin.kind", false },
+		{ "REVISION", "revision", false },
+		{ "REASON", "reason", false },
+		{ NULL, NULL, false },
+	};
+
+	return resource_list(call, "target list", columns);
+}
+
+static enum exit_code
+run_target_show(const struct call *call)
+{
+	return resource_call_for_key(call, "target show");
+}
+
+static enum exit_code
+run_target_delete(const struct call *call)
+{
+	return resource_call_for_key(call, "target delete");
+}
+
+static enum exit_code
+run_target_pause(const struct call *call)
+{
+	return resource_call_and_print(call, "target pause", (struct wire_field[]){
+	    { "key", value_string_c(call->args[0]) },
+	    { "for_ns", resource_override_duration(call) }, { NULL, VALUE_UNDEF } });
+}
+
+static enum exit_code
+run_target_set(const struct call *call)
+{
+	const char *text = call->args[1];
+	char *end;
+	unsigned long long n = strtoull(text, &end, 10);
+
+	if (*text < '0' || *text > '9' || *end != '\0' || n > INT32_MAX)
+		return command_usage(call->command,
+		    "%s is no number of replicas", text);
+	return resource_call_and_print(call, "target set", (struct wire_field[]){
+	    { "key", value_string_c(call->args[0]) },
+	    { "replicas", value_int((int64_t)n) },
+	    { "for_ns", resource_override_duration(call) }, { NULL, VALUE_UNDEF } });
+}
+
+static enum exit_code
+run_target_resume(const struct call *call)
+{
+	return resource_call_for_key(call, "target resume");
+}
+
+#define run_explain_target resource_explain
+
+RESOURCE_COMMAND(target_put, "target put", "KEY FILE", 2,
+    "Create or replace a target (REGION/NAMESPACE/KIND/NAME) from YAML or JSON",
+    resource_put_table);
+RESOURCE_COMMAND(target_list, "target list", "", 0, "List targets", resource_list_table);
+RESOURCE_COMMAND(target_show, "target show", "KEY", 1, "Show a target", resource_read_table);
+RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",
+    resource_change_table);
+RESOURCE_COMMAND(target_pause, "target pause", "KEY", 1,
+    "Override a target to keep its current replica count", resource_override_table);
+RESOURCE_COMMAND(target_set, "target set", "KEY N", 2,
+    "Override a target to run N replicas", resource_override_table);
+RESOURCE_COMMAND(target_resume, "target resume", "KEY", 1,
+    "Remove a target's override and resume autoscaling", resource_change_table);
+RESOURCE_COMMAND(explain_target, "explain target", "KEY", 1,
+    "Explain a target's replica count: input, rules and guards", resource_read_table);

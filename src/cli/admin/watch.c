@@ -1,0 +1,186 @@
+/* regent watch: streams object changes from a revision on (list and watch).
+ * Catches up page by page, then follows the controller's change feed. */
+#include <inttypes.h>
+
+#include "api/row/row.h"
+#include "cli/client/client.h"
+
+struct watch_options {
+	struct client_options client;
+	const char *region;
+	uint64_t since; /* UINT64_MAX = the current revision */
+	bool once;
+};
+
+#define AT(field) offsetof(struct watch_options, field)
+#define OPTION_REGION \
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
+	    "Select this region; * is the default for regions without their " \
+	    "own bundle", NULL }
+
+static const struct watch_options defaults = { .since = UINT64_MAX };
+
+static const struct option watch_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	{ "since", 0, OPTION_NUMBER, AT(since), "REVISION",
+	    "Start after this revision (default: the current revision)",
+	    NULL },
+	{ "once", 0, OPTION_FLAG, AT(once), NULL,
+	    "Exit after reaching the current revision", NULL },
+	{ 0 } };
+
+#define CHANGED(FIELD) \
+	FIELD(changes, LIST, REQUIRED, "as they came") \
+	FIELD(revision, U64, OPTIONAL, "up to which these were all") \
+	FIELD(newest, U64, OPTIONAL, "that there was then")
+WIRE_STRUCT(changed, CHANGED)
+
+#define CHANGE(FIELD) \
+	FIELD(revision, ANY, REQUIRED, "that changed it") \
+	FIELD(region, STR, REQUIRED, "in whose stream") \
+	FIELD(kind, STR, REQUIRED, "target, circuit, bundle or data") \
+	FIELD(key, STR, REQUIRED, "of the object") \
+	FIELD(value, ANY, REQUIRED, "its row; null = it is gone")
+WIRE_STRUCT(change, CHANGE)
+
+static struct value
+arguments(const struct call *call)
+{
+	const struct watch_options *options = call->options;
+
+	return wire_object(call->arena, (struct wire_field[]){
+	    { "region", wire_text_c(options->region) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+/* What one asks first of an object of this kind. */
+static void
+change_gist(const struct change *change, struct buf *out)
+{
+	struct row_document document;
+	struct row_circuit circuit;
+	struct row_target target;
+	struct row_active active;
+
+	if (change->value.tag == VALUE_NULL) {
+		buf_add_c(out, "is gone");
+	} else if (str_eq_c(change->kind, "target")) {
+		row_target_read(change->value, &target);
+		buf_printf(out, "%" PRIu64 " replicas", target.desired);
+	} else if (str_eq_c(change->kind, "circuit")) {
+		row_circuit_read(change->value, &circuit);
+		buf_add_c(out, row_word(ROW_WORDS_state, (int)circuit.state));
+		if (circuit.mode != ROW_AUTO)
+			buf_printf(out, ", %s",
+			    row_word(ROW_WORDS_mode, (int)circuit.mode));
+	} else if (str_eq_c(change->kind, "bundle")) {
+		row_active_read(change->value, &active);
+		buf_printf(out, "version %" PRIu64 " decides", active.version);
+	} else {
+		row_document_read(change->value, &document);
+		buf_printf(out, "%" PRIu64 " bytes", document.size);
+	}
+}
+
+static void
+show_changes(const struct client_options *options, struct value changes)
+{
+	struct buf out = { 0 };
+
+	for (uint32_t i = 0; i < changes.len; i++) {
+		struct change change;
+
+		if (options->json) {
+			value_to_json(changes.items[i], JSON_COMPACT, &out);
+			buf_add_byte(&out, '\n');
+			continue;
+		}
+		change_read(changes.items[i], &change);
+		show_text(change.revision, &out);
+		buf_printf(&out, " " STR_FMT " ", STR_ARG(change.kind));
+		if (str_eq_c(change.kind, "data"))
+			buf_printf(&out, STR_FMT "/", STR_ARG(change.region));
+		buf_printf(&out, STR_FMT ": ", STR_ARG(change.key));
+		change_gist(&change, &out);
+		buf_add_byte(&out, '\n');
+	}
+	command_print(&out);
+	buf_fini(&out);
+}
+
+/* Asks for what changed behind `*since`, and moves that with the answers, up to the
+ * revision that was the newest then. */
+static enum exit_code
+watch_on(const struct call *call, struct client *client, bool follow,
+    uint64_t *since, uint64_t *ret_newest)
+{
+	const struct watch_options *options = call->options;
+	struct client_answer answer = { .more = false };
+	bool first = true;
+	enum exit_code code = client_ask(client, "watch", value_merge(
+	    call->arena, arguments(call), wire_object(call->arena,
+	    (struct wire_field[]){
+	    { "since", *since == UINT64_MAX ? VALUE_UNDEF :
+		wire_u64(call->arena, *since) },
+	    { "follow", value_bool(follow) },
+	    { NULL, VALUE_UNDEF } })), STR(""));
+
+	while (code == EXIT_OK && (first || answer.more)) {
+		struct arena *arena = arena_new();
+		struct changed changed = { .newest = 0 };
+
+		client_use(client, arena);
+		code = client_answer(client, !first, &answer);
+		if (code == EXIT_OK) {
+			changed_read(answer.result, &changed);
+			show_changes(&options->client, changed.changes);
+		}
+		if (changed.newest != 0) { /* it is no piece of one */
+			*since = changed.revision;
+			*ret_newest = changed.newest;
+		}
+		first = false;
+		arena_free(arena);
+	}
+	client_use(client, call->arena);
+	return code;
+}
+
+static enum exit_code
+run_watch(const struct call *call)
+{
+	const struct watch_options *options = call->options;
+	uint64_t since = options->since, newest = 0, last = 0;
+	struct client *client;
+	enum exit_code code = client_open(&options->client, call->arena,
+	    &client);
+
+	if (code != EXIT_OK)
+		return code;
+	do { /* in pieces that are asked for, however many there are */
+		code = watch_on(call, client, false, &since, &newest);
+		last = last == 0 ? newest : last;
+	} while (code == EXIT_OK && since < last);
+	if (code == EXIT_OK && !options->once)
+		code = watch_on(call, client, true, &since, &newest);
+	client_close(client);
+	return code != EXIT_UNREACHABLE || since == UINT64_MAX ? code :
+	    client_complain(code, "--since %" PRIu64 " goes on from here",
+	    since);
+}
+
+const struct command command_watch = {
+	.name = "watch",
+	.arguments = "",
+	.summary = "Stream changes to targets, circuits, bundles and data",
+	.about = "Prints one line, with its revision, for each target, circuit, active "
+	    "bundle or data document that changes. With --json, each line is an "
+	    "object whose `value` is the current row, or null after a deletion. "
+	    "Several changes to one object may be coalesced. To maintain a replica "
+	    "(list and watch), note the revision from regent status, read the lists, "
+	    "then run watch --since with that revision. The last 10,000 revisions "
+	    "are retained; an older --since is an error.",
+	.options = watch_table,
+	.defaults = &defaults,
+	.options_size = sizeof(struct watch_options),
+	.run = run_watch,
+};
