@@ -39,8 +39,8 @@ BASE_LIBS = src/base/libbase.la $(CRYPTO_LIBS) -lpthread -lm
 VALUE_LIBS = src/value/libvalue.la $(MSGPACK_LIBS) $(YAML_LIBS) $(MPFR_LIBS) $(GMP_LIBS) $(BASE_LIBS)
 API_LIBS = src/api/libapi.la $(VALUE_LIBS)
 NET_LIBS = src/net/libnet.la $(TLS_LIBS) $(NGHTTP2_LIBS) $(ZLIB_LIBS) $(UV_LIBS) \
-	$(NNG_LIBS) $(API_LIBS)
-REGO_LIBS = src/rego/librego.la $(VALUE_LIBS)
+	$(MICROHTTPD_LIBS) $(CURL_LIBS) $(NNG_LIBS) $(API_LIBS)
+REGO_LIBS = src/rego/librego.la $(CURL_LIBS) $(VALUE_LIBS)
 BUNDLE_LIBS = src/opa/libbundle.la $(ARCHIVE_LIBS) $(REGO_LIBS)
 OPA_LIBS = src/opa/libopa.la $(BUNDLE_LIBS) $(NET_LIBS)
 METRICS_LIBS = src/metrics/libmetrics.la $(SNAPPY_LIBS) $(NET_LIBS)
@@ -51,7 +51,7 @@ CIRCUIT_LIBS = src/libregent/libcircuit.la $(API_LIBS)
 CONTROLLER_LIBS = src/controller/libcontroller.la $(DAEMON_LIBS) $(STORAGE_LIBS) \
 	$(DECISION_LIBS) $(OPA_LIBS)
 AGENT_LIBS = src/agent/libagent.la $(DAEMON_LIBS) $(DECISION_LIBS) $(OPA_LIBS)
-CLI_LIBS = $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS)
+CLI_LIBS = $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS) $(EDIT_LIBS) $(CURSES_LIBS)
 
 # What unit tests link: cmocka, and who chooses among their cases. The program is
 # never made; it only tells how its object is.

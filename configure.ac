@@ -72,8 +72,7 @@ PKG_CHECK_MODULES([ARCHIVE], [libarchive])
 PKG_CHECK_MODULES([EDIT], [libedit])
 PKG_CHECK_MODULES([CURSES], [ncursesw])
 PKG_CHECK_MODULES([UV], [libuv])
-dnl Its TLS is GnuTLS's. Of it, libcurl, libarchive, OpenSSL, libedit and ncurses only the
-dnl headers are used: src/base/library.h.
+dnl libmicrohttpd uses GnuTLS, so the HTTP server calls GnuTLS directly too.
 PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd gnutls])
 PKG_CHECK_MODULES([NGHTTP2], [libnghttp2 >= 1.50.0])
 PKG_CHECK_MODULES([CURL], [libcurl >= 7.87.0])

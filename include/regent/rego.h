@@ -358,8 +358,7 @@ void regent_eval_set_batch(struct regent_eval *eval, bool batch);
 
 /* What lets policies ask other machines, by http.send and net.lookup_ip_addr: without one
  * such a call ends the evaluation. It keeps connections, and answers that servers or
- * policies allow to be kept; any number of evaluations may use one at once. libcurl.so.4
- * is loaded when the first request is sent. */
+ * policies allow to be kept; any number of evaluations may use one at once. */
 struct regent_net;
 /* `hosts` are all that may be asked, `n` names without ports, copied; NULL = any. */
 struct regent_net *regent_net_new(const char *const *hosts, size_t n);

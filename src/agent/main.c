@@ -110,10 +110,6 @@ main(int argc, char **argv)
 		status = complain(&diag, STATUS_USAGE);
 		goto out;
 	}
-	if (http_load_libraries(&diag) != OK || bundle_load_library(&diag) != OK) {
-		status = complain(&diag, STATUS_FAILED);
-		goto out;
-	}
 	IGNORE_RESULT(log_format_parse(config.log_format, &format));
 	mem_settle();
 	log_init("regent-agent", format, config.verbose ? LOG_DEBUG : LOG_INFO);

@@ -6,9 +6,10 @@
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include "base/hash.h"
 
+#include <openssl/sha.h>
+
 #include "base/ascii.h"
 #include "base/mem.h"
-#include "base/openssl.h"
 
 struct sha256 {
 	SHA256_CTX ctx;

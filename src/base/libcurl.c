@@ -1,34 +1,23 @@
-/* Loading libcurl. */
+/* Runs curl_global_init() exactly once, through pthread_once(). */
 #include "base/libcurl.h"
 
 #include <pthread.h>
 
 #include "base/base.h"
 
-struct libcurl libcurl;
-LIBRARY(library, "libcurl.so.4", libcurl, LIBCURL_FUNCTIONS);
-static bool started;
-
-enum err
-libcurl_load(struct diag *diag)
-{
-	return library_load(&library, diag);
-}
+static bool initialized;
 
 static void
-start(void)
+init_once(void)
 {
-	started = libcurl.global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK;
+	initialized = curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK;
 }
 
-enum err
-libcurl_start(struct diag *diag)
+bool
+libcurl_init(void)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	enum err e = libcurl_load(diag);
 
-	if (e != OK)
-		return e;
-	MUST(pthread_once(&once, start) == 0);
-	return started ? OK : err_set(diag, ERR_IO, "libcurl does not start");
+	MUST(pthread_once(&once, init_once) == 0);
+	return initialized;
 }

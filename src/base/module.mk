@@ -19,8 +19,6 @@ src_base_libbase_la_SOURCES = \
 	src/base/jws.h \
 	src/base/libcurl.c \
 	src/base/libcurl.h \
-	src/base/library.c \
-	src/base/library.h \
 	src/base/limit.def \
 	src/base/limit.h \
 	src/base/log.c \
@@ -33,8 +31,6 @@ src_base_libbase_la_SOURCES = \
 	src/base/name.c \
 	src/base/name.def \
 	src/base/name.h \
-	src/base/openssl.c \
-	src/base/openssl.h \
 	src/base/proto.c \
 	src/base/proto.h \
 	src/base/rng.c \

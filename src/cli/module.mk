@@ -66,7 +66,6 @@ regent_SOURCES = \
 	src/cli/core/markup.h \
 	src/cli/core/options.c \
 	src/cli/core/options.h \
-	src/cli/core/terminal.h \
 	src/cli/core/version.c \
 	src/cli/help.c \
 	src/cli/main.c \

@@ -326,10 +326,6 @@ prepare(struct arena *arena, struct controller_config *config,
 		e = controller_config_dev(arena, config, diag);
 	if (e == OK)
 		e = controller_config_check(config, diag);
-	if (e == OK)
-		e = http_load_libraries(diag);
-	if (e == OK)
-		e = bundle_load_library(diag);
 	if (e != OK)
 		return e;
 	mem_settle();

@@ -1,7 +1,6 @@
 /* Policies and queries of applications, and builtins that they bring. */
 #include <regent/compiled.h>
 
-#include "base/openssl.h"
 #include "opa/bundle/bundle.h"
 #include "libregent/internal.h"
 
@@ -192,13 +191,8 @@ making_end(struct making *making, struct regent_policy **ret)
 		.parse_limit = making->options.errors_max != 0 ?
 		    making->options.errors_max : REGO_ERRORS_MAX };
 	struct regent_policy *policy = arena_zalloc(arena, sizeof(*policy));
-	struct diag diag = { 0 };
-	/* Now that can be an error: later it would stop the application, which may have left
-	 * its libraries behind by then, as one does that changes its root. */
-	enum err e = library_load(&libssl, &diag);
+	enum err e;
 
-	if (e != OK)
-		return making_fail(making, e, &diag, NULL);
 	making->how.data = making->data;
 	e = rego_compile(making->sources, making->n_sources, &making->how,
 	    &policy->compiled, &errors);

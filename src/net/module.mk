@@ -16,8 +16,6 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/connection.h \
 	src/net/http/egress_allowlist.c \
 	src/net/http/egress_allowlist.h \
-	src/net/http/foreign.c \
-	src/net/http/foreign.h \
 	src/net/http/gzip.c \
 	src/net/http/gzip.h \
 	src/net/http/handshake_throttle.c \
@@ -55,7 +53,6 @@ src_net_libnet_la_SOURCES = \
 	src/net/pki/issue.c \
 	src/net/pki/pem.c \
 	src/net/pki/pki.h \
-	src/net/pki/tls.h \
 	src/net/pki/tls_session.c \
 	src/net/pki/verify.c \
 	src/net/sp/client.c \

@@ -43,18 +43,6 @@ def run(folder, *args):
                           capture_output=True, timeout=120)
 
 
-def test_libraries_are_loaded_only_where_they_are_needed(folder):
-    def loaded(*args):
-        done = subprocess.run([REGENT, *args], cwd=folder, text=True,
-                              capture_output=True, timeout=120,
-                              env={**os.environ, "LD_DEBUG": "files"})
-        return set(re.findall(r"file=lib(archive|curl|gnutls|microhttpd)\b",
-                              done.stderr))
-
-    assert loaded("test", "bench.rego") == set()
-    assert loaded("build", "bench.rego") == {"archive"}
-
-
 def test_links_in_folders_are_followed_and_files_read_once(folder):
     (folder / "all").mkdir()
     (folder / "all" / "link.rego").symlink_to("../bench.rego")

@@ -58,8 +58,8 @@ DOORS = {"rego": {"rego/rego.h", "rego/tool.h"},
          "http": {"net/http/http.h", "net/http/keys.def", "base/telemetry.def"},
          "value": {"value/value.h", "value/projection.h", "value/stack.h"},
          "base": {"base/base.h", "base/ascii.h", "base/limit.h",
-                  "base/jws.h", "base/libcurl.h", "base/library.h", "base/limit.def", "base/name.h",
-                  "base/err.def", "base/openssl.h", "base/proto.h"}}
+                  "base/jws.h", "base/libcurl.h", "base/limit.def", "base/name.h",
+                  "base/err.def", "base/proto.h"}}
 # A system header, or a folder of them, that only these folders may include.
 PRIVATE = {"lmdb.h": "store", "raft.h": "cluster", "microhttpd.h": "http", "nghttp2": "grpc",
            "curl/curl.h": "base", "gnutls": "http", "yaml.h": "rego", "msgpack.h": "value",

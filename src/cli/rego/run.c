@@ -6,21 +6,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/library.h"
 #include "cli/rego/loader.h"
 #include "cli/rego/serve.h"
 #include "cli/rego/file_watch.h"
 #include "regent/version.h"
-
-#define EDIT_FUNCTIONS(X) \
-	X(, el_end) X(, el_get) X(, el_gets) X(, el_init) X(, el_insertstr) \
-	X(, el_line) X(, el_set) X(, el_source) X(, history) X(, history_end) \
-	X(, history_init)
-
-static struct {
-	EDIT_FUNCTIONS(LIBRARY_POINTER)
-} edit;
-LIBRARY(libedit, "libedit.so.2", edit, EDIT_FUNCTIONS);
 
 enum {
 	HISTORY_LINES = 1000,
@@ -257,7 +246,7 @@ prompt(EditLine *editor)
 {
 	struct shell *shell;
 
-	edit.el_get(editor, EL_CLIENTDATA, &shell);
+	el_get(editor, EL_CLIENTDATA, &shell);
 	return (char *)(uintptr_t)shell->prompt;
 }
 
@@ -291,7 +280,7 @@ drop_line(EditLine *editor, int key)
 	struct shell *shell;
 
 	UNUSED(key);
-	edit.el_get(editor, EL_CLIENTDATA, &shell);
+	el_get(editor, EL_CLIENTDATA, &shell);
 	shell->dropped = true;
 	return CC_EOF;
 }
@@ -309,20 +298,20 @@ stop(EditLine *editor, int key)
 static unsigned char
 complete(EditLine *editor, int key)
 {
-	const LineInfo *line = edit.el_line(editor);
+	const LineInfo *line = el_line(editor);
 	const char *begin = line->cursor, *names[CANDIDATES_MAX];
 	struct shell *shell;
 	struct str word;
 	size_t n, len;
 
 	UNUSED(key);
-	edit.el_get(editor, EL_CLIENTDATA, &shell);
+	el_get(editor, EL_CLIENTDATA, &shell);
 	while (begin > line->buffer && is_name_byte(begin[-1]))
 		begin--;
 	word = str_from(begin, (size_t)(line->cursor - begin));
 	/* What is pasted is indented by tabs. */
 	if (word.len == 0)
-		return edit.el_insertstr(editor, "\t") == 0 ? CC_REFRESH : CC_ERROR;
+		return el_insertstr(editor, "\t") == 0 ? CC_REFRESH : CC_ERROR;
 	arena_reset(shell->arena);
 	n = session_complete(shell->session, word, begin == line->buffer,
 	    shell->arena, names, ARRAY_LEN(names));
@@ -331,7 +320,7 @@ complete(EditLine *editor, int key)
 		const char *more = arena_strndup(shell->arena,
 		    names[0] + word.len, len - word.len);
 
-		return edit.el_insertstr(editor, more) == 0 ? CC_REFRESH : CC_ERROR;
+		return el_insertstr(editor, more) == 0 ? CC_REFRESH : CC_ERROR;
 	}
 	if (n < 2)
 		return CC_ERROR;
@@ -350,7 +339,7 @@ read_line(struct shell *shell, const char *prompt_text, int *ret_n)
 
 	shell->prompt = prompt_text;
 	shell->dropped = false;
-	line = edit.el_gets(shell->editor, ret_n);
+	line = el_gets(shell->editor, ret_n);
 	if (shell->dropped)
 		new_line();
 	return line != NULL && *ret_n > 0 && !shell->dropped ? line : NULL;
@@ -402,9 +391,9 @@ remember(struct shell *shell, const char *path, struct buf *text)
 
 	if (text->len == 0 || strcmp(buf_cstr(text), "exit") == 0)
 		return;
-	edit.history(shell->history, &event, H_ENTER, buf_cstr(text));
+	history(shell->history, &event, H_ENTER, buf_cstr(text));
 	if (path != NULL)
-		edit.history(shell->history, &event, H_SAVE, path);
+		history(shell->history, &event, H_SAVE, path);
 }
 
 /* Text is UTF-8, also where the environment names no language. */
@@ -427,29 +416,29 @@ run_terminal(struct shell *shell, const char *path)
 	bool go_on = true;
 
 	set_terminal(shell);
-	shell->editor = edit.el_init("regent", stdin, stdout, stderr);
-	shell->history = edit.history_init();
+	shell->editor = el_init("regent", stdin, stdout, stderr);
+	shell->history = history_init();
 	if (shell->editor == NULL || shell->history == NULL)
 		abort();
-	edit.history(shell->history, &event, H_SETSIZE, HISTORY_LINES);
-	edit.history(shell->history, &event, H_SETUNIQUE, 1);
+	history(shell->history, &event, H_SETSIZE, HISTORY_LINES);
+	history(shell->history, &event, H_SETUNIQUE, 1);
 	if (path != NULL)
-		edit.history(shell->history, &event, H_LOAD, path);
-	edit.el_set(shell->editor, EL_CLIENTDATA, shell);
-	edit.el_set(shell->editor, EL_PROMPT, prompt);
-	edit.el_set(shell->editor, EL_EDITOR, "emacs");
-	edit.el_set(shell->editor, EL_SIGNAL, 1);
-	edit.el_set(shell->editor, EL_HIST, edit.history, shell->history);
-	edit.el_set(shell->editor, EL_ADDFN, "regent-complete", "completes a name",
+		history(shell->history, &event, H_LOAD, path);
+	el_set(shell->editor, EL_CLIENTDATA, shell);
+	el_set(shell->editor, EL_PROMPT, prompt);
+	el_set(shell->editor, EL_EDITOR, "emacs");
+	el_set(shell->editor, EL_SIGNAL, 1);
+	el_set(shell->editor, EL_HIST, history, shell->history);
+	el_set(shell->editor, EL_ADDFN, "regent-complete", "completes a name",
 	    complete);
-	edit.el_set(shell->editor, EL_BIND, "^I", "regent-complete", NULL);
-	edit.el_set(shell->editor, EL_ADDFN, "regent-drop", "drops the line",
+	el_set(shell->editor, EL_BIND, "^I", "regent-complete", NULL);
+	el_set(shell->editor, EL_ADDFN, "regent-drop", "drops the line",
 	    drop_line);
-	edit.el_set(shell->editor, EL_BIND, "^C", "regent-drop", NULL);
-	edit.el_set(shell->editor, EL_ADDFN, "regent-stop", "stops the shell", stop);
-	edit.el_set(shell->editor, EL_BIND, "^Z", "regent-stop", NULL);
-	edit.el_set(shell->editor, EL_SETTY, "-d", "-isig", NULL);
-	edit.el_source(shell->editor, NULL);
+	el_set(shell->editor, EL_BIND, "^C", "regent-drop", NULL);
+	el_set(shell->editor, EL_ADDFN, "regent-stop", "stops the shell", stop);
+	el_set(shell->editor, EL_BIND, "^Z", "regent-stop", NULL);
+	el_set(shell->editor, EL_SETTY, "-d", "-isig", NULL);
+	el_source(shell->editor, NULL);
 	while (go_on) {
 		atomic_store(&interrupted, false);
 		if (!read_statement(shell, &text)) {
@@ -459,8 +448,8 @@ run_terminal(struct shell *shell, const char *path)
 		remember(shell, path, &text);
 		go_on = take(shell, buf_str(&text), true);
 	}
-	edit.history_end(shell->history);
-	edit.el_end(shell->editor);
+	history_end(shell->history);
+	el_end(shell->editor);
 	buf_fini(&text);
 	return EXIT_OK;
 }
@@ -517,8 +506,7 @@ run_shell(struct shell *shell)
 	}
 	shell->arena = arena_new();
 	greet();
-	/* Without the library lines are read all the same, but cannot be edited. */
-	code = isatty(STDIN_FILENO) && library_load(&libedit, NULL) == OK ?
+	code = isatty(STDIN_FILENO) ?
 	    run_terminal(shell, history_path(call)) : run_plain(shell);
 	arena_free(shell->arena);
 	session_free(shell->session);

@@ -16,7 +16,7 @@
 #include "cli/admin/explain.h"
 #include "cli/tui/top_render.h"
 
-#include "cli/core/terminal.h" /* last: it has an OK of its own, which is 0, too */
+#include <curses.h> /* Must come last: it defines OK as a macro, also 0. */
 
 enum {
 	TOP_OBJECTS = 100, /* those with needs come first, and / finds others */
@@ -549,10 +549,7 @@ run_top(const struct call *call)
 {
 	const struct top_options *options = call->options;
 	struct top *top = arena_zalloc(call->arena, sizeof(*top));
-	struct diag diag = { 0 };
 
-	if (library_load(&libcurses, &diag) != OK)
-		return client_complain(EXIT_FAILED, "%s", diag.text);
 	top->options = options->client;
 	if (top->options.timeout_ns == 0)
 		top->options.timeout_ns = TOP_TIMEOUT_S * NS_PER_S;

@@ -4,7 +4,7 @@
  * of any token. */
 #include "net/http/bearer_tokens.h"
 
-#include "base/openssl.h"
+#include <openssl/crypto.h>
 
 struct token {
 	unsigned char digest[SHA256_SIZE];

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "net/http/client.h"
-#include "net/http/foreign.h"
+#include "base/libcurl.h"
 #include "net/http/origin_check.h"
 
 enum {
@@ -94,14 +94,14 @@ call_detach(struct http_call *call)
 	else
 		client->calls = call->next;
 	client->n_calls--;
-	IGNORE_RESULT(libcurl.multi_remove_handle(client->multi, call->easy));
+	IGNORE_RESULT(curl_multi_remove_handle(client->multi, call->easy));
 }
 
 static void
 call_free(struct http_call *call)
 {
-	libcurl.easy_cleanup(call->easy);
-	libcurl.slist_free_all(call->headers);
+	curl_easy_cleanup(call->easy);
+	curl_slist_free_all(call->headers);
 	buf_fini(&call->body);
 	buf_fini(&call->content_type);
 	buf_fini(&call->etag);
@@ -141,7 +141,7 @@ call_report(struct http_call *call, CURLcode code)
 	};
 	long status = 0;
 
-	IGNORE_RESULT(libcurl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE,
+	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE,
 	    &status));
 	reply.status = (unsigned)status;
 	if (reply.e == ERR_LIMIT)
@@ -153,7 +153,7 @@ call_report(struct http_call *call, CURLcode code)
 		    "be reached from here", call->refused));
 	if (reply.text[0] == '\0' && reply.e != OK)
 		reply.text = call->text[0] != '\0' ? call->text :
-		    libcurl.easy_strerror(code);
+		    curl_easy_strerror(code);
 	call->fn(call->owner, &reply);
 }
 
@@ -167,12 +167,12 @@ client_deliver(struct http_client *client)
 	assert(!client->delivering);
 	client->delivering = true;
 	while (!client->closing &&
-	    (message = libcurl.multi_info_read(client->multi, &left)) != NULL) {
+	    (message = curl_multi_info_read(client->multi, &left)) != NULL) {
 		CURLcode code = message->data.result;
 		struct http_call *call = NULL;
 
 		assert(message->msg == CURLMSG_DONE);
-		IGNORE_RESULT(libcurl.easy_getinfo(message->easy_handle,
+		IGNORE_RESULT(curl_easy_getinfo(message->easy_handle,
 		    CURLINFO_PRIVATE, &call));
 		assert(call != NULL);
 		call_detach(call); /* its callback may free the client */
@@ -189,7 +189,7 @@ client_act(struct http_client *client, curl_socket_t fd, int flags)
 {
 	int running;
 
-	MUST(libcurl.multi_socket_action(client->multi, fd, flags, &running) ==
+	MUST(curl_multi_socket_action(client->multi, fd, flags, &running) ==
 	    CURLM_OK);
 	client_deliver(client);
 }
@@ -227,7 +227,7 @@ watch_new(struct http_client *client, curl_socket_t fd)
 	}
 	watch->poll.data = watch;
 	client->handles++;
-	IGNORE_RESULT(libcurl.multi_assign(client->multi, fd, watch));
+	IGNORE_RESULT(curl_multi_assign(client->multi, fd, watch));
 	return watch;
 }
 
@@ -336,8 +336,8 @@ url_new(void)
 {
 	CURLU *url;
 
-	foreign_need_client();
-	url = libcurl.url();
+	MUST(libcurl_init());
+	url = curl_url();
 	assert(url != NULL);
 	return url;
 }
@@ -351,10 +351,10 @@ http_url_plain(const char *url, struct buf *plain, struct buf *all)
 	CURLU *parsed = url_new();
 	bool good;
 
-	good = libcurl.url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
+	good = curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
 	/* Only the query may be missing. */
 	for (size_t i = 0; good && i < ARRAY_LEN(names); i++)
-		good = libcurl.url_get(parsed, names[i], &parts[i],
+		good = curl_url_get(parsed, names[i], &parts[i],
 		    CURLU_DEFAULT_PORT) == CURLUE_OK ||
 		    names[i] == CURLUPART_QUERY;
 	if (good)
@@ -365,8 +365,8 @@ http_url_plain(const char *url, struct buf *plain, struct buf *all)
 	if (good && parts[4] != NULL)
 		buf_printf(all, "?%s", parts[4]);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
-		libcurl.free(parts[i]);
-	libcurl.url_cleanup(parsed);
+		curl_free(parts[i]);
+	curl_url_cleanup(parsed);
 }
 
 bool
@@ -377,11 +377,11 @@ http_url_is_local(const char *url)
 	bool local;
 
 	local = url_is_http(url) &&
-	    libcurl.url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	    libcurl.url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+	    curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
 	    origin_is_here(str_from_c(host));
-	libcurl.free(host);
-	libcurl.url_cleanup(parts);
+	curl_free(host);
+	curl_url_cleanup(parts);
 	return local;
 }
 
@@ -423,8 +423,8 @@ http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
 	enum err e = OK;
 	bool allowed = true;
 
-	if (libcurl.url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	    libcurl.url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
+	if (curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
 		size_t len = strlen(host);
 
 		if (host[0] == '[' && host[len - 1] == ']') {
@@ -442,8 +442,8 @@ http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
 		e = err_set(diag, ERR_DENIED, "%s may not be reached from "
 		    "here: a controller's pull-networks says what may",
 		    host[0] == '[' ? host + 1 : host);
-	libcurl.free(host);
-	libcurl.url_cleanup(parts);
+	curl_free(host);
+	curl_url_cleanup(parts);
 	return e;
 }
 
@@ -451,7 +451,7 @@ http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
 
 /* An option that curl knows; no memory stops the process. */
 #define SET(call, option, value) \
-	MUST(libcurl.easy_setopt((call)->easy, option, value) == CURLE_OK)
+	MUST(curl_easy_setopt((call)->easy, option, value) == CURLE_OK)
 
 static void
 call_set_body(struct http_call *call, const struct http_ask *ask)
@@ -555,7 +555,7 @@ call_set_headers(struct http_call *call, const struct http_ask *ask)
 
 	for (header = ask->headers; header != NULL && *header != NULL;
 	    header++) {
-		struct curl_slist *list = libcurl.slist_append(call->headers,
+		struct curl_slist *list = curl_slist_append(call->headers,
 		    *header);
 
 		assert(list != NULL);
@@ -602,9 +602,9 @@ http_call(struct http_client *client, const struct http_ask *ask,
 	call->client = client;
 	call->fn = ask->fn;
 	call->owner = ask->owner;
-	call->easy = libcurl.easy_init();
+	call->easy = curl_easy_init();
 	assert(call->easy != NULL);
-	if (libcurl.easy_setopt(call->easy, CURLOPT_URL, ask->url) != CURLE_OK) {
+	if (curl_easy_setopt(call->easy, CURLOPT_URL, ask->url) != CURLE_OK) {
 		call_free(call);
 		return err_set(diag, ERR_INVAL, "%.200s: not a URL", ask->url);
 	}
@@ -621,7 +621,7 @@ http_call(struct http_client *client, const struct http_ask *ask,
 	client->calls = call;
 	client->n_calls++;
 	/* Starts it by a timer: nothing is called back from in here. */
-	MUST(libcurl.multi_add_handle(client->multi, call->easy) == CURLM_OK);
+	MUST(curl_multi_add_handle(client->multi, call->easy) == CURLM_OK);
 	if (ret != NULL)
 		*ret = call;
 	return OK;
@@ -630,16 +630,16 @@ http_call(struct http_client *client, const struct http_ask *ask,
 /* -- the client ----------------------------------------------------------- */
 
 #define SET_MULTI(client, option, value) \
-	MUST(libcurl.multi_setopt((client)->multi, option, value) == CURLM_OK)
+	MUST(curl_multi_setopt((client)->multi, option, value) == CURLM_OK)
 
 struct http_client *
 http_client_new(uv_loop_t *loop)
 {
 	struct http_client *client = mem_zalloc(sizeof(*client));
 
-	foreign_need_client();
+	MUST(libcurl_init());
 	client->loop = loop;
-	client->multi = libcurl.multi_init();
+	client->multi = curl_multi_init();
 	assert(client->multi != NULL);
 	SET_MULTI(client, CURLMOPT_SOCKETFUNCTION, on_socket);
 	SET_MULTI(client, CURLMOPT_SOCKETDATA, client);
@@ -662,7 +662,7 @@ http_client_free(struct http_client *client)
 	while (client->calls != NULL)
 		http_call_cancel(client->calls);
 	/* Closes idle connections, whose watches go with them. */
-	IGNORE_RESULT(libcurl.multi_cleanup(client->multi));
+	IGNORE_RESULT(curl_multi_cleanup(client->multi));
 	uv_close((uv_handle_t *)&client->timer, timer_closed);
 }
 

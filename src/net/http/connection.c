@@ -3,12 +3,12 @@
  * longest goes, before others are turned away. */
 #include "net/http/connection.h"
 
+#include <microhttpd.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
 
 #include "base/limit.h"
-#include "net/http/foreign.h"
 #include "net/http/http.h"
 #include "net/http/handshake_throttle.h"
 #include "net/http/tls.h"
@@ -32,7 +32,7 @@ struct visitor {
 static struct visitor *
 visitor_of(struct MHD_Connection *connection)
 {
-	return mhd.get_connection_info(connection,
+	return MHD_get_connection_info(connection,
 	    MHD_CONNECTION_INFO_SOCKET_CONTEXT)
 	    ->socket_context;
 }
@@ -126,7 +126,7 @@ visitors_poll(const struct visitors *visitors)
 static void
 name_from(struct MHD_Connection *connection, struct sockaddr_storage *ret)
 {
-	const struct sockaddr *from = mhd.get_connection_info(connection,
+	const struct sockaddr *from = MHD_get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
 
 	if (from->sa_family == AF_INET)
@@ -143,7 +143,7 @@ visitor_comes(struct visitors *visitors, struct MHD_Connection *connection,
 
 	visitor->among = visitors;
 	visitor->connection = connection;
-	visitor->fd = mhd.get_connection_info(connection,
+	visitor->fd = MHD_get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CONNECTION_FD)
 			  ->connect_fd;
 	visitor->since_ns = clock_mono_ns();
@@ -152,7 +152,7 @@ visitor_comes(struct visitors *visitors, struct MHD_Connection *connection,
 	if (tls != NULL) {
 		visitor->tls = tls_ref(tls);
 		tls_begin(visitor->tls,
-		    mhd.get_connection_info(connection,
+		    MHD_get_connection_info(connection,
 			MHD_CONNECTION_INFO_GNUTLS_SESSION)
 			->tls_session);
 	}

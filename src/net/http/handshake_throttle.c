@@ -8,11 +8,11 @@
  * time (net_greeting). */
 #include "net/http/handshake_throttle.h"
 
+#include <microhttpd.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/http/foreign.h"
 #include "net/http/tls.h"
 #include "net/net.h"
 
@@ -36,7 +36,7 @@ struct lobby {
 static int
 socket_of(struct MHD_Connection *connection)
 {
-	return mhd.get_connection_info(connection,
+	return MHD_get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
@@ -67,7 +67,7 @@ lobby_release(struct lobby *lobby, struct MHD_Connection *connection)
 		return false;
 	MUST(epoll_ctl(lobby->fd, EPOLL_CTL_DEL, socket_of(connection),
 		 NULL) == 0);
-	mhd.resume_connection(connection);
+	MHD_resume_connection(connection);
 	return true;
 }
 
@@ -102,7 +102,7 @@ lobby_sweep(struct lobby *lobby)
 	while (lobby != NULL && lobby->greeting.n > 0) {
 		struct MHD_Connection *connection =
 		    lobby->greeting.items[--lobby->greeting.n];
-		void *session = mhd.get_connection_info(connection,
+		void *session = MHD_get_connection_info(connection,
 		    MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
 		struct epoll_event event = { .data.ptr = connection,
 			.events = EPOLLRDHUP |
@@ -115,7 +115,7 @@ lobby_sweep(struct lobby *lobby)
 			IGNORE_RESULT(shutdown(socket_of(connection), SHUT_RDWR));
 			continue;
 		}
-		mhd.suspend_connection(connection);
+		MHD_suspend_connection(connection);
 		vec_push(&lobby->waiting, connection);
 	}
 }
@@ -210,7 +210,7 @@ lobby_free(struct lobby *lobby)
 		return;
 	for (size_t i = 0; i < lobby->waiting.n; i++) {
 		IGNORE_RESULT(shutdown(socket_of(lobby->waiting.items[i]), SHUT_RDWR));
-		mhd.resume_connection(lobby->waiting.items[i]);
+		MHD_resume_connection(lobby->waiting.items[i]);
 	}
 	uv_close((uv_handle_t *)&lobby->poll, lobby_closed);
 	uv_close((uv_handle_t *)&lobby->timer, lobby_closed);

@@ -146,7 +146,3 @@ void http_allow(struct http_answer *answer, const char *methods);
 /* Answers `status` with {"error": TEXT}, escaped. */
 void http_fail(struct http_answer *answer, unsigned status, const char *fmt,
     ...) PRINTF_LIKE(3, 4);
-
-/* The libraries that speak HTTP and TLS are loaded for the first server or client. A
- * daemon does so at its start, where somebody sees that it fails. ERR_NOTFOUND. */
-MUST_CHECK enum err http_load_libraries(struct diag *diag);

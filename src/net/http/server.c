@@ -10,12 +10,12 @@
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
+#include <microhttpd.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/limit.h"
-#include "net/http/foreign.h"
 #include "net/http/http.h"
 #include "net/http/handshake_throttle.h"
 #include "net/http/stream.h"
@@ -110,7 +110,7 @@ method_matches(const struct http_route *route, const char *method)
 static struct str
 header_of(struct MHD_Connection *connection, const char *name)
 {
-	const char *value = mhd.lookup_connection_value(connection,
+	const char *value = MHD_lookup_connection_value(connection,
 	    MHD_HEADER_KIND, name);
 
 	return value == NULL ? str_from(NULL, 0) : str_from_c(value);
@@ -120,7 +120,7 @@ static enum http_role
 role_of_certificate(const struct http_server *server,
     struct MHD_Connection *connection, struct diag *diag)
 {
-	const union MHD_ConnectionInfo *info = mhd.get_connection_info(
+	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
 	    connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
 	const struct http_door_config *door = &server->door.config;
 	struct pki_identity who;
@@ -139,10 +139,10 @@ http_who(const struct http_request *request, struct http_who *ret)
 {
 	const struct pending *pending = request->state;
 	const struct http_server *server = pending->server;
-	const union MHD_ConnectionInfo *tls = mhd.get_connection_info(
+	const union MHD_ConnectionInfo *tls = MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
 
-	http_door_who(&server->door, mhd.get_connection_info(
+	http_door_who(&server->door, MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
 	    header_of(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION), ret);
 	ret->certified = server->tls != NULL && tls != NULL &&
@@ -154,7 +154,7 @@ void
 http_from(const struct http_request *request, char out[HTTP_FROM_MAX])
 {
 	const struct pending *pending = request->state;
-	const union MHD_ConnectionInfo *info = mhd.get_connection_info(
+	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
 
 	_Static_assert((int)HTTP_FROM_MAX == (int)NET_ADDRESS_TEXT_MAX,
@@ -292,7 +292,7 @@ static void
 add_header(struct MHD_Response *response, const char *name, const char *value)
 {
 	if (value != NULL)
-		IGNORE_RESULT(mhd.add_response_header(response, name, value));
+		IGNORE_RESULT(MHD_add_response_header(response, name, value));
 }
 
 static void
@@ -363,7 +363,7 @@ http_answer_send(struct http_server *server, struct MHD_Connection *connection,
 		response = stream_response(stream, buf_str(&answer->body));
 	} else {
 		answer_pack(connection, answer);
-		response = mhd.create_response_from_buffer(answer->body.len,
+		response = MHD_create_response_from_buffer(answer->body.len,
 		    answer->body.data, MHD_RESPMEM_MUST_COPY);
 	}
 	assert(response != NULL);
@@ -372,8 +372,8 @@ http_answer_send(struct http_server *server, struct MHD_Connection *connection,
 	if (server->config.metrics != NULL && !server->stopping)
 		metric_time(server->config.metrics, METRIC_HTTP_TIME, NULL,
 		    NULL, clock_mono_ns() - pending->asked_ns);
-	result = mhd.queue_response(connection, answer->status, response);
-	mhd.destroy_response(response);
+	result = MHD_queue_response(connection, answer->status, response);
+	MHD_destroy_response(response);
 	return result;
 }
 
@@ -406,7 +406,7 @@ http_headers(const struct http_request *request,
 	const struct pending *pending = request->state;
 	struct header_reader reader = { fn, ctx };
 
-	IGNORE_RESULT(mhd.get_connection_values(pending->connection, MHD_HEADER_KIND,
+	IGNORE_RESULT(MHD_get_connection_values(pending->connection, MHD_HEADER_KIND,
 	    header_read, &reader));
 }
 
@@ -416,7 +416,7 @@ http_query(const struct http_request *request, const char *name)
 	const struct pending *pending = request->state;
 	const char *value = NULL;
 
-	if (mhd.lookup_connection_value_n(pending->connection,
+	if (MHD_lookup_connection_value_n(pending->connection,
 	    MHD_GET_ARGUMENT_KIND, name, strlen(name), &value,
 	    NULL) == MHD_NO)
 		return NULL;
@@ -465,7 +465,7 @@ pending_resume(struct pending *pending)
 	pending->later->pending = NULL;
 	pending->later = NULL;
 	pending->ready = true;
-	mhd.resume_connection(pending->connection);
+	MHD_resume_connection(pending->connection);
 }
 
 void
@@ -499,7 +499,7 @@ http_later_abort(struct http_server *server)
 		pending_resume(server->later);
 	}
 	streams_abort(&server->streams);
-	IGNORE_RESULT(mhd.run(server->daemon));
+	IGNORE_RESULT(MHD_run(server->daemon));
 }
 
 struct http_stream *
@@ -539,7 +539,7 @@ http_hold(struct http_server *server, struct MHD_Connection *connection,
 	pending->connection = connection;
 	pending->next_held = server->held;
 	server->held = pending;
-	mhd.suspend_connection(connection);
+	MHD_suspend_connection(connection);
 	return true;
 }
 
@@ -575,7 +575,7 @@ http_whole(struct http_server *server, struct MHD_Connection *connection,
 	if (pending->later != NULL) {
 		answer_fini(&answer);
 		visitor_is(connection, VISIT_ANSWERING);
-		mhd.suspend_connection(connection);
+		MHD_suspend_connection(connection);
 		return MHD_YES;
 	}
 	result = http_answer_send(server, connection, pending, &answer);
@@ -675,14 +675,14 @@ http_run(struct http_server *server, int64_t questions_ms)
 	server->running = true;
 	server->run_ends_ns = clock_mono_ns() + questions_ms * NS_PER_MS;
 	visitors_go_on(&server->visitors);
-	IGNORE_RESULT(mhd.run(server->daemon));
+	IGNORE_RESULT(MHD_run(server->daemon));
 	server->running = false;
 	lobby_sweep(server->visitors.lobby);
 	if (server->held != NULL)
 		http_run_soon(server);
 	for (; server->held != NULL; server->held = server->held->next_held)
-		mhd.resume_connection(server->held->connection);
-	if (mhd.get_timeout(server->daemon, &ms) == MHD_YES && ms == 0)
+		MHD_resume_connection(server->held->connection);
+	if (MHD_get_timeout(server->daemon, &ms) == MHD_YES && ms == 0)
 		http_run_soon(server);
 }
 
@@ -732,7 +732,7 @@ http_readable(uv_poll_t *poll, int status, int events)
 static enum err
 http_watch(struct http_server *server, uv_loop_t *loop, struct diag *diag)
 {
-	const union MHD_DaemonInfo *info = mhd.get_daemon_info(server->daemon,
+	const union MHD_DaemonInfo *info = MHD_get_daemon_info(server->daemon,
 	    MHD_DAEMON_INFO_EPOLL_FD);
 
 	if (info == NULL ||
@@ -766,7 +766,7 @@ http_start(struct http_server *server, int fd, struct diag *diag)
 		{ MHD_OPTION_END, 0, NULL },
 	};
 
-	server->daemon = mhd.start_daemon(MHD_USE_EPOLL |
+	server->daemon = MHD_start_daemon(MHD_USE_EPOLL |
 		MHD_ALLOW_SUSPEND_RESUME |
 		(server->tls == NULL ? 0 : MHD_USE_TLS),
 	    0, NULL, NULL, http_access, server, MHD_OPTION_LISTEN_SOCKET, fd,
@@ -800,9 +800,7 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	server->visitors.places = net_places(HTTP_CONNECTIONS_MAX,
 	    PLACES_PERCENT);
 	server->visitors.crowd.log = config->door.crowded;
-	e = foreign_load_server(diag);
-	if (e == OK)
-		e = http_door_open(&server->door, &config->door, &fd, diag);
+	e = http_door_open(&server->door, &config->door, &fd, diag);
 	if (server->door.remote)
 		server->visitors.host_places = MAX(server->visitors.places *
 		    LIMIT_HOST_SHARE / 100, 1u);
@@ -849,7 +847,7 @@ http_release(struct http_server *server)
 {
 	if (server->daemon != NULL) {
 		http_later_abort(server);
-		mhd.stop_daemon(server->daemon);
+		MHD_stop_daemon(server->daemon);
 	}
 	http_door_close(&server->door);
 	tls_unref(server->tls);
@@ -891,7 +889,7 @@ http_server_is_secure(const struct http_server *server)
 unsigned
 http_server_port(const struct http_server *server)
 {
-	const union MHD_DaemonInfo *info = mhd.get_daemon_info(server->daemon,
+	const union MHD_DaemonInfo *info = MHD_get_daemon_info(server->daemon,
 	    MHD_DAEMON_INFO_LISTEN_FD);
 	struct sockaddr_storage address;
 	socklen_t len = sizeof(address);

@@ -5,7 +5,8 @@
  * libmicrohttpd until the connection is gone. Who lets go last frees it. */
 #include "net/http/stream.h"
 
-#include "net/http/foreign.h"
+#include <microhttpd.h>
+
 #include "net/http/connection.h"
 
 struct http_stream {
@@ -35,7 +36,7 @@ stream_wake(struct http_stream *stream)
 	if (!stream->suspended)
 		return;
 	stream->suspended = false;
-	mhd.resume_connection(stream->connection);
+	MHD_resume_connection(stream->connection);
 }
 
 static void
@@ -96,7 +97,7 @@ stream_read(void *arg, uint64_t position, char *to, size_t max)
 	if (n == 0) {
 		visitor_is(stream->connection, VISIT_ANSWERING);
 		stream->suspended = true;
-		mhd.suspend_connection(stream->connection);
+		MHD_suspend_connection(stream->connection);
 		return 0;
 	}
 	visitor_is(stream->connection, VISIT_WRITING);
@@ -127,7 +128,7 @@ struct MHD_Response *
 stream_response(struct http_stream *stream, struct str first)
 {
 	buf_add_str(&stream->bytes, first);
-	return mhd.create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK,
+	return MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK,
 	    stream_read, stream, stream_gone);
 }
 

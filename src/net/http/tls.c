@@ -6,7 +6,8 @@
  * come while the server runs count at once. */
 #include "net/http/tls.h"
 
-#include "net/http/foreign.h"
+#include <gnutls/gnutls.h>
+#include <gnutls/x509.h>
 
 /* Of a client's RSA key, with the byte for the sign; as OpenSSL has them. */
 enum { MODULUS_BYTES_MAX = 2049, EXPONENT_BYTES_MAX = 9 };
@@ -31,15 +32,15 @@ tls_new(const struct pki *pki, struct tls **ret, struct diag *diag)
 	struct tls *tls = mem_zalloc(sizeof(*tls));
 	int rv;
 
-	MUST(gnutls.certificate_allocate_credentials(&tls->credentials) ==
+	MUST(gnutls_certificate_allocate_credentials(&tls->credentials) ==
 	    GNUTLS_E_SUCCESS);
 	tls->refs = 1;
-	rv = gnutls.certificate_set_x509_key_mem(tls->credentials, &cert, &key,
+	rv = gnutls_certificate_set_x509_key_mem(tls->credentials, &cert, &key,
 	    GNUTLS_X509_FMT_PEM);
 	if (rv < 0) {
 		tls_unref(tls);
 		return err_set(diag, ERR_INVAL, "the certificate cannot serve "
-		    "HTTP: %s", gnutls.strerror(rv));
+		    "HTTP: %s", gnutls_strerror(rv));
 	}
 	*ret = tls;
 	return OK;
@@ -58,7 +59,7 @@ tls_unref(struct tls *tls)
 {
 	if (tls == NULL || --tls->refs != 0)
 		return;
-	gnutls.certificate_free_credentials(tls->credentials);
+	gnutls_certificate_free_credentials(tls->credentials);
 	mem_free(tls);
 }
 
@@ -77,17 +78,17 @@ refuse_slow_key(gnutls_session_t session, unsigned type, unsigned when,
 	UNUSED(type);
 	UNUSED(when);
 	UNUSED(message);
-	certs = incoming ? gnutls.certificate_get_peers(session, &n) : NULL;
+	certs = incoming ? gnutls_certificate_get_peers(session, &n) : NULL;
 	if (certs == NULL || n == 0)
 		return 0;
-	MUST(gnutls.x509_crt_init(&cert) == GNUTLS_E_SUCCESS);
-	slow = gnutls.x509_crt_import(cert, certs, GNUTLS_X509_FMT_DER) == 0 &&
-	    gnutls.x509_crt_get_pk_rsa_raw(cert, &modulus, &exponent) == 0 &&
+	MUST(gnutls_x509_crt_init(&cert) == GNUTLS_E_SUCCESS);
+	slow = gnutls_x509_crt_import(cert, certs, GNUTLS_X509_FMT_DER) == 0 &&
+	    gnutls_x509_crt_get_pk_rsa_raw(cert, &modulus, &exponent) == 0 &&
 	    (modulus.size > MODULUS_BYTES_MAX ||
 		exponent.size > EXPONENT_BYTES_MAX);
-	(*gnutls.free)(modulus.data);
-	(*gnutls.free)(exponent.data);
-	gnutls.x509_crt_deinit(cert);
+	gnutls_free(modulus.data);
+	gnutls_free(exponent.data);
+	gnutls_x509_crt_deinit(cert);
 	return slow ? GNUTLS_E_CERTIFICATE_ERROR : 0;
 }
 
@@ -96,10 +97,10 @@ tls_begin(struct tls *tls, void *session)
 {
 	if (tls == NULL || session == NULL)
 		return;
-	MUST(gnutls.credentials_set(session, GNUTLS_CRD_CERTIFICATE,
+	MUST(gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE,
 	    tls->credentials) == GNUTLS_E_SUCCESS);
-	gnutls.certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
-	gnutls.handshake_set_hook_function(session,
+	gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
+	gnutls_handshake_set_hook_function(session,
 	    GNUTLS_HANDSHAKE_CERTIFICATE_VERIFY, GNUTLS_HOOK_PRE,
 	    refuse_slow_key);
 }
@@ -107,17 +108,17 @@ tls_begin(struct tls *tls, void *session)
 bool
 tls_is_open(void *session)
 {
-	char *description = gnutls.session_get_desc(session);
+	char *description = gnutls_session_get_desc(session);
 	bool is = description != NULL;
 
-	(*gnutls.free)(description);
+	gnutls_free(description);
 	return is;
 }
 
 bool
 tls_writes(void *session)
 {
-	return gnutls.record_get_direction(session) == 1;
+	return gnutls_record_get_direction(session) == 1;
 }
 
 /* The certificates that were shown, one behind the other. */
@@ -127,7 +128,7 @@ tls_chain(void *session, struct buf *chain, struct diag *diag)
 	const gnutls_datum_t *certs;
 	unsigned n = 0;
 
-	certs = gnutls.certificate_get_peers(session, &n);
+	certs = gnutls_certificate_get_peers(session, &n);
 	if (certs == NULL || n == 0)
 		return err_set(diag, ERR_NOTFOUND, "no certificate");
 	for (unsigned i = 0; i < n && chain->len <= PKI_CHAIN_MAX; i++)

@@ -3,6 +3,12 @@
  * All that one load gave is one `struct credentials`, replaced as a whole. TLS
  * sessions that began with the old ones keep what they need of them. */
 #include <assert.h>
+#include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/ssl.h>
+#include <openssl/x509.h>
+#include <openssl/x509v3.h>
 #include <stdio.h>
 
 #include "net/pki/internal.h"

@@ -15,6 +15,11 @@
  * An agent renews its certificate by the same kind of request, which its old one
  * proves. The key stays: one file is replaced then, and an agent that is killed at
  * any moment has a certificate that fits. */
+#include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/pem.h>
+#include <openssl/x509.h>
 #include <stdio.h>
 #include <unistd.h>
 

@@ -1,5 +1,10 @@
 /* Front proxies: clients of an authority of others, known by the common name that it
  * gave them. */
+#include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/x509.h>
+#include <openssl/x509v3.h>
+
 #include "net/pki/internal.h"
 
 struct pki_proxy {

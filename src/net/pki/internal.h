@@ -1,8 +1,11 @@
 /* Inside pki: what its files share about certificates. */
 #pragma once
 
+#include <openssl/evp.h>
+#include <openssl/ssl.h>
+#include <openssl/x509.h>
+
 #include "net/pki/pki.h"
-#include "net/pki/tls.h"
 
 enum { PKI_PATH_BYTES = 4096 };
 

@@ -1,6 +1,13 @@
 /* A cluster's own authority, for those who have none: its key signs
  * certificates and is needed for nothing else, so it can lie in a safe. Below it may
  * be issuers of agents, whose keys members have (enrol.c). */
+#include <openssl/bn.h>
+#include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/pem.h>
+#include <openssl/x509.h>
+#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <unistd.h>
 

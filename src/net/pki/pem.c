@@ -1,4 +1,9 @@
 /* Certificates and keys as files have them. */
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/pem.h>
+#include <openssl/x509.h>
+
 #include "net/pki/internal.h"
 
 const char *

@@ -3,6 +3,9 @@
  * Who the other side is gets decided within the handshake, so that whoever is
  * refused hears it as TLS says such things. */
 #include <assert.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509.h>
 
 #include "net/pki/internal.h"
 

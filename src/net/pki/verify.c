@@ -8,6 +8,10 @@
  * no such constraint: its own of URIs end with the host. */
 #include <assert.h>
 #include <limits.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/x509.h>
+#include <openssl/x509v3.h>
 #include <time.h>
 
 #include "net/pki/internal.h"

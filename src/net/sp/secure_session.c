@@ -16,8 +16,13 @@
 #include "net/sp/secure_session.h"
 
 #include <assert.h>
+#include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+#include <openssl/kdf.h>
+#include <openssl/rand.h>
 
-#include "base/openssl.h"
 #include "regent/version.h"
 
 enum {

@@ -7,45 +7,16 @@
 #include <archive_entry.h>
 #include <stdlib.h>
 
-#include "base/library.h"
 #include "opa/bundle/files.h"
-
-#define ARCHIVE_FUNCTIONS(X) \
-	X(archive_, entry_filetype) X(archive_, entry_free) \
-	X(archive_, entry_hardlink) X(archive_, entry_new) \
-	X(archive_, entry_pathname) X(archive_, entry_set_filetype) \
-	X(archive_, entry_set_mtime) X(archive_, entry_set_pathname) \
-	X(archive_, entry_set_perm) X(archive_, entry_set_size) \
-	X(archive_, error_string) X(archive_, read_append_filter) \
-	X(archive_, read_data) X(archive_, read_free) X(archive_, read_new) \
-	X(archive_, read_next_header) X(archive_, read_open_memory) \
-	X(archive_, read_set_format_option) X(archive_, read_support_format_tar) \
-	X(archive_, write_add_filter_gzip) X(archive_, write_close) \
-	X(archive_, write_data) X(archive_, write_free) X(archive_, write_header) \
-	X(archive_, write_new) X(archive_, write_open) \
-	X(archive_, write_set_bytes_in_last_block) \
-	X(archive_, write_set_filter_option) \
-	X(archive_, write_set_format_pax_restricted)
-
-static struct {
-	ARCHIVE_FUNCTIONS(LIBRARY_POINTER)
-} archive;
-LIBRARY(libarchive, "libarchive.so.13", archive, ARCHIVE_FUNCTIONS);
 
 enum { CHUNK = 64 << 10 };
 
 #define GZIP_MARK "\x1f\x8b" /* its first bytes */
 
-enum err
-bundle_load_library(struct diag *diag)
-{
-	return library_load(&libarchive, diag);
-}
-
 static enum err
 fail(struct archive *a, const char *path, struct diag *diag)
 {
-	const char *text = archive.error_string(a);
+	const char *text = archive_error_string(a);
 
 	return err_at(diag, ERR_SYNTAX, path, 0, 0, "not a .tar.gz: %s",
 	    text == NULL ? "damaged" : text);
@@ -57,7 +28,7 @@ read_content(struct archive *a, struct bundle_files *files, const char *path,
 {
 	for (;;) {
 		char chunk[CHUNK];
-		la_ssize_t n = archive.read_data(a, chunk, sizeof(chunk));
+		la_ssize_t n = archive_read_data(a, chunk, sizeof(chunk));
 		enum err e;
 
 		if (n < 0)
@@ -76,17 +47,17 @@ static MUST_CHECK enum err
 read_entry(struct archive *a, struct archive_entry *entry,
     struct bundle_files *files, struct buf *content, struct diag *diag)
 {
-	const char *name = archive.entry_pathname(entry), *path;
+	const char *name = archive_entry_pathname(entry), *path;
 	enum err e;
 
 	if (name == NULL)
 		return err_set(diag, ERR_REFUSED,
 		    "the archive has an entry without a name");
-	if (archive.entry_filetype(entry) == AE_IFDIR &&
-	    archive.entry_hardlink(entry) == NULL)
+	if (archive_entry_filetype(entry) == AE_IFDIR &&
+	    archive_entry_hardlink(entry) == NULL)
 		return OK;
-	if (archive.entry_filetype(entry) != AE_IFREG ||
-	    archive.entry_hardlink(entry) != NULL)
+	if (archive_entry_filetype(entry) != AE_IFREG ||
+	    archive_entry_hardlink(entry) != NULL)
 		return err_at(diag, ERR_REFUSED, name, 0, 0,
 		    "neither a file nor a directory: links and devices are "
 		    "refused");
@@ -110,7 +81,7 @@ read_entries(struct archive *a, struct bundle_files *files, struct diag *diag)
 
 	for (unsigned n = 0; e == OK; n++) {
 		struct archive_entry *entry;
-		int status = archive.read_next_header(a, &entry);
+		int status = archive_read_next_header(a, &entry);
 
 		if (status == ARCHIVE_EOF)
 			break;
@@ -137,25 +108,22 @@ bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag)
 		return err_set(diag, ERR_LIMIT,
 		    "the archive is larger than %d bytes",
 		    BUNDLE_ARCHIVE_BYTES_MAX);
-	e = bundle_load_library(diag);
-	if (e != OK)
-		return e;
-	a = archive.read_new();
+	a = archive_read_new();
 	if (a == NULL)
 		abort();
 	/* One gzip at most: a filter that is only supported is used again and again,
 	 * for what is packed within. */
 	if ((str_starts_with(bytes, STR(GZIP_MARK)) &&
-	    archive.read_append_filter(a, ARCHIVE_FILTER_GZIP) != ARCHIVE_OK) ||
-	    archive.read_support_format_tar(a) != ARCHIVE_OK ||
+	    archive_read_append_filter(a, ARCHIVE_FILTER_GZIP) != ARCHIVE_OK) ||
+	    archive_read_support_format_tar(a) != ARCHIVE_OK ||
 	    /* Nothing that nobody has looked at stands behind its end. */
-	    archive.read_set_format_option(a, "tar",
+	    archive_read_set_format_option(a, "tar",
 	    "read_concatenated_archives", "1") != ARCHIVE_OK ||
-	    archive.read_open_memory(a, bytes.p, bytes.len) != ARCHIVE_OK)
+	    archive_read_open_memory(a, bytes.p, bytes.len) != ARCHIVE_OK)
 		e = fail(a, NULL, diag);
 	else
 		e = read_entries(a, files, diag);
-	archive.read_free(a);
+	archive_read_free(a);
 	return e;
 }
 
@@ -172,20 +140,20 @@ append(struct archive *a, void *data, const void *p, size_t len)
 static bool
 write_file(struct archive *a, const struct bundle_file *file)
 {
-	struct archive_entry *entry = archive.entry_new();
+	struct archive_entry *entry = archive_entry_new();
 	bool ok;
 
 	if (entry == NULL)
 		abort();
-	archive.entry_set_pathname(entry, file->path);
-	archive.entry_set_filetype(entry, AE_IFREG);
-	archive.entry_set_perm(entry, 0644);
-	archive.entry_set_size(entry, (la_int64_t)file->content.len);
-	archive.entry_set_mtime(entry, 0, 0);
-	ok = archive.write_header(a, entry) == ARCHIVE_OK &&
-	    archive.write_data(a, file->content.p, file->content.len) ==
+	archive_entry_set_pathname(entry, file->path);
+	archive_entry_set_filetype(entry, AE_IFREG);
+	archive_entry_set_perm(entry, 0644);
+	archive_entry_set_size(entry, (la_int64_t)file->content.len);
+	archive_entry_set_mtime(entry, 0, 0);
+	ok = archive_write_header(a, entry) == ARCHIVE_OK &&
+	    archive_write_data(a, file->content.p, file->content.len) ==
 	    (la_ssize_t)file->content.len;
-	archive.entry_free(entry);
+	archive_entry_free(entry);
 	return ok;
 }
 
@@ -195,31 +163,29 @@ enum err
 bundle_pack(const struct bundle_files *files, struct buf *out,
     struct diag *diag)
 {
-	enum err e = bundle_load_library(diag);
 	struct archive *a;
+	enum err e = OK;
 	bool ok;
 
-	if (e != OK)
-		return e;
-	a = archive.write_new();
+	a = archive_write_new();
 	if (a == NULL)
 		abort();
-	ok = archive.write_add_filter_gzip(a) == ARCHIVE_OK &&
-	    archive.write_set_format_pax_restricted(a) == ARCHIVE_OK &&
-	    archive.write_set_filter_option(a, "gzip", "timestamp", NULL) ==
+	ok = archive_write_add_filter_gzip(a) == ARCHIVE_OK &&
+	    archive_write_set_format_pax_restricted(a) == ARCHIVE_OK &&
+	    archive_write_set_filter_option(a, "gzip", "timestamp", NULL) ==
 	    ARCHIVE_OK &&
-	    archive.write_set_filter_option(a, "gzip", "compression-level",
+	    archive_write_set_filter_option(a, "gzip", "compression-level",
 	    "9") == ARCHIVE_OK &&
 	    /* Or zeros fill the last block, behind the end of the stream. */
-	    archive.write_set_bytes_in_last_block(a, 1) == ARCHIVE_OK &&
-	    archive.write_open(a, out, NULL, append, NULL) == ARCHIVE_OK;
+	    archive_write_set_bytes_in_last_block(a, 1) == ARCHIVE_OK &&
+	    archive_write_open(a, out, NULL, append, NULL) == ARCHIVE_OK;
 	for (size_t i = 0; ok && i < files->list.n; i++)
 		ok = write_file(a, &files->list.items[i]);
-	ok = ok && archive.write_close(a) == ARCHIVE_OK;
+	ok = ok && archive_write_close(a) == ARCHIVE_OK;
 	if (!ok)
 		e = err_set(diag, ERR_IO, "cannot pack the bundle: %s",
-		    archive.error_string(a) == NULL ? "unknown" :
-		    archive.error_string(a));
-	archive.write_free(a);
+		    archive_error_string(a) == NULL ? "unknown" :
+		    archive_error_string(a));
+	archive_write_free(a);
 	return e;
 }

@@ -187,7 +187,3 @@ MUST_CHECK enum err bundle_check_entries(const struct bundle *bundle,
     const struct rego_policy *policy, struct diag *diag);
 /* The root that "a/b/c" lies below, or above; NULL if there is none. */
 const char *bundle_overlaps(const struct bundle *bundle, const char *path);
-
-/* libarchive is loaded for the first archive. A daemon does so at its start, where
- * somebody sees that it fails. ERR_NOTFOUND. */
-MUST_CHECK enum err bundle_load_library(struct diag *diag);

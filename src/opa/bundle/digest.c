@@ -1,5 +1,6 @@
 /* The hash of a bundle's file, as signatures list it. */
-#include "base/openssl.h"
+#include <openssl/evp.h>
+
 #include "opa/bundle/files.h"
 #include "rego/tool.h"
 

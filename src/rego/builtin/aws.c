@@ -3,7 +3,9 @@
  *
  * A digest of the request, as all agree to write it, is signed with a key that is
  * derived from the secret for one day, region and service. */
-#include "base/openssl.h"
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+
 #include "rego/builtin/time.h"
 #include "rego/builtin/uri.h"
 

@@ -1,7 +1,9 @@
 /* Message digests, through OpenSSL. */
-#include "rego/builtin/support.h"
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
 
-#include "base/openssl.h"
+#include "rego/builtin/support.h"
 
 static enum builtin_status
 hex_result(struct builtin_ctx *ctx, const unsigned char *bytes, size_t n,

@@ -1,7 +1,8 @@
 /* ASN.1 in DER. What may be written in two ways is refused, as by Go. */
 #include "rego/builtin/der.h"
 
-#include "base/openssl.h"
+#include <openssl/bn.h>
+#include <openssl/crypto.h>
 
 /* Of integers: two bytes are fewer than five digits. */
 enum { INTEGER_BYTES_MAX = VALUE_DIGITS_MAX / 5 * 2 };

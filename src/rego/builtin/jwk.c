@@ -3,8 +3,13 @@
 #include "rego/builtin/jwk.h"
 
 #include <assert.h>
+#include <openssl/bn.h>
+#include <openssl/core_names.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/param_build.h>
+#include <openssl/x509.h>
 
-#include "base/openssl.h"
 #include "rego/builtin/cache.h"
 #include "rego/builtin/encoding.h"
 #include "rego/builtin/support.h"

@@ -2,7 +2,8 @@
  *
  * A token that does not hold is no error: the answer says so. Errors are texts
  * that are no tokens, and keys and constraints that are none. */
-#include "base/openssl.h"
+#include <openssl/evp.h>
+
 #include "rego/builtin/encoding.h"
 #include "rego/builtin/jwk.h"
 #include "rego/builtin/support.h"

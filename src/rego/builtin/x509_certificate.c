@@ -1,6 +1,9 @@
 /* Certificates and requests for them: what they say, field by field, as Go's
  * crypto/x509 has it in JSON. */
-#include "base/openssl.h"
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/x509.h>
+
 #include "rego/builtin/x509.h"
 
 enum { FIELDS = 64, CERTIFICATE_WORK = 1 << 12 };

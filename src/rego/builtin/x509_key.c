@@ -1,6 +1,12 @@
 /* Private keys in PEM: what Go's types are as JSON, and as JSON Web Keys. */
+#include <openssl/bn.h>
+#include <openssl/core_names.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/rsa.h>
+#include <openssl/x509.h>
+
 #include "base/jws.h"
-#include "base/openssl.h"
 #include "rego/builtin/encoding.h"
 #include "rego/builtin/x509.h"
 

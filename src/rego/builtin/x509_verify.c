@@ -1,8 +1,12 @@
 /* Does a certificate lead up to the one that is trusted? As Go's Verify decides:
  * issuers are found by their names, each signature, time and constraint on the way
  * is checked, and the first way that holds is the answer. */
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/x509.h>
+#include <openssl/x509v3.h>
+
 #include "base/jws.h"
-#include "base/openssl.h"
 #include "rego/builtin/address.h"
 #include "rego/builtin/encoding.h"
 #include "rego/builtin/x509.h"

@@ -172,7 +172,7 @@ directive(struct str control, const char *name, struct str *ret)
 static int64_t
 date_ns(struct arena *arena, struct str text)
 {
-	time_t at = libcurl.getdate(arena_strndup(arena, text.p, text.len),
+	time_t at = curl_getdate(arena_strndup(arena, text.p, text.len),
 	    NULL);
 
 	return at < 0 || at > INT64_MAX / NS_PER_S - INT32_MAX ?

@@ -57,7 +57,7 @@ void
 lines_free(struct lines *lines)
 {
 	if (lines->idle != NULL)
-		IGNORE_RESULT(libcurl.multi_cleanup(lines->idle));
+		IGNORE_RESULT(curl_multi_cleanup(lines->idle));
 	IGNORE_RESULT(pthread_mutex_destroy(&lines->lock));
 	mem_free(lines);
 }
@@ -97,10 +97,10 @@ url_part(const struct exchange *x, CURLUPart part)
 	const char *ret = "";
 	char *text;
 
-	if (libcurl.url_get(x->url, part, &text, 0) != CURLUE_OK)
+	if (curl_url_get(x->url, part, &text, 0) != CURLUE_OK)
 		return ret;
 	ret = arena_strdup(x->arena, text);
-	libcurl.free(text);
+	curl_free(text);
 	return ret;
 }
 
@@ -125,15 +125,15 @@ take_socket(struct exchange *x)
 			    query.len > 0 ? "&" : "", STR_ARG(one));
 			continue;
 		}
-		socket = libcurl.easy_unescape(NULL, one.p + 7,
+		socket = curl_easy_unescape(NULL, one.p + 7,
 		    (int)one.len - 7, &len);
 		if (x->socket == NULL && socket != NULL)
 			x->socket = arena_strdup(x->arena, socket);
-		libcurl.free(socket);
+		curl_free(socket);
 	}
-	MUST(libcurl.url_set(x->url, CURLUPART_SCHEME, "http", 0) ==
+	MUST(curl_url_set(x->url, CURLUPART_SCHEME, "http", 0) ==
 	    CURLUE_OK);
-	MUST(libcurl.url_set(x->url, CURLUPART_QUERY,
+	MUST(curl_url_set(x->url, CURLUPART_QUERY,
 		 query.len > 0 ? buf_cstr(&query) : NULL, 0) == CURLUE_OK);
 	buf_fini(&query);
 }
@@ -144,7 +144,7 @@ set_url(struct exchange *x, const char *url, struct diag *diag)
 {
 	const char *scheme;
 
-	if (libcurl.url_set(x->url, CURLUPART_URL, url,
+	if (curl_url_set(x->url, CURLUPART_URL, url,
 		CURLU_URLENCODE | CURLU_PATH_AS_IS |
 		    CURLU_NON_SUPPORT_SCHEME) != CURLUE_OK)
 		return err_set(diag, ERR_EVAL, "not a URL: \"%.200s\"", url);
@@ -163,7 +163,7 @@ static const char *
 shown_url(struct exchange *x)
 {
 	if (url_part(x, CURLUPART_PASSWORD)[0] != '\0')
-		IGNORE_RESULT(libcurl.url_set(x->url, CURLUPART_PASSWORD, "***",
+		IGNORE_RESULT(curl_url_set(x->url, CURLUPART_PASSWORD, "***",
 			    0));
 	return url_part(x, CURLUPART_URL);
 }
@@ -268,12 +268,12 @@ drop_headers(struct exchange *x)
 
 /* An option that it knows; no memory stops the process. */
 #define SET(x, option, value) \
-	MUST(libcurl.easy_setopt((x)->easy, option, value) == CURLE_OK)
+	MUST(curl_easy_setopt((x)->easy, option, value) == CURLE_OK)
 
 static void
 add_header(struct exchange *x, const char *line)
 {
-	x->headers = libcurl.slist_append(x->headers, line);
+	x->headers = curl_slist_append(x->headers, line);
 	MUST(x->headers != NULL);
 }
 
@@ -400,9 +400,9 @@ set_server_name(struct exchange *x, struct curl_slist **ret)
 	if (name == NULL || name[0] == '\0' || strcmp(name, host) == 0 ||
 	    strcmp(url_part(x, CURLUPART_SCHEME), "https") != 0)
 		return;
-	if (libcurl.url_set(x->url, CURLUPART_HOST, name, 0) != CURLUE_OK)
+	if (curl_url_set(x->url, CURLUPART_HOST, name, 0) != CURLUE_OK)
 		return;
-	*ret = libcurl.slist_append(NULL,
+	*ret = curl_slist_append(NULL,
 	    arena_printf(x->arena, "::%s:%s", host, port));
 	MUST(*ret != NULL);
 	SET(x, CURLOPT_CONNECT_TO, *ret);
@@ -459,22 +459,22 @@ perform(struct exchange *x)
 	CURLMsg *message;
 
 	if (multi == NULL)
-		multi = libcurl.multi_init();
+		multi = curl_multi_init();
 	MUST(multi != NULL);
-	MUST(libcurl.multi_add_handle(multi, x->easy) == CURLM_OK);
+	MUST(curl_multi_add_handle(multi, x->easy) == CURLM_OK);
 	while (running > 0 && !is_cancelled(x->sending->call)) {
-		MUST(libcurl.multi_perform(multi, &running) == CURLM_OK);
+		MUST(curl_multi_perform(multi, &running) == CURLM_OK);
 		if (running > 0)
-			IGNORE_RESULT(libcurl.multi_poll(multi, NULL, 0, WAIT_MS,
+			IGNORE_RESULT(curl_multi_poll(multi, NULL, 0, WAIT_MS,
 				    NULL));
 	}
-	message = libcurl.multi_info_read(multi, &left);
+	message = curl_multi_info_read(multi, &left);
 	if (message != NULL)
 		code = message->data.result;
-	IGNORE_RESULT(libcurl.multi_remove_handle(multi, x->easy));
+	IGNORE_RESULT(curl_multi_remove_handle(multi, x->easy));
 	multi = lines_swap(x->sending->lines, multi);
 	if (multi != NULL) /* another thread's came back before */
-		IGNORE_RESULT(libcurl.multi_cleanup(multi));
+		IGNORE_RESULT(curl_multi_cleanup(multi));
 	return code;
 }
 
@@ -502,7 +502,7 @@ static MUST_CHECK enum err
 fail(struct exchange *x, CURLcode code, struct diag *diag)
 {
 	const char *text = x->text[0] != '\0' ? x->text :
-						libcurl.easy_strerror(code);
+						curl_easy_strerror(code);
 
 	if (is_cancelled(x->sending->call))
 		return err_set(diag, ERR_CANCELLED, "cancelled");
@@ -534,8 +534,8 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 	x->list.n = x->head_bytes = 0;
 	x->text[0] = '\0';
 	x->headers = NULL;
-	x->easy = libcurl.easy_init();
-	x->url = libcurl.url_dup(real);
+	x->easy = curl_easy_init();
+	x->url = curl_url_dup(real);
 	MUST(x->easy != NULL && x->url != NULL);
 	set_ways(x);
 	set_headers(x);
@@ -548,7 +548,7 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 	if (code != CURLE_OK) {
 		e = fail(x, code, diag);
 	} else {
-		IGNORE_RESULT(libcurl.easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE,
+		IGNORE_RESULT(curl_easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE,
 			    &status));
 		drop_headers(x);
 		*ret = (struct rego_reply){ .status = (unsigned)status,
@@ -560,10 +560,10 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 					     buf_str(&x->body).p, x->body.len),
 			    x->body.len) };
 	}
-	libcurl.easy_cleanup(x->easy);
-	libcurl.slist_free_all(x->headers);
-	libcurl.slist_free_all(connect_to);
-	libcurl.url_cleanup(x->url);
+	curl_easy_cleanup(x->easy);
+	curl_slist_free_all(x->headers);
+	curl_slist_free_all(connect_to);
+	curl_url_cleanup(x->url);
 	x->url = real;
 	buf_fini(&x->body);
 	return e;
@@ -599,7 +599,7 @@ try_once(const struct sending *sending, struct rego_reply *ret,
 {
 	const struct request *request = sending->request;
 	struct exchange x = { .sending = sending,
-		.url = libcurl.url(),
+		.url = curl_url(),
 		.method = request->method,
 		.arena = sending->call->arena };
 	bool again = true;
@@ -620,7 +620,7 @@ try_once(const struct sending *sending, struct rego_reply *ret,
 		if (e == OK)
 			e = follow(&x, ret, &again, diag);
 	}
-	libcurl.url_cleanup(x.url);
+	curl_url_cleanup(x.url);
 	return e;
 }
 
@@ -652,9 +652,8 @@ send_request(const struct sending *sending, struct rego_reply *ret,
 	    (uint64_t)FETCH_RETRIES_MAX);
 	enum err e;
 
-	if (libcurl_start(NULL) != OK)
-		return err_set(diag, ERR_EVAL,
-		    "this machine has no libcurl: install libcurl4");
+	if (!libcurl_init())
+		return err_set(diag, ERR_EVAL, "cannot initialize libcurl");
 	e = try_once(sending, ret, diag);
 	for (uint64_t i = 0; i < retries && (e == ERR_IO || e == ERR_TIMEOUT);
 	     i++) {

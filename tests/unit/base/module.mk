@@ -1,7 +1,6 @@
 base_tests = \
 	tests/unit/base/test_arena \
 	tests/unit/base/test_file \
-	tests/unit/base/test_library \
 	tests/unit/base/test_map \
 	tests/unit/base/test_name \
 	tests/unit/base/test_proto \
@@ -13,7 +12,6 @@ TESTS += $(base_tests)
 
 tests_unit_base_test_arena_LDADD = $(BASE_LIBS) $(TEST_LIBS)
 tests_unit_base_test_file_LDADD = $(BASE_LIBS) $(TEST_LIBS)
-tests_unit_base_test_library_LDADD = $(BASE_LIBS) $(TEST_LIBS)
 tests_unit_base_test_map_LDADD = $(BASE_LIBS) $(TEST_LIBS)
 tests_unit_base_test_name_LDADD = $(BASE_LIBS) $(TEST_LIBS)
 tests_unit_base_test_proto_LDADD = $(BASE_LIBS) $(TEST_LIBS)

@@ -133,7 +133,8 @@ def static_library_leaves_names_to_the_program(prefix):
     with open(source, "w", encoding="utf-8") as file:
         file.write("void *arena_new(void);\nvoid *arena_new(void) "
                    "{ return 0; }\n" + PROGRAM)
-    libs = must("pkg-config", "--libs", "yaml-0.1").split()
+    libs = must("pkg-config", "--libs", "libarchive", "libcrypto", "libcurl",
+                "yaml-0.1").split()
     shared, prefix.libs = prefix.libs, [
         os.path.join(prefix.path, "lib", "libregent.a"), *libs, "-lmpfr",
         "-lgmp", "-lm"]
