@@ -31,7 +31,7 @@ CLEANFILES =
 DISTCLEANFILES =
 
 regentincludedir = $(includedir)/regent
-regentinclude_HEADERS = include/regent/circuit.h include/regent/compiled.h \
+regentinclude_HEADERS = include/regent/circuit.h \
 	include/regent/rego.h include/regent/version.h
 
 # Link flags per subsystem: its own library, followed by those that it uses.

@@ -19,7 +19,6 @@ dist_hooks_SCRIPTS = contrib/integrations/hooks/compose contrib/integrations/hoo
 # Built and run by the tests, so that they stay true.
 check_PROGRAMS += contrib/examples/decide contrib/examples/guarded \
 	contrib/examples/shared
-EXTRA_DIST += contrib/examples/compiled.c
 contrib_examples_decide_SOURCES = contrib/examples/decide.c
 contrib_examples_decide_LIBTOOLFLAGS =
 contrib_examples_decide_LDADD = libregent.la

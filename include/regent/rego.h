@@ -252,15 +252,6 @@ enum regent_status regent_policy_from_bundle(const void *bytes, size_t len,
 enum regent_status regent_policy_open(const char *path,
     const struct regent_policy_options *options, struct regent_policy **ret,
     struct regent_errors **errors);
-struct regent_compiled; /* that a file made by `regent build -t c` defines */
-/* The same from a policy in C, whose rules run as machine code. REGENT_INVALID, with
- * `errors`, where that was made for another version of this library, or with options
- * that change its rules. It must stay where it is as long as the policy, and results that
- * were not copied. */
-enum regent_status
-regent_policy_from_compiled(const struct regent_compiled *compiled,
-    const struct regent_policy_options *options, struct regent_policy **ret,
-    struct regent_errors **errors);
 /* One more owner; each calls regent_policy_free(). */
 struct regent_policy *regent_policy_ref(struct regent_policy *policy);
 void regent_policy_free(struct regent_policy *policy); /* NULL is fine */

@@ -30,8 +30,7 @@ enum arena_hints {
 };
 enum { ARENA_HINT_BYTES = 1056, ARENA_JSON_HINT_BYTES = 42 << 10 };
 
-/* It stands here for what takes less time than a call. Besides this header and arena.c,
- * only compiled policies look at its members, the first four. */
+/* It stands here for what takes less time than a call. */
 struct arena {
 	char *at, *end; /* the free part of the newest shared block */
 	size_t bytes;

@@ -56,7 +56,7 @@ rego_links = regent_builtin_fail.3 regent_builtin_memory.3 regent_builtin_spend.
 	regent_eval_set_time.3 regent_eval_value.3 regent_memory_free.3 \
 	regent_memory_new.3 regent_memory_reset.3 regent_net_free.3 \
 	regent_net_new.3 regent_policy_free.3 \
-	regent_policy_from_bundle.3 regent_policy_from_compiled.3 \
+	regent_policy_from_bundle.3 \
 	regent_policy_new.3 regent_policy_open.3 \
 	regent_policy_ref.3 regent_query_free.3 regent_query_new.3 \
 	regent_status_text.3 regent_value_array.3 regent_value_bool.3 \

@@ -1,5 +1,4 @@
 /* Policies and queries of applications, and builtins that they bring. */
-#include <regent/compiled.h>
 
 #include "opa/bundle/bundle.h"
 #include "libregent/internal.h"
@@ -288,37 +287,6 @@ regent_policy_open(const char *path,
 		return making_fail(&making, e, &diag, path);
 	take_bundle(&making, &bundle);
 	return making_end(&making, ret);
-}
-
-enum regent_status
-regent_policy_from_compiled(const struct regent_compiled *compiled,
-    const struct regent_policy_options *options, struct regent_policy **ret,
-    struct regent_errors **errors)
-{
-	struct regent_policy *policy;
-	struct diag diag = { 0 };
-	enum regent_status status;
-
-	if (strcmp(compiled->version, REGENT_VERSION) != 0) {
-		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
-		    "the policy was compiled for "
-		    "libregent %s, and this is %s: make it again with its "
-		    "regent build -t c",
-		    compiled->version, REGENT_VERSION));
-		errors_give_diag(&diag, NULL, errors);
-		return REGENT_INVALID;
-	}
-	status = regent_policy_from_bundle(compiled->bundle,
-	    compiled->bundle_len, options, &policy, errors);
-	if (status != REGENT_OK)
-		return status;
-	if (rego_policy_attach(policy->compiled, compiled, &diag) != OK) {
-		errors_give_diag(&diag, NULL, errors);
-		regent_policy_free(policy);
-		return REGENT_INVALID;
-	}
-	*ret = policy;
-	return REGENT_OK;
 }
 
 struct regent_policy *

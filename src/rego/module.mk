@@ -72,11 +72,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/bytecode/conditions.h \
 	src/rego/bytecode/const_regex.c \
 	src/rego/bytecode/const_regex.h \
-	src/rego/bytecode/emit.c \
-	src/rego/bytecode/emit.h \
-	src/rego/bytecode/emit_inner.h \
-	src/rego/bytecode/emit_instr.c \
-	src/rego/bytecode/emit_straight.c \
 	src/rego/bytecode/float_fastpath.c \
 	src/rego/bytecode/index.c \
 	src/rego/bytecode/index.h \
@@ -88,6 +83,7 @@ src_rego_librego_la_SOURCES = \
 	src/rego/bytecode/leaf_opt.c \
 	src/rego/bytecode/multi_index.c \
 	src/rego/bytecode/opcode.def \
+	src/rego/bytecode/packed_value.h \
 	src/rego/bytecode/peephole.c \
 	src/rego/bytecode/peephole.h \
 	src/rego/bytecode/print.c \
@@ -352,7 +348,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/vm/leaf_interp.c \
 	src/rego/vm/leaf_interp.h \
 	src/rego/vm/meter.c \
-	src/rego/vm/native.c \
 	src/rego/vm/nondet.c \
 	src/rego/vm/precompute.c \
 	src/rego/vm/small.h \

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "rego/bytecode/bytecode.h"
-#include "rego/bytecode/emit.h"
 #include "rego/compile/capabilities.h"
 #include "rego/compile/compile.h"
 #include "rego/hint.h"
@@ -430,76 +429,6 @@ rego_policy_fold(const struct rego_policy *policy,
 	if (n == 0)
 		return ERR_INVAL;
 	partial_rules(&policy->plan, how, all, n, arena, ret);
-	return OK;
-}
-
-/* -- policies in C -------------------------------------------------------- */
-
-enum err
-rego_policy_emit(const struct rego_policy *policy, struct str bundle,
-    const char *const *entries, size_t n_entries, const char *name,
-    struct buf *out, const char **ret_missing)
-{
-	const struct ir_program *program = &policy->plan.program;
-	bool *marked = mem_calloc(program->n_funcs + 1, sizeof(*marked));
-	enum err e = OK;
-
-	for (size_t i = 0; i < n_entries && e == OK; i++) {
-		int32_t node = ir_node_at(program, entries[i]);
-
-		if (node < 0) {
-			*ret_missing = entries[i];
-			e = ERR_NOTFOUND;
-		} else {
-			emit_choose(program, node, marked);
-		}
-	}
-	if (e == OK)
-		emit_file(program, marked, bundle, name, out);
-	mem_free(marked);
-	return e;
-}
-
-/* Were the rules written as they would be written now? */
-static bool
-is_of(const struct rego_policy *policy, const struct regent_compiled *compiled)
-{
-	const struct ir_program *program = &policy->plan.program;
-	char digest[SHA256_HEX_SIZE];
-	bool *marked;
-
-	if (compiled->n_rules != program->n_funcs)
-		return false;
-	marked = mem_calloc(program->n_funcs + 1, sizeof(*marked));
-	for (size_t i = 0; i < program->n_funcs; i++)
-		marked[i] = compiled->rules[i] != NULL;
-	emit_digest(program, marked, digest);
-	mem_free(marked);
-	return strcmp(compiled->digest, digest) == 0;
-}
-
-enum err
-rego_policy_attach(struct rego_policy *policy,
-    const struct regent_compiled *compiled, struct diag *diag)
-{
-	const struct ir_program *program = &policy->plan.program;
-
-	if (!is_of(policy, compiled))
-		return err_set(diag, ERR_REFUSED,
-		    "the compiled rules are not "
-		    "those that this library makes of the bundle with these "
-		    "options: make them again with its regent build -t c");
-	for (size_t i = 0; i < program->n_funcs; i++) {
-		struct ir_func *func = program->funcs[i];
-		struct code *code;
-
-		if (compiled->rules[i] == NULL)
-			continue;
-		code = arena_memdup(policy->arena, func->code, sizeof(*code));
-		code->native = compiled->rules[i];
-		code->native_straight = compiled->straights[i];
-		func->code = code;
-	}
 	return OK;
 }
 

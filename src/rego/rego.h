@@ -44,7 +44,6 @@ struct rego_source {
 bool rego_builtin_fits(const struct rego_builtin *builtin);
 
 struct rego_policy;
-struct regent_compiled;
 struct rego_query;
 
 /* Parses and compiles all modules together. On failure ERR_SYNTAX, and
@@ -87,18 +86,6 @@ struct rego_filter_info rego_policy_filter(const struct rego_policy *policy,
 bool rego_policy_has_path(const struct rego_policy *policy, const char *path);
 /* The plan of its rules as text, for people and tests. */
 void rego_policy_print(const struct rego_policy *policy, struct buf *out);
-
-/* The policy as a file of C that defines the struct regent_compiled `name`: the bundle
- * that it was compiled from, and the rules that stand at `entries` (slash separated paths)
- * or are needed by them, as far as they can be written in C. ERR_NOTFOUND with the entry
- * that is not there. */
-MUST_CHECK enum err rego_policy_emit(const struct rego_policy *policy,
-    struct str bundle, const char *const *entries, size_t n_entries,
-    const char *name, struct buf *out, const char **ret_missing);
-/* Lets a policy that nobody uses yet run what was compiled of it for this version.
- * ERR_REFUSED where its rules are others. */
-MUST_CHECK enum err rego_policy_attach(struct rego_policy *policy,
-    const struct regent_compiled *compiled, struct diag *diag);
 
 /* What can be said shorter of the documents at `entries`, slash separated paths, of
  * those that annotations name, and of all that these depend on; see partial.h. The

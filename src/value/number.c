@@ -8,7 +8,6 @@
 
 #include <assert.h>
 #include <math.h>
-#include <regent/compiled.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,8 +21,8 @@ enum {
 };
 #define DOUBLE_EXACT (UINT64_C(1) << DOUBLE_BITS)
 
-_Static_assert((int)NUMBER_DECIMAL == REGENT_CELL_DECIMAL,
-    "compiled policies know decimal numbers");
+_Static_assert((int)NUMBER_DECIMAL == VALUE_FLAG_DECIMAL,
+    "the public and the private flag must be equal");
 
 const uint64_t number_tens[PLACES_MAX + 1] = { UINT64_C(1), UINT64_C(10),
 	UINT64_C(100), UINT64_C(1000), UINT64_C(10000), UINT64_C(100000),

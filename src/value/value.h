@@ -44,6 +44,9 @@ struct value {
 };
 _Static_assert(sizeof(struct value) == 16, "a value is 16 bytes");
 
+/* Set in the `flags` of a VALUE_NUM that is stored as i / 10^extent. */
+enum { VALUE_FLAG_DECIMAL = 2 };
+
 struct value_pair {
 	struct value key, val;
 };

@@ -12,9 +12,6 @@
  *					measures how many more decoded ones two
  *					threads on the same policy make than
  *					one: lines times RATIO, one for each try
- *	bench_eval --compiled FILE.so POLICY.rego QUERY INPUTS
- *					measures with what `regent build -t c` made of
- *					the policy, built as proto_rules
  *	bench_eval --hand INPUTS	measures what proto.rego says, written in C by
  *					hand for a struct: one line, hand NS
  *
@@ -23,10 +20,8 @@
  * struct. Tree is the same from all of the input as a value, without slots. The inputs
  * are all different, since a repeated one flatters; the best of several rounds
  * counts. Times are the processor's, but for threads, who could wait for each other. */
-#include <dlfcn.h>
 #include <math.h>
 #include <pthread.h>
-#include <regent/compiled.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -94,7 +89,6 @@ struct bench {
 	struct value *slots; /* of the one that is being read */
 	size_t n;
 	struct buf out;
-	const char *compiled; /* a library, or NULL */
 };
 
 /* What an evaluation begins with. */
@@ -391,29 +385,6 @@ decode_inputs(struct bench *b)
 	return true;
 }
 
-static MUST_CHECK enum err
-attach(const struct bench *b, struct rego_policy *policy)
-{
-	void *library = b->compiled != NULL ? dlopen(b->compiled, RTLD_NOW) :
-					      NULL;
-	const struct regent_compiled *rules = library == NULL ?
-	    NULL :
-	    dlsym(library, "proto_rules");
-	struct diag diag = { 0 };
-	enum err e;
-
-	if (b->compiled == NULL)
-		return OK;
-	if (rules == NULL) {
-		fprintf(stderr, "bench_eval: %s\n", dlerror());
-		return ERR_NOTFOUND;
-	}
-	e = rego_policy_attach(policy, rules, &diag);
-	if (e != OK)
-		fprintf(stderr, "bench_eval: %s\n", diag.text);
-	return e;
-}
-
 static bool
 prepare(struct bench *b, const char *file, struct str module, const char *query,
     bool batch)
@@ -425,8 +396,6 @@ prepare(struct bench *b, const char *file, struct str module, const char *query,
 	enum err e;
 
 	e = rego_compile(&source, 1, NULL, &policy, &errors);
-	if (e == OK)
-		e = attach(b, policy);
 	if (e == OK)
 		e = rego_prepare(policy, str_from_c(query), NULL, &b->query,
 		    &errors);
@@ -507,16 +476,12 @@ main(int argc, char **argv)
 		    read_inputs(&b, buf_str(&inputs));
 		if (ok)
 			measure_hand(&b);
-	} else if (what != NULL && strcmp(what, "--compiled") == 0 &&
-	    argc == 4) {
-		b.compiled = args[0];
-		ok = run(&b, args + 1, NULL);
 	} else if (argc == 3 || argc == 4) {
 		ok = run(&b, args, what);
 	} else {
 		fprintf(stderr,
 		    "usage: bench_eval --inputs | --hand INPUTS | [--batch | --results | "
-		    "--threads | --compiled FILE.so] POLICY.rego QUERY INPUTS "
+		    "--threads] POLICY.rego QUERY INPUTS "
 		    "[DATA]\n");
 	}
 	buf_fini(&inputs);

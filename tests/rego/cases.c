@@ -1,7 +1,6 @@
 /* Runs OPA's conformance cases with our engine.
  *
- *	cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways]
- *	    [--write FOLDER | --compiled FILE.so] DIR...
+ *	cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways] DIR...
  *
  * With --ways every case is run ten ways, which must agree: as byte code, with the
  * non-determinism cache; by the plain evaluator, at another time and with other random
@@ -10,9 +9,6 @@
  * profiles and coverage; as with --not-keyword; with its modules as `regent fmt` writes
  * them; as `regent build -O 1` and `-O 2` do, which evaluate what depends on the data only;
  * and by what partial evaluation leaves of its query (rest.h).
- *
- * For c_cases, --write puts each case's policy into the folder as C, and --compiled runs
- * those cases whose policies the library has, with these; it skips the others.
  *
  * DIR holds the folders v0 and v1, or is one of them, or is one case folder
  * below them; the nearest component v0 or v1 of its path says the version of
@@ -24,7 +20,6 @@
  * compiler finds. Any other compares as OPA's own runner does: results as a set of bindings after
  * conversion to JSON, an error's text as a substring. */
 #include <dirent.h>
-#include <dlfcn.h>
 #include <getopt.h>
 #include <limits.h>
 #include <stdio.h>
@@ -53,8 +48,6 @@ static const char *const listed[] = {
 struct options {
 	const char *folder; /* run only this one, or NULL */
 	bool all, list_failed, not_keyword, ways;
-	const char *write; /* the folder for C, or NULL */
-	void *compiled; /* the library, or NULL */
 };
 
 enum way {
@@ -92,7 +85,6 @@ struct trial {
 	enum way way;
 	const struct rego_source *sources; /* as they were compiled */
 	size_t n_sources;
-	bool skipped; /* its policy is none of the compiled ones */
 	struct rego_errors errors; /* of compiling or evaluating */
 	struct buf why; /* why it failed */
 };
@@ -462,48 +454,6 @@ compile(struct trial *t, struct rego_policy **ret)
 	return rego_compile(sources, n, &options, ret, &t->errors);
 }
 
-/* -- policies as C ---------------------------------------------------------- */
-
-static void
-emit(const struct rego_policy *policy, const char *name, struct buf *out)
-{
-	static const char *const all = "";
-	const char *missing;
-
-	buf_clear(out);
-	MUST(rego_policy_emit(policy, STR("-"), &all, 1, name, out, &missing) ==
-	    OK);
-}
-
-/* A policy is named by what its C says: many cases have the same. */
-static void
-use_c(struct trial *t, struct rego_policy *policy)
-{
-	const struct options *options = &t->run->options;
-	const struct regent_compiled *compiled = NULL;
-	char hash[SHA256_HEX_SIZE];
-	struct diag diag = { 0 };
-	struct buf c = { 0 };
-	const char *name;
-
-	if (options->write == NULL && options->compiled == NULL)
-		return;
-	emit(policy, "policy", &c);
-	sha256_hex(c.data, c.len, hash);
-	name = arena_printf(t->arena, "policy_%s", hash);
-	if (options->write != NULL) {
-		emit(policy, name, &c);
-		MUST(file_write(arena_printf(t->arena, "%s/%s.c",
-		    options->write, name), c.data, c.len, &diag) == OK);
-	} else {
-		compiled = dlsym(options->compiled, name);
-	}
-	if (compiled != NULL)
-		MUST(rego_policy_attach(policy, compiled, &diag) == OK);
-	t->skipped = compiled == NULL;
-	buf_fini(&c);
-}
-
 /* -- cases of errors that the compiler finds -------------------------------- */
 
 static int64_t
@@ -559,18 +509,12 @@ run_way(struct trial *t)
 	struct value wanted = field(t, "want_errors");
 	bool ok;
 
-	t->skipped = t->run->options.compiled != NULL ||
-	    t->run->options.write != NULL;
 	if (wanted.tag == VALUE_ARRAY) {
 		if (compile(t, &policy) == OK)
 			rego_policy_unref(policy);
 		return check_errors(t, wanted);
 	}
-	if (compile(t, &policy) == OK && field(t, "modules").len > 0)
-		use_c(t, policy);
-	if (t->skipped)
-		ok = true;
-	else if (policy == NULL ||
+	if (compile(t, &policy) != OK ||
 	    rego_prepare(policy, text(t, "query"), &options, &query,
 	    &t->errors) != OK)
 		ok = check_error(t);
@@ -643,8 +587,7 @@ run_cases(struct run *run, const char *where, struct value cases,
 		t = (struct trial){ .run = run, .arena = arena_new(),
 		    .version = version, .spec = cases.items[i] };
 		if (run_case(&t)) {
-			tally->passed += !t.skipped;
-			tally->skipped += t.skipped;
+			tally->passed++;
 		} else {
 			tally->failed++;
 			note_failure(run, where, &t);
@@ -854,8 +797,7 @@ static int
 usage(void)
 {
 	fputs("usage: cases [--folder NAME] [--all] [--list-failed] "
-	    "[--not-keyword] [--ways]\n"
-	    "    [--write FOLDER | --compiled FILE.so] DIR...\n", stderr);
+	    "[--not-keyword] [--ways] DIR...\n", stderr);
 	return 2;
 }
 
@@ -868,8 +810,6 @@ parse_options(int argc, char **argv, struct options *ret)
 		{ "list-failed", no_argument, NULL, 'l' },
 		{ "not-keyword", no_argument, NULL, 'n' },
 		{ "ways", no_argument, NULL, 'w' },
-		{ "write", required_argument, NULL, 'W' },
-		{ "compiled", required_argument, NULL, 'c' },
 		{ NULL, 0, NULL, 0 },
 	};
 	int c;
@@ -881,13 +821,6 @@ parse_options(int argc, char **argv, struct options *ret)
 		case 'l': ret->list_failed = true; break;
 		case 'n': ret->not_keyword = true; break;
 		case 'w': ret->ways = true; break;
-		case 'W': ret->write = optarg; break;
-		case 'c':
-			ret->compiled = dlopen(optarg, RTLD_NOW);
-			if (ret->compiled != NULL)
-				break;
-			fprintf(stderr, "cases: %s\n", dlerror());
-			return false;
 		default: return false;
 		}
 	}

@@ -15,12 +15,8 @@
  * With --partial an answer also says where what is left of its query says something else.
  * With --mild no evaluation is strict; with --optimize neither, and the modules are those
  * that `regent build -O` makes, by turns at level 1 and 2.
- * For c_agrees there are three more ways, all without print(): --silent; --write FOLDER,
- * which writes the policy of the N-th line to FOLDER/N.c, too; and --compiled FILE.so, which
- * runs what was made of that. */
-#include <dlfcn.h>
+ * With --silent, print() is disabled. */
 #include <getopt.h>
-#include <regent/compiled.h>
 
 #include "rego/rego.h"
 #include "lines.h"
@@ -35,8 +31,6 @@ enum {
 
 static struct {
 	bool plain, batch, slots, silent, partial, mild, optimize;
-	const char *folder; /* or NULL */
-	void *compiled; /* or NULL */
 	unsigned line;
 	struct rego_source sources[MODULES_MAX]; /* of that line */
 	size_t n_sources;
@@ -210,39 +204,6 @@ compile(struct value request, struct rego_policy **ret,
 	return rego_compile(sources, n, &options, ret, errors);
 }
 
-static enum err
-write_c(const struct rego_policy *policy, const char *name,
-    struct rego_errors *errors)
-{
-	static const char *const all = "";
-	struct diag diag = { 0 };
-	struct buf text = { 0 };
-	const char *missing;
-	enum err e;
-
-	e = rego_policy_emit(policy, STR("-"), &all, 1, name, &text, &missing);
-	if (e == OK)
-		e = file_write(arena_printf(errors->arena, "%s/%s.c",
-				   how.folder, name),
-		    text.data, text.len, &diag);
-	buf_fini(&text);
-	return e;
-}
-
-/* Takes part in what becomes of the policy of the line. */
-static void
-use_c(struct rego_policy *policy, struct rego_errors *errors)
-{
-	const char *name = arena_printf(errors->arena, "policy_%u", how.line);
-	struct diag diag = { 0 };
-
-	if (how.folder != NULL)
-		MUST(write_c(policy, name, errors) == OK);
-	if (how.compiled != NULL)
-		MUST(rego_policy_attach(policy, dlsym(how.compiled, name),
-			 &diag) == OK);
-}
-
 /* One line's answer, a JSON array of strings. */
 static void
 answer(struct arena *arena, struct value request, struct buf *out)
@@ -254,8 +215,6 @@ answer(struct arena *arena, struct value request, struct buf *out)
 	struct buf one = { 0 };
 	enum err err = compile(request, &policy, &errors);
 
-	if (err == OK)
-		use_c(policy, &errors);
 	for (int i = 0; i < 2 && err == OK && how.batch; i++)
 		batches[i] = rego_batch_new(policy);
 	how.line++;
@@ -289,8 +248,6 @@ main(int argc, char **argv)
 		{ "partial", no_argument, NULL, 'P' },
 		{ "mild", no_argument, NULL, 'm' },
 		{ "optimize", no_argument, NULL, 'O' },
-		{ "write", required_argument, NULL, 'w' },
-		{ "compiled", required_argument, NULL, 'c' },
 		{ 0 },
 	};
 	int option;
@@ -304,15 +261,7 @@ main(int argc, char **argv)
 		how.mild |= option == 'O' || option == 'm';
 		how.batch |= option == 'b';
 		how.slots |= option == 'b' || option == 'l';
-		how.silent |= option == 's' || option == 'w' || option == 'c';
-		if (option == 'w')
-			how.folder = optarg;
-		if (option == 'c')
-			how.compiled = dlopen(optarg, RTLD_NOW);
-		if (option == 'c' && how.compiled == NULL) {
-			fprintf(stderr, "evaluate: %s\n", dlerror());
-			return 2;
-		}
+		how.silent |= option == 's';
 	}
 	return answer_lines(LINE_MAX_BYTES, answer);
 }

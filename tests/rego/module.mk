@@ -1,9 +1,8 @@
 # tests/rego: OPA's conformance cases, which are not part of the project.
 #
 #	make check-rego CASES=/abs/dir [FORMAT=/abs/dir] [ERRORS=/abs/dir]
-#	    [C_SAMPLE=300] [C_SEED=1]
 #
-# All cases run all ways (see cases.c), and those of C_SAMPLE policies (0 = all) as C.
+# All cases run all ways (see cases.c).
 # FORMAT has the cases of the formatter, ERRORS those of compile errors:
 # without them the folders `format` and `compile` beside CASES, where there are
 # some.
@@ -13,14 +12,9 @@ tests_rego_cases_LDADD = $(REGO_LIBS)
 tests_rego_format_SOURCES = tests/rego/format.c
 tests_rego_format_LDADD = $(REGO_LIBS)
 
-C_SAMPLE = 300
-C_SEED = 1
-EXTRA_DIST += tests/rego/c_cases
-
 check-rego: tests/rego/cases tests/rego/format
 	@test -n "$(CASES)" || { echo "usage: make check-rego CASES=/abs/dir"; exit 2; }
 	tests/rego/cases --ways $(CASES)
-	$(srcdir)/tests/rego/c_cases --sample $(C_SAMPLE) --seed $(C_SEED) $(CASES)
 	@format=$${FORMAT:-$(FORMAT)}; \
 	test -n "$$format" || format=$(CASES)/../format; \
 	if test -d "$$format"; then echo tests/rego/format "$$format"; \
@@ -69,7 +63,3 @@ EXTRA_DIST += tests/rego/differ.md tests/rego/differ.py tests/rego/differ_builti
 dist_check_SCRIPTS += tests/rego/plain_agrees
 TESTS += tests/rego/plain_agrees
 CLEANFILES += tests/rego/plain.json
-
-# Policies in C answer as they do in the engine.
-dist_check_SCRIPTS += tests/rego/c_agrees
-TESTS += tests/rego/c_agrees

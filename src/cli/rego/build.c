@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/ascii.h"
 #include "cli/rego/loader.h"
 #include "opa/bundle/roots.h"
 #include "cli/rego/signing.h"
@@ -19,8 +18,8 @@ struct build_options {
 	struct policy_unused unused;
 };
 
-enum { TARGET_REGO, TARGET_WASM, TARGET_PLAN, TARGET_C };
-static const char *const targets[] = { "rego", "wasm", "plan", "c", NULL };
+enum { TARGET_REGO, TARGET_WASM, TARGET_PLAN };
+static const char *const targets[] = { "rego", "wasm", "plan", NULL };
 static const char *const plan_formats[] = { "json", NULL };
 
 #define AT(field) offsetof(struct build_options, field)
@@ -28,7 +27,7 @@ static const struct option build_table[] = {
 	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
 	    "Load the paths as bundles", NULL },
 	{ "output", 'o', OPTION_TEXT, AT(output), "FILE",
-	    "what is written (bundle.tar.gz, or policy.c); - for standard "
+	    "what is written (bundle.tar.gz); - for standard "
 	    "output",
 	    NULL },
 	{ "revision", 'r', OPTION_TEXT, AT(revision), "TEXT",
@@ -47,8 +46,7 @@ static const struct option build_table[] = {
 	    "each data key that the input can select",
 	    NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "TARGET",
-	    "plan adds what programs in other languages run: /plan.json; "
-	    "c is a file of C for programs with libregent, see below",
+	    "plan adds what programs in other languages run: /plan.json",
 	    targets },
 	SIGNING_SIGN_OPTIONS(struct build_options, signing),
 	SIGNING_ALG(struct build_options, signing),
@@ -434,62 +432,12 @@ format(struct builder *b)
 	return e;
 }
 
-/* The name of what a file of C defines: authz_rules in authz.c. */
-static const char *
-name_of(struct arena *arena, const char *file)
-{
-	const char *slash = strrchr(file, '/');
-	const char *base = slash != NULL ? slash + 1 : file;
-	char *name = arena_printf(arena, "%s%.*s_rules",
-	    ascii_is_digit(base[0]) ? "p" : "", (int)strcspn(base, "."), base);
-
-	for (char *c = name; *c != '\0'; c++)
-		if (!str_is_word(str_from(c, 1)) && !ascii_is_digit(*c))
-			*c = '_';
-	return name;
-}
-
-/* Turns the bundle into C, of which it is a part. It is read again, so that its rules
- * are those that the library will compile. */
-static MUST_CHECK enum err
-to_c(struct builder *b, const char *file, struct buf *out)
-{
-	struct str bytes = str_from(arena_strndup(b->arena, out->data,
-					out->len),
-	    out->len);
-	struct rego_options how = { .capabilities = b->capabilities };
-	struct rego_policy *policy = NULL;
-	const char *missing = "";
-	struct bundle bundle;
-	enum err e;
-
-	e = bundle_read_archive(b->arena, bytes, &bundle, &b->diag);
-	if (e != OK)
-		return e;
-	how.data = bundle.data;
-	e = rego_compile(bundle.sources, bundle.n_policies, &how, &policy,
-	    &b->errors);
-	if (e != OK)
-		return e;
-	buf_clear(out);
-	e = rego_policy_emit(policy, bytes, b->options->entrypoints.items,
-	    b->options->entrypoints.n, name_of(b->arena, file), out, &missing);
-	rego_policy_unref(policy);
-	return e == OK ? OK :
-			 err_set(&b->diag, e,
-			     "entrypoint %s does not refer to "
-			     "a rule or policy decision",
-			     missing);
-}
-
 static MUST_CHECK enum err
 write_bundle(struct builder *b)
 {
-	const char *usual = b->options->target == TARGET_C ? "policy.c" :
-							     "bundle.tar.gz";
 	const char *output = b->options->output;
 	bool prints = output != NULL && strcmp(output, "-") == 0;
-	const char *file = output == NULL || prints ? usual : output;
+	const char *file = output == NULL || prints ? "bundle.tar.gz" : output;
 	struct bundle_parts parts = { .data = b->data };
 	const struct bundle_signer *signer;
 	struct bundle_signer named;
@@ -517,8 +465,6 @@ write_bundle(struct builder *b)
 	}
 	if (e == OK)
 		e = bundle_write(&parts, &out, &b->diag);
-	if (e == OK && b->options->target == TARGET_C)
-		e = to_c(b, file, &out);
 	if (e == OK && prints)
 		command_print(&out);
 	else if (e == OK)
@@ -591,9 +537,7 @@ const struct command command_build = {
 	    "Policies and data of all paths are checked and written as one "
 	    "bundle, a .tar.gz with its manifest. With -b the paths are "
 	    "bundles themselves: their manifests are kept, and merged if they "
-	    "are several. The same input gives the same bytes.\n\n"
-	    "With -t c the bundle becomes a file of C, and what the entry points "
-	    "need of its rules machine code: see regent_rego(3).",
+	    "are several. The same input gives the same bytes.",
 	.options = build_table,
 	.defaults = &build_defaults,
 	.options_size = sizeof(struct build_options),

@@ -41,8 +41,6 @@
  * used where `with` replaces functions: an instruction would not notice. */
 #pragma once
 
-#include <regent/compiled.h>
-
 #include "rego/plan/ir.h"
 
 struct code_index;
@@ -123,8 +121,6 @@ struct code {
 	const struct value *constants;
 	const struct code_index *index; /* of its rules, or NULL */
 	const struct ir_func *rule; /* of a query that asks for no more */
-	regent_rule *native; /* that was compiled, or NULL */
-	regent_straight *native_straight; /* its straight form, likewise */
 	/* The same with short rules in it, or this one. It may run where nothing replaces
 	 * rules, nobody sees how often they are evaluated, and CODE_SPLICE_DEPTH more
 	 * calls are allowed. The function has its constants behind its own. */

@@ -4,7 +4,7 @@
  * OPA's numbers have 64 bits of mantissa, and to get each of them right takes ten times as
  * long as doubles do. These give the same whole number and the same order unless the result
  * is very near to where that changes: then, and for all that is not above zero, the
- * statements run as they stand. See regent_round() in <regent/compiled.h>. */
+ * statements run as they stand. See approx_round() in packed_value.h. */
 #include "rego/bytecode/peephole.h"
 
 enum { PRODUCT_STMTS_MAX = 24 };

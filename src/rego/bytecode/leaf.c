@@ -4,6 +4,7 @@
  * Tests only go on or fail here, so where the byte code has true or false as a result, two
  * moves follow. */
 #include "rego/bytecode/leaf.h"
+#include "rego/bytecode/packed_value.h"
 
 #include "value/projection.h"
 
@@ -130,15 +131,15 @@ add_input(struct straightener *s)
  * it. All but integers have 18 digits at most, so that the ends of int64 can stand for what
  * is beyond them. */
 static int64_t
-least_units(struct regent_cell bound, unsigned places, bool above)
+least_units(struct packed_value bound, unsigned places, bool above)
 {
-	int64_t units = bound.of.i;
+	int64_t units = bound.i;
 	bool whole = true;
 
-	for (unsigned i = regent_extent(bound); i < places; i++)
+	for (unsigned i = packed_extent(bound); i < places; i++)
 		if (__builtin_mul_overflow(units, 10, &units))
-			return bound.of.i < 0 ? INT64_MIN : INT64_MAX;
-	for (unsigned i = places; i < regent_extent(bound); i++) {
+			return bound.i < 0 ? INT64_MIN : INT64_MAX;
+	for (unsigned i = places; i < packed_extent(bound); i++) {
 		whole = whole && units % 10 == 0;
 		units = units / 10 - (units % 10 < 0);
 	}
@@ -151,11 +152,10 @@ make_bound(struct straightener *s, struct straight_instr *in)
 {
 	struct value v = constant_of(s, in->b);
 	bool less = (in->how & CODE_LESS) != 0, same = (in->how & CODE_SAME) != 0;
-	struct regent_cell bound;
+	struct packed_value bound = packed_load(&v);
 	int64_t *least;
 
-	memcpy(&bound, &v, sizeof(bound));
-	if (!regent_is_counted(bound) || bound.of.i == INT64_MAX ||
+	if (!packed_is_fixed_point(bound) || bound.i == INT64_MAX ||
 	    less == ((in->how & CODE_MORE) != 0))
 		return false;
 	least = arena_array(s->arena, STRAIGHT_PLACES, sizeof(*least));
@@ -169,7 +169,7 @@ make_bound(struct straightener *s, struct straight_instr *in)
 static bool
 is_short_text(struct value v)
 {
-	return v.tag == VALUE_STRING && v.len < REGENT_CELL_SMALL;
+	return v.tag == VALUE_STRING && v.len < PACKED_SMALL;
 }
 
 /* `how`: enum code_order. A constant comes to stand second. */
@@ -454,7 +454,6 @@ straight_make(const struct ir_program *program, const struct ir_func *rule,
 		straight = arena_alloc(arena, sizeof(*straight));
 		*straight = (struct straight){ .constants = constants_of(&s),
 			.n_constants = code->n_constants + SPECIALS,
-			.native = rule->code->native_straight,
 			.program = program };
 		list_slots(&s, straight);
 		straight_trim(s.instrs.items, (uint32_t)s.instrs.n, arena, straight);

@@ -73,7 +73,6 @@ _Static_assert(sizeof(struct straight_instr) == 32, "two in a line of the cache"
 struct straight {
 	const struct straight_instr *instrs;
 	const struct value *constants;
-	regent_straight *native; /* that was compiled, or NULL */
 	const struct ir_program *program;
 	const uint8_t *slots; /* that it reads, each behind the one above it */
 	uint32_t n, n_slots, n_constants;

@@ -50,21 +50,6 @@ ir_node_child(const struct ir_program *program, int32_t node, struct value key)
 	return IR_NODE_NONE;
 }
 
-int32_t
-ir_node_at(const struct ir_program *program, const char *path)
-{
-	int32_t node = 0;
-
-	while (*path != '\0' && node >= 0) {
-		size_t len = strcspn(path, "/");
-
-		if (len > 0)
-			node = ir_node_child(program, node,
-			    value_string(str_from(path, len)));
-		path += len + (path[len] == '/');
-	}
-	return node;
-}
 
 uint8_t
 ir_input_find(const struct ir_program *program, uint8_t parent, struct str key)

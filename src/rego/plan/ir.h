@@ -317,8 +317,6 @@ int32_t ir_node_child(const struct ir_program *program, int32_t node,
 /* The slot of a key below the path of another one, or VALUE_NO_SLOT. */
 uint8_t ir_input_find(const struct ir_program *program, uint8_t parent,
     struct str key);
-/* The node of "a/b", or IR_NODE_NONE. */
-int32_t ir_node_at(const struct ir_program *program, const char *path);
 /* A function or a program as text (see ir_print.c), for people and tests; with
  * `source`, the lines that it comes from stand beside it. */
 void ir_print_func(const struct ir_func *func, bool source, struct buf *out);

@@ -152,7 +152,7 @@ read_document(struct vm *vm, const struct frame *frame,
 	return known != NULL ? *known : read_path(vm, frame, in);
 }
 
-struct value
+static struct value
 vm_document(struct vm *vm, const struct ir_func *func,
     const struct code_instr *in)
 {
@@ -163,7 +163,7 @@ vm_document(struct vm *vm, const struct ir_func *func,
 
 /* -- rules ------------------------------------------------------------------ */
 
-void
+static void
 vm_sift(struct vm *vm, const struct ir_func *func, struct index_lists *lists)
 {
 	const struct code_index *index = func->code->index;
@@ -186,7 +186,6 @@ static inline bool
 can_enter(const struct vm *vm, const struct ir_func *func)
 {
 	return func->code != NULL &&
-	    (func->code->native == NULL || !vm->native) &&
 	    vm->world->shadows == NULL &&
 	    vm->depth + CODE_SPLICE_DEPTH < vm->depth_limit &&
 	    func->code->spliced->n_locals + CODE_CALL_LOCALS <=
@@ -526,12 +525,12 @@ do_BUILTIN:
 	DONE;
 
 do_BOUND:
-	if (regent_align(cell_at(TO(in->a)), cell_at(CONSTANT(in->b)), &x, &y))
+	if (packed_align(packed_load(TO(in->a)), packed_load(CONSTANT(in->b)), &x, &y))
 		NEXT_IF(is_in_order(in->how, x, y));
 do_COMPARE:
 	a = AT(in->a);
 	b = AT(in->b);
-	if (regent_align(cell_at(a), cell_at(b), &x, &y))
+	if (packed_align(packed_load(a), packed_load(b), &x, &y))
 		SAY(is_in_order(in->how, x, y));
 	if (!is_small_scalar(*a) || !is_small_scalar(*b))
 		goto do_BUILTIN;
@@ -594,7 +593,7 @@ do_AFFIX:
 do_EITHER:
 	a = AT(in->a);
 	b = AT(in->b);
-	if (regent_align(cell_at(a), cell_at(b), &x, &y)) {
+	if (packed_align(packed_load(a), packed_load(b), &x, &y)) {
 		*TO(in->target) = *((in->how ? y >= x : y <= x) ? b : a);
 		SKIP;
 	}
@@ -609,16 +608,16 @@ do_NEAR_ROUND:
 do_NEAR_COMPARE:
 	above = below = 1;
 	for (next = 0; next < in->count; next++)
-		above *= regent_factor(cell_at(OPERAND(in->stmt->args[next])));
+		above *= packed_factor(packed_load(OPERAND(in->stmt->args[next])));
 	for (; next < in->stmt->n_args; next++)
-		below *= regent_factor(cell_at(OPERAND(in->stmt->args[next])));
+		below *= packed_factor(packed_load(OPERAND(in->stmt->args[next])));
 	if (in->op == CODE_NEAR_ROUND) {
-		if (!regent_round(in->how, above / below, &x))
+		if (!approx_round(in->how, above / below, &x))
 			NEXT;
 		put(TO(in->target), value_int(x));
 		SKIP;
 	}
-	if (!regent_apart(above, below))
+	if (!approx_differ(above, below))
 		NEXT;
 	x = (in->how & (above < below ? CODE_LESS : CODE_MORE)) != 0;
 	if (!x && in->test)

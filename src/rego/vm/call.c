@@ -106,7 +106,7 @@ enter_plainly(struct vm *vm, struct frame *frame, const struct value *args)
 }
 
 bool
-vm_enter_code(struct vm *vm, const struct ir_func *func,
+vm_enter(struct vm *vm, const struct ir_func *func,
     const struct value *args, struct value *ret)
 {
 	struct stack_chunk *chunks = vm->chunks;
@@ -145,48 +145,6 @@ vm_enter_code(struct vm *vm, const struct ir_func *func,
 	vm->depth--;
 	*ret = how == VM_RETURN ? frame.result : VALUE_UNDEF;
 	return how != VM_HALT;
-}
-
-/* Is there a compiled rule that may run here? */
-static inline bool
-is_native(const struct vm *vm, const struct ir_func *func)
-{
-	return vm->native && func->code != NULL && func->code->native != NULL &&
-	    vm->world->mocks == NULL && vm->world->shadows == NULL &&
-	    vm->depth + CODE_SPLICE_DEPTH < vm->depth_limit;
-}
-
-/* Rules that call each other take C stack where they are compiled, and none as byte
- * code: so that does the rest where they are many, with as much stack as ever. */
-static bool
-enter_deep(struct vm *vm, const struct ir_func *func, const struct value *args,
-    struct value *ret)
-{
-	const char *c_stack = vm->c_stack;
-	bool ok;
-
-	vm->native = false;
-	vm->c_stack = (const char *)__builtin_frame_address(0);
-	ok = vm_enter_code(vm, func, args, ret);
-	vm->c_stack = c_stack;
-	vm->native = true;
-	return ok;
-}
-
-bool
-vm_enter(struct vm *vm, const struct ir_func *func, const struct value *args,
-    struct value *ret)
-{
-	if (!is_native(vm, func))
-		return vm_enter_code(vm, func, args, ret);
-	if (c_stack_used(vm) >= VM_NATIVE_STACK)
-		return enter_deep(vm, func, args, ret);
-	vm->depth++;
-	if (!check_depth(vm, func) || !vm_steps(vm, func->code->spliced->steps) ||
-	    !native_enter(vm, func, args, ret))
-		return false;
-	vm->depth--;
-	return true;
 }
 
 /* -- rules ---------------------------------------------------------------- */

@@ -18,7 +18,6 @@ enum {
 
 	VM_SLICE = 1024, /* steps between two looks at the limits */
 	VM_C_STACK_MAX = 3 << 20, /* bytes of C stack below vm_run */
-	VM_NATIVE_STACK = 256 << 10, /* of these, for compiled rules */
 	VM_STACK_FIRST = 256, /* locals that need no allocation */
 	VM_STACK_CHUNK = 16384, /* locals of a further chunk, at least */
 	VM_MEMO_PAGE = 64, /* remembered rules that are allocated at once */
@@ -131,7 +130,6 @@ struct vm {
 	uint64_t bulk_limit; /* of one value, by value_bulk() */
 	bool fast; /* run byte code where there is some */
 	bool quiet; /* nobody sees how often what prints nothing is evaluated */
-	bool native; /* run compiled rules where there are some */
 	unsigned depth_limit;
 	const char *c_stack; /* where vm_run stood */
 	struct value *stack_at, *stack_end;
@@ -333,31 +331,6 @@ vm_may_splice(const struct vm *vm)
 	return vm->quiet && vm->world->shadows == NULL &&
 	    vm->depth + CODE_SPLICE_DEPTH <= vm->depth_limit;
 }
-/* What a path of constants leads to: that of a DATA, an INPUT or a CHOOSE. */
-struct value vm_document(struct vm *vm, const struct ir_func *func,
-    const struct code_instr *in);
-/* Leaves of the lists what the sieves of the function's index lead to as well. */
-void vm_sift(struct vm *vm, const struct ir_func *func, struct index_lists *lists);
-
-/* -- native.c -------------------------------------------------------------- */
-
-/* An arena as compiled rules see it. */
-static inline struct regent_room *
-native_room(struct arena *arena)
-{
-#ifdef HAS_ADDRESS_SANITIZER
-	static struct regent_room none; /* only arena_alloc() tells it where pieces end */
-
-	UNUSED(arena);
-	return &none;
-#else
-	return (void *)arena;
-#endif
-}
-
-/* Runs a compiled rule: as vm_enter(), which has counted it. */
-bool native_enter(struct vm *vm, const struct ir_func *func,
-    const struct value *args, struct value *ret);
 
 /* -- exec.c ---------------------------------------------------------------- */
 
@@ -423,9 +396,6 @@ void stack_note(const struct vm *vm, struct rego_errors *errors);
 void frame_reset(struct frame *frame, const struct value *args);
 /* Runs a function in a frame of its own. */
 bool vm_enter(struct vm *vm, const struct ir_func *func,
-    const struct value *args, struct value *ret);
-/* The same, though the function be compiled. */
-bool vm_enter_code(struct vm *vm, const struct ir_func *func,
     const struct value *args, struct value *ret);
 /* A rule without arguments: *ret may be undefined. */
 bool vm_rule(struct vm *vm, const struct ir_func *func, struct value *ret);

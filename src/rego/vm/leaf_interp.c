@@ -53,7 +53,7 @@ gather(const struct straight_run *r, const struct straight_instr *in, bool objec
 	do {
 		const struct value *v = get(r, *arg);
 
-		bulk += regent_more_bulk(cell_at(v));
+		bulk += packed_extra_size(packed_load(v));
 		if (object)
 			*items++ = *key++;
 		*items++ = *v;
@@ -176,7 +176,7 @@ INSTRUCTION(above)
 {
 	const struct value *a = get(r, in->a);
 
-	if (!regent_is_counted(cell_at(a)))
+	if (!packed_is_fixed_point(packed_load(a)))
 		return slowly(r, in);
 	return next_if(r, in, a->i >= in->least[a->extent]);
 }
@@ -185,7 +185,7 @@ INSTRUCTION(below)
 {
 	const struct value *a = get(r, in->a);
 
-	if (!regent_is_counted(cell_at(a)))
+	if (!packed_is_fixed_point(packed_load(a)))
 		return slowly(r, in);
 	return next_if(r, in, a->i < in->least[a->extent]);
 }
@@ -195,7 +195,7 @@ INSTRUCTION(compare)
 	const struct value *a = get(r, in->a), *b = get(r, in->b);
 	int64_t x, y;
 
-	if (!regent_align(cell_at(a), cell_at(b), &x, &y))
+	if (!packed_align(packed_load(a), packed_load(b), &x, &y))
 		return slowly(r, in);
 	return next_if(r, in, is_in_order(in->how, x, y));
 }
@@ -277,7 +277,7 @@ INSTRUCTION(either)
 
 	if (a->tag != VALUE_INT || b->tag != VALUE_INT)
 		return slowly(r, in);
-	put(target_of(r, in), value_int(regent_extreme_int(in->how, a->i, b->i)));
+	put(target_of(r, in), value_int(int_min_max(in->how, a->i, b->i)));
 	return in + 1;
 }
 
@@ -289,7 +289,7 @@ product(const struct straight_run *r, const struct straight_instr *in, size_t fr
 	double x = 1;
 
 	for (size_t i = from; i < to; i++)
-		x *= regent_factor(cell_at(get(r, in->args[i])));
+		x *= packed_factor(packed_load(get(r, in->args[i])));
 	return x;
 }
 
@@ -298,7 +298,7 @@ INSTRUCTION(near_round)
 {
 	int64_t x;
 
-	if (!regent_round(in->how, product(r, in, 0, in->n_above) /
+	if (!approx_round(in->how, product(r, in, 0, in->n_above) /
 	    product(r, in, in->n_above, in->n_args), &x))
 		return next_if(r, in, false);
 	put(target_of(r, in), value_int(x));
@@ -310,7 +310,7 @@ INSTRUCTION(near_compare)
 	double above = product(r, in, 0, in->n_above);
 	double below = product(r, in, in->n_above, in->n_args);
 
-	if (!regent_apart(above, below))
+	if (!approx_differ(above, below))
 		return next_if(r, in, false);
 	put(target_of(r, in),
 	    value_bool((in->how & (above < below ? CODE_LESS : CODE_MORE)) != 0));

@@ -27,20 +27,13 @@ straight_run(const struct straight *straight, const struct value *slots,
     struct arena *arena, struct value *ret)
 {
 	struct straight_run r;
-	int at = 0;
 
-	if (straight->native != NULL) {
-		at = straight->native((const void *)slots, (void *)r.locals,
-		    native_room(arena), (void *)ret);
-		if (LIKELY(at < 0))
-			return true;
-	}
 	r.bases[STRAIGHT_CONSTANT] = (const char *)straight->constants;
 	r.bases[STRAIGHT_SLOT] = (const char *)slots;
 	r.bases[STRAIGHT_LOCAL] = (const char *)r.locals;
 	r.instrs = straight->instrs;
 	r.arena = arena;
-	return straight_run_from(&r, r.instrs + at, ret);
+	return straight_run_from(&r, r.instrs, ret);
 }
 
 /* Would an evaluation have no limit in its way, and nothing else to tell? Limits that are 0

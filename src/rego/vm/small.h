@@ -2,6 +2,7 @@
  * (fast.c) and straight rules (straight.c) have these ways. */
 #pragma once
 
+#include "rego/bytecode/packed_value.h"
 #include "rego/vm/internal.h"
 
 static inline bool
@@ -10,12 +11,9 @@ is_small_scalar(struct value v)
 	return v.tag < VALUE_ARRAY && v.len < VM_TEXT_FREE;
 }
 
-/* As compiled rules see it: they and this evaluator have the same short ways. */
-static inline struct regent_cell
-cell_at(const struct value *v)
-{
-	return *(const struct regent_cell *)(const void *)v;
-}
+_Static_assert((int)VM_TEXT_FREE == PACKED_SMALL &&
+	VALUE_FLAT_MAX == PACKED_SMALL - 1,
+    "the fast paths must use the limits of the VM");
 
 static inline int
 compare(struct value a, struct value b)
@@ -53,7 +51,7 @@ is_extreme(struct value v, struct value best, bool greatest)
 static inline bool
 is_among_few(const struct value *v, const struct value *in)
 {
-	return is_small_scalar(*v) && regent_is_few(cell_at(in));
+	return is_small_scalar(*v) && packed_is_short_list(packed_load(in));
 }
 
 static inline bool
@@ -70,7 +68,7 @@ is_member(const struct value *v, const struct value *in)
 static inline bool
 are_small_texts(const struct value *a, const struct value *b)
 {
-	return regent_is_short_text(cell_at(a)) && regent_is_short_text(cell_at(b));
+	return packed_is_short_string(packed_load(a)) && packed_is_short_string(packed_load(b));
 }
 
 static inline bool

@@ -196,7 +196,6 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	vm->slice = 1;
 	vm->fast = !eval->plain;
 	vm->quiet = eval->builtin_errors == NULL;
-	vm->native = vm->fast && vm->quiet && eval->print == NULL;
 	vm->depth_limit = eval->limits.depth != 0 ? eval->limits.depth :
 						    REGO_DEPTH_DEFAULT;
 	arena_set_budget(arena, memory);
@@ -256,8 +255,6 @@ enter_first(struct vm *vm, const struct ir_func *rule)
 	vm->depth = 1;
 	if (!vm_refuel(vm))
 		return false;
-	if (rule->code->native != NULL && vm->native)
-		return native_enter(vm, rule, NULL, &vm->value);
 	vm->stack_at += code->n_locals;
 	how = vm_fast(vm, &frame, code);
 	if (how == VM_RETURN) /* else it may be that of a rule which it called */

@@ -119,8 +119,7 @@ def header_is_enough_for_c_and_cplusplus(prefix):
 
 def installed_headers_are_ours_alone(prefix):
     folder = os.path.join(prefix.path, "include", "regent")
-    assert sorted(os.listdir(folder)) == ["circuit.h", "compiled.h", "rego.h",
-                                          "version.h"]
+    assert sorted(os.listdir(folder)) == ["circuit.h", "rego.h", "version.h"]
     for name in os.listdir(folder):
         with open(os.path.join(folder, name), encoding="utf-8") as file:
             for what in re.findall(r"#include (.*)", file.read()):
@@ -165,29 +164,6 @@ def examples_build_and_run(prefix):
     assert done.stdout == ("3 threads, 200 requests each: 366 allowed, "
                            "0 failed\nthe evaluation was cancelled\n"
                            "the evaluation exceeded a limit\n"), done
-
-
-def policies_become_a_part_of_programs(prefix):
-    """As contrib/examples/compiled.c says."""
-    made = os.path.join(prefix.path, "shop.c")
-    must(os.path.join(BUILD, "regent"), "build", "-t", "c", "-e", "shop/allow", "-o",
-         made, SHOP)
-    with open(made, encoding="utf-8") as file:
-        text = file.read()
-    digest = re.search(r'"([0-9a-f]{64})"', text).group(1)
-    example = os.path.join(EXAMPLES, "compiled.c")
-    compiler = [*next(compilers())[0][:-1], "-std=c11"]
-    program = prefix.build(compiler, example, made)
-    done = prefix.run(program, input='{"user": "ada"}\n{"user": "eve"}\n')
-    assert (done.stdout, done.returncode) == ("true\nfalse\n", 0), done
-    for old, new, why in [
-            (digest, "0" * 64, "the compiled rules are not those that this library"),
-            ("\tREGENT_VERSION,", '\t"0.0.9",', "compiled for libregent 0.0.9")]:
-        with open(made, "w", encoding="utf-8") as file:
-            file.write(text.replace(old, new))
-        program = prefix.build(compiler, example, made)
-        done = prefix.run(program, input="{}\n")
-        assert done.returncode == 1 and why in done.stderr, done
 
 
 def programs_that_run_can_load_it(prefix):
@@ -237,7 +213,6 @@ TESTS = [header_is_enough_for_c_and_cplusplus,
          installed_headers_are_ours_alone,
          static_library_leaves_names_to_the_program,
          examples_build_and_run,
-         policies_become_a_part_of_programs,
          programs_that_run_can_load_it,
          symbols_are_those_of_the_headers,
          manual_names_every_function]
