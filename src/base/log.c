@@ -1,8 +1,11 @@
-/* Log lines: formatted into one buffer, written with one write(2), so that
- * lines of several threads never mix. */
+/* Structured, rate-limited logger with logfmt and JSON output.
+ *
+ * A call is first encoded as a record, `message: key=value ...`, in which quoted
+ * tokens use JSON's string syntax. Both output formats copy those tokens. Each
+ * line takes one write(2), so lines from different threads do not interleave. */
 #include "base/log.h"
 
-#include <stdarg.h>
+#include <assert.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,7 +14,13 @@
 #include "base/clock.h"
 #include "base/utf8.h"
 
-enum { LOG_LINE_MAX = 4096 };
+enum {
+	LINE_SIZE = 4096,
+	RECORD_SIZE = 3584, /* Leaves room for the time, level and JSON syntax. */
+	TEXT_SIZE = 2048, /* The formatted text, before escaping. */
+	FIELDS_MAX = 32,
+	LINES_PER_SECOND_MAX = 200,
+};
 
 static struct {
 	const char *program;
@@ -19,7 +28,7 @@ static struct {
 	enum log_level level;
 } log_state = { "regent", LOG_TEXT, LOG_INFO };
 
-static const char *const log_level_names[] = {
+static const char *const level_names[] = {
 	[LOG_DEBUG] = "debug",
 	[LOG_INFO] = "info",
 	[LOG_WARN] = "warn",
@@ -46,116 +55,289 @@ log_format_parse(const char *name, enum log_format *ret_format)
 	return true;
 }
 
-/* Appends `text` as the inside of a JSON string; drops what does not fit. */
-static size_t
-log_add_escaped(char *line, size_t len, size_t room, const char *text)
-{
-	for (; *text != '\0' && len + 8 < room; text++) {
-		unsigned char c = (unsigned char)*text;
+/* A fixed-size buffer. The logger does not allocate memory. */
+struct writer {
+	char *data;
+	size_t len, size;
+};
 
-		if (c == '"' || c == '\\') {
-			line[len++] = '\\';
-			line[len++] = (char)c;
-		} else if (c < 0x20) {
-			len += (size_t)snprintf(line + len, room - len,
-			    "\\u%04x", c);
-		} else {
-			line[len++] = (char)c;
-		}
-	}
-	return len;
+/* Appends `text` unless that would leave fewer than `reserve` bytes free. */
+static bool
+append(struct writer *out, struct str text, size_t reserve)
+{
+	if (out->len + text.len + reserve > out->size)
+		return false;
+	memcpy(out->data + out->len, text.p, text.len);
+	out->len += text.len;
+	return true;
 }
 
+/* Returns the length of the control character (C0, DEL or C1) that starts at
+ * text.p[i], or 0 if there is none. */
 static size_t
-log_format_json(char *line, size_t room, const char *time, enum log_level level,
-    const char *text)
+control_len(struct str text, size_t i)
 {
-	size_t len = (size_t)snprintf(line, room,
-	    "{\"time\":\"%s\",\"level\":\"%s\",\"program\":\"%s\",\"msg\":\"",
-	    time, log_level_names[level], log_state.program);
+	unsigned char c = (unsigned char)text.p[i];
 
-	len = log_add_escaped(line, len, room - 4, text);
-	line[len++] = '"';
-	line[len++] = '}';
-	return len;
+	if (c == 0xc2 && i + 1 < text.len &&
+	    ((unsigned char)text.p[i + 1] & 0xe0) == 0x80)
+		return 2;
+	return c < 0x20 || c == 0x7f;
 }
 
-/* Control characters would let a logged name forge a line: they become '?'. */
-static size_t
-log_format_text(char *line, size_t room, const char *time, enum log_level level,
-    const char *text)
+/* Returns true if `text` can be written without quotes. */
+static bool
+is_bare(struct str text, bool allow_spaces)
 {
-	size_t i, len = (size_t)snprintf(line, room, "%s %-5s %s: %s", time,
-	    log_level_names[level], log_state.program, text);
-
-	len = MIN(len, room - 1);
-	for (i = 0; i < len; i++)
-		if ((unsigned char)line[i] < 0x20 && line[i] != '\t')
-			line[i] = '?';
-	return len;
+	for (size_t i = 0; i < text.len; i++)
+		if (control_len(text, i) != 0 ||
+		    strchr("\"\\=", text.p[i]) != NULL ||
+		    (text.p[i] == ' ' && !allow_spaces))
+			return false;
+	return text.len != 0;
 }
 
-/* Milliseconds have three digits, so that lines stand below each other. */
+/* Appends a message or value, quoted if necessary and truncated to fit. The
+ * writer must have at least three free bytes: two quotes and a NUL. */
 static void
-log_time(char out[RFC3339_MAX])
+append_token(struct writer *out, struct str text, bool allow_spaces)
 {
-	int64_t ms = clock_wall_ns() / NS_PER_MS;
+	if (is_bare(text, allow_spaces) && append(out, text, 1))
+		return;
+	out->data[out->len++] = '"';
+	for (size_t i = 0; i < text.len; i++) {
+		size_t n_control = control_len(text, i);
+		char escape[8] = { text.p[i] };
+
+		if (text.p[i] == '"' || text.p[i] == '\\' || text.p[i] == '\n') {
+			escape[0] = '\\';
+			escape[1] = text.p[i] == '\n' ? 'n' : text.p[i];
+		} else if (n_control != 0) {
+			i += n_control - 1;
+			IGNORE_RESULT(snprintf(escape, sizeof(escape),
+			    "\\u%04x", (unsigned char)text.p[i]));
+		}
+		if (!append(out, str_from_c(escape), 2))
+			break;
+	}
+	out->data[out->len++] = '"';
+}
+
+/* Returns the length of the " key=" that `text` starts with, or 0. */
+static size_t
+key_prefix_len(const char *text)
+{
 	size_t len;
 
-	clock_format_rfc3339(ms / 1000 * NS_PER_S, out);
-	len = strlen(out) - 1; /* the Z */
-	IGNORE_RESULT(snprintf(out + len, RFC3339_MAX - len, ".%03uZ",
-	    (unsigned)(ms % 1000)));
+	if (text[0] != ' ' || text[1] < 'a' || text[1] > 'z')
+		return 0;
+	len = 1 + strspn(text + 1, "abcdefghijklmnopqrstuvwxyz0123456789_");
+	return text[len] == '=' ? len + 1 : 0;
 }
 
-/* Strangers can cause lines, and a disk has an end: of warnings and what is less so
- * many are written in a second, unless a developer wants all. `*ret_lost` had no
- * room in the one before. */
-enum { LOG_LINES_MAX = 200 };
-
-static bool
-log_may(enum log_level level, unsigned *ret_lost)
+/* Returns the colon that precedes the first field, or the end of `text`. */
+static const char *
+find_message_end(const char *text)
 {
-	static atomic_llong second;
-	static atomic_uint n;
-	long long now = clock_mono_ns() / NS_PER_S, then = second;
+	while (*text != '\0' && (*text != ':' || key_prefix_len(text + 1) == 0))
+		text++;
+	return text;
+}
 
-	*ret_lost = 0;
+/* Returns the offset in the formatted text that corresponds to the position
+ * `end` in the format string, at most `max`. */
+static size_t
+formatted_offset(const char *fmt, const char *end, size_t max, va_list ap)
+{
+	char prefix[TEXT_SIZE];
+	va_list copy;
+	int len;
+
+	if (*end == '\0' || (size_t)(end - fmt) >= sizeof(prefix))
+		return max;
+	memcpy(prefix, fmt, (size_t)(end - fmt));
+	prefix[end - fmt] = '\0';
+	va_copy(copy, ap);
+	/* The compiler has checked the whole format at the call site. */
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wformat-nonliteral"
+	len = vsnprintf(NULL, 0, prefix, copy);
+#pragma GCC diagnostic pop
+	va_end(copy);
+	return len < 0 ? max : MIN((size_t)len, max);
+}
+
+void
+log_vformat(char *record, size_t size, const char *fmt, va_list ap)
+{
+	struct writer out = { record, 0, MIN(size, (size_t)RECORD_SIZE) };
+	const char *next = find_message_end(fmt);
+	char text[TEXT_SIZE] = "";
+	size_t len, start, end;
+	va_list copy;
+
+	assert(size >= 16);
+	va_copy(copy, ap);
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, copy));
+	va_end(copy);
+	len = strlen(text);
+	append_token(&out, str_from(text, formatted_offset(fmt, next, len, ap)),
+	    true);
+	next += *next == ':';
+	for (unsigned n = 0; *next != '\0' && n < FIELDS_MAX; n++) {
+		struct str key = str_from(next, key_prefix_len(next));
+
+		if ((n == 0 && !append(&out, STR(":"), key.len + 3)) ||
+		    !append(&out, key, 3))
+			break;
+		next += key.len;
+		start = formatted_offset(fmt, next, len, ap);
+		while (*next != '\0' && key_prefix_len(next) == 0)
+			next++;
+		end = formatted_offset(fmt, next, len, ap);
+		append_token(&out, str_from(text + start, end - start), false);
+	}
+	record[out.len] = '\0';
+	utf8_mend(record);
+}
+
+/* Returns the length of the quoted or bare token at the start of `text`, or 0 if
+ * it is malformed. */
+static size_t
+scan_token(const char *text, bool is_message)
+{
+	size_t i = 1;
+
+	if (text[0] != '"') {
+		i = is_message ? (size_t)(find_message_end(text) - text) :
+		    strcspn(text, " ");
+		return is_bare(str_from(text, i), is_message) ? i : 0;
+	}
+	for (; text[i] != '"'; i++) {
+		if ((unsigned char)text[i] < 0x20)
+			return 0;
+		if (text[i] != '\\')
+			continue;
+		i++;
+		if (text[i] != '"' && text[i] != '\\' && text[i] != 'n' &&
+		    (text[i] != 'u' ||
+			strspn(text + i + 1, "0123456789abcdef") < 4))
+			return 0;
+	}
+	return i + 1;
+}
+
+/* Appends one field to a line. `token` is already escaped. */
+static bool
+append_field(struct writer *line, struct str key, struct str token)
+{
+	bool json = log_state.format == LOG_JSON;
+	bool needs_quotes = token.p[0] != '"' &&
+	    (json || memchr(token.p, ' ', token.len) != NULL);
+	struct str quote = needs_quotes ? STR("\"") : STR("");
+	const char *separator = line->len == 0 ? (json ? "{\"" : "") :
+	    (json ? ",\"" : " ");
+	const struct str parts[] = { str_from_c(separator), key,
+		json ? STR("\":") : STR("="), quote, token, quote };
+
+	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+		if (!append(line, parts[i], sizeof("}\n")))
+			return false;
+	return true;
+}
+
+/* Appends the time, the level and, in JSON, the program. The time always has
+ * three decimals, so that lines align. */
+static bool
+append_header(struct writer *line, enum log_level level)
+{
+	int64_t ms = clock_wall_ns() / NS_PER_MS;
+	char time[RFC3339_MAX];
+	size_t len;
+
+	clock_format_rfc3339(ms / 1000 * NS_PER_S, time);
+	len = strlen(time) - 1; /* Overwrite the Z. */
+	IGNORE_RESULT(snprintf(time + len, sizeof(time) - len, ".%03uZ",
+	    (unsigned)(ms % 1000)));
+	return append_field(line, STR("time"), str_from_c(time)) &&
+	    append_field(line, STR("level"), str_from_c(level_names[level])) &&
+	    (log_state.format != LOG_JSON || append_field(line, STR("program"),
+		str_from_c(log_state.program)));
+}
+
+/* Writes a record as one line. Returns false, without writing anything, if the
+ * record is malformed or too long. */
+static bool
+write_record(enum log_level level, const char *record)
+{
+	char data[LINE_SIZE];
+	struct writer line = { data, 0, sizeof(data) };
+	size_t len = scan_token(record, true);
+
+	if (len == 0 || !utf8_valid(str_from_c(record)) ||
+	    !append_header(&line, level) ||
+	    !append_field(&line, STR("msg"), str_from(record, len)))
+		return false;
+	record += len + (record[len] == ':');
+	while (*record != '\0') {
+		size_t prefix_len = key_prefix_len(record);
+
+		len = prefix_len == 0 ? 0 : scan_token(record + prefix_len, false);
+		if (len == 0 ||
+		    !append_field(&line, str_from(record + 1, prefix_len - 2),
+			str_from(record + prefix_len, len)))
+			return false;
+		record += prefix_len + len;
+	}
+	if (log_state.format == LOG_JSON)
+		data[line.len++] = '}';
+	data[line.len++] = '\n';
+	IGNORE_RESULT(write(STDERR_FILENO, data, line.len));
+	return true;
+}
+
+/* Applies the level and the rate limit. Unauthenticated clients can trigger
+ * warnings, and must not be able to fill the disk with them. */
+static bool
+should_log(enum log_level level)
+{
+	static atomic_llong current_second;
+	static atomic_uint n_lines;
+	long long now, previous = current_second;
+
+	if (level < log_state.level)
+		return false;
 	if (level >= LOG_ERROR || log_state.level == LOG_DEBUG)
 		return true;
-	if (now != then &&
-	    atomic_compare_exchange_strong(&second, &then, now)) {
-		unsigned had = atomic_exchange(&n, 0);
+	now = clock_mono_ns() / NS_PER_S;
+	if (now != previous &&
+	    atomic_compare_exchange_strong(&current_second, &previous, now)) {
+		unsigned n = atomic_exchange(&n_lines, 0);
 
-		*ret_lost = had - MIN(had, (unsigned)LOG_LINES_MAX);
+		if (n > LINES_PER_SECOND_MAX)
+			log_error("log rate limit exceeded: dropped_lines=%u",
+			    n - LINES_PER_SECOND_MAX);
 	}
-	return atomic_fetch_add(&n, 1) < LOG_LINES_MAX;
+	return atomic_fetch_add(&n_lines, 1) < LINES_PER_SECOND_MAX;
 }
 
 void
 log_line(enum log_level level, const char *fmt, ...)
 {
-	char text[LOG_LINE_MAX / 2], line[LOG_LINE_MAX], time[RFC3339_MAX];
-	unsigned lost;
+	char record[RECORD_SIZE];
 	va_list ap;
-	size_t len;
 
-	if (level < log_state.level || !log_may(level, &lost))
+	if (!should_log(level))
 		return;
-	if (lost != 0)
-		log_line(LOG_ERROR, "%u lines of the log were too many in a "
-		    "second, and are not here", lost);
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	log_vformat(record, sizeof(record), fmt, ap);
 	va_end(ap);
-	utf8_mend(text);
-	log_time(time);
-	if (log_state.format == LOG_JSON)
-		len = log_format_json(line, sizeof(line) - 1, time, level,
-		    text);
-	else
-		len = log_format_text(line, sizeof(line) - 1, time, level,
-		    text);
-	line[len++] = '\n';
-	IGNORE_RESULT(write(STDERR_FILENO, line, len));
+	IGNORE_RESULT(write_record(level, record));
+}
+
+void
+log_record(enum log_level level, const char *record)
+{
+	if (should_log(level) && !write_record(level, record))
+		log_line(level, "%s", record);
 }

@@ -8,6 +8,9 @@ src_base_libbase_la_SOURCES = \
 	src/base/bytes.h \
 	src/base/clock.c \
 	src/base/clock.h \
+	src/base/deprecated.c \
+	src/base/deprecated.def \
+	src/base/deprecated.h \
 	src/base/err.c \
 	src/base/err.def \
 	src/base/err.h \

@@ -87,7 +87,7 @@ daemon_credentials_free(struct daemon_credentials *credentials)
 void
 daemon_crowded_tell(const char *text)
 {
-	log_warn("%s", text);
+	log_record(LOG_WARN, text);
 }
 
 void

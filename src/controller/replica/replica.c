@@ -337,7 +337,7 @@ static void
 on_note(enum log_level level, const char *text, void *data)
 {
 	UNUSED(data);
-	log_line(level, "%s", text);
+	log_record(level, text);
 }
 
 static const struct cluster_ops replica_ops = {

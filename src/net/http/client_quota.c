@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/limit.h"
+#include "base/log.h"
 
 enum {
 	WARNING_INTERVAL_S = 60,
@@ -28,7 +29,7 @@ log_warn_ratelimited(struct ratelimited_warning *warning, const char *fmt, ...)
 		return;
 	warning->last_logged_ns = now_ns;
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	log_vformat(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	warning->log(text);
 }

@@ -32,7 +32,7 @@ cluster_note(const struct cluster *cluster, enum log_level level,
 	va_list ap;
 
 	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
+	log_vformat(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	cluster->ops->on_note(level, text, cluster->data);
 }
