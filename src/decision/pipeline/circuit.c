@@ -1,25 +1,25 @@
-/* One circuit at one tick. The machine (decide) asks back for what it needs:
- * most ticks of most circuits ask the policy once, and write nothing.
+/* Evaluates one circuit at one tick. The breaker state machine loads data
+ * through callbacks, so most ticks evaluate the policy once and write nothing.
  *
- * A circuit with `scope: zone` is as many machines as its agents have zones,
- * each fed by the agents of its zone alone, and one for those without. The row
- * has that one's state in its own place, and {zones: {ZONE: state}}.
+ * A circuit with `scope: zone` has one breaker per zone, fed by that zone's
+ * agents, and one for agents without a zone. The row stores the latter in its
+ * own fields, and the others in {zones: {ZONE: state}}.
  *
- * One with `each: instance` is as many more as instances are called, each fed by
- * the calls of one (instance.c): {instances: {INSTANCE: state}}. */
+ * A circuit with `each: instance` has an additional breaker per called instance
+ * (outlier.c), stored in {instances: {INSTANCE: state}}. */
 #include "decision/pipeline/internal.h"
 
 #include <assert.h>
 
 enum {
-	DEMAND_S = 10, /* calls of so many seconds say who has calls to make */
-	SETTINGS_S = 10, /* between two looks at what callers are told */
+	DEMAND_S = 10, /* Window for measuring each agent's demand. */
+	SETTINGS_S = 10, /* Interval for evaluating the client settings. */
 };
 
-/* -- what is asked back --------------------------------------------------- */
+/* Callbacks of the state machine */
 
 static enum decide_answer
-judge(void *ctx, bool sudden, struct breaker_verdict *ret)
+evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 {
 	struct deciding *d = ctx;
 	struct signal_stats *last;
@@ -51,9 +51,9 @@ voters(void *ctx, const struct signal_share **ret_shares)
 	    circuit_agents_max(d));
 }
 
-/* The generation as agents report it. */
+/* Returns the generation as agents report it. */
 static uint64_t
-word_of(const struct deciding *d)
+reported_generation(const struct deciding *d)
 {
 	return d->breaker.generation +
 	    (d->object.instance.len != 0 ? SIGNAL_INSTANCE : 0);
@@ -70,38 +70,38 @@ flows(void *ctx)
 	if (at_s < SIGNAL_SECONDS)
 		return ret;
 	fleet_flow(fleet, d->signal, 0, at_s - SIGNAL_SECONDS, at_s, ret->all);
-	fleet_flow(fleet, d->signal, word_of(d), at_s - SIGNAL_SECONDS, at_s,
-	    ret->word);
+	fleet_flow(fleet, d->signal, reported_generation(d),
+	    at_s - SIGNAL_SECONDS, at_s, ret->word);
 	instances_flow_out(d, ret->all);
 	return ret;
 }
 
-/* -- what agents see ------------------------------------------------------ */
+/* Per-agent evaluation */
 
-/* The same policy on what one agent saw alone, or on other sums of all.
- * Percentiles are not kept by agent and are absent, unless it is as many calls
- * as there are. */
+/* Evaluates the policy over one agent's calls, or over a custom sum.
+ * Percentiles are not stored per agent, so they are absent unless the share
+ * covers all calls. */
 static bool
 agrees(void *ctx, const struct signal_share *share)
 {
 	struct deciding *d = ctx;
-	const struct signal_stats *all = d->judged;
-	struct signal_stats alone = { .known = true,
-		.window_s = all->window_s, .known_s = all->known_s,
-		.coverage = all->coverage, .agents_now = 1, .agents_seen = 1 };
-	struct object own = d->object;
-	uint64_t in_a_row = share->errors == 0 ? 0 : d->run;
+	const struct signal_stats *set = d->judged;
+	struct signal_stats agent_stats = { .known = true,
+		.window_s = set->window_s, .known_s = set->known_s,
+		.coverage = set->coverage, .agents_now = 1, .agents_seen = 1 };
+	struct object scratch = d->object;
+	uint64_t streak = share->errors == 0 ? 0 : d->run;
 	struct breaker_verdict verdict;
 
-	if (share->requests == all->sums.requests)
-		alone = *all;
-	alone.sums.requests = share->requests;
-	alone.sums.errors = share->errors;
-	alone.sums.slow = share->slow;
-	alone.sums.rejected = share->rejected;
+	if (share->requests == set->sums.requests)
+		agent_stats = *set;
+	agent_stats.sums.requests = share->requests;
+	agent_stats.sums.errors = share->errors;
+	agent_stats.sums.slow = share->slow;
+	agent_stats.sums.rejected = share->rejected;
 	if (share->agent.len != 0)
-		in_a_row = circuit_run_of(d, share->agent);
-	return ask_circuit(&own, input_circuit(&own, &alone, in_a_row,
+		streak = circuit_run_of(d, share->agent);
+	return ask_circuit(&scratch, input_circuit(&scratch, &agent_stats, streak,
 	    &d->breaker), &verdict) == DECIDE_NUMBER && verdict.open;
 }
 
@@ -125,7 +125,7 @@ has_calls(const struct signal_share *shares, size_t n, struct str agent)
 	return false;
 }
 
-/* The agents that report now, those with calls to make first. */
+/* Returns the agents that currently report, those with demand first. */
 static size_t
 agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 {
@@ -151,7 +151,7 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 	return n;
 }
 
-/* What agents would call now: what they turn away is what came to them. */
+/* Returns each agent's recent demand, which includes its rejected calls. */
 static size_t
 demands(void *ctx, const struct signal_share **ret_shares,
     unsigned *ret_seconds)
@@ -167,7 +167,7 @@ demands(void *ctx, const struct signal_share **ret_shares,
 	    object_tick_s(&d->object), shares, max);
 }
 
-/* -- before --------------------------------------------------------------- */
+/* Reading state and metrics */
 
 static enum err
 breaker_read(struct deciding *d, struct diag *diag)
@@ -181,7 +181,7 @@ breaker_read(struct deciding *d, struct diag *diag)
 	if (d->object.ended != NULL)
 		b->mode = row->spec.mode == ROW_SHADOW ? BREAKER_SHADOW :
 		    BREAKER_AUTO;
-	/* A zone of which nothing was said yet is as old as the circuit. */
+	/* A zone without stored state is as old as the circuit. */
 	b->since_ns = state->known ? state->since : row->since;
 	b->open_until_ns = state->open_until;
 	b->opens = state->opens;
@@ -189,8 +189,8 @@ breaker_read(struct deciding *d, struct diag *diag)
 	return breaker_memory_read(d->memory, b, diag);
 }
 
-/* Outcomes of this generation's probes. An agent's count for as many as it has
- * permits for, bad ones first: more than that it cannot know. */
+/* Counts the probe outcomes of this generation. An agent's outcomes are capped
+ * at its permits, and failures count first. */
 static void
 probes_read(struct deciding *d)
 {
@@ -201,33 +201,33 @@ probes_read(struct deciding *d)
 	struct signal_probes *probes = arena_array(object->arena, max,
 	    sizeof(*probes));
 
-	n = fleet_probes(object->tick->fleet, d->signal, word_of(d),
+	n = fleet_probes(object->tick->fleet, d->signal, reported_generation(d),
 	    at_s - SIGNAL_SECONDS, at_s, probes, max);
 	for (i = 0; i < n; i++) {
 		const struct value *v = permits.tag == VALUE_OBJECT ?
 		    value_object_get(permits, value_string(probes[i].agent)) :
 		    NULL;
-		uint64_t most = v != NULL && v->tag == VALUE_INT && v->i > 0 ?
+		uint64_t granted = v != NULL && v->tag == VALUE_INT && v->i > 0 ?
 		    (uint64_t)v->i : 0;
-		uint64_t failed = MIN(probes[i].failed, most);
+		uint64_t failed = MIN(probes[i].failed, granted);
 
 		d->in.probes_failed += failed;
-		d->in.probes_ok += MIN(probes[i].ok, most - failed);
+		d->in.probes_ok += MIN(probes[i].ok, granted - failed);
 	}
 }
 
-/* Since this generation's permits were given: did anybody call, and is enough of
- * that time known to judge by? What was before is of no matter, however long the
+/* Determines whether there was demand since this generation began, and whether
+ * that period has enough coverage. Earlier calls are ignored, however long the
  * circuit's window is. */
 static void
 demand_read(struct deciding *d)
 {
 	const struct breaker_settings *s = &d->settings;
-	int64_t lasts_ns = d->breaker.step != 0 ? s->ramp_s * NS_PER_S :
+	int64_t duration_ns = d->breaker.step != 0 ? s->ramp_s * NS_PER_S :
 	    s->probe_ms * NS_PER_MS;
 	int64_t at_s = object_tick_s(&d->object);
 	int64_t begin_s = (d->breaker.stage != BREAKER_PROBES ?
-	    d->breaker.word_ns : d->breaker.open_until_ns - lasts_ns) /
+	    d->breaker.word_ns : d->breaker.open_until_ns - duration_ns) /
 	    NS_PER_S;
 	int64_t window_s = MIN(at_s - begin_s, (int64_t)SIGNAL_SECONDS);
 	struct signal_stats stats;
@@ -239,7 +239,8 @@ demand_read(struct deciding *d)
 	    &stats);
 	d->in.evidence.warm = signal_whole(&stats);
 	d->in.demand = stats.sums.requests + stats.sums.rejected != 0;
-	/* Where nobody asks the circuit, calls go on, and are the evidence. */
+	/* If callers do not consult the circuit, their ordinary calls serve as
+	 * probes. */
 	if (d->in.probes_ok + d->in.probes_failed == 0 &&
 	    stats.sums.rejected == 0 &&
 	    stats.sums.requests > d->state.permits.total) {
@@ -249,12 +250,12 @@ demand_read(struct deciding *d)
 }
 
 static void
-input_make(struct deciding *d)
+init_breaker_input(struct deciding *d)
 {
 	d->in.settings = &d->settings;
 	d->in.key = d->signal;
 	d->in.tick_ns = d->object.tick->tick_ns;
-	d->in.judge = judge;
+	d->in.judge = evaluate_policy;
 	d->in.flows = flows;
 	d->in.voters = voters;
 	d->in.agrees = agrees;
@@ -274,7 +275,7 @@ input_make(struct deciding *d)
 	}
 }
 
-/* -- after ---------------------------------------------------------------- */
+/* Building the result */
 
 static struct value
 permits_value(const struct deciding *d, const struct breaker_decision *decision)
@@ -293,7 +294,7 @@ permits_value(const struct deciding *d, const struct breaker_decision *decision)
 	for (i = 0; i < decision->n_permits; i++) {
 		struct str agent = decision->permits[i].agent;
 
-		/* The fleet's name may go before the row does. */
+		/* The window store may free the name before the row is written. */
 		pairs[i] = (struct value_pair){
 			value_string(str_from(arena_strndup(arena, agent.p,
 			agent.len), agent.len)),
@@ -312,22 +313,23 @@ permits_value(const struct deciding *d, const struct breaker_decision *decision)
 		value_int(decision->over_ms) : VALUE_UNDEF);
 }
 
-/* What requests are judged by while the circuit is open. */
+/* Returns the snapshot of the input that per-request policies use while the
+ * circuit is open. */
 static struct value
 frozen_value(struct deciding *d, struct value input)
 {
-	struct row_input seen;
+	struct row_input parsed;
 
 	if (d->breaker.state == ROW_CLOSED)
 		return value_object_from(NULL, 0);
-	row_input_read(input, &seen);
-	return ROW_WRITE(d->object.arena, input, .metrics = seen.metrics,
-	    .window = seen.window.raw, .time = seen.time);
+	row_input_read(input, &parsed);
+	return ROW_WRITE(d->object.arena, input, .metrics = parsed.metrics,
+	    .window = parsed.window.raw, .time = parsed.time);
 }
 
-/* The machine's fields as agents and the next tick read them. */
+/* Encodes the breaker fields that agents and the next tick read. */
 static struct value
-machine_value(struct deciding *d, struct value input)
+encode_breaker(struct deciding *d, struct value input)
 {
 	const struct breaker *b = &d->breaker;
 	struct arena *arena = d->object.arena;
@@ -344,43 +346,45 @@ machine_value(struct deciding *d, struct value input)
 		d->zone.len == 0 ? VALUE_UNDEF : d->state.frozen);
 }
 
-/* As the policy saw it: requests are judged by it as long as calls are denied. */
+/* Returns the input as the policy saw it at this tick. */
 static struct value
-input_of(struct deciding *d)
+build_policy_input(struct deciding *d)
 {
 	return input_circuit(&d->object, d->judged, d->run, &d->was);
 }
 
-/* Too little evidence comes and goes with every lull: it is not told. */
+/* Returns why the circuit did not open. Insufficient evidence occurs in every
+ * quiet period, so it is not recorded. */
 static const char *
-kept_of(const struct breaker_decision *decision)
+limit_reason(const struct breaker_decision *decision)
 {
 	return strcmp(decision->kept, "evidence") == 0 ? "" : decision->kept;
 }
 
-/* -- zones, or instances --------------------------------------------------- */
+/* Zones and instances */
 
-enum { MACHINES_MAX = 1 + SIGNAL_ZONES_MAX };
+enum { BREAKERS_MAX = 1 + SIGNAL_ZONES_MAX };
 
-/* The row's machines of them, or their memories, by name. */
+/* Returns the per-zone or per-instance map of a row or of its stored state. */
 static struct value
-parts_of(const struct machines *all, struct value from)
+get_sub_breakers(const struct machines *set, struct value from)
 {
 	struct row_sub_breakers parts;
 
 	row_sub_breakers_read(from, &parts);
-	return all->by_instance ? parts.instances : parts.zones;
+	return set->by_instance ? parts.instances : parts.zones;
 }
 
 static struct value
-with_parts(const struct machines *all, struct value object, struct value parts)
+with_sub_breakers(const struct machines *set, struct value object,
+    struct value parts)
 {
-	return value_object_with(all->items[0].object.arena, object,
-	    value_string_c(all->by_instance ? "instances" : "zones"), parts);
+	return value_object_with(set->items[0].object.arena, object,
+	    value_string_c(set->by_instance ? "instances" : "zones"), parts);
 }
 
 static const char *
-named(const struct deciding *d, const char *text)
+prefix_scope(const struct deciding *d, const char *text)
 {
 	return d->zone.len == 0 ? text : arena_printf(d->object.arena,
 	    "%s " STR_FMT ": %s", d->object.instance.len != 0 ? "instance" :
@@ -388,43 +392,44 @@ named(const struct deciding *d, const char *text)
 }
 
 static void
-zone_add(struct machines *all, struct str zone)
+zone_add(struct machines *set, struct str zone)
 {
-	struct deciding *own = &all->items[0], *d = &all->items[all->n];
+	struct deciding *main_ctx = &set->items[0], *d = &set->items[set->n];
 	struct value name = value_string(zone);
 	const struct value *state, *memory;
 	char buffer[SIGNAL_ZONE_KEY_MAX];
 
-	for (size_t i = 1; i < all->n; i++)
-		if (str_eq(all->items[i].zone, zone))
+	for (size_t i = 1; i < set->n; i++)
+		if (str_eq(set->items[i].zone, zone))
 			return;
-	if (all->n == MACHINES_MAX || zone.len > SIGNAL_ZONE_MAX)
+	if (set->n == BREAKERS_MAX || zone.len > SIGNAL_ZONE_MAX)
 		return;
-	/* The fleet's name may go before the row does. */
-	zone = str_from(arena_strndup(own->object.arena, zone.p, zone.len),
+	/* The window store may free the name before the row is written. */
+	zone = str_from(arena_strndup(main_ctx->object.arena, zone.p, zone.len),
 	    zone.len);
-	state = value_object_get(parts_of(all, all->row.raw), name);
-	memory = value_object_get(parts_of(all, own->memory), name);
-	*d = (struct deciding){ .object = own->object, .zone = zone,
-		.settings = own->settings,
+	state = value_object_get(get_sub_breakers(set, set->row.raw), name);
+	memory = value_object_get(get_sub_breakers(set, main_ctx->memory), name);
+	*d = (struct deciding){ .object = main_ctx->object, .zone = zone,
+		.settings = main_ctx->settings,
 		.memory = memory == NULL ? VALUE_UNDEF : *memory };
 	row_breaker_state_read(state == NULL ? VALUE_UNDEF : *state, &d->state);
-	*(all->by_instance ? &d->object.instance : &d->object.zone) = zone;
-	zone = signal_zone_key(buffer, own->object.key, zone);
-	d->signal = str_from(arena_strndup(own->object.arena, zone.p, zone.len),
+	*(set->by_instance ? &d->object.instance : &d->object.zone) = zone;
+	zone = signal_zone_key(buffer, main_ctx->object.key, zone);
+	d->signal = str_from(arena_strndup(main_ctx->object.arena, zone.p,
+				 zone.len),
 	    zone.len);
-	all->n++;
+	set->n++;
 }
 
-/* The zones of which something is known: those that are not closed, and those
- * that report. */
+/* Adds a breaker for each zone or instance that is not closed or that reports calls. */
 static void
-zones_find(struct machines *all)
+zones_find(struct machines *set)
 {
-	struct deciding *own = &all->items[0];
-	struct value states = parts_of(all, all->row.raw);
+	struct deciding *main_ctx = &set->items[0];
+	struct value states = get_sub_breakers(set, set->row.raw);
 	struct str zones[SIGNAL_ZONES_MAX];
-	size_t n = fleet_zones(own->object.tick->fleet, own->object.key, zones);
+	size_t n = fleet_zones(main_ctx->object.tick->fleet,
+	    main_ctx->object.key, zones);
 	char buffer[SIGNAL_ZONE_KEY_MAX];
 	struct str signal;
 
@@ -434,55 +439,55 @@ zones_find(struct machines *all)
 
 		row_breaker_state_read(states.pairs[i].val, &state);
 		if (state.state != ROW_CLOSED)
-			zone_add(all, value_str(states.pairs[i].key));
+			zone_add(set, value_str(states.pairs[i].key));
 	}
 	for (size_t i = 0; i < n; i++)
-		zone_add(all, zones[i]);
-	if (all->by_instance)
-		return; /* it is the one of all calls */
-	signal = signal_zone_key(buffer, own->object.key, STR(""));
-	own->signal = str_from(arena_strndup(own->object.arena, signal.p,
+		zone_add(set, zones[i]);
+	if (set->by_instance)
+		return; /* The first breaker covers all calls. */
+	signal = signal_zone_key(buffer, main_ctx->object.key, STR(""));
+	main_ctx->signal = str_from(arena_strndup(main_ctx->object.arena, signal.p,
 	    signal.len), signal.len);
 }
 
-/* What each of the zones' policies sees of all of them. */
+/* Builds `input.zones`, which shows every zone's policy the state of all zones. */
 static void
-zones_tell(struct machines *all)
+build_zones_input(struct machines *set)
 {
-	struct arena *arena = all->items[0].object.arena;
-	struct value_pair *pairs = arena_array(arena, all->n, sizeof(*pairs));
+	struct arena *arena = set->items[0].object.arena;
+	struct value_pair *pairs = arena_array(arena, set->n, sizeof(*pairs));
 	struct value zones;
 
-	for (size_t i = 1; i < all->n; i++)
+	for (size_t i = 1; i < set->n; i++)
 		pairs[i - 1] = (struct value_pair){
-			value_string(all->items[i].zone), OBJECT(arena,
+			value_string(set->items[i].zone), OBJECT(arena,
 			{ "state", row_word_value(ROW_WORDS_state,
-			(int)all->items[i].breaker.state) },
+			(int)set->items[i].breaker.state) },
 			{ "metrics", signal_metrics(arena,
-			&all->items[i].stats) }) };
-	zones = value_object_from(pairs, all->n - 1);
-	for (size_t i = 0; i < all->n; i++)
-		all->items[i].object.zones = zones;
+			&set->items[i].stats) }) };
+	zones = value_object_from(pairs, set->n - 1);
+	for (size_t i = 0; i < set->n; i++)
+		set->items[i].object.zones = zones;
 }
 
-/* The zones as the row is to have them; undefined where none of them changed. */
+/* Encodes the per-zone states for the row. Returns undefined if none changed. */
 static struct value
-zones_value(struct machines *all)
+zones_value(struct machines *set)
 {
-	struct arena *arena = all->items[0].object.arena;
-	struct value_pair *pairs = arena_array(arena, all->n, sizeof(*pairs));
+	struct arena *arena = set->items[0].object.arena;
+	struct value_pair *pairs = arena_array(arena, set->n, sizeof(*pairs));
 	bool changed = false;
 	size_t n = 0;
 
-	for (size_t i = 1; i < all->n; i++) {
-		struct deciding *d = &all->items[i];
-		struct value machine = d->state.raw;
+	for (size_t i = 1; i < set->n; i++) {
+		struct deciding *d = &set->items[i];
+		struct value encoded = d->state.raw;
 
 		if (d->decision.changed)
-			machine = machine_value(d, input_of(d));
-		if (value_defined(machine) && !d->gone)
+			encoded = encode_breaker(d, build_policy_input(d));
+		if (value_defined(encoded) && !d->gone)
 			pairs[n++] = (struct value_pair){ value_string(d->zone),
-				machine };
+				encoded };
 		changed |= d->decision.changed;
 	}
 	return changed ? value_object_from(pairs, n) : VALUE_UNDEF;
@@ -494,20 +499,20 @@ has_denied(const struct breaker *b)
 	return b->opens != 0 || b->generation != 0;
 }
 
-/* Of all machines, after the tick or before it. What never denied a call has none
- * to keep. */
+/* Encodes the internal state of all breakers, before or after the tick.
+ * Breakers that never rejected a call are omitted. */
 static struct value
-memory_value(const struct machines *all, bool before)
+memory_value(const struct machines *set, bool before)
 {
-	const struct deciding *own = &all->items[0];
-	struct arena *arena = own->object.arena;
-	struct value_pair *pairs = arena_array(arena, all->n, sizeof(*pairs));
+	const struct deciding *main_ctx = &set->items[0];
+	struct arena *arena = main_ctx->object.arena;
+	struct value_pair *pairs = arena_array(arena, set->n, sizeof(*pairs));
 	struct value memory = breaker_memory_value(arena,
-	    before ? &own->was : &own->breaker);
+	    before ? &main_ctx->was : &main_ctx->breaker);
 	size_t n = 0;
 
-	for (size_t i = 1; i < all->n; i++) {
-		const struct deciding *d = &all->items[i];
+	for (size_t i = 1; i < set->n; i++) {
+		const struct deciding *d = &set->items[i];
 
 		if (has_denied(before ? &d->was : &d->breaker) &&
 		    (before || !d->gone))
@@ -516,252 +521,263 @@ memory_value(const struct machines *all, bool before)
 				breaker_memory_value(arena, before ? &d->was :
 				&d->breaker) };
 	}
-	return n == 0 ? memory : with_parts(all, memory,
+	return n == 0 ? memory : with_sub_breakers(set, memory,
 	    value_object_from(pairs, n));
 }
 
-/* The one that the row tells of: what changed, or what is held. */
+/* Returns the breaker that the decision describes: one that changed, or else
+ * one that was prevented from opening. */
 static struct deciding *
-lead_of(const struct machines *all)
+find_primary(const struct machines *set)
 {
-	struct deciding *lead = NULL;
+	struct deciding *primary = NULL;
 
-	for (size_t i = 0; i < all->n; i++) {
-		struct deciding *d = &all->items[i];
+	for (size_t i = 0; i < set->n; i++) {
+		struct deciding *d = &set->items[i];
 
 		if (d->decision.changed)
 			return d;
-		if (lead == NULL && kept_of(&d->decision)[0] != '\0')
-			lead = d;
+		if (primary == NULL && limit_reason(&d->decision)[0] != '\0')
+			primary = d;
 	}
-	return lead == NULL ? &all->items[0] : lead;
+	return primary == NULL ? &set->items[0] : primary;
 }
 
 static struct value
-trace_value(const struct machines *all)
+trace_value(const struct machines *set)
 {
-	struct arena *arena = all->items[0].object.arena;
+	struct arena *arena = set->items[0].object.arena;
 	const char **lines;
 	size_t n = 0, k = 0;
 
-	for (size_t i = 0; i < all->n; i++)
-		n += all->items[i].decision.n_trace;
+	for (size_t i = 0; i < set->n; i++)
+		n += set->items[i].decision.n_trace;
 	lines = arena_array(arena, n, sizeof(*lines));
-	for (size_t i = 0; i < all->n; i++) {
-		const struct deciding *d = &all->items[i];
+	for (size_t i = 0; i < set->n; i++) {
+		const struct deciding *d = &set->items[i];
 
 		for (size_t j = 0; j < d->decision.n_trace; j++)
-			lines[k++] = named(d, d->decision.trace[j]);
+			lines[k++] = prefix_scope(d, d->decision.trace[j]);
 	}
 	return texts_value(arena, lines, n);
 }
 
-/* -- the row -------------------------------------------------------------- */
+/* The decision row */
 
 static const char *
-changes_text(const struct machines *all)
+changes_text(const struct machines *set)
 {
-	struct arena *arena = all->items[0].object.arena;
+	struct arena *arena = set->items[0].object.arena;
 	struct buf text = { 0 };
 	const char *line;
 
-	for (size_t i = 0; i < all->n; i++)
-		if (all->items[i].decision.changed)
+	for (size_t i = 0; i < set->n; i++)
+		if (set->items[i].decision.changed)
 			buf_printf(&text, "%s%s", text.len == 0 ? "" : "; ",
-			    named(&all->items[i],
-			    all->items[i].decision.reason));
+			    prefix_scope(&set->items[i],
+			    set->items[i].decision.reason));
 	line = one_line(arena, buf_str(&text));
 	buf_fini(&text);
 	return line;
 }
 
-/* Did an operator let go of it, or take it out of shadow, since it was told what
- * callers meet? Of one in shadow that is always told. */
+/* Returns true if an operator ended an override or shadow mode since the
+ * effective state was last recorded. The effective state of a shadow circuit is
+ * always recorded. */
 static bool
-is_released(const struct object *object)
+override_was_removed(const struct object *object)
 {
-	struct row_status told;
+	struct row_status recorded_value;
 
-	row_status_read(object->status, &told);
-	return told.state.len != 0 && object->hold == NULL &&
+	row_status_read(object->status, &recorded_value);
+	return recorded_value.state.len != 0 && object->hold == NULL &&
 	    object->changed->revision > object->decided->revision &&
 	    (object->circuit->spec.mode != ROW_SHADOW ||
-	    !str_eq_c(told.state, "closed"));
+	    !str_eq_c(recorded_value.state, "closed"));
 }
 
 static const char *
-reason_of(const struct machines *all, const struct deciding *lead)
+build_reason(const struct machines *set, const struct deciding *primary)
 {
-	const struct object *object = &lead->object;
+	const struct object *object = &primary->object;
 
-	if (lead->decision.changed)
-		return arena_printf(object->arena, "%s%s", lead->breaker.mode ==
-		    BREAKER_SHADOW ? "in shadow: " : "", changes_text(all));
+	if (primary->decision.changed)
+		return arena_printf(object->arena, "%s%s", primary->breaker.mode ==
+		    BREAKER_SHADOW ? "shadow mode: " : "", changes_text(set));
 	if (object->ended != NULL)
 		return object->ended;
 	if (object_is_seized(object))
 		return object_hold_text(object);
-	if (is_released(object))
-		return arena_printf(object->arena, "left to the policy by " STR_FMT,
+	if (override_was_removed(object))
+		return arena_printf(object->arena, "override removed by " STR_FMT,
 		    STR_ARG(object->changed->by));
-	if (strcmp(lead->decision.kept, "failed") == 0)
-		return named(lead, object->text);
-	if (strcmp(lead->decision.kept, "quorum") == 0)
-		return named(lead,
-		    "the policy would open it, but too few agents agree");
-	if (strcmp(lead->decision.kept, "max_open") == 0)
-		return named(lead, "it is worse than the others, but enough "
-		    "of them are open");
+	if (strcmp(primary->decision.kept, "failed") == 0)
+		return prefix_scope(primary, object->text);
+	if (strcmp(primary->decision.kept, "quorum") == 0)
+		return prefix_scope(primary,
+		    "the policy would open the circuit, but too few agents agree");
+	if (strcmp(primary->decision.kept, "max_open") == 0)
+		return prefix_scope(primary,
+		    "outlier not ejected: max_ejection_percent "
+		    "is reached");
 	if (object->tick->active.policy == NULL)
-		return "no policy decides";
+		return "no policy is active";
 	if (object->version == UINT64_MAX)
-		return "the policy decides from now on";
+		return "the policy now controls the circuit";
 	return object->version == object->tick->active.version ?
-	    "the policy has other settings for callers" :
-	    "another version of the policy decides";
+	    "the policy changed the client settings" :
+	    "a different bundle version is active";
 }
 
-/* Why the lead is not open; or what was told of another one, and goes on while this
- * one changes: that is not told again. */
+/* Returns why the primary breaker did not open. A reason that was already
+ * recorded for another breaker and still applies is kept, so that it is not
+ * recorded again. */
 static const char *
-kept_by(const struct machines *all, const struct deciding *lead,
-    struct str told)
+choose_limit_reason(const struct machines *set, const struct deciding *primary,
+    struct str recorded_value)
 {
-	const char *kept = kept_of(&lead->decision);
+	const char *limited_by = limit_reason(&primary->decision);
 
-	for (size_t i = 0; kept[0] == '\0' && i < all->n; i++)
-		if (str_eq_c(told, kept_of(&all->items[i].decision)))
-			kept = kept_of(&all->items[i].decision);
-	return kept;
+	for (size_t i = 0; limited_by[0] == '\0' && i < set->n; i++)
+		if (str_eq_c(recorded_value, limit_reason(&set->items[i].decision)))
+			limited_by = limit_reason(&set->items[i].decision);
+	return limited_by;
 }
 
-/* Where callers meet another state than the machine's, or did until now, the
- * decision tells it. */
+/* Builds the status. It includes the effective state if that differs from the
+ * breaker's state, or did until now. */
 static struct value
-status_value(const struct deciding *lead, const char *kept)
+status_value(const struct deciding *primary, const char *limited_by)
 {
-	enum breaker_mode mode = lead->breaker.mode;
-	bool other = mode != BREAKER_AUTO || lead->object.ended != NULL ||
-	    is_released(&lead->object);
-	bool failed = lead->object.failure != PIPELINE_GOOD &&
-	    lead->object.failure != PIPELINE_UNDEFINED;
+	enum breaker_mode mode = primary->breaker.mode;
+	bool overridden = mode != BREAKER_AUTO || primary->object.ended != NULL ||
+	    override_was_removed(&primary->object);
+	bool failed = primary->object.failure != PIPELINE_GOOD &&
+	    primary->object.failure != PIPELINE_UNDEFINED;
 
-	return ROW_WRITE(lead->object.arena, status,
-	    .held = row_text(str_from_c(kept)),
-	    .state = !other ? VALUE_UNDEF : row_word_value(ROW_WORDS_state,
-		(int)breaker_effective(mode, lead->breaker.state)),
+	return ROW_WRITE(primary->object.arena, status,
+	    .held = row_text(str_from_c(limited_by)),
+	    .state = !overridden ? VALUE_UNDEF : row_word_value(ROW_WORDS_state,
+		(int)breaker_effective(mode, primary->breaker.state)),
 	    .failure = !failed ? VALUE_UNDEF :
-		value_string_c(pipeline_failure_name(lead->object.failure)));
+		value_string_c(pipeline_failure_name(primary->object.failure)));
 }
 
-/* What the policy tells callers may follow documents, the hour or the calls: it is
- * asked for with each change, and else once in SETTINGS_S, not all circuits at
- * the same tick. */
+/* Returns true if the client settings must be evaluated at this tick. They can
+ * depend on documents, time or traffic, so they are evaluated at each change
+ * and otherwise every SETTINGS_S, staggered across circuits. */
 static bool
-settings_due(const struct deciding *own)
+settings_due(const struct deciding *main_ctx)
 {
-	const struct pipeline_policy *policy = own->object.tick->active.policy;
+	const struct pipeline_policy *policy = main_ctx->object.tick->active.policy;
 
 	return policy != NULL && policy->has_settings &&
-	    ((uint64_t)object_tick_s(&own->object) +
-	    pipeline_seed(own->object.key, 0)) % SETTINGS_S == 0;
+	    ((uint64_t)object_tick_s(&main_ctx->object) +
+	    pipeline_seed(main_ctx->object.key, 0)) % SETTINGS_S == 0;
 }
 
-/* What is to stand in the row from now on; undefined = what stands there. A policy
- * that does not say keeps it, but not what another version said. */
+/* Returns the new client settings, or undefined to keep the stored ones. An
+ * undefined rule keeps them, unless they came from another bundle version. */
 static struct value
-settings_value(struct deciding *own, struct value input)
+settings_value(struct deciding *main_ctx, struct value input)
 {
-	struct value before = own->object.circuit->settings, now;
+	struct value before = main_ctx->object.circuit->settings, now;
 
-	if (own->object.tick->active.policy == NULL ||
-	    !ask_settings(&own->object, input, &now))
+	if (main_ctx->object.tick->active.policy == NULL ||
+	    !ask_settings(&main_ctx->object, input, &now))
 		return VALUE_UNDEF;
 	if (!value_defined(now) && value_defined(before) &&
-	    own->object.version != own->object.tick->active.version)
+	    main_ctx->object.version != main_ctx->object.tick->active.version)
 		now = value_object_from(NULL, 0);
 	return value_defined(before) && value_eq(now, before) ? VALUE_UNDEF :
 	    now;
 }
 
 static struct value
-circuit_value(struct machines *all, struct value settings)
+circuit_value(struct machines *set, struct value settings)
 {
-	struct deciding *own = &all->items[0];
-	struct value zones = zones_value(all), circuit;
+	struct deciding *main_ctx = &set->items[0];
+	struct value zones = zones_value(set), circuit;
 
-	circuit = own->decision.changed ? machine_value(own, input_of(own)) :
+	circuit = main_ctx->decision.changed ?
+	    encode_breaker(main_ctx, build_policy_input(main_ctx)) :
 	    value_object_from(NULL, 0);
 	if (value_defined(settings))
-		circuit = ROW_REWRITE(own->object.arena, circuit, circuit,
+		circuit = ROW_REWRITE(main_ctx->object.arena, circuit, circuit,
 		    .settings = settings);
 	if (value_defined(zones))
-		circuit = with_parts(all, circuit, zones);
+		circuit = with_sub_breakers(set, circuit, zones);
 	return circuit;
 }
 
 static struct value
-row_of(struct machines *all, struct deciding *lead, bool *ret_quiet)
+build_row(struct machines *set, struct deciding *primary, bool *ret_quiet)
 {
-	struct object *object = &lead->object;
+	struct object *object = &primary->object;
 	struct value before = object->status;
-	struct value memory = memory_value(all, false);
+	struct value memory = memory_value(set, false);
 	struct value settings = VALUE_UNDEF, status;
-	struct row_status was;
-	const char *kept;
-	bool told;
+	struct row_status previous;
+	const char *limited_by;
+	bool recorded_value;
 
-	row_status_read(before, &was);
-	kept = kept_by(all, lead, was.held);
-	status = status_value(lead, kept);
-	told = kept[0] == '\0' || str_eq_c(was.held, kept);
-	*ret_quiet = !lead->decision.changed && told && object->ended == NULL &&
-	    !object_is_seized(object) && !is_released(object) &&
+	row_status_read(before, &previous);
+	limited_by = choose_limit_reason(set, primary, previous.held);
+	status = status_value(primary, limited_by);
+	recorded_value = limited_by[0] == '\0' ||
+	    str_eq_c(previous.held, limited_by);
+	*ret_quiet = !primary->decision.changed && recorded_value &&
+	    object->ended == NULL && !object_is_seized(object) &&
+	    !override_was_removed(object) &&
 	    object->version == object->tick->active.version;
-	if (!*ret_quiet || settings_due(&all->items[0]))
-		settings = settings_value(&all->items[0],
-		    input_of(&all->items[0]));
+	if (!*ret_quiet || settings_due(&set->items[0]))
+		settings = settings_value(&set->items[0],
+		    build_policy_input(&set->items[0]));
 	*ret_quiet = *ret_quiet && !value_defined(settings);
-	if (*ret_quiet && value_eq(memory, memory_value(all, true)) &&
+	if (*ret_quiet && value_eq(memory, memory_value(set, true)) &&
 	    (value_eq(status, before) ||
 	    (!value_defined(before) && status.len == 0)))
 		return VALUE_UNDEF;
 	if (*ret_quiet)
 		return object_row(object, true, &(const struct row_proposed_decision_values){
 		    .status = status, .memory = memory });
-	return object_row(object, false, &(const struct row_proposed_decision_values){
-	    .circuit = circuit_value(all, settings),
-	    .reason = value_string_c(reason_of(all, lead)),
-	    .trace = trace_value(all),
-	    .input = lead->decision.changed ? recorded(input_of(lead)) :
-		VALUE_UNDEF,
-	    .status = status, .memory = memory });
+	return object_row(object, false,
+	    &(const struct row_proposed_decision_values){
+		.circuit = circuit_value(set, settings),
+		.reason = value_string_c(build_reason(set, primary)),
+		.trace = trace_value(set),
+		.input = primary->decision.changed ?
+		    recorded(build_policy_input(primary)) :
+		    VALUE_UNDEF,
+		.status = status,
+		.memory = memory });
 }
 
-/* -- all of it ------------------------------------------------------------ */
+/* Evaluation */
 
 static enum err
-machines_read(struct machines *all, struct diag *diag)
+read_breakers(struct machines *set, struct diag *diag)
 {
 	enum err e = OK;
 
-	if (all->by_zone || all->by_instance)
-		zones_find(all);
-	for (size_t i = 0; e == OK && i < all->n; i++) {
-		e = breaker_read(&all->items[i], diag);
-		all->items[i].was = all->items[i].breaker;
+	if (set->by_zone || set->by_instance)
+		zones_find(set);
+	for (size_t i = 0; e == OK && i < set->n; i++) {
+		e = breaker_read(&set->items[i], diag);
+		set->items[i].was = set->items[i].breaker;
 		if (e == OK)
-			input_make(&all->items[i]);
+			init_breaker_input(&set->items[i]);
 	}
-	if (e == OK && all->by_instance)
-		instances_find_bad(all);
-	else if (e == OK && all->n > 1)
-		zones_tell(all);
+	if (e == OK && set->by_instance)
+		instances_find_bad(set);
+	else if (e == OK && set->n > 1)
+		build_zones_input(set);
 	return e;
 }
 
-/* Who would close it, and freeze targets no more, where nobody is left? Whoever
- * leads since a moment does not know who is. */
+/* Returns true if a non-closed zone has no agents left. No probe could close
+ * it, and it would block scale-in forever. A new leader waits until it has seen
+ * enough reports to know. */
 static bool
 zone_is_gone(const struct deciding *d)
 {
@@ -775,7 +791,7 @@ zone_is_gone(const struct deciding *d)
 }
 
 static void
-machine_decide(struct deciding *d)
+decide_breaker(struct deciding *d)
 {
 	breaker_decide(d->object.arena, &d->in, &d->breaker, &d->decision);
 	if (d->breaker.mode == BREAKER_HELD_OPEN ||
@@ -786,33 +802,33 @@ machine_decide(struct deciding *d)
 	d->breaker.since_ns = d->object.tick->tick_ns;
 	d->decision = (struct breaker_decision){ .changed = true, .kept = "",
 		.reason = d->object.instance.len != 0 ?
-		    "nobody calls it any more" :
-		    "no agent of the zone is left" };
+		    "the instance is no longer called" :
+		    "the zone has no agents left" };
 }
 
 static void
-machines_decide(struct machines *all)
+decide_breakers(struct machines *set)
 {
-	const struct breaker *own = &all->items[0].breaker;
+	const struct breaker *main_ctx = &set->items[0].breaker;
 
-	machine_decide(&all->items[0]);
-	for (size_t i = 1; i < all->n; i++) {
-		struct deciding *d = &all->items[i];
+	decide_breaker(&set->items[0]);
+	for (size_t i = 1; i < set->n; i++) {
+		struct deciding *d = &set->items[i];
 
-		if (!all->by_instance || instance_may_decide(d, own))
-			machine_decide(d);
+		if (!set->by_instance || instance_may_decide(d, main_ctx))
+			decide_breaker(d);
 	}
 }
 
-/* The worst that anybody meets. */
+/* Returns the worst state that any caller experiences. */
 static enum row_state
-worst_of(const struct machines *all)
+worst_state(const struct machines *set)
 {
 	enum row_state worst = ROW_CLOSED;
 
-	/* Who meets one that is open goes to another instance. */
-	for (size_t i = 0; i < (all->by_instance ? 1 : all->n); i++) {
-		enum row_state state = all->items[i].breaker.state;
+	/* Callers of an ejected instance use another one, so instances do not count. */
+	for (size_t i = 0; i < (set->by_instance ? 1 : set->n); i++) {
+		enum row_state state = set->items[i].breaker.state;
 
 		if (state == ROW_OPEN || worst == ROW_CLOSED)
 			worst = state;
@@ -821,21 +837,21 @@ worst_of(const struct machines *all)
 }
 
 static void
-result_make(struct machines *all, struct pipeline_result *ret)
+build_result(struct machines *set, struct pipeline_result *ret)
 {
-	struct deciding *lead = lead_of(all);
+	struct deciding *primary = find_primary(set);
 
-	ret->text = lead->object.text;
-	ret->row = row_of(all, lead, &ret->quiet);
-	ret->evidence = lead->in.evidence;
-	ret->state = worst_of(all);
-	ret->mode = all->items[0].breaker.mode;
-	ret->kept = lead->decision.kept;
-	for (size_t i = 0; i < all->n; i++) {
-		const struct deciding *d = &all->items[i];
+	ret->text = primary->object.text;
+	ret->row = build_row(set, primary, &ret->quiet);
+	ret->evidence = primary->in.evidence;
+	ret->state = worst_state(set);
+	ret->mode = set->items[0].breaker.mode;
+	ret->kept = primary->decision.kept;
+	for (size_t i = 0; i < set->n; i++) {
+		const struct deciding *d = &set->items[i];
 
 		if ((d->decision.asked || d->object.failure != PIPELINE_GOOD) &&
-		    (ret->failure == PIPELINE_ASKED_NOTHING || d == lead))
+		    (ret->failure == PIPELINE_ASKED_NOTHING || d == primary))
 			ret->failure = d->object.failure;
 		if (d->was.state == ROW_HALF_OPEN) {
 			ret->permits += d->state.permits.total;
@@ -843,29 +859,30 @@ result_make(struct machines *all, struct pipeline_result *ret)
 			    d->in.probes_failed;
 		}
 		if (d->decision.in_vain)
-			ret->in_vain = named(d, d->decision.reason);
+			ret->in_vain = prefix_scope(d, d->decision.reason);
 		ret->opened |= d->breaker.opens != d->was.opens;
 		ret->capped |= d->stats.capped != NULL;
 	}
 }
 
 static struct value
-look_value(struct machines *all)
+build_explanation(struct machines *set)
 {
-	struct arena *arena = all->items[0].object.arena;
-	const char **lines = arena_array(arena, all->n, sizeof(*lines));
+	struct arena *arena = set->items[0].object.arena;
+	const char **lines = arena_array(arena, set->n, sizeof(*lines));
 
-	for (size_t i = 0; i < all->n; i++)
-		lines[i] = named(&all->items[i], circuit_look(&all->items[i]));
+	for (size_t i = 0; i < set->n; i++)
+		lines[i] = prefix_scope(&set->items[i],
+		    circuit_look(&set->items[i]));
 	return OBJECT(arena, { "state", row_word_value(ROW_WORDS_state,
-	    (int)circuit_state_seen(&all->row)) },
-	    { "why", texts_value(arena, lines, all->n) },
-	    { "input", input_of(&all->items[0]) });
+	    (int)circuit_state_seen(&set->row)) },
+	    { "why", texts_value(arena, lines, set->n) },
+	    { "input", build_policy_input(&set->items[0]) });
 }
 
-/* The row's own machine, whose fields stand among its others. */
+/* Returns the state of the first breaker, which is stored in the row's own fields. */
 static struct row_breaker_state
-machine_of(const struct row_circuit *row)
+get_breaker_state(const struct row_circuit *row)
 {
 	return (struct row_breaker_state){ .known = row->known, .raw = row->raw,
 		.state = row->state, .since = row->since, .opens = row->opens,
@@ -877,35 +894,36 @@ void
 pipeline_circuit(const struct pipeline_tick *tick, struct value row,
     struct arena *arena, struct pipeline_result *ret)
 {
-	struct machines all = { .n = 1 };
-	struct deciding *own;
-	struct diag why = { 0 };
+	struct machines set = { .n = 1 };
+	struct deciding *main_ctx;
+	struct diag cause = { 0 };
 
 	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "",
 		.input = VALUE_UNDEF, .kept = "", .look = VALUE_UNDEF,
 		.failure = PIPELINE_ASKED_NOTHING };
-	row_circuit_read(row, &all.row);
-	ret->state = all.row.state;
-	all.by_zone = all.row.spec.scope == ROW_ZONE;
-	all.by_instance = str_eq_c(all.row.spec.each, "instance");
-	all.items = arena_array(arena,
-	    all.by_zone || all.by_instance ? MACHINES_MAX : 1, sizeof(*own));
-	own = &all.items[0];
-	*own = (struct deciding){ .memory = all.row.memory };
-	own->state = machine_of(&all.row);
-	if (!object_init_circuit(&own->object, tick, &all.row, arena))
+	row_circuit_read(row, &set.row);
+	ret->state = set.row.state;
+	set.by_zone = set.row.spec.scope == ROW_ZONE;
+	set.by_instance = str_eq_c(set.row.spec.each, "instance");
+	set.items = arena_array(arena,
+	    set.by_zone || set.by_instance ? BREAKERS_MAX : 1, sizeof(*main_ctx));
+	main_ctx = &set.items[0];
+	*main_ctx = (struct deciding){ .memory = set.row.memory };
+	main_ctx->state = get_breaker_state(&set.row);
+	if (!object_init_circuit(&main_ctx->object, tick, &set.row, arena))
 		return;
-	own->signal = own->object.key;
-	object_breaker_settings(&own->object, &own->settings);
-	if (machines_read(&all, &why) != OK) {
-		object_fail(&own->object, PIPELINE_BAD_MEMORY, "%s", why.text);
-		ret->failure = own->object.failure;
-		ret->text = own->object.text;
+	main_ctx->signal = main_ctx->object.key;
+	object_breaker_settings(&main_ctx->object, &main_ctx->settings);
+	if (read_breakers(&set, &cause) != OK) {
+		object_fail(&main_ctx->object, PIPELINE_BAD_MEMORY, "%s",
+		    cause.text);
+		ret->failure = main_ctx->object.failure;
+		ret->text = main_ctx->object.text;
 	} else {
-		machines_decide(&all);
-		result_make(&all, ret);
+		decide_breakers(&set);
+		build_result(&set, ret);
 		if (tick->look)
-			ret->look = look_value(&all);
+			ret->look = build_explanation(&set);
 	}
-	object_fini(&own->object);
+	object_fini(&main_ctx->object);
 }

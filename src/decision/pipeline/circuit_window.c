@@ -1,23 +1,23 @@
-/* What the windows hold of one circuit: its calls since it closed, and how many
- * of them failed one after the other. */
+/* Reads a circuit's metric window: the calls since it closed, and its
+ * consecutive failures. */
 #include "decision/pipeline/internal.h"
 
 enum {
-	HIST_SPAN_S = 10, /* of one histogram (signal.h) */
-	GONE_MAX = 64, /* agents that said goodbye and are in the windows */
-	RUN_S = 30, /* in which calls that fail one after the other count */
+	HIST_SPAN_S = 10, /* Time span of one latency histogram. */
+	DISCONNECTED_MAX = 64, /* Disconnected agents that are still in the windows. */
+	STREAK_WINDOW_S = 30, /* Window for counting consecutive failures. */
 };
 
 size_t
 circuit_agents_max(const struct deciding *d)
 {
-	return d->stats.agents_seen + GONE_MAX;
+	return d->stats.agents_seen + DISCONNECTED_MAX;
 }
 
-/* -- the window ------------------------------------------------------------ */
+/* The window */
 
-/* Latencies are kept by ten seconds: does the first ten of the window begin
- * before the circuit closed again? */
+/* Returns true if the window's first histogram starts before the circuit last
+ * closed. */
 static bool
 latency_is_old(const struct deciding *d)
 {
@@ -27,8 +27,6 @@ latency_is_old(const struct deciding *d)
 	    begin_s - begin_s % HIST_SPAN_S < d->breaker.since_ns / NS_PER_S;
 }
 
-/* What the windows hold. A closed circuit is judged by the calls since it
- * closed: those that opened it must not open it again. */
 void
 circuit_window_read(struct deciding *d)
 {
@@ -53,12 +51,12 @@ circuit_window_read(struct deciding *d)
 	    d->window_s;
 }
 
-/* -- failures one after the other ----------------------------------------- */
+/* Consecutive failures */
 
 static unsigned
-run_window(const struct deciding *d)
+streak_window_s(const struct deciding *d)
 {
-	return MIN(d->window_s, (unsigned)RUN_S);
+	return MIN(d->window_s, (unsigned)STREAK_WINDOW_S);
 }
 
 void
@@ -66,7 +64,7 @@ circuit_run_read(struct deciding *d)
 {
 	d->run = d->stats.sums.errors == 0 ?
 	    0 :
-	    fleet_run(d->object.tick->fleet, d->signal, run_window(d),
+	    fleet_run(d->object.tick->fleet, d->signal, streak_window_s(d),
 		object_tick_s(&d->object));
 }
 
@@ -80,7 +78,7 @@ circuit_run_of(struct deciding *d, struct str agent)
 	if (d->runs == NULL) {
 		d->runs = arena_array(d->object.arena, max, sizeof(*d->runs));
 		d->n_runs = fleet_runs(d->object.tick->fleet, d->signal,
-		    run_window(d), object_tick_s(&d->object), d->runs, max);
+		    streak_window_s(d), object_tick_s(&d->object), d->runs, max);
 	}
 	for (size_t i = 0; i < d->n_runs; i++)
 		if (str_eq(d->runs[i].agent, agent))

@@ -1,21 +1,21 @@
-/* The documents that policies see: a public interface, see schema/. What is not
- * known is absent. Fields stand in the order of their names, so that sorting
- * them finds them sorted. */
+/* Builds the `input` document for scaling and circuit policies. It is a public
+ * interface, specified in schema/. Unknown values are omitted. Fields are added
+ * in sorted order, which makes the final sort cheap. */
 #include "decision/pipeline/internal.h"
 
-/* -- both ----------------------------------------------------------------- */
+/* Common fields */
 
 static struct value
-labels_of(const struct object *object)
+get_labels(const struct object *object)
 {
 	return object->labels.tag == VALUE_OBJECT ? object->labels :
 	    value_object_from(NULL, 0);
 }
 
-/* Gauges that are the sum of what agents said, with what silent ones said last;
- * undefined where nobody is silent. */
+/* Returns the summed gauges with the last values of missing agents imputed, or
+ * undefined if no agent is missing. */
 static struct value
-gauges_filled(struct arena *arena, const struct signal_stats *stats)
+imputed_gauges(struct arena *arena, const struct signal_stats *stats)
 {
 	struct value_pair *pairs = arena_array(arena, stats->n_gauges,
 	    sizeof(*pairs));
@@ -31,47 +31,47 @@ gauges_filled(struct arena *arena, const struct signal_stats *stats)
 }
 
 static struct value
-rate_value(struct arena *arena, const struct signal_stats *stats, bool filled)
+rate_value(struct arena *arena, const struct signal_stats *stats, bool imputed)
 {
-	double rate = signal_rate(stats, filled);
+	double rate = signal_rate(stats, imputed);
 
 	return rate < 0 ? VALUE_UNDEF : signal_rounded(arena, rate);
 }
 
 static struct value
 window_value(struct arena *arena, const struct signal_stats *stats,
-    struct value narrow)
+    struct value short_window)
 {
-	bool target = value_defined(narrow);
+	bool target = value_defined(short_window);
 
 	return OBJECT(arena,
 	    { "capped", stats->capped == NULL ? VALUE_UNDEF :
 	    value_string_c(arena_strdup(arena, stats->capped)) },
 	    { "coverage", signal_rounded(arena, stats->coverage) },
 	    { "filled", target ? rate_value(arena, stats, true) : VALUE_UNDEF },
-	    { "gauges", gauges_filled(arena, stats) },
+	    { "gauges", imputed_gauges(arena, stats) },
 	    { "known", target ? rate_value(arena, stats, false) : VALUE_UNDEF },
 	    { "samples", value_number_from_u64(arena, stats->sums.requests) },
-	    { "seconds", value_int(stats->window_s) }, { "short", narrow });
+	    { "seconds", value_int(stats->window_s) }, { "short", short_window });
 }
 
 struct value
-input_or_else(struct arena *arena, struct value input, struct value otherwise)
+input_or_else(struct arena *arena, struct value input, struct value defaults)
 {
 	struct value_pair *pairs = arena_array(arena,
-	    (size_t)input.len + otherwise.len, sizeof(*pairs));
+	    (size_t)input.len + defaults.len, sizeof(*pairs));
 	uint32_t n = 0;
 
-	for (uint32_t i = 0; i < otherwise.len; i++)
-		pairs[n++] = otherwise.pairs[i];
+	for (uint32_t i = 0; i < defaults.len; i++)
+		pairs[n++] = defaults.pairs[i];
 	for (uint32_t i = 0; i < input.len; i++)
 		pairs[n++] = input.pairs[i];
-	return value_object_from(pairs, n); /* the last of equal keys wins */
+	return value_object_from(pairs, n); /* The last of equal keys wins. */
 }
 
-/* -- targets -------------------------------------------------------------- */
+/* Targets */
 
-/* Of a circuit that is decided by zone: {ZONE: state}; else undefined. */
+/* Returns {ZONE: state} for a per-zone circuit, and otherwise undefined. */
 static struct value
 zone_states(struct arena *arena, const struct row_circuit *row)
 {
@@ -91,7 +91,7 @@ zone_states(struct arena *arena, const struct row_circuit *row)
 	return value_object_from(pairs, zones.len);
 }
 
-/* The circuits that the target depends on, by the last part of their keys. */
+/* Returns the target's dependencies, keyed by circuit name. */
 static struct value
 circuits_value(const struct object *object)
 {
@@ -135,12 +135,12 @@ history_value(struct arena *arena, const struct scale_memory *memory)
 	unsigned i;
 
 	for (i = 0; i < memory->n_history; i++) {
-		const struct scale_past *past = &memory->history[i];
+		const struct scale_past *entry = &memory->history[i];
 
 		items[i] = OBJECT(arena,
-		    { "desired_replicas", value_int(past->desired) },
-		    { "proposed", value_int(past->proposed) },
-		    { "time", time_value(arena, past->tick_ns) });
+		    { "desired_replicas", value_int(entry->desired) },
+		    { "proposed", value_int(entry->proposed) },
+		    { "time", time_value(arena, entry->tick_ns) });
 	}
 	return value_array(items, memory->n_history);
 }
@@ -170,7 +170,7 @@ input_target(struct object *object, const struct windows *windows,
     const struct scale_input *in)
 {
 	struct arena *arena = object->arena;
-	struct value narrow = OBJECT(arena,
+	struct value short_window = OBJECT(arena,
 	    { "metrics", metrics_with(arena, signal_metrics(arena,
 	    &windows->narrow), queried) },
 	    { "seconds", value_int(windows->narrow.window_s) });
@@ -182,7 +182,7 @@ input_target(struct object *object, const struct windows *windows,
 	    { "deployment", value_string(object->name) },
 	    { "history", history_value(arena, memory) },
 	    { "kind", value_string(object->kind) },
-	    { "labels", labels_of(object) },
+	    { "labels", get_labels(object) },
 	    { "metrics", metrics_with(arena, signal_metrics(arena,
 	    &windows->wide), queried) },
 	    { "namespace", value_string(object->space) },
@@ -191,14 +191,14 @@ input_target(struct object *object, const struct windows *windows,
 	    { "region", value_string(object->region) },
 	    { "service", row_text(object->service) },
 	    { "time", time_value(arena, object->tick->tick_ns) },
-	    { "window", window_value(arena, &windows->wide, narrow) });
+	    { "window", window_value(arena, &windows->wide, short_window) });
 }
 
-/* -- circuits ------------------------------------------------------------- */
+/* Circuits */
 
 struct value
 input_circuit(struct object *object, const struct signal_stats *stats,
-    uint64_t failures_in_a_row, const struct breaker *breaker)
+    uint64_t consecutive_failures, const struct breaker *breaker)
 {
 	struct arena *arena = object->arena;
 	struct str service = object->service;
@@ -211,7 +211,7 @@ input_circuit(struct object *object, const struct signal_stats *stats,
 	if (stats->sums.requests != 0)
 		metrics = value_object_with(arena, metrics,
 		    value_string_c("consecutive_failures"),
-		    value_number_from_u64(arena, failures_in_a_row));
+		    value_number_from_u64(arena, consecutive_failures));
 	return OBJECT(arena, { "region", value_string(object->region) },
 	    { "namespace", value_string(object->space) },
 	    { "name", value_string(object->name) },
@@ -221,7 +221,7 @@ input_circuit(struct object *object, const struct signal_stats *stats,
 	    object->circuit->spec.zone) },
 	    { "zones", object->zones },
 	    { "instance", row_text(object->instance) },
-	    { "labels", labels_of(object) }, { "circuit", circuit },
+	    { "labels", get_labels(object) }, { "circuit", circuit },
 	    { "metrics", metrics },
 	    { "window", window_value(arena, stats, VALUE_UNDEF) },
 	    { "time", time_value(arena, object->tick->tick_ns) });

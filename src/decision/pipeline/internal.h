@@ -1,10 +1,11 @@
-/* What pipeline's files share. */
+/* Internal interfaces of the decision pipeline. Unless stated otherwise,
+ * results are allocated in the object's arena. */
 #pragma once
 
 #include "decision/pipeline/pipeline.h"
 
-/* X(ident, entry, rule, type): what the policy of a region is asked; a NOTE decides
- * nothing. */
+/* X(ident, entry, rule, type): the rules that the pipeline evaluates. A rule of
+ * type NOTE does not decide anything. */
 #define PIPELINE_QUERIES(X) \
 	BUNDLE_DECIDING_RULES(X) \
 	X(REASONS, scaling, "reasons", NOTE) \
@@ -25,175 +26,197 @@ enum {
 };
 
 struct pipeline_policy {
-	struct arena *arena; /* of `data` */
-	const char *scaling, *circuit; /* the packages that decide */
+	struct arena *arena; /* Owns `data`. */
+	const char *scaling, *circuit; /* Entry point packages. */
 	struct rego_policy *rego;
 	struct rego_query *queries[QUERY__COUNT];
 	struct value data;
-	struct rego_steady *steady; /* what depends on it alone; NULL in tests */
-	/* Key -> struct setting_layer: data.regent.targets and .circuits. */
+	struct rego_steady *steady; /* Results that depend only on `data`; NULL in tests. */
+	/* Map keys to the setting layers of data.regent.targets and
+	 * data.regent.circuits. */
 	struct map targets, circuits;
-	bool judges; /* it has a rule `decision` or `open` */
-	bool has_circuits; /* or one that they can be judged by otherwise */
-	bool admits; /* it has a rule `admit` */
-	bool has_settings; /* that applications are to know */
-	bool has_release; /* it has rules on versions that are on their way */
+	bool judges; /* A rule `decision` or `open` exists. */
+	bool has_circuits; /* Any rule that can decide a circuit exists. */
+	bool admits; /* A rule `admit` exists. */
+	bool has_settings; /* A rule `settings` for clients exists. */
+	bool has_release; /* A rule data.regent.release.deny exists. */
 };
 
-/* -- values --------------------------------------------------------------- */
+/* Building values */
 
 struct field {
 	const char *name;
-	struct value value; /* undefined = left out */
+	struct value value; /* An undefined value is omitted. */
 };
+
+/* Builds an object from the defined fields. It borrows their names and values. */
 struct value object_of(struct arena *arena, const struct field *fields,
     size_t n);
 #define OBJECT(arena, ...) \
 	object_of(arena, (const struct field[]){ __VA_ARGS__ }, \
 	    ARRAY_LEN(((const struct field[]){ __VA_ARGS__ })))
 
+/* Returns `ns` since the epoch as an RFC 3339 string. */
 struct value time_value(struct arena *arena, int64_t ns);
+
+/* Returns an array that borrows the `n` strings. */
 struct value texts_value(struct arena *arena, const char *const *texts,
     size_t n);
-/* The input as it is recorded: whole, or not at all. */
+/* Returns `input` if it fits into PIPELINE_INPUT_MAX bytes, and otherwise undefined. */
 struct value recorded(struct value input);
-/* One line, cut to PIPELINE_REASON_MAX bytes; in the arena. */
+/* Copies `text` into `arena` as one line of at most PIPELINE_REASON_MAX bytes. */
 const char *one_line(struct arena *arena, struct str text);
 
-/* -- one object at one tick ----------------------------------------------- */
+/* A target or circuit at one tick */
 
 struct object {
 	const struct pipeline_tick *tick;
-	struct arena *arena; /* of the result */
-	struct arena *scratch; /* of one evaluation */
-	/* Its row is one of these, the other one is NULL. */
+	struct arena *arena; /* Owns the result. */
+	struct arena *scratch; /* Reset for each evaluation. */
+	/* Exactly one of the two rows is set. */
 	const struct row_target *target;
 	const struct row_circuit *circuit;
-	/* What both say: */
+	/* Fields that both kinds of row have. */
 	struct str key, region, space, kind, name;
 	struct value spec, settings, labels, status;
 	struct str service;
 	uint64_t revision, version;
 	const struct row_change *changed;
 	const struct row_last_decision *decided;
-	const struct row_override *hold; /* an operator's that is on; NULL = none */
-	const char *ended; /* one that ended at this tick, else NULL */
-	/* Of a circuit that is decided by zone: the zone in hand ("" = that of
-	 * agents without), and what is seen of all. */
+	const struct row_override *hold; /* The active override, or NULL. */
+	const char *ended; /* Describes an override that expired at this tick, or NULL. */
+	/* For a per-zone circuit: the zone being evaluated ("" = agents without
+	 * a zone), and the state of all zones. */
 	struct str zone;
 	struct value zones;
-	struct str instance; /* "" = the whole service */
-	struct setting_layer *own; /* the operator's settings */
-	/* Of the last evaluation. */
+	struct str instance; /* Empty for the whole service. */
+	struct setting_layer *own; /* Settings from the spec. */
+	/* Outcome of the last evaluation. */
 	enum pipeline_failure failure;
 	const char *text;
 };
 
-/* False for a row that cannot be decided at this tick: its key is none, or it
- * was decided at this one or a later one. Ends with object_fini. The row must live
- * as long. */
+/* Initializes `object` from a borrowed target row. Returns false if the key is
+ * invalid, or if the row was already decided at this tick or later. After
+ * success, call object_fini(). */
 bool object_init_target(struct object *object, const struct pipeline_tick *tick,
     const struct row_target *row, struct arena *arena);
+
+/* Initializes `object` from a circuit row, like object_init_target(). */
 bool object_init_circuit(struct object *object,
     const struct pipeline_tick *tick, const struct row_circuit *row,
     struct arena *arena);
+
+/* Frees the object's settings and scratch arena. */
 void object_fini(struct object *object);
+
+/* Returns the tick's time in seconds since the epoch. */
 int64_t object_tick_s(const struct object *object);
 
-/* Has an operator taken hold of it since the last decision? */
+/* Returns true if an operator set an override since the last decision. */
 bool object_is_seized(const struct object *object);
-/* Who holds the object, until when, and why: for people. */
+/* Describes the active override: user, expiry and note. */
 const char *object_hold_text(const struct object *object);
 
-/* Remembers why an evaluation gave nothing; the first reason stays. */
+/* Records why an evaluation gave no result. Only the first failure is kept. */
 void object_fail(struct object *object, enum pipeline_failure failure,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
 
-/* Reads data.regent of the policy's data into its layers. */
+/* Parses data.regent into the policy's setting layers. Returns ERR_INVAL with
+ * the path of a bad value. */
 MUST_CHECK enum err policy_regent_read(struct pipeline_policy *policy,
     struct diag *diag);
-/* The name among the table's that is nearest to the key, or the same. */
+/* Returns the field name in `table` with the smallest edit distance to `key`. */
 const char *key_nearest(const struct row_table *table, struct str key);
-/* Does data.regent.release make sense? ERR_INVAL. */
+/* Validates data.regent.release. Returns ERR_INVAL with the offending key. */
 MUST_CHECK enum err release_check(struct value release, struct diag *diag);
+
+/* Frees the policy's setting layers. */
 void policy_regent_free(struct pipeline_policy *policy);
-/* Prepares what the policy of these entry points is asked. */
+/* Compiles the queries for the given entry points. Compile errors are added to
+ * `errors`. */
 MUST_CHECK enum err policy_prepare(struct pipeline_policy *policy,
     const char *scaling, const char *circuit, struct rego_errors *errors);
+
+/* Frees the compiled queries. */
 void policy_queries_free(struct pipeline_policy *policy);
 
-/* The settings, layer over layer. Where the operator's cannot be read, that is
- * the failure, and the bundle's count. */
+/* Computes a target's settings from all layers. If the spec's settings are
+ * invalid, it records PIPELINE_BAD_SPEC and uses the bundle's. */
 void object_scale_settings(struct object *object, struct scale_settings *ret);
+
+/* Computes a circuit's settings, like object_scale_settings(). */
 void object_breaker_settings(struct object *object,
     struct breaker_settings *ret);
 
-/* The row of a decide command: `more` beside what every row has. */
+/* Builds a row of a decide command from the common fields and `extra`. */
 struct value object_row(struct object *object, bool quiet,
-    const struct row_proposed_decision_values *more);
+    const struct row_proposed_decision_values *extra);
 
-/* -- asking the policy (answer.c) ----------------------------------------- */
+/* Evaluating the policy (policy_result.c) */
 
-/* What the policy proposes for a target with `current` replicas. Sets failure
- * where it is of no use. */
+/* Returns the policy's proposal for a target with `current` replicas. Records a
+ * failure if the result is unusable. */
 struct scale_proposal ask_scaling(struct object *object, struct value input,
     const struct scale_settings *settings, uint32_t current);
-/* The policy's reasons, joined; "" without any. */
+/* Returns the policy's reasons joined into one line, or "". */
 const char *ask_reasons(struct object *object, struct value input);
-/* Would the policy open the circuit, or let a share of the calls through? */
+/* Evaluates whether the policy opens the circuit, or which share of calls it admits. */
 enum decide_answer ask_circuit(struct object *object, struct value input,
     struct breaker_verdict *ret);
-/* What agents are to know of the circuit beside its state; undefined where the
- * policy does not say. False where it failed. */
+/* Evaluates the client settings into *ret, which is undefined if the policy
+ * sets none. Returns false on failure. */
 bool ask_settings(struct object *object, struct value input, struct value *ret);
 
-/* -- one target (target.c) ------------------------------------------------- */
+/* Targets (target.c) */
 
 struct windows {
 	struct signal_stats wide, narrow;
 };
-struct targeting { /* one target in hand */
+struct targeting { /* The context of one target at one tick. */
 	struct object object;
 	struct scale_settings settings;
-	/* Large: nobody clears these first. */
+	/* These are large, so they are not embedded and not zeroed. */
 	struct scale_memory *memory;
 	struct windows *windows;
-	struct value input; /* of the policy */
-	struct row_input seen; /* the same, once target_seen() was asked */
-	struct scale_input in; /* of the guards */
-	bool unsaid; /* nobody said yet how many it should be */
-	bool taken_over; /* so it begins with what runs there */
-	struct row_status before; /* of the tick before */
-	/* Of target_mark: what it had at this hour, while it is far from that; what
-	 * another version would have, while that is far; NULL. And what it had by the
-	 * hour, where that is new. */
+	struct value input; /* The policy's input. */
+	struct row_input seen; /* `input`, parsed by target_parsed_input(). */
+	struct scale_input in; /* The guards' input. */
+	bool unsaid; /* Neither a spec nor a decision set a size yet. */
+	bool taken_over; /* The observed size became the initial size. */
+	struct row_status before; /* Status at the previous tick. */
+	/* Results of target_detect_anomaly(): descriptions of an anomaly and of
+	 * a divergent candidate, or NULL; and the baseline if it changed. */
 	const char *unusual, *contested;
 	struct value usual;
-	double load; /* of a replica, times what was measured; 0 = as it was */
+	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
 };
-/* What spec, settings and tick say of `in`. */
+/* Fills the guards' input from the spec, the settings and the tick. */
 void target_begin(struct targeting *target, uint32_t desired);
-/* Asks the policy with `input`, and decides. */
+/* Evaluates the policy on `input` and runs the guards. */
 void target_decide(struct targeting *target, struct scale_decision *ret);
-/* The policy's input, which few ticks ask back for. */
+/* Returns the parsed input. It is parsed on first use, since few ticks need it. */
 const struct row_input *target_seen(struct targeting *target);
-/* Tells the guards what it says of silent agents. */
+/* Describes the input's missing agents in the guards' evidence. */
 void target_silence(struct targeting *target);
-/* Asks another version of the same; `was` is the memory before the decision. */
+/* Evaluates the shadow version on the same input. `previous` is the guard state
+ * before the decision. */
 void target_beside(const struct targeting *target,
-    const struct scale_memory *was, const struct scale_decision *decision,
-    struct pipeline_beside *beside);
-/* Is what was decided far from what is usual? (unusual.c) */
+    const struct scale_memory *previous, const struct scale_decision *decision,
+    struct pipeline_beside *shadow);
+/* Compares `desired` with the baseline and the shadow version, and updates the
+ * baseline. */
 void target_mark(struct targeting *target, uint32_t desired);
-/* A number of replicas, which is never too large. */
+/* Returns `n`, capped at SCALE_REPLICAS_MAX. */
 uint32_t replicas_of(uint64_t n);
 
-/* -- one circuit (circuit.c) ----------------------------------------------- */
+/* Circuits (circuit.c) */
 
+/* The context of one breaker at one tick. */
 struct deciding {
 	struct object object;
-	/* Where its calls stand among the signals, and what the machine was:
-	 * the object's own key and row, or those of one of its zones. */
+	/* The metric key and stored state: those of the circuit, or of one zone
+	 * or instance. */
 	struct str signal, zone;
 	struct row_breaker_state state;
 	struct value memory;
@@ -202,91 +225,95 @@ struct deciding {
 	struct breaker_settings settings;
 	struct breaker breaker;
 	struct signal_stats stats;
-	unsigned window_s; /* that `stats` holds */
-	/* What the policy was asked of last: `stats`, or the last seconds. */
+	unsigned window_s; /* Length of the window in `stats`. */
+	/* The metrics of the last evaluation: `stats`, or the last few seconds. */
 	const struct signal_stats *judged;
-	uint64_t run; /* calls that failed one after the other */
-	struct signal_run *runs; /* the same by agent; made when asked for */
+	uint64_t run; /* Consecutive failures. */
+	struct signal_run *runs; /* Consecutive failures per agent, loaded on first use. */
 	size_t n_runs;
-	/* Of an instance: is it left out, or to be? And would it be, if not too
-	 * many were? Of the service: all of them. */
+	/* For an instance: it is ejected or about to be; or it would be, but
+	 * the ejection limit is reached. */
 	bool left_out, too_many;
-	struct signal_sums last; /* of an instance: its newest seconds */
-	bool waits; /* the service's own limits calls: none is left out */
-	bool gone; /* nobody calls the instance any more */
+	struct signal_sums last; /* An instance's most recent seconds. */
+	bool waits; /* Not ejected, because the service's circuit limits calls. */
+	bool gone; /* The instance is no longer called. */
 	const struct machines *all;
 	struct breaker_input in;
 };
 
-struct machines { /* of one circuit; the first is the row's own */
+struct machines { /* All breakers of one circuit; the first is the main one. */
 	struct row_circuit row;
 	struct deciding *items;
 	size_t n;
 	bool by_zone, by_instance;
 };
 
-/* -- circuits of instances (instance.c) ------------------------------------ */
+/* Outlier detection (outlier.c) */
 
-/* Which instances are worse than the others, and may be left out? The circuit of
- * the whole service is judged without their calls. */
-void instances_find_bad(struct machines *all);
-/* Takes the calls of those out of what was read of the service. */
-void instances_leave_out(const struct deciding *own, unsigned window_s,
+/* Marks the instances to eject, and removes all outliers' calls from the
+ * service's metrics. */
+void instances_find_bad(struct machines *set);
+/* Subtracts the outliers' calls from the service's `stats`. */
+void instances_leave_out(const struct deciding *main_ctx, unsigned window_s,
     struct signal_stats *stats);
-/* The same of each second's calls, while the service's own circuit is closed:
- * then all are let through. */
-void instances_flow_out(const struct deciding *own,
+/* Subtracts the outliers' calls from the per-second counts, while the service's
+ * circuit is closed. */
+void instances_flow_out(const struct deciding *main_ctx,
     struct signal_flow seconds[SIGNAL_SECONDS]);
-/* Is anything to be decided for this one? `own` is the service's, after its own
- * decision. */
-bool instance_may_decide(struct deciding *d, const struct breaker *own);
+/* Returns true if the instance's breaker must run at this tick. `service` is
+ * the service's breaker after its own decision. */
+bool instance_may_decide(struct deciding *d, const struct breaker *service);
 
-/* Why it is as it is now: one line, after the machine decided (look.c). */
+/* Returns a one-line explanation of the state. Call it after the breaker has
+ * decided. */
 const char *circuit_look(const struct deciding *d);
 
-/* -- what its windows hold (window.c) ------------------------------------- */
+/* Circuit windows (circuit_window.c) */
 
-/* How many agents there may be in a list. */
+/* Returns an upper bound for the number of agents in the circuit's windows. */
 size_t circuit_agents_max(const struct deciding *d);
-/* What the windows hold. A closed circuit is judged by the calls since it
- * closed: those that opened it must not open it again. */
+/* Reads the circuit's window into `stats`. A closed circuit uses only the calls
+ * since it closed, so that the failures that opened it cannot open it again. */
 void circuit_window_read(struct deciding *d);
-/* How many calls failed one after the other: of all, and of an agent. */
+/* Reads the consecutive failures of the whole fleet. */
 void circuit_run_read(struct deciding *d);
+
+/* Returns the consecutive failures of one agent. */
 uint64_t circuit_run_of(struct deciding *d, struct str agent);
 
-/* -- circuits around a target (freeze.c) ---------------------------------- */
+/* Circuits that affect a target (scale_in_freeze.c) */
 
-/* The decisions before this one, as the policy sees them (input.c). */
+/* Builds `input.history` from the past decisions. */
 struct value history_value(struct arena *arena,
     const struct scale_memory *memory);
-/* Who rules it; BREAKER_SHADOW where its spec says so, and no operator else. */
+/* Returns the circuit's mode. An override takes precedence over shadow mode. */
 enum breaker_mode circuit_mode(const struct row_circuit *row);
-/* As agents obey it; of zones the worst. */
+/* Returns the state that agents enforce; for a per-zone circuit, the worst one. */
 enum row_state circuit_state_seen(const struct row_circuit *row);
-/* Why nothing may be taken from the target, and why nothing may be added, in
- * its arena; NULL where nothing speaks against it. */
+/* Finds the reasons that block scale-in and scale-out of the target. Each is
+ * NULL if nothing does. */
 void freeze_find(const struct object *object,
     const struct scale_settings *settings, const char **ret_in,
     const char **ret_out);
 
-/* The circuits that the target asks for, as far as it does: an array that
- * pipeline_tick_circuits takes. */
+/* Returns the relevant fields of the circuits that affect the target, as an
+ * array for pipeline_tick_circuits(). */
 struct value circuits_around(const struct object *object);
 
-/* -- what the policy sees (input.c) --------------------------------------- */
+/* The policy's input (input.c) */
 
-/* Metrics of a window, and over them what monitoring was asked for: what has no
- * answer (null) is not known. */
+/* Returns `metrics` overlaid with `queried`. A null in `queried` removes the metric. */
 struct value metrics_with(struct arena *arena, struct value metrics,
     struct value queried);
-/* The input of a test, with what that does not say as it is in `otherwise`. */
+/* Returns `input` with its missing members taken from `defaults`. */
 struct value input_or_else(struct arena *arena, struct value input,
-    struct value otherwise);
-/* `stats` with the object's own fields around them. */
+    struct value defaults);
+/* Builds the input of a scaling policy. */
 struct value input_target(struct object *object, const struct windows *windows,
     struct value queried, const struct scale_memory *memory,
     const struct scale_input *in);
+
+/* Builds the input of a circuit policy. */
 struct value input_circuit(struct object *object,
-    const struct signal_stats *stats, uint64_t failures_in_a_row,
+    const struct signal_stats *stats, uint64_t consecutive_failures,
     const struct breaker *breaker);

@@ -1,55 +1,57 @@
-/* One circuit for each instance of a service, beside that of the service.
+/* Outlier detection and ejection: a breaker per instance of a service, besides
+ * the service's own.
  *
- * An instance is left out where more of its calls go wrong than of the others', by
- * BAD_SHARE and not by chance, in the window or in its newest seconds, of which the
- * window has seen little; and there are enough others: no more than
- * `max_open_percent` of those that are called are left out at a time, the worst
- * ones. Its machine then does as any other: open, probes, closed; but it needs no
- * trial and no ramp, for callers have others to go to.
+ * An instance is ejected if its failure ratio exceeds that of the others by
+ * MIN_EXCESS_PERCENT plus three standard deviations, in the window or in the
+ * last few seconds. At most `max_ejection_percent` of the called instances are
+ * ejected at a time, the worst first. An instance's breaker goes through open,
+ * probes and closed. It needs no trial or ramp, because callers have other
+ * instances.
  *
- * What is wrong with one instance is none of the service's trouble: its own circuit
- * is judged without the calls of those that are worse than the others, also of
- * those that are called on because too many are left out. Else it would deny the
- * calls to the healthy ones, too. And the other way round:
- * while that one limits calls no instance is left out, for where all are in trouble
- * fewer instances only make it worse. If that happens while some are left out, it
- * may be why: then they are not for AGAIN_S. */
+ * The service's circuit is evaluated without the outliers' calls, including
+ * outliers that the ejection limit keeps in use. Otherwise it would reject
+ * calls to healthy instances too. Conversely, no instance is ejected while the
+ * service's circuit limits calls, because less capacity makes an overload
+ * worse. If that begins while instances are ejected, the ejection may be its
+ * cause, so they return and are exempt for EJECTION_COOLDOWN_S. */
 #include "decision/pipeline/internal.h"
 
 #include <math.h>
 
 enum {
-	BAD_SHARE = 10, /* percent of its calls more than of the others' */
+	MIN_EXCESS_PERCENT = 10, /* Percentage points above the other instances. */
 	SIGMAS = 3,
-	CALLS_MIN = 3, /* of it, to compare them */
-	FIRST_S = 20, /* until it is known who is called, or that it never is */
-	AGAIN_S = 600,
+	CALLS_MIN = 3, /* Minimum calls for a comparison. */
+	DISCOVERY_S = 20, /* Time for agents to report which instances they call. */
+	EJECTION_COOLDOWN_S = 600,
 };
 
 struct calls {
 	double n, bad;
 };
 
-/* Of one instance, or of all. */
-struct record {
+/* Calls of one instance, or of all. */
+struct instance_calls {
 	struct calls window, last;
 };
 
 static struct calls
-calls_of(const struct signal_sums *sums)
+calls_from_sums(const struct signal_sums *sums)
 {
 	return (struct calls){ (double)sums->requests,
 		(double)MAX(sums->errors, sums->slow) };
 }
 
-static struct record
-record_of(const struct deciding *d)
+static struct instance_calls
+get_instance_calls(const struct deciding *d)
 {
-	return (struct record){ calls_of(&d->stats.sums), calls_of(&d->last) };
+	return (struct instance_calls){ calls_from_sums(&d->stats.sums),
+		calls_from_sums(&d->last) };
 }
 
 static void
-record_add(struct record *sum, struct record more, int times)
+instance_calls_add(struct instance_calls *sum, struct instance_calls more,
+    int times)
 {
 	sum->window.n += times * more.window.n;
 	sum->window.bad += times * more.window.bad;
@@ -57,18 +59,21 @@ record_add(struct record *sum, struct record more, int times)
 	sum->last.bad += times * more.last.bad;
 }
 
-/* How much worse than the others it is; 0 = no more than by chance. */
+/* Returns how much the failure ratio exceeds that of the other instances, or 0
+ * if the difference is not significant. */
 static double
-worse_by(struct calls own, struct calls all)
+excess_failure_ratio(struct calls own, struct calls all)
 {
 	struct calls others = { all.n - own.n, all.bad - own.bad };
-	double share = all.n > 0 ? all.bad / all.n : 0, by;
+	double share = all.n > 0 ? all.bad / all.n : 0, excess;
 
 	if (own.n < CALLS_MIN || others.n < CALLS_MIN)
 		return 0;
-	by = own.bad / own.n - others.bad / others.n;
-	return by >= BAD_SHARE / 100.0 + SIGMAS * sqrt(share * (1 - share) /
-	    own.n) ? by : 0;
+	excess = own.bad / own.n - others.bad / others.n;
+	return excess >= MIN_EXCESS_PERCENT / 100.0 +
+		    SIGMAS * sqrt(share * (1 - share) / own.n) ?
+	    excess :
+	    0;
 }
 
 static bool
@@ -77,43 +82,42 @@ is_called(const struct deciding *d)
 	return d->stats.sums.requests + d->stats.sums.rejected != 0;
 }
 
-/* The worst one that is not left out yet; NULL = none is bad. */
+/* Returns the worst outlier that is not marked yet, or NULL. */
 static struct deciding *
-worst(struct machines *all, const struct record *sum)
+find_worst_outlier(struct machines *all, const struct instance_calls *sum)
 {
 	struct deciding *found = NULL;
-	double most = 0;
+	double max_excess = 0;
 
 	for (size_t i = 1; i < all->n; i++) {
 		struct deciding *d = &all->items[i];
-		struct record own = record_of(d);
-		double by = d->left_out || d->too_many ||
+		struct instance_calls own = get_instance_calls(d);
+		double excess = d->left_out || d->too_many ||
 		    d->breaker.again_ns > d->in.tick_ns ? 0 :
-		    MAX(worse_by(own.window, sum->window),
-		    worse_by(own.last, sum->last));
+		    MAX(excess_failure_ratio(own.window, sum->window),
+		    excess_failure_ratio(own.last, sum->last));
 
-		if (by <= most)
+		if (excess <= max_excess)
 			continue;
-		most = by;
+		max_excess = excess;
 		found = d;
 	}
 	return found;
 }
 
-/* Has it a trouble of its own? */
 static bool
-is_apart(const struct deciding *d)
+is_outlier(const struct deciding *d)
 {
 	return d->left_out || d->too_many;
 }
 
-/* Calls of which nobody knows to whom they went, as of the time before anybody
- * looked, went as the others did. */
+/* Calls without an instance label are assumed to be distributed like the
+ * labeled ones. */
 void
-instances_leave_out(const struct deciding *own, unsigned window_s,
+instances_leave_out(const struct deciding *service, unsigned window_s,
     struct signal_stats *stats)
 {
-	const struct machines *all = own->all;
+	const struct machines *all = service->all;
 	struct signal_sums *sums = &stats->sums, out = { 0 };
 	uint64_t known = 0;
 	double more;
@@ -125,7 +129,7 @@ instances_leave_out(const struct deciding *own, unsigned window_s,
 		fleet_read(d->object.tick->fleet, d->signal, window_s,
 		    object_tick_s(&d->object), &part);
 		known += part.sums.requests;
-		if (!is_apart(d))
+		if (!is_outlier(d))
 			continue;
 		out.requests += part.sums.requests;
 		out.errors += part.sums.errors;
@@ -144,19 +148,19 @@ instances_leave_out(const struct deciding *own, unsigned window_s,
 }
 
 void
-instances_flow_out(const struct deciding *own,
+instances_flow_out(const struct deciding *service,
     struct signal_flow seconds[SIGNAL_SECONDS])
 {
-	const struct machines *all = own->all;
-	int64_t at_s = object_tick_s(&own->object);
+	const struct machines *all = service->all;
+	int64_t at_s = object_tick_s(&service->object);
 
-	for (size_t i = 1; all != NULL && own->breaker.state == ROW_CLOSED &&
+	for (size_t i = 1; all != NULL && service->breaker.state == ROW_CLOSED &&
 	    i < all->n; i++) {
 		struct signal_flow out[SIGNAL_SECONDS];
 
-		if (!is_apart(&all->items[i]))
+		if (!is_outlier(&all->items[i]))
 			continue;
-		fleet_flow(own->object.tick->fleet, all->items[i].signal, 0,
+		fleet_flow(service->object.tick->fleet, all->items[i].signal, 0,
 		    at_s - SIGNAL_SECONDS, at_s, out);
 		for (size_t s = 0; s < SIGNAL_SECONDS; s++) {
 #define LESS(name) (seconds[s].name -= MIN(seconds[s].name, out[s].name))
@@ -172,10 +176,10 @@ instances_flow_out(const struct deciding *own,
 	}
 }
 
-/* What callers have to choose from is not what they are judged by: an instance has
- * as many calls as there are instances fewer. */
+/* Adapts the settings for an instance, which receives only a fraction of the
+ * service's calls. */
 static void
-settings_make(struct deciding *d)
+adapt_settings(struct deciding *d)
 {
 	struct breaker_settings *s = &d->settings;
 
@@ -187,15 +191,15 @@ settings_make(struct deciding *d)
 void
 instances_find_bad(struct machines *all)
 {
-	struct deciding *own = &all->items[0], *d;
+	struct deciding *service = &all->items[0], *d;
 	size_t called = 0, out = 0;
 	double known = 0;
-	struct record sum = { { 0, 0 }, { 0, 0 } };
-	bool few; /* of which it is known where they went */
+	struct instance_calls sum = { { 0, 0 }, { 0, 0 } };
+	bool few_labeled; /* Few calls have an instance label. */
 
 	for (size_t i = 1; i < all->n; i++) {
 		d = &all->items[i];
-		settings_make(d);
+		adapt_settings(d);
 		if (!fleet_sums(d->object.tick->fleet, d->signal,
 		    BREAKER_SUDDEN_S, object_tick_s(&d->object), &d->last))
 			d->last = (struct signal_sums){ 0 };
@@ -204,47 +208,49 @@ instances_find_bad(struct machines *all)
 		out += d->left_out;
 		known += (double)d->stats.sums.requests;
 		if (!d->left_out)
-			record_add(&sum, record_of(d), 1);
+			instance_calls_add(&sum, get_instance_calls(d), 1);
 	}
-	while ((d = worst(all, &sum)) != NULL) {
-		/* The next one is compared with those that are left. */
-		record_add(&sum, record_of(d), -1);
+	while ((d = find_worst_outlier(all, &sum)) != NULL) {
+		/* Compare the next instance with the remaining ones. */
+		instance_calls_add(&sum, get_instance_calls(d), -1);
 		if (100 * (out + 1) / MAX(called, (size_t)1) >
-		    (size_t)own->settings.max_open_percent) {
+		    (size_t)service->settings.max_open_percent) {
 			d->too_many = true;
 			continue;
 		}
 		d->left_out = true;
 		out++;
 	}
-	few = 4 * known <= (double)own->stats.sums.requests;
-	own->all = all;
-	instances_leave_out(own, own->window_s, &own->stats);
-	own->in.evidence.samples = own->stats.sums.requests;
-	own->in.bad = own->stats.sums.errors + own->stats.sums.slow;
-	if (few && own->breaker.opens == 0 &&
-	    own->in.tick_ns - own->breaker.since_ns < FIRST_S * NS_PER_S)
-		own->in.evidence.warm = false;
+	few_labeled = 4 * known <= (double)service->stats.sums.requests;
+	service->all = all;
+	instances_leave_out(service, service->window_s, &service->stats);
+	service->in.evidence.samples = service->stats.sums.requests;
+	service->in.bad = service->stats.sums.errors + service->stats.sums.slow;
+	if (few_labeled && service->breaker.opens == 0 &&
+	    service->in.tick_ns - service->breaker.since_ns <
+		DISCOVERY_S * NS_PER_S)
+		service->in.evidence.warm = false;
 }
 
-/* Does the service's own circuit keep calls away? Half open in vain it does not. */
+/* Returns true if the service's circuit rejects calls. It does not after an
+ * ineffective trial. */
 static bool
-limits(const struct breaker *own)
+is_limiting(const struct breaker *service)
 {
-	return own->state == ROW_OPEN ||
-	    (own->state == ROW_HALF_OPEN && own->stage != BREAKER_VAIN);
+	return service->state == ROW_OPEN ||
+	    (service->state == ROW_HALF_OPEN && service->stage != BREAKER_VAIN);
 }
 
 bool
-instance_may_decide(struct deciding *d, const struct breaker *own)
+instance_may_decide(struct deciding *d, const struct breaker *service)
 {
 	struct breaker *b = &d->breaker;
 
 	d->decision = (struct breaker_decision){ .answer = DECIDE_UNDEFINED,
 		.kept = "", .reason = "" };
-	if (own->mode != BREAKER_AUTO && own->mode != BREAKER_SHADOW)
+	if (service->mode != BREAKER_AUTO && service->mode != BREAKER_SHADOW)
 		return false;
-	if (!limits(own)) {
+	if (!is_limiting(service)) {
 		if (d->too_many)
 			d->decision.kept = "max_open";
 		return d->left_out;
@@ -254,9 +260,9 @@ instance_may_decide(struct deciding *d, const struct breaker *own)
 		return false;
 	b->state = ROW_CLOSED;
 	b->since_ns = d->in.tick_ns;
-	b->again_ns = d->in.tick_ns + AGAIN_S * NS_PER_S;
+	b->again_ns = d->in.tick_ns + EJECTION_COOLDOWN_S * NS_PER_S;
 	d->decision.changed = true;
-	d->decision.reason = "the service itself is in trouble, maybe for want "
-	    "of this one: it is not left out for ten minutes";
+	d->decision.reason = "the whole service is failing, possibly because "
+	    "of this ejection; the instance is restored for 10 min";
 	return false;
 }

@@ -1,9 +1,10 @@
-/* A region's policy: compiled once, asked at every tick. */
+/* Compiles a region's bundle into a policy, validates its rules and settings,
+ * and computes the layered settings of each object. */
 #include "decision/pipeline/internal.h"
 
 #include <stdio.h>
 
-/* -- data.regent ---------------------------------------------------------- */
+/* Parsing data.regent */
 
 static struct str
 key_text(struct value key)
@@ -11,8 +12,8 @@ key_text(struct value key)
 	return key.tag == VALUE_STRING ? value_str(key) : STR("?");
 }
 
-/* Can it name an object, or all of them? Settings under another key would be
- * nobody's, and nobody would be told. */
+/* Returns true if `key` can match an object, or is "*". Settings under any
+ * other key would be ignored silently. */
 static bool
 is_layer_key(enum row_object object, struct str key)
 {
@@ -33,19 +34,19 @@ is_layer_key(enum row_object object, struct str key)
 	    str_eq_c(kind, "circuit") == (object == ROW_CIRCUIT);
 }
 
-/* Fills `map` with the layers of one part of data.regent. */
+/* Fills `map` with the layers of one section of data.regent. */
 static enum err
 layers_read(enum row_object object, const char *name, struct value layers,
     struct map *map, struct diag *diag)
 {
 	const char *kind = object == ROW_CIRCUIT ? "circuit" : "KIND";
-	struct diag why = { 0 };
+	struct diag cause = { 0 };
 	uint32_t i;
 	enum err e;
 
 	if (value_defined(layers) && layers.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL,
-		    "data.regent.%s: an object of settings by key is due",
+		    "data.regent.%s: expected an object that maps keys to settings",
 		    name);
 	for (i = 0; value_defined(layers) && i < layers.len; i++) {
 		struct str key = key_text(layers.pairs[i].key);
@@ -53,14 +54,14 @@ layers_read(enum row_object object, const char *name, struct value layers,
 
 		if (!is_layer_key(object, key))
 			return err_set(diag, ERR_INVAL, "data.regent.%s[\""
-			    STR_FMT "\"]: the key is * for all, or "
-			    "NAMESPACE/%s/NAME or REGION/NAMESPACE/%s/NAME",
+			    STR_FMT "\"]: the key must be *, NAMESPACE/%s/NAME "
+			    "or REGION/NAMESPACE/%s/NAME",
 			    name, STR_ARG(key), kind, kind);
 		e = setting_layer_new(object, layers.pairs[i].val, &layer,
-		    &why);
+		    &cause);
 		if (e != OK)
 			return err_set(diag, e, "data.regent.%s[\"" STR_FMT
-			    "\"]: %s", name, STR_ARG(key), why.text);
+			    "\"]: %s", name, STR_ARG(key), cause.text);
 		setting_layer_free(map_put(map, key, layer));
 	}
 	return OK;
@@ -93,7 +94,7 @@ policy_regent_read(struct pipeline_policy *policy, struct diag *diag)
 		return OK;
 	if (regent.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL,
-		    "data.regent: an object is due, not %s",
+		    "data.regent: expected an object, got %s",
 		    value_type_name(regent));
 	for (i = 0; i < regent.len; i++) {
 		struct str key = key_text(regent.pairs[i].key);
@@ -101,7 +102,7 @@ policy_regent_read(struct pipeline_policy *policy, struct diag *diag)
 
 		if (!str_eq_c(key, nearest))
 			return err_set(diag, ERR_INVAL, "data.regent: unknown "
-			    "key \"" STR_FMT "\"; the nearest is \"%s\"",
+			    "key \"" STR_FMT "\"; did you mean \"%s\"?",
 			    STR_ARG(key), nearest);
 	}
 	row_bundle_settings_read(regent, &parts);
@@ -114,9 +115,9 @@ policy_regent_read(struct pipeline_policy *policy, struct diag *diag)
 	    parts.circuits, &policy->circuits, diag);
 }
 
-/* -- queries -------------------------------------------------------------- */
+/* Queries */
 
-/* Is there such a rule of circuits, whatever it says? */
+/* Returns true if the package `circuit` defines `rule`. */
 static bool
 has_rule(const struct pipeline_policy *policy, const char *circuit,
     const char *rule)
@@ -164,50 +165,51 @@ policy_prepare(struct pipeline_policy *policy, const char *scaling,
 	return e;
 }
 
-/* Compared with one of its type, a rule of another does not compile. */
-enum answer_type { NOTE, ANY, NUMBER, NUMBERS, TEXT, BOOL };
+/* A rule's type is checked by compiling a comparison with a value of the
+ * expected type. */
+enum rule_type { NOTE, ANY, NUMBER, NUMBERS, TEXT, BOOL };
 static const struct {
-	const char *like, *name;
+	const char *comparison, *name;
 } types[] = {
 	[NOTE] = { NULL, NULL },
 	[ANY] = { NULL, NULL },
 	[NUMBER] = { " = 0", "a number" },
 	[NUMBERS] = { "[_] = 0", "an object of numbers" },
-	[TEXT] = { " = \"\"", "text" },
-	[BOOL] = { " = true", "true or false" },
+	[TEXT] = { " = \"\"", "a string" },
+	[BOOL] = { " = true", "a boolean" },
 };
 
-struct asked {
+struct expected_rule {
 	const char *entry, *rule;
-	enum answer_type type;
+	enum rule_type type;
 };
 
 static bool
-can_be(struct rego_policy *rego, const char *path, enum answer_type type)
+can_have_type(struct rego_policy *rego, const char *path, enum rule_type type)
 {
 	const struct rego_options options = { 0 };
 	struct rego_errors errors = { .arena = arena_new() };
 	struct rego_query *query = NULL;
 	struct buf text = { 0 };
-	bool can;
+	bool possible;
 
-	buf_printf(&text, "%s%s", path, types[type].like);
-	can = rego_prepare(rego, buf_str(&text), &options, &query,
+	buf_printf(&text, "%s%s", path, types[type].comparison);
+	possible = rego_prepare(rego, buf_str(&text), &options, &query,
 	    &errors) == OK || errors.list.items[0].code != REGO_TYPE;
 	rego_query_free(query);
 	buf_fini(&text);
 	arena_free(errors.arena);
-	return can;
+	return possible;
 }
 
 static enum err
-check_rule(struct rego_policy *rego, const char *path, enum answer_type type,
+check_rule(struct rego_policy *rego, const char *path, enum rule_type type,
     struct diag *diag)
 {
 	struct rego_rule_info rule = { .file = NULL };
 	size_t n = rego_policy_n_rules(rego);
 
-	if (types[type].like == NULL || can_be(rego, path, type))
+	if (types[type].comparison == NULL || can_have_type(rego, path, type))
 		return OK;
 	for (size_t i = 0; i < n; i++) {
 		rule = rego_policy_rule(rego, i);
@@ -215,13 +217,14 @@ check_rule(struct rego_policy *rego, const char *path, enum answer_type type,
 			break;
 	}
 	return err_at(diag, ERR_REFUSED, rule.file, rule.row, 0,
-	    "%s is never %s, and decides nothing", path, types[type].name);
+	    "%s can never be %s, so it cannot decide anything", path,
+	    types[type].name);
 }
 
-/* The rules of one of the packages: `entry`, where there is such a package. */
+/* Checks the rules of the package `entry`, if it exists. */
 static enum err
 check_rules(struct rego_policy *rego, const char *entry,
-    const struct asked *rules, size_t n, struct diag *diag)
+    const struct expected_rule *rules, size_t n, struct diag *diag)
 {
 	struct buf path = { 0 }, names = { 0 };
 	bool decides = !rego_policy_has_path(rego, entry);
@@ -242,8 +245,8 @@ check_rules(struct rego_policy *rego, const char *entry,
 		}
 	}
 	if (e == OK && !decides)
-		e = err_set(diag, ERR_REFUSED, "%s decides nothing: it has "
-		    "none of the rules %s", entry, buf_cstr(&names));
+		e = err_set(diag, ERR_REFUSED, "%s cannot decide anything: "
+		    "define one of the rules %s", entry, buf_cstr(&names));
 	buf_fini(&path);
 	buf_fini(&names);
 	return e;
@@ -253,7 +256,7 @@ enum err
 pipeline_check_rules(struct rego_policy *rego, const char *scaling,
     const char *circuit, struct diag *diag)
 {
-	const struct asked rules[] = {
+	const struct expected_rule rules[] = {
 #define X(ident, entry, rule, type) { entry, rule, type },
 		PIPELINE_QUERIES(X)
 #undef X
@@ -378,9 +381,9 @@ pipeline_policy_free(struct pipeline_policy *policy)
 	mem_free(policy);
 }
 
-/* -- the operator's spec -------------------------------------------------- */
+/* Validating a spec */
 
-/* As people wrote them: what is no number is told. */
+/* Validates the raw values, so that a non-number is reported instead of defaulted. */
 static enum err
 check_bounds(struct value spec, struct diag *diag)
 {
@@ -394,37 +397,37 @@ check_bounds(struct value spec, struct diag *diag)
 		    (!value_to_int64(v, &bounds[i]) || bounds[i] < 0 ||
 		    bounds[i] > SCALE_REPLICAS_MAX))
 			return err_set(diag, ERR_INVAL,
-			    "%s: a whole number from 0 to %d is due", names[i],
+			    "%s: expected an integer from 0 to %d", names[i],
 			    SCALE_REPLICAS_MAX);
 	}
 	return bounds[0] <= bounds[1] ? OK : err_set(diag, ERR_INVAL,
-	    "min %lld is above max %lld", (long long)bounds[0],
+	    "min %lld is greater than max %lld", (long long)bounds[0],
 	    (long long)bounds[1]);
 }
 
 enum err
 pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag)
 {
-	struct row_circuit_spec said; /* a target's settings stand there, too */
+	struct row_circuit_spec parsed_spec; /* A target's spec has the same `settings` member. */
 	struct setting_layer *layer;
 	enum err e;
 
 	if (spec.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "a spec is an object, not %s",
+		return err_set(diag, ERR_INVAL, "a spec must be an object, got %s",
 		    value_type_name(spec));
-	row_circuit_spec_read(spec, &said);
+	row_circuit_spec_read(spec, &parsed_spec);
 	e = kind == ROW_CIRCUIT ? OK : check_bounds(spec, diag);
 	if (e == OK)
-		e = setting_layer_of_spec(kind, spec, said.settings, &layer,
+		e = setting_layer_of_spec(kind, spec, parsed_spec.settings, &layer,
 		    diag);
 	if (e == OK)
 		setting_layer_free(layer);
 	return e;
 }
 
-/* -- an object's settings ------------------------------------------------- */
+/* An object's settings */
 
-/* The bundle's layers; NULL = none. */
+/* Looks up the bundle's layers for an object; missing ones are NULL. */
 static void
 layers_get(const struct object *object, enum row_object kind,
     const struct setting_layer *layers[SETTING_LAYERS])
@@ -441,9 +444,9 @@ layers_get(const struct object *object, enum row_object kind,
 		    map_get(map, keys[i]);
 }
 
-/* The operator's layer over them; NULL where it cannot be read. */
+/* Parses the spec's layer. Returns NULL and records a failure if it is invalid. */
 static const struct setting_layer *
-own_layer(struct object *object, enum row_object kind)
+read_spec_layer(struct object *object, enum row_object kind)
 {
 	struct diag diag = { 0 };
 
@@ -463,8 +466,8 @@ object_scale_settings(struct object *object, struct scale_settings *ret)
 	layers_get(object, ROW_TARGET, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)
 		scale_settings_apply(ret, layers[i]);
-	if (value_defined(object->settings)) /* few have any */
-		scale_settings_apply(ret, own_layer(object, ROW_TARGET));
+	if (value_defined(object->settings)) /* Few targets have settings in their spec. */
+		scale_settings_apply(ret, read_spec_layer(object, ROW_TARGET));
 }
 
 void
@@ -477,5 +480,5 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 	layers_get(object, ROW_CIRCUIT, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)
 		breaker_settings_apply(ret, layers[i]);
-	breaker_settings_apply(ret, own_layer(object, ROW_CIRCUIT));
+	breaker_settings_apply(ret, read_spec_layer(object, ROW_CIRCUIT));
 }

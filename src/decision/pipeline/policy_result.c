@@ -1,12 +1,13 @@
-/* What the policy says, and what can be made of it. Whatever cannot be used is
- * a reason to keep what stands, never a 0. */
+/* Evaluates the policy's rules and converts their results into proposals and
+ * verdicts. An unusable result keeps the current state; it is never treated as
+ * 0. */
 #include "decision/pipeline/internal.h"
 
 #include <math.h>
 
-/* -- one query ------------------------------------------------------------ */
+/* Running one query */
 
-/* The same on every machine, unlike hash_bytes: FNV-1a. */
+/* Uses FNV-1a, which is identical on every host, unlike hash_bytes(). */
 uint64_t
 pipeline_seed(struct str key, int64_t tick_ns)
 {
@@ -19,7 +20,7 @@ pipeline_seed(struct str key, int64_t tick_ns)
 }
 
 static void
-fail_as(struct object *object, enum err e, const struct rego_errors *errors)
+record_failure(struct object *object, enum err e, const struct rego_errors *errors)
 {
 	struct buf text = { 0 };
 	enum pipeline_failure failure = PIPELINE_ERROR;
@@ -35,10 +36,10 @@ fail_as(struct object *object, enum err e, const struct rego_errors *errors)
 	buf_fini(&text);
 }
 
-/* Undefined is an answer; false is a failure, which is set. The answer lives
- * until the next query. */
+/* Evaluates one query. The result may be undefined, and is valid until the next
+ * query. Returns false after recording a failure. */
 static bool
-ask(struct object *object, enum query query, struct value input,
+run_query(struct object *object, enum query query, struct value input,
     struct value *ret)
 {
 	const struct pipeline_tick *tick = object->tick;
@@ -64,20 +65,19 @@ ask(struct object *object, enum query query, struct value input,
 	    object->scratch, ret, &errors);
 	if (e == OK)
 		return true;
-	fail_as(object, e, &errors);
+	record_failure(object, e, &errors);
 	return false;
 }
 
-/* -- numbers -------------------------------------------------------------- */
+/* Replica counts */
 
-/* A whole number of replicas, rounded up (a billionth of a replica is what
- * decimals cost, and no replica). */
+/* Rounds `d` up to whole replicas, ignoring a floating-point excess of up to 1e-9. */
 static bool
-to_replicas(struct object *object, const char *what, double d, uint32_t *ret)
+to_replicas(struct object *object, const char *label, double d, uint32_t *ret)
 {
 	if (!(d >= 0) || d > SCALE_REPLICAS_MAX) {
 		object_fail(object, PIPELINE_UNUSABLE,
-		    "%s is %.6g, which is not from 0 to %d", what, d,
+		    "%s is %.6g; expected 0 to %d", label, d,
 		    SCALE_REPLICAS_MAX);
 		return false;
 	}
@@ -86,26 +86,26 @@ to_replicas(struct object *object, const char *what, double d, uint32_t *ret)
 }
 
 static bool
-read_replicas(struct object *object, const char *what, struct value v,
+read_replicas(struct object *object, const char *label, struct value v,
     uint32_t *ret)
 {
 	if (!value_is_number(v)) {
 		object_fail(object, PIPELINE_UNUSABLE,
-		    "%s is of type %s, not a number", what, value_type_name(v));
+		    "%s has type %s; expected a number", label, value_type_name(v));
 		return false;
 	}
-	return to_replicas(object, what, value_to_double(v), ret);
+	return to_replicas(object, label, value_to_double(v), ret);
 }
 
-/* -- several proposals ---------------------------------------------------- */
+/* Multiple proposals */
 
 static struct str
-name_of(struct value key)
+key_text(struct value key)
 {
 	return key.tag == VALUE_STRING ? value_str(key) : STR("?");
 }
 
-/* An expected one that is not there, or NULL. */
+/* Returns the name of a missing expected proposal, or NULL. */
 static const char *
 expected_missing(struct object *object, struct value proposals,
     const struct setting_expects *expects)
@@ -120,8 +120,8 @@ expected_missing(struct object *object, struct value proposals,
 	return NULL;
 }
 
-/* The highest, or the lowest, of those that can be used; the guards see to it
- * that the others take nothing away while one cannot. */
+/* Selects the highest or lowest usable proposal. The conflict guard blocks
+ * scale-in while one is unusable. */
 static struct scale_proposal
 merge_proposals(struct object *object, struct value proposals,
     const struct scale_settings *settings)
@@ -134,7 +134,7 @@ merge_proposals(struct object *object, struct value proposals,
 	uint32_t i, n;
 
 	for (i = 0; i < proposals.len; i++) {
-		struct str name = name_of(proposals.pairs[i].key);
+		struct str name = key_text(proposals.pairs[i].key);
 
 		if (!read_replicas(object, "a proposal",
 		    proposals.pairs[i].val, &n)) {
@@ -157,54 +157,54 @@ merge_proposals(struct object *object, struct value proposals,
 	return ret;
 }
 
-/* -- scaling -------------------------------------------------------------- */
+/* Scaling */
 
 static struct scale_proposal
-number(uint32_t replicas)
+count_proposal(uint32_t replicas)
 {
 	return (struct scale_proposal){ .answer = DECIDE_NUMBER,
 		.replicas = replicas };
 }
 
 static struct scale_proposal
-failed(const struct object *object)
+failed_proposal(const struct object *object)
 {
 	return (struct scale_proposal){ .answer = DECIDE_FAILED,
 		.why = object->text };
 }
 
 static struct scale_proposal
-ask_ratio(struct object *object, struct value input, uint32_t current)
+evaluate_ratio(struct object *object, struct value input, uint32_t current)
 {
 	struct scale_proposal proposal = { .answer = DECIDE_NUMBER,
 		.has_ratio = true };
-	struct row_input seen;
+	struct row_input parsed;
 	struct value v;
 
-	if (!ask(object, QUERY_RATIO, input, &v))
-		return failed(object);
+	if (!run_query(object, QUERY_RATIO, input, &v))
+		return failed_proposal(object);
 	if (!value_defined(v)) {
 		object_fail(object, PIPELINE_UNDEFINED,
-		    "the policy has no opinion");
+		    "the policy returned no result");
 		return (struct scale_proposal){ .answer = DECIDE_UNDEFINED };
 	}
 	if (!value_is_number(v)) {
 		object_fail(object, PIPELINE_UNUSABLE,
-		    "ratio is of type %s, not a number", value_type_name(v));
-		return failed(object);
+		    "ratio has type %s; expected a number", value_type_name(v));
+		return failed_proposal(object);
 	}
-	/* Times what was only asked for, it would grow at every tick. */
-	row_input_read(input, &seen);
-	if (!value_defined(seen.current_replicas)) {
+	/* A ratio applied to the desired count would compound at every tick. */
+	row_input_read(input, &parsed);
+	if (!value_defined(parsed.current_replicas)) {
 		object_fail(object, PIPELINE_UNDEFINED,
-		    "no replicas were observed for the ratio");
+		    "a ratio needs observed replicas, and none were reported");
 		return (struct scale_proposal){ .answer = DECIDE_UNDEFINED,
 			.why = object->text };
 	}
 	proposal.ratio = value_to_double(v);
 	if (!to_replicas(object, "ratio times replicas",
 	    proposal.ratio * MAX(current, 1), &proposal.replicas))
-		return failed(object);
+		return failed_proposal(object);
 	return proposal;
 }
 
@@ -215,24 +215,24 @@ ask_scaling(struct object *object, struct value input,
 	struct value v;
 	uint32_t n;
 
-	if (!ask(object, QUERY_DESIRED, input, &v))
-		return failed(object);
+	if (!run_query(object, QUERY_DESIRED, input, &v))
+		return failed_proposal(object);
 	if (value_defined(v))
 		return read_replicas(object, "desired_replicas", v, &n) ?
-		    number(n) : failed(object);
-	if (!ask(object, QUERY_PROPOSALS, input, &v))
-		return failed(object);
-	/* A partial rule without a proposal is an empty object. */
+		    count_proposal(n) : failed_proposal(object);
+	if (!run_query(object, QUERY_PROPOSALS, input, &v))
+		return failed_proposal(object);
+	/* A partial rule without any proposal is an empty object. */
 	if (!value_defined(v) || (v.tag == VALUE_OBJECT && v.len == 0))
-		return ask_ratio(object, input, current);
+		return evaluate_ratio(object, input, current);
 	if (v.tag == VALUE_OBJECT)
 		return merge_proposals(object, v, settings);
 	object_fail(object, PIPELINE_UNUSABLE,
-	    "proposals are of type %s, not an object", value_type_name(v));
-	return failed(object);
+	    "proposals has type %s; expected an object", value_type_name(v));
+	return failed_proposal(object);
 }
 
-/* -- reasons -------------------------------------------------------------- */
+/* Reasons */
 
 const char *
 ask_reasons(struct object *object, struct value input)
@@ -243,7 +243,7 @@ ask_reasons(struct object *object, struct value input)
 	uint32_t i, n = 0;
 
 	if (object->tick->active.policy == NULL ||
-	    !ask(object, QUERY_REASONS, input, &v))
+	    !run_query(object, QUERY_REASONS, input, &v))
 		return "";
 	if (v.tag == VALUE_STRING)
 		return one_line(object->arena, value_str(v));
@@ -260,16 +260,18 @@ ask_reasons(struct object *object, struct value input)
 	return line;
 }
 
-/* -- circuits ------------------------------------------------------------- */
+/* Circuits */
 
 static enum decide_answer
 unusable(struct object *object, const char *rule, struct value v)
 {
 	if (v.tag == VALUE_STRING)
-		object_fail(object, PIPELINE_UNUSABLE, "%s is \"%.60s\"", rule,
+		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported "
+		    "value \"%.60s\"", rule,
 		    arena_strndup(object->arena, v.text, MIN(v.len, 60)));
 	else
-		object_fail(object, PIPELINE_UNUSABLE, "%s is of type %s", rule,
+		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported "
+		    "type %s", rule,
 		    value_type_name(v));
 	return DECIDE_FAILED;
 }
@@ -287,50 +289,50 @@ read_decision(struct object *object, struct value v, bool *ret_open)
 }
 
 static enum decide_answer
-no_opinion(struct object *object)
+undefined_verdict(struct object *object)
 {
-	object_fail(object, PIPELINE_UNDEFINED, "the policy has no opinion");
+	object_fail(object, PIPELINE_UNDEFINED, "the policy returned no result");
 	return DECIDE_UNDEFINED;
 }
 
-/* `allow` without a request: false opens, and so does undefined where the
- * policy says `deny`. */
+/* Evaluates `allow` without a request. False opens the circuit, and so does
+ * undefined if `deny` is true. */
 static enum decide_answer
-ask_allow(struct object *object, struct value input, bool *ret_open)
+evaluate_allow(struct object *object, struct value input, bool *ret_open)
 {
 	struct value v;
 
-	if (!ask(object, QUERY_ALLOW, input, &v))
+	if (!run_query(object, QUERY_ALLOW, input, &v))
 		return DECIDE_FAILED;
 	if (value_defined(v)) {
 		*ret_open = v.tag == VALUE_FALSE;
 		return value_is_bool(v) ? DECIDE_NUMBER :
 		    unusable(object, "allow", v);
 	}
-	if (!ask(object, QUERY_DENY, input, &v))
+	if (!run_query(object, QUERY_DENY, input, &v))
 		return DECIDE_FAILED;
 	*ret_open = true;
-	return v.tag == VALUE_TRUE ? DECIDE_NUMBER : no_opinion(object);
+	return v.tag == VALUE_TRUE ? DECIDE_NUMBER : undefined_verdict(object);
 }
 
-/* A policy that has a rule for the purpose has no opinion where that one is
- * undefined; `allow` may be meant for requests only then, and would open the
- * circuit of a service that is well. */
+/* Evaluates `decision`, then `open`. It falls back to `allow` only if neither
+ * rule exists. Otherwise `allow` may be meant for requests, and would open the
+ * circuit of a healthy service. */
 static enum decide_answer
-ask_open(struct object *object, struct value input, bool *ret_open)
+evaluate_open(struct object *object, struct value input, bool *ret_open)
 {
 	struct value v;
 
-	if (!ask(object, QUERY_DECISION, input, &v))
+	if (!run_query(object, QUERY_DECISION, input, &v))
 		return DECIDE_FAILED;
 	if (value_defined(v))
 		return read_decision(object, v, ret_open);
-	if (!ask(object, QUERY_OPEN, input, &v))
+	if (!run_query(object, QUERY_OPEN, input, &v))
 		return DECIDE_FAILED;
 	if (!value_defined(v) && !object->tick->active.policy->judges)
-		return ask_allow(object, input, ret_open);
+		return evaluate_allow(object, input, ret_open);
 	if (!value_defined(v))
-		return no_opinion(object);
+		return undefined_verdict(object);
 	*ret_open = v.tag == VALUE_TRUE;
 	return value_is_bool(v) ? DECIDE_NUMBER : unusable(object, "open", v);
 }
@@ -346,7 +348,7 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 	if (ret->admit >= 0 && ret->admit <= 1)
 		return DECIDE_NUMBER;
 	object_fail(object, PIPELINE_UNUSABLE,
-	    "admit is %.6g, which is not from 0 to 1", ret->admit);
+	    "admit is %.6g; expected 0 to 1", ret->admit);
 	return DECIDE_FAILED;
 }
 
@@ -359,10 +361,10 @@ ask_circuit(struct object *object, struct value input,
 
 	*ret = (struct breaker_verdict){ .open = false };
 	if (policy != NULL && policy->admits &&
-	    !ask(object, QUERY_ADMIT, input, &v))
+	    !run_query(object, QUERY_ADMIT, input, &v))
 		return DECIDE_FAILED;
 	return value_defined(v) ? read_admit(object, v, ret) :
-	    ask_open(object, input, &ret->open);
+	    evaluate_open(object, input, &ret->open);
 }
 
 bool
@@ -370,7 +372,7 @@ ask_settings(struct object *object, struct value input, struct value *ret)
 {
 	struct value v;
 
-	if (!ask(object, QUERY_SETTINGS, input, &v) ||
+	if (!run_query(object, QUERY_SETTINGS, input, &v) ||
 	    (value_defined(v) && v.tag != VALUE_OBJECT))
 		return false;
 	*ret = !value_defined(v) ? v : value_to_json_value(object->arena,

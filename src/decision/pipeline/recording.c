@@ -1,12 +1,12 @@
-/* Decisions that are made again: what they rest on is written down as they are made, and
- * read back when somebody wants to know whether they still come out as they did.
+/* Deterministic record and replay: records the inputs of a decision, and later
+ * verifies that they give the same result.
  *
- * A decision is told seldom, so it is simply made twice: the second time everything that
- * is read goes on the tape. The windows are locked, so both come to the same. */
+ * Decisions are rare, so each is simply computed twice, the second time with
+ * every read recorded. The windows are locked, so both runs agree. */
 #include "decision/pipeline/internal.h"
 #include "regent/version.h"
 
-/* -- writing ----------------------------------------------------------------------- */
+/* Recording */
 
 enum { OBSERVED, OBSERVED_AT, OBSERVED_SINCE, OBSERVED_READY, OBSERVED_PARTS };
 
@@ -28,7 +28,7 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 }
 
 static struct value
-tape_value(const struct pipeline_tick *tick, const struct object *object,
+encode_recording(const struct pipeline_tick *tick, const struct object *object,
     const struct pipeline_observed *observed, struct value signals)
 {
 	bool target = object->target != NULL;
@@ -46,12 +46,12 @@ tape_value(const struct pipeline_tick *tick, const struct object *object,
 }
 
 static bool
-is_short(struct value tape)
+fits_limit(struct value recording)
 {
 	struct buf bytes = { 0 };
 	bool fits;
 
-	value_to_msgpack(tape, &bytes);
+	value_to_msgpack(recording, &bytes);
 	fits = bytes.len <= PIPELINE_TAPE_MAX;
 	buf_fini(&bytes);
 	return fits;
@@ -62,13 +62,13 @@ pipeline_tape(const struct pipeline_tick *tick, struct fleet *fleet,
     enum row_object kind, struct value row,
     const struct pipeline_observed *observed, struct arena *arena)
 {
-	struct value tape = VALUE_UNDEF;
+	struct value recording = VALUE_UNDEF;
 	struct scale_settings settings = { .chance_calls = 0 };
 	struct pipeline_result result;
 	struct row_circuit circuit;
 	struct row_target target;
 	struct object object;
-	bool good;
+	bool valid;
 
 	row_target_read(kind == ROW_TARGET ? row : VALUE_UNDEF, &target);
 	row_circuit_read(kind == ROW_CIRCUIT ? row : VALUE_UNDEF, &circuit);
@@ -80,18 +80,18 @@ pipeline_tape(const struct pipeline_tick *tick, struct fleet *fleet,
 		pipeline_target(tick, row, observed, arena, &result);
 	else
 		pipeline_circuit(tick, row, arena, &result);
-	tape = fleet_tape(fleet);
-	good = kind == ROW_TARGET ?
+	recording = fleet_tape(fleet);
+	valid = kind == ROW_TARGET ?
 	    object_init_target(&object, tick, &target, arena) :
 	    object_init_circuit(&object, tick, &circuit, arena);
-	if (!good)
+	if (!valid)
 		return VALUE_UNDEF;
-	tape = tape_value(tick, &object, observed, tape);
+	recording = encode_recording(tick, &object, observed, recording);
 	object_fini(&object);
-	return is_short(tape) ? tape : VALUE_UNDEF;
+	return fits_limit(recording) ? recording : VALUE_UNDEF;
 }
 
-/* -- what is not as it was ------------------------------------------------------------ */
+/* Finding the difference */
 
 enum { SHOWN_MAX = 120, PATH_DEPTH = 16 };
 
@@ -125,38 +125,40 @@ same(struct value a, struct value b)
 	return equal;
 }
 
-/* Goes down to the first part that differs, and adds its way to `out`. */
+/* Descends to the first differing element and appends its path to `out`. */
 static void
-narrow(struct value *then, struct value *now, struct buf *out)
+find_difference(struct value *original, struct value *replayed, struct buf *out)
 {
 	for (int depth = 0; depth < PATH_DEPTH; depth++) {
 		uint32_t i = 0;
 
-		if (then->tag != now->tag ||
-		    (then->tag != VALUE_OBJECT && then->tag != VALUE_ARRAY) ||
-		    then->len != now->len)
+		if (original->tag != replayed->tag ||
+		    (original->tag != VALUE_OBJECT &&
+			original->tag != VALUE_ARRAY) ||
+		    original->len != replayed->len)
 			return;
-		if (then->tag == VALUE_ARRAY) {
-			while (i < then->len &&
-			    same(then->items[i], now->items[i]))
+		if (original->tag == VALUE_ARRAY) {
+			while (i < original->len &&
+			    same(original->items[i], replayed->items[i]))
 				i++;
-			if (i == then->len)
+			if (i == original->len)
 				return;
 			buf_printf(out, "[%u]", i);
-			*now = now->items[i];
-			*then = then->items[i];
+			*replayed = replayed->items[i];
+			*original = original->items[i];
 			continue;
 		}
-		while (i < then->len &&
-		    same(then->pairs[i].val,
-			value_get(*now, then->pairs[i].key)))
+		while (i < original->len &&
+		    same(original->pairs[i].val,
+			value_get(*replayed, original->pairs[i].key)))
 			i++;
-		if (i == then->len || then->pairs[i].key.tag != VALUE_STRING)
+		if (i == original->len ||
+		    original->pairs[i].key.tag != VALUE_STRING)
 			return;
 		buf_printf(out, "." STR_FMT,
-		    STR_ARG(value_str(then->pairs[i].key)));
-		*now = value_get(*now, then->pairs[i].key);
-		*then = then->pairs[i].val;
+		    STR_ARG(value_str(original->pairs[i].key)));
+		*replayed = value_get(*replayed, original->pairs[i].key);
+		*original = original->pairs[i].val;
 	}
 }
 
@@ -166,48 +168,50 @@ count_value(struct arena *arena, uint64_t n)
 	return n == UINT64_MAX ? VALUE_UNDEF : value_number_from_u64(arena, n);
 }
 
-/* What another version said beside is not on the tape. */
+/* Removes the shadow version's flag, whose inputs are not recorded. */
 static struct value
-uncontested(struct arena *arena, struct value status)
+without_divergence(struct arena *arena, struct value status)
 {
 	return status.tag != VALUE_OBJECT ?
 	    status :
 	    ROW_REWRITE(arena, status, status, .contested = VALUE_NIL);
 }
 
-/* In the order in which a decision is made; NULL = all of it is the same. */
+/* Describes the first difference, in pipeline order. Returns NULL if there is none. */
 static const char *
-difference(struct arena *arena, const struct row_decision *then,
-    const struct row_proposed_decision *now)
+difference(struct arena *arena, const struct row_decision *original,
+    const struct row_proposed_decision *replayed)
 {
 	const struct {
 		const char *name;
-		struct value then, now;
+		struct value original, replayed;
 	} steps[] = {
-		{ "input", then->input, now->input },
-		{ "proposed", then->proposed, now->proposed },
-		{ "trace", then->trace, now->trace },
-		{ "desired", count_value(arena, then->desired),
-		    count_value(arena, now->desired) },
-		{ "circuit", then->circuit, now->circuit },
-		{ "status", uncontested(arena, then->status),
-		    uncontested(arena, now->status) },
-		{ "reason", row_text(then->reason), row_text(now->reason) },
-		{ "ended", value_bool(then->ended), value_bool(now->ended) },
+		{ "input", original->input, replayed->input },
+		{ "proposed", original->proposed, replayed->proposed },
+		{ "trace", original->trace, replayed->trace },
+		{ "desired", count_value(arena, original->desired),
+		    count_value(arena, replayed->desired) },
+		{ "circuit", original->circuit, replayed->circuit },
+		{ "status", without_divergence(arena, original->status),
+		    without_divergence(arena, replayed->status) },
+		{ "reason", row_text(original->reason),
+		    row_text(replayed->reason) },
+		{ "ended", value_bool(original->ended),
+		    value_bool(replayed->ended) },
 	};
 	struct buf text = { 0 };
 	const char *line = NULL;
 
 	for (size_t i = 0; line == NULL && i < ARRAY_LEN(steps); i++) {
-		struct value a = steps[i].then, b = steps[i].now;
+		struct value a = steps[i].original, b = steps[i].replayed;
 
 		if (same(a, b))
 			continue;
 		buf_add_c(&text, steps[i].name);
-		narrow(&a, &b, &text);
-		buf_add_c(&text, ": then ");
+		find_difference(&a, &b, &text);
+		buf_add_c(&text, ": recorded ");
 		show(a, &text);
-		buf_add_c(&text, ", now ");
+		buf_add_c(&text, ", replayed ");
 		show(b, &text);
 		line = one_line(arena, buf_str(&text));
 	}
@@ -215,11 +219,11 @@ difference(struct arena *arena, const struct row_decision *then,
 	return line;
 }
 
-/* -- reading ------------------------------------------------------------------------- */
+/* Replay */
 
-/* 0 for what is no number from 0 to `max`. */
+/* Returns list[i], or 0 unless it is a number from 0 to `max`. */
 static int64_t
-part(struct value list, int i, int64_t max)
+get_element(struct value list, int i, int64_t max)
 {
 	int64_t n;
 
@@ -230,24 +234,24 @@ part(struct value list, int i, int64_t max)
 }
 
 static struct pipeline_observed
-observed_of(struct value parts)
+decode_observed(struct value parts)
 {
 	return (struct pipeline_observed){ .known = parts.tag == VALUE_ARRAY,
-		.replicas = (uint32_t)part(parts, OBSERVED, UINT32_MAX),
-		.at_ns = part(parts, OBSERVED_AT, INT64_MAX),
-		.since_ns = part(parts, OBSERVED_SINCE, INT64_MAX),
+		.replicas = (uint32_t)get_element(parts, OBSERVED, UINT32_MAX),
+		.at_ns = get_element(parts, OBSERVED_AT, INT64_MAX),
+		.since_ns = get_element(parts, OBSERVED_SINCE, INT64_MAX),
 		.ready_known = value_is_number(value_get(parts,
 		    value_int(OBSERVED_READY))),
-		.ready = (uint32_t)part(parts, OBSERVED_READY, UINT32_MAX) };
+		.ready = (uint32_t)get_element(parts, OBSERVED_READY, UINT32_MAX) };
 }
 
 static struct pipeline_tick
-tick_again(const struct pipeline_policy *policy,
-    const struct row_decision *decision, const struct row_tape *tape,
+restore_tick(const struct pipeline_policy *policy,
+    const struct row_decision *decision, const struct row_tape *recording,
     const struct fleet *fleet, struct arena *arena)
 {
 	struct pipeline_tick tick = pipeline_tick_of(fleet, decision->tick,
-	    MAX(tape->period, NS_PER_S),
+	    MAX(recording->period, NS_PER_S),
 	    &(struct pipeline_active){ .policy = policy,
 		.version = decision->version,
 		.activation = decision->activation,
@@ -256,11 +260,11 @@ tick_again(const struct pipeline_policy *policy,
 	struct value_pair *queried = arena_array(arena, 1, sizeof(*queried));
 
 	*queried = (struct value_pair){ value_string(decision->key),
-		tape->queried };
-	if (value_defined(tape->queried))
+		recording->queried };
+	if (value_defined(recording->queried))
 		tick.queried = value_object_from(queried, 1);
 	pipeline_tick_circuits(&tick, arena,
-	    tape->circuits.tag == VALUE_ARRAY ? tape->circuits :
+	    recording->circuits.tag == VALUE_ARRAY ? recording->circuits :
 						value_array(NULL, 0));
 	return tick;
 }
@@ -273,33 +277,32 @@ pipeline_again(const struct pipeline_policy *policy, struct value from,
 	struct pipeline_result result;
 	struct row_decision decision;
 	struct pipeline_tick tick;
-	struct row_history_entry past;
-	struct row_tape tape;
-	struct row_proposed_decision made;
+	struct row_history_entry entry;
+	struct row_tape recording;
+	struct row_proposed_decision proposed;
 	struct fleet *fleet;
 
-	row_history_entry_read(from, &past);
-	row_decision_read(past.decision, &decision);
-	row_tape_read(past.tape, &tape);
-	if (!tape.known || past.was.tag != VALUE_OBJECT)
+	row_history_entry_read(from, &entry);
+	row_decision_read(entry.decision, &decision);
+	row_tape_read(entry.tape, &recording);
+	if (!recording.known || entry.was.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_NOTFOUND,
-		    "it was kept without what it was "
-		    "made of");
+		    "the decision's inputs were not recorded");
 	if (decision.tick <= 0)
-		return err_set(diag, ERR_INVAL, "it has no time");
-	fleet = fleet_of_tape(arena, tape.signals);
-	tick = tick_again(policy, &decision, &tape, fleet, arena);
-	observed = observed_of(tape.observed);
+		return err_set(diag, ERR_INVAL, "the decision has no tick time");
+	fleet = fleet_of_tape(arena, recording.signals);
+	tick = restore_tick(policy, &decision, &recording, fleet, arena);
+	observed = decode_observed(recording.observed);
 	if (str_eq_c(decision.kind, row_word(ROW_WORDS_object, ROW_CIRCUIT)))
-		pipeline_circuit(&tick, past.was, arena, &result);
+		pipeline_circuit(&tick, entry.was, arena, &result);
 	else
-		pipeline_target(&tick, past.was, &observed, arena, &result);
-	row_proposed_decision_read(result.row, &made);
-	*ret = (struct pipeline_again){ .program = tape.program,
-		.differs = difference(arena, &decision, &made) };
+		pipeline_target(&tick, entry.was, &observed, arena, &result);
+	row_proposed_decision_read(result.row, &proposed);
+	*ret = (struct pipeline_again){ .program = recording.program,
+		.differs = difference(arena, &decision, &proposed) };
 	if (ret->differs != NULL && fleet_tape_lacks(fleet) != NULL)
 		ret->differs = arena_printf(arena,
-		    "signals: %s was not asked then", fleet_tape_lacks(fleet));
+		    "metrics: %s is not in the recording", fleet_tape_lacks(fleet));
 	fleet_free(fleet);
 	return OK;
 }

@@ -1,51 +1,52 @@
-/* data.regent.release: how a region's bundles go out, and what stops one on its way.
+/* Rollout rules (data.regent.release): validates them, and decides whether a
+ * rollout must stop.
  *
- * Both versions are asked of the same (beside.c). What is summed up of that is compared
- * with the region's limits, which have defaults, and shown to its own rules. */
+ * The active and the candidate version are evaluated on the same inputs
+ * (shadow.c). The sums of their results are compared with the region's limits,
+ * and passed to its `deny` rule. */
 #include "decision/pipeline/internal.h"
 
 enum {
 	STEP_S_MAX = 30 * 24 * 3600,
 	PERCENT_MAX = 100000,
-	CANARY_MAX = 64, /* names in the list */
-	CANARY_NAME_MAX = 200, /* bytes of one */
+	CANARY_MAX = 64, /* Entries of the canary list. */
+	CANARY_NAME_MAX = 200, /* Bytes per entry. */
 	CANARY_LABELS_MAX = 16,
 };
 
-/* -- the rules ------------------------------------------------------------ */
+/* Validation */
 
 static enum err
 check_canary(struct value names, struct diag *diag)
 {
-	bool good = names.tag == VALUE_ARRAY && names.len <= CANARY_MAX;
+	bool valid = names.tag == VALUE_ARRAY && names.len <= CANARY_MAX;
 
-	for (uint32_t i = 0; good && i < names.len; i++)
-		good = names.items[i].tag == VALUE_STRING &&
+	for (uint32_t i = 0; valid && i < names.len; i++)
+		valid = names.items[i].tag == VALUE_STRING &&
 		    names.items[i].len <= CANARY_NAME_MAX &&
 		    str_find(value_str(names.items[i]), STR("/"), 0) > 0;
-	return good ?
+	return valid ?
 	    OK :
 	    err_set(diag, ERR_INVAL,
-		"data.regent.release.canary:"
-		" a list of at most %d is due, each NAMESPACE/KIND/NAME or "
-		"NAMESPACE/",
+		"data.regent.release.canary: expected a list of at most %d "
+		"entries, each NAMESPACE/KIND/NAME or NAMESPACE/",
 		CANARY_MAX);
 }
 
 static enum err
 check_canary_labels(struct value labels, struct diag *diag)
 {
-	bool good = labels.tag == VALUE_OBJECT &&
+	bool valid = labels.tag == VALUE_OBJECT &&
 	    labels.len <= CANARY_LABELS_MAX;
 
-	for (uint32_t i = 0; good && i < labels.len; i++)
-		good = labels.pairs[i].key.tag == VALUE_STRING &&
+	for (uint32_t i = 0; valid && i < labels.len; i++)
+		valid = labels.pairs[i].key.tag == VALUE_STRING &&
 		    labels.pairs[i].val.tag == VALUE_STRING;
-	return good ?
+	return valid ?
 	    OK :
 	    err_set(diag, ERR_INVAL,
-		"data.regent.release.canary_labels:"
-		" an object of at most %d texts is due, such as {zone: a}",
+		"data.regent.release.canary_labels: expected an object of at "
+		"most %d strings, such as {zone: a}",
 		CANARY_LABELS_MAX);
 }
 
@@ -56,8 +57,7 @@ release_check(struct value release, struct diag *diag)
 		return OK;
 	if (release.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL,
-		    "data.regent.release: an object "
-		    "is due, not %s",
+		    "data.regent.release: expected an object, got %s",
 		    value_type_name(release));
 	for (uint32_t i = 0; i < release.len; i++) {
 		struct value key = release.pairs[i].key;
@@ -74,7 +74,7 @@ release_check(struct value release, struct diag *diag)
 			return err_set(diag, ERR_INVAL,
 			    "data.regent.release: "
 			    "unknown key \"" STR_FMT
-			    "\"; the nearest is \"%s\"",
+			    "\"; did you mean \"%s\"?",
 			    STR_ARG(name), nearest);
 		if (str_eq_c(name, "canary")) {
 			if (check_canary(value, diag) != OK)
@@ -86,35 +86,35 @@ release_check(struct value release, struct diag *diag)
 		    !value_to_int64(value, &n) || n < 0 || n > max) {
 			return err_set(diag, ERR_INVAL,
 			    "data.regent.release." STR_FMT
-			    ": a whole number from 0 to %lld is due",
+			    ": expected an integer from 0 to %lld",
 			    STR_ARG(name), (long long)max);
 		}
 	}
 	return OK;
 }
 
-/* -- sums ----------------------------------------------------------------- */
+/* Accumulating the comparison */
 
 void
-pipeline_compare(struct row_rollout_comparison *sums, const struct pipeline_said *now,
-    const struct pipeline_said *then)
+pipeline_compare(struct row_rollout_comparison *sums,
+    const struct pipeline_said *active, const struct pipeline_said *candidate)
 {
 	sums->targets++;
-	if (now->failure != PIPELINE_GOOD)
-		return; /* nothing is worse than that */
-	if (then->failure != PIPELINE_GOOD) {
+	if (active->failure != PIPELINE_GOOD)
+		return; /* The candidate cannot be worse than a failure. */
+	if (candidate->failure != PIPELINE_GOOD) {
 		sums->failed++;
 		return;
 	}
-	sums->now += now->wants;
-	sums->then += then->wants;
-	sums->differ += now->desired != then->desired;
-	sums->halved += then->wants < now->wants &&
-	    2 * (uint64_t)then->wants <= now->wants;
+	sums->now += active->wants;
+	sums->then += candidate->wants;
+	sums->differ += active->desired != candidate->desired;
+	sums->halved += candidate->wants < active->wants &&
+	    2 * (uint64_t)candidate->wants <= active->wants;
 }
 
 static bool
-has_answered(const struct pipeline_result *result)
+has_result(const struct pipeline_result *result)
 {
 	return result->failure == PIPELINE_GOOD ||
 	    result->failure == PIPELINE_ASKED_NOTHING;
@@ -122,16 +122,16 @@ has_answered(const struct pipeline_result *result)
 
 void
 pipeline_compare_circuit(struct row_rollout_comparison *sums,
-    const struct pipeline_result *now, const struct pipeline_result *then)
+    const struct pipeline_result *active, const struct pipeline_result *candidate)
 {
 	sums->circuits++;
-	if (!has_answered(now))
+	if (!has_result(active))
 		return;
-	if (!has_answered(then))
+	if (!has_result(candidate))
 		sums->failed++;
 	else
-		sums->opened += then->state != ROW_CLOSED &&
-		    now->state == ROW_CLOSED;
+		sums->opened += candidate->state != ROW_CLOSED &&
+		    active->state == ROW_CLOSED;
 }
 
 void
@@ -150,12 +150,13 @@ pipeline_compare_end(struct row_rollout_comparison *sums, int64_t period_ns)
 }
 
 struct value
-pipeline_example(struct arena *arena, struct str key, struct value now,
-    struct value then)
+pipeline_example(struct arena *arena, struct str key, struct value active,
+    struct value candidate)
 {
 	const struct value_pair pairs[] = {
 		{ value_string_c("key"), value_copy(arena, value_string(key)) },
-		{ value_string_c("now"), now }, { value_string_c("then"), then }
+		{ value_string_c("now"), active },
+		{ value_string_c("then"), candidate }
 	};
 
 	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)),
@@ -186,57 +187,56 @@ pipeline_compared(struct arena *arena, const struct row_rollout_comparison *sums
 	return value_object_from(pairs, n);
 }
 
-/* -- what follows --------------------------------------------------------- */
+/* The verdict */
 
 static bool
-is_over(uint64_t part, uint64_t whole, uint64_t percent)
+exceeds_percent(uint64_t part, uint64_t whole, uint64_t percent)
 {
 	return part * 100 > whole * percent;
 }
 
-/* By the region's limits. */
+/* Checks the sums against the region's limits. */
 static const char *
-judge_sums(const struct row_rollout_rules *limits, const struct row_rollout_comparison *sums,
-    struct arena *arena)
+check_limits(const struct row_rollout_rules *limits,
+    const struct row_rollout_comparison *sums, struct arena *arena)
 {
-	unsigned long long now = sums->now / sums->ticks;
-	unsigned long long then = sums->then / sums->ticks;
+	unsigned long long active = sums->now / sums->ticks;
+	unsigned long long candidate = sums->then / sums->ticks;
 
-	if (is_over(sums->failed, sums->targets + sums->circuits,
+	if (exceeds_percent(sums->failed, sums->targets + sums->circuits,
 		limits->failed_percent))
 		return arena_printf(arena,
-		    "it fails for %.3g %% of what was "
-		    "asked, where the version that decides does not",
+		    "the candidate fails in %.3g%% of evaluations where the "
+		    "active version succeeds",
 		    100.0 * (double)sums->failed /
 			(double)(sums->targets + sums->circuits));
-	/* One replica more or less is no reason. */
-	if (then + 1 < now &&
-	    !is_over(sums->then, sums->now, limits->least_percent))
+	/* A difference of one replica never stops a rollout. */
+	if (candidate + 1 < active &&
+	    !exceeds_percent(sums->then, sums->now, limits->least_percent))
 		return arena_printf(arena,
-		    "it asks for %llu replicas, and the version that "
-		    "decides for %llu",
-		    then, now);
-	if (then > now + 1 &&
-	    is_over(sums->then, sums->now, limits->most_percent))
+		    "the candidate proposes %llu replicas and the active "
+		    "version %llu",
+		    candidate, active);
+	if (candidate > active + 1 &&
+	    exceeds_percent(sums->then, sums->now, limits->most_percent))
 		return arena_printf(arena,
-		    "it asks for %llu replicas, and the version that "
-		    "decides only for %llu",
-		    then, now);
-	if (is_over(sums->halved, sums->targets, limits->halved_percent))
+		    "the candidate proposes %llu replicas and the active "
+		    "version only %llu",
+		    candidate, active);
+	if (exceeds_percent(sums->halved, sums->targets, limits->halved_percent))
 		return arena_printf(arena,
-		    "it would halve %.3g %% of the targets",
+		    "the candidate would halve %.3g%% of the targets",
 		    100.0 * (double)sums->halved / (double)sums->targets);
-	if (is_over(sums->opened, sums->circuits, limits->opened_percent))
+	if (exceeds_percent(sums->opened, sums->circuits, limits->opened_percent))
 		return arena_printf(arena,
-		    "it would open %.3g %% of the circuits "
-		    "that are closed",
+		    "the candidate would open %.3g%% of the closed circuits",
 		    100.0 * (double)sums->opened / (double)sums->circuits);
 	return NULL;
 }
 
-/* By its rules, which see the whole rollout. */
+/* Evaluates the `deny` rule, whose input is the whole rollout. */
 static const char *
-judge_rules(const struct pipeline_policy *policy,
+check_deny_rule(const struct pipeline_policy *policy,
     const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
 {
 	const struct rego_eval eval = { .data = policy->data,
@@ -253,7 +253,7 @@ judge_rules(const struct pipeline_policy *policy,
 
 	if (rego_eval_value(policy->queries[QUERY_RELEASE], &eval, errors.arena,
 		&deny, &errors) != OK) {
-		buf_add_c(&text, PIPELINE_RELEASE " fails: ");
+		buf_add_c(&text, PIPELINE_RELEASE " failed: ");
 		rego_errors_format(&errors, &text);
 	}
 	for (uint32_t i = 0;
@@ -279,8 +279,8 @@ pipeline_release_judge(const struct pipeline_policy *policy,
 
 	if (rollout->compared.ticks < RELEASE_TICKS_MIN)
 		return NULL;
-	reason = judge_sums(&rollout->release, &rollout->compared, arena);
+	reason = check_limits(&rollout->release, &rollout->compared, arena);
 	return reason != NULL || policy == NULL || !policy->has_release ?
 	    reason :
-	    judge_rules(policy, rollout, tick_ns, arena);
+	    check_deny_rule(policy, rollout, tick_ns, arena);
 }

@@ -1,12 +1,13 @@
-/* Circuits around a target. One that is open hides load: what it turns away
- * comes back when it closes, as retries and all at once. So neither the target
- * behind it nor those that call through it give anything away, until some time
- * after it closed. */
+/* Blocks scale-in around an open circuit.
+ *
+ * An open circuit hides load, which returns all at once, with retries, when it
+ * closes. Neither the protected target nor its callers scale in until some time
+ * after the circuit has closed. */
 #include <stdlib.h>
 
 #include "decision/pipeline/internal.h"
 
-/* The worst of the row's own state and those of its zones. */
+/* Returns the worst state of the circuit and its zones. */
 static enum row_state
 worst_state(const struct row_circuit *row)
 {
@@ -63,8 +64,8 @@ pipeline_circuit_shown(struct arena *arena, struct value value)
 	    row.permits.share);
 }
 
-/* When it, or the last of its zones, was closed again; INT64_MIN where it never
- * opened. */
+/* Returns when the circuit or its last zone closed again, or INT64_MIN if it
+ * never opened. */
 static int64_t
 closed_since(const struct row_circuit *row)
 {
@@ -81,8 +82,8 @@ closed_since(const struct row_circuit *row)
 	return since;
 }
 
-/* When it stops to freeze: INT64_MAX while it is not closed, INT64_MIN where
- * it never opened. */
+/* Returns the end of the freeze: INT64_MAX while the circuit is not closed, and
+ * INT64_MIN if it never opened. */
 static int64_t
 frozen_until(const struct row_circuit *row, int64_t freeze_ns)
 {
@@ -95,11 +96,11 @@ frozen_until(const struct row_circuit *row, int64_t freeze_ns)
 	    INT64_MIN : since + freeze_ns;
 }
 
-/* -- by what they protect ------------------------------------------------- */
+/* Index by protected service */
 
-enum { FREEZE_MAX_S = 3600 }; /* of the setting freeze_s */
+enum { FREEZE_MAX_S = 3600 }; /* Maximum of the setting freeze_s. */
 
-struct victim {
+struct index_entry {
 	struct str circuit;
 	struct value key, row;
 	int64_t until;
@@ -108,16 +109,16 @@ struct victim {
 static int
 by_until(const void *a, const void *b)
 {
-	const struct victim *x = a, *y = b;
+	const struct index_entry *x = a, *y = b;
 
 	if (x->until != y->until)
 		return x->until < y->until ? -1 : 1;
 	return str_cmp(x->circuit, y->circuit);
 }
 
-/* REGION/NAMESPACE/circuit/NAME, by its service or its name. */
+/* Builds REGION/NAMESPACE/SERVICE from the circuit's service, or from its name. */
 static bool
-victim_key(struct arena *arena, const struct row_circuit *row,
+service_key(struct arena *arena, const struct row_circuit *row,
     struct value *ret)
 {
 	struct str key = row->key, name = key, service = row->spec.service;
@@ -134,34 +135,36 @@ victim_key(struct arena *arena, const struct row_circuit *row,
 	return true;
 }
 
-/* REGION/NAMESPACE/SERVICE to the circuit's row: what many targets ask is looked
- * up once. */
+/* Builds a map from REGION/NAMESPACE/SERVICE to the circuit's row, once per
+ * tick for all targets. */
 static struct value
-victims_of(struct arena *arena, struct value rows, int64_t tick_ns)
+index_by_service(struct arena *arena, struct value rows, int64_t tick_ns)
 {
-	struct victim *victims = arena_array(arena, rows.len, sizeof(*victims));
+	struct index_entry *entries = arena_array(arena, rows.len,
+	    sizeof(*entries));
 	struct value_pair *pairs;
 	uint32_t i, n = 0;
 
 	for (i = 0; i < rows.len; i++) {
-		struct victim *v = &victims[n];
+		struct index_entry *v = &entries[n];
 		struct row_circuit row;
 
 		row_circuit_read(rows.items[i], &row);
 		v->circuit = row.key;
 		v->row = rows.items[i];
 		v->until = frozen_until(&row, FREEZE_MAX_S * NS_PER_S);
-		if (v->until > tick_ns && victim_key(arena, &row, &v->key))
+		if (v->until > tick_ns && service_key(arena, &row, &v->key))
 			n++;
 	}
 	if (n == 0)
 		return VALUE_UNDEF;
-	/* Of several circuits before one service the last to thaw counts. */
-	qsort(victims, n, sizeof(*victims), by_until);
+	/* If several circuits protect a service, the one whose freeze ends last
+	 * wins. */
+	qsort(entries, n, sizeof(*entries), by_until);
 	pairs = arena_array(arena, n, sizeof(*pairs));
 	for (i = 0; i < n; i++)
-		pairs[i] = (struct value_pair){ victims[i].key,
-			victims[i].row };
+		pairs[i] = (struct value_pair){ entries[i].key,
+			entries[i].row };
 	return value_object_from(pairs, n);
 }
 
@@ -179,10 +182,10 @@ pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
 			rows.items[i] };
 	}
 	tick->circuits = value_object_from(pairs, rows.len);
-	tick->victims = victims_of(arena, rows, tick->tick_ns);
+	tick->victims = index_by_service(arena, rows, tick->tick_ns);
 }
 
-/* -- one target ----------------------------------------------------------- */
+/* Checking one target */
 
 struct freeze {
 	const struct object *object;
@@ -191,11 +194,11 @@ struct freeze {
 };
 
 static void
-weigh(struct freeze *f, const struct value *value, bool behind)
+check_circuit(struct freeze *f, const struct value *value, bool is_dependency)
 {
 	struct arena *arena = f->object->arena;
 	struct row_circuit row;
-	const char *why;
+	const char *reason;
 	int64_t until;
 
 	if (value == NULL)
@@ -204,26 +207,27 @@ weigh(struct freeze *f, const struct value *value, bool behind)
 	until = frozen_until(&row, f->freeze_ns);
 	if (until <= f->object->tick->tick_ns)
 		return;
-	why = arena_printf(arena, "circuit " STR_FMT " %s", STR_ARG(row.key),
+	reason = arena_printf(arena, "circuit " STR_FMT " %s", STR_ARG(row.key),
 	    until == INT64_MAX ? "is open" : "has just closed");
 	if (f->in == NULL)
-		f->in = why;
-	if (behind && until == INT64_MAX && f->out == NULL)
-		f->out = why;
+		f->in = reason;
+	if (is_dependency && until == INT64_MAX && f->out == NULL)
+		f->out = reason;
 }
 
-/* The circuit that protects a service of this name, as far as it freezes. */
+/* Returns the circuit that protects the service `name`, if it can still cause a
+ * freeze. */
 static const struct value *
-protector(const struct object *object, struct str name)
+find_protecting_circuit(const struct object *object, struct str name)
 {
-	struct value victims = object->tick->victims, key;
+	struct value entries = object->tick->victims, key;
 
-	if (victims.tag != VALUE_OBJECT || name.len == 0)
+	if (entries.tag != VALUE_OBJECT || name.len == 0)
 		return NULL;
 	key = value_string_c(arena_printf(object->arena,
 	    STR_FMT "/" STR_FMT "/" STR_FMT, STR_ARG(object->region),
 	    STR_ARG(object->space), STR_ARG(name)));
-	return value_object_get(victims, key);
+	return value_object_get(entries, key);
 }
 
 void
@@ -238,18 +242,18 @@ freeze_find(const struct object *object, const struct scale_settings *settings,
 
 	for (i = 0; keys.tag == VALUE_ARRAY && all.tag == VALUE_OBJECT &&
 	    i < keys.len; i++)
-		weigh(&f, value_object_get(all, keys.items[i]), true);
-	weigh(&f, protector(object, object->name), false);
-	weigh(&f, protector(object, object->service), false);
+		check_circuit(&f, value_object_get(all, keys.items[i]), true);
+	check_circuit(&f, find_protecting_circuit(object, object->name), false);
+	check_circuit(&f, find_protecting_circuit(object, object->service), false);
 	*ret_in = f.in;
 	*ret_out = f.out;
 }
 
-/* -- for tapes ------------------------------------------------------------ */
+/* Recording */
 
-/* The row, as far as a target asks for it. */
+/* Returns the fields of a circuit row that targets read. */
 static struct value
-told(struct arena *arena, struct value value)
+project_circuit(struct arena *arena, struct value value)
 {
 	struct row_circuit row;
 
@@ -269,21 +273,21 @@ struct value
 circuits_around(const struct object *object)
 {
 	struct value keys = object->target->spec.depends_on;
-	uint32_t most = keys.tag == VALUE_ARRAY ? keys.len : 0, n = 0;
-	struct value *rows = arena_array(object->arena, (size_t)most + 2,
+	uint32_t n_keys = keys.tag == VALUE_ARRAY ? keys.len : 0, n = 0;
+	struct value *rows = arena_array(object->arena, (size_t)n_keys + 2,
 	    sizeof(*rows));
 	const struct value *found;
 
-	for (uint32_t i = 0; i < most; i++) {
+	for (uint32_t i = 0; i < n_keys; i++) {
 		found = value_object_get(object->tick->circuits, keys.items[i]);
 		if (found != NULL)
-			rows[n++] = told(object->arena, *found);
+			rows[n++] = project_circuit(object->arena, *found);
 	}
-	found = protector(object, object->name);
+	found = find_protecting_circuit(object, object->name);
 	if (found != NULL)
-		rows[n++] = told(object->arena, *found);
-	found = protector(object, object->service);
+		rows[n++] = project_circuit(object->arena, *found);
+	found = find_protecting_circuit(object, object->service);
 	if (found != NULL)
-		rows[n++] = told(object->arena, *found);
+		rows[n++] = project_circuit(object->arena, *found);
 	return value_array(rows, n);
 }

@@ -1,5 +1,5 @@
-/* What an object's decisions will read of the signals: every controller keeps
- * that, whether it leads or not. */
+/* Determines the metric windows that an object's decisions need. Every
+ * controller maintains them, whether or not it is the leader. */
 #include "decision/pipeline/internal.h"
 
 static void

@@ -1,17 +1,17 @@
-/* One target at one tick: windows to input, input to proposal, proposal to
- * decision, decision to a row, if there is anything new to say. */
+/* Evaluates one scaling target at one tick: windows to input, input to
+ * proposal, proposal to decision, and decision to a row if anything changed. */
 #include "decision/pipeline/internal.h"
 
 #include <math.h>
 
-enum { OBSERVER_S = 15 }; /* that a new target's actuator may need to look */
+enum { OBSERVER_S = 15 }; /* Time for a new target's actuator to report its size. */
 
-/* -- before --------------------------------------------------------------- */
+/* Reading metrics */
 
-/* The answers to the target's own queries, null where there is none: because
- * monitoring has none, or was not asked. Undefined without queries. */
+/* Returns the results of the target's Prometheus queries, with null for a
+ * missing result. Returns undefined if it has no queries. */
 static struct value
-queried_of(const struct object *object)
+get_query_results(const struct object *object)
 {
 	struct value queries = object->target->spec.queries;
 	struct value all = value_get(object->tick->queried,
@@ -31,13 +31,13 @@ queried_of(const struct object *object)
 	return value_object_from(pairs, queries.len);
 }
 
-/* Answers are evidence like the reports of agents: of a target of which no
- * agent ever reported, the only one. While one is missing nothing is taken
- * away, as the Kubernetes HPA does. */
+/* Counts query results as evidence. They are the only evidence for a target
+ * without agent reports. A missing result blocks scale-in, as in the Kubernetes
+ * HPA. */
 static void
-queried_weigh(struct targeting *d)
+add_query_evidence(struct targeting *d)
 {
-	struct value queried = queried_of(&d->object);
+	struct value queried = get_query_results(&d->object);
 	struct decide_evidence *evidence = &d->in.evidence;
 	uint32_t n = 0;
 
@@ -53,8 +53,9 @@ queried_weigh(struct targeting *d)
 	evidence->queried = n != 0;
 }
 
-/* Where monitoring is asked how many call, its answer is what the policy sees.
- * Without one of a minute before nobody knows of a drop: an answer is missing. */
+/* Takes the request rates from Prometheus if the target queries them, and
+ * returns true. Without the rate of a minute earlier a drop cannot be detected,
+ * which counts as a missing result. */
 static bool
 rates_are_queried(struct targeting *d)
 {
@@ -74,8 +75,9 @@ rates_are_queried(struct targeting *d)
 	return value_defined(now);
 }
 
-/* Callers may take what there was before to vanish. It is known to the second whatever
- * the settings are; to a controller that has just begun, as far as it goes back. */
+/* Reads the current and the earlier request rate for the traffic drop guard.
+ * They have one-second resolution regardless of the settings. A restarted
+ * controller uses the data that it has. */
 static void
 rates_read(struct targeting *d, struct str key)
 {
@@ -99,31 +101,34 @@ windows_read(struct targeting *d)
 	const struct pipeline_tick *tick = object->tick;
 	struct str key = pipeline_signal_key(object->arena, object->key,
 	    object->service);
-	const struct signal_stats *wide = &d->windows->wide;
+	const struct signal_stats *long_window = &d->windows->wide;
 	struct decide_evidence *evidence = &d->in.evidence;
 
 	fleet_read(tick->fleet, key, (unsigned)d->settings.window_s,
 	    object_tick_s(object), &d->windows->wide);
 	fleet_read(tick->fleet, key, (unsigned)d->settings.short_window_s,
 	    object_tick_s(object), &d->windows->narrow);
-	/* Latencies are kept by ten seconds, and may be older than the window:
-	 * where calls are counted and there was none, it has none. */
-	if (d->windows->narrow.sums.requests == 0 && wide->sums.requests != 0)
+	/* Latency histograms span ten seconds and may predate the short window.
+	 * Discard them if it has no calls. */
+	if (d->windows->narrow.sums.requests == 0 &&
+	    long_window->sums.requests != 0)
 		d->windows->narrow.latency.total = 0;
-	evidence->warm = signal_whole(wide);
-	evidence->samples = wide->sums.requests != 0 ? wide->sums.requests :
-	    wide->sums.cpu_n + wide->sums.memory_n + wide->gauge_samples;
-	evidence->coverage = wide->coverage;
-	evidence->agents_now = wide->agents_now;
-	queried_weigh(d);
+	evidence->warm = signal_whole(long_window);
+	evidence->samples = long_window->sums.requests != 0 ?
+	    long_window->sums.requests :
+	    long_window->sums.cpu_n + long_window->sums.memory_n +
+		long_window->gauge_samples;
+	evidence->coverage = long_window->coverage;
+	evidence->agents_now = long_window->agents_now;
+	add_query_evidence(d);
 	rates_read(d, key);
 }
 
-/* -- what the guards ask back --------------------------------------------- */
+/* Callbacks of the guards */
 
-/* The metrics as they would be at `load` times the load of each replica. */
+/* Returns the metrics scaled to `load` times the load per replica. */
 static struct value
-loaded(struct targeting *d, struct value metrics, double load)
+scale_by_load(struct targeting *d, struct value metrics, double load)
 {
 	const struct setting_metrics *known = &d->settings.metrics;
 	size_t i;
@@ -144,20 +149,20 @@ loaded(struct targeting *d, struct value metrics, double load)
 	return metrics;
 }
 
-/* The same with the replicas that a replay has. */
+/* Rescales the metrics to a backtest's replica count. */
 static struct value
 with_load(struct targeting *d, struct value metrics)
 {
 	return d->load == 0 || metrics.tag != VALUE_OBJECT ?
 	    metrics :
-	    loaded(d, metrics, d->load);
+	    scale_by_load(d, metrics, d->load);
 }
 
-/* The metrics as they would be if so many of the worst calls had gone well. Of a
- * test's input only sums are known: a percentile that the others leave to these
- * calls goes. */
+/* Returns the metrics as if the worst `calls` calls had succeeded. A test's
+ * input has only ratios, so its p99 is removed if those calls could have
+ * determined it. */
 static struct value
-forgiven(struct targeting *d, struct value metrics, uint64_t calls)
+without_bad_calls(struct targeting *d, struct value metrics, uint64_t calls)
 {
 	static const char *const shares[] = { "error_rate", "slow_rate" };
 	struct arena *arena = d->object.arena;
@@ -169,7 +174,7 @@ forgiven(struct targeting *d, struct value metrics, uint64_t calls)
 
 		signal_forgive(stats, calls);
 		return metrics_with(arena, signal_metrics(arena, stats),
-		    queried_of(&d->object));
+		    get_query_results(&d->object));
 	}
 	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
 		struct value name = value_string_c(shares[i]);
@@ -185,16 +190,16 @@ forgiven(struct targeting *d, struct value metrics, uint64_t calls)
 	    { "p99_latency_ms", VALUE_NIL }));
 }
 
-/* Without how much of their processors and memory replicas use. */
+/* Returns the metrics without CPU and memory utilization. */
 static struct value
-unused(struct arena *arena, struct value metrics)
+without_utilization(struct arena *arena, struct value metrics)
 {
 	return metrics_with(arena, metrics, OBJECT(arena,
 	    { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
 }
 
 static struct value
-unqueried(const struct object *object, struct value metrics)
+without_queries(const struct object *object, struct value metrics)
 {
 	struct value queries = object->target->spec.queries;
 	struct value_pair *pairs = arena_array(object->arena, queries.len,
@@ -215,9 +220,10 @@ target_seen(struct targeting *d)
 	return &d->seen;
 }
 
-/* With what is not known of silent agents, but for what monitoring was asked. */
+/* Returns the metrics with imputed values for missing agents. Query results
+ * stay unchanged. */
 static struct value
-filled(struct targeting *d, struct value metrics)
+with_imputed(struct targeting *d, struct value metrics)
 {
 	const struct row_window *window = &target_seen(d)->window;
 	struct arena *arena = d->object.arena;
@@ -229,7 +235,7 @@ filled(struct targeting *d, struct value metrics)
 		    OBJECT(arena, { "request_rate", window->filled }));
 	metrics = metrics_with(arena, metrics, window->gauges);
 	return d->windows == NULL ? metrics :
-	    metrics_with(arena, metrics, queried_of(&d->object));
+	    metrics_with(arena, metrics, get_query_results(&d->object));
 }
 
 void
@@ -245,12 +251,12 @@ target_silence(struct targeting *d)
 	if (!fewer && !value_defined(gauges))
 		return;
 	if (fewer)
-		buf_printf(&text, "%.6g calls/s are known, %.6g with those of "
-		    "silent agents", value_to_double(known),
+		buf_printf(&text, "%.6g calls/s reported, %.6g including "
+		    "missing agents", value_to_double(known),
 		    value_to_double(all));
 	if (value_defined(gauges)) {
-		buf_add_c(&text, fewer ? "; with what they said last " :
-		    "with what silent agents said last ");
+		buf_add_c(&text, fewer ? "; with their last gauges " :
+		    "with the last gauges of missing agents ");
 		value_to_json(gauges, JSON_COMPACT, &text);
 	}
 	d->in.evidence.silent = one_line(d->object.arena, buf_str(&text));
@@ -258,43 +264,43 @@ target_silence(struct targeting *d)
 }
 
 static struct scale_proposal
-propose(void *ctx, const struct scale_question *question)
+propose(void *ctx, const struct scale_question *variant)
 {
 	struct targeting *d = ctx;
 	struct object what_if = d->object;
 	struct arena *arena = d->object.arena;
 	struct value input = d->input, metrics = target_seen(d)->metrics;
-	struct row_input narrow;
+	struct row_input short_input;
 
 	what_if.failure = PIPELINE_GOOD;
-	if (question->narrow) {
-		/* A test that says nothing of it means that nothing changed. */
-		row_input_read(d->seen.window.narrow, &narrow);
-		if (narrow.known)
-			metrics = narrow.metrics;
+	if (variant->narrow) {
+		/* If a test omits the short window, it equals the long one. */
+		row_input_read(d->seen.window.narrow, &short_input);
+		if (short_input.known)
+			metrics = short_input.metrics;
 		if (metrics.tag != VALUE_OBJECT)
 			return (struct scale_proposal){
 				.answer = DECIDE_UNDEFINED };
 	}
-	if (d->in.observed_known || !question->narrow)
+	if (d->in.observed_known || !variant->narrow)
 		input = value_object_with(arena, input,
 		    value_string_c("current_replicas"),
-		    value_int(question->observed));
-	if (question->forgiven != 0)
+		    value_int(variant->observed));
+	if (variant->forgiven != 0)
 		metrics = with_load(d,
-		    forgiven(d, metrics, question->forgiven));
-	if (question->load != 1 && metrics.tag == VALUE_OBJECT)
-		metrics = loaded(d, metrics, question->load);
-	if (question->filled && metrics.tag == VALUE_OBJECT)
-		metrics = filled(d, metrics);
-	if (question->unused && metrics.tag == VALUE_OBJECT)
-		metrics = unused(arena, metrics);
-	if (question->unqueried && metrics.tag == VALUE_OBJECT)
-		metrics = unqueried(&d->object, metrics);
+		    without_bad_calls(d, metrics, variant->forgiven));
+	if (variant->load != 1 && metrics.tag == VALUE_OBJECT)
+		metrics = scale_by_load(d, metrics, variant->load);
+	if (variant->filled && metrics.tag == VALUE_OBJECT)
+		metrics = with_imputed(d, metrics);
+	if (variant->unused && metrics.tag == VALUE_OBJECT)
+		metrics = without_utilization(arena, metrics);
+	if (variant->unqueried && metrics.tag == VALUE_OBJECT)
+		metrics = without_queries(&d->object, metrics);
 	if (value_defined(metrics))
 		input = value_object_with(arena, input,
 		    value_string_c("metrics"), metrics);
-	return ask_scaling(&what_if, input, &d->settings, question->observed);
+	return ask_scaling(&what_if, input, &d->settings, variant->observed);
 }
 
 static bool
@@ -310,7 +316,7 @@ metric(void *ctx, struct str name, double *ret)
 	return isfinite(*ret);
 }
 
-/* -- one decision --------------------------------------------------------- */
+/* Deciding */
 
 uint32_t
 replicas_of(uint64_t n)
@@ -353,54 +359,55 @@ target_decide(struct targeting *d, struct scale_decision *ret)
 	scale_decide(object->arena, in, d->memory, ret);
 }
 
-/* -- the input ------------------------------------------------------------ */
+/* Building the input */
 
-/* Neither an operator nor a decision said how many it should be. */
+/* Returns true if neither the spec, an override nor a decision has set a size. */
 static bool
-is_unsaid(const struct object *object)
+is_size_unset(const struct object *object)
 {
 	return !object->decided->known &&
 	    object->target->spec.replicas == UINT64_MAX && object->hold == NULL;
 }
 
-/* What runs there already is where such a target begins, once. */
+/* Adopts the observed size as the initial size of such a target, once. */
 static void
-take_over(struct targeting *d)
+adopt_observed_size(struct targeting *d)
 {
 	struct scale_input *in = &d->in;
 
-	d->unsaid = !d->memory->used && is_unsaid(&d->object);
+	d->unsaid = !d->memory->used && is_size_unset(&d->object);
 	if (!d->unsaid || !in->observed_known || in->observed <= in->desired)
 		return;
 	in->desired = MIN(in->observed, in->max);
 	d->taken_over = true;
 }
 
-/* A replay has other replicas than there were: both windows as they would be then. */
+/* Rescales both windows in a backtest, whose replica count differs from the
+ * recorded one. */
 static void
-input_reckon(struct targeting *d, uint32_t measured)
+rescale_input(struct targeting *d, uint32_t measured)
 {
 	const struct scale_input *in = &d->in;
 	uint32_t replicas = in->observed_known ? in->observed : in->desired;
 	struct arena *arena = d->object.arena;
-	struct row_input seen, narrow;
+	struct row_input parsed, short_input;
 
 	if (measured == 0 || replicas == 0 || measured == replicas)
 		return;
 	d->load = (double)measured / replicas;
-	row_input_read(d->input, &seen);
-	row_input_read(seen.window.narrow, &narrow);
-	narrow.raw = ROW_REWRITE(arena, narrow.raw, input,
-	    .metrics = with_load(d, narrow.metrics));
+	row_input_read(d->input, &parsed);
+	row_input_read(parsed.window.narrow, &short_input);
+	short_input.raw = ROW_REWRITE(arena, short_input.raw, input,
+	    .metrics = with_load(d, short_input.metrics));
 	d->input = ROW_REWRITE(arena, d->input, input,
-	    .metrics = with_load(d, seen.metrics),
-	    .window = ROW_REWRITE(arena, seen.window.raw, window,
-		.narrow = narrow.raw));
+	    .metrics = with_load(d, parsed.metrics),
+	    .window = ROW_REWRITE(arena, parsed.window.raw, window,
+		.narrow = short_input.raw));
 }
 
-/* Is an agent silent whose calls or gauges count? */
+/* Returns true if calls or gauges of a missing agent were imputed. */
 static bool
-is_filled(const struct signal_stats *stats)
+has_imputed(const struct signal_stats *stats)
 {
 	for (size_t i = 0; i < stats->n_gauges; i++)
 		if (stats->gauges[i].filled != stats->gauges[i].value)
@@ -409,7 +416,7 @@ is_filled(const struct signal_stats *stats)
 }
 
 static void
-input_make(struct targeting *d, const struct pipeline_observed *observed)
+build_input(struct targeting *d, const struct pipeline_observed *observed)
 {
 	struct object *object = &d->object;
 	struct scale_input *in = &d->in;
@@ -422,22 +429,22 @@ input_make(struct targeting *d, const struct pipeline_observed *observed)
 	in->observed_since_ns = observed->since_ns;
 	in->ready_known = in->observed_known && observed->ready_known;
 	in->ready = in->ready_known ? observed->ready : 0;
-	take_over(d);
+	adopt_observed_size(d);
 	if (object->hold != NULL) {
 		in->hold = object_hold_text(object);
 		in->hold_replicas = replicas_of(object->hold->replicas);
 	}
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
-	/* What was asked for is not what is there: a policy that adds one to it
-	 * would add one at every tick. */
-	d->input = input_target(object, d->windows, queried_of(object),
+	/* The input contains the observed count, never the desired one.
+	 * Otherwise a policy that adds one replica would add one at every tick. */
+	d->input = input_target(object, d->windows, get_query_results(object),
 	    d->memory, in);
-	input_reckon(d, observed->measured);
-	if (is_filled(&d->windows->wide))
+	rescale_input(d, observed->measured);
+	if (has_imputed(&d->windows->wide))
 		target_silence(d);
 }
 
-/* -- after ---------------------------------------------------------------- */
+/* Building the result */
 
 static struct value
 failure_value(const struct object *object)
@@ -447,7 +454,7 @@ failure_value(const struct object *object)
 }
 
 static struct value
-mark_value(const char *mark)
+optional_text(const char *mark)
 {
 	return mark == NULL ? VALUE_UNDEF : value_string_c(mark);
 }
@@ -462,12 +469,12 @@ status_value(const struct targeting *d, const struct scale_decision *decision)
 	    .observed = d->in.observed_known ? value_int(d->in.observed) :
 					       VALUE_UNDEF,
 	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
-	    .unusual = mark_value(d->unusual),
-	    .contested = mark_value(d->contested),
+	    .unusual = optional_text(d->unusual),
+	    .contested = optional_text(d->contested),
 	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
 }
 
-/* The line of the guard that held the number, NULL without one. */
+/* Returns the trace line of the guard that limited the count, or NULL. */
 static const char *
 guard_line(const struct scale_decision *decision)
 {
@@ -481,14 +488,14 @@ guard_line(const struct scale_decision *decision)
 }
 
 static const char *
-reason_of(struct targeting *d, const struct scale_decision *decision)
+build_reason(struct targeting *d, const struct scale_decision *decision)
 {
 	struct object *object = &d->object;
 	const char *line = guard_line(decision), *reasons, *one;
 	struct buf text = { 0 };
 
 	if (d->taken_over)
-		buf_printf(&text, "%u run there: it begins with %u; ",
+		buf_printf(&text, "found %u running, starting from %u; ",
 		    d->in.observed, d->in.desired);
 	if (d->in.proposal.answer != DECIDE_NUMBER) {
 		buf_add_c(&text, object->text);
@@ -497,7 +504,7 @@ reason_of(struct targeting *d, const struct scale_decision *decision)
 		if (reasons[0] != '\0')
 			buf_add_c(&text, reasons);
 		else
-			buf_printf(&text, "the policy asks for %u",
+			buf_printf(&text, "the policy proposes %u",
 			    decision->raw);
 	}
 	if (line != NULL)
@@ -508,45 +515,48 @@ reason_of(struct targeting *d, const struct scale_decision *decision)
 		buf_printf(&text, "; stuck at %u of %u", d->in.observed,
 		    d->in.desired);
 	if (d->unusual != NULL)
-		buf_printf(&text, "; unusual: it had %s", d->unusual);
+		buf_printf(&text, "; anomaly: the baseline is %s", d->unusual);
 	one = one_line(object->arena, buf_str(&text));
 	buf_fini(&text);
 	return one;
 }
 
-/* An actuator may need a while to say what runs there. Until then a target that is
- * new gets no decision that keeps it at what nobody said. */
+/* Returns true while a new target without a size waits for its actuator's first
+ * report. No decision is recorded until then, because it would fix an arbitrary
+ * size. */
 static bool
-is_waited_for(const struct targeting *d, const struct scale_decision *decision)
+awaits_first_report(const struct targeting *d,
+    const struct scale_decision *decision)
 {
 	return d->unsaid && !d->in.observed_known &&
 	    decision->desired == d->in.desired &&
 	    d->in.tick_ns < d->object.changed->time + OBSERVER_S * NS_PER_S;
 }
 
-/* A decision is told when the number changes, or why it does not, or who says
- * so, or that the target is stuck or unusual now; else the memory moves quietly,
- * or nothing does. */
+/* Builds the row. A decision is recorded if the count, the limiting guard, the
+ * override or the version changed, or if the target became stuck or anomalous.
+ * Otherwise the row is quiet and only updates state, or is omitted. */
 static struct value
-row_of(struct targeting *d, const struct scale_decision *decision,
-    const struct scale_memory *was, bool *ret_quiet)
+build_row(struct targeting *d, const struct scale_decision *decision,
+    const struct scale_memory *previous, bool *ret_quiet)
 {
 	struct object *object = &d->object;
 	struct value status = status_value(d, decision), memory;
 	bool same = value_eq(status, d->object.status) &&
 	    !value_defined(d->usual);
 
-	*ret_quiet = is_waited_for(d, decision);
+	*ret_quiet = awaits_first_report(d, decision);
 	if (*ret_quiet)
 		return VALUE_UNDEF;
 	*ret_quiet = decision->desired == d->in.desired && !d->taken_over &&
 	    object->ended == NULL && !object_is_seized(object) &&
-	    strcmp(was->cause, decision->cause) == 0 &&
+	    strcmp(previous->cause, decision->cause) == 0 &&
 	    decision->stuck == d->before.stuck &&
 	    (d->unusual == NULL || d->before.unusual.len != 0) &&
 	    value_eq(failure_value(object), d->before.failure) &&
 	    object->version == object->tick->active.version;
-	if (*ret_quiet && same && memcmp(was, d->memory, sizeof(*was)) == 0)
+	if (*ret_quiet && same &&
+	    memcmp(previous, d->memory, sizeof(*previous)) == 0)
 		return VALUE_UNDEF;
 	memory = scale_memory_value(object->arena, d->memory);
 	if (*ret_quiet && same && value_eq(memory, object->target->memory))
@@ -562,7 +572,7 @@ row_of(struct targeting *d, const struct scale_decision *decision,
 		    value_int(decision->raw) :
 		    VALUE_UNDEF,
 		.desired = value_int(decision->desired),
-		.reason = value_string_c(reason_of(d, decision)),
+		.reason = value_string_c(build_reason(d, decision)),
 		.trace = texts_value(object->arena, decision->trace,
 		    decision->n_trace),
 		.input = decision->desired != d->in.desired ?
@@ -579,13 +589,13 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
     struct pipeline_result *ret)
 {
 	struct windows windows;
-	struct scale_memory memory, was;
+	struct scale_memory memory, previous;
 	struct targeting d = {
 		.memory = &memory, .windows = &windows, .input = VALUE_UNDEF
 	};
 	struct scale_decision decision;
 	struct row_target target;
-	struct diag why = { 0 };
+	struct diag cause = { 0 };
 
 	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "",
 		.input = VALUE_UNDEF };
@@ -593,24 +603,24 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	if (!object_init_target(&d.object, tick, &target, arena))
 		return;
 	object_scale_settings(&d.object, &d.settings);
-	if (scale_memory_read(target.memory, &memory, &why) != OK) {
-		object_fail(&d.object, PIPELINE_BAD_MEMORY, "%s", why.text);
+	if (scale_memory_read(target.memory, &memory, &cause) != OK) {
+		object_fail(&d.object, PIPELINE_BAD_MEMORY, "%s", cause.text);
 		ret->failure = d.object.failure;
 		ret->text = d.object.text;
 		object_fini(&d.object);
 		return;
 	}
-	memcpy(&was, &memory, sizeof(was));
+	memcpy(&previous, &memory, sizeof(previous));
 	windows_read(&d);
-	input_make(&d, observed);
+	build_input(&d, observed);
 	target_decide(&d, &decision);
 	if (tick->beside != NULL)
-		target_beside(&d, &was, &decision, tick->beside);
+		target_beside(&d, &previous, &decision, tick->beside);
 	target_mark(&d, decision.desired);
-	/* Reasons are asked for in row_of, and may fail for themselves. */
+	/* build_row() evaluates the reasons, which can fail separately. */
 	ret->failure = d.object.failure;
 	ret->text = d.object.text;
-	ret->row = row_of(&d, &decision, &was, &ret->quiet);
+	ret->row = build_row(&d, &decision, &previous, &ret->quiet);
 	ret->evidence = d.in.evidence;
 	ret->proposed = decision.raw;
 	ret->desired = decision.desired;

@@ -1,4 +1,4 @@
-/* The grid of ticks, and what all objects have in common at one of them. */
+/* The tick schedule, and the per-tick context that targets and circuits share. */
 #include "decision/pipeline/internal.h"
 
 #include <assert.h>
@@ -58,30 +58,30 @@ pipeline_tick_of(const struct fleet *fleet, int64_t tick_ns, int64_t period_ns,
 }
 
 static const char *
-text_keep(const char *text, struct arena *arena)
+copy_text(const char *text, struct arena *arena)
 {
 	return text == NULL || text[0] == '\0' ? text :
 						 arena_strdup(arena, text);
 }
 
 void
-pipeline_keep(struct pipeline_result *result, bool whole, struct arena *arena)
+pipeline_keep(struct pipeline_result *result, bool whole_input, struct arena *arena)
 {
 	const char **trace = arena_array(arena, result->n_trace,
 	    sizeof(*trace));
 	struct row_input input;
 
 	for (size_t i = 0; i < result->n_trace; i++)
-		trace[i] = text_keep(result->trace[i], arena);
+		trace[i] = copy_text(result->trace[i], arena);
 	result->trace = trace;
-	result->text = text_keep(result->text, arena);
-	result->in_vain = text_keep(result->in_vain, arena);
-	result->unusual = text_keep(result->unusual, arena);
-	result->contested = text_keep(result->contested, arena);
+	result->text = copy_text(result->text, arena);
+	result->in_vain = copy_text(result->in_vain, arena);
+	result->unusual = copy_text(result->unusual, arena);
+	result->contested = copy_text(result->contested, arena);
 	result->row = value_copy(arena, result->row);
 	result->look = value_copy(arena, result->look);
 	row_input_read(result->input, &input);
-	if (whole || !input.known)
+	if (whole_input || !input.known)
 		result->input = value_copy(arena, result->input);
 	else
 		result->input = ROW_WRITE(arena, input,
@@ -103,7 +103,7 @@ pipeline_signal_key(struct arena *arena, struct str key, struct str service)
 	return str_from_c(text);
 }
 
-/* -- values --------------------------------------------------------------- */
+/* Building values */
 
 struct value
 object_of(struct arena *arena, const struct field *fields, size_t n)
@@ -157,7 +157,7 @@ one_line(struct arena *arena, struct str text)
 	size_t len = MIN(text.len, (size_t)PIPELINE_REASON_MAX), i;
 	char *line;
 
-	/* Not in the middle of a character. */
+	/* Do not cut inside a UTF-8 sequence. */
 	while (len < text.len && len > 0 &&
 	    ((unsigned char)text.p[len] & 0xc0) == 0x80)
 		len--;
@@ -168,7 +168,7 @@ one_line(struct arena *arena, struct str text)
 	return line;
 }
 
-/* -- objects -------------------------------------------------------------- */
+/* Objects */
 
 static bool
 key_split(struct object *object)
@@ -192,29 +192,30 @@ key_split(struct object *object)
 }
 
 static const char *
-hold_name(const struct object *object, const struct row_override *hold)
+override_name(const struct object *object, const struct row_override *override)
 {
 	if (object->circuit != NULL)
 		return object->circuit->mode == ROW_HELD_OPEN ?
 		    "forced open" : "forced closed";
-	return hold->kind == ROW_AT_SIZE ? "set" : "paused";
+	return override->kind == ROW_AT_SIZE ? "set" : "paused";
 }
 
 static const char *
-hold_text(const struct object *object, const struct row_override *hold, bool until)
+override_text(const struct object *object, const struct row_override *override,
+    bool until)
 {
 	char time[RFC3339_MAX];
 	struct buf text = { 0 };
 	const char *line;
 
-	buf_printf(&text, "%s by " STR_FMT, hold_name(object, hold),
-	    STR_ARG(hold->by));
-	if (until && hold->until != INT64_MAX) {
-		clock_format_rfc3339(hold->until / NS_PER_S * NS_PER_S, time);
+	buf_printf(&text, "%s by " STR_FMT, override_name(object, override),
+	    STR_ARG(override->by));
+	if (until && override->until != INT64_MAX) {
+		clock_format_rfc3339(override->until / NS_PER_S * NS_PER_S, time);
 		buf_printf(&text, " until %s", time);
 	}
-	if (hold->note.len != 0)
-		buf_printf(&text, ": " STR_FMT, STR_ARG(hold->note));
+	if (override->note.len != 0)
+		buf_printf(&text, ": " STR_FMT, STR_ARG(override->note));
 	line = one_line(object->arena, buf_str(&text));
 	buf_fini(&text);
 	return line;
@@ -230,10 +231,11 @@ object_is_seized(const struct object *object)
 const char *
 object_hold_text(const struct object *object)
 {
-	return hold_text(object, object->hold, true);
+	return override_text(object, object->hold, true);
 }
 
-/* What an operator holds for a time is over at the first tick behind it. */
+/* Parses the key and the override. An override expires at the first tick after
+ * its end. */
 static bool
 object_begin(struct object *object, int64_t decided_ns)
 {
@@ -245,15 +247,15 @@ object_begin(struct object *object, int64_t decided_ns)
 	if (!object->hold->known) {
 		object->hold = NULL;
 	} else if (object->hold->until <= tick->tick_ns) {
-		object->ended = arena_printf(object->arena, "ended: %s",
-		    hold_text(object, object->hold, false));
+		object->ended = arena_printf(object->arena, "override expired: %s",
+		    override_text(object, object->hold, false));
 		object->hold = NULL;
 	}
 	return true;
 }
 
-/* What rows of targets and circuits have alike. */
-#define ALIKE(row) \
+/* Initializes the fields that target and circuit rows share. */
+#define COMMON_FIELDS(row) \
 	.failure = PIPELINE_GOOD, .text = "", .zones = VALUE_UNDEF, \
 	.key = (row)->key, .spec = (row)->spec.raw, \
 	.settings = (row)->spec.settings, .labels = (row)->spec.labels, \
@@ -266,7 +268,7 @@ object_init_target(struct object *object, const struct pipeline_tick *tick,
     const struct row_target *row, struct arena *arena)
 {
 	*object = (struct object){ .tick = tick, .arena = arena,
-		.target = row, .hold = &row->hold, ALIKE(row) };
+		.target = row, .hold = &row->hold, COMMON_FIELDS(row) };
 	return object_begin(object, row->tick);
 }
 
@@ -275,7 +277,7 @@ object_init_circuit(struct object *object, const struct pipeline_tick *tick,
     const struct row_circuit *row, struct arena *arena)
 {
 	*object = (struct object){ .tick = tick, .arena = arena,
-		.circuit = row, .hold = &row->hold, ALIKE(row) };
+		.circuit = row, .hold = &row->hold, COMMON_FIELDS(row) };
 	return object_begin(object, row->tick);
 }
 
@@ -311,11 +313,12 @@ object_fail(struct object *object, enum pipeline_failure failure,
 }
 
 struct value
-object_row(struct object *object, bool quiet, const struct row_proposed_decision_values *more)
+object_row(struct object *object, bool quiet,
+    const struct row_proposed_decision_values *extra)
 {
 	const struct pipeline_tick *tick = object->tick;
 	const char *external = tick->active.external;
-	struct row_proposed_decision_values row = *more;
+	struct row_proposed_decision_values row = *extra;
 
 	row.activation = value_number_from_u64(object->arena,
 	    tick->active.activation);

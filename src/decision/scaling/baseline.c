@@ -1,33 +1,35 @@
-/* What a target had by the hour, as the text that is kept with it:
+/* The hourly replica baseline for anomaly detection, stored with the target as
+ * a compact string:
  *
- *	472221 7%(((''%%...
+ *   472221 7%(((''%%...
  *
- * is the newest hour since 1970, its band, and of it and of each hour before it the fewest
- * and the most replicas; two blanks stand for an hour of which nothing is known. One
- * character is a number up to 14, and above that one of steps that are a seventh apart.
- * The fewest are rounded down and the most up: no target is unusual because of that.
+ * The string has the newest hour since the epoch, its band, and the minimum and
+ * maximum replicas of that hour and each earlier one. Two spaces mark an hour
+ * without data. One character encodes a count: exactly up to 14, and above that
+ * on a logarithmic scale with steps of one seventh. Minimums round down and
+ * maximums up, so rounding never causes an anomaly.
  *
- * The band is what the target had around this hour of the days before, and of how many of
- * them something is known. It follows from the other hours, and stands there because each
- * tick asks for it: then it reads these few bytes of each target, and no more.
+ * The band is the number of previous days with data, and the range of sizes
+ * around this hour on those days. It is derived from the other hours, and
+ * cached so that a tick reads only a few bytes per target.
  *
- * Of a week that makes 350 bytes, which are written once in an hour, and when an hour's
- * fewest or most change. Damage reads as nothing known. */
+ * A week takes 350 bytes. They are written once an hour, and when the hour's
+ * range changes. Damaged data reads as unknown. */
 #include "base/ascii.h"
 #include "decision/decision.h"
 
 enum {
-	DAY = 24, /* hours */
-	BESIDE = 1, /* hours before and after one are like it */
-	HOURS = USUAL_DAYS * DAY + BESIDE + 1, /* with this one */
-	FIRST = '!', /* the character of 0 replicas, */
-	LAST = '~', /* and of more than there can be */
-	STEP = 7, /* numbers are so great a part of themselves apart */
-	HOUR_DIGITS = 12, /* at most */
-	BAND_LEN = 3, /* days, fewest, most */
+	DAY = 24, /* Hours. */
+	NEIGHBOR_HOURS = 1, /* Adjacent hours that count toward the band. */
+	HOURS = USUAL_DAYS * DAY + NEIGHBOR_HOURS + 1, /* Including the current hour. */
+	FIRST = '!', /* Encodes 0 replicas. */
+	LAST = '~', /* Encodes more than the maximum. */
+	STEP = 7, /* Each step is 1/STEP of the count. */
+	HOUR_DIGITS = 12, /* Maximum digits of the hour. */
+	BAND_LEN = 3, /* Days, minimum, maximum. */
 };
 
-/* -- one number ------------------------------------------------------------- */
+/* Encoding one count */
 
 static uint32_t
 next_step(uint32_t n)
@@ -36,7 +38,7 @@ next_step(uint32_t n)
 }
 
 static char
-letter_of(uint32_t replicas, bool up)
+encode_count(uint32_t replicas, bool up)
 {
 	uint32_t n = 0, next;
 	char letter = FIRST;
@@ -51,7 +53,7 @@ letter_of(uint32_t replicas, bool up)
 }
 
 static uint32_t
-number_of(char letter)
+decode_count(char letter)
 {
 	uint32_t n = 0;
 
@@ -60,29 +62,29 @@ number_of(char letter)
 	return MIN(n, (uint32_t)SCALE_REPLICAS_MAX);
 }
 
-/* -- hours ------------------------------------------------------------------ */
+/* Hours */
 
 struct hours {
-	int64_t newest; /* 0 = none is known */
-	const char *band; /* of the newest, BAND_LEN long */
-	struct str pairs; /* the newest first */
+	int64_t newest; /* 0 = no data. */
+	const char *band; /* BAND_LEN bytes, for the newest hour. */
+	struct str pairs; /* Newest first. */
 };
 
 static struct hours
-hours_read(struct str usual)
+hours_read(struct str baseline)
 {
 	int64_t newest = 0;
 	size_t n = 0;
 
-	for (; n < usual.len && n < HOUR_DIGITS && ascii_is_digit(usual.p[n]);
+	for (; n < baseline.len && n < HOUR_DIGITS && ascii_is_digit(baseline.p[n]);
 	     n++)
-		newest = newest * 10 + usual.p[n] - '0';
-	if (n == 0 || usual.len - n < 1 + BAND_LEN || usual.p[n++] != ' ')
+		newest = newest * 10 + baseline.p[n] - '0';
+	if (n == 0 || baseline.len - n < 1 + BAND_LEN || baseline.p[n++] != ' ')
 		return (struct hours){ .newest = 0 };
 	return (struct hours){ .newest = newest,
-		.band = usual.p + n,
-		.pairs = str_from(usual.p + n + BAND_LEN,
-		    usual.len - n - BAND_LEN) };
+		.band = baseline.p + n,
+		.pairs = str_from(baseline.p + n + BAND_LEN,
+		    baseline.len - n - BAND_LEN) };
 }
 
 static bool
@@ -91,7 +93,7 @@ is_pair(const char *pair)
 	return pair[0] >= FIRST && pair[1] >= pair[0] && pair[1] <= LAST;
 }
 
-/* The hour that is `age` before the newest; NULL where nothing is known of it. */
+/* Returns the pair `age` hours before the newest, or NULL if it has no data. */
 static const char *
 hour_at(const struct hours *hours, int64_t age)
 {
@@ -103,7 +105,7 @@ hour_at(const struct hours *hours, int64_t age)
 	return is_pair(pair) ? pair : NULL;
 }
 
-/* The band of an hour, from those around it on the days before. */
+/* Computes an hour's band from the adjacent hours of the previous days. */
 static void
 band_find(const struct hours *hours, int64_t hour, char ret[BAND_LEN])
 {
@@ -112,9 +114,10 @@ band_find(const struct hours *hours, int64_t hour, char ret[BAND_LEN])
 	for (int64_t day = 1; day <= USUAL_DAYS; day++) {
 		bool known = false;
 
-		for (int64_t beside = -BESIDE; beside <= BESIDE; beside++) {
+		for (int64_t offset = -NEIGHBOR_HOURS; offset <= NEIGHBOR_HOURS;
+		     offset++) {
 			const char *pair = hour_at(hours,
-			    hours->newest - hour + day * DAY + beside);
+			    hours->newest - hour + day * DAY + offset);
 
 			if (pair == NULL)
 				continue;
@@ -130,44 +133,45 @@ band_find(const struct hours *hours, int64_t hour, char ret[BAND_LEN])
 }
 
 struct str
-usual_add(struct arena *arena, struct str usual, int64_t hour,
+usual_add(struct arena *arena, struct str baseline, int64_t hour,
     uint32_t replicas)
 {
-	struct hours was = hours_read(usual);
-	char low = letter_of(replicas, false), high = letter_of(replicas, true);
-	int64_t passed = hour - was.newest;
-	const char *pair = passed == 0 ? hour_at(&was, 0) : NULL;
-	int64_t known = (int64_t)was.pairs.len / 2;
+	struct hours old = hours_read(baseline);
+	char low = encode_count(replicas, false),
+	     high = encode_count(replicas, true);
+	int64_t elapsed = hour - old.newest;
+	const char *pair = elapsed == 0 ? hour_at(&old, 0) : NULL;
+	int64_t known = (int64_t)old.pairs.len / 2;
 	struct buf text = { 0 };
 	char band[BAND_LEN];
-	struct str made;
+	struct str result;
 
-	/* Where the clock was set back, hours that were come again. */
-	if ((passed < 0 && passed > -HOURS) ||
+	/* After the clock was set back, do not overwrite recorded hours. */
+	if ((elapsed < 0 && elapsed > -HOURS) ||
 	    (pair != NULL && pair[0] <= low && pair[1] >= high))
-		return usual;
+		return baseline;
 	if (pair != NULL) {
 		low = MIN(low, pair[0]);
 		high = MAX(high, pair[1]);
 	}
-	band_find(&was, hour, band);
+	band_find(&old, hour, band);
 	buf_printf(&text, "%lld %.*s%c%c", (long long)hour, BAND_LEN, band, low,
 	    high);
-	for (int64_t age = 1; passed >= 0 && passed < HOURS &&
-	     age < MIN(passed + known, (int64_t)HOURS);
+	for (int64_t age = 1; elapsed >= 0 && elapsed < HOURS &&
+	     age < MIN(elapsed + known, (int64_t)HOURS);
 	     age++) {
-		pair = hour_at(&was, age - passed);
+		pair = hour_at(&old, age - elapsed);
 		buf_add(&text, pair == NULL ? "  " : pair, 2);
 	}
-	made = str_from(arena_strndup(arena, text.data, text.len), text.len);
+	result = str_from(arena_strndup(arena, text.data, text.len), text.len);
 	buf_fini(&text);
-	return made;
+	return result;
 }
 
 struct usual_band
-usual_at(struct str usual, int64_t hour)
+usual_at(struct str baseline, int64_t hour)
 {
-	struct hours hours = hours_read(usual);
+	struct hours hours = hours_read(baseline);
 	char found[BAND_LEN];
 	const char *band = hours.band;
 
@@ -179,21 +183,22 @@ usual_at(struct str usual, int64_t hour)
 	    !is_pair(band + 1))
 		return (struct usual_band){ .days = 0 };
 	return (struct usual_band){ .days = (unsigned)(band[0] - '0'),
-		.low = number_of(band[1]),
-		.high = number_of(band[2]) };
+		.low = decode_count(band[1]),
+		.high = decode_count(band[2]) };
 }
 
-/* -- the judgement ---------------------------------------------------------- */
+/* Detection */
 
 bool
 usual_is_far(const struct usual_band *band, uint32_t replicas, int64_t percent,
-    bool was)
+    bool was_anomalous)
 {
-	/* Once far, it is so until half of the way back: it does not come and go. */
-	uint64_t more = 100 + (uint64_t)(was ? percent / 2 : percent);
+	/* Hysteresis: an anomaly lasts until half of the margin is regained. */
+	uint64_t threshold = 100 +
+	    (uint64_t)(was_anomalous ? percent / 2 : percent);
 	uint64_t n = replicas, low = band->low, high = band->high;
 
 	return percent != 0 &&
-	    ((n >= high + USUAL_APART && n * 100 > high * more) ||
-		(n + USUAL_APART <= low && n * more < low * 100));
+	    ((n >= high + USUAL_APART && n * 100 > high * threshold) ||
+		(n + USUAL_APART <= low && n * threshold < low * 100));
 }

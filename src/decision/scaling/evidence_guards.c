@@ -1,59 +1,60 @@
-/* The guards that ask what a proposal rests on, in the order of guard.def; what
- * limits a number whatever it rests on is in limit.c. "Desired" is the number
- * that stands, "observed" what there is; a proposal below the desired number is
- * a scale-in, one above it a scale-out. */
+/* The scaling guards that check the evidence for a proposal, in the order of
+ * guard.def. limit_guards.c has those that apply regardless of evidence.
+ *
+ * "Desired" is the current decision and "observed" the actual size. A proposal
+ * below the desired count is a scale-in, and one above it a scale-out. */
 #include <math.h>
 
 #include "decision/internal.h"
 
 void
-guard_keep(struct guarded *g, const char *why)
+guard_keep(struct guarded *g, const char *reason)
 {
 	g->n = g->input->desired;
-	g->why = why;
+	g->why = reason;
 }
 
-/* What the policy sees as replicas. */
+/* Returns the replica count that the policy sees. */
 static uint32_t
-current_of(const struct scale_input *in)
+current_replicas(const struct scale_input *in)
 {
 	return in->observed_known ? in->observed : in->desired;
 }
 
-/* More than what stands, and no more than there are? Who asks for that wants
- * fewer, or those that there are: nobody wants more. */
+/* Returns true if `n` exceeds the desired count but not the observed one. Such
+ * a proposal does not ask for more capacity. */
 static bool
-is_there_already(const struct scale_input *in, uint32_t n)
+is_already_running(const struct scale_input *in, uint32_t n)
 {
 	return in->observed_known && !in->observe && n > in->desired &&
 	    n <= in->observed;
 }
 
-/* -- evidence ------------------------------------------------------------- */
+/* Freshness and significance */
 
-/* What is missing, or NULL. Where agents report and calls are few, nobody is
- * blind: the target is idle. */
+/* Describes the missing evidence, or returns NULL. Few calls from reporting
+ * agents mean an idle target, so they do not set *ret_no_data. */
 static const char *
-evidence_lack(const struct guarded *g, bool *ret_blind)
+find_missing_evidence(const struct guarded *g, bool *ret_no_data)
 {
 	const struct decide_evidence *e = &g->input->evidence;
 	const struct scale_settings *s = g->input->settings;
 
-	*ret_blind = true;
+	*ret_no_data = true;
 	if (!e->warm)
-		return "the windows are not full yet";
+		return "the metric windows are not full yet";
 	if (e->unanswered != 0)
-		return arena_printf(g->arena, "monitoring has no answer to %u "
-		    "of its queries", e->unanswered);
+		return arena_printf(g->arena, "%u Prometheus queries returned "
+		    "no result", e->unanswered);
 	if (e->agents_now == 0)
-		return "no agent reports";
+		return "no agent reports metrics";
 	if (e->coverage * 100 < (double)s->min_coverage)
 		return arena_printf(g->arena,
-		    "%.0f %% of the agents report, %lld %% should",
+		    "%.0f%% of the agents report, %lld%% required",
 		    e->coverage * 100, (long long)s->min_coverage);
-	*ret_blind = false;
+	*ret_no_data = false;
 	if (e->samples < (uint64_t)s->min_samples)
-		return arena_printf(g->arena, "%llu samples, %lld are enough",
+		return arena_printf(g->arena, "%llu samples, %lld required",
 		    (unsigned long long)e->samples, (long long)s->min_samples);
 	return NULL;
 }
@@ -62,72 +63,71 @@ void
 guard_freshness(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
-	bool blind;
-	const char *lack = evidence_lack(g, &blind);
+	bool no_data;
+	const char *missing = find_missing_evidence(g, &no_data);
 
-	if (!blind && in->proposal.answer != DECIDE_FAILED)
+	if (!no_data && in->proposal.answer != DECIDE_FAILED)
 		g->memory->blind_ns = 0;
 	else if (g->memory->blind_ns == 0)
 		g->memory->blind_ns = in->tick_ns;
-	if (lack != NULL && g->n < in->desired)
-		guard_keep(g, lack);
+	if (missing != NULL && g->n < in->desired)
+		guard_keep(g, missing);
 }
 
-/* A percentile of few calls is the worst of them, and one of a handful is a
- * large share. With CHANCE_SHARE times as many calls, a few bad ones are no
- * percentile any more. */
+/* Returns true if there are so few calls that a handful of bad ones determines
+ * percentiles and error rates. */
 static bool
-is_of_few(const struct scale_input *in)
+has_few_calls(const struct scale_input *in)
 {
-	enum { CHANCE_SHARE = 100 };
+	enum { SIGNIFICANCE_FACTOR = 100 };
 
 	return in->evidence.samples <
-	    (uint64_t)in->settings->chance_calls * CHANCE_SHARE;
+	    (uint64_t)in->settings->chance_calls * SIGNIFICANCE_FACTOR;
 }
 
-/* Would more be asked for if a few bad calls had gone well? */
+/* Blocks a scale-out that the policy would not propose without its few worst calls. */
 void
 guard_chance(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
-	uint64_t few = (uint64_t)in->settings->chance_calls;
-	struct scale_proposal then;
+	uint64_t n_ignored = (uint64_t)in->settings->chance_calls;
+	struct scale_proposal retry;
 	uint32_t before = g->n;
 
 	if (in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
-	    g->n <= in->desired || !is_of_few(in))
+	    g->n <= in->desired || !has_few_calls(in))
 		return;
-	then = in->propose(in->ctx, &(struct scale_question){
-	    .observed = current_of(in), .load = 1, .forgiven = few });
-	if (then.answer == DECIDE_FAILED)
+	retry = in->propose(in->ctx, &(struct scale_question){
+	    .observed = current_replicas(in), .load = 1, .forgiven = n_ignored });
+	if (retry.answer == DECIDE_FAILED)
 		return;
-	g->n = then.answer == DECIDE_UNDEFINED ? in->desired :
-	    MAX(MIN(g->n, then.replicas), in->desired);
+	g->n = retry.answer == DECIDE_UNDEFINED ? in->desired :
+	    MAX(MIN(g->n, retry.replicas), in->desired);
 	if (g->n != before)
-		g->why = arena_printf(g->arena, "without its %llu worst calls "
-		    "the policy does not ask for %u",
-		    (unsigned long long)few, before);
+		g->why = arena_printf(g->arena, "without the %llu worst calls "
+		    "the policy does not propose %u",
+		    (unsigned long long)n_ignored, before);
 }
 
-/* -- steps that are being made -------------------------------------------- */
+/* Scaling in progress */
 
-/* Does the policy ask for a step from what there is, and not for a number? Then
- * it would say something else if there were as many as were decided, or, where
- * there are, another one. */
+/* Returns true if the proposal is relative to the current size rather than
+ * absolute. It evaluates the policy with a different size and checks whether
+ * the result changes. */
 static bool
-is_step(const struct scale_input *in, bool narrow, uint32_t asked)
+is_relative_step(const struct scale_input *in, bool short_window, uint32_t proposed)
 {
-	struct scale_question question = { .observed = in->desired, .load = 1,
-		.narrow = narrow };
-	struct scale_proposal then;
+	struct scale_question variant = { .observed = in->desired, .load = 1,
+		.narrow = short_window };
+	struct scale_proposal retry;
 
 	if (in->propose == NULL)
 		return true;
-	if (in->desired == current_of(in))
-		question.observed = in->desired > 1 ? in->desired - 1 :
+	if (in->desired == current_replicas(in))
+		variant.observed = in->desired > 1 ? in->desired - 1 :
 		    in->desired + 1;
-	then = in->propose(in->ctx, &question);
-	return then.answer != DECIDE_NUMBER || then.replicas != asked;
+	retry = in->propose(in->ctx, &variant);
+	return retry.answer != DECIDE_NUMBER || retry.replicas != proposed;
 }
 
 static bool
@@ -138,10 +138,10 @@ is_stuck(const struct guarded *g)
 	    S_TO_NS(g->input->settings->progress_s);
 }
 
-/* What was measured before the last ones came is no reason to add to them: most
- * of the short window must be younger. */
+/* Returns true if most of the short window predates the last size change. Those
+ * samples do not justify another step. */
 static bool
-is_young(const struct scale_input *in)
+is_unmeasured(const struct scale_input *in)
 {
 	return in->observed_known && !in->observe &&
 	    in->observed_since_ns != 0 && in->tick_ns - in->observed_since_ns <
@@ -160,10 +160,10 @@ guard_converging(struct guarded *g)
 		m->progress_ns = 0;
 		m->progress = 0;
 		if (in->proposal.answer == DECIDE_NUMBER &&
-		    g->n > in->desired && is_young(in) &&
-		    is_step(in, false, in->proposal.replicas))
-			guard_keep(g, arena_printf(g->arena, "%u are there, "
-			    "and what that changed is not measured yet",
+		    g->n > in->desired && is_unmeasured(in) &&
+		    is_relative_step(in, false, in->proposal.replicas))
+			guard_keep(g, arena_printf(g->arena, "%u are running; "
+			    "their effect is not measured yet",
 			    in->observed));
 		return;
 	}
@@ -173,75 +173,76 @@ guard_converging(struct guarded *g)
 	}
 	if (in->proposal.answer != DECIDE_NUMBER || g->n == in->desired)
 		return;
-	if (!is_there_already(in, g->n) &&
-	    !is_step(in, false, in->proposal.replicas))
+	if (!is_already_running(in, g->n) &&
+	    !is_relative_step(in, false, in->proposal.replicas))
 		return;
 	if (!is_stuck(g) || g->n == in->observed ||
-	    is_there_already(in, g->n))
-		guard_keep(g, arena_printf(g->arena, "%u are there, %u are asked for",
+	    is_already_running(in, g->n))
+		guard_keep(g, arena_printf(g->arena, "%u are running, %u are "
+		    "desired",
 		    in->observed, in->desired));
 	else if (g->n > in->observed && g->n < in->desired)
-		guard_keep(g, "stuck on the way up, and more is asked for");
+		guard_keep(g, "the previous scale-out is stuck");
 }
 
-/* -- two windows ---------------------------------------------------------- */
+/* Long and short window */
 
-/* How far the ratio may be from 1 on its side, in percent; negative where it is
- * farther. */
+/* Returns the tolerance in percent on the ratio's side of 1, or -1 if the ratio
+ * is outside it. */
 static int64_t
-within(const struct scale_settings *s, double ratio)
+ratio_tolerance(const struct scale_settings *s, double ratio)
 {
 	int64_t percent = ratio > 1 ? s->up_tolerance : s->down_tolerance;
 
-	/* 1.1 is within 10 %, although 1.1 - 1 is more in binary. */
+	/* 1.1 is within 10%, although 1.1 - 1 is slightly more in binary. */
 	return fabs(ratio - 1) * 100 > (double)percent + 1e-9 ? -1 : percent;
 }
 
-/* The same of a proposal; negative too where the number was asked for outright:
- * that one is exact. */
+/* Returns the tolerance that covers a proposal's ratio, or -1. An absolute
+ * count is exact and has no tolerance. */
 static int64_t
-tolerance_of(const struct scale_input *in, const struct scale_proposal *p)
+proposal_tolerance(const struct scale_input *in, const struct scale_proposal *p)
 {
 	if (p->answer != DECIDE_NUMBER || !p->has_ratio || p->replicas !=
-	    (uint32_t)ceil(MAX(current_of(in), 1) * p->ratio - 1e-9))
+	    (uint32_t)ceil(MAX(current_replicas(in), 1) * p->ratio - 1e-9))
 		return -1;
-	return within(in->settings, p->ratio);
+	return ratio_tolerance(in->settings, p->ratio);
 }
 
-/* What the short window's metrics ask for. Without an answer (nobody called)
- * nothing speaks against taking away, and nothing for adding; nor does a step
- * while another one is being made. */
+/* Returns the proposal for the short window's metrics. An undefined result (no
+ * calls) permits scale-in but not scale-out. A relative step is ignored while
+ * another is in progress. */
 static uint32_t
-narrow_number(const struct guarded *g, bool *ret_silent)
+short_window_count(const struct guarded *g, bool *ret_undefined)
 {
 	const struct scale_input *in = g->input;
-	struct scale_proposal narrow = in->propose(in->ctx,
-	    &(struct scale_question){ .observed = current_of(in), .load = 1,
+	struct scale_proposal short_window = in->propose(in->ctx,
+	    &(struct scale_question){ .observed = current_replicas(in), .load = 1,
 	    .narrow = true });
 
-	*ret_silent = narrow.answer == DECIDE_UNDEFINED;
-	if (*ret_silent)
+	*ret_undefined = short_window.answer == DECIDE_UNDEFINED;
+	if (*ret_undefined)
 		return MIN(g->n, in->desired);
-	if (narrow.answer == DECIDE_FAILED)
+	if (short_window.answer == DECIDE_FAILED)
 		return MAX(g->n, in->desired);
-	if (tolerance_of(in, &narrow) >= 0 ||
-	    is_there_already(in, narrow.replicas))
+	if (proposal_tolerance(in, &short_window) >= 0 ||
+	    is_already_running(in, short_window.replicas))
 		return in->desired;
-	if (narrow.replicas > in->desired && !in->observe &&
-	    (current_of(in) != in->desired || is_young(in)) &&
-	    is_step(in, true, narrow.replicas))
-		return MAX(MIN(g->n, narrow.replicas), in->desired);
-	return narrow.replicas;
+	if (short_window.replicas > in->desired && !in->observe &&
+	    (current_replicas(in) != in->desired || is_unmeasured(in)) &&
+	    is_relative_step(in, true, short_window.replicas))
+		return MAX(MIN(g->n, short_window.replicas), in->desired);
+	return short_window.replicas;
 }
 
-/* While a target grows its long window holds what was measured before that, and
- * only the short one can tell, if it has calls enough. */
+/* Returns true while the long window still has samples from before a scale-out,
+ * and there are enough calls to rely on the short window. */
 static bool
 is_growing(const struct guarded *g)
 {
 	const struct scale_memory *m = g->memory;
 
-	return !is_of_few(g->input) && m->direction > 0 &&
+	return !has_few_calls(g->input) && m->direction > 0 &&
 	    g->input->tick_ns - m->scaled_ns <
 	    S_TO_NS(g->input->settings->window_s);
 }
@@ -251,8 +252,8 @@ guard_windows(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t mode = in->settings->windows;
-	uint32_t before = g->n, narrow;
-	bool silent;
+	uint32_t before = g->n, short_window;
+	bool undefined;
 
 	if (in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
 	    mode == SCALE_WINDOWS_OFF ||
@@ -260,26 +261,27 @@ guard_windows(struct guarded *g)
 	    (mode == SCALE_WINDOWS_BOTH && g->n == in->desired &&
 	    !is_growing(g)))
 		return;
-	narrow = narrow_number(g, &silent);
-	if (mode == SCALE_WINDOWS_PANIC && !silent)
-		g->n = MAX(g->n, narrow);
-	else if (mode == SCALE_WINDOWS_BOTH && narrow > in->desired &&
+	short_window = short_window_count(g, &undefined);
+	if (mode == SCALE_WINDOWS_PANIC && !undefined)
+		g->n = MAX(g->n, short_window);
+	else if (mode == SCALE_WINDOWS_BOTH && short_window > in->desired &&
 	    (g->n > in->desired || is_growing(g)))
-		g->n = narrow;
+		g->n = short_window;
 	else if (g->n < in->desired)
-		g->n = MIN(MAX(g->n, narrow), in->desired);
+		g->n = MIN(MAX(g->n, short_window), in->desired);
 	else
 		g->n = in->desired;
 	if (g->n != before)
-		g->why = arena_printf(g->arena, "the short window asks for %u",
-		    narrow);
+		g->why = arena_printf(g->arena, "the short window proposes %u",
+		    short_window);
 }
 
-/* -- what monitoring measured ---------------------------------------------- */
+/* Stale query results */
 
-/* Since when the last step up shows in what is measured; 0 = there was none. */
+/* Returns when the last scale-out began to affect the metrics, or 0 if there
+ * was none. */
 static int64_t
-step_shows_ns(const struct guarded *g)
+last_step_effective_ns(const struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	const struct scale_memory *m = g->memory;
@@ -288,74 +290,77 @@ step_shows_ns(const struct guarded *g)
 	    MAX(m->scaled_ns, in->observed_since_ns) : m->scaled_ns;
 }
 
-/* What agents measured asks for, in either window. */
+/* Returns the higher proposal of the two windows, using only agent metrics. */
 static uint32_t
-ask_agents(const struct scale_input *in)
+propose_from_agents(const struct scale_input *in)
 {
-	uint32_t most = 0;
+	uint32_t highest = 0;
 
-	for (int narrow = 0; narrow < 2; narrow++) {
+	for (int short_window = 0; short_window < 2; short_window++) {
 		struct scale_proposal p = in->propose(in->ctx,
-		    &(struct scale_question){ .observed = current_of(in),
-		    .load = 1, .narrow = narrow != 0, .unqueried = true });
+		    &(struct scale_question){ .observed = current_replicas(in),
+		    .load = 1, .narrow = short_window != 0, .unqueried = true });
 
 		if (p.answer == DECIDE_NUMBER)
-			most = MAX(most, p.replicas);
+			highest = MAX(highest, p.replicas);
 	}
-	return most;
+	return highest;
 }
 
-/* Monitoring has no short window: its answers are of the same time in both, and
- * what a step cured stays in them. Who asks for a step waits until it is gone, but
- * for what agents measured. */
+/* Prometheus results have no short window, so they still show an overload that
+ * the last step resolved. Another relative step waits for a full window, unless
+ * agent metrics justify it. */
 void
 guard_queried(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
-	int64_t shows_ns = step_shows_ns(g), age_ns = in->tick_ns - shows_ns;
+	int64_t effective_ns = last_step_effective_ns(g),
+		age_ns = in->tick_ns - effective_ns;
 	uint32_t before = g->n;
 
-	if (!in->evidence.queried || shows_ns == 0 ||
+	if (!in->evidence.queried || effective_ns == 0 ||
 	    age_ns >= S_TO_NS(in->settings->window_s) ||
 	    in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
-	    g->n <= in->desired || !is_step(in, false, in->proposal.replicas))
+	    g->n <= in->desired ||
+	    !is_relative_step(in, false, in->proposal.replicas))
 		return;
-	g->n = MAX(MIN(g->n, ask_agents(in)), in->desired);
+	g->n = MAX(MIN(g->n, propose_from_agents(in)), in->desired);
 	if (g->n != before)
-		g->why = arena_printf(g->arena, "monitoring's answers may be of "
-		    "before the last step, %lld s ago",
+		g->why = arena_printf(g->arena, "query results may predate the "
+		    "last step %lld s ago",
 		    (long long)(age_ns / NS_PER_S));
 }
 
-/* -- two thresholds --------------------------------------------------------- */
+/* Tolerance and thresholds */
 
-/* Close to what there is, or to what stands: the same load on more instances, as
- * in a rolling update, is a smaller ratio and no less work. */
+/* Keeps the count if the ratio is within tolerance of the observed or the
+ * desired size. During a rolling update the same load on more instances gives a
+ * lower ratio, but is no less work. */
 static bool
 is_close_to_one(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	struct scale_proposal p = in->proposal;
-	int64_t percent = g->n != p.replicas ? -1 : tolerance_of(in, &p);
-	const char *of = "1";
+	int64_t percent = g->n != p.replicas ? -1 : proposal_tolerance(in, &p);
+	const char *reference = "1";
 
 	if (percent < 0 && g->n == p.replicas && p.has_ratio &&
 	    in->observed_known && !in->observe && in->desired != 0) {
 		p.ratio *= (double)MAX(in->observed, 1) / in->desired;
-		percent = within(in->settings, p.ratio);
-		of = "1 for what was asked for";
+		percent = ratio_tolerance(in->settings, p.ratio);
+		reference = "1 for the desired count";
 	}
 	if (percent < 0)
 		return false;
 	guard_keep(g, arena_printf(g->arena,
-	    "the ratio %.4g is within %lld %% of %s", p.ratio,
-	    (long long)percent, of));
+	    "the ratio %.4g is within %lld%% of %s", p.ratio,
+	    (long long)percent, reference));
 	return true;
 }
 
-/* Every metric must be there and below its threshold. */
+/* Permits scale-in only if every required metric is present and below its threshold. */
 static void
-keep_in(struct guarded *g)
+check_scale_in(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	const struct setting_metrics *metrics = &in->settings->metrics;
@@ -380,14 +385,14 @@ keep_in(struct guarded *g)
 	}
 }
 
-/* One of those that are there must be above its threshold. What is missing
- * stands in nobody's way. */
+/* Permits scale-out only if some present metric is above its threshold. Missing
+ * metrics do not block it. */
 static void
-keep_out(struct guarded *g)
+check_scale_out(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	const struct setting_metrics *metrics = &in->settings->metrics;
-	const struct scale_metric *held = NULL;
+	const struct scale_metric *blocking = NULL;
 	double value = 0, d;
 
 	for (size_t i = 0; i < metrics->n; i++) {
@@ -397,13 +402,13 @@ keep_out(struct guarded *g)
 			continue;
 		if (d > m->above)
 			return;
-		held = m;
+		blocking = m;
 		value = d;
 	}
-	if (held != NULL)
+	if (blocking != NULL)
 		guard_keep(g, arena_printf(g->arena,
-		    STR_FMT " is %.6g, not above %.6g", STR_ARG(held->name),
-		    value, held->above));
+		    STR_FMT " is %.6g, not above %.6g", STR_ARG(blocking->name),
+		    value, blocking->above));
 }
 
 void
@@ -415,12 +420,12 @@ guard_thresholds(struct guarded *g)
 	    is_close_to_one(g) || in->metric == NULL)
 		return;
 	if (g->n < in->desired)
-		keep_in(g);
+		check_scale_in(g);
 	else
-		keep_out(g);
+		check_scale_out(g);
 }
 
-/* -- N of M --------------------------------------------------------------- */
+/* N of M ticks */
 
 static unsigned
 count_bits(uint32_t bits)
@@ -432,11 +437,11 @@ count_bits(uint32_t bits)
 	return n;
 }
 
-/* Remembers one tick among the last `of`. */
+/* Records one tick's vote in a history of `n_ticks` bits. */
 static uint32_t
-vote(uint32_t bits, bool asked, int64_t of)
+vote(uint32_t bits, bool proposed, int64_t n_ticks)
 {
-	return ((bits << 1) | asked) & (uint32_t)(UINT64_MAX >> (64 - of));
+	return ((bits << 1) | proposed) & (uint32_t)(UINT64_MAX >> (64 - n_ticks));
 }
 
 void
@@ -458,12 +463,12 @@ guard_votes(struct guarded *g)
 	g->outvoted = true;
 	g->wanted = g->n;
 	guard_keep(g, arena_printf(g->arena,
-	    "%u of %lld ticks asked for it, %lld must", n,
+	    "%u of %lld ticks proposed it, %lld required", n,
 	    (long long)(up ? s->up_ticks : s->down_ticks),
 	    (long long)needed));
 }
 
-/* -- several proposals ---------------------------------------------------- */
+/* Multiple proposals */
 
 void
 guard_conflict(struct guarded *g)
@@ -477,7 +482,7 @@ guard_conflict(struct guarded *g)
 		    "the proposal %s is missing", missing));
 }
 
-/* -- what if -------------------------------------------------------------- */
+/* Scale-in check */
 
 static bool
 has_inverse(const struct scale_settings *s)
@@ -488,43 +493,44 @@ has_inverse(const struct scale_settings *s)
 	return false;
 }
 
-/* With `n` replicas and the same load, would the policy ask for more? */
+/* Returns true if, with `n` replicas and the same load, the policy would scale
+ * out again. */
 static bool
-would_bounce(const struct guarded *g, uint32_t n, uint32_t *ret_asked)
+would_bounce(const struct guarded *g, uint32_t n, uint32_t *ret_proposed)
 {
 	const struct scale_input *in = g->input;
-	struct scale_proposal then = in->propose(in->ctx,
+	struct scale_proposal retry = in->propose(in->ctx,
 	    &(struct scale_question){ .observed = n,
-	    .load = (double)current_of(in) / n });
+	    .load = (double)current_replicas(in) / n });
 
-	*ret_asked = then.answer == DECIDE_NUMBER ? then.replicas : n + 1;
-	if (then.answer == DECIDE_UNDEFINED)
+	*ret_proposed = retry.answer == DECIDE_NUMBER ? retry.replicas : n + 1;
+	if (retry.answer == DECIDE_UNDEFINED)
 		return false;
-	if (then.has_ratio &&
-	    (then.ratio - 1) * 100 <= (double)in->settings->up_tolerance + 1e-9)
+	if (retry.has_ratio &&
+	    (retry.ratio - 1) * 100 <= (double)in->settings->up_tolerance + 1e-9)
 		return false;
-	return *ret_asked > n;
+	return *ret_proposed > n;
 }
 
-/* Looks for the fewest that do not come back, by halves: what is taken in the
- * end was asked about, or is what stands. */
+/* Finds the lowest count that would not scale out again, by binary search. The
+ * result was either evaluated or is the current count. */
 void
 guard_what_if(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
-	uint32_t low = g->n, high = in->desired, asked, first;
+	uint32_t low = g->n, high = in->desired, proposed, first;
 
 	if (in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
 	    in->settings->what_if == 0 || low >= high || low == 0 ||
-	    low >= current_of(in) || !has_inverse(in->settings) ||
+	    low >= current_replicas(in) || !has_inverse(in->settings) ||
 	    !would_bounce(g, low, &first))
 		return;
-	g->why = arena_printf(g->arena, "with %u the policy would ask for %u",
+	g->why = arena_printf(g->arena, "with %u the policy would propose %u",
 	    low, first);
 	for (unsigned i = 1; i < SCALE_WHAT_IF_MAX && high - low > 1; i++) {
 		uint32_t middle = low + (high - low) / 2;
 
-		if (would_bounce(g, middle, &asked))
+		if (would_bounce(g, middle, &proposed))
 			low = middle;
 		else
 			high = middle;

@@ -1,14 +1,15 @@
-/* The guards that limit a number whatever it rests on, in the order of
- * guard.def. */
+/* The scaling guards that apply regardless of evidence, in the order of
+ * guard.def: stabilization window, rate limits, flap damping, cooldown, scale
+ * to zero, schedules, bounds and overrides. */
 #include "decision/internal.h"
 
-/* -- stabilisation -------------------------------------------------------- */
+/* Stabilization window */
 
-/* The run of equal recommendations that lasted until the tick before ends.
- * Slots are a thirtieth of the longer window wide: exact where a slot holds one
- * tick, and never too short by more than that. */
+/* Stores the run of equal recommendations that ended at the previous tick. A
+ * slot spans 1/30 of the longer window, which bounds the rounding error. It is
+ * exact if a slot holds one tick. */
 static void
-run_end(struct scale_memory *m, int64_t end_ns, int64_t window_ns)
+end_run(struct scale_memory *m, int64_t end_ns, int64_t window_ns)
 {
 	int64_t width = MAX(window_ns / SCALE_SLOTS_PER_WINDOW, 1);
 	struct scale_slot *slot = m->n_slots == 0 ? NULL :
@@ -44,15 +45,15 @@ guard_stabilisation(struct guarded *g)
 	int64_t down_ns = S_TO_NS(in->settings->down_window_s);
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
 	uint32_t low = g->n, high = g->n, before = g->n;
-	uint32_t asked = g->outvoted ? g->wanted : g->n;
+	uint32_t recommended = g->outvoted ? g->wanted : g->n;
 	struct scale_memory *m = g->memory;
 
 	if (in->proposal.answer != DECIDE_NUMBER)
 		return;
-	if (m->asked && m->last != asked)
-		run_end(m, now - in->period_ns, window_ns);
+	if (m->asked && m->last != recommended)
+		end_run(m, now - in->period_ns, window_ns);
 	m->asked = true;
-	m->last = asked;
+	m->last = recommended;
 	slots_drop(m, now - window_ns);
 	for (unsigned i = 0; i < m->n_slots; i++) {
 		if (m->slots[i].end_ns > now - up_ns)
@@ -62,14 +63,14 @@ guard_stabilisation(struct guarded *g)
 	}
 	g->n = MIN(MAX(in->desired, low), high);
 	if (g->n > before)
-		g->why = arena_printf(g->arena, "down to the highest of the "
+		g->why = arena_printf(g->arena, "the highest proposal of the "
 		    "last %lld s", (long long)in->settings->down_window_s);
 	else if (g->n < before)
-		g->why = arena_printf(g->arena, "up to the lowest of the "
+		g->why = arena_printf(g->arena, "the lowest proposal of the "
 		    "last %lld s", (long long)in->settings->up_window_s);
 }
 
-/* -- rates ---------------------------------------------------------------- */
+/* Rate limits */
 
 void
 events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
@@ -104,7 +105,7 @@ events_sum(const struct scale_event *events, unsigned n_events, int64_t now_ns,
 	return sum;
 }
 
-/* How many there were before what happened in the period. */
+/* Returns the count at the start of the period. */
 static int64_t
 period_start(const struct guarded *g, int64_t period_s)
 {
@@ -117,7 +118,8 @@ period_start(const struct guarded *g, int64_t period_s)
 	return MAX(start, 0);
 }
 
-/* Of two rates the one that lets more through, or less; 0 is no rate at all. */
+/* Selects the more or the less permissive of two rate limits. Returns 0 if
+ * neither applies. */
 static int64_t
 rate_select(int64_t select, bool has_a, int64_t a, bool has_b, int64_t b)
 {
@@ -134,7 +136,7 @@ limit_up(struct guarded *g)
 	const struct scale_settings *s = g->input->settings;
 	int64_t desired = g->input->desired;
 	int64_t start = period_start(g, s->up_period_s);
-	/* A share of nothing is nothing, for ever: at least one. */
+	/* A percentage of zero would never grow, so allow at least one. */
 	int64_t share = MAX((start * s->up_percent + 99) / 100, 1);
 	int64_t limit = start + rate_select(s->up_select,
 	    s->up_replicas > 0, s->up_replicas, s->up_percent > 0, share);
@@ -144,8 +146,8 @@ limit_up(struct guarded *g)
 		return;
 	g->n = (uint32_t)limit;
 	g->why = s->up_select == SCALE_SELECT_DISABLED ?
-	    "nothing is to be added" : arena_printf(g->arena,
-	    "at most %lld or %lld %% more in %lld s",
+	    "scale-out is disabled" : arena_printf(g->arena,
+	    "at most %lld or %lld%% more in %lld s",
 	    (long long)s->up_replicas, (long long)s->up_percent,
 	    (long long)s->up_period_s);
 }
@@ -166,8 +168,8 @@ limit_down(struct guarded *g)
 		return;
 	g->n = (uint32_t)limit;
 	g->why = s->down_select == SCALE_SELECT_DISABLED ?
-	    "nothing is to be taken away" : arena_printf(g->arena,
-	    "at most %lld or %lld %% fewer in %lld s",
+	    "scale-in is disabled" : arena_printf(g->arena,
+	    "at most %lld or %lld%% fewer in %lld s",
 	    (long long)s->down_replicas, (long long)s->down_percent,
 	    (long long)s->down_period_s);
 }
@@ -181,10 +183,11 @@ guard_rates(struct guarded *g)
 		limit_down(g);
 }
 
-/* -- flaps ---------------------------------------------------------------- */
+/* Flap damping */
 
-/* A scale-in against the last direction needs room for itself and for the way
- * back, which nothing stops: so the budget holds whatever comes. */
+/* A scale-in that reverses direction needs budget for itself and for a
+ * following scale-out, which is never blocked. The budget therefore always
+ * holds. */
 void
 guard_flaps(struct guarded *g)
 {
@@ -200,7 +203,7 @@ guard_flaps(struct guarded *g)
 	if (n + 2 > in->settings->flap_reversals &&
 	    in->settings->flap_period_s != 0)
 		guard_keep(g, arena_printf(g->arena, "%lld of %lld changes of "
-		    "direction in %lld s, and the way back is one",
+		    "direction in %lld s; one is reserved for scale-out",
 		    (long long)n, (long long)in->settings->flap_reversals,
 		    (long long)in->settings->flap_period_s));
 }
@@ -226,7 +229,7 @@ flaps_add(struct scale_memory *m, int direction, int64_t now_ns,
 	m->direction = direction;
 }
 
-/* -- cool-down ------------------------------------------------------------ */
+/* Cooldown */
 
 void
 guard_cooldown(struct guarded *g)
@@ -237,29 +240,30 @@ guard_cooldown(struct guarded *g)
 	if (g->n >= in->desired || scaled == 0 ||
 	    in->tick_ns - scaled >= S_TO_NS(in->settings->cool_down_s))
 		return;
-	guard_keep(g, arena_printf(g->arena, "changed %lld s ago, %lld s are waited",
+	guard_keep(g, arena_printf(g->arena, "last change %lld s ago, cooldown "
+	    "is %lld s",
 	    (long long)((in->tick_ns - scaled) / NS_PER_S),
 	    (long long)in->settings->cool_down_s));
 }
 
-/* -- a sudden drop -------------------------------------------------------- */
+/* Sudden traffic drop */
 
-/* Of so many calls fewer in ten seconds, by chance, nobody concludes anything. */
+/* A drop of fewer than DROP_CALLS calls in DROP_S seconds may be random. */
 enum { DROP_S = 10, DROP_CALLS = 20 };
 
 static bool
 calls_fell(const struct scale_input *in)
 {
 	const struct decide_evidence *e = &in->evidence;
-	double gone = e->rate_before - e->rate;
+	double lost_rate = e->rate_before - e->rate;
 
-	return gone * DROP_S >= DROP_CALLS &&
-	    gone * 100 >= e->rate_before * (double)in->settings->drop_percent;
+	return lost_rate * DROP_S >= DROP_CALLS &&
+	    lost_rate * 100 >= e->rate_before * (double)in->settings->drop_percent;
 }
 
-/* Callers that are down look like calm, and come back all at once. What falls
- * again and again is how this target is used: after each hold there is as long
- * a time without. */
+/* An outage of the callers looks like low demand, and the load returns all at
+ * once. Repeated drops are the target's normal pattern, so each block is
+ * followed by an equally long time without one. */
 void
 guard_drop(struct guarded *g)
 {
@@ -275,15 +279,15 @@ guard_drop(struct guarded *g)
 	}
 	if (m->dropped_ns == 0 || age_ns >= drop_ns || g->n >= in->desired)
 		return;
-	guard_keep(g, arena_printf(g->arena, "%lld %% of the calls were gone "
-	    "within a minute %lld s ago, %lld s are waited",
+	guard_keep(g, arena_printf(g->arena, "traffic fell by %lld%% within a "
+	    "minute %lld s ago; waiting %lld s",
 	    (long long)in->settings->drop_percent,
 	    (long long)(age_ns / NS_PER_S), (long long)in->settings->drop_s));
 }
 
-/* -- zero ---------------------------------------------------------------- */
+/* Scale to zero */
 
-/* What is at least due is stronger, and comes after. */
+/* The floors run later and take precedence. */
 void
 guard_zero(struct guarded *g)
 {
@@ -293,31 +297,31 @@ guard_zero(struct guarded *g)
 	    (g->n == 0) == (in->desired == 0))
 		return;
 	g->n = g->n == 0 ? 1 : 0;
-	g->why = g->n == 1 ? "this target does not go to 0" :
-	    "this target does not leave 0 by itself";
+	g->why = g->n == 1 ? "scale to zero is not allowed" :
+	    "scale from zero is not allowed";
 }
 
-/* -- floors --------------------------------------------------------------- */
+/* Floors */
 
 void
 guard_fallback(struct guarded *g)
 {
 	const struct scale_settings *s = g->input->settings;
-	int64_t blind = g->memory->blind_ns;
+	int64_t no_evidence_ns = g->memory->blind_ns;
 
-	if (blind == 0 || g->n >= s->fallback_replicas ||
-	    g->input->tick_ns - blind < S_TO_NS(s->fallback_s))
+	if (no_evidence_ns == 0 || g->n >= s->fallback_replicas ||
+	    g->input->tick_ns - no_evidence_ns < S_TO_NS(s->fallback_s))
 		return;
 	g->n = (uint32_t)s->fallback_replicas;
-	g->why = arena_printf(g->arena, "no evidence for %lld s",
-	    (long long)((g->input->tick_ns - blind) / NS_PER_S));
+	g->why = arena_printf(g->arena, "no metrics for %lld s",
+	    (long long)((g->input->tick_ns - no_evidence_ns) / NS_PER_S));
 }
 
 enum { DAY_S = 86400, WEEK = 7, THURSDAY = 4 /* 1970-01-01 */ };
 
-/* Does it hold at this second since 1970? */
+/* Returns true if the floor applies at `at_s` seconds since the epoch. */
 static bool
-floor_holds(const struct scale_floor *floor, int64_t at_s)
+floor_applies(const struct scale_floor *floor, int64_t at_s)
 {
 	int64_t local = at_s + tz_at(floor->tz, at_s).seconds;
 	int64_t days = local / DAY_S - (local % DAY_S < 0);
@@ -342,7 +346,7 @@ guard_schedule(struct guarded *g)
 		const struct scale_floor *floor = &schedule->rows[i];
 
 		if (g->n >= floor->replicas ||
-		    !floor_holds(floor, g->input->tick_ns / NS_PER_S))
+		    !floor_applies(floor, g->input->tick_ns / NS_PER_S))
 			continue;
 		g->n = floor->replicas;
 		g->why = arena_printf(g->arena,
@@ -354,9 +358,9 @@ guard_schedule(struct guarded *g)
 	}
 }
 
-/* -- the last ones -------------------------------------------------------- */
+/* Bounds, freeze and override */
 
-/* The operator's bounds hold; settings may only narrow them. */
+/* The spec's bounds always hold; settings can only narrow them. */
 void
 guard_bounds(struct guarded *g)
 {
@@ -368,14 +372,14 @@ guard_bounds(struct guarded *g)
 	high = MAX(MAX(high, in->min), low);
 	if (g->n < low) {
 		g->n = low;
-		g->why = "the least that is allowed";
+		g->why = "the minimum";
 	} else if (g->n > high) {
 		g->n = high;
-		g->why = "the most that is allowed";
+		g->why = "the maximum";
 	}
 }
 
-/* What stands stays, but never outside of the operator's bounds. */
+/* Keeps the current count, but never outside the spec's bounds. */
 void
 guard_freeze(struct guarded *g)
 {
@@ -391,8 +395,8 @@ guard_freeze(struct guarded *g)
 	}
 }
 
-/* An operator's size, whatever policy and settings say, but for the hard
- * bounds. Always in the trace, also when the others came to the same. */
+/* An override takes precedence over the policy and the settings, but not over
+ * the spec's bounds. It is traced even if it changes nothing. */
 void
 guard_pin(struct guarded *g)
 {

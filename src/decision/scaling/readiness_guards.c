@@ -1,52 +1,55 @@
-/* The guards about what there is and does not show: callers of silent agents, and
- * replicas that start. */
+/* The scaling guards for load and capacity that the metrics do not show:
+ * missing agents, and replicas that are still starting. */
 #include "decision/internal.h"
 
-/* -- silent agents ---------------------------------------------------------- */
+/* Missing agents */
 
-/* Who wants fewer is asked again as if all were heard, and the higher answer
- * counts; none is that nothing changes. It adds nothing: nobody knows whether these
- * callers are still there. */
+/* Before a scale-in, evaluates the policy again with imputed metrics for the
+ * agents that did not report, and uses the higher result. If that is undefined,
+ * the current count is kept. The guard never scales out, because those agents'
+ * callers may be gone. */
 void
 guard_silence(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
-	struct scale_proposal filled;
+	struct scale_proposal imputed;
 
 	if (in->evidence.silent == NULL || g->n >= in->desired ||
 	    in->proposal.answer != DECIDE_NUMBER || in->propose == NULL)
 		return;
-	filled = in->propose(in->ctx, &(struct scale_question){
+	imputed = in->propose(in->ctx, &(struct scale_question){
 	    .observed = in->observed_known ? in->observed : in->desired,
 	    .load = 1, .filled = true });
-	if (filled.answer != DECIDE_NUMBER)
-		filled.replicas = in->desired;
-	g->n = MIN(MAX(g->n, filled.replicas), in->desired);
+	if (imputed.answer != DECIDE_NUMBER)
+		imputed.replicas = in->desired;
+	g->n = MIN(MAX(g->n, imputed.replicas), in->desired);
 	g->why = in->evidence.silent;
 	g->always = true;
 }
 
-/* -- replicas that start --------------------------------------------------- */
+/* Starting replicas */
 
-/* How many should be ready: what is asked for and not there yet starts, too. */
+/* Returns how many replicas should be ready, including desired ones that do not
+ * exist yet. */
 static uint32_t
-due(const struct scale_input *in)
+expected_ready(const struct scale_input *in)
 {
 	return MAX(in->observed, in->desired);
 }
 
-/* Did replicas begin lately? Others that are not ready were, and are in trouble. */
+/* Returns true if replicas were added recently. Otherwise unready replicas are
+ * unhealthy rather than starting. */
 static bool
-began_lately(const struct scale_input *in, const struct scale_memory *m)
+scaled_recently(const struct scale_input *in, const struct scale_memory *m)
 {
 	return in->tick_ns - MAX(m->scaled_ns, in->observed_since_ns) <
 	    S_TO_NS(in->settings->ready_s);
 }
 
-/* Do some start? Each that gets ready, and each step, gives the others the time
- * anew. Those that do not get ready in it are given up, so that one that never
- * does neither ends scaling nor slows it down: only more of them are waited for.
- * While nobody says how many are ready, what is known of them stays. */
+/* Returns true while replicas are starting. Each newly ready replica and each
+ * scaling step restarts the timeout. Replicas that miss it are abandoned, so
+ * that one which never becomes ready cannot block or slow scaling. Without a
+ * readiness report the state is kept. */
 static bool
 is_starting(const struct scale_input *in, struct scale_memory *m)
 {
@@ -54,9 +57,9 @@ is_starting(const struct scale_input *in, struct scale_memory *m)
 
 	if (!in->ready_known || in->observe)
 		return false;
-	unready = due(in) - MIN(in->ready, due(in));
+	unready = expected_ready(in) - MIN(in->ready, expected_ready(in));
 	m->given_up = MIN(m->given_up, unready);
-	if (m->start_ns == 0 && !began_lately(in, m))
+	if (m->start_ns == 0 && !scaled_recently(in, m))
 		m->given_up = unready;
 	if (unready == m->given_up) {
 		m->start_ns = 0;
@@ -74,25 +77,26 @@ is_starting(const struct scale_input *in, struct scale_memory *m)
 	return false;
 }
 
-/* What the policy asks for without what starting costs: how much of their
- * processors and memory replicas use. The load asks for the same however many
- * there are; a step does not, and is no number: 0. */
+/* Returns the proposal without CPU and memory utilization, which startup
+ * inflates. A load-based proposal does not depend on the current size; for a
+ * relative step the function returns 0. */
 static uint32_t
-ask_load(const struct scale_input *in, bool narrow)
+propose_from_load(const struct scale_input *in, bool short_window)
 {
-	struct scale_question question = { .observed = in->observed,
-		.load = 1, .narrow = narrow, .unused = true };
-	struct scale_proposal all = in->propose(in->ctx, &question), ready;
+	struct scale_question variant = { .observed = in->observed,
+		.load = 1, .narrow = short_window, .unused = true };
+	struct scale_proposal all = in->propose(in->ctx, &variant), ready;
 
 	if (all.answer != DECIDE_NUMBER || all.replicas <= in->desired)
 		return 0;
-	question.observed = in->ready;
-	ready = in->propose(in->ctx, &question);
+	variant.observed = in->ready;
+	ready = in->propose(in->ctx, &variant);
 	return ready.answer == DECIDE_NUMBER &&
 	    ready.replicas == all.replicas ? all.replicas : 0;
 }
 
-/* Steps wait until those before them are ready, the load does not. */
+/* A relative step waits until earlier replicas are ready; a load-based proposal
+ * does not. */
 void
 guard_starting(struct guarded *g)
 {
@@ -102,12 +106,12 @@ guard_starting(struct guarded *g)
 	if (!is_starting(in, g->memory) || g->n <= in->desired ||
 	    in->proposal.answer != DECIDE_NUMBER || in->propose == NULL)
 		return;
-	n = ask_load(in, false);
+	n = propose_from_load(in, false);
 	if (n < g->n)
-		n = MAX(n, ask_load(in, true));
+		n = MAX(n, propose_from_load(in, true));
 	if (n >= g->n)
 		return;
 	g->n = MAX(n, in->desired);
 	g->why = arena_printf(g->arena, "%u of %u are ready", in->ready,
-	    due(in));
+	    expected_ready(in));
 }

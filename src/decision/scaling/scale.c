@@ -1,5 +1,5 @@
-/* From a proposal to a decision: the guards one after the other, each with its
- * line in the trace, and then what must be remembered. */
+/* The guard chain: passes a proposal through each scaling guard, builds the
+ * trace, and updates the persisted state. */
 #include <assert.h>
 
 #include "decision/internal.h"
@@ -14,9 +14,9 @@ static const struct {
 
 enum { TRACE_MAX = ARRAY_LEN(guards) + 3 };
 
-/* Recommendations are the policy's: another version starts without them. Who
- * starts, starts as if what stands had been asked for, so that its first tick
- * takes nothing away. Scale events stay in any case. */
+/* Resets the recommendations when another version is activated. The current
+ * count becomes the first recommendation, so the first tick cannot scale in.
+ * Scaling events are always kept. */
 static void
 memory_begin(struct scale_memory *m, const struct scale_input *in)
 {
@@ -30,24 +30,24 @@ memory_begin(struct scale_memory *m, const struct scale_input *in)
 }
 
 void
-scale_memory_adopt(struct scale_memory *m, const struct scale_memory *own)
+scale_memory_adopt(struct scale_memory *m, const struct scale_memory *source)
 {
-	memcpy(m->slots, own->slots, sizeof(m->slots));
-	m->n_slots = own->n_slots;
-	m->asked = own->asked;
-	m->last = own->last;
-	m->activation = own->activation;
+	memcpy(m->slots, source->slots, sizeof(m->slots));
+	m->n_slots = source->n_slots;
+	m->asked = source->asked;
+	m->last = source->last;
+	m->activation = source->activation;
 }
 
 static void
-history_add(struct scale_memory *m, const struct scale_past *past)
+history_add(struct scale_memory *m, const struct scale_past *earlier)
 {
 	if (m->n_history == SCALE_HISTORY_MAX) {
 		m->n_history--;
 		memmove(m->history, m->history + 1,
 		    m->n_history * sizeof(*m->history));
 	}
-	m->history[m->n_history++] = *past;
+	m->history[m->n_history++] = *earlier;
 }
 
 static void
@@ -75,18 +75,19 @@ memory_end(struct scale_memory *m, const struct scale_input *in,
 	history_add(m, &(struct scale_past){ in->tick_ns, d->desired, d->raw });
 }
 
-/* "raw 5", without printf: every tick of every target has two of these. */
+/* Formats "raw 5" without printf, because every tick of every target needs two
+ * such lines. */
 static const char *
-number_line(struct arena *arena, const char *word, uint32_t n)
+number_line(struct arena *arena, const char *label, uint32_t n)
 {
-	size_t len = strlen(word), digits = 1;
+	size_t len = strlen(label), digits = 1;
 	uint32_t rest;
 	char *line;
 
 	for (rest = n; rest >= 10; rest /= 10)
 		digits++;
 	line = arena_alloc(arena, len + digits + 2);
-	memcpy(line, word, len);
+	memcpy(line, label, len);
 	line[len] = ' ';
 	for (size_t i = digits; i > 0; i--, n /= 10)
 		line[len + i] = (char)('0' + n % 10);
@@ -105,7 +106,7 @@ first_line(struct arena *arena, const struct scale_input *in)
 		    in->proposal.parts);
 	case DECIDE_UNDEFINED:
 		return arena_printf(arena, "raw %u (%s: kept)", in->desired,
-		    in->proposal.why == NULL ? "the policy has no answer" :
+		    in->proposal.why == NULL ? "the policy returned no result" :
 		    in->proposal.why);
 	case DECIDE_FAILED:
 		break;
@@ -114,19 +115,19 @@ first_line(struct arena *arena, const struct scale_input *in)
 	    in->proposal.why == NULL ? "the policy failed" : in->proposal.why);
 }
 
-/* -- another scaler ------------------------------------------------------- */
+/* Comparison with another autoscaler */
 
 static int64_t
-run_of(const struct scale_memory *m, bool agrees, int64_t now_ns)
+total_time_ns(const struct scale_memory *m, bool agrees, int64_t now_ns)
 {
-	int64_t past = agrees ? m->agreed_ns : m->differed_ns;
+	int64_t earlier = agrees ? m->agreed_ns : m->differed_ns;
 
-	return past + (m->compared && m->agrees == agrees ?
+	return earlier + (m->compared && m->agrees == agrees ?
 	    MAX(now_ns - m->compared_ns, 0) : 0);
 }
 
-/* Only a change of opinion changes the memory, so that it need not be written
- * at every tick. */
+/* Updates the agreement statistics. The state changes only when agreement
+ * flips, so it is not written at every tick. */
 static void
 compare(struct scale_memory *m, const struct scale_input *in,
     struct scale_decision *d)
@@ -135,14 +136,14 @@ compare(struct scale_memory *m, const struct scale_input *in,
 	bool agrees = in->observed == d->desired;
 
 	if (!in->observe || !in->observed_known) {
-		m->agreed_ns = run_of(m, true, now);
-		m->differed_ns = run_of(m, false, now);
+		m->agreed_ns = total_time_ns(m, true, now);
+		m->differed_ns = total_time_ns(m, false, now);
 		m->compared = false;
 		m->compared_ns = 0;
 		return;
 	}
-	agreed = run_of(m, true, now);
-	differed = run_of(m, false, now);
+	agreed = total_time_ns(m, true, now);
+	differed = total_time_ns(m, false, now);
 	if (!m->compared || m->agrees != agrees) {
 		m->agreed_ns = agreed;
 		m->differed_ns = differed;
@@ -156,15 +157,15 @@ compare(struct scale_memory *m, const struct scale_input *in,
 	    (double)agreed / (double)(agreed + differed);
 }
 
-/* -- one decision --------------------------------------------------------- */
+/* Deciding */
 
-/* What held the number, in one word that does not change from tick to tick. */
+/* Returns a stable one-word name for what limited the count. */
 static const char *
-cause_of(const struct scale_input *in, const struct scale_decision *d,
+get_cause(const struct scale_input *in, const struct scale_decision *d,
     const char *guard)
 {
 	if (in->hold != NULL)
-		return guard; /* it stands last */
+		return guard; /* The override guard runs last. */
 	if (in->proposal.answer == DECIDE_FAILED)
 		return "failed";
 	if (in->proposal.answer == DECIDE_UNDEFINED)
@@ -179,7 +180,7 @@ scale_decide(struct arena *arena, const struct scale_input *in,
 	const char **trace = arena_array(arena, TRACE_MAX, sizeof(*trace));
 	struct guarded g = { .arena = arena, .input = in, .memory = memory };
 	struct scale_decision d = { .raw = in->desired, .trace = trace };
-	const char *kept = "";
+	const char *limited_by = "";
 
 	if (in->proposal.answer == DECIDE_NUMBER)
 		d.raw = in->proposal.replicas;
@@ -194,22 +195,22 @@ scale_decide(struct arena *arena, const struct scale_input *in,
 		if (g.n == before && !g.always)
 			continue;
 		if (g.n != before || in->hold != NULL)
-			kept = guards[i].name;
+			limited_by = guards[i].name;
 		trace[d.n_trace++] = arena_printf(arena, "%s %u (%s)",
 		    guards[i].name, g.n, g.why);
 	}
 	trace[d.n_trace++] = number_line(arena, "final", g.n);
 	assert(d.n_trace <= TRACE_MAX);
 	d.desired = g.n;
-	d.cause = cause_of(in, &d, kept);
+	d.cause = get_cause(in, &d, limited_by);
 	d.stuck = in->observed_known && memory->progress_ns != 0 &&
 	    in->tick_ns - memory->progress_ns >=
 	    in->settings->progress_s * NS_PER_S;
 	compare(memory, in, &d);
 	if (d.compared && !d.agrees)
 		trace[d.n_trace++] = arena_printf(arena,
-		    "observed %u (what another scaler has; it agrees %.0f %% "
-		    "of the time)", in->observed, d.agreement * 100);
+		    "observed %u (set by another autoscaler, which agrees "
+		    "%.0f%% of the time)", in->observed, d.agreement * 100);
 	memory_end(memory, in, &d);
 	*ret = d;
 }

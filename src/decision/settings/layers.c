@@ -1,8 +1,8 @@
-/* Where the settings of an object stand: in the bundle's data.regent, under
- * wider and narrower keys, and in the operator's spec above them. */
+/* Locates the layers of an object's settings: the keys in the bundle's
+ * data.regent, and the spec, which takes precedence. */
 #include "decision/internal.h"
 
-/* Settings that stand in a circuit's spec itself. */
+/* Settings that may appear directly in a circuit's spec. */
 static const char *const spec_settings[] = { "window_s", "min_volume",
 	"open_ms", "max_open_ms", "permits" };
 
