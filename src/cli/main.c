@@ -1,4 +1,5 @@
-/* regent: finds the command, reads its options, runs it. */
+/* Entry point of the `regent` CLI: holds the command table, finds the
+ * subcommand, parses its flags and dispatches to it. */
 #include "cli/client/client.h"
 #include "cli/core/command.h"
 #include "cli/admin/multi_cluster.h"
@@ -10,9 +11,10 @@ const struct command *const commands[] = {
 	NULL,
 };
 
-/* How many of the words the name is, or 0. */
+/* Returns the number of leading arguments that spell the command `name`, or 0
+ * if they do not match. */
 static size_t
-matches(const char *name, const char *const *words, size_t n)
+match_name(const char *name, const char *const *words, size_t n)
 {
 	size_t used = 0;
 
@@ -34,7 +36,7 @@ const struct command *
 command_find(const char *const *words, size_t n, size_t *ret_used)
 {
 	for (size_t i = 0; commands[i] != NULL; i++) {
-		size_t used = matches(commands[i]->name, words, n);
+		size_t used = match_name(commands[i]->name, words, n);
 
 		if (used > 0) {
 			*ret_used = used;
@@ -44,9 +46,10 @@ command_find(const char *const *words, size_t n, size_t *ret_used)
 	return NULL;
 }
 
-/* The first word of a command that `word` may have missed by a letter or two. */
+/* Returns the closest top-level command name within an edit distance of 2, or
+ * an empty string. */
 static struct str
-nearest(const char *word)
+closest_command(const char *word)
 {
 	struct str found = { 0 };
 	unsigned best = 3;
@@ -63,14 +66,14 @@ nearest(const char *word)
 }
 
 enum exit_code
-command_unknown(const struct command *asker, const char *word)
+command_unknown(const struct command *parent, const char *word)
 {
-	struct str meant = nearest(word);
+	struct str suggestion = closest_command(word);
 
-	return meant.len == 0 ?
-	    command_usage(asker, "unknown command %s", word) :
-	    command_usage(asker, "unknown command %s: did you mean " STR_FMT
-		"?", word, STR_ARG(meant));
+	return suggestion.len == 0 ?
+	    command_usage(parent, "unknown command %s", word) :
+	    command_usage(parent, "unknown command %s; did you mean " STR_FMT
+		"?", word, STR_ARG(suggestion));
 }
 
 static enum exit_code
@@ -85,7 +88,7 @@ print_help(const struct command *command)
 }
 
 static enum exit_code
-run(struct arena *arena, const struct command *command,
+run_command(struct arena *arena, const struct command *command,
     const char *const *words, size_t n)
 {
 	void *values = arena_zalloc(arena, command->options_size);
@@ -101,7 +104,8 @@ run(struct arena *arena, const struct command *command,
 	if (line.help)
 		return print_help(command);
 	if (line.n_args < command->args_min)
-		return command_usage(command, "needs %s", command->arguments);
+		return command_usage(command, "missing arguments: expected %s",
+		    command->arguments);
 	if (line.n_args > command->args_max)
 		return command_usage(command, "too many arguments: %s",
 		    line.args[command->args_max]);
@@ -109,15 +113,14 @@ run(struct arena *arena, const struct command *command,
 	return span_run(&call);
 }
 
-/* Those of every command that asks a controller: they may stand before its
- * name too. */
-static const struct option anywhere[] = { CLIENT_OPTIONS, { 0 } };
+/* The connection flags may also precede the command name. */
+static const struct option global_options[] = { CLIENT_OPTIONS, { 0 } };
 
-/* The words with the command's name first, if one is named. */
+/* Reorders the arguments so that the command name precedes any leading global flags. */
 static const char *const *
-name_first(struct arena *arena, const char *const *words, size_t n)
+move_command_first(struct arena *arena, const char *const *words, size_t n)
 {
-	size_t leading = options_leading(anywhere, words, n), used = 0, i;
+	size_t leading = options_leading(global_options, words, n), used = 0, i;
 	const char **sorted;
 
 	if (leading == 0 ||
@@ -136,9 +139,10 @@ is_help(const char *word)
 	return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
 
-/* What begins with the name of several commands is answered with these. */
+/* Handles arguments that match no command. If the first one names a command
+ * group, such as `bundle`, lists its subcommands. */
 static enum exit_code
-not_found(const char *const *words, size_t n)
+handle_unknown_command(const char *const *words, size_t n)
 {
 	struct buf text = { 0 }, family = { 0 };
 	enum exit_code code = EXIT_USAGE;
@@ -153,7 +157,7 @@ not_found(const char *const *words, size_t n)
 			buf_printf(&text, "regent: unknown command %s %s\n",
 			    words[0], words[1]);
 		else
-			buf_printf(&text, "regent %s: needs a command\n",
+			buf_printf(&text, "regent %s: missing subcommand\n",
 			    words[0]);
 		buf_add_str(&text, buf_str(&family));
 		command_complain(&text);
@@ -168,7 +172,7 @@ main(int argc, char **argv)
 {
 	size_t n = argc > 0 ? (size_t)argc - 1 : 0, used = 0;
 	struct arena *arena = arena_new();
-	const char *const *words = name_first(arena,
+	const char *const *words = move_command_first(arena,
 	    (const char *const *)argv + 1, n);
 	const struct command *command = command_find(words, n, &used);
 	enum exit_code code;
@@ -180,9 +184,9 @@ main(int argc, char **argv)
 	if (n == 0 || is_help(words[0]))
 		code = print_help(NULL);
 	else if (command == NULL)
-		code = not_found(words, n);
+		code = handle_unknown_command(words, n);
 	else
-		code = run(arena, command, words + used, n - used);
+		code = run_command(arena, command, words + used, n - used);
 	arena_free(arena);
 	return (int)code;
 }

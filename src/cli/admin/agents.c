@@ -9,13 +9,13 @@ run_agent_list(const struct call *call)
 		{ "REGION", "region", false },
 		{ "PROGRAM", "program", false },
 		{ "REVISION", "revision", false },
-		{ "HAS", "heard.revision", false },
+		{ "SYNCED", "heard.revision", false },
 		{ "LEASES", "leases", false },
 		{ "SILENT_MS", "heard.silent_ms", false },
 		{ "TWIN", "heard.twin", false },
-		{ "REFUSED", "heard.refused", false },
+		{ "REJECTED", "heard.refused", false },
 		{ "HOOKS_FAILED", "heard.hooks_failed", false },
-		{ "CLOCK_S", "heard.skew_s", false },
+		{ "CLOCK_SKEW_S", "heard.skew_s", false },
 		{ NULL, NULL, false },
 	};
 

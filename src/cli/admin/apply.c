@@ -1,5 +1,6 @@
-/* regent apply: has a cluster have the targets and circuits that files say, so that
- * these can live in git. */
+/* regent apply: declarative (GitOps) management of targets and circuits. Diffs
+ * manifest files against the cluster and writes each change with
+ * compare-and-swap. */
 #include <errno.h>
 #include <fts.h>
 
@@ -10,7 +11,7 @@
 
 enum {
 	APPLY_FILE_MAX = 16 << 20, /* bytes */
-	APPLY_TRIES_MAX = 5, /* where the system decides meanwhile */
+	APPLY_TRIES_MAX = 5, /* attempts per object when decisions change its revision */
 };
 
 struct apply_options {
@@ -43,19 +44,19 @@ static const struct option apply_table[] = {
 };
 #undef AT
 
-struct applying {
+struct apply_ctx {
 	const struct call *call;
 	const struct apply_options *options;
 	struct objects objects;
 	struct changes changes;
 	struct client *client;
-	size_t n_done; /* of the changes */
+	size_t n_done; /* changes applied so far */
 };
 
 /* -- files ------------------------------------------------------------------------- */
 
 static void
-read_file(struct applying *a, const char *path)
+read_file(struct apply_ctx *a, const char *path)
 {
 	struct arena *arena = a->call->arena;
 	struct diag diag = { 0 };
@@ -63,8 +64,8 @@ read_file(struct applying *a, const char *path)
 	enum err e = policy_text(arena, path, &text, &diag);
 
 	if (e == OK && text.len > APPLY_FILE_MAX)
-		e = err_set(&diag, ERR_LIMIT, "%s: larger than %d bytes", path,
-		    APPLY_FILE_MAX);
+		e = err_set(&diag, ERR_LIMIT,
+		    "%s: file is larger than %d bytes", path, APPLY_FILE_MAX);
 	if (e == OK)
 		objects_take(&a->objects,
 		    strcmp(path, "-") == 0 ? "standard input" :
@@ -81,7 +82,7 @@ by_name(const FTSENT **x, const FTSENT **y)
 }
 
 static bool
-has_objects(const char *name)
+is_manifest_name(const char *name)
 {
 	struct str text = str_from_c(name);
 
@@ -90,9 +91,9 @@ has_objects(const char *name)
 	    str_ends_with(text, STR(".json"));
 }
 
-/* Whoever names a file means it, whatever it is called. */
+/* Reads a file with any extension, or the manifests below a directory. */
 static void
-read_path(struct applying *a, const char *path)
+read_path(struct apply_ctx *a, const char *path)
 {
 	char *name = arena_strdup(a->call->arena, path);
 	FTS *fts = fts_open((char *[]){ name, NULL }, FTS_LOGICAL | FTS_NOCHDIR,
@@ -102,7 +103,7 @@ read_path(struct applying *a, const char *path)
 	size_t n = 0;
 
 	while (fts != NULL && (entry = fts_read(fts)) != NULL) {
-		bool is_folder = entry->fts_info == FTS_D ||
+		bool is_dir = entry->fts_info == FTS_D ||
 		    entry->fts_info == FTS_DP;
 
 		if (entry->fts_level > 0 && entry->fts_name[0] == '.') {
@@ -112,8 +113,8 @@ read_path(struct applying *a, const char *path)
 			IGNORE_RESULT(err_errno(&diag, entry->fts_path));
 			objects_fail(&a->objects, &diag);
 			n++;
-		} else if (!is_folder &&
-		    (entry->fts_level == 0 || has_objects(entry->fts_name))) {
+		} else if (!is_dir &&
+		    (entry->fts_level == 0 || is_manifest_name(entry->fts_name))) {
 			read_file(a, entry->fts_path);
 			n++;
 		}
@@ -122,13 +123,13 @@ read_path(struct applying *a, const char *path)
 		IGNORE_RESULT(fts_close(fts));
 	if (n > 0)
 		return;
-	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: there is no .yaml, .yml or "
-	    ".json file in it", path));
+	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or "
+	    ".json files found", path));
 	objects_fail(&a->objects, &diag);
 }
 
 static enum exit_code
-read_objects(struct applying *a)
+read_objects(struct apply_ctx *a)
 {
 	struct objects *objects = &a->objects;
 
@@ -143,15 +144,16 @@ read_objects(struct applying *a)
 	if (objects->n_errors == 0)
 		return EXIT_OK;
 	if (objects->n_errors > OBJECTS_ERRORS_MAX)
-		buf_add_c(&objects->errors, "and more\n");
+		buf_add_c(&objects->errors, "too many errors; the rest are not "
+		    "shown\n");
 	command_complain(&objects->errors);
-	return client_complain(EXIT_REFUSED, "nothing was changed");
+	return client_complain(EXIT_REFUSED, "aborted; nothing was changed");
 }
 
 /* -- telling ----------------------------------------------------------------------- */
 
 static const char *
-verb(const struct object_change *change)
+change_verb(const struct object_change *change)
 {
 	if (!value_defined(change->is))
 		return "delete";
@@ -161,7 +163,7 @@ verb(const struct object_change *change)
 static void
 write_change(const struct object_change *change, struct buf *out)
 {
-	buf_printf(out, "%s %s " STR_FMT "\n", verb(change),
+	buf_printf(out, "%s %s " STR_FMT "\n", change_verb(change),
 	    row_word(ROW_WORDS_object, (int)change->kind),
 	    STR_ARG(change->key));
 	for (size_t i = 0; i < change->fields.n; i++) {
@@ -176,7 +178,7 @@ change_value(struct arena *arena, const struct object_change *change)
 {
 	return wire_object(arena,
 	    (struct wire_field[]){
-		{ "change", value_string_c(verb(change)) },
+		{ "change", value_string_c(change_verb(change)) },
 		{ "object",
 		    row_word_value(ROW_WORDS_object, (int)change->kind) },
 		{ "key", value_string(change->key) },
@@ -184,9 +186,9 @@ change_value(struct arena *arena, const struct object_change *change)
 		{ NULL, VALUE_UNDEF } });
 }
 
-/* The changes that were made, or that would be. */
+/* Prints the first `n` changes and a summary. */
 static void
-tell(const struct applying *a, size_t n)
+print_changes(const struct apply_ctx *a, size_t n)
 {
 	struct arena *arena = a->call->arena;
 	struct value *values = arena_array(arena, n, sizeof(*values));
@@ -197,10 +199,10 @@ tell(const struct applying *a, size_t n)
 		write_change(&a->changes.list.items[i], &out);
 	}
 	buf_printf(&out, "%zu ", n);
-	if (n != a->changes.list.n) /* it ended early */
+	if (n != a->changes.list.n) /* stopped early */
 		buf_printf(&out, "of %zu ", a->changes.list.n);
-	buf_printf(&out, "%s, %zu as the files say\n",
-	    a->options->dry_run ? "would change" : "changed",
+	buf_printf(&out, "%s, %zu unchanged\n",
+	    a->options->dry_run ? "to change (dry run)" : "changed",
 	    a->changes.n_same);
 	if (a->options->client.json)
 		show_value(&a->options->client, value_array(values, n));
@@ -212,42 +214,43 @@ tell(const struct applying *a, size_t n)
 /* -- changing ---------------------------------------------------------------------- */
 
 static enum exit_code
-ask(struct applying *a, const struct object_change *change, const char *word,
-    struct value args, struct client_answer *ret)
+send_request(struct apply_ctx *a, const struct object_change *change,
+    const char *action, struct value args, struct client_answer *ret)
 {
 	const char *cmd = arena_printf(a->call->arena, "%s %s",
-	    row_word(ROW_WORDS_object, (int)change->kind), word);
+	    row_word(ROW_WORDS_object, (int)change->kind), action);
 	enum exit_code code = client_ask(a->client, cmd, args, STR(""));
 
 	return code == EXIT_OK ? client_hear(a->client, false, ret) : code;
 }
 
-/* A decision changes a row, too. Where operators still say of it what was shown, the
- * change holds: with the new revision. */
+/* Refreshes the expected revision after a conflict, and returns true if the
+ * spec is still the one that was diffed. Decisions also increase an object's
+ * revision, and such a conflict is safe to retry. */
 static bool
-is_unchanged(struct applying *a, struct object_change *change)
+spec_is_unchanged(struct apply_ctx *a, struct object_change *change)
 {
-	struct client_answer answer;
+	struct client_answer response;
 	struct row_circuit circuit;
 	struct row_target target;
 	const struct wire_field args[] = { { "key", value_string(change->key) },
 		{ NULL, VALUE_UNDEF } };
 	struct value spec;
 
-	if (ask(a, change, "show", wire_object(a->call->arena, args),
-	    &answer) != EXIT_OK || answer.code != OK)
+	if (send_request(a, change, "show", wire_object(a->call->arena, args),
+	    &response) != EXIT_OK || response.code != OK)
 		return false;
-	row_target_read(answer.result, &target);
-	row_circuit_read(answer.result, &circuit);
+	row_target_read(response.result, &target);
+	row_circuit_read(response.result, &circuit);
 	spec = change->kind == ROW_CIRCUIT ? circuit.spec.raw : target.spec.raw;
 	change->revision = target.revision;
 	return value_defined(change->was) && value_eq(spec, change->was);
 }
 
 static enum exit_code
-make(struct applying *a, struct object_change *change)
+apply_change(struct apply_ctx *a, struct object_change *change)
 {
-	struct client_answer answer;
+	struct client_answer response;
 
 	for (int i = 0; i < APPLY_TRIES_MAX; i++) {
 		const struct wire_field args[] = {
@@ -260,47 +263,47 @@ make(struct applying *a, struct object_change *change)
 			    wire_u64(a->call->arena, change->revision) },
 			{ NULL, VALUE_UNDEF },
 		};
-		enum exit_code code = ask(a, change,
+		enum exit_code code = send_request(a, change,
 		    value_defined(change->is) ? "put" : "delete",
-		    wire_object(a->call->arena, args), &answer);
+		    wire_object(a->call->arena, args), &response);
 
-		if (code != EXIT_OK || answer.code == OK)
+		if (code != EXIT_OK || response.code == OK)
 			return code;
-		if (answer.code != ERR_CONFLICT)
-			return client_refused(&answer);
-		if (!is_unchanged(a, change))
+		if (response.code != ERR_CONFLICT)
+			return client_refused(&response);
+		if (!spec_is_unchanged(a, change))
 			break;
 	}
-	return client_complain(EXIT_REFUSED, STR_FMT ": somebody else changed "
-	    "it meanwhile", STR_ARG(change->key));
+	return client_complain(EXIT_REFUSED, STR_FMT ": modified concurrently "
+	    "by another client; run apply again", STR_ARG(change->key));
 }
 
 static enum exit_code
-change_all(struct applying *a)
+apply_changes(struct apply_ctx *a)
 {
 	size_t n = a->changes.list.n;
 	enum exit_code code = EXIT_OK;
 
 	if (a->options->dry_run) {
-		tell(a, n);
+		print_changes(a, n);
 		return n == 0 ? EXIT_OK : EXIT_FAILED;
 	}
 	if (n > 0)
 		code = client_open(&a->options->client, a->call->arena,
 		    &a->client);
 	while (code == EXIT_OK && a->n_done < n) {
-		code = make(a, &a->changes.list.items[a->n_done]);
+		code = apply_change(a, &a->changes.list.items[a->n_done]);
 		a->n_done += code == EXIT_OK;
 	}
 	client_close(a->client);
-	tell(a, a->n_done);
+	print_changes(a, a->n_done);
 	return code;
 }
 
 /* -- the command ------------------------------------------------------------------- */
 
 static enum exit_code
-find_changes(struct applying *a)
+find_changes(struct apply_ctx *a)
 {
 	const struct client_options *client = &a->options->client;
 	struct value none = value_object_from(NULL, 0);
@@ -321,17 +324,17 @@ static enum exit_code
 run_apply(const struct call *call)
 {
 	const struct apply_options *options = call->options;
-	struct applying a = { .call = call,
+	struct apply_ctx a = { .call = call,
 		.options = options,
 		.objects = { .arena = call->arena, .owner = options->name } };
 	struct diag diag = { 0 };
 	enum exit_code code;
 
 	if (options->files.n == 0)
-		return command_usage(call->command, "--file is missing");
+		return command_usage(call->command, "--file is required");
 	if (options->prune && options->name == NULL)
-		return command_usage(call->command, "--prune needs --name: it "
-		    "deletes what an earlier apply with that name made");
+		return command_usage(call->command, "--prune requires --name, "
+		    "which selects the objects that may be deleted");
 	if (options->name != NULL &&
 	    state_name_check(str_from_c(options->name), "--name", false,
 		&diag) != OK)
@@ -340,7 +343,7 @@ run_apply(const struct call *call)
 	if (code == EXIT_OK)
 		code = find_changes(&a);
 	if (code == EXIT_OK)
-		code = change_all(&a);
+		code = apply_changes(&a);
 	objects_fini(&a.objects);
 	return code;
 }

@@ -1,61 +1,63 @@
-/* What files say beside what a cluster has: which objects change, and in which
- * fields. */
+/* Diffs manifests against the cluster's objects: finds the objects to create,
+ * update or prune, and the fields that differ. */
 #include "cli/admin/manifests.h"
 
 #include "cli/client/client.h"
 
 /* -- field by field -------------------------------------------------------------- */
 
-/* Of maps in maps; what is deeper is compared as a whole. */
+/* Maps nested deeper than this are compared as single values. */
 enum { CHANGE_DEPTH_MAX = 4 };
 
-struct differ { /* of two specs */
+struct spec_diff {
 	struct arena *arena;
 	struct object_change *change;
 };
 
-static void differ(struct differ *d, const char *path, unsigned depth,
-    struct value was, struct value is);
+static void diff_values(struct spec_diff *d, const char *path, unsigned depth,
+    struct value before, struct value after);
 
-/* One name of a map; what has no other side is undefined. */
+/* Compares one key of two maps. A missing side is VALUE_UNDEF. */
 static void
-differ_at(struct differ *d, const char *path, unsigned depth, struct value name,
-    struct value was, struct value is)
+diff_key(struct spec_diff *d, const char *path, unsigned depth, struct value name,
+    struct value before, struct value after)
 {
-	const char *below = arena_printf(d->arena, "%s%s" STR_FMT, path,
+	const char *child_path = arena_printf(d->arena, "%s%s" STR_FMT, path,
 	    *path == '\0' ? "" : ".", STR_ARG(value_str(name)));
 
-	differ(d, below, depth + 1, value_get(was, name), value_get(is, name));
+	diff_values(d, child_path, depth + 1, value_get(before, name),
+	    value_get(after, name));
 }
 
 static void
-differ(struct differ *d, const char *path, unsigned depth, struct value was,
-    struct value is)
+diff_values(struct spec_diff *d, const char *path, unsigned depth,
+    struct value before, struct value after)
 {
-	bool maps = (was.tag == VALUE_OBJECT || !value_defined(was)) &&
-	    (is.tag == VALUE_OBJECT || !value_defined(is));
+	bool maps = (before.tag == VALUE_OBJECT || !value_defined(before)) &&
+	    (after.tag == VALUE_OBJECT || !value_defined(after));
 
-	if (value_defined(was) == value_defined(is) && value_eq(was, is))
+	if (value_defined(before) == value_defined(after) &&
+	    value_eq(before, after))
 		return;
 	if (!maps || depth == CHANGE_DEPTH_MAX ||
-	    (depth > 0 && was.len + is.len == 0)) {
+	    (depth > 0 && before.len + after.len == 0)) {
 		avec_push(d->arena, &d->change->fields,
-		    ((struct change_field){ path, was, is }));
+		    ((struct change_field){ path, before, after }));
 		return;
 	}
-	for (uint32_t i = 0; value_defined(was) && i < was.len; i++)
-		differ_at(d, path, depth, was.pairs[i].key, was, is);
-	for (uint32_t i = 0; value_defined(is) && i < is.len; i++)
-		if (!value_defined(value_get(was, is.pairs[i].key)))
-			differ_at(d, path, depth, is.pairs[i].key, was, is);
+	for (uint32_t i = 0; value_defined(before) && i < before.len; i++)
+		diff_key(d, path, depth, before.pairs[i].key, before, after);
+	for (uint32_t i = 0; value_defined(after) && i < after.len; i++)
+		if (!value_defined(value_get(before, after.pairs[i].key)))
+			diff_key(d, path, depth, after.pairs[i].key, before, after);
 }
 
 void
 change_find_fields(struct object_change *change, struct arena *arena)
 {
-	struct differ d = { arena, change };
+	struct spec_diff d = { arena, change };
 
-	differ(&d, "", 0, change->was, change->is);
+	diff_values(&d, "", 0, change->was, change->is);
 }
 
 void
@@ -93,69 +95,69 @@ change_fields_value(const struct object_change *change, struct arena *arena)
 
 /* -- object by object ------------------------------------------------------------ */
 
-struct finding {
+struct diff_ctx {
 	const struct objects *objects;
-	struct map rows[2]; /* by enum row_object: those that are there */
+	struct map rows[2]; /* existing objects, indexed by enum row_object */
 	struct changes *changes;
 };
 
 static void
-add(struct finding *finding, const struct object_change *found)
+add_change(struct diff_ctx *ctx, const struct object_change *found)
 {
-	struct arena *arena = finding->objects->arena;
+	struct arena *arena = ctx->objects->arena;
 	struct object_change change = *found;
 
 	if (value_defined(change.is))
 		change_find_fields(&change, arena);
 	if (value_defined(change.is) && value_defined(change.was) &&
 	    change.fields.n == 0)
-		finding->changes->n_same++;
+		ctx->changes->n_same++;
 	else
-		avec_push(arena, &finding->changes->list, change);
+		avec_push(arena, &ctx->changes->list, change);
 }
 
 static void
-add_said(struct finding *finding, enum row_object kind)
+add_declared(struct diff_ctx *ctx, enum row_object kind)
 {
-	const struct objects *objects = finding->objects;
+	const struct objects *objects = ctx->objects;
 
 	for (size_t i = 0; i < objects->list.n; i++) {
-		const struct object_said *said = &objects->list.items[i];
+		const struct object_said *manifest = &objects->list.items[i];
 		const struct object_change *row;
-		struct object_change change = { kind, said->key };
+		struct object_change change = { kind, manifest->key };
 
-		if (said->kind != kind)
+		if (manifest->kind != kind)
 			continue;
-		change.is = said->spec;
-		row = map_get(&finding->rows[kind], said->key);
+		change.is = manifest->spec;
+		row = map_get(&ctx->rows[kind], manifest->key);
 		if (row != NULL) {
 			change.was = row->was;
 			change.revision = row->revision;
 		}
-		add(finding, &change);
+		add_change(ctx, &change);
 	}
 }
 
 static void
-add_gone(struct finding *finding, enum row_object kind)
+add_pruned(struct diff_ctx *ctx, enum row_object kind)
 {
-	const struct objects *objects = finding->objects;
+	const struct objects *objects = ctx->objects;
 	struct map_entry *entry;
 
 	for (size_t i = 0;
-	     (entry = map_next(&finding->rows[kind], &i)) != NULL;) {
+	     (entry = map_next(&ctx->rows[kind], &i)) != NULL;) {
 		const struct object_change *row = entry->data;
 
 		if (!map_has(&objects->files, row->key) &&
 		    str_eq_c(objects_owner(row->was), objects->owner))
-			add(finding, row);
+			add_change(ctx, row);
 	}
 }
 
 static void
-take_rows(struct finding *finding, enum row_object kind, struct value rows)
+index_rows(struct diff_ctx *ctx, enum row_object kind, struct value rows)
 {
-	struct arena *arena = finding->objects->arena;
+	struct arena *arena = ctx->objects->arena;
 
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct object_change *row = arena_zalloc(arena, sizeof(*row));
@@ -169,25 +171,25 @@ take_rows(struct finding *finding, enum row_object kind, struct value rows)
 		row->revision = target.revision;
 		row->was = kind == ROW_CIRCUIT ? circuit.spec.raw :
 						 target.spec.raw;
-		map_put(&finding->rows[kind], row->key, row);
+		map_put(&ctx->rows[kind], row->key, row);
 	}
 }
 
-/* Targets name circuits: these come first, and go last. */
+/* Targets refer to circuits, so circuits are created first and deleted last. */
 void
 changes_find(const struct objects *objects, struct value targets,
     struct value circuits, bool prune, struct changes *ret)
 {
-	struct finding finding = { .objects = objects, .changes = ret };
+	struct diff_ctx ctx = { .objects = objects, .changes = ret };
 
-	take_rows(&finding, ROW_TARGET, targets);
-	take_rows(&finding, ROW_CIRCUIT, circuits);
-	add_said(&finding, ROW_CIRCUIT);
-	add_said(&finding, ROW_TARGET);
+	index_rows(&ctx, ROW_TARGET, targets);
+	index_rows(&ctx, ROW_CIRCUIT, circuits);
+	add_declared(&ctx, ROW_CIRCUIT);
+	add_declared(&ctx, ROW_TARGET);
 	if (prune) {
-		add_gone(&finding, ROW_TARGET);
-		add_gone(&finding, ROW_CIRCUIT);
+		add_pruned(&ctx, ROW_TARGET);
+		add_pruned(&ctx, ROW_CIRCUIT);
 	}
-	map_fini(&finding.rows[ROW_TARGET]);
-	map_fini(&finding.rows[ROW_CIRCUIT]);
+	map_fini(&ctx.rows[ROW_TARGET]);
+	map_fini(&ctx.rows[ROW_CIRCUIT]);
 }

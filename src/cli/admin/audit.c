@@ -19,23 +19,23 @@ enum { DEFAULT_LIMIT = 100 }; /* rows shown without --limit */
 static const struct option audit_table[] = { CLIENT_OPTIONS, OPTION_LIMIT,
 	CLIENT_OPTION_STALE, { 0 } };
 
-/* What was there before a change may have been put long before the first row that is
- * shown. */
-enum { AUDIT_BEFORE = 1000 /* rows that are read beyond those */ };
+/* The previous put of an object can be much older than the first entry shown,
+ * so this many extra entries are read. */
+enum { AUDIT_LOOKBACK = 1000 };
 
-#define PUT(FIELD) FIELD(spec, ANY, OPTIONAL, "absent where it is long")
+#define PUT(FIELD) FIELD(spec, ANY, OPTIONAL, "omitted if too long")
 WIRE_STRUCT(put, PUT)
 
-/* The row of a put, with what that changed in the object, if that is known. */
+/* Adds the changed fields to the entry of a put, if both specs are known. */
 static struct value
-with_changes(const struct call *call, struct value row, struct value was,
-    struct value is)
+with_changes(const struct call *call, struct value row, struct value before,
+    struct value after)
 {
 	const struct audit_options *options = call->options;
-	struct object_change change = { .was = was, .is = is };
+	struct object_change change = { .was = before, .is = after };
 	struct buf text = { 0 };
 
-	if (!value_defined(was) || !value_defined(is))
+	if (!value_defined(before) || !value_defined(after))
 		return row;
 	change_find_fields(&change, call->arena);
 	if (options->client.json)
@@ -47,21 +47,21 @@ with_changes(const struct call *call, struct value row, struct value was,
 		change_write_field(&change, i, &text);
 	}
 	row = value_object_with(call->arena, row, value_string_c("asked"),
-	    value_string_c(change.fields.n == 0 ? "as it was" :
+	    value_string_c(change.fields.n == 0 ? "no changes" :
 	    arena_strdup(call->arena, buf_cstr(&text))));
 	buf_fini(&text);
 	return row;
 }
 
-#define HELD(FIELD) \
-	FIELD(for_ns, U64, OPTIONAL, "absent where it is for good") \
-	FIELD(replicas, ANY, OPTIONAL, "of a target") \
-	FIELD(state, ANY, OPTIONAL, "of a circuit")
-WIRE_STRUCT(held, HELD)
+#define OVERRIDE(FIELD) \
+	FIELD(for_ns, U64, OPTIONAL, "absent if the override does not expire") \
+	FIELD(replicas, ANY, OPTIONAL, "targets only") \
+	FIELD(state, ANY, OPTIONAL, "circuits only")
+WIRE_STRUCT(override, OVERRIDE)
 
-/* The row of a hold, with what people say for it: "6 for 2h 30m". */
+/* Replaces the arguments of an override entry with a summary such as "6 for 2h 30m". */
 static struct value
-with_hold(const struct call *call, struct value row, struct value asked)
+with_override(const struct call *call, struct value row, struct value args)
 {
 	static const struct {
 		uint64_t ns;
@@ -70,22 +70,22 @@ with_hold(const struct call *call, struct value row, struct value asked)
 		{ NS_PER_S, 's' } };
 	const struct audit_options *options = call->options;
 	struct buf text = { 0 };
-	struct held held;
+	struct override override;
 
-	held_read(asked, &held);
+	override_read(args, &override);
 	if (options->client.json)
 		return row;
-	if (value_defined(held.replicas))
-		show_text(held.replicas, &text);
-	else if (value_defined(held.state))
-		show_text(held.state, &text);
-	if (held.for_ns != 0)
+	if (value_defined(override.replicas))
+		show_text(override.replicas, &text);
+	else if (value_defined(override.state))
+		show_text(override.state, &text);
+	if (override.for_ns != 0)
 		buf_add_c(&text, text.len == 0 ? "for" : " for");
 	for (size_t i = 0; i < ARRAY_LEN(units); i++) {
-		if (held.for_ns >= units[i].ns)
+		if (override.for_ns >= units[i].ns)
 			buf_printf(&text, " %llu%c", (unsigned long long)
-			    (held.for_ns / units[i].ns), units[i].name);
-		held.for_ns %= units[i].ns;
+			    (override.for_ns / units[i].ns), units[i].name);
+		override.for_ns %= units[i].ns;
 	}
 	row = value_object_with(call->arena, row, value_string_c("asked"),
 	    value_string_c(text.len == 0 ? "-" :
@@ -94,23 +94,23 @@ with_hold(const struct call *call, struct value row, struct value asked)
 	return row;
 }
 
-/* From the oldest row on: each put replaces the spec of the one before. */
+/* Annotates the entries from oldest to newest, tracking each object's last spec. */
 static struct value
-find_changes(const struct call *call, struct value rows)
+annotate_entries(const struct call *call, struct value rows)
 {
 	struct value *items = arena_array(call->arena, rows.len, sizeof(*items));
-	struct map specs = { 0 }; /* by key of the object: struct put */
+	struct map specs = { 0 }; /* struct put by object key */
 
 	for (uint32_t i = rows.len; i-- > 0;) {
 		struct put *put = arena_zalloc(call->arena, sizeof(*put));
-		const struct put *was;
+		const struct put *before;
 		struct row_audit row;
 
 		items[i] = rows.items[i];
 		row_audit_read(items[i], &row);
 		if (str_eq_c(row.command, "pin_target") ||
 		    str_eq_c(row.command, "force_circuit"))
-			items[i] = with_hold(call, items[i], row.asked);
+			items[i] = with_override(call, items[i], row.asked);
 		if (str_eq_c(row.command, "restore")) {
 			map_fini(&specs);
 			specs = (struct map){ 0 };
@@ -118,9 +118,9 @@ find_changes(const struct call *call, struct value rows)
 			IGNORE_RESULT(map_delete(&specs, row.key));
 		} else if (str_starts_with(row.command, STR("put_"))) {
 			put_read(row.asked, put);
-			was = map_put(&specs, row.key, put);
-			items[i] = with_changes(call, items[i], was == NULL ?
-			    VALUE_UNDEF : was->spec, put->spec);
+			before = map_put(&specs, row.key, put);
+			items[i] = with_changes(call, items[i], before == NULL ?
+			    VALUE_UNDEF : before->spec, put->spec);
 		}
 	}
 	map_fini(&specs);
@@ -133,12 +133,12 @@ run_audit_list(const struct call *call)
 	static const struct show_column columns[] = {
 		{ "NUMBER", "number", false },
 		{ "TIME", "time", true },
-		{ "BY", "by", false },
+		{ "USER", "by", false },
 		{ "COMMAND", "command", false },
-		{ "OF", "key", false },
-		{ "ASKED", "asked", false },
+		{ "OBJECT", "key", false },
+		{ "DETAILS", "asked", false },
 		{ "NOTE", "note", false },
-		{ "TEXT", "text", false },
+		{ "MESSAGE", "text", false },
 		{ NULL, NULL, false },
 	};
 	const struct audit_options *options = call->options;
@@ -146,12 +146,14 @@ run_audit_list(const struct call *call)
 	struct client_rows rows;
 	enum exit_code code = client_list(&options->client, call->arena,
 	    "audit list", value_object_from(NULL, 0), MIN(limit, (uint64_t)UINT32_MAX) +
-	    AUDIT_BEFORE, &rows);
+	    AUDIT_LOOKBACK, &rows);
 
 	if (code != EXIT_OK)
 		return code;
-	show_rows(&options->client, value_array(find_changes(call, rows.all).items,
-	    MIN(limit, (uint64_t)rows.all.len)), columns);
+	show_rows(&options->client,
+	    value_array(annotate_entries(call, rows.all).items,
+		MIN(limit, (uint64_t)rows.all.len)),
+	    columns);
 	if (rows.all.len > limit && options->limit == 0)
 		show_truncated(&options->client, DEFAULT_LIMIT);
 	return EXIT_OK;

@@ -1,4 +1,5 @@
-/* regent backup and regent restore: the state of a cluster as a file, and back. */
+/* regent backup and regent restore: snapshot the cluster state to a checksummed
+ * file, and restore it for disaster recovery. */
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -11,8 +12,8 @@
 
 enum {
 	BACKUP_BYTES_MAX = 512 << 20,
-	RESTORE_PIECE = 1 << 20, /* bytes of a request: whole pieces of the log */
-	TIMEOUT_S = 60, /* a large state takes its time */
+	RESTORE_CHUNK_BYTES = 1 << 20, /* bytes per request; a multiple of the log's chunk size */
+	TIMEOUT_S = 60, /* default; a large state is slow to transfer */
 };
 
 struct backup_options {
@@ -35,31 +36,33 @@ static const struct option restore_table[] = { CLIENT_OPTIONS,
 
 /* -- a file that is being written ------------------------------------------- */
 
-/* Until all of it came, a file has another name. */
+/* A backup being written. It goes to a temporary file, which is renamed when
+ * complete. */
 struct output {
-	const char *file; /* NULL = standard output */
-	const char *folder; /* where it is */
-	char *part; /* NULL = it is written in its place */
+	const char *file; /* NULL for standard output */
+	const char *dir; /* directory of `file` */
+	char *temp_path; /* temporary path; NULL when writing in place */
 	int fd;
-	struct sha256 *sha; /* of what came but the last bytes, the digest */
+	struct sha256 *sha; /* hash of all bytes but the trailing digest */
 	char last[SHA256_SIZE];
 	size_t n_last;
 };
 
-/* The file that links lead to, if there is one. */
+/* Resolves symbolic links. Returns `file` unchanged if that fails. */
 static const char *
-behind_links(struct arena *arena, const char *file)
+resolve_links(struct arena *arena, const char *file)
 {
 	char *found = realpath(file, NULL);
-	const char *kept = found == NULL ? file : arena_strdup(arena, found);
+	const char *resolved = found == NULL ? file : arena_strdup(arena, found);
 
 	free(found);
-	return kept;
+	return resolved;
 }
 
-/* A pipe or a device must stay what it is, and so must a link to nothing. */
+/* Returns true if `file` can be replaced by a rename. Pipes, devices and
+ * dangling symbolic links are written in place. */
 static bool
-is_replaced(const char *file)
+is_replaceable(const char *file)
 {
 	struct stat info;
 
@@ -74,11 +77,11 @@ output_open(struct arena *arena, const char *file, struct output *ret,
 	if (strcmp(file, "-") != 0) {
 		int flags = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC;
 
-		ret->file = file = behind_links(arena, file);
-		if (is_replaced(file)) {
-			ret->folder = dirname(arena_strdup(arena, file));
-			ret->part = arena_printf(arena, "%s.part", file);
-			file = ret->part;
+		ret->file = file = resolve_links(arena, file);
+		if (is_replaceable(file)) {
+			ret->dir = dirname(arena_strdup(arena, file));
+			ret->temp_path = arena_printf(arena, "%s.part", file);
+			file = ret->temp_path;
 			flags |= O_NOFOLLOW;
 		}
 		ret->fd = open(file, flags, 0600);
@@ -95,7 +98,8 @@ output_write(struct output *output, struct str bytes, struct diag *diag)
 	size_t keep = MIN(bytes.len, (size_t)SHA256_SIZE);
 	size_t old = MIN(output->n_last, SHA256_SIZE - keep);
 
-	/* The newest bytes may be the digest: those before them are not. */
+	/* Hold back the last SHA256_SIZE bytes, which may be the digest, and
+	 * hash the rest. */
 	sha256_add(output->sha, output->last, output->n_last - old);
 	memmove(output->last, output->last + output->n_last - old, old);
 	sha256_add(output->sha, bytes.p, bytes.len - keep);
@@ -104,7 +108,7 @@ output_write(struct output *output, struct str bytes, struct diag *diag)
 	return file_write_all(output->fd, bytes.p, bytes.len, diag);
 }
 
-/* What came is whole: now it gets its name, and keeps it if the power fails. */
+/* Verifies the checksum, then renames the file into place and syncs it to disk. */
 static enum err
 output_finish(struct output *output, struct diag *diag)
 {
@@ -115,41 +119,41 @@ output_finish(struct output *output, struct diag *diag)
 	if (output->n_last != sizeof(digest) ||
 	    memcmp(digest, output->last, sizeof(digest)) != 0)
 		return err_set(diag, ERR_CORRUPT,
-		    "what came is not what was sent");
+		    "backup checksum mismatch: the data was corrupted in transit");
 	if (output->file == NULL)
 		return OK;
-	if (fsync(output->fd) != 0 && errno != EINVAL) /* a pipe keeps none */
+	if (fsync(output->fd) != 0 && errno != EINVAL) /* pipes cannot be synced */
 		return err_errno(diag, output->file);
-	if (output->part == NULL)
+	if (output->temp_path == NULL)
 		return OK;
-	if (rename(output->part, output->file) != 0)
+	if (rename(output->temp_path, output->file) != 0)
 		return err_errno(diag, output->file);
-	output->part = NULL;
-	return file_sync_dir(output->folder, diag);
+	output->temp_path = NULL;
+	return file_sync_dir(output->dir, diag);
 }
 
 static void
 output_close(struct output *output)
 {
 	sha256_free(output->sha);
-	if (output->part != NULL)
-		IGNORE_RESULT(unlink(output->part));
+	if (output->temp_path != NULL)
+		IGNORE_RESULT(unlink(output->temp_path));
 	if (output->file != NULL && output->fd >= 0)
 		close(output->fd);
 }
 
 /* -- backup ----------------------------------------------------------------- */
 
-#define MADE(FIELD) \
-	FIELD(backup, U64, REQUIRED, "its number at that member") \
-	FIELD(bytes, U64, REQUIRED, "how long it is") \
-	FIELD(rows, U64, REQUIRED, "that it has") \
-	FIELD(revision, U64, REQUIRED, "of the state") \
-	FIELD(time, I64, REQUIRED, "of its last change")
-WIRE_STRUCT(made, MADE)
+#define BACKUP_INFO(FIELD) \
+	FIELD(backup, U64, REQUIRED, "backup ID on that member") \
+	FIELD(bytes, U64, REQUIRED, "size of the backup") \
+	FIELD(rows, U64, REQUIRED, "number of rows") \
+	FIELD(revision, U64, REQUIRED, "state revision") \
+	FIELD(time, I64, REQUIRED, "time of the last change")
+WIRE_STRUCT(backup_info, BACKUP_INFO)
 
 static enum exit_code
-question(struct client *client, const char *cmd, struct value args,
+request(struct client *client, const char *cmd, struct value args,
     struct str body, struct client_answer *ret)
 {
 	enum exit_code code = client_ask(client, cmd, args, body);
@@ -157,91 +161,92 @@ question(struct client *client, const char *cmd, struct value args,
 	return code == EXIT_OK ? client_answer(client, false, ret) : code;
 }
 
-/* Piece after piece, each in the place of the one before. */
+/* Downloads the backup in chunks, reusing `arena` for each. */
 static enum exit_code
-fetch(struct client *client, struct arena *arena, const struct made *made,
+download(struct client *client, struct arena *arena, const struct backup_info *info,
     struct output *output, struct diag *diag)
 {
-	struct client_answer answer;
+	struct client_answer response;
 	uint64_t offset = 0;
 
-	while (offset < made->bytes) {
+	while (offset < info->bytes) {
 		enum exit_code code;
 
 		arena_reset(arena);
-		code = question(client, "backup read", wire_object(arena,
+		code = request(client, "backup read", wire_object(arena,
 		    (struct wire_field[]){
-			{ "backup", wire_u64(arena, made->backup) },
+			{ "backup", wire_u64(arena, info->backup) },
 			{ "offset", wire_u64(arena, offset) },
-			{ NULL, VALUE_UNDEF } }), STR(""), &answer);
+			{ NULL, VALUE_UNDEF } }), STR(""), &response);
 		if (code != EXIT_OK)
 			return code;
-		if (answer.body.len == 0 ||
-		    answer.body.len > made->bytes - offset)
+		if (response.body.len == 0 ||
+		    response.body.len > info->bytes - offset)
 			return client_complain(EXIT_UNREACHABLE,
-			    "the backup ends early");
-		if (output_write(output, answer.body, diag) != OK)
+			    "backup download failed: unexpected chunk size");
+		if (output_write(output, response.body, diag) != OK)
 			return client_complain_diag(EXIT_FAILED, diag);
-		offset += answer.body.len;
+		offset += response.body.len;
 	}
 	return EXIT_OK;
 }
 
-/* On standard error where the backup itself goes to standard output. */
+/* Prints a summary, unless the backup itself went to standard output. */
 static void
-tell(const struct call *call, const struct made *made)
+print_summary(const struct call *call, const struct backup_info *info)
 {
 	const struct backup_options *options = call->options;
 	struct arena *arena = call->arena;
-	struct value shown = wire_object(arena, (struct wire_field[]){
+	struct value summary = wire_object(arena, (struct wire_field[]){
 	    { "file", value_string_c(call->args[0]) },
-	    { "revision", wire_u64(arena, made->revision) },
-	    { "time", value_int(made->time) },
-	    { "rows", wire_u64(arena, made->rows) },
-	    { "bytes", wire_u64(arena, made->bytes) },
+	    { "revision", wire_u64(arena, info->revision) },
+	    { "time", value_int(info->time) },
+	    { "rows", wire_u64(arena, info->rows) },
+	    { "bytes", wire_u64(arena, info->bytes) },
 	    { NULL, VALUE_UNDEF } });
 
 	if (strcmp(call->args[0], "-") != 0)
-		show_value(&options->client, shown);
+		show_value(&options->client, summary);
 }
 
 static enum exit_code
 run_backup(const struct call *call)
 {
 	const struct backup_options *options = call->options;
-	struct arena *arena = arena_new(); /* of one piece */
-	struct client_answer answer;
+	struct arena *arena = arena_new(); /* reset for each chunk */
+	struct client_answer response;
 	struct client *client = NULL;
 	struct output output = { .fd = -1 };
 	struct diag diag = { 0 };
-	struct made made = { 0 };
+	struct backup_info info = { 0 };
 	enum exit_code code = client_open(&options->client, arena, &client);
 
 	if (code == EXIT_OK)
-		code = question(client, "backup", VALUE_UNDEF, STR(""),
-		    &answer);
+		code = request(client, "backup", VALUE_UNDEF, STR(""),
+		    &response);
 	if (code == EXIT_OK)
-		made_read(answer.result, &made);
+		backup_info_read(response.result, &info);
 	if (code == EXIT_OK &&
 	    output_open(call->arena, call->args[0], &output, &diag) != OK)
 		code = client_complain_diag(EXIT_FAILED, &diag);
 	if (code == EXIT_OK)
-		code = fetch(client, arena, &made, &output, &diag);
+		code = download(client, arena, &info, &output, &diag);
 	if (code == EXIT_OK && output_finish(&output, &diag) != OK)
 		code = client_complain_diag(EXIT_FAILED, &diag);
 	output_close(&output);
 	client_close(client);
 	arena_free(arena);
 	if (code == EXIT_OK)
-		tell(call, &made);
+		print_summary(call, &info);
 	return code;
 }
 
 /* -- restore ---------------------------------------------------------------- */
 
-/* Who types it is asked; a script was told already. */
+/* Asks for confirmation on a terminal. Returns true without a prompt in scripts
+ * and with --yes. */
 static bool
-is_meant(const struct call *call, const struct wire_backup *about)
+confirm_restore(const struct call *call, const struct wire_backup *header)
 {
 	const struct backup_options *options = call->options;
 	char time[RFC3339_MAX], line[8] = "";
@@ -250,33 +255,33 @@ is_meant(const struct call *call, const struct wire_backup *about)
 	if (options->yes || !isatty(STDIN_FILENO) ||
 	    strcmp(call->args[0], "-") == 0)
 		return true;
-	clock_format_rfc3339(about->time, time);
-	buf_printf(&out, "All that people wrote since %s is lost: bundles, "
-	    "documents, roles,\nkeys, targets and circuits. (regent backup keeps "
-	    "what is there now.) Go on? [y/N] ", time);
+	clock_format_rfc3339(header->time, time);
+	buf_printf(&out, "This discards all changes made since %s to bundles, "
+	    "data, roles,\nsigning keys, targets and circuits. Run regent "
+	    "backup first to keep them.\nRestore this backup? [y/N] ", time);
 	command_complain(&out);
 	buf_fini(&out);
 	return fgets(line, sizeof(line), stdin) != NULL &&
 	    (line[0] == 'y' || line[0] == 'Y');
 }
 
-/* Nothing is restored by these. */
+/* Uploads the backup in chunks. The upload alone does not change the state. */
 static enum exit_code
-send_pieces(struct client *client, struct arena *arena, struct str file,
+upload_chunks(struct client *client, struct arena *arena, struct str file,
     const char *sha256)
 {
-	struct client_answer answer;
+	struct client_answer response;
 	enum exit_code code = EXIT_OK;
 
 	for (size_t at = 0; code == EXIT_OK && at < file.len;
-	    at += RESTORE_PIECE) {
+	    at += RESTORE_CHUNK_BYTES) {
 		arena_reset(arena);
-		code = question(client, "restore put", wire_object(arena,
+		code = request(client, "restore put", wire_object(arena,
 		    (struct wire_field[]){
 			{ "sha256", value_string_c(sha256) },
 			{ "offset", wire_u64(arena, at) },
 			{ NULL, VALUE_UNDEF } }), str_from(file.p + at,
-		    MIN(file.len - at, (size_t)RESTORE_PIECE)), &answer);
+		    MIN(file.len - at, (size_t)RESTORE_CHUNK_BYTES)), &response);
 	}
 	return code;
 }
@@ -287,22 +292,22 @@ restore(const struct call *call, struct str file)
 	const struct backup_options *options = call->options;
 	struct arena *arena = arena_new();
 	char sha256[SHA256_HEX_SIZE];
-	struct client_answer answer;
+	struct client_answer response;
 	struct client *client = NULL;
 	enum exit_code code = client_open(&options->client, arena, &client);
 
 	sha256_hex(file.p, file.len, sha256);
 	if (code == EXIT_OK)
-		code = send_pieces(client, arena, file, sha256);
+		code = upload_chunks(client, arena, file, sha256);
 	if (code == EXIT_OK)
-		code = question(client, "restore", wire_object(arena,
+		code = request(client, "restore", wire_object(arena,
 		    (struct wire_field[]){
 			{ "sha256", value_string_c(sha256) },
 			{ "size", wire_u64(arena, file.len) },
 			{ "note", wire_text_c(options->note) },
-			{ NULL, VALUE_UNDEF } }), STR(""), &answer);
+			{ NULL, VALUE_UNDEF } }), STR(""), &response);
 	if (code == EXIT_OK)
-		show_value(&options->client, answer.result);
+		show_value(&options->client, response.result);
 	client_close(client);
 	arena_free(arena);
 	return code;
@@ -313,7 +318,7 @@ run_restore(const struct call *call)
 {
 	const char *path = strcmp(call->args[0], "-") == 0 ? "/dev/stdin" :
 	    call->args[0];
-	struct wire_backup about;
+	struct wire_backup header;
 	struct buf file = { 0 };
 	struct diag diag = { 0 };
 	struct str rows;
@@ -321,12 +326,13 @@ run_restore(const struct call *call)
 
 	if (file_read(path, BACKUP_BYTES_MAX, &file, &diag) != OK)
 		code = client_complain_diag(EXIT_REFUSED, &diag);
-	else if (wire_backup_open(call->arena, buf_str(&file), &about, &rows,
+	else if (wire_backup_open(call->arena, buf_str(&file), &header, &rows,
 	    &diag) != OK)
 		code = client_complain(EXIT_REFUSED, "%s: %s", call->args[0],
 		    diag.text);
-	else if (!is_meant(call, &about))
-		code = client_complain(EXIT_REFUSED, "nothing was changed");
+	else if (!confirm_restore(call, &header))
+		code = client_complain(EXIT_REFUSED, "aborted; nothing was "
+		    "changed");
 	else
 		code = restore(call, buf_str(&file));
 	buf_fini(&file);

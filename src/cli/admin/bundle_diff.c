@@ -1,4 +1,5 @@
-/* regent bundle diff: what one version of a bundle says that another does not. */
+/* regent bundle diff: prints a unified diff of two bundle versions and a
+ * backtest of the second. */
 #include <inttypes.h>
 
 #include "base/text_diff.h"
@@ -25,7 +26,7 @@ static const struct diff_options defaults = { .region = NULL };
 
 /* -- the versions --------------------------------------------------------------- */
 
-/* The one that decides. */
+/* Fetches the region's active version. */
 static enum exit_code
 active_version(const struct call *call, uint64_t *ret)
 {
@@ -45,7 +46,7 @@ active_version(const struct call *call, uint64_t *ret)
 	return code;
 }
 
-/* Its files: an object of texts. */
+/* Fetches a version's files as an object that maps names to contents. */
 static enum exit_code
 read_files(const struct call *call, uint64_t version, struct value *ret)
 {
@@ -63,28 +64,28 @@ read_files(const struct call *call, uint64_t version, struct value *ret)
 /* -- what differs ------------------------------------------------------------------ */
 
 static struct str
-text_of(struct value files, struct value name)
+file_text(struct value files, struct value name)
 {
 	struct value text = value_get(files, name);
 
 	return text.tag == VALUE_STRING ? value_str(text) : STR("");
 }
 
-/* The file as `diff -u` shows it; nothing where it is the same. */
+/* Appends one file's differences in the format of `diff -u`, if there are any. */
 static void
-write_file(struct value name, struct value was, uint64_t from, struct value is,
-    uint64_t to, struct buf *out)
+write_file(struct value name, struct value before, uint64_t from,
+    struct value after, uint64_t to, struct buf *out)
 {
 	struct buf hunks = { 0 };
 
-	diff_lines(text_of(was, name), text_of(is, name), &hunks);
+	diff_lines(file_text(before, name), file_text(after, name), &hunks);
 	if (hunks.len != 0) {
-		if (value_defined(value_get(was, name)))
+		if (value_defined(value_get(before, name)))
 			buf_printf(out, "--- %" PRIu64 "/" STR_FMT "\n", from,
 			    STR_ARG(value_str(name)));
 		else
 			buf_add_c(out, "--- /dev/null\n");
-		if (value_defined(value_get(is, name)))
+		if (value_defined(value_get(after, name)))
 			buf_printf(out, "+++ %" PRIu64 "/" STR_FMT "\n", to,
 			    STR_ARG(value_str(name)));
 		else
@@ -95,42 +96,43 @@ write_file(struct value name, struct value was, uint64_t from, struct value is,
 }
 
 static void
-write_all(const struct call *call, struct value was, uint64_t from,
-    struct value is, uint64_t to, struct buf *out)
+write_all(const struct call *call, struct value before, uint64_t from,
+    struct value after, uint64_t to, struct buf *out)
 {
-	struct value names = value_merge(call->arena, was, is);
+	struct value names = value_merge(call->arena, before, after);
 
 	for (uint32_t i = 0; names.tag == VALUE_OBJECT && i < names.len; i++)
-		write_file(names.pairs[i].key, was, from, is, to, out);
+		write_file(names.pairs[i].key, before, from, after, to, out);
 }
 
 static enum exit_code
 run_bundle_diff(const struct call *call)
 {
 	const struct diff_options *options = call->options;
-	struct value was, is, replayed = VALUE_UNDEF;
+	struct value before, after, replayed = VALUE_UNDEF;
 	uint64_t from = client_version(call->args[0]);
 	uint64_t to = call->n_args > 1 ? client_version(call->args[1]) : 0;
-	struct buf out = { 0 }, effects = { 0 };
+	struct buf out = { 0 }, backtest_text = { 0 };
 	enum exit_code code = EXIT_OK;
 
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	if (from == 0 || (call->n_args > 1 && to == 0))
-		return command_usage(call->command, "a version is a number");
+		return command_usage(call->command, "VERSION must be a "
+		    "positive integer");
 	if (to == 0)
 		code = active_version(call, &to);
 	if (code == EXIT_OK)
-		code = read_files(call, from, &was);
+		code = read_files(call, from, &before);
 	if (code == EXIT_OK)
-		code = read_files(call, to, &is);
+		code = read_files(call, to, &after);
 	if (code != EXIT_OK)
 		return code;
-	write_all(call, was, from, is, to, &out);
+	write_all(call, before, from, after, to, &out);
 	if (out.len != 0 && !options->text)
 		replayed = replay_version(&options->client, call->arena,
 		    options->region, arena_printf(call->arena, "%" PRIu64, to),
-		    &effects);
+		    &backtest_text);
 	if (options->client.json)
 		show_value(&options->client,
 		    wire_object(call->arena,
@@ -141,19 +143,20 @@ run_bundle_diff(const struct call *call)
 			    { "last_day", replayed }, { NULL, VALUE_UNDEF } }));
 	else if (out.len == 0)
 		IGNORE_RESULT(client_complain(EXIT_OK,
-		    "versions %" PRIu64 " and %" PRIu64 " say the same", from,
+		    "versions %" PRIu64 " and %" PRIu64 " are identical", from,
 		    to));
 	else
 		command_print(&out);
-	if (!options->client.json && effects.len != 0) {
+	if (!options->client.json && backtest_text.len != 0) {
 		buf_printf(&out,
-		    "\nWith %" PRIu64 " in the last day, beside what was "
-		    "decided:\n\n",
+		    "\nBacktest of version %" PRIu64
+		    " against the decisions of the last 24 "
+		    "h:\n\n",
 		    to);
-		buf_add_str(&out, buf_str(&effects));
+		buf_add_str(&out, buf_str(&backtest_text));
 		command_print(&out);
 	}
-	buf_fini(&effects);
+	buf_fini(&backtest_text);
 	buf_fini(&out);
 	return EXIT_OK;
 }

@@ -35,27 +35,28 @@ static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 static const struct option one_version_table[] = { CLIENT_OPTIONS,
 	OPTION_REGION, OPTION_VERSION, CLIENT_OPTION_STALE, { 0 } };
 
-enum { PUSH_TIMEOUT_S = 60 }; /* of which its tests may have a third */
+enum { PUSH_TIMEOUT_S = 60 }; /* the bundle's tests may use a third of it */
 
-/* The bundle's archive: the very bytes that the key was found to have signed. */
+/* Packs and verifies the bundle. The archive in `out` holds exactly the bytes
+ * that were verified. */
 static MUST_CHECK enum err
-read_pushed(const struct call *call, const char *path, struct buf *out,
+pack_bundle(const struct call *call, const char *path, struct buf *out,
     struct diag *diag)
 {
 	const struct resource_options *options = call->options;
-	struct bundle_how how = { 0 };
+	struct bundle_how opts = { 0 };
 	enum err e;
 
-	e = signing_verifier(call->arena, &options->signing, &how.verifier,
+	e = signing_verifier(call->arena, &options->signing, &opts.verifier,
 	    diag);
-	if (e == OK && how.verifier == NULL &&
+	if (e == OK && opts.verifier == NULL &&
 	    (options->signing.alg != NULL || options->signing.scope != NULL ||
 	    options->signing.verification_key_id != NULL ||
 	    options->signing.exclude.n > 0))
-		return err_set(diag, ERR_INVAL, "--verification-key is "
-		    "missing: without it no signature is looked at");
-	how.unverified = how.verifier == NULL;
-	return e == OK ? bundle_pack_path(path, &how, out, diag) : e;
+		return err_set(diag, ERR_INVAL, "the signature verification "
+		    "flags require --verification-key");
+	opts.unverified = opts.verifier == NULL;
+	return e == OK ? bundle_pack_path(path, &opts, out, diag) : e;
 }
 
 static enum exit_code
@@ -69,10 +70,10 @@ run_bundle_push(const struct call *call)
 	enum exit_code code = EXIT_OK;
 
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	if (client.timeout_ns == 0)
 		client.timeout_ns = PUSH_TIMEOUT_S * NS_PER_S;
-	if (read_pushed(call, path, &archive, &diag) != OK) {
+	if (pack_bundle(call, path, &archive, &diag) != OK) {
 		buf_fini(&archive);
 		return client_complain_diag(EXIT_REFUSED, &diag);
 	}
@@ -92,7 +93,8 @@ run_bundle_push(const struct call *call)
 	return code;
 }
 
-/* Without a URL it says what is pulled. */
+/* Sets or removes a region's bundle source. Without a URL or --stop, lists the
+ * sources. */
 static enum exit_code
 run_bundle_pull(const struct call *call)
 {
@@ -101,7 +103,7 @@ run_bundle_pull(const struct call *call)
 		{ "URL", "pull.url", false },
 		{ "REVISION", "revision", false },
 		{ "SHA256", "sha256", false },
-		{ "BY", "pull.by", false },
+		{ "USER", "pull.by", false },
 		{ "TIME", "pull.time", true },
 		{ "ERROR", "error.text", false },
 		{ "NOTE", "pull.note", false },
@@ -112,9 +114,10 @@ run_bundle_pull(const struct call *call)
 	if (call->n_args == 0 && !options->stop)
 		return resource_list(call, "bundle pull list", columns);
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	if (call->n_args != 0 && options->stop)
-		return command_usage(call->command, "--stop takes no URL");
+		return command_usage(call->command, "--stop cannot be combined "
+		    "with a URL");
 	if (options->stop)
 		return resource_call_and_print(call, "bundle pull stop", NO_FIELDS);
 	return resource_call_and_print(call, "bundle pull", (struct wire_field[]){
@@ -132,8 +135,8 @@ run_bundle_list(const struct call *call)
 		{ "ACTIVE", "active", false },
 		{ "REVISION", "activation", false },
 		{ "SHA256", "sha256", false },
-		{ "SIZE", "size", false },
-		{ "BY", "by", false },
+		{ "BYTES", "size", false },
+		{ "USER", "by", false },
 		{ "TIME", "time", true },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },
@@ -143,19 +146,19 @@ run_bundle_list(const struct call *call)
 }
 
 static enum exit_code
-run_bundle_of_region(const struct call *call, const char *cmd)
+run_in_region(const struct call *call, const char *cmd)
 {
 	const struct resource_options *options = call->options;
 
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	return resource_call_and_print(call, cmd, NO_FIELDS);
 }
 
 static enum exit_code
 run_bundle_show(const struct call *call)
 {
-	return run_bundle_of_region(call, "bundle show");
+	return run_in_region(call, "bundle show");
 }
 
 static enum exit_code
@@ -164,9 +167,9 @@ run_bundle_activate(const struct call *call)
 	const struct resource_options *options = call->options;
 
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	if (options->version == 0)
-		return command_usage(call->command, "--version is missing");
+		return command_usage(call->command, "--version is required");
 	return careful_call(&options->careful, &options->client, call->arena,
 	    "bundle activate", resource_args(call, NO_FIELDS), STR(""));
 }
@@ -174,13 +177,13 @@ run_bundle_activate(const struct call *call)
 static enum exit_code
 run_bundle_rollback(const struct call *call)
 {
-	return run_bundle_of_region(call, "bundle rollback");
+	return run_in_region(call, "bundle rollback");
 }
 
 static enum exit_code
 run_bundle_delete(const struct call *call)
 {
-	return run_bundle_of_region(call, "bundle delete");
+	return run_in_region(call, "bundle delete");
 }
 
 RESOURCE_COMMAND_ABOUT(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,

@@ -14,14 +14,15 @@ run_circuit_list(const struct call *call)
 	static const struct show_column columns[] = {
 		{ "CIRCUIT", "key", false },
 		{ "STATE", "state", false },
-		{ "SHARE%", "share", false },
-		{ "MACHINE", "machine", false },
+		{ "ADMITTED%", "share", false },
+		{ "COMPUTED", "machine", false },
 		{ "MODE", "mode", false },
 		{ "SINCE", "since", true },
 		{ "OPENS", "opens", false },
 		{ "REVISION", "revision", false },
-		/* The reason may be an old one: `explain` says why now. */
-		{ "DECIDED", "decided.time", true },
+		/* The reason dates from the last decision; `explain` shows the current
+		 * one. */
+		{ "LAST_DECISION", "decided.time", true },
 		{ "REASON", "reason", false },
 		{ NULL, NULL, false },
 	};

@@ -1,5 +1,5 @@
-/* regent cluster add, remove, transfer, recover: who the members are, and who of
- * them leads. */
+/* regent cluster add, remove, transfer-leader and recover: Raft membership
+ * changes, leadership transfer and recovery from quorum loss. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,14 +11,14 @@ struct members_options {
 	const char *note;
 };
 
-static const struct option asks_table[] = { CLIENT_OPTIONS,
+static const struct option change_table[] = { CLIENT_OPTIONS,
 	{ "note", 'n', OPTION_TEXT, offsetof(struct members_options, note),
 	    "TEXT", "Record a reason in the audit log", NULL },
 	{ 0 } };
 static const struct option plain_table[] = { CLIENT_OPTIONS, { 0 } };
 
 static enum exit_code
-ask(const struct call *call, const char *text, const char *address)
+send_request(const struct call *call, const char *text, const char *address)
 {
 	const struct members_options *options = call->options;
 	struct value id = VALUE_UNDEF, result;
@@ -29,9 +29,9 @@ ask(const struct call *call, const char *text, const char *address)
 		long long n = strtoll(text, &end, 10);
 
 		if (*text < '0' || *text > '9' || *end != '\0' || n == 0)
-			return command_usage(call->command, "%s is no member's "
-			    "id: a number above 0, as regent cluster status "
-			    "shows it", text);
+			return command_usage(call->command, "invalid member ID "
+			    "%s: expected a positive integer (see regent "
+			    "cluster status)", text);
 		id = value_int(n);
 	}
 	code = client_call(&options->client, call->arena, call->command->name,
@@ -48,13 +48,13 @@ ask(const struct call *call, const char *text, const char *address)
 static enum exit_code
 run_add(const struct call *call)
 {
-	return ask(call, call->args[0], call->args[1]);
+	return send_request(call, call->args[0], call->args[1]);
 }
 
 static enum exit_code
-run_one(const struct call *call)
+run_with_id(const struct call *call)
 {
-	return ask(call, call->n_args == 0 ? NULL : call->args[0], NULL);
+	return send_request(call, call->n_args == 0 ? NULL : call->args[0], NULL);
 }
 
 #define MEMBERS(ident, words, arguments_, min, max, run_, table, summary_, \
@@ -71,24 +71,24 @@ run_one(const struct call *call)
 		.run = run_, \
 	}
 
-MEMBERS(cluster_add, "cluster add", "ID HOST:PORT", 2, 2, run_add, asks_table,
+MEMBERS(cluster_add, "cluster add", "ID HOST:PORT", 2, 2, run_add, change_table,
     "Add a member to the cluster",
     "On the new host, run regentd join once to initialize the data directory, "
     "then start regentd as usual. Run this command before or after that. The "
     "member joins as a learner and becomes a voter automatically when it has "
     "caught up; regent cluster status shows its progress. The ID of a "
     "removed member can be reused.");
-MEMBERS(cluster_remove, "cluster remove", "ID", 1, 1, run_one, asks_table,
+MEMBERS(cluster_remove, "cluster remove", "ID", 1, 1, run_with_id, change_table,
     "Remove a member from the cluster",
     "The request is rejected if the remaining members would not form a quorum. "
     "A leader transfers leadership first. The removed member shuts down and "
     "refuses to start again; a member that is down does so when it "
     "reconnects.");
-MEMBERS(cluster_transfer, "cluster transfer", "[ID]", 0, 1, run_one,
+MEMBERS(cluster_transfer, "cluster transfer", "[ID]", 0, 1, run_with_id,
     plain_table, "Transfer leadership to another member",
     "Without an ID, the leader chooses the best candidate. A controller also "
     "transfers leadership automatically when it shuts down.");
-MEMBERS(cluster_recover, "cluster recover", "", 0, 0, run_one, plain_table,
+MEMBERS(cluster_recover, "cluster recover", "", 0, 0, run_with_id, plain_table,
     "Recover from permanent quorum loss with a single member",
     "Use this command only if a majority of the members is permanently lost. "
     "Run it against a surviving member, preferably the one with the highest "

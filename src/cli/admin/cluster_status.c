@@ -6,34 +6,35 @@
 
 static const struct option client_table[] = { CLIENT_OPTIONS, { 0 } };
 
-#define ANSWER(FIELD) \
-	FIELD(leader, U64, OPTIONAL, "its id; 0 = there is none") \
-	FIELD(members, ANY, OPTIONAL, "what each of them says")
-WIRE_STRUCT(answer, ANSWER)
+#define STATUS_RESPONSE(FIELD) \
+	FIELD(leader, U64, OPTIONAL, "member ID; 0 if there is no leader") \
+	FIELD(members, ANY, OPTIONAL, "status of each member")
+WIRE_STRUCT(status_response, STATUS_RESPONSE)
 
 #define MEMBER(FIELD) \
 	FIELD(id, U64, REQUIRED, "") \
-	FIELD(role, STR, REQUIRED, "or unreachable") \
-	FIELD(applied, ANY, REQUIRED, "the newest entry") \
-	FIELD(hash, ANY, OPTIONAL, "of its state") \
-	FIELD(refused, ANY, OPTIONAL, "why it is") \
-	FIELD(rejoins, BOOL, OPTIONAL, "it lost its disk") \
-	FIELD(part, STR, OPTIONAL, "learner or spare; absent where it votes") \
-	FIELD(behind, U64, OPTIONAL, "entries that it lacks") \
-	FIELD(differs, U64, OPTIONAL, "since this entry; 0 = it does not")
+	FIELD(role, STR, REQUIRED, "Raft role, or unreachable") \
+	FIELD(applied, ANY, REQUIRED, "last applied index") \
+	FIELD(hash, ANY, OPTIONAL, "state hash") \
+	FIELD(refused, ANY, OPTIONAL, "reason why the member is rejected") \
+	FIELD(rejoins, BOOL, OPTIONAL, "the member lost its data and is " \
+	    "resynchronizing") \
+	FIELD(part, STR, OPTIONAL, "learner or spare; absent for a voter") \
+	FIELD(behind, U64, OPTIONAL, "replication lag in entries") \
+	FIELD(differs, U64, OPTIONAL, "index of the first hash mismatch; 0 if none")
 WIRE_STRUCT(member, MEMBER)
 
-/* Do two members say that they applied the same, and have something else? */
+/* Returns true if two members have different state hashes at the same applied index. */
 static bool
-disagree(const struct member *a, const struct member *b)
+hashes_differ(const struct member *a, const struct member *b)
 {
 	return value_defined(a->hash) && value_defined(b->hash) &&
 	    value_eq(a->applied, b->applied) && !value_eq(a->hash, b->hash);
 }
 
-/* What is wrong with a member, in words; false where nothing is. */
+/* Appends a description of member `i`'s problem. Returns false if it is healthy. */
 static bool
-member_verdict(struct value members, uint32_t i, struct buf *out)
+describe_problem(struct value members, uint32_t i, struct buf *out)
 {
 	struct member member, other;
 
@@ -42,52 +43,55 @@ member_verdict(struct value members, uint32_t i, struct buf *out)
 		buf_printf(out, "member %" PRIu64 ": " STR_FMT "\n", member.id,
 		    STR_ARG(value_str(member.refused)));
 	else if (str_eq_c(member.role, "unreachable"))
-		buf_printf(out, "member %" PRIu64 " is away\n", member.id);
+		buf_printf(out, "member %" PRIu64 " is unreachable\n", member.id);
 	else if (member.rejoins)
-		buf_printf(out, "member %" PRIu64 " begins anew, and does not "
-		    "vote yet\n", member.id);
+		buf_printf(out, "member %" PRIu64 " is resynchronizing and "
+		    "does not vote yet\n", member.id);
 	else if (member.part.len != 0)
-		buf_printf(out, "member %" PRIu64 " catches up, %" PRIu64
-		    " entries behind, and does not vote yet\n", member.id,
+		buf_printf(out, "member %" PRIu64 " is catching up (%" PRIu64
+		    " entries behind) and does not vote yet\n", member.id,
 		    member.behind);
 	else if (member.differs != 0)
-		buf_printf(out, "member %" PRIu64 " differs since entry %"
+		buf_printf(out, "member %" PRIu64 " has a state hash mismatch "
+		    "since entry %"
 		    PRIu64 "\n", member.id, member.differs);
 	for (uint32_t k = 0; out->len == 0 && k < i; k++) {
 		member_read(members.items[k], &other);
-		if (disagree(&member, &other))
-			buf_printf(out, "member %" PRIu64 " differs from "
-			    "member %" PRIu64 "\n", member.id, other.id);
+		if (hashes_differ(&member, &other))
+			buf_printf(out,
+			    "member %" PRIu64 " has a state hash "
+			    "mismatch with member %" PRIu64 "\n",
+			    member.id, other.id);
 	}
 	return out->len != 0;
 }
 
-/* For people in words, for scripts as a status: all is well only where every
- * member is there, none is refused and their states agree. */
+/* Prints the health summary. Returns EXIT_OK only if there is a leader and
+ * every member is reachable, accepted, caught up and consistent. */
 static enum exit_code
-cluster_verdict(const struct call *call, const struct answer *answer)
+print_health(const struct call *call, const struct status_response *response)
 {
 	const struct resource_options *options = call->options;
-	struct value members = answer->members;
-	struct buf out = { 0 }, wrong = { 0 };
-	size_t n_wrong = 0;
+	struct value members = response->members;
+	struct buf out = { 0 }, problem = { 0 };
+	size_t n_unhealthy = 0;
 
 	for (uint32_t i = 0; i < members.len; i++) {
-		buf_clear(&wrong);
-		if (!member_verdict(members, i, &wrong))
+		buf_clear(&problem);
+		if (!describe_problem(members, i, &problem))
 			continue;
-		buf_add_str(&out, buf_str(&wrong));
-		n_wrong++;
+		buf_add_str(&out, buf_str(&problem));
+		n_unhealthy++;
 	}
-	buf_fini(&wrong);
-	buf_printf(&out, "%zu of %u members%s\n", members.len - n_wrong,
-	    (unsigned)members.len, n_wrong == 0 ? ", same state" : "");
+	buf_fini(&problem);
+	buf_printf(&out, "%zu/%u members healthy%s\n", members.len - n_unhealthy,
+	    (unsigned)members.len, n_unhealthy == 0 ? ", state hashes match" : "");
 	if (!options->client.json)
 		command_print(&out);
 	buf_fini(&out);
-	if (answer->leader == 0)
+	if (response->leader == 0)
 		return EXIT_NOLEADER;
-	return n_wrong == 0 ? EXIT_OK : EXIT_FAILED;
+	return n_unhealthy == 0 ? EXIT_OK : EXIT_FAILED;
 }
 
 static enum exit_code
@@ -97,31 +101,31 @@ run_cluster_status(const struct call *call)
 		{ "ID", "id", false },
 		{ "ADDRESS", "address", false },
 		{ "ROLE", "role", false },
-		{ "PART", "part", false },
-		{ "BEHIND", "behind", false },
+		{ "MEMBERSHIP", "part", false },
+		{ "LAG", "behind", false },
 		{ "TERM", "term", false },
 		{ "APPLIED", "applied", false },
 		{ "REVISION", "revision", false },
 		{ "HASH", "hash", false },
-		{ "CERTIFICATE_UNTIL", "certificate_until", false },
+		{ "CERT_EXPIRES", "certificate_until", false },
 		{ "CONTACT_MS", "contact_ms", false },
-		{ "REFUSED", "refused", false },
+		{ "ERROR", "refused", false },
 		{ NULL, NULL, false },
 	};
 	const struct resource_options *options = call->options;
-	struct answer answer;
+	struct status_response response;
 	struct value result;
 	enum exit_code code = resource_call(call, "cluster status", NO_FIELDS, &result);
 
 	if (code != EXIT_OK)
 		return code;
-	answer_read(result, &answer);
+	status_response_read(result, &response);
 	if (options->client.json)
 		show_value(&options->client, result);
 	else
-		show_rows(&options->client, answer.members, columns);
-	resource_warn_no_leader(&options->client, answer.leader);
-	return cluster_verdict(call, &answer);
+		show_rows(&options->client, response.members, columns);
+	resource_warn_no_leader(&options->client, response.leader);
+	return print_health(call, &response);
 }
 
 RESOURCE_COMMAND(cluster_status, "cluster status", "", 0,

@@ -1,6 +1,8 @@
-/* On a terminal, and with --strict, the command is asked for carefully: where the trial
- * finds something the controller does nothing, and tells. Who says yes has it done by
- * asking again. */
+/* Confirmation of bundle activations after a dry run.
+ *
+ * On a terminal or with --strict, the first request tells the controller to
+ * change nothing if the dry run has warnings. If the user confirms, the request
+ * is repeated without that condition. */
 #include "cli/admin/confirm.h"
 
 #include <inttypes.h>
@@ -12,53 +14,54 @@
 #include "base/limit.h"
 #include "cli/rego/input_schemas.h"
 
-/* What the controller's trial.c found. */
-#define FOUND(FIELD) \
-	FIELD(differs, ANY, OPTIONAL, "objects: {key, now, then}") \
-	FIELD(more, U64, OPTIONAL, "that are not named") \
+/* Result of the controller's dry run. */
+#define DRY_RUN(FIELD) \
+	FIELD(differs, ANY, OPTIONAL, "objects whose results differ") \
+	FIELD(more, U64, OPTIONAL, "differing objects that are not listed") \
 	FIELD(tried, U64, OPTIONAL, "objects") \
-	FIELD(left, U64, OPTIONAL, "objects for which there was no time") \
-	FIELD(why_not, STR, OPTIONAL, "nothing was tried at all")
-WIRE_STRUCT(found, FOUND)
+	FIELD(left, U64, OPTIONAL, "objects skipped at the time limit") \
+	FIELD(why_not, STR, OPTIONAL, "reason why the dry run did not run")
+WIRE_STRUCT(dry_run, DRY_RUN)
 
 static void
-tell(struct value value)
+print_dry_run(struct value value)
 {
 	static const struct show_column columns[] = {
-		{ "TARGET OR CIRCUIT", "key", false },
-		{ "NOW", "now", false },
-		{ "THEN", "then", false },
+		{ "OBJECT", "key", false },
+		{ "CURRENT", "now", false },
+		{ "CANDIDATE", "then", false },
 		{ NULL, NULL, false },
 	};
 	struct buf out = { 0 };
-	struct found found;
+	struct dry_run result;
 
-	found_read(value, &found);
-	if (found.differs.tag == VALUE_ARRAY && found.differs.len != 0) {
-		buf_add_c(&out, "With the input of this moment the policies "
-		    "answer otherwise than those that decide now:\n");
-		rows_text(found.differs, columns, &out);
+	dry_run_read(value, &result);
+	if (result.differs.tag == VALUE_ARRAY && result.differs.len != 0) {
+		buf_add_c(&out, "Dry run: with the current input, this "
+		    "version's results differ from the active version's:\n");
+		rows_text(result.differs, columns, &out);
 	}
-	if (found.more != 0)
-		buf_printf(&out, "and %" PRIu64 " more\n", found.more);
-	if (found.left != 0)
-		buf_printf(&out, "%" PRIu64 " targets and circuits were tried, "
-		    "and %" PRIu64 " were not: there was no time\n",
-		    found.tried, found.left);
-	if (found.why_not.len != 0)
-		buf_printf(&out, "The policies were not tried on the live "
-		    "input: " STR_FMT "\n", STR_ARG(found.why_not));
+	if (result.more != 0)
+		buf_printf(&out, "and %" PRIu64 " more\n", result.more);
+	if (result.left != 0)
+		buf_printf(&out,
+		    "%" PRIu64 " targets and circuits evaluated, %" PRIu64
+		    " skipped at the time limit\n",
+		    result.tried, result.left);
+	if (result.why_not.len != 0)
+		buf_printf(&out, "Dry run skipped: " STR_FMT "\n",
+		    STR_ARG(result.why_not));
 	command_complain(&out);
 	buf_fini(&out);
 }
 
 static bool
-is_meant(void)
+prompt_confirm(void)
 {
 	struct buf out = { 0 };
 	char line[8] = "";
 
-	buf_add_c(&out, "Are they to decide all the same? [y/N] ");
+	buf_add_c(&out, "Activate this bundle anyway? [y/N] ");
 	command_complain(&out);
 	buf_fini(&out);
 	return fgets(line, sizeof(line), stdin) != NULL &&
@@ -66,18 +69,18 @@ is_meant(void)
 }
 
 static bool
-has_reader(const struct careful_options *careful)
+is_interactive(const struct careful_options *confirm)
 {
-	return !careful->yes && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+	return !confirm->yes && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 }
 
-/* Does it take longer to compile than a controller allows? Nothing stops a compiler: so a
- * process of its own finds out. */
+/* Returns true if compiling exceeds the controller's CPU limit. The compiler
+ * cannot be interrupted, so it runs in a child process with a timer. */
 static bool
-takes_too_long(const struct bundle *bundle)
+compile_exceeds_limit(const struct bundle *bundle)
 {
 	const struct itimerval limit = { .it_value.tv_sec = LIMIT_VET_S };
-	const struct rego_options how = { .print = true, .host = true,
+	const struct rego_options opts = { .print = true, .host = true,
 		.only_check = true };
 	struct rego_policy *policy;
 	int status = 0;
@@ -85,39 +88,40 @@ takes_too_long(const struct bundle *bundle)
 
 	if (pid == 0) {
 		IGNORE_RESULT(setitimer(ITIMER_PROF, &limit, NULL));
-		_exit(rego_compile(bundle->sources, bundle->n_policies, &how,
+		_exit(rego_compile(bundle->sources, bundle->n_policies, &opts,
 		    &policy, &(struct rego_errors){ .arena = arena_new() }) != OK);
 	}
 	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFSIGNALED(status);
 }
 
 enum exit_code
-careful_names(const struct careful_options *careful,
+careful_names(const struct careful_options *confirm,
     const struct client_options *options, struct arena *arena,
     const char *region, struct str archive)
 {
-	const struct bundle_how how = { .unverified = true };
-	struct buf found = { 0 };
+	const struct bundle_how opts = { .unverified = true };
+	struct buf warnings = { 0 };
 	struct bundle bundle;
 	enum exit_code code;
 
-	if (bundle_read_archive_how(arena, archive, &how, &bundle, NULL) != OK ||
-	    takes_too_long(&bundle))
-		return EXIT_OK; /* the controller says why */
-	code = inputs_misspelt(arena, options, region, &bundle, &found);
-	if (code == EXIT_OK && found.len != 0) {
-		command_complain(&found);
-		if (careful->strict || (has_reader(careful) && !is_meant()))
+	if (bundle_read_archive_how(arena, archive, &opts, &bundle, NULL) != OK ||
+	    compile_exceeds_limit(&bundle))
+		return EXIT_OK; /* the controller reports the error */
+	code = inputs_misspelt(arena, options, region, &bundle, &warnings);
+	if (code == EXIT_OK && warnings.len != 0) {
+		command_complain(&warnings);
+		if (confirm->strict ||
+		    (is_interactive(confirm) && !prompt_confirm()))
 			code = client_complain(EXIT_REFUSED,
-			    "nothing was changed");
+			    "aborted; nothing was changed");
 	}
-	buf_fini(&found);
+	buf_fini(&warnings);
 	return code;
 }
 
-/* People have read it above. */
+/* Removes the dry run result, which has already been printed. */
 static struct value
-without_trial(struct arena *arena, struct value result)
+without_dry_run(struct arena *arena, struct value result)
 {
 	struct value_pair *pairs = arena_array(arena, result.len,
 	    sizeof(*pairs));
@@ -129,40 +133,40 @@ without_trial(struct arena *arena, struct value result)
 	return value_object_from(pairs, n);
 }
 
-#define ANSWERED(FIELD) FIELD(trial, ANY, OPTIONAL, "what it found")
-WIRE_STRUCT(answered, ANSWERED)
+#define RESPONSE(FIELD) FIELD(trial, ANY, OPTIONAL, "dry run result")
+WIRE_STRUCT(response, RESPONSE)
 
 enum exit_code
-careful_call(const struct careful_options *careful,
+careful_call(const struct careful_options *confirm,
     const struct client_options *options, struct arena *arena, const char *cmd,
     struct value args, struct str body)
 {
-	bool asks = has_reader(careful);
-	bool waits = careful->strict || asks;
-	struct answered answered;
+	bool interactive = is_interactive(confirm);
+	bool stop_on_warning = confirm->strict || interactive;
+	struct response response;
 	struct value result;
 	enum exit_code code;
 
-	if (careful->change != UINT64_MAX)
+	if (confirm->change != UINT64_MAX)
 		args = value_object_with(arena, args, value_string_c("change"),
-		    wire_u64(arena, careful->change));
-	code = client_call(options, arena, cmd, !waits ? args :
+		    wire_u64(arena, confirm->change));
+	code = client_call(options, arena, cmd, !stop_on_warning ? args :
 	    value_object_with(arena, args, value_string_c("careful"),
 	    value_bool(true)), body, &result);
 	if (code != EXIT_OK)
 		return code;
-	answered_read(result, &answered);
-	if (value_defined(answered.trial)) {
-		tell(answered.trial);
-		if (careful->strict || (asks && !is_meant()))
+	response_read(result, &response);
+	if (value_defined(response.trial)) {
+		print_dry_run(response.trial);
+		if (confirm->strict || (interactive && !prompt_confirm()))
 			return client_complain(EXIT_REFUSED,
-			    "nothing was changed");
-		if (asks)
+			    "aborted; nothing was changed");
+		if (interactive)
 			code = client_call(options, arena, cmd, args, body,
 			    &result);
 	}
 	if (code == EXIT_OK)
 		show_value(options, options->json ? result :
-		    without_trial(arena, result));
+		    without_dry_run(arena, result));
 	return code;
 }

@@ -1,15 +1,16 @@
-/* Commands that let a bundle decide: the controller tries it on the live input first,
- * and who is careful looks at what that found. */
+/* Dry run and confirmation prompt for commands that activate a bundle. The
+ * controller first evaluates the bundle against live input, and the user
+ * confirms any warnings. */
 #pragma once
 
 #include "cli/client/client.h"
 
 struct careful_options {
 	bool yes, strict;
-	uint64_t change; /* UINT64_MAX = not said */
+	uint64_t change; /* UINT64_MAX if unset */
 };
 
-/* The rows of a table of options, for the member of this type in `type`. */
+/* Option table rows for the struct careful_options `member` of `type`. */
 #define CAREFUL_OPTIONS(type, member) \
 	{ "yes", 'y', OPTION_FLAG, offsetof(type, member.yes), NULL, \
 	    "Do not prompt for confirmation, whatever the dry run finds", NULL }, \
@@ -19,7 +20,7 @@ struct careful_options {
 	    "PERCENT", "Warn if a replica count changes by more than this " \
 	    "percentage (default 50)", NULL }
 
-/* What their help says of it. */
+/* Description of the dry run for the commands' help. */
 #define CAREFUL_ABOUT \
 	"Before activation, the controller performs a dry run: it evaluates " \
 	"the new version once against the live input of every target and " \
@@ -30,14 +31,17 @@ struct careful_options {
 	"confirm. Otherwise the command continues unless --strict is set. A " \
 	"rollback skips the dry run and the prompt."
 
-/* Names of the input that are misspelt in a bundle for the region answer nothing, and no
- * trial sees it where there is a default: they are told as check does, and asked about. */
-MUST_CHECK enum exit_code careful_names(const struct careful_options *careful,
+/* Type-checks the bundle in `archive` against the region's input schemas and
+ * warns about unknown input fields. A dry run cannot detect those if the rule
+ * has a default. Returns EXIT_REFUSED if there are warnings and --strict is set
+ * or the user declines. */
+MUST_CHECK enum exit_code careful_names(const struct careful_options *confirm,
     const struct client_options *options, struct arena *arena,
     const char *region, struct str archive);
 
-/* Has the command done, and shows the answer. What the trial found goes to standard
- * error; on a terminal it is asked then whether to go on. */
-MUST_CHECK enum exit_code careful_call(const struct careful_options *careful,
+/* Sends the request `cmd` and prints its result. Dry run warnings go to
+ * standard error. Returns EXIT_REFUSED, with nothing changed, if there are
+ * warnings and --strict is set or the user declines. */
+MUST_CHECK enum exit_code careful_call(const struct careful_options *confirm,
     const struct client_options *options, struct arena *arena, const char *cmd,
     struct value args, struct str body);

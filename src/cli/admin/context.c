@@ -1,4 +1,4 @@
-/* The commands that give controllers a name. */
+/* regent context: list, select, create and delete named cluster connections. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -8,82 +8,82 @@
 
 /* -- commands ----------------------------------------------------------------------- */
 
-struct change {
+struct context_edit {
 	struct contexts contexts;
 	const char *file;
-	int lock; /* held until the program ends */
+	int lock; /* held until the program exits */
 };
 
-/* Whoever changes them, too, waits: what it reads has our change then. The file
- * itself is replaced, so that another one is locked. */
+/* Takes an exclusive lock, so that concurrent updates are not lost. The lock is
+ * on a separate file, because the context file is replaced by a rename. */
 static enum err
-change_lock(const struct call *call, struct change *change, struct diag *diag)
+edit_lock(const struct call *call, struct context_edit *edit, struct diag *diag)
 {
-	const char *slash = strrchr(change->file, '/');
-	const char *beside = arena_printf(call->arena, "%s.lock", change->file);
+	const char *slash = strrchr(edit->file, '/');
+	const char *lock_path = arena_printf(call->arena, "%s.lock", edit->file);
 	enum err e = OK;
 
-	if (slash != NULL && slash != change->file)
-		e = file_make_dirs(arena_strndup(call->arena, change->file,
-		    (size_t)(slash - change->file)), diag);
+	if (slash != NULL && slash != edit->file)
+		e = file_make_dirs(arena_strndup(call->arena, edit->file,
+		    (size_t)(slash - edit->file)), diag);
 	if (e != OK)
 		return e;
-	change->lock = open(beside, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	if (change->lock < 0)
-		return err_errno(diag, beside);
-	while (flock(change->lock, LOCK_EX) != 0)
+	edit->lock = open(lock_path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	if (edit->lock < 0)
+		return err_errno(diag, lock_path);
+	while (flock(edit->lock, LOCK_EX) != 0)
 		if (errno != EINTR)
-			return err_errno(diag, beside);
+			return err_errno(diag, lock_path);
 	return OK;
 }
 
 static enum exit_code
-contexts_open(const struct call *call, bool changes, struct change *change)
+contexts_open(const struct call *call, bool for_write, struct context_edit *edit)
 {
 	struct diag diag = { 0 };
 
-	change->file = contexts_file(call->arena);
-	if (change->file == NULL)
-		return client_complain(EXIT_USAGE, "neither REGENT_CONTEXTS "
-		    "nor HOME says where contexts are kept");
-	if (changes && change_lock(call, change, &diag) != OK)
+	edit->file = contexts_file(call->arena);
+	if (edit->file == NULL)
+		return client_complain(EXIT_USAGE, "cannot locate the context "
+		    "file: set REGENT_CONTEXTS or HOME");
+	if (for_write && edit_lock(call, edit, &diag) != OK)
 		return client_complain_diag(EXIT_FAILED, &diag);
-	if (contexts_read(call->arena, change->file, &change->contexts,
+	if (contexts_read(call->arena, edit->file, &edit->contexts,
 	    &diag) != OK)
 		return client_complain_diag(EXIT_USAGE, &diag);
 	return EXIT_OK;
 }
 
 static enum exit_code
-change_begin(const struct call *call, struct change *change)
+edit_begin(const struct call *call, struct context_edit *edit)
 {
-	return contexts_open(call, true, change);
+	return contexts_open(call, true, edit);
 }
 
 static enum exit_code
-change_end(const struct change *change)
+edit_commit(const struct context_edit *edit)
 {
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
 	enum err e;
 
-	contexts_format(&change->contexts, &text);
-	e = file_write_atomic(change->file, text.data, text.len, &diag);
+	contexts_format(&edit->contexts, &text);
+	e = file_write_atomic(edit->file, text.data, text.len, &diag);
 	buf_fini(&text);
 	return e == OK ? EXIT_OK : client_complain_diag(EXIT_FAILED, &diag);
 }
 
 static enum exit_code
-change_find(const struct call *call, struct change *change,
+edit_find(const struct call *call, struct context_edit *edit,
     struct context **ret)
 {
-	enum exit_code code = change_begin(call, change);
+	enum exit_code code = edit_begin(call, edit);
 
 	if (code != EXIT_OK)
 		return code;
-	*ret = contexts_find(&change->contexts, call->args[0]);
+	*ret = contexts_find(&edit->contexts, call->args[0]);
 	return *ret != NULL ? EXIT_OK : client_complain(EXIT_NOTFOUND,
-	    "there is no context %s", call->args[0]);
+	    "context %s not found", call->args[0]);
 }
 
 static enum exit_code
@@ -92,11 +92,11 @@ run_list(const struct call *call)
 	static const struct show_column columns[] = {
 		{ "CURRENT", "current", false },
 		{ "CONTEXT", "context", false },
-		{ "AT", "at", false },
+		{ "ENDPOINT", "at", false },
 		{ "PKI", "pki", false },
 		{ NULL, NULL, false },
 	};
-	struct change *all = arena_zalloc(call->arena, sizeof(*all));
+	struct context_edit *all = arena_zalloc(call->arena, sizeof(*all));
 	const struct contexts *contexts = &all->contexts;
 	enum exit_code code = contexts_open(call, false, all);
 	struct value *rows;
@@ -128,45 +128,47 @@ run_list(const struct call *call)
 static enum exit_code
 run_use(const struct call *call)
 {
-	struct change *change = arena_zalloc(call->arena, sizeof(*change));
+	struct context_edit *edit = arena_zalloc(call->arena, sizeof(*edit));
 	struct context *found;
-	enum exit_code code = change_find(call, change, &found);
+	enum exit_code code = edit_find(call, edit, &found);
 
 	if (code != EXIT_OK)
 		return code;
-	change->contexts.current = found->name;
-	code = change_end(change);
+	edit->contexts.current = found->name;
+	code = edit_commit(edit);
 	if (code == EXIT_OK && contexts_overruled() != NULL)
-		IGNORE_RESULT(client_complain(EXIT_OK, "%s is set, and goes before "
-		    "it", contexts_overruled()));
+		IGNORE_RESULT(client_complain(EXIT_OK,
+		    "warning: %s is set and "
+		    "takes precedence over the current context",
+		    contexts_overruled()));
 	return code;
 }
 
-/* As a path that means the same in every folder, also where nothing is there yet. */
+/* Returns an absolute path, even if the file does not exist yet. */
 static const char *
-whole_path(const struct call *call, const char *path)
+absolute_path(const struct call *call, const char *path)
 {
-	char *whole = path == NULL ? NULL : realpath(path, NULL);
-	char *here = path == NULL || path[0] == '/' ? NULL :
+	char *resolved = path == NULL ? NULL : realpath(path, NULL);
+	char *cwd = path == NULL || path[0] == '/' ? NULL :
 	    realpath(".", NULL);
-	const char *kept = path;
+	const char *result = path;
 
-	if (whole != NULL)
-		kept = arena_strdup(call->arena, whole);
-	else if (here != NULL)
-		kept = arena_printf(call->arena, "%s/%s", here, path);
-	free(whole);
-	free(here);
-	return kept;
+	if (resolved != NULL)
+		result = arena_strdup(call->arena, resolved);
+	else if (cwd != NULL)
+		result = arena_printf(call->arena, "%s/%s", cwd, path);
+	free(resolved);
+	free(cwd);
+	return result;
 }
 
 static enum exit_code
 run_set(const struct call *call)
 {
 	const struct client_options *options = call->options;
-	struct change *change = arena_zalloc(call->arena, sizeof(*change));
-	struct contexts *contexts = &change->contexts;
-	enum exit_code code = change_begin(call, change);
+	struct context_edit *edit = arena_zalloc(call->arena, sizeof(*edit));
+	struct contexts *contexts = &edit->contexts;
+	enum exit_code code = edit_begin(call, edit);
 	struct diag diag = { 0 };
 	struct context *context;
 
@@ -176,33 +178,34 @@ run_set(const struct call *call)
 		return command_usage(call->command, "%s", diag.text);
 	if ((options->socket != NULL) == (options->servers.n != 0))
 		return command_usage(call->command,
-		    "either --server or --socket is due");
+		    "exactly one of --server and --socket is required");
 	if (options->servers.n > CONTEXT_SERVERS_MAX)
-		return command_usage(call->command, "more than %d servers",
+		return command_usage(call->command, "too many servers (at most %d)",
 		    CONTEXT_SERVERS_MAX);
 	context = contexts_find(contexts, call->args[0]);
 	if (context == NULL && contexts->n == CONTEXTS_MAX)
-		return client_complain(EXIT_REFUSED, "more than %d contexts",
+		return client_complain(EXIT_REFUSED, "too many contexts (at "
+		    "most %d)",
 		    CONTEXTS_MAX);
 	if (context == NULL)
 		context = &contexts->items[contexts->n++];
 	*context = (struct context){
 		.name = call->args[0],
-		.socket = whole_path(call, options->socket),
+		.socket = absolute_path(call, options->socket),
 		.servers = options->servers.items,
 		.n_servers = options->servers.n,
-		.pki = whole_path(call, options->pki),
+		.pki = absolute_path(call, options->pki),
 	};
-	return change_end(change);
+	return edit_commit(edit);
 }
 
 static enum exit_code
 run_delete(const struct call *call)
 {
-	struct change *change = arena_zalloc(call->arena, sizeof(*change));
-	struct contexts *contexts = &change->contexts;
+	struct context_edit *edit = arena_zalloc(call->arena, sizeof(*edit));
+	struct contexts *contexts = &edit->contexts;
 	struct context *found;
-	enum exit_code code = change_find(call, change, &found);
+	enum exit_code code = edit_find(call, edit, &found);
 
 	if (code != EXIT_OK)
 		return code;
@@ -210,7 +213,7 @@ run_delete(const struct call *call)
 	    strcmp(contexts->current, found->name) == 0)
 		contexts->current = NULL;
 	*found = contexts->items[--contexts->n];
-	return change_end(change);
+	return edit_commit(edit);
 }
 
 /* -- the table ------------------------------------------------------------------------ */

@@ -1,4 +1,5 @@
-/* The commands on documents that policies see as data.external. */
+/* regent data: manage the external data documents that policies read as
+ * data.external. */
 #include <stdio.h>
 
 #include "cli/client/client.h"
@@ -9,7 +10,7 @@ struct data_options {
 	struct client_options client;
 	const char *region, *note;
 	uint64_t limit;
-	uint64_t if_revision; /* UINT64_MAX = not said */
+	uint64_t if_revision; /* UINT64_MAX if unset */
 	int64_t every_ns;
 	bool new_region;
 };
@@ -46,9 +47,9 @@ static const struct data_options defaults = {
 	.if_revision = UINT64_MAX,
 };
 
-/* Region, note and path, and what `more` adds to them. */
+/* Returns the request arguments from the flags and PATH, merged with `extra`. */
 static struct value
-arguments(const struct call *call, struct value more)
+request_args(const struct call *call, struct value extra)
 {
 	const struct data_options *options = call->options;
 	struct value args = wire_object(call->arena, (struct wire_field[]){
@@ -62,25 +63,25 @@ arguments(const struct call *call, struct value more)
 		call->args[0]) },
 	    { NULL, VALUE_UNDEF } });
 
-	return value_merge(call->arena, args, more);
+	return value_merge(call->arena, args, extra);
 }
 
 static enum exit_code
-ask_and_show(const struct call *call, const char *cmd, struct value more,
+call_and_print(const struct call *call, const char *cmd, struct value extra,
     struct str body)
 {
 	const struct data_options *options = call->options;
 	struct value result;
 	enum exit_code code = client_call(&options->client, call->arena, cmd,
-	    arguments(call, more), body, &result);
+	    request_args(call, extra), body, &result);
 
 	if (code == EXIT_OK)
 		show_value(&options->client, result);
 	return code;
 }
 
-/* A policy's own way to name it would be a path of one part, which no policy
- * reads. */
+/* Detects a Rego reference given as PATH. It would be stored as a single path
+ * segment that no policy reads. */
 static bool
 is_reference(const struct call *call)
 {
@@ -88,10 +89,11 @@ is_reference(const struct call *call)
 }
 
 static enum exit_code
-refuse_reference(const struct call *call)
+reject_reference(const struct call *call)
 {
-	return command_usage(call->command, "%s: PATH is what stands behind "
-	    "data.external, with / between its parts: services/degraded",
+	return command_usage(call->command, "invalid PATH %s: use a "
+	    "slash-separated path below data.external, such as "
+	    "services/degraded",
 	    call->args[0]);
 }
 
@@ -99,18 +101,18 @@ static enum exit_code
 run_data_put(const struct call *call)
 {
 	const char *file = call->args[1];
-	bool standard = strcmp(file, "-") == 0;
+	bool is_stdin = strcmp(file, "-") == 0;
 	struct str text;
 	enum exit_code code;
 
 	if (is_reference(call))
-		return refuse_reference(call);
+		return reject_reference(call);
 	code = client_read(call->arena, file, DOCUMENT_BYTES_MAX, &text);
 	if (code != EXIT_OK)
 		return code;
-	return ask_and_show(call, "data put", wire_object(call->arena,
+	return call_and_print(call, "data put", wire_object(call->arena,
 	    (struct wire_field[]){
-		{ "from", value_string_c(standard ? "(standard input)" :
+		{ "from", value_string_c(is_stdin ? "(standard input)" :
 		    file) },
 		{ NULL, VALUE_UNDEF } }), text);
 }
@@ -121,8 +123,8 @@ run_data_pull(const struct call *call)
 	const struct data_options *options = call->options;
 
 	if (is_reference(call))
-		return refuse_reference(call);
-	return ask_and_show(call, "data pull", wire_object(call->arena,
+		return reject_reference(call);
+	return call_and_print(call, "data pull", wire_object(call->arena,
 	    (struct wire_field[]){
 		{ "url", value_string_c(call->args[1]) },
 		{ "every_ns", value_int(options->every_ns) },
@@ -132,13 +134,13 @@ run_data_pull(const struct call *call)
 static enum exit_code
 run_data_show(const struct call *call)
 {
-	return ask_and_show(call, "data show", VALUE_UNDEF, STR(""));
+	return call_and_print(call, "data show", VALUE_UNDEF, STR(""));
 }
 
 static enum exit_code
 run_data_delete(const struct call *call)
 {
-	return ask_and_show(call, "data delete", VALUE_UNDEF, STR(""));
+	return call_and_print(call, "data delete", VALUE_UNDEF, STR(""));
 }
 
 static enum exit_code
@@ -148,10 +150,10 @@ run_data_list(const struct call *call)
 		{ "REGION", "region", false },
 		{ "PATH", "path", false },
 		{ "REVISION", "revision", false },
-		{ "SIZE", "size", false },
-		{ "BY", "by", false },
+		{ "BYTES", "size", false },
+		{ "USER", "by", false },
 		{ "TIME", "time", true },
-		{ "PULLED", "pull.url", false },
+		{ "SOURCE", "pull.url", false },
 		{ "ERROR", "error.text", false },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },
@@ -159,7 +161,7 @@ run_data_list(const struct call *call)
 	const struct data_options *options = call->options;
 	struct client_rows rows;
 	enum exit_code code = client_list(&options->client, call->arena,
-	    "data list", arguments(call, VALUE_UNDEF), options->limit, &rows);
+	    "data list", request_args(call, VALUE_UNDEF), options->limit, &rows);
 
 	if (code == EXIT_OK)
 		show_rows(&options->client, rows.all, columns);

@@ -32,7 +32,7 @@ static const struct option decisions_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	CLIENT_OPTION_STALE, { 0 } };
 
 static struct value
-arguments(const struct call *call)
+request_args(const struct call *call)
 {
 	const struct decisions_options *options = call->options;
 
@@ -42,16 +42,15 @@ arguments(const struct call *call)
 	    { NULL, VALUE_UNDEF } });
 }
 
-/* The newest rows, as many as are asked for. Where nobody said how many, a word
- * tells that there are others. */
+/* Fetches the newest rows. Without --limit, prints a notice if there are more. */
 static enum exit_code
 read_newest(const struct call *call, const char *cmd, struct value *ret)
 {
 	const struct decisions_options *options = call->options;
 	struct client_rows rows;
 	enum exit_code code = client_list(&options->client, call->arena, cmd,
-	    arguments(call), options->limit == 0 ? DEFAULT_LIMIT : options->limit,
-	    &rows);
+	    request_args(call),
+	    options->limit == 0 ? DEFAULT_LIMIT : options->limit, &rows);
 
 	if (code != EXIT_OK)
 		return code;
@@ -87,7 +86,7 @@ static enum exit_code
 follow_decisions(const struct call *call)
 {
 	const struct decisions_options *options = call->options;
-	struct client_answer answer = { .more = false };
+	struct client_answer response = { .more = false };
 	struct client *client;
 	bool first = true;
 	enum exit_code code = client_open(&options->client, call->arena,
@@ -96,18 +95,18 @@ follow_decisions(const struct call *call)
 	if (code != EXIT_OK)
 		return code;
 	code = client_ask(client, "decisions", value_merge(call->arena,
-	    arguments(call), wire_object(call->arena, (struct wire_field[]){
+	    request_args(call), wire_object(call->arena, (struct wire_field[]){
 	    { "limit", wire_u64(call->arena, options->limit == 0 ? DEFAULT_LIMIT :
 		options->limit) },
 	    { "follow", value_bool(true) },
 	    { NULL, VALUE_UNDEF } })), STR(""));
-	while (code == EXIT_OK && (first || answer.more)) {
+	while (code == EXIT_OK && (first || response.more)) {
 		struct arena *arena = arena_new();
 
 		client_use(client, arena);
-		code = client_answer(client, !first, &answer);
+		code = client_answer(client, !first, &response);
 		if (code == EXIT_OK)
-			show_decisions(&options->client, answer.result, first);
+			show_decisions(&options->client, response.result, first);
 		first = false;
 		arena_free(arena);
 	}
@@ -117,35 +116,36 @@ follow_decisions(const struct call *call)
 
 static enum exit_code run_decisions(const struct call *call);
 
-/* The same, of the one target or circuit whose key ends so. */
+/* Runs the command for the target or circuit whose key ends with --target. */
 static enum exit_code
-decisions_of_end(const struct call *call)
+run_with_key_suffix(const struct call *call)
 {
 	static const char *const lists[] = { "target list", "circuit list" };
 	struct decisions_options options = *(const struct decisions_options *)
 					      call->options;
-	const char *end = options.target;
-	struct call whole = *call;
+	const char *suffix = options.target;
+	struct call expanded = *call;
 	enum exit_code code = EXIT_OK;
 
 	for (size_t i = 0;
-	     i < ARRAY_LEN(lists) && code == EXIT_OK && options.target == end;
+	     i < ARRAY_LEN(lists) && code == EXIT_OK && options.target == suffix;
 	     i++)
-		code = keys_whole(&options.client, call->arena, end, lists[i],
+		code = keys_whole(&options.client, call->arena, suffix, lists[i],
 		    &options.target);
-	whole.options = &options;
-	if (code != EXIT_OK || options.target != end)
-		return code != EXIT_OK ? code : run_decisions(&whole);
+	expanded.options = &options;
+	if (code != EXIT_OK || options.target != suffix)
+		return code != EXIT_OK ? code : run_decisions(&expanded);
 	code = client_complain(EXIT_NOTFOUND,
-	    "%s is no whole key, such as "
+	    "no unique target or circuit matches %s; use a full key such as "
 	    "eu/shop/deployment/web",
-	    end);
+	    suffix);
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
-		keys_propose(&options.client, call->arena, end, lists[i]);
+		keys_propose(&options.client, call->arena, suffix, lists[i]);
 	return code;
 }
 
-/* Oldest first, so that the newest stands at the end of the screen. */
+/* Prints the oldest decision first, so that the newest is at the bottom of the
+ * screen. */
 static enum exit_code
 run_decisions(const struct call *call)
 {
@@ -154,7 +154,7 @@ run_decisions(const struct call *call)
 	enum exit_code code;
 
 	if (options->target != NULL && !keys_is_whole(options->target))
-		return decisions_of_end(call);
+		return run_with_key_suffix(call);
 	if (options->follow)
 		return follow_decisions(call);
 	code = read_newest(call, "decisions", &rows);

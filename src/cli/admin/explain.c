@@ -1,94 +1,94 @@
-/* What people read of a decision, of what an operator holds, and of why an object
- * is as it is. */
+/* Formats `regent explain` output: overrides, the current evaluation, the last
+ * decision with its rule results and guard trace, and the actuator status. */
 #include "cli/admin/explain.h"
 #include "api/row/row.h"
 
-/* What is only shown stays a value; what is absent is undefined. */
-#define HELD(FIELD) \
-	FIELD(key, ANY, REQUIRED, "of the object") \
-	FIELD(desired, ANY, OPTIONAL, "of a target") \
-	FIELD(pin, ANY, OPTIONAL, "while somebody holds a target") \
-	FIELD(mode, ANY, OPTIONAL, "of a circuit") \
-	FIELD(machine, ANY, OPTIONAL, "what the circuit would do") \
-	FIELD(forced, ANY, OPTIONAL, "while somebody forces a circuit")
-WIRE_STRUCT(held, HELD)
-#define HOLD(FIELD) \
+/* Fields that are only printed are read as ANY; absent ones are VALUE_UNDEF. */
+#define OBJECT_STATE(FIELD) \
+	FIELD(key, ANY, REQUIRED, "the object's key") \
+	FIELD(desired, ANY, OPTIONAL, "targets only") \
+	FIELD(pin, ANY, OPTIONAL, "a target's override") \
+	FIELD(mode, ANY, OPTIONAL, "circuits only") \
+	FIELD(machine, ANY, OPTIONAL, "the circuit's computed state") \
+	FIELD(forced, ANY, OPTIONAL, "a circuit's override")
+WIRE_STRUCT(object_state, OBJECT_STATE)
+#define OVERRIDE(FIELD) \
 	FIELD(kind, STR, OPTIONAL, "pause or set") \
-	FIELD(by, ANY, REQUIRED, "who") \
-	FIELD(time, ANY, REQUIRED, "since when") \
-	FIELD(until, ANY, OPTIONAL, "until when") \
-	FIELD(note, ANY, OPTIONAL, "why")
-WIRE_STRUCT(hold, HOLD)
+	FIELD(by, ANY, REQUIRED, "user") \
+	FIELD(time, ANY, REQUIRED, "start time") \
+	FIELD(until, ANY, OPTIONAL, "expiry time") \
+	FIELD(note, ANY, OPTIONAL, "reason")
+WIRE_STRUCT(override, OVERRIDE)
 
 void
 held_line(struct value row, struct buf *out)
 {
-	struct held held;
-	struct hold hold;
-	bool pinned;
+	struct object_state object;
+	struct override override;
+	bool is_target;
 
-	held_read(row, &held);
-	pinned = value_defined(held.pin);
-	hold_read(pinned ? held.pin : held.forced, &hold);
-	show_text(held.key, out);
+	object_state_read(row, &object);
+	is_target = value_defined(object.pin);
+	override_read(is_target ? object.pin : object.forced, &override);
+	show_text(object.key, out);
 	buf_add_byte(out, ' ');
-	if (pinned) {
-		show_text(held.desired, out);
-		buf_add_c(out, str_eq_c(hold.kind, "pause") ?
+	if (is_target) {
+		show_text(object.desired, out);
+		buf_add_c(out, str_eq_c(override.kind, "pause") ?
 		    ": paused by " : ": set by ");
 	} else {
-		show_text(held.mode, out);
-		if (value_defined(held.machine)) {
-			buf_add_c(out, " (it would be ");
-			show_text(held.machine, out);
+		show_text(object.mode, out);
+		if (value_defined(object.machine)) {
+			buf_add_c(out, " (computed: ");
+			show_text(object.machine, out);
 			buf_add_byte(out, ')');
 		}
 		buf_add_c(out, " by ");
 	}
-	show_text(hold.by, out);
+	show_text(override.by, out);
 	buf_add_c(out, " since ");
-	show_time(hold.time, out);
-	if (value_defined(hold.until)) {
+	show_time(override.time, out);
+	if (value_defined(override.until)) {
 		buf_add_c(out, " until ");
-		show_time(hold.until, out);
+		show_time(override.until, out);
 	}
-	if (value_defined(hold.note)) {
+	if (value_defined(override.note)) {
 		buf_add_c(out, ": ");
-		show_text(hold.note, out);
+		show_text(override.note, out);
 	}
 	buf_add_byte(out, '\n');
 }
 
 #define DECISION(FIELD) \
-	FIELD(key, ANY, REQUIRED, "of the object") \
-	FIELD(time, I64, REQUIRED, "when it was committed") \
-	FIELD(before, ANY, OPTIONAL, "how many there were, or the state") \
-	FIELD(desired, ANY, OPTIONAL, "of a target: how many there are to be") \
-	FIELD(status, ANY, OPTIONAL, "of a circuit: what callers meet") \
-	FIELD(circuit, ANY, OPTIONAL, "its machine") \
-	FIELD(reason, ANY, OPTIONAL, "in one line") \
-	FIELD(proposed, ANY, OPTIONAL, "what the policy said") \
-	FIELD(version, ANY, OPTIONAL, "of the bundle") \
+	FIELD(key, ANY, REQUIRED, "the object's key") \
+	FIELD(time, I64, REQUIRED, "commit time") \
+	FIELD(before, ANY, OPTIONAL, "previous replica count or state") \
+	FIELD(desired, ANY, OPTIONAL, "a target's new replica count") \
+	FIELD(status, ANY, OPTIONAL, "a circuit's effective state") \
+	FIELD(circuit, ANY, OPTIONAL, "a circuit's breaker state") \
+	FIELD(reason, ANY, OPTIONAL, "one-line explanation") \
+	FIELD(proposed, ANY, OPTIONAL, "the policy's result") \
+	FIELD(version, ANY, OPTIONAL, "bundle version") \
 	FIELD(external, STR, OPTIONAL, "digest of data.external") \
-	FIELD(trace, ANY, OPTIONAL, "the guards' lines") \
-	FIELD(input, ANY, OPTIONAL, "what the policy saw")
+	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
+	FIELD(input, ANY, OPTIONAL, "the policy's input")
 WIRE_STRUCT(decision, DECISION)
-#define PART(FIELD) \
-	FIELD(state, ANY, OPTIONAL, "of a machine") \
-	FIELD(since, ANY, OPTIONAL, "when that began")
-WIRE_STRUCT(part, PART)
+#define BREAKER_VIEW(FIELD) \
+	FIELD(state, ANY, OPTIONAL, "breaker state") \
+	FIELD(since, ANY, OPTIONAL, "time of the last transition")
+WIRE_STRUCT(breaker_view, BREAKER_VIEW)
 
-/* The number, or what callers meet from then on. */
+/* Returns the new replica count or the new effective circuit state. */
 static struct value
-decided(const struct decision *decision)
+decision_result(const struct decision *decision)
 {
-	struct part met, circuit;
+	struct breaker_view effective, circuit;
 
-	part_read(decision->status, &met);
-	part_read(decision->circuit, &circuit);
+	breaker_view_read(decision->status, &effective);
+	breaker_view_read(decision->circuit, &circuit);
 	if (value_defined(decision->desired))
 		return decision->desired;
-	return value_defined(met.state) ? met.state : circuit.state;
+	return value_defined(effective.state) ? effective.state : circuit.state;
 }
 
 struct value
@@ -97,7 +97,7 @@ decision_after(struct value row)
 	struct decision decision;
 
 	decision_read(row, &decision);
-	return decided(&decision);
+	return decision_result(&decision);
 }
 
 void
@@ -110,13 +110,13 @@ decision_line(struct value row, struct buf *out)
 
 	decision_read(row, &decision);
 	row_status_read(decision.status, &status);
-	after = decided(&decision);
+	after = decision_result(&decision);
 	clock_format_rfc3339(decision.time / NS_PER_S * NS_PER_S, time);
 	buf_printf(out, "%s  ", time);
 	show_text(decision.key, out);
 	buf_add_c(out, "  ");
 	show_text(decision.before, out);
-	/* A row may say something else than a new number or state. */
+	/* Some decisions contain neither a replica count nor a state. */
 	if (value_defined(after)) {
 		buf_add_c(out, " -> ");
 		show_text(after, out);
@@ -132,37 +132,40 @@ decision_line(struct value row, struct buf *out)
 
 /* -- an explanation ----------------------------------------------------------- */
 
-#define EXPLAINED(FIELD) \
-	FIELD(object, ANY, REQUIRED, "its row") \
-	FIELD(hook, ANY, OPTIONAL, "how a target's last run went") \
-	FIELD(own, ANY, OPTIONAL, "agents that opened a circuit alone") \
-	FIELD(missing, ANY, OPTIONAL, "the agent that is to set the target") \
-	FIELD(now, ANY, OPTIONAL, "what would be decided, or is seen") \
-	FIELD(now_why_not, ANY, OPTIONAL, "why that is not known") \
-	FIELD(newest, ANY, OPTIONAL, "decision, where it kept no input") \
-	FIELD(decision, ANY, OPTIONAL, "the newest that kept it") \
-	FIELD(rules, ANY, OPTIONAL, "what they said of that input") \
-	FIELD(rules_why_not, ANY, OPTIONAL, "why that is not known") \
-	FIELD(other_data, ANY, OPTIONAL, "documents changed since") \
-	FIELD(why, ANY, OPTIONAL, "a rule to its conditions")
-WIRE_STRUCT(explained, EXPLAINED)
+#define EXPLANATION(FIELD) \
+	FIELD(object, ANY, REQUIRED, "the object's row") \
+	FIELD(hook, ANY, OPTIONAL, "result of the last actuation") \
+	FIELD(own, ANY, OPTIONAL, "agents whose local breaker is open") \
+	FIELD(missing, ANY, OPTIONAL, "actuator agent that is not registered") \
+	FIELD(now, ANY, OPTIONAL, "result of evaluating now") \
+	FIELD(now_why_not, ANY, OPTIONAL, "error of evaluating now") \
+	FIELD(newest, ANY, OPTIONAL, "latest decision, if it has no recorded " \
+	    "input") \
+	FIELD(decision, ANY, OPTIONAL, "latest decision with a recorded input") \
+	FIELD(rules, ANY, OPTIONAL, "rule results for that input") \
+	FIELD(rules_why_not, ANY, OPTIONAL, "error of evaluating the rules") \
+	FIELD(other_data, ANY, OPTIONAL, "data.external has changed since the " \
+	    "decision") \
+	FIELD(why, ANY, OPTIONAL, "conditions of each rule")
+WIRE_STRUCT(explanation, EXPLANATION)
 
-/* What each rule of the deciding package said of the recorded input. */
+/* Appends each rule's result for the recorded input. */
 static void
-explain_rules(const struct explained *result, struct buf *out)
+explain_rules(const struct explanation *result, struct buf *out)
 {
 	struct value rules = result->rules;
 	uint32_t i;
 
 	if (value_defined(result->rules_why_not)) {
-		buf_add_c(out, "\nrules: not known: ");
+		buf_add_c(out, "\nrules: unavailable: ");
 		show_text(result->rules_why_not, out);
 		buf_add_byte(out, '\n');
 	}
 	if (rules.tag != VALUE_OBJECT)
 		return;
 	buf_add_c(out, value_defined(result->other_data) ?
-	    "\nrules (data.external has changed since, and is that of now):\n" :
+	    "\nrules (evaluated with the current data.external, which has "
+	    "changed):\n" :
 	    "\nrules:\n");
 	for (i = 0; i < rules.len; i++) {
 		buf_add_c(out, "  ");
@@ -173,15 +176,15 @@ explain_rules(const struct explained *result, struct buf *out)
 	}
 }
 
-/* Which conditions of the answers' rules hold or fail, with their values. */
+/* Appends the conditions of each rule, with their results and values. */
 static void
-explain_why(struct value why, const char *title, struct buf *out)
+explain_conditions(struct value conditions, const char *title, struct buf *out)
 {
-	if (why.tag != VALUE_OBJECT || why.len == 0)
+	if (conditions.tag != VALUE_OBJECT || conditions.len == 0)
 		return;
 	buf_add_c(out, title);
-	for (uint32_t i = 0; i < why.len; i++) {
-		struct value text = why.pairs[i].val;
+	for (uint32_t i = 0; i < conditions.len; i++) {
+		struct value text = conditions.pairs[i].val;
 
 		for (uint32_t k = 0; text.tag == VALUE_STRING &&
 		    k < text.len; k++) {
@@ -192,7 +195,7 @@ explain_why(struct value why, const char *title, struct buf *out)
 	}
 }
 
-/* Each guard's line. */
+/* Appends one line per guard. */
 static void
 trace_lines(struct value trace, struct buf *out)
 {
@@ -203,11 +206,11 @@ trace_lines(struct value trace, struct buf *out)
 	}
 }
 
-/* What the policy asked for, what each guard made of it, and the end. */
+/* Appends the policy's proposal, each guard's effect and the final result. */
 static void
 explain_trace(const struct decision *decision, struct buf *out)
 {
-	buf_add_c(out, "policy said: ");
+	buf_add_c(out, "policy result: ");
 	show_text(decision->proposed, out);
 	buf_add_c(out, " (bundle version ");
 	show_text(decision->version, out);
@@ -216,19 +219,19 @@ explain_trace(const struct decision *decision, struct buf *out)
 	buf_add_c(out, ")\n");
 	trace_lines(decision->trace, out);
 	buf_add_c(out, "final: ");
-	show_text(decided(decision), out);
+	show_text(decision_result(decision), out);
 	buf_add_byte(out, '\n');
 }
 
-/* What is obeyed of each zone or instance, where a circuit has some. */
+/* Appends the effective state of each zone or instance of a circuit. */
 static void
-explain_parts(struct value zones, const char *what, struct buf *out)
+explain_sub_breakers(struct value zones, const char *kind, struct buf *out)
 {
 	for (uint32_t i = 0; zones.tag == VALUE_OBJECT && i < zones.len; i++) {
-		struct part part;
+		struct breaker_view part;
 
-		part_read(zones.pairs[i].val, &part);
-		buf_printf(out, "%s ", what);
+		breaker_view_read(zones.pairs[i].val, &part);
+		buf_printf(out, "%s ", kind);
 		show_text(zones.pairs[i].key, out);
 		buf_add_c(out, ": ");
 		show_text(part.state, out);
@@ -238,64 +241,64 @@ explain_parts(struct value zones, const char *what, struct buf *out)
 	}
 }
 
-#define OWN(FIELD) \
-	FIELD(agent, ANY, REQUIRED, "its id") \
-	FIELD(state, ANY, REQUIRED, "of its own machine") \
-	FIELD(until, ANY, OPTIONAL, "when that ends") \
+#define LOCAL_BREAKER(FIELD) \
+	FIELD(agent, ANY, REQUIRED, "agent ID") \
+	FIELD(state, ANY, REQUIRED, "state of the local breaker") \
+	FIELD(until, ANY, OPTIONAL, "expiry time") \
 	FIELD(decided_by, ANY, REQUIRED, "policy or thresholds") \
-	FIELD(why, ANY, OPTIONAL, "in one line")
-WIRE_STRUCT(own, OWN)
+	FIELD(why, ANY, OPTIONAL, "one-line explanation")
+WIRE_STRUCT(local_breaker, LOCAL_BREAKER)
 
-/* Agents that opened it for themselves, and what did. */
+/* Appends the agents whose local breaker is open, and the cause. */
 static void
-explain_own(struct value list, bool all, struct buf *out)
+explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 {
-	if (all)
-		buf_printf(out, "each agent decides for itself (scope: "
-		    "agent)%s\n", list.len == 0 ? ", and none has it open" :
+	if (agent_scope)
+		buf_printf(out, "scope: agent (each agent runs its own "
+		    "breaker)%s\n", list.len == 0 ? "; none is open" :
 		    "");
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		struct own own;
+		struct local_breaker breaker;
 
-		own_read(list.items[i], &own);
-		buf_add_c(out, "agent ");
-		show_text(own.agent, out);
-		buf_add_c(out, " alone: ");
-		show_text(own.state, out);
+		local_breaker_read(list.items[i], &breaker);
+		buf_add_c(out, "local breaker on agent ");
+		show_text(breaker.agent, out);
+		buf_add_c(out, ": ");
+		show_text(breaker.state, out);
 		buf_add_c(out, " until ");
-		show_time(own.until, out);
+		show_time(breaker.until, out);
 		buf_add_c(out, ", decided by ");
-		show_text(own.decided_by, out);
-		if (own.why.len != 0) {
+		show_text(breaker.decided_by, out);
+		if (breaker.why.len != 0) {
 			buf_add_c(out, ": ");
-			show_text(own.why, out);
+			show_text(breaker.why, out);
 		}
 		buf_add_byte(out, '\n');
 	}
 }
 
 #define HOOK(FIELD) \
-	FIELD(agent, ANY, REQUIRED, "whose it is") \
-	FIELD(desired, ANY, REQUIRED, "what it was to do") \
+	FIELD(agent, ANY, REQUIRED, "agent that ran it") \
+	FIELD(desired, ANY, REQUIRED, "requested replica count") \
 	FIELD(result, STR, REQUIRED, "ok, exit, killed, timeout or failed") \
-	FIELD(status, ANY, OPTIONAL, "with which it ended") \
-	FIELD(signal, ANY, OPTIONAL, "that killed it") \
-	FIELD(failures, ANY, OPTIONAL, "in a row") \
-	FIELD(errors, ANY, OPTIONAL, "what it printed")
+	FIELD(status, ANY, OPTIONAL, "exit status") \
+	FIELD(signal, ANY, OPTIONAL, "terminating signal") \
+	FIELD(failures, ANY, OPTIONAL, "consecutive failures") \
+	FIELD(errors, ANY, OPTIONAL, "error output")
 WIRE_STRUCT(hook, HOOK)
 
-/* How the actuator's last run went. */
+/* Appends the result of the actuator's last run. */
 static void
-explain_hook(struct value said, struct buf *out)
+explain_hook(struct value status, struct buf *out)
 {
 	struct hook hook;
 
-	if (!value_defined(said))
+	if (!value_defined(status))
 		return;
-	hook_read(said, &hook);
-	buf_add_c(out, "hook of ");
+	hook_read(status, &hook);
+	buf_add_c(out, "actuator on ");
 	show_text(hook.agent, out);
-	buf_add_c(out, ", for ");
+	buf_add_c(out, ", scaling to ");
 	show_text(hook.desired, out);
 	buf_add_c(out, " replicas: ");
 	if (str_eq_c(hook.result, "ok")) {
@@ -310,10 +313,10 @@ explain_hook(struct value said, struct buf *out)
 		show_text(hook.signal, out);
 	} else {
 		buf_add_c(out, str_eq_c(hook.result, "timeout") ?
-		    "it took too long and was killed" :
+		    "timed out and was killed" :
 		    str_eq_c(hook.result, "failed") ? "failed" : "not started");
 	}
-	buf_add_c(out, ", failures in a row: ");
+	buf_add_c(out, ", consecutive failures: ");
 	show_text(hook.failures, out);
 	buf_add_byte(out, '\n');
 	if (hook.errors.tag != VALUE_STRING || hook.errors.len == 0)
@@ -328,12 +331,14 @@ explain_missing(struct value agent, struct buf *out)
 {
 	if (!value_defined(agent))
 		return;
-	buf_add_c(out, "actuator: there is no agent ");
+	buf_add_c(out, "actuator: agent ");
 	show_text(agent, out);
-	buf_add_c(out, ": nobody sets this target (regent agent list)\n");
+	buf_add_c(out, " is not registered, so this target is not scaled (see "
+	    "regent agent list)\n");
 }
 
-/* Who sets it, where labels chose, and what that one did last. */
+/* Appends the lease holder and its last actuation, if the actuator is selected
+ * by labels. */
 static void
 explain_lease(const struct row_target *target, struct buf *out)
 {
@@ -342,17 +347,18 @@ explain_lease(const struct row_target *target, struct buf *out)
 	if (!value_defined(target->spec.actuator.labels))
 		return;
 	if (!lease->known) {
-		buf_add_c(out, "lease: no agent has it: none with these "
-		    "labels and a hook is there\n");
+		buf_add_c(out, "lease: unassigned: no connected agent has "
+		    "matching labels and an actuator\n");
 		return;
 	}
-	buf_add_c(out, "lease: of ");
+	buf_add_c(out, "lease: held by ");
 	show_text(value_string(lease->agent), out);
 	buf_printf(out, ", token %llu, since ",
 	    (unsigned long long)lease->token);
 	show_time(value_int(lease->since), out);
 	if (target->done.known) {
-		buf_printf(out, "; done: %llu replicas of revision %llu by ",
+		buf_printf(out, "; last applied: %llu replicas at revision "
+		    "%llu by ",
 		    (unsigned long long)target->done.desired,
 		    (unsigned long long)target->done.revision);
 		show_text(value_string(target->done.agent), out);
@@ -360,44 +366,46 @@ explain_lease(const struct row_target *target, struct buf *out)
 	buf_add_byte(out, '\n');
 }
 
-#define NOW(FIELD) \
-	FIELD(desired, ANY, OPTIONAL, "of a target") \
-	FIELD(observed, ANY, OPTIONAL, "how many there are") \
-	FIELD(ready, ANY, OPTIONAL, "how many of them are ready") \
-	FIELD(trace, ANY, OPTIONAL, "the guards' lines") \
-	FIELD(failure, ANY, OPTIONAL, "why the policy has no number") \
-	FIELD(state, ANY, OPTIONAL, "of a circuit") \
-	FIELD(why, ANY, OPTIONAL, "a target's rules; a circuit's lines") \
-	FIELD(input, ANY, OPTIONAL, "what the policy sees")
-WIRE_STRUCT(now, NOW)
+#define EVALUATION(FIELD) \
+	FIELD(desired, ANY, OPTIONAL, "targets only") \
+	FIELD(observed, ANY, OPTIONAL, "observed replicas") \
+	FIELD(ready, ANY, OPTIONAL, "ready replicas") \
+	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
+	FIELD(failure, ANY, OPTIONAL, "reason why the policy has no result") \
+	FIELD(state, ANY, OPTIONAL, "circuits only") \
+	FIELD(why, ANY, OPTIONAL, "a target's rule conditions or a circuit's " \
+	    "reasons") \
+	FIELD(input, ANY, OPTIONAL, "the policy's current input")
+WIRE_STRUCT(evaluation, EVALUATION)
 
-/* What no decision says: the state, and why it is no other. */
+/* Appends a circuit's current state and the reasons for it, which no decision
+ * records. */
 static void
-explain_circuit_now(const struct now *now, struct buf *out)
+explain_circuit_now(const struct evaluation *now, struct buf *out)
 {
-	struct value why = now->why;
+	struct value reasons = now->why;
 
-	for (uint32_t i = 0; why.tag == VALUE_ARRAY && i < why.len; i++) {
+	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++) {
 		buf_add_c(out, i == 0 ? "now: " : "     ");
 		if (i == 0) {
 			show_text(now->state, out);
 			buf_add_c(out, ": ");
 		}
-		show_text(why.items[i], out);
+		show_text(reasons.items[i], out);
 		buf_add_byte(out, '\n');
 	}
 }
 
-/* What would be decided of a target now: the newest decision that was written
- * may be old. */
+/* Appends the result of evaluating a target now, since its last decision may be old. */
 static void
-explain_target_now(const struct now *now, struct value why_not, struct buf *out)
+explain_target_now(const struct evaluation *now, struct value error,
+    struct buf *out)
 {
 	struct row_input input;
 
-	if (value_defined(why_not)) {
-		buf_add_c(out, "now: not known: ");
-		show_text(why_not, out);
+	if (value_defined(error)) {
+		buf_add_c(out, "now: unavailable: ");
+		show_text(error, out);
 		buf_add_c(out, "\n\n");
 	}
 	if (!value_defined(now->desired))
@@ -405,16 +413,16 @@ explain_target_now(const struct now *now, struct value why_not, struct buf *out)
 	row_input_read(now->input, &input);
 	buf_add_c(out, "now: ");
 	show_text(now->desired, out);
-	buf_add_c(out, " wanted, ");
+	buf_add_c(out, " desired, ");
 	if (value_defined(now->observed))
 		show_text(now->observed, out);
 	else
-		buf_add_c(out, "nobody says how many are");
-	buf_add_c(out, " there");
+		buf_add_c(out, "unknown");
+	buf_add_c(out, " observed");
 	if (value_defined(now->ready)) {
 		buf_add_c(out, ", ");
 		show_text(now->ready, out);
-		buf_add_c(out, " of them ready");
+		buf_add_c(out, " ready");
 	}
 	buf_add_byte(out, '\n');
 	trace_lines(now->trace, out);
@@ -422,69 +430,70 @@ explain_target_now(const struct now *now, struct value why_not, struct buf *out)
 	if (input.metrics.tag == VALUE_OBJECT && input.metrics.len != 0)
 		value_to_json(input.metrics, JSON_COMPACT, out);
 	else
-		buf_add_c(out, "none are known");
+		buf_add_c(out, "none");
 	buf_add_c(out, "\n\n");
 }
 
-/* The input of the last change; where there is none, that of now. Where the
- * policy has no number now, why that is so. */
+/* Appends the input of the last change, or the current input if there is none.
+ * Also appends the current rule conditions if there is no recorded input or the
+ * policy has no result now. */
 static void
-explain_input(struct value input, const struct now *now, struct buf *out)
+explain_input(struct value input, const struct evaluation *now, struct buf *out)
 {
-	bool kept = value_defined(input), target = value_defined(now->desired);
+	bool recorded = value_defined(input), target = value_defined(now->desired);
 
-	if (!kept && target)
+	if (!recorded && target)
 		input = now->input;
 	if (!value_defined(input))
-		buf_add_c(out, "\ninput: not kept: nothing changed");
+		buf_add_c(out, "\ninput: not recorded, because nothing changed");
 	else
-		buf_add_c(out, kept ? "\ninput: " : "\ninput now: ");
+		buf_add_c(out, recorded ? "\ninput: " : "\ncurrent input: ");
 	if (value_defined(input))
 		value_to_json(input, JSON_INDENT, out);
 	buf_add_byte(out, '\n');
-	if (target && (!kept || value_defined(now->failure)))
-		explain_why(now->why, "\nwhy now:\n", out);
+	if (target && (!recorded || value_defined(now->failure)))
+		explain_conditions(now->why, "\ncurrent conditions:\n", out);
 }
 
-/* Is it far from what it had, or from what another version says? */
+/* Appends a target's anomaly and candidate divergence, if any. */
 static void
-explain_marks(const struct row_target *target, struct buf *out)
+explain_anomalies(const struct row_target *target, struct buf *out)
 {
 	struct row_status status;
 
 	row_status_read(target->status, &status);
 	if (status.unusual.len != 0) {
-		buf_add_c(out, "unusual: it had ");
+		buf_add_c(out, "anomaly: baseline is ");
 		show_text(value_string(status.unusual), out);
 		buf_add_byte(out, '\n');
 	}
 	if (status.contested.len != 0) {
-		buf_add_c(out, "contested: ");
+		buf_add_c(out, "candidate divergence: ");
 		show_text(value_string(status.contested), out);
 		buf_add_byte(out, '\n');
 	}
 }
 
 static void
-explain_object(const struct explained *result, struct buf *out)
+explain_object(const struct explanation *result, struct buf *out)
 {
 	struct row_circuit circuit;
-	struct row_target target; /* what it is not, is empty */
+	struct row_target target; /* the kind that does not match stays empty */
 
 	row_circuit_read(result->object, &circuit);
 	row_target_read(result->object, &target);
-	explain_marks(&target, out);
+	explain_anomalies(&target, out);
 	explain_lease(&target, out);
-	explain_parts(circuit.zones, "zone", out);
-	explain_parts(circuit.instances, "instance", out);
+	explain_sub_breakers(circuit.zones, "zone", out);
+	explain_sub_breakers(circuit.instances, "instance", out);
 	if (circuit.spec.mode == ROW_SHADOW)
-		buf_add_c(out, "in shadow: it is decided, and denies "
-		    "nothing\n");
-	explain_own(result->own, circuit.spec.scope == ROW_AGENT, out);
+		buf_add_c(out, "shadow mode: the state is computed, but no "
+		    "calls are denied\n");
+	explain_local_breakers(result->own, circuit.spec.scope == ROW_AGENT, out);
 }
 
 static void
-explain_decisions(const struct explained *result, const struct now *now,
+explain_decisions(const struct explanation *result, const struct evaluation *now,
     struct buf *out)
 {
 	struct decision decision, newest;
@@ -494,28 +503,28 @@ explain_decisions(const struct explained *result, const struct now *now,
 	if (value_defined(result->newest)) {
 		decision_line(result->newest, out);
 		explain_trace(&newest, out);
-		buf_add_c(out, "\nthe last one that changed something:\n");
+		buf_add_c(out, "\nlast change:\n");
 	}
 	decision_line(result->decision, out);
 	explain_rules(result, out);
-	explain_why(result->why, "\nwhy:\n", out);
+	explain_conditions(result->why, "\nconditions:\n", out);
 	buf_add_byte(out, '\n');
 	explain_trace(&decision, out);
 	explain_input(decision.input, now, out);
 }
 
 void
-explain_write(struct value answer, struct buf *out)
+explain_write(struct value response, struct buf *out)
 {
-	struct explained result;
-	struct held held;
-	struct now now;
+	struct explanation result;
+	struct object_state object;
+	struct evaluation now;
 
-	explained_read(answer, &result);
-	held_read(result.object, &held);
-	now_read(result.now, &now);
-	if (value_defined(held.pin) || value_defined(held.forced)) {
-		buf_add_c(out, "held: ");
+	explanation_read(response, &result);
+	object_state_read(result.object, &object);
+	evaluation_read(result.now, &now);
+	if (value_defined(object.pin) || value_defined(object.forced)) {
+		buf_add_c(out, "override: ");
 		held_line(result.object, out);
 	}
 	explain_circuit_now(&now, out);
@@ -526,7 +535,7 @@ explain_write(struct value answer, struct buf *out)
 	if (value_defined(result.decision))
 		explain_decisions(&result, &now, out);
 	else
-		buf_add_c(out, "no decision was made yet\n");
+		buf_add_c(out, "no decisions yet\n");
 	if (!value_defined(result.decision) && value_defined(now.desired))
 		explain_input(VALUE_UNDEF, &now, out);
 }

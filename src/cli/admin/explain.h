@@ -1,14 +1,15 @@
-/* What controllers say of decisions, for people. */
+/* Text formatting of decisions, overrides and `regent explain` responses. */
 #pragma once
 
 #include "cli/client/client.h"
 
-/* "target KEY 5: paused by 0@1 since ... until ...: incident 42" */
+/* Appends a line that describes the override of a target or circuit row, such
+ * as "KEY 5: paused by ann since ... until ...: incident 42". */
 void held_line(struct value row, struct buf *out);
-/* One line: time, what, before -> after, why. */
+/* Appends a decision as one line: time, key, "before -> after" and reason. */
 void decision_line(struct value row, struct buf *out);
-/* What came of it: how many replicas there are to be, or what callers meet; undefined
- * where it says something else. */
+/* Returns a decision's new replica count or effective circuit state, or
+ * VALUE_UNDEF if it has neither. */
 struct value decision_after(struct value row);
-/* The answer to `explain`. */
+/* Appends the response to an `explain` request as text. */
 void explain_write(struct value result, struct buf *out);

@@ -1,4 +1,5 @@
-/* regent history: what was decided of a target or a circuit in the last days. */
+/* regent history: exports the decision history of a target or circuit as a
+ * table, JSON, CSV or SVG. */
 #include <math.h>
 
 #include "cli/core/chart.h"
@@ -9,7 +10,7 @@
 
 enum { SVG_POINTS = 430 };
 
-struct past_options {
+struct history_options {
 	struct client_options client;
 	int64_t since_ns;
 	unsigned output;
@@ -19,11 +20,11 @@ struct past_options {
 enum { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_CSV, OUTPUT_SVG };
 static const char *const outputs[] = { "table", "json", "csv", "svg", NULL };
 
-#define AT(field) offsetof(struct past_options, field)
-static const struct option past_table[] = {
+#define AT(field) offsetof(struct history_options, field)
+static const struct option history_table[] = {
 	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
 	    "Show this period, such as 30m or 7d (default 24h)", NULL },
-	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format",
 	    outputs },
 	{ "all", 'a', OPTION_FLAG, AT(all), NULL,
@@ -35,36 +36,36 @@ static const struct option past_table[] = {
 };
 #undef AT
 
-static const struct past_options defaults = { .since_ns = 24 * 3600 *
+static const struct history_options defaults = { .since_ns = 24 * 3600 *
 	    NS_PER_S };
 
 /* -- rows --------------------------------------------------------------------------- */
 
 static const struct show_column target_columns[] = {
 	{ "TIME", "time", true },
-	{ "WAS", "was", false },
-	{ "IS", "is", false },
+	{ "BEFORE", "before", false },
+	{ "AFTER", "after", false },
 	{ "PROPOSED", "proposed", false },
-	{ "THERE", "there", false },
+	{ "OBSERVED", "observed", false },
 	{ "VERSION", "version", false },
 	{ "REASON", "reason", false },
 	{ NULL, NULL, false },
 };
 static const struct show_column circuit_columns[] = {
 	{ "TIME", "time", true },
-	{ "WAS", "was", false },
-	{ "IS", "is", false },
+	{ "BEFORE", "before", false },
+	{ "AFTER", "after", false },
 	{ "VERSION", "version", false },
 	{ "REASON", "reason", false },
 	{ NULL, NULL, false },
 };
 
-/* What is read back of such a row. */
-#define SHOWN(FIELD) FIELD(time, I64, REQUIRED, "committed")
-WIRE_STRUCT(shown, SHOWN)
+/* The field of a table row that the chart reads back. */
+#define TABLE_ROW(FIELD) FIELD(time, I64, REQUIRED, "commit time")
+WIRE_STRUCT(table_row, TABLE_ROW)
 
 static struct value
-shown_value(struct arena *arena, struct value row)
+to_table_row(struct arena *arena, struct value row)
 {
 	struct row_decision decision;
 	struct row_status status;
@@ -74,10 +75,10 @@ shown_value(struct arena *arena, struct value row)
 	row_status_read(decision.status, &status);
 	return wire_object(arena,
 	    (struct wire_field[]){ { "time", value_int(decision.time) },
-		{ "was", decision.before },
-		{ "is", value_defined(after) ? after : decision.before },
+		{ "before", decision.before },
+		{ "after", value_defined(after) ? after : decision.before },
 		{ "proposed", decision.proposed },
-		{ "there",
+		{ "observed",
 		    status.observed == 0 ? VALUE_UNDEF :
 					   wire_u64(arena, status.observed) },
 		{ "version", wire_u64(arena, decision.version) },
@@ -97,7 +98,7 @@ is_change(struct value row)
 
 /* -- forms --------------------------------------------------------------------------- */
 
-/* A field of RFC 4180. */
+/* Appends a CSV field, quoted according to RFC 4180. */
 static void
 write_field(struct value v, bool time, struct buf *out)
 {
@@ -140,9 +141,9 @@ write_csv(struct value rows, const struct show_column columns[],
 	}
 }
 
-/* What a column of the rows was at each point: it stands until the next row. */
+/* Samples a column at SVG_POINTS times. Each value lasts until the next row. */
 static const double *
-points_of(struct arena *arena, struct value rows, const char *column,
+sample_column(struct arena *arena, struct value rows, const char *column,
     int64_t from_ns, int64_t to_ns)
 {
 	double *points = arena_array(arena, SVG_POINTS, sizeof(*points));
@@ -154,10 +155,10 @@ points_of(struct arena *arena, struct value rows, const char *column,
 		    (to_ns - from_ns) / SVG_POINTS * (i + 1);
 
 		for (; next < rows.len; next++) {
-			struct shown shown;
+			struct table_row row;
 
-			shown_read(rows.items[next], &shown);
-			if (shown.time >= end_ns)
+			table_row_read(rows.items[next], &row);
+			if (row.time >= end_ns)
 				break;
 			last = chart_point(value_get(rows.items[next],
 			    value_string_c(column)));
@@ -171,7 +172,7 @@ static void
 write_svg(const struct call *call, struct value rows, bool circuit,
     struct buf *out)
 {
-	const struct past_options *options = call->options;
+	const struct history_options *options = call->options;
 	struct arena *arena = call->arena;
 	int64_t to_ns = clock_wall_ns(), from_ns = to_ns - options->since_ns;
 	struct chart chart = { .n_lines = circuit ? 1 : 3,
@@ -180,11 +181,11 @@ write_svg(const struct call *call, struct value rows, bool circuit,
 
 #define LINE(name, member) \
 	(struct chart_line){ name, \
-		points_of(arena, rows, member, from_ns, to_ns) }
-	chart.lines[0] = LINE(circuit ? "state" : "decided", "is");
+		sample_column(arena, rows, member, from_ns, to_ns) }
+	chart.lines[0] = LINE(circuit ? "state" : "desired", "after");
 	if (!circuit) {
 		chart.lines[1] = LINE("proposed", "proposed");
-		chart.lines[2] = LINE("there", "there");
+		chart.lines[2] = LINE("observed", "observed");
 	}
 #undef LINE
 	chart_svg(call->args[0], show_time_kept(arena, from_ns),
@@ -197,27 +198,28 @@ static void
 write_rows(const struct call *call, struct value rows, bool circuit,
     struct buf *out)
 {
-	const struct past_options *options = call->options;
+	const struct history_options *options = call->options;
 	unsigned output = options->client.json ? (unsigned)OUTPUT_JSON :
 						 options->output;
-	struct value *kept = arena_array(call->arena, rows.len, sizeof(*kept));
+	struct value *table_rows = arena_array(call->arena, rows.len,
+	    sizeof(*table_rows));
 	const struct show_column *columns = circuit ? circuit_columns :
 						      target_columns;
 	uint32_t n = 0;
 
 	for (uint32_t i = 0; i < rows.len; i++) {
-		/* A picture knows more by those, too. */
+		/* Charts also use the decisions that changed nothing. */
 		if (!options->all && output != OUTPUT_SVG &&
 		    !is_change(rows.items[i]))
 			continue;
 		if (output != OUTPUT_JSON) {
-			kept[n++] = shown_value(call->arena, rows.items[i]);
+			table_rows[n++] = to_table_row(call->arena, rows.items[i]);
 			continue;
 		}
 		value_to_json(rows.items[i], JSON_COMPACT, out);
 		buf_add_byte(out, '\n');
 	}
-	rows = value_array(kept, n);
+	rows = value_array(table_rows, n);
 	if (output == OUTPUT_TABLE)
 		rows_text(rows, columns, out);
 	else if (output == OUTPUT_CSV)
@@ -229,7 +231,7 @@ write_rows(const struct call *call, struct value rows, bool circuit,
 static enum exit_code
 run_history(const struct call *call)
 {
-	const struct past_options *options = call->options;
+	const struct history_options *options = call->options;
 	const char *key;
 	bool circuit = call->command == &command_history_circuit;
 	int64_t begin_s = (clock_wall_ns() - options->since_ns) / NS_PER_S;
@@ -250,8 +252,7 @@ run_history(const struct call *call)
 		return code;
 	if (rows.all.len == 0) {
 		code = client_complain(EXIT_NOTFOUND,
-		    "nothing is known of %s in that "
-		    "time",
+		    "no decisions found for %s in that period",
 		    key);
 		keys_propose(&options->client, call->arena, key,
 		    keys_list(call->command));
@@ -259,8 +260,8 @@ run_history(const struct call *call)
 	}
 	if (rows.more)
 		IGNORE_RESULT(client_complain(EXIT_OK,
-		    "these are the first %u decisions: "
-		    "a shorter --since has the newest",
+		    "showing only the first %u decisions; use a shorter "
+		    "--since to see the newest",
 		    rows.all.len));
 	write_rows(call, rows.all, circuit, &out);
 	command_print(&out);
@@ -279,9 +280,9 @@ run_history(const struct call *call)
 		    "Shows decisions from the last 7 days, as stored by the " \
 		    "controller that receives the request. Gaps in that " \
 		    "controller's history are reported. Times are in UTC.", \
-		.options = past_table, \
+		.options = history_table, \
 		.defaults = &defaults, \
-		.options_size = sizeof(struct past_options), \
+		.options_size = sizeof(struct history_options), \
 		.run = run_history, \
 	}
 

@@ -1,13 +1,15 @@
-/* regent agent token: how an agent without a certificate gets one.
+/* regent agent token: creates a single-use join token (bootstrap token) for
+ * agent enrollment.
  *
- * The secret is made here, and no controller ever learns it. */
+ * The secret is generated locally. The request carries only a proof derived
+ * from it. */
 #include "cli/client/client.h"
 #include "net/pki/pki.h"
 
-#define MADE(FIELD) \
-	FIELD(url, STR, OPTIONAL, "of the controller that is asked") \
-	FIELD(authority, STR, OPTIONAL, "its fingerprint, hexadecimal")
-WIRE_STRUCT(made, MADE)
+#define TOKEN_RESPONSE(FIELD) \
+	FIELD(url, STR, OPTIONAL, "URL of the responding controller") \
+	FIELD(authority, STR, OPTIONAL, "CA fingerprint in hexadecimal")
+WIRE_STRUCT(token_response, TOKEN_RESPONSE)
 
 struct token_options {
 	struct client_options client;
@@ -32,14 +34,15 @@ print_token(const struct token_options *options, struct arena *arena,
 {
 	char hex[PKI_TOKEN_HEX];
 	struct buf out = { 0 };
-	struct made made;
+	struct token_response response;
 
-	made_read(result, &made);
-	if (hex_decode(made.authority, token->print, sizeof(token->print)) != OK)
-		return client_complain(EXIT_FAILED, "the controller's answer "
-		    "makes no sense");
+	token_response_read(result, &response);
+	if (hex_decode(response.authority, token->print,
+		sizeof(token->print)) != OK)
+		return client_complain(EXIT_FAILED, "invalid response: "
+		    "malformed CA fingerprint");
 	pki_token_write(token, hex);
-	buf_printf(&out, STR_FMT "#%s", STR_ARG(made.url), hex);
+	buf_printf(&out, STR_FMT "#%s", STR_ARG(response.url), hex);
 	if (options->client.json) {
 		show_value(&options->client, value_object_with(arena, result,
 		    value_string_c("token"), value_string(buf_str(&out))));
@@ -63,8 +66,8 @@ token_run(const struct call *call)
 	enum exit_code code;
 
 	if (slash < 0)
-		return client_complain(EXIT_USAGE, "%s: an agent is named "
-		    "REGION/ID", call->args[0]);
+		return client_complain(EXIT_USAGE, "invalid agent name %s: "
+		    "expected REGION/ID", call->args[0]);
 	pki_token_new(&token, proof);
 	code = client_call(&options->client, call->arena, "agent token",
 	    wire_object(call->arena, (struct wire_field[]){

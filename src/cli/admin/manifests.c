@@ -1,5 +1,5 @@
-/* Targets and circuits of files. What is wrong is found here, all of it and with its
- * row, before a controller is asked for anything. */
+/* Parses and validates manifest files locally. Reports all errors with their
+ * line numbers before any request is sent. */
 #include "cli/admin/manifests.h"
 
 #include <stdio.h>
@@ -9,15 +9,15 @@
 #include "rego/tool.h"
 #include "storage/state/state.h"
 
-#define SAID(FIELD) \
-	FIELD(targets, MAP, OPTIONAL, "their keys, to specs") \
-	FIELD(circuits, MAP, OPTIONAL, "the same")
-WIRE_STRUCT(said, SAID)
+#define MANIFEST_FILE(FIELD) \
+	FIELD(targets, MAP, OPTIONAL, "target specs by key") \
+	FIELD(circuits, MAP, OPTIONAL, "circuit specs by key")
+WIRE_STRUCT(manifest_file, MANIFEST_FILE)
 
-#define LABELLED(FIELD) FIELD(labels, ANY, OPTIONAL, "of a target or a circuit")
-WIRE_STRUCT(labelled, LABELLED)
+#define LABELED(FIELD) FIELD(labels, ANY, OPTIONAL, "the object's labels")
+WIRE_STRUCT(labeled, LABELED)
 
-struct taking { /* of one file */
+struct file_ctx {
 	struct objects *objects;
 	const char *file;
 	struct str text;
@@ -41,38 +41,38 @@ objects_fail(struct objects *objects, const struct diag *diag)
 	buf_printf(&objects->errors, "%s\n", text);
 }
 
-/* An error of what stands below these names. */
+/* Records an error at the YAML node that `path` names. */
 static void PRINTF_LIKE(4, 5)
-fail_at(struct taking *taking, const struct str path[], size_t n,
+fail_at(struct file_ctx *ctx, const struct str path[], size_t n,
     const char *fmt, ...)
 {
-	struct objects *objects = taking->objects;
+	struct objects *objects = ctx->objects;
 	struct diag diag = { 0 };
-	struct buf why = { 0 };
+	struct buf message = { 0 };
 	unsigned row = 0;
 	va_list ap;
 
 	va_start(ap, fmt);
-	buf_vprintf(&why, fmt, ap);
+	buf_vprintf(&message, fmt, ap);
 	va_end(ap);
 	if (objects->n_errors < OBJECTS_ERRORS_MAX)
-		row = yaml_row(taking->text, path, n);
-	IGNORE_RESULT(err_at(&diag, ERR_INVAL, taking->file, row, row != 0, "%s",
-	    buf_cstr(&why)));
+		row = yaml_row(ctx->text, path, n);
+	IGNORE_RESULT(err_at(&diag, ERR_INVAL, ctx->file, row, row != 0, "%s",
+	    buf_cstr(&message)));
 	objects_fail(objects, &diag);
-	buf_fini(&why);
+	buf_fini(&message);
 }
 
 /* -- one object ---------------------------------------------------------------- */
 
 static bool
-is_of_word(char c)
+is_word_char(char c)
 {
 	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' ||
 	    ascii_is_digit(c);
 }
 
-/* Where the name stands as a word of its own; below 0 = nowhere. */
+/* Returns the offset of `name` as a whole word in `text`, or a negative value. */
 static ptrdiff_t
 find_word(struct str text, struct str name)
 {
@@ -81,18 +81,18 @@ find_word(struct str text, struct str name)
 	while (at >= 0) {
 		size_t end = (size_t)at + name.len;
 
-		if ((at == 0 || !is_of_word(text.p[at - 1])) &&
-		    (end == text.len || !is_of_word(text.p[end])))
+		if ((at == 0 || !is_word_char(text.p[at - 1])) &&
+		    (end == text.len || !is_word_char(text.p[end])))
 			break;
 		at = str_find(text, name, end);
 	}
 	return at;
 }
 
-/* The field of which an error speaks: its name comes first there. { NULL, 0 } where it
- * is about none that is there. */
+/* Returns the field of `spec` that an error message mentions first, or { NULL,
+ * 0 } if it mentions none. */
 static struct str
-blamed(struct value spec, struct str error)
+field_in_error(struct value spec, struct str error)
 {
 	struct str found = { 0 };
 	ptrdiff_t first = 0;
@@ -110,7 +110,7 @@ blamed(struct value spec, struct str error)
 }
 
 static struct value
-without(struct arena *arena, struct value spec, struct str name)
+remove_field(struct arena *arena, struct value spec, struct str name)
 {
 	struct value_pair *pairs = arena_array(arena, spec.len, sizeof(*pairs));
 	size_t n = 0;
@@ -130,97 +130,99 @@ check_spec(enum row_object kind, struct value spec, struct diag *diag)
 	return e == OK ? pipeline_check_spec(kind, spec, diag) : e;
 }
 
-/* The checks end with the first error. What it is about is taken out then, and the
- * rest checked again, up to an error that may come of that. */
+/* Reports every invalid field of a spec. Validation stops at the first error,
+ * so the offending field is removed and the rest is validated again. The loop
+ * ends at an error that names no remaining field, which the removal may have
+ * caused. */
 static void
-check_fields(struct taking *taking, const struct object_said *said,
+check_fields(struct file_ctx *ctx, const struct object_said *parsed,
     struct str path[OBJECTS_PATH_MAX])
 {
-	struct value spec = said->spec;
-	bool told = false;
+	struct value spec = parsed->spec;
+	bool reported = false;
 
-	while (taking->objects->n_errors <= OBJECTS_ERRORS_MAX) {
+	while (ctx->objects->n_errors <= OBJECTS_ERRORS_MAX) {
 		struct diag diag = { 0 };
 		struct str name;
 		size_t n = 2;
 
-		if (check_spec(said->kind, spec, &diag) == OK)
+		if (check_spec(parsed->kind, spec, &diag) == OK)
 			return;
-		name = blamed(spec, str_from_c(diag.text));
-		if (name.p == NULL && told)
+		name = field_in_error(spec, str_from_c(diag.text));
+		if (name.p == NULL && reported)
 			return;
 		if (name.p != NULL)
 			path[n++] = name;
-		fail_at(taking, path, n, STR_FMT ": %s", STR_ARG(said->key),
+		fail_at(ctx, path, n, STR_FMT ": %s", STR_ARG(parsed->key),
 		    diag.text);
 		if (name.p == NULL)
 			return;
-		told = true;
-		spec = without(taking->objects->arena, spec, name);
+		reported = true;
+		spec = remove_field(ctx->objects->arena, spec, name);
 	}
 }
 
 struct str
 objects_owner(struct value spec)
 {
-	struct labelled said;
+	struct labeled parsed;
 
-	labelled_read(spec, &said);
-	return wire_str_or(said.labels, OBJECTS_OWNER, STR(""));
+	labeled_read(spec, &parsed);
+	return wire_str_or(parsed.labels, OBJECTS_OWNER, STR(""));
 }
 
-/* The spec with the label that says who made it; one that cannot have it is left to
- * the checks. */
+/* Returns the spec with the owner label. A malformed spec is returned
+ * unchanged, for validation to reject. */
 static struct value
 with_owner(const struct objects *objects, struct value spec)
 {
 	struct arena *arena = objects->arena;
-	struct labelled said;
+	struct labeled parsed;
 
-	labelled_read(spec, &said);
-	if (!value_defined(said.labels))
-		said.labels = value_object_from(NULL, 0);
+	labeled_read(spec, &parsed);
+	if (!value_defined(parsed.labels))
+		parsed.labels = value_object_from(NULL, 0);
 	if (objects->owner == NULL || spec.tag != VALUE_OBJECT ||
-	    said.labels.tag != VALUE_OBJECT)
+	    parsed.labels.tag != VALUE_OBJECT)
 		return spec;
 	return value_object_with(arena, spec, value_string_c("labels"),
-	    value_object_with(arena, said.labels, value_string_c(OBJECTS_OWNER),
+	    value_object_with(arena, parsed.labels, value_string_c(OBJECTS_OWNER),
 		value_string_c(objects->owner)));
 }
 
 static void
-take_object(struct taking *taking, enum row_object kind, struct str section,
+add_object(struct file_ctx *ctx, enum row_object kind, struct str section,
     const struct value_pair *pair)
 {
-	struct objects *objects = taking->objects;
-	struct object_said said = { kind, value_str(pair->key),
-		with_owner(objects, pair->val), taking->file };
-	struct str path[OBJECTS_PATH_MAX] = { section, said.key };
-	const char *other = map_get(&objects->files, said.key);
+	struct objects *objects = ctx->objects;
+	struct object_said parsed = { kind, value_str(pair->key),
+		with_owner(objects, pair->val), ctx->file };
+	struct str path[OBJECTS_PATH_MAX] = { section, parsed.key };
+	const char *other = map_get(&objects->files, parsed.key);
 	struct diag diag = { 0 };
 	struct state_key key;
 
-	if (state_object_key(said.key, kind, &key, &diag) != OK) {
-		fail_at(taking, path, 2, "%s", diag.text);
+	if (state_object_key(parsed.key, kind, &key, &diag) != OK) {
+		fail_at(ctx, path, 2, "%s", diag.text);
 		return;
 	}
 	if (other != NULL)
-		fail_at(taking, path, 2, STR_FMT " stands in %s, too",
-		    STR_ARG(said.key), other);
+		fail_at(ctx, path, 2, STR_FMT " is already defined in %s",
+		    STR_ARG(parsed.key), other);
 	else
-		map_put(&objects->files, said.key, (char *)taking->file);
-	check_fields(taking, &said, path);
-	avec_push(objects->arena, &objects->list, said);
+		map_put(&objects->files, parsed.key, (char *)ctx->file);
+	check_fields(ctx, &parsed, path);
+	avec_push(objects->arena, &objects->list, parsed);
 }
 
 void
 objects_take(struct objects *objects, const char *file, struct str text)
 {
-	static const struct wire_spec fields[] = { SAID(WIRE_SPEC) };
-	struct taking taking = { objects, file, text };
+	static const struct wire_spec fields[] = { MANIFEST_FILE(WIRE_SPEC) };
+	struct file_ctx ctx = { objects, file, text };
 	struct value all = VALUE_UNDEF;
 	struct diag diag = { 0 };
-	struct said said;
+	struct manifest_file parsed;
 	enum err e = yaml_to_value(objects->arena, text, file, &all, &diag);
 
 	if (e != OK) {
@@ -229,22 +231,22 @@ objects_take(struct objects *objects, const char *file, struct str text)
 	}
 	if (all.tag == VALUE_NULL)
 		return;
-	e = wire_check(all, fields, ARRAY_LEN(fields), "the file", &diag);
+	e = wire_check(all, fields, ARRAY_LEN(fields), "manifest", &diag);
 	if (e != OK) {
-		struct str name = blamed(all, str_from_c(diag.text));
+		struct str name = field_in_error(all, str_from_c(diag.text));
 
-		fail_at(&taking, &name, name.p != NULL, "%s; targets: and "
-		    "circuits: stand here, with keys and specs below them",
+		fail_at(&ctx, &name, name.p != NULL, "%s; expected targets "
+		    "or circuits, each a map of keys to specs",
 		    diag.text);
 		return;
 	}
-	said_read(all, &said);
+	manifest_file_read(all, &parsed);
 	for (uint32_t i = 0;
-	     value_defined(said.targets) && i < said.targets.len; i++)
-		take_object(&taking, ROW_TARGET, STR("targets"),
-		    &said.targets.pairs[i]);
+	     value_defined(parsed.targets) && i < parsed.targets.len; i++)
+		add_object(&ctx, ROW_TARGET, STR("targets"),
+		    &parsed.targets.pairs[i]);
 	for (uint32_t i = 0;
-	     value_defined(said.circuits) && i < said.circuits.len; i++)
-		take_object(&taking, ROW_CIRCUIT, STR("circuits"),
-		    &said.circuits.pairs[i]);
+	     value_defined(parsed.circuits) && i < parsed.circuits.len; i++)
+		add_object(&ctx, ROW_CIRCUIT, STR("circuits"),
+		    &parsed.circuits.pairs[i]);
 }

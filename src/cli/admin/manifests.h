@@ -1,22 +1,22 @@
-/* Targets and circuits as files say them, and what of a cluster they would change.
+/* Manifest files for `regent apply`, and their diff against a cluster:
  *
  *	targets:
  *	  eu/shop/deployment/web: {min: 2, max: 10}
  *	circuits:
  *	  eu/shop/circuit/payments: {service: payments}
  *
- * Who made an object stands in its spec, as a label: so a backup has it, every member
- * knows it, of older versions too, and whoever puts the object by hand, without that
- * label, takes it out of the hands of `apply`. */
+ * An object's owner is stored as a label in its spec. It therefore survives
+ * backups and works with members of older versions. Replacing an object without
+ * the label removes it from the control of `apply`. */
 #pragma once
 
 #include "api/row/row.h"
 
-#define OBJECTS_OWNER "applied-by" /* the label; its value is a name */
+#define OBJECTS_OWNER "applied-by" /* label that holds the owner name */
 
 enum {
-	OBJECTS_ERRORS_MAX = 100, /* that are told */
-	OBJECTS_PATH_MAX = 3, /* names: targets, KEY, a field */
+	OBJECTS_ERRORS_MAX = 100, /* errors that are printed */
+	OBJECTS_PATH_MAX = 3, /* path depth: section, key, field */
 };
 
 struct object_said {
@@ -27,52 +27,55 @@ struct object_said {
 };
 
 struct objects {
-	struct arena *arena; /* all that it has */
-	const char *owner; /* NULL = nobody owns them */
+	struct arena *arena; /* owns all parsed data */
+	const char *owner; /* NULL if --name is not set */
 	VEC(struct object_said) list;
-	struct map files; /* by key: where it was said first */
-	struct buf errors; /* a line each */
+	struct map files; /* maps each key to the first file that defines it */
+	struct buf errors; /* one error per line */
 	size_t n_errors;
 };
 
+/* Frees the file index and the error buffer. */
 void objects_fini(struct objects *objects);
-/* Adds those of a file's text, which the arena has, or what is wrong with them. */
+/* Parses and validates one manifest file, and adds its objects or its errors.
+ * `file` and `text` must live as long as the arena. */
 void objects_take(struct objects *objects, const char *file, struct str text);
-/* One more error. */
+/* Records an error. Only the first OBJECTS_ERRORS_MAX errors are kept. */
 void objects_fail(struct objects *objects, const struct diag *diag);
-/* Who a spec's label says made it; "" = nobody. */
+/* Returns the owner label of a spec, or "" if it has none. */
 struct str objects_owner(struct value spec);
 
-/* -- changes.c: beside what is there -------------------------------------------- */
+/* Diffs (apply_diff.c). */
 
 struct change_field {
-	const char *path; /* "settings.up_window_s" */
-	struct value was, is; /* undefined = not there */
+	const char *path; /* such as "labels.tier" */
+	struct value was, is; /* VALUE_UNDEF if the field is absent */
 };
 
 struct object_change {
 	enum row_object kind;
 	struct str key;
-	struct value was, is; /* specs: undefined = there is none */
-	uint64_t revision; /* of the row; 0 = there is none */
+	struct value was, is; /* specs; VALUE_UNDEF if the object is absent */
+	uint64_t revision; /* current revision; 0 if the object is new */
 	VEC(struct change_field) fields;
 };
 
-/* Finds the fields in which `is` differs from `was`. */
+/* Fills `change->fields` with the fields that differ between the two specs. */
 void change_find_fields(struct object_change *change, struct arena *arena);
-/* "max: 6 -> 9" */
+/* Appends field `i` of a change as text, such as "max: 6 -> 9". */
 void change_write_field(const struct object_change *change, size_t i,
     struct buf *out);
-/* All of them, for programs: [{field, was, is}]. */
+/* Returns the changed fields for JSON output, as [{field, was, is}]. */
 struct value change_fields_value(const struct object_change *change,
     struct arena *arena);
 
-struct changes { /* in the order in which they can be made */
+struct changes { /* in the order in which they must be applied */
 	VEC(struct object_change) list;
-	size_t n_same; /* objects that are as the files say */
+	size_t n_same; /* objects that already match their manifests */
 };
 
-/* `targets` and `circuits` are the rows that are there. With `prune` those of the
- * objects' owner that no file says are removed. */
+/* Computes the changes from the existing rows in `targets` and `circuits` to
+ * `objects`. With `prune`, also deletes objects that have the same owner but no
+ * manifest. `*ret` must be zeroed. */
 void changes_find(const struct objects *objects, struct value targets,
     struct value circuits, bool prune, struct changes *ret);

@@ -1,19 +1,22 @@
-/* One command, for each cluster that has a name here.
+/* Multi-cluster fan-out: runs one command in every configured context.
  *
- * What reads is asked of each in turn, and one that does not answer hides none of the
- * others. What changes a region is done in each cluster that has it, up to the first
- * that refuses: what is wrong is wrong in one place then, and not in all. Nothing is
- * undone by itself; who did it hears where it was done. A rollback that comes twice, or
- * after half a push, would take good bundles away: all must have the same one. */
+ * A read goes to each cluster in turn and continues if one is unreachable. A
+ * write goes to each cluster that has the region and stops at the first
+ * failure, which limits the blast radius of a bad change. Nothing is undone
+ * automatically; the output lists the clusters that were changed.
+ *
+ * A rollback requires the same active bundle in all clusters. Otherwise a
+ * repeated rollback, or one after a partial push, would deactivate good
+ * bundles. */
 #include "cli/admin/multi_cluster.h"
 
 #include "cli/client/client.h"
 #include "cli/admin/resource.h"
 
-/* Commands that are not here ask one cluster, and say so. */
+/* Commands that support --context all. All others reject it. */
 static const struct {
 	const struct command *command;
-	bool changes; /* a region */
+	bool is_write; /* the command modifies a region */
 } table[] = {
 	{ &command_status, false },
 	{ &command_cluster_status, false },
@@ -30,35 +33,35 @@ static const struct {
 	{ &command_bundle_rollback, true },
 };
 
-enum state { ELSEWHERE, DUE, DONE, UNKNOWN };
+enum state { SKIPPED, PENDING, DONE, UNKNOWN };
 
 struct cluster {
 	const char *context;
-	/* Once it said whether it has the region that is to be changed. */
+	/* Cluster ID, set once the cluster has returned its regions. */
 	struct str id;
 	enum state state;
 };
 
-struct span {
+struct fanout {
 	const struct call *call;
 	struct cluster clusters[CONTEXTS_MAX];
 	size_t n;
-	enum exit_code code; /* of the first that failed */
-	bool begun; /* something was printed */
-	VEC(struct value) shown; /* with --json */
+	enum exit_code code; /* exit code of the first failure */
+	bool printed; /* a header was printed */
+	VEC(struct value) results; /* collected results, with --json */
 };
 
 static void
-failed(struct span *span, enum exit_code code)
+record_failure(struct fanout *fanout, enum exit_code code)
 {
-	if (span->code == EXIT_OK)
-		span->code = code;
+	if (fanout->code == EXIT_OK)
+		fanout->code = code;
 }
 
 static enum exit_code
-clusters_read(struct span *span)
+clusters_read(struct fanout *fanout)
 {
-	struct arena *arena = span->call->arena;
+	struct arena *arena = fanout->call->arena;
 	struct contexts *contexts = arena_zalloc(arena, sizeof(*contexts));
 	const char *file = contexts_file(arena);
 	struct diag diag = { 0 };
@@ -66,17 +69,17 @@ clusters_read(struct span *span)
 	if (file != NULL && contexts_read(arena, file, contexts, &diag) != OK)
 		return client_complain_diag(EXIT_USAGE, &diag);
 	for (size_t i = 0; i < contexts->n; i++)
-		span->clusters[span->n++] = (struct cluster){
-		    .context = contexts->items[i].name, .state = DUE };
-	return span->n != 0 ? EXIT_OK : client_complain(EXIT_USAGE,
-	    "no cluster has a name here: see regent context set");
+		fanout->clusters[fanout->n++] = (struct cluster){
+		    .context = contexts->items[i].name, .state = PENDING };
+	return fanout->n != 0 ? EXIT_OK : client_complain(EXIT_USAGE,
+	    "no contexts are configured; see regent context set");
 }
 
-/* The command's options, but for this cluster. */
+/* Returns a copy of the command's options that selects `cluster`. */
 static struct client_options *
-options_for(const struct span *span, const struct cluster *cluster)
+options_for(const struct fanout *fanout, const struct cluster *cluster)
 {
-	const struct call *call = span->call;
+	const struct call *call = fanout->call;
 	struct client_options *options = arena_zalloc(call->arena,
 	    call->command->options_size);
 
@@ -88,10 +91,11 @@ options_for(const struct span *span, const struct cluster *cluster)
 /* -- who has the region --------------------------------------------------------- */
 
 #define REGION(FIELD) \
-	FIELD(region, STR, REQUIRED, "its name")
+	FIELD(region, STR, REQUIRED, "region name")
 WIRE_STRUCT(region, REGION)
 
-/* Each has the regions that have no bundle of their own. */
+/* Returns true if `rows` contains the region. Every cluster has the default
+ * region "*". */
 static bool
 has_region(struct value rows, const char *name)
 {
@@ -107,11 +111,12 @@ has_region(struct value rows, const char *name)
 	return false;
 }
 
-/* A cluster may have two names here, and is rolled back once all the same. */
+/* Returns true if an earlier context refers to the same cluster, which must not
+ * be rolled back twice. */
 static bool
-had_before(const struct span *span, const struct cluster *cluster)
+is_duplicate(const struct fanout *fanout, const struct cluster *cluster)
 {
-	const struct cluster *c = span->clusters;
+	const struct cluster *c = fanout->clusters;
 
 	for (; c < cluster; c++)
 		if (str_eq(c->id, cluster->id))
@@ -120,184 +125,189 @@ had_before(const struct span *span, const struct cluster *cluster)
 }
 
 #define ACTIVE(FIELD) \
-	FIELD(region, STR, REQUIRED, "whose bundle it is: * = that of all") \
-	FIELD(sha256, STR, REQUIRED, "of its bytes")
+	FIELD(region, STR, REQUIRED, "region of the bundle; * is the default") \
+	FIELD(sha256, STR, REQUIRED, "hash of the archive")
 WIRE_STRUCT(active, ACTIVE)
 
-/* Clusters where the bundle of all regions decides have nothing to roll back here. */
+/* Checks that all selected clusters have the same active bundle. Skips clusters
+ * where the region uses the default bundle. */
 static enum exit_code
-clusters_compare(struct span *span, const char *region)
+clusters_compare(struct fanout *fanout, const char *region)
 {
-	struct arena *arena = span->call->arena;
+	struct arena *arena = fanout->call->arena;
 	const struct cluster *first = NULL;
 	struct str sha256 = STR("");
 
-	if (span->code != EXIT_OK)
-		return client_complain(span->code, "not all clusters answer: "
-		    "--context NAME rolls one back");
-	for (size_t i = 0; i < span->n; i++) {
-		struct cluster *cluster = &span->clusters[i];
+	if (fanout->code != EXIT_OK)
+		return client_complain(fanout->code, "cannot roll back: some "
+		    "clusters are unreachable; use --context NAME to roll "
+		    "back one");
+	for (size_t i = 0; i < fanout->n; i++) {
+		struct cluster *cluster = &fanout->clusters[i];
 		struct active active;
-		struct value shown;
+		struct value results;
 		enum exit_code code;
 
-		if (cluster->state != DUE)
+		if (cluster->state != PENDING)
 			continue;
 		client_asks(cluster->context);
-		code = client_call(options_for(span, cluster), arena,
+		code = client_call(options_for(fanout, cluster), arena,
 		    "bundle show", wire_object(arena,
 		    (const struct wire_field[]){
 		    { "region", value_string_c(region) }, { NULL } }),
-		    STR(""), &shown);
+		    STR(""), &results);
 		client_asks(NULL);
 		if (code != EXIT_OK)
 			return code;
-		active_read(shown, &active);
+		active_read(results, &active);
 		if (!str_eq_c(active.region, region)) {
-			cluster->state = ELSEWHERE;
+			cluster->state = SKIPPED;
 		} else if (first == NULL) {
 			first = cluster;
 			sha256 = active.sha256;
 		} else if (!str_eq(sha256, active.sha256)) {
-			return client_complain(EXIT_REFUSED, "different bundles "
-			    "decide in %s and %s: --context NAME rolls one back",
+			return client_complain(EXIT_REFUSED, "cannot roll "
+			    "back: %s and %s have different active bundles; "
+			    "use --context NAME to roll back one",
 			    first->context, cluster->context);
 		}
 	}
 	return first != NULL ? EXIT_OK : client_complain(EXIT_NOTFOUND,
-	    "no cluster has a bundle of %s alone", region);
+	    "no cluster has a bundle of its own for region %s", region);
 }
 
 static enum exit_code
-clusters_choose(struct span *span)
+clusters_choose(struct fanout *fanout)
 {
 	const char *region;
-	enum exit_code code = resource_region(span->call, &region);
+	enum exit_code code = resource_region(fanout->call, &region);
 	bool found = false;
 
 	if (code != EXIT_OK)
 		return code;
-	for (size_t i = 0; i < span->n; i++) {
-		struct cluster *cluster = &span->clusters[i];
+	for (size_t i = 0; i < fanout->n; i++) {
+		struct cluster *cluster = &fanout->clusters[i];
 		struct client_rows rows;
 
 		client_asks(cluster->context);
-		code = client_list(options_for(span, cluster),
-		    span->call->arena, "region list",
+		code = client_list(options_for(fanout, cluster),
+		    fanout->call->arena, "region list",
 		    value_object_from(NULL, 0), 0, &rows);
 		client_asks(NULL);
 		if (code != EXIT_OK) {
-			failed(span, code);
+			record_failure(fanout, code);
 			continue;
 		}
 		cluster->id = rows.cluster;
-		if (!has_region(rows.all, region) || had_before(span, cluster))
-			cluster->state = ELSEWHERE;
+		if (!has_region(rows.all, region) || is_duplicate(fanout, cluster))
+			cluster->state = SKIPPED;
 		else
 			found = true;
 	}
 	if (!found)
-		return client_complain(span->code != EXIT_OK ? span->code :
-		    EXIT_NOTFOUND, "no cluster that answers has a region %s: "
-		    "--context NAME begins it in one", region);
-	return span->call->command == &command_bundle_rollback ?
-	    clusters_compare(span, region) : EXIT_OK;
+		return client_complain(fanout->code != EXIT_OK ? fanout->code :
+		    EXIT_NOTFOUND, "no reachable cluster has region %s; use "
+		    "--context NAME to create it in one", region);
+	return fanout->call->command == &command_bundle_rollback ?
+	    clusters_compare(fanout, region) : EXIT_OK;
 }
 
 /* -- one after the other ---------------------------------------------------------- */
 
-/* Rows and objects alike say whose they are. */
+/* Collects a cluster's JSON results and adds the context name to each object. */
 static void
-gather(struct span *span, const struct cluster *cluster, struct value shown)
+collect_json(struct fanout *fanout, const struct cluster *cluster,
+    struct value results)
 {
-	bool list = shown.tag == VALUE_ARRAY;
+	bool list = results.tag == VALUE_ARRAY;
 
-	for (uint32_t i = 0; i < (list ? shown.len : 1); i++) {
-		struct value item = list ? shown.items[i] : shown;
+	for (uint32_t i = 0; i < (list ? results.len : 1); i++) {
+		struct value item = list ? results.items[i] : results;
 
 		if (item.tag == VALUE_OBJECT)
-			avec_push(span->call->arena, &span->shown,
-			    value_object_with(span->call->arena, item,
+			avec_push(fanout->call->arena, &fanout->results,
+			    value_object_with(fanout->call->arena, item,
 				value_string_c("context"),
 				value_string_c(cluster->context)));
 	}
 }
 
 static enum exit_code
-run_for(struct span *span, const struct cluster *cluster)
+run_for(struct fanout *fanout, const struct cluster *cluster)
 {
-	struct client_options *options = options_for(span, cluster);
-	struct call call = *span->call;
-	struct value shown = VALUE_UNDEF;
-	struct buf head = { 0 };
+	struct client_options *options = options_for(fanout, cluster);
+	struct call call = *fanout->call;
+	struct value results = VALUE_UNDEF;
+	struct buf header = { 0 };
 	enum exit_code code;
 
 	if (options->json)
-		options->shown = &shown;
+		options->shown = &results;
 	else
-		buf_printf(&head, "%s==> %s <==\n", span->begun ? "\n" : "",
+		buf_printf(&header, "%s==> %s <==\n", fanout->printed ? "\n" : "",
 		    cluster->context);
-	span->begun = true;
-	command_print(&head);
-	buf_fini(&head);
+	fanout->printed = true;
+	command_print(&header);
+	buf_fini(&header);
 	call.options = options;
 	client_asks(cluster->context);
 	code = call.command->run(&call);
 	client_asks(NULL);
-	gather(span, cluster, shown);
+	collect_json(fanout, cluster, results);
 	return code;
 }
 
-/* With `changes` the first failure is the end. */
+/* Runs the command in each pending cluster. A write stops at the first failure. */
 static void
-run_each(struct span *span, bool changes)
+run_each(struct fanout *fanout, bool is_write)
 {
-	for (size_t i = 0; i < span->n; i++) {
-		struct cluster *cluster = &span->clusters[i];
+	for (size_t i = 0; i < fanout->n; i++) {
+		struct cluster *cluster = &fanout->clusters[i];
 		enum exit_code code;
 
-		if (cluster->state != DUE || (changes && cluster->id.len == 0))
+		if (cluster->state != PENDING || (is_write && cluster->id.len == 0))
 			continue;
-		code = run_for(span, cluster);
+		code = run_for(fanout, cluster);
 		if (code == EXIT_OK)
 			cluster->state = DONE;
-		/* A connection may end after the question, too. */
+		/* The connection may have failed after the request was sent. */
 		else if (code == EXIT_UNKNOWN || code == EXIT_UNREACHABLE)
 			cluster->state = UNKNOWN;
 		if (code != EXIT_OK)
-			failed(span, code);
-		if (code != EXIT_OK && changes)
+			record_failure(fanout, code);
+		if (code != EXIT_OK && is_write)
 			break;
 	}
 }
 
-/* Where it was done, for who has to go on by hand. What one cluster alone would end
- * with may mean that nothing was changed. */
+/* Reports which clusters were changed. Returns EXIT_FAILED after a partial
+ * change, because the failing cluster's exit code may imply that nothing was
+ * changed. */
 static enum exit_code
-tell(const struct span *span)
+print_outcome(const struct fanout *fanout)
 {
 	static const struct {
 		enum state state;
 		const char *text;
 	} parts[] = {
-		{ DONE, "done in" },
-		{ UNKNOWN, "perhaps done in" },
-		{ DUE, "not done in" },
+		{ DONE, "applied in" },
+		{ UNKNOWN, "possibly applied in" },
+		{ PENDING, "not applied in" },
 	};
-	enum exit_code code = span->code;
+	enum exit_code code = fanout->code;
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
 		bool first = true;
 
-		for (size_t k = 0; k < span->n; k++) {
-			if (span->clusters[k].state != parts[i].state)
+		for (size_t k = 0; k < fanout->n; k++) {
+			if (fanout->clusters[k].state != parts[i].state)
 				continue;
 			if (first)
 				buf_printf(&out, "%s%s",
 				    out.len == 0 ? "" : "; ", parts[i].text);
 			buf_printf(&out, "%s %s", first ? "" : ",",
-			    span->clusters[k].context);
+			    fanout->clusters[k].context);
 			first = false;
 			if (parts[i].state == DONE)
 				code = EXIT_FAILED;
@@ -311,7 +321,7 @@ tell(const struct span *span)
 enum exit_code
 span_run(const struct call *call)
 {
-	struct span *span;
+	struct fanout *fanout;
 	enum exit_code code;
 	size_t i = 0;
 
@@ -319,17 +329,18 @@ span_run(const struct call *call)
 		i++;
 	if (i == ARRAY_LEN(table) || !client_asks_all(call->options))
 		return call->command->run(call);
-	span = arena_zalloc(call->arena, sizeof(*span));
-	span->call = call;
-	code = clusters_read(span);
-	if (code == EXIT_OK && table[i].changes)
-		code = clusters_choose(span);
+	fanout = arena_zalloc(call->arena, sizeof(*fanout));
+	fanout->call = call;
+	code = clusters_read(fanout);
+	if (code == EXIT_OK && table[i].is_write)
+		code = clusters_choose(fanout);
 	if (code != EXIT_OK)
 		return code;
-	run_each(span, table[i].changes);
+	run_each(fanout, table[i].is_write);
 	if (((const struct client_options *)call->options)->json)
 		show_value(call->options,
-		    value_array(span->shown.items, span->shown.n));
-	return span->code != EXIT_OK && table[i].changes ? tell(span) :
-	    span->code;
+		    value_array(fanout->results.items, fanout->results.n));
+	return fanout->code != EXIT_OK && table[i].is_write ?
+	    print_outcome(fanout) :
+	    fanout->code;
 }

@@ -1,8 +1,8 @@
-/* --context all: one command for each cluster that has a name here. */
+/* Multi-cluster fan-out for --context all. */
 #pragma once
 
 #include "cli/core/command.h"
 
-/* Runs the command: once, or for each cluster where that is meant and the command
- * can. */
+/* Runs a command in every context if --context all is set and the command
+ * supports it. Otherwise runs it once. */
 enum exit_code span_run(const struct call *call);

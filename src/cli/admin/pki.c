@@ -1,11 +1,12 @@
-/* regent pki: certificates for a cluster that has no authority of its own. */
+/* regent pki: a minimal certificate authority that issues and renews X.509
+ * certificates for members, agents and operators. */
 #include "cli/core/command.h"
 #include "net/pki/pki.h"
 
 #define DAY (86400 * NS_PER_S)
 
 static enum exit_code
-failed(const struct call *call, const struct diag *diag)
+print_error(const struct call *call, const struct diag *diag)
 {
 	char text[DIAG_FILE_MAX + DIAG_TEXT_MAX + 32];
 	struct buf out = { 0 };
@@ -47,9 +48,11 @@ init_run(const struct call *call)
 
 	if (pki_authority_new(call->args[0], options->cluster,
 		options->valid_ns, &diag) != OK)
-		return failed(call, &diag);
-	buf_printf(&out, "%s: the authority of %s; who has its ca-key.pem "
-	    "can be anybody there\n", call->args[0], options->cluster);
+		return print_error(call, &diag);
+	buf_printf(&out,
+	    "%s: created the CA for cluster %s; keep ca-key.pem "
+	    "secret, as it can issue any identity\n",
+	    call->args[0], options->cluster);
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_OK;
@@ -89,27 +92,28 @@ static const struct option issue_table[] = {
 
 static const struct issue_options issue_defaults = { .valid_ns = 365 * DAY };
 
-/* Says what is in the folder now. */
+/* Prints the identity and expiry of the certificate in `dir`. Fails if it has
+ * expired. */
 static enum exit_code
-show(const struct call *call, const char *folder)
+print_certificate(const struct call *call, const char *dir)
 {
 	char uri[PKI_URI_MAX], until[RFC3339_MAX];
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
 	struct pki *pki;
-	bool is_over;
+	bool expired;
 
-	if (pki_open(folder, &pki, &diag) != OK)
-		return failed(call, &diag);
+	if (pki_open(dir, &pki, &diag) != OK)
+		return print_error(call, &diag);
 	pki_identity_write(pki_self(pki), uri);
-	is_over = clock_wall_ns() >= pki_until_ns(pki);
+	expired = clock_wall_ns() >= pki_until_ns(pki);
 	clock_format_rfc3339(pki_until_ns(pki), until);
-	buf_printf(&out, "%s: %s, %s %s\n", folder, uri,
-	    is_over ? "expired" : "until", until);
+	buf_printf(&out, "%s: %s, %s %s\n", dir, uri,
+	    expired ? "expired" : "valid until", until);
 	command_print(&out);
 	buf_fini(&out);
 	pki_close(pki);
-	return is_over ? EXIT_FAILED : EXIT_OK;
+	return expired ? EXIT_FAILED : EXIT_OK;
 }
 
 static enum exit_code
@@ -121,8 +125,8 @@ issue_run(const struct call *call)
 	if (pki_issue(call->args[0], call->args[1], options->hosts.items,
 		options->hosts.n, options->valid_ns, call->args[2],
 		&diag) != OK)
-		return failed(call, &diag);
-	return show(call, call->args[2]);
+		return print_error(call, &diag);
+	return print_certificate(call, call->args[2]);
 }
 
 const struct command command_pki_issue = {
@@ -173,10 +177,11 @@ issuer_run(const struct call *call)
 
 	if (pki_issuer_new(call->args[0], options->region, options->valid_ns,
 		call->args[1], &diag) != OK)
-		return failed(call, &diag);
-	buf_printf(&out, "%s: the issuer of agents%s%s; who has its "
-	    "issuer-key.pem can be any of them\n", call->args[1],
-	    options->region == NULL ? "" : " of region ",
+		return print_error(call, &diag);
+	buf_printf(&out,
+	    "%s: created an issuer for agents%s%s; keep "
+	    "issuer-key.pem secret, as it can issue any of their identities\n",
+	    call->args[1], options->region == NULL ? "" : " in region ",
 	    options->region == NULL ? "" : options->region);
 	command_print(&out);
 	buf_fini(&out);
@@ -206,7 +211,7 @@ const struct command command_pki_issuer = {
 static enum exit_code
 show_run(const struct call *call)
 {
-	return show(call, call->args[0]);
+	return print_certificate(call, call->args[0]);
 }
 
 const struct command command_pki_show = {

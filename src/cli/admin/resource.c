@@ -44,7 +44,7 @@ const struct option resource_override_table[] = { CLIENT_OPTIONS, OPTION_FOR,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
 
 struct value
-resource_args(const struct call *call, const struct wire_field more[])
+resource_args(const struct call *call, const struct wire_field extra[])
 {
 	const struct resource_options *options = call->options;
 	struct wire_field fields[16] = {
@@ -61,13 +61,14 @@ resource_args(const struct call *call, const struct wire_field more[])
 	if (options->new_region)
 		fields[n++] = (struct wire_field){ "new_region",
 			value_bool(true) };
-	for (; more->name != NULL && n + 1 < ARRAY_LEN(fields); more++)
-		fields[n++] = *more;
+	for (; extra->name != NULL && n + 1 < ARRAY_LEN(fields); extra++)
+		fields[n++] = *extra;
 	fields[n] = (struct wire_field){ NULL, VALUE_UNDEF };
 	return wire_object(call->arena, fields);
 }
 
-/* Of a command about an object that is there. What it ends for good it must name. */
+/* Returns true if the command's KEY may be abbreviated. Put and delete require
+ * the full key. */
 static bool
 accepts_key_suffix(const struct command *command)
 {
@@ -77,11 +78,11 @@ accepts_key_suffix(const struct command *command)
 }
 
 enum exit_code
-resource_call(const struct call *call, const char *cmd, const struct wire_field more[],
-    struct value *ret)
+resource_call(const struct call *call, const char *cmd,
+    const struct wire_field extra[], struct value *ret)
 {
 	const struct resource_options *options = call->options;
-	struct value args = resource_args(call, more);
+	struct value args = resource_args(call, extra);
 	enum exit_code code = EXIT_OK;
 	const char *key = call->n_args == 0 ? "" : call->args[0];
 
@@ -94,7 +95,8 @@ resource_call(const struct call *call, const char *cmd, const struct wire_field 
 	if (code == EXIT_OK)
 		code = client_call(&options->client, call->arena, cmd, args,
 		    STR(""), ret);
-	/* What is refused of a whole key is not refused for that. */
+	/* Suggest keys only if the key can be the cause. A rejected request
+	 * with a complete key failed for another reason. */
 	if (strncmp(call->command->arguments, "KEY", 3) == 0 &&
 	    strstr(call->command->name, " put") == NULL &&
 	    (code == EXIT_NOTFOUND ||
@@ -106,11 +108,11 @@ resource_call(const struct call *call, const char *cmd, const struct wire_field 
 
 enum exit_code
 resource_call_and_print(const struct call *call, const char *cmd,
-    const struct wire_field more[])
+    const struct wire_field extra[])
 {
 	const struct resource_options *options = call->options;
 	struct value result;
-	enum exit_code code = resource_call(call, cmd, more, &result);
+	enum exit_code code = resource_call(call, cmd, extra, &result);
 
 	if (code == EXIT_OK)
 		show_value(&options->client, result);
@@ -158,8 +160,8 @@ resource_put(const struct call *call, const char *cmd)
 	if (e == OK && spec.tag != VALUE_OBJECT)
 		e = err_at(&diag, ERR_INVAL, strcmp(file, "-") == 0 ?
 		    "standard input" : file, 0, 0, value_defined(spec) &&
-		    spec.tag != VALUE_NULL ? "fields with values are needed, "
-		    "such as min: 1" : "there is nothing in it");
+		    spec.tag != VALUE_NULL ? "expected a map of fields, such "
+		    "as min: 1" : "the file is empty");
 	if (e != OK)
 		return client_complain_diag(EXIT_REFUSED, &diag);
 	return resource_call_and_print(call, cmd, (struct wire_field[]){
@@ -204,10 +206,11 @@ resource_region(const struct call *call, const char **ret)
 	const struct resource_options *options = call->options;
 
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	if (options->version != 0 || options->if_revision != UINT64_MAX)
-		return command_usage(call->command, "--version and --if-revision "
-		    "mean one cluster: --context NAME says which");
+		return command_usage(call->command, "--version and "
+		    "--if-revision apply to one cluster; select it with "
+		    "--context NAME");
 	*ret = options->region;
 	return EXIT_OK;
 }
@@ -216,7 +219,7 @@ void
 resource_warn_no_leader(const struct client_options *options, uint64_t leader)
 {
 	if (!options->json && leader == 0)
-		IGNORE_RESULT(client_complain(EXIT_OK, "there is no leader: nothing "
-		    "is decided and nothing can be changed until more than "
-		    "half of the members reach each other"));
+		IGNORE_RESULT(client_complain(EXIT_OK, "the cluster has no "
+		    "leader: decisions and writes are suspended until a "
+		    "majority of the members is connected"));
 }

@@ -11,17 +11,17 @@
 #include "cli/client/client.h"
 #include "cli/rego/signing.h"
 
-/* All options that these commands know; each takes those it needs. */
+/* Flags of all resource commands. Each command's option table uses a subset. */
 struct resource_options {
 	struct client_options client;
 	const char *region, *note;
 	uint64_t version, limit;
-	uint64_t if_revision; /* UINT64_MAX = not said */
-	int64_t override_ns; /* -1 = not said */
+	uint64_t if_revision; /* UINT64_MAX if unset */
+	int64_t override_ns; /* -1 if unset */
 	bool no_activate, new_region;
-	int64_t every_ns; /* of what is pulled */
+	int64_t every_ns; /* polling interval of a bundle source */
 	bool stop;
-	struct signing_options signing; /* of what is pushed */
+	struct signing_options signing; /* for bundle push and signing keys */
 	struct careful_options careful;
 };
 

@@ -25,11 +25,11 @@ static enum exit_code
 run_role_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
-		{ "WHO", "who", false },
+		{ "USER", "who", false },
 		{ "REGION", "region", false },
 		{ "ROLE", "role", false },
 		{ "REVISION", "revision", false },
-		{ "BY", "by", false },
+		{ "GRANTED_BY", "by", false },
 		{ "TIME", "time", true },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },

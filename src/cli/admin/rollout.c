@@ -1,4 +1,5 @@
-/* The commands of versions that go out in steps: rollout start, status ... */
+/* regent rollout: start, pause, resume, abort and inspect progressive rollouts
+ * (replay, shadow, canary) of a bundle version. */
 #include <inttypes.h>
 
 #include "cli/admin/confirm.h"
@@ -7,7 +8,7 @@
 struct rollout_options {
 	struct client_options client;
 	const char *region, *note;
-	uint64_t if_revision; /* UINT64_MAX = not said */
+	uint64_t if_revision; /* UINT64_MAX if unset */
 	bool force;
 	struct careful_options careful;
 };
@@ -16,7 +17,7 @@ static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
 	.careful = { .change = UINT64_MAX } };
 
 #define AT(field) offsetof(struct rollout_options, field)
-#define OPTIONS_TURN \
+#define OPTIONS_CONTROL \
 	CLIENT_OPTIONS, \
 	    { "region", 'r', OPTION_TEXT, AT(region), "REGION", \
 		    "Select this region", NULL }, \
@@ -26,10 +27,10 @@ static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
 		    "Record a reason in the audit log", NULL \
 	}
 
-static const struct option start_table[] = { OPTIONS_TURN,
+static const struct option start_table[] = { OPTIONS_CONTROL,
 	CAREFUL_OPTIONS(struct rollout_options, careful), { 0 } };
-static const struct option turn_table[] = { OPTIONS_TURN, { 0 } };
-static const struct option resume_table[] = { OPTIONS_TURN,
+static const struct option control_table[] = { OPTIONS_CONTROL, { 0 } };
+static const struct option resume_table[] = { OPTIONS_CONTROL,
 	{ "force", 0, OPTION_FLAG, AT(force), NULL,
 	    "Advance to the next step regardless of the analysis (requires --note)",
 	    NULL },
@@ -40,7 +41,7 @@ static const struct option status_table[] = { CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE, { 0 } };
 
 static struct value
-arguments(const struct call *call, uint64_t version)
+request_args(const struct call *call, uint64_t version)
 {
 	const struct rollout_options *options = call->options;
 	struct arena *arena = call->arena;
@@ -66,30 +67,29 @@ run_start(const struct call *call)
 	uint64_t version = client_version(text);
 
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	if (*text == '0' || version == 0 || version > INT32_MAX)
 		return command_usage(call->command,
-		    "%s is no version: bundle list "
-		    "has their numbers",
+		    "invalid version %s; see regent bundle list",
 		    text);
 	return careful_call(&options->careful, &options->client, call->arena,
-	    "rollout start", arguments(call, version), STR(""));
+	    "rollout start", request_args(call, version), STR(""));
 }
 
-/* "rollout pause" and the like, as controllers call them, too. */
+/* Runs pause, resume or abort. The request has the same name as the command. */
 static enum exit_code
-run_turn(const struct call *call)
+run_control(const struct call *call)
 {
 	const struct rollout_options *options = call->options;
 	struct value result;
 	enum exit_code code;
 
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	if (options->force && options->note == NULL)
-		return command_usage(call->command, "--force needs a --note");
+		return command_usage(call->command, "--force requires --note");
 	code = client_call(&options->client, call->arena, call->command->name,
-	    arguments(call, 0), STR(""), &result);
+	    request_args(call, 0), STR(""), &result);
 	if (code == EXIT_OK)
 		show_value(&options->client, result);
 	return code;
@@ -97,25 +97,25 @@ run_turn(const struct call *call)
 
 /* -- how they stand ------------------------------------------------------------- */
 
-#define SHOWN(FIELD) \
-	FIELD(region, STR, REQUIRED, "where") \
-	FIELD(active, U64, REQUIRED, "the version that decides there")
-WIRE_STRUCT(shown, SHOWN)
+#define REGION_STATUS(FIELD) \
+	FIELD(region, STR, REQUIRED, "region name") \
+	FIELD(active, U64, REQUIRED, "the region's active version")
+WIRE_STRUCT(region_status, REGION_STATUS)
 #define EXAMPLE(FIELD) \
-	FIELD(key, STR, REQUIRED, "of a target") \
-	FIELD(now, ANY, REQUIRED, "replicas that are asked for") \
+	FIELD(key, STR, REQUIRED, "targets only") \
+	FIELD(now, ANY, REQUIRED, "replicas from the active version") \
 	FIELD(then, ANY, REQUIRED, \
-	    "the same by the new version, or its failure")
+	    "replicas from the candidate, or its error")
 WIRE_STRUCT(example, EXAMPLE)
 
 static void
-add_course(const struct row_rollout *r, uint64_t active, struct buf *out)
+add_phase(const struct row_rollout *r, uint64_t active, struct buf *out)
 {
 	const char *step = row_word(ROW_WORDS_step, (int)r->step);
 
 	switch (r->course) {
 	case ROW_DONE:
-		buf_add_c(out, "decides for all since ");
+		buf_add_c(out, "active since ");
 		show_time(value_int(r->since), out);
 		buf_add_byte(out, '\n');
 		return;
@@ -134,26 +134,28 @@ add_course(const struct row_rollout *r, uint64_t active, struct buf *out)
 							 r->release.canary_s);
 		break;
 	}
-	buf_printf(out, "; version %" PRIu64 " decides\n", active);
+	buf_printf(out, "; version %" PRIu64 " is active\n", active);
 }
 
 static void
-add_compared(const struct row_rollout_comparison *c, const char *indent, struct buf *out)
+add_comparison(const struct row_rollout_comparison *c, const char *indent,
+    struct buf *out)
 {
 	uint64_t ticks = MAX(c->ticks, (uint64_t)1);
 
 	if (c->targets != 0)
 		buf_printf(out,
-		    "%stargets: decides otherwise in %.3g %%, asks for %" PRIu64
-		    " replicas, and what decides for %" PRIu64 "\n",
+		    "%stargets: %.1f%% of decisions differ; candidate %" PRIu64
+		    " replicas, current %" PRIu64 "\n",
 		    indent, 100.0 * (double)c->differ / (double)c->targets,
 		    c->then / ticks, c->now / ticks);
 	if (c->circuits != 0)
 		buf_printf(out,
-		    "%scircuits: opens %.3g %% that stay closed now\n", indent,
+		    "%scircuits: candidate opens %.1f%% that are currently "
+		    "closed\n", indent,
 		    100.0 * (double)c->opened / (double)c->circuits);
 	if (c->failed != 0)
-		buf_printf(out, "%sfailed: %.3g %%\n", indent,
+		buf_printf(out, "%sevaluation errors: %.1f%%\n", indent,
 		    100.0 * (double)c->failed /
 			(double)(c->targets + c->circuits));
 }
@@ -166,19 +168,19 @@ add_examples(struct value examples, struct buf *out)
 		struct example example;
 
 		example_read(examples.items[i], &example);
-		buf_printf(out, "  " STR_FMT ": ", STR_ARG(example.key));
+		buf_printf(out, "  " STR_FMT ": current ", STR_ARG(example.key));
 		show_text(example.now, out);
-		buf_add_c(out, " now, then ");
+		buf_add_c(out, ", candidate ");
 		show_text(example.then, out);
 		buf_add_byte(out, '\n');
 	}
 }
 
 static void
-add_by(const char *what, int64_t time, struct str by, struct str note,
+add_event(const char *event, int64_t time, struct str by, struct str note,
     struct buf *out)
 {
-	buf_printf(out, "  %s ", what);
+	buf_printf(out, "  %s ", event);
 	show_time(value_int(time), out);
 	if (by.len != 0)
 		buf_printf(out, " by " STR_FMT, STR_ARG(by));
@@ -187,33 +189,33 @@ add_by(const char *what, int64_t time, struct str by, struct str note,
 	buf_add_byte(out, '\n');
 }
 
-/* Who began it, and what became of each step. */
+/* Appends who started the rollout and the result of each step. */
 static void
-add_story(const struct row_rollout *r, struct buf *out)
+add_history(const struct row_rollout *r, struct buf *out)
 {
 	struct value steps = r->passed;
 
-	add_by("begun", r->time, r->by, r->note, out);
+	add_event("started", r->time, r->by, r->note, out);
 	for (uint32_t i = 0; steps.tag == VALUE_ARRAY && i < steps.len; i++) {
-		struct row_rollout_step passed;
+		struct row_rollout_step step;
 
-		row_rollout_step_read(steps.items[i], &passed);
-		buf_printf(out, "  %s of %" PRIu64 " s",
-		    row_word(ROW_WORDS_step, (int)passed.step),
-		    passed.compared.seconds);
-		if (passed.compared.ticks == 0)
-			buf_add_c(out, ": there was nothing to compare");
-		if (passed.reason.len != 0)
+		row_rollout_step_read(steps.items[i], &step);
+		buf_printf(out, "  %s for %" PRIu64 " s",
+		    row_word(ROW_WORDS_step, (int)step.step),
+		    step.compared.seconds);
+		if (step.compared.ticks == 0)
+			buf_add_c(out, ": no data to compare");
+		if (step.reason.len != 0)
 			buf_printf(out, " stopped: " STR_FMT,
-			    STR_ARG(passed.reason));
+			    STR_ARG(step.reason));
 		buf_add_byte(out, '\n');
-		add_compared(&passed.compared, "    ", out);
-		if (passed.by.len != 0)
-			add_by("  let go on", passed.until, passed.by,
-			    passed.note, out);
+		add_comparison(&step.compared, "    ", out);
+		if (step.by.len != 0)
+			add_event("  advanced", step.until, step.by,
+			    step.note, out);
 	}
 	if (r->course == ROW_STOPPED)
-		add_by("stopped", r->turned, STR(""), STR(""), out);
+		add_event("stopped", r->turned, STR(""), STR(""), out);
 }
 
 static enum exit_code
@@ -223,7 +225,7 @@ run_status(const struct call *call)
 	struct value rows;
 	struct buf out = { 0 };
 	enum exit_code code = client_call(&options->client, call->arena,
-	    "rollout list", arguments(call, 0), STR(""), &rows);
+	    "rollout list", request_args(call, 0), STR(""), &rows);
 
 	if (code != EXIT_OK)
 		return code;
@@ -233,19 +235,19 @@ run_status(const struct call *call)
 	}
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_rollout rollout;
-		struct shown shown;
+		struct region_status region;
 
 		row_rollout_read(rows.items[i], &rollout);
-		shown_read(rows.items[i], &shown);
+		region_status_read(rows.items[i], &region);
 		buf_printf(&out, STR_FMT ": version %" PRIu64 ": ",
-		    STR_ARG(shown.region), rollout.version);
-		add_course(&rollout, shown.active, &out);
-		add_compared(&rollout.compared, "  ", &out);
+		    STR_ARG(region.region), rollout.version);
+		add_phase(&rollout, region.active, &out);
+		add_comparison(&rollout.compared, "  ", &out);
 		add_examples(rollout.compared.examples, &out);
-		add_story(&rollout, &out);
+		add_history(&rollout, &out);
 	}
 	if (rows.len == 0)
-		buf_add_c(&out, "no version is on its way\n");
+		buf_add_c(&out, "no rollouts\n");
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_OK;
@@ -280,8 +282,8 @@ ROLLOUT(status, "", 0, "Show the progress and analysis of rollouts", NULL,
     status_table, run_status);
 ROLLOUT(pause, "", 0, "Pause a rollout at its current step",
     "The analysis continues while the rollout is paused and can still stop it.",
-    turn_table, run_turn);
+    control_table, run_control);
 ROLLOUT(resume, "", 0, "Resume a paused rollout, or force it to the next step",
-    NULL, resume_table, run_turn);
+    NULL, resume_table, run_control);
 ROLLOUT(abort, "", 0, "Abort a rollout and revert to the active version", NULL,
-    turn_table, run_turn);
+    control_table, run_control);

@@ -41,7 +41,7 @@ run_key_list(const struct call *call)
 		{ "REGION", "region", false },
 		{ "ALG", "alg", false },
 		{ "REVISION", "revision", false },
-		{ "BY", "by", false },
+		{ "USER", "by", false },
 		{ "TIME", "time", true },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },

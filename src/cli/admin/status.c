@@ -1,6 +1,8 @@
-/* regent status: is all well, and if not, what is there to look at, and how does one go
- * on? What needs a look knows the leader, which the dashboard asks for the same; what
- * operators hold is read here, for it must be seen as soon as it is said. */
+/* regent status: prints a cluster health summary with alerts, overrides and
+ * active bundles.
+ *
+ * Alerts come from the leader's dashboard overview. Overrides come from the
+ * contacted member's state, so that they appear as soon as they are committed. */
 #include <inttypes.h>
 
 #include "cli/admin/explain.h"
@@ -11,95 +13,94 @@ struct status_options {
 	struct client_options client;
 };
 
-#define SAID(FIELD) \
-	FIELD(id, U64, REQUIRED, "of the member that answers") \
-	FIELD(leader, U64, OPTIONAL, "its id; 0 = there is none") \
-	FIELD(version, STR, REQUIRED, "of its program") \
-	FIELD(certificate_until, ANY, OPTIONAL, "absent without one") \
-	FIELD(active, ANY, REQUIRED, "the bundles that decide") \
-	FIELD(pulls_failed, ANY, OPTIONAL, "what is pulled and cannot be had") \
-	FIELD(held, ANY, REQUIRED, "by operators") \
-	FIELD(held_more, BOOL, OPTIONAL, "and there is more")
-WIRE_STRUCT(said, SAID)
-#define BOARD(FIELD) \
-	FIELD(needs, ANY, REQUIRED, "what to look at, the worst first") \
-	FIELD(more, U64, OPTIONAL, "that are not among them") \
+#define MEMBER_STATUS(FIELD) \
+	FIELD(id, U64, REQUIRED, "ID of the responding member") \
+	FIELD(leader, U64, OPTIONAL, "member ID; 0 if there is no leader") \
+	FIELD(version, STR, REQUIRED, "its program version") \
+	FIELD(certificate_until, ANY, OPTIONAL, "absent without a certificate") \
+	FIELD(active, ANY, REQUIRED, "active bundles") \
+	FIELD(pulls_failed, ANY, OPTIONAL, "bundle and data sources that fail") \
+	FIELD(held, ANY, REQUIRED, "objects with an override") \
+	FIELD(held_more, BOOL, OPTIONAL, "the list of overrides is truncated")
+WIRE_STRUCT(member_status, MEMBER_STATUS)
+#define OVERVIEW(FIELD) \
+	FIELD(needs, ANY, REQUIRED, "alerts, most severe first") \
+	FIELD(more, U64, OPTIONAL, "alerts that are not listed") \
 	FIELD(well_since, I64, OPTIONAL, \
-	    "in seconds; absent before the first tick") \
-	FIELD(away, U64, OPTIONAL, "controllers that are not there now") \
-	FIELD(agents, U64, REQUIRED, "that there are") \
-	FIELD(reporting, U64, REQUIRED, "of these")
-WIRE_STRUCT(board, BOARD)
-#define NEED(FIELD) \
-	FIELD(level, U64, REQUIRED, "0 = a person now, 1 = it can wait") \
-	FIELD(since, I64, OPTIONAL, "in seconds since 1970") \
-	FIELD(title, ANY, REQUIRED, "what it is") \
-	FIELD(text, ANY, REQUIRED, "more of it") \
-	FIELD(cmd, ANY, REQUIRED, "to go on with")
-WIRE_STRUCT(need, NEED)
-#define HOLDING(FIELD) \
-	FIELD(key, STR, REQUIRED, "of what is held") \
-	FIELD(pin, ANY, OPTIONAL, "of a target")
-WIRE_STRUCT(holding, HOLDING)
+	    "Unix seconds; absent before the first tick") \
+	FIELD(away, U64, OPTIONAL, "members that are down") \
+	FIELD(agents, U64, REQUIRED, "registered agents") \
+	FIELD(reporting, U64, REQUIRED, "agents that report")
+WIRE_STRUCT(overview, OVERVIEW)
+#define ALERT(FIELD) \
+	FIELD(level, U64, REQUIRED, "0 = critical, 1 = warning") \
+	FIELD(since, I64, OPTIONAL, "Unix seconds") \
+	FIELD(title, ANY, REQUIRED, "summary") \
+	FIELD(text, ANY, REQUIRED, "details") \
+	FIELD(cmd, ANY, REQUIRED, "suggested command")
+WIRE_STRUCT(alert, ALERT)
+#define OVERRIDDEN(FIELD) \
+	FIELD(key, STR, REQUIRED, "the object's key") \
+	FIELD(pin, ANY, OPTIONAL, "targets only")
+WIRE_STRUCT(overridden, OVERRIDDEN)
 
-enum { ON_PURPOSE = 2 }; /* the level of what operators hold */
+enum { SEVERITY_OVERRIDE = 2 }; /* severity of an operator override */
 
 static void
-add_line(const char *before, struct value text, struct buf *out)
+add_line(const char *prefix, struct value text, struct buf *out)
 {
 	if (text.tag != VALUE_STRING || value_str(text).len == 0)
 		return;
-	buf_add_c(out, before);
+	buf_add_c(out, prefix);
 	show_text(text, out);
 	buf_add_byte(out, '\n');
 }
 
-/* How many there are. */
+/* Appends the alerts and returns their number. */
 static uint64_t
-add_needs(const struct board *board, struct buf *out)
+add_alerts(const struct overview *overview, struct buf *out)
 {
-	uint64_t n = board->more;
+	uint64_t n = overview->more;
 
-	for (uint32_t i = 0; i < board->needs.len; i++) {
-		struct need need;
+	for (uint32_t i = 0; i < overview->needs.len; i++) {
+		struct alert alert;
 
-		need_read(board->needs.items[i], &need);
-		if (need.level == ON_PURPOSE)
+		alert_read(overview->needs.items[i], &alert);
+		if (alert.level == SEVERITY_OVERRIDE)
 			continue;
 		n++;
-		buf_add_c(out, need.level == 0 ? "! " : "? ");
-		show_text(need.title, out);
-		if (need.since != 0) {
+		buf_add_c(out, alert.level == 0 ? "! " : "? ");
+		show_text(alert.title, out);
+		if (alert.since != 0) {
 			buf_add_c(out, ", since ");
-			show_time(value_int(need.since * NS_PER_S), out);
+			show_time(value_int(alert.since * NS_PER_S), out);
 		}
 		buf_add_byte(out, '\n');
-		add_line("    ", need.text, out);
-		add_line("    ", need.cmd, out);
+		add_line("    ", alert.text, out);
+		add_line("    ", alert.cmd, out);
 	}
-	if (board->more != 0)
-		buf_printf(out, "and %" PRIu64 " more: regent top\n",
-		    board->more);
-	if (n == 0 && board->away != 0) { /* too short to be among the needs */
+	if (overview->more != 0)
+		buf_printf(out, "and %" PRIu64 " more; see regent top\n",
+		    overview->more);
+	if (n == 0 && overview->away != 0) { /* down too briefly to raise an alert */
 		n++;
 		buf_add_c(out,
-		    "? A controller has just gone\n"
-		    "    regent cluster status\n");
+		    "? A controller is unreachable\n    regent cluster status\n");
 	}
-	if (board->reporting < board->agents) {
+	if (overview->reporting < overview->agents) {
 		n++;
-		buf_printf(out, "? %" PRIu64 " of %" PRIu64 " agents do not "
-		    "report\n    regent agent list\n",
-		    board->agents - board->reporting, board->agents);
+		buf_printf(out, "? %" PRIu64 " of %" PRIu64 " agents are not "
+		    "reporting\n    regent agent list\n",
+		    overview->agents - overview->reporting, overview->agents);
 	}
 	return n;
 }
 
 static uint64_t
-add_pulls(struct value failed, struct buf *out)
+add_source_errors(struct value failed, struct buf *out)
 {
 	for (uint32_t i = 0; value_defined(failed) && i < failed.len; i++) {
-		buf_add_c(out, "? What is pulled cannot be had: ");
+		buf_add_c(out, "? Cannot fetch source: ");
 		show_text(failed.items[i], out);
 		buf_add_c(out, "\n    regent bundle pull; regent data pull\n");
 	}
@@ -107,74 +108,75 @@ add_pulls(struct value failed, struct buf *out)
 }
 
 static void
-add_held(const struct said *said, struct buf *out)
+add_overrides(const struct member_status *status, struct buf *out)
 {
-	for (uint32_t i = 0; i < said->held.len; i++) {
-		struct holding holding;
+	for (uint32_t i = 0; i < status->held.len; i++) {
+		struct overridden object;
 
-		holding_read(said->held.items[i], &holding);
+		overridden_read(status->held.items[i], &object);
 		buf_add_c(out, "= ");
-		held_line(said->held.items[i], out);
+		held_line(status->held.items[i], out);
 		buf_printf(out, "    regent %s " STR_FMT "\n",
-		    value_defined(holding.pin) ? "target resume" :
+		    value_defined(object.pin) ? "target resume" :
 						 "circuit release",
-		    STR_ARG(holding.key));
+		    STR_ARG(object.key));
 	}
-	if (said->held_more)
-		buf_printf(out, "  more than these %u are held: the lists of "
-		    "targets and circuits have all\n", said->held.len);
+	if (status->held_more)
+		buf_printf(out, "  showing the first %u overrides; see regent "
+		    "target list and regent circuit list\n", status->held.len);
 }
 
 static void
-add_rest(const struct said *said, struct buf *out)
+add_bundles_and_member(const struct member_status *status, struct buf *out)
 {
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
 		{ "BUNDLE", "version", false },
 		{ "SINCE", "time", true },
-		{ "BY", "by", false },
+		{ "USER", "by", false },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },
 	};
 
 	buf_add_byte(out, '\n');
-	if (said->active.len != 0)
-		rows_text(said->active, columns, out);
+	if (status->active.len != 0)
+		rows_text(status->active, columns, out);
 	else
-		buf_add_c(out, "No region has a bundle, and nothing is decided: "
-		    "regent help policies\n");
-	buf_printf(out, "\nThis is controller %" PRIu64 " of version " STR_FMT,
-	    said->id, STR_ARG(said->version));
-	if (value_defined(said->certificate_until)) {
-		buf_add_c(out, ", with a certificate until ");
-		show_time(said->certificate_until, out);
+		buf_add_c(out, "No bundle is active, so no decisions are made. "
+		    "See regent help policies.\n");
+	buf_printf(out, "\nConnected to member %" PRIu64 ", version " STR_FMT,
+	    status->id, STR_ARG(status->version));
+	if (value_defined(status->certificate_until)) {
+		buf_add_c(out, ", certificate expires ");
+		show_time(status->certificate_until, out);
 	}
 	buf_add_byte(out, '\n');
 }
 
-/* A leader that is new knows of nothing wrong, and of nothing else. */
+/* Appends the overall status. A new leader has not evaluated anything yet, so
+ * it reports unknown instead of healthy. */
 static void
-add_verdict(const struct board *board, uint64_t n, bool decides,
+add_overall_status(const struct overview *overview, uint64_t n, bool has_bundle,
     struct buf *out)
 {
 	if (n != 0) {
-		buf_add_c(out, "Not all is well: ");
-	} else if (board->well_since != 0) {
-		buf_add_c(out, "All is well since ");
-		show_time(value_int(board->well_since * NS_PER_S), out);
+		buf_add_c(out, "Degraded: ");
+	} else if (overview->well_since != 0) {
+		buf_add_c(out, "Healthy since ");
+		show_time(value_int(overview->well_since * NS_PER_S), out);
 		buf_add_c(out, ": ");
 	} else {
 		buf_add_c(out,
-		    decides ? "Nothing is known yet: " : "All is well: ");
+		    has_bundle ? "Unknown (no evaluation yet): " : "Healthy: ");
 	}
 }
 
 static enum exit_code
-board_ask(const struct call *call, bool led, struct value *ret)
+fetch_overview(const struct call *call, bool has_leader, struct value *ret)
 {
 	const struct status_options *options = call->options;
 
-	return client_call(&options->client, call->arena, led ? "board now" :
+	return client_call(&options->client, call->arena, has_leader ? "board now" :
 	    "board alone", value_object_from(NULL, 0), STR(""), ret);
 }
 
@@ -182,37 +184,39 @@ static enum exit_code
 run_status(const struct call *call)
 {
 	const struct status_options *options = call->options;
-	struct buf out = { 0 }, rest = { 0 };
-	struct value result, now;
-	struct board board;
-	struct said said;
+	struct buf out = { 0 }, details = { 0 };
+	struct value result, response;
+	struct overview overview;
+	struct member_status status;
 	uint64_t n;
 	enum exit_code code = client_call(&options->client, call->arena,
 	    "status", value_object_from(NULL, 0), STR(""), &result);
 
 	if (code != EXIT_OK)
 		return code;
-	said_read(result, &said);
-	code = said.leader == 0 ? EXIT_NOLEADER : EXIT_OK;
+	member_status_read(result, &status);
+	code = status.leader == 0 ? EXIT_NOLEADER : EXIT_OK;
 	if (options->client.json) {
 		show_value(&options->client, result);
 		return code;
 	}
-	if ((said.leader == 0 || board_ask(call, true, &now) != EXIT_OK) &&
-	    board_ask(call, false, &now) != EXIT_OK)
+	if ((status.leader == 0 ||
+		fetch_overview(call, true, &response) != EXIT_OK) &&
+	    fetch_overview(call, false, &response) != EXIT_OK)
 		return EXIT_FAILED;
-	board_read(now, &board);
-	n = add_needs(&board, &rest) + add_pulls(said.pulls_failed, &rest);
-	add_held(&said, &rest);
-	add_rest(&said, &rest);
-	add_verdict(&board, n, said.active.len != 0, &out);
-	cluster_summary_write(now, &out);
+	overview_read(response, &overview);
+	n = add_alerts(&overview, &details) +
+	    add_source_errors(status.pulls_failed, &details);
+	add_overrides(&status, &details);
+	add_bundles_and_member(&status, &details);
+	add_overall_status(&overview, n, status.active.len != 0, &out);
+	cluster_summary_write(response, &out);
 	buf_add_byte(&out, '\n');
-	buf_add_str(&out, buf_str(&rest));
+	buf_add_str(&out, buf_str(&details));
 	command_print(&out);
-	buf_fini(&rest);
+	buf_fini(&details);
 	buf_fini(&out);
-	resource_warn_no_leader(&options->client, said.leader);
+	resource_warn_no_leader(&options->client, status.leader);
 	return code;
 }
 

@@ -19,7 +19,7 @@ run_target_list(const struct call *call)
 		{ "OBSERVED", "status.observed", false },
 		{ "MIN", "spec.min", false },
 		{ "MAX", "spec.max", false },
-		{ "HELD", "pin.kind", false },
+		{ "OVERRIDE", "pin.kind", false },
 		{ "REVISION", "revision", false },
 		{ "REASON", "reason", false },
 		{ NULL, NULL, false },
@@ -57,7 +57,7 @@ run_target_set(const struct call *call)
 
 	if (*text < '0' || *text > '9' || *end != '\0' || n > INT32_MAX)
 		return command_usage(call->command,
-		    "%s is no number of replicas", text);
+		    "invalid replica count: %s", text);
 	return resource_call_and_print(call, "target set", (struct wire_field[]){
 	    { "key", value_string_c(call->args[0]) },
 	    { "replicas", value_int((int64_t)n) },

@@ -29,21 +29,22 @@ static const struct option watch_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	{ 0 } };
 
 #define CHANGED(FIELD) \
-	FIELD(changes, LIST, REQUIRED, "as they came") \
-	FIELD(revision, U64, OPTIONAL, "up to which these were all") \
-	FIELD(newest, U64, OPTIONAL, "that there was then")
+	FIELD(changes, LIST, REQUIRED, "in commit order") \
+	FIELD(revision, U64, OPTIONAL, "the changes are complete up to this " \
+	    "revision") \
+	FIELD(newest, U64, OPTIONAL, "the controller's current revision")
 WIRE_STRUCT(changed, CHANGED)
 
 #define CHANGE(FIELD) \
-	FIELD(revision, ANY, REQUIRED, "that changed it") \
-	FIELD(region, STR, REQUIRED, "in whose stream") \
+	FIELD(revision, ANY, REQUIRED, "revision of the change") \
+	FIELD(region, STR, REQUIRED, "region of the change feed") \
 	FIELD(kind, STR, REQUIRED, "target, circuit, bundle or data") \
-	FIELD(key, STR, REQUIRED, "of the object") \
-	FIELD(value, ANY, REQUIRED, "its row; null = it is gone")
+	FIELD(key, STR, REQUIRED, "the object's key") \
+	FIELD(value, ANY, REQUIRED, "the current row; null after a deletion")
 WIRE_STRUCT(change, CHANGE)
 
 static struct value
-arguments(const struct call *call)
+request_args(const struct call *call)
 {
 	const struct watch_options *options = call->options;
 
@@ -52,9 +53,9 @@ arguments(const struct call *call)
 	    { NULL, VALUE_UNDEF } });
 }
 
-/* What one asks first of an object of this kind. */
+/* Appends a short summary of the object's new state. */
 static void
-change_gist(const struct change *change, struct buf *out)
+write_summary(const struct change *change, struct buf *out)
 {
 	struct row_document document;
 	struct row_circuit circuit;
@@ -62,7 +63,7 @@ change_gist(const struct change *change, struct buf *out)
 	struct row_active active;
 
 	if (change->value.tag == VALUE_NULL) {
-		buf_add_c(out, "is gone");
+		buf_add_c(out, "deleted");
 	} else if (str_eq_c(change->kind, "target")) {
 		row_target_read(change->value, &target);
 		buf_printf(out, "%" PRIu64 " replicas", target.desired);
@@ -74,7 +75,7 @@ change_gist(const struct change *change, struct buf *out)
 			    row_word(ROW_WORDS_mode, (int)circuit.mode));
 	} else if (str_eq_c(change->kind, "bundle")) {
 		row_active_read(change->value, &active);
-		buf_printf(out, "version %" PRIu64 " decides", active.version);
+		buf_printf(out, "version %" PRIu64 " active", active.version);
 	} else {
 		row_document_read(change->value, &document);
 		buf_printf(out, "%" PRIu64 " bytes", document.size);
@@ -100,41 +101,41 @@ show_changes(const struct client_options *options, struct value changes)
 		if (str_eq_c(change.kind, "data"))
 			buf_printf(&out, STR_FMT "/", STR_ARG(change.region));
 		buf_printf(&out, STR_FMT ": ", STR_ARG(change.key));
-		change_gist(&change, &out);
+		write_summary(&change, &out);
 		buf_add_byte(&out, '\n');
 	}
 	command_print(&out);
 	buf_fini(&out);
 }
 
-/* Asks for what changed behind `*since`, and moves that with the answers, up to the
- * revision that was the newest then. */
+/* Requests the changes after `*since` and advances `*since` with each response.
+ * Stores the controller's current revision in `*ret_newest`. */
 static enum exit_code
-watch_on(const struct call *call, struct client *client, bool follow,
+watch_changes(const struct call *call, struct client *client, bool follow,
     uint64_t *since, uint64_t *ret_newest)
 {
 	const struct watch_options *options = call->options;
-	struct client_answer answer = { .more = false };
+	struct client_answer response = { .more = false };
 	bool first = true;
 	enum exit_code code = client_ask(client, "watch", value_merge(
-	    call->arena, arguments(call), wire_object(call->arena,
+	    call->arena, request_args(call), wire_object(call->arena,
 	    (struct wire_field[]){
 	    { "since", *since == UINT64_MAX ? VALUE_UNDEF :
 		wire_u64(call->arena, *since) },
 	    { "follow", value_bool(follow) },
 	    { NULL, VALUE_UNDEF } })), STR(""));
 
-	while (code == EXIT_OK && (first || answer.more)) {
+	while (code == EXIT_OK && (first || response.more)) {
 		struct arena *arena = arena_new();
 		struct changed changed = { .newest = 0 };
 
 		client_use(client, arena);
-		code = client_answer(client, !first, &answer);
+		code = client_answer(client, !first, &response);
 		if (code == EXIT_OK) {
-			changed_read(answer.result, &changed);
+			changed_read(response.result, &changed);
 			show_changes(&options->client, changed.changes);
 		}
-		if (changed.newest != 0) { /* it is no piece of one */
+		if (changed.newest != 0) { /* not a partial revision */
 			*since = changed.revision;
 			*ret_newest = changed.newest;
 		}
@@ -156,15 +157,15 @@ run_watch(const struct call *call)
 
 	if (code != EXIT_OK)
 		return code;
-	do { /* in pieces that are asked for, however many there are */
-		code = watch_on(call, client, false, &since, &newest);
+	do { /* catch up one page per request */
+		code = watch_changes(call, client, false, &since, &newest);
 		last = last == 0 ? newest : last;
 	} while (code == EXIT_OK && since < last);
 	if (code == EXIT_OK && !options->once)
-		code = watch_on(call, client, true, &since, &newest);
+		code = watch_changes(call, client, true, &since, &newest);
 	client_close(client);
 	return code != EXIT_UNREACHABLE || since == UINT64_MAX ? code :
-	    client_complain(code, "--since %" PRIu64 " goes on from here",
+	    client_complain(code, "connection lost; resume with --since %" PRIu64,
 	    since);
 }
 

@@ -427,7 +427,7 @@ replay_policy(const struct call *call)
 	bool holds;
 
 	if (options->region == NULL)
-		return command_usage(call->command, "--region is missing");
+		return command_usage(call->command, "--region is required");
 	/* Before much is read for it. */
 	if (options->fail_if != NULL &&
 	    replay_report_holds(options->fail_if, &nothing, &holds,

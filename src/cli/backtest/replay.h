@@ -52,7 +52,7 @@ struct value replay_version(const struct client_options *client,
 	X(circuits_opened, "how often some calls of a circuit were denied")
 
 struct replay_totals {
-#define X(name, what) double name; /* NAN = not known */
+#define X(name, what) double name; /* NAN if unknown */
 	REPLAY_TOTALS(X)
 #undef X
 };

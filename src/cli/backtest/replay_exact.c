@@ -398,7 +398,7 @@ replay_show(const struct replay_options *options, struct value value)
 /* -- the command ------------------------------------------------------------------------ */
 
 #define TOLD(FIELD) \
-	FIELD(key, STR, REQUIRED, "of the object") \
+	FIELD(key, STR, REQUIRED, "the object's key") \
 	FIELD(time, ANY, REQUIRED, "committed") \
 	FIELD(differs, STR, REQUIRED, "the first step, and how") \
 	FIELD(decided_by, STR, REQUIRED, "a version of Regent")

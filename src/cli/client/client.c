@@ -1,4 +1,5 @@
-/* A conversation with a controller. */
+/* Admin protocol client: length-prefixed framing, the handshake, failover
+ * between servers, request and response matching, and cursor pagination. */
 #include "cli/client/client.h"
 
 #include <stdarg.h>
@@ -10,31 +11,31 @@
 enum {
 	FRAME_HEADER = 4,
 	CLIENT_TIMEOUT_S = 10,
-	CLIENT_ROWS_MAX = 1 << 20, /* of one list */
+	CLIENT_ROWS_MAX = 1 << 20, /* per list */
 };
 
 struct client {
 	struct arena *arena;
 	struct link link;
-	struct pki *pki; /* NULL = on this machine */
+	struct pki *pki; /* NULL for the admin socket */
 	int64_t timeout_ns;
 	bool json, stale;
-	bool told; /* how old it is: once, not with each page of a list */
-	uint64_t id; /* of the last request */
-	struct str cluster; /* its id */
-	struct buf in; /* bytes that were read and not yet taken */
-	/* While it is not open, what went wrong waits here: the next server may
-	 * answer. */
+	bool printed_staleness; /* the staleness notice is printed once, not per page */
+	uint64_t id; /* ID of the last request */
+	struct str cluster; /* cluster ID */
+	struct buf in; /* received bytes that are not yet decoded */
+	/* Until the connection is open, errors are collected in `pending_error`
+	 * instead of printed, because the next server may respond. */
 	bool open;
-	struct buf said;
+	struct buf pending_error;
 };
 
-static const char *asks; /* as client_asks said */
+static const char *error_prefix; /* context name, or NULL */
 
 void
 client_asks(const char *context)
 {
-	asks = context;
+	error_prefix = context;
 }
 
 enum exit_code
@@ -44,8 +45,8 @@ client_complain(enum exit_code code, const char *fmt, ...)
 	va_list ap;
 
 	buf_add_c(&out, "regent: ");
-	if (asks != NULL)
-		buf_printf(&out, "%s: ", asks);
+	if (error_prefix != NULL)
+		buf_printf(&out, "%s: ", error_prefix);
 	va_start(ap, fmt);
 	buf_vprintf(&out, fmt, ap);
 	va_end(ap);
@@ -72,8 +73,8 @@ client_read(struct arena *arena, const char *file, size_t max, struct str *ret)
 	enum err e = policy_text(arena, file, &text, &diag);
 
 	if (e == OK && text.len > max)
-		e = err_set(&diag, ERR_LIMIT, "%s: larger than %zu bytes", file,
-		    max);
+		e = err_set(&diag, ERR_LIMIT,
+		    "%s: file is larger than %zu bytes", file, max);
 	if (e == OK) {
 		*ret = text;
 		return EXIT_OK;
@@ -83,7 +84,7 @@ client_read(struct arena *arena, const char *file, size_t max, struct str *ret)
 
 /* -- bytes ------------------------------------------------------------------------ */
 
-/* Ends with `code`, and the reason. */
+/* Prints an error, or saves it while connecting. Returns `code`. */
 static enum exit_code PRINTF_LIKE(3, 4)
 client_fail(struct client *client, enum exit_code code, const char *fmt, ...)
 {
@@ -96,18 +97,18 @@ client_fail(struct client *client, enum exit_code code, const char *fmt, ...)
 	if (client->open)
 		code = client_complain(code, "%s", buf_cstr(&text));
 	else
-		buf_add_str(&client->said, buf_str(&text));
+		buf_add_str(&client->pending_error, buf_str(&text));
 	buf_fini(&text);
 	return code;
 }
 
 static enum exit_code
-client_lost(struct client *client, const struct diag *diag)
+client_transport_error(struct client *client, const struct diag *diag)
 {
 	if (diag->code == ERR_TIMEOUT)
 		return client_fail(client, EXIT_UNKNOWN, client->open ?
-		    "no answer in time: if it was a change, it may have been "
-		    "made or not" : "no answer in time");
+		    "request timed out; if it was a write, it may or may not "
+		    "have been applied" : "connection timed out");
 	return client_fail(client, diag->code == ERR_DENIED ? EXIT_REFUSED :
 	    EXIT_UNREACHABLE, "%s", diag->text);
 }
@@ -125,7 +126,7 @@ client_send(struct client *client, struct str bytes)
 
 	if (link_send(&client->link, header, sizeof(header), &diag) != OK ||
 	    link_send(&client->link, bytes.p, bytes.len, &diag) != OK)
-		return client_lost(client, &diag);
+		return client_transport_error(client, &diag);
 	return EXIT_OK;
 }
 
@@ -144,13 +145,14 @@ client_receive(struct client *client, int64_t deadline,
 			len = bytes_get_u32(p);
 			if (len > WIRE_ADMIN_MAX)
 				return client_fail(client, EXIT_UNREACHABLE,
-				    "what answers is no controller");
+				    "invalid response: the endpoint is not a "
+				    "Regent controller");
 			if (client->in.len >= FRAME_HEADER + len)
 				break;
 		}
 		if (link_read(&client->link, deadline, &client->in, &diag) !=
 		    OK)
-			return client_lost(client, &diag);
+			return client_transport_error(client, &diag);
 	}
 	copy = arena_memdup(client->arena, p + FRAME_HEADER, len);
 	client->in.len -= FRAME_HEADER + len;
@@ -158,7 +160,7 @@ client_receive(struct client *client, int64_t deadline,
 	    client->in.len);
 	if (wire_decode(client->arena, str_from(copy, len),
 	    WIRE_CHANNEL_ADMIN, ret, &diag) != OK)
-		return client_fail(client, EXIT_UNREACHABLE, "answer: %s",
+		return client_fail(client, EXIT_UNREACHABLE, "invalid response: %s",
 		    diag.text);
 	return EXIT_OK;
 }
@@ -166,9 +168,9 @@ client_receive(struct client *client, int64_t deadline,
 /* -- conversation ------------------------------------------------------------------ */
 
 static enum exit_code
-client_hello(struct client *client, int64_t deadline)
+client_handshake(struct client *client, int64_t deadline)
 {
-	const struct wire_field *fields = WIRE_FIELDS(hello,
+	const struct wire_field *hello_fields = WIRE_FIELDS(hello,
 	    .protocol = value_int(WIRE_PROTOCOL),
 	    .program = value_string_c("regent " REGENT_VERSION));
 	struct wire_message message;
@@ -176,29 +178,30 @@ client_hello(struct client *client, int64_t deadline)
 	struct diag diag = { 0 };
 	enum exit_code code;
 
-	if (wire_encode_fields(WIRE_HELLO, fields, str_from("", 0), &bytes,
+	if (wire_encode_fields(WIRE_HELLO, hello_fields, str_from("", 0), &bytes,
 	    &diag) != OK)
 		return client_fail(client, EXIT_USAGE, "%s", diag.text);
-	/* Whoever does not want us has said why before it closed. */
+	/* A controller that rejects the client sends the reason before it
+	 * closes the connection, so read the response even if sending fails. */
 	IGNORE_RESULT(client_send(client, buf_str(&bytes)));
-	buf_clear(&client->said);
+	buf_clear(&client->pending_error);
 	buf_fini(&bytes);
 	code = client_receive(client, deadline, &message);
-	if (code == EXIT_OK && message.type == WIRE_ANSWER) { /* refused */
-		struct wire_answer said;
+	if (code == EXIT_OK && message.type == WIRE_ANSWER) { /* rejected */
+		struct wire_answer fields;
 
-		wire_answer_read(message.fields, &said);
+		wire_answer_read(message.fields, &fields);
 		code = client_fail(client, EXIT_REFUSED, STR_FMT,
-		    STR_ARG(said.text));
+		    STR_ARG(fields.text));
 	}
 	if (code == EXIT_OK && message.type != WIRE_WELCOME)
 		code = client_fail(client, EXIT_UNREACHABLE,
-		    "what answers is no controller");
+		    "invalid handshake: the endpoint is not a Regent controller");
 	if (code == EXIT_OK) {
-		struct wire_welcome said;
+		struct wire_welcome fields;
 
-		wire_welcome_read(message.fields, &said);
-		client->cluster = said.cluster;
+		wire_welcome_read(message.fields, &fields);
+		client->cluster = fields.cluster;
 	}
 	return code;
 }
@@ -210,41 +213,42 @@ open_local(struct client *client, const char *path)
 	enum exit_code code;
 
 	if (link_local(path, &client->link, &diag) == OK) {
-		code = client_hello(client, clock_mono_ns() +
+		code = client_handshake(client, clock_mono_ns() +
 		    client->timeout_ns);
 		return code == EXIT_OK ? code : client_complain(code, "%s",
-		    buf_cstr(&client->said));
+		    buf_cstr(&client->pending_error));
 	}
 	if (diag.code == ERR_DENIED)
-		return client_complain(EXIT_UNREACHABLE, "%s: only root and "
-		    "the controller's user may talk to it", path);
-	return client_complain(EXIT_UNREACHABLE, "no controller at %s (%s): "
-	    "--socket or REGENT_SOCKET names another, --server one on another "
-	    "machine", path, diag.text);
+		return client_complain(EXIT_UNREACHABLE, "cannot connect to "
+		    "%s: permission denied; run as root or as the "
+		    "controller's user", path);
+	return client_complain(EXIT_UNREACHABLE, "cannot connect to a "
+	    "controller at %s: %s; select one with --socket, REGENT_SOCKET "
+	    "or --server", path, diag.text);
 }
 
-/* Our own certificate is looked at first: controllers only say that they do not
- * want it. */
+/* Loads the client certificate and checks its expiry locally, because a failed
+ * TLS handshake would not give the reason. */
 static enum exit_code
-open_pki(struct client *client, const char *folder)
+open_pki(struct client *client, const char *dir)
 {
 	char until[RFC3339_MAX];
 	struct diag diag = { 0 };
 
-	if (pki_open(folder, &client->pki, &diag) != OK)
+	if (pki_open(dir, &client->pki, &diag) != OK)
 		return client_complain_diag(EXIT_USAGE, &diag);
 	if (clock_wall_ns() < pki_until_ns(client->pki))
 		return EXIT_OK;
 	clock_format_rfc3339(pki_until_ns(client->pki), until);
 	return client_complain(EXIT_REFUSED, "%s: the certificate expired at "
-	    "%s", folder, until);
+	    "%s", dir, until);
 }
 
-/* Each of the servers has its share of the time. */
+/* Tries the servers in order and divides the remaining timeout equally among them. */
 static enum exit_code
-open_remote(struct client *client, const struct context *where)
+open_remote(struct client *client, const struct context *endpoint)
 {
-	enum exit_code code = open_pki(client, where->pki), last;
+	enum exit_code code = open_pki(client, endpoint->pki), last;
 	int64_t end = clock_mono_ns() + client->timeout_ns;
 	struct buf all = { 0 };
 	size_t i;
@@ -252,26 +256,26 @@ open_remote(struct client *client, const struct context *where)
 	if (code != EXIT_OK)
 		return code;
 	code = EXIT_UNREACHABLE;
-	for (i = 0; i < where->n_servers; i++) {
+	for (i = 0; i < endpoint->n_servers; i++) {
 		int64_t now = clock_mono_ns(), deadline = now +
-		    MAX(end - now, 0) / (int64_t)(where->n_servers - i);
+		    MAX(end - now, 0) / (int64_t)(endpoint->n_servers - i);
 		struct diag diag = { 0 };
 
-		buf_clear(&client->said);
+		buf_clear(&client->pending_error);
 		buf_clear(&client->in);
-		last = link_remote(where->servers[i], client->pki, deadline,
-		    &client->link, &diag) == OK ?
-		    client_hello(client, deadline) : client_lost(client,
-		    &diag);
+		last = link_remote(endpoint->servers[i], client->pki, deadline,
+			   &client->link, &diag) == OK ?
+		    client_handshake(client, deadline) :
+		    client_transport_error(client, &diag);
 		if (last == EXIT_OK)
 			break;
 		link_close(&client->link);
 		if (last == EXIT_REFUSED)
 			code = last;
 		buf_printf(&all, "%s%s: %s", i == 0 ? "" : "; ",
-		    where->servers[i], buf_cstr(&client->said));
+		    endpoint->servers[i], buf_cstr(&client->pending_error));
 	}
-	if (i < where->n_servers)
+	if (i < endpoint->n_servers)
 		code = EXIT_OK;
 	else
 		code = client_complain(code, "%s", buf_cstr(&all));
@@ -279,9 +283,9 @@ open_remote(struct client *client, const struct context *where)
 	return code;
 }
 
-/* What the options say of it. */
+/* Returns the endpoint that the flags specify. */
 static struct context
-asked_context(const struct client_options *options)
+context_from_flags(const struct client_options *options)
 {
 	return (struct context){ options->context, options->socket,
 		options->servers.items, options->servers.n, options->pki };
@@ -290,22 +294,22 @@ asked_context(const struct client_options *options)
 bool
 client_asks_all(const struct client_options *options)
 {
-	const struct context asked = asked_context(options);
+	const struct context flags = context_from_flags(options);
 
-	return contexts_are_all(&asked);
+	return contexts_are_all(&flags);
 }
 
 enum exit_code
 client_open(const struct client_options *options, struct arena *arena,
     struct client **ret)
 {
-	const struct context asked = asked_context(options);
+	const struct context flags = context_from_flags(options);
 	struct diag diag = { 0 };
-	struct context where;
+	struct context endpoint;
 	struct client *client;
 	enum exit_code code;
 
-	if (contexts_choose(arena, &asked, &where, &diag) != OK)
+	if (contexts_choose(arena, &flags, &endpoint, &diag) != OK)
 		return client_complain_diag(EXIT_USAGE, &diag);
 	client = mem_zalloc(sizeof(*client));
 	client->link.fd = -1;
@@ -314,8 +318,8 @@ client_open(const struct client_options *options, struct arena *arena,
 	client->stale = options->stale;
 	client->timeout_ns = options->timeout_ns > 0 ? options->timeout_ns :
 	    CLIENT_TIMEOUT_S * NS_PER_S;
-	code = where.socket != NULL ? open_local(client, where.socket) :
-	    open_remote(client, &where);
+	code = endpoint.socket != NULL ? open_local(client, endpoint.socket) :
+	    open_remote(client, &endpoint);
 	client->open = code == EXIT_OK;
 	if (code == EXIT_OK)
 		*ret = client;
@@ -332,7 +336,7 @@ client_close(struct client *client)
 	link_close(&client->link);
 	pki_close(client->pki);
 	buf_fini(&client->in);
-	buf_fini(&client->said);
+	buf_fini(&client->pending_error);
 	mem_free(client);
 }
 
@@ -360,20 +364,21 @@ client_ask(struct client *client, const char *cmd, struct value args,
 	    .seq = value_int(1),
 	    .timeout_ms = value_int(client->timeout_ns / NS_PER_MS)),
 	    body, &bytes, &diag);
-	/* A controller closes the connection without a word when it cannot read
-	 * what it gets, such as an argument that is not UTF-8. */
+	/* Decode the request locally first. A controller closes the connection
+	 * without a response if a request is malformed, for example if an
+	 * argument is not UTF-8. */
 	if (e == OK)
 		e = wire_decode(client->arena, buf_str(&bytes),
 		    WIRE_CHANNEL_ADMIN, &sent, &diag);
-	code = e != OK ? client_complain(EXIT_USAGE, "the arguments cannot be "
-	    "sent: %s", diag.text) :
+	code = e != OK ? client_complain(EXIT_USAGE, "invalid request "
+	    "arguments: %s", diag.text) :
 	    client_send(client, buf_str(&bytes));
 	buf_fini(&bytes);
 	return code;
 }
 
 static enum exit_code
-code_of(enum err e)
+exit_code_from_err(enum err e)
 {
 	switch (e) {
 	case OK:
@@ -392,7 +397,8 @@ code_of(enum err e)
 	}
 }
 
-/* Programs read how old it is in each object, people beside them all. */
+/* Adds stale_ms to each object of a JSON result. Text output gets one notice
+ * instead. */
 static struct value
 with_age(struct arena *arena, struct value result, struct value stale_ms)
 {
@@ -411,9 +417,9 @@ with_age(struct arena *arena, struct value result, struct value stale_ms)
 	return value_array(items, result.len);
 }
 
-/* It may name what others wrote. */
+/* Returns a sanitized copy of a server message, which can quote untrusted input. */
 static const char *
-harmless(struct arena *arena, struct str text)
+sanitize(struct arena *arena, struct str text)
 {
 	struct buf out = { 0 };
 	const char *ret;
@@ -430,35 +436,37 @@ client_hear(struct client *client, bool wait, struct client_answer *ret)
 	int64_t deadline = wait ? 0 : clock_mono_ns() + client->timeout_ns +
 	    NS_PER_S;
 	struct wire_message message;
-	struct wire_answer said;
+	struct wire_answer fields;
 	enum exit_code code;
-	bool aged;
+	bool has_age;
 
 	do {
 		code = client_receive(client, deadline, &message);
 		if (code != EXIT_OK)
 			return code;
-		wire_answer_read(message.fields, &said);
-	} while (message.type != WIRE_ANSWER || said.id != client->id);
-	ret->code = err_from_name(arena_strndup(client->arena, said.code.p,
-	    said.code.len));
-	ret->text = harmless(client->arena, said.text);
-	aged = client->json && value_defined(said.stale_ms);
-	ret->result = aged ? with_age(client->arena, said.result,
-	    said.stale_ms) : said.result;
+		wire_answer_read(message.fields, &fields);
+	} while (message.type != WIRE_ANSWER || fields.id != client->id);
+	ret->code = err_from_name(arena_strndup(client->arena, fields.code.p,
+	    fields.code.len));
+	ret->text = sanitize(client->arena, fields.text);
+	has_age = client->json && value_defined(fields.stale_ms);
+	ret->result = has_age ? with_age(client->arena, fields.result,
+	    fields.stale_ms) : fields.result;
 	ret->body = message.body;
-	ret->more = said.more;
-	ret->next = said.next;
-	if (ret->code == OK && ret->text[0] != '\0' && !aged && !client->told)
+	ret->more = fields.more;
+	ret->next = fields.next;
+	if (ret->code == OK && ret->text[0] != '\0' && !has_age &&
+	    !client->printed_staleness)
 		IGNORE_RESULT(client_complain(EXIT_OK, "%s", ret->text));
-	client->told |= value_defined(said.stale_ms);
+	client->printed_staleness |= value_defined(fields.stale_ms);
 	return EXIT_OK;
 }
 
 enum exit_code
-client_refused(const struct client_answer *answer)
+client_refused(const struct client_answer *response)
 {
-	return client_complain(code_of(answer->code), "%s", answer->text);
+	return client_complain(exit_code_from_err(response->code), "%s",
+	    response->text);
 }
 
 enum exit_code
@@ -488,7 +496,7 @@ client_call(const struct client_options *options, struct arena *arena,
     const char *cmd, struct value args, struct str body,
     struct value *ret_result)
 {
-	struct client_answer answer;
+	struct client_answer response;
 	struct client *client;
 	enum exit_code code = client_open(options, arena, &client);
 
@@ -496,9 +504,9 @@ client_call(const struct client_options *options, struct arena *arena,
 		return code;
 	code = client_ask(client, cmd, args, body);
 	if (code == EXIT_OK)
-		code = client_answer(client, false, &answer);
+		code = client_answer(client, false, &response);
 	if (code == EXIT_OK)
-		*ret_result = answer.result;
+		*ret_result = response.result;
 	client_close(client);
 	return code;
 }
@@ -508,7 +516,7 @@ client_list(const struct client_options *options, struct arena *arena,
     const char *cmd, struct value args, uint64_t limit, struct client_rows *ret)
 {
 	uint64_t max = limit == 0 ? CLIENT_ROWS_MAX : limit;
-	struct client_answer answer = { .next = STR("") };
+	struct client_answer response = { .next = STR("") };
 	VEC(struct value) rows = { 0 };
 	struct client *client;
 	enum exit_code code = client_open(options, arena, &client);
@@ -518,19 +526,19 @@ client_list(const struct client_options *options, struct arena *arena,
 	do {
 		code = client_ask(client, cmd, value_merge(arena, args,
 		    wire_object(arena, (struct wire_field[]){
-		    { "cursor", answer.next.len == 0 ? VALUE_UNDEF :
-			value_string(answer.next) },
+		    { "cursor", response.next.len == 0 ? VALUE_UNDEF :
+			value_string(response.next) },
 		    { "limit", limit == 0 ? VALUE_UNDEF :
 			wire_u64(arena, limit - rows.n) },
 		    { NULL, VALUE_UNDEF } })), STR(""));
 		if (code == EXIT_OK)
-			code = client_answer(client, false, &answer);
-		for (uint32_t i = 0; code == EXIT_OK && i < answer.result.len;
+			code = client_answer(client, false, &response);
+		for (uint32_t i = 0; code == EXIT_OK && i < response.result.len;
 		    i++)
-			avec_push(arena, &rows, answer.result.items[i]);
-	} while (code == EXIT_OK && answer.next.len != 0 && rows.n < max);
+			avec_push(arena, &rows, response.result.items[i]);
+	} while (code == EXIT_OK && response.next.len != 0 && rows.n < max);
 	*ret = (struct client_rows){ value_array(rows.items, rows.n),
-		client->cluster, answer.next.len != 0 };
+		client->cluster, response.next.len != 0 };
 	client_close(client);
 	return code;
 }

@@ -1,8 +1,10 @@
-/* A conversation with a controller, over its admin socket or from another machine.
+/* Blocking client for the controller's admin protocol, over the local admin
+ * socket or mutual TLS, and the functions that print its responses.
  *
- * Where it is say the options, then the environment, then the file of contexts;
- * else it is where regentd puts its socket by default. Blocking: a command asks
- * once and waits. */
+ * The endpoint comes from the flags, then the environment, then the context
+ * file, and defaults to regentd's standard socket. A client has one request in
+ * flight. Responses are allocated in the client's arena. Functions that return
+ * an exit code print the error to standard error. */
 #pragma once
 
 #include "cli/core/command.h"
@@ -10,19 +12,19 @@
 #include "cli/client/context_file.h"
 #include "api/wire/wire.h"
 
-/* What every command that talks to a controller takes; the first member of
- * its options. */
+/* Flags of every command that contacts a controller. This must be the first
+ * member of the command's options struct. */
 struct client_options {
 	const char *socket, *context, *pki;
 	struct option_list servers;
 	int64_t timeout_ns;
 	bool json, stale;
-	/* Where show_value and show_rows put what is JSON, instead of printing it;
-	 * NULL = they print. */
+	/* If not NULL, show_value and show_rows store their JSON here instead
+	 * of printing it. */
 	struct value *shown;
 };
 
-/* The rows of a command's table of options for them. */
+/* Option table rows that select the endpoint. */
 #define CLIENT_OPTIONS_WHERE \
 	{ "socket", 's', OPTION_TEXT, \
 	    offsetof(struct client_options, socket), "PATH", \
@@ -38,17 +40,17 @@ struct client_options {
 #define CLIENT_OPTION_JSON \
 	{ "json", 'j', OPTION_FLAG, offsetof(struct client_options, json), \
 	    NULL, "Print JSON", NULL }
-/* Of those that read. */
+/* Option table row for read-only commands. */
 #define CLIENT_OPTION_STALE \
 	{ "stale", 0, OPTION_FLAG, offsetof(struct client_options, stale), \
 	    NULL, "Read the controller's local state without contacting the " \
 	    "leader, and report its age", NULL }
-/* Of those that change one: `at` is where the number stands. */
+/* Option table row for compare-and-swap writes. `at` is the field's offset. */
 #define OPTION_IF_REVISION(at) \
 	{ "if-revision", 0, OPTION_NUMBER, at, "N", \
 	    "Fail unless the object is at this revision; 0 means that it must " \
 	    "not exist", NULL }
-/* Of those that put something in a region. */
+/* Option table row for commands that can create a region. */
 #define OPTION_NEW_REGION(at) \
 	{ "new-region", 0, OPTION_FLAG, at, NULL, \
 	    "Create the region if it does not exist", NULL }
@@ -66,86 +68,93 @@ struct client;
 
 struct client_answer {
 	enum err code;
-	const char *text; /* "" = none */
-	struct value result; /* UNDEF = none */
+	const char *text; /* message, or "" */
+	struct value result; /* VALUE_UNDEF if there is none */
 	struct str body;
-	bool more; /* further answers follow */
-	struct str next; /* there are more rows, behind this cursor; "" = none */
+	bool more; /* more responses follow for this request */
+	struct str next; /* cursor of the next page, or "" on the last */
 };
 
-/* Is the command for all clusters that have a name here? */
+/* Returns true if the flags or the environment select `--context all`. */
 bool client_asks_all(const struct client_options *options);
-/* Of several that are asked this is the one: complaints begin with its name. NULL =
- * there is one only. */
+/* Prefixes subsequent error messages with a context name; NULL removes the
+ * prefix. The string is borrowed. */
 void client_asks(const char *context);
-/* Says on standard error why, and returns the code. */
+/* Prints "regent: " and a message to standard error. Returns `code`. */
 enum exit_code client_complain(enum exit_code code, const char *fmt, ...)
     PRINTF_LIKE(2, 3);
-/* The same of an error, with the file where it is. */
+/* Prints `diag` with its source location to standard error. Returns `code`. */
 enum exit_code client_complain_diag(enum exit_code code,
     const struct diag *diag);
-/* A file's text, or standard input's for "-"; complains on standard error. */
+/* Reads a file, or standard input for "-", into `arena`. Returns EXIT_REFUSED
+ * if it is unreadable or larger than `max` bytes. */
 MUST_CHECK enum exit_code client_read(struct arena *arena, const char *file,
     size_t max, struct str *ret);
-/* Connects and says hello; complains on standard error on failure. */
+/* Connects to a controller and performs the handshake. The caller frees `*ret`
+ * with client_close. */
 MUST_CHECK enum exit_code client_open(const struct client_options *options,
     struct arena *arena, struct client **ret);
-void client_close(struct client *client); /* NULL is fine */
-/* Asks. A write carries an id, so that a repeat is done once. */
+void client_close(struct client *client); /* accepts NULL */
+/* Sends a request. Each request has a random client ID, which lets the state
+ * machine deduplicate a retried write. */
 MUST_CHECK enum exit_code client_ask(struct client *client, const char *cmd,
     struct value args, struct str body);
-/* Waits for an answer. Answers that are errors are complained of and become
- * the exit code. With `wait` there is no time-out. */
+/* Waits for a response. An error response is printed and mapped to an exit
+ * code. If `wait` is true, there is no timeout. */
 MUST_CHECK enum exit_code client_answer(struct client *client, bool wait,
     struct client_answer *ret);
-/* The same, but an error that the controller answers is in `ret` alone, */
+/* Waits for a response, like client_answer, but leaves an error response in
+ * `ret` for the caller to handle. Fails only on transport errors. */
 MUST_CHECK enum exit_code client_hear(struct client *client, bool wait,
     struct client_answer *ret);
-/* until it is complained of; its exit code. */
-enum exit_code client_refused(const struct client_answer *answer);
+/* Prints an error response and returns its exit code. */
+enum exit_code client_refused(const struct client_answer *response);
 
-/* The number of a bundle's version, as people write it; 0 = the text is none. */
+/* Parses a bundle version number. Returns 0 if `text` is not a number. */
 uint64_t client_version(const char *text);
 
-/* Where the next answers are made, for who gets them without an end. */
+/* Allocates subsequent responses in `arena`, so that a streaming caller can
+ * free each one. */
 void client_use(struct client *client, struct arena *arena);
 
-/* One question, one answer. */
+/* Connects, sends one request, stores its result in `*ret_result` and disconnects. */
 MUST_CHECK enum exit_code client_call(const struct client_options *options,
     struct arena *arena, const char *cmd, struct value args, struct str body,
     struct value *ret_result);
 
-/* Rows of a list that comes in pages. */
+/* Result of a paginated list request. */
 struct client_rows {
-	struct value all; /* an array */
-	struct str cluster; /* whose they are: its id */
-	bool more; /* there are others, beyond the limit */
+	struct value all; /* array of rows */
+	struct str cluster; /* cluster ID */
+	bool more; /* the limit cut the list short */
 };
-/* Asks until all rows are there, or `limit` of them (0 = all). */
+/* Fetches pages until the list ends or `limit` rows have been read (0 means all). */
 MUST_CHECK enum exit_code client_list(const struct client_options *options,
     struct arena *arena, const char *cmd, struct value args, uint64_t limit,
     struct client_rows *ret);
 
 /* -- showing -------------------------------------------------------------------- */
 
-/* A column of a list of rows for people. */
+/* One column of a table. A list of columns ends with a NULL `head`. */
 struct show_column {
 	const char *head;
-	const char *path; /* "spec.max": of the row */
-	bool time; /* nanoseconds since 1970, shown as UTC */
+	const char *path; /* dotted path into the row, such as "spec.max" */
+	bool time; /* format Unix nanoseconds as a UTC time */
 };
 
-/* Appends the rows as a table. */
+/* Appends the rows as an aligned table with a header. */
 void rows_text(struct value rows, const struct show_column columns[],
     struct buf *out);
-/* Prints the rows as a table, or as JSON. */
+/* Prints the rows as a table, or as JSON with --json. */
 void show_rows(const struct client_options *options, struct value rows,
     const struct show_column columns[]);
-/* Prints a value as indented JSON with `json`, else as YAML-like lines. */
+/* Prints an object as YAML-like text. Prints indented JSON with --json or for
+ * any other type. */
 void show_value(const struct client_options *options, struct value value);
-/* Nanoseconds since 1970 as UTC; as show_text where it is no such number. */
+/* Appends Unix nanoseconds as an RFC 3339 time in UTC. Falls back to show_text
+ * for anything but a positive integer. */
 void show_time(struct value value, struct buf *out);
-/* The same text, in the arena. */
+/* Returns Unix nanoseconds as an RFC 3339 time, allocated in `arena`. */
 const char *show_time_kept(struct arena *arena, int64_t ns);
 /* Notes on standard error that a list was cut off after `n_rows` rows. Prints
  * nothing with --json. */

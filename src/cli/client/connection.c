@@ -1,4 +1,5 @@
-/* Connections to controllers. */
+/* Unix socket and mutual TLS connections to a controller, with connect
+ * timeouts, TCP keepalive and failover between a host's addresses. */
 #include "cli/client/connection.h"
 
 #include <errno.h>
@@ -19,17 +20,17 @@ enum {
 };
 
 void
-link_close(struct link *link)
+link_close(struct link *conn)
 {
-	pki_session_free(link->session);
-	if (link->fd >= 0)
-		close(link->fd);
-	*link = (struct link){ .fd = -1 };
+	pki_session_free(conn->session);
+	if (conn->fd >= 0)
+		close(conn->fd);
+	*conn = (struct link){ .fd = -1 };
 }
 
 /* -- waiting -------------------------------------------------------------------- */
 
-/* ERR_TIMEOUT at the deadline. */
+/* Polls `fd` for `events`. Returns ERR_TIMEOUT at `deadline` (0 means none). */
 static enum err
 wait_for(int fd, short events, int64_t deadline, struct diag *diag)
 {
@@ -44,7 +45,7 @@ wait_for(int fd, short events, int64_t deadline, struct diag *diag)
 		if (ready > 0)
 			return OK;
 		if (ready == 0)
-			return err_set(diag, ERR_TIMEOUT, "no answer in time");
+			return err_set(diag, ERR_TIMEOUT, "connection timed out");
 		if (errno != EINTR)
 			return err_errno(diag, "poll");
 	}
@@ -56,26 +57,26 @@ enum err
 link_local(const char *path, struct link *ret, struct diag *diag)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
-	struct link link = { .fd = -1 };
+	struct link conn = { .fd = -1 };
 	enum err e;
 
 	if (strlen(path) >= sizeof(address.sun_path))
 		return err_set(diag, ERR_INVAL, "path too long");
 	memcpy(address.sun_path, path, strlen(path) + 1);
-	link.fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (link.fd < 0 || connect(link.fd, (struct sockaddr *)&address,
+	conn.fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (conn.fd < 0 || connect(conn.fd, (struct sockaddr *)&address,
 	    sizeof(address)) != 0) {
 		e = err_set(diag, errno == EACCES ? ERR_DENIED : ERR_CLOSED,
 		    "%s", strerror(errno));
-		link_close(&link);
+		link_close(&conn);
 		return e;
 	}
-	*ret = link;
+	*ret = conn;
 	return OK;
 }
 
-/* A controller that hangs up meanwhile is an error to tell, not a signal that
- * ends the program without a word. */
+/* Uses MSG_NOSIGNAL, so that a closed connection is a reported error instead of
+ * a fatal SIGPIPE. */
 static enum err
 send_all(int fd, const char *at, size_t len, struct diag *diag)
 {
@@ -96,15 +97,15 @@ send_all(int fd, const char *at, size_t len, struct diag *diag)
 
 /* -- over TLS --------------------------------------------------------------------- */
 
-/* Hands bytes to TLS, and sends what that wants to say. */
+/* Passes received bytes to the TLS session and sends any records that it produces. */
 static enum err
-take(struct link *link, const void *bytes, size_t len, struct buf *in,
+tls_feed(struct link *conn, const void *bytes, size_t len, struct buf *in,
     struct diag *diag)
 {
 	struct buf out = { 0 };
-	enum err e = pki_session_read(link->session, bytes, len, in, &out,
+	enum err e = pki_session_read(conn->session, bytes, len, in, &out,
 	    diag);
-	enum err sent = send_all(link->fd, out.data, out.len,
+	enum err sent = send_all(conn->fd, out.data, out.len,
 	    e == OK ? diag : NULL);
 
 	buf_fini(&out);
@@ -112,60 +113,61 @@ take(struct link *link, const void *bytes, size_t len, struct buf *in,
 }
 
 enum err
-link_read(struct link *link, int64_t deadline, struct buf *in,
+link_read(struct link *conn, int64_t deadline, struct buf *in,
     struct diag *diag)
 {
 	char bytes[READ_SIZE];
-	enum err e = wait_for(link->fd, POLLIN, deadline, diag);
+	enum err e = wait_for(conn->fd, POLLIN, deadline, diag);
 	ssize_t n;
 
 	if (e != OK)
 		return e;
-	n = read(link->fd, bytes, sizeof(bytes));
+	n = read(conn->fd, bytes, sizeof(bytes));
 	if (n < 0 && errno == EINTR)
 		return OK;
 	if (n <= 0)
 		return err_set(diag, ERR_CLOSED,
 		    "the controller closed the connection");
-	if (link->session != NULL)
-		return take(link, bytes, (size_t)n, in, diag);
+	if (conn->session != NULL)
+		return tls_feed(conn, bytes, (size_t)n, in, diag);
 	buf_add(in, bytes, (size_t)n);
 	return OK;
 }
 
 enum err
-link_send(struct link *link, const void *bytes, size_t len, struct diag *diag)
+link_send(struct link *conn, const void *bytes, size_t len, struct diag *diag)
 {
 	struct buf out = { 0 };
 	enum err e;
 
-	if (link->session == NULL)
-		return send_all(link->fd, bytes, len, diag);
-	pki_session_write(link->session, bytes, len, &out);
-	e = send_all(link->fd, out.data, out.len, diag);
+	if (conn->session == NULL)
+		return send_all(conn->fd, bytes, len, diag);
+	pki_session_write(conn->session, bytes, len, &out);
+	e = send_all(conn->fd, out.data, out.len, diag);
 	buf_fini(&out);
 	return e;
 }
 
-/* Both prove who they are. */
+/* Performs the mutual TLS handshake and checks that the peer is a cluster member. */
 static enum err
-greet(struct link *link, int64_t deadline, struct diag *diag)
+tls_handshake(struct link *conn, int64_t deadline, struct diag *diag)
 {
 	const struct pki_identity *identity;
 	char uri[PKI_URI_MAX];
 	struct buf in = { 0 };
-	enum err e = take(link, "", 0, &in, diag);
+	enum err e = tls_feed(conn, "", 0, &in, diag);
 
-	while (e == OK && pki_session_peer(link->session) == NULL)
-		e = link_read(link, deadline, &in, diag);
-	buf_fini(&in); /* controllers speak when they were spoken to */
+	while (e == OK && pki_session_peer(conn->session) == NULL)
+		e = link_read(conn, deadline, &in, diag);
+	buf_fini(&in); /* a controller never sends data first */
 	if (e != OK)
 		return e;
-	identity = pki_peer_identity(pki_session_peer(link->session));
+	identity = pki_peer_identity(pki_session_peer(conn->session));
 	if (identity->kind == PKI_MEMBER)
 		return OK;
 	pki_identity_write(identity, uri);
-	return err_set(diag, ERR_DENIED, "%s is there, and no controller", uri);
+	return err_set(diag, ERR_DENIED, "the peer is not a controller: its "
+	    "certificate identifies %s", uri);
 }
 
 /* -- on the way there ---------------------------------------------------------------- */
@@ -184,7 +186,8 @@ split_server(const char *server, char host[SERVER_MAX], const char **ret_port,
 	if (end == NULL || end == from || end - from >= SERVER_MAX ||
 	    (rest[0] != '\0' && (rest[0] != ':' || rest[1] == '\0' ||
 	    rest[1 + strspn(rest + 1, "0123456789")] != '\0')))
-		return err_set(diag, ERR_INVAL, "server %s: HOST:PORT is due",
+		return err_set(diag, ERR_INVAL, "invalid server address %s: "
+		    "expected HOST:PORT",
 		    server);
 	memcpy(host, from, (size_t)(end - from));
 	host[end - from] = '\0';
@@ -193,7 +196,8 @@ split_server(const char *server, char host[SERVER_MAX], const char **ret_port,
 }
 
 static enum err
-reach(const struct addrinfo *at, int64_t deadline, int *ret, struct diag *diag)
+tcp_connect(const struct addrinfo *at, int64_t deadline, int *ret,
+    struct diag *diag)
 {
 	int fd = socket(at->ai_family,
 	    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -219,7 +223,7 @@ reach(const struct addrinfo *at, int64_t deadline, int *ret, struct diag *diag)
 		close(fd);
 		return e;
 	}
-	/* Who follows decisions notices that the other machine is gone. */
+	/* Keepalive lets a streaming command detect that the remote host is gone. */
 	IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one)));
 	IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle)));
 	IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one)));
@@ -227,33 +231,34 @@ reach(const struct addrinfo *at, int64_t deadline, int *ret, struct diag *diag)
 	return OK;
 }
 
-/* Connects to this address, where both sides prove who they are. */
+/* Connects to one address and performs the TLS handshake. */
 static enum err
-meet(const struct addrinfo *at, struct pki *pki, int64_t deadline,
+connect_tls(const struct addrinfo *at, struct pki *pki, int64_t deadline,
     struct link *ret, struct diag *diag)
 {
-	struct link link = { .fd = -1 };
-	enum err e = reach(at, deadline, &link.fd, diag);
+	struct link conn = { .fd = -1 };
+	enum err e = tcp_connect(at, deadline, &conn.fd, diag);
 
 	if (e != OK)
 		return e;
-	link.session = pki_session_new(pki, true);
-	e = greet(&link, deadline, diag);
+	conn.session = pki_session_new(pki, true);
+	e = tls_handshake(&conn, deadline, diag);
 	if (e == OK)
-		*ret = link;
+		*ret = conn;
 	else
-		link_close(&link);
+		link_close(&conn);
 	return e;
 }
 
-/* Each of a host's addresses has its share of the time: one that swallows what is
- * sent there keeps nobody from the next. Who refuses us has the last word. */
+/* The remaining time is divided equally among the host's addresses, so that one
+ * that drops packets cannot block the next. An authentication failure ends the
+ * attempts. */
 enum err
 link_remote(const char *server, struct pki *pki, int64_t deadline,
     struct link *ret, struct diag *diag)
 {
 	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
-	struct addrinfo *found = NULL, *at;
+	struct addrinfo *addresses = NULL, *at;
 	char host[SERVER_MAX];
 	const char *port;
 	enum err e = split_server(server, host, &port, diag);
@@ -262,19 +267,19 @@ link_remote(const char *server, struct pki *pki, int64_t deadline,
 
 	if (e != OK)
 		return e;
-	error = getaddrinfo(host, port, &hints, &found);
+	error = getaddrinfo(host, port, &hints, &addresses);
 	if (error != 0)
 		return err_set(diag, ERR_CLOSED, "%s", gai_strerror(error));
-	for (at = found; at != NULL; at = at->ai_next)
+	for (at = addresses; at != NULL; at = at->ai_next)
 		n_left++;
 	e = ERR_CLOSED;
-	for (at = found; e != OK && e != ERR_DENIED && at != NULL;
+	for (at = addresses; e != OK && e != ERR_DENIED && at != NULL;
 	     at = at->ai_next) {
 		int64_t now = clock_mono_ns();
 
-		e = meet(at, pki, now + MAX(deadline - now, 0) / n_left--, ret,
-		    diag);
+		e = connect_tls(at, pki,
+		    now + MAX(deadline - now, 0) / n_left--, ret, diag);
 	}
-	freeaddrinfo(found);
+	freeaddrinfo(addresses);
 	return e;
 }

@@ -1,32 +1,34 @@
-/* The bytes between `regent` and a controller: in the clear over its admin socket,
- * which tells who asks, or over mutual TLS from another machine. Blocking, with a
- * time to be done by. */
+/* Blocking transport from the CLI to a controller: the Unix admin socket, where
+ * peer credentials identify the user, or TCP with mutual TLS. Deadlines are
+ * monotonic nanoseconds. */
 #pragma once
 
 #include "base/base.h"
 #include "net/pki/pki.h"
 
-#define LINK_PORT_DEFAULT "7415" /* where controllers hear operators */
+#define LINK_PORT_DEFAULT "7415" /* default port of admin-address */
 
 struct link {
-	int fd; /* -1 = none */
-	struct pki_session *session; /* NULL = in the clear */
+	int fd; /* -1 if closed */
+	struct pki_session *session; /* NULL without TLS */
 };
 
-/* Connects to the socket at `path`: ERR_DENIED, ERR_CLOSED (nobody listens). */
+/* Connects to the Unix socket at `path`. Returns ERR_DENIED without permission,
+ * ERR_INVAL if the path is too long and ERR_CLOSED for other failures. */
 MUST_CHECK enum err link_local(const char *path, struct link *ret,
     struct diag *diag);
-/* Connects to HOST:PORT, or HOST, as whom `pki` says, and makes sure that a member
- * of the same cluster is there: ERR_DENIED, ERR_TIMEOUT, ERR_CLOSED. `deadline` is
- * monotonic. The link borrows `pki`. */
+/* Connects to HOST:PORT or HOST with the credentials in `pki`, which it
+ * borrows, and verifies that the peer is a member of the same cluster. Returns
+ * ERR_INVAL, ERR_DENIED, ERR_TIMEOUT or ERR_CLOSED. */
 MUST_CHECK enum err link_remote(const char *server, struct pki *pki,
     int64_t deadline, struct link *ret, struct diag *diag);
-void link_close(struct link *link); /* fine with fd -1 */
+void link_close(struct link *conn); /* accepts a closed connection */
 
-/* Sends all bytes: ERR_CLOSED. */
-MUST_CHECK enum err link_send(struct link *link, const void *bytes, size_t len,
+/* Sends all bytes. Returns ERR_CLOSED if the connection fails. */
+MUST_CHECK enum err link_send(struct link *conn, const void *bytes, size_t len,
     struct diag *diag);
-/* Appends what came, maybe nothing yet: ERR_CLOSED, ERR_DENIED, or ERR_TIMEOUT at
- * the deadline (0 = none). */
-MUST_CHECK enum err link_read(struct link *link, int64_t deadline,
+/* Waits for data and appends it to `in`. It may append nothing, for example
+ * during the TLS handshake. Returns ERR_CLOSED, ERR_DENIED, or ERR_TIMEOUT at
+ * `deadline` (0 means none). */
+MUST_CHECK enum err link_read(struct link *conn, int64_t deadline,
     struct buf *in, struct diag *diag);

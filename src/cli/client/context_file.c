@@ -1,4 +1,5 @@
-/* Reading and writing the file of contexts. */
+/* Parses and writes the context file, and resolves the endpoint from flags,
+ * environment variables and contexts. */
 #include "cli/client/context_file.h"
 
 #include <stdlib.h>
@@ -33,8 +34,8 @@ enum err
 contexts_check_name(struct str name, struct diag *diag)
 {
 	return str_eq_c(name, CONTEXT_ALL) ? err_set(diag, ERR_INVAL,
-	    "context's name: " CONTEXT_ALL " stands for all of them") :
-	    name_check(NAME_ID, name, "context's name", diag);
+	    "invalid context name: " CONTEXT_ALL " is reserved") :
+	    name_check(NAME_ID, name, "context name", diag);
 }
 
 /* -- reading -------------------------------------------------------------------- */
@@ -46,12 +47,12 @@ struct reader {
 };
 
 static enum err
-wrong(const struct reader *r, const char *where, const char *what)
+field_error(const struct reader *r, const char *where, const char *message)
 {
-	return err_at(r->diag, ERR_INVAL, r->file, 0, 0, "%s: %s", where, what);
+	return err_at(r->diag, ERR_INVAL, r->file, 0, 0, "%s: %s", where, message);
 }
 
-/* A text that is not empty. */
+/* Reads a non-empty string. */
 static enum err
 read_text(const struct reader *r, const char *where, struct value value,
     const char **ret)
@@ -60,7 +61,7 @@ read_text(const struct reader *r, const char *where, struct value value,
 	    STR("");
 
 	if (text.len == 0 || memchr(text.p, '\0', text.len) != NULL)
-		return wrong(r, where, "a text is due");
+		return field_error(r, where, "expected a non-empty string");
 	*ret = arena_strndup(r->arena, text.p, text.len);
 	return OK;
 }
@@ -73,7 +74,7 @@ read_servers(const struct reader *r, const char *where, struct value value,
 
 	if (value.tag != VALUE_ARRAY || value.len == 0 ||
 	    value.len > CONTEXT_SERVERS_MAX)
-		return wrong(r, where, "a list of servers is due");
+		return field_error(r, where, "expected a list of servers");
 	servers = arena_array(r->arena, value.len, sizeof(*servers));
 	for (uint32_t i = 0; i < value.len; i++) {
 		enum err e = read_text(r, where, value.items[i], &servers[i]);
@@ -99,7 +100,8 @@ read_field(const struct reader *r, struct str key, struct value value,
 		return read_text(r, where, value, &context->socket);
 	if (str_eq_c(key, "pki"))
 		return read_text(r, where, value, &context->pki);
-	return wrong(r, where, "there are servers, pki and socket");
+	return field_error(r, where,
+	    "unknown field; expected servers, pki or socket");
 }
 
 static enum err
@@ -112,7 +114,9 @@ read_context(const struct reader *r, struct str name, struct value value,
 		return ERR_INVAL;
 	context.name = arena_strndup(r->arena, name.p, name.len);
 	if (value.tag != VALUE_OBJECT)
-		return wrong(r, context.name, "servers or a socket are due");
+		return field_error(r, context.name,
+		    "expected a map with servers or "
+		    "socket");
 	for (uint32_t i = 0; i < value.len; i++) {
 		struct value key = value.pairs[i].key;
 		enum err e = read_field(r, key.tag == VALUE_STRING ?
@@ -122,19 +126,20 @@ read_context(const struct reader *r, struct str name, struct value value,
 			return e;
 	}
 	if ((context.socket != NULL) == (context.n_servers != 0))
-		return wrong(r, context.name,
-		    "either servers or a socket are due");
+		return field_error(r, context.name,
+		    "exactly one of servers and socket is required");
 	*ret = context;
 	return OK;
 }
 
 static enum err
-read_all(const struct reader *r, struct value value, struct contexts *ret)
+read_contexts(const struct reader *r, struct value value, struct contexts *ret)
 {
 	if (value.tag != VALUE_OBJECT)
-		return wrong(r, "contexts", "names are due, each with fields");
+		return field_error(r, "contexts", "expected a map of context names "
+		    "to settings");
 	if (value.len > CONTEXTS_MAX)
-		return wrong(r, "contexts", "too many");
+		return field_error(r, "contexts", "too many entries");
 	for (uint32_t i = 0; i < value.len; i++) {
 		struct value key = value.pairs[i].key;
 		enum err e = read_context(r,
@@ -153,31 +158,32 @@ contexts_parse(struct arena *arena, struct str text, const char *file,
     struct contexts *ret, struct diag *diag)
 {
 	const struct reader r = { arena, file, diag };
-	struct value all = VALUE_UNDEF;
-	enum err e = yaml_to_value(arena, text, file, &all, diag);
+	struct value root = VALUE_UNDEF;
+	enum err e = yaml_to_value(arena, text, file, &root, diag);
 
 	ret->current = NULL;
 	ret->n = 0;
-	if (e != OK || !value_defined(all) || all.tag == VALUE_NULL)
+	if (e != OK || !value_defined(root) || root.tag == VALUE_NULL)
 		return e;
-	if (all.tag != VALUE_OBJECT)
-		return wrong(&r, "contexts", "fields with values are due");
-	for (uint32_t i = 0; e == OK && i < all.len; i++) {
-		struct value key = all.pairs[i].key, v = all.pairs[i].val;
+	if (root.tag != VALUE_OBJECT)
+		return field_error(&r, "contexts", "expected a map");
+	for (uint32_t i = 0; e == OK && i < root.len; i++) {
+		struct value key = root.pairs[i].key, v = root.pairs[i].val;
 		struct str name = key.tag == VALUE_STRING ? value_str(key) :
 		    STR("?");
 
 		if (str_eq_c(name, "contexts"))
-			e = read_all(&r, v, ret);
+			e = read_contexts(&r, v, ret);
 		else if (str_eq_c(name, "current"))
 			e = read_text(&r, "current", v, &ret->current);
 		else
-			e = wrong(&r, arena_printf(arena, STR_FMT,
-			    STR_ARG(name)), "there are contexts and current");
+			e = field_error(&r, arena_printf(arena, STR_FMT,
+			    STR_ARG(name)), "unknown field; expected contexts "
+			    "or current");
 	}
 	if (e == OK && ret->current != NULL &&
 	    contexts_find(ret, ret->current) == NULL)
-		e = wrong(&r, "current", "there is no such context");
+		e = field_error(&r, "current", "context not found");
 	return e;
 }
 
@@ -196,7 +202,7 @@ contexts_read(struct arena *arena, const char *file, struct contexts *ret,
 
 /* -- writing ---------------------------------------------------------------------- */
 
-/* Quoted as in JSON, which YAML reads the same way. */
+/* Appends a JSON string, which is also valid YAML. */
 static void
 quote(const char *text, struct buf *out)
 {
@@ -245,16 +251,16 @@ contexts_format(const struct contexts *contexts, struct buf *out)
 
 /* -- choosing --------------------------------------------------------------------- */
 
-/* The environment's word; an empty one is none. */
+/* Returns an environment variable, or NULL if it is unset or empty. */
 static const char *
-said(const char *name)
+env_value(const char *name)
 {
 	const char *text = getenv(name);
 
 	return text == NULL || text[0] == '\0' ? NULL : text;
 }
 
-/* "a:1,b:2" */
+/* Splits a list such as "a:1,b:2". */
 static enum err
 split_servers(struct arena *arena, const char *text, struct context *ret,
     struct diag *diag)
@@ -278,16 +284,19 @@ split_servers(struct arena *arena, const char *text, struct context *ret,
 	return OK;
 }
 
-/* The name of a context, where that is what counts. */
+/* Returns the selected context name, or NULL if a socket or server takes
+ * precedence or no name is given. */
 static const char *
-named(const struct context *asked)
+selected_name(const struct context *flags)
 {
-	if (asked->socket != NULL || asked->n_servers != 0)
+	if (flags->socket != NULL || flags->n_servers != 0)
 		return NULL;
-	if (asked->name != NULL)
-		return asked->name;
-	return said("REGENT_SERVER") != NULL || said("REGENT_SOCKET") != NULL ?
-	    NULL : said("REGENT_CONTEXT");
+	if (flags->name != NULL)
+		return flags->name;
+	return env_value("REGENT_SERVER") != NULL ||
+		env_value("REGENT_SOCKET") != NULL ?
+	    NULL :
+	    env_value("REGENT_CONTEXT");
 }
 
 const char *
@@ -297,23 +306,23 @@ contexts_overruled(void)
 		"REGENT_CONTEXT" };
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
-		if (said(names[i]) != NULL)
+		if (env_value(names[i]) != NULL)
 			return names[i];
 	return NULL;
 }
 
 bool
-contexts_are_all(const struct context *asked)
+contexts_are_all(const struct context *flags)
 {
-	const char *name = named(asked);
+	const char *name = selected_name(flags);
 
 	return name != NULL && strcmp(name, CONTEXT_ALL) == 0;
 }
 
-/* The context `name`, or the file's own choice where that is NULL. `*ret` stays as
- * it is where there is neither. */
+/* Looks up the context `name`, or the current context if `name` is NULL. Leaves
+ * `*ret` unchanged if there is neither. */
 static enum err
-remembered(struct arena *arena, const char *name, struct context *ret,
+load_context(struct arena *arena, const char *name, struct context *ret,
     struct diag *diag)
 {
 	struct contexts *contexts = arena_zalloc(arena, sizeof(*contexts));
@@ -321,8 +330,8 @@ remembered(struct arena *arena, const char *name, struct context *ret,
 	const struct context *found;
 
 	if (name != NULL && strcmp(name, CONTEXT_ALL) == 0)
-		return err_set(diag, ERR_INVAL, "this command asks one cluster, "
-		    "not all: --context NAME says which");
+		return err_set(diag, ERR_INVAL, "this command does not support "
+		    "--context all; select one cluster with --context NAME");
 	if (file != NULL && contexts_read(arena, file, contexts, diag) != OK)
 		return diag->code;
 	if (name == NULL && contexts->current == NULL)
@@ -330,44 +339,45 @@ remembered(struct arena *arena, const char *name, struct context *ret,
 	found = contexts_find(contexts,
 	    name != NULL ? name : contexts->current);
 	if (found == NULL)
-		return err_set(diag, ERR_NOTFOUND, "there is no context %s: "
-		    "see regent context list", name);
+		return err_set(diag, ERR_NOTFOUND, "context %s not found; see "
+		    "regent context list", name);
 	*ret = *found;
 	return OK;
 }
 
 enum err
-contexts_choose(struct arena *arena, const struct context *asked,
+contexts_choose(struct arena *arena, const struct context *flags,
     struct context *ret, struct diag *diag)
 {
-	const char *name = named(asked);
-	struct context where = { .socket = asked->socket };
+	const char *name = selected_name(flags);
+	struct context endpoint = { .socket = flags->socket };
 	enum err e = OK;
 
-	if (asked->socket == NULL && asked->n_servers != 0) {
-		where.servers = asked->servers;
-		where.n_servers = asked->n_servers;
-	} else if (asked->socket == NULL) {
-		if (name == NULL && said("REGENT_SERVER") != NULL)
-			e = split_servers(arena, said("REGENT_SERVER"), &where,
-			    diag);
-		else if (name == NULL && said("REGENT_SOCKET") != NULL)
-			where.socket = said("REGENT_SOCKET");
+	if (flags->socket == NULL && flags->n_servers != 0) {
+		endpoint.servers = flags->servers;
+		endpoint.n_servers = flags->n_servers;
+	} else if (flags->socket == NULL) {
+		if (name == NULL && env_value("REGENT_SERVER") != NULL)
+			e = split_servers(arena, env_value("REGENT_SERVER"),
+			    &endpoint, diag);
+		else if (name == NULL && env_value("REGENT_SOCKET") != NULL)
+			endpoint.socket = env_value("REGENT_SOCKET");
 		else
-			e = remembered(arena, name, &where, diag);
+			e = load_context(arena, name, &endpoint, diag);
 	}
 	if (e != OK)
 		return e;
-	if (where.n_servers == 0 && where.socket == NULL)
-		where.socket = CONTEXT_SOCKET_DEFAULT;
-	if (asked->pki != NULL)
-		where.pki = asked->pki;
-	else if (where.pki == NULL)
-		where.pki = said("REGENT_PKI");
-	if (where.socket == NULL && where.pki == NULL)
-		return err_set(diag, ERR_INVAL, "%s is another machine's: "
-		    "--pki or REGENT_PKI names the folder with your "
-		    "certificate", where.servers[0]);
-	*ret = where;
+	if (endpoint.n_servers == 0 && endpoint.socket == NULL)
+		endpoint.socket = CONTEXT_SOCKET_DEFAULT;
+	if (flags->pki != NULL)
+		endpoint.pki = flags->pki;
+	else if (endpoint.pki == NULL)
+		endpoint.pki = env_value("REGENT_PKI");
+	if (endpoint.socket == NULL && endpoint.pki == NULL)
+		return err_set(diag, ERR_INVAL,
+		    "connecting to %s requires a "
+		    "client certificate: set --pki or REGENT_PKI",
+		    endpoint.servers[0]);
+	*ret = endpoint;
 	return OK;
 }

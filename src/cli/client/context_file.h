@@ -1,5 +1,4 @@
-/* The file of contexts: controllers by a name, so that a command line need not tell
- * where they are.
+/* Named connection contexts, as in a kubeconfig file:
  *
  *	current: prod
  *	contexts:
@@ -9,8 +8,9 @@
  *	  here:
  *	    socket: /run/regentd/admin.sock
  *
- * REGENT_CONTEXTS names the file; without it, it is regent/contexts.yaml in
- * XDG_CONFIG_HOME, or in ~/.config. */
+ * The file is REGENT_CONTEXTS, or else regent/contexts.yaml in XDG_CONFIG_HOME
+ * or ~/.config. Returned strings are allocated in the caller's arena or
+ * borrowed from the environment. */
 #pragma once
 
 #include "base/base.h"
@@ -23,44 +23,46 @@ enum {
 };
 
 #define CONTEXT_SOCKET_DEFAULT "/run/regentd/admin.sock"
-#define CONTEXT_ALL "all" /* each of them: no context's name */
+#define CONTEXT_ALL "all" /* reserved name that selects every context */
 
-/* Either a socket or servers, and for those a folder of credentials. */
+/* An endpoint: either a socket, or servers with a credentials directory. */
 struct context {
 	const char *name;
-	const char *socket; /* NULL = servers */
+	const char *socket; /* NULL if `servers` is used */
 	const char *const *servers;
 	size_t n_servers;
-	const char *pki; /* NULL = REGENT_PKI names it */
+	const char *pki; /* NULL falls back to REGENT_PKI */
 };
 
 struct contexts {
-	const char *current; /* NULL = none */
+	const char *current; /* NULL if unset */
 	struct context items[CONTEXTS_MAX];
 	size_t n;
 };
 
-/* Where the file is; NULL where there is no home for it. */
+/* Returns the path of the context file, or NULL if the environment does not
+ * determine one. */
 const char *contexts_file(struct arena *arena);
-/* Reads the text of a file; an empty one has none. ERR_INVAL names the place. */
+/* Parses a context file; an empty one has no contexts. Returns ERR_INVAL with
+ * the name of the invalid field, or a YAML syntax error. */
 MUST_CHECK enum err contexts_parse(struct arena *arena, struct str text,
     const char *file, struct contexts *ret, struct diag *diag);
-/* Reads the file; there are no contexts where there is none. */
+/* Reads and parses the file. A missing file has no contexts. */
 MUST_CHECK enum err contexts_read(struct arena *arena, const char *file,
     struct contexts *ret, struct diag *diag);
-/* Appends the text of a file. */
+/* Appends the contexts in the file's YAML format. */
 void contexts_format(const struct contexts *contexts, struct buf *out);
-/* Can a context be called so? ERR_INVAL. */
+/* Returns ERR_INVAL if `name` is not a valid context name. */
 MUST_CHECK enum err contexts_check_name(struct str name, struct diag *diag);
-/* NULL where there is none. */
+/* Returns the context called `name`, or NULL. */
 struct context *contexts_find(struct contexts *contexts, const char *name);
-/* The variable of the environment that goes before what was remembered; NULL = none
- * is set. */
+/* Returns the name of an environment variable that takes precedence over the
+ * current context, or NULL if none is set. */
 const char *contexts_overruled(void);
-/* Does a command go to all of them, by what its options and the environment say? */
-bool contexts_are_all(const struct context *asked);
-/* Where a command goes that asks one. What is said nearest to it counts: what its
- * options say (`asked`, with a context's name or NULL), then the environment, then
- * what was remembered, and else the default socket. ERR_INVAL, ERR_NOTFOUND. */
+/* Returns true if `flags` and the environment select all contexts. */
+bool contexts_are_all(const struct context *flags);
+/* Resolves the endpoint of a single-cluster command. The precedence is `flags`,
+ * the environment, the current context and the default socket. Returns
+ * ERR_NOTFOUND for an unknown context and ERR_INVAL for unusable settings. */
 MUST_CHECK enum err contexts_choose(struct arena *arena,
-    const struct context *asked, struct context *ret, struct diag *diag);
+    const struct context *flags, struct context *ret, struct diag *diag);

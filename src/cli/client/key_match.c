@@ -1,4 +1,4 @@
-/* Keys of targets and circuits as people write them: their end, or nearly so. */
+/* Matches abbreviated keys by suffix and misspelled keys by edit distance. */
 #include "cli/client/key_match.h"
 
 #include <string.h>
@@ -6,9 +6,9 @@
 #include "api/row/row.h"
 
 enum {
-	MEANT_MAX = 5, /* keys that are proposed */
-	MEANT_EDITS_MAX = 2, /* of a name that is written nearly so */
-	KEY_SLASHES = 3, /* of REGION/NAMESPACE/KIND/NAME */
+	SUGGESTIONS_MAX = 5,
+	EDITS_MAX = 2, /* maximum edit distance */
+	KEY_SLASHES = 3, /* in REGION/NAMESPACE/KIND/NAME */
 };
 
 bool
@@ -29,7 +29,7 @@ keys_list(const struct command *command)
 }
 
 static struct str
-name_of(struct str key)
+last_segment(struct str key)
 {
 	const char *slash = memrchr(key.p, '/', key.len);
 
@@ -38,26 +38,27 @@ name_of(struct str key)
 	    str_from(slash + 1, key.len - (size_t)(slash + 1 - key.p));
 }
 
-/* Does the key end so, or is it nearly what was written? */
+/* Returns true if `key` ends with the path segments in `text`, or, with
+ * `fuzzy`, if it is within the maximum edit distance. */
 static bool
-is_meant(struct str key, const char *text, bool near)
+key_matches(struct str key, const char *text, bool fuzzy)
 {
-	struct str said = str_from_c(text);
+	struct str typed = str_from_c(text);
 
-	if (near)
-		return str_distance(name_of(key), name_of(said)) <=
-		    MEANT_EDITS_MAX &&
+	if (fuzzy)
+		return str_distance(last_segment(key), last_segment(typed)) <=
+		    EDITS_MAX &&
 		    (!keys_is_whole(text) ||
-			str_distance(key, said) <= MEANT_EDITS_MAX);
-	return key.len > said.len && str_ends_with(key, said) &&
-	    key.p[key.len - said.len - 1] == '/';
+			str_distance(key, typed) <= EDITS_MAX);
+	return key.len > typed.len && str_ends_with(key, typed) &&
+	    key.p[key.len - typed.len - 1] == '/';
 }
 
-/* Of the keys that the command `list` tells, MEANT_MAX at most; none where the text is
- * one of them. */
+/* Finds up to SUGGESTIONS_MAX keys that match by suffix, or else by edit
+ * distance. The search stops at a key that equals `text`. */
 static enum exit_code
-meant_keys(const struct client_options *options, struct arena *arena,
-    const char *text, const char *list, struct str ret[MEANT_MAX],
+find_matches(const struct client_options *options, struct arena *arena,
+    const char *text, const char *list, struct str ret[SUGGESTIONS_MAX],
     unsigned *ret_n)
 {
 	struct client_rows rows;
@@ -65,16 +66,16 @@ meant_keys(const struct client_options *options, struct arena *arena,
 	    value_object_from(NULL, 0), 0, &rows);
 	unsigned n = 0;
 
-	for (int near = 0; near < 2 && n == 0; near++)
+	for (int fuzzy = 0; fuzzy < 2 && n == 0; fuzzy++)
 		for (uint32_t i = 0;
-		     code == EXIT_OK && i < rows.all.len && n < MEANT_MAX;
+		     code == EXIT_OK && i < rows.all.len && n < SUGGESTIONS_MAX;
 		     i++) {
 			struct row_object_ref row;
 
 			row_object_ref_read(rows.all.items[i], &row);
 			if (str_eq_c(row.key, text))
 				goto out;
-			if (is_meant(row.key, text, near != 0))
+			if (key_matches(row.key, text, fuzzy != 0))
 				ret[n++] = row.key;
 		}
 out:
@@ -87,10 +88,10 @@ keys_propose(const struct client_options *options, struct arena *arena,
     const char *text, const char *list)
 {
 	struct buf out = { 0 };
-	struct str keys[MEANT_MAX];
+	struct str keys[SUGGESTIONS_MAX];
 	unsigned n = 0;
 
-	if (meant_keys(options, arena, text, list, keys, &n) != EXIT_OK)
+	if (find_matches(options, arena, text, list, keys, &n) != EXIT_OK)
 		return;
 	for (unsigned i = 0; i < n; i++)
 		buf_printf(&out, "Did you mean " STR_FMT "?\n",
@@ -103,13 +104,13 @@ enum exit_code
 keys_whole(const struct client_options *options, struct arena *arena,
     const char *text, const char *list, const char **ret)
 {
-	struct str keys[MEANT_MAX];
+	struct str keys[SUGGESTIONS_MAX];
 	unsigned n = 0;
 	enum exit_code code = keys_is_whole(text) ?
 	    EXIT_OK :
-	    meant_keys(options, arena, text, list, keys, &n);
+	    find_matches(options, arena, text, list, keys, &n);
 
-	*ret = n == 1 && is_meant(keys[0], text, false) ?
+	*ret = n == 1 && key_matches(keys[0], text, false) ?
 	    arena_strndup(arena, keys[0].p, keys[0].len) :
 	    text;
 	return code;

@@ -1,16 +1,18 @@
-/* Keys of targets and circuits as people write them. */
+/* Suffix matching and "did you mean" suggestions for target and circuit keys. */
 #pragma once
 
 #include "cli/client/client.h"
 
-/* Is that a whole key, REGION/NAMESPACE/KIND/NAME? */
+/* Returns true if `text` has all parts of REGION/NAMESPACE/KIND/NAME. */
 bool keys_is_whole(const char *text);
-/* The command that lists what a command is about: targets or circuits. */
+/* Returns the list request for the kind of object that `command` handles:
+ * "target list" or "circuit list". */
 const char *keys_list(const struct command *command);
-/* Who is in a hurry writes the end of a key: `*ret` is the whole one, where the command
- * `list` tells only one that ends so, else the text. */
+/* Expands an abbreviated key. Sets `*ret` to the only key from the request
+ * `list` that ends with `text`, or to `text` if there is no unique match. Fails
+ * only if the request fails. */
 MUST_CHECK enum exit_code keys_whole(const struct client_options *options,
     struct arena *arena, const char *text, const char *list, const char **ret);
-/* Says on standard error which keys of the command `list` end so, if it is not. */
+/* Prints keys from the request `list` that resemble `text` to standard error. */
 void keys_propose(const struct client_options *options, struct arena *arena,
     const char *text, const char *list);

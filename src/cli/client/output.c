@@ -1,9 +1,9 @@
 /* Prints responses as aligned tables, YAML-like text or JSON. */
 #include "cli/client/client.h"
 
-/* The value at a dotted path; UNDEF where there is none. */
+/* Returns the value at a dotted path, or VALUE_UNDEF. */
 static struct value
-show_at(struct value row, const char *path)
+value_at_path(struct value row, const char *path)
 {
 	while (*path != '\0' && value_defined(row)) {
 		size_t len = strcspn(path, ".");
@@ -36,15 +36,15 @@ const char *
 show_time_kept(struct arena *arena, int64_t ns)
 {
 	struct buf text = { 0 };
-	const char *kept;
+	const char *copy;
 
 	show_time(value_int(ns), &text);
-	kept = arena_strdup(arena, buf_cstr(&text));
+	copy = arena_strdup(arena, buf_cstr(&text));
 	buf_fini(&text);
-	return kept;
+	return copy;
 }
 
-/* Members that hold nanoseconds since 1970, wherever they stand. */
+/* Returns true for keys whose values are Unix nanoseconds, at any depth. */
 static bool
 is_time(struct value key)
 {
@@ -60,14 +60,14 @@ is_time(struct value key)
 static void
 show_cell(struct value row, const struct show_column *column, struct buf *out)
 {
-	struct value value = show_at(row, column->path);
+	struct value value = value_at_path(row, column->path);
 	size_t from = out->len;
 
 	if (column->time)
 		show_time(value, out);
 	else
 		show_text(value, out);
-	for (; from < out->len; from++) /* a row is one line */
+	for (; from < out->len; from++) /* keep each row on one line */
 		if (out->data[from] == '\n')
 			out->data[from] = ' ';
 }
@@ -147,7 +147,7 @@ enum { SHOW_DEPTH_MAX = 16 };
 
 static void show_lines(struct value value, unsigned depth, struct buf *out);
 
-/* Each item begins with a dash, as in YAML. */
+/* Appends list items, each after a dash as in YAML. */
 static void
 show_items(struct value list, unsigned depth, struct buf *out)
 {
@@ -168,7 +168,7 @@ show_items(struct value list, unsigned depth, struct buf *out)
 	}
 }
 
-/* "key: value" lines; what nests is indented. */
+/* Appends "key: value" lines and indents nested values. */
 static void
 show_lines(struct value value, unsigned depth, struct buf *out)
 {

@@ -1,37 +1,38 @@
-/* Charts. */
+/* Renders time series as braille area charts (sparklines) and SVG step charts. */
 #include "cli/core/chart.h"
 
 #include <math.h>
 
 enum { DOTS_HIGH = 4 * CHART_ROWS };
 
-/* What the points of some lines span; nothing is known where `low` is above `high`. */
-struct span {
+/* Value range of one or more lines. It is empty if `low` exceeds `high`. */
+struct range {
 	double low, high, last;
 };
 
 static void
-span_add(struct span *span, const struct chart *chart, size_t line)
+range_add(struct range *range, const struct chart *chart, size_t line)
 {
 	for (size_t i = 0; i < chart->n; i++) {
 		double point = chart->lines[line].points[i];
 
 		if (isnan(point))
 			continue;
-		span->low = fmin(span->low, point);
-		span->high = fmax(span->high, point);
-		span->last = point;
+		range->low = fmin(range->low, point);
+		range->high = fmax(range->high, point);
+		range->last = point;
 	}
 }
 
-/* From 0 on: half as many calls are to look like half as many. */
-static struct span
-scale_of(const struct chart *chart)
+/* Returns the chart's scale. It includes 0, so that heights are proportional to
+ * values. */
+static struct range
+chart_scale(const struct chart *chart)
 {
-	struct span scale = { .low = 0, .high = 0 };
+	struct range scale = { .low = 0, .high = 0 };
 
 	for (size_t i = 0; i < chart->n_lines; i++)
-		span_add(&scale, chart, i);
+		range_add(&scale, chart, i);
 	if (chart->words != NULL)
 		while (chart->words[(size_t)scale.high + 1] != NULL)
 			scale.high++;
@@ -40,11 +41,11 @@ scale_of(const struct chart *chart)
 	return scale;
 }
 
-/* Where the point stands, from 0 at the bottom to `most`. */
+/* Scales a point to a height between 0 and `max`. */
 static double
-height_of(const struct span *scale, double point, double most)
+scale_point(const struct range *scale, double point, double max)
 {
-	return (point - scale->low) / (scale->high - scale->low) * most;
+	return (point - scale->low) / (scale->high - scale->low) * max;
 }
 
 static void
@@ -56,35 +57,35 @@ add_point(const struct chart *chart, double point, struct buf *out)
 		buf_printf(out, fabs(point) >= 100 ? "%.0f" : "%.3g", point);
 }
 
-/* False where nothing is known of the line. */
+/* Appends a line's last value and range. Returns false if the line has no data. */
 static bool
 add_legend(const struct chart *chart, size_t line, struct buf *out)
 {
-	struct span span = { .low = INFINITY, .high = -INFINITY };
+	struct range range = { .low = INFINITY, .high = -INFINITY };
 
-	span_add(&span, chart, line);
-	if (span.low > span.high) {
-		buf_add_c(out, "not known");
+	range_add(&range, chart, line);
+	if (range.low > range.high) {
+		buf_add_c(out, "no data");
 		return false;
 	}
-	add_point(chart, span.last, out);
-	if (span.low == span.high)
+	add_point(chart, range.last, out);
+	if (range.low == range.high)
 		return true;
 	buf_add_c(out, " (");
-	add_point(chart, span.low, out);
+	add_point(chart, range.low, out);
 	buf_add_c(out, " to ");
-	add_point(chart, span.high, out);
+	add_point(chart, range.high, out);
 	buf_add_c(out, ")");
 	return true;
 }
 
 /* -- braille ------------------------------------------------------------------- */
 
-/* Sets the dot of one point and those below it. */
+/* Sets the dot for one point and all dots below it. */
 static void
 set_dots(unsigned char cells[CHART_ROWS], bool right, long height)
 {
-	/* Unicode counts the dots of a cell so, from its bottom. */
+	/* Unicode bits of a braille cell's left and right dots, from the bottom. */
 	static const unsigned char bits[2][4] = { { 0x40, 0x04, 0x02, 0x01 },
 		{ 0x80, 0x20, 0x10, 0x08 } };
 
@@ -102,7 +103,7 @@ add_cell(unsigned char dots, struct buf *out)
 }
 
 static void
-add_dots(const struct chart *chart, size_t line, const struct span *scale,
+add_dots(const struct chart *chart, size_t line, const struct range *scale,
     struct buf *out)
 {
 	const double *points = chart->lines[line].points;
@@ -113,7 +114,7 @@ add_dots(const struct chart *chart, size_t line, const struct span *scale,
 		if (!isnan(points[i]))
 			set_dots(cells + i / CHART_COLUMN * CHART_ROWS,
 			    i % CHART_COLUMN == 1,
-			    lround(height_of(scale, points[i], DOTS_HIGH - 1)));
+			    lround(scale_point(scale, points[i], DOTS_HIGH - 1)));
 	for (size_t row = CHART_ROWS; row-- > 0;) {
 		for (size_t i = 0; i < columns; i++)
 			add_cell(cells[i * CHART_ROWS + row], out);
@@ -123,24 +124,24 @@ add_dots(const struct chart *chart, size_t line, const struct span *scale,
 }
 
 void
-chart_write(const struct chart *chart, bool colours, struct buf *out)
+chart_write(const struct chart *chart, bool color, struct buf *out)
 {
-	static const char *const starts[CHART_LINES_MAX] = { "\x1b[34m",
+	static const char *const ansi_colors[CHART_LINES_MAX] = { "\x1b[34m",
 		"\x1b[33m", "\x1b[32m" };
-	const struct span scale = scale_of(chart);
+	const struct range scale = chart_scale(chart);
 
 	for (size_t i = 0; i < chart->n_lines; i++) {
-		bool known;
+		bool has_data;
 
 		buf_printf(out, "%s: ", chart->lines[i].name);
-		known = add_legend(chart, i, out);
+		has_data = add_legend(chart, i, out);
 		buf_add_byte(out, '\n');
-		if (!known)
+		if (!has_data)
 			continue;
-		if (colours)
-			buf_add_c(out, starts[i]);
+		if (color)
+			buf_add_c(out, ansi_colors[i]);
 		add_dots(chart, i, &scale, out);
-		if (colours)
+		if (color)
 			buf_add_c(out, "\x1b[0m");
 	}
 }
@@ -149,12 +150,12 @@ chart_write(const struct chart *chart, bool colours, struct buf *out)
 
 enum {
 	SVG_WIDTH = 900,
-	SVG_HEIGHT = 110, /* of a chart, with its legend */
+	SVG_HEIGHT = 110, /* per chart, including its legend */
 	SVG_EDGE = 20,
-	SVG_LINE = 20, /* of text */
+	SVG_LINE = 20, /* height of a line of text */
 };
 
-static const char *const svg_colours[CHART_LINES_MAX] = { "#1f5fbf", "#b86e00",
+static const char *const svg_colors[CHART_LINES_MAX] = { "#1f5fbf", "#b86e00",
 	"#2a8a3e" };
 
 static void
@@ -167,21 +168,21 @@ add_escaped(const char *text, struct buf *out)
 			buf_add_byte(out, *text);
 }
 
-/* A path as of steps: what was so stays so until another point. */
+/* Appends a line as a step path, in which each value lasts until the next point. */
 static void
-svg_path(const struct chart *chart, size_t line, const struct span *scale,
+svg_path(const struct chart *chart, size_t line, const struct range *scale,
     double top, struct buf *out)
 {
 	const double *points = chart->lines[line].points;
-	double wide = (double)(SVG_WIDTH - 2 * SVG_EDGE) / (double)chart->n;
-	double high = SVG_HEIGHT - SVG_LINE - SVG_EDGE;
-	bool draws = false;
+	double step_width = (double)(SVG_WIDTH - 2 * SVG_EDGE) / (double)chart->n;
+	double height = SVG_HEIGHT - SVG_LINE - SVG_EDGE;
+	bool pen_down = false;
 	size_t next;
 
 	buf_printf(out,
 	    "<path fill=\"none\" stroke=\"%s\" stroke-width=\"1.5\" "
 	    "d=\"",
-	    svg_colours[line]);
+	    svg_colors[line]);
 	for (size_t i = 0; i < chart->n; i = next) {
 		double point = points[i];
 
@@ -189,11 +190,11 @@ svg_path(const struct chart *chart, size_t line, const struct span *scale,
 		while (next < chart->n && points[next] == point)
 			next++;
 		if (!isnan(point))
-			buf_printf(out, "%c%.1f %.1fh%.1f", draws ? 'L' : 'M',
-			    SVG_EDGE + (double)i * wide,
-			    top + high - height_of(scale, point, high),
-			    (double)(next - i) * wide);
-		draws = !isnan(point);
+			buf_printf(out, "%c%.1f %.1fh%.1f", pen_down ? 'L' : 'M',
+			    SVG_EDGE + (double)i * step_width,
+			    top + height - scale_point(scale, point, height),
+			    (double)(next - i) * step_width);
+		pen_down = !isnan(point);
 	}
 	buf_add_c(out, "\"/>\n");
 }
@@ -201,12 +202,12 @@ svg_path(const struct chart *chart, size_t line, const struct span *scale,
 static void
 svg_chart(const struct chart *chart, int top, struct buf *out)
 {
-	const struct span scale = scale_of(chart);
+	const struct range scale = chart_scale(chart);
 
 	buf_printf(out, "<text x=\"%d\" y=\"%d\">", SVG_EDGE,
 	    top + SVG_LINE - 6);
 	for (size_t i = 0; i < chart->n_lines; i++) {
-		buf_printf(out, "<tspan fill=\"%s\">", svg_colours[i]);
+		buf_printf(out, "<tspan fill=\"%s\">", svg_colors[i]);
 		add_escaped(chart->lines[i].name, out);
 		buf_add_c(out, ": ");
 		IGNORE_RESULT(add_legend(chart, i, out));

@@ -1,37 +1,40 @@
-/* Charts of numbers over time: in a terminal of braille dots, or as a picture.
+/* Time series charts, rendered as Unicode braille for terminals or as SVG.
  *
- * The lines of a chart have one scale. A terminal shows each below the other, so that
- * they can be told apart without colours; a picture has them in one frame. */
+ * All lines of a chart share one scale. A terminal stacks them, so that they
+ * can be distinguished without color. SVG draws them in one frame. */
 #pragma once
 
 #include "value/value.h"
 
 enum {
 	CHART_LINES_MAX = 3,
-	CHART_ROWS = 2, /* of a line in a terminal, of 4 dots each */
-	CHART_COLUMN = 2, /* dots of one column there: as many points */
+	CHART_ROWS = 2, /* terminal rows per line, 4 dots each */
+	CHART_COLUMN = 2, /* points per terminal column */
 };
 
 struct chart_line {
 	const char *name;
-	const double *points; /* NAN = not known */
+	const double *points; /* NAN if unknown */
 };
 
 struct chart {
 	struct chart_line lines[CHART_LINES_MAX];
 	size_t n_lines;
-	size_t n; /* points of each line */
-	const char *const *words; /* for 0, 1, ...; NULL = they are numbers */
+	size_t n; /* points per line */
+	const char *const *words; /* labels for the values 0, 1, ...; NULL if numeric */
 };
 
-/* What a circuit's line is of, from the bottom of its chart to the top: `words`. */
+/* Labels of the circuit states from bottom to top, for use as `chart.labels`. */
 extern const char *const chart_states[];
-/* A value as a point: a number, or the place of such a word; else NAN. */
+/* Converts a number or a circuit state name to a point. Returns NAN for any
+ * other value. */
 double chart_point(struct value v);
 
-/* The lines of a terminal: what each was last, at least and at most, and its dots. */
-void chart_write(const struct chart *chart, bool colours, struct buf *out);
+/* Appends the chart as terminal text. Each line gets a legend with its last,
+ * minimum and maximum values, followed by its braille graph. */
+void chart_write(const struct chart *chart, bool color, struct buf *out);
 
-/* A whole SVG file. `from` and `to` stand below the lines. */
+/* Appends a complete SVG document with `n` charts. `from` and `to` label the
+ * time axis and are not escaped. */
 void chart_svg(const char *title, const char *from, const char *to,
     const struct chart charts[], size_t n, struct buf *out);

@@ -1,4 +1,5 @@
-/* What commands share: their table, and how they print and complain. */
+/* Output helpers for all commands: usage errors, exit code texts, standard
+ * output and standard error, and color detection (NO_COLOR). */
 #include "cli/core/command.h"
 
 #include <stdarg.h>
@@ -31,7 +32,7 @@ command_usage(const struct command *command, const char *fmt, ...)
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
-	buf_printf(&text, "\nTry: regent%s%s --help\n", space, name);
+	buf_printf(&text, "\nRun 'regent%s%s --help' for usage.\n", space, name);
 	command_complain(&text);
 	buf_fini(&text);
 	return EXIT_USAGE;
@@ -43,7 +44,8 @@ command_print(struct buf *text)
 	struct diag diag = { 0 };
 
 	if (file_write_all(STDOUT_FILENO, text->data, text->len, &diag) != OK) {
-		fprintf(stderr, "regent: standard output: %s\n", diag.text);
+		fprintf(stderr, "regent: cannot write to standard output: %s\n",
+		    diag.text);
 		exit(EXIT_FAILED);
 	}
 	buf_clear(text);
@@ -61,9 +63,9 @@ command_complain(struct buf *text)
 bool
 command_has_colours(void)
 {
-	const char *term = getenv("TERM"), *plain = getenv("NO_COLOR");
+	const char *term = getenv("TERM"), *no_color = getenv("NO_COLOR");
 
 	return isatty(STDOUT_FILENO) == 1 &&
-	    (plain == NULL || *plain == '\0') && term != NULL &&
+	    (no_color == NULL || *no_color == '\0') && term != NULL &&
 	    strcmp(term, "dumb") != 0;
 }

@@ -1,6 +1,13 @@
-/* The commands of regent: one file and one row of command.def each.
+/* Command framework of the `regent` CLI.
  *
- * The table is what dispatch, help, the manual page and completion read. */
+ * Each command is a `struct command` with a row in command.def. Dispatch, help,
+ * the man page and shell completion are all generated from that table.
+ *
+ * The folders of src/cli are layers. Each may use only those before it: core,
+ * manual, client, rego, backtest, admin, tui. main.c and help.c sit above all
+ * of them. Unless a header says otherwise, CLI functions run on the main
+ * thread, and a function that returns an exit code has already printed its
+ * error. */
 #pragma once
 
 #include "cli/core/options.h"
@@ -13,41 +20,43 @@ enum exit_code {
 
 struct command;
 
-/* One call of a command. Lives until the program ends. */
+/* One invocation of a command. It stays valid until the program exits. */
 struct call {
-	const struct command *command; /* itself */
+	const struct command *command;
 	struct arena *arena;
-	const void *options; /* the command's structure, filled */
+	const void *options; /* the command's options struct, after parsing */
 	const char *const *args;
 	size_t n_args;
 };
 
 struct command {
-	const char *name; /* "eval", "bundle push" */
-	const char *arguments; /* "QUERY", "PATH..."; "" = none */
+	const char *name; /* such as "eval" or "bundle push" */
+	const char *arguments; /* usage text such as "PATH..."; "" if there are none */
 	size_t args_min, args_max;
-	const char *summary; /* "evaluates a query": after the name, in lists */
-	const char *about; /* paragraphs for help and manual, or NULL */
-	const struct option *options; /* ends with a zeroed one; or NULL */
-	const void *defaults; /* of `options_size` bytes; NULL = zeroes */
+	const char *summary; /* one imperative line, such as "Evaluate a Rego query" */
+	const char *about; /* long description, or NULL */
+	const struct option *options; /* terminated by a zeroed entry; may be NULL */
+	const void *defaults; /* `options_size` bytes; NULL means all zero */
 	size_t options_size;
 	enum exit_code (*run)(const struct call *call);
 };
 
-extern const struct command *const commands[]; /* ends with NULL */
+extern const struct command *const commands[]; /* NULL-terminated; defined in main.c */
 #define X(name) extern const struct command command_##name;
 #include "cli/command.def"
 #undef X
 
-/* The command that the words begin with, and how many words name it; NULL if
- * there is none. */
+/* Returns the command named by the first of the `n` arguments in `words`, or
+ * NULL. Stores the number of arguments that form its name in `*ret_used`. */
 const struct command *command_find(const char *const *words, size_t n,
     size_t *ret_used);
+
+/* Returns the static help text for an exit code. */
 const char *exit_text(enum exit_code code);
 
-/* Appends the help of one command, or of all (NULL). */
+/* Appends the help for `command`, or the overview of all commands if it is NULL. */
 void help_command(const struct command *command, struct buf *out);
-/* Appends the commands whose names begin with this word; false if none do. */
+/* Appends the subcommands of the group `word`. Returns false if there are none. */
 bool help_family(const char *word, struct buf *out);
 /* Appends the manual page regent(1). */
 void help_manual(struct buf *out);
@@ -55,15 +64,18 @@ void help_manual(struct buf *out);
 MUST_CHECK enum err help_completion(const char *shell, struct buf *out,
     struct diag *diag);
 
-/* Says on standard error why the command line cannot be used. */
+/* Prints a usage error and a --help hint to standard error. `command` may be
+ * NULL. Returns EXIT_USAGE. */
 enum exit_code command_usage(const struct command *command, const char *fmt,
     ...) PRINTF_LIKE(2, 3);
-/* The same of a word that begins no command: names one it may have meant. */
-enum exit_code command_unknown(const struct command *asker, const char *word);
-/* Writes the buffer to standard output and empties it. Where nobody can read it the
- * program ends, as SIGPIPE ends it where that is not ignored. */
+/* Prints a usage error for an unknown command and suggests a similar name.
+ * Returns EXIT_USAGE. */
+enum exit_code command_unknown(const struct command *parent, const char *word);
+/* Writes the buffer to standard output and clears it. Exits with EXIT_FAILED if
+ * the write fails, for example on a closed pipe while SIGPIPE is ignored. */
 void command_print(struct buf *text);
-/* The same to standard error. */
+/* Writes the buffer to standard error and clears it. Ignores write errors. */
 void command_complain(struct buf *text);
-/* May standard output have colours? Not where nobody looks, or NO_COLOR is set. */
+/* Returns true if standard output is a terminal that supports color and
+ * NO_COLOR is not set. */
 bool command_has_colours(void);

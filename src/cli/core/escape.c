@@ -1,10 +1,10 @@
-/* Values as people read them, wherever they come from. */
+/* Sanitizes untrusted text against terminal escape sequence injection. */
 #include "cli/core/escape.h"
 
-/* Notes, reasons and what hooks print come from anywhere: nothing in them may
- * command a terminal. */
+/* Replaces C0 and C1 control characters with "?". Notes, reasons and hook
+ * output are untrusted and must not control the terminal. */
 static void
-add_harmless(struct str text, struct buf *out)
+add_sanitized(struct str text, struct buf *out)
 {
 	for (size_t i = 0; i < text.len; i++) {
 		unsigned char c = (unsigned char)text.p[i];
@@ -28,7 +28,7 @@ show_text(struct value value, struct buf *out)
 	if (!value_defined(value) || value.tag == VALUE_NULL)
 		buf_add_byte(out, '-');
 	else if (value.tag == VALUE_STRING)
-		add_harmless(value_str(value), out);
+		add_sanitized(value_str(value), out);
 	else
 		value_to_json(value, JSON_COMPACT, out);
 }

@@ -25,13 +25,13 @@ read_stdin(struct buf *text, struct diag *diag)
 static enum err
 read_file(const char *path, struct buf *text, struct diag *diag)
 {
-	struct diag why = { 0 };
-	enum err e = file_read(path, LOAD_BYTES_MAX, text, &why);
+	struct diag cause = { 0 };
+	enum err e = file_read(path, LOAD_BYTES_MAX, text, &cause);
 
 	if (e == OK)
 		return OK;
-	why.text[0] |= 0x20; /* as Go writes it */
-	return err_set(diag, e, "read %s: %s", path, why.text);
+	cause.text[0] |= 0x20; /* lowercase, as in Go's error texts */
+	return err_set(diag, e, "read %s: %s", path, cause.text);
 }
 
 enum err

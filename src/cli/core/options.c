@@ -1,4 +1,4 @@
-/* Reading options by a table. */
+/* Command-line flag parsing and value conversion, driven by an option table. */
 #include "cli/core/options.h"
 
 #include <errno.h>
@@ -73,9 +73,10 @@ read_number(const struct option *option, const char *text, uint64_t *ret,
 	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 ||
 	    number == UINT64_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "--%s must be a whole number, not %s", option->name, text);
+		    "--%s must be a non-negative integer, not %s", option->name,
+		    text);
 	if (option->kind == OPTION_ORDINAL && number == 0)
-		return err_set(diag, ERR_INVAL, "--%s: the first is 1",
+		return err_set(diag, ERR_INVAL, "--%s must be at least 1",
 		    option->name);
 	*ret = number;
 	return OK;
@@ -91,7 +92,8 @@ read_duration(const struct option *option, const char *text, int64_t *ret,
 	    "500ms, 90s, 2h or 1d, not %s", option->name, text);
 }
 
-/* A time of the day is the next one, in UTC as all times are that are shown. */
+/* Parses an RFC 3339 time or HH:MM, which means its next occurrence in UTC, and
+ * stores the time remaining until then. */
 static enum err
 read_until(const struct option *option, const char *text, int64_t *ret,
     struct diag *diag)
@@ -111,7 +113,7 @@ read_until(const struct option *option, const char *text, int64_t *ret,
 		    option->name, text);
 	}
 	if (at <= now)
-		return err_set(diag, ERR_INVAL, "--%s: %s has passed",
+		return err_set(diag, ERR_INVAL, "--%s: %s is in the past",
 		    option->name, text);
 	*ret = at - now;
 	return OK;
@@ -136,9 +138,9 @@ read_flag(const struct option *option, const char *text, bool *ret,
 	return OK;
 }
 
-/* The words between commas. */
+/* Appends the comma-separated items of `text` to `list`. */
 static void
-read_words(struct arena *arena, const char *text, struct option_list *list)
+read_comma_list(struct arena *arena, const char *text, struct option_list *list)
 {
 	while (*text != '\0') {
 		size_t len = strcspn(text, ",");
@@ -166,7 +168,7 @@ read_value(struct arena *arena, const struct option *option, const char *text,
 		list->given = true;
 		return OK;
 	case OPTION_WORDS:
-		read_words(arena, text, list);
+		read_comma_list(arena, text, list);
 		list->given = true;
 		return OK;
 	case OPTION_NUMBER:
@@ -188,8 +190,8 @@ read_value(struct arena *arena, const struct option *option, const char *text,
 
 /* -- words ---------------------------------------------------------------- */
 
-/* Where the reading of words stands. */
-struct reader {
+/* Parser state. */
+struct parser {
 	struct arena *arena;
 	const struct option *table;
 	const char *const *words;
@@ -199,9 +201,9 @@ struct reader {
 	struct diag *diag;
 };
 
-/* `text` is the value that stands in the same word, or NULL. */
+/* Applies one flag. `text` is the value attached to the same argument, or NULL. */
 static enum err
-take(struct reader *r, const struct option *option, const char *text)
+apply_option(struct parser *r, const struct option *option, const char *text)
 {
 	if (option == &option_help) {
 		r->line.help = true;
@@ -212,7 +214,7 @@ take(struct reader *r, const struct option *option, const char *text)
 		    option->help);
 	if (text == NULL && option->kind != OPTION_FLAG) {
 		if (r->i >= r->n)
-			return err_set(r->diag, ERR_INVAL, "--%s needs a value",
+			return err_set(r->diag, ERR_INVAL, "--%s requires a value",
 			    option->name);
 		text = r->words[r->i++];
 	}
@@ -220,7 +222,7 @@ take(struct reader *r, const struct option *option, const char *text)
 }
 
 static enum err
-read_long(struct reader *r, const char *word)
+read_long(struct parser *r, const char *word)
 {
 	const char *equals = strchr(word, '=');
 	struct str name = str_from_c(word);
@@ -232,12 +234,13 @@ read_long(struct reader *r, const char *word)
 	if (option == NULL)
 		return err_set(r->diag, ERR_INVAL, "unknown option --" STR_FMT,
 		    STR_ARG(name));
-	return take(r, option, equals != NULL ? equals + 1 : NULL);
+	return apply_option(r, option, equals != NULL ? equals + 1 : NULL);
 }
 
-/* Letters of flags, up to one that takes a value: the rest is that. */
+/* Parses combined short flags. The first one that takes a value consumes the
+ * rest of the argument. */
 static enum err
-read_letters(struct reader *r, const char *word)
+read_short(struct parser *r, const char *word)
 {
 	enum err e = OK;
 
@@ -248,12 +251,12 @@ read_letters(struct reader *r, const char *word)
 			return err_set(r->diag, ERR_INVAL, "unknown option -%c",
 			    *word);
 		if (option->kind == OPTION_FLAG && word[1] != '=') {
-			e = take(r, option, NULL);
+			e = apply_option(r, option, NULL);
 			continue;
 		}
 		if (word[1] == '=')
 			word++;
-		return take(r, option, word[1] != '\0' ? word + 1 : NULL);
+		return apply_option(r, option, word[1] != '\0' ? word + 1 : NULL);
 	}
 	return e;
 }
@@ -263,7 +266,7 @@ options_read(struct arena *arena, const struct option *table,
     const char *const *words, size_t n, void *values, struct option_line *ret,
     struct diag *diag)
 {
-	struct reader r = { .arena = arena, .table = table, .words = words,
+	struct parser r = { .arena = arena, .table = table, .words = words,
 		.n = n, .values = values, .diag = diag };
 	bool only_args = false;
 	enum err e = OK;
@@ -279,16 +282,16 @@ options_read(struct arena *arena, const struct option *table,
 		else if (word[1] == '-')
 			e = read_long(&r, word + 2);
 		else
-			e = read_letters(&r, word + 1);
+			e = read_short(&r, word + 1);
 	}
 	if (e == OK)
 		*ret = r.line;
 	return e;
 }
 
-/* The option of the table that a word such as --name or -n begins. */
+/* Returns the option that an argument such as --name or -n refers to, or NULL. */
 static const struct option *
-option_of(const struct option *table, const char *word)
+find_option(const struct option *table, const char *word)
 {
 	if (word[0] != '-' || word[1] == '\0')
 		return NULL;
@@ -304,14 +307,14 @@ options_leading(const struct option *table, const char *const *words, size_t n)
 	size_t i = 0;
 
 	while (i < n) {
-		const struct option *option = option_of(table, words[i]);
-		bool whole;
+		const struct option *option = find_option(table, words[i]);
+		bool value_follows;
 
 		if (option == NULL || option == &option_help)
 			break;
-		whole = words[i][1] == '-' ? strchr(words[i], '=') == NULL :
+		value_follows = words[i][1] == '-' ? strchr(words[i], '=') == NULL :
 		    words[i][2] == '\0';
-		i += option->kind != OPTION_FLAG && whole ? 2 : 1;
+		i += option->kind != OPTION_FLAG && value_follows ? 2 : 1;
 	}
 	return i < n ? i : n;
 }

@@ -1,8 +1,10 @@
-/* Options of a command line, read by a table into a structure.
+/* Table-driven command-line flag parser (GNU style, compatible with Go's
+ * pflag).
  *
- * As usual: --name VALUE, --name=VALUE, -n VALUE, -nVALUE, flags together as
- * in -vf json; options and arguments in any order; all behind `--` are
- * arguments. A flag may be given as --name=false. */
+ * It accepts --name VALUE, --name=VALUE, -n VALUE, -nVALUE and combined short
+ * flags such as -vf json. Flags and positional arguments can be mixed, and
+ * everything after `--` is positional. A boolean flag also accepts
+ * --name=false. */
 #pragma once
 
 #include "base/base.h"
@@ -10,46 +12,47 @@
 enum option_kind {
 	OPTION_FLAG, /* bool */
 	OPTION_TEXT, /* const char * */
-	OPTION_LIST, /* struct option_list: may be repeated */
-	OPTION_WORDS, /* the same; a value may be several: a,b */
-	OPTION_NUMBER, /* uint64_t but UINT64_MAX, which may mean "not said" */
-	OPTION_ORDINAL, /* the same from 1: 0 may mean "not said" */
-	OPTION_DURATION, /* int64_t, nanoseconds: 500ms, 2m30s, 1d */
-	OPTION_UNTIL, /* the same, from now until 18:00 or another time */
-	OPTION_CHOICE, /* unsigned: which of the choices */
-	OPTION_PICK, /* an array of bool: true for that choice alone */
-	OPTION_REFUSED, /* another program has it: "help" says why we do not */
+	OPTION_LIST, /* struct option_list; repeatable */
+	OPTION_WORDS, /* struct option_list; repeatable and comma-separated */
+	OPTION_NUMBER, /* uint64_t below UINT64_MAX, which can mean "unset" */
+	OPTION_ORDINAL, /* uint64_t of at least 1, so 0 can mean "unset" */
+	OPTION_DURATION, /* int64_t nanoseconds, from 500ms, 2m30s or 1d */
+	OPTION_UNTIL, /* int64_t nanoseconds from now until the given time */
+	OPTION_CHOICE, /* unsigned index into `choices` */
+	OPTION_PICK, /* array of bool, true only for the selected choice */
+	OPTION_REFUSED, /* an OPA flag that is rejected; `help` is the reason */
 };
 
 struct option_list {
 	const char **items;
 	size_t n, cap;
-	bool given; /* at all: --name '' has no words */
+	bool given; /* true even if the value was empty */
 };
 
 struct option {
 	const char *name; /* without dashes; NULL ends a table */
-	char letter; /* 0 = none */
+	char letter; /* short name, or 0 */
 	enum option_kind kind;
-	size_t at; /* offsetof its field in the command's structure */
-	const char *value; /* what help calls its value */
-	const char *help; /* "reads the input document..."; NULL = hidden */
-	const char *const *choices; /* of OPTION_CHOICE, OPTION_PICK; NULL ends it */
+	size_t at; /* offset of the field in the options struct */
+	const char *value; /* placeholder for the value in the help */
+	const char *help; /* imperative description; NULL hides the flag */
+	const char *const *choices; /* NULL-terminated; for OPTION_CHOICE and OPTION_PICK */
 };
 
 struct option_line {
-	const char **args; /* what is no option */
+	const char **args; /* positional arguments */
 	size_t n_args;
-	bool help; /* -h or --help was there */
+	bool help; /* -h or --help was given */
 };
 
-/* Reads `n` words. `values` is the command's structure, with its defaults in
- * place. Texts are borrowed. ERR_INVAL with the reason. */
+/* Parses the `n` arguments in `words` into `values`, the command's options
+ * struct, which must already hold its defaults. Strings are borrowed from
+ * `words`. Returns ERR_INVAL for an unknown flag or an invalid value. */
 MUST_CHECK enum err options_read(struct arena *arena,
     const struct option *table, const char *const *words, size_t n,
     void *values, struct option_line *ret, struct diag *diag);
 
-/* How many of the words at the start are options of the table with their
- * values: what may stand before a command's name. */
+/* Returns how many leading arguments are flags from `table` or their values.
+ * main.c uses it to accept global flags before the command name. */
 size_t options_leading(const struct option *table, const char *const *words,
     size_t n);

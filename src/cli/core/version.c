@@ -1,4 +1,5 @@
-/* regent version: of the program, and of what it stores and sends. */
+/* regent version: prints the program, Rego, admin protocol and input format
+ * versions. */
 #include "cli/core/command.h"
 #include "regent/version.h"
 
@@ -14,8 +15,8 @@ version_run(const struct call *call)
 	struct buf out = { 0 };
 
 	UNUSED(call);
-	buf_printf(&out, "regent %s\nRego as in OPA 1.23.2, v0 and v1\n"
-	    "admin protocol %d, input document %d\n", REGENT_VERSION,
+	buf_printf(&out, "regent %s\nRego v0 and v1, compatible with OPA "
+	    "1.23.2\nadmin protocol %d, input document %d\n", REGENT_VERSION,
 	    REGENT_PROTOCOL_ADMIN, REGENT_FORMAT_INPUT);
 	command_print(&out);
 	buf_fini(&out);

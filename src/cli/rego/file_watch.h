@@ -15,7 +15,7 @@ struct watch;
  * now on. ERR_IO with the reason. */
 MUST_CHECK enum err watch_new(const char *const *paths, size_t n,
     struct watch **ret, struct diag *diag);
-void watch_free(struct watch *watch); /* NULL is fine */
+void watch_free(struct watch *watch); /* accepts NULL */
 /* Was something changed since? If so, it waits until the changes end. */
 bool watch_has_changed(struct watch *watch);
 /* Says so, and waits for a change; false if the user ended it (SIGINT, SIGTERM),

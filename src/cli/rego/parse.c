@@ -56,7 +56,7 @@ read_source(struct arena *arena, const char *path, struct str *ret,
 	errno = 0;
 	if (access(path, R_OK) != 0) {
 		IGNORE_RESULT(snprintf(why, sizeof(why), "%s", strerror(errno)));
-		why[0] |= 0x20; /* as Go writes it */
+		why[0] |= 0x20; /* lowercase, as in Go's error texts */
 		rego_error_add(errors, REGO_OK, NULL, "open %s: %s", path, why);
 		return ERR_SYNTAX;
 	}

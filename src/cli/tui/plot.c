@@ -44,8 +44,8 @@ static const struct plot_options defaults = { .since_ns = 3 * 3600 * NS_PER_S };
 
 /* What a controller answers. */
 #define COURSE(FIELD) \
-	FIELD(from, I64, REQUIRED, "in seconds since 1970") \
-	FIELD(to, I64, REQUIRED, "the same") \
+	FIELD(from, I64, REQUIRED, "Unix seconds") \
+	FIELD(to, I64, REQUIRED, "circuit specs by key") \
 	FIELD(steps, LIST, REQUIRED, "[seconds after from, ...]") \
 	FIELD(signals, MAP, OPTIONAL, "name to points")
 WIRE_STRUCT(course, COURSE)

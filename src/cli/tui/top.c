@@ -423,8 +423,8 @@ force(struct top *top, const struct screen_object *object)
 		return;
 	replicas = strtoll(what, &end, 10);
 	if (!object->circuit && *end != '\0') {
-		IGNORE_RESULT(client_complain(EXIT_USAGE, "%s is no number of "
-		    "replicas", what));
+		IGNORE_RESULT(client_complain(EXIT_USAGE, "invalid replica "
+		    "count: %s", what));
 		return;
 	}
 	if (!type("for how long (30m, 2h; nothing: until it is released)? ",

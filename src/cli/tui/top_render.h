@@ -12,12 +12,12 @@ enum screen_tone { /* how a line is told from others; its first sign says it, to
 };
 
 #define SCREEN_OBJECT(FIELD) \
-	FIELD(key, STR, REQUIRED, "of a target or a circuit") \
+	FIELD(key, STR, REQUIRED, "the object's labels") \
 	FIELD(circuit, BOOL, REQUIRED, "or a target") \
 	FIELD(needs, STR, REQUIRED, "open, stuck ..., or nothing") \
 	FIELD(desired, ANY, OPTIONAL, "replicas of a target") \
-	FIELD(observed, ANY, OPTIONAL, "the same") \
-	FIELD(max, ANY, OPTIONAL, "the same") \
+	FIELD(observed, ANY, OPTIONAL, "circuit specs by key") \
+	FIELD(max, ANY, OPTIONAL, "circuit specs by key") \
 	FIELD(decided, ANY, OPTIONAL, "[seconds since 1970, before, after]") \
 	FIELD(state, STR, OPTIONAL, "of a circuit, as callers meet it") \
 	FIELD(signals, ANY, OPTIONAL, "error_rate of a circuit") \
