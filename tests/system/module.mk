@@ -13,6 +13,7 @@ system_tests = \
 	tests/system/test_bundles.py \
 	tests/system/test_data.py \
 	tests/system/test_decision_log.py \
+	tests/system/test_ext_authz.py \
 	tests/system/test_pins.py \
 	tests/system/test_backup.py \
 	tests/system/test_formats.py \

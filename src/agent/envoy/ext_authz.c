@@ -254,6 +254,12 @@ authz_check(struct grpc_call *call, struct str message)
 }
 
 void
+authz_oversized(struct grpc_call *call)
+{
+	answer_call(call, &(struct opa_ruling){ .denied = true, .status = 413 });
+}
+
+void
 authz_gone(struct grpc_call *call)
 {
 	struct decision *d = call->data;

@@ -68,6 +68,8 @@ void authz_close(struct agent *agent);
 /* A method of gRPC, Authorization/Check, and who asked it has left. */
 void authz_check(struct grpc_call *call, struct str message);
 void authz_gone(struct grpc_call *call);
+/* Denies a request whose CheckRequest exceeds GRPC_MESSAGE_MAX. */
+void authz_oversized(struct grpc_call *call);
 
 /* A handler of http: /v1/authz and what stands behind it is the client's path. */
 void authz_serve(void *agent, const struct http_request *request,

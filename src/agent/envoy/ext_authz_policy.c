@@ -50,15 +50,26 @@ decision_free(struct decision *decision)
 	mem_free(decision);
 }
 
+/* Replaces an error that the client caused with a denial. Proxies usually fail open,
+ * so reporting it as a failure of the agent would bypass the policy. */
+static void
+deny_request(struct decision *d, unsigned status)
+{
+	d->ruling = (struct opa_ruling){ .denied = true, .status = status };
+	d->e = OK;
+}
+
 static void
 decision_run(void *data)
 {
 	struct decision *d = data;
 	struct value input = VALUE_UNDEF, result = VALUE_UNDEF;
+	bool malformed;
 
 	if (d->message.len != 0)
 		d->attributes = envoy_attributes(d->arena, d->message);
 	d->e = opa_envoy_input(d->arena, d->attributes, &input, &d->diag);
+	malformed = d->e != OK;
 	if (d->e == OK)
 		d->e = compiled_ask(d->policy, POLICY_AUTHZ, &(struct policy_ask){
 		    input, d->now_ns, &d->cancel, d->quick }, d->arena, &result,
@@ -70,6 +81,12 @@ decision_run(void *data)
 		    .path = str_from_c(d->agent->config->authz_decision),
 		    .input = input, .result = result, .at_ns = d->now_ns,
 		    .error = d->e == OK ? NULL : d->diag.text });
+	/* A large request can exhaust the evaluation limits. The lower limits of an
+	 * inline evaluation do not count, because a worker repeats it. */
+	if (!d->quick && d->e == ERR_LIMIT)
+		deny_request(d, 413);
+	else if (malformed && d->e != ERR_LIMIT)
+		deny_request(d, 400);
 }
 
 static void

@@ -33,7 +33,7 @@ take_metrics(struct grpc_call *call, struct str message)
 static const struct grpc_method methods[] = {
 	GRPC_HEALTH(take_health),
 	{ "/envoy.service.auth.v3.Authorization/Check", HTTP_CALLER, false,
-	    authz_check, NULL, authz_gone, "May a proxy's request pass?" },
+	    authz_check, NULL, authz_gone, "May a proxy's request pass?", authz_oversized },
 	{ "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs",
 	    HTTP_CALLER, true, accesslog_take, NULL, NULL,
 	    "How requests ended that a proxy passed on." },

@@ -62,6 +62,9 @@ struct grpc_method {
 	/* The client has left, or its deadline has passed. NULL = never mind. */
 	void (*gone)(struct grpc_call *call);
 	const char *help; /* for people */
+	/* Ends a unary call whose message exceeds GRPC_MESSAGE_MAX. If NULL, the
+	 * call fails with an error status. */
+	void (*on_oversized)(struct grpc_call *call);
 };
 
 /* Sends a message; the call goes on. ERR_LIMIT: the client does not read what it was

@@ -459,9 +459,12 @@ take_message(struct call *call, struct str message, bool packed)
 {
 	struct buf plain = { 0 };
 	struct diag diag = { 0 };
+	enum err e = !packed ? OK :
+	    gzip_unpack(message, GRPC_MESSAGE_MAX, &plain, &diag);
 
-	if (packed && gzip_unpack(message, GRPC_MESSAGE_MAX, &plain, &diag) !=
-	    OK) {
+	if (e == ERR_LIMIT && call->method->on_oversized != NULL) {
+		call->method->on_oversized(&call->shown);
+	} else if (e != OK) {
 		call_cancel(call, GRPC_INVALID_ARGUMENT, diag.text);
 	} else {
 		call->took = true;
@@ -511,7 +514,11 @@ call_hear(struct call *call, const void *bytes, size_t len)
 	call->session->partial += len;
 	if (call->method->streams)
 		call_take(call);
-	else if (call->in.len > PREFIX + GRPC_MESSAGE_MAX)
+	else if (call->in.len <= PREFIX + GRPC_MESSAGE_MAX)
+		return;
+	else if (call->method->on_oversized != NULL)
+		call->method->on_oversized(&call->shown);
+	else
 		call_end(call, GRPC_RESOURCE_EXHAUSTED,
 		    "the message is too long");
 }

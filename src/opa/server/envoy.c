@@ -28,23 +28,27 @@ member(struct value object, const char *name)
 
 typedef VEC(struct value) values;
 
-/* "a=1&a=2&b" is {"a": ["1", "2"], "b": [""]}. What has a wrong escape is left out. */
-static struct value
-read_form(struct arena *arena, struct str text)
+/* Parses a query string or form body: "a=1&a=2&b" is {"a": ["1", "2"], "b": [""]}.
+ * Returns false if a parameter has an invalid percent escape or a semicolon, which
+ * some servers treat as a separator. Skipping such a parameter would hide it from
+ * the policy although the upstream service may still read it. */
+static bool
+read_form(struct arena *arena, struct str text, struct value *ret)
 {
 	VEC(struct value_pair) pairs = { 0 };
 	struct map names = { 0 };
 	struct map_entry *e;
+	bool valid = str_find(text, STR(";"), 0) < 0;
 
-	while (text.len > 0) {
+	while (valid && text.len > 0) {
 		struct str value = ask_cut(&text, '&');
-		bool odd = value.len == 0 ||
-		    memchr(value.p, ';', value.len) != NULL;
+		bool empty = value.len == 0;
 		struct str name = ask_cut(&value, '=');
 		values *list;
 
-		if (odd || !ask_unescape(arena, name, true, &name) ||
-		    !ask_unescape(arena, value, true, &value))
+		valid = ask_unescape(arena, name, true, &name) &&
+		    ask_unescape(arena, value, true, &value);
+		if (empty || !valid)
 			continue;
 		list = map_get(&names, name);
 		if (list == NULL) {
@@ -61,25 +65,43 @@ read_form(struct arena *arena, struct str text)
 		avec_push(arena, &pairs, pair);
 	}
 	map_fini(&names);
-	return value_object_from(pairs.items, pairs.n);
+	*ret = value_object_from(pairs.items, pairs.n);
+	return valid;
 }
 
-/* "/a/b%2Fc?x=1": the parts of the path are cut where it has no escapes any more, and
- * what stands behind two slashes is a host, as in any URL. */
+static bool
+has_control_character(struct str text)
+{
+	for (size_t i = 0; i < text.len; i++)
+		if ((unsigned char)text.p[i] < ' ' || text.p[i] == 0x7f)
+			return true;
+	return false;
+}
+
+/* Splits a request target such as "/a/b%2Fc?x=1" into path segments and query
+ * parameters. The path is percent-decoded before it is split.
+ *
+ * The target is never parsed as a URL with an authority: "//admin/users" yields
+ * ["admin", "users"], because many servers merge the slashes (CVE-2026-26205 in
+ * OPA's Envoy plugin). A fragment is not valid in a request target (RFC 9112, section
+ * 3.2), and servers disagree on whether it belongs to the path. */
 static enum err
 read_path(struct arena *arena, struct str target, struct value *ret_path,
     struct value *ret_query, struct diag *diag)
 {
-	struct str url = ask_cut(&target, '#'), path = ask_cut(&url, '?');
+	struct str query = target, path = ask_cut(&query, '?');
 	values parts = { 0 };
 
-	if (str_starts_with(path, STR("//")) &&
-	    !str_starts_with(path, STR("///"))) {
-		path = str_from(path.p + 2, path.len - 2);
-		ask_cut(&path, '/');
-	}
-	if (!ask_unescape(arena, path, false, &path))
-		return err_set(diag, ERR_SYNTAX, "the path has a wrong escape");
+	if (has_control_character(target) || str_find(target, STR("#"), 0) >= 0)
+		return err_set(diag, ERR_SYNTAX,
+		    "request target contains a control character or a fragment");
+	if (!ask_unescape(arena, path, false, &path) ||
+	    str_find(path, str_from("", 1), 0) >= 0)
+		return err_set(diag, ERR_SYNTAX,
+		    "request path contains an invalid percent escape or %%00");
+	if (!read_form(arena, query, ret_query))
+		return err_set(diag, ERR_SYNTAX,
+		    "query contains an invalid percent escape or a semicolon");
 	while (path.len > 0 && path.p[0] == '/')
 		path = str_from(path.p + 1, path.len - 1);
 	for (bool more = true; more;) {
@@ -87,7 +109,6 @@ read_path(struct arena *arena, struct str target, struct value *ret_path,
 		avec_push(arena, &parts, value_string(ask_cut(&path, '/')));
 	}
 	*ret_path = value_array(parts.items, parts.n);
-	*ret_query = read_form(arena, url);
 	return OK;
 }
 
@@ -116,7 +137,9 @@ read_body(struct arena *arena, struct value http, struct value *ret,
 		return OK;
 	if (!form)
 		return value_from_json(arena, body, &limits, ret, diag);
-	*ret = read_form(arena, body);
+	if (!read_form(arena, body, ret))
+		return err_set(diag, ERR_SYNTAX,
+		    "form body contains an invalid percent escape or a semicolon");
 	return OK;
 }
 

@@ -30,7 +30,15 @@ a_request_is_seen_with_its_path_query_and_body(void **state)
 		    "\"truncated_body\":false," },
 		{ "\"path\":\"/\"", "\"parsed_path\":[\"\"],"
 		    "\"parsed_query\":{}" },
-		{ "\"path\":\"//host/a/\"", "\"parsed_path\":[\"a\",\"\"]" },
+		{ "\"path\":\"//admin/a/\"",
+		    "\"parsed_path\":[\"admin\",\"a\",\"\"]" },
+		{ "\"path\":\"/a?x=%zz\"", NULL },
+		{ "\"path\":\"/a?x=1;y=2\"", NULL },
+		{ "\"path\":\"/a#/../b\"", NULL },
+		{ "\"path\":\"/a%00\"", NULL },
+		{ "\"path\":\"/a\\t\"", NULL },
+		{ "\"headers\":{\"content-type\":"
+		    "\"application/x-www-form-urlencoded\"},\"body\":\"a=%\"", NULL },
 		{ "\"path\":\"/%zz\"", NULL },
 		{ "\"headers\":{\"content-type\":\"application/json\"},"
 		    "\"body\":\"{\\\"a\\\":[1]}\"",
