@@ -53,7 +53,7 @@ struct apply_ctx {
 	size_t n_done; /* changes applied so far */
 };
 
-/* -- files ------------------------------------------------------------------------- */
+/* -- Files ---------------------------------------------------------------- */
 
 static void
 read_file(struct apply_ctx *a, const char *path)
@@ -150,7 +150,7 @@ read_objects(struct apply_ctx *a)
 	return client_complain(EXIT_REFUSED, "aborted; nothing was changed");
 }
 
-/* -- telling ----------------------------------------------------------------------- */
+/* -- Output --------------------------------------------------------------- */
 
 static const char *
 change_verb(const struct object_change *change)
@@ -211,7 +211,7 @@ print_changes(const struct apply_ctx *a, size_t n)
 	buf_fini(&out);
 }
 
-/* -- changing ---------------------------------------------------------------------- */
+/* -- Applying changes ----------------------------------------------------- */
 
 static enum exit_code
 send_request(struct apply_ctx *a, const struct object_change *change,
@@ -300,7 +300,7 @@ apply_changes(struct apply_ctx *a)
 	return code;
 }
 
-/* -- the command ------------------------------------------------------------------- */
+/* -- Command -------------------------------------------------------------- */
 
 static enum exit_code
 find_changes(struct apply_ctx *a)

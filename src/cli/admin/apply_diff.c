@@ -4,7 +4,7 @@
 
 #include "cli/client/client.h"
 
-/* -- field by field -------------------------------------------------------------- */
+/* -- Field diff ----------------------------------------------------------- */
 
 /* Maps nested deeper than this are compared as single values. */
 enum { CHANGE_DEPTH_MAX = 4 };
@@ -93,7 +93,7 @@ change_fields_value(const struct object_change *change, struct arena *arena)
 	return value_array(fields, change->fields.n);
 }
 
-/* -- object by object ------------------------------------------------------------ */
+/* -- Object diff ---------------------------------------------------------- */
 
 struct diff_ctx {
 	const struct objects *objects;

@@ -34,7 +34,7 @@ static const struct option restore_table[] = { CLIENT_OPTIONS,
 	    "Do not prompt for confirmation", NULL },
 	{ 0 } };
 
-/* -- a file that is being written ------------------------------------------- */
+/* -- Output file ---------------------------------------------------------- */
 
 /* A backup being written. It goes to a temporary file, which is renamed when
  * complete. */
@@ -142,7 +142,7 @@ output_close(struct output *output)
 		close(output->fd);
 }
 
-/* -- backup ----------------------------------------------------------------- */
+/* -- Backup --------------------------------------------------------------- */
 
 #define BACKUP_INFO(FIELD) \
 	FIELD(backup, U64, REQUIRED, "backup ID on that member") \
@@ -241,7 +241,7 @@ run_backup(const struct call *call)
 	return code;
 }
 
-/* -- restore ---------------------------------------------------------------- */
+/* -- Restore -------------------------------------------------------------- */
 
 /* Asks for confirmation on a terminal. Returns true without a prompt in scripts
  * and with --yes. */
@@ -339,7 +339,7 @@ run_restore(const struct call *call)
 	return code;
 }
 
-/* -- the commands ----------------------------------------------------------- */
+/* -- Command definitions -------------------------------------------------- */
 
 const struct command command_backup = {
 	.name = "backup",

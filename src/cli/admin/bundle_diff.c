@@ -24,7 +24,7 @@ static const struct option diff_table[] = {
 
 static const struct diff_options defaults = { .region = NULL };
 
-/* -- the versions --------------------------------------------------------------- */
+/* -- Fetching versions ---------------------------------------------------- */
 
 /* Fetches the region's active version. */
 static enum exit_code
@@ -61,7 +61,7 @@ read_files(const struct call *call, uint64_t version, struct value *ret)
 	    STR(""), ret);
 }
 
-/* -- what differs ------------------------------------------------------------------ */
+/* -- Diff ----------------------------------------------------------------- */
 
 static struct str
 file_text(struct value files, struct value name)

@@ -6,7 +6,7 @@
 
 #include "cli/client/client.h"
 
-/* -- commands ----------------------------------------------------------------------- */
+/* -- Commands ------------------------------------------------------------- */
 
 struct context_edit {
 	struct contexts contexts;
@@ -216,7 +216,7 @@ run_delete(const struct call *call)
 	return edit_commit(edit);
 }
 
-/* -- the table ------------------------------------------------------------------------ */
+/* -- Command definitions -------------------------------------------------- */
 
 static const struct option list_table[] = { CLIENT_OPTION_JSON, { 0 } };
 static const struct option set_table[] = { CLIENT_OPTIONS_WHERE, { 0 } };

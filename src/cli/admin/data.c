@@ -168,7 +168,7 @@ run_data_list(const struct call *call)
 	return code;
 }
 
-/* -- the commands ------------------------------------------------------------- */
+/* -- Command definitions -------------------------------------------------- */
 
 #define ABOUT_DATA \
 	"Data documents hold slowly changing external data, such as calendars " \

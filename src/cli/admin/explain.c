@@ -130,7 +130,7 @@ decision_line(struct value row, struct buf *out)
 	buf_add_byte(out, '\n');
 }
 
-/* -- an explanation ----------------------------------------------------------- */
+/* -- Explanation ---------------------------------------------------------- */
 
 #define EXPLANATION(FIELD) \
 	FIELD(object, ANY, REQUIRED, "the object's row") \

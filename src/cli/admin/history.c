@@ -39,7 +39,7 @@ static const struct option history_table[] = {
 static const struct history_options defaults = { .since_ns = 24 * 3600 *
 	    NS_PER_S };
 
-/* -- rows --------------------------------------------------------------------------- */
+/* -- Rows ----------------------------------------------------------------- */
 
 static const struct show_column target_columns[] = {
 	{ "TIME", "time", true },
@@ -96,7 +96,7 @@ is_change(struct value row)
 	return value_defined(after) && !value_eq(after, decision.before);
 }
 
-/* -- forms --------------------------------------------------------------------------- */
+/* -- Output formats ------------------------------------------------------- */
 
 /* Appends a CSV field, quoted according to RFC 4180. */
 static void
@@ -192,7 +192,7 @@ write_svg(const struct call *call, struct value rows, bool circuit,
 	    show_time_kept(arena, to_ns), &chart, 1, out);
 }
 
-/* -- the command ------------------------------------------------------------------------ */
+/* -- Command -------------------------------------------------------------- */
 
 static void
 write_rows(const struct call *call, struct value rows, bool circuit,

@@ -63,7 +63,7 @@ fail_at(struct file_ctx *ctx, const struct str path[], size_t n,
 	buf_fini(&message);
 }
 
-/* -- one object ---------------------------------------------------------------- */
+/* -- Object validation ---------------------------------------------------- */
 
 static bool
 is_word_char(char c)

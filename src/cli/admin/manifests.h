@@ -45,7 +45,7 @@ void objects_fail(struct objects *objects, const struct diag *diag);
 /* Returns the owner label of a spec, or "" if it has none. */
 struct str objects_owner(struct value spec);
 
-/* Diffs (apply_diff.c). */
+/* -- Diffs (apply_diff.c) ------------------------------------------------- */
 
 struct change_field {
 	const char *path; /* such as "labels.tier" */

@@ -88,7 +88,7 @@ options_for(const struct fanout *fanout, const struct cluster *cluster)
 	return options;
 }
 
-/* -- who has the region --------------------------------------------------------- */
+/* -- Cluster selection ---------------------------------------------------- */
 
 #define REGION(FIELD) \
 	FIELD(region, STR, REQUIRED, "region name")
@@ -212,7 +212,7 @@ clusters_choose(struct fanout *fanout)
 	    clusters_compare(fanout, region) : EXIT_OK;
 }
 
-/* -- one after the other ---------------------------------------------------------- */
+/* -- Execution ------------------------------------------------------------ */
 
 /* Collects a cluster's JSON results and adds the context name to each object. */
 static void

@@ -18,7 +18,7 @@ print_error(const struct call *call, const struct diag *diag)
 	return diag->code == ERR_NOTFOUND ? EXIT_NOTFOUND : EXIT_FAILED;
 }
 
-/* -- init ------------------------------------------------------------------- */
+/* -- Init ----------------------------------------------------------------- */
 
 struct init_options {
 	const char *cluster;
@@ -73,7 +73,7 @@ const struct command command_pki_init = {
 	.run = init_run,
 };
 
-/* -- issue ------------------------------------------------------------------ */
+/* -- Issue ---------------------------------------------------------------- */
 
 struct issue_options {
 	struct option_list hosts;
@@ -146,7 +146,7 @@ const struct command command_pki_issue = {
 	.run = issue_run,
 };
 
-/* -- issuer ----------------------------------------------------------------- */
+/* -- Issuer --------------------------------------------------------------- */
 
 struct issuer_options {
 	const char *region;
@@ -206,7 +206,7 @@ const struct command command_pki_issuer = {
 	.run = issuer_run,
 };
 
-/* -- show ------------------------------------------------------------------- */
+/* -- Show ----------------------------------------------------------------- */
 
 static enum exit_code
 show_run(const struct call *call)

@@ -50,4 +50,5 @@ RESOURCE_COMMAND_ABOUT(role_grant, "role grant", "USER ROLE", 2,
     "the higher of the regional and the global role applies.");
 RESOURCE_COMMAND(role_revoke, "role revoke", "USER", 1,
     "Revoke an RBAC role in one region or in all regions", resource_scoped_change_table);
-RESOURCE_COMMAND(role_list, "role list", "", 0, "List RBAC role bindings", resource_scoped_list_table);
+RESOURCE_COMMAND(role_list, "role list", "", 0, "List RBAC role bindings",
+    resource_scoped_list_table);

@@ -95,7 +95,7 @@ run_control(const struct call *call)
 	return code;
 }
 
-/* -- how they stand ------------------------------------------------------------- */
+/* -- Status --------------------------------------------------------------- */
 
 #define REGION_STATUS(FIELD) \
 	FIELD(region, STR, REQUIRED, "region name") \
@@ -253,7 +253,7 @@ run_status(const struct call *call)
 	return EXIT_OK;
 }
 
-/* -- the commands --------------------------------------------------------------- */
+/* -- Command definitions -------------------------------------------------- */
 
 #define ROLLOUT(ident, arguments_, n, summary_, about_, table, function) \
 	const struct command command_rollout_##ident = { \

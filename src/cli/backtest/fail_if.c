@@ -1,25 +1,28 @@
-/* --fail-if: a condition on what came of a policy, as a rule of Rego.
+/* Evaluates --fail-if conditions (quality gates for CI) by translating them to
+ * Rego:
  *
  *	reversals > 5 or replica_hours > 1.2 * now
  *
  *	fails if { input.reversals > 5 }
  *	fails if { input.replica_hours > 1.2 * input.now.replica_hours }
  *
- * Nothing but numbers, figures and operators comes into the rule. */
+ * Only numbers, figure names and operators are copied into the rule, which
+ * prevents code injection. */
 #include <ctype.h>
 #include <math.h>
 
 #include "cli/backtest/replay.h"
 
-/* What may be named. */
+/* The figures that a condition can name. */
 struct figures {
 	const struct replay_figure *items;
 	size_t n;
 };
 
-/* Takes a name, a number or another character off; empty at the end. */
+/* Returns the next token: a name, a number or one other character. The token is
+ * empty at the end of the text. */
 static struct str
-take_word(const char **at)
+next_token(const char **at)
 {
 	const char *begin = *at, *end;
 
@@ -35,34 +38,35 @@ take_word(const char **at)
 }
 
 static bool
-is_joint(struct str word)
+ends_comparison(struct str token)
 {
-	return word.len == 0 || str_eq_c(word, "or") || str_eq_c(word, "and");
+	return token.len == 0 || str_eq_c(token, "or") || str_eq_c(token, "and");
 }
 
 static const char *
-figure_of(const struct figures *figures, struct str word)
+lookup_figure(const struct figures *figures, struct str token)
 {
 	for (size_t i = 0; i < figures->n; i++)
-		if (str_eq_c(word, figures->items[i].name))
+		if (str_eq_c(token, figures->items[i].name))
 			return figures->items[i].name;
 	return NULL;
 }
 
-/* The figure of the comparison that begins here; NULL where it has none. */
+/* Returns the first figure in the comparison that starts at `at`, or NULL. */
 static const char *
 find_figure(const struct figures *figures, const char *at)
 {
 	const char *found = NULL;
 
-	for (struct str word = take_word(&at); found == NULL && !is_joint(word);
-	     word = take_word(&at))
-		found = figure_of(figures, word);
+	for (struct str token = next_token(&at);
+	     found == NULL && !ends_comparison(token); token = next_token(&at))
+		found = lookup_figure(figures, token);
 	return found;
 }
 
 static enum err
-unknown(const struct figures *figures, struct str word, struct diag *diag)
+unknown_name_error(const struct figures *figures, struct str token,
+    struct diag *diag)
 {
 	struct buf names = { 0 };
 	enum err e;
@@ -70,13 +74,13 @@ unknown(const struct figures *figures, struct str word, struct diag *diag)
 	for (size_t i = 0; i < figures->n; i++)
 		buf_printf(&names, "%s, ", figures->items[i].name);
 	e = err_set(diag, ERR_INVAL,
-	    "--fail-if: there is no " STR_FMT ": %snow, and and or are known",
-	    STR_ARG(word), buf_cstr(&names));
+	    "--fail-if: unknown name " STR_FMT "; expected one of %snow",
+	    STR_ARG(token), buf_cstr(&names));
 	buf_fini(&names);
 	return e;
 }
 
-/* One comparison; ends before what joins it to the next. */
+/* Translates one comparison and stops before the next `and` or `or`. */
 static enum err
 write_comparison(const struct figures *figures, const char **at,
     struct buf *out, struct diag *diag)
@@ -84,26 +88,26 @@ write_comparison(const struct figures *figures, const char **at,
 	const char *figure = find_figure(figures, *at), *next = *at;
 	bool compares = false;
 
-	for (struct str word = take_word(&next); !is_joint(word);
-	     word = take_word(&next)) {
+	for (struct str token = next_token(&next); !ends_comparison(token);
+	     token = next_token(&next)) {
 		*at = next;
-		compares |= strchr("<>=", word.p[0]) != NULL;
-		if (figure_of(figures, word) != NULL)
-			buf_printf(out, "input." STR_FMT, STR_ARG(word));
-		else if (str_eq_c(word, "now") && figure != NULL)
+		compares |= strchr("<>=", token.p[0]) != NULL;
+		if (lookup_figure(figures, token) != NULL)
+			buf_printf(out, "input." STR_FMT, STR_ARG(token));
+		else if (str_eq_c(token, "now") && figure != NULL)
 			buf_printf(out, "input.now.%s", figure);
-		else if (isdigit((unsigned char)word.p[0]) ||
-		    strchr("<>=!+-*/()", word.p[0]) != NULL)
-			buf_add_str(out, word);
+		else if (isdigit((unsigned char)token.p[0]) ||
+		    strchr("<>=!+-*/()", token.p[0]) != NULL)
+			buf_add_str(out, token);
 		else
-			return unknown(figures, word, diag);
-		/* ">=" is one word to Rego. */
-		if (strchr("<>=!", word.p[0]) == NULL || *next != '=')
+			return unknown_name_error(figures, token, diag);
+		/* Keep two-character operators such as ">=" together. */
+		if (strchr("<>=!", token.p[0]) == NULL || *next != '=')
 			buf_add_byte(out, ' ');
 	}
 	if (figure == NULL || !compares)
 		return err_set(diag, ERR_INVAL,
-		    "--fail-if: a comparison such as 'reversals > 5' is due");
+		    "--fail-if: expected a comparison such as 'reversals > 5'");
 	return OK;
 }
 
@@ -111,36 +115,36 @@ static enum err
 write_rule(const struct figures *figures, const char *condition,
     struct buf *out, struct diag *diag)
 {
-	struct str word;
+	struct str token;
 	enum err e;
 
 	buf_add_c(out, "package replay\nfails if { ");
 	do {
 		e = write_comparison(figures, &condition, out, diag);
-		word = take_word(&condition);
+		token = next_token(&condition);
 		buf_add_c(out,
-		    str_eq_c(word, "or")      ? "}\nfails if { " :
-			str_eq_c(word, "and") ? "; " :
+		    str_eq_c(token, "or")      ? "}\nfails if { " :
+			str_eq_c(token, "and") ? "; " :
 						"}\n");
-	} while (e == OK && word.len != 0);
+	} while (e == OK && token.len != 0);
 	return e;
 }
 
 static struct value
-input_of(struct arena *arena, const struct figures *figures)
+build_input(struct arena *arena, const struct figures *figures)
 {
-	struct value would = value_object_from(NULL, 0), now = would;
+	struct value candidate = value_object_from(NULL, 0), now = candidate;
 
 	for (size_t i = 0; i < figures->n; i++) {
 		const struct replay_figure *figure = &figures->items[i];
 		struct value name = value_string_c(figure->name);
 
-		would = value_object_with(arena, would, name,
+		candidate = value_object_with(arena, candidate, name,
 		    value_number_from_double(arena, figure->would));
 		now = value_object_with(arena, now, name,
 		    value_number_from_double(arena, figure->was));
 	}
-	return value_object_with(arena, would, value_string_c("now"), now);
+	return value_object_with(arena, candidate, value_string_c("now"), now);
 }
 
 enum err
@@ -150,11 +154,11 @@ replay_holds(const char *condition, const struct replay_figure items[],
 	const struct figures figures = { items, n };
 	const struct rego_options options = { 0 };
 	struct rego_errors errors = { .arena = arena_new() };
-	struct rego_eval eval = { .input = input_of(errors.arena, &figures) };
+	struct rego_eval eval = { .input = build_input(errors.arena, &figures) };
 	struct rego_source source = { .file = "--fail-if", .version = REGO_V1 };
 	struct rego_policy *policy = NULL;
 	struct rego_query *query = NULL;
-	struct value holds = VALUE_UNDEF;
+	struct value result = VALUE_UNDEF;
 	struct buf rule = { 0 };
 	enum err e = write_rule(&figures, condition, &rule, diag);
 
@@ -165,7 +169,7 @@ replay_holds(const char *condition, const struct replay_figure items[],
 			e = rego_prepare(policy, STR("data.replay.fails"),
 			    &options, &query, &errors);
 		if (e == OK)
-			e = rego_eval_value(query, &eval, errors.arena, &holds,
+			e = rego_eval_value(query, &eval, errors.arena, &result,
 			    &errors);
 		if (e != OK)
 			e = err_set(diag, ERR_INVAL, "--fail-if: %s",
@@ -173,7 +177,7 @@ replay_holds(const char *condition, const struct replay_figure items[],
 						 errors.list.items[0].text);
 	}
 	if (e == OK)
-		*ret = value_defined(holds);
+		*ret = value_defined(result);
 	rego_query_free(query);
 	rego_policy_unref(policy);
 	buf_fini(&rule);
@@ -190,7 +194,8 @@ replay_report_holds(const char *condition, const struct replay_report *report,
 		REPLAY_TOTALS(X)
 #undef X
 	};
-	/* The last one is of circuits, which are not always replayed. */
+	/* The last figure counts circuit openings and is available only if
+	 * circuits were replayed. */
 	size_t n = ARRAY_LEN(figures) -
 	    (isnan(report->would.circuits_opened) ? 1 : 0);
 

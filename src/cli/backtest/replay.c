@@ -1,5 +1,5 @@
-/* regent replay DIR|VERSION: what a controller kept of the last days is read, and another
- * policy decides by it, here. */
+/* regent replay DIR|VERSION: backtests a policy. Streams the recorded decisions
+ * and metrics from a controller and evaluates the policy over them locally. */
 #include <inttypes.h>
 #include <math.h>
 #include <pthread.h>
@@ -8,268 +8,270 @@
 #include "cli/backtest/replay.h"
 
 enum {
-	ASIDE_TARGETS_MAX = 10, /* of more targets minutes will do */
+	BEST_EFFORT_TARGETS_MAX = 10, /* above this, a best-effort run uses minute resolution */
 	PROGRESS_S = 1,
-	PARTS = 2, /* of the targets, each on a thread of its own */
+	SHARDS = 2, /* the targets are sharded, with one thread per shard */
 };
 
-struct part {
+struct shard {
 	struct candidate *candidate;
-	struct str records; /* that it is to play next */
+	struct str records; /* the next metric blocks to replay */
 	enum err e;
 	struct diag diag;
 };
 
-struct trial {
+struct replay_job {
 	struct arena *arena;
 	const struct replay_options *options;
-	const char *asked; /* the policy: a path, or a version */
-	/* It goes with something else: where it cannot be done nobody is told, and
-	 * it does not take long. */
-	bool aside;
+	const char *source; /* bundle path or version */
+	/* The backtest only supplements another command, so it fails silently
+	 * and must be fast. */
+	bool best_effort;
 	struct client *client;
-	struct part parts[PARTS]; /* the first has the circuits, too */
-	size_t n_parts;
+	struct shard shards[SHARDS]; /* the first shard also replays the circuits */
+	size_t n_shards;
 	struct pipeline_policy *policy;
-	unsigned width_s; /* of slots */
-	int64_t from_s, to_s, told_ns;
+	unsigned width_s; /* resolution of the metric blocks */
+	int64_t from_s, to_s, progress_ns;
 	uint64_t rows;
 	struct diag diag;
 };
 
 static enum exit_code
-fail(const struct trial *trial, enum exit_code code)
+fail(const struct replay_job *job, enum exit_code code)
 {
-	return trial->aside ? code : client_complain_diag(code, &trial->diag);
+	return job->best_effort ? code : client_complain_diag(code, &job->diag);
 }
 
-/* -- reading -------------------------------------------------------------------------- */
+/* -- Reading -------------------------------------------------------------- */
 
-/* For who waits at a terminal. */
+/* Updates the progress line if standard error is a terminal. `last` clears it. */
 static void
-tell_progress(struct trial *trial, bool last)
+print_progress(struct replay_job *job, bool last)
 {
 	struct buf line = { 0 };
 	int64_t now_ns = clock_mono_ns();
 
 	if (isatty(STDERR_FILENO) != 1 ||
-	    (!last && now_ns - trial->told_ns < PROGRESS_S * NS_PER_S))
+	    (!last && now_ns - job->progress_ns < PROGRESS_S * NS_PER_S))
 		return;
-	trial->told_ns = now_ns;
+	job->progress_ns = now_ns;
 	buf_printf(&line, "\r\x1b[K");
 	if (!last) {
 		int64_t until_s =
-		    candidate_known(trial->parts[0].candidate).to_s;
+		    candidate_known(job->shards[0].candidate).to_s;
 
-		buf_printf(&line, "%" PRIu64 " decisions", trial->rows);
+		buf_printf(&line, "%" PRIu64 " decisions", job->rows);
 		if (until_s != 0)
-			buf_printf(&line, ", replayed: %" PRId64 " %%",
-			    100 * (until_s - trial->from_s) /
-				MAX(trial->to_s - trial->from_s, (int64_t)1));
+			buf_printf(&line, ", %" PRId64 "%% replayed",
+			    100 * (until_s - job->from_s) /
+				MAX(job->to_s - job->from_s, (int64_t)1));
 	}
 	command_complain(&line);
 	buf_fini(&line);
 }
 
-/* False where the answer is a refusal; `*ret` is what follows then. */
+/* Returns false for an error response, and stores the exit code in `*ret`. */
 static bool
-is_page(const struct trial *trial, const struct client_answer *answer,
+is_page(const struct replay_job *job, const struct client_answer *response,
     enum exit_code *ret)
 {
-	if (answer->code != OK)
-		*ret = trial->aside ? EXIT_REFUSED : client_refused(answer);
-	return answer->code == OK;
+	if (response->code != OK)
+		*ret = job->best_effort ? EXIT_REFUSED : client_refused(response);
+	return response->code == OK;
 }
 
 static enum exit_code
-take_history(void *data, const struct client_answer *answer)
+on_history_page(void *data, const struct client_answer *response)
 {
-	struct trial *trial = data;
+	struct replay_job *job = data;
 	enum exit_code code = EXIT_OK;
 	enum err e = OK;
 
-	if (!is_page(trial, answer, &code))
+	if (!is_page(job, response, &code))
 		return code;
-	for (uint32_t i = 0; e == OK && i < answer->result.len; i++)
-		for (size_t k = 0; e == OK && k < trial->n_parts; k++)
-			e = candidate_take(trial->parts[k].candidate,
-			    answer->result.items[i], &trial->diag);
-	trial->rows += answer->result.len;
-	tell_progress(trial, false);
-	return e == OK ? EXIT_OK : fail(trial, EXIT_ERROR);
+	for (uint32_t i = 0; e == OK && i < response->result.len; i++)
+		for (size_t k = 0; e == OK && k < job->n_shards; k++)
+			e = candidate_take(job->shards[k].candidate,
+			    response->result.items[i], &job->diag);
+	job->rows += response->result.len;
+	print_progress(job, false);
+	return e == OK ? EXIT_OK : fail(job, EXIT_ERROR);
 }
 
 static void *
-part_play(void *data)
+shard_replay(void *data)
 {
-	struct part *part = data;
+	struct shard *shard = data;
 
-	part->e = candidate_signals(part->candidate, part->records,
-	    &part->diag);
+	shard->e = candidate_signals(shard->candidate, shard->records,
+	    &shard->diag);
 	return NULL;
 }
 
-/* All parts at the same time, this thread the first one. */
+/* Replays the blocks in all shards in parallel. The calling thread runs the
+ * first shard. */
 static enum err
-play_signals(struct trial *trial, struct str records)
+replay_metrics(struct replay_job *job, struct str records)
 {
-	pthread_t threads[PARTS];
-	bool started[PARTS] = { false };
+	pthread_t threads[SHARDS];
+	bool started[SHARDS] = { false };
 	enum err e = OK;
 
-	for (size_t i = 0; i < trial->n_parts; i++)
-		trial->parts[i].records = records;
-	for (size_t i = 1; i < trial->n_parts; i++)
-		started[i] = pthread_create(&threads[i], NULL, part_play,
-				 &trial->parts[i]) == 0;
-	for (size_t i = 0; i < trial->n_parts; i++) {
-		struct part *part = &trial->parts[i];
+	for (size_t i = 0; i < job->n_shards; i++)
+		job->shards[i].records = records;
+	for (size_t i = 1; i < job->n_shards; i++)
+		started[i] = pthread_create(&threads[i], NULL, shard_replay,
+				 &job->shards[i]) == 0;
+	for (size_t i = 0; i < job->n_shards; i++) {
+		struct shard *shard = &job->shards[i];
 
 		if (started[i])
 			IGNORE_RESULT(pthread_join(threads[i], NULL));
 		else
-			IGNORE_RESULT(part_play(part));
-		if (e == OK && part->e != OK) {
-			e = part->e;
-			trial->diag = part->diag;
+			IGNORE_RESULT(shard_replay(shard));
+		if (e == OK && shard->e != OK) {
+			e = shard->e;
+			job->diag = shard->diag;
 		}
 	}
 	return e;
 }
 
 static enum exit_code
-take_signals(void *data, const struct client_answer *answer)
+on_metrics_page(void *data, const struct client_answer *response)
 {
-	struct trial *trial = data;
+	struct replay_job *job = data;
 	enum exit_code code = EXIT_OK;
 
-	if (!is_page(trial, answer, &code))
+	if (!is_page(job, response, &code))
 		return code;
-	if (play_signals(trial, answer->body) != OK)
-		return fail(trial, EXIT_ERROR);
-	tell_progress(trial, false);
+	if (replay_metrics(job, response->body) != OK)
+		return fail(job, EXIT_ERROR);
+	print_progress(job, false);
 	return EXIT_OK;
 }
 
 static enum exit_code
-read_history(struct trial *trial)
+read_history(struct replay_job *job)
 {
-	struct arena *arena = trial->arena;
+	struct arena *arena = job->arena;
 
-	return replay_pages(trial->client, arena, "history",
+	return replay_pages(job->client, arena, "history",
 	    wire_object(arena,
 		(struct wire_field[]){
-		    { "region", value_string_c(trial->options->region) },
-		    { "begin", value_int(trial->from_s - CANDIDATE_BEFORE_S) },
+		    { "region", value_string_c(job->options->region) },
+		    { "begin", value_int(job->from_s - CANDIDATE_BEFORE_S) },
 		    { "minutes", value_bool(true) }, { NULL, VALUE_UNDEF } }),
-	    take_history, trial);
+	    on_history_page, job);
 }
 
 static enum exit_code
-read_signals(struct trial *trial)
+read_metrics(struct replay_job *job)
 {
-	struct arena *arena = trial->arena;
-	enum exit_code code = replay_pages(trial->client, arena,
+	struct arena *arena = job->arena;
+	enum exit_code code = replay_pages(job->client, arena,
 	    "history signals",
 	    wire_object(arena,
 		(struct wire_field[]){
-		    { "region", value_string_c(trial->options->region) },
-		    { "width", value_int(trial->width_s) },
-		    { "begin", value_int(trial->from_s - CANDIDATE_BEFORE_S) },
+		    { "region", value_string_c(job->options->region) },
+		    { "width", value_int(job->width_s) },
+		    { "begin", value_int(job->from_s - CANDIDATE_BEFORE_S) },
 		    { NULL, VALUE_UNDEF } }),
-	    take_signals, trial);
+	    on_metrics_page, job);
 
-	for (size_t i = 0; code == EXIT_OK && i < trial->n_parts; i++)
-		candidate_end(trial->parts[i].candidate);
+	for (size_t i = 0; code == EXIT_OK && i < job->n_shards; i++)
+		candidate_end(job->shards[i].candidate);
 	return code;
 }
 
-/* -- the policy ----------------------------------------------------------------------- */
+/* -- Candidate policy ----------------------------------------------------- */
 
-/* With the documents that policies see there now. */
+/* Compiles the candidate policy with the region's latest recorded data.external. */
 static enum exit_code
-load_policy(struct trial *trial)
+load_policy(struct replay_job *job)
 {
-	const char *path = trial->asked;
-	const struct bundle_how how = { .unverified = true };
-	struct str region = str_from_c(trial->options->region);
+	const char *path = job->source;
+	const struct bundle_how opts = { .unverified = true };
+	struct str region = str_from_c(job->options->region);
 	struct str external =
-	    str_from_c(candidate_external(trial->parts[0].candidate));
+	    str_from_c(candidate_external(job->shards[0].candidate));
 	struct buf archive = { 0 }, documents = { 0 };
-	struct arena *arena = trial->arena;
-	uint64_t version = client_version(path); /* 0 = it is a path */
+	struct arena *arena = job->arena;
+	uint64_t version = client_version(path); /* 0 for a path */
 	enum exit_code code = EXIT_OK;
 
 	if (version != 0)
-		code = replay_named(trial->client, arena, region, STR(""),
-		    version, &archive, &trial->diag);
-	else if (bundle_pack_path(path, &how, &archive, &trial->diag) != OK)
+		code = replay_named(job->client, arena, region, STR(""),
+		    version, &archive, &job->diag);
+	else if (bundle_pack_path(path, &opts, &archive, &job->diag) != OK)
 		code = EXIT_ERROR;
 	if (code == EXIT_OK && external.len != 0)
-		code = replay_named(trial->client, arena, region, external, 0,
-		    &documents, &trial->diag);
+		code = replay_named(job->client, arena, region, external, 0,
+		    &documents, &job->diag);
 	if (code == EXIT_OK &&
 	    replay_compile(arena, buf_str(&archive), buf_str(&documents),
-		&trial->policy, &trial->diag) != OK)
+		&job->policy, &job->diag) != OK)
 		code = EXIT_ERROR;
 	buf_fini(&archive);
 	buf_fini(&documents);
-	if (code != EXIT_OK && trial->diag.code != OK)
-		return fail(trial, code);
+	if (code != EXIT_OK && job->diag.code != OK)
+		return fail(job, code);
 	return code;
 }
 
-/* -- all of it ------------------------------------------------------------------------ */
+/* -- Entry points --------------------------------------------------------- */
 
-/* With --target only that one. */
+/* Returns the rows that --target selects, or all rows. */
 static struct value
-asked_targets(const struct trial *trial, struct value rows)
+select_targets(const struct replay_job *job, struct value rows)
 {
-	for (uint32_t i = 0; trial->options->target != NULL && i < rows.len;
+	for (uint32_t i = 0; job->options->target != NULL && i < rows.len;
 	     i++) {
 		struct row_object_ref row;
 
 		row_object_ref_read(rows.items[i], &row);
-		if (str_eq_c(row.key, trial->options->target))
+		if (str_eq_c(row.key, job->options->target))
 			return value_array(&rows.items[i], 1);
 	}
-	return trial->options->target == NULL ? rows : value_array(NULL, 0);
+	return job->options->target == NULL ? rows : value_array(NULL, 0);
 }
 
-/* The targets in parts. */
+/* Divides the targets into shards. */
 static enum err
-divide(struct trial *trial, const struct candidate_options *how,
+create_shards(struct replay_job *job, const struct candidate_options *opts,
     struct value targets)
 {
-	size_t n = MIN(targets.len, (uint32_t)PARTS);
+	size_t n = MIN(targets.len, (uint32_t)SHARDS);
 	enum err e = OK;
 
 	for (size_t i = 0; e == OK && i < n; i++) {
 		size_t from = targets.len * i / n;
 
-		e = candidate_new(how,
+		e = candidate_new(opts,
 		    value_array(targets.items + from,
 			targets.len * (i + 1) / n - from),
-		    &trial->parts[i].candidate, &trial->diag);
-		trial->n_parts += e == OK;
+		    &job->shards[i].candidate, &job->diag);
+		job->n_shards += e == OK;
 	}
 	return e;
 }
 
-/* Of a minute nobody can say when a circuit would have opened. */
+/* Returns true if circuits are replayed. Minute resolution is too coarse for
+ * circuit breakers. */
 static bool
-judges_circuits(const struct trial *trial)
+replays_circuits(const struct replay_job *job)
 {
-	return trial->width_s == SIGNAL_TEN_S && trial->options->target == NULL;
+	return job->width_s == SIGNAL_TEN_S && job->options->target == NULL;
 }
 
 static enum exit_code
-play(struct trial *trial)
+run_backtest(struct replay_job *job)
 {
-	const struct replay_options *options = trial->options;
-	struct candidate_options how = { .from_s = trial->from_s,
-		.to_s = trial->to_s };
-	struct arena *arena = trial->arena;
+	const struct replay_options *options = job->options;
+	struct candidate_options opts = { .from_s = job->from_s,
+		.to_s = job->to_s };
+	struct arena *arena = job->arena;
 	struct value args = wire_object(arena,
 	    (struct wire_field[]){
 		{ "region", value_string_c(options->region) },
@@ -283,95 +285,96 @@ play(struct trial *trial)
 		    args, 0, &circuits);
 	if (code != EXIT_OK)
 		return code;
-	targets.all = asked_targets(trial, targets.all);
+	targets.all = select_targets(job, targets.all);
 	if (targets.all.len == 0) {
-		err_set(&trial->diag, ERR_NOTFOUND,
-		    "region %s has no such target", options->region);
-		return fail(trial, EXIT_NOTFOUND);
+		err_set(&job->diag, ERR_NOTFOUND,
+		    "no matching target in region %s", options->region);
+		return fail(job, EXIT_NOTFOUND);
 	}
-	trial->width_s = trial->to_s - trial->from_s > SLOT_TENS_KEPT_S ||
-		(trial->aside && targets.all.len > ASIDE_TARGETS_MAX) ?
+	job->width_s = job->to_s - job->from_s > SLOT_TENS_KEPT_S ||
+		(job->best_effort && targets.all.len > BEST_EFFORT_TARGETS_MAX) ?
 	    SLOT_MINUTE_S :
 	    SIGNAL_TEN_S;
-	how.period_s = trial->width_s;
-	if (divide(trial, &how, targets.all) != OK ||
-	    (judges_circuits(trial) &&
-		candidate_circuits(trial->parts[0].candidate, circuits.all,
-		    &trial->diag) != OK))
-		return fail(trial, EXIT_ERROR);
-	code = read_history(trial);
+	opts.period_s = job->width_s;
+	if (create_shards(job, &opts, targets.all) != OK ||
+	    (replays_circuits(job) &&
+		candidate_circuits(job->shards[0].candidate, circuits.all,
+		    &job->diag) != OK))
+		return fail(job, EXIT_ERROR);
+	code = read_history(job);
 	if (code == EXIT_OK)
-		code = load_policy(trial);
+		code = load_policy(job);
 	if (code != EXIT_OK)
 		return code;
-	for (size_t i = 0; i < trial->n_parts; i++)
-		candidate_begin(trial->parts[i].candidate, trial->policy);
-	code = read_signals(trial);
-	tell_progress(trial, true);
+	for (size_t i = 0; i < job->n_shards; i++)
+		candidate_begin(job->shards[i].candidate, job->policy);
+	code = read_metrics(job);
+	print_progress(job, true);
 	if (code != EXIT_OK ||
-	    candidate_known(trial->parts[0].candidate).to_s != 0)
+	    candidate_known(job->shards[0].candidate).to_s != 0)
 		return code;
-	err_set(&trial->diag, ERR_NOTFOUND, "no signals are kept of that time");
-	return fail(trial, EXIT_NOTFOUND);
+	err_set(&job->diag, ERR_NOTFOUND, "no metrics are retained for that "
+	    "period");
+	return fail(job, EXIT_NOTFOUND);
 }
 
 static enum exit_code
-run(struct trial *trial)
+run(struct replay_job *job)
 {
-	const struct replay_options *options = trial->options;
+	const struct replay_options *options = job->options;
 	enum exit_code code;
 
-	trial->to_s = clock_wall_ns() / NS_PER_S;
-	trial->from_s = trial->to_s - options->since_ns / NS_PER_S;
-	code = client_open(&options->client, trial->arena, &trial->client);
+	job->to_s = clock_wall_ns() / NS_PER_S;
+	job->from_s = job->to_s - options->since_ns / NS_PER_S;
+	code = client_open(&options->client, job->arena, &job->client);
 	if (code == EXIT_OK) {
-		code = play(trial);
-		client_close(trial->client);
+		code = run_backtest(job);
+		client_close(job->client);
 	}
 	return code;
 }
 
 static void
-trial_fini(struct trial *trial)
+job_fini(struct replay_job *job)
 {
-	for (size_t i = 0; i < trial->n_parts; i++)
-		candidate_free(trial->parts[i].candidate);
-	pipeline_policy_free(trial->policy);
+	for (size_t i = 0; i < job->n_shards; i++)
+		candidate_free(job->shards[i].candidate);
+	pipeline_policy_free(job->policy);
 }
 
-/* Those of all parts, in their order. */
+/* Returns the targets of all shards, in order. */
 static const struct candidate_target *
-all_targets(const struct trial *trial, size_t *ret_n)
+all_targets(const struct replay_job *job, size_t *ret_n)
 {
 	VEC(struct candidate_target) all = { 0 };
 
-	for (size_t i = 0; i < trial->n_parts; i++) {
+	for (size_t i = 0; i < job->n_shards; i++) {
 		size_t n;
 		const struct candidate_target *targets =
-		    candidate_targets(trial->parts[i].candidate, &n);
+		    candidate_targets(job->shards[i].candidate, &n);
 
 		for (size_t k = 0; k < n; k++)
-			avec_push(trial->arena, &all, targets[k]);
+			avec_push(job->arena, &all, targets[k]);
 	}
 	*ret_n = all.n;
 	return all.items;
 }
 
 static struct replay_report
-report_of(const struct trial *trial)
+build_report(const struct replay_job *job)
 {
-	struct replay_report report = { .policy = trial->asked,
-		.region = trial->options->region,
-		.known = candidate_known(trial->parts[0].candidate),
-		.period_s = trial->width_s,
-		.from_s = trial->from_s,
-		.to_s = trial->to_s };
+	struct replay_report report = { .policy = job->source,
+		.region = job->options->region,
+		.known = candidate_known(job->shards[0].candidate),
+		.period_s = job->width_s,
+		.from_s = job->from_s,
+		.to_s = job->to_s };
 
 	report.was.circuits_opened = (double)report.known.opened;
-	report.would.circuits_opened = judges_circuits(trial) ?
+	report.would.circuits_opened = replays_circuits(job) ?
 	    (double)report.known.would_open :
 	    NAN;
-	report.targets = all_targets(trial, &report.n_targets);
+	report.targets = all_targets(job, &report.n_targets);
 	for (size_t i = 0; i < report.n_targets; i++) {
 		const struct candidate_target *target = &report.targets[i];
 
@@ -385,14 +388,14 @@ report_of(const struct trial *trial)
 }
 
 static enum exit_code
-tell(const struct trial *trial)
+print_report(const struct replay_job *job)
 {
-	const struct replay_options *options = trial->options;
-	const struct replay_report report = report_of(trial);
-	struct arena *arena = trial->arena;
+	const struct replay_options *options = job->options;
+	const struct replay_report report = build_report(job);
+	struct arena *arena = job->arena;
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
-	bool holds = false;
+	bool triggered = false;
 
 	if (replay_is_json(options))
 		replay_show(options, replay_value(arena, &report));
@@ -403,10 +406,11 @@ tell(const struct trial *trial)
 	command_print(&out);
 	buf_fini(&out);
 	if (options->fail_if != NULL &&
-	    replay_report_holds(options->fail_if, &report, &holds, &diag) != OK)
+	    replay_report_holds(options->fail_if, &report, &triggered, &diag) != OK)
 		return client_complain_diag(EXIT_USAGE, &diag);
-	return holds ?
-	    client_complain(EXIT_WORSE, "it holds: %s", options->fail_if) :
+	return triggered ?
+	    client_complain(EXIT_WORSE, "--fail-if condition is true: %s",
+		options->fail_if) :
 	    EXIT_OK;
 }
 
@@ -414,29 +418,29 @@ enum exit_code
 replay_policy(const struct call *call)
 {
 	const struct replay_options *options = call->options;
-	const struct replay_report nothing = {
+	const struct replay_report empty = {
 		.would.circuits_opened = options->target != NULL ||
 			options->since_ns > SLOT_TENS_KEPT_S * NS_PER_S ?
 		    NAN :
 		    0
 	};
-	struct trial trial = {
-		.arena = call->arena, .options = options, .asked = call->args[0]
+	struct replay_job job = {
+		.arena = call->arena, .options = options, .source = call->args[0]
 	};
 	enum exit_code code;
-	bool holds;
+	bool triggered;
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
-	/* Before much is read for it. */
+	/* Validate the condition before downloading the history. */
 	if (options->fail_if != NULL &&
-	    replay_report_holds(options->fail_if, &nothing, &holds,
-		&trial.diag) != OK)
-		return client_complain_diag(EXIT_USAGE, &trial.diag);
-	code = run(&trial);
+	    replay_report_holds(options->fail_if, &empty, &triggered,
+		&job.diag) != OK)
+		return client_complain_diag(EXIT_USAGE, &job.diag);
+	code = run(&job);
 	if (code == EXIT_OK)
-		code = tell(&trial);
-	trial_fini(&trial);
+		code = print_report(&job);
+	job_fini(&job);
 	return code;
 }
 
@@ -447,20 +451,20 @@ replay_version(const struct client_options *client, struct arena *arena,
 	struct replay_options options = { .client = *client,
 		.region = region,
 		.since_ns = SLOT_TENS_KEPT_S * NS_PER_S };
-	struct trial trial = { .arena = arena,
+	struct replay_job job = { .arena = arena,
 		.options = &options,
-		.asked = version,
-		.aside = true };
+		.source = version,
+		.best_effort = true };
 	struct value result = VALUE_UNDEF;
 
 	options.client.timeout_ns = MAX(client->timeout_ns,
 	    REPLAY_TIMEOUT_S * NS_PER_S);
-	if (run(&trial) == EXIT_OK) {
-		const struct replay_report report = report_of(&trial);
+	if (run(&job) == EXIT_OK) {
+		const struct replay_report report = build_report(&job);
 
 		result = value_copy(arena, replay_value(arena, &report));
 		replay_text(arena, &report, text);
 	}
-	trial_fini(&trial);
+	job_fini(&job);
 	return result;
 }

@@ -1,12 +1,14 @@
-/* What the ways of `regent replay` share. */
+/* Backtesting for `regent replay` and `regent bundle diff`: fetches recorded
+ * history from a controller, evaluates it locally and reports the results.
+ * `regent simulate` shares the --fail-if conditions. */
 #pragma once
 
 #include "cli/client/client.h"
 #include "decision/backtest/backtest.h"
 
-enum { REPLAY_TABLE, REPLAY_JSON, REPLAY_HTML }; /* forms of output */
+enum { REPLAY_TABLE, REPLAY_JSON, REPLAY_HTML }; /* output formats */
 
-enum { REPLAY_TIMEOUT_S = 60 }; /* a controller may read much for a page */
+enum { REPLAY_TIMEOUT_S = 60 }; /* a history page can be slow to read */
 
 struct replay_options {
 	struct client_options client;
@@ -16,40 +18,51 @@ struct replay_options {
 	bool exact;
 };
 
-/* Reads what decisions of the region name, a piece after the other; or, with a version
- * that is not 0, the archive of that. Where it is gone `why` says so. */
+/* Downloads a bundle archive or data snapshot of `region` into `ret`, which
+ * must be empty. It is selected by `digest`, or by `version` if that is not 0.
+ * If the controller rejects the request, returns EXIT_NOTFOUND and stores the
+ * cause in `error` without printing it. */
 MUST_CHECK enum exit_code replay_named(struct client *client,
     struct arena *arena, struct str region, struct str digest, uint64_t version,
-    struct buf *ret, struct diag *why);
+    struct buf *ret, struct diag *error);
+
+/* Handles one page, which may be an error response. Anything but EXIT_OK stops
+ * the iteration. */
 typedef enum exit_code replay_take_fn(void *data,
-    const struct client_answer *answer);
-/* Asks for page after page, of which none is kept, until one is the last or is not
- * taken. An answer may be a refusal. What the client is told afterwards lives in `kept`. */
+    const struct client_answer *response);
+/* Calls `on_page` for each page of the request `command`. Each page is freed
+ * after its callback. Later responses of `client` are allocated in
+ * `next_arena`. */
 MUST_CHECK enum exit_code replay_pages(struct client *client,
-    struct arena *kept, const char *command, struct value args,
-    replay_take_fn *take, void *data);
-/* The policy of an archive that sees these documents ("" = none). */
+    struct arena *next_arena, const char *command, struct value args,
+    replay_take_fn *on_page, void *data);
+/* Compiles a bundle archive with the JSON in `documents` ("" for none) as
+ * data.external. The caller frees `*ret` with pipeline_policy_free. */
 MUST_CHECK enum err replay_compile(struct arena *arena, struct str archive,
     struct str documents, struct pipeline_policy **ret, struct diag *diag);
 
-/* Is JSON asked for, by either option? */
+/* Returns true for --json or -o json. */
 bool replay_is_json(const struct replay_options *options);
+
+/* Prints `value` as JSON. */
 void replay_show(const struct replay_options *options, struct value value);
 
-/* Without --exact: another policy, over the signals of then. */
+/* Runs `regent replay` without --exact: backtests the given policy against the
+ * recorded metrics. */
 enum exit_code replay_policy(const struct call *call);
 
-/* What a version would have decided in the last day, and appends it as text; undefined
- * where nobody can say. */
+/* Backtests a stored bundle version against the last 24 hours. Appends the
+ * report to `text` and returns it as a value in `arena`. Returns VALUE_UNDEF if
+ * the backtest cannot run. */
 struct value replay_version(const struct client_options *client,
     struct arena *arena, const char *region, const char *version,
     struct buf *text);
 
-/* -- what came of it ---------------------------------------------------------------- */
+/* -- Reports -------------------------------------------------------------- */
 
 #define REPLAY_TOTALS(X) \
 	CANDIDATE_FIGURES(X) \
-	X(circuits_opened, "how often some calls of a circuit were denied")
+	X(circuits_opened, "times a circuit started to deny calls")
 
 struct replay_totals {
 #define X(name, what) double name; /* NAN if unknown */
@@ -58,20 +71,23 @@ struct replay_totals {
 };
 
 struct replay_report {
-	const char *policy, *region; /* as they were asked for */
+	const char *policy, *region; /* as given on the command line */
 	const struct candidate_target *targets;
 	size_t n_targets;
 	struct candidate_known known;
 	struct replay_totals was, would;
-	int64_t from_s, to_s; /* as it was asked for */
+	int64_t from_s, to_s; /* the requested period */
 	unsigned period_s;
 };
 
+/* Returns the report for JSON output, allocated in `arena`. */
 struct value replay_value(struct arena *arena,
     const struct replay_report *report);
+
+/* Appends the report as text tables. */
 void replay_text(struct arena *arena, const struct replay_report *report,
     struct buf *out);
-/* A page that needs nothing else. */
+/* Appends the report as a self-contained HTML page with charts. */
 void replay_html(struct arena *arena, const struct replay_report *report,
     struct buf *out);
 
@@ -80,11 +96,13 @@ struct replay_figure {
 	double would, was;
 };
 
-/* Does the condition hold? Its names are those of the figures, and `now`: the same
- * figure as it was. Conditions are joined by `and` and `or`. ERR_INVAL. */
+/* Evaluates a --fail-if condition and stores the result in `*ret`. The
+ * condition consists of comparisons joined by `and` and `or`. A name is a
+ * figure's candidate value, and `now` is the baseline value of the comparison's
+ * first figure. Returns ERR_INVAL if the condition is invalid. */
 MUST_CHECK enum err replay_holds(const char *condition,
     const struct replay_figure figures[], size_t n, bool *ret,
     struct diag *diag);
-/* The same of the totals of a replay. */
+/* Evaluates a --fail-if condition over the totals of a report; see replay_holds. */
 MUST_CHECK enum err replay_report_holds(const char *condition,
     const struct replay_report *report, bool *ret, struct diag *diag);

@@ -1,6 +1,7 @@
-/* regent replay --exact: decisions of the last days are made again, here, from what a
- * controller kept of them: they come to the same, byte for byte, or the first step that
- * does not is named. */
+/* regent replay --exact: deterministic replay. Re-evaluates recorded decisions
+ * from their recorded inputs and verifies that the results are identical, or
+ * reports the first step that differs. This file also defines the `replay`
+ * command. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -8,8 +9,8 @@
 #include "api/row/row.h"
 
 enum {
-	POLICIES_MAX = 32, /* that are compiled at a time */
-	TOLD_MAX = 20, /* differences, for people */
+	POLICIES_MAX = 32, /* size of the LRU cache of compiled policies */
+	MISMATCHES_MAX = 20, /* mismatches that are listed */
 };
 
 static const char *const replay_outputs[] = { "table", "json", "html", NULL };
@@ -23,7 +24,7 @@ static const struct option replay_table[] = {
 	    "Exit with status 3 if the condition is true, such as 'reversals > "
 	    "5 or replica_hours > 1.2 * now'",
 	    NULL },
-	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format",
 	    replay_outputs },
 	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
@@ -43,31 +44,31 @@ static const struct replay_options defaults = {
 	.since_ns = 24 * 3600 * NS_PER_S,
 };
 
-/* What a bundle and documents are together. */
+/* Cache entry: a bundle compiled with one data.external snapshot. */
 struct policy {
-	char name[2 * SHA256_HEX_SIZE]; /* their digests */
+	char name[2 * SHA256_HEX_SIZE]; /* both digests */
 	struct pipeline_policy
-	    *policy; /* NULL = there was none, or it is gone: */
-	struct diag why; /* it is */
-	uint64_t used; /* the higher, the later */
+	    *policy; /* NULL if there was no bundle or it failed to load */
+	struct diag error; /* cause of a load failure */
+	uint64_t used; /* LRU stamp; higher is more recent */
 };
 
 struct replay {
 	const struct call *call;
 	struct client *client;
 	struct policy policies[POLICIES_MAX];
-	uint64_t n, differ, others, unknown; /* decisions */
-	VEC(struct value) told; /* those that differ */
-	char why[DIAG_TEXT_MAX]; /* the last one is not known */
+	uint64_t n, differ, other_versions, unknown; /* decision counts */
+	VEC(struct value) mismatches; /* the first mismatches */
+	char last_error[DIAG_TEXT_MAX]; /* the last reason why a decision could not be replayed */
 };
 
-/* -- policies ----------------------------------------------------------------------- */
+/* -- Policies ------------------------------------------------------------- */
 
 enum exit_code
 replay_named(struct client *client, struct arena *arena, struct str region,
-    struct str digest, uint64_t version, struct buf *ret, struct diag *why)
+    struct str digest, uint64_t version, struct buf *ret, struct diag *error)
 {
-	struct client_answer answer = { .body = STR("") };
+	struct client_answer response = { .body = STR("") };
 	int64_t size = 0;
 	enum exit_code code;
 
@@ -84,18 +85,19 @@ replay_named(struct client *client, struct arena *arena, struct str region,
 			    { NULL, VALUE_UNDEF } }),
 		    STR(""));
 		if (code == EXIT_OK)
-			code = client_hear(client, false, &answer);
+			code = client_hear(client, false, &response);
 		if (code != EXIT_OK)
 			return code;
-		if (answer.code != OK) {
-			err_set(why, answer.code, "its bundle or documents: %s",
-			    answer.text);
+		if (response.code != OK) {
+			err_set(error, response.code, "cannot fetch the bundle or "
+			    "data: %s",
+			    response.text);
 			return EXIT_NOTFOUND;
 		}
-		buf_add_str(ret, answer.body);
-		if (!value_to_int64(answer.result, &size))
+		buf_add_str(ret, response.body);
+		if (!value_to_int64(response.result, &size))
 			size = 0;
-	} while (answer.body.len != 0 && (int64_t)ret->len < size);
+	} while (response.body.len != 0 && (int64_t)ret->len < size);
 	return EXIT_OK;
 }
 
@@ -137,21 +139,22 @@ load_policy(struct replay *replay, const struct row_decision *decision,
 	client_use(replay->client, arena);
 	if (decision->sha256.len != 0)
 		code = replay_named(replay->client, arena, region,
-		    decision->sha256, 0, &archive, &ret->why);
+		    decision->sha256, 0, &archive, &ret->error);
 	if (code == EXIT_OK && decision->external.len != 0)
 		code = replay_named(replay->client, arena, region,
-		    decision->external, 0, &documents, &ret->why);
+		    decision->external, 0, &documents, &ret->error);
 	if (code == EXIT_OK && archive.len != 0 &&
 	    replay_compile(arena, buf_str(&archive), buf_str(&documents),
 		&ret->policy, &diag) != OK)
-		err_set(&ret->why, diag.code, "its bundle: %s", diag.text);
+		err_set(&ret->error, diag.code, "cannot compile the bundle: %s",
+		    diag.text);
 	buf_fini(&archive);
 	buf_fini(&documents);
 	arena_free(arena);
 }
 
 static const struct policy *
-policy_of(struct replay *replay, const struct row_decision *decision)
+get_policy(struct replay *replay, const struct row_decision *decision)
 {
 	struct policy *found = &replay->policies[0];
 	char name[2 * SHA256_HEX_SIZE];
@@ -178,28 +181,28 @@ policy_of(struct replay *replay, const struct row_decision *decision)
 	return found;
 }
 
-/* -- decisions ------------------------------------------------------------------------ */
+/* -- Decisions ------------------------------------------------------------ */
 
 static void
-tell(struct replay *replay, const struct row_decision *decision,
-    const struct pipeline_again *again)
+record_mismatch(struct replay *replay, const struct row_decision *decision,
+    const struct pipeline_again *result)
 {
 	struct arena *arena = replay->call->arena;
-	bool other = !str_eq_c(again->program, REGENT_VERSION);
+	bool other = !str_eq_c(result->program, REGENT_VERSION);
 
-	replay->others += other;
+	replay->other_versions += other;
 	replay->differ += !other;
-	if (replay->told.n >= TOLD_MAX)
+	if (replay->mismatches.n >= MISMATCHES_MAX)
 		return;
-	avec_push(arena, &replay->told,
+	avec_push(arena, &replay->mismatches,
 	    value_copy(arena,
 		wire_object(arena,
 		    (struct wire_field[]){
 			{ "key", value_string(decision->key) },
 			{ "revision", wire_u64(arena, decision->revision) },
 			{ "time", value_int(decision->time) },
-			{ "differs", value_string_c(again->differs) },
-			{ "decided_by", value_string(again->program) },
+			{ "differs", value_string_c(result->differs) },
+			{ "decided_by", value_string(result->program) },
 			{ "made_again_by", value_string_c(REGENT_VERSION) },
 			{ NULL, VALUE_UNDEF } })));
 }
@@ -210,32 +213,32 @@ replay_one(struct replay *replay, struct value row)
 	struct arena *arena = arena_new();
 	struct row_decision decision;
 	const struct policy *policy;
-	struct pipeline_again again;
-	struct row_history_entry past;
+	struct pipeline_again result;
+	struct row_history_entry entry;
 	struct diag diag = { 0 };
 
-	row_history_entry_read(row, &past);
-	row_decision_read(past.decision, &decision);
-	policy = policy_of(replay, &decision);
+	row_history_entry_read(row, &entry);
+	row_decision_read(entry.decision, &decision);
+	policy = get_policy(replay, &decision);
 	replay->n++;
-	if (policy->why.code != OK)
-		diag = policy->why;
-	else if (pipeline_again(policy->policy, row, arena, &again, &diag) ==
+	if (policy->error.code != OK)
+		diag = policy->error;
+	else if (pipeline_again(policy->policy, row, arena, &result, &diag) ==
 		OK &&
-	    again.differs != NULL)
-		tell(replay, &decision, &again);
+	    result.differs != NULL)
+		record_mismatch(replay, &decision, &result);
 	if (diag.code != OK) {
 		replay->unknown++;
-		memcpy(replay->why, diag.text, sizeof(replay->why));
+		memcpy(replay->last_error, diag.text, sizeof(replay->last_error));
 	}
 	arena_free(arena);
 }
 
 enum exit_code
-replay_pages(struct client *client, struct arena *kept, const char *command,
-    struct value args, replay_take_fn *take, void *data)
+replay_pages(struct client *client, struct arena *next_arena, const char *command,
+    struct value args, replay_take_fn *on_page, void *data)
 {
-	struct client_answer answer = { .next = STR("") };
+	struct client_answer response = { .next = STR("") };
 	struct buf cursor = { 0 };
 	enum exit_code code;
 
@@ -253,57 +256,61 @@ replay_pages(struct client *client, struct arena *kept, const char *command,
 				{ "cursor", from }, { NULL, VALUE_UNDEF } })),
 		    STR(""));
 		if (code == EXIT_OK)
-			code = client_hear(client, false, &answer);
+			code = client_hear(client, false, &response);
 		buf_clear(&cursor);
 		if (code == EXIT_OK) {
-			buf_add_str(&cursor, answer.next);
-			code = take(data, &answer); /* which may ask for more */
+			buf_add_str(&cursor, response.next);
+			code = on_page(data, &response); /* may send further requests */
 		}
 		arena_free(arena);
 	} while (code == EXIT_OK && cursor.len != 0);
-	client_use(client, kept);
+	client_use(client, next_arena);
 	buf_fini(&cursor);
 	return code;
 }
 
-/* Decisions in a row that a member took over with the state, for it was away: without
- * their tapes, which one that was there has. */
-struct bare {
+/* Consecutive decisions without input recordings. The member received them in a
+ * snapshot after downtime; a member that was up has the recordings. */
+struct unrecorded {
 	struct replay *replay;
 	const struct value *rows;
 	size_t n;
-	bool *found; /* of each */
+	bool *found; /* per row: a recording was found */
 };
 
-/* Gives whether it has a tape. */
+/* Reads a history entry's decision. Returns true if the entry has an input
+ * recording. */
 static bool
 read_decision(struct value row, struct row_decision *ret)
 {
-	struct row_history_entry past;
+	struct row_history_entry entry;
 
-	row_history_entry_read(row, &past);
-	row_decision_read(past.decision, ret);
-	return value_defined(past.tape);
+	row_history_entry_read(row, &entry);
+	row_decision_read(entry.decision, ret);
+	return value_defined(entry.tape);
 }
 
-/* Where nobody can be asked, they stay as they are. */
+/* Replays the decisions for which another member returned a recording. Error
+ * responses are ignored. */
 static enum exit_code
-take_taped(void *data, const struct client_answer *answer)
+on_recordings_page(void *data, const struct client_answer *response)
 {
-	struct bare *bare = data;
+	struct unrecorded *batch = data;
 
-	for (uint32_t i = 0; answer->code == OK && i < answer->result.len; i++) {
-		struct row_history_entry taped, sought;
+	for (uint32_t i = 0; response->code == OK && i < response->result.len;
+	     i++) {
+		struct row_history_entry recorded, wanted;
 
-		row_history_entry_read(answer->result.items[i], &taped);
-		for (size_t k = 0; value_defined(taped.tape) && k < bare->n; k++) {
-			if (bare->found[k])
+		row_history_entry_read(response->result.items[i], &recorded);
+		for (size_t k = 0; value_defined(recorded.tape) && k < batch->n;
+		     k++) {
+			if (batch->found[k])
 				continue;
-			row_history_entry_read(bare->rows[k], &sought);
-			if (!value_eq(sought.decision, taped.decision))
+			row_history_entry_read(batch->rows[k], &wanted);
+			if (!value_eq(wanted.decision, recorded.decision))
 				continue;
-			bare->found[k] = true;
-			replay_one(bare->replay, answer->result.items[i]);
+			batch->found[k] = true;
+			replay_one(batch->replay, response->result.items[i]);
 			break;
 		}
 	}
@@ -311,11 +318,11 @@ take_taped(void *data, const struct client_answer *answer)
 }
 
 static enum exit_code
-replay_bare(struct replay *replay, const struct value *rows, size_t n)
+replay_unrecorded(struct replay *replay, const struct value *rows, size_t n)
 {
 	const struct replay_options *options = replay->call->options;
 	struct arena *arena = arena_new();
-	struct bare bare = { replay, rows, n, arena_zalloc(arena, n) };
+	struct unrecorded batch = { replay, rows, n, arena_zalloc(arena, n) };
 	struct row_decision first, last;
 	enum exit_code code;
 
@@ -330,23 +337,23 @@ replay_bare(struct replay *replay, const struct value *rows, size_t n)
 		    { "end", value_int(last.time / NS_PER_S + 1) },
 		    { "whole", value_bool(true) },
 		    { "taped", value_bool(true) }, { NULL, VALUE_UNDEF } }),
-	    take_taped, &bare);
+	    on_recordings_page, &batch);
 	for (size_t i = 0; code == EXIT_OK && i < n; i++)
-		if (!bare.found[i])
+		if (!batch.found[i])
 			replay_one(replay, rows[i]);
 	arena_free(arena);
 	return code;
 }
 
 static enum exit_code
-take_decisions(void *data, const struct client_answer *answer)
+on_decisions_page(void *data, const struct client_answer *response)
 {
 	struct replay *replay = data;
-	struct value rows = answer->result;
+	struct value rows = response->result;
 	enum exit_code code = EXIT_OK;
 
-	if (answer->code != OK)
-		return client_refused(answer);
+	if (response->code != OK)
+		return client_refused(response);
 	for (size_t i = 0, n; code == EXIT_OK && i < rows.len;
 	     i += MAX(n, (size_t)1)) {
 		struct row_decision decision;
@@ -358,7 +365,7 @@ take_decisions(void *data, const struct client_answer *answer)
 		if (n == 0)
 			replay_one(replay, rows.items[i]);
 		else
-			code = replay_bare(replay, rows.items + i, n);
+			code = replay_unrecorded(replay, rows.items + i, n);
 	}
 	return code;
 }
@@ -377,7 +384,7 @@ replay_all(struct replay *replay)
 		    { "target", wire_text_c(options->target) },
 		    { "begin", value_int(begin_s) },
 		    { "whole", value_bool(true) }, { NULL, VALUE_UNDEF } }),
-	    take_decisions, replay);
+	    on_decisions_page, replay);
 }
 
 bool
@@ -389,50 +396,50 @@ replay_is_json(const struct replay_options *options)
 void
 replay_show(const struct replay_options *options, struct value value)
 {
-	struct client_options how = options->client;
+	struct client_options opts = options->client;
 
-	how.json = true;
-	show_value(&how, value);
+	opts.json = true;
+	show_value(&opts, value);
 }
 
-/* -- the command ------------------------------------------------------------------------ */
+/* -- Command -------------------------------------------------------------- */
 
-#define TOLD(FIELD) \
+#define MISMATCH(FIELD) \
 	FIELD(key, STR, REQUIRED, "the object's key") \
-	FIELD(time, ANY, REQUIRED, "committed") \
-	FIELD(differs, STR, REQUIRED, "the first step, and how") \
-	FIELD(decided_by, STR, REQUIRED, "a version of Regent")
-WIRE_STRUCT(told, TOLD)
+	FIELD(time, ANY, REQUIRED, "commit time") \
+	FIELD(differs, STR, REQUIRED, "the first step that differs") \
+	FIELD(decided_by, STR, REQUIRED, "Regent version that made the decision")
+WIRE_STRUCT(mismatch, MISMATCH)
 
 static void
 write_text(const struct replay *replay, struct buf *out)
 {
-	for (size_t i = 0; i < replay->told.n; i++) {
-		struct told told;
+	for (size_t i = 0; i < replay->mismatches.n; i++) {
+		struct mismatch entry;
 
-		told_read(replay->told.items[i], &told);
-		show_time(told.time, out);
-		buf_printf(out, "  " STR_FMT "  " STR_FMT, STR_ARG(told.key),
-		    STR_ARG(told.differs));
-		if (!str_eq_c(told.decided_by, REGENT_VERSION))
+		mismatch_read(replay->mismatches.items[i], &entry);
+		show_time(entry.time, out);
+		buf_printf(out, "  " STR_FMT "  " STR_FMT, STR_ARG(entry.key),
+		    STR_ARG(entry.differs));
+		if (!str_eq_c(entry.decided_by, REGENT_VERSION))
 			buf_printf(out,
 			    " (decided by " STR_FMT
-			    ", made again by " REGENT_VERSION ")",
-			    STR_ARG(told.decided_by));
+			    ", replayed by " REGENT_VERSION ")",
+			    STR_ARG(entry.decided_by));
 		buf_add_byte(out, '\n');
 	}
-	buf_printf(out, "%" PRIu64 " decisions: %" PRIu64 " come to the same",
+	buf_printf(out, "%" PRIu64 " decisions: %" PRIu64 " identical",
 	    replay->n,
-	    replay->n - replay->differ - replay->others - replay->unknown);
+	    replay->n - replay->differ - replay->other_versions - replay->unknown);
 	if (replay->differ != 0)
-		buf_printf(out, ", %" PRIu64 " do not", replay->differ);
-	if (replay->others != 0)
+		buf_printf(out, ", %" PRIu64 " differ", replay->differ);
+	if (replay->other_versions != 0)
 		buf_printf(out,
-		    ", %" PRIu64 " of another version of Regent do not",
-		    replay->others);
+		    ", %" PRIu64 " differ but were made by another Regent version",
+		    replay->other_versions);
 	if (replay->unknown != 0)
-		buf_printf(out, ", %" PRIu64 " cannot be made again (%s)",
-		    replay->unknown, replay->why);
+		buf_printf(out, ", %" PRIu64 " cannot be replayed (%s)",
+		    replay->unknown, replay->last_error);
 	buf_add_byte(out, '\n');
 }
 
@@ -444,12 +451,15 @@ result_value(const struct replay *replay)
 	return wire_object(arena,
 	    (struct wire_field[]){ { "decisions", wire_u64(arena, replay->n) },
 		{ "differ", wire_u64(arena, replay->differ) },
-		{ "of_other_versions", wire_u64(arena, replay->others) },
+		{ "of_other_versions",
+		    wire_u64(arena, replay->other_versions) },
 		{ "not_known", wire_u64(arena, replay->unknown) },
 		{ "why_not",
 		    replay->unknown == 0 ? VALUE_UNDEF :
-					   value_string_c(replay->why) },
-		{ "first", value_array(replay->told.items, replay->told.n) },
+					   value_string_c(replay->last_error) },
+		{ "first",
+		    value_array(replay->mismatches.items,
+			replay->mismatches.n) },
 		{ NULL, VALUE_UNDEF } });
 }
 
@@ -463,13 +473,12 @@ run_replay(const struct call *call)
 
 	if (options->exact != (call->n_args == 0))
 		return command_usage(call->command,
-		    "--exact, or a policy is due: DIR or VERSION");
+		    "specify either a policy (DIR or VERSION) or --exact");
 	if (!options->exact)
 		return replay_policy(call);
 	if (options->fail_if != NULL || options->output == REPLAY_HTML)
 		return command_usage(call->command,
-		    "--fail-if and -o html are for another policy, without "
-		    "--exact");
+		    "--fail-if and -o html cannot be combined with --exact");
 	replay->call = call;
 	code = client_open(&options->client, call->arena, &replay->client);
 	if (code != EXIT_OK)

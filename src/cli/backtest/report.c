@@ -1,4 +1,4 @@
-/* What another policy would have decided: for people, for programs, and as a page. */
+/* Formats a backtest report as text tables, JSON or HTML with charts. */
 #include <math.h>
 #include <stdlib.h>
 
@@ -7,11 +7,11 @@
 #include "cli/backtest/replay.h"
 
 enum {
-	TOLD_MAX = 30, /* targets, for people */
-	DRAWN_MAX = 200, /* on a page */
+	LISTED_MAX = 30, /* targets listed in text output */
+	CHARTED_MAX = 200, /* targets charted in HTML output */
 };
 
-/* -- values --------------------------------------------------------------------------- */
+/* -- Values --------------------------------------------------------------- */
 
 static struct value
 figures_value(struct arena *arena, const struct candidate_figures *figures)
@@ -71,27 +71,27 @@ target_value(struct arena *arena, const struct candidate_target *target)
 }
 
 static struct value
-signals_value(struct arena *arena, const struct replay_report *report)
+coverage_value(struct arena *arena, const struct replay_report *report)
 {
-	const struct candidate_known *known = &report->known;
-	int64_t length_s = known->to_s - known->from_s;
+	const struct candidate_known *coverage = &report->known;
+	int64_t length_s = coverage->to_s - coverage->from_s;
 
 	return wire_object(arena,
 	    (struct wire_field[]){
-		{ "from", value_int(known->from_s * NS_PER_S) },
-		{ "to", value_int(known->to_s * NS_PER_S) },
+		{ "from", value_int(coverage->from_s * NS_PER_S) },
+		{ "to", value_int(coverage->to_s * NS_PER_S) },
 		{ "every_s", value_int(report->period_s) },
 		{ "known",
 		    signal_rounded(arena,
 			length_s <= 0 ?
 			    0 :
-			    MIN((double)known->known_s / (double)length_s,
+			    MIN((double)coverage->known_s / (double)length_s,
 				1)) },
-		{ "longest_gap_s", value_int(known->gap_s) },
+		{ "longest_gap_s", value_int(coverage->gap_s) },
 		{ "gap_from",
-		    known->gap_s == 0 ?
+		    coverage->gap_s == 0 ?
 			VALUE_UNDEF :
-			value_int(known->gap_from_s * NS_PER_S) },
+			value_int(coverage->gap_from_s * NS_PER_S) },
 		{ NULL, VALUE_UNDEF } });
 }
 
@@ -108,12 +108,12 @@ replay_value(struct arena *arena, const struct replay_report *report)
 		{ "region", value_string_c(report->region) },
 		{ "was", totals_value(arena, &report->was) },
 		{ "would_be", totals_value(arena, &report->would) },
-		{ "signals", signals_value(arena, report) },
+		{ "signals", coverage_value(arena, report) },
 		{ "targets", value_array(rows, report->n_targets) },
 		{ NULL, VALUE_UNDEF } });
 }
 
-/* -- targets that differ ---------------------------------------------------------------- */
+/* -- Divergent targets ---------------------------------------------------- */
 
 static int
 by_minutes(const void *a, const void *b)
@@ -128,9 +128,9 @@ by_minutes(const void *a, const void *b)
 	return str_cmp(x->key, y->key);
 }
 
-/* Those that differ longest come first. */
+/* Collects the targets whose replica counts differ, longest divergence first. */
 static size_t
-find_others(struct arena *arena, const struct replay_report *report,
+find_divergent(struct arena *arena, const struct replay_report *report,
     const struct candidate_target ***ret)
 {
 	VEC(const struct candidate_target *) list = { 0 };
@@ -144,10 +144,10 @@ find_others(struct arena *arena, const struct replay_report *report,
 	return list.n;
 }
 
-/* -- text --------------------------------------------------------------------------------- */
+/* -- Text ----------------------------------------------------------------- */
 
 static struct value
-told_value(struct arena *arena, const struct candidate_target *target,
+table_row(struct arena *arena, const struct candidate_target *target,
     const struct candidate_difference *difference)
 {
 	bool first = difference == &target->first;
@@ -173,29 +173,30 @@ write_targets(struct arena *arena, const struct replay_report *report,
 	static const struct show_column columns[] = {
 		{ "TARGET", "key", false },
 		{ "CHANGES", "changes", false },
-		{ "OTHERWISE", "others", false },
-		{ "FIRST, LAST", "difference.time", true },
-		{ "WAS", "difference.was", false },
-		{ "WOULD BE", "difference.would_be", false },
+		{ "DIFFERENCES", "others", false },
+		{ "FIRST/LAST", "difference.time", true },
+		{ "ACTUAL", "difference.was", false },
+		{ "CANDIDATE", "difference.would_be", false },
 		{ "REASON", "difference.reason", false },
 		{ NULL, NULL, false },
 	};
-	const struct candidate_target **others;
-	size_t n = find_others(arena, report, &others);
+	const struct candidate_target **divergent;
+	size_t n = find_divergent(arena, report, &divergent);
 	VEC(struct value) rows = { 0 };
 
-	for (size_t i = 0; i < MIN(n, (size_t)TOLD_MAX); i++) {
+	for (size_t i = 0; i < MIN(n, (size_t)LISTED_MAX); i++) {
 		avec_push(arena, &rows,
-		    told_value(arena, others[i], &others[i]->first));
-		if (others[i]->others > 1)
+		    table_row(arena, divergent[i], &divergent[i]->first));
+		if (divergent[i]->others > 1)
 			avec_push(arena, &rows,
-			    told_value(arena, others[i], &others[i]->last));
+			    table_row(arena, divergent[i], &divergent[i]->last));
 	}
 	if (n != 0)
 		rows_text(value_array(rows.items, rows.n), columns, out);
-	buf_printf(out, "%zu of %zu targets would have had other numbers%s\n\n",
+	buf_printf(out, "%zu of %zu targets would have had different replica "
+	    "counts%s\n\n",
 	    n, report->n_targets,
-	    n > TOLD_MAX ? "; above are those that differ longest" : "");
+	    n > LISTED_MAX ? " (showing those that differ longest)" : "");
 }
 
 static void
@@ -203,9 +204,9 @@ write_totals(struct arena *arena, const struct replay_report *report,
     struct buf *out)
 {
 	static const struct show_column columns[] = {
-		{ "IN ALL", "name", false },
-		{ "WAS", "was", false },
-		{ "WOULD BE", "would_be", false },
+		{ "TOTAL", "name", false },
+		{ "ACTUAL", "was", false },
+		{ "CANDIDATE", "would_be", false },
 		{ NULL, NULL, false },
 	};
 	struct value rows[] = {
@@ -222,29 +223,29 @@ write_totals(struct arena *arena, const struct replay_report *report,
 	rows_text(value_array(rows, ARRAY_LEN(rows)), columns, out);
 }
 
-/* How far it can be believed. */
+/* Appends the metric coverage and the limitations of the backtest. */
 static void
-write_known(const struct replay_report *report, struct buf *out)
+write_coverage(const struct replay_report *report, struct buf *out)
 {
-	const struct candidate_known *known = &report->known;
-	int64_t length_s = MAX(known->to_s - known->from_s, (int64_t)1);
+	const struct candidate_known *coverage = &report->known;
+	int64_t length_s = MAX(coverage->to_s - coverage->from_s, (int64_t)1);
 
 	buf_add_c(out, "Replayed from ");
-	show_time(value_int(known->from_s * NS_PER_S), out);
+	show_time(value_int(coverage->from_s * NS_PER_S), out);
 	buf_add_c(out, " to ");
-	show_time(value_int(known->to_s * NS_PER_S), out);
-	buf_printf(out, ", each %u s; %.3g %% of the signals are known",
+	show_time(value_int(coverage->to_s * NS_PER_S), out);
+	buf_printf(out, " in %u s steps; metric coverage %.1f%%",
 	    report->period_s,
-	    MIN(100 * (double)known->known_s / (double)length_s, 100));
-	if (known->gap_s != 0) {
-		buf_printf(out, ", and none for %lld s from ",
-		    (long long)known->gap_s);
-		show_time(value_int(known->gap_from_s * NS_PER_S), out);
+	    MIN(100 * (double)coverage->known_s / (double)length_s, 100));
+	if (coverage->gap_s != 0) {
+		buf_printf(out, ", longest gap %lld s from ",
+		    (long long)coverage->gap_s);
+		show_time(value_int(coverage->gap_from_s * NS_PER_S), out);
 	}
 	buf_printf(out,
-	    ".\n%sauges by name, operators' holds and what open circuits freeze "
-	    "are not replayed.\n",
-	    isnan(report->would.circuits_opened) ? "Circuits, g" : "G");
+	    ".\nNot replayed: %snamed gauges, overrides and scale-in freezes "
+	    "by open circuits.\n",
+	    isnan(report->would.circuits_opened) ? "circuits, " : "");
 }
 
 void
@@ -254,24 +255,24 @@ replay_text(struct arena *arena, const struct replay_report *report,
 	write_targets(arena, report, out);
 	write_totals(arena, report, out);
 	buf_add_byte(out, '\n');
-	write_known(report, out);
+	write_coverage(report, out);
 }
 
-/* -- a page ------------------------------------------------------------------------------- */
+/* -- HTML ----------------------------------------------------------------- */
 
 static void
-draw(struct arena *arena, const struct replay_report *report,
+write_chart(struct arena *arena, const struct replay_report *report,
     const struct candidate_target *target, struct buf *out)
 {
-	const struct chart chart = { .lines = { { "was", target->was.points },
-					 { "would be", target->would.points } },
+	const struct chart chart = { .lines = { { "actual", target->was.points },
+					 { "candidate", target->would.points } },
 		.n_lines = 2,
 		.n = CANDIDATE_POINTS };
 
 	chart_svg(arena_strndup(arena, target->key.p, target->key.len),
 	    show_time_kept(arena, report->from_s * NS_PER_S),
 	    show_time_kept(arena, report->to_s * NS_PER_S), &chart, 1, out);
-	buf_printf(out, "<p>%s: %u, would be %u: ",
+	buf_printf(out, "<p>%s: actual %u, candidate %u: ",
 	    show_time_kept(arena, target->first.tick_ns), target->first.was,
 	    target->first.would);
 	markup_escape(str_from_c(target->first.reason), MARKUP_HTML, out);
@@ -282,29 +283,29 @@ void
 replay_html(struct arena *arena, const struct replay_report *report,
     struct buf *out)
 {
-	const struct candidate_target **others;
-	size_t n = find_others(arena, report, &others);
+	const struct candidate_target **divergent;
+	size_t n = find_divergent(arena, report, &divergent);
 	struct buf text = { 0 };
 
 	buf_add_c(out,
-	    "<!DOCTYPE html>\n<html lang=\"en\">\n<head><meta charset=\"utf-8\">"
-	    "<title>Replay</title>\n<style>body { font: 14px sans-serif; "
-	    "max-width: 900px; margin: 2em auto }</style></head>\n<body>\n"
-	    "<h1>What ");
+	    "<!DOCTYPE html>\n<html lang=\"en\">\n<head><meta "
+	    "charset=\"utf-8\"><title>Replay</title>\n<style>body { font: "
+	    "14px sans-serif; max-width: 900px; margin: 2em auto "
+	    "}</style></head>\n<body>\n<h1>Backtest of ");
 	markup_escape(str_from_c(report->policy), MARKUP_HTML, out);
-	buf_add_c(out, " would have decided in ");
+	buf_add_c(out, " in region ");
 	markup_escape(str_from_c(report->region), MARKUP_HTML, out);
 	buf_add_c(out, "</h1>\n<pre>");
 	write_totals(arena, report, &text);
 	buf_add_byte(&text, '\n');
-	write_known(report, &text);
+	write_coverage(report, &text);
 	markup_escape(buf_str(&text), MARKUP_HTML, out);
 	buf_fini(&text);
 	buf_printf(out,
-	    "</pre>\n<p>%zu of %zu targets would have had other "
-	    "numbers.</p>\n",
+	    "</pre>\n<p>%zu of %zu targets would have had different replica "
+	    "counts.</p>\n",
 	    n, report->n_targets);
-	for (size_t i = 0; i < MIN(n, (size_t)DRAWN_MAX); i++)
-		draw(arena, report, others[i], out);
+	for (size_t i = 0; i < MIN(n, (size_t)CHARTED_MAX); i++)
+		write_chart(arena, report, divergent[i], out);
 	buf_add_c(out, "</body>\n</html>\n");
 }

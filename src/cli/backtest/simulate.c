@@ -1,5 +1,5 @@
-/* regent simulate: what policies would do to a service in trouble, played on this
- * machine by the closed loop (decision/sim/sim.h). */
+/* regent simulate: runs policies against load and failure scenarios in the
+ * closed-loop simulator (decision/sim/sim.h) and reports the results. */
 #include <inttypes.h>
 #include <math.h>
 
@@ -12,9 +12,9 @@
 #include "storage/state/state.h"
 
 enum {
-	POLICIES_MAX = 2, /* that are compared */
-	POINTS_MAX = 430, /* of a line in a picture */
-	TOLD_MAX = 20, /* decisions, for people */
+	POLICIES_MAX = 2, /* the policy and --with */
+	POINTS_MAX = 430, /* per chart line */
+	LISTED_MAX = 20, /* decisions listed in text output */
 };
 
 struct simulate_options {
@@ -43,7 +43,7 @@ static const struct option simulate_table[] = {
 	    "Exit with status 3 if the condition is true, such as 'good < 0.9 "
 	    "or opened > now'; now is the value for --with",
 	    NULL },
-	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format", outputs },
 	{ "ignore", 0, OPTION_WORDS, AT(ignore), "PATTERN,...",
 	    "Ignore files and directories that match these patterns", NULL },
@@ -53,19 +53,19 @@ static const struct option simulate_table[] = {
 
 static const struct simulate_options defaults = { .seed = 1 };
 
-enum line { WANTED, THERE, READY, MADE, GOOD, DENIED, STATE, LINES };
+enum line { DESIRED, OBSERVED, READY, CALLS, GOOD, DENIED, STATE, LINES };
 
-/* One scenario under one policy. */
-struct flight {
+/* One run of a scenario with one policy. */
+struct sim_run {
 	struct arena *arena;
-	const char *policy; /* its folder */
+	const char *policy; /* bundle path */
 	struct loop_result result;
-	struct loop_told told;
-	/* Of a picture: */
-	int64_t length_s, point_s; /* of all, and of a point */
+	struct loop_told log;
+	/* Chart data. */
+	int64_t length_s, point_s; /* duration of the run and of one point */
 	size_t n;
 	double *points[LINES];
-	size_t next; /* decision, and the state of the circuit until then */
+	size_t next; /* next decision to apply to `state`, the circuit's state */
 	double state;
 };
 
@@ -82,7 +82,7 @@ static const struct figure {
 };
 
 static double
-figure_of(const struct flight *f, size_t i)
+figure_value(const struct sim_run *f, size_t i)
 {
 	const struct loop_result *r = &f->result;
 	const double values[] = {
@@ -94,86 +94,88 @@ figure_of(const struct flight *f, size_t i)
 	return values[i];
 }
 
-/* -- playing ------------------------------------------------------------------- */
+/* -- Simulation ----------------------------------------------------------- */
 
 static void
-take_decision(void *ctx, const struct loop_decision *decision)
+on_decision(void *ctx, const struct loop_decision *decision)
 {
-	loop_told_add(&((struct flight *)ctx)->told, decision);
+	loop_told_add(&((struct sim_run *)ctx)->log, decision);
 }
 
 static void
-follow_circuit(struct flight *f, int64_t at_s)
+follow_circuit(struct sim_run *f, int64_t at_s)
 {
-	for (; f->next < f->told.decisions.n &&
-	     f->told.decisions.items[f->next].at_s <= at_s;
+	for (; f->next < f->log.decisions.n &&
+	     f->log.decisions.items[f->next].at_s <= at_s;
 	     f->next++) {
 		const struct loop_decision *d =
-		    &f->told.decisions.items[f->next];
+		    &f->log.decisions.items[f->next];
 
 		if (strcmp(d->object, "circuit") == 0)
 			f->state = chart_point(d->is);
 	}
 }
 
-/* Numbers stand as they were last in the time of a point; of calls it has the mean. */
+/* Records one simulated second. Each point holds the last replica counts and
+ * the mean call rates of its interval. */
 static void
-take_second(void *ctx, int64_t at_s, const struct loop_second *s,
-    const char *says)
+on_second(void *ctx, int64_t at_s, const struct loop_second *s,
+    const char *summary)
 {
-	struct flight *f = ctx;
+	struct sim_run *f = ctx;
 	int64_t i = at_s / f->point_s;
-	/* The last point may be shorter. */
+	/* The last interval may be shorter. */
 	double share = 1 /
 	    (double)MIN(f->point_s, f->length_s - i * f->point_s);
 
-	UNUSED(says);
+	UNUSED(summary);
 	follow_circuit(f, at_s);
-	f->points[WANTED][i] = s->desired;
-	f->points[THERE][i] = s->replicas;
+	f->points[DESIRED][i] = s->desired;
+	f->points[OBSERVED][i] = s->replicas;
 	f->points[READY][i] = s->ready;
-	f->points[MADE][i] += s->made * share;
+	f->points[CALLS][i] += s->made * share;
 	f->points[GOOD][i] += s->good * share;
 	f->points[DENIED][i] += s->denied * share;
 	f->points[STATE][i] = f->state;
 }
 
 static enum exit_code
-play(const struct call *call, const struct loop_scenario *scenario,
-    const struct pipeline_policy *policy, struct flight *f)
+run_scenario(const struct call *call, const struct loop_scenario *scenario,
+    const struct pipeline_policy *policy, struct sim_run *f)
 {
 	const struct simulate_options *options = call->options;
-	const struct loop_options how = { .rule = loop_rule_find("regent"),
+	const struct loop_options opts = { .rule = loop_rule_find("regent"),
 		.scaler = loop_scaler_find("regent"),
 		.seed = options->seed,
 		.policy = policy,
 		.key = options->target,
 		.circuit = VALUE_UNDEF,
 		.target = VALUE_UNDEF,
-		.second = take_second,
-		.decided = take_decision,
+		.second = on_second,
+		.decided = on_decision,
 		.ctx = f };
 	struct diag diag = { 0 };
 
-	f->arena = f->told.arena = call->arena;
+	f->arena = f->log.arena = call->arena;
 	f->length_s = (int64_t)scenario->length_s;
 	f->point_s = (f->length_s + POINTS_MAX - 1) / POINTS_MAX;
 	f->n = (size_t)((f->length_s + f->point_s - 1) / f->point_s);
 	for (size_t i = 0; i < LINES; i++)
 		f->points[i] = arena_zalloc(f->arena,
 		    f->n * sizeof(*f->points[i]));
-	if (loop_run(scenario, &how, &f->result, &diag) == OK)
+	if (loop_run(scenario, &opts, &f->result, &diag) == OK)
 		return EXIT_OK;
-	return client_complain(EXIT_ERROR, "%s, in " STR_FMT ": %s", f->policy,
+	return client_complain(EXIT_ERROR,
+	    "cannot simulate %s in scenario " STR_FMT ": %s", f->policy,
 	    STR_ARG(scenario->name), diag.text);
 }
 
-/* -- telling ------------------------------------------------------------------- */
+/* -- Output --------------------------------------------------------------- */
 
-/* A circuit that is not closed tries again and again whether it may be: that is not
- * told to people. */
+/* Returns true for a transition between open and half-open. Text output omits
+ * these repeated probes. */
 static bool
-is_trial(const struct loop_decision *d)
+is_probe_transition(const struct loop_decision *d)
 {
 	return d->was.tag == VALUE_STRING &&
 	    !str_eq_c(value_str(d->was), "closed") &&
@@ -181,19 +183,19 @@ is_trial(const struct loop_decision *d)
 }
 
 static void
-write_decisions(const struct flight *f, struct buf *out)
+write_decisions(const struct sim_run *f, struct buf *out)
 {
-	size_t told = 0;
+	size_t listed = 0;
 
 	buf_printf(out, "\n%s\n", f->policy);
-	if (f->told.decisions.n == 0)
-		buf_add_c(out, "  nothing was changed\n");
-	for (size_t i = 0; i < f->told.decisions.n && told < TOLD_MAX; i++) {
-		const struct loop_decision *d = &f->told.decisions.items[i];
+	if (f->log.decisions.n == 0)
+		buf_add_c(out, "  no changes\n");
+	for (size_t i = 0; i < f->log.decisions.n && listed < LISTED_MAX; i++) {
+		const struct loop_decision *d = &f->log.decisions.items[i];
 
-		if (is_trial(d))
+		if (is_probe_transition(d))
 			continue;
-		told++;
+		listed++;
 		buf_printf(out, "  %" PRId64 ":%02d:%02d  %s ", d->at_s / 3600,
 		    (int)(d->at_s / 60 % 60), (int)(d->at_s % 60), d->object);
 		show_text(d->was, out);
@@ -201,27 +203,27 @@ write_decisions(const struct flight *f, struct buf *out)
 		show_text(d->is, out);
 		buf_printf(out, ": " STR_FMT "\n", STR_ARG(d->reason));
 	}
-	if (told < f->told.decisions.n)
-		buf_printf(out, "  and %zu more, which -o json has\n",
-		    f->told.decisions.n - told);
+	if (listed < f->log.decisions.n)
+		buf_printf(out, "  and %zu more; see -o json\n",
+		    f->log.decisions.n - listed);
 }
 
 static void
-write_text(const struct loop_scenario *scenario, const struct flight *flights,
+write_text(const struct loop_scenario *scenario, const struct sim_run *runs,
     size_t n, struct buf *out)
 {
 	buf_printf(out, STR_FMT "%s" STR_FMT "\n\n", STR_ARG(scenario->name),
 	    scenario->about.len == 0 ? "" : ": ", STR_ARG(scenario->about));
 	if (n > 1)
-		buf_printf(out, "%-26s %15s %15s\n", "", flights[0].policy,
-		    flights[1].policy);
+		buf_printf(out, "%-26s %15s %15s\n", "", runs[0].policy,
+		    runs[1].policy);
 	for (size_t i = 0; i < ARRAY_LEN(figures); i++) {
 		buf_printf(out, "%-26s", figures[i].label);
 		for (size_t k = 0; k < n; k++) {
 			struct buf text = { 0 };
 
 			buf_printf(&text, "%.*f%s", figures[i].decimals,
-			    figure_of(&flights[k], i) * figures[i].times,
+			    figure_value(&runs[k], i) * figures[i].times,
 			    figures[i].unit);
 			buf_printf(out, " %15s", buf_cstr(&text));
 			buf_fini(&text);
@@ -229,27 +231,27 @@ write_text(const struct loop_scenario *scenario, const struct flight *flights,
 		buf_add_byte(out, '\n');
 	}
 	for (size_t k = 0; k < n; k++)
-		write_decisions(&flights[k], out);
+		write_decisions(&runs[k], out);
 	buf_add_byte(out, '\n');
 }
 
 static struct value
-flight_value(struct arena *arena, const struct flight *f)
+run_value(struct arena *arena, const struct sim_run *f)
 {
-	return value_object_with(arena, loop_told_value(&f->told, &f->result),
+	return value_object_with(arena, loop_told_value(&f->log, &f->result),
 	    value_string_c("policy"), value_string_c(f->policy));
 }
 
-/* One line for each scenario. */
+/* Appends one line of JSON for a scenario. */
 static void
 write_json(const struct call *call, const struct loop_scenario *scenario,
-    const struct flight *flights, size_t n, struct buf *out)
+    const struct sim_run *runs, size_t n, struct buf *out)
 {
 	const struct simulate_options *options = call->options;
 	struct value all[POLICIES_MAX];
 
 	for (size_t k = 0; k < n; k++)
-		all[k] = flight_value(call->arena, &flights[k]);
+		all[k] = run_value(call->arena, &runs[k]);
 	value_to_json(wire_object(call->arena,
 			  (struct wire_field[]){
 			      { "scenario", value_string(scenario->name) },
@@ -262,15 +264,15 @@ write_json(const struct call *call, const struct loop_scenario *scenario,
 }
 
 static void
-write_charts(const struct flight *f, struct buf *out)
+write_charts(const struct sim_run *f, struct buf *out)
 {
 	const struct chart charts[] = {
-		{ { { "replicas wanted", f->points[WANTED] },
-		      { "there", f->points[THERE] },
+		{ { { "desired replicas", f->points[DESIRED] },
+		      { "observed", f->points[OBSERVED] },
 		      { "ready", f->points[READY] } },
 		    3, f->n, NULL },
-		{ { { "calls a second", f->points[MADE] },
-		      { "went well", f->points[GOOD] },
+		{ { { "calls/s", f->points[CALLS] },
+		      { "successful", f->points[GOOD] },
 		      { "denied", f->points[DENIED] } },
 		    3, f->n, NULL },
 		{ { { "circuit", f->points[STATE] } }, 1, f->n, chart_states },
@@ -284,36 +286,36 @@ write_charts(const struct flight *f, struct buf *out)
 }
 
 static void
-write_html(const struct loop_scenario *scenario, const struct flight *flights,
+write_html(const struct loop_scenario *scenario, const struct sim_run *runs,
     size_t n, struct buf *out)
 {
 	struct buf text = { 0 };
 
-	write_text(scenario, flights, n, &text);
+	write_text(scenario, runs, n, &text);
 	buf_add_c(out, "<pre>");
 	markup_escape(buf_str(&text), MARKUP_HTML, out);
 	buf_add_c(out, "</pre>\n");
 	for (size_t k = 0; k < n; k++)
-		write_charts(&flights[k], out);
+		write_charts(&runs[k], out);
 	buf_fini(&text);
 }
 
-/* -- the command --------------------------------------------------------------- */
+/* -- Command -------------------------------------------------------------- */
 
-/* As a push reads and judges it. */
+/* Loads and validates a bundle as `bundle push` does. */
 static enum exit_code
 read_policy(const struct call *call, const char *path,
     struct pipeline_policy **ret)
 {
 	const struct simulate_options *options = call->options;
-	const struct bundle_how how = { .unverified = true,
+	const struct bundle_how opts = { .unverified = true,
 		.ignore = options->ignore.items,
 		.n_ignore = options->ignore.n };
 	struct rego_errors errors = { .arena = call->arena };
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
 	struct bundle bundle;
-	enum err e = bundle_read_how(call->arena, path, &how, &bundle, &diag);
+	enum err e = bundle_read_how(call->arena, path, &opts, &bundle, &diag);
 
 	if (e == OK)
 		e = pipeline_policy_new(&bundle, ret, &errors, &diag);
@@ -333,16 +335,16 @@ read_policy(const struct call *call, const char *path,
 	return EXIT_FAILED;
 }
 
-/* Does what --fail-if says hold? */
+/* Evaluates --fail-if, with the second run as the baseline. */
 static enum err
-judge(const struct simulate_options *options, const struct flight *flights,
+evaluate_fail_if(const struct simulate_options *options, const struct sim_run *runs,
     bool *ret, struct diag *diag)
 {
 	struct replay_figure all[ARRAY_LEN(figures)];
 
 	for (size_t i = 0; i < ARRAY_LEN(figures); i++)
 		all[i] = (struct replay_figure){ figures[i].name,
-			figure_of(&flights[0], i), figure_of(&flights[1], i) };
+			figure_value(&runs[0], i), figure_value(&runs[1], i) };
 	return replay_holds(options->fail_if, all, ARRAY_LEN(all), ret, diag);
 }
 
@@ -351,34 +353,35 @@ simulate(const struct call *call, const struct loop_scenario *scenario,
     struct pipeline_policy *const policies[], size_t n, struct buf *out)
 {
 	const struct simulate_options *options = call->options;
-	struct flight flights[POLICIES_MAX] = { { .policy = call->args[1] },
+	struct sim_run runs[POLICIES_MAX] = { { .policy = call->args[1] },
 		{ .policy = options->with } };
 	struct diag diag = { 0 };
 	enum exit_code code = EXIT_OK;
-	bool holds = false;
+	bool triggered = false;
 
 	for (size_t k = 0; k < n && code == EXIT_OK; k++)
-		code = play(call, scenario, policies[k], &flights[k]);
+		code = run_scenario(call, scenario, policies[k], &runs[k]);
 	if (code != EXIT_OK)
 		return code;
 	if (options->output == OUTPUT_JSON)
-		write_json(call, scenario, flights, n, out);
+		write_json(call, scenario, runs, n, out);
 	else if (options->output == OUTPUT_HTML)
-		write_html(scenario, flights, n, out);
+		write_html(scenario, runs, n, out);
 	else
-		write_text(scenario, flights, n, out);
+		write_text(scenario, runs, n, out);
 	command_print(out);
 	if (options->fail_if != NULL &&
-	    judge(options, flights, &holds, &diag) != OK)
+	    evaluate_fail_if(options, runs, &triggered, &diag) != OK)
 		return client_complain_diag(EXIT_USAGE, &diag);
-	return holds ?
-	    client_complain(EXIT_WORSE, "it holds in " STR_FMT ": %s",
+	return triggered ?
+	    client_complain(EXIT_WORSE, "--fail-if condition is true in "
+	    "scenario " STR_FMT ": %s",
 		STR_ARG(scenario->name), options->fail_if) :
 	    EXIT_OK;
 }
 
 static bool
-is_asked_for(const struct option_list *only, struct str name)
+is_selected(const struct option_list *only, struct str name)
 {
 	for (size_t i = 0; i < only->n; i++)
 		if (str_eq_c(name, only->items[i]))
@@ -399,7 +402,7 @@ check_names(const struct call *call, const struct loop_scenarios *scenarios)
 			k++;
 		if (k == scenarios->n)
 			return client_complain(EXIT_NOTFOUND,
-			    "%s has no scenario %s", call->args[0],
+			    "%s: scenario %s not found", call->args[0],
 			    options->only.items[i]);
 	}
 	return EXIT_OK;
@@ -419,7 +422,7 @@ simulate_all(const struct call *call, const struct loop_scenarios *scenarios,
 		    "<title>regent simulate</title>\n");
 	for (size_t i = 0;
 	     i < scenarios->n && (code == EXIT_OK || code == EXIT_WORSE); i++) {
-		if (!is_asked_for(&options->only, scenarios->items[i].name))
+		if (!is_selected(&options->only, scenarios->items[i].name))
 			continue;
 		code = simulate(call, &scenarios->items[i], policies, n, &out);
 		worst = code != EXIT_OK ? code : worst;
@@ -428,15 +431,15 @@ simulate_all(const struct call *call, const struct loop_scenarios *scenarios,
 	return worst;
 }
 
-/* Before much is played for them. */
+/* Validates --target and --fail-if before any simulation runs. */
 static enum exit_code
 check_options(const struct call *call)
 {
 	const struct simulate_options *options = call->options;
-	const struct flight nothing[POLICIES_MAX] = { { .n = 0 } };
+	const struct sim_run empty[POLICIES_MAX] = { { .n = 0 } };
 	struct state_key key;
 	struct diag diag = { 0 };
-	bool holds;
+	bool triggered;
 
 	if (options->target != NULL &&
 	    state_object_key(str_from_c(options->target), ROW_TARGET, &key,
@@ -444,13 +447,13 @@ check_options(const struct call *call)
 		return command_usage(call->command, "--target: %s", diag.text);
 	if (options->fail_if == NULL)
 		return EXIT_OK;
-	if (judge(options, nothing, &holds, &diag) != OK)
+	if (evaluate_fail_if(options, empty, &triggered, &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
 	return options->with != NULL ||
 		strstr(options->fail_if, "now") == NULL ?
 	    EXIT_OK :
 	    command_usage(call->command,
-		"--fail-if: now is the figure of --with, which is missing");
+		"--fail-if: now requires --with");
 }
 
 static enum exit_code

@@ -82,7 +82,7 @@ client_read(struct arena *arena, const char *file, size_t max, struct str *ret)
 	return client_complain_diag(EXIT_REFUSED, &diag);
 }
 
-/* -- bytes ------------------------------------------------------------------------ */
+/* -- Framing -------------------------------------------------------------- */
 
 /* Prints an error, or saves it while connecting. Returns `code`. */
 static enum exit_code PRINTF_LIKE(3, 4)
@@ -165,7 +165,7 @@ client_receive(struct client *client, int64_t deadline,
 	return EXIT_OK;
 }
 
-/* -- conversation ------------------------------------------------------------------ */
+/* -- Requests and responses ----------------------------------------------- */
 
 static enum exit_code
 client_handshake(struct client *client, int64_t deadline)

@@ -133,7 +133,7 @@ MUST_CHECK enum exit_code client_list(const struct client_options *options,
     struct arena *arena, const char *cmd, struct value args, uint64_t limit,
     struct client_rows *ret);
 
-/* -- showing -------------------------------------------------------------------- */
+/* -- Output (output.c) ---------------------------------------------------- */
 
 /* One column of a table. A list of columns ends with a NULL `head`. */
 struct show_column {

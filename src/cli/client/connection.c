@@ -28,7 +28,7 @@ link_close(struct link *conn)
 	*conn = (struct link){ .fd = -1 };
 }
 
-/* -- waiting -------------------------------------------------------------------- */
+/* -- Polling -------------------------------------------------------------- */
 
 /* Polls `fd` for `events`. Returns ERR_TIMEOUT at `deadline` (0 means none). */
 static enum err
@@ -51,7 +51,7 @@ wait_for(int fd, short events, int64_t deadline, struct diag *diag)
 	}
 }
 
-/* -- in the clear --------------------------------------------------------------- */
+/* -- Unix socket ---------------------------------------------------------- */
 
 enum err
 link_local(const char *path, struct link *ret, struct diag *diag)
@@ -95,7 +95,7 @@ send_all(int fd, const char *at, size_t len, struct diag *diag)
 	return OK;
 }
 
-/* -- over TLS --------------------------------------------------------------------- */
+/* -- TLS ------------------------------------------------------------------ */
 
 /* Passes received bytes to the TLS session and sends any records that it produces. */
 static enum err
@@ -170,7 +170,7 @@ tls_handshake(struct link *conn, int64_t deadline, struct diag *diag)
 	    "certificate identifies %s", uri);
 }
 
-/* -- on the way there ---------------------------------------------------------------- */
+/* -- Connecting ----------------------------------------------------------- */
 
 /* Splits "host:port", "[::1]:port" or "host". */
 static enum err

@@ -38,7 +38,7 @@ contexts_check_name(struct str name, struct diag *diag)
 	    name_check(NAME_ID, name, "context name", diag);
 }
 
-/* -- reading -------------------------------------------------------------------- */
+/* -- Reading -------------------------------------------------------------- */
 
 struct reader {
 	struct arena *arena;
@@ -200,7 +200,7 @@ contexts_read(struct arena *arena, const char *file, struct contexts *ret,
 	return e;
 }
 
-/* -- writing ---------------------------------------------------------------------- */
+/* -- Writing -------------------------------------------------------------- */
 
 /* Appends a JSON string, which is also valid YAML. */
 static void
@@ -249,7 +249,7 @@ contexts_format(const struct contexts *contexts, struct buf *out)
 		format_one(&contexts->items[i], out);
 }
 
-/* -- choosing --------------------------------------------------------------------- */
+/* -- Endpoint resolution -------------------------------------------------- */
 
 /* Returns an environment variable, or NULL if it is unset or empty. */
 static const char *

@@ -79,7 +79,7 @@ add_legend(const struct chart *chart, size_t line, struct buf *out)
 	return true;
 }
 
-/* -- braille ------------------------------------------------------------------- */
+/* -- Braille -------------------------------------------------------------- */
 
 /* Sets the dot for one point and all dots below it. */
 static void
@@ -146,7 +146,7 @@ chart_write(const struct chart *chart, bool color, struct buf *out)
 	}
 }
 
-/* -- SVG ----------------------------------------------------------------------- */
+/* -- SVG ------------------------------------------------------------------ */
 
 enum {
 	SVG_WIDTH = 900,
@@ -242,7 +242,7 @@ chart_svg(const char *title, const char *from, const char *to,
 	    SVG_EDGE, bottom, from, SVG_WIDTH - SVG_EDGE, bottom, to);
 }
 
-/* -- points -------------------------------------------------------------------- */
+/* -- Points --------------------------------------------------------------- */
 
 const char *const chart_states[] = { "closed", "half_open", "open", NULL };
 

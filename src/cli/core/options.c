@@ -26,7 +26,7 @@ find_letter(const struct option *table, char letter)
 	return letter == option_help.letter ? &option_help : NULL;
 }
 
-/* -- values --------------------------------------------------------------- */
+/* -- Values --------------------------------------------------------------- */
 
 static enum err
 read_choice(const struct option *option, const char *text, unsigned *ret,
@@ -188,7 +188,7 @@ read_value(struct arena *arena, const struct option *option, const char *text,
 	return OK;
 }
 
-/* -- words ---------------------------------------------------------------- */
+/* -- Arguments ------------------------------------------------------------ */
 
 /* Parser state. */
 struct parser {

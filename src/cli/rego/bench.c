@@ -1,4 +1,5 @@
-/* regent bench: how long a query takes, alone or asked of a server. */
+/* regent bench: benchmarks a Rego query in process or end to end over HTTP,
+ * like `opa bench`. */
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -12,15 +13,15 @@
 #include "cli/rego/serve.h"
 
 enum {
-	START_MAX_S = 60, /* of the server, */
-	START_POLL_MS = 20, /* which is asked so often whether it is there */
+	START_MAX_S = 60, /* timeout for the --e2e server to start */
+	START_POLL_MS = 20, /* interval of polling for its socket */
 };
 
 struct bench_options {
 	struct policy_options policy;
 	struct option_list data, bundles, imports, unknowns;
 	const char *input, *package;
-	bool stdin_input, stdin_query, fail, memory, metrics, served, partial;
+	bool stdin_input, stdin_query, fail, memory, metrics, e2e, partial;
 	unsigned format, target;
 	uint64_t count;
 	const char *schema;
@@ -69,7 +70,7 @@ static const struct option bench_table[] = {
 	{ "unknowns", 'u', OPTION_LIST, AT(unknowns), "REF",
 	    "Treat this reference as unknown in partial evaluation "
 	    "(repeatable, default input)", NULL },
-	{ "e2e", 0, OPTION_FLAG, AT(served), NULL,
+	{ "e2e", 0, OPTION_FLAG, AT(e2e), NULL,
 	    "Benchmark end to end against a local HTTP server", NULL },
 	POLICY_REFUSED("config-file", 'c', NO_CONFIG),
 	POLICY_UNUSED("shutdown-grace-period", 0, struct bench_options, unused),
@@ -98,17 +99,17 @@ struct bench {
 	struct rego_errors errors;
 	struct rego_policy *policy;
 	struct rego_query *query;
-	struct str text; /* of the query */
+	struct str text; /* query text */
 	struct rego_eval eval;
-	struct arena *arena; /* of one evaluation */
-	struct value request; /* of --e2e: as http.send has it */
-	struct buf socket; /* where its server listens */
+	struct arena *arena; /* reset for each evaluation */
+	struct value request; /* --e2e request, in the format of http.send */
+	struct buf socket; /* path of the --e2e server's socket */
 };
 
 static MUST_CHECK enum err
-add_diag(struct bench *b, const char *before, const struct diag *diag)
+add_diag(struct bench *b, const char *prefix, const struct diag *diag)
 {
-	rego_error_add(&b->errors, REGO_OK, NULL, "%s%s", before, diag->text);
+	rego_error_add(&b->errors, REGO_OK, NULL, "%s%s", prefix, diag->text);
 	return ERR_SYNTAX;
 }
 
@@ -135,7 +136,7 @@ read_texts(struct bench *b, struct str *ret_query)
 }
 
 static struct policy_paths
-paths_of(const struct bench_options *options)
+policy_paths_from(const struct bench_options *options)
 {
 	return (struct policy_paths){ .data = options->data.items,
 		.n_data = options->data.n,
@@ -152,8 +153,8 @@ prepare(struct bench *b)
 	const struct bench_options *options = b->options;
 	enum rego_version version =
 	    compatible_version(options->policy.compatible);
-	struct policy_paths paths = paths_of(options);
-	struct rego_options how = { .host = true, .package = options->package,
+	struct policy_paths paths = policy_paths_from(options);
+	struct rego_options opts = { .host = true, .package = options->package,
 		.imports = options->imports.items,
 		.n_imports = options->imports.n,
 		.capabilities = b->capabilities,
@@ -166,16 +167,16 @@ prepare(struct bench *b)
 	paths.capabilities = b->capabilities;
 	e = read_texts(b, &b->text);
 	if (e == OK)
-		e = policy_schemas(b->call->arena, options->schema, &how,
+		e = policy_schemas(b->call->arena, options->schema, &opts,
 		    &b->errors);
 	if (e == OK)
 		e = policy_read(b->call->arena, &paths, &load, &b->errors);
-	load_guard(&load, &how);
+	load_guard(&load, &opts);
 	if (e == OK)
-		e = rego_compile(load.sources.items, load.sources.n, &how,
+		e = rego_compile(load.sources.items, load.sources.n, &opts,
 		    &b->policy, &b->errors);
 	if (e == OK)
-		e = rego_prepare(b->policy, b->text, &how, &b->query,
+		e = rego_prepare(b->policy, b->text, &opts, &b->query,
 		    &b->errors);
 	if (e == OK)
 		b->eval.data = load.data;
@@ -183,10 +184,10 @@ prepare(struct bench *b)
 }
 
 static enum err
-evaluate(void *data, struct measured *so_far)
+evaluate(void *data, struct measured *stats)
 {
 	struct bench *b = data;
-	const struct tool_unknowns how = { .refs = b->options->unknowns.items,
+	const struct tool_unknowns opts = { .refs = b->options->unknowns.items,
 		.n_refs = b->options->unknowns.n };
 	struct rego_results results = { 0 };
 	struct tool_rest rest = { 0 };
@@ -195,9 +196,9 @@ evaluate(void *data, struct measured *so_far)
 	arena_reset(b->arena);
 	b->eval.now_ns = clock_wall_ns();
 	e = b->options->partial ?
-	    tool_rest(b->query, &how, &b->eval, b->arena, &rest, &b->errors) :
+	    tool_rest(b->query, &opts, &b->eval, b->arena, &rest, &b->errors) :
 	    rego_eval(b->query, &b->eval, b->arena, &results, &b->errors);
-	so_far->bytes += arena_bytes(b->arena);
+	stats->bytes += arena_bytes(b->arena);
 	if (e == OK && results.n + rest.queries.list.n == 0 && b->options->fail) {
 		rego_error_add(&b->errors, REGO_OK, NULL, "undefined result");
 		e = ERR_EVAL;
@@ -205,41 +206,41 @@ evaluate(void *data, struct measured *so_far)
 	return e;
 }
 
-/* -- asked of a server -------------------------------------------------------- */
+/* -- End-to-end benchmark ------------------------------------------------- */
 
 static enum err
 read_served(const struct call *call, struct arena *arena,
     struct policy_bundles *bundles, struct load *ret,
     struct rego_errors *errors)
 {
-	const struct policy_paths paths = paths_of(call->options);
+	const struct policy_paths paths = policy_paths_from(call->options);
 
 	UNUSED(bundles);
 	return policy_read(arena, &paths, ret, errors);
 }
 
-/* Serves in a process of its own, which ends with this one. */
+/* Forks a server process that exits when this process does. */
 static pid_t
 start_server(const struct bench *b, const char *socket)
 {
 	const char *address = arena_printf(b->call->arena, "unix://%s", socket);
-	const struct serve_options how = { .on = true,
+	const struct serve_options opts = { .on = true,
 		.addresses = { .items = &address, .n = 1 } };
 	struct watch *watch = NULL;
 	pid_t pid = fork();
-	int nowhere;
+	int null_fd;
 
 	if (pid != 0)
 		return pid;
 	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGTERM));
-	nowhere = open("/dev/null", O_WRONLY);
-	IGNORE_RESULT(dup2(nowhere, STDERR_FILENO));
-	_exit((int)serve_run(b->call, &how,
+	null_fd = open("/dev/null", O_WRONLY);
+	IGNORE_RESULT(dup2(null_fd, STDERR_FILENO));
+	_exit((int)serve_run(b->call, &opts,
 	    compatible_version(b->options->policy.compatible), read_served,
 	    &watch));
 }
 
-/* data.a.b, and no more. */
+/* Returns true if the query is a plain reference such as data.a.b. */
 static bool
 is_document(struct str query)
 {
@@ -256,7 +257,7 @@ is_document(struct str query)
 }
 
 static struct value
-unknowns_of(const struct bench *b)
+unknowns_value(const struct bench *b)
 {
 	const struct option_list *list = &b->options->unknowns;
 	struct value *items = arena_array(b->call->arena, list->n, sizeof(*items));
@@ -266,9 +267,10 @@ unknowns_of(const struct bench *b)
 	return value_array(items, list->n);
 }
 
-/* {"method", "url", ...}: a document by its path, any other query as a text. */
+/* Builds the http.send request. A plain reference uses the Data API; other
+ * queries use the Query or Compile API. */
 static struct value
-request_of(const struct bench *b, const char *socket)
+build_request(const struct bench *b, const char *socket)
 {
 	struct arena *arena = b->call->arena;
 	bool document = !b->options->partial && is_document(b->text);
@@ -288,7 +290,7 @@ request_of(const struct bench *b, const char *socket)
 			value_string(b->text) };
 	if (b->options->unknowns.n > 0)
 		body[n++] = (struct value_pair){ value_string_c("unknowns"),
-			unknowns_of(b) };
+			unknowns_value(b) };
 	value_to_json(value_object_from(body, n), 0, &text);
 	request[0] = (struct value_pair){ value_string_c("method"),
 		value_string_c("POST") };
@@ -308,20 +310,21 @@ request_of(const struct bench *b, const char *socket)
 	    ARRAY_LEN(request));
 }
 
-/* What the server has measured itself, and whether there is a result. */
+/* Records the server's timers. With --fail, an undefined result is an error. */
 static enum err
-take_reply(struct bench *b, struct str body, struct measured *so_far)
+record_response(struct bench *b, struct str body, struct measured *stats)
 {
-	struct value answer = VALUE_UNDEF, metrics, result;
+	struct value response = VALUE_UNDEF, metrics, result;
 	int64_t n;
 
-	IGNORE_RESULT(value_from_json(b->arena, body, &json_limits_default, &answer, NULL));
-	metrics = value_get(answer, value_string_c("metrics"));
+	IGNORE_RESULT(value_from_json(b->arena, body, &json_limits_default,
+	    &response, NULL));
+	metrics = value_get(response, value_string_c("metrics"));
 	for (size_t i = 0; metrics.tag == VALUE_OBJECT && i < metrics.len; i++)
 		if (value_to_int64(metrics.pairs[i].val, &n))
-			measure_add(so_far, b->call->arena,
+			measure_add(stats, b->call->arena,
 			    value_str(metrics.pairs[i].key), (uint64_t)n);
-	result = value_get(answer, value_string_c("result"));
+	result = value_get(response, value_string_c("result"));
 	if (b->options->partial)
 		result = value_get(result, value_string_c("queries"));
 	if (value_defined(result) || !b->options->fail)
@@ -331,7 +334,7 @@ take_reply(struct bench *b, struct str body, struct measured *so_far)
 }
 
 static enum err
-ask(void *data, struct measured *so_far)
+send_request(void *data, struct measured *stats)
 {
 	struct bench *b = data;
 	const struct rego_net *net = b->eval.host->net;
@@ -346,11 +349,11 @@ ask(void *data, struct measured *so_far)
 		rego_error_add(&b->errors, REGO_OK, NULL, STR_FMT,
 		    STR_ARG(reply.body));
 	else
-		return take_reply(b, reply.body, so_far);
+		return record_response(b, reply.body, stats);
 	return ERR_EVAL;
 }
 
-/* Until it answers; then all that it says counts. */
+/* Waits for the server's socket, then sends one warm-up request. */
 static MUST_CHECK enum err
 await_server(struct bench *b, pid_t pid)
 {
@@ -362,21 +365,21 @@ await_server(struct bench *b, pid_t pid)
 		if (clock_mono_ns() > until ||
 		    waitpid(pid, &status, WNOHANG) != 0) {
 			rego_error_add(&b->errors, REGO_OK, NULL,
-			    "the server does not begin");
+			    "the benchmark server did not start");
 			return ERR_IO;
 		}
 		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS *
 					  NS_PER_MS },
 		    NULL));
 	}
-	return ask(b, &unused);
+	return send_request(b, &unused);
 }
 
 static MUST_CHECK enum err
 run_all(struct bench *b)
 {
 	const struct bench_options *options = b->options;
-	const struct measure_how how = { .memory = options->memory,
+	const struct measure_how opts = { .memory = options->memory,
 		.histogram = !options->metrics ? NULL :
 		    options->partial ? "timer_rego_partial_eval_ns" : MEASURE_TIMER };
 	struct buf out = { 0 };
@@ -384,10 +387,10 @@ run_all(struct bench *b)
 	enum err e = OK;
 
 	for (uint64_t i = 0; i < options->count && e == OK; i++) {
-		e = measure(options->served ? ask : evaluate, b, &measured);
+		e = measure(options->e2e ? send_request : evaluate, b, &measured);
 		if (e != OK)
 			break;
-		measure_print(&measured, &how, options->format,
+		measure_print(&measured, &opts, options->format,
 		    "BenchmarkRegentEval", b->call->arena, &out);
 		command_print(&out);
 	}
@@ -398,17 +401,17 @@ run_all(struct bench *b)
 static MUST_CHECK enum err
 run_served(struct bench *b)
 {
-	char folder[] = "/tmp/regent-bench.XXXXXX";
+	char dir[] = "/tmp/regent-bench.XXXXXX";
 	enum err e;
 	pid_t pid;
 
-	if (mkdtemp(folder) == NULL) {
+	if (mkdtemp(dir) == NULL) {
 		rego_error_add(&b->errors, REGO_OK, NULL,
-		    "no folder can be made in /tmp");
+		    "cannot create a temporary directory in /tmp");
 		return ERR_IO;
 	}
-	buf_printf(&b->socket, "%s/socket", folder);
-	b->request = request_of(b, buf_cstr(&b->socket));
+	buf_printf(&b->socket, "%s/socket", dir);
+	b->request = build_request(b, buf_cstr(&b->socket));
 	pid = start_server(b, buf_cstr(&b->socket));
 	e = pid < 0 ? ERR_IO : await_server(b, pid);
 	if (e == OK)
@@ -418,13 +421,13 @@ run_served(struct bench *b)
 		IGNORE_RESULT(waitpid(pid, NULL, 0));
 	}
 	IGNORE_RESULT(unlink(buf_cstr(&b->socket)));
-	IGNORE_RESULT(rmdir(folder));
+	IGNORE_RESULT(rmdir(dir));
 	buf_fini(&b->socket);
 	return e;
 }
 
 static enum exit_code
-tell_errors(struct bench *b)
+print_errors(struct bench *b)
 {
 	struct buf out = { 0 };
 
@@ -460,9 +463,9 @@ bench_run(const struct call *call)
 	b.arena = arena_new();
 	e = prepare(&b);
 	if (e == OK)
-		e = options->served ? run_served(&b) : run_all(&b);
+		e = options->e2e ? run_served(&b) : run_all(&b);
 	if (e != OK)
-		code = tell_errors(&b);
+		code = print_errors(&b);
 	rego_query_free(b.query);
 	rego_policy_unref(b.policy);
 	arena_free(b.arena);

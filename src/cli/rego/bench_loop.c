@@ -1,12 +1,13 @@
-/* Benchmarks: the loop, and how its outcome is told. */
+/* Benchmark loop with iteration count calibration, and its table, JSON and Go
+ * benchmark output. */
 #include "cli/rego/bench_loop.h"
 
 enum {
-	N_MAX = 1000000000, /* as in Go */
+	N_MAX = 1000000000, /* as in Go's testing package */
 	FIGURES_MAX = MEASURE_SERIES_MAX * TIMES__FIGURES,
 };
 
-/* -- measuring ------------------------------------------------------------ */
+/* -- Measuring ------------------------------------------------------------ */
 
 static MUST_CHECK enum err
 measure_n(measure_fn *once, void *data, uint64_t n, struct measured *m)
@@ -39,7 +40,7 @@ measure(measure_fn *once, void *data, struct measured *ret)
 
 		if (e != OK || ret->total_ns >= NS_PER_S || n >= N_MAX)
 			return e;
-		/* A fifth more than it seems to need, within bounds. */
+		/* Predict the iteration count, add 20%, and grow at most 100-fold. */
 		next = (uint64_t)NS_PER_S * n / MAX(ret->total_ns, 1);
 		next += next / 5;
 		n = MIN(MAX(MIN(next, n * 100), n + 1), N_MAX);
@@ -60,7 +61,7 @@ measure_add(struct measured *m, struct arena *arena, struct str name, uint64_t v
 	times_add(&m->series[i].times, value);
 }
 
-/* -- telling -------------------------------------------------------------- */
+/* -- Output --------------------------------------------------------------- */
 
 struct figure {
 	const char *name;
@@ -81,39 +82,39 @@ distribution(struct times *times, const char *name, struct arena *arena,
 }
 
 static size_t
-timer(const struct measured *m, const struct measure_how *how,
+timer(const struct measured *m, const struct measure_how *opts,
     struct arena *arena, struct figure *out)
 {
-	if (how->timer == NULL)
+	if (opts->timer == NULL)
 		return 0;
-	*out = (struct figure){ arena_printf(arena, "%s/op", how->timer),
+	*out = (struct figure){ arena_printf(arena, "%s/op", opts->timer),
 		(double)m->total_ns / (double)m->times.n };
 	return 1;
 }
 
-/* Three digits that say something, however small it is. */
+/* Formats a number with at least three significant digits. */
 static const char *
-number(struct arena *arena, double x)
+format_number(struct arena *arena, double x)
 {
 	int digits = x == 0 || x >= 99.95 ? 0 : x >= 9.995 ? 1 :
 	    x >= 0.9995 ? 2 : x >= 0.09995 ? 3 : x >= 0.009995 ? 4 :
 	    x >= 0.0009995 ? 5 : 6;
 
-	/* Its point stands where those of others do. */
+	/* Pad the number so that decimal points line up. */
 	return arena_printf(arena, "%*.*f", 10 + digits + (digits > 0), digits,
 	    x);
 }
 
 static void
-add_json(const struct measured *m, const struct measure_how *how,
+add_json(const struct measured *m, const struct measure_how *opts,
     const struct figure *figures, size_t n, struct arena *arena,
     struct buf *json)
 {
 	buf_printf(json, "{\"N\":%llu,\"T\":%llu,\"Bytes\":0,"
 	    "\"MemAllocs\":%llu,\"MemBytes\":%llu,\"Extra\":{",
 	    (unsigned long long)m->times.n, (unsigned long long)m->total_ns,
-	    (unsigned long long)(how->memory ? m->allocs : 0),
-	    (unsigned long long)(how->memory ? m->bytes : 0));
+	    (unsigned long long)(opts->memory ? m->allocs : 0),
+	    (unsigned long long)(opts->memory ? m->bytes : 0));
 	for (size_t i = 0; i < n; i++) {
 		buf_printf(json, "%s\"%s\":", i > 0 ? "," : "",
 		    figures[i].name);
@@ -124,40 +125,40 @@ add_json(const struct measured *m, const struct measure_how *how,
 }
 
 void
-measure_json(const struct measured *measured, const struct measure_how *how,
+measure_json(const struct measured *measured, const struct measure_how *opts,
     struct arena *arena, struct buf *out)
 {
 	struct figure figure;
 
-	add_json(measured, how, &figure, timer(measured, how, arena, &figure),
+	add_json(measured, opts, &figure, timer(measured, opts, arena, &figure),
 	    arena, out);
 }
 
 static void
-print_json(const struct measured *m, const struct measure_how *how,
+print_json(const struct measured *m, const struct measure_how *opts,
     const struct figure *figures, size_t n, struct arena *arena,
     struct buf *out)
 {
 	struct buf json = { 0 };
 
-	add_json(m, how, figures, n, arena, &json);
+	add_json(m, opts, figures, n, arena, &json);
 	report_indent(buf_str(&json), out);
 	buf_add_byte(out, '\n');
 	buf_fini(&json);
 }
 
 static void
-print_gobench(const struct measured *m, const struct measure_how *how,
+print_gobench(const struct measured *m, const struct measure_how *opts,
     const char *name, const struct figure *figures, size_t n,
     struct arena *arena, struct buf *out)
 {
 	buf_printf(out, "%s\t%8llu\t%s ns/op", name,
 	    (unsigned long long)m->times.n,
-	    number(arena, (double)m->total_ns / (double)m->times.n));
+	    format_number(arena, (double)m->total_ns / (double)m->times.n));
 	for (size_t i = 0; i < n; i++)
-		buf_printf(out, "\t%s %s", number(arena, figures[i].value),
+		buf_printf(out, "\t%s %s", format_number(arena, figures[i].value),
 		    figures[i].name);
-	if (how->memory)
+	if (opts->memory)
 		buf_printf(out, "\t%8llu B/op\t%8llu allocs/op",
 		    (unsigned long long)(m->bytes / m->times.n),
 		    (unsigned long long)(m->allocs / m->times.n));
@@ -182,26 +183,26 @@ add_rule(const char *left, const char *middle, const char *right, size_t names,
 }
 
 static void
-print_pretty(const struct measured *m, const struct measure_how *how,
+print_pretty(const struct measured *m, const struct measure_how *opts,
     const struct figure *figures, size_t n, struct arena *arena,
     struct buf *out)
 {
 	struct row rows[FIGURES_MAX + 4];
 	size_t n_rows = 0, names = 0, texts = 0;
 
-#define ROW(what, ...) \
-	rows[n_rows++] = (struct row){ what, \
+#define ROW(label, ...) \
+	rows[n_rows++] = (struct row){ label, \
 	    arena_printf(arena, __VA_ARGS__) }
 	ROW("samples", "%llu", (unsigned long long)m->times.n);
 	ROW("ns/op", "%s",
-	    number(arena, (double)m->total_ns / (double)m->times.n));
-	if (how->memory) {
+	    format_number(arena, (double)m->total_ns / (double)m->times.n));
+	if (opts->memory) {
 		ROW("B/op", "%llu", (unsigned long long)(m->bytes / m->times.n));
 		ROW("allocs/op", "%llu",
 		    (unsigned long long)(m->allocs / m->times.n));
 	}
 	for (size_t i = 0; i < n; i++)
-		ROW(figures[i].name, "%s", number(arena, figures[i].value));
+		ROW(figures[i].name, "%s", format_number(arena, figures[i].value));
 #undef ROW
 	for (size_t i = 0; i < n_rows; i++) {
 		rows[i].text += strspn(rows[i].text, " ");
@@ -216,29 +217,29 @@ print_pretty(const struct measured *m, const struct measure_how *how,
 }
 
 void
-measure_print(struct measured *measured, const struct measure_how *how,
+measure_print(struct measured *measured, const struct measure_how *opts,
     enum measure_format format, const char *name, struct arena *arena,
     struct buf *out)
 {
 	struct figure figures[FIGURES_MAX];
 	size_t n = 0;
 
-	if (how->histogram == NULL)
-		n = timer(measured, how, arena, figures);
+	if (opts->histogram == NULL)
+		n = timer(measured, opts, arena, figures);
 	else if (measured->n_series == 0)
-		n = distribution(&measured->times, how->histogram, arena, figures);
-	for (size_t i = 0; how->histogram != NULL && i < measured->n_series; i++)
+		n = distribution(&measured->times, opts->histogram, arena, figures);
+	for (size_t i = 0; opts->histogram != NULL && i < measured->n_series; i++)
 		n += distribution(&measured->series[i].times, measured->series[i].name,
 		    arena, figures + n);
 	switch (format) {
 	case MEASURE_JSON:
-		print_json(measured, how, figures, n, arena, out);
+		print_json(measured, opts, figures, n, arena, out);
 		break;
 	case MEASURE_GOBENCH:
-		print_gobench(measured, how, name, figures, n, arena, out);
+		print_gobench(measured, opts, name, figures, n, arena, out);
 		break;
 	case MEASURE_PRETTY:
-		print_pretty(measured, how, figures, n, arena, out);
+		print_pretty(measured, opts, figures, n, arena, out);
 		break;
 	}
 }

@@ -1,5 +1,5 @@
-/* Measuring something that is done again and again, as Go's benchmarks do:
- * so often that it takes a second, and told in their formats. */
+/* Benchmark runner modeled on Go's testing.B. It repeats an operation for about
+ * one second and prints the results in OPA's formats. */
 #pragma once
 
 #include "cli/core/command.h"
@@ -8,17 +8,17 @@
 enum measure_format { MEASURE_PRETTY, MEASURE_JSON, MEASURE_GOBENCH };
 
 struct measure_how {
-	bool memory; /* tell of memory, too */
-	/* Tell how the times are distributed, under this name; NULL = not. */
+	bool memory; /* report memory use */
+	/* Name under which to report a histogram of the times, or NULL. */
 	const char *histogram;
-	/* Tell how long it takes once more, under this name; NULL = not. */
+	/* Name under which to repeat the time per operation, or NULL. */
 	const char *timer;
 };
 #define MEASURE_TIMER "timer_rego_query_eval_ns"
 
 enum { MEASURE_SERIES_MAX = 8 };
 
-/* Of something that what is measured tells of itself. */
+/* A series that the operation reports itself, such as a server timer. */
 struct measure_series {
 	const char *name;
 	struct times times;
@@ -26,24 +26,27 @@ struct measure_series {
 
 struct measured {
 	uint64_t total_ns, bytes, allocs;
-	struct times times; /* as many as it was done */
-	/* Where there are any, their distributions are told instead of that of `times`. */
+	struct times times; /* one sample per iteration */
+	/* If present, these are reported instead of `times`. */
 	struct measure_series series[MEASURE_SERIES_MAX];
 	size_t n_series;
 };
 
-/* Does it once, and adds to `bytes` what memory it needed. */
-typedef enum err measure_fn(void *data, struct measured *so_far);
-/* Does it until it took a second in all; what it fails with ends the measuring. */
+/* Runs one iteration and adds its memory use to `stats->bytes`. */
+typedef enum err measure_fn(void *data, struct measured *stats);
+/* Calls `once` in growing batches until a batch takes one second, and stores
+ * that batch's statistics. Stops at the first error and returns it. */
 MUST_CHECK enum err measure(measure_fn *once, void *data, struct measured *ret);
-/* One more value of a series. A new one's name is copied to `arena`. */
+/* Adds a sample to the series `name`. A new name is copied to `arena`. Series
+ * beyond MEASURE_SERIES_MAX are dropped. */
 void measure_add(struct measured *measured, struct arena *arena, struct str name,
     uint64_t value);
 
-/* Appends it as compact JSON, without how its times are distributed. */
+/* Appends the results as compact JSON, without histograms. */
 void measure_json(const struct measured *measured,
-    const struct measure_how *how, struct arena *arena, struct buf *out);
-/* Appends it. `name` is what gobench calls it: "BenchmarkX". */
-void measure_print(struct measured *measured, const struct measure_how *how,
+    const struct measure_how *opts, struct arena *arena, struct buf *out);
+/* Appends the results in `format`. `name` is the name for gobench, such as
+ * "BenchmarkX". */
+void measure_print(struct measured *measured, const struct measure_how *opts,
     enum measure_format format, const char *name, struct arena *arena,
     struct buf *out);

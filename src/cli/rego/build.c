@@ -1,4 +1,5 @@
-/* regent build: policies and data, or bundles, as one bundle. */
+/* regent build: compiles, optimizes, signs and packs policies and data into a
+ * bundle, like `opa build`. */
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -70,19 +71,19 @@ struct builder {
 	const struct build_options *options;
 	const struct rego_capabilities *capabilities;
 	struct arena *arena;
-	struct rego_errors errors; /* of policies */
-	const char *loading; /* what errors of reading follow */
-	struct diag diag; /* any other */
-	VEC(struct rego_source) sources; /* `file` is as errors name it */
-	VEC(const char *) inside; /* by source: its path in the bundle */
+	struct rego_errors errors; /* Rego errors */
+	const char *error_prefix; /* prefix for load errors */
+	struct diag diag; /* any other error */
+	VEC(struct rego_source) sources; /* `file` is the name shown in errors */
+	VEC(const char *) bundle_paths; /* path of each source in the bundle */
 	struct bundle_places places;
 	VEC(struct bundle) bundles;
 	struct value data, manifest;
-	struct str plan; /* p NULL = none */
+	struct str plan; /* p is NULL without a plan */
 };
 
 static void
-set(struct builder *b, const char *key, struct value v)
+set_manifest(struct builder *b, const char *key, struct value v)
 {
 	b->manifest = value_object_with(b->arena, b->manifest,
 	    value_string_c(key), v);
@@ -94,10 +95,10 @@ default_version(const struct builder *b)
 	return compatible_version(b->options->policy.compatible);
 }
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Reading -------------------------------------------------------------- */
 
-/* A module's path in the bundle: that of its file, without what would lead
- * out of it. */
+/* Returns a module's path in the bundle: its file path without ".", ".." and
+ * empty segments. */
 static const char *
 path_inside(struct arena *arena, const char *file)
 {
@@ -120,7 +121,7 @@ path_inside(struct arena *arena, const char *file)
 }
 
 static void
-warn_of_manifests(const struct builder *b)
+warn_ignored_manifests(const struct builder *b)
 {
 	struct buf out = { 0 };
 
@@ -148,8 +149,8 @@ read_files(struct builder *b)
 	struct load load;
 	enum err e;
 
-	warn_of_manifests(b);
-	b->loading = "load error: ";
+	warn_ignored_manifests(b);
+	b->error_prefix = "load error: ";
 	e = policy_read(b->arena, &paths, &load, &b->errors);
 	if (e == OK)
 		e = rego_check_syntax(load.sources.items, load.sources.n,
@@ -158,24 +159,25 @@ read_files(struct builder *b)
 		return e;
 	for (size_t i = 0; i < load.sources.n; i++) {
 		avec_push(b->arena, &b->sources, load.sources.items[i]);
-		avec_push(b->arena, &b->inside,
+		avec_push(b->arena, &b->bundle_paths,
 		    path_inside(b->arena, load.sources.items[i].file));
 	}
 	if (value_defined(load.data))
 		b->data = load.data;
-	set(b, "revision", value_string_c(""));
-	set(b, "roots",
+	set_manifest(b, "revision", value_string_c(""));
+	set_manifest(b, "roots",
 	    value_array(arena_memdup(b->arena, &root, sizeof(root)), 1));
-	set(b, "rego_version", value_int(default_version(b)));
+	set_manifest(b, "rego_version", value_int(default_version(b)));
 	return OK;
 }
 
-/* One bundle keeps its paths; several are placed each below its own. */
+/* Reads one bundle. A single bundle keeps its paths; with several, each gets
+ * its own prefix. */
 static MUST_CHECK enum err
 read_bundle(struct builder *b, const char *path, bool alone,
-    const struct bundle_how *how)
+    const struct bundle_how *opts)
 {
-	const char *place = "";
+	const char *prefix = "";
 	struct bundle bundle;
 	struct diag inner = { 0 };
 	size_t first = b->sources.n;
@@ -185,19 +187,19 @@ read_bundle(struct builder *b, const char *path, bool alone,
 		return err_set(&b->diag, ERR_NOTFOUND,
 		    "load error: error reading \"%s\": stat %s: "
 		    "no such file or directory", path, path);
-	if (bundle_read_how(b->arena, path, how, &bundle, &inner) != OK) {
+	if (bundle_read_how(b->arena, path, opts, &bundle, &inner) != OK) {
 		diag_format(&inner, text, sizeof(text));
 		return err_set(&b->diag, ERR_REFUSED,
 		    "load error: bundle %s: %s", path, text);
 	}
 	if (!alone &&
-	    bundle_place(b->arena, &b->places, path, &place, &b->diag) != OK)
+	    bundle_place(b->arena, &b->places, path, &prefix, &b->diag) != OK)
 		return ERR_REFUSED;
 	for (size_t i = 0; i < bundle.n_sources; i++) {
 		struct rego_source source = bundle.sources[i];
 
-		avec_push(b->arena, &b->inside, bundle_path_in(b->arena, place,
-		    source.file));
+		avec_push(b->arena, &b->bundle_paths,
+		    bundle_path_in(b->arena, prefix, source.file));
 		source.file = load_clean_path(b->arena, arena_printf(b->arena,
 		    "%s/%s/%s", path, bundle.folder, source.file));
 		if (!bundle.version_stated[i])
@@ -205,15 +207,15 @@ read_bundle(struct builder *b, const char *path, bool alone,
 		avec_push(b->arena, &b->sources, source);
 	}
 	avec_push(b->arena, &b->bundles, bundle);
-	b->loading = "";
+	b->error_prefix = "";
 	return policy_check_bundle(b->arena, "load error: ", path, &bundle,
 	    b->sources.items + first, b->sources.n - first, b->capabilities,
 	    &b->errors);
 }
 
-/* -- merging bundles ------------------------------------------------------ */
+/* -- Merging bundles ------------------------------------------------------ */
 
-/* All roots as one array; they must not overlap. */
+/* Merges the roots of all bundles. Overlapping roots are an error. */
 static MUST_CHECK enum err
 merge_roots(struct builder *b)
 {
@@ -236,11 +238,12 @@ merge_roots(struct builder *b)
 			avec_push(b->arena, &roots, value_string_c(root));
 		}
 	}
-	set(b, "roots", value_array(roots.items, roots.n));
+	set_manifest(b, "roots", value_array(roots.items, roots.n));
 	return OK;
 }
 
-/* What is not in the bundle's own version is named file by file. */
+/* Lists the files whose Rego version differs from the bundle's in
+ * file_rego_versions. */
 static void
 merge_versions(struct builder *b)
 {
@@ -250,20 +253,20 @@ merge_versions(struct builder *b)
 
 	row_manifest_read(b->manifest, &own);
 	if (!value_to_int64(own.rego_version, &common))
-		set(b, "rego_version", value_int(common));
+		set_manifest(b, "rego_version", value_int(common));
 	for (size_t i = 0; i < b->sources.n; i++) {
 		const struct rego_source *source = &b->sources.items[i];
 
 		if ((int64_t)source->version != common)
 			versions = value_object_with(b->arena, versions,
 			    value_string_c(arena_printf(b->arena, "/%s",
-			    b->inside.items[i])),
+			    b->bundle_paths.items[i])),
 			    value_int(source->version));
 	}
-	set(b, "file_rego_versions", versions);
+	set_manifest(b, "file_rego_versions", versions);
 }
 
-/* Does each manifest say that its policies are made by a program? */
+/* Returns true if every manifest marks its policies as generated. */
 static bool
 all_generated(const struct builder *b)
 {
@@ -289,21 +292,21 @@ merge(struct builder *b)
 	if (b->bundles.n == 1)
 		b->manifest = b->bundles.items[0].manifest;
 	else if (all_generated(b))
-		set(b, "generated", value_bool(true));
+		set_manifest(b, "generated", value_bool(true));
 	row_manifest_read(b->manifest, &manifest);
 	if (!value_defined(manifest.revision))
-		set(b, "revision", value_string_c(""));
+		set_manifest(b, "revision", value_string_c(""));
 	e = merge_roots(b);
 	if (e == OK)
 		merge_versions(b);
 	return e;
 }
 
-/* In the order of their paths, each once. */
+/* Reads the bundles in path order, without duplicates. */
 static MUST_CHECK enum err
 read_bundles(struct builder *b)
 {
-	struct bundle_how how = { .empty = true,
+	struct bundle_how opts = { .empty = true,
 		.links = b->options->links,
 		.ignore = b->options->policy.ignore.items,
 		.n_ignore = b->options->policy.ignore.n };
@@ -312,11 +315,11 @@ read_bundles(struct builder *b)
 	struct buf warnings = { 0 };
 	enum err e;
 
-	roots_warn_above(b->arena, b->call->args, b->call->n_args, &how,
+	roots_warn_above(b->arena, b->call->args, b->call->n_args, &opts,
 	    &warnings);
 	command_complain(&warnings);
 	buf_fini(&warnings);
-	e = signing_verifier(b->arena, &b->options->signing, &how.verifier,
+	e = signing_verifier(b->arena, &b->options->signing, &opts.verifier,
 	    &b->diag);
 	names = arena_memdup(b->arena, b->call->args,
 	    b->call->n_args * sizeof(*names));
@@ -325,11 +328,11 @@ read_bundles(struct builder *b)
 		if (i == 0 || strcmp(names[i], names[n - 1]) != 0)
 			names[n++] = names[i];
 	for (size_t i = 0; i < n && e == OK; i++)
-		e = read_bundle(b, names[i], n == 1, &how);
+		e = read_bundle(b, names[i], n == 1, &opts);
 	return e == OK ? merge(b) : e;
 }
 
-/* -- checking ------------------------------------------------------------- */
+/* -- Checking ------------------------------------------------------------- */
 
 static struct rego_options
 compile_options(const struct builder *b)
@@ -343,12 +346,12 @@ compile_options(const struct builder *b)
 static MUST_CHECK enum err
 check(struct builder *b)
 {
-	const struct rego_options how = compile_options(b);
+	const struct rego_options opts = compile_options(b);
 	struct rego_policy *policy = NULL;
 	enum err e;
 
-	b->loading = "";
-	e = rego_compile(b->sources.items, b->sources.n, &how, &policy,
+	b->error_prefix = "";
+	e = rego_compile(b->sources.items, b->sources.n, &opts, &policy,
 	    &b->errors);
 	for (size_t i = 0; i < b->bundles.n && e == OK; i++)
 		e = bundle_check_entries(&b->bundles.items[i], policy,
@@ -361,7 +364,7 @@ static MUST_CHECK enum err
 optimize(struct builder *b)
 {
 	const struct rego_options options = compile_options(b);
-	struct tool_optimize how = { .options = &options,
+	struct tool_optimize opts = { .options = &options,
 		.level = (unsigned)MIN(b->options->optimize, UINT64_C(2)),
 		.data = b->data,
 		.entries = b->options->entrypoints.items,
@@ -371,16 +374,16 @@ optimize(struct builder *b)
 	if (b->options->optimize == 0)
 		return OK;
 	row_manifest_read(b->manifest, &manifest);
-	how.roots = manifest.roots;
-	return tool_optimize(b->arena, b->sources.items, b->sources.n, &how,
+	opts.roots = manifest.roots;
+	return tool_optimize(b->arena, b->sources.items, b->sources.n, &opts,
 	    &b->errors, &b->diag);
 }
 
-/* The plan of the entry points, which becomes one more file. */
+/* Compiles the entrypoints to an IR plan for /plan.json. */
 static MUST_CHECK enum err
 add_plan(struct builder *b)
 {
-	const struct rego_options how = compile_options(b);
+	const struct rego_options opts = compile_options(b);
 	const struct option_list *entries = &b->options->entrypoints;
 	struct buf text = { 0 };
 	enum err e;
@@ -393,7 +396,7 @@ add_plan(struct builder *b)
 		    targets[b->options->target]);
 	if (b->options->target != TARGET_PLAN)
 		return OK;
-	e = tool_export(b->sources.items, b->sources.n, &how, entries->items,
+	e = tool_export(b->sources.items, b->sources.n, &opts, entries->items,
 	    entries->n, &text, &b->errors);
 	b->plan = str_from(arena_strndup(b->arena, text.data, text.len),
 	    text.len);
@@ -401,9 +404,9 @@ add_plan(struct builder *b)
 	return e;
 }
 
-/* -- writing -------------------------------------------------------------- */
+/* -- Writing -------------------------------------------------------------- */
 
-/* Lays the modules out, and gives each its path. */
+/* Formats the modules and sets their paths in the bundle. */
 static MUST_CHECK enum err
 format(struct builder *b)
 {
@@ -412,7 +415,7 @@ format(struct builder *b)
 
 	for (size_t i = 0; i < b->sources.n && e == OK; i++) {
 		struct rego_source *source = &b->sources.items[i];
-		const struct format_options how = {
+		const struct format_options opts = {
 			.oldest = source->version,
 			.newest = source->version,
 			.quote_keywords = b->capabilities != NULL &&
@@ -423,10 +426,10 @@ format(struct builder *b)
 
 		buf_clear(&text);
 		e = format_source(b->arena, source->file, source->text,
-		    source->version, &how, &text, &b->errors);
+		    source->version, &opts, &text, &b->errors);
 		source->text = str_from(arena_strndup(b->arena, text.data,
 		    text.len), text.len);
-		source->file = b->inside.items[i];
+		source->file = b->bundle_paths.items[i];
 	}
 	buf_fini(&text);
 	return e;
@@ -436,8 +439,8 @@ static MUST_CHECK enum err
 write_bundle(struct builder *b)
 {
 	const char *output = b->options->output;
-	bool prints = output != NULL && strcmp(output, "-") == 0;
-	const char *file = output == NULL || prints ? "bundle.tar.gz" : output;
+	bool to_stdout = output != NULL && strcmp(output, "-") == 0;
+	const char *file = output == NULL || to_stdout ? "bundle.tar.gz" : output;
 	struct bundle_parts parts = { .data = b->data };
 	const struct bundle_signer *signer;
 	struct bundle_signer named;
@@ -451,21 +454,21 @@ write_bundle(struct builder *b)
 		avec_push(b->arena, &b->sources, plan);
 	}
 	if (b->options->revision != NULL)
-		set(b, "revision", value_string_c(b->options->revision));
+		set_manifest(b, "revision", value_string_c(b->options->revision));
 	parts.sources = b->sources.items;
 	parts.n_sources = b->sources.n;
 	parts.manifest = b->manifest;
 	e = signing_signer(b->arena, &b->options->signing, &signer, &b->diag);
 	if (e == OK && signer != NULL) {
 		named = *signer;
-		/* Claims of one's own say whatever is to be said. */
+		/* Custom claims replace the default key ID. */
 		if (!value_defined(named.claims))
 			named.key_id = signing_key_id(&b->options->signing);
 		parts.signer = &named;
 	}
 	if (e == OK)
 		e = bundle_write(&parts, &out, &b->diag);
-	if (e == OK && prints)
+	if (e == OK && to_stdout)
 		command_print(&out);
 	else if (e == OK)
 		e = file_write(file, out.data, out.len, &b->diag);
@@ -474,13 +477,13 @@ write_bundle(struct builder *b)
 }
 
 static enum exit_code
-tell(struct builder *b)
+print_errors(struct builder *b)
 {
 	struct buf out = { 0 };
 
 	if (b->errors.list.n == 0)
 		return signing_failed(&b->diag);
-	buf_printf(&out, "error: %s", b->loading);
+	buf_printf(&out, "error: %s", b->error_prefix);
 	policy_tell_errors(&b->errors, b->options->bundle, &out);
 	command_print(&out);
 	buf_fini(&out);
@@ -499,8 +502,8 @@ build_run(const struct call *call)
 
 	if (options->target == TARGET_WASM)
 		return command_usage(&command_build,
-		    "--target wasm: there is "
-		    "no wasm here; a plan is what other programs can run");
+		    "--target wasm is not supported; use --target plan for "
+		    "other runtimes");
 	if (policy_capabilities(call->arena, &options->policy,
 	    &b.capabilities, &b.diag) != OK)
 		return command_usage(&command_build, "%s", b.diag.text);
@@ -524,7 +527,7 @@ build_run(const struct call *call)
 		e = format(&b);
 	if (e == OK)
 		e = write_bundle(&b);
-	return e == OK ? EXIT_OK : tell(&b);
+	return e == OK ? EXIT_OK : print_errors(&b);
 }
 
 const struct command command_build = {

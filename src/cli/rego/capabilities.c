@@ -1,4 +1,5 @@
-/* regent capabilities: what the engine can do. */
+/* regent capabilities: prints the built-ins and features of this engine or of
+ * an OPA version. */
 #include <stdio.h>
 
 #include "cli/rego/loader.h"
@@ -34,8 +35,8 @@ capabilities_run(const struct call *call)
 
 	if (options->version != NULL && !options->v0) {
 		if (!tool_capabilities_of(options->version, &out))
-			e = err_set(&diag, ERR_NOTFOUND, "no capabilities of "
-			    "version %s: there are those from v0.17.0 to %s",
+			e = err_set(&diag, ERR_NOTFOUND, "no capabilities for "
+			    "version %s: known versions are v0.17.0 to %s",
 			    options->version, TOOL_CAPABILITIES_VERSION);
 	} else if (options->version == NULL && options->file != NULL) {
 		e = policy_text(call->arena, options->file, &text, &diag);

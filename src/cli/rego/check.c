@@ -1,4 +1,4 @@
-/* regent check: do policies parse and compile? */
+/* regent check: parses, compiles and type-checks Rego files, like `opa check`. */
 #include "cli/rego/input_schemas.h"
 
 struct check_options {
@@ -36,8 +36,8 @@ static const struct option check_table[] = {
 };
 #undef AT
 
-/* Do they parse as v0, too? Modules of a bundle that says their version are of
- * that one. */
+/* Checks that the modules also parse as Rego v0. A bundle's declared version
+ * takes precedence. */
 static enum err
 check_v0(struct arena *arena, const struct policy_paths *paths,
     struct rego_errors *errors)
@@ -66,7 +66,7 @@ check_run(const struct call *call)
 	struct policy_paths paths = { .options = &policy_options,
 		.kept = &bundles,
 		.only_rego = !options->bundle, .roots = POLICY_ROOTS_MERGED };
-	struct rego_options how = { .strict = options->strict, .only_check = true,
+	struct rego_options opts = { .strict = options->strict, .only_check = true,
 		.borrow = true, .print = true, .host = true,
 		.errors_max = options->max_errors };
 	struct rego_errors errors = { .arena = call->arena,
@@ -79,30 +79,31 @@ check_run(const struct call *call)
 	enum err e;
 
 	if (policy_capabilities(call->arena, &options->policy,
-	    &how.capabilities, &diag) != OK)
+	    &opts.capabilities, &diag) != OK)
 		return command_usage(&command_check, "%s", diag.text);
 	arena_spare(call->arena);
-	paths.capabilities = how.capabilities;
+	paths.capabilities = opts.capabilities;
 	policy_options.compatible[REGO_V0] &= !options->both;
 	if (options->bundle)
 		paths.bundles = call->args, paths.n_bundles = call->n_args;
 	else
 		paths.data = call->args, paths.n_data = call->n_args;
-	e = policy_schemas(call->arena, options->schema, &how, &errors);
+	e = policy_schemas(call->arena, options->schema, &opts, &errors);
 	if (e == OK && options->both)
 		e = check_v0(call->arena, &paths, &errors);
 	if (e == OK)
 		e = policy_read(call->arena, &paths, &load, &errors);
 	if (options->bundle)
-		how.data = load.data;
-	/* Who names schemas or capabilities has other inputs in mind. */
-	if (e == OK && options->schema == NULL && how.capabilities == NULL) {
-		code = inputs_add(call->arena, &paths, options->region, &how);
+		opts.data = load.data;
+	/* Explicit schemas or capabilities mean that the policies do not take
+	 * Regent's inputs. */
+	if (e == OK && options->schema == NULL && opts.capabilities == NULL) {
+		code = inputs_add(call->arena, &paths, options->region, &opts);
 		if (code != EXIT_OK)
 			return code;
 	}
 	if (e == OK)
-		e = rego_compile(load.sources.items, load.sources.n, &how,
+		e = rego_compile(load.sources.items, load.sources.n, &opts,
 		    &policy, &errors);
 	for (size_t i = 0; i < bundles.list.n && e == OK; i++) {
 		e = bundle_check_entries(&bundles.list.items[i], policy, &diag);

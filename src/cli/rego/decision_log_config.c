@@ -1,20 +1,20 @@
-/* What OPA's configuration says of the decision log. */
+/* Parses the decision_logs and services sections of an OPA configuration. */
 #include "cli/rego/decision_log_config.h"
 
 #include <unistd.h>
 
 enum {
-	DELAY_MIN_S = 300, /* as OPA's */
+	DELAY_MIN_S = 300, /* OPA's default */
 	DELAY_MAX_S = 600,
-	UPLOAD_MAX = 32768, /* bytes, packed */
+	UPLOAD_MAX = 32768, /* compressed bytes */
 	SPOOL_MAX = 256 << 20, /* bytes */
 };
 
-/* What is read, and where it goes: texts, then numbers. */
+/* The parsed values. */
 struct settings {
 	struct str directory, name, service, url, token_file, resource, mask, drop;
 	uint64_t console, delay_min_s, delay_max_s, upload, buffer;
-	const char *known; /* for errors */
+	const char *supported; /* list of supported keys, for error messages */
 };
 
 static const struct setting {
@@ -39,23 +39,24 @@ static const struct setting {
 	TEXT("services/*/credentials/bearer/token_path", token_file),
 };
 
-/* -- reading ---------------------------------------------------------------- */
+/* -- Reading -------------------------------------------------------------- */
 
-/* Does the path match? Its '*' is the name of the service. */
+/* Returns true if `path` matches `pattern`, in which '*' stands for the service
+ * name. */
 static bool
-is_setting(const char *path, const char *due, struct str service)
+is_setting(const char *path, const char *pattern, struct str service)
 {
-	const char *star = strchr(due, '*');
-	size_t len = star == NULL ? strlen(due) : (size_t)(star - due);
+	const char *star = strchr(pattern, '*');
+	size_t len = star == NULL ? strlen(pattern) : (size_t)(star - pattern);
 
-	if (strncmp(path, due, len) != 0 || star == NULL)
-		return strcmp(path, due) == 0;
+	if (strncmp(path, pattern, len) != 0 || star == NULL)
+		return strcmp(path, pattern) == 0;
 	return strncmp(path + len, service.p, service.len) == 0 &&
 	    strcmp(path + len + service.len, star + 1) == 0;
 }
 
 static enum err
-take(struct value v, const char *path, struct settings *ret, struct diag *diag)
+read_key(struct value v, const char *path, struct settings *ret, struct diag *diag)
 {
 	for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
 		void *field = (char *)ret + settings[i].offset;
@@ -78,31 +79,32 @@ take(struct value v, const char *path, struct settings *ret, struct diag *diag)
 	if (str_starts_with(str_from_c(path), STR("labels/")))
 		return v.tag == VALUE_STRING ? OK : err_set(diag, ERR_INVAL,
 		    "%s: expected a string, got %s", path, value_type_name(v));
-	return err_set(diag, ERR_INVAL, "%s: not known here, where only these "
-	    "are configured: %s", path, ret->known);
+	return err_set(diag, ERR_INVAL, "%s: unsupported key; supported are %s",
+	    path, ret->supported);
 }
 
 static enum err
-take_all(struct arena *arena, struct value v, const char *path,
+read_keys(struct arena *arena, struct value v, const char *path,
     struct settings *ret, struct diag *diag)
 {
 	enum err e = OK;
 
 	if (v.tag != VALUE_OBJECT)
-		return take(v, path, ret, diag);
+		return read_key(v, path, ret, diag);
 	for (uint32_t i = 0; i < v.len && e == OK; i++) {
 		struct value key = value_to_json_value(arena, v.pairs[i].key);
 
-		e = take_all(arena, v.pairs[i].val, arena_printf(arena,
+		e = read_keys(arena, v.pairs[i].val, arena_printf(arena,
 		    "%s%s" STR_FMT, path, path[0] == '\0' ? "" : "/",
 		    STR_ARG(value_str(key))), ret, diag);
 	}
 	return e;
 }
 
-/* "/system/log/mask" as a query: data["system"]["log"]["mask"]. */
+/* Converts a path such as "/system/log/mask" to the query
+ * data["system"]["log"]["mask"]. */
 static const char *
-query_of(struct arena *arena, struct str path)
+path_to_query(struct arena *arena, struct str path)
 {
 	struct buf query = { 0 };
 	const char *ret;
@@ -129,63 +131,62 @@ query_of(struct arena *arena, struct str path)
 }
 
 static const char *
-text_of(struct arena *arena, struct str text)
+copy_or_null(struct arena *arena, struct str text)
 {
 	return text.len == 0 ? NULL : arena_strndup(arena, text.p, text.len);
 }
 
 static enum err
 configure(struct arena *arena, const struct settings *s,
-    struct ledger_config *ret_ledger, struct opa_log *ret_log,
+    struct ledger_config *ret_logger, struct opa_log *ret_log,
     struct diag *diag)
 {
-	const char *url = text_of(arena, s->url);
+	const char *url = copy_or_null(arena, s->url);
 
 	if (s->service.len > 0 && url == NULL)
 		return err_set(diag, ERR_INVAL, "services/" STR_FMT "/url: "
 		    "missing", STR_ARG(s->service));
 	if (url != NULL && s->console)
-		return err_set(diag, ERR_INVAL, "decision_logs: either console "
-		    "or a service");
+		return err_set(diag, ERR_INVAL, "decision_logs: console and "
+		    "service are mutually exclusive");
 	if (url != NULL && s->directory.len == 0)
 		return err_set(diag, ERR_INVAL, "persistence_directory: "
-		    "missing: decisions are kept there until the service has "
-		    "taken them");
+		    "required to buffer decisions until they are uploaded");
 	if (s->delay_max_s < s->delay_min_s)
 		return err_set(diag, ERR_INVAL, "decision_logs/reporting: "
 		    "max_delay_seconds is less than min_delay_seconds");
 	*ret_log = (struct opa_log){ .console = s->console,
-		.mask = query_of(arena, s->mask),
-		.drop = query_of(arena, s->drop) };
-	*ret_ledger = (struct ledger_config){
+		.mask = path_to_query(arena, s->mask),
+		.drop = path_to_query(arena, s->drop) };
+	*ret_logger = (struct ledger_config){
 		.to = url != NULL ? url : s->console ? "-" : "",
 		.stream = STDERR_FILENO,
-		.resource = text_of(arena, s->resource),
-		.directory = text_of(arena, s->directory),
+		.resource = copy_or_null(arena, s->resource),
+		.directory = copy_or_null(arena, s->directory),
 		.spool_mib = s->buffer >> 20, .upload_max = s->upload,
 		.delay_min_ms = s->delay_min_s * 1000,
 		.delay_max_ms = s->delay_max_s * 1000,
-		.token = text_of(arena, s->token_file) };
+		.token = copy_or_null(arena, s->token_file) };
 	return OK;
 }
 
 enum err
-logging_read(struct arena *arena, struct value config, const char *known,
-    struct ledger_config *ret_ledger, struct opa_log *ret_log,
+logging_read(struct arena *arena, struct value config, const char *supported,
+    struct ledger_config *ret_logger, struct opa_log *ret_log,
     struct diag *diag)
 {
 	struct settings s = { .delay_min_s = DELAY_MIN_S,
 		.delay_max_s = DELAY_MAX_S, .upload = UPLOAD_MAX,
-		.buffer = SPOOL_MAX, .known = known };
+		.buffer = SPOOL_MAX, .supported = supported };
 	const char *const service[] = { "decision_logs", "service", NULL };
 	struct value name = value_path_c(config, service);
 	enum err e;
 
 	if (name.tag == VALUE_STRING)
 		s.service = value_str(name);
-	e = take_all(arena, config, "", &s, diag);
+	e = read_keys(arena, config, "", &s, diag);
 	if (e == OK)
-		e = configure(arena, &s, ret_ledger, ret_log, diag);
+		e = configure(arena, &s, ret_logger, ret_log, diag);
 	if (e == OK)
 		ret_log->labels = configuration_get(config, "labels");
 	return e;

@@ -1,12 +1,14 @@
-/* The decision log of regent run --server and regent exec: OPA's configuration of it. */
+/* Decision log settings in OPA's configuration format, for `regent run
+ * --server` and `regent exec`. */
 #pragma once
 
 #include "cli/rego/opa_config.h"
 #include "cli/rego/loader.h"
 #include "opa/server/opa.h"
 
-/* Says where events go, and which policies are asked of them. ERR_INVAL for whatever else
- * the configuration has, with what is `known`: nobody should believe that it is obeyed. */
+/* Reads the log's destination and its mask and drop policies from `config`.
+ * Strings are allocated in `arena`. Returns ERR_INVAL for any unsupported key,
+ * so that none is silently ignored; the error lists the `supported` keys. */
 MUST_CHECK enum err logging_read(struct arena *arena, struct value config,
-    const char *known, struct ledger_config *ret_ledger,
+    const char *supported, struct ledger_config *ret_logger,
     struct opa_log *ret_log, struct diag *diag);

@@ -1,4 +1,5 @@
-/* regent deps: which documents does a query depend on? */
+/* regent deps: lists the base and virtual documents that a query depends on,
+ * like `opa deps`. */
 #include "cli/rego/loader.h"
 
 struct deps_options {

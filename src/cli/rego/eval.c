@@ -1,8 +1,9 @@
-/* regent eval: evaluates a query over policies, data and input. */
+/* regent eval: evaluates a Rego query, like `opa eval`, with tracing,
+ * profiling, coverage and partial evaluation. */
 #include "cli/rego/loader.h"
 
 enum {
-	PROFILE_LINES = 10, /* unless --profile-limit says so */
+	PROFILE_LINES = 10, /* default of --profile-limit */
 };
 #define NOT_GIVEN UINT64_MAX
 
@@ -14,26 +15,26 @@ struct eval_options {
 	struct option_list imports;
 	bool stdin_input, stdin_query, fail, fail_defined, strict_errors,
 	    show_errors, strict, metrics, instrument, dump_ir, dump_code, why,
-	    partial, shallow, for_now;
-	struct option_list unknowns, whole;
+	    partial, shallow, nondeterministic;
+	struct option_list unknowns, no_inline;
 	unsigned format, target, explain;
 	bool var_values, profile, coverage, no_index, no_early_exit;
 	struct option_list profile_sort, coverage_runs;
-	uint64_t profile_limit; /* 0 = all, NOT_GIVEN */
+	uint64_t profile_limit; /* 0 means all; NOT_GIVEN if unset */
 	uint64_t count;
 	int64_t timeout;
 	const char *schema;
 	struct policy_unused unused;
 };
 
-/* In the order of enum report_format, and one more. */
+/* The values of enum report_format in order, followed by "source". */
 static const char *const eval_formats[] = { "json", "pretty", "raw", "values",
 	"bindings", "discard", "source", NULL };
-enum { FORMAT_SOURCE = REPORT_DISCARD + 1 }; /* of partial evaluation */
+enum { FORMAT_SOURCE = REPORT_DISCARD + 1 }; /* for partial evaluation only */
 
 static const char *const eval_targets[] = { "rego", NULL };
 
-/* In the order of enum trace_mode. */
+/* The values of enum trace_mode, in order. */
 static const char *const eval_explains[] = { "off", "notes", "fails", "full",
 	"debug", NULL };
 
@@ -111,7 +112,7 @@ static const struct option eval_table[] = {
 #define UNUSED_TEXT(name, letter) \
 	POLICY_UNUSED(name, letter, struct eval_options, unused)
 	UNUSED_FLAG("optimize-store-for-read-speed"),
-	UNUSED_TEXT("pretty-limit", 0), /* opa cuts nothing for it either */
+	UNUSED_TEXT("pretty-limit", 0), /* OPA does not truncate for it either */
 	UNUSED_TEXT("entrypoint", 'e'),
 	UNUSED_TEXT("optimize", 'O'),
 #undef UNUSED_FLAG
@@ -122,12 +123,12 @@ static const struct option eval_table[] = {
 	    "Treat this reference as unknown, such as input.user (repeatable, "
 	    "default input)",
 	    NULL },
-	{ "disable-inlining", 0, OPTION_LIST, AT(whole), "REF",
+	{ "disable-inlining", 0, OPTION_LIST, AT(no_inline), "REF",
 	    "Do not inline this document in partial evaluation (repeatable)",
 	    NULL },
 	{ "shallow-inlining", 0, OPTION_FLAG, AT(shallow), NULL,
 	    "Do not inline rules that depend on unknowns", NULL },
-	{ "nondeterminstic-builtins", 0, OPTION_FLAG, AT(for_now), NULL,
+	{ "nondeterminstic-builtins", 0, OPTION_FLAG, AT(nondeterministic), NULL,
 	    "Evaluate nondeterministic built-ins (time, random numbers, "
 	    "http.send) during partial evaluation",
 	    NULL },
@@ -153,42 +154,42 @@ struct evaluation {
 	struct rego_policy *policy;
 	struct rego_query *query;
 	struct rego_eval eval;
-	struct rego_host host; /* of eval */
-	struct rego_asked asked; /* of host */
+	struct rego_host host; /* used by `eval` */
+	struct rego_asked host_cache; /* caches host function results */
 	struct buf printed;
 	struct rego_results results;
-	struct tool_rest rest; /* instead of these, with --partial */
+	struct tool_rest residual; /* replaces `results` with --partial */
 	struct stopwatch watch;
 	struct trace_log log;
 	struct profile profile;
 	struct cover cover;
 	struct rego_trace sink;
 	struct load load;
-	struct str text; /* of the query */
-	struct rego_options how;
+	struct str text; /* query text */
+	struct rego_options compile_opts;
 	const struct rego_capabilities *capabilities;
 };
 
-/* What ends a command before policies are looked at: a line of text, whatever
- * the format. */
+/* Prints an error that occurred before the policies were loaded. It is plain
+ * text in every output format. */
 static enum err
-complain(const struct diag *diag, const char *before)
+print_diag(const struct diag *diag, const char *prefix)
 {
 	struct buf text = { 0 };
 
 	if (diag->row != 0)
-		buf_printf(&text, "%s%u:%u: %s\n", before, diag->row, diag->col,
+		buf_printf(&text, "%s%u:%u: %s\n", prefix, diag->row, diag->col,
 		    diag->text);
 	else
-		buf_printf(&text, "%s%s\n", before, diag->text);
+		buf_printf(&text, "%s%s\n", prefix, diag->text);
 	command_complain(&text);
 	buf_fini(&text);
 	return ERR_INVAL;
 }
 
-/* The same for schemas that cannot be read. */
+/* Prints schema loading errors as plain text. */
 static enum err
-complain_schemas(struct evaluation *ev)
+print_schema_errors(struct evaluation *ev)
 {
 	struct buf text = { 0 };
 
@@ -219,9 +220,9 @@ read_input(struct evaluation *ev)
 	if (path == NULL || path[0] == '\0')
 		return OK;
 	if (policy_text(ev->call->arena, path, &text, &diag) != OK)
-		return complain(&diag, "");
+		return print_diag(&diag, "");
 	if (load_input(ev->call->arena, text, &ev->eval.input, &diag) != OK)
-		return complain(&diag, "unable to parse input: ");
+		return print_diag(&diag, "unable to parse input: ");
 	return OK;
 }
 
@@ -233,11 +234,11 @@ read_query(struct evaluation *ev, struct str *ret)
 	if (!ev->options->stdin_query)
 		*ret = str_from_c(ev->call->args[0]);
 	else if (policy_text(ev->call->arena, "-", ret, &diag) != OK)
-		return complain(&diag, "");
+		return print_diag(&diag, "");
 	return OK;
 }
 
-/* To say how a profile looks is to ask for one. */
+/* Returns true if profiling is on. Any --profile-* flag implies --profile. */
 static bool
 is_profiled(const struct eval_options *options)
 {
@@ -252,7 +253,7 @@ is_traced(const struct eval_options *options)
 	    options->coverage;
 }
 
-/* Each listener hears what it asked for. */
+/* Dispatches a trace event to the enabled tracers. */
 static void
 on_trace(void *ctx, const struct trace_event *event)
 {
@@ -267,9 +268,10 @@ on_trace(void *ctx, const struct trace_event *event)
 		    ev->cover.sets[COVER_PLAIN].sink.ctx, event);
 }
 
-/* The same evaluation again for what it leaves out; nobody else hears it. */
+/* Runs the extra coverage passes that find code skipped by indexing or early
+ * exit. They produce no other output. */
 static void
-cover_further(struct evaluation *ev)
+run_coverage_passes(struct evaluation *ev)
 {
 	for (size_t i = COVER_PLAIN + 1; i < COVER__PASSES; i++) {
 		struct rego_eval eval = ev->eval;
@@ -304,7 +306,7 @@ compile(struct evaluation *ev, struct str query)
 		.capabilities = ev->capabilities,
 	};
 	struct rego_watch watch = { stopwatch_done, &ev->watch };
-	struct rego_options how = { .strict = options->strict,
+	struct rego_options opts = { .strict = options->strict,
 		.print = !options->partial,
 		.partial_query = options->partial,
 		.host = true,
@@ -322,9 +324,9 @@ compile(struct evaluation *ev, struct str query)
 	enum err e;
 
 	stopwatch_start(&ev->watch);
-	e = policy_schemas(ev->call->arena, options->schema, &how, &ev->errors);
+	e = policy_schemas(ev->call->arena, options->schema, &opts, &ev->errors);
 	if (e != OK)
-		return complain_schemas(ev);
+		return print_schema_errors(ev);
 	e = policy_read(ev->call->arena, &paths, &ev->load, &ev->errors);
 	if (paths.n_data > 0)
 		stopwatch_lap(&ev->watch, "rego_load_files");
@@ -333,16 +335,16 @@ compile(struct evaluation *ev, struct str query)
 	if (ev->load.data_ns > 0)
 		stopwatch_part(&ev->watch, "rego_data_parse", ev->load.data_ns);
 	ev->watch.only_query = ev->load.sources.n == 0 && paths.n_bundles == 0;
-	load_guard(&ev->load, &how);
+	load_guard(&ev->load, &opts);
 	if (e == OK)
 		e = rego_compile(ev->load.sources.items, ev->load.sources.n,
-		    &how, &ev->policy, &ev->errors);
-	how.strict = false; /* which is about modules */
-	how.watch = NULL;
-	ev->how = how;
-	how.watch = &watch;
+		    &opts, &ev->policy, &ev->errors);
+	opts.strict = false; /* strict mode applies only to modules */
+	opts.watch = NULL;
+	ev->compile_opts = opts;
+	opts.watch = &watch;
 	if (e == OK)
-		e = rego_prepare(ev->policy, query, &how, &ev->query,
+		e = rego_prepare(ev->policy, query, &opts, &ev->query,
 		    &ev->errors);
 	if (e == OK)
 		ev->eval.data = ev->load.data;
@@ -369,7 +371,7 @@ prepare(struct evaluation *ev)
 }
 
 static enum err
-take_first(struct evaluation *ev)
+fail_with_first_builtin_error(struct evaluation *ev)
 {
 	ev->errors.list.n = 0;
 	avec_push(ev->call->arena, &ev->errors.list,
@@ -379,18 +381,17 @@ take_first(struct evaluation *ev)
 	return ERR_EVAL;
 }
 
-/* What was being evaluated where an error came up is known by an evaluation
- * that is traced. */
+/* Evaluates again with tracing to add stack traces to the errors. */
 static void
 add_stacks(struct evaluation *ev)
 {
 	struct rego_errors errors = { .arena = ev->call->arena };
 	struct rego_policy *policy = NULL;
 
-	ev->how.trace = true;
-	if (rego_compile(ev->load.sources.items, ev->load.sources.n, &ev->how,
-	    &policy, &errors) == OK)
-		trace_add_stacks(policy, ev->text, &ev->how, &ev->eval,
+	ev->compile_opts.trace = true;
+	if (rego_compile(ev->load.sources.items, ev->load.sources.n,
+		&ev->compile_opts, &policy, &errors) == OK)
+		trace_add_stacks(policy, ev->text, &ev->compile_opts, &ev->eval,
 		    &ev->errors, &ev->builtin_errors);
 	rego_policy_unref(policy);
 }
@@ -400,14 +401,16 @@ begin_eval(struct evaluation *ev)
 {
 	ev->eval.now_ns = clock_wall_ns();
 	ev->eval.seed = (uint64_t)clock_wall_ns();
-	/* The first error of a builtin is fatal, but not at once: what is
-	 * printed and traced is all of the evaluation. */
+	/* With --strict-builtin-errors the first error is fatal, but it is
+	 * reported only at the end, so that print output and traces cover the
+	 * whole evaluation. */
 	if (ev->options->show_errors || ev->options->strict_errors)
 		ev->eval.builtin_errors = &ev->builtin_errors;
 	ev->eval.cancel = policy_deadline(ev->options->timeout);
-	/* What is evaluated again, to tell more of it, asks nobody again. */
-	ev->asked = (struct rego_asked){ .arena = ev->call->arena };
-	ev->host.asked = &ev->asked;
+	/* Cache host function results, so that evaluating again does not repeat
+	 * network calls. */
+	ev->host_cache = (struct rego_asked){ .arena = ev->call->arena };
+	ev->host.asked = &ev->host_cache;
 	ev->eval.host = &ev->host;
 	ev->eval.print = &ev->printed;
 	trace_log_init(&ev->log, ev->call->arena, ev->options->var_values);
@@ -424,12 +427,12 @@ static enum err
 run_query(struct evaluation *ev)
 {
 	const struct eval_options *options = ev->options;
-	const struct tool_unknowns how = { .refs = options->unknowns.items,
+	const struct tool_unknowns opts = { .refs = options->unknowns.items,
 		.n_refs = options->unknowns.n,
-		.whole = options->whole.items,
-		.n_whole = options->whole.n,
+		.whole = options->no_inline.items,
+		.n_whole = options->no_inline.n,
 		.shallow = options->shallow,
-		.for_now = options->for_now };
+		.for_now = options->nondeterministic };
 	struct arena *arena = ev->call->arena;
 	enum err e;
 
@@ -438,7 +441,8 @@ run_query(struct evaluation *ev)
 		stopwatch_instrument(&ev->watch, &ev->eval);
 	stopwatch_start(&ev->watch);
 	e = options->partial ?
-	    tool_rest(ev->query, &how, &ev->eval, arena, &ev->rest, &ev->errors) :
+	    tool_rest(ev->query, &opts, &ev->eval, arena, &ev->residual,
+		&ev->errors) :
 	    rego_eval(ev->query, &ev->eval, arena, &ev->results, &ev->errors);
 	stopwatch_lap(&ev->watch,
 	    options->partial ? "rego_partial_eval" : "rego_query_eval");
@@ -456,18 +460,18 @@ evaluate(struct evaluation *ev)
 	e = run_query(ev);
 	if (e == OK && ev->options->coverage && !ev->options->partial &&
 	    (!ev->options->strict_errors || ev->builtin_errors.list.n == 0))
-		cover_further(ev);
+		run_coverage_passes(ev);
 	if (!is_traced(ev->options) && !ev->options->partial &&
 	    (e == ERR_EVAL || ev->builtin_errors.list.n > 0))
 		add_stacks(ev);
 	IGNORE_RESULT(policy_deadline(0));
 	command_complain(&ev->printed);
 	if (ev->options->strict_errors && ev->builtin_errors.list.n > 0)
-		e = take_first(ev);
+		e = fail_with_first_builtin_error(ev);
 	return e;
 }
 
-/* The errors that were shown are none of the evaluation. */
+/* Adds the non-fatal built-in errors to the report. They do not fail the evaluation. */
 static void
 join_errors(struct evaluation *ev)
 {
@@ -476,7 +480,7 @@ join_errors(struct evaluation *ev)
 		    ev->builtin_errors.list.items[i]);
 }
 
-/* Beside "undefined": a field of the input whose name is nearly one there is. */
+/* Appends a hint for an undefined result if an input field seems to be misspelled. */
 static void
 add_hint(struct evaluation *ev, struct buf *out)
 {
@@ -506,7 +510,7 @@ coverage(struct evaluation *ev)
 	return report_part_new(arena, "coverage", &json, &pretty);
 }
 
-/* In the order of the JSON. */
+/* Adds the optional report sections in the order of OPA's JSON output. */
 static void
 add_parts(struct evaluation *ev, struct report *report)
 {
@@ -535,31 +539,31 @@ add_parts(struct evaluation *ev, struct report *report)
 }
 
 static struct report_part
-rest_part(struct evaluation *ev)
+residual_part(struct evaluation *ev)
 {
 	struct buf json = { 0 }, pretty = { 0 };
 
 	if (ev->options->format == REPORT_JSON)
-		tool_rest_json(&ev->rest, "modules", &json);
+		tool_rest_json(&ev->residual, "modules", &json);
 	else if (ev->options->format == FORMAT_SOURCE)
-		tool_rest_source(&ev->rest, &pretty);
+		tool_rest_source(&ev->residual, &pretty);
 	else
-		tool_rest_table(&ev->rest, ev->call->arena, &pretty);
+		tool_rest_table(&ev->residual, ev->call->arena, &pretty);
 	return report_part_new(ev->call->arena, "partial", &json, &pretty);
 }
 
 static enum exit_code
-tell(struct evaluation *ev, bool failed)
+print_result(struct evaluation *ev, bool failed)
 {
 	const struct eval_options *options = ev->options;
 	struct report report = { .errors = &ev->errors, .query = ev->query,
 		.results = ev->results, .arena = ev->call->arena };
 	struct buf out = { 0 }, errors = { 0 };
-	bool defined = ev->results.n > 0 || ev->rest.queries.list.n > 0;
+	bool defined = ev->results.n > 0 || ev->residual.queries.list.n > 0;
 
 	join_errors(ev);
 	if (options->partial && !failed)
-		report.instead = rest_part(ev);
+		report.instead = residual_part(ev);
 	if (options->format != FORMAT_SOURCE)
 		add_parts(ev, &report);
 	report_write(&report,
@@ -579,9 +583,9 @@ tell(struct evaluation *ev, bool failed)
 	return EXIT_OK;
 }
 
-/* What is asked about a query other than its result. */
+/* Prints the output of --dump-ir, --dump-code or --why instead of a result. */
 static enum exit_code
-tell_about(struct evaluation *ev)
+print_analysis(struct evaluation *ev)
 {
 	struct buf out = { 0 };
 
@@ -599,7 +603,7 @@ tell_about(struct evaluation *ev)
 	return EXIT_OK;
 }
 
-/* Do the options go together? */
+/* Validates the combination of flags. */
 static enum exit_code
 check_options(const struct call *call, struct evaluation *ev)
 {
@@ -608,34 +612,33 @@ check_options(const struct call *call, struct evaluation *ev)
 
 	if (options->stdin_query == (call->n_args == 1))
 		return command_usage(&command_eval,
-		    "needs a query, or --stdin, and not both");
+		    "specify exactly one of QUERY and --stdin");
 	if (options->fail && options->fail_defined)
 		return command_usage(&command_eval,
-		    "--fail and --fail-defined exclude each other");
+		    "--fail and --fail-defined are mutually exclusive");
 	if (options->stdin_input && options->stdin_query)
-		return command_usage(&command_eval, "--stdin and "
-		    "--stdin-input exclude each other");
+		return command_usage(&command_eval, "--stdin and --stdin-input "
+		    "are mutually exclusive");
 	if (options->stdin_input && options->input != NULL)
-		return command_usage(&command_eval, "--stdin-input and "
-		    "--input exclude each other");
+		return command_usage(&command_eval, "--stdin-input and --input "
+		    "are mutually exclusive");
 	if (options->partial ? options->format > REPORT_PRETTY &&
 		    options->format != FORMAT_SOURCE :
 			       options->format == FORMAT_SOURCE)
 		return command_usage(&command_eval,
-		    "--format %s is not for %s "
-		    "evaluation",
+		    "--format %s is not supported for %s evaluation",
 		    eval_formats[options->format],
-		    options->partial ? "partial" : "plain");
+		    options->partial ? "partial" : "full");
 	if (options->count == 0)
 		return command_usage(&command_eval,
 		    "--count must be at least 1");
 	if (options->strict_errors && options->show_errors)
 		return command_usage(&command_eval, "--strict-builtin-errors "
-		    "and --show-builtin-errors exclude each other");
+		    "and --show-builtin-errors are mutually exclusive");
 	for (size_t i = 0; i < options->profile_sort.n; i++)
 		if (!profile_is_key(options->profile_sort.items[i]))
-			return command_usage(&command_eval, "--profile-sort "
-			    "has no %s", options->profile_sort.items[i]);
+			return command_usage(&command_eval, "--profile-sort: "
+			    "unknown key %s", options->profile_sort.items[i]);
 	if (options->coverage_runs.given &&
 	    cover_choose(&ev->cover, options->coverage_runs.items,
 		options->coverage_runs.n, &diag) != OK)
@@ -668,7 +671,8 @@ evaluation_fini(struct evaluation *ev)
 	cover_fini(&ev->cover);
 }
 
-/* All of the work once more, for how long it takes. */
+/* Repeats loading, compilation and evaluation for --count, and adds the timings
+ * to `first`. */
 static enum err
 run_again(struct evaluation *first)
 {
@@ -699,7 +703,7 @@ static enum exit_code
 eval_run(const struct call *call)
 {
 	const struct eval_options *options = call->options;
-	bool about = options->dump_ir || options->dump_code || options->why;
+	bool analyze = options->dump_ir || options->dump_code || options->why;
 	struct evaluation ev;
 	enum exit_code code;
 	enum err e;
@@ -708,16 +712,16 @@ eval_run(const struct call *call)
 	code = check_options(call, &ev);
 	if (code != EXIT_OK)
 		return code;
-	e = about ? prepare(&ev) : evaluate(&ev);
-	for (uint64_t i = 1; i < options->count && e == OK && !about; i++)
+	e = analyze ? prepare(&ev) : evaluate(&ev);
+	for (uint64_t i = 1; i < options->count && e == OK && !analyze; i++)
 		if (run_again(&ev) != OK)
-			break; /* for instance, no time was left */
+			break; /* for example, on a timeout */
 	if (e == ERR_INVAL && ev.errors.list.n == 0)
-		code = EXIT_ERROR; /* told already */
-	else if (e == OK && about)
-		code = tell_about(&ev);
+		code = EXIT_ERROR; /* already printed */
+	else if (e == OK && analyze)
+		code = print_analysis(&ev);
 	else
-		code = tell(&ev, e != OK);
+		code = print_result(&ev, e != OK);
 	evaluation_fini(&ev);
 	return code;
 }

@@ -1,4 +1,4 @@
-/* regent exec: one decision for each of many inputs. */
+/* regent exec: evaluates one decision for a batch of input files, like `opa exec`. */
 #include <errno.h>
 #include <fts.h>
 #include <stdio.h>
@@ -6,7 +6,7 @@
 #include "cli/rego/exec_config.h"
 
 enum {
-	DECISION_MAX = 4096, /* bytes of --decision */
+	DECISION_MAX = 4096, /* maximum length of --decision */
 	UUID_SIZE = 37,
 };
 
@@ -66,20 +66,20 @@ struct executor {
 	const struct exec_options *options;
 	struct exec_config config;
 	const char *decision;
-	struct opa *opa; /* that logs decisions, or NULL */
-	uv_loop_t loop; /* of its ledger; it runs only to end */
-	struct arena *arena; /* of one input */
+	struct opa *opa; /* logs decisions; NULL if logging is off */
+	uv_loop_t loop; /* for the decision logger; runs only at shutdown */
+	struct arena *arena; /* reset for each input */
 	struct rego_policy *policy;
 	struct rego_query *query;
-	struct rego_batch *batch; /* of all files */
+	struct rego_batch *batch; /* shared by all inputs */
 	struct value data;
 	const atomic_bool *cancel;
 	const struct rego_host *host;
-	struct buf out; /* "[{...},{...}", compact JSON; or the pretty text */
+	struct buf out; /* output so far: unterminated compact JSON, or pretty text */
 	size_t n_failures, n_errors;
 };
 
-/* -- results -------------------------------------------------------------- */
+/* -- Results -------------------------------------------------------------- */
 
 static void
 add_string(const char *text, struct buf *out)
@@ -87,9 +87,9 @@ add_string(const char *text, struct buf *out)
 	value_to_json(value_string_c(text), JSON_HTML_ESCAPE, out);
 }
 
-/* A random UUID (RFC 9562, version 4). */
+/* Generates a random UUID (RFC 9562, version 4). */
 static void
-make_id(char out[UUID_SIZE])
+generate_uuid(char out[UUID_SIZE])
 {
 	uint64_t a = rng_os_u64(), b = rng_os_u64();
 
@@ -180,49 +180,49 @@ decide(struct executor *x, const char *path, struct value input)
 		.host = x->host,
 		.batch = x->batch };
 	char id[UUID_SIZE];
-	struct opa_decision made = { .path = str_from_c(x->decision),
+	struct opa_decision decision = { .path = str_from_c(x->decision),
 		.input = input, .id = id };
 
-	make_id(id);
-	if (rego_eval_value(x->query, &eval, x->arena, &made.result, &errors) !=
+	generate_uuid(id);
+	if (rego_eval_value(x->query, &eval, x->arena, &decision.result, &errors) !=
 	    OK) {
 		const struct rego_error *error = &errors.list.items[0];
 
 		add_error(x, path, rego_code_text(error->code), error->text,
 		    &error->loc);
-		made.error = arena_printf(x->arena, "%s: %s",
+		decision.error = arena_printf(x->arena, "%s: %s",
 		    rego_code_text(error->code), error->text);
 		x->n_errors += options->fail_defined || options->fail_non_empty;
-	} else if (value_defined(made.result)) {
-		add_value(x, id, path, made.result);
+	} else if (value_defined(decision.result)) {
+		add_value(x, id, path, decision.result);
 	} else {
 		const char *text = arena_printf(x->arena,
 		    "%s decision was undefined", x->decision);
 
 		add_error(x, path, UNDEFINED, text, NULL);
-		made.error = arena_printf(x->arena, UNDEFINED ": %s", text);
+		decision.error = arena_printf(x->arena, UNDEFINED ": %s", text);
 		x->n_errors += options->fail;
 	}
 	if (x->opa != NULL) {
-		opa_log_decision(x->opa, &made);
+		opa_log_decision(x->opa, &decision);
 		ledger_write(x->config.log.ledger);
 	}
 }
 
-/* -- inputs --------------------------------------------------------------- */
+/* -- Inputs --------------------------------------------------------------- */
 
 static enum exit_code
-fail(const char *why)
+fail(const char *message)
 {
 	struct buf out = { 0 };
 
-	buf_printf(&out, "error: %s\n", why);
+	buf_printf(&out, "error: %s\n", message);
 	command_complain(&out);
 	buf_fini(&out);
 	return EXIT_FAILED;
 }
 
-/* Up to the first line without text. */
+/* Returns the text before the first empty line. */
 static struct str
 first_block(struct str text)
 {
@@ -285,7 +285,7 @@ by_name(const FTSENT **a, const FTSENT **b)
 	return strcmp((*a)->fts_name, (*b)->fts_name);
 }
 
-/* The files below `root`, or that file, in the order of their names. */
+/* Evaluates the file `root`, or the files below it in name order. */
 static enum exit_code
 exec_path(struct executor *x, const char *root)
 {
@@ -311,7 +311,7 @@ exec_path(struct executor *x, const char *root)
 		else if (entry->fts_level > LOAD_DEPTH_MAX ||
 		    ++n > LOAD_FILES_MAX)
 			code = fail(arena_printf(x->call->arena,
-			    "%s: too many files or folders", root));
+			    "%s: too many files or directories", root));
 		else if (entry->fts_info != FTS_D &&
 		    entry->fts_info != FTS_DP)
 			exec_file(x, strncmp(path, "./", 2) == 0 &&
@@ -321,11 +321,11 @@ exec_path(struct executor *x, const char *root)
 	return code;
 }
 
-/* -- policies ------------------------------------------------------------- */
+/* -- Policies ------------------------------------------------------------- */
 
-/* "p/allow" as data["p"]["allow"]. */
+/* Converts a decision path such as "p/allow" to the query data["p"]["allow"]. */
 static struct str
-query_of(const struct executor *x)
+decision_query(const struct executor *x)
 {
 	const char *path = x->decision;
 	struct buf text = { 0 };
@@ -349,7 +349,7 @@ query_of(const struct executor *x)
 	return query;
 }
 
-/* Modules of a bundle are named by their place in it. */
+/* Renames bundle modules to their paths within the bundle. */
 static void
 name_modules(const struct executor *x, struct load *load)
 {
@@ -366,7 +366,7 @@ name_modules(const struct executor *x, struct load *load)
 		}
 }
 
-/* The policies say what is logged of a decision, as those of a server do. */
+/* Starts the decision logger. The mask and drop policies apply as in a server. */
 static void
 open_log(struct executor *x, const struct load *load,
     const struct policy_bundles *read)
@@ -376,7 +376,7 @@ open_log(struct executor *x, const struct load *load,
 	VEC(struct opa_bundle) bundles = { 0 };
 	struct diag diag = { 0 };
 
-	/* What is named twice was read once. */
+	/* A path that is listed twice was loaded only once. */
 	for (size_t i = 0; i < config->paths.n; i++) {
 		size_t k = 0;
 
@@ -424,28 +424,28 @@ prepare(struct executor *x, struct rego_errors *errors)
 		.n_bundles = x->config.paths.n,
 		.archives = x->config.archives.items, .kept = &read,
 		.options = &options->policy };
-	struct rego_options how = { .host = true };
+	struct rego_options opts = { .host = true };
 	struct diag diag = { 0 };
 	struct load load;
 	enum err e;
 
 	if (policy_capabilities(x->call->arena, &options->policy,
-	    &how.capabilities, &diag) != OK) {
+	    &opts.capabilities, &diag) != OK) {
 		rego_error_add(errors, REGO_OK, NULL, "%s", diag.text);
 		return ERR_INVAL;
 	}
-	x->host = policy_host(how.capabilities, x->config.cache_bytes);
-	paths.capabilities = how.capabilities;
+	x->host = policy_host(opts.capabilities, x->config.cache_bytes);
+	paths.capabilities = opts.capabilities;
 	e = policy_read(x->call->arena, &paths, &load, errors);
 	if (e != OK)
 		return e;
 	name_modules(x, &load);
 	x->data = load.data;
-	load_guard(&load, &how);
-	e = rego_compile(load.sources.items, load.sources.n, &how, &x->policy,
+	load_guard(&load, &opts);
+	e = rego_compile(load.sources.items, load.sources.n, &opts, &x->policy,
 	    errors);
 	if (e == OK)
-		e = rego_prepare(x->policy, query_of(x), &how, &x->query,
+		e = rego_prepare(x->policy, decision_query(x), &opts, &x->query,
 		    errors);
 	if (e == OK)
 		x->batch = rego_batch_new(x->policy);
@@ -455,7 +455,7 @@ prepare(struct executor *x, struct rego_errors *errors)
 }
 
 static enum exit_code
-tell_errors(const struct rego_errors *errors)
+print_errors(const struct rego_errors *errors)
 {
 	struct buf out = { 0 };
 
@@ -465,10 +465,10 @@ tell_errors(const struct rego_errors *errors)
 	return EXIT_FAILED;
 }
 
-/* -- the command ---------------------------------------------------------- */
+/* -- Command -------------------------------------------------------------- */
 
 static void
-tell_results(struct executor *x)
+print_results(struct executor *x)
 {
 	struct buf text = { 0 };
 
@@ -497,7 +497,7 @@ run_all(struct executor *x)
 	IGNORE_RESULT(policy_deadline(0));
 	if (code != EXIT_OK)
 		return code;
-	tell_results(x);
+	print_results(x);
 	if (x->n_failures + x->n_errors == 0)
 		return EXIT_OK;
 	return fail(arena_printf(x->call->arena, "exec error: there were %zu "
@@ -521,7 +521,7 @@ exec_run(const struct call *call)
 		    "--stdin-input flag");
 	if (options->fail + options->fail_defined + options->fail_non_empty > 1)
 		return fail("exec error: --fail, --fail-defined and "
-		    "--fail-non-empty exclude each other");
+		    "--fail-non-empty are mutually exclusive");
 	if (exec_config_read(call->arena, &options->config, &options->bundles,
 	    options->timeout, &x.config, &diag) != OK)
 		return fail(arena_printf(call->arena, "config error: %s",
@@ -534,7 +534,7 @@ exec_run(const struct call *call)
 	if (prepare(&x, &errors) == OK)
 		code = run_all(&x);
 	else
-		code = tell_errors(&errors);
+		code = print_errors(&errors);
 	close_log(&x);
 	rego_query_free(x.query);
 	rego_batch_free(x.batch);

@@ -1,22 +1,23 @@
-/* The configuration of regent exec, and the bundles that it names. */
+/* Parses the bundles and services sections of an OPA configuration and
+ * downloads the bundles for `regent exec`. */
 #include "cli/rego/exec_config.h"
 
 enum { DOWNLOAD_MS = 300 * 1000 };
 
-#define KNOWN "bundles, their services, default_decision, labels, caching " \
-	"and decision_logs on the console"
+#define SUPPORTED_KEYS "bundles, services, default_decision, labels, caching and " \
+    "console decision_logs"
 
-/* What a bundle and its service say. */
+/* Settings of one bundle and its service. */
 struct origin {
 	const char *service, *resource;
-	const char *url, *scheme, *token, *token_file, *authority;
+	const char *url, *scheme, *token, *token_file, *ca_file;
 	VEC(const char *) headers;
 };
 
 enum key_kind {
 	KEY_TEXT,
 	KEY_HEADERS,
-	KEY_HARMLESS, /* it says nothing to who asks only once */
+	KEY_IGNORED, /* irrelevant for a single download */
 };
 
 struct key {
@@ -29,8 +30,8 @@ struct key {
 static const struct key bundle_keys[] = {
 	TEXT("/service", service),
 	TEXT("/resource", resource),
-	{ "/polling", KEY_HARMLESS, 0 },
-	{ "/trigger", KEY_HARMLESS, 0 },
+	{ "/polling", KEY_IGNORED, 0 },
+	{ "/trigger", KEY_IGNORED, 0 },
 	{ 0 },
 };
 static const struct key service_keys[] = {
@@ -38,9 +39,9 @@ static const struct key service_keys[] = {
 	TEXT("/credentials/bearer/scheme", scheme),
 	TEXT("/credentials/bearer/token", token),
 	TEXT("/credentials/bearer/token_path", token_file),
-	TEXT("/tls/ca_cert", authority),
+	TEXT("/tls/ca_cert", ca_file),
 	{ "/headers", KEY_HEADERS, 0 },
-	{ "/name", KEY_HARMLESS, 0 },
+	{ "/name", KEY_IGNORED, 0 },
 	{ 0 },
 };
 
@@ -49,18 +50,18 @@ struct reader {
 	struct value services;
 	unsigned timeout_ms;
 	struct diag *diag;
-	/* Of the bundle that is read. */
+	/* State of the bundle being read. */
 	struct origin origin;
-	const char *place; /* "bundles/authz", or its service's */
+	const char *config_path; /* configuration path for errors, such as "bundles/authz" */
 	struct str archive;
-	enum err got;
+	enum err result;
 };
 
-/* -- keys ------------------------------------------------------------------- */
+/* -- Keys ----------------------------------------------------------------- */
 
-/* NULL where it is no string or number. */
+/* Converts a string or integer to a C string. Returns NULL for other types. */
 static const char *
-text_of(struct arena *arena, struct value v)
+scalar_text(struct arena *arena, struct value v)
 {
 	if (v.tag == VALUE_INT)
 		return arena_printf(arena, "%lld", (long long)v.i);
@@ -75,15 +76,15 @@ add_header(struct reader *r, const char *name, const char *text)
 	    arena_printf(r->arena, "%s: %s", name, text);
 
 	if (line == NULL || strpbrk(line, "\r\n") != NULL)
-		return err_set(r->diag, ERR_INVAL, "%s: the header %s is not "
-		    "one line of text", r->place, name);
+		return err_set(r->diag, ERR_INVAL, "%s: header %s must be a "
+		    "single line of text", r->config_path, name);
 	avec_push(r->arena, &r->origin.headers, line);
 	return OK;
 }
 
-/* As deep as the longest key. */
+/* Reads the value at `path` recursively. The longest key limits the depth. */
 static enum err
-take(struct reader *r, const struct key *keys, const char *path, struct value v)
+read_key(struct reader *r, const struct key *keys, const char *path, struct value v)
 {
 	const struct key *key = keys;
 	size_t len = strlen(path);
@@ -93,37 +94,38 @@ take(struct reader *r, const struct key *keys, const char *path, struct value v)
 	    (key->path[len] != '/' && key->path[len] != '\0')))
 		key++;
 	if (key->path == NULL)
-		return err_set(r->diag, ERR_INVAL, "%s%s: not known here, where "
-		    "bundles are files or come by HTTP, with a bearer token or "
-		    "headers; --verification-key verifies them", r->place, path);
-	if (key->path[len] == '\0' && key->kind == KEY_HARMLESS)
+		return err_set(r->diag, ERR_INVAL, "%s%s: unsupported key; "
+		    "bundles can come from files or from HTTP with a bearer "
+		    "token or headers, and are verified with "
+		    "--verification-key", r->config_path, path);
+	if (key->path[len] == '\0' && key->kind == KEY_IGNORED)
 		return OK;
 	if (key->path[len] == '\0' && key->kind == KEY_TEXT) {
-		const char *text = text_of(r->arena, v);
+		const char *text = scalar_text(r->arena, v);
 
 		*(const char **)((char *)&r->origin + key->offset) = text;
 		return text != NULL ? OK : err_set(r->diag, ERR_INVAL,
-		    "%s%s: expected a string, got %s", r->place, path,
+		    "%s%s: expected a string, got %s", r->config_path, path,
 		    value_type_name(v));
 	}
 	if (v.tag != VALUE_OBJECT)
 		return v.tag == VALUE_NULL ? OK : err_set(r->diag, ERR_INVAL,
-		    "%s%s: expected an object, got %s", r->place, path,
+		    "%s%s: expected an object, got %s", r->config_path, path,
 		    value_type_name(v));
 	for (uint32_t i = 0; i < v.len && e == OK; i++) {
-		const char *name = text_of(r->arena, v.pairs[i].key);
+		const char *name = scalar_text(r->arena, v.pairs[i].key);
 
 		e = key->path[len] == '\0' ?
-		    add_header(r, name, text_of(r->arena, v.pairs[i].val)) :
-		    take(r, keys, arena_printf(r->arena, "%s/%s", path, name),
+		    add_header(r, name, scalar_text(r->arena, v.pairs[i].val)) :
+		    read_key(r, keys, arena_printf(r->arena, "%s/%s", path, name),
 			v.pairs[i].val);
 	}
 	return e;
 }
 
-/* The one that the bundle names, or the only one. */
+/* Reads the service that the bundle names, or the only service. */
 static enum err
-take_service(struct reader *r)
+read_service(struct reader *r)
 {
 	struct origin *o = &r->origin;
 	struct value service;
@@ -132,26 +134,26 @@ take_service(struct reader *r)
 
 	if (o->service == NULL && r->services.tag == VALUE_OBJECT &&
 	    r->services.len == 1)
-		o->service = text_of(r->arena, r->services.pairs[0].key);
+		o->service = scalar_text(r->arena, r->services.pairs[0].key);
 	if (o->service == NULL)
 		return err_set(r->diag, ERR_INVAL, "%s/service: missing",
-		    r->place);
-	r->place = arena_printf(r->arena, "services/%s", o->service);
+		    r->config_path);
+	r->config_path = arena_printf(r->arena, "services/%s", o->service);
 	service = configuration_get(r->services, o->service);
-	e = value_defined(service) ? take(r, service_keys, "", service) : OK;
+	e = value_defined(service) ? read_key(r, service_keys, "", service) : OK;
 	if (e == OK && o->url == NULL)
-		e = err_set(r->diag, ERR_INVAL, "%s/url: missing", r->place);
+		e = err_set(r->diag, ERR_INVAL, "%s/url: missing", r->config_path);
 	if (e == OK && o->token_file != NULL &&
 	    (e = configuration_file(r->arena, o->token_file, &token,
 		 r->diag)) == OK)
-		o->token = text_of(r->arena, value_string(token));
+		o->token = scalar_text(r->arena, value_string(token));
 	if (e == OK && o->token != NULL)
 		e = add_header(r, "Authorization", arena_printf(r->arena,
 		    "%s %s", o->scheme != NULL ? o->scheme : "Bearer", o->token));
 	return e;
 }
 
-/* -- bundles ---------------------------------------------------------------- */
+/* -- Bundles -------------------------------------------------------------- */
 
 static void
 on_reply(void *owner, const struct http_reply *reply)
@@ -162,19 +164,20 @@ on_reply(void *owner, const struct http_reply *reply)
 		r->archive = str_from(arena_strndup(r->arena, reply->body.p,
 		    reply->body.len), reply->body.len);
 	else if (reply->e != OK)
-		r->got = err_set(r->diag, ERR_IO, "%s: %s", r->place,
+		r->result = err_set(r->diag, ERR_IO, "%s: %s", r->config_path,
 		    reply->text);
 	else
-		r->got = err_set(r->diag, ERR_IO, "%s: the answer has status %u",
-		    r->place, reply->status);
+		r->result = err_set(r->diag, ERR_IO, "%s: download failed with "
+		    "HTTP status %u",
+		    r->config_path, reply->status);
 }
 
 static enum err
 download(struct reader *r, const char *resource)
 {
 	struct origin *o = &r->origin;
-	struct http_ask ask = { .reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
-		.timeout_ms = r->timeout_ms, .ca_file = o->authority,
+	struct http_ask request = { .reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
+		.timeout_ms = r->timeout_ms, .ca_file = o->ca_file,
 		.fn = on_reply, .owner = r };
 	int len = (int)strlen(o->url);
 	struct http_client *client;
@@ -182,20 +185,20 @@ download(struct reader *r, const char *resource)
 
 	while (len > 0 && o->url[len - 1] == '/')
 		len--;
-	ask.url = arena_printf(r->arena, "%.*s/%s", len, o->url,
+	request.url = arena_printf(r->arena, "%.*s/%s", len, o->url,
 	    resource + strspn(resource, "/"));
 	avec_push(r->arena, &o->headers, NULL);
-	ask.headers = o->headers.items;
+	request.headers = o->headers.items;
 	r->archive = (struct str){ 0 };
 	MUST(uv_loop_init(&loop) == 0);
 	client = http_client_new(&loop);
-	r->got = http_call(client, &ask, NULL, r->diag);
-	while (r->got == OK && r->archive.p == NULL)
+	r->result = http_call(client, &request, NULL, r->diag);
+	while (r->result == OK && r->archive.p == NULL)
 		IGNORE_RESULT(uv_run(&loop, UV_RUN_ONCE));
 	http_client_free(client);
 	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&loop) == 0);
-	return r->got;
+	return r->result;
 }
 
 static void
@@ -208,16 +211,16 @@ add_bundle(struct arena *arena, struct exec_config *config, const char *name,
 }
 
 static enum err
-read_bundle(struct reader *r, const char *name, struct value said,
+read_bundle(struct reader *r, const char *name, struct value section,
     struct exec_config *config)
 {
-	const char *place = arena_printf(r->arena, "bundles/%s", name);
+	const char *config_path = arena_printf(r->arena, "bundles/%s", name);
 	const char *resource;
 	enum err e;
 
-	r->origin = (struct origin){ .resource = place };
-	r->place = place;
-	e = take(r, bundle_keys, "", said);
+	r->origin = (struct origin){ .resource = config_path };
+	r->config_path = config_path;
+	e = read_key(r, bundle_keys, "", section);
 	if (e != OK)
 		return e;
 	resource = r->origin.resource;
@@ -229,40 +232,40 @@ read_bundle(struct reader *r, const char *name, struct value said,
 		    (struct str){ 0 });
 		return OK;
 	}
-	e = take_service(r);
-	r->place = place;
+	e = read_service(r);
+	r->config_path = config_path;
 	if (e == OK)
 		e = download(r, resource);
 	if (e == OK)
-		add_bundle(r->arena, config, name, place, r->archive);
+		add_bundle(r->arena, config, name, config_path, r->archive);
 	return e;
 }
 
-/* -- all of it -------------------------------------------------------------- */
+/* -- Entry points --------------------------------------------------------- */
 
-/* What is not for bundles is for the log, which refuses the rest. */
+/* Passes the remaining keys to the decision log parser, which rejects unknown ones. */
 static enum err
 read_log(struct arena *arena, struct value all, struct exec_config *config,
     struct diag *diag)
 {
-	static const char *const ours[] = { "bundles", "services",
+	static const char *const handled[] = { "bundles", "services",
 		"default_decision" };
 	struct value log = configuration_get(all, "decision_logs");
 
-	/* Without the console OPA sends them to any service. */
+	/* Without console=true, OPA would upload the logs to a configured service. */
 	if (value_defined(configuration_get(log, "service")) ||
 	    (value_defined(log) &&
 		value_defined(configuration_get(all, "services")) &&
 		configuration_get(log, "console").tag != VALUE_TRUE))
-		return err_set(diag, ERR_INVAL, "decision_logs: they go to no "
-		    "service from here: say decision_logs.console=true");
-	for (size_t i = 0; i < ARRAY_LEN(ours); i++)
-		all = value_object_with(arena, all, value_string_c(ours[i]),
+		return err_set(diag, ERR_INVAL, "decision_logs: exec cannot "
+		    "upload to a service; set decision_logs.console=true");
+	for (size_t i = 0; i < ARRAY_LEN(handled); i++)
+		all = value_object_with(arena, all, value_string_c(handled[i]),
 		    value_object_from(NULL, 0));
 	if (configuration_take_cache(arena, &all, &config->cache_bytes, diag) != OK)
 		return ERR_INVAL;
-	return logging_read(arena, all, KNOWN, &config->ledger, &config->log,
-	    diag);
+	return logging_read(arena, all, SUPPORTED_KEYS, &config->ledger,
+	    &config->log, diag);
 }
 
 enum err
@@ -282,7 +285,7 @@ exec_config_read(struct arena *arena,
 	if (e != OK)
 		return e;
 	decision = configuration_get(all, "default_decision");
-	config.decision = text_of(arena, decision);
+	config.decision = scalar_text(arena, decision);
 	if (value_defined(decision) && config.decision == NULL)
 		return err_set(diag, ERR_INVAL, "default_decision: expected a "
 		    "string, got %s", value_type_name(decision));
@@ -293,7 +296,7 @@ exec_config_read(struct arena *arena,
 		    "got %s", value_type_name(bundles));
 	for (uint32_t i = 0; value_defined(bundles) && i < bundles.len &&
 	    e == OK; i++)
-		e = read_bundle(&r, text_of(arena, bundles.pairs[i].key),
+		e = read_bundle(&r, scalar_text(arena, bundles.pairs[i].key),
 		    bundles.pairs[i].val, &config);
 	for (size_t i = 0; i < paths->n; i++)
 		add_bundle(arena, &config, paths->items[i], paths->items[i],

@@ -1,5 +1,5 @@
-/* Changes of files, by inotify. Folders are watched, not files: editors put a
- * new file in the place of the old one. */
+/* Watches files with inotify and debounces the events. It watches directories
+ * instead of files, because editors replace a file by renaming a new one. */
 #include "cli/rego/file_watch.h"
 
 #include <errno.h>
@@ -16,18 +16,19 @@
 
 struct watch {
 	int fd;
-	size_t n; /* folders */
+	size_t n; /* watched directories */
 };
 
 #define CHANGES (IN_MODIFY | IN_CREATE | IN_DELETE | IN_MOVE | IN_DELETE_SELF)
 
 static MUST_CHECK enum err
-add_folder(struct watch *watch, const char *path, struct diag *diag)
+add_dir(struct watch *watch, const char *path, struct diag *diag)
 {
 	if (watch->n >= WATCH_FOLDERS_MAX)
-		return err_set(diag, ERR_LIMIT, "--watch: more than %d folders",
+		return err_set(diag, ERR_LIMIT, "--watch: too many directories "
+		    "(at most %d)",
 		    WATCH_FOLDERS_MAX);
-	/* One that went away is no error: that was a change, too. */
+	/* A directory that has disappeared is a change, not an error. */
 	if (inotify_add_watch(watch->fd, path, CHANGES) < 0 && errno != ENOENT)
 		return err_errno(diag, path);
 	watch->n++;
@@ -45,9 +46,9 @@ add_path(struct watch *watch, const char *path, struct diag *diag)
 
 	while (e == OK && (entry = fts_read(fts)) != NULL) {
 		if (entry->fts_info == FTS_D)
-			e = add_folder(watch, entry->fts_path, diag);
+			e = add_dir(watch, entry->fts_path, diag);
 		else if (entry->fts_level == 0 && entry->fts_info != FTS_DP)
-			e = add_folder(watch, dirname(name), diag);
+			e = add_dir(watch, dirname(name), diag);
 	}
 	if (fts != NULL)
 		IGNORE_RESULT(fts_close(fts));
@@ -87,7 +88,7 @@ watch_free(struct watch *watch)
 }
 
 static bool
-take_changes(const struct watch *watch)
+drain_events(const struct watch *watch)
 {
 	char events[4096] __attribute__((aligned(8)));
 	bool changed = false;
@@ -103,31 +104,32 @@ watch_has_changed(struct watch *watch)
 	struct pollfd fd = { .fd = watch->fd, .events = POLLIN };
 	int n = 0;
 
-	while (take_changes(watch) && n++ < WATCH_CHANGES_MAX)
+	while (drain_events(watch) && n++ < WATCH_CHANGES_MAX)
 		IGNORE_RESULT(poll(&fd, 1, WATCH_QUIET_MS));
 	return n > 0;
 }
 
 bool
-watch_wait(struct watch *watch, struct buf *said)
+watch_wait(struct watch *watch, struct buf *message)
 {
 	struct pollfd fds[] = { { .fd = watch->fd, .events = POLLIN },
 		{ .events = POLLIN } };
 	struct signalfd_siginfo signal;
-	sigset_t ends, before;
-	bool ended;
+	sigset_t stop_signals, old_mask;
+	bool interrupted;
 
-	sigemptyset(&ends);
-	sigaddset(&ends, SIGINT);
-	sigaddset(&ends, SIGTERM);
-	sigprocmask(SIG_BLOCK, &ends, &before);
-	fds[1].fd = signalfd(-1, &ends, SFD_CLOEXEC | SFD_NONBLOCK);
-	command_print(said);
+	sigemptyset(&stop_signals);
+	sigaddset(&stop_signals, SIGINT);
+	sigaddset(&stop_signals, SIGTERM);
+	sigprocmask(SIG_BLOCK, &stop_signals, &old_mask);
+	fds[1].fd = signalfd(-1, &stop_signals, SFD_CLOEXEC | SFD_NONBLOCK);
+	command_print(message);
 	while (poll(fds, ARRAY_LEN(fds), -1) < 0 && errno == EINTR)
 		;
-	/* Taken out, it ends the command, but not the process. */
-	ended = read(fds[1].fd, &signal, sizeof(signal)) > 0;
+	/* Consume the signal, so that it does not terminate the process when
+	 * unblocked. */
+	interrupted = read(fds[1].fd, &signal, sizeof(signal)) > 0;
 	close(fds[1].fd);
-	sigprocmask(SIG_SETMASK, &before, NULL);
-	return !ended && watch_has_changed(watch);
+	sigprocmask(SIG_SETMASK, &old_mask, NULL);
+	return !interrupted && watch_has_changed(watch);
 }

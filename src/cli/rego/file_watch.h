@@ -1,23 +1,25 @@
-/* Waiting until files that a command reads are changed. */
+/* File change notification for --watch. */
 #pragma once
 
 #include "cli/core/command.h"
 
 enum {
 	WATCH_FOLDERS_MAX = 10000,
-	WATCH_QUIET_MS = 100, /* without a change: then an editor is done */
-	WATCH_CHANGES_MAX = 100, /* such pauses are waited for, no more */
+	WATCH_QUIET_MS = 100, /* debounce interval */
+	WATCH_CHANGES_MAX = 100, /* maximum debounce intervals per change */
 };
 
 struct watch;
 
-/* Looks at the folders of the paths (as of the command line: "a.b:path") from
- * now on. ERR_IO with the reason. */
+/* Starts watching the directories of `paths`, which may have a data prefix
+ * ("a.b:path"). Returns ERR_LIMIT above WATCH_FOLDERS_MAX directories, or a
+ * system error. The caller frees `*ret` with watch_free. */
 MUST_CHECK enum err watch_new(const char *const *paths, size_t n,
     struct watch **ret, struct diag *diag);
 void watch_free(struct watch *watch); /* accepts NULL */
-/* Was something changed since? If so, it waits until the changes end. */
+/* Returns true if a file changed since the last call, after waiting for the
+ * changes to settle. */
 bool watch_has_changed(struct watch *watch);
-/* Says so, and waits for a change; false if the user ended it (SIGINT, SIGTERM),
- * which from then on ends this and not the process. */
-bool watch_wait(struct watch *watch, struct buf *said);
+/* Prints `message` and blocks until a file changes. Returns false on SIGINT or
+ * SIGTERM, which interrupt the wait instead of terminating the process. */
+bool watch_wait(struct watch *watch, struct buf *message);

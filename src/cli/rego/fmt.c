@@ -1,4 +1,4 @@
-/* regent fmt: policies in the one layout, as `opa fmt` has it. */
+/* regent fmt: formats Rego files in the canonical style, like `opa fmt`. */
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
@@ -12,7 +12,7 @@
 #include "cli/rego/loader.h"
 
 enum {
-	FMT_DEPTH_MAX = 200, /* folders in folders */
+	FMT_DEPTH_MAX = 200, /* directory nesting */
 	CAPABILITIES_MAX = 16 << 20, /* bytes */
 };
 
@@ -52,18 +52,19 @@ static const struct option fmt_table[] = {
 struct fmt {
 	const struct fmt_options *options;
 	struct format_options format;
-	struct features features; /* of capabilities */
+	struct features features; /* from --capabilities */
 	enum rego_version read_as;
-	struct buf out, complaint;
+	struct buf out, errors;
 };
 
-/* -- capabilities --------------------------------------------------------- */
+/* -- Capabilities --------------------------------------------------------- */
 
-/* Since that version a keyword may stand behind a dot. */
+/* The first OPA version that allows keywords in references. */
 enum { KEYWORDS_IN_REFS_MAJOR = 1, KEYWORDS_IN_REFS_MINOR = 6 };
 enum { OPA_MAJOR = 1, OPA_MINOR = 23 };
 
-/* "v1.6.0" */
+/* Parses a version such as "v1.6.0" and determines whether keywords in
+ * references must be quoted. */
 static bool
 read_version(const char *text, bool *ret_quote)
 {
@@ -84,8 +85,8 @@ read_version(const char *text, bool *ret_quote)
 	return true;
 }
 
-/* What the file or version says of keywords behind a dot. All else may be read
- * whatever it says. */
+/* Reads from a capabilities file or version whether keywords in references must
+ * be quoted. The capabilities do not restrict the input syntax. */
 static bool
 read_capabilities(struct fmt *fmt, struct arena *arena, const char *path)
 {
@@ -107,9 +108,9 @@ read_capabilities(struct fmt *fmt, struct arena *arena, const char *path)
 	return ok || read_version(path, &fmt->format.quote_keywords);
 }
 
-/* -- paths ---------------------------------------------------------------- */
+/* -- Paths ---------------------------------------------------------------- */
 
-/* Takes the last name off the path, but for a leading "..". */
+/* Removes the last path segment. Returns false if there is none or it is "..". */
 static bool
 drop_name(struct buf *path, size_t root)
 {
@@ -124,7 +125,7 @@ drop_name(struct buf *path, size_t root)
 	return true;
 }
 
-/* dir/name without "." and "..", and with single slashes. */
+/* Joins and cleans a path, like Go's filepath.Join. */
 static const char *
 join_path(struct arena *arena, const char *dir, const char *name)
 {
@@ -160,17 +161,18 @@ path_error(struct fmt *fmt, const char *call, const char *path)
 {
 	const char *text = strerror(errno);
 
-	buf_printf(&fmt->complaint, "%s %s: %c%s\n", call, path,
+	buf_printf(&fmt->errors, "%s %s: %c%s\n", call, path,
 	    tolower((unsigned char)text[0]), text + 1);
 	return EXIT_FAILED;
 }
 
-/* -- one text ------------------------------------------------------------- */
+/* -- Formatting ----------------------------------------------------------- */
 
 static void
 add_errors(struct rego_errors *errors, struct buf *out)
 {
-	/* An empty module is an error without a place, and not in a list. */
+	/* The error for an empty module has no location and is not printed as a
+	 * list. */
 	if (errors->list.n == 1 && errors->list.items[0].loc.file != NULL &&
 	    errors->list.items[0].loc.row == 0)
 		rego_errors_format(errors, out);
@@ -180,7 +182,8 @@ add_errors(struct rego_errors *errors, struct buf *out)
 		out->len--;
 }
 
-/* Appends the formatted text to `ret`; on failure the errors. */
+/* Appends the formatted text to `ret`. On failure, appends the errors and
+ * returns false. */
 static bool
 format(struct fmt *fmt, struct arena *arena, const char *file, struct str text,
     struct buf *ret)
@@ -206,20 +209,20 @@ result_is_valid(struct fmt *fmt, struct arena *arena, const char *file,
 
 	if (rego_check_syntax(&source, 1, NULL, &errors) == OK)
 		return true;
-	buf_printf(&fmt->complaint, "%s was successfully formatted, but the "
+	buf_printf(&fmt->errors, "%s was successfully formatted, but the "
 	    "result is invalid: ", file);
-	add_errors(&errors, &fmt->complaint);
-	buf_add_c(&fmt->complaint, "\n\nTo inspect the formatted Rego, you "
+	add_errors(&errors, &fmt->errors);
+	buf_add_c(&fmt->errors, "\n\nTo inspect the formatted Rego, you "
 	    "can turn off this check with --check-result=false.\n");
 	return false;
 }
 
-/* -- files ---------------------------------------------------------------- */
+/* -- Files ---------------------------------------------------------------- */
 
 static enum exit_code
 unexpected_diff(struct fmt *fmt)
 {
-	buf_add_c(&fmt->complaint, "unexpected diff\n");
+	buf_add_c(&fmt->errors, "unexpected diff\n");
 	return EXIT_ERROR;
 }
 
@@ -231,19 +234,19 @@ write_file(struct fmt *fmt, const char *path, struct str text)
 	enum err e;
 
 	if (fd < 0) {
-		buf_add_c(&fmt->complaint, "failed to open file for writing: ");
+		buf_add_c(&fmt->errors, "failed to open file for writing: ");
 		IGNORE_RESULT(path_error(fmt, "open", path));
 		return EXIT_ERROR;
 	}
 	e = policy_replace(fd, text, &diag);
 	if (e == OK)
 		return EXIT_OK;
-	buf_printf(&fmt->complaint, "failed writing formatted contents: %s\n",
+	buf_printf(&fmt->errors, "failed writing formatted contents: %s\n",
 	    diag.text);
 	return EXIT_ERROR;
 }
 
-/* What is to be done with the two texts of a file. */
+/* Lists, diffs, writes or prints a formatted file, depending on the flags. */
 static enum exit_code
 finish_file(struct fmt *fmt, const char *path, struct str text,
     struct str formatted)
@@ -279,10 +282,10 @@ format_file(struct fmt *fmt, const char *path)
 	enum exit_code code = EXIT_ERROR;
 
 	if (file_read(path, LOAD_BYTES_MAX, &text, &diag) != OK)
-		buf_printf(&fmt->complaint, "failed to open file: %s\n",
+		buf_printf(&fmt->errors, "failed to open file: %s\n",
 		    diag.text);
 	else if (!format(fmt, arena, path, buf_str(&text), &formatted))
-		buf_printf(&fmt->complaint, "failed to format Rego source "
+		buf_printf(&fmt->errors, "failed to format Rego source "
 		    "file: " STR_FMT "\n", STR_ARG(buf_str(&formatted)));
 	else if (!fmt->options->check_result || result_is_valid(fmt, arena,
 	    path, buf_str(&formatted)))
@@ -296,7 +299,7 @@ format_file(struct fmt *fmt, const char *path)
 }
 
 static int
-not_hidden(const struct dirent *entry)
+is_not_dot_entry(const struct dirent *entry)
 {
 	return strcmp(entry->d_name, ".") != 0 &&
 	    strcmp(entry->d_name, "..") != 0;
@@ -308,7 +311,7 @@ name_cmp(const struct dirent **a, const struct dirent **b)
 	return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-/* A file, or all *.rego below a folder in the order of their names. */
+/* Formats a file, or the *.rego files below a directory in name order. */
 static enum exit_code
 format_path(struct fmt *fmt, struct arena *arena, const char *path,
     unsigned depth)
@@ -325,7 +328,7 @@ format_path(struct fmt *fmt, struct arena *arena, const char *path,
 		    format_file(fmt, path) : EXIT_OK;
 	errno = ELOOP;
 	n = depth > FMT_DEPTH_MAX ? -1 :
-	    scandir(path, &entries, not_hidden, name_cmp);
+	    scandir(path, &entries, is_not_dot_entry, name_cmp);
 	if (n < 0)
 		return path_error(fmt, "open", path);
 	for (int i = 0; i < n; i++) {
@@ -345,20 +348,21 @@ format_stdin(struct fmt *fmt, struct arena *arena)
 	struct str text;
 
 	if (policy_text(arena, "-", &text, &diag) != OK) {
-		buf_printf(&fmt->complaint, "%s\n", diag.text);
+		buf_printf(&fmt->errors, "%s\n", diag.text);
 		return EXIT_FAILED;
 	}
 	if (format(fmt, arena, "stdin", text, &fmt->out)) {
 		command_print(&fmt->out);
 		return EXIT_OK;
 	}
-	buf_printf(&fmt->complaint, STR_FMT "\n", STR_ARG(buf_str(&fmt->out)));
+	buf_printf(&fmt->errors, STR_FMT "\n", STR_ARG(buf_str(&fmt->out)));
 	return EXIT_FAILED;
 }
 
-/* -- the command ---------------------------------------------------------- */
+/* -- Command -------------------------------------------------------------- */
 
-/* --v0-v1 wins over --v0-compatible, and says nothing of how v1 is read. */
+/* Selects the input and output Rego versions. --v0-v1 determines the output,
+ * and implies v0 input unless a version is given. */
 static void
 choose_versions(struct fmt *fmt)
 {
@@ -390,9 +394,9 @@ fmt_run(const struct call *call)
 		code = format_stdin(&fmt, call->arena);
 	for (size_t i = 0; i < call->n_args && code == EXIT_OK; i++)
 		code = format_path(&fmt, call->arena, call->args[i], 0);
-	command_complain(&fmt.complaint);
+	command_complain(&fmt.errors);
 	buf_fini(&fmt.out);
-	buf_fini(&fmt.complaint);
+	buf_fini(&fmt.errors);
 	return code;
 }
 

@@ -1,4 +1,5 @@
-/* Schemas for the packages that decide, and the metrics of a region's targets. */
+/* Assigns input JSON Schemas to policy packages, and extends them with the
+ * custom metrics of a region's targets. */
 #include "cli/rego/input_schemas.h"
 
 #include <unistd.h>
@@ -6,7 +7,7 @@
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
 
-enum { MISSPELT_MAX = 10 }; /* names that are told of a bundle */
+enum { ERRORS_MAX = 10 }; /* errors reported per bundle */
 
 static struct value
 schema_read(struct arena *arena, const char *file)
@@ -18,7 +19,7 @@ schema_read(struct arena *arena, const char *file)
 	return schema;
 }
 
-/* -- metrics that targets of a region have ------------------------------------ */
+/* -- Region metrics ------------------------------------------------------- */
 
 static void
 add_names(struct arena *arena, struct value names, struct value *properties)
@@ -30,7 +31,7 @@ add_names(struct arena *arena, struct value names, struct value *properties)
 		    names.pairs[i].key, any);
 }
 
-/* `v` with `to` at the path. */
+/* Returns a copy of `v` with the value at `path` replaced by `to`. */
 static struct value
 put_at(struct arena *arena, struct value v, const char *const *path,
     struct value to)
@@ -41,11 +42,12 @@ put_at(struct arena *arena, struct value v, const char *const *path,
 	    put_at(arena, value_get(v, key), path + 1, to));
 }
 
-/* The schema with these metrics and no others. */
+/* Returns the schema restricted to the standard metrics and those of the
+ * targets in `rows`. */
 static struct value
 with_metrics(struct arena *arena, struct value schema, struct value rows)
 {
-	static const char *const places[][7] = {
+	static const char *const metric_paths[][7] = {
 		{ "properties", "metrics", NULL },
 		{ "properties", "window", "properties", "short", "properties",
 		    "metrics", NULL },
@@ -64,14 +66,15 @@ with_metrics(struct arena *arena, struct value schema, struct value rows)
 		add_names(arena, target.spec.queries, &names);
 	}
 	known = put_at(arena, known, inner, names);
-	for (size_t i = 0; i < ARRAY_LEN(places); i++)
-		schema = put_at(arena, schema, places[i], known);
+	for (size_t i = 0; i < ARRAY_LEN(metric_paths); i++)
+		schema = put_at(arena, schema, metric_paths[i], known);
 	return schema;
 }
 
-/* A region without targets says nothing of their metrics. */
+/* Restricts the schema to the region's metrics. A region without targets leaves
+ * it unchanged. */
 static enum exit_code
-ask_region(struct arena *arena, const struct client_options *options,
+fetch_region_metrics(struct arena *arena, const struct client_options *options,
     const char *region, struct value *schema)
 {
 	struct wire_field args[] = { { "region", value_string_c(region) },
@@ -85,15 +88,15 @@ ask_region(struct arena *arena, const struct client_options *options,
 	return code;
 }
 
-/* -- packages ----------------------------------------------------------------- */
+/* -- Packages ------------------------------------------------------------- */
 
 struct inputs {
 	VEC(struct rego_input) list;
 	struct value scaling, circuit;
 };
 
-/* A package that decides both gets now the one input, now the other: nothing is known
- * of it. */
+/* Assigns a schema to a package. A package that serves both targets and
+ * circuits gets the empty schema. */
 static void
 add_input(struct arena *arena, struct inputs *inputs, const char *package,
     struct value schema)
@@ -120,20 +123,21 @@ add_bundle(struct arena *arena, struct inputs *inputs,
 	add_input(arena, inputs, bundle->request, inputs->circuit);
 }
 
-/* A folder that is a bundle, though it is not read as one. What is wrong with it is
- * no matter here. */
+/* Adds the packages named in a directory's manifest, even without --bundle.
+ * Errors in the bundle are ignored here. */
 static void
-add_folder(struct arena *arena, struct inputs *inputs, const char *path)
+add_dir(struct arena *arena, struct inputs *inputs, const char *path)
 {
-	const struct bundle_how how = { .unverified = true, .empty = true };
+	const struct bundle_how opts = { .unverified = true, .empty = true };
 	struct bundle bundle;
 
 	if (access(arena_printf(arena, "%s/.manifest", path), R_OK) == 0 &&
-	    bundle_read_how(arena, path, &how, &bundle, NULL) == OK)
+	    bundle_read_how(arena, path, &opts, &bundle, NULL) == OK)
 		add_bundle(arena, inputs, &bundle);
 }
 
-/* With a `region` the controller is asked that `options` say. */
+/* Loads the schemas. If `region` is not NULL, contacts the controller that
+ * `options` selects. */
 static enum exit_code
 inputs_init(struct inputs *inputs, struct arena *arena,
     const struct client_options *options, const char *region)
@@ -144,12 +148,12 @@ inputs_init(struct inputs *inputs, struct arena *arena,
 	};
 	return region == NULL ?
 	    EXIT_OK :
-	    ask_region(arena, options, region, &inputs->scaling);
+	    fetch_region_metrics(arena, options, region, &inputs->scaling);
 }
 
 enum exit_code
 inputs_add(struct arena *arena, const struct policy_paths *paths,
-    const char *region, struct rego_options *how)
+    const char *region, struct rego_options *opts)
 {
 	const struct client_options options = { 0 };
 	struct inputs inputs;
@@ -158,14 +162,14 @@ inputs_add(struct arena *arena, const struct policy_paths *paths,
 	for (size_t i = 0; i < paths->kept->list.n; i++)
 		add_bundle(arena, &inputs, &paths->kept->list.items[i]);
 	for (size_t i = 0; i < paths->n_data; i++)
-		add_folder(arena, &inputs, paths->data[i]);
+		add_dir(arena, &inputs, paths->data[i]);
 	if (inputs.list.n == 0) {
 		add_input(arena, &inputs, "data.scaling", inputs.scaling);
 		add_input(arena, &inputs, "data.circuit_breaker",
 		    inputs.circuit);
 	}
-	how->inputs = inputs.list.items;
-	how->n_inputs = inputs.list.n;
+	opts->inputs = inputs.list.items;
+	opts->n_inputs = inputs.list.n;
 	return code;
 }
 
@@ -173,11 +177,11 @@ enum exit_code
 inputs_misspelt(struct arena *arena, const struct client_options *options,
     const char *region, const struct bundle *bundle, struct buf *out)
 {
-	struct rego_options how = {
+	struct rego_options opts = {
 		.print = true, .host = true, .data = bundle->data
 	};
-	struct rego_errors errors = { .arena = arena, .limit = MISSPELT_MAX };
-	struct rego_errors others = errors;
+	struct rego_errors errors = { .arena = arena, .limit = ERRORS_MAX };
+	struct rego_errors plain_errors = errors;
 	struct rego_policy *policy = NULL;
 	struct inputs inputs;
 	enum exit_code code = inputs_init(&inputs, arena, options, region);
@@ -185,16 +189,16 @@ inputs_misspelt(struct arena *arena, const struct client_options *options,
 	if (code != EXIT_OK)
 		return code;
 	add_bundle(arena, &inputs, bundle);
-	how.inputs = inputs.list.items;
-	how.n_inputs = inputs.list.n;
-	if (rego_compile(bundle->sources, bundle->n_policies, &how, &policy,
+	opts.inputs = inputs.list.items;
+	opts.n_inputs = inputs.list.n;
+	if (rego_compile(bundle->sources, bundle->n_policies, &opts, &policy,
 		&errors) != OK) {
-		how.n_inputs = 0;
-		if (rego_compile(bundle->sources, bundle->n_policies, &how,
-			&policy, &others) == OK) {
+		opts.n_inputs = 0;
+		if (rego_compile(bundle->sources, bundle->n_policies, &opts,
+			&policy, &plain_errors) == OK) {
 			buf_add_c(out,
-			    "The policies name what their input has "
-			    "not, and that answers nothing:\n");
+			    "Warning: the policies refer to unknown input "
+			    "fields, which are always undefined:\n");
 			policy_tell_errors(&errors, true, out);
 		}
 	}

@@ -1,4 +1,5 @@
-/* regent inspect: what is in a bundle, or in a policy. */
+/* regent inspect: prints a bundle's manifest, namespaces and annotations, like
+ * `opa inspect`. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -8,7 +9,7 @@
 #include "cli/rego/loader.h"
 #include "api/row/row.h"
 
-enum { CELL_MAX = 50 }; /* bytes of a cell in a table */
+enum { CELL_MAX = 50 }; /* maximum bytes in a table cell */
 
 struct inspect_options {
 	bool annotations, compatible[COMPATIBLE_MAX];
@@ -29,8 +30,8 @@ static const struct option inspect_table[] = {
 };
 #undef AT
 
-/* A file and the part of data that it brings. */
-struct place {
+/* A file and the namespace under `data` that it defines. */
+struct namespace_file {
 	const char *namespace;
 	const char *file;
 	size_t order;
@@ -43,12 +44,12 @@ struct inspect {
 	size_t n_sources;
 	bool is_bundle;
 	struct bundle bundle;
-	VEC(struct place) places;
+	VEC(struct namespace_file) files;
 	struct tool_modules *modules;
 	struct buf required;
 };
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Reading -------------------------------------------------------------- */
 
 static int
 source_cmp(const void *a, const void *b)
@@ -57,10 +58,9 @@ source_cmp(const void *a, const void *b)
 	    ((const struct rego_source *)b)->file);
 }
 
-/* What stands before the names of a bundle's files: the folder, or the root
- * of an archive. */
+/* Returns the prefix of a bundle's file names: its directory, or "/" for an archive. */
 static const char *
-prefix_of(struct inspect *in, const char *path)
+file_prefix(struct inspect *in, const char *path)
 {
 	struct stat st;
 
@@ -76,7 +76,7 @@ static enum err
 read_bundle(struct inspect *in, const char *path, struct rego_errors *errors)
 {
 	const char *prefix;
-	const struct bundle_how how = { .unverified = true, .delta = true,
+	const struct bundle_how opts = { .unverified = true, .delta = true,
 		.empty = true };
 	struct diag diag = { 0 };
 	struct stat st;
@@ -87,12 +87,12 @@ read_bundle(struct inspect *in, const char *path, struct rego_errors *errors)
 		    load_errno_text(in->arena, errno));
 		return ERR_SYNTAX;
 	}
-	if (bundle_read_how(in->arena, path, &how, &in->bundle, &diag) != OK) {
+	if (bundle_read_how(in->arena, path, &opts, &in->bundle, &diag) != OK) {
 		rego_error_add(errors, REGO_OK, NULL, "bundle %s: %s%s%s", path,
 		    diag.file, diag.file[0] != '\0' ? ": " : "", diag.text);
 		return ERR_SYNTAX;
 	}
-	prefix = prefix_of(in, path);
+	prefix = file_prefix(in, path);
 	in->is_bundle = true;
 	in->n_sources = in->bundle.n_sources;
 	in->sources = arena_array(in->arena, in->n_sources,
@@ -134,14 +134,14 @@ read_file(struct inspect *in, const char *path, struct rego_errors *errors)
 }
 
 static void
-add_place(struct inspect *in, const char *namespace, const char *file)
+add_file(struct inspect *in, const char *namespace, const char *file)
 {
-	struct place place = { namespace, file, in->places.n };
+	struct namespace_file entry = { namespace, file, in->files.n };
 
-	avec_push(in->arena, &in->places, place);
+	avec_push(in->arena, &in->files, entry);
 }
 
-/* The folders of a data file are its place in data. */
+/* Adds a data file. Its directory determines its namespace. */
 static void
 add_data_file(struct inspect *in, const char *prefix, const char *file)
 {
@@ -153,13 +153,13 @@ add_data_file(struct inspect *in, const char *prefix, const char *file)
 	for (char *c = namespace; *c != '\0'; c++)
 		if (*c == '/')
 			*c = '.';
-	add_place(in, namespace, arena_printf(in->arena, "%s%s", prefix, file));
+	add_file(in, namespace, arena_printf(in->arena, "%s%s", prefix, file));
 }
 
 static int
-place_cmp(const void *a, const void *b)
+namespace_file_cmp(const void *a, const void *b)
 {
-	const struct place *x = a, *y = b;
+	const struct namespace_file *x = a, *y = b;
 	int order = strcmp(x->namespace, y->namespace);
 
 	return order != 0 ? order : x->order < y->order ? -1 :
@@ -167,18 +167,18 @@ place_cmp(const void *a, const void *b)
 }
 
 static void
-list_places(struct inspect *in, const char *path)
+list_namespaces(struct inspect *in, const char *path)
 {
-	const char *prefix = prefix_of(in, path);
+	const char *prefix = file_prefix(in, path);
 
 	for (size_t i = 0; i < in->n_sources; i++)
-		add_place(in, tool_modules_package(in->modules, i),
+		add_file(in, tool_modules_package(in->modules, i),
 		    in->sources[i].file);
 	for (size_t i = 0; i < in->bundle.n_data_files; i++)
 		add_data_file(in, prefix, in->bundle.data_files[i]);
-	if (in->places.n > 1)
-		qsort(in->places.items, in->places.n, sizeof(*in->places.items),
-		    place_cmp);
+	if (in->files.n > 1)
+		qsort(in->files.items, in->files.n, sizeof(*in->files.items),
+		    namespace_file_cmp);
 }
 
 /* -- JSON ----------------------------------------------------------------- */
@@ -216,27 +216,27 @@ json_manifest(const struct inspect *in, struct buf *out)
 }
 
 static void
-json_places(const struct inspect *in, struct buf *out)
+json_namespaces(const struct inspect *in, struct buf *out)
 {
 	const char *last = NULL;
 
-	for (size_t i = 0; i < in->places.n; i++) {
-		const struct place *place = &in->places.items[i];
-		bool same = last != NULL && strcmp(last, place->namespace) == 0;
+	for (size_t i = 0; i < in->files.n; i++) {
+		const struct namespace_file *entry = &in->files.items[i];
+		bool same = last != NULL && strcmp(last, entry->namespace) == 0;
 
 		if (!same) {
 			buf_add_c(out, i == 0 ? ",\"namespaces\":{" : "],");
-			value_to_json(value_string_c(place->namespace),
+			value_to_json(value_string_c(entry->namespace),
 			    JSON_HTML_ESCAPE, out);
 			buf_add_c(out, ":[");
 		} else {
 			buf_add_byte(out, ',');
 		}
-		value_to_json(value_string_c(place->file), JSON_HTML_ESCAPE,
+		value_to_json(value_string_c(entry->file), JSON_HTML_ESCAPE,
 		    out);
-		last = place->namespace;
+		last = entry->namespace;
 	}
-	if (in->places.n > 0)
+	if (in->files.n > 0)
 		buf_add_c(out, "]}");
 }
 
@@ -252,7 +252,7 @@ write_json(const struct inspect *in, struct buf *out)
 	buf_add_c(&json, "\"signatures_config\":");
 	value_to_json(value_defined(signatures) ? signatures :
 	    value_object_from(NULL, 0), JSON_HTML_ESCAPE, &json);
-	json_places(in, &json);
+	json_namespaces(in, &json);
 	if (in->options->annotations)
 		tool_annotations_json(in->modules, &list);
 	if (list.len > 0)
@@ -266,7 +266,7 @@ write_json(const struct inspect *in, struct buf *out)
 	buf_fini(&list);
 }
 
-/* -- tables --------------------------------------------------------------- */
+/* -- Tables --------------------------------------------------------------- */
 
 struct rows {
 	struct arena *arena;
@@ -296,7 +296,7 @@ add_row(struct rows *rows, const char *key, const char *value)
 	avec_push(rows->arena, &rows->values, value);
 }
 
-/* A key that stands above already is left out. */
+/* Prints a two-column table and omits repeated keys. */
 static void
 print_rows(const struct rows *rows, const char *title, const char *key,
     const char *value, struct buf *out)
@@ -360,23 +360,23 @@ static void
 write_pretty(const struct inspect *in, struct buf *out)
 {
 	struct rows manifest = { .arena = in->arena };
-	struct rows places = { .arena = in->arena };
+	struct rows namespaces = { .arena = in->arena };
 
 	if (in->is_bundle)
 		add_manifest_rows(in, &manifest);
 	print_rows(&manifest, "MANIFEST", "FIELD", "VALUE", out);
-	for (size_t i = 0; i < in->places.n; i++)
-		add_row(&places, in->places.items[i].namespace,
-		    cut_path(in->arena, in->places.items[i].file));
-	print_rows(&places, "NAMESPACES", "NAMESPACE", "FILE", out);
+	for (size_t i = 0; i < in->files.n; i++)
+		add_row(&namespaces, in->files.items[i].namespace,
+		    cut_path(in->arena, in->files.items[i].file));
+	print_rows(&namespaces, "NAMESPACES", "NAMESPACE", "FILE", out);
 	if (in->options->annotations)
 		tool_annotations_text(in->modules, out);
 }
 
-/* -- the command ---------------------------------------------------------- */
+/* -- Command -------------------------------------------------------------- */
 
 static void
-tell(const struct rego_errors *errors, bool loading)
+print_errors(const struct rego_errors *errors, bool loading)
 {
 	struct buf out = { 0 };
 
@@ -408,13 +408,13 @@ inspect_run(const struct call *call)
 		e = tool_modules_read(in.sources, in.n_sources, &in.modules,
 		    &errors);
 	if (e == OK) {
-		list_places(&in, path);
+		list_namespaces(&in, path);
 		loading = false;
 		e = tool_required(in.sources, in.n_sources, &in.required,
 		    &errors);
 	}
 	if (e != OK)
-		tell(&errors, loading);
+		print_errors(&errors, loading);
 	else if (in.options->format == INSPECT_JSON)
 		write_json(&in, &out);
 	else

@@ -1,4 +1,5 @@
-/* Policies from files and bundles, and the time they may take. */
+/* Loads Rego files, data and bundles with OPA's error messages. Also provides
+ * the evaluation timeout and in-place file rewriting. */
 #include "cli/rego/loader.h"
 
 #include <errno.h>
@@ -11,13 +12,13 @@
 #include "opa/bundle/roots.h"
 #include "rego/host/host.h"
 
-static atomic_bool time_is_over;
+static atomic_bool deadline_expired;
 
 static void
 on_alarm(int number)
 {
 	UNUSED(number);
-	atomic_store(&time_is_over, true);
+	atomic_store(&deadline_expired, true);
 }
 
 const atomic_bool *
@@ -26,16 +27,16 @@ policy_deadline(int64_t ns)
 	struct sigaction action = { .sa_handler = on_alarm };
 	struct itimerval timer = { 0 };
 
-	/* A timer that is set to nothing is off. */
+	/* A zero timer cancels the previous one. */
 	IGNORE_RESULT(setitimer(ITIMER_REAL, &timer, NULL));
-	atomic_store(&time_is_over, false);
+	atomic_store(&deadline_expired, false);
 	if (ns <= 0)
 		return NULL;
 	IGNORE_RESULT(sigaction(SIGALRM, &action, NULL));
 	timer.it_value.tv_sec = ns / NS_PER_S;
 	timer.it_value.tv_usec = MAX(ns % NS_PER_S / NS_PER_US, 1);
 	IGNORE_RESULT(setitimer(ITIMER_REAL, &timer, NULL));
-	return &time_is_over;
+	return &deadline_expired;
 }
 
 const char *const compatible_versions[] = { "v0", "v1", "v2", NULL };
@@ -85,7 +86,7 @@ policy_host(const struct rego_capabilities *capabilities, size_t cache_bytes)
 }
 
 enum err
-policy_schemas(struct arena *arena, const char *path, struct rego_options *how,
+policy_schemas(struct arena *arena, const char *path, struct rego_options *opts,
     struct rego_errors *errors)
 {
 	struct schemas schemas = { 0 };
@@ -94,8 +95,8 @@ policy_schemas(struct arena *arena, const char *path, struct rego_options *how,
 	if (path == NULL || path[0] == '\0')
 		return OK;
 	e = schemas_read(arena, path, &schemas, errors);
-	how->schemas = schemas.list.items;
-	how->n_schemas = schemas.list.n;
+	opts->schemas = schemas.list.items;
+	opts->n_schemas = schemas.list.n;
 	return e;
 }
 
@@ -112,7 +113,7 @@ replace_text(int fd, struct str text, struct diag *diag)
 		return file_write_all(fd, text.p, text.len, diag);
 	error = text.len == 0 ? 0 : posix_fallocate(fd, 0, (off_t)text.len);
 	if (error != 0) {
-		/* Some of the room may have been added to the file. */
+		/* A partial allocation may have extended the file. */
 		IGNORE_RESULT(ftruncate(fd, info.st_size));
 		errno = error;
 		return err_errno(diag, "write");
@@ -134,18 +135,18 @@ policy_replace(int fd, struct str text, struct diag *diag)
 }
 
 static enum err
-add_diag(const char *before, const char *path, const struct diag *diag,
+add_diag(const char *prefix, const char *path, const struct diag *diag,
     struct rego_errors *errors)
 {
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX + 32];
 
 	diag_format(diag, text, sizeof(text));
-	rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: %s", before, path,
+	rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: %s", prefix, path,
 	    text);
 	return ERR_SYNTAX;
 }
 
-/* A delta bundle changes what those before it have brought. */
+/* Applies a delta bundle to the data of the preceding bundles. */
 static enum err
 apply_patch(struct arena *arena, const char *path, struct value patch,
     struct load *load, struct rego_errors *errors)
@@ -160,8 +161,8 @@ apply_patch(struct arena *arena, const char *path, struct value patch,
 	return OK;
 }
 
-/* As files of a folder are named by their paths, and those of an archive by
- * where they stand in it. */
+/* Returns a module's name for errors: its path for a directory bundle, or its
+ * path within an archive. */
 static const char *
 name_in_bundle(struct arena *arena, const char *path, const char *file)
 {
@@ -177,7 +178,7 @@ name_in_bundle(struct arena *arena, const char *path, const char *file)
 }
 
 static enum err
-refuse_package(struct arena *arena, const char *before, const char *path,
+reject_package(struct arena *arena, const char *prefix, const char *path,
     const struct bundle *bundle, const char *file, const char *package,
     struct rego_errors *errors)
 {
@@ -186,7 +187,7 @@ refuse_package(struct arena *arena, const char *before, const char *path,
 	for (size_t i = 0; i < bundle->n_roots; i++)
 		buf_printf(&roots, "%s%s", i > 0 ? " " : "", bundle->roots[i]);
 	rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: manifest roots "
-	    "[%s] do not permit 'package %s' in module '%s'", before, path,
+	    "[%s] do not permit 'package %s' in module '%s'", prefix, path,
 	    buf_cstr(&roots), package + strlen("data."),
 	    name_in_bundle(arena, path, file));
 	buf_fini(&roots);
@@ -194,63 +195,63 @@ refuse_package(struct arena *arena, const char *before, const char *path,
 }
 
 enum err
-policy_check_bundle(struct arena *arena, const char *before, const char *path,
+policy_check_bundle(struct arena *arena, const char *prefix, const char *path,
     const struct bundle *bundle, const struct rego_source *sources, size_t n,
     const struct rego_capabilities *capabilities, struct rego_errors *errors)
 {
 	const char **packages = arena_array(arena, n, sizeof(*packages));
 
 	for (size_t i = 0; i < n; i++) {
-		struct rego_errors own = { .arena = arena,
+		struct rego_errors module_errors = { .arena = arena,
 			.limit = errors->limit };
 		struct buf text = { 0 };
 
 		if (rego_read_package(&sources[i], capabilities, &packages[i],
-		    &own) == OK)
+		    &module_errors) == OK)
 			continue;
-		report_errors(&own, false, &text);
+		report_errors(&module_errors, false, &text);
 		rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: %.*s",
-		    before, path, (int)(text.len - 1), text.data);
+		    prefix, path, (int)(text.len - 1), text.data);
 		buf_fini(&text);
 		return ERR_SYNTAX;
 	}
 	for (size_t i = 0; i < n; i++)
 		if (!bundle_covers_package(bundle, packages[i]))
-			return refuse_package(arena, before, path, bundle,
+			return reject_package(arena, prefix, path, bundle,
 			    sources[i].file, packages[i], errors);
 	return OK;
 }
 
-/* A bundle knows its language version by its manifest; where that is silent
- * its modules come as v1. */
+/* Loads one bundle. Modules without a Rego version in the manifest use the
+ * version from the flags. */
 static enum err
 read_bundle(struct arena *arena, const char *path, struct str archive,
     const struct policy_paths *paths, struct load *load,
     struct root_claims *claims, struct rego_errors *errors)
 {
-	const char *before = paths->bundle_named ?
+	const char *prefix = paths->bundle_named ?
 	    arena_printf(arena, "%s%s: ", paths->bundle_error, path) :
 	    paths->bundle_error != NULL ? paths->bundle_error : "";
 	size_t first = load->sources.n;
 	struct stat info;
 	const struct policy_options *options = paths->options;
-	struct bundle_how how = { .delta = true, .empty = true,
+	struct bundle_how opts = { .delta = true, .empty = true,
 		.ignore = options->ignore.items,
 		.n_ignore = options->ignore.n };
 	struct bundle bundle;
 	struct diag diag = { 0 };
 
-	if (signing_verifier(arena, &options->signing, &how.verifier, &diag) !=
+	if (signing_verifier(arena, &options->signing, &opts.verifier, &diag) !=
 	    OK)
-		return add_diag(before, path, &diag, errors);
-	how.unverified = how.verifier == NULL;
+		return add_diag(prefix, path, &diag, errors);
+	opts.unverified = opts.verifier == NULL;
 	if ((archive.p != NULL ?
-	    bundle_read_archive_how(arena, archive, &how, &bundle, &diag) :
-	    bundle_read_how(arena, path, &how, &bundle, &diag)) != OK) {
+	    bundle_read_archive_how(arena, archive, &opts, &bundle, &diag) :
+	    bundle_read_how(arena, path, &opts, &bundle, &diag)) != OK) {
 		if (archive.p != NULL || stat(path, &info) == 0)
-			return add_diag(before, path, &diag, errors);
+			return add_diag(prefix, path, &diag, errors);
 		rego_error_add(errors, REGO_OK, NULL,
-		    "%serror reading \"%s\": stat %s: %s", before, path, path,
+		    "%serror reading \"%s\": stat %s: %s", prefix, path, path,
 		    load_errno_text(arena, errno));
 		return ERR_SYNTAX;
 	}
@@ -264,7 +265,7 @@ read_bundle(struct arena *arena, const char *path, struct str archive,
 			    compatible_version(options->compatible);
 		avec_push(arena, &load->sources, source);
 	}
-	if (policy_check_bundle(arena, before, path, &bundle,
+	if (policy_check_bundle(arena, prefix, path, &bundle,
 	    load->sources.items + first, load->sources.n - first,
 	    paths->capabilities, errors) != OK)
 		return ERR_SYNTAX;
@@ -278,7 +279,7 @@ read_bundle(struct arena *arena, const char *path, struct str archive,
 	return OK;
 }
 
-/* Bundles come after all else has been read. */
+/* Loads the bundles, after all other paths, and checks their roots. */
 static enum err
 read_bundles(struct arena *arena, const struct policy_paths *paths,
     struct load *load, struct rego_errors *errors)
@@ -311,7 +312,8 @@ read_bundles(struct arena *arena, const struct policy_paths *paths,
 	return ERR_REFUSED;
 }
 
-/* What could be read may be wrong as well: told in the order of the files. */
+/* Merges the syntax errors of the readable files with the load errors, in file
+ * order. */
 static void
 add_syntax_errors(struct arena *arena, const struct load *load,
     const struct rego_capabilities *capabilities, struct rego_errors *errors)
@@ -335,7 +337,7 @@ void
 policy_tell_errors(const struct rego_errors *errors, bool bundle,
     struct buf *out)
 {
-	/* A bundle is read as a whole: its one error stands alone. */
+	/* A bundle error is printed on its own, without the list header. */
 	if (bundle && errors->list.n == 1 &&
 	    errors->list.items[0].code == REGO_OK)
 		buf_printf(out, "%s\n", errors->list.items[0].text);

@@ -1,4 +1,6 @@
-/* What eval, check and test share: policies from files, bundles and input. */
+/* Loading of policies, data and bundles for the Rego commands, and the
+ * OPA-compatible flags that they share. Results are allocated in the caller's
+ * arena. */
 #pragma once
 
 #include "cli/core/command.h"
@@ -7,8 +9,9 @@
 #include "rego/rego.h"
 #include "rego/tool.h"
 
-/* Which version's behaviour is asked for, by that version of Rego: --compatible
- * names one, the older --v0-compatible and --v1-compatible switch theirs on. */
+/* Compatibility flags are an array indexed by Rego version. --compatible
+ * selects one entry, and the older --v0-compatible and --v1-compatible each set
+ * their own. */
 enum { COMPATIBLE_MAX = REGO_V2 + 1 };
 extern const char *const compatible_versions[];
 #define COMPATIBLE_OPTIONS(type, field) \
@@ -19,25 +22,26 @@ extern const char *const compatible_versions[];
 	    NULL, "Use Rego v0 (same as --compatible=v0)", NULL }, \
 	{ "v1-compatible", 0, OPTION_FLAG, offsetof(type, field[REGO_V1]), \
 	    NULL, NULL, NULL }
-/* Of several v0 wins over v2, and that over v1, which is also the default. */
+/* Returns the selected Rego version. The precedence is v0, v2, v1, and the
+ * default is v1. */
 enum rego_version compatible_version(const bool compatible[]);
 
-/* What all commands that read policies take: a member of their options. */
+/* Flags of every command that loads policies, embedded in its options struct. */
 struct policy_options {
 	bool compatible[COMPATIBLE_MAX]; /* see compatible_version */
 	struct option_list ignore;
 	const char *capabilities; /* see policy_capabilities */
-	struct signing_options signing; /* of bundles; see POLICY_VERIFY */
+	struct signing_options signing; /* bundle verification; see POLICY_VERIFY */
 };
 
-/* The rows of a command's table for the member `field` of its `type`. */
+/* Option table rows for the member `field` of the options struct `type`. */
 #define POLICY_OPTIONS(type, field) \
 	COMPATIBLE_OPTIONS(type, field.compatible), \
 	{ "ignore", 0, OPTION_WORDS, offsetof(type, field.ignore), \
 	    "PATTERN,...", \
 	    "Ignore files and directories that match these patterns", NULL }
 
-/* Of those that compile them. */
+/* Option table row for commands that compile policies. */
 #define POLICY_CAPABILITIES(type, field) \
 	{ \
 		"capabilities", 0, OPTION_TEXT, \
@@ -46,34 +50,35 @@ struct policy_options {
 		    NULL \
 	}
 
-/* Of those that read bundles: who must have signed them. */
+/* Option table rows for commands that verify bundle signatures. */
 #define POLICY_VERIFY(type, field) \
 	SIGNING_ALG(type, field.signing), \
 	SIGNING_VERIFY_OPTIONS(type, field.signing)
 
-/* Of those that tell several errors: a uint64_t `field`, 10 by default. */
+/* Option table row for the error limit. `field` is a uint64_t. */
 #define POLICY_MAX_ERRORS(type, field) \
 	{ "max-errors", 'm', OPTION_NUMBER, offsetof(type, field), "N", \
 	    "Stop after N errors (default 10)", NULL }
 
-/* A const char * `field`: where JSON Schemas are; see policy_schemas. */
+/* Option table row for the JSON Schema path. `field` is a const char *; see
+ * policy_schemas. */
 #define POLICY_SCHEMA(type, field) \
 	{ "schema", 's', OPTION_TEXT, offsetof(type, field), "PATH", \
 	    "Type-check against an input JSON Schema or a directory of schemas", \
 	    NULL }
 
-/* Options that opa has, and that we have not. */
-#define POLICY_REFUSED(name, letter, why) \
-	{ name, letter, OPTION_REFUSED, 0, NULL, why, NULL }
+/* Option table row for an OPA flag that Regent rejects. */
+#define POLICY_REFUSED(name, letter, reason) \
+	{ name, letter, OPTION_REFUSED, 0, NULL, reason, NULL }
 
-/* Bundles whose roots overlap... */
+/* Handling of bundles whose roots overlap. */
 enum policy_roots {
-	POLICY_ROOTS_APART, /* may not be active together */
-	POLICY_ROOTS_MERGED, /* may not become one */
-	POLICY_ROOTS_ANY, /* are fine */
+	POLICY_ROOTS_APART, /* error: cannot be activated together */
+	POLICY_ROOTS_MERGED, /* error: cannot be merged */
+	POLICY_ROOTS_ANY, /* allowed */
 };
 
-/* Options that opa has and that change no answer here: hidden, and taken. */
+/* Storage for hidden OPA flags that are accepted but have no effect. */
 struct policy_unused {
 	const char *text;
 	bool flag;
@@ -83,7 +88,7 @@ struct policy_unused {
 #define POLICY_UNUSED(name, letter, type, field) \
 	{ name, letter, OPTION_TEXT, offsetof(type, field.text), "", NULL, NULL }
 
-/* There is no log. */
+/* OPA's logging flags, which have no effect. */
 #define POLICY_UNUSED_LOG(type, field) \
 	POLICY_UNUSED("log-level", 'l', type, field), \
 	POLICY_UNUSED("log-format", 0, type, field), \
@@ -94,60 +99,65 @@ struct policy_bundles {
 };
 
 struct policy_paths {
-	const char *const *data; /* files and folders */
+	const char *const *data; /* files and directories */
 	size_t n_data;
 	const char *const *bundles;
 	size_t n_bundles;
-	/* NULL, or for each bundle its bytes (p NULL = at its path): then that only names it. */
+	/* NULL, or the contents of each bundle. If an entry's `p` is not NULL,
+	 * the bundle's path serves only as its name. */
 	const struct str *archives;
-	bool only_rego; /* leave data files out */
-	const char *bundle_error; /* said before one; NULL = nothing */
-	bool bundle_named; /* with the bundle's path */
+	bool only_rego; /* skip data files */
+	const char *bundle_error; /* prefix for bundle errors, or NULL */
+	bool bundle_named; /* add the bundle's path to that prefix */
 	enum policy_roots roots;
-	const char *activation_error; /* said before roots that overlap */
+	const char *activation_error; /* prefix for overlapping root errors */
 	const struct policy_options *options;
-	const struct rego_capabilities *capabilities; /* NULL = all */
-	struct policy_bundles *kept; /* where bundles are put; or NULL */
+	const struct rego_capabilities *capabilities; /* NULL allows everything */
+	struct policy_bundles *kept; /* receives the loaded bundles; may be NULL */
 };
 
-/* Reads all of them. Errors as load_path has them; ERR_REFUSED for bundles whose
- * roots overlap. */
+/* Loads all files and bundles in `paths`. Adds errors to `errors` and returns
+ * ERR_SYNTAX, or ERR_REFUSED if bundle roots overlap. */
 MUST_CHECK enum err policy_read(struct arena *arena,
     const struct policy_paths *paths, struct load *ret,
     struct rego_errors *errors);
 
-/* What the command line's --capabilities says: a file, or else a version.
- * `*ret` is NULL where it says nothing. ERR_INVAL. */
+/* Resolves --capabilities as a file, or else as an OPA version. Sets `*ret` to
+ * NULL without the flag. Returns ERR_INVAL if it is neither. */
 MUST_CHECK enum err policy_capabilities(struct arena *arena,
     const struct policy_options *options, const struct rego_capabilities **ret,
     struct diag *diag);
 
-/* Lets policies ask other machines, those that the capabilities (NULL = all) allow. It
- * lives until the next call, or as long as the process. It keeps `cache_bytes` of answers;
- * 0 = as many as usual. */
+/* Returns the host functions (http.send) restricted to the hosts that
+ * `capabilities` allows; NULL allows all. `cache_bytes` sizes the response
+ * cache, and 0 selects the default. The result is static and valid until the
+ * next call. */
 const struct rego_host *policy_host(const struct rego_capabilities *capabilities,
     size_t cache_bytes);
 
-/* Gives the schemas at `path` (NULL = none) to the options. */
+/* Loads the JSON Schemas at `path` into `opts`. Does nothing if `path` is NULL
+ * or empty. */
 MUST_CHECK enum err policy_schemas(struct arena *arena, const char *path,
-    struct rego_options *how, struct rego_errors *errors);
+    struct rego_options *opts, struct rego_errors *errors);
 
-/* Do the modules of the bundle at `path` parse, and lie below its roots? The
- * first that does not is one error, with `before` before it. */
-MUST_CHECK enum err policy_check_bundle(struct arena *arena, const char *before,
+/* Checks that the bundle's modules parse and that their packages lie within its
+ * roots. Adds the first error, starting with `prefix`, and returns ERR_SYNTAX. */
+MUST_CHECK enum err policy_check_bundle(struct arena *arena, const char *prefix,
     const char *path, const struct bundle *bundle,
     const struct rego_source *sources, size_t n,
     const struct rego_capabilities *capabilities, struct rego_errors *errors);
 
-/* Appends errors as check and test tell them; `bundle` says that bundles were
- * read. */
+/* Appends errors in the format of `opa check` and `opa test`. `bundle` is true
+ * if the paths were loaded as bundles. */
 void policy_tell_errors(const struct rego_errors *errors, bool bundle,
     struct buf *out);
 
-/* Has a file that was opened for writing hold `text`, and closes it. It stays the same
- * file to its owner and links. The room is reserved first: on a full disk the old text
- * stays whole. */
+/* Overwrites the file `fd` with `text` in place and closes it, which preserves
+ * its owner and hard links. Space is reserved first, so a full disk leaves the
+ * old contents intact. */
 MUST_CHECK enum err policy_replace(int fd, struct str text, struct diag *diag);
 
-/* Becomes true when the time is over; 0 = never. One at a time. */
+/* Starts a timer and returns a flag that becomes true after `ns` nanoseconds.
+ * Replaces any previous timer, since it uses SIGALRM. If `ns` is 0, stops the
+ * timer and returns NULL. */
 const atomic_bool *policy_deadline(int64_t ns);

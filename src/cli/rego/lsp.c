@@ -1,4 +1,4 @@
-/* regent lsp: a language server over standard input and output. */
+/* regent lsp: runs the Rego language server (LSP) over standard input and output. */
 #include <poll.h>
 #include <unistd.h>
 
@@ -20,7 +20,7 @@ static const struct option lsp_table[] = {
 };
 #undef AT
 
-/* Is there more to read at once? */
+/* Returns true if more input is available without blocking. */
 static bool
 has_more(void)
 {
@@ -38,21 +38,21 @@ lsp_run(const struct call *call)
 	const struct policy_paths paths = {
 		.data = &here, .n_data = 1, .kept = &bundles
 	};
-	struct rego_options how = {
+	struct rego_options opts = {
 		.print = true, .host = true, .strict = options->strict
 	};
 	struct buf out = { 0 };
 	struct lsp *lsp;
 	char block[1 << 16];
 	enum exit_code code;
-	bool go_on = true;
+	bool running = true;
 	ssize_t got;
 
-	IGNORE_RESULT(inputs_add(call->arena, &paths, NULL, &how));
-	lsp = lsp_new(&how, compatible_version(options->compatible));
-	while (go_on && (got = read(STDIN_FILENO, block, sizeof(block))) > 0) {
-		go_on = lsp_take(lsp, str_from(block, (size_t)got), &out);
-		if (go_on && !has_more())
+	IGNORE_RESULT(inputs_add(call->arena, &paths, NULL, &opts));
+	lsp = lsp_new(&opts, compatible_version(options->compatible));
+	while (running && (got = read(STDIN_FILENO, block, sizeof(block))) > 0) {
+		running = lsp_take(lsp, str_from(block, (size_t)got), &out);
+		if (running && !has_more())
 			lsp_check(lsp, &out);
 		command_print(&out);
 	}

@@ -1,4 +1,5 @@
-/* OPA's configuration: a file, and what the command line says over it. */
+/* Parses an OPA configuration file and Helm-style --set overrides, with
+ * environment variable substitution. */
 #include "cli/rego/opa_config.h"
 
 #include <ctype.h>
@@ -7,20 +8,20 @@
 #include "rego/tool.h"
 
 enum {
-	CONFIG_MAX = 1 << 20, /* bytes of a file */
+	CONFIG_MAX = 1 << 20, /* maximum file size in bytes */
 	KEY_PARTS_MAX = 32,
-	DIGITS_MAX = 18, /* of a number; more are a text */
+	DIGITS_MAX = 18, /* longer numbers are treated as strings */
 };
 
 struct value
-configuration_get(struct value of, const char *name)
+configuration_get(struct value object, const char *name)
 {
-	return value_path_c(of, (const char *const[]){ name, NULL });
+	return value_path_c(object, (const char *const[]){ name, NULL });
 }
 
-/* Empties the buffer. */
+/* Copies the buffer to the arena and frees it. */
 static struct str
-keep(struct arena *arena, struct buf *text)
+move_to_arena(struct arena *arena, struct buf *text)
 {
 	struct str ret = str_from_c(arena_strdup(arena, buf_cstr(text)));
 
@@ -28,9 +29,9 @@ keep(struct arena *arena, struct buf *text)
 	return ret;
 }
 
-/* A ${NAME} that the environment has not stays as it is. */
+/* Expands ${NAME}. References to unset variables stay unchanged. */
 static struct str
-with_environment(struct arena *arena, const char *text)
+expand_env(struct arena *arena, const char *text)
 {
 	struct buf out = { 0 };
 	const char *begin, *end;
@@ -46,7 +47,7 @@ with_environment(struct arena *arena, const char *text)
 		text = end + 1;
 	}
 	buf_add_c(&out, text);
-	return keep(arena, &out);
+	return move_to_arena(arena, &out);
 }
 
 static enum err
@@ -54,12 +55,12 @@ read_text(struct arena *arena, const char *path, struct str *ret,
     struct diag *diag)
 {
 	struct buf text = { 0 };
-	struct diag why = { 0 };
-	enum err e = file_read(path, CONFIG_MAX, &text, &why);
-	struct str kept = keep(arena, &text);
+	struct diag cause = { 0 };
+	enum err e = file_read(path, CONFIG_MAX, &text, &cause);
+	struct str kept = move_to_arena(arena, &text);
 
 	if (e != OK)
-		return err_set(diag, e, "%s: %s", path, why.text);
+		return err_set(diag, e, "%s: %s", path, cause.text);
 	*ret = kept;
 	return OK;
 }
@@ -80,11 +81,12 @@ configuration_file(struct arena *arena, const char *path, struct str *ret,
 	return e;
 }
 
-/* -- KEY=VALUE,... ---------------------------------------------------------- */
+/* -- KEY=VALUE,... -------------------------------------------------------- */
 
-/* Up to one of `ends`, where *at stays; a backslash takes the meaning from it. */
+/* Reads up to the next character in `ends` and leaves `*at` there. A backslash
+ * escapes the next character. */
 static struct str
-next_word(struct arena *arena, const char **at, const char *ends)
+next_token(struct arena *arena, const char **at, const char *ends)
 {
 	struct buf word = { 0 };
 
@@ -93,12 +95,12 @@ next_word(struct arena *arena, const char **at, const char *ends)
 			(*at)++;
 		buf_add_byte(&word, **at);
 	}
-	return keep(arena, &word);
+	return move_to_arena(arena, &word);
 }
 
-/* As OPA guesses it: null is an empty object, and 007 a text. */
+/* Infers a value's type as OPA does: null is an empty object, and 007 is a string. */
 static struct value
-value_of(struct str text)
+parse_scalar(struct str text)
 {
 	size_t digits = strspn(text.p, "0123456789");
 
@@ -112,34 +114,36 @@ value_of(struct str text)
 	return value_string(text);
 }
 
-/* One of the list, at *at. */
+/* Parses one KEY=VALUE at `*at` and merges it into `config`. */
 static enum err
-set_one(struct arena *arena, const char **at, bool of_file,
+set_one(struct arena *arena, const char **at, bool from_file,
     struct value *config, struct diag *diag)
 {
-	const char *option = of_file ? "--set-file" : "--set";
+	const char *option = from_file ? "--set-file" : "--set";
 	struct str parts[KEY_PARTS_MAX], text;
 	struct value v;
 	size_t n = 0;
 
 	do {
 		*at += n > 0;
-		parts[n++] = next_word(arena, at, ".=,[");
+		parts[n++] = next_token(arena, at, ".=,[");
 	} while (**at == '.' && n < KEY_PARTS_MAX);
-	/* Values may be secrets: errors show none. */
+	/* Errors never include the value, which may be a secret. */
 	if (**at == '[')
-		return err_set(diag, ERR_INVAL, "%s %s[: lists are not set "
-		    "here: say %s.NAME", option, parts[n - 1].p, parts[n - 1].p);
+		return err_set(diag, ERR_INVAL,
+		    "%s %s[: list indexes are not "
+		    "supported; use %s.NAME",
+		    option, parts[n - 1].p, parts[n - 1].p);
 	if (**at != '=' || parts[n - 1].len == 0)
-		return err_set(diag, ERR_INVAL, "%s %s: not KEY=VALUE", option,
+		return err_set(diag, ERR_INVAL, "%s %s: expected KEY=VALUE", option,
 		    parts[0].p);
 	(*at)++;
-	text = next_word(arena, at, ",");
+	text = next_token(arena, at, ",");
 	*at += **at == ',';
-	if (of_file && configuration_file(arena, text.p, &text, diag) != OK)
+	if (from_file && configuration_file(arena, text.p, &text, diag) != OK)
 		return ERR_INVAL;
 	text = utf8_mended(arena, text);
-	v = of_file ? value_string(text) : value_of(text);
+	v = from_file ? value_string(text) : parse_scalar(text);
 	while (n > 0)
 		v = value_object_with(arena, VALUE_UNDEF,
 		    value_string(utf8_mended(arena, parts[--n])), v);
@@ -148,22 +152,22 @@ set_one(struct arena *arena, const char **at, bool of_file,
 }
 
 static enum err
-set_all(struct arena *arena, const struct option_list *list, bool of_file,
+set_all(struct arena *arena, const struct option_list *list, bool from_file,
     struct value *config, struct diag *diag)
 {
 	enum err e = OK;
 
 	for (size_t i = 0; i < list->n; i++) {
-		const char *at = of_file ? list->items[i] :
-		    with_environment(arena, list->items[i]).p;
+		const char *at = from_file ? list->items[i] :
+		    expand_env(arena, list->items[i]).p;
 
 		while (e == OK && *at != '\0')
-			e = set_one(arena, &at, of_file, config, diag);
+			e = set_one(arena, &at, from_file, config, diag);
 	}
 	return e;
 }
 
-/* -- the file --------------------------------------------------------------- */
+/* -- Configuration file --------------------------------------------------- */
 
 static enum err
 name_services(struct arena *arena, struct value *config, struct diag *diag)
@@ -197,7 +201,7 @@ read_file(struct arena *arena, const char *path, struct value *config,
 
 	if (e == OK && text.len > 0)
 		e = load_value(arena, "config.yaml",
-		    with_environment(arena, text.p), &v, diag);
+		    expand_env(arena, text.p), &v, diag);
 	if (e != OK || v.tag == VALUE_NULL)
 		return e;
 	if (v.tag != VALUE_OBJECT)
@@ -205,7 +209,7 @@ read_file(struct arena *arena, const char *path, struct value *config,
 		    path, value_type_name(v));
 	v = value_to_json_value(arena, v);
 	for (uint32_t i = 0; i < v.len; i++)
-		if (v.pairs[i].val.tag != VALUE_NULL) /* a section that says nothing */
+		if (v.pairs[i].val.tag != VALUE_NULL) /* skip empty sections */
 			avec_push(arena, &sections, v.pairs[i]);
 	*config = value_object_sorted(sections.items, sections.n);
 	return name_services(arena, config, diag);

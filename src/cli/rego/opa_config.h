@@ -1,4 +1,5 @@
-/* OPA's configuration, as a command line names it: one document. */
+/* Builds an OPA configuration document from --config-file, --set and
+ * --set-file. Results are allocated in the caller's arena. */
 #pragma once
 
 #include "cli/core/options.h"
@@ -9,11 +10,11 @@ struct configuration_options {
 	struct option_list set, set_files;
 };
 
-/* The rows of a command's table for the member `field` of its `type`; `what` is configured,
- * `example` is a KEY=VALUE. */
-#define CONFIGURATION_OPTIONS(type, field, what, example) \
+/* Option table rows for the member `field` of `type`. `topics` and the
+ * KEY=VALUE `example` are string literals for the help. */
+#define CONFIGURATION_OPTIONS(type, field, topics, example) \
 	{ "config-file", 'c', OPTION_TEXT, offsetof(type, field.file), "FILE", \
-		"Read an OPA configuration file for " what, NULL }, \
+		"Read an OPA configuration file for " topics, NULL }, \
 	    { "set", 0, OPTION_LIST, offsetof(type, field.set), \
 		    "KEY=VALUE,...", \
 		    "Set configuration values, such as " example, NULL }, \
@@ -24,20 +25,23 @@ struct configuration_options {
 		    NULL \
 	}
 
-/* An object: the file, what --set says over it, and --set-file over that. ${NAME} in the
- * first two is what the environment has. Services are by their names, also where they are
- * written as a list. ERR_INVAL, and errors of files. */
+/* Returns the configuration as an object. --set overrides the file, and
+ * --set-file overrides both. ${NAME} in the file and in --set expands to an
+ * environment variable. A list of services is converted to a map by name.
+ * Returns ERR_INVAL or a file error. */
 MUST_CHECK enum err configuration_read(struct arena *arena,
     const struct configuration_options *options, struct value *ret,
     struct diag *diag);
 
-/* Takes `caching` out of a configuration: the bytes of answers that http.send keeps, or 0.
- * Its other keys say when OPA tidies its caches. ERR_INVAL. */
+/* Removes the `caching` section and returns the size of the http.send cache in
+ * bytes, or 0. The section's other keys only tune OPA's eviction and are
+ * ignored. Returns ERR_INVAL for an invalid size. */
 MUST_CHECK enum err configuration_take_cache(struct arena *arena, struct value *config,
     size_t *ret_bytes, struct diag *diag);
 
-/* What a file holds, without the blanks and newlines around it. */
+/* Reads a file and trims the surrounding white space. */
 MUST_CHECK enum err configuration_file(struct arena *arena, const char *path,
     struct str *ret, struct diag *diag);
-/* A member of an object; VALUE_UNDEF where there is none, or no object. */
-struct value configuration_get(struct value of, const char *name);
+/* Returns the member `name` of `object`, or VALUE_UNDEF if it is missing or
+ * `object` is not an object. */
+struct value configuration_get(struct value object, const char *name);

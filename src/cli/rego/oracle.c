@@ -1,4 +1,5 @@
-/* regent oracle find-definition: where a name comes from, for editors that ask once. */
+/* regent oracle find-definition: one-shot go-to-definition for editors, like
+ * `opa oracle`. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -22,9 +23,10 @@ static const struct option oracle_table[] = {
 };
 #undef AT
 
-/* FILE:OFFSET, which is decimal or hexadecimal; the path lives in the arena. */
+/* Parses FILE:OFFSET, with a decimal or hexadecimal offset. The path is
+ * allocated in `arena`. */
 static bool
-read_place(struct arena *arena, const char *text, const char **ret_path,
+parse_location(struct arena *arena, const char *text, const char **ret_path,
     size_t *ret_offset)
 {
 	const char *colon = strrchr(text, ':');
@@ -37,7 +39,8 @@ read_place(struct arena *arena, const char *text, const char **ret_path,
 	return *end == '\0';
 }
 
-/* The file is the first source, whatever else has its name. */
+/* Loads the bundles and the queried file, which replaces any source with the
+ * same name. */
 static MUST_CHECK enum err
 read_sources(const struct call *call, const char *path, struct load *ret,
     struct rego_errors *errors)
@@ -70,7 +73,7 @@ read_sources(const struct call *call, const char *path, struct load *ret,
 }
 
 static void
-tell(const struct names *names, const struct name_place *place)
+print_definition(const struct names *names, const struct name_place *place)
 {
 	const struct name_place *defined = place == NULL ?
 	    NULL :
@@ -104,8 +107,9 @@ oracle_run(const struct call *call)
 	const char *path;
 	size_t offset;
 
-	if (!read_place(call->arena, call->args[0], &path, &offset))
-		return command_usage(call->command, "%s is no FILE:OFFSET",
+	if (!parse_location(call->arena, call->args[0], &path, &offset))
+		return command_usage(call->command, "invalid argument %s: "
+		    "expected FILE:OFFSET",
 		    call->args[0]);
 	if (read_sources(call, path, &load, &errors) != OK) {
 		policy_tell_errors(&errors, false, &out);
@@ -114,7 +118,7 @@ oracle_run(const struct call *call)
 		return EXIT_FAILED;
 	}
 	names_read(call->arena, load.sources.items, load.sources.n, &names);
-	tell(&names,
+	print_definition(&names,
 	    names_at(&names, load_clean_path(call->arena, path), offset));
 	return EXIT_OK;
 }

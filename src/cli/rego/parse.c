@@ -1,4 +1,5 @@
-/* regent parse: the syntax tree of a policy. */
+/* regent parse: prints the abstract syntax tree (AST) of a Rego file, like `opa
+ * parse`. */
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -51,13 +52,14 @@ read_source(struct arena *arena, const char *path, struct str *ret,
     struct rego_errors *errors)
 {
 	struct diag diag = { 0 };
-	char why[128];
+	char cause[128];
 
 	errno = 0;
 	if (access(path, R_OK) != 0) {
-		IGNORE_RESULT(snprintf(why, sizeof(why), "%s", strerror(errno)));
-		why[0] |= 0x20; /* lowercase, as in Go's error texts */
-		rego_error_add(errors, REGO_OK, NULL, "open %s: %s", path, why);
+		IGNORE_RESULT(snprintf(cause, sizeof(cause), "%s",
+		    strerror(errno)));
+		cause[0] |= 0x20; /* lowercase, as in Go's error texts */
+		rego_error_add(errors, REGO_OK, NULL, "open %s: %s", path, cause);
 		return ERR_SYNTAX;
 	}
 	if (policy_text(arena, path, ret, &diag) == OK)

@@ -1,4 +1,5 @@
-/* regent refactor move: packages under other names. */
+/* regent refactor move: renames packages and rewrites references to them, like
+ * `opa refactor move`. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +24,7 @@ static const struct option move_table[] = {
 #undef AT
 
 static void
-tell(const struct rego_errors *errors, bool loading)
+print_errors(const struct rego_errors *errors, bool loading)
 {
 	const struct rego_error *first = errors->list.n > 0 ?
 	    &errors->list.items[0] : NULL;
@@ -43,7 +44,7 @@ tell(const struct rego_errors *errors, bool loading)
 }
 
 static enum exit_code
-tell_text(const char *text)
+print_error(const char *text)
 {
 	fprintf(stderr, "error: %s\n", text);
 	return EXIT_FAILED;
@@ -56,9 +57,9 @@ source_cmp(const void *a, const void *b)
 	    ((const struct rego_source *)b)->file);
 }
 
-/* Prints or writes what the sources have become. */
+/* Prints the rewritten sources, or writes them back to their files. */
 static enum exit_code
-give(const struct rego_source *sources, const struct str *texts, size_t n,
+emit_sources(const struct rego_source *sources, const struct str *texts, size_t n,
     bool write)
 {
 	for (size_t i = 0; i < n; i++) {
@@ -77,7 +78,7 @@ give(const struct rego_source *sources, const struct str *texts, size_t n,
 			buf_fini(&out);
 		}
 		if (e != OK)
-			return tell_text(diag.text);
+			return print_error(diag.text);
 	}
 	return EXIT_OK;
 }
@@ -100,12 +101,12 @@ move_run(const struct call *call)
 	enum err e;
 
 	if (n == 0)
-		return tell_text("specify at least one mapping of the form "
+		return print_error("specify at least one mapping of the form "
 				 "<from>:<to>");
 	for (size_t i = 0; i < n; i++)
 		if (tool_mapping_read(call->arena, options->mappings.items[i],
 		    &mappings[i], &error) != OK)
-			return tell_text(error);
+			return print_error(error);
 	e = policy_read(call->arena, &paths, &load, &errors);
 	if (e == OK) {
 		if (load.sources.n > 1)
@@ -117,10 +118,11 @@ move_run(const struct call *call)
 		    texts, &loading, &errors);
 	}
 	if (e != OK) {
-		tell(&errors, loading);
+		print_errors(&errors, loading);
 		return EXIT_FAILED;
 	}
-	return give(load.sources.items, texts, load.sources.n, options->write);
+	return emit_sources(load.sources.items, texts, load.sources.n,
+	    options->write);
 }
 
 const struct command command_refactor_move = {

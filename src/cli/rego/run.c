@@ -1,4 +1,5 @@
-/* regent run: a shell for statements of Rego, or a server (serve.c). */
+/* regent run: the interactive Rego REPL, with libedit line editing. With
+ * --server it starts serve.c instead. */
 #include <histedit.h>
 #include <locale.h>
 #include <signal.h>
@@ -13,7 +14,7 @@
 
 enum {
 	HISTORY_LINES = 1000,
-	CANDIDATES_MAX = 200, /* of a completion */
+	CANDIDATES_MAX = 200, /* completion candidates */
 };
 
 struct run_options {
@@ -84,19 +85,19 @@ static const struct option run_table[] = {
 };
 #undef AT
 
-struct shell {
+struct repl {
 	const struct call *call;
-	struct watch *watch; /* NULL = files are read once */
-	struct arena *loaded; /* of what was read again; NULL = nothing yet */
+	struct watch *watch; /* NULL without --watch */
+	struct arena *loaded; /* holds the reloaded files; NULL before the first reload */
 	struct session *session;
 	EditLine *editor;
 	History *history;
 	const char *prompt;
-	struct arena *arena; /* of a completion */
-	bool dropped; /* the line, by Ctrl-C */
+	struct arena *arena; /* reset for each completion */
+	bool canceled; /* the line was canceled with Ctrl-C */
 };
 
-/* -- files ---------------------------------------------------------------- */
+/* -- Files ---------------------------------------------------------------- */
 
 static MUST_CHECK enum err
 read_files(const struct call *call, struct arena *arena,
@@ -119,25 +120,25 @@ read_files(const struct call *call, struct arena *arena,
 	    ret->sources.n, NULL, errors);
 }
 
-/* New folders are seen from now on. */
+/* Recreate the watch to include new directories. */
 static void
-watch_again(struct shell *shell)
+rewatch(struct repl *repl)
 {
-	const struct call *call = shell->call;
+	const struct call *call = repl->call;
 	struct diag diag = { 0 };
 	struct watch *watch;
 
 	if (watch_new(call->args, call->n_args, &watch, &diag) != OK)
-		return; /* the old one goes on */
-	watch_free(shell->watch);
-	shell->watch = watch;
+		return; /* keep the old watch */
+	watch_free(repl->watch);
+	repl->watch = watch;
 }
 
-/* What was changed since the last statement counts for the next one. */
+/* Reloads the files if they changed since the last statement. */
 static void
-reload(struct shell *shell)
+reload(struct repl *repl)
 {
-	const struct run_options *options = shell->call->options;
+	const struct run_options *options = repl->call->options;
 	struct rego_errors errors = { .limit = options->max_errors };
 	struct buf out = { 0 };
 	struct arena *arena;
@@ -145,15 +146,15 @@ reload(struct shell *shell)
 	int64_t start;
 	enum err e;
 
-	if (shell->watch == NULL || !watch_has_changed(shell->watch))
+	if (repl->watch == NULL || !watch_has_changed(repl->watch))
 		return;
 	start = clock_mono_ns();
-	watch_again(shell);
+	rewatch(repl);
 	errors.arena = arena = arena_new();
 	load = arena_zalloc(arena, sizeof(*load));
-	e = read_files(shell->call, arena, NULL, load, &errors);
+	e = read_files(repl->call, arena, NULL, load, &errors);
 	if (e == OK)
-		e = session_load(shell->session, load, &errors);
+		e = session_load(repl->session, load, &errors);
 	buf_printf(&out, "# %s (took ",
 	    e == OK ? "reloaded files" : "reload error");
 	report_duration((uint64_t)(clock_mono_ns() - start), &out);
@@ -163,35 +164,35 @@ reload(struct shell *shell)
 	command_print(&out);
 	buf_fini(&out);
 	if (e == OK) {
-		arena_free(shell->loaded);
-		shell->loaded = arena;
+		arena_free(repl->loaded);
+		repl->loaded = arena;
 	} else {
 		arena_free(arena);
 	}
 }
 
-/* -- answering ------------------------------------------------------------ */
+/* -- Evaluation ----------------------------------------------------------- */
 
-/* False at the end. */
+/* Evaluates one line. Returns false if the REPL should exit. */
 static bool
-take(struct shell *shell, struct str line, bool complete)
+handle_line(struct repl *repl, struct str line, bool complete)
 {
-	struct session_answer answer = { 0 };
+	struct session_answer result = { 0 };
 	bool leave;
 
-	reload(shell);
-	session_line(shell->session, line, complete, &answer);
-	/* What was printed on the way to an answer stands before it. */
-	command_print(&answer.err);
-	command_print(&answer.out);
-	leave = answer.leave;
-	buf_fini(&answer.out);
-	buf_fini(&answer.err);
+	reload(repl);
+	session_line(repl->session, line, complete, &result);
+	/* Output of print() calls precedes the result. */
+	command_print(&result.err);
+	command_print(&result.out);
+	leave = result.leave;
+	buf_fini(&result.out);
+	buf_fini(&result.err);
 	return !leave;
 }
 
 static void
-greet(void)
+print_banner(void)
 {
 	struct buf out = { 0 };
 
@@ -201,30 +202,30 @@ greet(void)
 	buf_fini(&out);
 }
 
-/* -- without a terminal --------------------------------------------------- */
+/* -- Non-interactive input ------------------------------------------------ */
 
 static enum exit_code
-run_plain(struct shell *shell)
+run_plain(struct repl *repl)
 {
 	struct buf line = { 0 };
-	bool go_on = true;
+	bool running = true;
 	int c = 0;
 
-	while (go_on && c != EOF) {
+	while (running && c != EOF) {
 		buf_clear(&line);
 		while ((c = getchar()) != EOF && c != '\n' &&
 		    line.len <= SESSION_LINE_MAX)
 			buf_add_byte(&line, (char)c);
 		if (c != EOF || line.len > 0)
-			go_on = take(shell, buf_str(&line), false);
+			running = handle_line(repl, buf_str(&line), false);
 	}
 	buf_fini(&line);
 	return EXIT_OK;
 }
 
-/* -- with one ------------------------------------------------------------- */
+/* -- Interactive input ---------------------------------------------------- */
 
-/* Set by Ctrl-C while a statement is evaluated, which ends with it. */
+/* Set by Ctrl-C to cancel the running evaluation. */
 static atomic_bool interrupted;
 
 static void
@@ -244,15 +245,15 @@ new_line(void)
 static char *
 prompt(EditLine *editor)
 {
-	struct shell *shell;
+	struct repl *repl;
 
-	el_get(editor, EL_CLIENTDATA, &shell);
-	return (char *)(uintptr_t)shell->prompt;
+	el_get(editor, EL_CLIENTDATA, &repl);
+	return (char *)(uintptr_t)repl->prompt;
 }
 
-/* Where all candidates agree. */
+/* Returns the length of the candidates' longest common prefix. */
 static size_t
-common(const char *const *names, size_t n)
+common_prefix_len(const char *const *names, size_t n)
 {
 	size_t len = strlen(names[0]);
 
@@ -273,51 +274,52 @@ is_name_byte(char c)
 	    ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
 }
 
-/* While a line is typed Ctrl-C and Ctrl-Z are keys, not signals. */
+/* Handles Ctrl-C. While a line is being edited, Ctrl-C and Ctrl-Z are keys
+ * instead of signals. */
 static unsigned char
-drop_line(EditLine *editor, int key)
+cancel_line(EditLine *editor, int key)
 {
-	struct shell *shell;
+	struct repl *repl;
 
 	UNUSED(key);
-	el_get(editor, EL_CLIENTDATA, &shell);
-	shell->dropped = true;
+	el_get(editor, EL_CLIENTDATA, &repl);
+	repl->canceled = true;
 	return CC_EOF;
 }
 
 static unsigned char
-stop(EditLine *editor, int key)
+suspend(EditLine *editor, int key)
 {
 	UNUSED(editor);
 	UNUSED(key);
 	return raise(SIGTSTP) == 0 ? CC_REDISPLAY : CC_ERROR;
 }
 
-/* Completes the name before the cursor; lists what it may be. Without a name the
- * key is a tab. */
+/* Completes the name before the cursor, or lists the candidates. Inserts a tab
+ * if there is no name. */
 static unsigned char
 complete(EditLine *editor, int key)
 {
 	const LineInfo *line = el_line(editor);
 	const char *begin = line->cursor, *names[CANDIDATES_MAX];
-	struct shell *shell;
+	struct repl *repl;
 	struct str word;
 	size_t n, len;
 
 	UNUSED(key);
-	el_get(editor, EL_CLIENTDATA, &shell);
+	el_get(editor, EL_CLIENTDATA, &repl);
 	while (begin > line->buffer && is_name_byte(begin[-1]))
 		begin--;
 	word = str_from(begin, (size_t)(line->cursor - begin));
-	/* What is pasted is indented by tabs. */
+	/* Pasted code is indented with tabs. */
 	if (word.len == 0)
 		return el_insertstr(editor, "\t") == 0 ? CC_REFRESH : CC_ERROR;
-	arena_reset(shell->arena);
-	n = session_complete(shell->session, word, begin == line->buffer,
-	    shell->arena, names, ARRAY_LEN(names));
-	len = n == 0 ? 0 : common(names, n);
+	arena_reset(repl->arena);
+	n = session_complete(repl->session, word, begin == line->buffer,
+	    repl->arena, names, ARRAY_LEN(names));
+	len = n == 0 ? 0 : common_prefix_len(names, n);
 	if (len > word.len) {
-		const char *more = arena_strndup(shell->arena,
+		const char *more = arena_strndup(repl->arena,
 		    names[0] + word.len, len - word.len);
 
 		return el_insertstr(editor, more) == 0 ? CC_REFRESH : CC_ERROR;
@@ -331,32 +333,32 @@ complete(EditLine *editor, int key)
 	return CC_REDISPLAY;
 }
 
-/* A line as it was typed; NULL at the end of input, or if it was dropped. */
+/* Reads one line. Returns NULL at the end of input or after Ctrl-C. */
 static const char *
-read_line(struct shell *shell, const char *prompt_text, int *ret_n)
+read_line(struct repl *repl, const char *prompt_text, int *ret_n)
 {
 	const char *line;
 
-	shell->prompt = prompt_text;
-	shell->dropped = false;
-	line = el_gets(shell->editor, ret_n);
-	if (shell->dropped)
+	repl->prompt = prompt_text;
+	repl->canceled = false;
+	line = el_gets(repl->editor, ret_n);
+	if (repl->canceled)
 		new_line();
-	return line != NULL && *ret_n > 0 && !shell->dropped ? line : NULL;
+	return line != NULL && *ret_n > 0 && !repl->canceled ? line : NULL;
 }
 
-/* A statement, or false at the end of input. Statements go on over lines until
- * they are whole, or a line is empty. */
+/* Reads lines until the statement is complete or a line is empty. Returns false
+ * at the end of input. */
 static bool
-read_statement(struct shell *shell, struct buf *text)
+read_statement(struct repl *repl, struct buf *text)
 {
 	buf_clear(text);
 	for (;;) {
 		int n;
-		const char *line = read_line(shell,
+		const char *line = read_line(repl,
 		    text->len == 0 ? "> " : "| ", &n);
 
-		if (shell->dropped) {
+		if (repl->canceled) {
 			buf_clear(text);
 			continue;
 		}
@@ -366,102 +368,102 @@ read_statement(struct shell *shell, struct buf *text)
 		if (text->len > 0 && text->data[text->len - 1] == '\n')
 			text->len--;
 		if (text->len > SESSION_LINE_MAX || n <= 1 ||
-		    session_is_complete(shell->session, buf_str(text)))
+		    session_is_complete(repl->session, buf_str(text)))
 			return true;
 		buf_add_byte(text, '\n');
 	}
 }
 
 static bool
-really_leave(struct shell *shell)
+confirm_exit(struct repl *repl)
 {
 	int n;
 	const char *line;
 
 	new_line();
-	line = read_line(shell, "Do you want to exit ([y]/n)? ", &n);
-	return !shell->dropped &&
+	line = read_line(repl, "Do you want to exit ([y]/n)? ", &n);
+	return !repl->canceled &&
 	    (line == NULL || (line[0] != 'n' && line[0] != 'N'));
 }
 
 static void
-remember(struct shell *shell, const char *path, struct buf *text)
+add_to_history(struct repl *repl, const char *path, struct buf *text)
 {
 	HistEvent event;
 
 	if (text->len == 0 || strcmp(buf_cstr(text), "exit") == 0)
 		return;
-	history(shell->history, &event, H_ENTER, buf_cstr(text));
+	history(repl->history, &event, H_ENTER, buf_cstr(text));
 	if (path != NULL)
-		history(shell->history, &event, H_SAVE, path);
+		history(repl->history, &event, H_SAVE, path);
 }
 
-/* Text is UTF-8, also where the environment names no language. */
+/* Installs the SIGINT handler and selects UTF-8, even if no locale is configured. */
 static void
-set_terminal(struct shell *shell)
+set_terminal(struct repl *repl)
 {
 	const struct sigaction action = { .sa_handler = on_interrupt };
 
 	if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1)
 		IGNORE_RESULT(setlocale(LC_CTYPE, "C.UTF-8"));
 	IGNORE_RESULT(sigaction(SIGINT, &action, NULL));
-	session_set_cancel(shell->session, &interrupted);
+	session_set_cancel(repl->session, &interrupted);
 }
 
 static enum exit_code
-run_terminal(struct shell *shell, const char *path)
+run_terminal(struct repl *repl, const char *path)
 {
 	struct buf text = { 0 };
 	HistEvent event;
-	bool go_on = true;
+	bool running = true;
 
-	set_terminal(shell);
-	shell->editor = el_init("regent", stdin, stdout, stderr);
-	shell->history = history_init();
-	if (shell->editor == NULL || shell->history == NULL)
+	set_terminal(repl);
+	repl->editor = el_init("regent", stdin, stdout, stderr);
+	repl->history = history_init();
+	if (repl->editor == NULL || repl->history == NULL)
 		abort();
-	history(shell->history, &event, H_SETSIZE, HISTORY_LINES);
-	history(shell->history, &event, H_SETUNIQUE, 1);
+	history(repl->history, &event, H_SETSIZE, HISTORY_LINES);
+	history(repl->history, &event, H_SETUNIQUE, 1);
 	if (path != NULL)
-		history(shell->history, &event, H_LOAD, path);
-	el_set(shell->editor, EL_CLIENTDATA, shell);
-	el_set(shell->editor, EL_PROMPT, prompt);
-	el_set(shell->editor, EL_EDITOR, "emacs");
-	el_set(shell->editor, EL_SIGNAL, 1);
-	el_set(shell->editor, EL_HIST, history, shell->history);
-	el_set(shell->editor, EL_ADDFN, "regent-complete", "completes a name",
+		history(repl->history, &event, H_LOAD, path);
+	el_set(repl->editor, EL_CLIENTDATA, repl);
+	el_set(repl->editor, EL_PROMPT, prompt);
+	el_set(repl->editor, EL_EDITOR, "emacs");
+	el_set(repl->editor, EL_SIGNAL, 1);
+	el_set(repl->editor, EL_HIST, history, repl->history);
+	el_set(repl->editor, EL_ADDFN, "regent-complete", "Complete a name",
 	    complete);
-	el_set(shell->editor, EL_BIND, "^I", "regent-complete", NULL);
-	el_set(shell->editor, EL_ADDFN, "regent-drop", "drops the line",
-	    drop_line);
-	el_set(shell->editor, EL_BIND, "^C", "regent-drop", NULL);
-	el_set(shell->editor, EL_ADDFN, "regent-stop", "stops the shell", stop);
-	el_set(shell->editor, EL_BIND, "^Z", "regent-stop", NULL);
-	el_set(shell->editor, EL_SETTY, "-d", "-isig", NULL);
-	el_source(shell->editor, NULL);
-	while (go_on) {
+	el_set(repl->editor, EL_BIND, "^I", "regent-complete", NULL);
+	el_set(repl->editor, EL_ADDFN, "regent-drop", "Cancel the line",
+	    cancel_line);
+	el_set(repl->editor, EL_BIND, "^C", "regent-drop", NULL);
+	el_set(repl->editor, EL_ADDFN, "regent-stop", "Suspend the REPL", suspend);
+	el_set(repl->editor, EL_BIND, "^Z", "regent-stop", NULL);
+	el_set(repl->editor, EL_SETTY, "-d", "-isig", NULL);
+	el_source(repl->editor, NULL);
+	while (running) {
 		atomic_store(&interrupted, false);
-		if (!read_statement(shell, &text)) {
-			go_on = !really_leave(shell);
+		if (!read_statement(repl, &text)) {
+			running = !confirm_exit(repl);
 			continue;
 		}
-		remember(shell, path, &text);
-		go_on = take(shell, buf_str(&text), true);
+		add_to_history(repl, path, &text);
+		running = handle_line(repl, buf_str(&text), true);
 	}
-	history_end(shell->history);
-	el_end(shell->editor);
+	history_end(repl->history);
+	el_end(repl->editor);
 	buf_fini(&text);
 	return EXIT_OK;
 }
 
-/* -- the command ---------------------------------------------------------- */
+/* -- Command -------------------------------------------------------------- */
 
 static enum exit_code
-tell_errors(const char *before, const struct rego_errors *errors, bool bundle)
+print_errors(const char *prefix, const struct rego_errors *errors, bool bundle)
 {
 	struct buf out = { 0 };
 
-	buf_printf(&out, "error: %s", before);
+	buf_printf(&out, "error: %s", prefix);
 	policy_tell_errors(errors, bundle, &out);
 	command_print(&out);
 	buf_fini(&out);
@@ -481,9 +483,9 @@ history_path(const struct call *call)
 }
 
 static enum exit_code
-run_shell(struct shell *shell)
+run_repl(struct repl *repl)
 {
-	const struct call *call = shell->call;
+	const struct call *call = repl->call;
 	const struct run_options *options = call->options;
 	struct rego_errors errors = { .arena = call->arena,
 		.limit = options->max_errors };
@@ -493,24 +495,24 @@ run_shell(struct shell *shell)
 
 	e = read_files(call, call->arena, NULL, &load, &errors);
 	if (e != OK)
-		return tell_errors(e == ERR_REFUSED ?
+		return print_errors(e == ERR_REFUSED ?
 		    "initialization error: " : "load error: ", &errors,
 		    options->bundle);
-	shell->session = session_new(&load,
+	repl->session = session_new(&load,
 	    compatible_version(options->policy.compatible));
-	session_set_json(shell->session, options->format == RUN_JSON);
-	session_set_net(shell->session, policy_host(NULL, 0)->net);
-	if (session_check(shell->session, &errors) != OK) {
-		session_free(shell->session);
-		return tell_errors("initialization error: ", &errors, false);
+	session_set_json(repl->session, options->format == RUN_JSON);
+	session_set_net(repl->session, policy_host(NULL, 0)->net);
+	if (session_check(repl->session, &errors) != OK) {
+		session_free(repl->session);
+		return print_errors("initialization error: ", &errors, false);
 	}
-	shell->arena = arena_new();
-	greet();
+	repl->arena = arena_new();
+	print_banner();
 	code = isatty(STDIN_FILENO) ?
-	    run_terminal(shell, history_path(call)) : run_plain(shell);
-	arena_free(shell->arena);
-	session_free(shell->session);
-	arena_free(shell->loaded);
+	    run_terminal(repl, history_path(call)) : run_plain(repl);
+	arena_free(repl->arena);
+	session_free(repl->session);
+	arena_free(repl->loaded);
 	return code;
 }
 
@@ -518,17 +520,17 @@ static enum exit_code
 run_run(const struct call *call)
 {
 	const struct run_options *options = call->options;
-	struct shell shell = { .call = call };
+	struct repl repl = { .call = call };
 	struct diag diag = { 0 };
 	enum exit_code code;
 
 	if (options->watch &&
-	    watch_new(call->args, call->n_args, &shell.watch, &diag) != OK)
+	    watch_new(call->args, call->n_args, &repl.watch, &diag) != OK)
 		return command_usage(&command_run, "%s", diag.text);
 	code = options->serve.on ? serve_run(call, &options->serve,
 	    compatible_version(options->policy.compatible), read_files,
-	    &shell.watch) : run_shell(&shell);
-	watch_free(shell.watch);
+	    &repl.watch) : run_repl(&repl);
+	watch_free(repl.watch);
 	return code;
 }
 

@@ -1,7 +1,8 @@
-/* The server of regent run: a loop that listens, and threads that answer.
+/* OPA-compatible HTTP server for `regent run --server`: an event loop accepts
+ * requests and a thread pool evaluates them.
  *
- * On this machine everybody is served, as by the daemons; other machines need what
- * they need there: a certificate, a token, or --insecure. */
+ * As in the daemons, local clients need no authentication. Remote clients need
+ * a certificate or a token, unless --insecure is set. */
 #include "cli/rego/serve.h"
 
 #include <signal.h>
@@ -23,7 +24,7 @@ enum {
 const char *const serve_authentications[] = { "off", "token", NULL };
 const char *const serve_authorizations[] = { "off", "basic", NULL };
 
-struct serving {
+struct server {
 	const struct call *call;
 	const struct serve_options *options;
 	serve_read_fn *read;
@@ -31,18 +32,18 @@ struct serving {
 	uv_loop_t loop;
 	uv_signal_t term, interrupt;
 	uv_timer_t timer;
-	struct net_pool *reader; /* one thread, that reads files again */
-	bool reading;
+	struct net_pool *reload_pool; /* one thread that reloads files */
+	bool reloading;
 	struct pki *pki;
 	struct opa *opa;
-	struct opa_server *answering;
-	struct ledger *ledger; /* NULL = decisions are not logged */
+	struct opa_server *api;
+	struct ledger *logger; /* NULL if decision logging is off */
 	struct metrics *metrics;
 	struct http_server *servers[ADDRESSES_MAX];
 	size_t n_servers;
 };
 
-/* -- what is served --------------------------------------------------------- */
+/* -- Loading -------------------------------------------------------------- */
 
 static void
 release(void *arena)
@@ -51,7 +52,7 @@ release(void *arena)
 }
 
 static MUST_CHECK enum err
-load(struct serving *s, struct rego_errors *errors)
+load(struct server *s, struct rego_errors *errors)
 {
 	struct arena *arena = arena_new();
 	struct policy_bundles bundles = { 0 };
@@ -79,83 +80,83 @@ load(struct serving *s, struct rego_errors *errors)
 }
 
 static void
-tell_errors(const char *before, const struct rego_errors *errors)
+print_errors(const char *prefix, const struct rego_errors *errors)
 {
 	struct buf out = { 0 };
 
-	buf_printf(&out, "error: %s", before);
+	buf_printf(&out, "error: %s", prefix);
 	policy_tell_errors(errors, false, &out);
 	command_complain(&out);
 	buf_fini(&out);
 }
 
-/* -- files that change ------------------------------------------------------ */
+/* -- Reloading ------------------------------------------------------------ */
 
 static void
-read_again(void *data)
+reload(void *data)
 {
-	struct serving *s = data;
+	struct server *s = data;
 	struct rego_errors errors = { .arena = arena_new() };
 	struct watch *next;
 	struct diag diag = { 0 };
 
 	if (watch_has_changed(*s->watch)) {
-		/* New folders are seen from now on. */
+		/* Recreate the watch to include new directories. */
 		if (watch_new(s->call->args, s->call->n_args, &next, &diag) ==
 		    OK) {
 			watch_free(*s->watch);
 			*s->watch = next;
 		}
 		if (load(s, &errors) == OK)
-			log_info("files were read again");
+			log_info("reloaded files");
 		else
-			tell_errors("files were changed, and are of no use: ",
+			print_errors("cannot reload files: ",
 			    &errors);
 	}
 	arena_free(errors.arena);
 }
 
 static void
-was_read(void *data)
+on_reloaded(void *data)
 {
-	((struct serving *)data)->reading = false;
+	((struct server *)data)->reloading = false;
 }
 
 static void
 watch_files(uv_timer_t *timer)
 {
-	struct serving *s = timer->data;
+	struct server *s = timer->data;
 
-	if (!s->reading)
-		s->reading = net_pool_submit(s->reader, read_again, was_read,
+	if (!s->reloading)
+		s->reloading = net_pool_submit(s->reload_pool, reload, on_reloaded,
 		    s) == OK;
 }
 
-/* -- listening -------------------------------------------------------------- */
+/* -- Listening ------------------------------------------------------------ */
 
 static void
-answer(void *owner, const struct http_request *request, struct http_answer *ret)
+handle_api(void *owner, const struct http_request *request, struct http_answer *ret)
 {
-	struct serving *s = owner;
+	struct server *s = owner;
 
-	opa_serve(s->answering, s->opa, STR(""), request, ret);
+	opa_serve(s->api, s->opa, STR(""), request, ret);
 }
 
 static void
-count(void *owner, const struct http_answer *said)
+count_response(void *owner, const struct http_answer *response)
 {
-	struct serving *s = owner;
+	struct server *s = owner;
 	char code[16];
 
-	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", said->status));
+	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", response->status));
 	metric_add(s->metrics, METRIC_HTTP_REQUESTS, code, NULL, 1);
 }
 
 static void
-answer_metrics(void *owner, const struct http_request *request,
+handle_metrics(void *owner, const struct http_request *request,
     struct http_answer *ret)
 {
-	struct serving *s = owner;
+	struct server *s = owner;
 
 	UNUSED(request);
 	ret->content_type = METRICS_CONTENT_TYPE;
@@ -163,15 +164,17 @@ answer_metrics(void *owner, const struct http_request *request,
 }
 
 static const struct http_route serve_routes[] = {
-	{ "GET", "/metrics", HTTP_VIEWER, answer_metrics, "OpenMetrics." },
-	{ "GET", "/health", HTTP_ANYBODY, answer, "200 once it serves." },
-	{ "*", "/", HTTP_CALLER, answer, "OPA's REST API." },
-	{ "*", "/*", HTTP_CALLER, answer, "OPA's REST API." },
+	{ "GET", "/metrics", HTTP_VIEWER, handle_metrics, "OpenMetrics." },
+	{ "GET", "/health", HTTP_ANYBODY, handle_api, "Returns 200 when the server "
+	    "is ready." },
+	{ "*", "/", HTTP_CALLER, handle_api, "OPA's REST API." },
+	{ "*", "/*", HTTP_CALLER, handle_api, "OPA's REST API." },
 };
 
-/* "unix:///path" and "http://host:port" as OPA has them; ":8181" is everywhere. */
+/* Converts OPA's address forms "unix:///path", "http://host:port" and ":8181"
+ * (all interfaces) to a listen address. */
 static const char *
-address_of(struct arena *arena, const char *text)
+listen_address(struct arena *arena, const char *text)
 {
 	if (strncmp(text, "unix://", 7) == 0)
 		return arena_printf(arena, "unix:%s", text + 7);
@@ -182,25 +185,25 @@ address_of(struct arena *arena, const char *text)
 	return text[0] == ':' ? arena_printf(arena, "0.0.0.0%s", text) : text;
 }
 
-/* Whoever is of the cluster may ask. */
+/* Authorizes every identity with a certificate from the cluster's CA. */
 static enum http_role
-role_of(void *owner, const struct pki_identity *who)
+peer_role(void *owner, const struct pki_identity *identity)
 {
 	UNUSED(owner);
-	UNUSED(who);
+	UNUSED(identity);
 	return HTTP_CALLER;
 }
 
 static MUST_CHECK enum err
-listen_at(struct serving *s, const char *address, struct diag *diag)
+listen_at(struct server *s, const char *address, struct diag *diag)
 {
 	const struct serve_options *options = s->options;
 	struct http_config config = {
-		.door.address = address_of(s->call->arena, address),
+		.door.address = listen_address(s->call->arena, address),
 		.door.insecure = options->insecure,
 		.door.pki = s->pki,
 		.door.tokens = options->tokens,
-		.door.role = role_of,
+		.door.role = peer_role,
 		.door.hosts = options->hosts.items,
 		.door.n_hosts = options->hosts.n,
 		.body_max = BODY_MAX,
@@ -213,22 +216,22 @@ listen_at(struct serving *s, const char *address, struct diag *diag)
 	enum err e;
 
 	if (s->n_servers == ADDRESSES_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d addresses",
+		return err_set(diag, ERR_LIMIT, "too many addresses (at most %d)",
 		    ADDRESSES_MAX);
 	e = http_server_new(&s->loop, &config, server, diag);
 	if (e != OK)
 		return e;
 	s->n_servers++;
 	if (http_server_port(*server) != 0)
-		log_info("serves %s, port %u", config.door.address,
+		log_info("listening: address=%s port=%u", config.door.address,
 		    http_server_port(*server));
 	else
-		log_info("serves %s", config.door.address);
+		log_info("listening: address=%s", config.door.address);
 	return OK;
 }
 
 static MUST_CHECK enum err
-listen_all(struct serving *s, struct diag *diag)
+listen_all(struct server *s, struct diag *diag)
 {
 	const struct option_list *addresses = &s->options->addresses;
 	enum err e = OK;
@@ -242,19 +245,19 @@ listen_all(struct serving *s, struct diag *diag)
 	return e;
 }
 
-/* -- the command ------------------------------------------------------------ */
+/* -- Command -------------------------------------------------------------- */
 
 static void
-stop(uv_signal_t *handle, int number)
+on_signal(uv_signal_t *handle, int number)
 {
-	struct serving *s = handle->data;
+	struct server *s = handle->data;
 
 	UNUSED(number);
 	uv_stop(&s->loop);
 }
 
 static void
-open_loop(struct serving *s)
+open_loop(struct server *s)
 {
 	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
 	MUST(uv_loop_init(&s->loop) == 0);
@@ -262,23 +265,23 @@ open_loop(struct serving *s)
 	MUST(uv_signal_init(&s->loop, &s->interrupt) == 0);
 	MUST(uv_timer_init(&s->loop, &s->timer) == 0);
 	s->term.data = s->interrupt.data = s->timer.data = s;
-	MUST(uv_signal_start(&s->term, stop, SIGTERM) == 0);
-	MUST(uv_signal_start(&s->interrupt, stop, SIGINT) == 0);
-	s->answering = opa_server_new(&s->loop,
+	MUST(uv_signal_start(&s->term, on_signal, SIGTERM) == 0);
+	MUST(uv_signal_start(&s->interrupt, on_signal, SIGINT) == 0);
+	s->api = opa_server_new(&s->loop,
 	    MIN(uv_available_parallelism(), (unsigned)THREADS_MAX),
-	    &(struct opa_owner){ .count = count, .owner = s });
+	    &(struct opa_owner){ .count = count_response, .owner = s });
 	if (*s->watch == NULL)
 		return;
-	s->reader = net_pool_new(&s->loop, 1, 1);
+	s->reload_pool = net_pool_new(&s->loop, 1, 1);
 	MUST(uv_timer_start(&s->timer, watch_files, WATCH_MS, WATCH_MS) == 0);
 }
 
 static void
-close_loop(struct serving *s)
+close_loop(struct server *s)
 {
-	net_pool_close(s->reader);
-	opa_server_free(s->answering);
-	ledger_free(s->ledger);
+	net_pool_close(s->reload_pool);
+	opa_server_free(s->api);
+	ledger_free(s->logger);
 	for (size_t i = 0; i < s->n_servers; i++)
 		http_server_free(s->servers[i]);
 	uv_close((uv_handle_t *)&s->term, NULL);
@@ -289,16 +292,16 @@ close_loop(struct serving *s)
 	pki_close(s->pki);
 }
 
-/* Reads the files, and answers until it is told to stop. */
+/* Loads the files and runs the event loop until a stop signal arrives. */
 static enum exit_code
-serve(struct serving *s, const struct opa_config *config)
+serve(struct server *s, const struct opa_config *config)
 {
 	struct rego_errors errors = { .arena = s->call->arena };
 	struct diag diag = { 0 };
 
 	s->opa = opa_new(config);
 	if (load(s, &errors) != OK) {
-		tell_errors("initialization error: ", &errors);
+		print_errors("initialization error: ", &errors);
 		return EXIT_FAILED;
 	}
 	if (listen_all(s, &diag) != OK)
@@ -315,19 +318,23 @@ serve_run(const struct call *call, const struct serve_options *options,
 		.decision_ids = options->decision_ids,
 		.identifies = options->authentication != 0,
 		.authorizes = options->authorization != 0 };
-	struct serving s = { .call = call, .options = options, .read = read,
+	struct server s = { .call = call, .options = options, .read = read,
 		.watch = watch };
 	struct ledger_config log;
-	struct value said;
+	struct value document;
 	size_t cache_bytes;
 	enum exit_code code;
 	struct diag diag = { 0 };
 
 	log_init("regent", LOG_TEXT, LOG_INFO);
-	if (configuration_read(call->arena, &options->config, &said, &diag) != OK ||
-	    configuration_take_cache(call->arena, &said, &cache_bytes, &diag) != OK ||
-	    logging_read(call->arena, said, "labels, caching, decision_logs, and "
-		"the service that gets them", &log, &config.log, &diag) != OK)
+	if (configuration_read(call->arena, &options->config, &document,
+		&diag) != OK ||
+	    configuration_take_cache(call->arena, &document, &cache_bytes,
+		&diag) != OK ||
+	    logging_read(call->arena, document,
+		"labels, caching, decision_logs "
+		"and the service that receives the logs",
+		&log, &config.log, &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
 	config.net = policy_host(NULL, cache_bytes)->net;
 	s.metrics = metrics_new();
@@ -335,7 +342,7 @@ serve_run(const struct call *call, const struct serve_options *options,
 	log.metrics = s.metrics;
 	open_loop(&s);
 	if (ledger_new(&s.loop, &log, &config.log.ledger, &diag) == OK) {
-		s.ledger = config.log.ledger;
+		s.logger = config.log.ledger;
 		code = serve(&s, &config);
 	} else {
 		code = command_usage(call->command, "%s", diag.text);

@@ -1,4 +1,4 @@
-/* regent run --server: policies and data over HTTP. */
+/* regent run --server: a standalone server for OPA's REST API. */
 #pragma once
 
 #include "cli/rego/opa_config.h"
@@ -18,7 +18,7 @@ struct serve_options {
 extern const char *const serve_authentications[];
 extern const char *const serve_authorizations[];
 
-/* The rows of run's table for the member `field` of its `type`. */
+/* Option table rows for the member `field` of the options struct `type`. */
 #define SERVE_OPTIONS(type, field) \
 	{ "server", 's', OPTION_FLAG, offsetof(type, field.on), NULL, \
 	    "Serve OPA's REST API instead of starting the REPL", NULL }, \
@@ -50,13 +50,14 @@ extern const char *const serve_authorizations[];
 	{ "insecure", 0, OPTION_FLAG, offsetof(type, field.insecure), NULL, \
 	    "Serve remote clients without TLS", NULL }
 
-/* How the command line's paths are read. */
+/* Loads the paths on the command line into `arena`. With --watch it is also
+ * called on a worker thread. */
 typedef enum err serve_read_fn(const struct call *call, struct arena *arena,
     struct policy_bundles *bundles, struct load *ret,
     struct rego_errors *errors);
 
-/* Serves until it is told to stop. With `*watch` (or NULL) files that have changed are
- * read again; it may be another one at the end. */
+/* Serves until SIGINT or SIGTERM. If `*watch` is not NULL, reloads the files
+ * when they change and may replace `*watch`; the caller frees it. */
 enum exit_code serve_run(const struct call *call,
     const struct serve_options *options, enum rego_version version,
     serve_read_fn *read, struct watch **watch);

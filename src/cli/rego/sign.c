@@ -1,4 +1,4 @@
-/* regent sign: writes the .signatures.json of a bundle. */
+/* regent sign: writes a bundle's .signatures.json, like `opa sign`. */
 #include "opa/bundle/roots.h"
 #include "cli/rego/signing.h"
 
@@ -28,10 +28,10 @@ sign(const struct call *call, struct diag *diag)
 	const struct sign_options *options = call->options;
 	const struct bundle_signer *signer;
 	struct buf text = { 0 }, warnings = { 0 };
-	const struct bundle_how how = { .unverified = true };
+	const struct bundle_how opts = { .unverified = true };
 	enum err e;
 
-	roots_warn_above(call->arena, call->args, call->n_args, &how, &warnings);
+	roots_warn_above(call->arena, call->args, call->n_args, &opts, &warnings);
 	command_complain(&warnings);
 	buf_fini(&warnings);
 	e = signing_signer(call->arena, &options->signing, &signer, diag);

@@ -1,4 +1,4 @@
-/* Keys and claims, from the command line and the files that it names. */
+/* Loads bundle signing keys and JWT claims from flags and files. */
 #include "cli/rego/signing.h"
 
 #include <unistd.h>
@@ -8,7 +8,7 @@ enum {
 	CLAIMS_BYTES_MAX = 1 << 20,
 };
 
-/* A key is a file, if there is one of that name; else it is the secret. */
+/* Reads the file `key` if it exists. Otherwise the argument itself is the key. */
 static MUST_CHECK enum err
 read_key(struct arena *arena, const char *key, struct str *ret,
     struct diag *diag)
@@ -77,7 +77,7 @@ read_claims(struct arena *arena, const char *path, struct value *ret,
 	buf_fini(&text);
 	if (e == OK && ret->tag != VALUE_OBJECT)
 		e = err_at(diag, ERR_SYNTAX, path, 1, 1,
-		    "the claims are not an object");
+		    "the claims must be a JSON object");
 	return e;
 }
 

@@ -1,20 +1,20 @@
-/* What the commands that sign bundles, or check who did, have in common. */
+/* Flags and key loading for commands that sign bundles or verify their signatures. */
 #pragma once
 
 #include "opa/bundle/bundle.h"
 #include "cli/core/command.h"
 
-/* A member of a command's options. */
+/* Signing flags, embedded in a command's options struct. */
 struct signing_options {
-	const char *alg; /* NULL = RS256 */
-	/* Of those that check. */
+	const char *alg; /* NULL means RS256 */
+	/* Verification. */
 	const char *verification_key, *verification_key_id, *scope;
 	struct option_list exclude;
-	/* Of those that sign. */
+	/* Signing. */
 	const char *signing_key, *claims;
 };
 
-/* The rows of a command's table for the member `field` of its `type`. */
+/* Option table rows for the member `field` of the options struct `type`. */
 #define SIGNING_ALG(type, field) \
 	{ "signing-alg", 0, OPTION_TEXT, offsetof(type, field.alg), "ALG", \
 	    "Set the signature algorithm: RS256 (default), RS384, RS512, " \
@@ -44,18 +44,23 @@ struct signing_options {
 #define SIGNING_KEY_MISSING "specify the secret (HMAC) or path of the PEM " \
 	"file containing the private key (RSA and ECDSA)"
 
-/* `*ret` is NULL where no key was named. ERR_REFUSED, ERR_IO, ERR_SYNTAX. */
+/* Builds a verifier in `arena` from the flags. Sets `*ret` to NULL without
+ * --verification-key. Fails if the key file cannot be read. */
 MUST_CHECK enum err signing_verifier(struct arena *arena,
     const struct signing_options *options, const struct bundle_verifier **ret,
     struct diag *diag);
+
+/* Builds a signer in `arena` from the flags. Sets `*ret` to NULL without
+ * --signing-key. Returns ERR_REFUSED for claims without a key, ERR_SYNTAX for
+ * invalid claims, or a file error. */
 MUST_CHECK enum err signing_signer(struct arena *arena,
     const struct signing_options *options, const struct bundle_signer **ret,
     struct diag *diag);
 
-/* What --signing-alg says, or "RS256". */
+/* Returns --signing-alg, or "RS256". */
 const char *signing_alg(const struct signing_options *options);
-/* The name of the key: what --verification-key-id says, or "default". */
+/* Returns --verification-key-id, or "default". */
 const char *signing_key_id(const struct signing_options *options);
 
-/* Prints "error: ..." where opa prints it: on standard output. */
+/* Prints "error: ..." to standard output, as OPA does. Returns EXIT_FAILED. */
 enum exit_code signing_failed(const struct diag *diag);

@@ -1,4 +1,5 @@
-/* regent test: runs the tests of policies. */
+/* regent test: loads policies, runs their tests and reports coverage, like `opa
+ * test`. */
 #include <stdlib.h>
 
 #include "cli/rego/test.h"
@@ -6,7 +7,7 @@
 #include "decision/sim/sim.h"
 
 static const char *const test_formats[] = { "pretty", "json", "gobench", NULL };
-/* In the order of enum trace_mode; the first is what -v does. */
+/* The values of enum trace_mode, in order. The empty first one is the default of -v. */
 static const char *const test_explains[] = { "", "notes", "fails", "full",
 	"debug", NULL };
 static const char *const test_targets[] = { "rego", NULL };
@@ -124,7 +125,7 @@ test_compile_options(const struct run *run)
 }
 
 static void
-say(const char *text)
+print_stderr(const char *text)
 {
 	struct buf out = { 0 };
 
@@ -134,15 +135,15 @@ say(const char *text)
 }
 
 static enum exit_code
-say_line(const char *text)
+print_error_line(const char *text)
 {
-	say(text);
-	say("\n");
+	print_stderr(text);
+	print_stderr("\n");
 	return EXIT_FAILED;
 }
 
 static enum exit_code
-tell_coverage(struct run *run)
+report_coverage(struct run *run)
 {
 	const struct test_options *options = run->options;
 	struct cover_report report;
@@ -202,14 +203,14 @@ run_all(struct run *run)
 			chosen[n++] = &tests.list[i];
 	test_run_all(run, chosen, n);
 	if (test_is_covering(options))
-		return tell_coverage(run);
+		return report_coverage(run);
 	if (options->format == TEST_JSON)
 		test_tell_json(run);
 	else
 		test_tell_counts(run);
 	command_print(&run->out);
 	if (run->n == 0 && options->fail_on_empty) {
-		say("no tests were run\n");
+		print_stderr("no tests were run\n");
 		return EXIT_FAILED;
 	}
 	if (run->counts[TEST_FAIL] > 0 || run->counts[TEST_ERROR] > 0 ||
@@ -219,7 +220,7 @@ run_all(struct run *run)
 }
 
 static enum exit_code
-tell_errors(const struct run *run, const struct rego_errors *errors)
+print_errors(const struct run *run, const struct rego_errors *errors)
 {
 	struct buf out = { 0 };
 
@@ -233,7 +234,7 @@ static enum err
 compile(struct run *run, struct rego_errors *errors)
 {
 	const struct test_options *options = run->options;
-	struct rego_options how = test_compile_options(run);
+	struct rego_options opts = test_compile_options(run);
 	struct policy_paths paths = { .options = &options->policy,
 		.capabilities = run->capabilities,
 		.bundle_error = "unable to load bundle ",
@@ -247,13 +248,13 @@ compile(struct run *run, struct rego_errors *errors)
 		paths.data = run->call->args, paths.n_data = run->call->n_args;
 	e = policy_read(run->call->arena, &paths, &run->load, errors);
 	if (e == OK)
-		e = policy_schemas(run->call->arena, options->schema, &how,
+		e = policy_schemas(run->call->arena, options->schema, &opts,
 		    errors);
 	if (e != OK)
 		return e;
 	run->eval.data = run->load.data;
-	load_guard(&run->load, &how);
-	e = test_compile(run->load.sources.items, run->load.sources.n, &how,
+	load_guard(&run->load, &opts);
+	e = test_compile(run->load.sources.items, run->load.sources.n, &opts,
 	    &run->policy, errors);
 	if (e == OK)
 		e = pipeline_tester_new(run->policy, "data.scaling",
@@ -274,13 +275,14 @@ is_number(const char *text)
 	return text[0] != '\0' && *end == '\0';
 }
 
-/* Do the options go together? If not, `*ret` is how the command ends. */
+/* Validates the combination of flags. On failure, returns false and stores the
+ * exit code in `*ret`. */
 static bool
 check_options(const struct test_options *options, enum exit_code *ret)
 {
 	*ret = EXIT_FAILED;
 	if (options->format == TEST_GOBENCH && !options->bench) {
-		say("cannot use output format gobench without running "
+		print_stderr("cannot use output format gobench without running "
 		    "benchmarks (--bench)\n");
 		*ret = EXIT_OK;
 	} else if (options->threshold != NULL &&
@@ -289,9 +291,10 @@ check_options(const struct test_options *options, enum exit_code *ret)
 		    "number, not %s", options->threshold);
 	} else if (!(test_threshold(options) >= 0 &&
 	    test_threshold(options) <= 100)) {
-		say("Code coverage threshold must be between 0 and 100\n");
+		print_stderr("Code coverage threshold must be between 0 and 100\n");
 	} else if (options->bench && test_is_covering(options)) {
-		say("coverage reporting is not supported when benchmarking "
+		print_stderr(
+		    "coverage reporting is not supported when benchmarking "
 		    "tests\n"
 		    "coverage reporting is not supported when benchmarking "
 		    "tests\n");
@@ -301,7 +304,7 @@ check_options(const struct test_options *options, enum exit_code *ret)
 	return false;
 }
 
-/* Reads the policies, and runs their tests. */
+/* Loads the policies and runs their tests. */
 static enum exit_code
 run_tests(const struct call *call)
 {
@@ -327,12 +330,13 @@ run_tests(const struct call *call)
 	    run.options->format != TEST_JSON &&
 	    !test_is_covering(run.options) &&
 	    (e == OK || !report_is_loading(&errors)))
-		say("warning: --sort is only supported with JSON format\n");
+		print_stderr(
+		    "warning: --sort is only supported with JSON format\n");
 	if (e != OK)
-		code = tell_errors(&run, &errors);
+		code = print_errors(&run, &errors);
 	else if (run.options->run != NULL &&
 	    test_filter_new(run.options->run, &run.filter, &diag) != OK)
-		code = say_line(diag.text);
+		code = print_error_line(diag.text);
 	else
 		for (uint64_t i = 0; i < run.options->count &&
 		    code == EXIT_OK; i++)
@@ -348,30 +352,31 @@ run_tests(const struct call *call)
 	return code;
 }
 
-/* Files are watched before they are read: no change is missed. */
+/* Runs the tests after each change. The watch starts before the files are read,
+ * so that no change is missed. */
 static enum exit_code
 run_and_watch(const struct call *call)
 {
-	struct call again = *call;
-	bool go_on = true;
+	struct call iteration = *call;
+	bool running = true;
 
-	while (go_on) {
+	while (running) {
 		struct buf out = { 0 };
 		struct diag diag = { 0 };
 		struct watch *watch;
 		enum exit_code code;
 
 		if (watch_new(call->args, call->n_args, &watch, &diag) != OK)
-			return say_line(diag.text);
-		again.arena = arena_new();
-		code = run_tests(&again);
-		arena_free(again.arena);
-		go_on = code != EXIT_USAGE;
-		if (go_on) {
+			return print_error_line(diag.text);
+		iteration.arena = arena_new();
+		code = run_tests(&iteration);
+		arena_free(iteration.arena);
+		running = code != EXIT_USAGE;
+		if (running) {
 			for (int i = 0; i < 80; i++)
 				buf_add_byte(&out, '*');
 			buf_add_c(&out, "\nWatching for changes ...\n");
-			go_on = watch_wait(watch, &out);
+			running = watch_wait(watch, &out);
 		}
 		buf_fini(&out);
 		watch_free(watch);

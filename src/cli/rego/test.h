@@ -1,4 +1,6 @@
-/* What the files of `regent test` share: running tests, and telling of them. */
+/* Internal interface of `regent test`, shared by the command (test.c), the
+ * runner (test_run.c) and the reporter (test_report.c). All functions run on
+ * the main thread. */
 #pragma once
 
 #include "cli/rego/bench_loop.h"
@@ -22,23 +24,23 @@ struct test_options {
 enum { TEST_PRETTY, TEST_JSON, TEST_GOBENCH };
 enum { SORT_NONE, SORT_DURATION };
 
-/* A test that was run. */
+/* The execution state and result of one test. */
 struct test_done {
 	const struct test_case *test;
-	struct arena *arena; /* of what follows; NULL = not run yet */
+	struct arena *arena; /* owns the fields below; NULL before the test runs */
 	struct test_result result;
-	struct rego_host host; /* a run again asks nobody again */
-	struct rego_asked asked; /* of host */
+	struct rego_host host; /* caches results, so that a rerun makes no network calls */
+	struct rego_asked asked; /* caches host function results */
 	struct trace_log log;
 	uint64_t ns;
-	const struct measured *measured; /* of --bench, where it passed */
-	bool ready; /* guarded by what runs them */
+	const struct measured *measured; /* with --bench, if the test passed */
+	bool ready; /* protected by the worker pool's lock */
 };
 
-/* What is told of a failed test when all have run. */
+/* A failed test, for the summary at the end. */
 struct failure {
 	struct str name; /* "data.x.test_y: FAIL (1ms)" */
-	struct str details; /* lines */
+	struct str details; /* one or more lines */
 };
 
 struct outcome_json {
@@ -46,53 +48,63 @@ struct outcome_json {
 	struct str text;
 };
 
-/* One run over all tests. */
+/* One run of the test suite. */
 struct run {
 	const struct call *call;
 	const struct test_options *options;
 	const struct rego_capabilities *capabilities;
 	struct rego_policy *policy;
-	struct rego_policy *traced; /* made for the first error */
+	struct rego_policy *traced; /* compiled with tracing after the first error */
 	struct pipeline_tester *tester;
 	struct rego_eval eval;
-	struct rego_host host; /* of each test */
-	struct test_filter *filter; /* of --run; NULL = all */
+	struct rego_host host; /* copied for each test */
+	struct test_filter *filter; /* from --run; NULL selects all tests */
 	size_t counts[TEST_ERROR + 1];
 	size_t n, n_skipped;
 	const char *last_file;
-	bool dirty; /* something was told of a single test */
+	bool dirty; /* output was printed for an individual test */
 	VEC(struct failure) failures;
 	struct cover cover;
-	/* As coverage tells of them: an error is all that it tells. */
+	/* With coverage: the first failure and the first error. An error
+	 * suppresses all other output. */
 	struct buf first_failure, error;
 	struct load load;
 	struct buf out;
-	VEC(struct outcome_json) json; /* of --format json */
+	VEC(struct outcome_json) json; /* results for --format json */
 };
 
-/* -- test.c --------------------------------------------------------------- */
+/* -- Flags (test.c) ------------------------------------------------------- */
 
+/* Returns the --threshold percentage, or 0. */
 double test_threshold(const struct test_options *options);
+
+/* Returns true for --verbose or --explain. */
 bool test_is_verbose(const struct test_options *options);
+
+/* Returns true if any flag enables coverage. */
 bool test_is_covering(const struct test_options *options);
+
+/* Returns true if the flags require evaluation with tracing. */
 bool test_is_traced(const struct test_options *options);
-/* Of the variables in lines that failed? Not beside coverage. */
+/* Returns true if failures show variable values. Coverage disables --var-values. */
 bool test_shows_values(const struct test_options *options);
-/* How the policy is compiled. */
+/* Returns the compiler options for the run. */
 struct rego_options test_compile_options(const struct run *run);
 
-/* -- test_run.c ----------------------------------------------------------- */
+/* -- Running (test_run.c) ------------------------------------------------- */
 
-/* Runs the `n` tests, several at a time, and tells of each in their order. */
+/* Runs the `n` tests, in parallel where possible, and reports them in order. */
 void test_run_all(struct run *run, const struct test_case *const *tests,
     size_t n);
 
-/* -- test_tell.c ---------------------------------------------------------- */
+/* -- Reporting (test_report.c) -------------------------------------------- */
 
-/* Tells of a test as the options want it. */
+/* Adds one test's result to the output, in the selected format. */
 void test_tell(struct run *run, const struct test_done *done);
-/* Where coverage is wanted only failures are told. */
+/* Records a test's result in coverage mode, which reports only failures and errors. */
 void test_tell_failed(struct run *run, const struct test_done *done);
-/* What is told when all have run. */
+/* Appends the failure details and the totals to `run->out`. */
 void test_tell_counts(struct run *run);
+
+/* Appends all results to `run->out` as a JSON array. */
 void test_tell_json(struct run *run);

@@ -1,4 +1,4 @@
-/* What `regent test` says of tests, to people and to programs. */
+/* Formats the results of `regent test` as text or JSON, matching `opa test`. */
 #include <ctype.h>
 #include <stdlib.h>
 
@@ -8,37 +8,37 @@ static const char *const outcome_names[] = { [TEST_PASS] = "PASS",
 	[TEST_FAIL] = "FAIL", [TEST_SKIP] = "SKIPPED",
 	[TEST_ERROR] = "ERROR" };
 
-/* -- telling -------------------------------------------------------------- */
+/* -- Output --------------------------------------------------------------- */
 
 static void
-rule_off(struct buf *out)
+write_separator(struct buf *out)
 {
 	for (int i = 0; i < 80; i++)
 		buf_add_byte(out, '-');
 	buf_add_byte(out, '\n');
 }
 
-/* What the test printed, indented, between empty lines. */
+/* Appends the test's print() output, indented and between blank lines. */
 static void
-tell_output(struct str text, struct buf *out)
+write_output(struct str text, struct buf *out)
 {
-	bool begins = true;
+	bool at_start = true;
 
 	while (text.len > 0 &&
 	    (text.p[text.len - 1] == '\n' || text.p[text.len - 1] == ' '))
 		text.len--;
 	buf_add_byte(out, '\n');
 	for (size_t i = 0; i < text.len; i++) {
-		if (begins && text.p[i] != '\n')
+		if (at_start && text.p[i] != '\n')
 			buf_add_c(out, "  ");
 		buf_add_byte(out, text.p[i]);
-		begins = text.p[i] == '\n';
+		at_start = text.p[i] == '\n';
 	}
 	buf_add_c(out, "\n\n");
 }
 
 static void
-tell_error(const struct test_result *result, struct buf *out)
+write_error(const struct test_result *result, struct buf *out)
 {
 	struct rego_error error = result->errors.list.items[0];
 	struct rego_errors plain = { .list = { &error, 1, 1 } };
@@ -47,7 +47,7 @@ tell_error(const struct test_result *result, struct buf *out)
 	const char *line;
 
 	error.n_stack = 0;
-	/* A query that does not compile is told as a list of errors. */
+	/* A compile error is printed as an error list. */
 	if (error.code < REGO_EVAL_INTERNAL)
 		buf_add_c(&text, "1 error occurred: ");
 	rego_errors_format(&plain, &text);
@@ -55,7 +55,7 @@ tell_error(const struct test_result *result, struct buf *out)
 	while (*line != '\0') {
 		size_t len = strcspn(line, "\n");
 
-		/* What goes on a line below is indented already. */
+		/* Continuation lines are already indented. */
 		buf_printf(out, "%s%.*s\n",
 		    *line == ' ' || *line == '\t' ? "" : "  ", (int)len, line);
 		line += len + (line[len] == '\n');
@@ -70,9 +70,10 @@ tell_error(const struct test_result *result, struct buf *out)
 	}
 }
 
-/* Each case on a line, its parts below it; of those that pass only with -v. */
+/* Appends the test cases as an indented tree. Passing cases appear only if
+ * `verbose` is set. */
 static void
-tell_cases(struct value cases, bool verbose, int depth, struct buf *out)
+write_cases(struct value cases, bool verbose, int depth, struct buf *out)
 {
 	for (uint32_t i = 0; i < cases.len; i++) {
 		struct value val = cases.pairs[i].val;
@@ -85,11 +86,11 @@ tell_cases(struct value cases, bool verbose, int depth, struct buf *out)
 		    STR_ARG(value_str(cases.pairs[i].key)),
 		    outcome_names[pass ? TEST_PASS : TEST_FAIL]);
 		if (inner)
-			tell_cases(val, verbose, depth + 1, out);
+			write_cases(val, verbose, depth + 1, out);
 	}
 }
 
-/* Which events of a failed test are shown. */
+/* Returns the trace filter for failed tests. */
 static enum trace_mode
 trace_mode(const struct test_options *options)
 {
@@ -97,8 +98,8 @@ trace_mode(const struct test_options *options)
 					       (enum trace_mode)options->explain;
 }
 
-/* The cases that failed, each below the keys around it: `path`, a line each,
- * `depth` of them. Recursion is as deep as the test has keys. */
+/* Appends each failed case below its parent keys. `path` holds the `depth`
+ * lines of those keys. The test's key nesting bounds the recursion. */
 static void
 add_failed_cases(const struct run *run, const struct trace_log *log,
     struct value cases, struct str path, int depth, struct buf *out)
@@ -128,7 +129,7 @@ add_failed_cases(const struct run *run, const struct trace_log *log,
 }
 
 static void
-note_failure(struct run *run, const struct test_done *done)
+record_failure(struct run *run, const struct test_done *done)
 {
 	const struct test_options *options = run->options;
 	const struct test_case *test = done->test;
@@ -165,16 +166,17 @@ note_failure(struct run *run, const struct test_done *done)
 	buf_fini(&details);
 }
 
-/* "data.a.test_x", or BenchmarkDataATestX. */
+/* Appends a benchmark result named "data.a.test_x", or BenchmarkDataATestX for
+ * gobench. */
 static void
-tell_measured(struct run *run, const struct test_done *done)
+write_benchmark(struct run *run, const struct test_done *done)
 {
-	const struct measure_how how = { .memory = run->options->bench_memory,
+	const struct measure_how opts = { .memory = run->options->bench_memory,
 		.timer = MEASURE_TIMER };
 	const struct test_case *test = done->test;
 	struct measured measured = *done->measured;
 	struct buf name = { 0 };
-	bool begins = true;
+	bool at_start = true;
 
 	buf_printf(&name, "%s.%s", test->rule.package, test->name);
 	if (run->options->format == TEST_GOBENCH) {
@@ -183,31 +185,31 @@ tell_measured(struct run *run, const struct test_done *done)
 		buf_add_c(&camel, "Benchmark");
 		for (size_t i = 0; i < name.len; i++) {
 			char c = name.data[i];
-			bool parts = c == '.' || c == '_';
+			bool is_separator = c == '.' || c == '_';
 
-			if (!parts)
-				buf_add_byte(&camel, begins ?
+			if (!is_separator)
+				buf_add_byte(&camel, at_start ?
 				    (char)toupper((unsigned char)c) : c);
-			begins = parts;
+			at_start = is_separator;
 		}
 		buf_fini(&name);
 		name = camel;
 	}
 	run->dirty = true;
-	measure_print(&measured, &how, MEASURE_GOBENCH, buf_cstr(&name),
+	measure_print(&measured, &opts, MEASURE_GOBENCH, buf_cstr(&name),
 	    done->arena, &run->out);
 	buf_fini(&name);
 }
 
 static void
-tell(struct run *run, const struct test_done *done)
+write_result(struct run *run, const struct test_done *done)
 {
 	const struct test_case *test = done->test;
 	const struct test_result *result = &done->result;
 	struct buf *out = &run->out;
 
 	if (result->outcome == TEST_PASS && done->measured != NULL) {
-		tell_measured(run, done);
+		write_benchmark(run, done);
 		return;
 	}
 	if (result->outcome == TEST_PASS && !test_is_verbose(run->options))
@@ -226,11 +228,11 @@ tell(struct run *run, const struct test_done *done)
 	}
 	buf_add_byte(out, '\n');
 	if (value_defined(result->cases))
-		tell_cases(result->cases, test_is_verbose(run->options), 0, out);
+		write_cases(result->cases, test_is_verbose(run->options), 0, out);
 	if (result->output.len > 0)
-		tell_output(result->output, out);
+		write_output(result->output, out);
 	if (result->outcome == TEST_ERROR)
-		tell_error(result, out);
+		write_error(result, out);
 }
 
 void
@@ -257,25 +259,25 @@ test_tell_failed(struct run *run, const struct test_done *done)
 		report_duration(done->ns, first);
 		buf_add_c(first, ")\n");
 		if (value_defined(done->result.cases))
-			tell_cases(done->result.cases, true, -1, first);
+			write_cases(done->result.cases, true, -1, first);
 		buf_add_byte(first, '\n');
 	}
 	if (test_is_verbose(run->options))
-		note_failure(run, done);
-	tell(run, done);
+		record_failure(run, done);
+	write_result(run, done);
 }
 
 static void
-tell_failures(struct run *run)
+write_failures(struct run *run)
 {
 	struct buf *out = &run->out;
 
 	if (run->counts[TEST_FAIL] == 0 ||
 	    !(test_is_verbose(run->options) || test_shows_values(run->options)))
 		return;
-	rule_off(out);
+	write_separator(out);
 	buf_add_c(out, "FAILURES\n");
-	rule_off(out);
+	write_separator(out);
 	for (size_t i = 0; i < run->failures.n; i++) {
 		const struct failure *failure = &run->failures.items[i];
 
@@ -292,9 +294,9 @@ test_tell_counts(struct run *run)
 	static const enum test_outcome order[] = { TEST_PASS, TEST_FAIL,
 		TEST_SKIP, TEST_ERROR };
 
-	tell_failures(run);
+	write_failures(run);
 	if (run->dirty)
-		rule_off(&run->out);
+		write_separator(&run->out);
 	for (size_t i = 0; i < ARRAY_LEN(order); i++)
 		if (run->counts[order[i]] > 0)
 			buf_printf(&run->out, "%s: %zu/%zu\n",
@@ -302,9 +304,9 @@ test_tell_counts(struct run *run)
 			    run->n);
 }
 
-/* -- telling programs ----------------------------------------------------- */
+/* -- JSON output ---------------------------------------------------------- */
 
-/* Bytes as JSON has them in Go. */
+/* Appends bytes in base64, as Go's encoding/json does. */
 static void
 add_base64(struct str s, struct buf *out)
 {
@@ -324,7 +326,7 @@ add_base64(struct str s, struct buf *out)
 	}
 }
 
-/* A comma stands where something stood before. */
+/* Appends a member name, after a comma unless it is the first member. */
 static void
 add_json_field(const char *name, struct buf *out)
 {
@@ -341,7 +343,7 @@ add_json_cases(struct value cases, struct buf *out)
 		struct value key = cases.pairs[i].key;
 		struct value val = cases.pairs[i].val;
 		bool inner = val.tag == VALUE_OBJECT;
-		bool named = key.len > 0; /* as of all that is empty */
+		bool named = key.len > 0; /* an empty name is omitted (Go's omitempty) */
 		bool fail = inner ? !test_all_pass(val) : val.tag != VALUE_TRUE;
 
 		if (i > 0)
@@ -363,25 +365,25 @@ add_json_cases(struct value cases, struct buf *out)
 	buf_add_byte(out, '}');
 }
 
-/* What was measured, or that nothing was. */
+/* Appends the benchmark result, which is all zeros if the test was not measured. */
 static void
 add_json_measured(const struct run *run, const struct test_done *done,
     struct buf *out)
 {
-	const struct measure_how how = { .memory = true,
+	const struct measure_how opts = { .memory = true,
 		.timer = MEASURE_TIMER };
 
 	if (!run->options->bench)
 		return;
 	buf_add_c(out, ",\"benchmark_result\":");
 	if (done->measured != NULL)
-		measure_json(done->measured, &how, done->arena, out);
+		measure_json(done->measured, &opts, done->arena, out);
 	else
 		buf_add_c(out, "{\"N\":0,\"T\":0,\"Bytes\":0,\"MemAllocs\":0,"
 		    "\"MemBytes\":0,\"Extra\":null}");
 }
 
-/* What --verbose and --explain ask for, where it is something. */
+/* Appends the trace for --verbose and --explain, unless it is empty. */
 static void
 add_json_trace(const struct run *run, const struct test_done *done,
     struct buf *out)
@@ -473,9 +475,9 @@ test_tell(struct run *run, const struct test_done *done)
 {
 	if (done->result.outcome == TEST_FAIL && !done->test->skip &&
 	    (test_is_verbose(run->options) || test_shows_values(run->options)))
-		note_failure(run, done);
+		record_failure(run, done);
 	if (run->options->format == TEST_JSON)
 		add_json(run, done);
 	else
-		tell(run, done);
+		write_result(run, done);
 }

@@ -1,8 +1,8 @@
-/* Running tests: one after the other, or several at a time.
+/* Test runner: executes Rego tests sequentially or in a worker thread pool.
  *
- * Policies are immutable, so threads share them. The main thread tells of the
- * tests in their order, ends those whose time is over, and does all that needs
- * more than the policy: coverage, tracebacks. */
+ * Compiled policies are immutable, so the threads share them. The main thread
+ * reports results in test order, cancels tests that time out, and does all work
+ * that needs more than the policy: coverage and stack traces. */
 #include <pthread.h>
 #include <time.h>
 #include <unistd.h>
@@ -11,22 +11,22 @@
 
 enum {
 	TEST_PARALLEL_MAX = 256,
-	TEST_AHEAD_MAX = 1024, /* results that wait to be told */
-	/* The main thread looks for results so often: to wake it for each would take
-	 * longer than most tests do. */
-	TEST_TELL_MS = 20,
-	TEST_TELL_BYTES = 64 << 10, /* are printed at once, at most */
+	TEST_AHEAD_MAX = 1024, /* maximum unreported results */
+	/* The main thread polls for results at this interval. Waking it for
+	 * each result would take longer than most tests. */
+	TEST_POLL_MS = 20,
+	TEST_FLUSH_BYTES = 64 << 10, /* output is flushed at this size */
 	TEST_STACK_BYTES = 16 << 20,
 };
 
 static int64_t
-timeout_of(const struct test_options *options)
+test_timeout(const struct test_options *options)
 {
 	return options->timeout > 0 ? options->timeout :
 	    options->bench ? 30 * NS_PER_S : 5 * NS_PER_S;
 }
 
-/* -- one test ------------------------------------------------------------- */
+/* -- One test ------------------------------------------------------------- */
 
 static void
 begin(const struct run *run, const struct test_case *test,
@@ -42,7 +42,7 @@ begin(const struct run *run, const struct test_case *test,
 }
 
 static struct rego_eval
-eval_of(const struct run *run, const struct test_done *done,
+eval_for_test(const struct run *run, const struct test_done *done,
     const atomic_bool *cancel)
 {
 	struct rego_eval eval = run->eval;
@@ -53,7 +53,7 @@ eval_of(const struct run *run, const struct test_done *done,
 	return eval;
 }
 
-/* Coverage and the log of a test that is told in detail. */
+/* Forwards trace events to both the coverage tracer and the test's log. */
 struct listeners {
 	struct rego_trace sink;
 	const struct rego_trace *both[2];
@@ -71,7 +71,7 @@ on_event(void *ctx, const struct trace_event *event)
 static void
 run_plain(struct run *run, struct test_done *done, const atomic_bool *cancel)
 {
-	struct rego_eval eval = eval_of(run, done, cancel);
+	struct rego_eval eval = eval_for_test(run, done, cancel);
 	const struct rego_trace *cover = &run->cover.sets[COVER_PLAIN].sink;
 	struct listeners listeners = { done->log.sink,
 		{ cover, &done->log.sink } };
@@ -90,8 +90,8 @@ run_plain(struct run *run, struct test_done *done, const atomic_bool *cancel)
 		done->ns = (uint64_t)(clock_mono_ns() - start);
 }
 
-/* What is measured: the query for a test, again and again. */
-struct measuring {
+/* State of a test's benchmark. */
+struct benchmark {
 	struct rego_query *query;
 	struct rego_eval eval;
 	struct arena *arena;
@@ -99,22 +99,22 @@ struct measuring {
 };
 
 static enum err
-evaluate(void *data, struct measured *so_far)
+evaluate(void *data, struct measured *stats)
 {
-	struct measuring *m = data;
+	struct benchmark *m = data;
 	struct rego_results results;
 	enum err e;
 
 	arena_reset(m->arena);
 	e = rego_eval(m->query, &m->eval, m->arena, &results, &m->errors);
-	so_far->bytes += arena_bytes(m->arena);
+	stats->bytes += arena_bytes(m->arena);
 	return e;
 }
 
 static void
 measure_one(struct run *run, struct test_done *done)
 {
-	struct measuring m = { .eval = eval_of(run, done, NULL),
+	struct benchmark m = { .eval = eval_for_test(run, done, NULL),
 		.arena = arena_new(),
 		.errors = { .arena = done->arena } };
 	struct measured *measured = arena_alloc(done->arena, sizeof(*measured));
@@ -127,14 +127,14 @@ measure_one(struct run *run, struct test_done *done)
 	arena_free(m.arena);
 }
 
-/* Those that are to be skipped run, too, as in opa; they never pass. */
+/* Runs and benchmarks one test. As in OPA, skipped tests run too but never pass. */
 static void
 bench_one(struct run *run, struct test_done *done)
 {
 	struct test_case test = *done->test;
 	int64_t start = clock_mono_ns();
-	struct rego_eval eval = eval_of(run, done,
-	    policy_deadline(timeout_of(run->options)));
+	struct rego_eval eval = eval_for_test(run, done,
+	    policy_deadline(test_timeout(run->options)));
 
 	test.skip = false;
 	done->result = test_run(done->arena, run->policy, &test, &eval);
@@ -148,11 +148,12 @@ bench_one(struct run *run, struct test_done *done)
 	done->ns = (uint64_t)(clock_mono_ns() - start);
 }
 
-/* -- what follows --------------------------------------------------------- */
+/* -- Post-processing ------------------------------------------------------ */
 
-/* The same test again for what it leaves out. */
+/* Reruns a test for the coverage passes that find code skipped by indexing or
+ * early exit. */
 static void
-cover_further(struct run *run, const struct test_done *done)
+run_coverage_passes(struct run *run, const struct test_done *done)
 {
 	for (size_t i = COVER_PLAIN + 1; i < COVER__PASSES; i++) {
 		struct arena *arena = arena_new();
@@ -167,21 +168,20 @@ cover_further(struct run *run, const struct test_done *done)
 	}
 }
 
-/* What was being evaluated when an error came up is known by an evaluation that
- * is traced. */
+/* Reruns a test with tracing to add a stack trace to its error. */
 static void
 add_stack(struct run *run, struct test_done *done)
 {
 	struct rego_errors errors = { .arena = run->call->arena };
-	struct rego_options how = test_compile_options(run);
-	struct rego_eval eval = eval_of(run, done,
-	    policy_deadline(timeout_of(run->options)));
+	struct rego_options opts = test_compile_options(run);
+	struct rego_eval eval = eval_for_test(run, done,
+	    policy_deadline(test_timeout(run->options)));
 	struct test_result again;
 
-	how.trace = true;
+	opts.trace = true;
 	if (run->traced == NULL)
 		IGNORE_RESULT(test_compile(run->load.sources.items,
-		    run->load.sources.n, &how, &run->traced, &errors));
+		    run->load.sources.n, &opts, &run->traced, &errors));
 	if (run->traced != NULL) {
 		again = test_run(done->arena, run->traced, done->test, &eval);
 		trace_take_stacks(&done->result.errors, &again.errors);
@@ -189,7 +189,7 @@ add_stack(struct run *run, struct test_done *done)
 	IGNORE_RESULT(policy_deadline(0));
 }
 
-/* A test with cases counts as so many as it has. */
+/* Updates the totals. A test with cases counts once per case. */
 static void
 count(struct run *run, const struct test_done *done)
 {
@@ -225,7 +225,7 @@ finish(struct run *run, struct test_done *done)
 			count(run, done);
 		else
 			run->n_skipped += done->test->skip;
-		cover_further(run, done);
+		run_coverage_passes(run, done);
 		test_tell_failed(run, done);
 	} else {
 		count(run, done);
@@ -236,15 +236,16 @@ finish(struct run *run, struct test_done *done)
 	done->arena = NULL;
 }
 
-/* What was told of tests. With coverage nothing is, if one cannot be run. */
+/* Flushes the output. Coverage mode holds it back, because a later error
+ * suppresses it. */
 static void
-print_told(struct run *run)
+flush_output(struct run *run)
 {
 	if (!test_is_covering(run->options))
 		command_print(&run->out);
 }
 
-/* -- several at a time ---------------------------------------------------- */
+/* -- Worker pool ---------------------------------------------------------- */
 
 struct pool;
 
@@ -252,18 +253,18 @@ struct worker {
 	struct pool *pool;
 	pthread_t thread;
 	atomic_bool cancel;
-	int64_t deadline; /* of its test; 0 = it has none */
+	int64_t deadline; /* of the running test; 0 if idle */
 };
 
 struct pool {
 	struct run *run;
 	const struct test_case *const *tests;
 	struct test_done *done;
-	size_t n, next, told;
+	size_t n, next, reported;
 	struct worker workers[TEST_PARALLEL_MAX];
 	size_t n_workers, parallel;
-	int64_t all_from; /* until then there is one worker; 0 = there are all */
-	pthread_mutex_t lock; /* of all above but for what is done */
+	int64_t ramp_up_ns; /* when to start the other workers; 0 once started */
+	pthread_mutex_t lock; /* protects the fields above, except the results in `done` */
 	pthread_cond_t changed;
 };
 
@@ -281,7 +282,7 @@ wait_change(struct pool *pool, int64_t until)
 }
 
 static void *
-work(void *data)
+worker_main(void *data)
 {
 	struct worker *worker = data;
 	struct pool *pool = worker->pool;
@@ -289,7 +290,7 @@ work(void *data)
 
 	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 	while (pool->next < pool->n) {
-		if (pool->next - pool->told >= TEST_AHEAD_MAX) {
+		if (pool->next - pool->reported >= TEST_AHEAD_MAX) {
 			wait_change(pool, 0);
 			continue;
 		}
@@ -297,7 +298,7 @@ work(void *data)
 		begin(pool->run, pool->tests[pool->next++], done);
 		atomic_store(&worker->cancel, false);
 		worker->deadline = clock_mono_ns() +
-		    timeout_of(pool->run->options);
+		    test_timeout(pool->run->options);
 		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 		run_plain(pool->run, done, &worker->cancel);
 		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
@@ -309,14 +310,14 @@ work(void *data)
 	return NULL;
 }
 
-/* Ends what has no time left. When to look again: before the time of a test that
- * begins meanwhile is over. */
+/* Cancels tests that have timed out. Returns the time of the next check, which
+ * precedes the deadline of any test that starts in between. */
 static int64_t
-end_late(struct pool *pool)
+cancel_expired(struct pool *pool)
 {
 	int64_t now = clock_mono_ns();
-	int64_t next = now + MIN(TEST_TELL_MS * NS_PER_MS,
-	    timeout_of(pool->run->options));
+	int64_t next = now + MIN(TEST_POLL_MS * NS_PER_MS,
+	    test_timeout(pool->run->options));
 
 	for (size_t i = 0; i < pool->n_workers; i++) {
 		struct worker *worker = &pool->workers[i];
@@ -331,7 +332,8 @@ end_late(struct pool *pool)
 	return next;
 }
 
-/* With the lock: until there are so many, or no more threads can be had. */
+/* Starts workers until there are `n` or thread creation fails. The caller holds
+ * the lock. */
 static void
 add_workers(struct pool *pool, size_t n)
 {
@@ -344,15 +346,17 @@ add_workers(struct pool *pool, size_t n)
 
 		worker->pool = pool;
 		atomic_init(&worker->cancel, false);
-		if (pthread_create(&worker->thread, &attr, work, worker) != 0)
+		if (pthread_create(&worker->thread, &attr, worker_main,
+			worker) != 0)
 			break;
 		pool->n_workers++;
 	}
 	IGNORE_RESULT(pthread_attr_destroy(&attr));
 }
 
-/* False where not one thread can be had. Most suites are over before a second one would
- * pay, so it comes later, unless it was asked for. */
+/* Starts the pool. Returns false if no thread can be created. Without
+ * --parallel it starts with one worker, because most suites finish before more
+ * would pay off. */
 static bool
 start(struct pool *pool)
 {
@@ -364,39 +368,39 @@ start(struct pool *pool)
 	IGNORE_RESULT(pthread_cond_init(&pool->changed, &clock));
 	IGNORE_RESULT(pthread_condattr_destroy(&clock));
 	if (pool->run->options->parallel == 0)
-		pool->all_from = clock_mono_ns() + TEST_TELL_MS * NS_PER_MS;
+		pool->ramp_up_ns = clock_mono_ns() + TEST_POLL_MS * NS_PER_MS;
 	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
-	add_workers(pool, pool->all_from != 0 ? 1 : pool->parallel);
+	add_workers(pool, pool->ramp_up_ns != 0 ? 1 : pool->parallel);
 	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 	return pool->n_workers > 0;
 }
 
 static void
-tell_in_order(struct pool *pool)
+report_in_order(struct pool *pool)
 {
 	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
-	while (pool->told < pool->n) {
-		struct test_done *done = &pool->done[pool->told];
+	while (pool->reported < pool->n) {
+		struct test_done *done = &pool->done[pool->reported];
 
-		if (pool->all_from != 0 && pool->next < pool->n &&
-		    clock_mono_ns() >= pool->all_from) {
-			pool->all_from = 0;
+		if (pool->ramp_up_ns != 0 && pool->next < pool->n &&
+		    clock_mono_ns() >= pool->ramp_up_ns) {
+			pool->ramp_up_ns = 0;
 			add_workers(pool, pool->parallel);
 		}
 		if (!done->ready) {
-			wait_change(pool, end_late(pool));
+			wait_change(pool, cancel_expired(pool));
 			continue;
 		}
 		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 		finish(pool->run, done);
 		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
-		pool->told++;
+		pool->reported++;
 		IGNORE_RESULT(pthread_cond_broadcast(&pool->changed));
-		if (pool->told < pool->n && done[1].ready &&
-		    pool->run->out.len < TEST_TELL_BYTES)
+		if (pool->reported < pool->n && done[1].ready &&
+		    pool->run->out.len < TEST_FLUSH_BYTES)
 			continue;
 		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
-		print_told(pool->run);
+		flush_output(pool->run);
 		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 	}
 	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
@@ -416,7 +420,7 @@ run_pool(struct run *run, const struct test_case *const *tests,
 	pool->parallel = parallel;
 	started = start(pool);
 	if (started)
-		tell_in_order(pool);
+		report_in_order(pool);
 	for (size_t i = 0; i < pool->n_workers; i++)
 		IGNORE_RESULT(pthread_join(pool->workers[i].thread, NULL));
 	IGNORE_RESULT(pthread_cond_destroy(&pool->changed));
@@ -425,7 +429,7 @@ run_pool(struct run *run, const struct test_case *const *tests,
 }
 
 static size_t
-parallel_of(const struct test_options *options, size_t n)
+worker_count(const struct test_options *options, size_t n)
 {
 	long processors = sysconf(_SC_NPROCESSORS_ONLN);
 	uint64_t parallel = options->parallel;
@@ -443,7 +447,7 @@ test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 {
 	struct test_done *done = arena_zalloc(run->call->arena,
 	    n * sizeof(*done));
-	size_t parallel = parallel_of(run->options, n);
+	size_t parallel = worker_count(run->options, n);
 
 	if (parallel > 1 && run_pool(run, tests, done, n, parallel))
 		return;
@@ -453,9 +457,9 @@ test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 			bench_one(run, &done[i]);
 		else
 			run_plain(run, &done[i],
-			    policy_deadline(timeout_of(run->options)));
+			    policy_deadline(test_timeout(run->options)));
 		IGNORE_RESULT(policy_deadline(0));
 		finish(run, &done[i]);
-		print_told(run);
+		flush_output(run);
 	}
 }

@@ -1,4 +1,5 @@
-/* regent plot: how a target or a circuit was in the last hours. */
+/* regent plot: draws the recent history and metrics of a target or circuit as
+ * terminal charts or SVG. */
 #include <math.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
@@ -10,12 +11,12 @@
 #include "cli/tui/top_render.h"
 
 enum {
-	PLOT_COLUMNS = 80, /* where there is no terminal */
-	PLOT_COLUMNS_MAX = 540, /* a controller tells twice as many points */
+	PLOT_COLUMNS = 80, /* width without a terminal */
+	PLOT_COLUMNS_MAX = 540, /* a controller returns at most twice as many points */
 	PLOT_SVG_POINTS = 430,
 	PLOT_CHARTS_MAX = 16,
-	PLOT_CHANGES_MAX = 12, /* the newest, in a terminal */
-	CLOCK_LEN = 5, /* of 14:05 */
+	PLOT_CHANGES_MAX = 12, /* most recent changes listed in text output */
+	CLOCK_LEN = 5, /* length of "14:05" */
 };
 
 struct plot_options {
@@ -33,7 +34,7 @@ static const struct option plot_table[] = {
 	    "Plot this period, such as 30m or 7d (default 3h, the retention of "
 	    "plotted metrics)",
 	    NULL },
-	{ "output", 'o', OPTION_CHOICE, AT(output), "FORM",
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format", outputs },
 	CLIENT_OPTIONS,
 	{ 0 },
@@ -42,38 +43,38 @@ static const struct option plot_table[] = {
 
 static const struct plot_options defaults = { .since_ns = 3 * 3600 * NS_PER_S };
 
-/* What a controller answers. */
-#define COURSE(FIELD) \
+/* The controller's time series response. */
+#define TIMESERIES(FIELD) \
 	FIELD(from, I64, REQUIRED, "Unix seconds") \
-	FIELD(to, I64, REQUIRED, "circuit specs by key") \
-	FIELD(steps, LIST, REQUIRED, "[seconds after from, ...]") \
-	FIELD(signals, MAP, OPTIONAL, "name to points")
-WIRE_STRUCT(course, COURSE)
+	FIELD(to, I64, REQUIRED, "Unix seconds") \
+	FIELD(steps, LIST, REQUIRED, "rows indexed by STEP_*") \
+	FIELD(signals, MAP, OPTIONAL, "points by metric name")
+WIRE_STRUCT(timeseries, TIMESERIES)
 
 struct plot {
 	struct arena *arena;
-	struct course course;
+	struct timeseries series;
 	bool circuit;
-	size_t n; /* points */
+	size_t n; /* points per line */
 	struct chart charts[PLOT_CHARTS_MAX];
 	size_t n_charts;
 };
 
-enum { /* of a step: */
+enum { /* Indexes into a step. STEP_TIME is in seconds after `from`. */
 	STEP_TIME,
-	STEP_STATE, /* of a circuit */
-	STEP_PROPOSED = 1, /* of a target, from here on */
+	STEP_STATE, /* circuits only */
+	STEP_PROPOSED = 1, /* this and the following: targets only */
 	STEP_DESIRED,
 	STEP_OBSERVED,
 	STEP_GUARD,
 };
 
-/* -- points ------------------------------------------------------------------------ */
+/* -- Points --------------------------------------------------------------- */
 
 static struct value
-step_part(const struct plot *plot, uint32_t step, int part)
+step_field(const struct plot *plot, uint32_t step, int field)
 {
-	return value_get(plot->course.steps.items[step], value_int(part));
+	return value_get(plot->series.steps.items[step], value_int(field));
 }
 
 static int64_t
@@ -81,61 +82,61 @@ step_time(const struct plot *plot, uint32_t step)
 {
 	int64_t after;
 
-	if (!value_to_int64(step_part(plot, step, STEP_TIME), &after))
+	if (!value_to_int64(step_field(plot, step, STEP_TIME), &after))
 		after = 0;
 	return after;
 }
 
-/* What stood at each point: a step holds until the next one. */
+/* Samples one field of the steps at each point. A step lasts until the next one. */
 static const double *
-points_of_steps(const struct plot *plot, int part)
+sample_steps(const struct plot *plot, int field)
 {
 	double *points = arena_array(plot->arena, plot->n, sizeof(*points));
-	int64_t length = plot->course.to - plot->course.from;
+	int64_t length = plot->series.to - plot->series.from;
 	uint32_t next = 0;
 
 	for (size_t i = 0; i < plot->n; i++) {
 		int64_t end = length * (int64_t)(i + 1) / (int64_t)plot->n;
 
-		while (next < plot->course.steps.len &&
+		while (next < plot->series.steps.len &&
 		    step_time(plot, next) < end)
 			next++;
 		points[i] = NAN;
 		if (next != 0)
-			points[i] = chart_point(step_part(plot, next - 1,
-			    part));
+			points[i] = chart_point(step_field(plot, next - 1,
+			    field));
 	}
 	return points;
 }
 
 static const double *
-points_of_signal(const struct plot *plot, struct value signal)
+sample_metric(const struct plot *plot, struct value metric)
 {
 	double *points = arena_array(plot->arena, plot->n, sizeof(*points));
 
 	for (size_t i = 0; i < plot->n; i++)
-		points[i] = chart_point(value_get(signal,
+		points[i] = chart_point(value_get(metric,
 		    value_int((int64_t)i)));
 	return points;
 }
 
 static void
-make_charts(struct plot *plot)
+build_charts(struct plot *plot)
 {
-	struct value signals = plot->course.signals;
+	struct value signals = plot->series.signals;
 	struct chart *chart = &plot->charts[plot->n_charts++];
 
 	if (plot->circuit)
 		*chart = (struct chart){
-			{ { "state", points_of_steps(plot, STEP_STATE) } }, 1,
+			{ { "state", sample_steps(plot, STEP_STATE) } }, 1,
 			plot->n, chart_states
 		};
 	else
 		*chart = (struct chart){
-			{ { "decided", points_of_steps(plot, STEP_DESIRED) },
+			{ { "desired", sample_steps(plot, STEP_DESIRED) },
 			    { "proposed",
-				points_of_steps(plot, STEP_PROPOSED) },
-			    { "there", points_of_steps(plot, STEP_OBSERVED) } },
+				sample_steps(plot, STEP_PROPOSED) },
+			    { "observed", sample_steps(plot, STEP_OBSERVED) } },
 			3, plot->n, NULL
 		};
 	for (uint32_t i = 0; value_defined(signals) && i < signals.len &&
@@ -146,54 +147,54 @@ make_charts(struct plot *plot)
 		show_text(signals.pairs[i].key, &name);
 		plot->charts[plot->n_charts++] = (struct chart){
 			{ { arena_strdup(plot->arena, buf_cstr(&name)),
-			    points_of_signal(plot, signals.pairs[i].val) } },
+			    sample_metric(plot, signals.pairs[i].val) } },
 			1, plot->n, NULL
 		};
 		buf_fini(&name);
 	}
 }
 
-/* -- text -------------------------------------------------------------------------- */
+/* -- Text ----------------------------------------------------------------- */
 
 static const char *
-clock_of(const struct plot *plot, int64_t time_s)
+format_clock(const struct plot *plot, int64_t time_s)
 {
 	struct buf text = { 0 };
-	const char *kept;
+	const char *copy;
 
 	screen_write_clock(time_s, &text);
-	kept = arena_strdup(plot->arena, buf_cstr(&text));
+	copy = arena_strdup(plot->arena, buf_cstr(&text));
 	buf_fini(&text);
-	return kept;
+	return copy;
 }
 
-/* When what was decided changed, the newest last. */
+/* Appends the most recent changes, oldest first. */
 static void
 write_changes(const struct plot *plot, struct buf *out)
 {
-	int part = plot->circuit ? STEP_STATE : STEP_DESIRED;
+	int field = plot->circuit ? STEP_STATE : STEP_DESIRED;
 	uint32_t changes[PLOT_CHANGES_MAX];
 	size_t n = 0;
 
-	for (uint32_t i = plot->course.steps.len;
+	for (uint32_t i = plot->series.steps.len;
 	     i-- > 1 && n < PLOT_CHANGES_MAX;)
-		if (!value_eq(step_part(plot, i, part),
-			step_part(plot, i - 1, part)))
+		if (!value_eq(step_field(plot, i, field),
+			step_field(plot, i - 1, field)))
 			changes[n++] = i;
 	while (n-- > 0) {
 		uint32_t i = changes[n];
-		struct value proposed = step_part(plot, i, STEP_PROPOSED);
+		struct value proposed = step_field(plot, i, STEP_PROPOSED);
 
 		buf_printf(out, "%s  ",
-		    clock_of(plot, plot->course.from + step_time(plot, i)));
-		show_text(step_part(plot, i - 1, part), out);
+		    format_clock(plot, plot->series.from + step_time(plot, i)));
+		show_text(step_field(plot, i - 1, field), out);
 		buf_add_c(out, " -> ");
-		show_text(step_part(plot, i, part), out);
-		if (!value_eq(proposed, step_part(plot, i, part))) {
+		show_text(step_field(plot, i, field), out);
+		if (!value_eq(proposed, step_field(plot, i, field))) {
 			buf_add_c(out, ": ");
 			show_text(proposed, out);
-			buf_add_c(out, " was proposed, and kept by ");
-			show_text(step_part(plot, i, STEP_GUARD), out);
+			buf_add_c(out, " proposed, limited by ");
+			show_text(step_field(plot, i, STEP_GUARD), out);
 		}
 		buf_add_byte(out, '\n');
 	}
@@ -202,26 +203,26 @@ write_changes(const struct plot *plot, struct buf *out)
 static void
 write_text(const struct plot *plot, const char *key, struct buf *out)
 {
-	bool colours = command_has_colours();
+	bool color = command_has_colours();
 	size_t columns = plot->n / CHART_COLUMN;
 
 	buf_printf(out, "%s\n", key);
 	for (size_t i = 0; i < plot->n_charts; i++)
-		chart_write(&plot->charts[i], colours, out);
-	buf_printf(out, "%s%*s UTC\n", clock_of(plot, plot->course.from),
+		chart_write(&plot->charts[i], color, out);
+	buf_printf(out, "%s%*s UTC\n", format_clock(plot, plot->series.from),
 	    (int)MAX(columns, 16) - CLOCK_LEN - 4,
-	    clock_of(plot, plot->course.to));
+	    format_clock(plot, plot->series.to));
 	write_changes(plot, out);
 }
 
-/* -- the command ------------------------------------------------------------------- */
+/* -- Command -------------------------------------------------------------- */
 
 static size_t
-columns_of_terminal(void)
+terminal_width(void)
 {
-	const char *said = getenv("COLUMNS");
+	const char *env = getenv("COLUMNS");
 	struct winsize size = { 0 };
-	long columns = said == NULL ? 0 : strtol(said, NULL, 10);
+	long columns = env == NULL ? 0 : strtol(env, NULL, 10);
 
 	if (columns <= 0 && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0)
 		columns = size.ws_col;
@@ -236,7 +237,7 @@ plot_key(const struct call *call, const char *key)
 	bool svg = options->output == PLOT_SVG;
 	struct plot plot = { .arena = call->arena,
 		.n = svg ? PLOT_SVG_POINTS :
-			   columns_of_terminal() * CHART_COLUMN };
+			   terminal_width() * CHART_COLUMN };
 	const struct wire_field args[] = { { "key", value_string_c(key) },
 		{ "begin",
 		    value_int((clock_wall_ns() - options->since_ns) /
@@ -257,13 +258,13 @@ plot_key(const struct call *call, const char *key)
 		show_value(&options->client, result);
 		return EXIT_OK;
 	}
-	course_read(result, &plot.course);
-	plot.circuit = plot.course.steps.len != 0 &&
-	    step_part(&plot, 0, STEP_STATE).tag == VALUE_STRING;
-	make_charts(&plot);
+	timeseries_read(result, &plot.series);
+	plot.circuit = plot.series.steps.len != 0 &&
+	    step_field(&plot, 0, STEP_STATE).tag == VALUE_STRING;
+	build_charts(&plot);
 	if (svg)
-		chart_svg(key, clock_of(&plot, plot.course.from),
-		    clock_of(&plot, plot.course.to), plot.charts, plot.n_charts,
+		chart_svg(key, format_clock(&plot, plot.series.from),
+		    format_clock(&plot, plot.series.to), plot.charts, plot.n_charts,
 		    &out);
 	else
 		write_text(&plot, key, &out);

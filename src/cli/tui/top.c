@@ -1,8 +1,9 @@
-/* regent top: how all stands, live, and what an operator does at once.
+/* regent top: a live ncurses dashboard of targets and circuits, with
+ * interactive overrides.
  *
- * The terminal is left as it was however this ends: what that takes is written by a
- * signal's handler, too, in calls that one may make. What other parts of the program
- * complain of on standard error is shown in the last line. */
+ * The terminal is restored on every exit path, including fatal signals, so the
+ * restore code is async-signal-safe. Standard error is redirected to a memory
+ * file, and its contents appear in the status line. */
 #include <errno.h>
 #include <locale.h>
 #include <poll.h>
@@ -19,13 +20,13 @@
 #include <curses.h> /* Must come last: it defines OK as a macro, also 0. */
 
 enum {
-	TOP_OBJECTS = 100, /* those with needs come first, and / finds others */
+	TOP_OBJECTS = 100, /* objects with alerts sort first; the filter finds the rest */
 	TOP_PERIOD_MS = 2000,
-	TOP_TIMEOUT_S = 3, /* of an answer: keys wait for it */
-	TOP_TYPED_MAX = 200, /* bytes of an answer to a question */
-	TOP_LINES = 4, /* that are no objects: two above, two below */
+	TOP_TIMEOUT_S = 3, /* per request; input is blocked meanwhile */
+	TOP_INPUT_MAX = 200, /* bytes of input at a prompt */
+	TOP_LINES = 4, /* two header lines and two footer lines */
 	KEY_ESCAPE = 27,
-	KEY_DELETE = 127, /* what most terminals send for backspace */
+	KEY_DELETE = 127, /* sent by most terminals for Backspace */
 };
 
 struct top_options {
@@ -34,82 +35,83 @@ struct top_options {
 
 struct top {
 	struct client_options options;
-	struct client *client; /* NULL = it is opened with the next question */
-	struct arena *connection; /* what the client keeps */
-	struct arena *arena; /* what is shown */
-	struct value now;
+	struct client *client; /* NULL until the next request reconnects */
+	struct arena *connection; /* lives as long as `client` */
+	struct arena *arena; /* holds the displayed data */
+	struct value overview;
 	struct screen_object objects[TOP_OBJECTS];
 	size_t n;
-	char selected[TOP_TYPED_MAX]; /* its key: the lines change places */
-	size_t at, first; /* its line, and the first that is shown */
-	char filter[TOP_TYPED_MAX];
-	struct buf said;
-	bool lost; /* nobody answered last, which `said` tells */
-	bool ends;
+	char selected[TOP_INPUT_MAX]; /* key of the selection, since rows are reordered */
+	size_t cursor, first; /* indexes of the selected and first visible rows */
+	char filter[TOP_INPUT_MAX];
+	struct buf message;
+	bool disconnected; /* the last refresh failed; `message` has the error */
+	bool quit;
 };
 
-/* -- the terminal ------------------------------------------------------------------ */
+/* -- Terminal setup ------------------------------------------------------- */
 
 static struct {
 	struct termios before;
-	char leaves[64]; /* what is written then */
+	char restore[64]; /* escape sequences that restore the screen */
 	size_t len;
-	int errors; /* what was standard error before, */
-	int complaints; /* and a file in memory that is it now */
-	volatile sig_atomic_t is_ours;
+	int saved_stderr; /* the original standard error */
+	int captured_stderr; /* memory file that replaces standard error */
+	volatile sig_atomic_t active;
 } terminal;
 
-/* With what was said last: it may be why the program ends. */
+/* Restores the terminal and prints any pending error, which may be the reason
+ * for exiting. It is async-signal-safe. */
 static void
-terminal_leave(void)
+terminal_restore(void)
 {
 	char text[1024];
 	ssize_t n;
 
-	if (!terminal.is_ours)
+	if (!terminal.active)
 		return;
-	terminal.is_ours = 0;
-	n = write(STDOUT_FILENO, terminal.leaves, terminal.len);
+	terminal.active = 0;
+	n = write(STDOUT_FILENO, terminal.restore, terminal.len);
 	IGNORE_RESULT(tcsetattr(STDIN_FILENO, TCSANOW, &terminal.before));
-	dup2(terminal.errors, STDERR_FILENO);
+	dup2(terminal.saved_stderr, STDERR_FILENO);
 	if (n >= 0)
-		n = pread(terminal.complaints, text, sizeof(text), 0);
+		n = pread(terminal.captured_stderr, text, sizeof(text), 0);
 	if (n > 0)
 		IGNORE_RESULT(write(STDERR_FILENO, text, (size_t)n));
 }
 
 static void
-terminal_die(int number)
+on_fatal_signal(int number)
 {
-	terminal_leave();
+	terminal_restore();
 	signal(number, SIG_DFL);
 	raise(number);
 }
 
 static void
-terminal_note(const char *name)
+add_restore_sequence(const char *name)
 {
 	const char *text = tigetstr(name);
 	size_t len = text == NULL || text == (char *)-1 ? 0 : strlen(text);
 
-	if (len > sizeof(terminal.leaves) - terminal.len)
+	if (len > sizeof(terminal.restore) - terminal.len)
 		return;
-	memcpy(terminal.leaves + terminal.len, text, len);
+	memcpy(terminal.restore + terminal.len, text, len);
 	terminal.len += len;
 }
 
 static bool
-has_colours(void)
+use_color(void)
 {
 	return command_has_colours() && has_colors();
 }
 
 static bool
-terminal_take(void)
+terminal_init(void)
 {
-	static const int ends[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGABRT,
-		SIGSEGV, SIGBUS, SIGFPE };
-	static const short colours[] = { [SCREEN_HELD] = COLOR_CYAN,
+	static const int fatal_signals[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT,
+		SIGABRT, SIGSEGV, SIGBUS, SIGFPE };
+	static const short colors[] = { [SCREEN_HELD] = COLOR_CYAN,
 		[SCREEN_LATER] = COLOR_YELLOW,
 		[SCREEN_NOW] = COLOR_RED };
 
@@ -117,32 +119,32 @@ terminal_take(void)
 	if (tcgetattr(STDIN_FILENO, &terminal.before) != 0 ||
 	    !isatty(STDOUT_FILENO) || newterm(NULL, stdout, stdin) == NULL)
 		return false;
-	terminal.errors = dup(STDERR_FILENO);
-	terminal.complaints = memfd_create("complaints", MFD_CLOEXEC);
-	dup2(terminal.complaints, STDERR_FILENO);
-	terminal_note("sgr0");
-	terminal_note("rmkx");
-	terminal_note("cnorm");
-	terminal_note("rmcup");
-	terminal.is_ours = 1;
-	for (size_t i = 0; i < ARRAY_LEN(ends); i++)
-		signal(ends[i], terminal_die);
+	terminal.saved_stderr = dup(STDERR_FILENO);
+	terminal.captured_stderr = memfd_create("stderr", MFD_CLOEXEC);
+	dup2(terminal.captured_stderr, STDERR_FILENO);
+	add_restore_sequence("sgr0");
+	add_restore_sequence("rmkx");
+	add_restore_sequence("cnorm");
+	add_restore_sequence("rmcup");
+	terminal.active = 1;
+	for (size_t i = 0; i < ARRAY_LEN(fatal_signals); i++)
+		signal(fatal_signals[i], on_fatal_signal);
 	cbreak();
 	noecho();
 	keypad(stdscr, TRUE);
 	nodelay(stdscr, TRUE);
 	set_escdelay(50);
 	curs_set(0);
-	if (has_colours()) {
+	if (use_color()) {
 		start_color();
 		use_default_colors();
 		for (short i = SCREEN_HELD; i <= SCREEN_NOW; i++)
-			init_pair(i, colours[i], -1);
+			init_pair(i, colors[i], -1);
 	}
 	return true;
 }
 
-/* Waits for a key, so long at most. False where the terminal is gone. */
+/* Waits up to `ms` for a key. Returns false if the terminal was closed. */
 static bool
 terminal_wait(int64_t ms)
 {
@@ -153,97 +155,99 @@ terminal_wait(int64_t ms)
 	    (fd.revents & (POLLHUP | POLLERR | POLLNVAL)) == 0;
 }
 
-/* -- lines ------------------------------------------------------------------------- */
+/* -- Lines ---------------------------------------------------------------- */
 
 static void
 show_line(int y, struct str text, attr_t attributes)
 {
-	struct buf harmless = { 0 };
+	struct buf sanitized = { 0 };
 
-	show_text(value_string(screen_cut(text, (size_t)COLS)), &harmless);
+	show_text(value_string(screen_cut(text, (size_t)COLS)), &sanitized);
 	move(y, 0);
 	clrtoeol();
-	addnstr(buf_cstr(&harmless), (int)harmless.len);
-	buf_fini(&harmless);
+	addnstr(buf_cstr(&sanitized), (int)sanitized.len);
+	buf_fini(&sanitized);
 	mvchgat(y, 0, -1, attributes & ~A_COLOR, (short)PAIR_NUMBER(attributes),
 	    NULL);
 }
 
 static attr_t
-attributes_of(enum screen_tone tone, bool selected)
+row_attributes(enum screen_tone tone, bool selected)
 {
 	attr_t attributes = selected ? A_REVERSE : A_NORMAL;
 
 	if (tone == SCREEN_NOW)
 		attributes |= A_BOLD;
-	return attributes | (has_colours() ? COLOR_PAIR(tone) : 0);
+	return attributes | (use_color() ? COLOR_PAIR(tone) : 0);
 }
 
 static size_t
-room(void)
+visible_rows(void)
 {
 	return (size_t)MAX(LINES - TOP_LINES, 1);
 }
 
 static void
-show_all(struct top *top)
+redraw(struct top *top)
 {
 	size_t width = (size_t)COLS;
 	struct buf line = { 0 };
 
-	top->first = MIN(top->first, top->at);
-	if (top->at >= top->first + room())
-		top->first = top->at - room() + 1;
+	top->first = MIN(top->first, top->cursor);
+	if (top->cursor >= top->first + visible_rows())
+		top->first = top->cursor - visible_rows() + 1;
 	erase();
-	screen_write_status(top->now, &line);
+	screen_write_status(top->overview, &line);
 	show_line(0, buf_str(&line), A_BOLD);
 	buf_clear(&line);
 	screen_write_head(width, &line);
 	show_line(1, buf_str(&line), A_UNDERLINE);
-	for (size_t i = top->first; i < MIN(top->n, top->first + room()); i++) {
+	for (size_t i = top->first;
+	     i < MIN(top->n, top->first + visible_rows()); i++) {
 		enum screen_tone tone;
 
 		buf_clear(&line);
 		tone = screen_write_object(&top->objects[i], width, &line);
 		show_line((int)(i - top->first) + 2, buf_str(&line),
-		    attributes_of(tone, i == top->at));
+		    row_attributes(tone, i == top->cursor));
 	}
 	buf_clear(&line);
-	if (top->n != 0) /* whole, as far as there is room */
-		screen_write_why(&top->objects[top->at], &line);
+	if (top->n != 0) /* show the selection's reason at full width */
+		screen_write_why(&top->objects[top->cursor], &line);
 	show_line(LINES - 2, buf_str(&line), A_BOLD);
 	buf_clear(&line);
-	if (top->said.len != 0)
-		buf_add_str(&line, buf_str(&top->said));
+	if (top->message.len != 0)
+		buf_add_str(&line, buf_str(&top->message));
 	else
-		buf_printf(&line, "Enter explain  f force  r release  "
-		    "/ find%s%s  q quit", *top->filter == '\0' ? "" : ": ",
-		    top->filter);
+		buf_printf(&line,
+		    "Enter explain  f override  r remove "
+		    "override  / filter%s%s  q quit",
+		    *top->filter == '\0' ? "" : ": ", top->filter);
 	show_line(LINES - 1, buf_str(&line), A_NORMAL);
 	refresh();
 	buf_fini(&line);
 }
 
-/* -- questions --------------------------------------------------------------------- */
+/* -- Requests ------------------------------------------------------------- */
 
-/* Takes what was complained of: its last line is shown until something else is. */
+/* Moves the captured error output to the status line. */
 static void
-take_complaints(struct top *top)
+collect_errors(struct top *top)
 {
 	char text[1024];
-	ssize_t n = pread(terminal.complaints, text, sizeof(text), 0);
+	ssize_t n = pread(terminal.captured_stderr, text, sizeof(text), 0);
 
-	buf_clear(&top->said);
+	buf_clear(&top->message);
 	while (n > 0 && text[n - 1] == '\n')
 		n--;
 	for (ssize_t i = 0; i < n; i++)
-		buf_add_byte(&top->said, text[i] == '\n' ? ' ' : text[i]);
-	IGNORE_RESULT(ftruncate(terminal.complaints, 0));
-	IGNORE_RESULT(lseek(terminal.complaints, 0, SEEK_SET));
+		buf_add_byte(&top->message, text[i] == '\n' ? ' ' : text[i]);
+	IGNORE_RESULT(ftruncate(terminal.captured_stderr, 0));
+	IGNORE_RESULT(lseek(terminal.captured_stderr, 0, SEEK_SET));
 }
 
 static void
-hang_up(struct top *top)
+disconnect(struct top *top)
 {
 	client_close(top->client);
 	arena_free(top->connection);
@@ -252,10 +256,10 @@ hang_up(struct top *top)
 }
 
 static bool
-ask(struct top *top, struct arena *arena, const char *cmd,
+request(struct top *top, struct arena *arena, const char *cmd,
     const struct wire_field args[], struct value *ret)
 {
-	struct client_answer answer = { .code = OK };
+	struct client_answer response = { .code = OK };
 	enum exit_code code = EXIT_OK;
 
 	if (top->client == NULL) {
@@ -269,41 +273,41 @@ ask(struct top *top, struct arena *arena, const char *cmd,
 		    STR(""));
 	}
 	if (code == EXIT_OK)
-		code = client_answer(top->client, false, &answer);
+		code = client_answer(top->client, false, &response);
 	if (code == EXIT_OK)
-		*ret = answer.result;
-	else if (answer.code == OK)
-		hang_up(top);
+		*ret = response.result;
+	else if (response.code == OK)
+		disconnect(top);
 	return code == EXIT_OK;
 }
 
-#define PAGE(FIELD) FIELD(objects, LIST, REQUIRED, "a page of them")
+#define PAGE(FIELD) FIELD(objects, LIST, REQUIRED, "one page of objects")
 WIRE_STRUCT(page, PAGE)
 
 static void
-renew(struct top *top)
+reload(struct top *top)
 {
 	const struct wire_field none[] = { { NULL, VALUE_UNDEF } };
-	const struct wire_field which[] = { { "limit", value_int(TOP_OBJECTS) },
+	const struct wire_field list_args[] = { { "limit", value_int(TOP_OBJECTS) },
 		{ "filter", value_string_c(top->filter) },
 		{ NULL, VALUE_UNDEF } };
 	struct arena *arena = arena_new();
 	struct value now, objects;
 	struct page page;
 
-	if (!ask(top, arena, "board now", none, &now) ||
-	    !ask(top, arena, "board objects", which, &objects)) {
-		take_complaints(top);
-		top->lost = true;
-		arena_free(arena); /* what was known stays */
+	if (!request(top, arena, "board now", none, &now) ||
+	    !request(top, arena, "board objects", list_args, &objects)) {
+		collect_errors(top);
+		top->disconnected = true;
+		arena_free(arena); /* keep the previous data */
 		return;
 	}
-	if (top->lost)
-		buf_clear(&top->said);
-	top->lost = false;
+	if (top->disconnected)
+		buf_clear(&top->message);
+	top->disconnected = false;
 	arena_free(top->arena);
 	top->arena = arena;
-	top->now = now;
+	top->overview = now;
 	page_read(objects, &page);
 	top->n = value_defined(page.objects) ?
 	    MIN(page.objects.len, (uint32_t)TOP_OBJECTS) :
@@ -311,29 +315,30 @@ renew(struct top *top)
 	for (size_t i = 0; i < top->n; i++) {
 		screen_object_read(page.objects.items[i], &top->objects[i]);
 		if (str_eq_c(top->objects[i].key, top->selected))
-			top->at = i;
+			top->cursor = i;
 	}
-	top->at = MIN(top->at, top->n == 0 ? 0 : top->n - 1);
+	top->cursor = MIN(top->cursor, top->n == 0 ? 0 : top->n - 1);
 }
 
-/* -- what keys do ------------------------------------------------------------------- */
+/* -- Key bindings --------------------------------------------------------- */
 
 static void
-show_question(const char *question, const char *typed)
+show_prompt(const char *label, const char *typed)
 {
 	struct buf line = { 0 };
 
-	buf_printf(&line, "%s%s", question, typed);
+	buf_printf(&line, "%s%s", label, typed);
 	show_line(LINES - 1, buf_str(&line), A_BOLD);
 	move(LINES - 1, MIN((int)utf8_count(buf_str(&line)), COLS - 1));
 	buf_fini(&line);
 }
 
-/* Asks who looks, in the last line. False where Escape ended it: `answer` stays. */
+/* Reads a line of input in the status line. Returns false and leaves `answer`
+ * unchanged if the user cancels. */
 static bool
-type(const char *question, char answer[TOP_TYPED_MAX])
+prompt(const char *label, char answer[TOP_INPUT_MAX])
 {
-	char typed[TOP_TYPED_MAX] = "";
+	char typed[TOP_INPUT_MAX] = "";
 	size_t len = 0;
 	int key = 0;
 
@@ -341,14 +346,14 @@ type(const char *question, char answer[TOP_TYPED_MAX])
 	nodelay(stdscr, FALSE);
 	while (key != '\n' && key != KEY_ENTER && key != KEY_ESCAPE &&
 	    key != ERR) {
-		show_question(question, typed);
+		show_prompt(label, typed);
 		key = getch();
 		if (key >= ' ' && key <= 0xff && key != KEY_DELETE &&
-		    len < TOP_TYPED_MAX - 1)
+		    len < TOP_INPUT_MAX - 1)
 			typed[len++] = (char)key;
 		else if (key == KEY_BACKSPACE || key == KEY_DELETE ||
 		    key == '\b')
-			/* All bytes of a character. */
+			/* Delete a whole UTF-8 character. */
 			while (len > 0 && (typed[--len] & 0xc0) == 0x80)
 				;
 		typed[len] = '\0';
@@ -361,9 +366,9 @@ type(const char *question, char answer[TOP_TYPED_MAX])
 	return true;
 }
 
-/* Shows a text that may be longer than the screen. */
+/* Shows `text` in a scrollable pager. */
 static void
-read_text(struct str text)
+show_pager(struct str text)
 {
 	size_t first = 0, line;
 	int key = ERR;
@@ -382,7 +387,7 @@ read_text(struct str text)
 			len += end >= 0;
 			rest = str_from(rest.p + len, rest.len - len);
 		}
-		show_line(LINES - 1, STR("Up, Down  q back"), A_BOLD);
+		show_line(LINES - 1, STR("Up/Down scroll  q back"), A_BOLD);
 		refresh();
 		if (!terminal_wait(60 * 1000))
 			return;
@@ -402,45 +407,46 @@ explain(struct top *top, const struct screen_object *object)
 	struct buf text = { 0 };
 	struct value result;
 
-	if (!ask(top, top->arena, "explain", args, &result))
+	if (!request(top, top->arena, "explain", args, &result))
 		return;
 	explain_write(result, &text);
-	read_text(buf_str(&text));
+	show_pager(buf_str(&text));
 	buf_fini(&text);
 }
 
 static void
-force(struct top *top, const struct screen_object *object)
+set_override(struct top *top, const struct screen_object *object)
 {
-	char what[TOP_TYPED_MAX], time[TOP_TYPED_MAX], note[TOP_TYPED_MAX];
+	char input[TOP_INPUT_MAX], time[TOP_INPUT_MAX], note[TOP_INPUT_MAX];
 	struct value ignored;
 	int64_t ns = 0;
 	char *end;
 	long long replicas;
 
-	if (!type(object->circuit ? "open or closed? " : "how many replicas? ",
-		what) || what[0] == '\0')
+	if (!prompt(object->circuit ? "State (open or closed): " : "Replicas: ",
+		input) || input[0] == '\0')
 		return;
-	replicas = strtoll(what, &end, 10);
+	replicas = strtoll(input, &end, 10);
 	if (!object->circuit && *end != '\0') {
 		IGNORE_RESULT(client_complain(EXIT_USAGE, "invalid replica "
-		    "count: %s", what));
+		    "count: %s", input));
 		return;
 	}
-	if (!type("for how long (30m, 2h; nothing: until it is released)? ",
+	if (!prompt("Duration (such as 30m or 2h; empty for no expiry): ",
 		time))
 		return;
 	if (time[0] != '\0' && !clock_parse_duration(time, &ns)) {
-		IGNORE_RESULT(client_complain(EXIT_USAGE, "%s is no time", time));
+		IGNORE_RESULT(client_complain(EXIT_USAGE,
+		    "invalid duration: %s", time));
 		return;
 	}
-	if (!type("why? ", note) || note[0] == '\0')
+	if (!prompt("Reason: ", note) || note[0] == '\0')
 		return;
-	IGNORE_RESULT(ask(top, top->arena,
+	IGNORE_RESULT(request(top, top->arena,
 	    object->circuit ? "circuit force" : "target set",
 	    (const struct wire_field[]){ { "key", value_string(object->key) },
 		{ "state",
-		    object->circuit ? value_string_c(what) : VALUE_UNDEF },
+		    object->circuit ? value_string_c(input) : VALUE_UNDEF },
 		{ "replicas",
 		    object->circuit ? VALUE_UNDEF : value_int(replicas) },
 		{ "for_ns", ns == 0 ? VALUE_UNDEF : value_int(ns) },
@@ -449,13 +455,13 @@ force(struct top *top, const struct screen_object *object)
 }
 
 static void
-release(struct top *top, const struct screen_object *object)
+remove_override(struct top *top, const struct screen_object *object)
 {
-	char note[TOP_TYPED_MAX];
+	char note[TOP_INPUT_MAX];
 	struct value ignored;
 
-	if (type("why is it released? ", note) && note[0] != '\0')
-		IGNORE_RESULT(ask(top, top->arena,
+	if (prompt("Reason for removing the override: ", note) && note[0] != '\0')
+		IGNORE_RESULT(request(top, top->arena,
 		    object->circuit ? "circuit release" : "target resume",
 		    (const struct wire_field[]){
 			{ "key", value_string(object->key) },
@@ -464,11 +470,11 @@ release(struct top *top, const struct screen_object *object)
 		    &ignored));
 }
 
-/* The chosen line stays that, wherever it goes when all is asked anew. */
+/* Remembers the selected key, so that the selection follows it after a refresh. */
 static void
-choose(struct top *top)
+remember_selection(struct top *top)
 {
-	struct str key = top->n == 0 ? STR("") : top->objects[top->at].key;
+	struct str key = top->n == 0 ? STR("") : top->objects[top->cursor].key;
 
 	key.len = MIN(key.len, sizeof(top->selected) - 1);
 	memcpy(top->selected, key.p, key.len);
@@ -476,70 +482,71 @@ choose(struct top *top)
 }
 
 static void
-act(struct top *top, int key)
+run_action(struct top *top, int key)
 {
-	const struct screen_object *object = &top->objects[top->at];
+	const struct screen_object *object = &top->objects[top->cursor];
 
-	if (top->n != 0) /* it may have come there just before the key */
+	if (top->n != 0) /* the selection may have moved since the last redraw */
 		show_line(LINES - 2, object->key, A_BOLD);
 	if (key == '/')
-		IGNORE_RESULT(type("find (words of a key, or open, stuck, held): ",
-		    top->filter));
+		IGNORE_RESULT(
+		    prompt("Filter (part of a key, or open, stuck, held): ",
+			top->filter));
 	else if (top->n == 0)
 		return;
 	else if (key == 'f')
-		force(top, object);
+		set_override(top, object);
 	else if (key == 'r')
-		release(top, object);
+		remove_override(top, object);
 	else
 		explain(top, object);
-	take_complaints(top);
+	collect_errors(top);
 }
 
-/* True where what is shown may have changed. */
+/* Handles a key press. Returns true if the data should be refreshed. */
 static bool
-press(struct top *top, int key)
+handle_key(struct top *top, int key)
 {
 	size_t last = top->n == 0 ? 0 : top->n - 1;
-	bool acts = key == '\n' || key == KEY_ENTER || key == 'e' ||
+	bool is_action = key == '\n' || key == KEY_ENTER || key == 'e' ||
 	    key == 'f' || key == 'r' || key == '/';
 
 	if (key == 'q')
-		top->ends = true;
+		top->quit = true;
 	else if (key == KEY_DOWN || key == 'j')
-		top->at = MIN(top->at + 1, last);
+		top->cursor = MIN(top->cursor + 1, last);
 	else if (key == KEY_UP || key == 'k')
-		top->at -= top->at > 0;
+		top->cursor -= top->cursor > 0;
 	else if (key == KEY_NPAGE)
-		top->at = MIN(top->at + room(), last);
+		top->cursor = MIN(top->cursor + visible_rows(), last);
 	else if (key == KEY_PPAGE)
-		top->at -= MIN(top->at, room());
-	choose(top);
-	if (acts)
-		act(top, key);
-	return acts;
+		top->cursor -= MIN(top->cursor, visible_rows());
+	remember_selection(top);
+	if (is_action)
+		run_action(top, key);
+	return is_action;
 }
 
-/* -- the command -------------------------------------------------------------------- */
+/* -- Command -------------------------------------------------------------- */
 
 static void
-watch(struct top *top)
+event_loop(struct top *top)
 {
 	int64_t next_ms = 0;
 	int key;
 
-	while (!top->ends) {
+	while (!top->quit) {
 		int64_t now_ms = clock_mono_ns() / NS_PER_MS;
 
 		if (now_ms >= next_ms) {
-			renew(top);
+			reload(top);
 			next_ms = clock_mono_ns() / NS_PER_MS + TOP_PERIOD_MS;
 		}
-		show_all(top);
+		redraw(top);
 		if (!terminal_wait(next_ms - clock_mono_ns() / NS_PER_MS))
 			return;
-		while (!top->ends && (key = getch()) != ERR)
-			if (press(top, key))
+		while (!top->quit && (key = getch()) != ERR)
+			if (handle_key(top, key))
 				next_ms = 0;
 	}
 }
@@ -553,19 +560,18 @@ run_top(const struct call *call)
 	top->options = options->client;
 	if (top->options.timeout_ns == 0)
 		top->options.timeout_ns = TOP_TIMEOUT_S * NS_PER_S;
-	if (!terminal_take())
-		return client_complain(EXIT_USAGE, "this needs a terminal, of a "
-		    "kind that TERM names: regent status says once how all "
-		    "stands");
-	IGNORE_RESULT(atexit(terminal_leave));
-	watch(top);
-	move(LINES - 1, 0); /* where there is no other screen to go back to */
+	if (!terminal_init())
+		return client_complain(EXIT_USAGE, "top requires a terminal "
+		    "with a valid TERM; use regent status instead");
+	IGNORE_RESULT(atexit(terminal_restore));
+	event_loop(top);
+	move(LINES - 1, 0); /* for terminals without an alternate screen */
 	clrtoeol();
 	refresh();
-	terminal_leave();
-	hang_up(top);
+	terminal_restore();
+	disconnect(top);
 	arena_free(top->arena);
-	buf_fini(&top->said);
+	buf_fini(&top->message);
 	return EXIT_OK;
 }
 

@@ -1,4 +1,4 @@
-/* The lines of `regent top`. */
+/* Column layout and row formatting for `regent top`. */
 #include "cli/tui/top_render.h"
 
 #include <inttypes.h>
@@ -6,41 +6,42 @@
 #include "cli/core/cluster_summary.h"
 
 enum {
-	KEY_MIN = 16, /* columns */
+	KEY_MIN = 16, /* in columns */
 	KEY_MAX = 40,
 	STATE_WIDTH = 13, /* "half_open 12%" */
 	TREND_WIDTH = 9, /* "+12 14:05" */
-	CLOCK_AT = 11, /* of 2026-01-31T12:34:56Z */
+	CLOCK_AT = 11, /* offset of the time in 2026-01-31T12:34:56Z */
 	CLOCK_LEN = 5,
 };
 
-#define NOW(FIELD) \
-	FIELD(needs, LIST, OPTIONAL, "what somebody should look at") \
-	FIELD(more, U64, OPTIONAL, "that are not in the list")
-WIRE_STRUCT(now, NOW)
+#define OVERVIEW(FIELD) \
+	FIELD(needs, LIST, OPTIONAL, "active alerts") \
+	FIELD(more, U64, OPTIONAL, "alerts that are not listed")
+WIRE_STRUCT(overview, OVERVIEW)
 
-#define NEED(FIELD) \
-	FIELD(level, I64, REQUIRED, "0 = now, 1 = later, 2 = it is on purpose")
-WIRE_STRUCT(need, NEED)
+#define ALERT(FIELD) \
+	FIELD(level, I64, REQUIRED, "0 = critical, 1 = warning, 2 = override")
+WIRE_STRUCT(alert, ALERT)
 
-#define HELD(FIELD) \
-	FIELD(by, STR, REQUIRED, "who") \
-	FIELD(note, STR, OPTIONAL, "why") \
-	FIELD(until, I64, OPTIONAL, "in seconds since 1970; 0 = not said")
-WIRE_STRUCT(held, HELD)
+#define OVERRIDE(FIELD) \
+	FIELD(by, STR, REQUIRED, "user") \
+	FIELD(note, STR, OPTIONAL, "reason") \
+	FIELD(until, I64, OPTIONAL, "Unix seconds; 0 if there is no expiry")
+WIRE_STRUCT(override, OVERRIDE)
 
-#define SIGNALS(FIELD) FIELD(error_rate, ANY, OPTIONAL, "its points")
+#define SIGNALS(FIELD) FIELD(error_rate, ANY, OPTIONAL, "data points")
 WIRE_STRUCT(signals, SIGNALS)
 
-/* -- columns ------------------------------------------------------------------- */
+/* -- Columns -------------------------------------------------------------- */
 
-/* Of a line as wide as `width`: the mark, then these, each behind a blank. */
+/* Column widths. A row is a one-character marker followed by these columns,
+ * separated by spaces. */
 struct columns {
-	size_t key, state, trend, why;
+	size_t key, state, trend, reason;
 };
 
 static struct columns
-columns_of(size_t width)
+layout_columns(size_t width)
 {
 	struct columns c = { .key = MIN(MAX(width * 2 / 5, (size_t)KEY_MIN),
 				 (size_t)KEY_MAX) };
@@ -49,7 +50,7 @@ columns_of(size_t width)
 	c.state = MIN(left, (size_t)STATE_WIDTH);
 	left -= MIN(left, c.state + 1);
 	c.trend = left >= 2 * TREND_WIDTH ? TREND_WIDTH : 0;
-	c.why = left - (c.trend == 0 ? 0 : c.trend + 1);
+	c.reason = left - (c.trend == 0 ? 0 : c.trend + 1);
 	return c;
 }
 
@@ -58,13 +59,13 @@ screen_cut(struct str text, size_t width)
 {
 	size_t i = 0, n = 0;
 
-	for (; i < text.len; i++) /* the bytes that begin a character */
+	for (; i < text.len; i++) /* count UTF-8 lead bytes */
 		if (((unsigned char)text.p[i] & 0xc0) != 0x80 && n++ == width)
 			break;
 	return str_from(text.p, i);
 }
 
-/* As many characters of the text as there is room for, and blanks. */
+/* Appends `text`, truncated or padded to `width`, and a separator. */
 static void
 add_column(struct str text, size_t width, struct buf *out)
 {
@@ -74,7 +75,8 @@ add_column(struct str text, size_t width, struct buf *out)
 		buf_printf(out, "%*s ", (int)(width - utf8_count(text)), "");
 }
 
-/* The end of a key tells more than its beginning. */
+/* Appends a key. A long key loses its beginning, because the end identifies it
+ * better. */
 static void
 add_key(struct str key, size_t width, struct buf *out)
 {
@@ -96,7 +98,7 @@ screen_write_clock(int64_t time_s, struct buf *out)
 	buf_add(out, text + CLOCK_AT, CLOCK_LEN);
 }
 
-/* -- what stands in them --------------------------------------------------------- */
+/* -- Cell contents -------------------------------------------------------- */
 
 static void
 add_number(struct value v, struct buf *out)
@@ -107,7 +109,8 @@ add_number(struct value v, struct buf *out)
 		buf_add_byte(out, '-');
 }
 
-/* now/wanted/max of a target; a circuit's state, and how many of its calls fail. */
+/* Appends a target's observed/desired/max replicas, or a circuit's state and
+ * error rate. */
 static void
 add_state(const struct screen_object *object, struct buf *out)
 {
@@ -132,7 +135,7 @@ add_state(const struct screen_object *object, struct buf *out)
 		    100 * value_to_double(signals.error_rate.items[i - 1]));
 }
 
-/* By how much a target's number changed last, and when. */
+/* Appends the size and time of a target's last change. */
 static void
 add_trend(const struct screen_object *object, struct buf *out)
 {
@@ -150,14 +153,14 @@ add_trend(const struct screen_object *object, struct buf *out)
 void
 screen_write_why(const struct screen_object *object, struct buf *out)
 {
-	struct held held;
+	struct override held;
 
 	if (!value_defined(object->held)) {
 		buf_add_str(out, object->reason);
 		return;
 	}
-	held_read(object->held, &held);
-	buf_add_c(out, "held ");
+	override_read(object->held, &held);
+	buf_add_c(out, "override ");
 	if (held.until != 0) {
 		buf_add_c(out, "until ");
 		screen_write_clock(held.until, out);
@@ -175,10 +178,10 @@ end_line(struct buf *out)
 		out->len--;
 }
 
-/* -- lines ----------------------------------------------------------------------- */
+/* -- Lines ---------------------------------------------------------------- */
 
 static enum screen_tone
-tone_of(const struct screen_object *object)
+object_severity(const struct screen_object *object)
 {
 	if (str_eq_c(object->needs, "open") || str_eq_c(object->needs, "stuck"))
 		return SCREEN_NOW;
@@ -191,53 +194,53 @@ enum screen_tone
 screen_write_object(const struct screen_object *object, size_t width,
     struct buf *out)
 {
-	static void (*const adds[])(const struct screen_object *object,
+	static void (*const formatters[])(const struct screen_object *object,
 	    struct buf *out) = { add_state, add_trend, screen_write_why };
-	const struct columns c = columns_of(width);
-	const size_t widths[] = { c.state, c.trend, c.why };
-	enum screen_tone tone = tone_of(object);
+	const struct columns c = layout_columns(width);
+	const size_t widths[] = { c.state, c.trend, c.reason };
+	enum screen_tone severity = object_severity(object);
 	struct buf text = { 0 };
 
-	buf_add_byte(out, " =?!"[tone]);
+	buf_add_byte(out, " =?!"[severity]);
 	add_key(object->key, c.key, out);
-	for (size_t i = 0; i < ARRAY_LEN(adds); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(formatters); i++) {
 		buf_clear(&text);
-		adds[i](object, &text);
+		formatters[i](object, &text);
 		add_column(buf_str(&text), widths[i], out);
 	}
 	buf_fini(&text);
 	end_line(out);
-	return tone;
+	return severity;
 }
 
 void
 screen_write_head(size_t width, struct buf *out)
 {
-	const struct columns c = columns_of(width);
+	const struct columns c = layout_columns(width);
 
 	buf_add_byte(out, ' ');
-	add_column(STR("TARGET, CIRCUIT"), c.key, out);
-	add_column(STR("NOW/WANT/MAX"), c.state, out);
+	add_column(STR("OBJECT"), c.key, out);
+	add_column(STR("CUR/DES/MAX"), c.state, out);
 	add_column(STR("CHANGE"), c.trend, out);
-	add_column(STR("WHY"), c.why, out);
+	add_column(STR("REASON"), c.reason, out);
 	end_line(out);
 }
 
 void
-screen_write_status(struct value answer, struct buf *out)
+screen_write_status(struct value response, struct buf *out)
 {
-	struct now now;
-	uint64_t needs;
+	struct overview now;
+	uint64_t n_alerts;
 
-	now_read(answer, &now);
-	needs = now.more;
+	overview_read(response, &now);
+	n_alerts = now.more;
 	for (uint32_t i = 0; value_defined(now.needs) && i < now.needs.len;
 	     i++) {
-		struct need need;
+		struct alert need;
 
-		need_read(now.needs.items[i], &need);
-		needs += need.level < 2;
+		alert_read(now.needs.items[i], &need);
+		n_alerts += need.level < 2;
 	}
-	cluster_summary_write(answer, out);
-	buf_printf(out, "; %" PRIu64 " to look at", needs);
+	cluster_summary_write(response, out);
+	buf_printf(out, ", alerts: %" PRIu64, n_alerts);
 }

@@ -1,40 +1,44 @@
-/* What `regent top` shows, as lines of text: of what a leader answers to the dashboard's
- * questions (controller/dashboard/routes.h has these). */
+/* Formats the lines of `regent top` from the leader's dashboard API responses
+ * (controller/dashboard/routes.h). It does not use the terminal. Lines are
+ * appended without a newline. */
 #pragma once
 
 #include "api/wire/wire.h"
 
-enum screen_tone { /* how a line is told from others; its first sign says it, too */
+/* Severity of a row. It determines the color and the marker in the first column. */
+enum screen_tone {
 	SCREEN_PLAIN,
-	SCREEN_HELD, /* on purpose */
-	SCREEN_LATER, /* somebody should look, and it can wait */
+	SCREEN_HELD, /* operator override */
+	SCREEN_LATER, /* warning */
 	SCREEN_NOW,
 };
 
 #define SCREEN_OBJECT(FIELD) \
-	FIELD(key, STR, REQUIRED, "the object's labels") \
-	FIELD(circuit, BOOL, REQUIRED, "or a target") \
-	FIELD(needs, STR, REQUIRED, "open, stuck ..., or nothing") \
-	FIELD(desired, ANY, OPTIONAL, "replicas of a target") \
-	FIELD(observed, ANY, OPTIONAL, "circuit specs by key") \
-	FIELD(max, ANY, OPTIONAL, "circuit specs by key") \
-	FIELD(decided, ANY, OPTIONAL, "[seconds since 1970, before, after]") \
-	FIELD(state, STR, OPTIONAL, "of a circuit, as callers meet it") \
-	FIELD(signals, ANY, OPTIONAL, "error_rate of a circuit") \
-	FIELD(held, MAP, OPTIONAL, "by an operator") \
-	FIELD(reason, STR, OPTIONAL, "of the last decision")
+	FIELD(key, STR, REQUIRED, "key of the object") \
+	FIELD(circuit, BOOL, REQUIRED, "true for a circuit, false for a target") \
+	FIELD(needs, STR, REQUIRED, "alert kind, such as open or stuck; may be " \
+	    "empty") \
+	FIELD(desired, ANY, OPTIONAL, "desired replicas") \
+	FIELD(observed, ANY, OPTIONAL, "observed replicas") \
+	FIELD(max, ANY, OPTIONAL, "maximum replicas") \
+	FIELD(decided, ANY, OPTIONAL, "last change: [Unix seconds, before, " \
+	    "after]") \
+	FIELD(state, STR, OPTIONAL, "a circuit's effective state") \
+	FIELD(signals, ANY, OPTIONAL, "a circuit's error_rate series") \
+	FIELD(held, MAP, OPTIONAL, "operator override") \
+	FIELD(reason, STR, OPTIONAL, "reason of the last decision")
 WIRE_STRUCT(screen_object, SCREEN_OBJECT)
 
-/* 14:05, in UTC as times are everywhere. */
+/* Appends Unix seconds as HH:MM in UTC. */
 void screen_write_clock(int64_t time_s, struct buf *out);
-/* and how much is to look at. */
+/* Appends the cluster summary and the number of alerts. */
 void screen_write_status(struct value now, struct buf *out);
-/* What the columns of an object's line are called. */
+/* Appends the column headings for a screen of `width` columns. */
 void screen_write_head(size_t width, struct buf *out);
-/* The text, or as many characters of its beginning. */
+/* Returns at most the first `width` UTF-8 characters of `text`. */
 struct str screen_cut(struct str text, size_t width);
-/* Why it is so: who holds it, or the reason of the last decision. */
+/* Appends the object's override, or else the reason of its last decision. */
 void screen_write_why(const struct screen_object *object, struct buf *out);
-/* Cut to so many columns. */
+/* Appends the object's row, truncated to `width` columns. Returns its severity. */
 enum screen_tone screen_write_object(const struct screen_object *object,
     size_t width, struct buf *out);

@@ -68,7 +68,7 @@ field_is(const struct object_change *change, size_t i, const char *path,
 	assert_true(is == NULL || value_eq(field->is, json(is)));
 }
 
-/* -- files --------------------------------------------------------------------- */
+/* -- Files ---------------------------------------------------------------- */
 
 static void
 all_errors_are_told_with_their_rows(void **state)
@@ -118,7 +118,7 @@ an_empty_file_says_nothing(void **state)
 	assert_int_equal(objects.list.n, 0);
 }
 
-/* -- changes ------------------------------------------------------------------- */
+/* -- Changes -------------------------------------------------------------- */
 
 static void
 what_differs_is_told_field_by_field(void **state)

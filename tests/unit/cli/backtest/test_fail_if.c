@@ -263,7 +263,7 @@ what_was_decided_counts_where_time_is_over(void **state)
 	arena_free(arena);
 }
 
-/* -- beside a controller -------------------------------------------------------------- */
+/* -- Comparison with the live pipeline ------------------------------------ */
 
 #define BY_LOAD \
 	"package scaling\nimport rego.v1\n" \

@@ -9,7 +9,7 @@
 
 #include "cli/client/connection.h"
 
-/* -- in place of the resolver: a host with two addresses ----------------------- */
+/* -- Fake resolver for a host with two addresses -------------------------- */
 
 static struct sockaddr_in places[2];
 static struct addrinfo found[2];
@@ -53,7 +53,7 @@ place(int i, bool listens)
 	return fd;
 }
 
-/* -- tests ----------------------------------------------------------------------- */
+/* -- Tests ---------------------------------------------------------------- */
 
 static void
 an_address_that_is_silent_leaves_time_for_the_next(void **state)
