@@ -9,7 +9,7 @@
 #region: eu
 
 # Where the last good state is kept; empty for nowhere.
-#directory: /var/lib/regent-agent
+#data-dir: /var/lib/regent-agent
 
 # Each as FEED,ASK,REPORT: three nng URLs.
 #controllers: ['tcp://127.0.0.1:7410,tcp://127.0.0.1:7411,tcp://127.0.0.1:7412']
@@ -45,7 +45,7 @@
 #socket:
 
 # Where libregent finds circuits; empty for nowhere.
-#circuit-dir: /run/regent-agent/circuits
+#shm-dir: /run/regent-agent/circuits
 
 # Users, besides its own, whose applications report there.
 #circuit-users: []
@@ -54,13 +54,13 @@
 #labels: [zone=a, role=scaler]
 
 # Program and arguments that set a target's size.
-#on-scale: [/usr/local/bin/scale]
+#scale-command: [/usr/local/bin/scale]
 
 # Where REGION/NAMESPACE/KIND/NAME.json says what is wanted of each target.
 #scale-directory:
 
 # Program and arguments that print {"replicas":N}, or {"replicas":N,"ready":M}.
-#observe: [/usr/local/bin/count-replicas]
+#observe-command: [/usr/local/bin/count-replicas]
 
 # Set and observe targets by the /scale of a Kubernetes cluster, with no program: REGION/NAMESPACE/deployment/NAME, or statefulset, or replicaset.
 #kubernetes: false
@@ -74,23 +74,23 @@
 # Who signs that server's certificate; empty for the system's authorities.
 #kubernetes-ca-file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
 
-# How often a target is observed. (ms)
-#observe-interval: 5000
+# How often a target is observed.
+#observe-interval: 5s
 
-# When a program that hangs is killed. (ms)
-#hook-timeout: 30000
+# When a program that hangs is killed.
+#hook-timeout: 30s
 
-# Without ticks, or the leader's, for this long: next controller. (ms)
-#silence: 3000
+# Without ticks, or the leader's, for this long: next controller.
+#controller-timeout: 3s
 
 # Circuits without any controller: hold, closed, or local.
-#on-loss: hold
+#on-disconnect: hold
 
-# For the policy to judge a request; then the circuit's answer stands. (us)
-#ask-timeout: 1000
+# For the policy to judge a request; then the circuit's answer stands.
+#policy-timeout: 1ms
 
-# Held open so long after its time, without any controller. (ms)
-#grace: 10000
+# Held open so long after its time, without any controller.
+#disconnect-grace-period: 10s
 
 # Signals besides HTTP: statsd, scrape, remote_write, otlp, cgroup, process, machine.
 #sources:
@@ -147,17 +147,17 @@
 # The most that one array may have, packed. (bytes)
 #decision-log-upload: 32768
 
-# Between two arrays, unless one is full. (ms)
-#decision-log-min-delay: 1000
+# Between two arrays, unless one is full.
+#decision-log-min-delay: 1s
 
-# The same at most: how long it is, is drawn each time. (ms)
-#decision-log-max-delay: 5000
+# The same at most: how long it is, is drawn each time.
+#decision-log-max-delay: 5s
 
 # Where this program's own metrics are sent by OpenTelemetry's protocol, as http://127.0.0.1:4318/v1/metrics; empty for nowhere.
 #otlp-url:
 
-# How often. (ms)
-#otlp-interval: 60000
+# How often.
+#otlp-interval: 1m
 
 # The file with headers for that, Name: value in each line; empty for none.
 #otlp-headers:
@@ -166,10 +166,10 @@
 #otlp-pki:
 
 # The folder with this agent's certificate, see regent pki issue; empty for none: whoever is at a controller's port is believed.
-#pki:
+#pki-dir:
 
 # A token of regent agent token, to get the certificate with at the first start; then it is in pki, or in the folder pki of directory.
-#enrol:
+#join-token:
 
 # Listen on other than loopback addresses, in the clear.
 #insecure: false

@@ -4,4 +4,4 @@
 #id: node-1
 #region: eu
 #controllers: ['tcp://10.0.0.1:7410,tcp://10.0.0.1:7411,tcp://10.0.0.1:7412']
-#pki: /etc/regent/pki
+#pki-dir: /etc/regent/pki

@@ -93,7 +93,7 @@ struct regent_circuit_status {
 
 /* Opens a circuit by its key, or by the end of one behind a '/' where no other
  * ends so ("payments" for "eu/shop/circuit/payments"). `dir` is the agent's
- * --circuit-dir, NULL for REGENT_CIRCUIT_DIR. 0, or an error number: EINVAL for
+ * --shm-dir, NULL for REGENT_CIRCUIT_DIR. 0, or an error number: EINVAL for
  * a name that is empty or too long, ENAMETOOLONG for the directory, ENOMEM. No
  * agent and no such circuit are not errors. */
 int regent_circuit_open(const char *dir, const char *name,

@@ -67,7 +67,7 @@ parse_controllers(struct agent *agent, struct diag *diag)
 		    !bus_url_is_local(urls->ask) ||
 		    !bus_url_is_local(urls->report))
 			return err_set(diag, ERR_DENIED, "controllers: %s is "
-			    "not on this machine: that needs --pki, or "
+			    "not on this machine: that needs --pki-dir, or "
 			    "--insecure, in the clear", texts->items[i]);
 	}
 	return OK;
@@ -103,7 +103,7 @@ open_credentials(struct agent *agent, struct diag *diag)
 	enum err e;
 
 	if (config->pki == NULL || config->pki[0] == '\0') {
-		log_info("no credentials (--pki): whoever is at a controller's "
+		log_info("no credentials (--pki-dir): whoever is at a controller's "
 		    "port is believed");
 		return OK;
 	}

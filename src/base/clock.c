@@ -218,3 +218,21 @@ clock_parse_duration(const char *text, int64_t *ret_ns)
 	*ret_ns = (int64_t)total;
 	return true;
 }
+
+bool
+clock_parse_duration_in(struct str text, const char *unit, int64_t *ret)
+{
+	int64_t ns, unit_ns = strcmp(unit, "us") == 0 ? NS_PER_US :
+	    strcmp(unit, "ms") == 0 ? NS_PER_MS : NS_PER_S;
+	char copy[64] = "";
+
+	if (text.len == 0 || text.len >= sizeof(copy))
+		return false;
+	memcpy(copy, text.p, text.len);
+	/* A fraction such as 4.1s can come out one nanosecond short. */
+	if (strlen(copy) != text.len || !clock_parse_duration(copy, &ns) ||
+	    (ns + 1) % unit_ns > 1)
+		return false;
+	*ret = (ns + 1) / unit_ns;
+	return true;
+}

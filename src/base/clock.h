@@ -31,6 +31,10 @@ int64_t clock_machine_ns(void);
  * False for anything else, and for what an int64 cannot hold. */
 bool clock_parse_duration(const char *text, int64_t *ret_ns);
 
+/* Parses a duration as a number of `unit` ("us", "ms" or "s"). Returns false if
+ * the text is not a duration, or not a whole multiple of the unit. */
+bool clock_parse_duration_in(struct str text, const char *unit, int64_t *ret);
+
 enum { RFC3339_MAX = 40 }; /* bytes of a formatted time, NUL included */
 /* "2026-01-31T12:00:00.5Z": UTC, trailing zeros of the fraction dropped. */
 void clock_format_rfc3339(int64_t wall_ns, char out[RFC3339_MAX]);

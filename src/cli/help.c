@@ -66,7 +66,7 @@ example_of(const struct command *command)
 static void
 add_summary(const struct command *command, struct buf *out)
 {
-	buf_printf(out, "  %-20s %s\n", command->name, command->summary);
+	buf_printf(out, "  %-24s %s\n", command->name, command->summary);
 }
 
 static void
@@ -376,10 +376,13 @@ complete_fish(struct buf *out)
 		    command->name);
 		add_fish(command->summary, out);
 		buf_add_byte(out, '\n');
-		if (command->name[first] != '\0')
+		for (size_t end = first, len; command->name[end] != '\0';
+		     end += len + 1) {
+			len = strcspn(command->name + end + 1, " ");
 			buf_printf(out, "complete -c regent -n "
-			    "'__regent_is %.*s' -f -a %s\n", (int)first,
-			    command->name, command->name + first + 1);
+			    "'__regent_is %.*s' -f -a %.*s\n", (int)end,
+			    command->name, (int)len, command->name + end + 1);
+		}
 		for (; option != NULL && option->name != NULL; option++)
 			complete_fish_option(command, option, out);
 	}
@@ -487,7 +490,7 @@ help_run(const struct call *call)
 const struct command command_help = {
 	.name = "help",
 	.arguments = "[COMMAND|TOPIC]",
-	.args_max = 2,
+	.args_max = 3,
 	.summary = "explains the commands, and all that they are about",
 	.options = help_table,
 	.options_size = sizeof(struct help_options),

@@ -1,5 +1,8 @@
 /* Entry point of the `regent` CLI: holds the command table, finds the
  * subcommand, parses its flags and dispatches to it. */
+#include <stdio.h>
+
+#include "base/deprecated.h"
 #include "cli/client/client.h"
 #include "cli/core/command.h"
 #include "cli/admin/multi_cluster.h"
@@ -32,11 +35,31 @@ match_name(const char *name, const char *const *words, size_t n)
 	return 0;
 }
 
+/* Returns the deprecated command name that the words start with, or NULL. */
+static const struct deprecated_name *
+find_alias(const char *const *words, size_t n)
+{
+	const struct deprecated_name *alias;
+
+	for (alias = deprecated_names; alias->old_name != NULL; alias++)
+		if (alias->kind == DEPRECATED_COMMAND &&
+		    match_name(alias->old_name, words, n) > 0)
+			return alias;
+	return NULL;
+}
+
 const struct command *
 command_find(const char *const *words, size_t n, size_t *ret_used)
 {
+	const struct deprecated_name *alias = find_alias(words, n);
+
 	for (size_t i = 0; commands[i] != NULL; i++) {
-		size_t used = match_name(commands[i]->name, words, n);
+		const char *name = commands[i]->name;
+		size_t used;
+
+		if (alias != NULL && strcmp(name, alias->new_name) == 0)
+			name = alias->old_name;
+		used = match_name(name, words, n);
 
 		if (used > 0) {
 			*ret_used = used;
@@ -175,10 +198,14 @@ main(int argc, char **argv)
 	const char *const *words = move_command_first(arena,
 	    (const char *const *)argv + 1, n);
 	const struct command *command = command_find(words, n, &used);
+	const struct deprecated_name *alias = find_alias(words, n);
 	enum exit_code code;
 
 	file_open_standard();
 	mem_settle();
+	if (alias != NULL)
+		fprintf(stderr, "regent: warning: \"%s\" is deprecated; use \"%s\"\n",
+		    alias->old_name, alias->new_name);
 	if (n > 0 && strcmp(words[0], "--version") == 0)
 		command = command_find((const char *[]){ "version" }, 1, &used);
 	if (n == 0 || is_help(words[0]))

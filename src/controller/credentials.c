@@ -55,7 +55,7 @@ credentials_open(struct controller *c, struct diag *diag)
 		c->credentials = daemon_credentials_new(&c->loop, c->pki, tell,
 		    c);
 	else if (e == OK)
-		log_info("no credentials (--pki): other members are heard on "
+		log_info("no credentials (--pki-dir): other members are heard on "
 		    "this machine only, and everybody is believed, agents, "
 		    "too");
 	return e;

@@ -108,7 +108,7 @@ controller_self(const struct controller *c, struct arena *arena)
 
 /* -- credentials.c: who this member is ------------------------------------- */
 
-/* Opens what --pki names, which must be this member's; NULL without it. */
+/* Opens what --pki-dir names, which must be this member's; NULL without it. */
 MUST_CHECK enum err credentials_read(const struct controller_config *config,
     struct pki **ret_pki, struct diag *diag);
 MUST_CHECK enum err credentials_open(struct controller *c, struct diag *diag);

@@ -30,7 +30,7 @@ warn_if_due(struct daemon_credentials *credentials)
 	pki_identity_write(pki_self(pki), uri);
 	clock_format_rfc3339(pki_until_ns(pki), until);
 	log_warn("the certificate of %s %s %s: issue a new one into the folder "
-	    "of --pki, it is taken at once", uri,
+	    "of --pki-dir, it is taken at once", uri,
 	    now < pki_until_ns(pki) ? "ends" : "has ended", until);
 }
 

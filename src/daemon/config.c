@@ -3,10 +3,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "daemon/daemon.h"
 #include "daemon/help.h"
 #include "value/yaml/yaml.h"
 #include "value/value.h"
+
+enum { CONFIG_KEYS_MAX = 128 };
 
 static const struct config_key *
 key_find(const struct config_key *keys, struct str name)
@@ -15,6 +18,29 @@ key_find(const struct config_key *keys, struct str name)
 		if (str_eq_c(name, keys->name))
 			return keys;
 	return NULL;
+}
+
+/* The state of one config_load() call. */
+struct loader {
+	const struct config_program *program;
+	/* The deprecated name by which each key was set, or NULL. */
+	const struct deprecated_name *used_aliases[CONFIG_KEYS_MAX];
+};
+
+/* Looks up a key by its name or its deprecated alias. */
+static const struct config_key *
+resolve_key(struct loader *loader, struct str name)
+{
+	const struct config_program *program = loader->program;
+	const struct config_key *key = key_find(program->keys, name);
+	const struct deprecated_name *alias;
+
+	alias = key == NULL ? deprecated_find(program->aliases, name) : NULL;
+	if (alias != NULL)
+		key = key_find(program->keys, str_from_c(alias->new_name));
+	if (alias != NULL && key != NULL)
+		loader->used_aliases[key - program->keys] = alias;
+	return key;
 }
 
 static enum err
@@ -69,6 +95,29 @@ set_number(uint64_t *field, const struct config_key *key, const char *text,
 	return OK;
 }
 
+/* A bare number is in the key's own unit. */
+static enum err
+set_duration(uint64_t *field, const struct config_key *key, const char *text,
+    struct diag *diag)
+{
+	uint64_t n = 0;
+	int64_t parsed;
+
+	if (clock_parse_duration_in(str_from_c(text), key->unit, &parsed))
+		n = (uint64_t)parsed;
+	else if (!str_to_u64(str_from_c(text), &n))
+		return err_set(diag, ERR_INVAL, "%s: %s is not a duration such "
+		    "as 500ms or 30s (the resolution is 1%s)", key->name, text,
+		    key->unit);
+	if (n < key->min || n > key->max)
+		return err_set(diag, ERR_INVAL,
+		    "%s: %s is not between %llu%s and %llu%s", key->name, text,
+		    (unsigned long long)key->min, key->unit,
+		    (unsigned long long)key->max, key->unit);
+	*field = n;
+	return OK;
+}
+
 static enum err
 set_bool(bool *field, const struct config_key *key, const char *text,
     struct diag *diag)
@@ -98,6 +147,8 @@ set_text(struct arena *arena, void *config, const struct config_key *key,
 		return set_bool(field, key, text, diag);
 	case CONFIG_NUMBER:
 		return set_number(field, key, text, diag);
+	case CONFIG_DURATION:
+		return set_duration(field, key, text, diag);
 	case CONFIG_TREE:
 		return yaml_to_value(arena, str_from_c(text), key->name, field,
 		    diag);
@@ -165,7 +216,7 @@ set_from_file(struct arena *arena, void *config, const struct config_key *key,
 }
 
 static enum err
-load_file(const struct config_program *program, const char *file,
+load_file(struct loader *loader, const char *file,
     struct arena *arena, void *config, struct diag *diag)
 {
 	struct buf text = { 0 };
@@ -185,10 +236,11 @@ load_file(const struct config_program *program, const char *file,
 		    "keys and values expected");
 	for (i = 0; i < root.len && e == OK; i++) {
 		struct str name = value_str(root.pairs[i].key);
-		const struct config_key *key = key_find(program->keys, name);
+		const struct config_key *key = resolve_key(loader, name);
 
 		if (key == NULL)
-			return unknown_key(program->keys, name, file, diag);
+			return unknown_key(loader->program->keys, name, file,
+			    diag);
 		e = set_from_file(arena, config, key, root.pairs[i].val, file,
 		    diag);
 	}
@@ -240,14 +292,15 @@ set_words(struct flags *flags, struct arena *arena, void *config,
 }
 
 static enum err
-set_flag(const struct config_program *program, struct flags *flags,
+set_flag(struct loader *loader, struct flags *flags,
     struct arena *arena, void *config, const char *word, bool seen[],
     struct diag *diag)
 {
+	const struct config_program *program = loader->program;
 	const char *equals = strchr(word, '=');
 	struct str name = str_from(word + 2,
 	    equals == NULL ? strlen(word + 2) : (size_t)(equals - word - 2));
-	const struct config_key *key = key_find(program->keys, name);
+	const struct config_key *key = resolve_key(loader, name);
 	const char *value = NULL;
 	enum err e;
 
@@ -266,16 +319,14 @@ set_flag(const struct config_program *program, struct flags *flags,
 	return set_text(arena, config, key, value, diag);
 }
 
-enum { CONFIG_KEYS_MAX = 128 };
-
 /* All flags; --config was handled before. */
 static enum err
-load_flags(const struct config_program *program, int argc, char **argv,
+load_flags(struct loader *loader, int argc, char **argv,
     struct arena *arena, void *config, const char **ret_word, struct diag *diag)
 {
 	struct flags flags = { argc, argv, 1 };
 	bool seen[CONFIG_KEYS_MAX] = { false };
-	const char *const *words = program->words;
+	const char *const *words = loader->program->words;
 	enum err e = OK;
 
 	*ret_word = NULL;
@@ -287,7 +338,7 @@ load_flags(const struct config_program *program, int argc, char **argv,
 		} else if (strncmp(word, "--config=", 9) == 0) {
 			continue;
 		} else if (is_flag(word)) {
-			e = set_flag(program, &flags, arena, config, word, seen,
+			e = set_flag(loader, &flags, arena, config, word, seen,
 			    diag);
 		} else {
 			while (words != NULL && *words != NULL &&
@@ -338,10 +389,30 @@ find_file(int argc, char **argv, const char **ret_file, struct diag *diag)
 	return OK;
 }
 
+/* Logs a warning for each deprecated key that was used. The daemon has not set
+ * up its logger yet, so this applies the configured log format first. */
+static void
+warn_about_aliases(const struct loader *loader, void *config)
+{
+	const struct config_program *program = loader->program;
+	const struct config_key *key = key_find(program->keys, STR("log-format"));
+	enum log_format format;
+
+	if (key != NULL &&
+	    log_format_parse(*(const char **)field_of(config, key), &format))
+		log_init(program->name, format, LOG_INFO);
+	for (size_t i = 0; i < CONFIG_KEYS_MAX; i++)
+		if (loader->used_aliases[i] != NULL)
+			log_warn("configuration key is deprecated: key=%s "
+			    "replacement=%s", loader->used_aliases[i]->old_name,
+			    loader->used_aliases[i]->new_name);
+}
+
 enum config_result
 config_load(const struct config_program *program, int argc, char **argv,
     struct arena *arena, void *config, const char **ret_word, struct diag *diag)
 {
+	struct loader loader = { .program = program };
 	const char *file;
 	enum err e;
 
@@ -351,9 +422,12 @@ config_load(const struct config_program *program, int argc, char **argv,
 	if (e == OK)
 		e = load_defaults(program, arena, config, diag);
 	if (e == OK && file != NULL)
-		e = load_file(program, file, arena, config, diag);
+		e = load_file(&loader, file, arena, config, diag);
 	if (e == OK)
-		e = load_flags(program, argc, argv, arena, config, ret_word,
+		e = load_flags(&loader, argc, argv, arena, config, ret_word,
 		    diag);
-	return e == OK ? CONFIG_OK : CONFIG_BAD;
+	if (e != OK)
+		return CONFIG_BAD;
+	warn_about_aliases(&loader, config);
+	return CONFIG_OK;
 }

@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <uv.h>
 
+#include "base/deprecated.h"
 #include "net/pki/pki.h"
 #include "value/value.h"
 
@@ -20,6 +21,7 @@ enum config_type {
 		       * words up to the next one that begins with "--" */
 	CONFIG_BOOL, /* bool */
 	CONFIG_NUMBER, /* uint64_t; min..max of the row */
+	CONFIG_DURATION, /* uint64_t in the key's unit: "us", "ms" or "s" */
 	CONFIG_TREE, /* struct value: whatever the file has there; the flag
 		      * takes it as YAML text, such as {a: [1, 2]} */
 };
@@ -67,6 +69,7 @@ struct config_program {
 	const struct config_key *keys;
 	const struct config_section *sections; /* or NULL */
 	bool limits; /* the manual lists those of base/limit.def */
+	enum deprecated_kind aliases; /* The old names of its keys. */
 };
 
 /* Fills `config` (zeroed) from the defaults, the file that --config names, and

@@ -6,6 +6,13 @@
 #include "daemon/help.h"
 #include "regent/version.h"
 
+/* Returns the unit to print next to a key's default. A duration has its own. */
+static const char *
+unit_label(const struct config_key *key)
+{
+	return key->type == CONFIG_DURATION ? "" : key->unit;
+}
+
 static void
 show_help(const struct config_program *program)
 {
@@ -19,13 +26,13 @@ show_help(const struct config_program *program)
 	printf("%s [--config FILE] [--KEY VALUE]...\n\n",
 	    program->words == NULL ? "" : "]");
 	for (key = program->keys; key->name != NULL; key++)
-		printf("  --%-22s %s%s%s%s%s%s\n", key->name, key->help,
+		printf("  --%-24s %s%s%s%s%s%s\n", key->name, key->help,
 		    key->fallback == NULL ? "" : " [",
 		    key->fallback == NULL ? "" : key->fallback,
-		    key->fallback == NULL || key->unit[0] == '\0' ? "" : " ",
-		    key->fallback == NULL ? "" : key->unit,
+		    key->fallback == NULL || unit_label(key)[0] == '\0' ? "" : " ",
+		    key->fallback == NULL ? "" : unit_label(key),
 		    key->fallback == NULL ? "" : "]");
-	printf("  --%-22s %s\n  --%-22s %s\n  --%-22s %s\n", "config FILE",
+	printf("  --%-24s %s\n  --%-24s %s\n  --%-24s %s\n", "config FILE",
 	    "The configuration, as YAML; keys as above.", "example",
 	    "Print a commented configuration file.", "version",
 	    "Print the version.");
@@ -47,8 +54,8 @@ config_example(const struct config_program *program, struct buf *out)
 		    key->type == CONFIG_WORDS;
 
 		buf_printf(out, "\n# %s%s%s%s\n#%s:", key->help,
-		    key->unit[0] == '\0' ? "" : " (", key->unit,
-		    key->unit[0] == '\0' ? "" : ")", key->name);
+		    unit_label(key)[0] == '\0' ? "" : " (", unit_label(key),
+		    unit_label(key)[0] == '\0' ? "" : ")", key->name);
 		if (key->type == CONFIG_TREE)
 			buf_printf(out, "\n%s", value);
 		else if (list)
@@ -140,8 +147,8 @@ config_manual(const struct config_program *program, struct buf *out)
 		if (key->fallback != NULL && key->fallback[0] != '\0') {
 			buf_add_c(out, " Default: ");
 			add_roff(out, key->fallback);
-			if (key->unit[0] != '\0')
-				buf_printf(out, " %s", key->unit);
+			if (unit_label(key)[0] != '\0')
+				buf_printf(out, " %s", unit_label(key));
 			buf_add_byte(out, '.');
 		}
 		buf_add_byte(out, '\n');

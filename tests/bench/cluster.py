@@ -44,7 +44,7 @@ def percentile(values, percent):
 
 
 def fleet(members, *options):
-    return Fleet(members, "--map-size", "512", *options, valid="1d").start()
+    return Fleet(members, "--db-max-size", "512", *options, valid="1d").start()
 
 
 def heap(process):
@@ -210,8 +210,8 @@ class Crowd:
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(
                 [program("tests/bench/bench_agents"), str(count), "--id", "n{}",
-                 "--region", "eu", "--directory", "", "--http-address", "",
-                 "--circuit-dir", "", "--pki", re.sub(r"\d+$", "{}", folder),
+                 "--region", "eu", "--data-dir", "", "--http-address", "",
+                 "--shm-dir", "", "--pki-dir", re.sub(r"\d+$", "{}", folder),
                  *[w for place in places for w in ("--controllers", place)]],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
                 text=True)

@@ -32,7 +32,7 @@ QUIET_S = 900
 KILL_S, AWAY_S = (900, 2700), (5, 600)  # from one kill to the next, and how long it lasts
 # The log is so short that who was away often gets a snapshot.
 CONTROLLER = ("--election-timeout", "20000", "--snapshot-entries", "128")
-AGENT = ("--silence", "30000")
+AGENT = ("--controller-timeout", "30000")
 AGENTS = ("node-1", "node-2")
 # Calls a second at their most, and the hour of that.
 TARGETS = {"checkout": (900, 19), "search": (1500, 21), "catalog": (600, 13),

@@ -19,7 +19,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)),
 from fleet import Fleet, make_bundle, program  # noqa: E402
 
 TARGETS = int(os.environ.get("TARGETS", "1000"))
-SIZES = ("--slots-size", "8192", "--history-size", "8192")
+SIZES = ("--metrics-retention-size", "8192", "--history-retention-size", "8192")
 
 
 def measured(words):
@@ -42,7 +42,7 @@ def main(days):
         specs = {f"eu/past/deployment/t-{i}": {"min": 1, "max": 50}
                  for i in range(TARGETS)}
         controller.ask_json("bundle", "push", bundle, "--region", "eu")
-        controller.ask_json("apply", "--new-region", "-f", "-",
+        controller.ask_json("apply", "--create-region", "-f", "-",
                             stdin=json.dumps({"targets": specs}))
         controller.stop()
         subprocess.run([program("tests/bench/fill_past"), controller.folder, str(TARGETS),

@@ -188,7 +188,7 @@ def asked(run, *words):
 
 
 def leads_another(run):
-    run.ask("cluster", "transfer",
+    run.ask("cluster", "transfer-leader",
             str(run.draw.choice(run.controllers()).id))
     yield
 
@@ -198,7 +198,7 @@ def new_member(run):
     fleet = run.fleet
     run.newest += 1
     member = Controller(fleet.home, run.newest, [], (
-        *run.options, "--pki", fleet.issue(f"member/{run.newest}")))
+        *run.options, "--pki-dir", fleet.issue(f"member/{run.newest}")))
     # The others say of themselves that they are where nobody finds them.
     member.join([member, *run.controllers()])
     subprocess.run([member.words[0], "join", *member.words[1:]], check=True,
@@ -207,7 +207,7 @@ def new_member(run):
     run.add(member)
     run.wait_whole()
     if run.draw.random() < 0.5:
-        run.ask("cluster", "transfer", str(member.id))
+        run.ask("cluster", "transfer-leader", str(member.id))
     yield
     asked(run, "cluster", "remove", str(member.id))
     until(lambda: not member.runs(), HEAL_S, "it ends")

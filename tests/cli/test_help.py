@@ -18,7 +18,7 @@ def test_each_command_has_an_example_that_can_be_typed():
     """With --help behind it all of a line is read, and nothing is done."""
     manual = run("help", "--man")[1].replace("\\-", "-").replace("\\(aq", "'")
     shown = run("help")[1].partition("\nTopics:\n")[0]
-    commands = re.findall(r"^  ([a-z]+(?: [a-z]+)*) {2,}", shown, re.M)
+    commands = re.findall(r"^  ([a-z-]+(?: [a-z-]+)*) {2,}", shown, re.M)
     assert "bundle push" in commands and "top" in commands
     for name in commands:
         example = re.search(rf"^Example: \\fBregent ({name}\b.*)\\fR$", manual,

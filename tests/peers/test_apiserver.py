@@ -214,7 +214,7 @@ def metrics(kube, folder):
     service["spec"]["service"]["port"] = port
     with open(os.path.join(folder, "authority/ca.pem"), "rb") as file:
         service["spec"]["caBundle"] = base64.b64encode(file.read()).decode()
-    with running(1, "--pki", os.path.join(folder, "member-1"),
+    with running(1, "--pki-dir", os.path.join(folder, "member-1"),
                  "--http-address", f"0.0.0.0:{port}",
                  "--front-proxy", os.path.join(folder, "front-proxy.pem"),
                  "--front-proxy-name", "operator/front") as fleet:

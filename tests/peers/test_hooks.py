@@ -118,8 +118,8 @@ def test_an_agent_scales_by_http(dev):
     server.body = b'{"replicas": 3}'
     hook = os.path.join(TOP, "contrib", "integrations", "hooks", "http")
     try:
-        dev.agent("h1", "eu", "--on-scale", hook, server.url + "scale",
-                  "--observe", hook, server.url + "count", hook=())
+        dev.agent("h1", "eu", "--scale-command", hook, server.url + "scale",
+                  "--observe-command", hook, server.url + "count", hook=())
         dev.ask_json("target", "put", KEY, "-", stdin=json.dumps(
             {"min": 1, "max": 9, "replicas": 3, "actuator": {"agent": "h1"}}))
         dev.ask_json("target", "set", KEY, "5")

@@ -149,7 +149,7 @@ def test_the_real_ones_show_their_certificate(tmp_path):
                              "url": f"https://localhost:{by_http}{PATH}"},
              "external": {"scalerAddress": f"localhost:{by_grpc}", **secret,
                           "enableTLS": "true", "region": "eu"}}
-    with running(0, "--pki", ours, "--http-address", f"0.0.0.0:{by_http}",
+    with running(0, "--pki-dir", ours, "--http-address", f"0.0.0.0:{by_http}",
                  "--grpc-address", f"0.0.0.0:{by_grpc}") as fleet:
         fleet.ask_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
         fleet.ask_json("target", "set", KEY, "12")

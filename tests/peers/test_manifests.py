@@ -136,7 +136,7 @@ def test_a_controller_starts_as_in_its_pod(credentials, tmp_path):
     alive_and_not_ready(
         [program("regentd"), *first[1:], *ports, "--http-address",
          f"0.0.0.0:{port}", "--peer-address", f"127.0.0.1:{free_port()}",
-         "--operator-address", f"127.0.0.1:{free_port()}", "--map-size", "64"],
+         "--admin-address", f"127.0.0.1:{free_port()}", "--db-max-size", "64"],
         port, log)
 
 
@@ -148,7 +148,7 @@ def test_an_agent_takes_its_configuration(credentials, tmp_path, folder):
     alive_and_not_ready(
         [program("regent-agent"), "--config",
          os.path.join(MANIFESTS, folder, "regent-agent.yaml"), "--id", "scaler",
-         "--pki", os.path.join(credentials, "scaler"), "--directory",
+         "--pki-dir", os.path.join(credentials, "scaler"), "--data-dir",
          os.path.join(home, "state"), "--http-tokens", tokens,
          "--http-address", f"0.0.0.0:{port}"],
         port, os.path.join(home, "log"),

@@ -324,7 +324,7 @@ def row(name, count, ms, ok=True):
 def test_a_newcomer_reads_what_is_wrong_and_why(make_fleet, chromium, traffic, tmp_path):
     """Real controllers, of which one that does not lead shows the page."""
     seconds = 100 if PICTURE else 0
-    fleet = make_fleet(3, *QUICK, "--scaling-interval", "1000", "--http-data")
+    fleet = make_fleet(3, *QUICK, "--scaling-interval", "1000", "--anonymous-data-api")
     bundle = make_bundle(str(tmp_path), data={"thresholds": {"latency_ms": 800}})
     leader = fleet.leader()
     other = next(c for c in fleet.controllers.values() if c is not leader)

@@ -151,15 +151,15 @@ class Answer:
         return f"<exit {self.code}: {self.out[:2000]}{self.err[:2000]}>"
 
 
-PUTS = {("bundle", "push"), ("bundle", "pull"), ("target", "put"),
-        ("circuit", "put"), ("data", "put"), ("data", "pull"),
-        ("key", "put"), ("apply", "-f")}
+PUTS = {("bundle", "push"), ("bundle", "source"), ("target", "put"),
+        ("circuit", "put"), ("data", "put"), ("data", "source"),
+        ("signing-key", "add"), ("apply", "-f")}
 
 
 def run_regent(*words, env=None, stdin=None, seconds=60):
     """Runs `regent`; text is UTF-8, and what is not stays visible. Tests share
     a cluster, and have regions of their own there."""
-    new = ["--new-region"] if words[:2] in PUTS else []
+    new = ["--create-region"] if words[:2] in PUTS and "list" not in words[:3] else []
     done = subprocess.run(
         [program("regent"), *words, *new], capture_output=True, timeout=seconds,
         input=stdin.encode() if stdin is not None else b"",
@@ -315,17 +315,17 @@ class Controller(Process):
 
     def common(self):
         """Operators on other machines are heard where there are certificates."""
-        remote = ["--operator-address", f"127.0.0.1:{self.operators}"]
-        return [*(remote if "--pki" in self.options else []),
+        remote = ["--admin-address", f"127.0.0.1:{self.operators}"]
+        return [*(remote if "--pki-dir" in self.options else []),
                 "--admin-socket", self.socket,
                 "--feed-address", self.urls[0], "--ask-address", self.urls[1],
                 "--report-address", self.urls[2],
                 "--http-address", f"127.0.0.1:{self.http}",
-                "--map-size", "64", *self.options]
+                "--db-max-size", "64", *self.options]
 
     def join(self, controllers):
         self.words = [program("regentd"), "--id", str(self.id),
-                      "--directory", self.folder, *self.common()]
+                      "--data-dir", self.folder, *self.common()]
         ports = {other.id: other.peer for other in controllers}
         if self.proxies:
             # Others also go where it says that it is: there it is not.
@@ -393,16 +393,16 @@ class Agent(Process):
                          os.path.join(home, ident + ".log"))
         self.words = [
             program("regent-agent"), "--id", ident, "--region", region,
-            "--directory", self.folder, "--circuit-dir", self.circuits,
+            "--data-dir", self.folder, "--shm-dir", self.circuits,
             *[w for urls in places for w in ("--controllers", urls)],
             "--http-address", f"127.0.0.1:{self.http}",
             *([] if hook == () else self.programs(hook)),
             "--observe-interval", "500", *options]
 
     def programs(self, hook):
-        return ["--on-scale", *(hook or
+        return ["--scale-command", *(hook or
                                 ("/bin/sh", "-c", 'cat >>"$0"', self.told)),
-                "--observe", "/bin/sh", "-c",
+                "--observe-command", "/bin/sh", "-c",
                 'cat "$0" 2>/dev/null || sed -n '
                 '\'$s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/p\' "$1"',
                 self.seen, self.told]
@@ -452,7 +452,7 @@ class Fleet:
 
         def options_of(ident):
             return options if valid is None else \
-                (*options, "--pki", self.issue(f"member/{ident}", valid))
+                (*options, "--pki-dir", self.issue(f"member/{ident}", valid))
         if controllers == 0:  # --dev
             self.controllers = {1: Controller(self.home, 1, None,
                                               options_of(1))}
@@ -521,8 +521,8 @@ class Fleet:
             ports = {i: [p.port for p in proxies[i]] for i in ports}
         places = [",".join(f"tcp://127.0.0.1:{port}" for port in three)
                   for three in ports.values()]
-        if self.valid is not None and "--pki" not in options:
-            options = (*options, "--pki",
+        if self.valid is not None and "--pki-dir" not in options:
+            options = (*options, "--pki-dir",
                        self.issue(f"agent/{region}/{ident}", self.valid))
         agent = Agent(self.home, ident, region, places, options, hook)
         agent.proxies, agent.env = proxies, env or {}

@@ -28,6 +28,7 @@ system_tests = \
 	tests/system/test_prometheus.py \
 	tests/system/test_applications.py \
 	tests/system/test_programs.py \
+	tests/system/test_deprecated.py \
 	tests/system/test_refusal.py \
 	tests/system/test_garbage.py \
 	tests/system/test_alerts.py \

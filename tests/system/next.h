@@ -1,5 +1,5 @@
 /* The next version, as far as a cluster is concerned that is upgraded one member after
- * the other: it knows entries of a newer format, in which `bundle pull` is. Included
+ * the other: it knows entries of a newer format, in which `bundle source set` is. Included
  * before the few files of regentd that say a version (module.mk). */
 #pragma once
 

@@ -224,7 +224,7 @@ class Forcing:
 
 def test_an_agent_that_missed_publications_asks_for_them(fleet):
     forcing = Forcing(fleet, "g1", 10)
-    agent = fleet.agent("g1-1", "g1", "--silence", "60000", cuts=True)
+    agent = fleet.agent("g1-1", "g1", "--controller-timeout", "60000", cuts=True)
     in_sync(agent)
     feeds = [places[0] for places in agent.proxies.values()]
     for _ in range(40):
@@ -325,7 +325,7 @@ def lead_to(fleet, agent, c):
 def test_agents_leave_a_controller_that_is_cut_off(make_fleet, role, how):
     fleet = make_fleet(3, *QUICKLY, cuts=True)
     put_circuit(fleet, "p1")
-    agent = fleet.agent("p1-1", "p1", "--silence", str(int(1500 * SLOW)),
+    agent = fleet.agent("p1-1", "p1", "--controller-timeout", str(int(1500 * SLOW)),
                         cuts=True)
     lonely = fleet.leader() if role == "leader" else fleet.followers()[0]
     lead_to(fleet, agent, lonely)
@@ -407,8 +407,8 @@ def test_an_agent_that_is_alone_breaks_and_mends_its_own_circuit(make_fleet):
             "local_failures": 20, "local_permits": 2, "probe_ms": 60000,
             "open_ms": 1000, "jitter": 0}}}})
     fleet.ask_json("bundle", "push", folder, "--region", "b1")
-    agent = fleet.agent("b1-1", "b1", "--on-loss", "local",
-                        "--silence", "500", "--grace", "0")
+    agent = fleet.agent("b1-1", "b1", "--on-disconnect", "local",
+                        "--controller-timeout", "500", "--disconnect-grace-period", "0")
     obeys(agent, True)
     until(lambda: any(n.startswith("bundle-") or n.endswith(".tar.gz")
                       for n in os.listdir(agent.folder)), 30,

@@ -55,7 +55,7 @@ def pulls(fleet, region, result):
 
 
 def pulled(fleet, region):
-    rows = fleet.ask_json("bundle", "pull", "--region", region)
+    rows = fleet.ask_json("bundle", "source", "list", "--region", region)
     return rows[0] if rows else {}
 
 
@@ -80,7 +80,7 @@ def test_a_controller_serves_the_bundle_that_decides(fleet, tmp_path):
 
 def test_a_region_follows_a_server(fleet, tmp_path):
     push(fleet, tmp_path, "p1", 3)
-    answer = fleet.regent("bundle", "pull", url(fleet, "p1") + "#\x9b2J",
+    answer = fleet.regent("bundle", "source", "set", url(fleet, "p1") + "#\x9b2J",
                           "--region", "p2", "--every", "5s",
                           "--note", "one source")
     assert answer.code == OK, answer
@@ -99,11 +99,11 @@ def test_a_region_follows_a_server(fleet, tmp_path):
     assert active(fleet, "p2")["version"] == 1
     push(fleet, tmp_path, "p1", 5)
     until(lambda: active(fleet, "p2")["version"] == 3, 30, "a new one")
-    assert "one source" in fleet.regent("bundle", "pull").out
-    assert fleet.regent("bundle", "pull", "--stop", "--region",
+    assert "one source" in fleet.regent("bundle", "source", "list").out
+    assert fleet.regent("bundle", "source", "set", "--stop", "--region",
                         "p2").code == OK
     assert pulled(fleet, "p2") == {}
-    assert fleet.regent("bundle", "pull", "--stop", "--region",
+    assert fleet.regent("bundle", "source", "set", "--stop", "--region",
                         "p2").code == NOTFOUND
     assert active(fleet, "p2")["version"] == 3
 
@@ -113,7 +113,7 @@ def test_what_goes_wrong_is_told_and_changes_nothing(fleet, tmp_path):
     try:
         push(fleet, tmp_path, "p3", 3)
         server.body = b"no archive"
-        assert fleet.regent("bundle", "pull", server.url, "--region", "p3",
+        assert fleet.regent("bundle", "source", "set", server.url, "--region", "p3",
                             "--every", "5s").code == OK
         until(lambda: "error" in pulled(fleet, "p3"), 30, "it is refused")
         until(lambda: pulls(fleet, "p3", "failed") >= 2, 30, "and again")
@@ -144,9 +144,9 @@ def test_a_server_wants_a_token_and_a_region_a_signature(tmp_path):
     tokens = f"{server.url} {write(str(tmp_path), 'token', 't0ken')}"
     try:
         with running(0, *QUICK, "--pull-tokens", tokens) as it:
-            assert it.regent("key", "put", "ci", key + ".pub", "--region",
+            assert it.regent("signing-key", "add", "ci", key + ".pub", "--region",
                              "k1").code == OK
-            assert it.regent("bundle", "pull", server.url + "b.tar.gz",
+            assert it.regent("bundle", "source", "set", server.url + "b.tar.gz",
                              "--region", "k1", "--every", "5s").code == OK
             until(lambda: "has signed" in pulled(it, "k1").get("error", {}).get(
                 "text", ""), 30, "nobody has signed it")
@@ -164,5 +164,5 @@ def test_a_server_wants_a_token_and_a_region_a_signature(tmp_path):
     (("ftp://127.0.0.1/", "--region", "x"), REFUSED),
     (("http://127.0.0.1/", "--region", "x", "--every", "1s"), REFUSED)])
 def test_what_makes_no_sense_is_refused(fleet, words, code):
-    answer = fleet.regent("bundle", "pull", *words)
+    answer = fleet.regent("bundle", "source", "set", *words)
     assert answer.code == code and answer.err, answer

@@ -27,8 +27,8 @@ test_sizes_are_numbers if count(no_number) == 0
 def fast():
     """Three controllers whose targets are decided every second, and whose
     documents are for everybody here."""
-    with running(3, "--scaling-interval", "1000", "--pull-networks",
-                 "127.0.0.1", "--http-data") as fleet:
+    with running(3, "--scaling-interval", "1000", "--pull-allowlist",
+                 "127.0.0.1", "--anonymous-data-api") as fleet:
         yield fleet
 
 
@@ -222,7 +222,7 @@ def test_a_document_is_pulled_and_the_last_good_one_kept(fast, source,
     assert put_policy(fast, str(tmp_path), "d7").code == OK
     at = ("--region", "d7")
     source.body = b'{"web": 5}'
-    answer = fast.regent("data", "pull", "sizes", source.url, "--every", "5s",
+    answer = fast.regent("data", "source", "set", "sizes", source.url, "--every", "5s",
                          *at)
     assert answer.code == OK, answer
     until(lambda: shown(fast, "sizes", *at).get("document") == {"web": 5},
@@ -257,7 +257,7 @@ def test_a_document_is_pulled_and_the_last_good_one_kept(fast, source,
 
 def test_what_does_not_change_is_not_committed_again(fast, source):
     source.body = b"[1]"
-    assert fast.regent("data", "pull", "same", source.url, "--every",
+    assert fast.regent("data", "source", "set", "same", source.url, "--every",
                        "5s").code == OK
     until(lambda: shown(fast, "same").get("document") == [1], 30, "it came")
     before, asked = shown(fast, "same"), source.asked
@@ -267,7 +267,7 @@ def test_what_does_not_change_is_not_committed_again(fast, source):
 
 
 def test_a_server_that_is_away_is_told(fast):
-    fast.ask_json("data", "pull", "away", f"http://127.0.0.1:{free_port()}/",
+    fast.ask_json("data", "source", "set", "away", f"http://127.0.0.1:{free_port()}/",
                   "--every", "5s")
     until(lambda: shown(fast, "away").get("error"), 30, "it is told")
     assert "document" not in shown(fast, "away")
@@ -279,7 +279,7 @@ def test_a_server_that_is_away_is_told(fast):
     ("http://x/ y",), ("http://x/", "--every", "1s"),
     ("http://x/", "--every", "31d")])
 def test_a_pull_that_makes_no_sense_is_refused(fast, words):
-    answer = fast.regent("data", "pull", "bad", *words)
+    answer = fast.regent("data", "source", "set", "bad", *words)
     assert answer.code in (REFUSED, USAGE), answer
     assert fast.regent("data", "show", "bad").code == NOTFOUND
 
@@ -308,7 +308,7 @@ def open_circuit(fleet, folder, policy):
     write(folder, "breaker.rego", policy)
     fleet.ask_json("bundle", "push", folder, "--region", "a1")
     fleet.ask_json("circuit", "put", CIRCUIT, "-", stdin=SLOWLY)
-    agent = fleet.agent("a1-1", "a1", "--ask-timeout", "500000")
+    agent = fleet.agent("a1-1", "a1", "--policy-timeout", "500000")
     until(lambda: agent.circuit("mail"), 30, "it knows the circuit")
 
     def opened():

@@ -117,7 +117,7 @@ def test_a_collector_gets_all_whatever_happens_to_it(tmp_path):
     folder = make_bundle(str(tmp_path), {"log.rego": masks(), "a.rego": RULES},
                          manifest={"revision": "r7"})
     try:
-        with running(1, "--http-data", "--scaling-interval", "1000",
+        with running(1, "--anonymous-data-api", "--scaling-interval", "1000",
                      *options(collector)) as fleet:
             controller = fleet.controllers[1]
             answer = fleet.regent("bundle", "push", folder, "--region", "eu")

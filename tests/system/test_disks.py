@@ -73,7 +73,7 @@ def test_a_copy_made_while_it_ran_leaves_nobody_differing(make_fleet):
     the logs do not tell it."""
     fleet = make_fleet(3)
     one, two, third = fleet.controllers.values()
-    fleet.ask_json("cluster", "transfer", str(two.id))
+    fleet.ask_json("cluster", "transfer-leader", str(two.id))
     old = copy(third)
     two.kill()
     fleet.leader()

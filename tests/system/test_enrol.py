@@ -35,7 +35,7 @@ def start(fleet, ident, *options, folder=None):
     places = [",".join(c.urls) for c in fleet.controllers.values()]
     agent = Agent(fleet.home, ident, "eu", places, options)
     if folder is not None:
-        agent.words[agent.words.index("--directory") + 1] = folder
+        agent.words[agent.words.index("--data-dir") + 1] = folder
     fleet.agents[folder or ident] = agent
     return agent.start()
 
@@ -56,17 +56,17 @@ def test_a_token_makes_one_agent(fleet, tmp_path):
     issuer(fleet, "1d")
     secret = token(fleet, "eu/n1", "--for", "10m", "--note", "new node")
     assert secret.startswith("http://127.0.0.1:")
-    agent = start(fleet, "n1", "--enrol", secret)
+    agent = start(fleet, "n1", "--join-token", secret)
     in_sync(agent)
     # It starts with what it has, without a token as well as with one.
     agent.stop()
     agent.words = agent.words[:-2]
     in_sync(agent.start())
     # Another machine comes too late, and with another name even earlier.
-    refused(start(fleet, "n1", "--enrol", secret, folder=str(tmp_path / "b")),
+    refused(start(fleet, "n1", "--join-token", secret, folder=str(tmp_path / "b")),
             "the token was used before")
-    refused(start(fleet, "n2", "--enrol", secret), "there is no such token")
-    refused(start(fleet, "n3", "--enrol", "http://127.0.0.1:1#12"),
+    refused(start(fleet, "n2", "--join-token", secret), "there is no such token")
+    refused(start(fleet, "n3", "--join-token", "http://127.0.0.1:1#12"),
             "this is no token")
     rows = fleet.ask_json("audit", "list")
     assert {"put_token", "use_token"} <= {row["command"] for row in rows}
@@ -81,7 +81,7 @@ def test_certificates_are_renewed_by_the_agent(make_fleet):
     issuer(fleet, f"{int(60 * SLOW)}s")
     secret = token(fleet, "eu/n1")
     assert secret.startswith("https://127.0.0.1:")
-    agent = start(fleet, "n1", "--enrol", secret)
+    agent = start(fleet, "n1", "--join-token", secret)
     in_sync(agent)
     end = agent.metric("regent_certificate_end_time_seconds")
     assert end < time.time() + 61 * SLOW

@@ -68,7 +68,7 @@ def places(tmp_path_factory):
 @pytest.fixture(scope="module")
 def fleet(places):
     with running(1, *places[0].options, valid="1d") as it:
-        it.agent("n1", "eu", "--pki", it.issue("agent/eu/n1"),
+        it.agent("n1", "eu", "--pki-dir", it.issue("agent/eu/n1"),
                  *places[1].options)
         until(lambda: "http 0.0.0.0" in it.agents["n1"].text(), 20, "it runs")
         yield it
@@ -286,7 +286,7 @@ def test_documents_are_not_for_everybody_on_the_machine(tmp_path):
     with running(1, "--http-tokens", place.options[3]) as fleet:
         port = next(iter(fleet.controllers.values())).http
         status, text = http_get(port, "/v1/data")
-        assert status == 401 and "http-data" in text
+        assert status == 401 and "anonymous-data-api" in text
         assert http_get(port, "/metrics")[0] == 200
         connection = http.client.HTTPConnection("127.0.0.1", port)
         connection.request("GET", "/v1/data", headers={
@@ -318,11 +318,11 @@ def test_without_certificates_nobody_elsewhere_is_served(tmp_path):
          "tcp://127.0.0.1:0", "--report-address", "tcp://127.0.0.1:0",
          "--admin-socket", str(tmp_path / "sock")],
         capture_output=True, text=True, timeout=60 * SLOW)
-    assert done.returncode == 1 and "--pki" in done.stderr, done.stderr
+    assert done.returncode == 1 and "--pki-dir" in done.stderr, done.stderr
 
 
 def test_the_bundle_says_who_may_ask(make_fleet, tmp_path):
-    fleet = make_fleet(1, "--http-data", "--authorization")
+    fleet = make_fleet(1, "--anonymous-data-api", "--authorization")
     agent = fleet.agent("node", "eu", "--authorization")
 
     def status(port, token):

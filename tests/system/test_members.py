@@ -49,10 +49,10 @@ def test_members_come_and_go_while_the_cluster_works(make_fleet):
 
     # Leadership goes where an operator wants it.
     for c in (two, one):
-        assert three.ask_json("cluster", "transfer", str(c.id)) == \
+        assert three.ask_json("cluster", "transfer-leader", str(c.id)) == \
             {"member": c.id}
         assert fleet.leader() is c
-    assert "not in the cluster" in one.regent("cluster", "transfer", "9").err
+    assert "not in the cluster" in one.regent("cluster", "transfer-leader", "9").err
 
     # A new one is let in, learns, and votes.
     four = newcomer(fleet, 4)

@@ -42,7 +42,7 @@ def at(controller):
 
 def remote(fleet, name, *words, stdin=None, at_=None, env=None):
     """`regent` on another machine, with a certificate for operator/`name`."""
-    return run_regent(*words, "--server", at_ or at(fleet.any()), "--pki",
+    return run_regent(*words, "--server", at_ or at(fleet.any()), "--pki-dir",
                       fleet.issue(f"operator/{name}"), "--timeout",
                       f"{10 * SLOW:.0f}s", stdin=stdin, env=env)
 
@@ -77,21 +77,21 @@ def test_errors_say_what_is_wrong(secure):
     answer = remote(secure, "ann", "status", at_="no.such.host.invalid:1")
     assert answer.code == UNREACHABLE and "invalid:1: " in answer.err, answer
     foreign = secure.issue("operator/eve", authority="theirs")
-    answer = run_regent("status", "--server", at(secure.any()), "--pki",
+    answer = run_regent("status", "--server", at(secure.any()), "--pki-dir",
                         foreign)
     assert answer.code == REFUSED and "certificate" in answer.err, answer
     late = secure.issue("operator/late", f"{int(3 * SLOW)}s")
     until(lambda: run_regent("pki", "show", late).code != OK, 10, "it ends")
-    answer = run_regent("status", "--server", at(secure.any()), "--pki", late)
+    answer = run_regent("status", "--server", at(secure.any()), "--pki-dir", late)
     assert answer.code == REFUSED and "expired at 2" in answer.err, answer
     answer = run_regent("status", "--server", at(secure.any()),
                         env={"REGENT_PKI": ""})
-    assert answer.code == USAGE and "--pki" in answer.err, answer
+    assert answer.code == USAGE and "--pki-dir" in answer.err, answer
 
 
 def test_programs_are_no_operators(secure):
     for name in ("agent/eu/n1", "member/2"):
-        answer = run_regent("status", "--server", at(secure.any()), "--pki",
+        answer = run_regent("status", "--server", at(secure.any()), "--pki-dir",
                             secure.issue(name))
         assert answer.code == REFUSED, answer
         assert "of a program" in answer.err, answer
@@ -134,7 +134,7 @@ def test_a_context_says_where_commands_go(secure, home):
     pki = secure.issue("operator/ann")
     servers = ",".join(at(c) for c in secure.controllers.values())
     assert regent("context", "list").code == OK
-    assert regent("context", "set", "prod", "--server", servers, "--pki",
+    assert regent("context", "set", "prod", "--server", servers, "--pki-dir",
                   pki).code == OK
     assert regent("context", "set", "here", "--socket",
                   secure.any().socket).code == OK
@@ -329,7 +329,7 @@ def test_who_follows_hears_no_more_once_his_role_is_gone(secure):
     folder = secure.issue("operator/fred")
     follower = subprocess.Popen(
         [program("regent"), "decisions", "--follow", "--server",
-         at(secure.any()), "--pki", folder], stdout=subprocess.PIPE,
+         at(secure.any()), "--pki-dir", folder], stdout=subprocess.PIPE,
         stderr=subprocess.PIPE, text=True)
     try:
         time.sleep(1)
@@ -441,17 +441,17 @@ def test_bundles_are_signed_where_a_region_has_keys(secure, tmp_path):
         assert run_regent("build", "-b", source, "--signing-key", key, "-o",
                           built).code == OK
         return built
-    answer = secure.regent("key", "put", "ci", keys[0], "--region", "signed")
+    answer = secure.regent("signing-key", "add", "ci", keys[0], "--region", "signed")
     assert answer.code == REFUSED and "public key" in answer.err, answer
-    assert secure.regent("key", "put", "ci", keys[0] + ".pub", "--region",
+    assert secure.regent("signing-key", "add", "ci", keys[0] + ".pub", "--region",
                          "signed").code == OK
     for path in (source, build(keys[1])):
         answer = push(path)
         assert answer.code == REFUSED and "has signed" in answer.err, answer
     assert push(source, "free").code == OK
     assert push(build(keys[0])).code == OK
-    assert "ci" in secure.regent("key", "list").out
-    assert secure.regent("key", "delete", "ci", "--region",
+    assert "ci" in secure.regent("signing-key", "list").out
+    assert secure.regent("signing-key", "delete", "ci", "--region",
                          "signed").code == OK
     assert push(source).code == OK
 
@@ -466,15 +466,15 @@ def test_a_pull_reaches_no_secrets(secure):
     try:
         for host in ("127.0.0.1", "localhost", "2130706433", "[::1]",
                      "[::ffff:127.0.0.1]", "0.0.0.0"):
-            answer = secure.regent("data", "pull", "s",
+            answer = secure.regent("data", "source", "set", "s",
                                    f"http://{host}:{server.port}/")
             assert answer.code == REFUSED, (host, answer)
-            assert "pull-networks" in answer.err, (host, answer)
-        answer = secure.regent("data", "pull", "s", "http://169.254.169.254/")
+            assert "pull-allowlist" in answer.err, (host, answer)
+        answer = secure.regent("data", "source", "set", "s", "http://169.254.169.254/")
         assert answer.code == REFUSED, answer
         # A name tells only when it is looked up where it leads.
         assert secure.regent(
-            "data", "pull", "s", f"http://pull.localhost:{server.port}/",
+            "data", "source", "set", "s", f"http://pull.localhost:{server.port}/",
             "--every", "5s").code == OK
         row = until(lambda: [r for r in secure.any().ask_json("data", "list")
                              if r.get("error")], 30, "the pull has failed")[0]
@@ -487,17 +487,17 @@ def test_a_pull_reaches_no_secrets(secure):
 def test_a_pull_reaches_what_the_configuration_names(make_fleet):
     server = HttpServer()
     server.body = b'{"a": 1}'
-    fleet = make_fleet(1, "--pull-networks", "127.0.0.0/8")
+    fleet = make_fleet(1, "--pull-allowlist", "127.0.0.0/8")
     try:
         url = f"http://127.0.0.1:{server.port}/"
-        assert fleet.regent("data", "pull", "s", url).code == OK
+        assert fleet.regent("data", "source", "set", "s", url).code == OK
         until(lambda: fleet.regent("data", "show", "s").code == OK, 30,
               "the document is there")
-        answer = fleet.regent("data", "pull", "t", "http://192.0.2.1/")
+        answer = fleet.regent("data", "source", "set", "t", "http://192.0.2.1/")
         assert answer.code == REFUSED, answer
         # Nobody is sent elsewhere.
         server.status = 302
-        assert fleet.regent("data", "pull", "r", url).code == OK
+        assert fleet.regent("data", "source", "set", "r", url).code == OK
         until(lambda: "answered 302" in fleet.regent("data", "list").out, 30,
               "a redirect is an error")
     finally:

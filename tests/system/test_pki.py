@@ -94,20 +94,20 @@ def test_a_controller_has_its_own_certificate(secure, tmp_path, name):
     for word in ([], ["init"]):
         done = subprocess.run(
             [program("regentd"), *word, "--id", "1", "--peers",
-             "1=127.0.0.1:1", "--directory", str(tmp_path), "--pki", folder],
+             "1=127.0.0.1:1", "--data-dir", str(tmp_path), "--pki-dir", folder],
             capture_output=True, text=True, timeout=60)
         assert done.returncode == 1
         assert f"spiffe://regent/{name}, this is member 1" in done.stderr
 
 
 def test_other_machines_need_certificates(tmp_path):
-    words = ["--id", "1", "--peers", "1=10.0.0.1:7414", "--directory",
+    words = ["--id", "1", "--peers", "1=10.0.0.1:7414", "--data-dir",
              str(tmp_path), "--admin-socket", str(tmp_path / "sock")]
     subprocess.run([program("regentd"), "init", *words], check=True,
                    capture_output=True, timeout=60)
     done = subprocess.run([program("regentd"), *words, "--insecure"],
                           capture_output=True, text=True, timeout=60)
-    assert done.returncode == 1 and "--pki" in done.stderr, done.stderr
+    assert done.returncode == 1 and "--pki-dir" in done.stderr, done.stderr
 
 
 def test_certificates_end_and_are_renewed_without_a_restart(make_fleet):

@@ -104,7 +104,7 @@ def test_strangers_are_no_agents(fleet):
     foreign = fleet.issue("agent/eu/foreign", authority="theirs")
     places = [",".join(c.urls) for c in fleet.controllers.values()]
     strangers = [
-        Agent(fleet.home, "foreign", "eu", places, ("--pki", foreign)),
+        Agent(fleet.home, "foreign", "eu", places, ("--pki-dir", foreign)),
         Agent(fleet.home, "naked", "eu", places, ())]
     try:
         for stranger in strangers:
@@ -125,8 +125,8 @@ def test_an_agent_has_its_own_certificate(fleet, tmp_path):
     for ident, region in (("n1", "eu"), ("n2", "us")):
         done = subprocess.run(
             [program("regent-agent"), "--id", ident, "--region", region,
-             "--directory", str(tmp_path), "--controllers",
-             ",".join(fleet.any().urls), "--pki", folder],
+             "--data-dir", str(tmp_path), "--controllers",
+             ",".join(fleet.any().urls), "--pki-dir", folder],
             capture_output=True, text=True, timeout=60)
         assert done.returncode == 1
         assert f"agent/eu/n2, this is agent/{region}/{ident}" in done.stderr
@@ -136,9 +136,9 @@ def test_a_host_that_is_not_there_ends_no_agent(fleet, tmp_path):
     """It goes on, as it does without any controller. What can be no address
     is a mistake, and told as one."""
     words = [program("regent-agent"), "--id", "lost", "--region", "eu",
-             "--directory", str(tmp_path / "state"),
-             "--circuit-dir", str(tmp_path / "circuits"),
-             "--http-address", "127.0.0.1:0", "--pki",
+             "--data-dir", str(tmp_path / "state"),
+             "--shm-dir", str(tmp_path / "circuits"),
+             "--http-address", "127.0.0.1:0", "--pki-dir",
              fleet.issue("agent/eu/lost"), "--controllers"]
     process = subprocess.Popen(
         [*words, "tcp://no.invalid:1,tcp://127.0.0.1:2,tcp://127.0.0.1:3"])

@@ -187,7 +187,7 @@ def test_an_address_that_others_reach_is_refused(tmp_path, key, address):
     status, _, errors = regentd(
         "--dev", *addresses(str(tmp_path), **{key: address}))
     assert status not in (0, -signal.SIGKILL), errors
-    assert ("--pki" if key == "peer_address" else "insecure") in errors, errors
+    assert ("--pki-dir" if key == "peer_address" else "insecure") in errors, errors
 
 
 def test_a_dev_that_cannot_start_names_the_address_and_leaves_nothing(
@@ -236,8 +236,8 @@ def test_an_address_that_others_reach_is_taken_with_insecure(tmp_path):
 
 @pytest.mark.parametrize("words, cause", [
     (["--electon-timeout", "5"], "election-timeout"),
-    (["--map-size", "much"], "map-size"),
-    (["--map-size", "1"], "map-size"),
+    (["--db-max-size", "much"], "db-max-size"),
+    (["--db-max-size", "1"], "db-max-size"),
     (["--log-format", "xml"], "log-format"),
     (["--pull-tokens", "https://a.example /secret"], "pull-tokens"),
     (["--id"], "--id"),
@@ -283,7 +283,7 @@ def test_the_example_is_a_configuration_once_it_is_uncommented(tmp_path):
     file = write(str(tmp_path), "regentd.yaml",
                  re.sub(r"^#(?! )", "", example, flags=re.M))
     folder = str(tmp_path / "state")
-    status, out, errors = regentd("init", "--config", file, "--directory",
+    status, out, errors = regentd("init", "--config", file, "--data-dir",
                                   folder)
     assert status == 0 and folder in out, errors
 
@@ -298,7 +298,7 @@ def test_what_packages_configure_lacks_certificates_alone(tmp_path, name,
     text = text.replace("/etc/regent", str(tmp_path))
     status, _, errors = run(
         program(name), *words, "--config", write(str(tmp_path), "c", text),
-        "--directory", str(tmp_path / "state"))
+        "--data-dir", str(tmp_path / "state"))
     assert status == 1 and str(tmp_path / "pki") in errors, errors
 
 
@@ -310,8 +310,8 @@ def test_an_unknown_key_of_a_file_is_refused_with_the_nearest(tmp_path):
 
 def test_a_folder_that_was_never_initialised_does_not_start(tmp_path):
     status, _, errors = regentd(
-        "--id", "1", "--peers", f"1=127.0.0.1:{free_port()}", "--map-size",
-        "16", "--directory", str(tmp_path / "d"), *addresses(str(tmp_path)))
+        "--id", "1", "--peers", f"1=127.0.0.1:{free_port()}", "--db-max-size",
+        "16", "--data-dir", str(tmp_path / "d"), *addresses(str(tmp_path)))
     assert status == 3 and "init" in errors, errors  # not to be restarted
 
 
@@ -323,7 +323,7 @@ def test_an_agent_says_what_it_needs():
 
 def test_a_folder_is_initialised_once(tmp_path):
     words = ["init", "--id", "1", "--peers", f"1=127.0.0.1:{free_port()}",
-             "--directory", str(tmp_path / "d")]
+             "--data-dir", str(tmp_path / "d")]
     status, out, _ = regentd(*words)
     assert status == 0 and "member 1" in out
     status, _, errors = regentd(*words)
@@ -336,7 +336,7 @@ def test_root_initialises_a_folder_for_its_owner():
         os.chown(folder, 12345, 12345)
         status, _, errors = regentd("init", "--id", "1", "--peers",
                                     f"1=127.0.0.1:{free_port()}",
-                                    "--directory", folder)
+                                    "--data-dir", folder)
         assert status == 0, errors
         for name in os.listdir(folder):
             assert os.stat(os.path.join(folder, name)).st_uid == 12345, name
@@ -345,7 +345,7 @@ def test_root_initialises_a_folder_for_its_owner():
 def test_a_folder_serves_one_process_only(make_fleet, tmp_path):
     owner = make_fleet(1).any()
     status, _, errors = regentd(
-        "--id", "1", "--directory", owner.folder, "--map-size", "64",
+        "--id", "1", "--data-dir", owner.folder, "--db-max-size", "64",
         "--peers", f"1=127.0.0.1:{owner.peer}", *addresses(str(tmp_path)))
     assert status not in (0, -signal.SIGSEGV, -signal.SIGABRT), errors
     assert owner.folder in errors, errors

@@ -8,12 +8,12 @@ from fleet import OK, QUICK, REFUSED, make_bundle, program, until
 
 NEXT = os.path.join("tests", "system", "regentd-next")
 SPEC = "min: 1\nmax: 9\n"
-PULL = ("bundle", "pull", "http://127.0.0.1:9/eu.tar.gz", "--region", "eu")
+PULL = ("bundle", "source", "set", "http://127.0.0.1:9/eu.tar.gz", "--region", "eu")
 
 
 @pytest.fixture
 def fleet(make_fleet, tmp_path):
-    fleet = make_fleet(3, "--pull-networks", "127.0.0.0/8", *QUICK)
+    fleet = make_fleet(3, "--pull-allowlist", "127.0.0.0/8", *QUICK)
     fleet.ask_json("bundle", "push", make_bundle(str(tmp_path)), "--region",
                    "eu")
     return fleet
@@ -29,7 +29,7 @@ def install(fleet, name, *members):
 
 
 def lead(fleet, c):
-    fleet.regent("cluster", "transfer", str(c.id))
+    fleet.regent("cluster", "transfer-leader", str(c.id))
     until(lambda: fleet.leader() is c, 20, f"{c.name} leads")
 
 

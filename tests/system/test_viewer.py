@@ -59,7 +59,7 @@ class Events:
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
-    with running(3, "--http-data", "--scaling-interval", "1000") as started:
+    with running(3, "--anonymous-data-api", "--scaling-interval", "1000") as started:
         bundle = make_bundle(str(tmp_path_factory.mktemp("bundle")))
         for region in ("eu", "us"):
             started.ask_json("bundle", "push", bundle, "--region", region,

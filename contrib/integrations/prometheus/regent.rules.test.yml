@@ -31,7 +31,7 @@ tests:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
               summary: "the certificate of a ends in 2m 0s: nobody will hear it then"
-              do: "regent pki issue, into the folder that its --pki names"
+              do: "regent pki issue, into the folder that its --pki-dir names"
   - interval: 1m
     input_series:
       - {series: 'regent_member_up{instance="a",member="3"}', values: "1x5 0x10"}
@@ -200,4 +200,4 @@ tests:
           - exp_labels: {severity: warning, region: eu, result: failed}
             exp_annotations:
               summary: "the bundle of eu could not be pulled, or is refused; the last good one decides"
-              do: "regent bundle pull"
+              do: "regent bundle source set"

@@ -34,7 +34,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}: nobody will hear it then"
-          do: "regent pki issue, into the folder that its --pki names"
+          do: "regent pki issue, into the folder that its --pki-dir names"
       # One lost member of three is one fault before the end. Each controller
       # speaks of the others: what all of them say is true of that member.
       - alert: RegentMemberAway
@@ -70,7 +70,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: new objects will soon be refused"
-          do: "delete what is not needed, or a larger --map-size at all controllers"
+          do: "delete what is not needed, or a larger --db-max-size at all controllers"
       - alert: RegentDiskFull
         expr: regent_disk_free_bytes < 1e9
         for: 5m
@@ -121,7 +121,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the bundle of {{ $labels.region }} could not be pulled, or is refused; the last good one decides"
-          do: "regent bundle pull"
+          do: "regent bundle source set"
   - name: regent-targets
     rules:
       - alert: RegentTargetStuck

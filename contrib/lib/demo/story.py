@@ -147,12 +147,12 @@ class Story:
                 "urls": urls, "socket": os.path.join(folder, "admin.sock"),
                 "words": [
                     self.program("regentd"), "--id", str(i),
-                    "--directory", folder,
+                    "--data-dir", folder,
                     *[w for peer in peers for w in ("--peers", peer)],
                     "--admin-socket", os.path.join(folder, "admin.sock"),
                     "--feed-address", urls[0], "--ask-address", urls[1],
                     "--report-address", urls[2], "--http-address",
-                    f"127.0.0.1:{free_port()}", "--map-size", "64",
+                    f"127.0.0.1:{free_port()}", "--db-max-size", "64",
                     "--scaling-interval", "2000"]}
             words = self.members[i]["words"]
             subprocess.run([words[0], "init", *words[1:]], check=True,
@@ -166,13 +166,13 @@ class Story:
         folder = os.path.join(self.home, "pool-" + region)
         self.run(name, self.program("regent-agent"), "--id", name,
                  "--region", region,
-                 "--directory", os.path.join(self.home, name),
+                 "--data-dir", os.path.join(self.home, name),
                  *[w for m in self.members.values()
                    for w in ("--controllers", ",".join(m["urls"]))],
-                 "--circuit-dir", os.path.join(self.home, name, "circuits"),
+                 "--shm-dir", os.path.join(self.home, name, "circuits"),
                  "--http-address", f"127.0.0.1:{port}",
-                 "--on-scale", pool, "set", folder,
-                 "--observe", pool, "observe", folder,
+                 "--scale-command", pool, "set", folder,
+                 "--observe-command", pool, "observe", folder,
                  "--observe-interval", "1000")
 
     # -- asking -------------------------------------------------------------------

@@ -1,8 +1,8 @@
 # What all controllers have in common; `start` adds what each has for itself.
-directory: /var/lib/regentd/state
+data-dir: /var/lib/regentd/state
 admin-socket: /run/regentd/admin.sock
 peer-address: 0.0.0.0:7414
-operator-address: 0.0.0.0:7415
+admin-address: 0.0.0.0:7415
 feed-address: tcp://0.0.0.0:7410
 ask-address: tcp://0.0.0.0:7411
 report-address: tcp://0.0.0.0:7412

@@ -1,7 +1,7 @@
 /* What the policy says of one request, where the circuit denies.
  *
  * The policy runs on a worker, and the answer is the machine's if it has not
- * come within `ask-timeout`. Then the evaluation is cancelled, so that a
+ * come within `policy-timeout`. Then the evaluation is cancelled, so that a
  * policy without an end holds the worker no longer than that. All deadlines
  * are equally long, so that those who wait stand in the order of theirs; a
  * timer of the kernel's rings for the first one, since the loop's own timers

@@ -1,5 +1,5 @@
 /* The agent's own breaker: this agent's own traffic opens a circuit for this
- * agent. Of a circuit with `scope: agent` always; of the others with `on-loss:
+ * agent. Of a circuit with `scope: agent` always; of the others with `on-disconnect:
  * local`, while no controller is there that hears a leader.
  *
  *	CLOSED --its calls fail--> OPEN --time passed--> HALF_OPEN

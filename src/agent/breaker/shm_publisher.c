@@ -528,7 +528,7 @@ shared_open(struct agent *agent, struct diag *diag)
 			return e;
 		}
 		log_warn("applications find no circuits in shared memory "
-		    "(circuit-dir): %s", why.text);
+		    "(shm-dir): %s", why.text);
 		return OK;
 	}
 	agent->shared->timer = net_timer_new(&agent->loop, shared_poll, agent);

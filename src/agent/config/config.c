@@ -20,7 +20,7 @@ static const struct config_key agent_keys[] = {
 	    "This agent's name, unlike that of any other."),
 	KEY_LIKE("region", TEXT, region, 0, 0, "eu",
 	    "The region whose decisions it obeys."),
-	KEY("directory", TEXT, directory, "/var/lib/regent-agent", 0, 0, "",
+	KEY("data-dir", TEXT, directory, "/var/lib/regent-agent", 0, 0, "",
 	    "Where the last good state is kept; empty for nowhere."),
 	KEY_LIKE("controllers", TEXTS, controllers, 0, 0,
 	    "'tcp://127.0.0.1:7410,tcp://127.0.0.1:7411,tcp://127.0.0.1:7412'",
@@ -59,18 +59,18 @@ static const struct config_key agent_keys[] = {
 	    "certificate's."),
 	KEY("socket", TEXT, socket, "", 0, 0, "",
 	    "The same as HTTP over a Unix socket at this path, for all users."),
-	KEY("circuit-dir", TEXT, circuit_dir, REGENT_CIRCUIT_DIR, 0, 0, "",
+	KEY("shm-dir", TEXT, circuit_dir, REGENT_CIRCUIT_DIR, 0, 0, "",
 	    "Where libregent finds circuits; empty for nowhere."),
 	KEY("circuit-users", TEXTS, circuit_users, NULL, 0, 0, "",
 	    "Users, besides its own, whose applications report there."),
 	KEY_LIKE("labels", TEXTS, labels, 0, 0, "zone=a, role=scaler",
 	    "NAME=VALUE; actuators choose agents by them; zone=NAME: its zone."),
-	KEY_LIKE("on-scale", WORDS, on_scale, 0, 0, "/usr/local/bin/scale",
+	KEY_LIKE("scale-command", WORDS, on_scale, 0, 0, "/usr/local/bin/scale",
 	    "Program and arguments that set a target's size."),
 	KEY("scale-directory", TEXT, scale_directory, "", 0, 0, "",
 	    "Where REGION/NAMESPACE/KIND/NAME.json says what is wanted of each "
 	    "target."),
-	KEY_LIKE("observe", WORDS, observe, 0, 0, "/usr/local/bin/count-replicas",
+	KEY_LIKE("observe-command", WORDS, observe, 0, 0, "/usr/local/bin/count-replicas",
 	    "Program and arguments that print {\"replicas\":N}, or "
 	    "{\"replicas\":N,\"ready\":M}."),
 	KEY("kubernetes", BOOL, kubernetes, "false", 0, 0, "",
@@ -86,18 +86,18 @@ static const struct config_key agent_keys[] = {
 	KEY("kubernetes-ca-file", TEXT, kubernetes_ca, KUBE_FILES "ca.crt", 0, 0,
 	    "", "Who signs that server's certificate; empty for the system's "
 	    "authorities."),
-	KEY("observe-interval", NUMBER, observe_ms, "5000", 100, 600000, "ms",
+	KEY("observe-interval", DURATION, observe_ms, "5s", 100, 600000, "ms",
 	    "How often a target is observed."),
-	KEY("hook-timeout", NUMBER, hook_ms, "30000", 100, 600000, "ms",
+	KEY("hook-timeout", DURATION, hook_ms, "30s", 100, 600000, "ms",
 	    "When a program that hangs is killed."),
-	KEY("silence", NUMBER, silence_ms, "3000", 500, 600000, "ms",
+	KEY("controller-timeout", DURATION, silence_ms, "3s", 500, 600000, "ms",
 	    "Without ticks, or the leader's, for this long: next controller."),
-	KEY("on-loss", TEXT, on_loss, "hold", 0, 0, "",
+	KEY("on-disconnect", TEXT, on_loss, "hold", 0, 0, "",
 	    "Circuits without any controller: hold, closed, or local."),
-	KEY("ask-timeout", NUMBER, ask_us, "1000", 100, 1000000, "us",
+	KEY("policy-timeout", DURATION, ask_us, "1ms", 100, 1000000, "us",
 	    "For the policy to judge a request; then the circuit's answer "
 	    "stands."),
-	KEY("grace", NUMBER, grace_ms, "10000", 0, 3600000, "ms",
+	KEY("disconnect-grace-period", DURATION, grace_ms, "10s", 0, 3600000, "ms",
 	    "Held open so long after its time, without any controller."),
 	{ .name = "sources", .type = CONFIG_TREE,
 	    .offset = offsetof(struct agent_config, sources), .unit = "",
@@ -105,10 +105,10 @@ static const struct config_key agent_keys[] = {
 		"cgroup, process, machine.", .example = sources_example },
 #include "opa/decision_log/keys.def"
 #include "net/http/keys.def"
-	KEY("pki", TEXT, pki, "", 0, 0, "",
+	KEY("pki-dir", TEXT, pki, "", 0, 0, "",
 	    "The folder with this agent's certificate, see regent pki issue; "
 	    "empty for none: whoever is at a controller's port is believed."),
-	KEY("enrol", TEXT, enrol, "", 0, 0, "",
+	KEY("join-token", TEXT, enrol, "", 0, 0, "",
 	    "A token of regent agent token, to get the certificate with at the "
 	    "first start; then it is in pki, or in the folder pki of directory."),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
@@ -192,13 +192,13 @@ const struct config_program agent_program = {
 	    "(GET /v1/circuits/NAME) and tell it how calls ended (POST "
 	    "/v1/outcomes) and how busy they are (POST /v1/signals); it "
 	    "reports that to every controller each second. Targets that name "
-	    "it are set by the program of --on-scale, which gets a JSON "
+	    "it are set by the program of --scale-command, which gets a JSON "
 	    "document on its standard input (target, desired, previous, observed, "
 	    "ready, revision, generation, token, reason, time) and must be "
 	    "idempotent; revision grows with each decision, token with each "
 	    "change of the actuator, so that what is set can be fenced (or the "
 	    "same document is written to a file below --scale-directory, "
-	    "whole or not at all), and are counted by that of --observe, "
+	    "whole or not at all), and are counted by that of --observe-command, "
 	    "which prints {\"replicas\":N}, and where it knows how many of these "
 	    "are ready {\"replicas\":N,\"ready\":M}. With --kubernetes it needs no "
 	    "program: the target eu/shop/deployment/web is the Deployment web in "
@@ -210,10 +210,11 @@ const struct config_program agent_program = {
 	    "Applications made for OPA ask the region's policy by OPA's REST API "
 	    "(/v1/data/PATH, /v1/query), which changes nothing here. "
 	    "Applications that link libregent (regent_circuit(3)) ask and "
-	    "tell the same through shared memory in --circuit-dir; its own "
+	    "tell the same through shared memory in --shm-dir; its own "
 	    "user has a ring there for outcomes, others need --circuit-users "
 	    "and CAP_CHOWN.",
 	.keys = agent_keys,
+	.aliases = DEPRECATED_AGENT_KEY,
 	.sections = agent_sections,
 };
 
@@ -278,7 +279,7 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 	if (config->kubernetes && (config->on_scale.n != 0 ||
 	    config->observe.n != 0))
 		return err_set(diag, ERR_INVAL, "kubernetes: it sets and "
-		    "observes targets: on-scale and observe are another "
+		    "observes targets: scale-command and observe are another "
 		    "agent's");
 	for (size_t i = 0; i < config->labels.n; i++) {
 		const char *equals = strchr(config->labels.items[i], '=');
@@ -312,7 +313,7 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 	    strcmp(config->on_loss, "local") != 0 &&
 	    strcmp(config->on_loss, "closed") != 0)
 		return err_set(diag, ERR_INVAL,
-		    "on-loss: %s is none of hold, closed, local",
+		    "on-disconnect: %s is none of hold, closed, local",
 		    config->on_loss);
 	return OK;
 }

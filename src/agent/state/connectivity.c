@@ -60,7 +60,7 @@ contact_silent(const struct contact *contact)
 {
 	return contact->agent->pki == NULL ?
 	    "it is there, and says nothing: does it ask for certificates "
-	    "(--pki)?" :
+	    "(--pki-dir)?" :
 	    "it is there, and says nothing: has it a certificate of our "
 	    "authority?";
 }

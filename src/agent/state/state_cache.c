@@ -932,7 +932,7 @@ copy_lock(struct copy *copy, const char *dir, struct diag *diag)
 	else if (flock(copy->lock, LOCK_EX | LOCK_NB) != 0)
 		e = errno != EWOULDBLOCK ? err_errno(diag, buf_cstr(&path)) :
 		    err_set(diag, ERR_BUSY, "%s: another agent has it: give "
-		    "each its own --directory", dir);
+		    "each its own --data-dir", dir);
 	buf_fini(&path);
 	return e;
 }

@@ -151,7 +151,7 @@ enrol_first(struct arena *arena, struct agent_config *config, struct diag *diag)
 	}
 	if (config->pki[0] == '\0')
 		return err_set(diag, ERR_INVAL, "enrol: there is no folder for "
-		    "the certificate (--pki, or --directory)");
+		    "the certificate (--pki-dir, or --data-dir)");
 	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &token,
 	    &why) != OK)
 		return err_set(diag, ERR_INVAL, "enrol: this is no token as "

@@ -1,6 +1,6 @@
 /* Questions to a controller over one socket.
  *
- * With credentials (--pki) both prove who they are first (net/sp/secure_session.h): nothing is
+ * With credentials (--pki-dir) both prove who they are first (net/sp/secure_session.h): nothing is
  * asked of somebody who did not, and nothing is believed that was not said in
  * this session. It ends when the controller does not know it any more, or is
  * another one; then it begins anew by itself. A question of the old session is

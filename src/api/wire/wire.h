@@ -244,7 +244,7 @@ wire_text_c(const char *text)
 
 /* -- an agent's programs ---------------------------------------------------- */
 
-/* What that of --on-scale is told (item.def). */
+/* What that of --scale-command is told (item.def). */
 #define WIRE_SCALE(FIELD) \
 	FIELD(target, STR, REQUIRED, "its key: REGION/NAMESPACE/KIND/NAME") \
 	FIELD(desired, U64, REQUIRED, "how many replicas there are to be") \
@@ -258,7 +258,7 @@ wire_text_c(const char *text)
 	FIELD(reason, STR, OPTIONAL, "of the decision, in one line") \
 	FIELD(time, STR, REQUIRED, "now, as RFC 3339")
 
-/* What that of --observe prints; it may say more. */
+/* What that of --observe-command prints; it may say more. */
 #define WIRE_COUNTED(FIELD) \
 	FIELD(replicas, U64, REQUIRED, "how many there are") \
 	FIELD(ready, U64, UNSAID, "how many of these are ready to work")

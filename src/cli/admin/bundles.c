@@ -9,6 +9,9 @@
 
 static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+	{ "dry-run", 0, OPTION_FLAG, AT(careful.dry_run), NULL,
+	    "Validate the bundle and evaluate it on live input, but do not "
+	    "store it", NULL },
 	{ "no-activate", 0, OPTION_FLAG, AT(no_activate), NULL,
 	    "Store the bundle as a new version without activating it", NULL },
 	OPTION_NEW_REGION(AT(new_region)),
@@ -93,10 +96,8 @@ run_bundle_push(const struct call *call)
 	return code;
 }
 
-/* Sets or removes a region's bundle source. Without a URL or --stop, lists the
- * sources. */
 static enum exit_code
-run_bundle_pull(const struct call *call)
+run_bundle_source_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
@@ -109,10 +110,18 @@ run_bundle_pull(const struct call *call)
 		{ "NOTE", "pull.note", false },
 		{ NULL, NULL, false },
 	};
+
+	return resource_list(call, "bundle pull list", columns);
+}
+
+static enum exit_code
+run_bundle_source_set(const struct call *call)
+{
 	const struct resource_options *options = call->options;
 
+	/* The deprecated `bundle source set` lists the sources if it has no URL. */
 	if (call->n_args == 0 && !options->stop)
-		return resource_list(call, "bundle pull list", columns);
+		return run_bundle_source_list(call);
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
 	if (call->n_args != 0 && options->stop)
@@ -191,8 +200,8 @@ RESOURCE_COMMAND_ABOUT(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,
     CAREFUL_ABOUT
     "\n\nThe controller also runs the bundle's tests, so the default timeout "
     "is 1m.");
-const struct command command_bundle_pull = {
-	.name = "bundle pull",
+const struct command command_bundle_source_set = {
+	.name = "bundle source set",
 	.arguments = "[URL]",
 	.args_max = 1,
 	.summary = "Poll a URL for a region's bundle",
@@ -207,9 +216,11 @@ const struct command command_bundle_pull = {
 	.options = pull_table,
 	.defaults = &resource_defaults,
 	.options_size = sizeof(struct resource_options),
-	.run = run_bundle_pull,
+	.run = run_bundle_source_set,
 };
 
+RESOURCE_COMMAND(bundle_source_list, "bundle source list", "", 0,
+    "List bundle sources and their last errors", resource_list_table);
 RESOURCE_COMMAND(bundle_list, "bundle list", "", 0, "List bundle versions", resource_list_table);
 RESOURCE_COMMAND(bundle_show, "bundle show", "", 0,
     "Show the active bundle version, or the one given by --version",

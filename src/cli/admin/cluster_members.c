@@ -18,7 +18,8 @@ static const struct option change_table[] = { CLIENT_OPTIONS,
 static const struct option plain_table[] = { CLIENT_OPTIONS, { 0 } };
 
 static enum exit_code
-send_request(const struct call *call, const char *text, const char *address)
+send_request(const struct call *call, const char *cmd, const char *text,
+    const char *address)
 {
 	const struct members_options *options = call->options;
 	struct value id = VALUE_UNDEF, result;
@@ -34,7 +35,7 @@ send_request(const struct call *call, const char *text, const char *address)
 			    "cluster status)", text);
 		id = value_int(n);
 	}
-	code = client_call(&options->client, call->arena, call->command->name,
+	code = client_call(&options->client, call->arena, cmd,
 	    wire_object(call->arena, (struct wire_field[]){
 		{ "member", id },
 		{ "address", wire_text_c(address) },
@@ -48,13 +49,21 @@ send_request(const struct call *call, const char *text, const char *address)
 static enum exit_code
 run_add(const struct call *call)
 {
-	return send_request(call, call->args[0], call->args[1]);
+	return send_request(call, "cluster add", call->args[0], call->args[1]);
 }
 
 static enum exit_code
 run_with_id(const struct call *call)
 {
-	return send_request(call, call->n_args == 0 ? NULL : call->args[0], NULL);
+	return send_request(call, call->command->name,
+	    call->n_args == 0 ? NULL : call->args[0], NULL);
+}
+
+static enum exit_code
+run_transfer_leader(const struct call *call)
+{
+	return send_request(call, "cluster transfer",
+	    call->n_args == 0 ? NULL : call->args[0], NULL);
 }
 
 #define MEMBERS(ident, words, arguments_, min, max, run_, table, summary_, \
@@ -84,7 +93,8 @@ MEMBERS(cluster_remove, "cluster remove", "ID", 1, 1, run_with_id, change_table,
     "A leader transfers leadership first. The removed member shuts down and "
     "refuses to start again; a member that is down does so when it "
     "reconnects.");
-MEMBERS(cluster_transfer, "cluster transfer", "[ID]", 0, 1, run_with_id,
+MEMBERS(cluster_transfer_leader, "cluster transfer-leader", "[ID]", 0, 1,
+    run_transfer_leader,
     plain_table, "Transfer leadership to another member",
     "Without an ID, the leader chooses the best candidate. A controller also "
     "transfers leadership automatically when it shuts down.");

@@ -71,7 +71,8 @@ prompt_confirm(void)
 static bool
 is_interactive(const struct careful_options *confirm)
 {
-	return !confirm->yes && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+	return !confirm->yes && !confirm->dry_run &&
+	    isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 }
 
 /* Returns true if compiling exceeds the controller's CPU limit. The compiler
@@ -147,6 +148,9 @@ careful_call(const struct careful_options *confirm,
 	struct value result;
 	enum exit_code code;
 
+	if (confirm->dry_run)
+		args = value_object_with(arena, args, value_string_c("dry_run"),
+		    value_bool(true));
 	if (confirm->change != UINT64_MAX)
 		args = value_object_with(arena, args, value_string_c("change"),
 		    wire_u64(arena, confirm->change));

@@ -6,7 +6,7 @@
 #include "cli/client/client.h"
 
 struct careful_options {
-	bool yes, strict;
+	bool yes, strict, dry_run;
 	uint64_t change; /* UINT64_MAX if unset */
 };
 
@@ -16,7 +16,7 @@ struct careful_options {
 	    "Do not prompt for confirmation, whatever the dry run finds", NULL }, \
 	{ "strict", 0, OPTION_FLAG, offsetof(type, member.strict), NULL, \
 	    "Abort if the dry run reports any warning", NULL }, \
-	{ "change", 0, OPTION_NUMBER, offsetof(type, member.change), \
+	{ "max-change-percent", 0, OPTION_NUMBER, offsetof(type, member.change), \
 	    "PERCENT", "Warn if a replica count changes by more than this " \
 	    "percentage (default 50)", NULL }
 

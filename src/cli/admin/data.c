@@ -118,7 +118,7 @@ run_data_put(const struct call *call)
 }
 
 static enum exit_code
-run_data_pull(const struct call *call)
+run_data_source_set(const struct call *call)
 {
 	const struct data_options *options = call->options;
 
@@ -195,7 +195,7 @@ run_data_list(const struct call *call)
 
 DATA(data_put, "data put", "PATH FILE", 2,
     "Create or replace a data document from JSON or YAML", ABOUT_DATA, put_table);
-DATA(data_pull, "data pull", "PATH URL", 2,
+DATA(data_source_set, "data source set", "PATH URL", 2,
     "Poll a URL for a data document",
     "The leader polls the URL, then validates and stores the response as data "
     "put does. If a fetch fails or the document is too large or rejected, "

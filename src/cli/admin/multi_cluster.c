@@ -26,7 +26,7 @@ static const struct {
 	{ &command_circuit_list, false },
 	{ &command_data_list, false },
 	{ &command_agent_list, false },
-	{ &command_key_list, false },
+	{ &command_signing_key_list, false },
 	{ &command_role_list, false },
 	{ &command_audit_list, false },
 	{ &command_bundle_push, true },

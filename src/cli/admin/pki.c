@@ -137,7 +137,7 @@ const struct command command_pki_issue = {
 	.summary = "Issue or renew a certificate for a member, agent or operator",
 	.about = "DIR is the CA directory. NAME is member/NUMBER, "
 	    "agent/REGION/ID or operator/NAME. Writes ca.pem, cert.pem and "
-	    "key.pem to FOLDER, for use with --pki. If FOLDER already has a "
+	    "key.pem to FOLDER, for use with --pki-dir. If FOLDER already has a "
 	    "certificate, it is renewed, and running programs reload it "
 	    "within seconds.",
 	.options = issue_table,

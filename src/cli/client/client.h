@@ -34,7 +34,7 @@ struct client_options {
 	    offsetof(struct client_options, servers), "HOST:PORT", \
 	    "Connect to a remote controller; several are tried in order (env " \
 	    "REGENT_SERVER)", NULL }, \
-	{ "pki", 0, OPTION_TEXT, offsetof(struct client_options, pki), \
+	{ "pki-dir", 0, OPTION_TEXT, offsetof(struct client_options, pki), \
 	    "FOLDER", "Use the client certificate in this directory with " \
 	    "--server (env REGENT_PKI)", NULL }
 #define CLIENT_OPTION_JSON \
@@ -52,7 +52,7 @@ struct client_options {
 	    "not exist", NULL }
 /* Option table row for commands that can create a region. */
 #define OPTION_NEW_REGION(at) \
-	{ "new-region", 0, OPTION_FLAG, at, NULL, \
+	{ "create-region", 0, OPTION_FLAG, at, NULL, \
 	    "Create the region if it does not exist", NULL }
 #define CLIENT_OPTIONS CLIENT_OPTIONS_WHERE, \
 	{ "context", 0, OPTION_TEXT, \

@@ -376,7 +376,7 @@ contexts_choose(struct arena *arena, const struct context *flags,
 	if (endpoint.socket == NULL && endpoint.pki == NULL)
 		return err_set(diag, ERR_INVAL,
 		    "connecting to %s requires a "
-		    "client certificate: set --pki or REGENT_PKI",
+		    "client certificate: set --pki-dir or REGENT_PKI",
 		    endpoint.servers[0]);
 	*ret = endpoint;
 	return OK;

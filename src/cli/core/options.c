@@ -5,14 +5,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/deprecated.h"
+
 static const struct option option_help = { .name = "help", .letter = 'h',
 	.kind = OPTION_FLAG };
 
 static const struct option *
 find_name(const struct option *table, struct str name)
 {
+	struct str current = deprecated_resolve(DEPRECATED_FLAG, name);
+
 	for (; table != NULL && table->name != NULL; table++)
-		if (str_eq_c(name, table->name))
+		if (str_eq_c(name, table->name) || str_eq_c(current, table->name))
 			return table;
 	return str_eq_c(name, option_help.name) ? &option_help : NULL;
 }
@@ -234,6 +238,9 @@ read_long(struct parser *r, const char *word)
 	if (option == NULL)
 		return err_set(r->diag, ERR_INVAL, "unknown option --" STR_FMT,
 		    STR_ARG(name));
+	if (!str_eq_c(name, option->name))
+		fprintf(stderr, "regent: warning: --" STR_FMT " is deprecated; "
+		    "use --%s\n", STR_ARG(name), option->name);
 	return apply_option(r, option, equals != NULL ? equals + 1 : NULL);
 }
 

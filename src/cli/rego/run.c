@@ -62,7 +62,7 @@ static const struct option run_table[] = {
 	    "not supported: delay the "
 	    "signal instead, for example with a preStop hook"),
 #define BY_PKI(name) \
-	POLICY_REFUSED(name, 0, "not supported: configure TLS with --pki (see " \
+	POLICY_REFUSED(name, 0, "not supported: configure TLS with --pki-dir (see " \
 	    "regent help access)")
 	BY_PKI("tls-cert-file"),
 	BY_PKI("tls-private-key-file"),

@@ -64,7 +64,7 @@ enrol_token(struct request *request)
 	if (c->pki == NULL || !pki_issues(c->pki))
 		request_fail(request, ERR_UNSUPPORTED, "this controller issues "
 		    "no certificates: `regent pki issuer` makes an issuer, for "
-		    "the folder of --pki of each controller");
+		    "the folder of --pki-dir of each controller");
 	else if (c->url == NULL)
 		request_fail(request, ERR_UNSUPPORTED, "this controller serves "
 		    "no HTTP (http-address), where agents enrol");

@@ -4,7 +4,7 @@
  * there counts as its certificate's, whatever the message claims. Sessions are
  * soft: after a restart of this member agents are told that it knows none of
  * theirs, and greet again; and so they do when its certificate is another, which
- * signs what it publishes. Without --pki everybody is who he says. */
+ * signs what it publishes. Without --pki-dir everybody is who he says. */
 #include <stdio.h>
 
 #include "controller/agents/server.h"

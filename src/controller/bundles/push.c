@@ -127,7 +127,7 @@ push_read(struct push *push, struct arena *arena, struct bundle *ret,
 		return OK;
 	return err_set(diag, ERR_REFUSED, "no key of this region has signed "
 	    "the bundle (%s): regent build --signing-key makes an archive with "
-	    "a signature, regent key list names the keys", inner.text);
+	    "a signature, regent signing-key list names the keys", inner.text);
 }
 
 /* What may be a mistake, though it can be done: most likely the region's name is
@@ -402,6 +402,29 @@ push_uploaded(enum err e, const struct state_result *result, void *data)
 		request_fail_diag(request, &diag);
 }
 
+#define DRY_RUN_ARGS(FIELD) \
+	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing")
+WIRE_STRUCT(dry_run_args, DRY_RUN_ARGS)
+
+/* Responds with the findings if the client requested a dry run. Returns true if
+ * it did. */
+static bool
+finish_dry_run(const struct push *push)
+{
+	struct request *request = push->request;
+	struct dry_run_args args;
+
+	dry_run_args_read(request->args, &args);
+	if (!args.dry_run)
+		return false;
+	request_done(request, with_found(push, wire_object(request->arena,
+	    (struct wire_field[]){ { "valid", value_bool(true) },
+		{ "stored", value_bool(false) },
+		{ "sha256", value_string_c(push->sha256) },
+		{ NULL, VALUE_UNDEF } })), 0);
+	return true;
+}
+
 /* Is there anything that the client must hear first? Then it is answered. */
 static bool
 push_ends(struct push *push)
@@ -414,7 +437,7 @@ push_ends(struct push *push)
 		    "which lets no bundle go out in steps: install this one there "
 		    "first");
 	if (push->vet.code == OK)
-		return push_waits(push);
+		return finish_dry_run(push) || push_waits(push);
 	log_info("bundle of " STR_FMT " refused: %s", STR_ARG(request->principal),
 	    buf_cstr(&push->vet.why));
 	request_fail(request, push->vet.code, "%s", buf_cstr(&push->vet.why));
@@ -524,7 +547,7 @@ note_pulled(struct request *request)
 		row_document_read(row, &pull);
 		request->note = arena_printf(request->arena, "region " STR_FMT
 		    " pulls its bundle: this one decides until there is a new "
-		    "one at " STR_FMT "; bundle pull --stop ends that",
+		    "one at " STR_FMT "; bundle source set --stop ends that",
 		    STR_ARG(region), STR_ARG(pull.pull.url));
 	}
 	state_view_close(view);

@@ -25,7 +25,7 @@ enum {
 };
 /* The builtin's name stands behind it. */
 #define VET_OFFLINE \
-	"what decides asks no other machine: let `regent data pull` " \
+	"what decides asks no other machine: let `regent data source set` " \
 	"bring the answer, or a `queries` of targets"
 #define VET_TEST_FUEL UINT64_C(20000000)
 #define VET_SEED UINT64_C(1)

@@ -23,7 +23,7 @@ enum { PULL_TOKEN_MAX = 8 << 10 }; /* bytes of its file */
 static const struct config_key controller_keys[] = {
 	KEY_LIKE("id", NUMBER, id, 1, UINT32_MAX, "1",
 	    "This member's number; whoever replaces it has the same."),
-	KEY("directory", TEXT, directory, "/var/lib/regentd", 0, 0, "",
+	KEY("data-dir", TEXT, directory, "/var/lib/regentd", 0, 0, "",
 	    "Where state and log are kept."),
 	KEY("cluster", TEXT, cluster_name, "regent", 0, 0, "",
 	    "The cluster's name, the same at all members."),
@@ -35,7 +35,7 @@ static const struct config_key controller_keys[] = {
 	    "Where to listen for members, if not as in peers."),
 	KEY("admin-socket", TEXT, admin_socket, "/run/regentd/admin.sock", 0, 0,
 	    "", "The Unix socket that `regent` talks to."),
-	KEY("operator-address", TEXT, operator_address, "", 0, 0, "",
+	KEY("admin-address", TEXT, operator_address, "", 0, 0, "",
 	    "Where operators on other machines are heard, with regent "
 	    "--server: HOST:PORT, needs pki; empty for nowhere."),
 	KEY("feed-address", TEXT, feed_address, "tcp://127.0.0.1:7410", 0, 0,
@@ -67,7 +67,7 @@ static const struct config_key controller_keys[] = {
 	KEY("front-proxy-name", TEXT, front_proxy_name, "front-proxy-client", 0,
 	    0, "", "The common name of its certificate: that of "
 	    "requestheader-allowed-names."),
-	KEY("http-data", BOOL, http_data, "false", 0, 0, "",
+	KEY("anonymous-data-api", BOOL, http_data, "false", 0, 0, "",
 	    "Let everybody on this machine read the policies and documents of "
 	    "all regions there, by OPA's REST API, as --dev does. Else that "
 	    "takes a certificate or user with a role, or a token."),
@@ -79,7 +79,7 @@ static const struct config_key controller_keys[] = {
 	KEY("prometheus-url", TEXT, prometheus_url, "", 0, 0, "",
 	    "The server that the queries of targets are asked of: "
 	    "http://HOST:PORT; empty for none."),
-	KEY_LIKE("pull-networks", TEXTS, pull_networks, 0, 0,
+	KEY_LIKE("pull-allowlist", TEXTS, pull_networks, 0, 0,
 	    "10.1.0.0/16, 192.0.2.7",
 	    "What data pull and bundle pull may reach, and nothing else; "
 	    "without it all but this machine, link-local addresses and those "
@@ -88,7 +88,7 @@ static const struct config_key controller_keys[] = {
 	    "https://bundles.example/ /etc/regent/bundles.token",
 	    "Bearer tokens for these: URL FILE. Whatever begins with the URL, "
 	    "which ends with a slash, is asked with the token in the file."),
-	KEY("pki", TEXT, pki, "", 0, 0, "",
+	KEY("pki-dir", TEXT, pki, "", 0, 0, "",
 	    "The folder with this member's certificate, see regent pki issue; "
 	    "empty for none: all members must be on this machine, and agents "
 	    "are who they say."),
@@ -104,24 +104,24 @@ static const struct config_key controller_keys[] = {
 	    "text or json, on standard error."),
 	KEY("verbose", BOOL, verbose, "false", 0, 0, "",
 	    "Log what only a developer wants to read."),
-	KEY("map-size", NUMBER, map_mib, "1024", 16, 1 << 20, "MiB",
+	KEY("db-max-size", NUMBER, map_mib, "1024", 16, 1 << 20, "MiB",
 	    "The most that the state may hold; allocated on disk."),
-	KEY("slots-size", NUMBER, slots_mib, "4096", 0, 1 << 20, "MiB",
+	KEY("metrics-retention-size", NUMBER, slots_mib, "4096", 0, 1 << 20, "MiB",
 	    "The most that closed slots of signals may take on disk, for 7 "
 	    "days; 0 for none."),
-	KEY("history-size", NUMBER, history_mib, "1024", 0, 1 << 20, "MiB",
+	KEY("history-retention-size", NUMBER, history_mib, "1024", 0, 1 << 20, "MiB",
 	    "The most that decisions of the last 7 days may take on disk, with "
 	    "what they were made of; 0 for none."),
 	KEY("snapshot-entries", NUMBER, snapshot_entries, "8192", 128,
 	    1 << 20, "", "Entries of the log after which a snapshot takes their "
 	    "place; 32 MiB of them are enough in any case."),
-	KEY("election-timeout", NUMBER, election_ms, "1000", 100, 60000, "ms",
+	KEY("election-timeout", DURATION, election_ms, "1s", 100, 60000, "ms",
 	    "Silence of the leader after which another is elected."),
-	KEY("forget-agents", NUMBER, forget_s, "604800", 0, 31536000, "s",
+	KEY("agent-ttl", DURATION, forget_s, "7d", 0, 31536000, "s",
 	    "Agents that were gone for so long are forgotten; 0 for never."),
-	KEY("circuit-interval", NUMBER, circuit_ms, "1000", 1000, 60000, "ms",
+	KEY("circuit-interval", DURATION, circuit_ms, "1s", 1000, 60000, "ms",
 	    "How often circuits are evaluated."),
-	KEY("scaling-interval", NUMBER, scale_ms, "10000", 1000, 600000, "ms",
+	KEY("scaling-interval", DURATION, scale_ms, "10s", 1000, 600000, "ms",
 	    "How often targets are evaluated."),
 	KEY("dev", BOOL, dev, "false", 0, 0, "",
 	    "One member with temporary state, to play with."),
@@ -174,6 +174,7 @@ const struct config_program controller_program = {
 	    "have it restarted.",
 	.words = controller_words,
 	.keys = controller_keys,
+	.aliases = DEPRECATED_CONTROLLER_KEY,
 	.sections = controller_sections,
 	.limits = true,
 };
@@ -301,12 +302,12 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 		    "http://HOST:PORT without a slash at its end",
 		    config->prometheus_url);
 	if (config->operator_address[0] != '\0' && config->pki[0] == '\0')
-		return err_set(diag, ERR_INVAL, "operator-address: only those "
-		    "with a certificate are heard there, so --pki is due");
+		return err_set(diag, ERR_INVAL, "admin-address: only those "
+		    "with a certificate are heard there, so --pki-dir is due");
 	for (size_t i = 0; i < config->pull_networks.n; i++)
 		if (reach_add(&config->pull_reach,
 		    config->pull_networks.items[i], &inner) != OK)
-			return err_set(diag, ERR_INVAL, "pull-networks: %s",
+			return err_set(diag, ERR_INVAL, "pull-allowlist: %s",
 			    inner.text);
 	for (size_t i = 0; i < config->pull_tokens.n; i++)
 		if (check_pull_token(config->pull_tokens.items[i], diag) != OK)

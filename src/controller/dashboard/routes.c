@@ -151,7 +151,7 @@ without_policies(struct arena *arena, struct value result)
 			ARRAY_LEN(now_parts) - (now.why.tag != VALUE_ARRAY)));
 	return value_object_with(arena, ret, value_string_c("rules_why_not"),
 	    value_string_c("rules are shown to who has a role, or with "
-		"http-data: true to everybody on the controller's machine"));
+		"anonymous-data-api: true to everybody on the controller's machine"));
 }
 
 static void view_ask(struct view *view, const char *command);
@@ -389,7 +389,7 @@ viewer_serve(void *owner, const struct http_request *request,
 		http_fail(answer, 404, "no such path: %s", request->path);
 	} else if (path->policies && !view.viewer.policies) {
 		http_fail(answer, 403, "policies are read by who has a role, or "
-		    "with http-data: true by everybody on the controller's "
+		    "with anonymous-data-api: true by everybody on the controller's "
 		    "machine");
 	} else {
 		view.arena = arena_new();

@@ -51,7 +51,7 @@
  * Everybody sees the regions where they have a role, and may do there what `regent`
  * lets them do. Who shows a token sees all and changes nothing, like everybody on the
  * controller's own machine: nobody knows there who asks. What shows policies or
- * documents (rules of `explain`, a bundle's files) these see only with http-data. */
+ * documents (rules of `explain`, a bundle's files) these see only with anonymous-data-api. */
 #pragma once
 
 #include "controller/internal.h"

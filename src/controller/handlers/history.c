@@ -223,7 +223,7 @@ start(struct request *request, net_fn *read, net_fn *done)
 		return;
 	if (request->c->past == NULL) {
 		reading->e = err_set(&reading->diag, ERR_NOTFOUND,
-		    "this member keeps no history: --history-size is 0");
+		    "this member keeps no history: --history-retention-size is 0");
 		reading->lacks_s = INT32_MAX;
 		end(reading, list_answer);
 	} else if (net_pool_submit(request->c->vetters, read, done, reading) !=

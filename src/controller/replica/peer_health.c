@@ -122,7 +122,7 @@ say_state(struct members *members)
 	if (full && !members->told_state)
 		log_warn("the state takes %llu of %llu MiB: then new objects "
 		    "are refused. Delete what is not needed, or give all "
-		    "controllers a larger --map-size", (unsigned long long)
+		    "controllers a larger --db-max-size", (unsigned long long)
 		    status.bytes >> 20, (unsigned long long)quota >> 20);
 	members->told_state = full;
 }

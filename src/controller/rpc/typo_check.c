@@ -109,7 +109,7 @@ names_check_region(struct request *request, struct str region,
 		nearest = nearest_region(view, arena, region, all);
 		e = err_set(diag, ERR_REFUSED, "region " STR_FMT " has no "
 		    "target, circuit or agent, and others have%s" STR_FMT "%s "
-		    "--new-region begins it", STR_ARG(region),
+		    "--create-region begins it", STR_ARG(region),
 		    nearest.len == 0 ? "" : ": did you mean ", STR_ARG(nearest),
 		    nearest.len == 0 ? ":" : "?");
 	}

@@ -6,7 +6,7 @@
  *
  * Policies and documents may hold what is not for everybody on the machine. So who asks
  * has a role in the region, as at the admin socket, or a token; everybody on loopback is
- * answered only where the configuration says so (http-data).
+ * answered only where the configuration says so (anonymous-data-api).
  *
  * Documents of operators are read and written below /v1/data/external. Who writes them
  * is asked for a role as by any other way (write.c); all else is the bundle's. */
@@ -352,7 +352,7 @@ may_read(struct controller *c, const struct http_request *request,
 		opa_serve_refusal(answer, 401, "unauthorized", "policies and documents "
 		    "are read by who shows a token (http-tokens) or an "
 		    "operator's certificate, or asks at a Unix socket; with "
-		    "http-data: true by everybody on the controller's machine");
+		    "anonymous-data-api: true by everybody on the controller's machine");
 	return false;
 }
 

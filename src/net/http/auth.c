@@ -74,7 +74,7 @@ listen_tcp(struct http_door *door, int *ret_fd, struct diag *diag)
 	door->secure = door->remote && config->pki != NULL && !config->insecure;
 	if (door->remote && !config->insecure && config->pki == NULL)
 		return err_set(diag, ERR_DENIED, "%s: not a loopback address: "
-		    "that takes certificates (--pki), or --insecure, in the "
+		    "that takes certificates (--pki-dir), or --insecure, in the "
 		    "clear", address.text);
 	*ret_fd = socket(address.sockaddr.ss_family,
 	    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);

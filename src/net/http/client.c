@@ -440,7 +440,7 @@ http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
 	}
 	if (!allowed)
 		e = err_set(diag, ERR_DENIED, "%s may not be reached from "
-		    "here: a controller's pull-networks says what may",
+		    "here: a controller's pull-allowlist says what may",
 		    host[0] == '[' ? host + 1 : host);
 	curl_free(host);
 	curl_url_cleanup(parts);

@@ -118,7 +118,7 @@ net_listen(uv_loop_t *loop, const struct net_address *address,
 	    !config->insecure)
 		return err_set(diag, ERR_DENIED,
 		    "%s can be reached from other machines: allowed only with "
-		    "credentials (--pki FOLDER)",
+		    "credentials (--pki-dir FOLDER)",
 		    address->text);
 	listener = mem_zalloc(sizeof(*listener));
 	listener->config = *config;

@@ -439,7 +439,7 @@ bus_listen(struct bus *bus, const char *url, bool insecure, struct diag *diag)
 	assert(bus->server != NULL);
 	if (!insecure && pki == NULL && !bus_url_is_local(url))
 		return err_set(diag, ERR_DENIED, "%s: not a loopback address: "
-		    "traffic would be in the clear (--pki secures it, "
+		    "traffic would be in the clear (--pki-dir secures it, "
 		    "--insecure allows it)", url);
 	return server_listen(bus->server, url, pki, insecure, diag);
 }

@@ -70,7 +70,7 @@ void ledger_lose(struct ledger *ledger, const char *fmt, ...) PRINTF_LIKE(2, 3);
 	"requested_by, timestamp and metrics. A query is logged as the client wrote it; " \
 	"nd_builtin_cache, rule_labels and req_id are never there. A collector gets arrays " \
 	"of events, packed by gzip, until it answers 2xx. What it did not take yet is in " \
-	"the folder decisions of --directory, also over a restart; an event may come twice " \
+	"the folder decisions of --data-dir, also over a restart; an event may come twice " \
 	"then, with the same decision_id. Nobody waits for a collector or a disk: where " \
 	"there is no more room events are lost, which regent_decision_log_events counts. " \
 	"The region's policies say what is not logged at all (data.system.log.drop) and " \

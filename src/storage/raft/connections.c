@@ -61,7 +61,7 @@ find_place(const struct peers *peers, uint64_t id, const char *address,
 
 	if (e == OK && !net_address_is_local(&where) && peers->pki == NULL)
 		e = err_set(diag, ERR_DENIED, "member %" PRIu64 " is at %s, "
-		    "another machine: allowed only with credentials (--pki "
+		    "another machine: allowed only with credentials (--pki-dir "
 		    "FOLDER, see regent pki issue)", id, address);
 	if (e == OK)
 		*ret_where = where;

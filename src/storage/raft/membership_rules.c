@@ -54,7 +54,7 @@ change_may_add(const struct cluster_status *status,
 		    peer->address);
 	if (local && !net_address_is_local(&address))
 		return err_set(diag, ERR_INVAL, "%s is another machine: allowed "
-		    "only where the members have certificates (--pki FOLDER)",
+		    "only where the members have certificates (--pki-dir FOLDER)",
 		    peer->address);
 	if (member_of(status, peer->id) != NULL)
 		return err_set(diag, ERR_EXISTS,

@@ -82,7 +82,7 @@ apply_room(struct apply *a)
 	return err_set(a->diag, ERR_LIMIT,
 	    "the state takes %llu KiB, which is all that it may (%llu KiB): "
 	    "delete what is not needed, or give all controllers a larger "
-	    "--map-size", (unsigned long long)stamp->bytes >> 10,
+	    "--db-max-size", (unsigned long long)stamp->bytes >> 10,
 	    (unsigned long long)a->quota >> 10);
 }
 

@@ -163,7 +163,7 @@ is_empty(struct apply *a, struct str region)
 		{ STORE_DATA, "documents", "data delete" },
 		{ STORE_KEY, "keys", "key delete" },
 		{ STORE_PULL, "a bundle that is pulled",
-		    "bundle pull --stop --region" },
+		    "bundle source set --stop --region" },
 	};
 	struct store_key prefix = key_of_text(region);
 

@@ -327,7 +327,7 @@ restore_room(struct restore *r)
 	return err_set(r->a->diag, ERR_LIMIT, "the backup takes %llu KiB beside "
 	    "the %llu KiB that are here, which is too much for the state: remove "
 	    "bundles that are not needed, or give all controllers a larger "
-	    "--map-size",
+	    "--db-max-size",
 	    (unsigned long long)more >> 10, (unsigned long long)now >> 10);
 }
 

@@ -34,13 +34,13 @@ write_config(struct program *p)
 
 	p->config = arena_printf(p->world.arena, "%s/agent.yaml", p->dir);
 	p->socket = arena_printf(p->world.arena, "%s/http", p->dir);
-	buf_printf(&text, "id: a1\nregion: eu\ndirectory: %s/state\n"
-	    "http-address: ''\nsocket: %s\ncircuit-dir: %s/circuits\n"
-	    "silence: 1000\ncontrollers:\n", p->dir, p->socket, p->dir);
+	buf_printf(&text, "id: a1\nregion: eu\ndata-dir: %s/state\n"
+	    "http-address: ''\nsocket: %s\nshm-dir: %s/circuits\n"
+	    "controller-timeout: 1s\ncontrollers:\n", p->dir, p->socket, p->dir);
 	for (i = 0; i < p->world.config.controllers.n; i++)
 		buf_printf(&text, "  - %s\n",
 		    p->world.config.controllers.items[i]);
-	buf_printf(&text, "on-scale: [sh, -c, 'cat >> %s/runs']\n", p->dir);
+	buf_printf(&text, "scale-command: [sh, -c, 'cat >> %s/runs']\n", p->dir);
 	assert_int_equal(file_write_atomic(p->config, text.data, text.len,
 	    NULL), OK);
 	buf_fini(&text);

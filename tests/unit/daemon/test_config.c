@@ -24,11 +24,11 @@ static const struct config_key keys[] = {
 	    "", "Who it is." },
 	{ "peers", CONFIG_TEXTS, offsetof(struct config, peers), NULL, 0, 0, "",
 	    "The others." },
-	{ "on-scale", CONFIG_WORDS, offsetof(struct config, command), NULL, 0,
+	{ "scale-command", CONFIG_WORDS, offsetof(struct config, command), NULL, 0,
 	    0, "", "A program and its arguments." },
 	{ "insecure", CONFIG_BOOL, offsetof(struct config, insecure), NULL, 0,
 	    0, "", "Bind anything." },
-	{ "timeout", CONFIG_NUMBER, offsetof(struct config, timeout_ms), "100",
+	{ "timeout", CONFIG_DURATION, offsetof(struct config, timeout_ms), "100ms",
 	    10, 5000, "ms", "How long to wait." },
 	{ 0 },
 };
@@ -70,7 +70,7 @@ flags_win_over_defaults(void **state)
 	assert_int_equal(config.timeout_ms, 100);
 	assert_null(word);
 	assert_int_equal(LOAD("init", "--name=me", "--peers", "a", "--peers",
-	    "b", "--insecure", "--on-scale", "/bin/x", "-y", "z", "--timeout",
+	    "b", "--insecure", "--scale-command", "/bin/x", "-y", "z", "--timeout",
 	    "5000"), CONFIG_OK);
 	assert_string_equal(word, "init");
 	assert_string_equal(config.name, "me");
@@ -81,6 +81,8 @@ flags_win_over_defaults(void **state)
 	assert_null(config.command.items[3]);
 	assert_true(config.insecure);
 	assert_int_equal(config.timeout_ms, 5000);
+	assert_int_equal(LOAD("--timeout", "4.1s"), CONFIG_OK);
+	assert_int_equal(config.timeout_ms, 4100);
 	arena_free(arena);
 }
 
@@ -88,7 +90,7 @@ static void
 the_file_is_read_and_flags_win_over_it(void **state)
 {
 	static const char text[] = "name: filed # who\npeers: [x, y, z]\n"
-	    "insecure: true\ntimeout: 20\non-scale: [prog, arg]\n";
+	    "insecure: true\ntimeout: 20\nscale-command: [prog, arg]\n";
 	struct arena *arena = arena_new();
 	struct config config;
 	struct diag diag = { 0 };
@@ -117,9 +119,11 @@ mistakes_are_named(void **state)
 		const char *flag, *value, *says;
 	} wrong[] = {
 		{ "--peer", "x", "unknown key peer: did you mean peers?" },
-		{ "--timeout", "9", "9 is not a number from 10 to 5000 ms" },
-		{ "--timeout", "-1", "not a number" },
-		{ "--timeout", "12x", "not a number" },
+		{ "--timeout", "9", "9 is not between 10ms and 5000ms" },
+		{ "--timeout", "6s", "6s is not between" },
+		{ "--timeout", "10500us", "the resolution is 1ms" },
+		{ "--timeout", "-1", "not a duration" },
+		{ "--timeout", "12x", "not a duration" },
 		{ "--insecure=maybe", NULL, "neither true nor false" },
 		{ "--name", NULL, "--name needs a value" },
 		{ "start", NULL, "start: unexpected word" },
@@ -152,11 +156,11 @@ example_and_manual_come_from_the_table(void **state)
 	UNUSED(state);
 	config_example(&program, &out);
 	assert_non_null(strstr(buf_cstr(&out),
-	    "# How long to wait. (ms)\n#timeout: 100\n"));
+	    "# How long to wait.\n#timeout: 100ms\n"));
 	buf_clear(&out);
 	config_manual(&program, &out);
 	assert_non_null(strstr(buf_cstr(&out),
-	    ".TP\n.B timeout\nHow long to wait. Default: 100 ms.\n"));
+	    ".TP\n.B timeout\nHow long to wait. Default: 100ms.\n"));
 	buf_fini(&out);
 	arena_free(arena);
 }

@@ -66,7 +66,7 @@ two_agents_never_share_a_directory(void **state)
 	begin(&kept);
 	assert_int_equal(copy_open(kept.dir, "us", &other, &diag), ERR_BUSY);
 	assert_non_null(strstr(diag.text, kept.dir));
-	assert_non_null(strstr(diag.text, "--directory"));
+	assert_non_null(strstr(diag.text, "--data-dir"));
 	assert_int_equal(reopen(&kept), OK); /* the end of one frees it */
 	end(&kept);
 }

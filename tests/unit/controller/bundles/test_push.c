@@ -142,7 +142,7 @@ a_region_that_has_nothing_is_refused_where_others_have(void **state)
 	UNUSED(state);
 	put_target(m.f, "us/shop/deployment/web", 1, 9);
 	asks(PUSH, bundle_of("3", 0));
-	answered(ERR_REFUSED, "did you mean us? --new-region begins it");
+	answered(ERR_REFUSED, "did you mean us? --create-region begins it");
 	assert_int_equal(m.n_jobs, 0);
 	pushes("3", ",\"new_region\":true");
 	assert_int_equal(m.answer.text.len, 0);

@@ -120,7 +120,7 @@ one_that_would_wait_for_other_machines_is_refused(void **state)
 	    "\"get\", \"url\": \"http://x\"}).body.ratio\n");
 	assert_int_equal(vet(w), ERR_REFUSED);
 	says(w, "scaling.rego:5");
-	says(w, "let `regent data pull` bring the answer");
+	says(w, "let `regent data source set` bring the answer");
 	says(w, ": http.send");
 }
 

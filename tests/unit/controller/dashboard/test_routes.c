@@ -252,7 +252,7 @@ static void
 policies_are_not_for_everybody_on_the_machine(void **state)
 {
 	UNUSED(state);
-	gets("bundles/eu/1", 403, "http-data");
+	gets("bundles/eu/1", 403, "anonymous-data-api");
 	m.c.config = &with_data;
 	gets("bundles/eu/1", 404, "eu/1");
 	gets("bundles/eu", 404, "REGION/VERSION");

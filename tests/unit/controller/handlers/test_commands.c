@@ -237,7 +237,7 @@ nothing_is_put_in_a_region_that_nobody_knows(void **state)
 	answered(OK, NULL);
 	ask("target put", "\"key\":\"europe/a/d/x\",%s", spec);
 	answered(ERR_REFUSED, "region europe has no target, circuit or agent, "
-	    "and others have: did you mean eu? --new-region begins it");
+	    "and others have: did you mean eu? --create-region begins it");
 	ask("data pull", "\"region\":\"ue\",\"path\":\"a\","
 	    "\"url\":\"http://10.0.0.1/\"");
 	answered(ERR_REFUSED, "did you mean eu?");

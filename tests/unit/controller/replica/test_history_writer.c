@@ -268,7 +268,7 @@ who_keeps_none_says_so(void **state)
 	past_open(&m.c);
 	decide(WEB, 10, 2, "");
 	asks("{\"cmd\":\"history\",\"args\":{}}", STR(""));
-	answered(ERR_NOTFOUND, "--history-size");
+	answered(ERR_NOTFOUND, "--history-retention-size");
 }
 
 /* -- what another member has ------------------------------------------------------------- */

@@ -386,7 +386,7 @@ beyond_this_machine_takes_certificates(void **state)
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(grpc_server_new(&loop, &config, &server, &diag),
 	    ERR_DENIED);
-	assert_non_null(strstr(diag.text, "--pki"));
+	assert_non_null(strstr(diag.text, "--pki-dir"));
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 

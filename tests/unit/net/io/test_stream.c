@@ -567,7 +567,7 @@ other_machines_are_refused_in_the_clear(void **state)
 	assert_int_equal(net_address_parse("0.0.0.0:0", &address, NULL), OK);
 	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server,
 	    &listener, &diag), ERR_DENIED);
-	assert_non_null(strstr(diag.text, "--pki"));
+	assert_non_null(strstr(diag.text, "--pki-dir"));
 }
 
 int

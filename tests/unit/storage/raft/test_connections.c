@@ -737,7 +737,7 @@ other_machines_are_not_dialed_in_the_clear(void **state)
 	    NULL), OK);
 	assert_int_equal(peers_new(&loop, &sides[1].member, &listen, NULL,
 	    &far, 1, &events, &sides[1], &sides[1].peers, &diag), ERR_DENIED);
-	assert_non_null(strstr(diag.text, "--pki"));
+	assert_non_null(strstr(diag.text, "--pki-dir"));
 }
 
 /* Both with certificates, of which the second one's says `name`. */

@@ -55,7 +55,7 @@ a_member_has_an_id_and_a_place_of_its_own(void **state)
 	assert_int_equal(add(4, "127.0.0.1:7004", true), OK);
 	assert_int_equal(add(4, "10.0.0.4:7414", false), OK);
 	assert_int_equal(add(4, "10.0.0.4:7414", true), ERR_INVAL);
-	assert_non_null(strstr(diag.text, "--pki"));
+	assert_non_null(strstr(diag.text, "--pki-dir"));
 	assert_int_equal(add(0, "127.0.0.1:7004", true), ERR_INVAL);
 	assert_int_equal(add(3, "127.0.0.1:7004", true), ERR_EXISTS);
 	assert_int_equal(add(4, "127.0.0.1:7002", true), ERR_EXISTS);
