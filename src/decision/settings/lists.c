@@ -1,5 +1,5 @@
-/* Settings that are lists: metrics, schedule, expects. What is wrong with one
- * is told with its place in it: ["cpu_avg"].below: ... */
+/* Parses the list-valued settings: metrics, schedule and expects. An error
+ * message starts with the position in the list, as in ["cpu_avg"].below: ... */
 #include <math.h>
 
 #include "decision/internal.h"
@@ -8,7 +8,7 @@ static const char *const day_names[] = { "sun", "mon", "tue", "wed", "thu",
 	"fri", "sat" };
 enum { ALL_DAYS = (1 << ARRAY_LEN(day_names)) - 1, DAY_MIN = 24 * 60 };
 
-/* The keys of one row, for the near miss. */
+/* The valid keys of one entry. */
 struct keys {
 	const char *const *names;
 	size_t n;
@@ -18,14 +18,14 @@ static enum err
 keys_check(struct value row, const struct keys *keys, struct diag *diag)
 {
 	if (row.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, ": an object is due, not %s",
+		return err_set(diag, ERR_INVAL, ": expected an object, got %s",
 		    value_type_name(row));
 	for (uint32_t k = 0; k < row.len; k++) {
 		struct value key = row.pairs[k].key;
 		struct str name = key.tag == VALUE_STRING ? value_str(key) :
 		    STR("");
 		struct nearest nearest;
-		struct diag why = { 0 };
+		struct diag cause = { 0 };
 		size_t i;
 
 		nearest_init(&nearest, name);
@@ -33,8 +33,8 @@ keys_check(struct value row, const struct keys *keys, struct diag *diag)
 			nearest_try(&nearest, str_from_c(keys->names[i]));
 		if (i < keys->n)
 			continue;
-		IGNORE_RESULT(nearest_fail(&nearest, "key", &why));
-		return err_set(diag, ERR_INVAL, ": %s", why.text);
+		IGNORE_RESULT(nearest_fail(&nearest, "key", &cause));
+		return err_set(diag, ERR_INVAL, ": %s", cause.text);
 	}
 	return OK;
 }
@@ -47,27 +47,28 @@ get(struct value row, const char *name)
 	return v == NULL ? VALUE_UNDEF : *v;
 }
 
-/* A copy in the layer; ERR_INVAL for what is no short text. */
+/* Copies a name into the layer. Returns ERR_INVAL unless it is a short,
+ * non-empty string. */
 static enum err
 name_read(struct setting_layer *layer, struct value v, struct str *ret,
     struct diag *diag)
 {
 	if (v.tag != VALUE_STRING || v.len == 0 || v.len > SETTING_NAME_MAX)
 		return err_set(diag, ERR_INVAL,
-		    ": a name is text of at most %d bytes", SETTING_NAME_MAX);
+		    ": expected a name of at most %d bytes", SETTING_NAME_MAX);
 	*ret = str_from(arena_strndup(layer->arena, v.text, v.len), v.len);
 	return OK;
 }
 
 static enum err
-size_check(struct value v, enum value_tag tag, const char *what,
+size_check(struct value v, enum value_tag tag, const char *expected,
     struct diag *diag)
 {
 	if (v.tag != tag)
-		return err_set(diag, ERR_INVAL, ": %s is due, not %s", what,
+		return err_set(diag, ERR_INVAL, ": expected %s, got %s", expected,
 		    value_type_name(v));
 	if (v.len > SETTING_LIST_MAX)
-		return err_set(diag, ERR_INVAL, ": %u rows, %d are the most",
+		return err_set(diag, ERR_INVAL, ": has %u entries; the limit is %d",
 		    v.len, SETTING_LIST_MAX);
 	return OK;
 }
@@ -80,7 +81,7 @@ flag_read(struct value row, const char *name, bool *ret, struct diag *diag)
 	struct value v = get(row, name);
 
 	if (value_defined(v) && !value_is_bool(v))
-		return err_set(diag, ERR_INVAL, ".%s: true or false is due",
+		return err_set(diag, ERR_INVAL, ".%s: expected true or false",
 		    name);
 	*ret = v.tag == VALUE_TRUE;
 	return OK;
@@ -97,7 +98,7 @@ limit_read(struct value row, const char *name, bool *ret_has, double *ret,
 		return OK;
 	*ret = value_to_double(v);
 	if (!value_is_number(v) || !isfinite(*ret))
-		return err_set(diag, ERR_INVAL, ".%s: a number is due", name);
+		return err_set(diag, ERR_INVAL, ".%s: expected a number", name);
 	return OK;
 }
 
@@ -125,7 +126,8 @@ metric_read(struct setting_layer *layer, const struct value_pair *pair,
 		    diag);
 	if (e == OK && ret->has_above && ret->has_below &&
 	    ret->below > ret->above)
-		e = err_set(diag, ERR_INVAL, ": below is above \"above\"");
+		e = err_set(diag, ERR_INVAL, ": \"below\" must not exceed "
+		    "\"above\"");
 	return e;
 }
 
@@ -140,13 +142,13 @@ metrics_read(struct setting_layer *layer, struct value v, struct diag *diag)
 	rows = arena_zalloc(layer->arena, (v.len + 1) * sizeof(*rows));
 	for (uint32_t i = 0; i < v.len; i++) {
 		struct value key = v.pairs[i].key;
-		struct diag why = { 0 };
+		struct diag cause = { 0 };
 
-		e = metric_read(layer, &v.pairs[i], &rows[i], &why);
+		e = metric_read(layer, &v.pairs[i], &rows[i], &cause);
 		if (e != OK)
 			return err_set(diag, e, "[\"" STR_FMT "\"]%s",
 			    key.tag == VALUE_STRING ? (int)MIN(key.len, 40) : 1,
-			    key.tag == VALUE_STRING ? key.text : "?", why.text);
+			    key.tag == VALUE_STRING ? key.text : "?", cause.text);
 	}
 	layer->has_metrics = true;
 	layer->metrics = (struct setting_metrics){ rows, v.len };
@@ -155,7 +157,7 @@ metrics_read(struct setting_layer *layer, struct value v, struct diag *diag)
 
 /* -- schedule: [{zone, days, from, to, min}] ------------------------------ */
 
-/* "08:30" and, as an end, "24:00". */
+/* Parses a time of day such as "08:30" into minutes. "24:00" is the end of the day. */
 static enum err
 minute_read(struct value row, const char *name, unsigned fallback,
     unsigned *ret, struct diag *diag)
@@ -176,7 +178,7 @@ minute_read(struct value row, const char *name, unsigned fallback,
 			return OK;
 	}
 	return err_set(diag, ERR_INVAL,
-	    ".%s: a time of day like \"08:30\" is due", name);
+	    ".%s: expected a time of day such as \"08:30\"", name);
 }
 
 static enum err
@@ -186,7 +188,7 @@ days_read(struct value row, unsigned *ret, struct diag *diag)
 
 	*ret = value_defined(v) ? 0 : ALL_DAYS;
 	if (value_defined(v) && v.tag != VALUE_ARRAY)
-		return err_set(diag, ERR_INVAL, ".days: a list is due");
+		return err_set(diag, ERR_INVAL, ".days: expected a list");
 	for (uint32_t i = 0; value_defined(v) && i < v.len; i++) {
 		struct value day = v.items[i];
 		size_t d = 0;
@@ -195,8 +197,8 @@ days_read(struct value row, unsigned *ret, struct diag *diag)
 		    !str_eq_c(value_str(day), day_names[d])))
 			d++;
 		if (d == ARRAY_LEN(day_names))
-			return err_set(diag, ERR_INVAL, ".days: days are sun, "
-			    "mon, tue, wed, thu, fri, sat");
+			return err_set(diag, ERR_INVAL, ".days: valid days are "
+			    "sun, mon, tue, wed, thu, fri, sat");
 		*ret |= 1u << d;
 	}
 	return OK;
@@ -208,16 +210,16 @@ zone_read(struct setting_layer *layer, struct value row,
 {
 	struct value v = get(row, "zone");
 	char version[TZ_VERSION_MAX];
-	struct diag why = { 0 };
+	struct diag cause = { 0 };
 	enum err e;
 
 	if (!value_defined(v))
 		v = value_string_c("UTC");
-	e = name_read(layer, v, &ret->zone, &why);
+	e = name_read(layer, v, &ret->zone, &cause);
 	if (e == OK)
-		e = tz_load(ret->zone, &ret->tz, &why);
+		e = tz_load(ret->zone, &ret->tz, &cause);
 	if (e != OK)
-		return err_set(diag, ERR_INVAL, ".zone: %s", why.text);
+		return err_set(diag, ERR_INVAL, ".zone: %s", cause.text);
 	avec_push(layer->arena, &layer->zones, ret->tz);
 	tz_version(version);
 	if (version[0] != '\0')
@@ -240,13 +242,13 @@ floor_read(struct setting_layer *layer, struct value row,
 	if (e == OK)
 		e = minute_read(row, "to", DAY_MIN, &ret->to_min, diag);
 	if (e == OK && ret->from_min == ret->to_min)
-		e = err_set(diag, ERR_INVAL, ": it ends when it begins");
+		e = err_set(diag, ERR_INVAL, ": \"from\" and \"to\" must differ");
 	if (e == OK)
 		e = days_read(row, &ret->days, diag);
 	if (e == OK && (!value_to_int64(get(row, "min"), &n) || n < 0 ||
 	    n > SCALE_REPLICAS_MAX))
 		e = err_set(diag, ERR_INVAL,
-		    ".min: a whole number of 0 to %d is due",
+		    ".min: expected an integer from 0 to %d",
 		    SCALE_REPLICAS_MAX);
 	ret->replicas = (uint32_t)n;
 	return e == OK ? zone_read(layer, row, ret, diag) : e;
@@ -262,11 +264,11 @@ schedule_read(struct setting_layer *layer, struct value v, struct diag *diag)
 		return e;
 	rows = arena_zalloc(layer->arena, (v.len + 1) * sizeof(*rows));
 	for (uint32_t i = 0; i < v.len; i++) {
-		struct diag why = { 0 };
+		struct diag cause = { 0 };
 
-		e = floor_read(layer, v.items[i], &rows[i], &why);
+		e = floor_read(layer, v.items[i], &rows[i], &cause);
 		if (e != OK)
-			return err_set(diag, e, "[%u]%s", i, why.text);
+			return err_set(diag, e, "[%u]%s", i, cause.text);
 	}
 	layer->has_schedule = true;
 	layer->schedule = (struct setting_schedule){ rows, v.len };
@@ -285,18 +287,18 @@ expects_read(struct setting_layer *layer, struct value v, struct diag *diag)
 		return e;
 	rows = arena_zalloc(layer->arena, (v.len + 1) * sizeof(*rows));
 	for (uint32_t i = 0; i < v.len; i++) {
-		struct diag why = { 0 };
+		struct diag cause = { 0 };
 
-		e = name_read(layer, v.items[i], &rows[i], &why);
+		e = name_read(layer, v.items[i], &rows[i], &cause);
 		if (e != OK)
-			return err_set(diag, e, "[%u]%s", i, why.text);
+			return err_set(diag, e, "[%u]%s", i, cause.text);
 	}
 	layer->has_expects = true;
 	layer->expects = (struct setting_expects){ rows, v.len };
 	return OK;
 }
 
-/* -- any of them ---------------------------------------------------------- */
+/* Dispatch */
 
 enum err
 setting_list_read(struct setting_layer *layer, const char *name, struct value v,
@@ -314,5 +316,5 @@ setting_list_read(struct setting_layer *layer, const char *name, struct value v,
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
 		if (strcmp(name, lists[i].name) == 0)
 			return lists[i].read(layer, v, diag);
-	return err_set(diag, ERR_INVAL, ": there is no such list");
+	return err_set(diag, ERR_INVAL, ": unknown list setting");
 }

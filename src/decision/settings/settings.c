@@ -1,5 +1,5 @@
-/* Settings: one table, read by name into layers, laid over one another in
- * structs. */
+/* Parses and validates the settings of guards and breakers into layers, and
+ * applies the layers over the defaults. settings.def lists them. */
 #include "decision/internal.h"
 
 static const struct decide_setting table[] = {
@@ -16,7 +16,7 @@ static const struct decide_setting table[] = {
 #include "decision/settings/settings.def"
 };
 
-/* Where each row of the table is in its struct. */
+/* The offset of each setting in its struct. */
 static const size_t offsets[] = {
 #define TARGET(name, unit, initial, min, max, help) \
 	offsetof(struct scale_settings, name),
@@ -37,7 +37,7 @@ decide_setting_table(size_t *ret_n)
 	return table;
 }
 
-/* -- what was meant ------------------------------------------------------- */
+/* Unknown names */
 
 static enum err
 unknown(struct str name, enum row_object kind, struct diag *diag)
@@ -49,28 +49,28 @@ unknown(struct str name, enum row_object kind, struct diag *diag)
 		if (table[i].kind == kind)
 			nearest_try(&nearest, str_from_c(table[i].name));
 	return nearest_fail(&nearest, kind == ROW_CIRCUIT ?
-	    "setting of a circuit" :
-	    "setting of a target", diag);
+	    "circuit setting" :
+	    "target setting", diag);
 }
 
-/* -- single values -------------------------------------------------------- */
+/* Scalar values */
 
 static enum err
-word_parse(const struct decide_setting *s, struct value v, int64_t *ret,
+choice_parse(const struct decide_setting *s, struct value v, int64_t *ret,
     struct diag *diag)
 {
-	struct str word = v.tag == VALUE_STRING ? value_str(v) : STR("");
+	struct str choice = v.tag == VALUE_STRING ? value_str(v) : STR("");
 	struct str rest = str_from_c(s->words);
-	struct diag why = { 0 };
+	struct diag cause = { 0 };
 	struct nearest nearest;
 
-	nearest_init(&nearest, word);
+	nearest_init(&nearest, choice);
 	for (int64_t i = 0; rest.len != 0; i++) {
 		ptrdiff_t bar = str_find(rest, STR("|"), 0);
 		struct str known = str_from(rest.p,
 		    bar < 0 ? rest.len : (size_t)bar);
 
-		if (str_eq(word, known)) {
+		if (str_eq(choice, known)) {
 			*ret = i;
 			return OK;
 		}
@@ -78,9 +78,9 @@ word_parse(const struct decide_setting *s, struct value v, int64_t *ret,
 		rest.p += known.len + (bar >= 0);
 		rest.len -= known.len + (bar >= 0);
 	}
-	IGNORE_RESULT(nearest_fail(&nearest, "word", &why));
+	IGNORE_RESULT(nearest_fail(&nearest, "value", &cause));
 	return err_set(diag, ERR_INVAL, "%s (%s): %s", s->name, s->words,
-	    why.text);
+	    cause.text);
 }
 
 static enum err
@@ -91,16 +91,16 @@ number_parse(const struct decide_setting *s, struct value v, int64_t *ret,
 
 	if (!value_is_number(v) || !value_to_int64(v, &n) || n < s->min ||
 	    n > s->max)
-		return err_set(diag, ERR_INVAL, "%s: not a whole number of "
+		return err_set(diag, ERR_INVAL, "%s: expected an integer from "
 		    "%lld to %lld (%s)", s->name, (long long)s->min,
 		    (long long)s->max, s->unit);
 	*ret = n;
 	return OK;
 }
 
-/* -- layers --------------------------------------------------------------- */
+/* Layers */
 
-/* ARRAY_LEN(table) where there is none. */
+/* Returns the setting's index, or ARRAY_LEN(table) if it is unknown. */
 static size_t
 setting_find(struct str name, enum row_object kind)
 {
@@ -118,30 +118,30 @@ layer_set(struct setting_layer *layer, enum row_object kind,
 {
 	const struct decide_setting *s;
 	struct setting_set set;
-	struct diag why = { 0 };
+	struct diag cause = { 0 };
 	size_t i;
 	enum err e;
 
 	if (pair->key.tag != VALUE_STRING)
-		return err_set(diag, ERR_INVAL, "settings: a key is not text");
+		return err_set(diag, ERR_INVAL, "settings: keys must be strings");
 	i = setting_find(value_str(pair->key), kind);
 	if (i == ARRAY_LEN(table))
 		return unknown(value_str(pair->key), kind, diag);
 	s = &table[i];
 	if (s->list) {
-		e = setting_list_read(layer, s->name, pair->val, &why);
+		e = setting_list_read(layer, s->name, pair->val, &cause);
 		return e == OK ? OK : err_set(diag, e, "%s%s", s->name,
-		    why.text);
+		    cause.text);
 	}
 	set.offset = offsets[i];
-	e = s->words != NULL ? word_parse(s, pair->val, &set.n, diag) :
+	e = s->words != NULL ? choice_parse(s, pair->val, &set.n, diag) :
 	    number_parse(s, pair->val, &set.n, diag);
 	if (e == OK)
 		avec_push(layer->arena, &layer->sets, set);
 	return e;
 }
 
-/* Of two settings of one layer the first is at most the second. */
+/* Pairs of settings in which the first must not exceed the second within a layer. */
 static const struct {
 	enum row_object kind;
 	const char *less, *more;
@@ -162,11 +162,11 @@ pairs_check(enum row_object kind, struct value map, struct diag *diag)
 		const struct value *more = value_object_find(map,
 		    pairs[i].more);
 
-		/* A longest time of 0 is none that an operator sets. */
+		/* A max_open_ms of 0 means unset. */
 		if (pairs[i].kind == kind && less != NULL && more != NULL &&
 		    value_cmp(*less, *more) > 0 &&
 		    (kind == ROW_TARGET || value_cmp(*more, value_int(0)) != 0))
-			return err_set(diag, ERR_INVAL, "%s is above %s",
+			return err_set(diag, ERR_INVAL, "%s must not exceed %s",
 			    pairs[i].less, pairs[i].more);
 	}
 	return OK;
@@ -181,7 +181,7 @@ setting_layer_new(enum row_object kind, struct value map,
 
 	if (value_defined(map) && map.tag != VALUE_NULL &&
 	    map.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "settings: not an object");
+		return err_set(diag, ERR_INVAL, "settings: expected an object");
 	layer = mem_zalloc(sizeof(*layer));
 	layer->arena = arena_new();
 	for (uint32_t k = 0; e == OK && map.tag == VALUE_OBJECT &&
@@ -222,9 +222,9 @@ settings_apply(void *settings, const struct setting_layer *layer)
 		    layer->sets.items[i].offset) = layer->sets.items[i].n;
 }
 
-/* -- the two structs ------------------------------------------------------ */
+/* Defaults and layering */
 
-/* Processors share the load: the load of each goes with their number. */
+/* CPU utilization is inversely proportional to the replica count. */
 static const struct scale_metric default_metrics[] = {
 	{ .name = { "cpu_avg", 7 }, .inverse = true, .optional = true },
 };
@@ -253,12 +253,12 @@ breaker_settings_init(struct breaker_settings *settings)
 	*settings = breaker_initial;
 }
 
-/* More votes than there were ticks mean as many ticks, where the layer says
- * nothing of these: "up_votes: 3" alone is three in a row. */
+/* Raises the number of ticks to the number of votes, if the layer sets only the
+ * votes: "up_votes: 3" alone means three in a row. */
 static void
-votes_fit(int64_t votes, int64_t had_votes, int64_t *ticks, int64_t had_ticks)
+votes_fit(int64_t votes, int64_t old_votes, int64_t *ticks, int64_t old_ticks)
 {
-	if (votes != had_votes && *ticks == had_ticks)
+	if (votes != old_votes && *ticks == old_ticks)
 		*ticks = MAX(*ticks, votes);
 }
 

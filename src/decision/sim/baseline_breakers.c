@@ -1,42 +1,43 @@
-/* Rules that live in the client, as people use them: one for each agent, which
- * sees its own calls at once and nobody else's.
+/* Models of common client-side circuit breakers and throttles, as baselines for
+ * the simulator. Each agent has its own instance, which sees only that agent's
+ * calls, without delay.
  *
- *	gobreaker	sony/gobreaker 2: opens when half of at least 20 calls of
- *			10 s failed, for 5 s; then one call decides
- *	resilience4j	2.4, the same, but ten calls decide (its default)
- *	envoy		the admission control filter, at its defaults
- *	google		client-side throttling (SRE book, ch. 21), K = 2
+ * - gobreaker (sony/gobreaker 2): opens for 5 s when half of at least 20 calls
+ *   in 10 s failed. One probe decides.
+ * - resilience4j 2.4: the same thresholds, with its default of ten probes.
+ * - envoy: the admission control filter with its defaults.
+ * - google: adaptive client-side throttling (SRE book, chapter 21) with K = 2.
  *
- * The first two answer just as the libraries do: contrib/bench has these answer
- * what was recorded (`recorded` in tests/bench/go and tests/bench/java). */
+ * contrib/bench verifies the first two by replaying recorded calls through the
+ * real libraries (tests/bench/go and tests/bench/java). */
 #include "decision/sim/internal.h"
 
 enum {
 	WINDOW_S = 10,
 	CALLS_MIN = 20,
 	OPEN_MS = 5000,
-	PROBES = 10, /* of resilience4j */
+	PROBES = 10, /* For resilience4j. */
 	ENVOY_S = 30,
 	GOOGLE_S = 120,
 	SECONDS_MAX = GOOGLE_S,
 };
-#define ENVOY_WELL 0.95 /* success rate that is fine */
-#define ENVOY_MOST 0.8 /* that is denied */
+#define ENVOY_SUCCESS_RATE 0.95 /* Success rate threshold. */
+#define ENVOY_REJECT_MAX 0.8 /* Maximum rejection probability. */
 #define GOOGLE_K 2
 
 enum state { CLOSED, OPEN, HALF_OPEN };
 
-struct window { /* of whole seconds, the newest at `at_s` */
+struct window { /* A sliding window of whole seconds, ending at `at_s`. */
 	int64_t at_s;
-	unsigned n[SECONDS_MAX], other[SECONDS_MAX];
-	unsigned all, others;
+	unsigned n[SECONDS_MAX], marked[SECONDS_MAX];
+	unsigned total, marked_total;
 };
 
 struct client {
 	struct window window;
 	enum state state;
 	int64_t since_ms, until_ms;
-	unsigned probes, failed, ended; /* half open */
+	unsigned probes, failed, ended; /* While half-open. */
 	uint32_t generation;
 };
 
@@ -63,28 +64,28 @@ clients_opened(void *rule)
 }
 
 static void
-window_reach(struct window *w, int64_t at_s, int length_s)
+window_advance(struct window *w, int64_t at_s, int length_s)
 {
 	if (at_s - w->at_s >= length_s)
 		*w = (struct window){ .at_s = at_s };
 	while (w->at_s < at_s) {
 		size_t i = (size_t)(++w->at_s % length_s);
 
-		w->all -= w->n[i];
-		w->others -= w->other[i];
-		w->n[i] = w->other[i] = 0;
+		w->total -= w->n[i];
+		w->marked_total -= w->marked[i];
+		w->n[i] = w->marked[i] = 0;
 	}
 }
 
-/* Adds calls to the second, which is in the window. */
+/* Adds calls to a second inside the window. */
 static void
 window_add(struct window *w, int64_t at_s, int length_s, unsigned n,
-    unsigned other)
+    unsigned marked)
 {
 	w->n[at_s % length_s] += n;
-	w->other[at_s % length_s] += other;
-	w->all += n;
-	w->others += other;
+	w->marked[at_s % length_s] += marked;
+	w->total += n;
+	w->marked_total += marked;
 }
 
 static void
@@ -97,17 +98,18 @@ client_enter(struct clients *c, struct client *client, enum state state)
 	c->opened += state == OPEN;
 }
 
-/* Half of enough calls failed. */
+/* Returns true if there are enough calls and at least half of them failed. */
 static bool
 client_trips(const struct window *w)
 {
-	return w->all >= CALLS_MIN && w->others * 2 >= w->all;
+	return w->total >= CALLS_MIN && w->marked_total * 2 >= w->total;
 }
 
 /* -- gobreaker ------------------------------------------------------------- */
 
-/* Its seconds begin with the state; calls count when they are let through, and
- * a failure in the second in which its call was. */
+/* Advances the window and returns its age in seconds, or -1 if the open period
+ * has ended. gobreaker counts a call when it is admitted, and attributes a
+ * failure to that second. */
 static int64_t
 gobreaker_age(const struct clients *c, struct client *client)
 {
@@ -116,7 +118,7 @@ gobreaker_age(const struct clients *c, struct client *client)
 	if (client->state == OPEN && c->loop->now_ms > client->until_ms)
 		return -1;
 	if (client->state == CLOSED)
-		window_reach(&client->window, age, WINDOW_S);
+		window_advance(&client->window, age, WINDOW_S);
 	return client->window.at_s;
 }
 
@@ -139,7 +141,7 @@ gobreaker_admits(void *rule, struct call *call)
 }
 
 static void
-gobreaker_ended(void *rule, const struct call *call, bool well)
+gobreaker_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
 	struct client *client = &c->items[call->agent];
@@ -149,12 +151,12 @@ gobreaker_ended(void *rule, const struct call *call, bool well)
 	if (call->word != client->generation)
 		return;
 	if (client->state == HALF_OPEN) {
-		client_enter(c, client, well ? CLOSED : OPEN);
+		client_enter(c, client, ok ? CLOSED : OPEN);
 		return;
 	}
-	if (!well && client->window.at_s - call->age < WINDOW_S)
+	if (!ok && client->window.at_s - call->age < WINDOW_S)
 		window_add(&client->window, call->age, WINDOW_S, 0, 1);
-	if (!well && client_trips(&client->window))
+	if (!ok && client_trips(&client->window))
 		client_enter(c, client, OPEN);
 }
 
@@ -179,22 +181,22 @@ resilience4j_admits(void *rule, struct call *call)
 	return true;
 }
 
-/* A call that ends counts for the state that there is then, whenever it was let
- * through. */
+/* resilience4j counts an outcome toward the current state, regardless of when
+ * the call was admitted. */
 static void
-resilience4j_ended(void *rule, const struct call *call, bool well)
+resilience4j_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
 	struct client *client = &c->items[call->agent];
 	int64_t at_s = c->loop->now_ms / 1000;
 
 	if (client->state == CLOSED) {
-		window_reach(&client->window, at_s, WINDOW_S);
-		window_add(&client->window, at_s, WINDOW_S, 1, !well);
+		window_advance(&client->window, at_s, WINDOW_S);
+		window_add(&client->window, at_s, WINDOW_S, 1, !ok);
 		if (client_trips(&client->window))
 			client_enter(c, client, OPEN);
 	} else if (client->state == HALF_OPEN) {
-		client->failed += !well;
+		client->failed += !ok;
 		if (++client->ended == PROBES)
 			client_enter(c, client,
 			    client->failed * 2 >= PROBES ? OPEN : CLOSED);
@@ -207,7 +209,7 @@ const struct loop_rule rule_resilience4j = { "resilience4j", clients_begin,
 
 /* -- Envoy ----------------------------------------------------------------- */
 
-/* What is denied is no call to it. */
+/* Envoy does not count rejected calls. */
 static bool
 envoy_admits(void *rule, struct call *call)
 {
@@ -215,20 +217,21 @@ envoy_admits(void *rule, struct call *call)
 	struct window *w = &c->items[call->agent].window;
 	double share;
 
-	window_reach(w, c->loop->now_ms / 1000, ENVOY_S);
-	share = (w->all - w->others / ENVOY_WELL) / (w->all + 1.0);
-	return rng_double(&c->loop->dice) >= MIN(share, ENVOY_MOST);
+	window_advance(w, c->loop->now_ms / 1000, ENVOY_S);
+	share = (w->total - w->marked_total / ENVOY_SUCCESS_RATE) /
+	    (w->total + 1.0);
+	return rng_double(&c->loop->dice) >= MIN(share, ENVOY_REJECT_MAX);
 }
 
 static void
-envoy_ended(void *rule, const struct call *call, bool well)
+envoy_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
 	struct window *w = &c->items[call->agent].window;
 	int64_t at_s = c->loop->now_ms / 1000;
 
-	window_reach(w, at_s, ENVOY_S);
-	window_add(w, at_s, ENVOY_S, 1, well);
+	window_advance(w, at_s, ENVOY_S);
+	window_add(w, at_s, ENVOY_S, 1, ok);
 }
 
 const struct loop_rule rule_envoy = { "envoy", clients_begin, mem_free,
@@ -244,22 +247,22 @@ google_admits(void *rule, struct call *call)
 	int64_t at_s = c->loop->now_ms / 1000;
 	double share;
 
-	window_reach(w, at_s, GOOGLE_S);
-	share = ((double)w->all - GOOGLE_K * (double)w->others) /
-	    (w->all + 1.0);
+	window_advance(w, at_s, GOOGLE_S);
+	share = ((double)w->total - GOOGLE_K * (double)w->marked_total) /
+	    (w->total + 1.0);
 	window_add(w, at_s, GOOGLE_S, 1, 0);
 	return rng_double(&c->loop->dice) >= share;
 }
 
 static void
-google_ended(void *rule, const struct call *call, bool well)
+google_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
 	struct window *w = &c->items[call->agent].window;
 	int64_t at_s = c->loop->now_ms / 1000;
 
-	window_reach(w, at_s, GOOGLE_S);
-	window_add(w, at_s, GOOGLE_S, 0, well);
+	window_advance(w, at_s, GOOGLE_S);
+	window_add(w, at_s, GOOGLE_S, 0, ok);
 }
 
 const struct loop_rule rule_google = { "google", clients_begin, mem_free,

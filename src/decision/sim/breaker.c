@@ -1,68 +1,69 @@
-/* Regent's circuit in the loop: the real fleet, pipeline and policy.
+/* Regent's circuit breaker in the simulator, with the production window store,
+ * pipeline and policy.
  *
- * Agents report a second when it is over. A tick is evaluated PIPELINE_LATE_S
- * after its time, and what it says is at the agents HEARD_MS later, at one after
- * the other. They obey it as src/agent/breaker/admission.c does. */
+ * Agents report each second after it ends. A tick is evaluated PIPELINE_LATE_S
+ * after its time, and its decision reaches the agents one by one, starting
+ * DELIVERY_MS later. They enforce it like src/agent/breaker/admission.c. */
 #include "decision/sim/internal.h"
 
 #include "api/shm/shm.h"
 
 enum {
-	WORDS = 4, /* more than come before the first is with all agents */
-	HEARD_MS = 500, /* the first agent hears of it ... */
-	HEARD_MORE_MS = 1000, /* ... and so much later the last */
-	PROBES_MAX = 64, /* of one agent */
+	UPDATES_MAX = 4, /* Exceeds the updates that can be in flight. */
+	DELIVERY_MS = 500, /* Delay to the first agent. */
+	DELIVERY_SPREAD_MS = 1000, /* Additional delay to the last agent. */
+	PROBES_MAX = 64, /* Per agent. */
 };
 
 struct verdict {
 	enum row_state state;
 	uint64_t generation;
-	uint64_t share; /* of the calls; 0: only probes */
-	const uint32_t *permits; /* of each agent; NULL = none */
+	uint64_t share; /* Admitted share; 0 = only probes. */
+	const uint32_t *permits; /* Per agent; NULL = none. */
 };
 
-struct word { /* what agents obey */
+struct update { /* One published decision. */
 	int64_t at_ms;
 	struct verdict all;
-	const struct verdict *each; /* of instances, while `all` lets all through */
+	const struct verdict *each; /* Per instance, while `all` is closed. */
 };
 
-struct obeys { /* one agent, of one instance or of all */
-	uint64_t calls; /* that had no name, so far */
-	/* Of this word: probes, how calls ended, and what was told of it. */
+struct agent_breaker { /* One agent's state for an instance or the service. */
+	uint64_t calls; /* Calls without a caller identity so far. */
+	/* Probes, outcomes and reported outcomes of the current generation. */
 	uint64_t generation;
-	uint32_t probes, ended, failed, told_ok, told_failed;
+	uint32_t probes, ended, failed, reported_ok, reported_failed;
 };
 
 struct regent {
 	struct loop *loop;
-	struct kept kept;
-	struct word words[WORDS]; /* newest first */
-	uint64_t seed; /* of callers' places */
+	struct kept object;
+	struct update updates[UPDATES_MAX]; /* Newest first. */
+	uint64_t seed; /* For sampling callers. */
 	unsigned opened;
-	size_t n_instances; /* with a circuit of their own */
-	struct obeys obeys[]; /* of each agent: each instance, and all */
+	size_t n_instances; /* Instances with their own breaker. */
+	struct agent_breaker agents[]; /* Per agent: each instance, then the service. */
 };
 
-/* -- what is said ----------------------------------------------------------- */
+/* Published decisions */
 
 static struct verdict
 verdict_read(const struct regent *r, struct value row)
 {
 	size_t n = (size_t)r->loop->scenario->agents;
-	struct row_breaker_state machine;
+	struct row_breaker_state state;
 	struct value agents;
 	struct verdict ret;
 	uint32_t *each;
 	char name[LOOP_NAME_SIZE];
 
-	row_breaker_state_read(row, &machine);
-	ret = (struct verdict){ .generation = machine.generation,
-		.state = machine.state };
+	row_breaker_state_read(row, &state);
+	ret = (struct verdict){ .generation = state.generation,
+		.state = state.state };
 	if (ret.state == ROW_HALF_OPEN)
 		ret.share =
-		    circuit_share(value_to_double(machine.permits.share));
-	agents = machine.permits.agents;
+		    circuit_share(value_to_double(state.permits.share));
+	agents = state.permits.agents;
 	if (agents.tag != VALUE_OBJECT || agents.len == 0)
 		return ret;
 	ret.permits = each = arena_zalloc(r->loop->arena, n * sizeof(*each));
@@ -76,20 +77,20 @@ verdict_read(const struct regent *r, struct value row)
 }
 
 static void
-word_read(struct regent *r, int64_t at_ms)
+push_update(struct regent *r, int64_t at_ms)
 {
-	struct word *word = &r->words[0];
+	struct update *update = &r->updates[0];
 	struct row_circuit row;
 	struct verdict *each;
 	char name[LOOP_NAME_SIZE];
 
-	row_circuit_read(r->kept.row, &row);
-	memmove(word + 1, word, (WORDS - 1) * sizeof(*word));
-	*word = (struct word){ .at_ms = at_ms,
+	row_circuit_read(r->object.row, &row);
+	memmove(update + 1, update, (UPDATES_MAX - 1) * sizeof(*update));
+	*update = (struct update){ .at_ms = at_ms,
 		.all = verdict_read(r, row.raw) };
-	if (r->n_instances == 0 || word->all.state != ROW_CLOSED)
+	if (r->n_instances == 0 || update->all.state != ROW_CLOSED)
 		return;
-	word->each = each = arena_array(r->loop->arena, r->n_instances,
+	update->each = each = arena_array(r->loop->arena, r->n_instances,
 	    sizeof(*each));
 	for (size_t i = 0; i < r->n_instances; i++) {
 		each[i] = verdict_read(r, value_get(row.instances,
@@ -98,9 +99,9 @@ word_read(struct regent *r, int64_t at_ms)
 	}
 }
 
-/* How many have a circuit of their own. */
+/* Returns the number of instances that have their own breaker. */
 static size_t
-instances_of(const struct loop *loop)
+count_instances(const struct loop *loop)
 {
 	struct row_circuit_spec first, second;
 
@@ -115,17 +116,17 @@ static void *
 regent_begin(struct loop *loop)
 {
 	size_t n = (size_t)loop->scenario->agents;
-	size_t n_instances = instances_of(loop);
+	size_t n_instances = count_instances(loop);
 	struct regent *r = mem_zalloc(sizeof(*r) +
-	    n * (n_instances + 1) * sizeof(r->obeys[0]));
+	    n * (n_instances + 1) * sizeof(r->agents[0]));
 
 	r->loop = loop;
 	r->n_instances = n_instances;
-	kept_init(&r->kept, loop, ROW_CIRCUIT, "{\"state\": \"closed\", "
+	kept_init(&r->object, loop, ROW_CIRCUIT, "{\"state\": \"closed\", "
 	    "\"mode\": \"auto\", \"version\": 0}", n_instances);
-	r->seed = circuit_seed(str_from_c(r->kept.key));
-	for (size_t i = 0; i < WORDS; i++)
-		word_read(r, -HEARD_MS - HEARD_MORE_MS);
+	r->seed = circuit_seed(str_from_c(r->object.key));
+	for (size_t i = 0; i < UPDATES_MAX; i++)
+		push_update(r, -DELIVERY_MS - DELIVERY_SPREAD_MS);
 	return r;
 }
 
@@ -134,53 +135,53 @@ regent_end(void *rule)
 {
 	struct regent *r = rule;
 
-	kept_fini(&r->kept);
+	kept_fini(&r->object);
 	mem_free(r);
 }
 
-/* -- agents ----------------------------------------------------------------- */
+/* Agents */
 
-/* The newest word that the agent has heard. */
-static const struct word *
-heard(const struct regent *r, const struct call *call)
+/* Returns the newest decision that has reached the call's agent. */
+static const struct update *
+received_update(const struct regent *r, const struct call *call)
 {
-	int64_t since_ms = r->loop->now_ms - HEARD_MS -
-	    (int64_t)(call->agent * HEARD_MORE_MS / r->loop->scenario->agents);
+	int64_t since_ms = r->loop->now_ms - DELIVERY_MS -
+	    (int64_t)(call->agent * DELIVERY_SPREAD_MS / r->loop->scenario->agents);
 	size_t i = 0;
 
-	while (i + 1 < WORDS && r->words[i].at_ms > since_ms)
+	while (i + 1 < UPDATES_MAX && r->updates[i].at_ms > since_ms)
 		i++;
-	return &r->words[i];
+	return &r->updates[i];
 }
 
 static const struct verdict *
-verdict_of(const struct regent *r, const struct call *call)
+get_verdict(const struct regent *r, const struct call *call)
 {
-	const struct word *word = heard(r, call);
+	const struct update *update = received_update(r, call);
 
-	return word->each != NULL && call->instance < r->n_instances ?
-	    &word->each[call->instance] : &word->all;
+	return update->each != NULL && call->instance < r->n_instances ?
+	    &update->each[call->instance] : &update->all;
 }
 
-static struct obeys *
-obeys_of(struct regent *r, const struct verdict *verdict,
+static struct agent_breaker *
+get_agent_breaker(struct regent *r, const struct verdict *verdict,
     const struct call *call)
 {
 	size_t part = verdict->generation >= SIGNAL_INSTANCE ? call->instance :
 	    r->n_instances;
-	struct obeys *own = &r->obeys[call->agent * (r->n_instances + 1) +
-	    part];
+	struct agent_breaker *agent =
+	    &r->agents[call->agent * (r->n_instances + 1) + part];
 
-	if (own->generation != verdict->generation)
-		*own = (struct obeys){ .calls = own->calls,
+	if (agent->generation != verdict->generation)
+		*agent = (struct agent_breaker){ .calls = agent->calls,
 			.generation = verdict->generation };
-	return own;
+	return agent;
 }
 
 static bool
 passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 {
-	struct obeys *own = obeys_of(r, verdict, call);
+	struct agent_breaker *agent = get_agent_breaker(r, verdict, call);
 	struct str caller = { (const char *)&call->session,
 		sizeof(call->session) };
 
@@ -188,12 +189,12 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 		return true;
 	if (verdict->share != 0)
 		return (r->loop->scenario->nameless != 0 ?
-		    circuit_place_at(own->calls++) :
+		    circuit_place_at(agent->calls++) :
 		    circuit_place_of(r->seed, caller)) < verdict->share;
-	if (verdict->permits == NULL || own->probes >= MIN(PROBES_MAX,
+	if (verdict->permits == NULL || agent->probes >= MIN(PROBES_MAX,
 	    verdict->permits[call->agent]))
 		return false;
-	own->probes++;
+	agent->probes++;
 	return true;
 }
 
@@ -201,131 +202,132 @@ static bool
 regent_admits(void *rule, struct call *call)
 {
 	struct regent *r = rule;
-	const struct verdict *verdict = verdict_of(r, call);
-	bool let = passes(r, verdict, call);
+	const struct verdict *verdict = get_verdict(r, call);
+	bool admitted = passes(r, verdict, call);
 
 	call->word = verdict->generation;
 	call->elsewhere = verdict->generation >= SIGNAL_INSTANCE;
-	reporter_asked(r->kept.reporter, call, let);
-	return let;
+	reporter_asked(r->object.reporter, call, admitted);
+	return admitted;
 }
 
 static void
 regent_late(void *rule, const struct call *call)
 {
-	reporter_late(((struct regent *)rule)->kept.reporter, call);
+	reporter_late(((struct regent *)rule)->object.reporter, call);
 }
 
-/* How probes went: where more calls ended than there are probes, as many of
- * these failed as of all, rounded up. */
+/* Reports probe outcomes. If more calls ended than there are permits, the
+ * probes get the same failure ratio, rounded up. */
 static void
-tell_probes(struct regent *r, const struct verdict *verdict,
-    const struct call *call, bool well)
+report_probes(struct regent *r, const struct verdict *verdict,
+    const struct call *call, bool ok)
 {
-	struct obeys *own = obeys_of(r, verdict, call);
-	uint32_t all, failed, told = own->told_ok + own->told_failed;
+	struct agent_breaker *agent = get_agent_breaker(r, verdict, call);
+	uint32_t all, failed,
+	    reported = agent->reported_ok + agent->reported_failed;
 
-	own->ended++;
-	own->failed += !well;
-	all = verdict->permits == NULL ? own->ended :
-	    MIN(own->ended, verdict->permits[call->agent]);
-	failed = (uint32_t)(((uint64_t)own->failed * all + own->ended - 1) /
-	    own->ended);
-	if (all == told)
+	agent->ended++;
+	agent->failed += !ok;
+	all = verdict->permits == NULL ? agent->ended :
+	    MIN(agent->ended, verdict->permits[call->agent]);
+	failed = (uint32_t)(((uint64_t)agent->failed * all + agent->ended - 1) /
+	    agent->ended);
+	if (all == reported)
 		return;
-	reporter_probe(r->kept.reporter, call, failed <= own->told_failed);
-	if (failed > own->told_failed)
-		own->told_failed++;
+	reporter_probe(r->object.reporter, call, failed <= agent->reported_failed);
+	if (failed > agent->reported_failed)
+		agent->reported_failed++;
 	else
-		own->told_ok++;
+		agent->reported_ok++;
 }
 
 static void
-regent_ended(void *rule, const struct call *call, bool well)
+regent_ended(void *rule, const struct call *call, bool ok)
 {
 	struct regent *r = rule;
-	const struct verdict *verdict = verdict_of(r, call);
+	const struct verdict *verdict = get_verdict(r, call);
 
-	reporter_ended(r->kept.reporter, call, well,
+	reporter_ended(r->object.reporter, call, ok,
 	    r->loop->now_ms - call->let_ms);
 	if (verdict->state != ROW_CLOSED && call->word == verdict->generation)
-		tell_probes(r, verdict, call, well && !call->late);
+		report_probes(r, verdict, call, ok && !call->late);
 }
 
-/* -- the controller ----------------------------------------------------------- */
+/* The controller */
 
 static const char *
-says(const struct regent *r)
+describe_state(const struct regent *r)
 {
-	const struct verdict *all = &r->words[0].all;
+	const struct verdict *all = &r->updates[0].all;
 	struct arena *arena = r->loop->arena;
 	struct row_circuit row;
-	const char *lets = "";
+	const char *detail = "";
 
-	row_circuit_read(r->kept.row, &row);
+	row_circuit_read(r->object.row, &row);
 	if (all->share != 0)
-		lets = arena_printf(arena, " %.1f %%",
+		detail = arena_printf(arena, " %.1f%%",
 		    (double)all->share * 100 / (double)CIRCUIT_ALL);
 	else if (all->permits != NULL)
-		lets = arena_printf(arena, " %llu permits",
+		detail = arena_printf(arena, " %llu permits",
 		    (unsigned long long)row.permits.total);
 	return arena_printf(arena, "%s%s: " STR_FMT,
-	    row_word(ROW_WORDS_state, (int)all->state), lets,
+	    row_word(ROW_WORDS_state, (int)all->state), detail,
 	    STR_ARG(row.reason));
 }
 
 static struct value
-state_of(const struct verdict *verdict)
+state_value(const struct verdict *verdict)
 {
 	return value_string_c(row_word(ROW_WORDS_state, (int)verdict->state));
 }
 
-/* What the newest word changed. While the circuit denies calls to all, those of
- * instances have no say, and are not told of. */
+/* Reports the state changes of the newest decision. Instance states are
+ * irrelevant while the service's circuit is not closed. */
 static void
-tell_states(const struct regent *r, int64_t at_s)
+report_transitions(const struct regent *r, int64_t at_s)
 {
-	const struct word *was = &r->words[1], *is = &r->words[0];
+	const struct update *previous = &r->updates[1], *current = &r->updates[0];
 	char name[LOOP_NAME_SIZE];
 
 	if (r->loop->options->decided == NULL)
 		return;
-	kept_tell(&r->kept, at_s, "circuit", state_of(&was->all),
-	    state_of(&is->all));
-	for (size_t i = 0; is->each != NULL && i < r->n_instances; i++)
-		kept_tell(&r->kept, at_s,
+	kept_tell(&r->object, at_s, "circuit", state_value(&previous->all),
+	    state_value(&current->all));
+	for (size_t i = 0; current->each != NULL && i < r->n_instances; i++)
+		kept_tell(&r->object, at_s,
 		    arena_printf(r->loop->arena, "circuit of %s",
 			instance_name(name, i)),
-		    was->each == NULL ? value_string_c("closed") :
-					state_of(&was->each[i]),
-		    state_of(&is->each[i]));
+		    previous->each == NULL ? value_string_c("closed") :
+					state_value(&previous->each[i]),
+		    state_value(&current->each[i]));
 }
 
 static enum err
-regent_second(void *rule, int64_t at_s, const char **ret_says,
+regent_second(void *rule, int64_t at_s, const char **ret_note,
     struct diag *diag)
 {
 	struct regent *r = rule;
 	struct pipeline_result result;
 
 	if (at_s > 0)
-		reporter_send(r->kept.reporter, LOOP_BEGIN_S + at_s - 1);
+		reporter_send(r->object.reporter, LOOP_BEGIN_S + at_s - 1);
 	if (at_s <= PIPELINE_LATE_S)
 		return OK;
-	if (!kept_tick(&r->kept, at_s))
+	if (!kept_tick(&r->object, at_s))
 		return OK;
-	pipeline_circuit(&r->kept.tick, r->kept.row, r->kept.tick_arena,
+	pipeline_circuit(&r->object.tick, r->object.row, r->object.tick_arena,
 	    &result);
-	if (kept_check(&r->kept, &result, diag) != OK)
+	if (kept_check(&r->object, &result, diag) != OK)
 		return ERR_EVAL;
 	r->opened += result.opened;
-	if (kept_commit(&r->kept, result.row) && !result.quiet) {
-		word_read(r, at_s * 1000);
-		tell_states(r, at_s);
+	if (kept_commit(&r->object, result.row) && !result.quiet) {
+		push_update(r, at_s * 1000);
+		report_transitions(r, at_s);
 	}
-	r->loop->circuit = r->kept.row;
+	r->loop->circuit = r->object.row;
 	if (r->loop->options->second != NULL)
-		*ret_says = says(r);
+		*ret_note = describe_state(r);
 	return OK;
 }
 

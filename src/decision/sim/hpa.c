@@ -1,33 +1,34 @@
-/* The Kubernetes HPA by its default behaviour: no tolerance below a tenth, the
- * highest recommendation of the window down, at most four replicas or as many as
- * there are up in 15 seconds. */
+/* A model of the Kubernetes Horizontal Pod Autoscaler with its default
+ * behavior: 10% tolerance, the highest recommendation of the stabilization
+ * window for scale-in, and at most four replicas or 100% more per 15 s. */
 #include "decision/sim/internal.h"
 
 #include <math.h>
 
-enum { SLOTS = 4096 }; /* recommendations and changes that it looks back at */
+enum { SLOTS = 4096 }; /* Stored recommendations and changes. */
 #define TOLERANCE 0.10
 
-struct moment { /* a recommendation, or a change */
+struct sample { /* A recommendation or a change. */
 	int64_t at_s;
 	int64_t n;
 };
 
 struct loop_hpa {
 	int64_t down_window_s;
-	unsigned most;
-	struct moment said[SLOTS], done[SLOTS]; /* rings */
-	size_t n_said, n_done;
+	unsigned max;
+	struct sample recommendations[SLOTS], changes[SLOTS]; /* Ring buffers. */
+	size_t n_recommendations, n_changes;
 };
 
 struct loop_hpa *
-loop_hpa_new(unsigned replicas, unsigned most, int64_t down_window_s)
+loop_hpa_new(unsigned replicas, unsigned max, int64_t down_window_s)
 {
 	struct loop_hpa *hpa = mem_zalloc(sizeof(*hpa));
 
 	hpa->down_window_s = down_window_s;
-	hpa->most = most;
-	hpa->said[hpa->n_said++] = (struct moment){ 0, replicas };
+	hpa->max = max;
+	hpa->recommendations[hpa->n_recommendations++] = (struct sample){ 0,
+		replicas };
 	return hpa;
 }
 
@@ -43,36 +44,38 @@ oldest(size_t n)
 	return n > SLOTS ? n - SLOTS : 0;
 }
 
-/* From what the metric asks for to what the behaviour lets through. */
+/* Applies the stabilization window and the rate limit to a recommendation. */
 static unsigned
-behave(struct loop_hpa *hpa, int64_t now_s, unsigned replicas, unsigned asked)
+apply_behavior(struct loop_hpa *hpa, int64_t now_s, unsigned replicas,
+    unsigned recommended)
 {
-	unsigned highest = asked, wanted = replicas, start, most;
+	unsigned highest = recommended, wanted = replicas, start, max;
 	int64_t added = 0;
 	size_t i;
 
-	hpa->said[hpa->n_said++ % SLOTS] = (struct moment){ now_s, asked };
-	for (i = hpa->n_said; i-- > oldest(hpa->n_said);) {
-		const struct moment *said = &hpa->said[i % SLOTS];
+	hpa->recommendations[hpa->n_recommendations++ % SLOTS] =
+	    (struct sample){ now_s, recommended };
+	for (i = hpa->n_recommendations; i-- > oldest(hpa->n_recommendations);) {
+		const struct sample *sample = &hpa->recommendations[i % SLOTS];
 
-		if (said->at_s > now_s - hpa->down_window_s)
-			highest = MAX(highest, (unsigned)said->n);
+		if (sample->at_s > now_s - hpa->down_window_s)
+			highest = MAX(highest, (unsigned)sample->n);
 	}
-	if (wanted < asked)
-		wanted = asked;
+	if (wanted < recommended)
+		wanted = recommended;
 	else if (wanted > highest)
 		wanted = highest;
-	for (i = hpa->n_done; i-- > oldest(hpa->n_done);) {
-		const struct moment *done = &hpa->done[i % SLOTS];
+	for (i = hpa->n_changes; i-- > oldest(hpa->n_changes);) {
+		const struct sample *change = &hpa->changes[i % SLOTS];
 
-		if (done->at_s > now_s - LOOP_HPA_S && done->n > 0)
-			added += done->n;
+		if (change->at_s > now_s - LOOP_HPA_S && change->n > 0)
+			added += change->n;
 	}
 	start = replicas - (unsigned)added;
-	most = MAX(replicas, MAX(start + 4, 2 * start));
-	wanted = MIN(MAX(MIN(wanted, most), 1), hpa->most);
+	max = MAX(replicas, MAX(start + 4, 2 * start));
+	wanted = MIN(MAX(MIN(wanted, max), 1), hpa->max);
 	if (wanted != replicas)
-		hpa->done[hpa->n_done++ % SLOTS] = (struct moment){ now_s,
+		hpa->changes[hpa->n_changes++ % SLOTS] = (struct sample){ now_s,
 			(int64_t)wanted - replicas };
 	return wanted;
 }
@@ -82,8 +85,9 @@ loop_hpa_decide(struct loop_hpa *hpa, int64_t now_s, unsigned replicas,
     double rate, double target)
 {
 	double ratio = rate / (target * replicas);
-	unsigned asked = fabs(ratio - 1) <= TOLERANCE ? replicas :
+	unsigned recommended = fabs(ratio - 1) <= TOLERANCE ? replicas :
 	    (unsigned)ceil(rate / target - 1e-9);
 
-	return behave(hpa, now_s, replicas, MIN(MAX(asked, 1), hpa->most));
+	return apply_behavior(hpa, now_s, replicas,
+	    MIN(MAX(recommended, 1), hpa->max));
 }

@@ -1,157 +1,177 @@
-/* What the files of loop share. */
+/* Internal interfaces of the simulator. A run is single-threaded. */
 #pragma once
 
 #include "decision/sim/sim.h"
 
 enum {
-	LOOP_BEGIN_S = 1700000040, /* a run's first second, for who needs a date */
-	LOOP_SLOT_MS = 10, /* what happens in one has one time */
+	LOOP_BEGIN_S = 1700000040, /* The epoch time at which a run starts. */
+	LOOP_SLOT_MS = 10, /* Time resolution of events. */
 };
 
 struct call {
 	uint32_t id;
-	uint32_t session; /* of the caller */
-	uint32_t born_s; /* when it was first made */
-	uint32_t let_ms; /* when this try was let through */
-	/* The rule's: under which of its words it was let through, and when. */
+	uint32_t session; /* Identifies the caller. */
+	uint32_t born_s; /* Time of the first attempt. */
+	uint32_t let_ms; /* When this attempt was admitted. */
+	/* Set by the breaker: the generation and the second of admission. */
 	uint64_t word;
 	uint32_t age;
 	uint16_t agent, instance;
 	uint8_t tries;
-	bool elsewhere; /* denied for this instance alone: others may do */
-	bool late; /* it has lasted for slow_s */
+	bool elsewhere; /* Rejected for this instance only. */
+	bool late; /* The call has lasted longer than slow_s. */
 };
 
 struct loop {
 	const struct loop_scenario *scenario;
 	const struct loop_options *options;
-	struct arena *arena; /* of the whole run */
+	struct arena *arena; /* Lives as long as the run. */
 	int64_t now_ms;
-	struct rng dice; /* of the rule */
-	unsigned busy; /* instances that work, as the second began */
-	struct value circuit; /* its row as it was decided last, or undefined */
+	struct rng dice; /* Randomness for the breaker. */
+	unsigned busy; /* Busy instances at the start of the second. */
+	struct value circuit; /* The circuit's latest row, or undefined. */
 };
 
-/* -- service.c: instances with queues -------------------------------------- */
+/* The simulated service (service.c) */
 
 struct service;
 
+/* Creates a service with the scenario's initial instances. It borrows `scenario`. */
 struct service *service_new(const struct loop_scenario *scenario);
+
+/* Frees a service. */
 void service_free(struct service *service);
-/* Time goes on to that slot: events begin and end, instances become ready. */
+/* Advances to `now_ms`: events start and end, and instances become ready. */
 void service_advance(struct service *service, int64_t now_ms);
-/* Says which instance the call is for: the one whose turn it is, or where so many
- * did not want it, the next. */
+/* Chooses the call's instance by round robin, skipping `n_skipped` instances
+ * that rejected it. */
 void service_pick(const struct service *service, struct call *call,
-    unsigned asked);
-/* How the call ends, and after how many milliseconds, if nobody gives up. */
+    unsigned n_skipped);
+/* Returns whether the call succeeds, and its duration in *ret_ms without any
+ * timeout. */
 bool service_serve(struct service *service, struct call *call, struct rng *rng,
     int64_t *ret_ms);
-/* Now there should be so many. */
+/* Sets the desired number of instances. */
 void service_want(struct service *service, unsigned replicas);
-/* Instances that are there; those that serve; calls a second that they do. */
+/* Returns the number of instances, including starting ones. */
 unsigned service_replicas(const struct service *service);
+
+/* Returns the number of instances that serve calls. */
 unsigned service_ready(const struct service *service);
-/* Of those that serve, how many have work to do now. */
+/* Returns the number of ready instances that have work. */
 unsigned service_busy(const struct service *service);
+
+/* Returns the capacity of the ready instances in calls per second. */
 double service_capacity(const struct service *service);
 
-/* -- rules ----------------------------------------------------------------- */
+/* Breakers and autoscalers */
 
-/* What lets calls through; any of the functions but `admits` may be NULL. */
+/* A circuit breaker implementation. The callbacks `late`, `ended`, `second` and
+ * `opened` may be NULL. */
 struct loop_rule {
 	const char *name;
-	void *(*begin)(struct loop *loop);
+	void *(*begin)(struct loop *sim);
 	void (*end)(void *rule);
 	bool (*admits)(void *rule, struct call *call);
-	/* A call that was let through has lasted for slow_s, and ended. */
+	/* Called when an admitted call exceeds slow_s, and when it ends. */
 	void (*late)(void *rule, const struct call *call);
-	void (*ended)(void *rule, const struct call *call, bool well);
-	/* A second is over: `at_s` begins. Returns what there is to say, or
-	 * NULL. */
-	enum err (*second)(void *rule, int64_t at_s, const char **ret_says,
+	void (*ended)(void *rule, const struct call *call, bool ok);
+	/* Called at the start of second `at_s`. It may set *ret_note to a
+	 * description of its state. */
+	enum err (*second)(void *rule, int64_t at_s, const char **ret_note,
 	    struct diag *diag);
 	unsigned (*opened)(void *rule);
 };
 
 extern const struct loop_rule rule_gobreaker, rule_resilience4j, rule_envoy,
-    rule_google; /* client.c */
-extern const struct loop_rule rule_regent; /* regent.c */
+    rule_google; /* baseline_breakers.c */
+extern const struct loop_rule rule_regent; /* breaker.c */
 
-/* What scales: it is told of calls, and asked each second. */
+/* An autoscaler implementation. It observes calls and decides once per second. */
 struct loop_scaler {
 	const char *name;
-	void *(*begin)(struct loop *loop);
+	void *(*begin)(struct loop *sim);
 	void (*end)(void *scaler);
-	void (*denied)(void *scaler, const struct call *call); /* or NULL */
-	void (*ended)(void *scaler, const struct call *call, bool well);
-	/* There are `replicas`, of which `ready` serve; `*desired` are wanted,
-	 * which it changes. */
+	void (*denied)(void *scaler, const struct call *call); /* May be NULL. */
+	void (*ended)(void *scaler, const struct call *call, bool ok);
+	/* Updates *desired, given the current and the ready replicas. */
 	enum err (*second)(void *scaler, int64_t at_s, unsigned replicas,
 	    unsigned ready, unsigned *desired, struct diag *diag);
 };
 
-extern const struct loop_scaler scaler_hpa, scaler_regent; /* scaler.c */
+extern const struct loop_scaler scaler_hpa, scaler_regent;
 
-/* -- kept.c: one object that is decided, without a cluster -------------------- */
+/* A simulated target or circuit (object.c) */
 
 struct kept {
 	struct loop *loop;
 	enum row_object kind;
-	const char *key; /* in the loop's arena */
-	struct reporter *reporter; /* of its calls */
-	struct pipeline_tick tick; /* of the policy in hand, and those windows */
-	struct arena *tick_arena; /* of one tick */
-	struct value row; /* as the state would have it, until the next commit */
-	struct arena *now, *next; /* of the row */
+	const char *key; /* In the simulation's arena. */
+	struct reporter *reporter; /* Reports the object's calls. */
+	struct pipeline_tick tick; /* Refers to the policy and the reporter's windows. */
+	struct arena *tick_arena; /* Reset for each tick. */
+	struct value row; /* The stored row, valid until the next commit. */
+	struct arena *now, *next; /* Own the row alternately. */
 };
-/* `members` is the JSON object of what its row has beside key and spec. Calls of so
- * many instances are told apart. */
-void kept_init(struct kept *kept, struct loop *loop, enum row_object kind,
+/* Initializes an object. `members` is a JSON object with the row's fields other
+ * than key and spec. Calls are reported separately for `n_instances` instances. */
+void kept_init(struct kept *sim_object, struct loop *sim, enum row_object kind,
     const char *members, size_t n_instances);
-void kept_fini(struct kept *kept);
-/* Begins the tick of that second, at which everything of the last one is gone. False
- * where the controllers have no leader: nothing is decided. */
-bool kept_tick(struct kept *kept, int64_t at_s);
-/* ERR_EVAL where the policy failed, which its author is to know. A cluster goes on with
- * what stands. */
-MUST_CHECK enum err kept_check(const struct kept *kept,
-    const struct pipeline_result *result, struct diag *diag);
-/* What committing a decide command's row makes of it; false where that is
- * undefined. */
-bool kept_commit(struct kept *kept, struct value decided);
-/* Says what changed, to who wants to know. */
-void kept_tell(const struct kept *kept, int64_t at_s, const char *object,
-    struct value was, struct value is);
 
-/* -- report.c: what agents report of one key -------------------------------- */
+/* Frees the object's reporter and arenas. */
+void kept_fini(struct kept *sim_object);
+/* Starts the tick of second `at_s` and frees the previous tick's data. Returns
+ * false while the controllers have no leader. */
+bool kept_tick(struct kept *sim_object, int64_t at_s);
+/* Returns ERR_EVAL if the policy failed. A real cluster would keep the current
+ * state, but the policy's author needs to know. */
+MUST_CHECK enum err kept_check(const struct kept *sim_object,
+    const struct pipeline_result *result, struct diag *diag);
+/* Applies a row of a decide command, as the state machine would. Returns false
+ * if `decided` is undefined. */
+bool kept_commit(struct kept *sim_object, struct value decided);
+/* Passes a change to the `decided` callback, if there is one. */
+void kept_tell(const struct kept *sim_object, int64_t at_s, const char *object,
+    struct value previous, struct value current);
+
+/* Simulated agent reports (report.c) */
 
 struct reporter;
 
-/* Borrows `key`. Calls of so many instances are told apart; 0 = none are. */
+/* Creates a reporter that borrows `key`. Calls are reported separately for
+ * `n_instances` instances, which may be 0. */
 struct reporter *reporter_new(struct str key, size_t n_agents,
     size_t n_instances);
-/* Watches what the object of this row is decided by, as controllers do. */
+/* Subscribes to the metrics that the row's object needs, as controllers do. */
 void reporter_watch(struct reporter *reporter,
     const struct pipeline_policy *policy, enum row_object kind,
     struct value row);
+
+/* Frees a reporter and its window store. */
 void reporter_free(struct reporter *reporter);
+
+/* Returns the window store, which the reporter owns. */
 const struct fleet *reporter_fleet(const struct reporter *reporter);
-/* A call asked, was found to be late, and ended; `word` says under which word of
- * the circuit it was let through. One that was late has been counted by then. */
+/* Records that a call was admitted or rejected. */
 void reporter_asked(struct reporter *reporter, const struct call *call,
-    bool let);
+    bool admitted);
+
+/* Records that a call exceeded slow_s. From then on it counts as a request. */
 void reporter_late(struct reporter *reporter, const struct call *call);
+
+/* Records a call's outcome and latency. */
 void reporter_ended(struct reporter *reporter, const struct call *call,
-    bool well, int64_t lasted_ms);
-/* One more of the probes of the call's word went so. */
+    bool ok, int64_t lasted_ms);
+/* Records a probe outcome for the call's generation. */
 void reporter_probe(struct reporter *reporter, const struct call *call,
-    bool well);
-/* The processors of `ready` instances, of which `busy` work. */
+    bool ok);
+/* Records a CPU utilization of busy / ready. */
 void reporter_load(struct reporter *reporter, unsigned busy, unsigned ready);
-/* Sends all that was seen, in the second that began then. */
+/* Sends every agent's report for the second that began at `start_s`. */
 void reporter_send(struct reporter *reporter, int64_t start_s);
-enum { LOOP_NAME_SIZE = 24 }; /* of an agent or an instance, with the NUL */
-/* The id of an agent, and the name of an instance, which are in `name`. */
+enum { LOOP_NAME_SIZE = 24 }; /* Bytes of an agent or instance name, with the NUL. */
+/* Writes the id of agent `i` to `name` and returns it. */
 const char *agent_name(char name[LOOP_NAME_SIZE], size_t i);
+
+/* Writes the name of instance `i` to `name` and returns it. */
 const char *instance_name(char name[LOOP_NAME_SIZE], size_t i);

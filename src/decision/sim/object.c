@@ -1,41 +1,43 @@
-/* One object that is decided as a cluster would: its row as the state has it,
- * changed by what is decided, and the windows of its calls. */
+/* A simulated target or circuit: keeps its row and metric windows, and applies
+ * decisions as the replicated state machine would. */
 #include "decision/sim/internal.h"
 
 #include <assert.h>
 
 static struct value
-object_of(struct value v)
+object_or_empty(struct value v)
 {
 	return v.tag == VALUE_OBJECT ? v : value_object_from(NULL, 0);
 }
 
-/* What the options say of the object goes over what the scenario does not. */
+/* Builds the initial row. The scenario's spec takes precedence over the spec in
+ * the options. */
 static struct value
-row_begin(const struct kept *kept, const struct loop *loop, const char *members)
+row_begin(const struct kept *sim_object, const struct loop *loop,
+    const char *members)
 {
-	bool circuit = kept->kind == ROW_CIRCUIT;
-	struct value_pair *pairs = arena_array(kept->now, 2, sizeof(*pairs));
+	bool circuit = sim_object->kind == ROW_CIRCUIT;
+	struct value_pair *pairs = arena_array(sim_object->now, 2, sizeof(*pairs));
 	struct diag diag = { 0 };
 	struct value row;
 	enum err e;
 
-	e = value_from_json(kept->now, str_from_c(members),
+	e = value_from_json(sim_object->now, str_from_c(members),
 	    &json_limits_default, &row, &diag);
 	assert(e == OK);
 	pairs[0] = (struct value_pair){ value_string_c("key"),
-		value_string_c(kept->key) };
+		value_string_c(sim_object->key) };
 	pairs[1] = (struct value_pair){ value_string_c("spec"),
-		value_merge(kept->now, object_of(circuit ?
+		value_merge(sim_object->now, object_or_empty(circuit ?
 		loop->options->circuit : loop->options->target),
-		object_of(circuit ? loop->scenario->circuit :
+		object_or_empty(circuit ? loop->scenario->circuit :
 		loop->scenario->target)) };
-	return value_copy(kept->now, value_merge(kept->now,
+	return value_copy(sim_object->now, value_merge(sim_object->now,
 	    value_object_from(pairs, 2), row));
 }
 
 static const char *
-key_of(const struct loop *loop, enum row_object kind)
+build_key(const struct loop *loop, enum row_object kind)
 {
 	const char *key = loop->options->key, *at;
 
@@ -44,13 +46,13 @@ key_of(const struct loop *loop, enum row_object kind)
 		    STR_ARG(loop->scenario->name));
 	if (kind == ROW_TARGET)
 		return key;
-	at = strchr(strchr(key, '/') + 1, '/'); /* behind the namespace */
+	at = strchr(strchr(key, '/') + 1, '/'); /* The slash after the namespace. */
 	return arena_printf(loop->arena, "%.*s/circuit%s", (int)(at - key), key,
 	    strrchr(key, '/'));
 }
 
 void
-kept_init(struct kept *kept, struct loop *loop, enum row_object kind,
+kept_init(struct kept *sim_object, struct loop *loop, enum row_object kind,
     const char *members, size_t n_instances)
 {
 	const struct loop_scenario *s = loop->scenario;
@@ -58,39 +60,40 @@ kept_init(struct kept *kept, struct loop *loop, enum row_object kind,
 		.policy = loop->options->policy,
 		.version = kind == ROW_TARGET, .activation = kind == ROW_TARGET };
 
-	*kept = (struct kept){ .loop = loop,
+	*sim_object = (struct kept){ .loop = loop,
 		.kind = kind,
 		.now = arena_new(),
 		.next = arena_new(),
 		.tick_arena = arena_new() };
-	kept->key = key_of(loop, kind);
-	kept->row = row_begin(kept, loop, members);
-	kept->reporter = reporter_new(str_from_c(kept->key), (size_t)s->agents,
-	    n_instances);
-	reporter_watch(kept->reporter, active.policy, kind, kept->row);
-	kept->tick = pipeline_tick_of(reporter_fleet(kept->reporter), 0,
+	sim_object->key = build_key(loop, kind);
+	sim_object->row = row_begin(sim_object, loop, members);
+	sim_object->reporter = reporter_new(str_from_c(sim_object->key),
+	    (size_t)s->agents, n_instances);
+	reporter_watch(sim_object->reporter, active.policy, kind, sim_object->row);
+	sim_object->tick = pipeline_tick_of(reporter_fleet(sim_object->reporter), 0,
 	    (kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S) *
 	    NS_PER_S, &active);
-	kept->tick.cancel = loop->options->cancel;
-	kept->tick.fuel_used = loop->options->fuel_used;
+	sim_object->tick.cancel = loop->options->cancel;
+	sim_object->tick.fuel_used = loop->options->fuel_used;
 }
 
 void
-kept_fini(struct kept *kept)
+kept_fini(struct kept *sim_object)
 {
-	reporter_free(kept->reporter);
-	arena_free(kept->tick_arena);
-	arena_free(kept->now);
-	arena_free(kept->next);
+	reporter_free(sim_object->reporter);
+	arena_free(sim_object->tick_arena);
+	arena_free(sim_object->now);
+	arena_free(sim_object->next);
 }
 
 bool
-kept_tick(struct kept *kept, int64_t at_s)
+kept_tick(struct kept *sim_object, int64_t at_s)
 {
-	const struct loop_scenario *s = kept->loop->scenario;
+	const struct loop_scenario *s = sim_object->loop->scenario;
 
-	arena_reset(kept->tick_arena);
-	kept->tick.tick_ns = (LOOP_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S;
+	arena_reset(sim_object->tick_arena);
+	sim_object->tick.tick_ns = (LOOP_BEGIN_S + at_s - PIPELINE_LATE_S) *
+	    NS_PER_S;
 	for (size_t i = 0; i < s->n_events; i++)
 		if (s->events[i].leaderless != 0 &&
 		    (double)at_s >= s->events[i].from_s &&
@@ -100,7 +103,7 @@ kept_tick(struct kept *kept, int64_t at_s)
 }
 
 enum err
-kept_check(const struct kept *kept, const struct pipeline_result *result,
+kept_check(const struct kept *sim_object, const struct pipeline_result *result,
     struct diag *diag)
 {
 	switch (result->failure) {
@@ -109,7 +112,7 @@ kept_check(const struct kept *kept, const struct pipeline_result *result,
 	case PIPELINE_UNUSABLE:
 	case PIPELINE_BAD_SPEC:
 	case PIPELINE_BAD_MEMORY:
-		return err_set(diag, ERR_EVAL, "%s: %s", kept->key,
+		return err_set(diag, ERR_EVAL, "%s: %s", sim_object->key,
 		    result->text);
 	case PIPELINE_GOOD:
 	case PIPELINE_ASKED_NOTHING:
@@ -122,44 +125,44 @@ kept_check(const struct kept *kept, const struct pipeline_result *result,
 }
 
 void
-kept_tell(const struct kept *kept, int64_t at_s, const char *object,
-    struct value was, struct value is)
+kept_tell(const struct kept *sim_object, int64_t at_s, const char *object,
+    struct value previous, struct value current)
 {
-	const struct loop_options *o = kept->loop->options;
+	const struct loop_options *o = sim_object->loop->options;
 	struct row_object_common row;
 
-	if (o->decided == NULL || value_eq(was, is))
+	if (o->decided == NULL || value_eq(previous, current))
 		return;
-	row_object_common_read(kept->row, &row);
+	row_object_common_read(sim_object->row, &row);
 	o->decided(o->ctx,
-	    &(struct loop_decision){ at_s, object, was, is, row.reason });
+	    &(struct loop_decision){ at_s, object, previous, current, row.reason });
 }
 
 bool
-kept_commit(struct kept *kept, struct value decided)
+kept_commit(struct kept *sim_object, struct value decided)
 {
-	struct arena *arena = kept->tick_arena, *other;
-	struct row_proposed_decision made;
+	struct arena *arena = sim_object->tick_arena, *other;
+	struct row_proposed_decision proposed;
 	struct value after;
 
-	row_proposed_decision_read(decided, &made);
-	if (!made.known)
+	row_proposed_decision_read(decided, &proposed);
+	if (!proposed.known)
 		return false;
-	after = ROW_REWRITE(arena, kept->row, object_common,
-	    .tick = value_int(made.tick), .memory = made.memory,
-	    .status = made.status, .proposed = made.proposed,
-	    .desired = made.desired == UINT64_MAX ? VALUE_UNDEF :
-		value_int((int64_t)made.desired),
-	    .reason = made.quiet ? VALUE_UNDEF : value_string(made.reason),
-	    .version = value_int((int64_t)made.version));
-	for (uint32_t i = 0; i < made.circuit.len; i++)
+	after = ROW_REWRITE(arena, sim_object->row, object_common,
+	    .tick = value_int(proposed.tick), .memory = proposed.memory,
+	    .status = proposed.status, .proposed = proposed.proposed,
+	    .desired = proposed.desired == UINT64_MAX ? VALUE_UNDEF :
+		value_int((int64_t)proposed.desired),
+	    .reason = proposed.quiet ? VALUE_UNDEF : value_string(proposed.reason),
+	    .version = value_int((int64_t)proposed.version));
+	for (uint32_t i = 0; i < proposed.circuit.len; i++)
 		after = value_object_with(arena, after,
-		    made.circuit.pairs[i].key, made.circuit.pairs[i].val);
-	/* The old row lives in `now`. */
-	arena_reset(kept->next);
-	kept->row = value_copy(kept->next, after);
-	other = kept->now;
-	kept->now = kept->next;
-	kept->next = other;
+		    proposed.circuit.pairs[i].key, proposed.circuit.pairs[i].val);
+	/* The old row lives in the current arena. */
+	arena_reset(sim_object->next);
+	sim_object->row = value_copy(sim_object->next, after);
+	other = sim_object->now;
+	sim_object->now = sim_object->next;
+	sim_object->next = other;
 	return true;
 }

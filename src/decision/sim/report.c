@@ -1,20 +1,21 @@
-/* What agents report of one key, second by second. */
+/* Simulated agents: aggregates calls into per-second reports for one key and
+ * feeds them to the window store. */
 #include "decision/sim/internal.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LATENCIES_MAX = 256 }; /* that are told apart in one second */
+enum { LATENCIES_MAX = 256 }; /* Distinct latency buckets per second. */
 
-struct seen { /* by one agent, of one instance, in the second that it is */
+struct accumulator { /* One agent's calls to one instance in the current second. */
 	bool used;
-	uint64_t held; /* errors of calls that were counted before */
+	uint64_t carried_errors; /* Errors carried over from calls counted earlier. */
 	struct signal_sums sums;
 	struct hist_pair latency[LATENCIES_MAX];
 	size_t n_latency;
 	uint64_t probe_generation, probes_ok, probes_failed;
-	struct signal_word words[SIGNAL_FLOWS_MAX];
-	size_t n_words;
+	struct signal_word generations[SIGNAL_FLOWS_MAX];
+	size_t n_generations;
 };
 
 struct reporter {
@@ -22,16 +23,16 @@ struct reporter {
 	struct fleet *fleet;
 	uint64_t seq;
 	size_t n, n_instances;
-	struct signal_bucket *buckets; /* of one report */
-	char (*names)[LOOP_NAME_SIZE]; /* of instances */
-	struct seen seen[]; /* of each agent: each instance, and all others */
+	struct signal_bucket *buckets; /* Buffer for one report. */
+	char (*names)[LOOP_NAME_SIZE]; /* Instance names. */
+	struct accumulator accumulators[]; /* Per agent: each instance, then all others. */
 };
 
 struct reporter *
 reporter_new(struct str key, size_t n_agents, size_t n_instances)
 {
 	struct reporter *r = mem_zalloc(sizeof(*r) +
-	    n_agents * (n_instances + 1) * sizeof(r->seen[0]));
+	    n_agents * (n_instances + 1) * sizeof(r->accumulators[0]));
 
 	r->key = key;
 	r->fleet = fleet_new();
@@ -73,98 +74,100 @@ reporter_fleet(const struct reporter *r)
 	return r->fleet;
 }
 
-static struct seen *
-seen_of(struct reporter *r, const struct call *call)
+static struct accumulator *
+get_accumulator(struct reporter *r, const struct call *call)
 {
-	struct seen *seen = &r->seen[call->agent * (r->n_instances + 1) +
-	    MIN(call->instance, r->n_instances)];
+	struct accumulator *acc =
+	    &r->accumulators[call->agent * (r->n_instances + 1) +
+		MIN(call->instance, r->n_instances)];
 
-	seen->used = true;
-	return seen;
+	acc->used = true;
+	return acc;
 }
 
-/* Of the call's word; the last row is for all others, if there are so many. */
+/* Returns the counters of a generation. The last entry absorbs any overflow. */
 static struct signal_flow *
-flow_of(struct seen *seen, uint64_t generation)
+get_flow(struct accumulator *acc, uint64_t generation)
 {
-	for (size_t i = 0; i < seen->n_words; i++)
-		if (seen->words[i].generation == generation)
-			return &seen->words[i].flow;
-	if (seen->n_words == SIGNAL_FLOWS_MAX)
-		return &seen->words[SIGNAL_FLOWS_MAX - 1].flow;
-	seen->words[seen->n_words] = (struct signal_word){ .generation =
+	for (size_t i = 0; i < acc->n_generations; i++)
+		if (acc->generations[i].generation == generation)
+			return &acc->generations[i].flow;
+	if (acc->n_generations == SIGNAL_FLOWS_MAX)
+		return &acc->generations[SIGNAL_FLOWS_MAX - 1].flow;
+	acc->generations[acc->n_generations] = (struct signal_word){ .generation =
 		generation };
-	return &seen->words[seen->n_words++].flow;
+	return &acc->generations[acc->n_generations++].flow;
 }
 
 void
-reporter_asked(struct reporter *r, const struct call *call, bool let)
+reporter_asked(struct reporter *r, const struct call *call, bool admitted)
 {
-	struct seen *seen = seen_of(r, call);
-	struct signal_flow *flow = flow_of(seen, call->word);
+	struct accumulator *acc = get_accumulator(r, call);
+	struct signal_flow *flow = get_flow(acc, call->word);
 
-	flow->let += let;
-	flow->denied += !let;
-	seen->sums.rejected += !let;
+	flow->let += admitted;
+	flow->denied += !admitted;
+	acc->sums.rejected += !admitted;
 }
 
 void
 reporter_late(struct reporter *r, const struct call *call)
 {
-	struct seen *seen = seen_of(r, call);
+	struct accumulator *acc = get_accumulator(r, call);
 
-	flow_of(seen, call->word)->late++;
-	seen->sums.requests++;
-	seen->sums.slow++;
+	get_flow(acc, call->word)->late++;
+	acc->sums.requests++;
+	acc->sums.slow++;
 }
 
 void
-reporter_probe(struct reporter *r, const struct call *call, bool well)
+reporter_probe(struct reporter *r, const struct call *call, bool ok)
 {
-	struct seen *seen = seen_of(r, call);
+	struct accumulator *acc = get_accumulator(r, call);
 
-	if (seen->probe_generation != call->word)
-		seen->probes_ok = seen->probes_failed = 0;
-	seen->probe_generation = call->word;
-	seen->probes_ok += well;
-	seen->probes_failed += !well;
+	if (acc->probe_generation != call->word)
+		acc->probes_ok = acc->probes_failed = 0;
+	acc->probe_generation = call->word;
+	acc->probes_ok += ok;
+	acc->probes_failed += !ok;
 }
 
 void
-reporter_ended(struct reporter *r, const struct call *call, bool well,
+reporter_ended(struct reporter *r, const struct call *call, bool ok,
     int64_t lasted_ms)
 {
-	struct seen *seen = seen_of(r, call);
-	struct signal_flow *flow = flow_of(seen, call->word);
+	struct accumulator *acc = get_accumulator(r, call);
+	struct signal_flow *flow = get_flow(acc, call->word);
 	uint16_t index = (uint16_t)hist_index((double)lasted_ms * 1000);
 	size_t i = 0;
 
 	flow->ended++;
-	flow->answered += well;
-	flow->good += well && !call->late;
-	flow->failed += !well && !call->late;
-	seen->sums.requests += !call->late;
-	seen->sums.errors += !well;
-	while (i < seen->n_latency && seen->latency[i].index != index)
+	flow->answered += ok;
+	flow->good += ok && !call->late;
+	flow->failed += !ok && !call->late;
+	acc->sums.requests += !call->late;
+	acc->sums.errors += !ok;
+	while (i < acc->n_latency && acc->latency[i].index != index)
 		i++;
 	if (i == LATENCIES_MAX)
 		return;
-	seen->n_latency = MAX(seen->n_latency, i + 1);
-	seen->latency[i].index = index;
-	seen->latency[i].count++;
+	acc->n_latency = MAX(acc->n_latency, i + 1);
+	acc->latency[i].index = index;
+	acc->latency[i].count++;
 }
 
 void
 reporter_load(struct reporter *r, unsigned busy, unsigned ready)
 {
-	/* All agents say the same: one alone would not be believed. */
+	/* Every agent reports the value, because a single one would be capped
+	 * as an outlier. */
 	for (size_t a = 0; a < r->n; a++) {
-		struct seen *seen =
-		    &r->seen[a * (r->n_instances + 1) + r->n_instances];
+		struct accumulator *acc =
+		    &r->accumulators[a * (r->n_instances + 1) + r->n_instances];
 
-		seen->used = true;
-		seen->sums.cpu_sum += (double)busy / MAX(ready, 1);
-		seen->sums.cpu_n++;
+		acc->used = true;
+		acc->sums.cpu_sum += (double)busy / MAX(ready, 1);
+		acc->sums.cpu_n++;
 	}
 }
 
@@ -177,22 +180,22 @@ by_index(const void *a, const void *b)
 }
 
 static struct signal_bucket
-bucket_of(const struct reporter *r, struct seen *seen, int64_t start_s)
+build_bucket(const struct reporter *r, struct accumulator *acc, int64_t start_s)
 {
-	uint64_t errors = seen->held + seen->sums.errors;
+	uint64_t errors = acc->carried_errors + acc->sums.errors;
 
-	/* A second has no more errors than calls. */
-	seen->sums.errors = MIN(errors, seen->sums.requests);
-	seen->held = errors - seen->sums.errors;
-	qsort(seen->latency, seen->n_latency, sizeof(seen->latency[0]),
+	/* A second cannot have more errors than calls. */
+	acc->sums.errors = MIN(errors, acc->sums.requests);
+	acc->carried_errors = errors - acc->sums.errors;
+	qsort(acc->latency, acc->n_latency, sizeof(acc->latency[0]),
 	    by_index);
 	return (struct signal_bucket){ .key = r->key, .start_s = start_s,
-		.sums = seen->sums, .latency = seen->latency,
-		.n_latency = seen->n_latency,
-		.probe_generation = seen->probe_generation,
-		.probes_ok = seen->probes_ok,
-		.probes_failed = seen->probes_failed, .words = seen->words,
-		.n_words = seen->n_words };
+		.sums = acc->sums, .latency = acc->latency,
+		.n_latency = acc->n_latency,
+		.probe_generation = acc->probe_generation,
+		.probes_ok = acc->probes_ok,
+		.probes_failed = acc->probes_failed, .words = acc->generations,
+		.n_words = acc->n_generations };
 }
 
 void
@@ -203,15 +206,15 @@ reporter_send(struct reporter *r, int64_t start_s)
 
 	r->seq++;
 	for (size_t a = 0; a < r->n; a++) {
-		struct seen *seen = &r->seen[a * each];
+		struct accumulator *acc = &r->accumulators[a * each];
 		struct signal_report report = { .epoch = 1, .seq = r->seq,
 			.buckets = r->buckets };
 
-		/* Who saw nothing says that. */
+		/* An agent without calls sends an empty bucket. */
 		for (size_t i = 0; i < each; i++) {
-			if (!seen[i].used && i != r->n_instances)
+			if (!acc[i].used && i != r->n_instances)
 				continue;
-			r->buckets[report.n_buckets] = bucket_of(r, &seen[i],
+			r->buckets[report.n_buckets] = build_bucket(r, &acc[i],
 			    start_s);
 			r->buckets[report.n_buckets++].instance =
 			    str_from_c(r->names[i]);
@@ -219,8 +222,10 @@ reporter_send(struct reporter *r, int64_t start_s)
 		report.agent = str_from_c(agent_name(name, a));
 		IGNORE_RESULT(fleet_add(r->fleet, &report, start_s + 1));
 		for (size_t i = 0; i < each; i++)
-			if (seen[i].used)
-				seen[i] = (struct seen){ .held = seen[i].held };
+			if (acc[i].used)
+				acc[i] = (struct accumulator){
+					.carried_errors = acc[i].carried_errors
+				};
 	}
 }
 

@@ -1,15 +1,16 @@
-/* What is told of a run: its figures, and each decision with its reason. */
+/* Collects the decisions of a simulation run, and encodes them with its
+ * statistics as a value. */
 #include "decision/sim/internal.h"
 
 void
-loop_told_add(struct loop_told *told, const struct loop_decision *decision)
+loop_told_add(struct loop_told *report, const struct loop_decision *decision)
 {
-	struct loop_decision kept = *decision;
+	struct loop_decision copy = *decision;
 
-	kept.object = arena_strdup(told->arena, decision->object);
-	kept.reason = str_from_c(arena_strndup(told->arena, decision->reason.p,
+	copy.object = arena_strdup(report->arena, decision->object);
+	copy.reason = str_from_c(arena_strndup(report->arena, decision->reason.p,
 	    decision->reason.len));
-	avec_push(told->arena, &told->decisions, kept);
+	avec_push(report->arena, &report->decisions, copy);
 }
 
 static struct value
@@ -28,27 +29,27 @@ decision_value(struct arena *arena, const struct loop_decision *d)
 }
 
 static struct value
-decisions_value(const struct loop_told *told)
+decisions_value(const struct loop_told *report)
 {
-	struct arena *arena = told->arena;
-	struct value *list = arena_array(arena, told->decisions.n,
+	struct arena *arena = report->arena;
+	struct value *list = arena_array(arena, report->decisions.n,
 	    sizeof(*list));
 
-	for (size_t i = 0; i < told->decisions.n; i++)
-		list[i] = decision_value(arena, &told->decisions.items[i]);
-	return value_array(list, told->decisions.n);
+	for (size_t i = 0; i < report->decisions.n; i++)
+		list[i] = decision_value(arena, &report->decisions.items[i]);
+	return value_array(list, report->decisions.n);
 }
 
 struct value
-loop_told_value(const struct loop_told *told, const struct loop_result *r)
+loop_told_value(const struct loop_told *report, const struct loop_result *r)
 {
-	struct arena *arena = told->arena;
+	struct arena *arena = report->arena;
 	const struct value_pair pairs[] = {
 #define X(name, label, decimals, unit, times, value) \
 	{ value_string_c(name), value_number_from_double(arena, value) },
 		LOOP_FIGURES(X)
 #undef X
-		    { value_string_c("decisions"), decisions_value(told) },
+		    { value_string_c("decisions"), decisions_value(report) },
 	};
 
 	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)),

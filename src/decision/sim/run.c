@@ -1,24 +1,24 @@
-/* One run: callers, what becomes of their calls, and the figures.
- *
- * What will happen waits in a wheel of slots of LOOP_SLOT_MS. */
+/* The discrete-event simulation loop: Poisson arrivals, timeouts, retries and
+ * the run's statistics. Pending events wait in a timing wheel with slots of
+ * SIM_SLOT_MS. */
 #include "decision/sim/internal.h"
 
 enum {
-	SLOTS = 8192, /* more than a call can last, and its caller waits */
+	SLOTS = 8192, /* Covers the longest call or retry delay. */
 	SECOND_MS = 1000,
-	PAUSE_MS = 50, /* before a caller tries again, and as much again ... */
-	PAUSE_MORE_MS = 100, /* ... at most */
-	SESSIONS = 5000, /* callers */
-	WELL_S = 3, /* so long it must go well to count */
-	LOAD_MAX = 100000, /* calls a second, whatever events make of them */
+	RETRY_DELAY_MS = 50, /* Minimum delay before a retry. */
+	RETRY_JITTER_MS = 100, /* Maximum jitter added to it. */
+	SESSIONS = 5000, /* Distinct callers. */
+	RECOVERED_S = 3, /* Seconds of success that count as recovery. */
+	LOAD_MAX = 100000, /* Calls per second, after events are applied. */
 };
-#define WELL 0.9
+#define RECOVERED_RATIO 0.9
 
-enum what { TRY, LATE, WELL_DONE, FAILED };
+enum event_kind { TRY, LATE, SUCCEEDED, FAILED };
 
 struct event {
 	struct call call;
-	enum what what;
+	enum event_kind kind;
 };
 
 struct slot {
@@ -30,140 +30,142 @@ struct run {
 	struct loop loop;
 	struct service *service;
 	void *rule, *scaler;
-	struct rng callers, luck, pauses;
+	struct rng arrival_rng, service_rng, retry_rng;
 	struct slot wheel[SLOTS];
 	struct loop_second *seconds;
-	const char **says;
-	double next; /* calls until the next one */
+	const char **notes;
+	double next; /* Expected calls until the next arrival. */
 	uint32_t calls;
 	unsigned desired, changes, reversals;
-	bool rose; /* at the last change */
+	bool rose; /* Direction of the last change. */
 };
 
-/* -- the wheel ------------------------------------------------------------- */
+/* The timing wheel */
 
 static void
-later(struct run *r, int64_t after_ms, const struct call *call, enum what what)
+schedule(struct run *r, int64_t after_ms, const struct call *call,
+    enum event_kind kind)
 {
 	int64_t slots = MIN(MAX(after_ms / LOOP_SLOT_MS, 1), SLOTS - 1);
 	struct slot *slot =
 	    &r->wheel[(r->loop.now_ms / LOOP_SLOT_MS + slots) % SLOTS];
 
-	vec_push(slot, ((struct event){ *call, what }));
+	vec_push(slot, ((struct event){ *call, kind }));
 }
 
 static void
-again(struct run *r, const struct call *call)
+schedule_retry(struct run *r, const struct call *call)
 {
 	struct call next = { .session = call->session, .born_s = call->born_s,
 		.agent = call->agent, .tries = (uint8_t)(call->tries + 1) };
 
 	if (next.tries < r->loop.scenario->tries)
-		later(r, PAUSE_MS + (int64_t)rng_below(&r->pauses,
-		    PAUSE_MORE_MS), &next, TRY);
+		schedule(r, RETRY_DELAY_MS + (int64_t)rng_below(&r->retry_rng,
+		    RETRY_JITTER_MS), &next, TRY);
 }
 
 static void
-tell(const struct run *r, const struct call *call, enum loop_did did)
+report_step(const struct run *r, const struct call *call, enum loop_did kind)
 {
 	const struct loop_options *o = r->loop.options;
 
 	if (o->step != NULL)
 		o->step(o->ctx, &(struct loop_step){ r->loop.now_ms,
-		    call->agent, call->id, did, did < LOOP_WELL ? 0 :
+		    call->agent, call->id, kind, kind < LOOP_WELL ? 0 :
 		    r->loop.now_ms - call->let_ms });
 }
 
-/* -- calls ----------------------------------------------------------------- */
+/* Calls */
 
-/* Callers whom one instance's circuit denies go to the next. */
+/* Checks the breaker. A call that one instance's breaker rejects moves on to
+ * the next instance. */
 static bool
 admitted(struct run *r, struct call *call)
 {
 	const struct loop_rule *rule = r->loop.options->rule;
-	unsigned asked = 0;
-	bool let;
+	unsigned n_skipped = 0;
+	bool allowed;
 
 	do {
-		service_pick(r->service, call, asked);
-		let = rule == NULL || rule->admits(r->rule, call);
-	} while (!let && call->elsewhere &&
-	    ++asked < service_ready(r->service));
-	return let;
+		service_pick(r->service, call, n_skipped);
+		allowed = rule == NULL || rule->admits(r->rule, call);
+	} while (!allowed && call->elsewhere &&
+	    ++n_skipped < service_ready(r->service));
+	return allowed;
 }
 
 static void
-try(struct run *r, struct call *call)
+attempt(struct run *r, struct call *call)
 {
 	const struct loop_scenario *scenario = r->loop.scenario;
 	const struct loop_scaler *scaler = r->loop.options->scaler;
 	struct loop_second *now = &r->seconds[r->loop.now_ms / SECOND_MS];
-	int64_t timeout_ms = (int64_t)(scenario->timeout_s * 1000), lasts_ms;
+	int64_t timeout_ms = (int64_t)(scenario->timeout_s * 1000), duration_ms;
 	int64_t slow_ms = (int64_t)(scenario->slow_s * 1000);
-	bool well;
+	bool ok;
 
 	call->id = ++r->calls;
 	call->let_ms = (uint32_t)r->loop.now_ms;
 	now->again += call->tries != 0;
 	if (!admitted(r, call)) {
-		tell(r, call, LOOP_DENIED);
+		report_step(r, call, LOOP_DENIED);
 		now->denied++;
 		if (scaler != NULL && scaler->denied != NULL)
 			scaler->denied(r->scaler, call);
 		if (scenario->insists != 0)
-			again(r, call);
+			schedule_retry(r, call);
 		return;
 	}
-	tell(r, call, LOOP_LET);
+	report_step(r, call, LOOP_LET);
 	now->sent++;
-	well = service_serve(r->service, call, &r->luck, &lasts_ms);
-	if (lasts_ms > timeout_ms) {
-		lasts_ms = timeout_ms;
-		well = false;
+	ok = service_serve(r->service, call, &r->service_rng, &duration_ms);
+	if (duration_ms > timeout_ms) {
+		duration_ms = timeout_ms;
+		ok = false;
 	}
-	if (lasts_ms > slow_ms)
-		later(r, slow_ms, call, LATE);
-	call->late = lasts_ms > slow_ms;
-	later(r, lasts_ms, call, well ? WELL_DONE : FAILED);
+	if (duration_ms > slow_ms)
+		schedule(r, slow_ms, call, LATE);
+	call->late = duration_ms > slow_ms;
+	schedule(r, duration_ms, call, ok ? SUCCEEDED : FAILED);
 }
 
 static void
-happens(struct run *r, struct event *e)
+handle_event(struct run *r, struct event *e)
 {
 	const struct loop_options *o = r->loop.options;
-	bool well = e->what == WELL_DONE;
+	bool ok = e->kind == SUCCEEDED;
 
-	switch (e->what) {
+	switch (e->kind) {
 	case TRY:
-		try(r, &e->call);
+		attempt(r, &e->call);
 		return;
 	case LATE:
 		if (o->rule != NULL && o->rule->late != NULL)
 			o->rule->late(r->rule, &e->call);
 		return;
-	case WELL_DONE:
+	case SUCCEEDED:
 	case FAILED:
 		break;
 	}
-	tell(r, &e->call, well ? LOOP_WELL : LOOP_FAILED);
+	report_step(r, &e->call, ok ? LOOP_WELL : LOOP_FAILED);
 	if (o->rule != NULL && o->rule->ended != NULL)
-		o->rule->ended(r->rule, &e->call, well);
+		o->rule->ended(r->rule, &e->call, ok);
 	if (o->scaler != NULL && o->scaler->ended != NULL)
-		o->scaler->ended(r->scaler, &e->call, well);
-	if (well) {
+		o->scaler->ended(r->scaler, &e->call, ok);
+	if (ok) {
 		r->seconds[e->call.born_s].good++;
 	} else {
 		r->seconds[r->loop.now_ms / SECOND_MS].failed++;
-		again(r, &e->call);
+		schedule_retry(r, &e->call);
 	}
 }
 
-/* -- callers --------------------------------------------------------------- */
+/* Arrivals */
 
-/* How long until the next of what comes once in a time of 1, as a rule: by
- * comparisons alone (von Neumann 1951), which come out alike everywhere. */
+/* Draws an exponential interarrival time with mean 1. The method (von Neumann
+ * 1951) uses only comparisons, so the result is identical on every host. */
 static double
-waiting(struct rng *rng)
+draw_exponential(struct rng *rng)
 {
 	for (double whole = 0;; whole++) {
 		double first = rng_double(rng), last = first, next;
@@ -199,65 +201,65 @@ call_once(struct run *r)
 {
 	const struct loop_scenario *s = r->loop.scenario;
 	struct call call = { .born_s = (uint32_t)(r->loop.now_ms / SECOND_MS) };
-	double place = rng_double(&r->callers);
+	double place = rng_double(&r->arrival_rng);
 
 	for (int i = 0; i < (int)s->skew; i++)
-		place *= rng_double(&r->callers);
+		place *= rng_double(&r->arrival_rng);
 	call.agent = (uint16_t)(place * s->agents);
-	call.session = (uint32_t)rng_below(&r->callers, SESSIONS);
+	call.session = (uint32_t)rng_below(&r->arrival_rng, SESSIONS);
 	r->seconds[call.born_s].made++;
-	try(r, &call);
+	attempt(r, &call);
 }
 
-/* -- time ------------------------------------------------------------------ */
+/* Advancing time */
 
 static void
-slot_play(struct run *r)
+run_slot(struct run *r)
 {
 	struct slot *slot = &r->wheel[r->loop.now_ms / LOOP_SLOT_MS % SLOTS];
 	struct loop_second *now = &r->seconds[r->loop.now_ms / SECOND_MS];
 
 	service_advance(r->service, r->loop.now_ms);
-	/* Nothing is ever added to the slot that it is. */
+	/* Handlers never add events to the current slot. */
 	for (size_t i = 0; i < slot->n; i++)
-		happens(r, &slot->items[i]);
+		handle_event(r, &slot->items[i]);
 	slot->n = 0;
 	now->load = load_at(r->loop.scenario, (double)r->loop.now_ms / 1000);
 	for (r->next -= now->load * LOOP_SLOT_MS / 1000; r->next < 0;
-	    r->next += waiting(&r->callers))
+	    r->next += draw_exponential(&r->arrival_rng))
 		call_once(r);
 }
 
 static void
-count_change(struct run *r, unsigned was)
+count_change(struct run *r, unsigned previous)
 {
-	bool rises = r->desired > was;
+	bool rises = r->desired > previous;
 
-	if (r->desired == was)
+	if (r->desired == previous)
 		return;
 	r->reversals += r->changes != 0 && rises != r->rose;
 	r->changes++;
 	r->rose = rises;
 }
 
-/* The second that begins. */
+/* Runs the breaker and the autoscaler at the start of a second. */
 static enum err
 second_begin(struct run *r, int64_t at_s, struct diag *diag)
 {
 	const struct loop_options *o = r->loop.options;
-	unsigned was = r->desired;
+	unsigned previous = r->desired;
 	struct loop_second *now = &r->seconds[at_s];
 	enum err e = OK;
 
 	service_advance(r->service, r->loop.now_ms);
 	r->loop.busy = service_busy(r->service);
 	if (o->rule != NULL && o->rule->second != NULL)
-		e = o->rule->second(r->rule, at_s, &r->says[at_s], diag);
+		e = o->rule->second(r->rule, at_s, &r->notes[at_s], diag);
 	if (e == OK && o->scaler != NULL)
 		e = o->scaler->second(r->scaler, at_s,
 		    service_replicas(r->service), service_ready(r->service),
 		    &r->desired, diag);
-	count_change(r, was);
+	count_change(r, previous);
 	service_want(r->service, r->desired);
 	now->replicas = service_replicas(r->service);
 	now->ready = service_ready(r->service);
@@ -266,11 +268,11 @@ second_begin(struct run *r, int64_t at_s, struct diag *diag)
 	return e;
 }
 
-/* -- figures --------------------------------------------------------------- */
+/* Statistics */
 
-/* Seconds from the last trouble's end until it goes well again. */
+/* Returns the seconds from the end of the last event until recovery. */
 static double
-well_again(const struct run *r, int64_t length_s)
+recovery_time_s(const struct run *r, int64_t length_s)
 {
 	const struct loop_scenario *s = r->loop.scenario;
 	int64_t end_s = 0, at_s;
@@ -278,21 +280,21 @@ well_again(const struct run *r, int64_t length_s)
 	for (size_t i = 0; i < s->n_events; i++)
 		if (s->events[i].to_s < (double)length_s)
 			end_s = MAX(end_s, (int64_t)s->events[i].to_s);
-	for (at_s = end_s; end_s != 0 && at_s + WELL_S < length_s; at_s++) {
+	for (at_s = end_s; end_s != 0 && at_s + RECOVERED_S < length_s; at_s++) {
 		unsigned good = 0, made = 0;
 
-		for (int64_t i = at_s; i < at_s + WELL_S; i++) {
+		for (int64_t i = at_s; i < at_s + RECOVERED_S; i++) {
 			good += r->seconds[i].good;
 			made += r->seconds[i].made;
 		}
-		if (good >= WELL * made)
+		if (good >= RECOVERED_RATIO * made)
 			break;
 	}
 	return (double)(at_s - end_s);
 }
 
 static void
-figures(const struct run *r, int64_t length_s, struct loop_result *ret)
+compute_result(const struct run *r, int64_t length_s, struct loop_result *ret)
 {
 	const struct loop_scenario *s = r->loop.scenario;
 	const struct loop_rule *rule = r->loop.options->rule;
@@ -300,7 +302,7 @@ figures(const struct run *r, int64_t length_s, struct loop_result *ret)
 
 	*ret = (struct loop_result){ .changes = r->changes,
 		.reversals = r->reversals,
-		.again_s = well_again(r, length_s),
+		.again_s = recovery_time_s(r, length_s),
 		.opened = rule != NULL && rule->opened != NULL ?
 		    rule->opened(r->rule) :
 		    0 };
@@ -327,24 +329,24 @@ figures(const struct run *r, int64_t length_s, struct loop_result *ret)
 	ret->settled = settled / MAX(made_settled, 1);
 }
 
-/* -- all of it ------------------------------------------------------------- */
+/* Running a scenario */
 
 static void
 run_begin(struct run *r, int64_t length_s)
 {
 	const struct loop_options *o = r->loop.options;
 
-	rng_seed(&r->callers, o->seed);
-	rng_seed(&r->luck, rng_mix(o->seed));
-	rng_seed(&r->pauses, rng_mix(o->seed + 1));
+	rng_seed(&r->arrival_rng, o->seed);
+	rng_seed(&r->service_rng, rng_mix(o->seed));
+	rng_seed(&r->retry_rng, rng_mix(o->seed + 1));
 	rng_seed(&r->loop.dice, rng_mix(o->seed + 2));
 	r->seconds = arena_zalloc(r->loop.arena,
 	    (size_t)length_s * sizeof(*r->seconds));
-	r->says = arena_zalloc(r->loop.arena,
-	    (size_t)length_s * sizeof(*r->says));
+	r->notes = arena_zalloc(r->loop.arena,
+	    (size_t)length_s * sizeof(*r->notes));
 	r->service = service_new(r->loop.scenario);
 	r->desired = service_replicas(r->service);
-	r->next = waiting(&r->callers);
+	r->next = draw_exponential(&r->arrival_rng);
 	if (o->rule != NULL)
 		r->rule = o->rule->begin(&r->loop);
 	if (o->scaler != NULL)
@@ -386,7 +388,7 @@ loop_run(const struct loop_scenario *scenario,
 		e = second_begin(r, at_s, diag);
 		for (; e == OK && r->loop.now_ms < (at_s + 1) * SECOND_MS;
 		    r->loop.now_ms += LOOP_SLOT_MS)
-			slot_play(r);
+			run_slot(r);
 		if (e == OK && options->go_on != NULL)
 			e = options->go_on(options->ctx, &r->seconds[at_s],
 			    diag);
@@ -394,9 +396,9 @@ loop_run(const struct loop_scenario *scenario,
 	for (at_s = 0; e == OK && options->second != NULL && at_s < length_s;
 	    at_s++)
 		options->second(options->ctx, at_s, &r->seconds[at_s],
-		    r->says[at_s] == NULL ? "" : r->says[at_s]);
+		    r->notes[at_s] == NULL ? "" : r->notes[at_s]);
 	if (e == OK)
-		figures(r, length_s, ret);
+		compute_result(r, length_s, ret);
 	run_end(r);
 	return e;
 }

@@ -1,28 +1,28 @@
-/* What scales the service: Regent's pipeline with the real guards, and the HPA
- * on the same plant. Both see calls when they ended. */
+/* The simulator's autoscalers: Regent's pipeline with the production guards,
+ * and the HPA model. Both observe calls when they end. */
 #include "decision/sim/internal.h"
 
 enum { REPLICAS_MAX = 100 };
 
 static double
-target_of(const struct loop_scenario *s)
+target_rate(const struct loop_scenario *s)
 {
 	return s->capacity * s->utilisation;
 }
 
-/* -- the HPA ---------------------------------------------------------------- */
+/* The HPA */
 
-struct peer {
+struct hpa_scaler {
 	const struct loop_scenario *scenario;
 	struct loop_hpa *hpa;
-	unsigned ended[LOOP_HPA_RATE_S]; /* calls, by second */
+	unsigned ended[LOOP_HPA_RATE_S]; /* Completed calls per second. */
 	int64_t at_s;
 };
 
 static void *
 hpa_begin(struct loop *loop)
 {
-	struct peer *p = mem_zalloc(sizeof(*p));
+	struct hpa_scaler *p = mem_zalloc(sizeof(*p));
 
 	p->scenario = loop->scenario;
 	p->hpa = loop_hpa_new((unsigned)loop->scenario->instances, REPLICAS_MAX,
@@ -33,19 +33,19 @@ hpa_begin(struct loop *loop)
 static void
 hpa_end(void *scaler)
 {
-	struct peer *p = scaler;
+	struct hpa_scaler *p = scaler;
 
 	loop_hpa_free(p->hpa);
 	mem_free(p);
 }
 
 static void
-hpa_ended(void *scaler, const struct call *call, bool well)
+hpa_ended(void *scaler, const struct call *call, bool ok)
 {
-	struct peer *p = scaler;
+	struct hpa_scaler *p = scaler;
 
 	UNUSED(call);
-	UNUSED(well);
+	UNUSED(ok);
 	p->ended[p->at_s % LOOP_HPA_RATE_S]++;
 }
 
@@ -53,10 +53,10 @@ static enum err
 hpa_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
     unsigned *desired, struct diag *diag)
 {
-	struct peer *p = scaler;
+	struct hpa_scaler *p = scaler;
 	double rate = 0;
 
-	/* A deployment's number is the one that is wanted. */
+	/* The HPA works from the Deployment's desired count. */
 	UNUSED(replicas);
 	UNUSED(ready);
 	UNUSED(diag);
@@ -64,7 +64,7 @@ hpa_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 		for (size_t i = 0; i < LOOP_HPA_RATE_S; i++)
 			rate += p->ended[i];
 		*desired = loop_hpa_decide(p->hpa, at_s, *desired,
-		    rate / LOOP_HPA_RATE_S, target_of(p->scenario));
+		    rate / LOOP_HPA_RATE_S, target_rate(p->scenario));
 	}
 	p->at_s = at_s;
 	p->ended[at_s % LOOP_HPA_RATE_S] = 0;
@@ -78,9 +78,9 @@ const struct loop_scaler scaler_hpa = { "hpa", hpa_begin, hpa_end, NULL,
 
 struct target {
 	struct loop *loop;
-	struct kept kept;
-	unsigned decided; /* the hook runs a second later */
-	unsigned seen; /* replicas, since then */
+	struct kept object;
+	unsigned decided; /* The actuator applies it a second later. */
+	unsigned observed; /* Observed replicas since `since_s`. */
 	int64_t since_s;
 };
 
@@ -91,7 +91,7 @@ target_begin(struct loop *loop)
 
 	t->loop = loop;
 	t->decided = (unsigned)loop->scenario->instances;
-	kept_init(&t->kept, loop, ROW_TARGET,
+	kept_init(&t->object, loop, ROW_TARGET,
 	    arena_printf(loop->arena, "{\"desired\": %u}", t->decided), 0);
 	return t;
 }
@@ -101,26 +101,26 @@ target_end(void *scaler)
 {
 	struct target *t = scaler;
 
-	kept_fini(&t->kept);
+	kept_fini(&t->object);
 	mem_free(t);
 }
 
-/* Its service is the circuit's, whose agents count what they turn away. */
+/* The target shares the circuit's service, whose agents count rejected calls. */
 static void
 target_denied(void *scaler, const struct call *call)
 {
-	reporter_asked(((struct target *)scaler)->kept.reporter, call, false);
+	reporter_asked(((struct target *)scaler)->object.reporter, call, false);
 }
 
 static void
-target_ended(void *scaler, const struct call *call, bool well)
+target_ended(void *scaler, const struct call *call, bool ok)
 {
 	struct target *t = scaler;
 
-	/* Of a target all calls count when they end. */
+	/* For a target, every call counts when it ends. */
 	if (call->late)
-		reporter_late(t->kept.reporter, call);
-	reporter_ended(t->kept.reporter, call, well,
+		reporter_late(t->object.reporter, call);
+	reporter_ended(t->object.reporter, call, ok,
 	    t->loop->now_ms - call->let_ms);
 }
 
@@ -133,31 +133,31 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 		.replicas = replicas, .ready_known = true, .ready = ready,
 		.at_ns = (LOOP_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S };
 	struct pipeline_result result;
-	unsigned was = t->decided;
+	unsigned previous = t->decided;
 
 	*desired = t->decided;
-	if (replicas != t->seen)
+	if (replicas != t->observed)
 		t->since_s = at_s;
-	t->seen = replicas;
+	t->observed = replicas;
 	observed.since_ns = (LOOP_BEGIN_S + t->since_s) * NS_PER_S;
-	reporter_load(t->kept.reporter, t->loop->busy, ready);
+	reporter_load(t->object.reporter, t->loop->busy, ready);
 	if (at_s > 0)
-		reporter_send(t->kept.reporter, LOOP_BEGIN_S + at_s - 1);
+		reporter_send(t->object.reporter, LOOP_BEGIN_S + at_s - 1);
 	if (at_s <= PIPELINE_LATE_S ||
 	    (at_s - PIPELINE_LATE_S) % PIPELINE_SCALE_S != 0)
 		return OK;
-	if (!kept_tick(&t->kept, at_s))
+	if (!kept_tick(&t->object, at_s))
 		return OK;
 	if (value_defined(t->loop->circuit))
-		pipeline_tick_circuits(&t->kept.tick, t->kept.tick_arena,
+		pipeline_tick_circuits(&t->object.tick, t->object.tick_arena,
 		    value_array(&t->loop->circuit, 1));
-	pipeline_target(&t->kept.tick, t->kept.row, &observed,
-	    t->kept.tick_arena, &result);
-	if (kept_check(&t->kept, &result, diag) != OK)
+	pipeline_target(&t->object.tick, t->object.row, &observed,
+	    t->object.tick_arena, &result);
+	if (kept_check(&t->object, &result, diag) != OK)
 		return ERR_EVAL;
-	IGNORE_RESULT(kept_commit(&t->kept, result.row));
+	IGNORE_RESULT(kept_commit(&t->object, result.row));
 	t->decided = result.desired;
-	kept_tell(&t->kept, at_s, "target", value_int(was),
+	kept_tell(&t->object, at_s, "target", value_int(previous),
 	    value_int(t->decided));
 	return OK;
 }
@@ -165,7 +165,7 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 const struct loop_scaler scaler_regent = { "regent", target_begin, target_end,
 	target_denied, target_ended, target_second };
 
-/* -- by name ------------------------------------------------------------------ */
+/* Lookup by name */
 
 static const struct loop_rule *const rules[] = { &rule_regent, &rule_gobreaker,
 	&rule_resilience4j, &rule_envoy, &rule_google };

@@ -1,14 +1,15 @@
-/* Scenarios from YAML or JSON. Both tables of keys are scenario.def. */
+/* Parses and validates simulation scenarios from YAML or JSON. scenario.def
+ * lists the keys. */
 #include "decision/sim/internal.h"
 
 #include "rego/tool.h"
 
 struct key {
 	const char *name;
-	size_t at; /* a double in the struct */
-	double initial, least, most;
-	bool whole; /* it counts things */
-	bool flag; /* true and false will do */
+	size_t offset; /* Offset of a double in the struct. */
+	double initial, min, max;
+	bool integer; /* The value must be an integer. */
+	bool flag; /* A boolean is accepted. */
 };
 #define KEY(struct_, name, unit, initial, least, most) \
 	{ #name, offsetof(struct struct_, name), initial, least, most, \
@@ -26,7 +27,7 @@ static const struct key event_keys[] = {
 #include "decision/sim/scenario.def"
 };
 
-/* Where the reader is, for errors. */
+/* The source being parsed, for error positions. */
 struct reader {
 	struct arena *arena;
 	struct str text;
@@ -34,12 +35,12 @@ struct reader {
 	struct diag *diag;
 };
 
-enum { PATH_MAX_NAMES = 8 }; /* deeper ones have the row of these */
+enum { PATH_MAX_NAMES = 8 }; /* Deeper paths report the line of their ancestor. */
 
-/* Of what `at` names, "scenarios.web.events[1].load": of a list it is where that
- * begins. */
+/* Returns the line of a path such as "scenarios.web.events[1].load". Inside a
+ * list it returns the list's first line. */
 static unsigned
-row_of(const struct reader *r, const char *at)
+find_line(const struct reader *r, const char *at)
 {
 	struct str path[PATH_MAX_NAMES];
 	size_t n = 0;
@@ -54,14 +55,14 @@ row_of(const struct reader *r, const char *at)
 }
 
 static enum err
-refuse(const struct reader *r, const char *at, const char *why)
+invalid(const struct reader *r, const char *at, const char *message)
 {
-	return err_at(r->diag, ERR_INVAL, r->file, row_of(r, at), 0, "%s: %s",
-	    at, why);
+	return err_at(r->diag, ERR_INVAL, r->file, find_line(r, at), 0, "%s: %s",
+	    at, message);
 }
 
 static const char *
-below(const struct reader *r, const char *at, struct str name)
+child_path(const struct reader *r, const char *at, struct str name)
 {
 	return arena_printf(r->arena, "%s.%.*s", at, (int)MIN(name.len, 100),
 	    name.p);
@@ -71,7 +72,7 @@ static void
 initial(void *into, const struct key *keys, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		memcpy((char *)into + keys[i].at, &keys[i].initial,
+		memcpy((char *)into + keys[i].offset, &keys[i].initial,
 		    sizeof(keys[i].initial));
 }
 
@@ -83,15 +84,15 @@ unknown(const struct reader *r, const char *at, struct str name,
 	unsigned least = UINT_MAX;
 
 	for (size_t i = 0; i < n; i++) {
-		unsigned far = str_distance(name, str_from_c(keys[i].name));
+		unsigned distance = str_distance(name, str_from_c(keys[i].name));
 
-		if (far < least) {
-			least = far;
+		if (distance < least) {
+			least = distance;
 			nearest = &keys[i];
 		}
 	}
-	return refuse(r, below(r, at, name), arena_printf(r->arena,
-	    "there is no such key; the nearest is %s", nearest->name));
+	return invalid(r, child_path(r, at, name), arena_printf(r->arena,
+	    "unknown key; did you mean %s?", nearest->name));
 }
 
 static enum err
@@ -103,19 +104,19 @@ number_read(const struct reader *r, const char *at, const struct key *key,
 	if (value_is_bool(v) && key->flag)
 		number = v.tag == VALUE_TRUE;
 	else if (!value_is_number(v))
-		return refuse(r, below(r, at, str_from_c(key->name)),
+		return invalid(r, child_path(r, at, str_from_c(key->name)),
 		    "must be a number");
-	if (!(number >= key->least && number <= key->most) ||
-	    (key->whole && number != (double)(int64_t)number))
-		return refuse(r, below(r, at, str_from_c(key->name)),
+	if (!(number >= key->min && number <= key->max) ||
+	    (key->integer && number != (double)(int64_t)number))
+		return invalid(r, child_path(r, at, str_from_c(key->name)),
 		    arena_printf(r->arena, "must be %sfrom %.7g to %.7g",
-		    key->whole ? "a whole number " : "", key->least,
-		    key->most));
-	memcpy((char *)into + key->at, &number, sizeof(number));
+		    key->integer ? "an integer " : "", key->min,
+		    key->max));
+	memcpy((char *)into + key->offset, &number, sizeof(number));
 	return OK;
 }
 
-/* One member of an object, whose name is a key of the table. */
+/* Parses one member whose name must be in `keys`. */
 static enum err
 member_read(const struct reader *r, const char *at,
     const struct value_pair *pair, const struct key *keys, size_t n, void *into)
@@ -134,12 +135,12 @@ event_read(const struct reader *r, const char *at, struct value v,
 
 	initial(ret, event_keys, ARRAY_LEN(event_keys));
 	if (v.tag != VALUE_OBJECT)
-		return refuse(r, at, "must be an object");
+		return invalid(r, at, "must be an object");
 	for (uint32_t i = 0; e == OK && i < v.len; i++)
 		e = member_read(r, at, &v.pairs[i], event_keys,
 		    ARRAY_LEN(event_keys), ret);
 	if (e == OK && ret->to_s <= ret->from_s)
-		e = refuse(r, at, "to_s must be after from_s");
+		e = invalid(r, at, "to_s must be after from_s");
 	return e;
 }
 
@@ -150,7 +151,7 @@ events_read(const struct reader *r, const char *at, struct value v,
 	enum err e = OK;
 
 	if (v.tag != VALUE_ARRAY || v.len > LOOP_EVENTS_MAX)
-		return refuse(r, at, arena_printf(r->arena,
+		return invalid(r, at, arena_printf(r->arena,
 		    "must be an array of at most %d events", LOOP_EVENTS_MAX));
 	for (ret->n_events = 0; e == OK && ret->n_events < v.len;
 	     ret->n_events++)
@@ -160,17 +161,17 @@ events_read(const struct reader *r, const char *at, struct value v,
 	return e;
 }
 
-/* What an operator would put for the circuit, or for the target. */
+/* Validates the spec of the circuit or the target. */
 static enum err
 spec_read(const struct reader *r, const char *at, enum row_object kind,
     struct value v, struct value *ret)
 {
-	struct diag why = { 0 };
+	struct diag cause = { 0 };
 
 	if (v.tag != VALUE_OBJECT)
-		return refuse(r, at, "must be an object");
-	if (pipeline_check_spec(kind, v, &why) != OK)
-		return refuse(r, at, why.text);
+		return invalid(r, at, "must be an object");
+	if (pipeline_check_spec(kind, v, &cause) != OK)
+		return invalid(r, at, cause.text);
 	*ret = v;
 	return OK;
 }
@@ -180,7 +181,7 @@ text_read(const struct reader *r, const char *at, struct value v,
     struct str *ret)
 {
 	if (v.tag != VALUE_STRING)
-		return refuse(r, at, "must be a text");
+		return invalid(r, at, "must be a string");
 	*ret = value_str(v);
 	return OK;
 }
@@ -192,11 +193,11 @@ scenario_read(const struct reader *r, const char *at, struct value v,
 	enum err e = OK;
 
 	if (v.tag != VALUE_OBJECT)
-		return refuse(r, at, "must be an object");
+		return invalid(r, at, "must be an object");
 	for (uint32_t i = 0; e == OK && i < v.len; i++) {
 		const struct value_pair *pair = &v.pairs[i];
 		struct str key = value_str(pair->key);
-		const char *name = below(r, at, key);
+		const char *name = child_path(r, at, key);
 
 		if (str_eq_c(key, "events"))
 			e = events_read(r, name, pair->val, ret);
@@ -214,11 +215,12 @@ scenario_read(const struct reader *r, const char *at, struct value v,
 }
 
 static enum err
-whole(const struct reader *r, const char *at, const struct loop_scenario *s)
+check_time_range(const struct reader *r, const char *at,
+    const struct loop_scenario *s)
 {
 	if (s->to_s > s->length_s || s->from_s >= s->to_s)
-		return refuse(r, at, arena_printf(r->arena, "from_s %.7g, to_s "
-		    "%.7g and length_s %.7g must come in this order",
+		return invalid(r, at, arena_printf(r->arena, "expected from_s < "
+		    "to_s <= length_s, got %.7g, %.7g and %.7g",
 		    s->from_s, s->to_s, s->length_s));
 	return OK;
 }
@@ -243,10 +245,10 @@ loop_scenario_read(struct arena *arena, struct value v,
 	enum err e;
 
 	s.name = STR("test");
-	/* Whatever a policy has as its keys, here they are texts. */
+	/* Rego objects may have non-string keys, which are converted here. */
 	e = scenario_read(&r, "scenario", value_to_json_value(arena, v), &s);
 	if (e == OK)
-		e = whole(&r, "scenario", &s);
+		e = check_time_range(&r, "scenario", &s);
 	if (e == OK)
 		*ret = s;
 	return e;
@@ -261,7 +263,7 @@ loop_scenarios_read(struct arena *arena, struct str text, const char *file,
 	const struct value *named = NULL;
 	struct value root;
 	enum err e = text.len > LOOP_FILE_MAX ? err_at(diag, ERR_LIMIT, file, 0,
-	    0, "more than %d bytes", LOOP_FILE_MAX) :
+	    0, "the file is larger than %d bytes", LOOP_FILE_MAX) :
 	    yaml_to_value(arena, text, file, &root, diag);
 
 	if (e != OK)
@@ -275,25 +277,25 @@ loop_scenarios_read(struct arena *arena, struct str text, const char *file,
 		else if (str_eq_c(key, "scenarios"))
 			named = &root.pairs[i].val;
 		else
-			e = refuse(&r, below(&r, "", key) + 1, "there is no "
-			    "such key; there are all and scenarios");
+			e = invalid(&r, child_path(&r, "", key) + 1, "unknown key; "
+			    "expected all or scenarios");
 	}
 	if (e == OK && (named == NULL || named->tag != VALUE_OBJECT ||
 	    named->len == 0 || named->len > LOOP_SCENARIOS_MAX))
-		e = refuse(&r, "scenarios", arena_printf(arena, "must be an "
+		e = invalid(&r, "scenarios", arena_printf(arena, "must be an "
 		    "object of 1 to %d scenarios", LOOP_SCENARIOS_MAX));
 	if (e != OK)
 		return e;
 	items = arena_array(arena, named->len, sizeof(*items));
 	for (uint32_t i = 0; e == OK && i < named->len; i++) {
-		const char *at = below(&r, "scenarios",
+		const char *at = child_path(&r, "scenarios",
 		    value_str(named->pairs[i].key));
 
 		items[i] = all;
 		items[i].name = value_str(named->pairs[i].key);
 		e = scenario_read(&r, at, named->pairs[i].val, &items[i]);
 		if (e == OK)
-			e = whole(&r, at, &items[i]);
+			e = check_time_range(&r, at, &items[i]);
 	}
 	if (e == OK)
 		*ret = (struct loop_scenarios){ items, named->len };

@@ -1,29 +1,31 @@
-/* The service: instances that serve one call after the other.
+/* The simulated service: a queueing model of instances that each serve one call
+ * at a time.
  *
- * Each has a queue of work. Callers that gave up leave theirs there, and it is
- * done all the same: that is how a service that is overrun answers nobody. */
+ * Work stays in an instance's queue after its caller has timed out. An
+ * overloaded service therefore spends its capacity on calls that can no longer
+ * succeed (congestion collapse). */
 #include "decision/sim/internal.h"
 
 enum {
-	ANSWER_MS = 20, /* the least that a call takes, and as much again ... */
-	ANSWER_MORE_MS = 30, /* ... at most, when nothing waits */
+	LATENCY_MS = 20, /* Minimum base latency. */
+	LATENCY_JITTER_MS = 30, /* Maximum jitter added to it. */
 	NEVER_MS = INT32_MAX,
 };
-#define COLD 0.2 /* of its capacity has a service that just came back */
+#define COLD 0.2 /* Share of its capacity that a restarted service has. */
 
 struct instance {
-	double free_ms; /* when its work is done */
+	double free_ms; /* When its queue is drained. */
 	int64_t ready_ms;
 };
 
 struct service {
 	const struct loop_scenario *scenario;
 	int64_t now_ms;
-	struct instance items[LOOP_INSTANCES_MAX]; /* oldest first */
+	struct instance items[LOOP_INSTANCES_MAX]; /* Oldest first. */
 	unsigned n, ready, turn;
-	unsigned wanted; /* more are there while they are updated */
-	/* As of now. */
-	double rate; /* calls in a millisecond, of one instance */
+	unsigned desired; /* A rolling update adds surge instances. */
+	/* The effects of the current events. */
+	double rate; /* Calls per millisecond per instance. */
 	double slower_ms, fails;
 	unsigned bad_instance, bad_agent;
 	bool refuses, hangs;
@@ -35,7 +37,7 @@ service_new(const struct loop_scenario *scenario)
 	struct service *s = mem_zalloc(sizeof(*s));
 
 	s->scenario = scenario;
-	s->n = s->ready = s->wanted = (unsigned)scenario->instances;
+	s->n = s->ready = s->desired = (unsigned)scenario->instances;
 	return s;
 }
 
@@ -45,7 +47,7 @@ service_free(struct service *service)
 	mem_free(service);
 }
 
-/* There are so many, the youngest of which go first. */
+/* Sets the number of instances. The newest ones are removed first. */
 static void
 resize(struct service *s, unsigned n)
 {
@@ -60,7 +62,7 @@ resize(struct service *s, unsigned n)
 }
 
 static void
-event_now(struct service *s, const struct loop_event *e, double at_s,
+apply_event(struct service *s, const struct loop_event *e, double at_s,
     double *capacity, double *surge)
 {
 	double since_s = at_s - e->to_s;
@@ -98,17 +100,17 @@ service_advance(struct service *s, int64_t now_ms)
 	s->bad_instance = s->bad_agent = 0;
 	s->refuses = s->hangs = false;
 	for (size_t i = 0; i < scenario->n_events; i++)
-		event_now(s, &scenario->events[i], (double)now_ms / 1000,
+		apply_event(s, &scenario->events[i], (double)now_ms / 1000,
 		    &capacity, &surge);
 	s->rate = MAX(capacity, 0.001) / 1000;
-	/* Rounded up, as a deployment does it. */
-	resize(s, s->wanted + (unsigned)(s->wanted * surge + 0.999999));
+	/* Round the surge up, as a Deployment does. */
+	resize(s, s->desired + (unsigned)(s->desired * surge + 0.999999));
 }
 
 void
 service_want(struct service *service, unsigned replicas)
 {
-	service->wanted = replicas;
+	service->desired = replicas;
 }
 
 static bool
@@ -122,9 +124,9 @@ fails(const struct service *s, const struct call *call, struct rng *rng)
 }
 
 void
-service_pick(const struct service *s, struct call *call, unsigned asked)
+service_pick(const struct service *s, struct call *call, unsigned n_skipped)
 {
-	call->instance = (uint16_t)((s->turn + asked) % MAX(s->ready, 1));
+	call->instance = (uint16_t)((s->turn + n_skipped) % MAX(s->ready, 1));
 }
 
 bool
@@ -133,17 +135,17 @@ service_serve(struct service *s, struct call *call, struct rng *rng,
 {
 	double now = (double)s->now_ms, work = 1 / s->rate, wait;
 	struct instance *at;
-	double answer = ANSWER_MS + ANSWER_MORE_MS * rng_double(rng);
+	double latency = LATENCY_MS + LATENCY_JITTER_MS * rng_double(rng);
 	double size = 0.5 + rng_double(rng);
 
 	if (s->ready == 0) {
-		*ret_ms = (int64_t)answer;
+		*ret_ms = (int64_t)latency;
 		return false;
 	}
 	at = &s->items[call->instance];
 	s->turn = call->instance + 1U;
 	wait = MAX(at->free_ms - now, 0);
-	*ret_ms = s->hangs ? NEVER_MS : (int64_t)answer;
+	*ret_ms = s->hangs ? NEVER_MS : (int64_t)latency;
 	if (s->hangs || s->refuses) {
 		at->free_ms = now;
 		return false;
@@ -155,7 +157,7 @@ service_serve(struct service *s, struct call *call, struct rng *rng,
 	if (fails(s, call, rng))
 		return false;
 	at->free_ms = now + wait + size * work;
-	*ret_ms = (int64_t)(answer + wait + work + s->slower_ms);
+	*ret_ms = (int64_t)(latency + wait + work + s->slower_ms);
 	return true;
 }
 

@@ -1,38 +1,39 @@
-/* regent.simulate: in a test of policies a service gets into trouble, and what is
- * tested decides. */
+/* The `regent.simulate` builtin, which lets Rego tests run the policies under
+ * test against a simulated service. */
 #include "decision/sim/internal.h"
 
 enum {
-	TEST_TRIES_MAX = 1000000, /* of all callers: they take memory */
-	SECOND_FUEL = 1000, /* of the test, and what the policies cost */
+	TEST_TRIES_MAX = 1000000, /* Total attempts, which bounds the memory used. */
+	SECOND_FUEL = 1000, /* Fuel per simulated second, besides the policy's own. */
 	TRY_FUEL = 10,
 	MINUTE_S = 60,
 };
 
 struct simulation {
 	const struct rego_host_call *call;
-	struct loop_told told;
-	VEC(struct loop_second) minutes; /* sums of calls; numbers at the end */
+	struct loop_told report;
+	/* Summed calls, and the replicas at the minute's end. */
+	VEC(struct loop_second) minutes;
 	uint64_t tries;
-	uint64_t fuel; /* that policies spent, and the test has not */
+	uint64_t fuel; /* Spent by policies but not yet charged to the test. */
 };
 
 static void
-take_decision(void *ctx, const struct loop_decision *decision)
+on_decision(void *ctx, const struct loop_decision *decision)
 {
-	loop_told_add(&((struct simulation *)ctx)->told, decision);
+	loop_told_add(&((struct simulation *)ctx)->report, decision);
 }
 
 static void
-take_second(void *ctx, int64_t at_s, const struct loop_second *second,
-    const char *says)
+on_second(void *ctx, int64_t at_s, const struct loop_second *second,
+    const char *note)
 {
 	struct simulation *s = ctx;
 	struct loop_second sum = *second, *last;
 
-	UNUSED(says);
+	UNUSED(note);
 	if (at_s % MINUTE_S == 0) {
-		avec_push(s->told.arena, &s->minutes, sum);
+		avec_push(s->report.arena, &s->minutes, sum);
 		return;
 	}
 	last = &s->minutes.items[s->minutes.n - 1];
@@ -42,9 +43,9 @@ take_second(void *ctx, int64_t at_s, const struct loop_second *second,
 	*last = sum;
 }
 
-/* A test has its limits, which hold here, too. */
+/* Charges the test's fuel and enforces its limits. */
 static enum err
-go_on(void *ctx, const struct loop_second *second, struct diag *diag)
+check_limits(void *ctx, const struct loop_second *second, struct diag *diag)
 {
 	struct simulation *s = ctx;
 	uint64_t tries = (uint64_t)second->sent + second->denied;
@@ -54,15 +55,14 @@ go_on(void *ctx, const struct loop_second *second, struct diag *diag)
 	s->fuel = 0;
 	if (s->tries > TEST_TRIES_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "more than %d calls: a lower load or a shorter length_s has "
-		    "fewer",
+		    "the simulation exceeds %d calls; lower load or length_s",
 		    TEST_TRIES_MAX);
 	return s->call->spend(s->call, fuel) ?
 	    OK :
-	    err_set(diag, ERR_LIMIT, "the test's limits are reached");
+	    err_set(diag, ERR_LIMIT, "the test exceeded its evaluation limits");
 }
 
-/* -- the answer ------------------------------------------------------------ */
+/* The result */
 
 static struct value
 share(struct arena *arena, unsigned n, unsigned all, double none)
@@ -89,35 +89,36 @@ minute_value(struct arena *arena, const struct loop_second *m)
 }
 
 static struct value
-answer_value(const struct simulation *s, const struct loop_result *result)
+build_result(const struct simulation *s, const struct loop_result *result)
 {
-	struct arena *arena = s->told.arena;
+	struct arena *arena = s->report.arena;
 	struct value *list = arena_array(arena, s->minutes.n, sizeof(*list));
 
 	for (size_t i = 0; i < s->minutes.n; i++)
 		list[i] = minute_value(arena, &s->minutes.items[i]);
-	return value_object_with(arena, loop_told_value(&s->told, result),
+	return value_object_with(arena, loop_told_value(&s->report, result),
 	    value_string_c("minutes"), value_array(list, s->minutes.n));
 }
 
-/* -- one call -------------------------------------------------------------- */
+/* The builtin */
 
-/* The target's whole name, on which settings depend; NULL = it has none. */
+/* Parses the target's key, on which settings depend. Sets *ret to NULL if there
+ * is none. */
 static enum err
 key_read(struct arena *arena, const struct pipeline_policy *policy,
     struct value target, const char **ret, struct diag *diag)
 {
-	struct row_test_scenario played;
+	struct row_test_scenario spec;
 	struct signal_watch watch;
 
-	row_test_scenario_read(target, &played);
+	row_test_scenario_read(target, &spec);
 	*ret = NULL;
-	if (played.key.len == 0)
+	if (spec.key.len == 0)
 		return OK;
 	if (!pipeline_watch(policy, ROW_TARGET, target, arena, &watch))
 		return err_set(diag, ERR_INVAL,
-		    "target.key: REGION/NAMESPACE/KIND/NAME is due");
-	*ret = arena_strndup(arena, played.key.p, played.key.len);
+		    "target.key: expected REGION/NAMESPACE/KIND/NAME");
+	*ret = arena_strndup(arena, spec.key.p, spec.key.len);
 	return OK;
 }
 
@@ -125,15 +126,15 @@ static enum err
 simulate(void *tester, const struct rego_host_call *call, struct value *ret,
     struct diag *diag)
 {
-	struct simulation s = { .call = call, .told.arena = call->arena };
-	struct loop_options how = { .rule = &rule_regent,
+	struct simulation s = { .call = call, .report.arena = call->arena };
+	struct loop_options options = { .rule = &rule_regent,
 		.scaler = &scaler_regent,
 		.seed = 1,
 		.circuit = VALUE_UNDEF,
 		.target = VALUE_UNDEF,
-		.second = take_second,
-		.decided = take_decision,
-		.go_on = go_on,
+		.second = on_second,
+		.decided = on_decision,
+		.go_on = check_limits,
 		.ctx = &s,
 		.cancel = call->cancel,
 		.fuel_used = &s.fuel };
@@ -146,14 +147,14 @@ simulate(void *tester, const struct rego_host_call *call, struct value *ret,
 	if (e == OK)
 		e = pipeline_tester_policy(tester, call, scenario.target,
 		    scenario.circuit, &policy, diag);
-	how.policy = policy;
+	options.policy = policy;
 	if (e == OK)
-		e = key_read(call->arena, policy, scenario.target, &how.key,
+		e = key_read(call->arena, policy, scenario.target, &options.key,
 		    diag);
 	if (e == OK)
-		e = loop_run(&scenario, &how, &result, diag);
+		e = loop_run(&scenario, &options, &result, diag);
 	if (e == OK)
-		*ret = answer_value(&s, &result);
+		*ret = build_result(&s, &result);
 	pipeline_policy_free(policy);
 	return e;
 }
