@@ -1,5 +1,6 @@
-# Regent, built by one non-recursive Makefile. The order of the folders below
-# *is* the architecture: each may use those above it, never those below it.
+# Regent's non-recursive Makefile. Each subsystem lists its files in a module.mk.
+# The subsystems are included lowest layer first; tests/lint/layers.py enforces the
+# dependencies between them.
 ACLOCAL_AMFLAGS = -I build-aux/m4
 
 AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/tests \
@@ -11,9 +12,9 @@ AM_CFLAGS = -std=c11 -Wall -Wextra -Wshadow -Wstrict-prototypes \
 	-Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wundef \
 	-Wformat=2 -Wvla -Wno-missing-field-initializers -fno-strict-aliasing $(DEV_CFLAGS)
 AM_LDFLAGS = -Wl,--as-needed $(DEV_LDFLAGS)
-# For the folders that libregent is made of, too.
+# Flags for libregent and for the subsystems that are linked into it.
 SHARED_CFLAGS = -fPIC -fvisibility=hidden
-# What is shared (src/libregent) says so itself.
+# Libraries are static unless they override these flags, as src/libregent does.
 AM_LIBTOOLFLAGS = --tag=disable-shared
 
 bin_PROGRAMS =
@@ -53,8 +54,8 @@ CONTROLLER_LIBS = src/controller/libcontroller.la $(DAEMON_LIBS) $(STORAGE_LIBS)
 AGENT_LIBS = src/agent/libagent.la $(DAEMON_LIBS) $(DECISION_LIBS) $(OPA_LIBS)
 CLI_LIBS = $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS) $(EDIT_LIBS) $(CURSES_LIBS)
 
-# What unit tests link: cmocka, and who chooses among their cases. The program is
-# never made; it only tells how its object is.
+# Every unit test links cmocka and the test case filter. The program is never built;
+# it exists only to give automake a rule for the filter's object file.
 TEST_LIBS = tests/unit/case.$(OBJEXT) $(CMOCKA_LIBS)
 EXTRA_PROGRAMS = tests/unit/case
 
@@ -73,7 +74,7 @@ include src/controller/module.mk
 include src/agent/module.mk
 include src/cli/module.mk
 
-# First, since they take the longest and mostly wait.
+# The system tests start first, because they take the longest and mostly wait.
 include tests/system/module.mk
 include tests/attack/module.mk
 include tests/peers/module.mk
@@ -99,6 +100,7 @@ include tests/sim/module.mk
 include tests/fuzz/module.mk
 include tests/bench/module.mk
 include tests/lint/module.mk
+include tests/contrib/module.mk
 include policies/module.mk
 include contrib/module.mk
 include deploy/module.mk
@@ -114,14 +116,15 @@ endif
 AM_TESTS_ENVIRONMENT = srcdir='$(abs_srcdir)'; builddir='$(abs_builddir)'; \
 	LSAN_OPTIONS="suppressions=$(abs_srcdir)/tests/lsan.supp:print_suppressions=0"; \
 	TSAN_OPTIONS="suppressions=$(abs_srcdir)/tests/tsan.supp"; \
-	export srcdir builddir LSAN_OPTIONS TSAN_OPTIONS;
+	PATH="$(abs_srcdir)/tests/bin:$$PATH"; \
+	export srcdir builddir PATH LSAN_OPTIONS TSAN_OPTIONS;
 
 EXTRA_DIST += .ci/run .clang-format .editorconfig CHANGELOG.md CONTRIBUTING.md LICENSE README.md SECURITY.md
 
-# A test that hangs is a failure, not the end of the run.
+# A test that hangs fails after this many seconds, and the run continues.
 LOG_COMPILER = timeout
 AM_LOG_FLAGS = 300
 TEST_EXTENSIONS = .py
 PY_LOG_COMPILER = timeout
 AM_PY_LOG_FLAGS = 900 $(srcdir)/tests/py
-EXTRA_DIST += tests/py
+EXTRA_DIST += tests/bin/python3 tests/py tests/lsan.supp tests/tsan.supp

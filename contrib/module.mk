@@ -1,22 +1,15 @@
-EXTRA_DIST += contrib/integrations/vim/ftdetect/rego.vim contrib/integrations/vim/ftplugin/rego.vim \
-	contrib/integrations/vim/syntax/rego.vim contrib/examples/agent.yaml contrib/integrations/envoy/envoy.yaml \
-	contrib/integrations/envoy/envoy-runtime.yaml contrib/bench \
-	contrib/lib/bench/calls.sh contrib/lib/bench/circuits.sh \
-	contrib/lib/bench/cluster.sh contrib/lib/bench/engine.sh \
-	contrib/lib/bench/integrations.sh \
-	contrib/lib/bench/loop.sh contrib/lib/bench/past.sh contrib/lib/bench/peers.sh \
-	contrib/lib/bench/rego.sh contrib/lib/bench/replay.sh \
-	contrib/lib/bench/signal.sh contrib/chaos contrib/check contrib/deb \
-	contrib/lib/deb/machine contrib/lib/deb/test.sh contrib/demo contrib/lib/demo \
-	contrib/integrations/grafana/regent.json contrib/integrations/prometheus/prometheus.yml \
-	contrib/integrations/prometheus/regent.rules.test.yml \
-	contrib/integrations/prometheus/regent.rules.yml src/docs/dashboard.png contrib/peers contrib/setup contrib/lib/tally tests/lsan.supp tests/tsan.supp
+# Developer scripts, integration files and example programs.
+EXTRA_DIST += contrib/bench contrib/chaos contrib/check contrib/deb contrib/demo \
+	contrib/peers contrib/setup contrib/lib contrib/examples/agent.yaml \
+	contrib/integrations/envoy contrib/integrations/grafana \
+	contrib/integrations/prometheus contrib/integrations/vim \
+	src/docs/dashboard.png
 
 hooksdir = $(pkgdatadir)/hooks
 dist_hooks_SCRIPTS = contrib/integrations/hooks/compose contrib/integrations/hooks/http \
 	contrib/integrations/hooks/kubectl contrib/integrations/hooks/systemd
 
-# Built and run by the tests, so that they stay true.
+# The tests build and run the examples, which keeps them up to date.
 check_PROGRAMS += contrib/examples/decide contrib/examples/guarded \
 	contrib/examples/shared
 contrib_examples_decide_SOURCES = contrib/examples/decide.c

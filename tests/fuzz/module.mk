@@ -1,6 +1,6 @@
 # With libFuzzer, FUZZ_MAIN is empty and libFuzzer supplies main(). Without it, each
 # harness replays its corpus in tests/fuzz/corpus/NAME.
-EXTRA_DIST += tests/fuzz/replay.c tests/fuzz/corpus
+EXTRA_DIST += tests/fuzz/owner.h tests/fuzz/replay.c tests/fuzz/corpus
 
 fuzzers = \
 	tests/fuzz/fuzz_accesslog \

@@ -1,5 +1,5 @@
-# What a machine can check of the house rules; needs no build.
-dist_check_SCRIPTS += tests/lint/lint.py tests/lint/rings.py \
-	tests/lint/figures.py
-EXTRA_DIST += tests/lint/tree.py
+# Lint rules for the architecture, the coding style and the repository.
+dist_check_SCRIPTS += tests/lint/lint.py
+EXTRA_DIST += tests/lint/layers.py tests/lint/repository.py \
+	tests/lint/sources.py tests/lint/style.py
 TESTS += tests/lint/lint.py

@@ -1,8 +1,11 @@
 """Programs of others that tests stand opposite, as contrib/peers got them."""
+import contextlib
 import glob
 import json
 import os
+import pkgutil
 import shutil
+import sys
 
 import pytest
 from fleet import Process, http_get, until, write
@@ -26,6 +29,25 @@ def installed(name):
     """The same of a program that is Debian's."""
     return shutil.which(name) or \
         pytest.skip(f"no {name}: contrib/peers gets it")
+
+
+@contextlib.contextmanager
+def python_packages(name):
+    """Makes a peer's Python packages importable, in preference to the system's.
+
+    Modules that are already imported under the same names are hidden meanwhile.
+    For example, pytest imports Debian's attrs, which is too old for pygls.
+    """
+    folder = peer(name)
+    provided = {module.name for module in pkgutil.iter_modules([folder])}
+    hidden = {module: sys.modules.pop(module) for module in list(sys.modules)
+              if module.split(".")[0] in provided}
+    sys.path.insert(0, folder)
+    try:
+        yield
+    finally:
+        sys.path.remove(folder)
+        sys.modules.update(hidden)
 
 
 class Envoy(Process):

@@ -1,7 +1,5 @@
 """A client that was written for OPA does not notice whom it asks: each of its methods, at
 `regent run --server`, at a controller and at an agent."""
-import sys
-
 import peers
 import pytest
 from servers import ALICE, BOB, server  # noqa: F401, a fixture
@@ -52,9 +50,8 @@ REFUSED = [
 
 @pytest.fixture(scope="module", autouse=True)
 def _the_client():
-    sys.path.insert(0, peers.peer("clients"))
-    yield
-    del sys.path[0]
+    with peers.python_packages("clients"):
+        yield
 
 
 def call(client, method, args):

@@ -1,6 +1,5 @@
 """regent lsp and a client of others, which takes nothing that the protocol has not."""
 import asyncio
-import sys
 
 import peers
 import pytest
@@ -11,9 +10,8 @@ TEXT = "package a\n\nb if input.x > c\n\nc := 1\n"
 
 @pytest.fixture(scope="module", autouse=True)
 def _the_client():
-    sys.path.insert(0, peers.peer("pygls"))
-    yield
-    del sys.path[0]
+    with peers.python_packages("pygls"):
+        yield
 
 
 async def edit(folder):

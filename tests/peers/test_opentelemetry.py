@@ -3,7 +3,6 @@ as OpenTelemetry reads them."""
 import gzip
 import http.client
 import json
-import sys
 import threading
 
 import peers
@@ -22,9 +21,8 @@ RULES = [{"match": "calls_count", "signal": "requests", **WHOSE},
 
 @pytest.fixture(scope="module", autouse=True)
 def _the_sdk():
-    sys.path.insert(0, peers.peer("opentelemetry"))
-    yield
-    del sys.path[0]
+    with peers.python_packages("opentelemetry"):
+        yield
 
 
 class Application:

@@ -49,7 +49,7 @@ def page(dev):
 def night(page, chromium):
     """A bad one, as the page shows it. The console must stay silent."""
     if is_sanitized():
-        pytest.skip("there is no C in it")
+        pytest.skip("tests only JavaScript, so a sanitizer adds nothing")
     made = standin.Standin(page)
     try:
         chromium.look()

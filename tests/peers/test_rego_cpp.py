@@ -14,9 +14,8 @@ SETS = ("names", "pairs", "everything")  # rego-cpp has their members in any ord
 
 @pytest.fixture(scope="module", name="regopy")
 def _regopy():
-    sys.path.insert(0, peers.peer("regopy"))
-    yield __import__("regopy")
-    del sys.path[0]
+    with peers.python_packages("regopy"):
+        yield __import__("regopy")
 
 
 def ask(regopy, folder, given, names):

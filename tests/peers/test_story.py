@@ -75,7 +75,7 @@ def service():
 @pytest.fixture
 def shop(tmp_path, service):
     if is_sanitized():
-        pytest.skip("it is slow, and each part has tests of its own")
+        pytest.skip("too slow under a sanitizer; each part has its own tests")
     folder = str(tmp_path)
     bundle = make_bundle(os.path.join(folder, "eu"), data=TRACKED,
                          manifest=MANIFEST)

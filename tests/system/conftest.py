@@ -12,6 +12,17 @@ import fleet as fleet_module  # noqa: E402
 _fleets = []
 
 
+def pytest_make_parametrize_id(val):
+    """Shortens long parameters in test ids.
+
+    pytest exports the id as PYTEST_CURRENT_TEST, and exec fails with E2BIG if an
+    environment variable exceeds 128 KiB.
+    """
+    if isinstance(val, (str, bytes)) and len(val) > 100:
+        return f"{ascii(val[:40])}...{len(val)}"
+    return None
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
     outcome = yield

@@ -355,7 +355,7 @@ def test_nobody_can_lock_everyone_out(secure):
         assert c.regent("role", "grant", who, role).code == REFUSED
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs to become somebody else")
+@pytest.mark.skipif(os.geteuid() != 0, reason="requires root")
 def test_local_users_need_a_role(secure):
     c = secure.any()
     own = os.path.join(secure.home, "regent")  # where everybody may come
@@ -375,7 +375,7 @@ def test_local_users_need_a_role(secure):
     assert answer.code == REFUSED and "role admin" in answer.err, answer
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs to become somebody else")
+@pytest.mark.skipif(os.geteuid() != 0, reason="requires root")
 def test_strangers_take_no_places(secure):
     """Whoever is on the machine, or reaches the port, may knock."""
     c, held = secure.any(), []

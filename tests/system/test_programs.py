@@ -330,7 +330,7 @@ def test_a_folder_is_initialised_once(tmp_path):
     assert status != 0 and str(tmp_path / "d") in errors, errors
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can be another")
+@pytest.mark.skipif(os.geteuid() != 0, reason="requires root")
 def test_root_initialises_a_folder_for_its_owner():
     with tempfile.TemporaryDirectory() as folder:
         os.chown(folder, 12345, 12345)

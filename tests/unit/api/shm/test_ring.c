@@ -331,8 +331,10 @@ a_lease_on_a_ring_holds_nobody_up(void **state)
 	    geteuid()));
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(fstat(fd, &before), 0);
-	if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0)
+	if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
+		print_message("skipped: the file system does not support leases\n");
 		skip();
+	}
 	assert_int_equal(circuit_ring_open(world.dir, geteuid(), 1,
 	    &world.ring, NULL), OK);
 	/* It left that one to its holder. */

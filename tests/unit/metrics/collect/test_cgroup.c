@@ -234,8 +234,10 @@ a_real_cgroup_is_read(void **state)
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	if (access("/sys/fs/cgroup/cpu.stat", R_OK) != 0)
+	if (access("/sys/fs/cgroup/cpu.stat", R_OK) != 0) {
+		print_message("skipped: cgroup v2 is not mounted\n");
 		skip();
+	}
 	assert_int_equal(group_read_cgroup("/sys/fs/cgroup", &seen, &diag), OK);
 	assert_true(seen.cpu_s > 0);
 }

@@ -1,0 +1,346 @@
+"""The stages of contrib/check: builds, test runs, fuzzing, simulation, coverage.
+
+A stage is a generator of Result objects. Its docstring appears in --list.
+"""
+import concurrent.futures
+import contextlib
+import dataclasses
+import glob
+import os
+import re
+import shutil
+import signal
+import subprocess
+import threading
+
+import gcov
+from results import Result, failure, from_automake, from_runner, read_log
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+TOP = os.path.normpath(os.path.join(HERE, "..", "..", ".."))
+BUILD = os.path.abspath(os.environ.get("BUILD") or f"{TOP}/build")
+PEERS = os.path.abspath(os.environ.get("PEERS") or f"{TOP}/build/peers")
+CPUS = len(os.sched_getaffinity(0))
+
+# A command that takes this long hangs. Each test has its own, shorter limit.
+COMMAND_TIMEOUT_S = 4 * 3600
+
+# Evidence of a real bug, however rarely it shows. Such a failure is not retried.
+CRASH = re.compile(r"Sanitizer:|runtime error:|Assertion .* failed"
+                   r"|with exception:| -(4|6|7|8|11)$", re.M)
+
+# The library functions through which a unit test can start a thread.
+THREAD_SYMBOLS = re.compile(
+    r"pthread_create|uv_loop_init|uv_queue_work|MHD_start_daemon|nng_\w+_open")
+
+# Set when the run is interrupted. No command starts after that.
+interrupted = threading.Event()
+
+
+@dataclasses.dataclass
+class Options:
+    ci: bool  # also set by --long
+    long: bool
+
+
+def terminate_descendants(pid):
+    """Sends SIGTERM to all descendants, whatever their process group."""
+    children = subprocess.run(["ps", "-o", "pid=", "--ppid", str(pid)], text=True,
+                              capture_output=True, check=False).stdout.split()
+    for child in map(int, children):
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            # Stop the child first, so that it cannot start the next job.
+            os.kill(child, signal.SIGSTOP)
+            terminate_descendants(child)
+            os.kill(child, signal.SIGTERM)
+            os.kill(child, signal.SIGCONT)
+
+
+def run(command, log, cwd=TOP, env=None):
+    """Runs a command with its output in `log`, and returns its exit status.
+
+    As in the shell, 124 means a timeout and 127 a command that cannot start.
+    """
+    if interrupted.is_set():
+        raise InterruptedError("interrupted")
+    os.makedirs(os.path.dirname(log), exist_ok=True)
+    with open(log, "w", encoding="utf-8") as output:
+        try:
+            process = subprocess.Popen(
+                command, cwd=cwd, env={**os.environ, **(env or {})},
+                stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+        except OSError as error:
+            print(error, file=output)
+            return 127
+    try:
+        return process.wait(COMMAND_TIMEOUT_S)
+    except subprocess.TimeoutExpired:
+        terminate_descendants(process.pid)
+        process.kill()
+        process.wait()
+        return 124
+
+
+def make_variable(build, name, *assignments):
+    """Returns the words of a variable of the Makefile in BUILD/`build`."""
+    return subprocess.check_output(
+        ["make", "-s", "-f", "Makefile", f"--eval=print: ; $(info $({name}))",
+         "print", *assignments], cwd=f"{BUILD}/{build}", text=True).split()
+
+
+def configure_and_make(build, flags, *make_calls):
+    """Configures BUILD/`build`, then runs make once per list of arguments.
+
+    The calls are separate because `all` starts a sub-make, which would write the
+    same libraries concurrently with `check`.
+    """
+    folder = f"{BUILD}/{build}"
+    # dash halves the time of configure and of libtool, which runs once per file.
+    # mold saves two thirds of the link time.
+    shell = shutil.which("dash") or "/bin/sh"
+    env = {"CONFIG_SHELL": shell,
+           "LDFLAGS": os.environ.get("LDFLAGS", "") + " -fuse-ld=mold"}
+    steps = [("configure", [shell, f"{TOP}/configure", "-q", *flags])]
+    steps += [("make", ["make", f"-j{CPUS}", *arguments])
+              for arguments in make_calls or (["all"], ["check", "TESTS="])]
+    for name, command in steps:
+        if status := run(command, f"{folder}/{name}.log", folder, env):
+            yield failure(name, f"exit status {status}", f"{folder}/{name}.log")
+            return
+
+
+def make_check(build, tests, jobs, arguments, env):
+    """Runs `tests` with `make check`. Returns one Result per test."""
+    folder, selection = f"{BUILD}/{build}", "TESTS=" + " ".join(tests)
+    logs = [f"{folder}/{log}"
+            for log in make_variable(build, "TEST_LOGS", selection)]
+    for log in logs:
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(log.removesuffix(".log") + ".trs")
+    # The comparisons with OPA find the program through $OPA.
+    opa = {"OPA": path for path in sorted(glob.glob(f"{PEERS}/opa-*"))}
+    status = run(["make", "-f", "Makefile", f"-j{jobs}", "check", selection,
+                  *arguments], f"{folder}/check.log", folder,
+                 {"PEERS": PEERS, **opa, **env})
+    results = [from_automake(test, log)
+               for test, log in zip(tests, logs, strict=True)]
+    if not tests or (status and not any(result.failed for result in results)):
+        results.append(failure("make check", f"exit status {status}" if tests
+                               else "no tests", f"{folder}/check.log"))
+    return results
+
+
+def run_tests(build, tests=None, jobs=4 * CPUS, arguments=(), env=None):
+    """Runs tests in parallel, then each failed one alone to detect flakiness.
+
+    The default for `jobs` exceeds the number of CPUs because system tests mostly
+    wait. The retry only labels a failure; it never changes the counts.
+    """
+    tests = make_variable(build, "TESTS") if tests is None else tests
+    for result in make_check(build, tests, jobs, arguments, env or {}):
+        if result.failed and result.log and result.name in tests and \
+                result.error != "timed out" and \
+                not CRASH.search(read_log(result.log)):
+            result.log = shutil.copy(result.log, result.log + ".first")
+            retry = make_check(build, [result.name], 1, arguments,
+                               {**(env or {}), "TEST_AGAIN": "yes"})[0]
+            result.flaky = retry.passed > 0 and not retry.failed and \
+                set(retry.skips) <= set(result.skips)
+        yield result
+
+
+def run_rego_cases(build, *flags):
+    cases = os.environ.get("REGO_CASES") or f"{TOP}/../shared/opa/cases"
+    suites = [("conformance", ["cases", *flags], cases),
+              ("compile-errors", ["cases"], f"{cases}/../compile"),
+              ("formatter", ["format"],
+               os.environ.get("REGO_FORMAT") or f"{cases}/../format")]
+    for name, (runner, *arguments), folder in suites:
+        if not os.path.isdir(folder):
+            yield Result(name, skips=["OPA's test cases are missing: set "
+                                      "REGO_CASES (see contrib/check --help)"])
+            continue
+        log = f"{BUILD}/{build}/rego-{name}.log"
+        yield from_runner(name, log, run(
+            [f"{BUILD}/{build}/tests/rego/{runner}", *arguments,
+             os.path.abspath(folder)], log, f"{BUILD}/{build}"))
+
+
+def can_start_threads(program):
+    """Inspects a test of the gcc build. A libtool wrapper script may start any."""
+    nm = subprocess.run(["nm", "-u", f"{BUILD}/gcc/{program}"], text=True,
+                        capture_output=True, check=False)
+    return nm.returncode != 0 or bool(THREAD_SYMBOLS.search(nm.stdout))
+
+
+def tsan_selection(options):
+    """Returns (tests to run under TSan, make assignment that builds only them)."""
+    with open(f"{HERE}/tsan-tests", encoding="utf-8") as file:
+        listed = {line.split()[1].removesuffix(".c"): line.startswith("run ")
+                  for line in file if line.startswith(("run ", "omit "))}
+    programs = make_variable("gcc", "check_PROGRAMS")
+    tests = []
+    for test in make_variable("gcc", "TESTS"):
+        if test.startswith("tests/system/"):
+            tests += [test] * (options.long or listed.get(test, False))
+        elif test.startswith("tests/unit/") and test in programs and \
+                can_start_threads(test):
+            tests += [test] * (options.long or listed.get(test, True))
+    # The system tests start the examples and their own helper programs.
+    needed = [program for program in programs if program in tests or
+              program.startswith(("contrib/", "tests/system/"))]
+    return tests, "check_PROGRAMS=" + " ".join(needed)
+
+
+def peers(options):
+    """Install the third-party programs that the integration tests use."""
+    group = "long" if options.long else "ci" if options.ci else "default"
+    log = f"{BUILD}/peers.log"
+    status = run([f"{TOP}/contrib/peers", group], log, env={"PEERS": PEERS})
+    # Without --ci, a missing peer only causes skips, each with its reason.
+    if status and options.ci:
+        yield failure("contrib/peers", f"exit status {status}", log)
+
+
+def autoreconf(_options):
+    """Generate configure and Makefile.in."""
+    log = f"{BUILD}/autoreconf.log"
+    if status := run(["autoreconf", "-fi"], log):
+        yield failure("autoreconf", f"exit status {status}", log)
+
+
+def build_gcc(options):
+    """Build the programs and the tests with gcc."""
+    # Full debug information costs a fifth of the compile time.
+    yield from configure_and_make(
+        "gcc", ["--enable-werror", "CFLAGS=-O2 -g1"] if options.ci else [])
+
+
+def test(_options):
+    """Run the unit, system, integration and lint tests."""
+    yield from run_tests("gcc")
+
+
+def rego(options):
+    """Run OPA's conformance, compile error and formatter cases."""
+    yield from run_rego_cases("gcc", *["--ways"] * options.ci)
+
+
+def build_asan(_options):
+    """Build with AddressSanitizer and UndefinedBehaviorSanitizer."""
+    yield from configure_and_make(
+        "asan", ["--enable-asan", "--enable-ubsan", "CFLAGS=-O1 -g1"])
+
+
+def asan(_options):
+    """Run all tests and OPA's cases under ASan and UBSan."""
+    yield from run_tests("asan")
+    yield from run_rego_cases("asan")
+
+
+def build_tsan(options):
+    """Build the multithreaded tests with ThreadSanitizer."""
+    _, programs = tsan_selection(options)
+    yield from configure_and_make("tsan", ["--enable-tsan", "CFLAGS=-O1 -g1"],
+                                  ["all"], ["check", "TESTS=", programs])
+
+
+def tsan(options):
+    """Run the multithreaded tests under TSan."""
+    tests, programs = tsan_selection(options)
+    yield from run_tests("tsan", tests, 2 * CPUS, [programs])
+
+
+def fuzzers():
+    return sorted(os.path.basename(path).removesuffix(".c")
+                  for path in glob.glob(f"{TOP}/tests/fuzz/fuzz_*.c"))
+
+
+def build_fuzz(_options):
+    """Build the fuzzers with clang, and check all code for clang's warnings."""
+    yield from configure_and_make(
+        "fuzz", ["CC=clang", "--enable-werror", "--enable-fuzz", "--enable-asan",
+                 "CFLAGS=-O1 -g1"],
+        ["all"], [f"tests/fuzz/{name}" for name in fuzzers()],
+        # The other tests are only parsed, so libtool has nothing to link.
+        ["check", "TESTS=", "LIBTOOL=:", "CC=clang -fsyntax-only",
+         "check_LTLIBRARIES="])
+
+
+def fuzz(options):
+    """Run each libFuzzer target for FUZZ_SECONDS."""
+    seconds = os.environ.get("FUZZ_SECONDS") or (600 if options.long else 5)
+
+    def run_fuzzer(name):
+        subject, log = name.removeprefix("fuzz_"), f"{BUILD}/fuzz/{name}.log"
+        corpus = f"{BUILD}/fuzz/corpus/{subject}"
+        os.makedirs(corpus, exist_ok=True)
+        status = run([f"{BUILD}/fuzz/tests/fuzz/{name}", "-timeout=10",
+                      f"-max_total_time={seconds}", "-rss_limit_mb=2048",
+                      "-verbosity=0", f"-artifact_prefix={BUILD}/fuzz/{name}-",
+                      corpus, f"{TOP}/tests/fuzz/corpus/{subject}"], log)
+        return failure(name, f"exit status {status}", log) if status \
+            else Result(name, passed=1)
+
+    if not fuzzers():
+        yield failure("tests/fuzz", "no fuzzers")
+    with concurrent.futures.ThreadPoolExecutor(CPUS) as pool:
+        yield from pool.map(run_fuzzer, fuzzers())
+
+
+def simulator(_options):
+    """Run SIM_SEEDS histories in the deterministic Raft simulator."""
+    log = f"{BUILD}/gcc/simulator.log"
+    yield from_runner("tests/sim/sim", log, run(
+        [f"{BUILD}/gcc/tests/sim/sim", "--seeds",
+         os.environ.get("SIM_SEEDS") or "20000"], log))
+
+
+def build_coverage(_options):
+    """Build with gcov instrumentation."""
+    yield from configure_and_make("coverage",
+                                  ["--enable-coverage", "CFLAGS=-O0"])
+
+
+def coverage(_options):
+    """Run the tests and report line coverage per subsystem."""
+    folder = f"{BUILD}/coverage"
+    gcov.reset(folder)
+    # The instruction counts of the benchmark hold only for an optimized build.
+    tests = [name for name in make_variable("coverage", "TESTS")
+             if not name.startswith("tests/bench/")]
+    yield from run_tests("coverage", tests, env={"SYSTEM_TEST_SLOW": "3"})
+    yield from run_rego_cases("coverage")
+    print(gcov.report(folder, TOP))
+
+
+@dataclasses.dataclass
+class Stage:
+    name: str
+    function: object
+    needs: str = ""  # the stage that must succeed first
+    uses_peers: bool = False
+    # CPU-bound stages run at low priority, alongside the mostly idle tests.
+    background: bool = False
+
+
+STAGES = [
+    Stage("peers", peers),
+    Stage("autoreconf", autoreconf),
+    Stage("build", build_gcc, "autoreconf"),
+    Stage("test", test, "build", uses_peers=True),
+    Stage("rego", rego, "build"),
+    Stage("build-asan", build_asan, "autoreconf", background=True),
+    Stage("asan", asan, "build-asan", uses_peers=True),
+    Stage("build-tsan", build_tsan, "build", background=True),
+    Stage("tsan", tsan, "build-tsan"),
+    Stage("build-fuzz", build_fuzz, "autoreconf", background=True),
+    Stage("fuzz", fuzz, "build-fuzz", background=True),
+    Stage("simulator", simulator, "build", background=True),
+    Stage("build-coverage", build_coverage, "autoreconf"),
+    Stage("coverage", coverage, "build-coverage", uses_peers=True),
+]
+
+DEFAULT_STAGES = ["test", "rego"]
+CI_STAGES = DEFAULT_STAGES + ["asan", "tsan", "fuzz"]
+LONG_STAGES = CI_STAGES + ["simulator", "coverage"]

@@ -1,0 +1,134 @@
+"""Tests how contrib/check counts passes, failures, skips and flaky tests.
+
+Each test runs the real script over a toy automake project of shell scripts.
+"""
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import time
+
+import pytest
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+
+CONFIGURE_AC = """AC_INIT([toy], [1])
+AM_INIT_AUTOMAKE([foreign -Wno-portability])
+AC_CONFIG_FILES([Makefile])
+AC_OUTPUT
+"""
+# TOY_TESTS comes from the environment, so that all tests can share one project.
+MAKEFILE_AM = """TESTS = $(strip $(TOY_TESTS))
+all-local:
+\ttest -z "$$TOY_BUILD_FAILS"
+"""
+FAILS_ONCE = "test -e $0.ran || { touch $0.ran; exit 1; }\n"
+
+
+def write_script(path, body):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"#!/bin/sh\n{body}\n")
+    path.chmod(0o755)
+
+
+@pytest.fixture(scope="module", name="toy")
+def _toy(tmp_path_factory):
+    top = tmp_path_factory.mktemp("check") / "toy"
+    shutil.copytree(TOP / "contrib/lib/check", top / "contrib/lib/check")
+    shutil.copy(TOP / "contrib/check", top / "contrib/check")
+    (top / "configure.ac").write_text(CONFIGURE_AC)
+    (top / "Makefile.am").write_text(MAKEFILE_AM)
+    subprocess.run(["autoreconf", "-fi"], cwd=top, check=True)
+    for stub in ("contrib/setup", "contrib/peers", "bin/autoreconf"):
+        write_script(top / stub, "")
+    return top
+
+
+def start(toy, scripts, *arguments, **env):
+    for name, body in scripts.items():
+        write_script(toy / name, body)
+    return subprocess.Popen(
+        [toy / "contrib/check", *arguments], stdout=subprocess.PIPE, text=True,
+        env={"PATH": f"{toy}/bin:{os.environ['PATH']}",
+             "TOY_TESTS": " ".join(scripts), **env})
+
+
+def finish(process):
+    """Returns (exit status, last line, all output)."""
+    output, _ = process.communicate(timeout=300)
+    print(output)
+    return process.returncode, output.splitlines()[-1], output
+
+
+def check(toy, scripts, *arguments, **env):
+    return finish(start(toy, scripts, *arguments, **env))
+
+
+def test_counts_of_all_runners_are_added_and_skips_have_reasons(toy):
+    status, last, output = check(toy, {
+        "plain": "exit 0",
+        "automake": "echo 'skipped: no printer'; exit 77",
+        "cmocka": "echo '[ RUN      ] a'; echo 'skipped: no lease'\n"
+                  "echo '[  PASSED  ] 10 test(s).'\n"
+                  "echo '[  SKIPPED ] 1 test(s), listed below:'",
+        "pytest": "echo 'SKIPPED [2] a/test_b.py:7: no zsh: install it'\n"
+                  "echo '100 passed, 2 skipped, 1 warning in 0.10s'",
+        "runner": "echo 'folder 7 passed 0 failed'\n"
+                  "echo '1000 passed, 0 failed, 1 skipped'"})
+    assert (status, last) == (0, "1111 passed, 0 failed, 8 skipped")
+    for line in ("test automake (1): no printer", "test cmocka (1): no lease",
+                 "test pytest (2): no zsh: install it",
+                 "test runner (1): no reason given",
+                 "rego conformance (1): OPA's test cases are missing"):
+        assert f"SKIPPED {line}" in output
+
+
+def test_flaky_and_unfinished_tests_fail_the_run(toy):
+    status, last, output = check(toy, {
+        "flaky": FAILS_ONCE,
+        "flaky_case": "test -e $0.ran && exit; touch $0.ran\n"
+                      "echo 'FAILED a/test_b.py::test_c - assert 1 == 2'\n"
+                      "echo '1 failed, 2 passed in 0.10s'; exit 1",
+        "fails_then_skips": FAILS_ONCE + "exit 77",
+        "exits_early": "echo '[ RUN      ] a'",
+        "timeout": "exit 124"}, "test")
+    assert (status, last) == (1, "2 passed, 5 failed, 0 skipped")
+    for line in ("FLAKY test flaky:", "FLAKY test flaky_case::test_c",
+                 "FAILED test fails_then_skips", "FAILED test exits_early",
+                 "FAILED test timeout: timed out"):
+        assert line in output
+
+
+def test_ci_rejects_a_skip_that_is_not_listed(toy):
+    status, last, output = check(toy, {
+        "tests/system/listed": "echo 'skipped: requires root'; exit 77",
+        "unlisted": "echo 'skipped: no opa'; exit 77"}, "--ci", "test")
+    assert (status, last) == (1, "0 passed, 1 failed, 1 skipped")
+    assert "FAILED test unlisted: skip is not in allowed-skips: no opa" in output
+
+
+def test_failed_build_fails_the_stages_that_need_it(toy):
+    status, last, output = check(toy, {"plain": "exit 0"}, TOY_BUILD_FAILS="yes")
+    assert (status, last) == (1, "0 passed, 3 failed, 0 skipped")
+    assert "FAILED test stage: not run: build failed" in output
+
+
+def test_missing_runner_is_a_failure(toy):
+    status, _, output = check(toy, {}, "rego", REGO_CASES=str(toy))
+    assert status == 1 and "FAILED rego conformance: exit status 127" in output
+
+
+def test_test_without_a_result_is_a_failure(toy):
+    status, last, output = check(toy, {"kills_driver": "kill -9 $PPID"}, "test")
+    assert (status, last) == (1, "0 passed, 1 failed, 0 skipped")
+    assert "FAILED test kills_driver: did not run to its end" in output
+
+
+def test_interrupted_run_is_a_failure(toy):
+    process = start(toy, {"hangs": "touch $0.ran; sleep 600"}, "test")
+    while not (toy / "hangs.ran").exists() and process.poll() is None:
+        time.sleep(0.05)
+    process.send_signal(signal.SIGTERM)
+    status, last, _ = finish(process)
+    assert (status, last) == (1, "0 passed, 1 failed, 0 skipped")

@@ -1,0 +1,289 @@
+"""Regent's layered architecture as data, and the lint rules that enforce it.
+
+Dependencies are checked twice: from #include lines, and from the symbols of the
+object files (nm), which also reveal calls through tables of function pointers.
+ARCHITECTURE.md explains the subsystems.
+"""
+import collections
+import functools
+import graphlib
+import os
+import re
+import subprocess
+
+from sources import Skip, code_lines, exists, files, includes
+
+LIBRARIES = ["api", "net", "rego", "opa", "metrics", "decision"]
+
+# The subsystems, or single folders, that each subsystem may use. Every
+# subsystem except base may also use base and value.
+DEPENDENCIES = {
+    "base": [],
+    "value": [],
+    "api": [],
+    "net": [],
+    "rego": [],
+    "opa": ["api", "net", "rego"],
+    "metrics": ["api", "net"],
+    "decision": ["api", "metrics/window", "rego", "opa/bundle"],
+    "storage": ["api", "net"],
+    "daemon": ["net"],
+    "libregent": ["api", "rego", "opa/bundle"],
+    "controller": LIBRARIES + ["storage", "daemon"],
+    "agent": LIBRARIES + ["daemon"],
+    # The CLI validates specs with the code of the state machine.
+    "cli": LIBRARIES + ["storage/state"],
+}
+
+# The folders of each subsystem, lowest first. A folder may use only the folders
+# before it. "." stands for the files directly in the subsystem's folder.
+FOLDER_ORDER = {
+    "value": ". yaml",
+    "api": "wire row shm",
+    "net": "pki io sp http grpc",
+    "rego": "regex types builtin schema template graphql syntax format compile "
+            "plan bytecode vm explain partial . host tool lsp ir_export",
+    "opa": "bundle decision_log server config",
+    "metrics": "window collect promql",
+    "decision": "settings scaling breaker memory pipeline backtest sim",
+    "storage": "kv raft state history",
+    "libregent": "circuit .",
+    "controller": "config runtime replica rpc windows agents bundles rollout "
+                  "evaluator handlers dashboard server .",
+    "agent": "config runtime state breaker actuator ingest api envoy sync "
+             "server .",
+    "cli": "core manual client rego backtest admin tui .",
+}
+
+# Upward references that are intended, as {file: symbol pattern}. The table of
+# built-in functions points to implementations that need the parser, JSON Schema,
+# templates or GraphQL, and those use the helpers in rego/builtin.
+UPWARD_REFERENCES = {"src/rego/builtin/builtin.c": r"builtin_\w+"}
+
+# The headers that other subsystems may include. A subsystem without an entry
+# exports all of its headers except internal.h.
+PUBLIC_HEADERS = {
+    "net": ["net/net.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
+            "net/http/client.h", "net/http/gzip.h", "net/http/keys.def"],
+    "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h"],
+    "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def",
+            "opa/bundle/roots.h", "opa/decision_log/logger.h",
+            "opa/decision_log/keys.def", "opa/server/opa.h"],
+    "metrics": ["metrics/window/window.h", "metrics/collect/collect.h",
+                "metrics/collect/keys.h", "metrics/collect/signal.def",
+                "metrics/promql/promql.h"],
+    "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
+                 "decision/sim/sim.h", "decision/sim/scenario.def"],
+    "storage": ["storage/raft/node.h", "storage/state/state.h",
+                "storage/state/args.h", "storage/state/spec.def",
+                "storage/history/history.h"],
+}
+
+# Third-party headers (or folders of headers), and the folders that wrap them.
+LIBRARY_OWNERS = {
+    "archive.h": ["opa/bundle"],
+    "curl": ["base", "net/http", "rego/host"],
+    "gnutls": ["net/http"],
+    "lmdb.h": ["storage/kv"],
+    "microhttpd.h": ["net/http"],
+    "msgpack": ["value"],
+    "msgpack.h": ["value"],
+    "nghttp2": ["net/grpc"],
+    "openssl/ssl.h": ["net/pki"],
+    "raft": ["storage/raft"],
+    "raft.h": ["storage/raft"],
+    "snappy-c.h": ["metrics/collect"],
+    "yaml.h": ["value/yaml"],
+    "zlib.h": ["net/http"],
+    "zstd.h": ["storage/history"],
+}
+
+
+def locate(path):
+    """Returns (subsystem, folder): ("net", "http") for src/net/http/tls.c."""
+    parts = path.split("/")
+    return parts[1], parts[2] if len(parts) > 3 else "."
+
+
+def folder_order(subsystem):
+    return FOLDER_ORDER.get(subsystem, ".").split()
+
+
+def is_inside(path, folders):
+    return any(path.startswith(f"src/{folder}/") for folder in folders)
+
+
+def may_use_subsystem(user, provider):
+    subsystem, _ = locate(user)
+    allowed = [subsystem, "base"] + DEPENDENCIES.get(subsystem, [])
+    return is_inside(provider, allowed + ["value"] * (subsystem != "base"))
+
+
+def is_upward(user, provider):
+    """Returns true if `provider` is in a later folder of `user`'s subsystem."""
+    (subsystem, low), (other, high) = locate(user), locate(provider)
+    order = folder_order(subsystem)
+    return subsystem == other and low in order and high in order and \
+        order.index(high) > order.index(low)
+
+
+def project_includes():
+    """Yields (file, line number, included file) for all of src/."""
+    for path in files("src"):
+        for number, header in includes(path):
+            if "/" in header and exists(f"src/{header}"):
+                yield path, number, f"src/{header}"
+
+
+def object_files():
+    """Returns {object file: source file} for the build in $builddir.
+
+    Objects whose source is gone are ignored, and so are the variants that tests
+    compile. Of several objects for one source, the newest is used.
+    """
+    build = os.environ.get("builddir", ".")
+    candidates = collections.defaultdict(list)
+    for parent, children, names in os.walk(os.path.join(build, "src")):
+        children[:] = [child for child in children if not child.startswith(".")]
+        for name in names:
+            # Automake writes NAME.o, or TARGET-NAME.o for per-target flags.
+            source = os.path.join(os.path.relpath(parent, build),
+                                  name.split("-")[-1].removesuffix(".o") + ".c")
+            if name.endswith(".o") and not name.startswith("tests_") and \
+                    exists(source):
+                candidates[source].append(os.path.join(parent, name))
+    return {max(objects, key=os.path.getmtime): source
+            for source, objects in candidates.items()}
+
+
+@functools.cache
+def symbols():
+    """Returns (source file, name, nm type letter) for every global symbol."""
+    objects = object_files()
+    if not objects:
+        raise Skip("no object files: run it with make check, or set builddir")
+    output = subprocess.check_output(["nm", "-A", "-P", "-g", *objects],
+                                     text=True)
+    rows = (line.split() for line in output.splitlines())
+    return sorted((objects[row[0].removesuffix(":")], row[1], row[2])
+                  for row in rows)
+
+
+def references():
+    """Yields (file, symbol, defining file) for references between files."""
+    definitions = collections.defaultdict(list)
+    for source, name, kind in symbols():
+        if kind != "U":
+            definitions[name].append(source)
+    for source, name, kind in symbols():
+        if kind == "U" and name in definitions:
+            # A duplicate definition has its own rule; assume the nearest one.
+            yield source, name, max(definitions[name], key=lambda other: (
+                locate(other)[0] == locate(source)[0],
+                may_use_subsystem(source, other)))
+
+
+def every_folder_has_a_layer():
+    for subsystem, folder in sorted({locate(path) for path
+                                     in files("src", suffixes=(".c",))}):
+        if subsystem not in DEPENDENCIES:
+            yield f"src/{subsystem}: add it to DEPENDENCIES in layers.py"
+        elif folder not in folder_order(subsystem):
+            yield f"src/{subsystem}/{folder}: add it to FOLDER_ORDER in layers.py"
+
+
+def includes_follow_the_layers():
+    for path, number, header in project_includes():
+        if not may_use_subsystem(path, header):
+            yield f"{path}:{number}: {locate(path)[0]} may not use {header}"
+        # A header directly in a subsystem's folder is shared by its folders.
+        elif "." not in (locate(path)[1], locate(header)[1]) and \
+                is_upward(path, header):
+            yield f"{path}:{number}: {header} is in a higher layer"
+
+
+def symbols_follow_the_layers_between_subsystems():
+    for path, name, provider in references():
+        if not may_use_subsystem(path, provider):
+            yield f"{path}: {locate(path)[0]} may not use {name} of {provider}"
+
+
+def symbols_follow_the_layers_inside_subsystems():
+    for path, name, provider in references():
+        if is_upward(path, provider) and \
+                not re.fullmatch(UPWARD_REFERENCES.get(path, ""), name):
+            yield f"{path}: {name} is in a higher layer, in {provider}"
+
+
+def global_functions_are_defined_once():
+    """Given two definitions in different archives, the linker silently picks one."""
+    definitions = collections.defaultdict(list)
+    for source, name, kind in symbols():
+        if kind == "T" and name != "main":
+            definitions[name].append(source)
+    for name, paths in definitions.items():
+        if len(paths) > 1:
+            yield f"{name} is defined in {' and '.join(paths)}"
+
+
+def private_headers_stay_in_their_subsystem():
+    for path, number, header in project_includes():
+        owner, _ = locate(header)
+        name = header.removeprefix("src/")
+        if owner != locate(path)[0] and (
+                name.endswith("internal.h") or
+                name not in PUBLIC_HEADERS.get(owner, [name])):
+            yield f"{path}:{number}: {name} is private to {owner}"
+
+
+def includes_are_not_relative():
+    for path in files("src"):
+        for number, header in includes(path):
+            if "../" in header:
+                yield f"{path}:{number}: write the path from src/, without ../"
+
+
+def headers_have_no_include_cycle():
+    graph = collections.defaultdict(set)
+    for path, _, header in project_includes():
+        graph[path].add(header)
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as error:
+        yield "include cycle: " + " <- ".join(error.args[1])
+
+
+def third_party_headers_stay_in_their_wrapper():
+    for path in files("src"):
+        for number, header in includes(path, "<"):
+            owners = LIBRARY_OWNERS.get(header) or \
+                LIBRARY_OWNERS.get(header.split("/")[0])
+            if owners and not is_inside(path, owners):
+                yield f"{path}:{number}: only {', '.join(owners)} may " \
+                      f"include <{header}>"
+
+
+def only_the_top_file_names_the_daemon_struct():
+    """A component receives the components that it uses, never the whole daemon."""
+    for daemon in ("controller", "agent"):
+        top_file = f"src/{daemon}/{daemon}.c"
+        for path in files(f"src/{daemon}"):
+            numbers = [number for number, line in code_lines(path)
+                       if re.search(rf"\bstruct {daemon}\b", line)]
+            if numbers and path != top_file:
+                yield f"{path}:{numbers[0]}: only {top_file} may name " \
+                      f"struct {daemon}"
+
+
+RULES = [
+    every_folder_has_a_layer,
+    includes_follow_the_layers,
+    symbols_follow_the_layers_between_subsystems,
+    symbols_follow_the_layers_inside_subsystems,
+    global_functions_are_defined_once,
+    private_headers_stay_in_their_subsystem,
+    includes_are_not_relative,
+    headers_have_no_include_cycle,
+    third_party_headers_stay_in_their_wrapper,
+    only_the_top_file_names_the_daemon_struct,
+]
