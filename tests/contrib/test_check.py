@@ -14,12 +14,13 @@ import pytest
 TOP = pathlib.Path(__file__).resolve().parents[2]
 
 CONFIGURE_AC = """AC_INIT([toy], [1])
-AM_INIT_AUTOMAKE([foreign -Wno-portability])
+AM_INIT_AUTOMAKE([foreign])
 AC_CONFIG_FILES([Makefile])
 AC_OUTPUT
 """
-# TOY_TESTS comes from the environment, so that all tests can share one project.
-MAKEFILE_AM = """TESTS = $(strip $(TOY_TESTS))
+# Each test writes its own tests.mk, so that all can share one run of autoreconf.
+MAKEFILE_AM = """TESTS =
+-include $(srcdir)/tests.mk
 all-local:
 \ttest -z "$$TOY_BUILD_FAILS"
 """
@@ -47,18 +48,19 @@ def _toy(tmp_path_factory):
 
 def start(toy, scripts, *arguments, **env):
     for name, body in scripts.items():
-        write_script(toy / name, body)
+        write_script(toy / f"{name}.test", body)
+    (toy / "tests.mk").write_text(
+        "TESTS = " + " ".join(f"{name}.test" for name in scripts) + "\n")
     return subprocess.Popen(
         [toy / "contrib/check", *arguments], stdout=subprocess.PIPE, text=True,
-        env={"PATH": f"{toy}/bin:{os.environ['PATH']}",
-             "TOY_TESTS": " ".join(scripts), **env})
+        env={"PATH": f"{toy}/bin:{os.environ['PATH']}", **env})
 
 
 def finish(process):
-    """Returns (exit status, last line, all output)."""
+    """Returns (exit status, last line, output without the suffix of test names)."""
     output, _ = process.communicate(timeout=300)
     print(output)
-    return process.returncode, output.splitlines()[-1], output
+    return process.returncode, output.splitlines()[-1], output.replace(".test", "")
 
 
 def check(toy, scripts, *arguments, **env):
@@ -127,7 +129,7 @@ def test_test_without_a_result_is_a_failure(toy):
 
 def test_interrupted_run_is_a_failure(toy):
     process = start(toy, {"hangs": "touch $0.ran; sleep 600"}, "test")
-    while not (toy / "hangs.ran").exists() and process.poll() is None:
+    while not (toy / "hangs.test.ran").exists() and process.poll() is None:
         time.sleep(0.05)
     process.send_signal(signal.SIGTERM)
     status, last, _ = finish(process)

@@ -75,7 +75,8 @@ integrations_authz() {
 	local i name pids ports before=()
 	start_regent
 	at=$(free_ports) || exit 2
-	push_policy "$top"/{tests/bench/authz,policies/{scaling/scaling,lib/thresholds}}.rego
+	push_policy "$top/tests/bench/authz.rego" \
+		"$top"/policies/{scaling/scaling,lib/thresholds}.rego
 	echo '{"service": "payments"}' | ./regent circuit put \
 		eu/shop/circuit/payments - --socket "$(leader_socket)" >/dev/null ||
 		fail "no circuit"
@@ -138,7 +139,8 @@ integrations_data() {
 	body+='"parsed_path": ["pay", "orders"]}}'
 	start_regent
 	at=$(free_ports) || exit 2
-	push_policy "$top"/{tests/bench/authz,policies/{scaling/scaling,lib/thresholds}}.rego
+	push_policy "$top/tests/bench/authz.rego" \
+		"$top"/policies/{scaling/scaling,lib/thresholds}.rego
 	agent_of 1
 	pids=("$!") ports=("$agent_port" "$at")
 	start "$data/opa.log" "$peers"/opa-* run -s --disable-telemetry \

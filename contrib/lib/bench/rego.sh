@@ -12,7 +12,7 @@ rego_paths() {
 	rego_seed=${REGO_SEED:-1}
 }
 
-# prepare_opa NAME: builds contrib/lib/bench/opa_NAME.go as $build/opa_NAME.
+# prepare_opa NAME: builds opa_NAME.go as $build/opa_NAME.
 prepare_opa() {
 	find_go
 	(cd "$top/tests/bench/go" && "${GO[@]}" build -mod=readonly \
