@@ -1,9 +1,9 @@
-/* Arenas: a chain of blocks, bump allocation, one free for all.
+/* Arena allocator: bump allocation from a linked list of blocks.
  *
- * Blocks double from ARENA_BLOCK_MIN to ARENA_BLOCK_MAX; a piece larger than
- * half of a block gets a block of its own, so that it wastes no room. Under
- * AddressSanitizer what is not handed out is poisoned, so that an overrun
- * inside of a block is seen. */
+ * Block sizes double from ARENA_BLOCK_MIN to ARENA_BLOCK_MAX. An allocation
+ * larger than half a block gets a dedicated block, to limit waste. Under
+ * AddressSanitizer, unallocated bytes are poisoned so that overruns inside a
+ * block are detected. */
 #include "base/arena.h"
 
 #include <assert.h>
@@ -26,14 +26,14 @@ enum { ARENA_GAP = 0 };
 
 enum {
 	ARENA_BLOCK_MIN = 4096,
-	ARENA_BLOCK_MAX = MEM_HUGE, /* one fault of a page for all of it */
-	ARENA_BLOCK_SPARE = MEM_HUGE / 8,
-	ARENA_LARGE = MEM_HUGE / 2, /* expected bytes that are worth such a block */
+	ARENA_BLOCK_MAX = MEM_HUGE, /* one huge page, so one page fault */
+	ARENA_BLOCK_SMALL = MEM_HUGE / 8,
+	ARENA_LARGE = MEM_HUGE / 2, /* expected size that justifies a huge page */
 };
 
 struct arena_block {
 	struct arena_block *next;
-	size_t size; /* usable bytes behind this header */
+	size_t size; /* usable bytes after this header */
 };
 
 static char *
@@ -70,7 +70,7 @@ arena_new(void)
 {
 	struct arena *arena = mem_alloc(sizeof(*arena));
 
-	/* Pieces of no bytes are where it is itself. */
+	/* Zero-byte allocations point at the arena itself, so they are never NULL. */
 	*arena = (struct arena){ .at = (char *)arena, .end = (char *)arena,
 		.next_size = ARENA_BLOCK_MIN, .size_max = ARENA_BLOCK_MAX };
 	return arena;
@@ -86,7 +86,7 @@ arena_expect(struct arena *arena, size_t bytes)
 void
 arena_spare(struct arena *arena)
 {
-	arena->size_max = ARENA_BLOCK_SPARE;
+	arena->size_max = ARENA_BLOCK_SMALL;
 	arena->next_size = MIN(arena->next_size, arena->size_max);
 }
 
@@ -129,22 +129,22 @@ arena_reset(struct arena *arena)
 		arena_free_blocks(rest);
 }
 
-/* They are not thread-local variables, since libregent has to have few of those:
- * programs that load it while they run have room for some hundred bytes only. */
+/* Hints are not thread-local variables, because a program that loads libregent
+ * with dlopen() has only a few hundred bytes of static TLS to spare. */
 uint8_t *
-arena_hints_first(struct arena *arena, enum arena_hints whose)
+arena_hints_first(struct arena *arena, enum arena_hints kind)
 {
-	size_t size = whose == ARENA_HINTS_JSON ? ARENA_JSON_HINT_BYTES :
+	size_t size = kind == ARENA_HINTS_JSON ? ARENA_JSON_HINT_BYTES :
 						  ARENA_HINT_BYTES;
 
-	assert(arena->hints[whose] == NULL);
-	arena->hints[whose] = memset(mem_alloc(size), 0, ARENA_HINT_BYTES);
-	return arena->hints[whose];
+	assert(arena->hints[kind] == NULL);
+	arena->hints[kind] = memset(mem_alloc(size), 0, ARENA_HINT_BYTES);
+	return arena->hints[kind];
 }
 
-/* A piece too large to share a block stands alone behind the head. */
+/* Allocates a dedicated block and links it behind the current one. */
 static void *
-arena_alloc_alone(struct arena *arena, size_t size)
+arena_alloc_dedicated(struct arena *arena, size_t size)
 {
 	struct arena_block *block = block_new(size);
 
@@ -172,9 +172,9 @@ arena_add_block(struct arena *arena)
 		arena->next_size *= 2;
 }
 
-/* What a piece takes. */
+/* Returns `size` rounded up to the alignment, plus the red zone. */
 static size_t
-room_of(size_t size)
+padded_size(size_t size)
 {
 	assert(size <= SIZE_MAX / 2);
 	return ((size + ARENA_ALIGN - 1) & ~(size_t)(ARENA_ALIGN - 1)) +
@@ -184,7 +184,7 @@ room_of(size_t size)
 bool
 arena_extend(struct arena *arena, void *p, size_t size, size_t more)
 {
-	size_t old = room_of(size), grown = room_of(more);
+	size_t old = padded_size(size), grown = padded_size(more);
 
 	assert(more >= size);
 	if ((char *)p + old != arena->at ||
@@ -199,12 +199,12 @@ arena_extend(struct arena *arena, void *p, size_t size, size_t more)
 void *
 arena_alloc_slow(struct arena *arena, size_t size)
 {
-	size_t rounded = room_of(size);
+	size_t rounded = padded_size(size);
 	bool fits = (size_t)(arena->end - arena->at) >= rounded;
 
 	arena->bytes += rounded;
 	if (!fits && rounded > arena->next_size / 2)
-		return arena_alloc_alone(arena, rounded);
+		return arena_alloc_dedicated(arena, rounded);
 	if (!fits)
 		arena_add_block(arena);
 	UNPOISON(arena->at, size);
@@ -213,9 +213,9 @@ arena_alloc_slow(struct arena *arena, size_t size)
 }
 
 size_t
-arena_bytes_from(const struct arena *arena, const void *piece)
+arena_bytes_from(const struct arena *arena, const void *ptr)
 {
-	uintptr_t from = (uintptr_t)piece, to = (uintptr_t)arena->at;
+	uintptr_t from = (uintptr_t)ptr, to = (uintptr_t)arena->at;
 
 	return from >= (uintptr_t)block_data(arena->blocks) && from <= to ?
 	    to - from : 0;
@@ -241,18 +241,18 @@ arena_strdup(struct arena *arena, const char *s)
 char *
 arena_printf(struct arena *arena, const char *fmt, ...)
 {
-	char near[128], *text; /* most are short, and formatted once */
+	char small[128], *text; /* Short strings are formatted only once. */
 	va_list ap, again;
 	int len;
 
 	va_start(ap, fmt);
 	va_copy(again, ap);
-	len = vsnprintf(near, sizeof(near), fmt, ap);
+	len = vsnprintf(small, sizeof(small), fmt, ap);
 	va_end(ap);
 	assert(len >= 0);
 	text = arena_alloc(arena, (size_t)len + 1);
-	if ((size_t)len < sizeof(near))
-		memcpy(text, near, (size_t)len + 1);
+	if ((size_t)len < sizeof(small))
+		memcpy(text, small, (size_t)len + 1);
 	else
 		IGNORE_RESULT(vsnprintf(text, (size_t)len + 1, fmt, again));
 	va_end(again);

@@ -1,8 +1,10 @@
-/* Arenas: memory that lives and dies together, named for its lifetime.
+/* Arena (region) allocator: objects with the same lifetime are freed together,
+ * never individually.
  *
- * Nothing in an arena is freed singly. An arena may have a budget: allocation
- * never fails, but arena_over() tells that the budget is spent, and who lets
- * input decide a size asks arena_room() before it allocates. */
+ * An arena may have a memory budget. Allocation never fails. Instead,
+ * arena_over() reports that the budget is exceeded, and code that lets input
+ * determine a size calls arena_room() before it allocates. An arena is not
+ * thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,46 +20,51 @@
 
 enum {
 	ARENA_ALIGN = 16,
-	ARENA_LINE = 64, /* bytes of the cache */
+	ARENA_LINE = 64, /* cache line size in bytes */
 };
 
-/* What one piece of work learnt and the next one on the same arena may try first,
- * such as where keys stood: no more than guesses, which every use verifies. */
+/* Hints are small caches, such as key positions, that survive arena_reset() and
+ * speed up the next job on the same arena. They are only guesses, so every use
+ * must verify them. */
+/* Returns the hint area of this kind, allocating it on first use. */
 enum arena_hints {
-	ARENA_HINTS_JSON, /* of who reads JSON */
-	ARENA_HINTS_EVAL, /* of who evaluates policies */
-	ARENA_HINTS, /* how many there are */
+	ARENA_HINTS_JSON, /* used by the JSON parser */
+	ARENA_HINTS_EVAL, /* used by the policy evaluator */
+	ARENA_HINTS, /* number of hint kinds */
 };
 enum { ARENA_HINT_BYTES = 1056, ARENA_JSON_HINT_BYTES = 42 << 10 };
 
-/* It stands here for what takes less time than a call. */
+/* The struct is public only so that the allocation fast path can be inlined. Do
+ * not access its fields elsewhere. */
 struct arena {
-	char *at, *end; /* the free part of the newest shared block */
+	char *at, *end; /* free range of the current block */
 	size_t bytes;
 	size_t budget;
-	struct arena_block *blocks; /* newest first; the head is the shared one */
-	uint32_t next_size, size_max; /* of shared blocks */
-	uint8_t *hints[ARENA_HINTS]; /* NULL until somebody asks */
-	/* Two that are made one after the other are often of two threads, which
-	 * would wait for each other to write in one line of the cache. */
+	struct arena_block *blocks; /* newest first; the head is the current block */
+	uint32_t next_size, size_max; /* sizes of shared blocks */
+	uint8_t *hints[ARENA_HINTS]; /* allocated on first use */
+	/* Padding against false sharing: consecutively created arenas often
+	 * belong to different threads. */
 	char apart[ARENA_LINE];
 };
 
+/* Creates an empty arena without a budget. */
 struct arena *arena_new(void);
-void arena_free(struct arena *arena); /* NULL is fine */
-/* Tells about how many bytes will be taken, so that an arena that is going to be large
- * need not get there by small blocks: each of their pages is a fault. */
+void arena_free(struct arena *arena); /* Accepts NULL. */
+/* Announces that about `bytes` will be allocated. A large arena then starts
+ * with large blocks, which avoids many page faults. */
 void arena_expect(struct arena *arena, size_t bytes);
-/* It gets no large blocks, of which all counts as used from the first byte on: for where
- * memory matters more than a few faults. */
+/* Restricts the arena to small blocks. A huge page becomes resident as a whole,
+ * so use this where memory matters more than page faults. */
 void arena_spare(struct arena *arena);
-/* Forgets everything allocated; keeps one block for reuse. */
+/* Frees all allocations and keeps one block for reuse. */
 void arena_reset(struct arena *arena);
 
-/* What arena_alloc() does where the block is full, or a sanitizer looks on. */
+/* Implements the slow path of arena_alloc(), taken when the block is full or
+ * under AddressSanitizer. */
 void *arena_alloc_slow(struct arena *arena, size_t size);
 
-/* Aligned to ARENA_ALIGN, not initialised. Never NULL. */
+/* Returns uninitialized memory aligned to ARENA_ALIGN. Never returns NULL. */
 static inline void *
 arena_alloc(struct arena *arena, size_t size)
 {
@@ -74,13 +81,14 @@ arena_alloc(struct arena *arena, size_t size)
 	return p;
 }
 
+/* Allocates zeroed memory. */
 static inline void *
 arena_zalloc(struct arena *arena, size_t size)
 {
 	return memset(arena_alloc(arena, size), 0, size);
 }
 
-/* n * size with the overflow checked (it stops the process). */
+/* Allocates `n` uninitialized elements of `size` bytes. Aborts on overflow. */
 static inline void *
 arena_array(struct arena *arena, size_t n, size_t size)
 {
@@ -90,6 +98,7 @@ arena_array(struct arena *arena, size_t n, size_t size)
 	return arena_alloc(arena, bytes);
 }
 
+/* Copies `len` bytes into the arena. */
 static inline void *
 arena_memdup(struct arena *arena, const void *p, size_t len)
 {
@@ -98,15 +107,15 @@ arena_memdup(struct arena *arena, const void *p, size_t len)
 	return len == 0 ? copy : memcpy(copy, p, len);
 }
 
-/* A small piece, aligned for pointers only. It comes from the other end of the block, and
- * so does not stand between pieces that are read together. */
+/* Allocates a small, pointer-aligned object from the far end of the block, so
+ * that it does not separate objects that are read together. */
 static inline void *
 arena_alloc_aside(struct arena *arena, size_t size)
 {
 	size_t rounded = (size + sizeof(void *) - 1) & ~(sizeof(void *) - 1);
 
 #ifdef HAS_ADDRESS_SANITIZER
-	rounded += ARENA_ALIGN; /* stays poisoned */
+	rounded += ARENA_ALIGN; /* red zone */
 #endif
 	if (rounded < size || (size_t)(arena->end - arena->at) < rounded)
 		return arena_alloc_slow(arena, size);
@@ -118,36 +127,41 @@ arena_alloc_aside(struct arena *arena, size_t size)
 	return arena->end;
 }
 
-/* The bytes from a piece on up to the end of the last one that was not put aside; 0
- * where a new block was begun since. */
-size_t arena_bytes_from(const struct arena *arena, const void *piece);
-/* Makes a piece larger where it stands, if it was the last and there is room;
- * else false. What is added is not initialised. */
+/* Returns the number of bytes from `ptr` to the end of the latest front
+ * allocation, or 0 if `ptr` is not in the current block. */
+size_t arena_bytes_from(const struct arena *arena, const void *ptr);
+/* Grows the allocation `p` in place from `size` to `more` bytes, leaving the
+ * new bytes uninitialized. Returns false unless it is the latest allocation and
+ * the block has room. */
 bool arena_extend(struct arena *arena, void *p, size_t size, size_t more);
-/* A copy with a NUL behind it. */
+/* Copies `len` bytes and appends a NUL. */
 char *arena_strndup(struct arena *arena, const char *s, size_t len);
+
+/* Copies a C string. */
 char *arena_strdup(struct arena *arena, const char *s);
+
+/* Formats a NUL-terminated string in the arena. */
 char *arena_printf(struct arena *arena, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
-/* ARENA_HINT_BYTES, zeroed at first; they outlive resets. Those of JSON go on to
- * ARENA_JSON_HINT_BYTES, which are not initialised. */
-uint8_t *arena_hints_first(struct arena *arena, enum arena_hints whose);
+/* Allocates a hint area of ARENA_HINT_BYTES zeroed bytes. The JSON area extends
+ * to ARENA_JSON_HINT_BYTES, and that remainder is uninitialized. */
+uint8_t *arena_hints_first(struct arena *arena, enum arena_hints kind);
 static inline uint8_t *
-arena_hints(struct arena *arena, enum arena_hints whose)
+arena_hints(struct arena *arena, enum arena_hints kind)
 {
-	return arena->hints[whose] != NULL ? arena->hints[whose] :
-					     arena_hints_first(arena, whose);
+	return arena->hints[kind] != NULL ? arena->hints[kind] :
+					     arena_hints_first(arena, kind);
 }
 
-/* Bytes handed out since the last reset. */
+/* Returns the number of bytes allocated since the last reset. */
 size_t arena_bytes(const struct arena *arena);
-/* 0 means no budget, which is how an arena starts. */
+/* Sets the budget in bytes. 0, the default, means unlimited. */
 static inline void
 arena_set_budget(struct arena *arena, size_t bytes)
 {
 	arena->budget = bytes;
 }
-/* Would `size` more bytes stay within the budget? */
+/* Returns true if `size` more bytes fit within the budget. */
 static inline bool
 arena_room(const struct arena *arena, size_t size)
 {
@@ -157,16 +171,18 @@ arena_room(const struct arena *arena, size_t size)
 	    size <= arena->budget - arena->bytes;
 }
 
-/* Would `size` bytes, if there were nothing else? */
+/* Returns true if `size` bytes would fit within the budget of the empty arena. */
 bool arena_fits(const struct arena *arena, size_t size);
+
+/* Returns true if the budget is exceeded. */
 static inline bool
 arena_over(const struct arena *arena)
 {
 	return arena->budget != 0 && arena->bytes > arena->budget;
 }
 
-/* A few bytes, a multiple of ARENA_ALIGN, within a budget that is set. Else NULL: then
- * arena_room() knows more. */
+/* Allocates a small multiple of ARENA_ALIGN if a budget is set and has room.
+ * Otherwise returns NULL, and the caller falls back to arena_room(). */
 static inline void *
 arena_take(struct arena *arena, size_t size)
 {

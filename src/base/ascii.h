@@ -1,23 +1,23 @@
-/* What a byte of ASCII is, whatever the locale says. A door of its own: few files
- * need it. */
+/* Locale-independent ASCII character classification. */
 #pragma once
 
 #include <stdbool.h>
 
+/* Returns true for '0' to '9'. */
 static inline bool
 ascii_is_digit(int c)
 {
 	return c >= '0' && c <= '9';
 }
 
-/* A space, or one of \t \n \v \f \r. */
+/* Returns true for a space or one of \t \n \v \f \r. */
 static inline bool
 ascii_is_space(int c)
 {
 	return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-/* What a hexadecimal digit stands for, -1 for any other byte. */
+/* Returns the value of a hexadecimal digit, or -1 for any other byte. */
 static inline int
 ascii_hex(int c)
 {

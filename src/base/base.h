@@ -1,4 +1,10 @@
-/* The front door of base: what every other folder stands on. */
+/* Public header of base: memory allocation, strings, containers, errors,
+ * clocks, files and logging.
+ *
+ * Every other subsystem depends on base, and base depends on none. Allocation
+ * failure aborts the process; other failures return an `enum err` and fill a
+ * `struct diag`. Specialized modules, such as JWS and protobuf, have their own
+ * headers. */
 #pragma once
 
 #include "base/arena.h"

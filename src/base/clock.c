@@ -1,4 +1,4 @@
-/* Clocks. */
+/* clock_gettime() wrappers, RFC 3339 timestamp conversion and duration parsing. */
 #include "base/clock.h"
 
 #include <stdlib.h>
@@ -64,14 +64,14 @@ clock_wall_shift(int64_t by_ns)
 enum { DAY_S = 86400 };
 
 static char *
-digits_put(char *at, uint64_t n, int width)
+write_digits(char *at, uint64_t n, int width)
 {
 	for (int i = width - 1; i >= 0; i--, n /= 10)
 		at[i] = (char)('0' + n % 10);
 	return at + width;
 }
 
-/* Written by hand: it stands several times in every policy's input. */
+/* This avoids strftime() for speed: every policy input has several timestamps. */
 void
 clock_format_rfc3339(int64_t wall_ns, char out[RFC3339_MAX])
 {
@@ -88,20 +88,20 @@ clock_format_rfc3339(int64_t wall_ns, char out[RFC3339_MAX])
 	days = sec / DAY_S - (sec % DAY_S < 0);
 	rest = (uint64_t)(sec - days * DAY_S);
 	date = date_from_days(days);
-	at = digits_put(at, (uint64_t)date.year, 4);
+	at = write_digits(at, (uint64_t)date.year, 4);
 	*at++ = '-';
-	at = digits_put(at, date.month, 2);
+	at = write_digits(at, date.month, 2);
 	*at++ = '-';
-	at = digits_put(at, date.day, 2);
+	at = write_digits(at, date.day, 2);
 	*at++ = 'T';
-	at = digits_put(at, rest / 3600, 2);
+	at = write_digits(at, rest / 3600, 2);
 	*at++ = ':';
-	at = digits_put(at, rest / 60 % 60, 2);
+	at = write_digits(at, rest / 60 % 60, 2);
 	*at++ = ':';
-	at = digits_put(at, rest % 60, 2);
+	at = write_digits(at, rest % 60, 2);
 	if (ns != 0) {
 		*at++ = '.';
-		at = digits_put(at, (uint64_t)ns, 9);
+		at = write_digits(at, (uint64_t)ns, 9);
 		while (at[-1] == '0')
 			at--;
 	}
@@ -109,9 +109,9 @@ clock_format_rfc3339(int64_t wall_ns, char out[RFC3339_MAX])
 	*at = '\0';
 }
 
-/* `width` digits at `*at`, and the byte behind them, which `*at` passes. */
+/* Parses `width` digits and then `separator`, unless that is NUL. Advances `*at`. */
 static bool
-digits_take(struct str text, size_t *at, unsigned width, char then,
+parse_digits(struct str text, size_t *at, unsigned width, char separator,
     int64_t *ret)
 {
 	int64_t n = 0;
@@ -122,14 +122,14 @@ digits_take(struct str text, size_t *at, unsigned width, char then,
 		n = n * 10 + (text.p[*at] - '0');
 	}
 	*ret = n;
-	if (then == '\0')
+	if (separator == '\0')
 		return true;
-	return *at < text.len && text.p[(*at)++] == then;
+	return *at < text.len && text.p[(*at)++] == separator;
 }
 
-/* ".5", to nanoseconds; what is finer is cut off. */
+/* Parses an optional fraction such as ".5", truncated to nanoseconds. */
 static bool
-fraction_take(struct str text, size_t *at, int64_t *ret_ns)
+parse_fraction(struct str text, size_t *at, int64_t *ret_ns)
 {
 	int64_t unit = NS_PER_S;
 	size_t from;
@@ -145,9 +145,9 @@ fraction_take(struct str text, size_t *at, int64_t *ret_ns)
 	return *at > from;
 }
 
-/* "Z" or "+02:00", to the end. */
+/* Parses "Z" or an offset such as "+02:00", which must end the text. */
 static bool
-zone_take(struct str text, size_t *at, int64_t *ret_s)
+parse_zone(struct str text, size_t *at, int64_t *ret_s)
 {
 	int64_t hours, minutes, sign;
 
@@ -157,8 +157,8 @@ zone_take(struct str text, size_t *at, int64_t *ret_s)
 	if (*at + 6 != text.len || (text.p[*at] != '+' && text.p[*at] != '-'))
 		return false;
 	sign = text.p[(*at)++] == '-' ? -1 : 1;
-	if (!digits_take(text, at, 2, ':', &hours) ||
-	    !digits_take(text, at, 2, '\0', &minutes) || hours > 23 ||
+	if (!parse_digits(text, at, 2, ':', &hours) ||
+	    !parse_digits(text, at, 2, '\0', &minutes) || hours > 23 ||
 	    minutes > 59)
 		return false;
 	*ret_s = sign * (hours * 3600 + minutes * 60);
@@ -171,13 +171,13 @@ clock_parse_rfc3339(struct str text, int64_t *ret_ns)
 	int64_t year, month, day, hour, minute, second, ns, zone, sec;
 	size_t at = 0;
 
-	if (!digits_take(text, &at, 4, '-', &year) ||
-	    !digits_take(text, &at, 2, '-', &month) ||
-	    !digits_take(text, &at, 2, 'T', &day) ||
-	    !digits_take(text, &at, 2, ':', &hour) ||
-	    !digits_take(text, &at, 2, ':', &minute) ||
-	    !digits_take(text, &at, 2, '\0', &second) ||
-	    !fraction_take(text, &at, &ns) || !zone_take(text, &at, &zone) ||
+	if (!parse_digits(text, &at, 4, '-', &year) ||
+	    !parse_digits(text, &at, 2, '-', &month) ||
+	    !parse_digits(text, &at, 2, 'T', &day) ||
+	    !parse_digits(text, &at, 2, ':', &hour) ||
+	    !parse_digits(text, &at, 2, ':', &minute) ||
+	    !parse_digits(text, &at, 2, '\0', &second) ||
+	    !parse_fraction(text, &at, &ns) || !parse_zone(text, &at, &zone) ||
 	    month < 1 || month > 12 || day < 1 || day > 31 || hour > 23 ||
 	    minute > 59 || second > 59)
 		return false;

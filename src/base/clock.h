@@ -1,5 +1,8 @@
-/* The machine's clocks, in nanoseconds. Pure code gets its time as an input
- * and never calls these. */
+/* System clocks in nanoseconds, and conversion of durations and RFC 3339
+ * timestamps.
+ *
+ * All functions are thread-safe. Deterministic code takes the time as an input
+ * and never reads a clock. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,33 +14,34 @@
 #define NS_PER_MS INT64_C(1000000)
 #define NS_PER_S INT64_C(1000000000)
 
-/* Never goes back; the origin means nothing. */
+/* Returns monotonic time, which has an arbitrary origin. */
 int64_t clock_mono_ns(void);
-/* The same, and it goes on while the machine sleeps. Safe in a signal handler,
- * and between fork and exec. */
+/* Returns monotonic time that includes system suspend. Async-signal-safe. */
 int64_t clock_boot_ns(void);
-/* Processor time that this process has taken, and this thread. */
+/* Returns the CPU time used by this process. */
 int64_t clock_process_ns(void);
+
+/* Returns the CPU time used by the calling thread. */
 int64_t clock_thread_ns(void);
-/* Since 1970-01-01T00:00:00Z; may jump. */
+/* Returns Unix time plus the offset from clock_wall_shift(). The result can jump. */
 int64_t clock_wall_ns(void);
-/* From now on the wall clock is that of the machine, and this much more: where
- * others know better what time it is. */
+/* Sets the offset that clock_wall_ns() adds to the system time, to correct
+ * clock skew. */
 void clock_wall_shift(int64_t by_ns);
-/* The machine's, whatever others say. */
+/* Returns the system's Unix time without that offset. */
 int64_t clock_machine_ns(void);
 
-/* "90s", "1.5h", "1d12h": numbers with a unit each, which are ns us ms s m h d.
- * False for anything else, and for what an int64 cannot hold. */
+/* Parses a duration such as "90s", "1.5h" or "1d12h". The units are ns, us, ms,
+ * s, m, h and d. Returns false on invalid syntax or int64 overflow. */
 bool clock_parse_duration(const char *text, int64_t *ret_ns);
 
 /* Parses a duration as a number of `unit` ("us", "ms" or "s"). Returns false if
  * the text is not a duration, or not a whole multiple of the unit. */
 bool clock_parse_duration_in(struct str text, const char *unit, int64_t *ret);
 
-enum { RFC3339_MAX = 40 }; /* bytes of a formatted time, NUL included */
-/* "2026-01-31T12:00:00.5Z": UTC, trailing zeros of the fraction dropped. */
+enum { RFC3339_MAX = 40 }; /* buffer size for a timestamp, including the NUL */
+/* Formats a time in UTC without trailing zeros: "2026-01-31T12:00:00.5Z". */
 void clock_format_rfc3339(int64_t wall_ns, char out[RFC3339_MAX]);
-/* The same read back, with any zone ("+02:00"). False for anything else, and
- * for what an int64 cannot hold. */
+/* Parses an RFC 3339 timestamp with any UTC offset. Returns false on invalid
+ * syntax or int64 overflow. */
 bool clock_parse_rfc3339(struct str text, int64_t *ret_ns);

@@ -1,4 +1,4 @@
-/* Errors: names, texts, and the one place where a diag is filled. */
+/* Error code names and descriptions, and formatting of diagnostics. */
 #include "base/err.h"
 
 #include <errno.h>
@@ -9,14 +9,14 @@
 
 static const char *const err_names[ERR__COUNT] = {
 	[OK] = "OK",
-#define X(name, text, todo) [ERR_##name] = #name,
+#define X(name, text, remedy) [ERR_##name] = #name,
 #include "base/err.def"
 #undef X
 };
 
 static const char *const err_texts[ERR__COUNT] = {
 	[OK] = "ok",
-#define X(name, text, todo) [ERR_##name] = text,
+#define X(name, text, remedy) [ERR_##name] = text,
 #include "base/err.def"
 #undef X
 };
@@ -55,8 +55,8 @@ static PRINTF_LIKE(6, 0) void diag_fill(struct diag *diag, enum err e,
 	IGNORE_RESULT(snprintf(diag->file, sizeof(diag->file), "%s",
 	    file == NULL ? "" : file));
 	IGNORE_RESULT(vsnprintf(diag->text, sizeof(diag->text), fmt, ap));
-	/* A name may be any bytes, and a text may be cut within a character:
-	 * whoever passes this on must be able to rely on UTF-8. */
+	/* Names can contain arbitrary bytes and truncation can split a
+	 * character, but consumers rely on valid UTF-8. */
 	utf8_mend(diag->file);
 	utf8_mend(diag->text);
 }
@@ -85,11 +85,11 @@ err_at(struct diag *diag, enum err e, const char *file, unsigned row,
 }
 
 enum err
-err_errno(struct diag *diag, const char *what)
+err_errno(struct diag *diag, const char *context)
 {
 	int saved = errno;
 
-	return err_set(diag, ERR_IO, "%s: %s", what, strerror(saved));
+	return err_set(diag, ERR_IO, "%s: %s", context, strerror(saved));
 }
 
 void

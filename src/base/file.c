@@ -1,4 +1,4 @@
-/* Whole files. */
+/* Whole-file I/O, including atomic replacement by write, fsync and rename. */
 #include "base/file.h"
 
 #include <errno.h>
@@ -75,7 +75,7 @@ enum err
 file_read_regular(const char *path, size_t max, struct buf *buf,
     struct diag *diag)
 {
-	/* A FIFO opens at once so, and a read of it would not wait either. */
+	/* O_NONBLOCK keeps open() and read() from blocking on a FIFO. */
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 	struct stat st;
 	enum err e;
@@ -111,9 +111,9 @@ file_check_private(const char *path, struct diag *diag)
 
 	if (stat(path, &st) != 0 || (st.st_mode & (S_IWGRP | S_IRWXO)) == 0)
 		return OK;
-	return err_at(diag, ERR_DENIED, path, 0, 0, "others may read or change "
-	    "this secret (mode %03o): chmod 600 it, and make a new one if "
-	    "somebody could", (unsigned)st.st_mode & 0777);
+	return err_at(diag, ERR_DENIED, path, 0, 0, "other users can read or "
+	    "modify this secret (mode %03o): run chmod 600 on it, and "
+	    "replace it if it may have leaked", (unsigned)st.st_mode & 0777);
 }
 
 uint64_t
@@ -188,23 +188,24 @@ file_sync_dir(const char *path, struct diag *diag)
 }
 
 static enum err
-file_write_beside(const char *beside, mode_t mode, const void *p, size_t len,
+file_write_temp(const char *temp_path, mode_t mode, const void *p, size_t len,
     struct diag *diag)
 {
 	enum err e;
 	int fd;
 
-	/* Neither is written to what somebody put there, nor where a link leads. */
-	IGNORE_RESULT(unlink(beside));
-	fd = open(beside, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	/* With O_EXCL, this prevents writing to a planted file or through a
+	 * symbolic link. */
+	IGNORE_RESULT(unlink(temp_path));
+	fd = open(temp_path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0)
-		return file_fail(diag, beside);
+		return file_fail(diag, temp_path);
 	e = file_write_all(fd, p, len, NULL);
 	if (e != OK || (mode != 0600 && fchmod(fd, mode) != 0) ||
 	    fsync(fd) != 0)
-		e = file_fail(diag, beside);
+		e = file_fail(diag, temp_path);
 	if (close(fd) != 0 && e == OK)
-		e = file_fail(diag, beside);
+		e = file_fail(diag, temp_path);
 	return e;
 }
 
@@ -212,23 +213,23 @@ static enum err
 file_replace(const char *path, mode_t mode, const void *p, size_t len,
     struct diag *diag)
 {
-	char beside[PATH_MAX], parent[PATH_MAX];
+	char temp_path[PATH_MAX], parent[PATH_MAX];
 	enum err e;
 
-	if (snprintf(beside, sizeof(beside), "%s.new", path) >=
-	    (int)sizeof(beside))
+	if (snprintf(temp_path, sizeof(temp_path), "%s.new", path) >=
+	    (int)sizeof(temp_path))
 		return err_at(diag, ERR_LIMIT, path, 0, 0, "path too long");
 	IGNORE_RESULT(snprintf(parent, sizeof(parent), "%s", path));
-	e = file_write_beside(beside, mode, p, len, diag);
+	e = file_write_temp(temp_path, mode, p, len, diag);
 	if (e != OK)
 		goto out;
-	if (rename(beside, path) != 0) {
+	if (rename(temp_path, path) != 0) {
 		e = file_fail(diag, path);
 		goto out;
 	}
 	return file_sync_dir(dirname(parent), diag);
 out:
-	IGNORE_RESULT(unlink(beside));
+	IGNORE_RESULT(unlink(temp_path));
 	return e;
 }
 

@@ -1,4 +1,8 @@
-/* Whole files, read with a limit and written. */
+/* File utilities: size-limited reads, atomic and durable writes, and change
+ * detection by polling.
+ *
+ * Unless stated otherwise, a failed system call is reported as ERR_NOTFOUND
+ * (for ENOENT) or ERR_IO. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,54 +12,57 @@
 #include "base/err.h"
 #include "base/str.h"
 
-/* Appends the file's bytes to `buf`. ERR_NOTFOUND, ERR_IO, or ERR_LIMIT when
- * it holds more than `max` bytes; `buf` is as before then. */
+/* Appends the file's contents to `buf`. Returns ERR_LIMIT if the file is larger
+ * than `max` bytes. On error, `buf` is unchanged. */
 MUST_CHECK enum err file_read(const char *path, size_t max, struct buf *buf,
     struct diag *diag);
-/* The same of what others may have put in the place of a file: whatever it is, it
- * is not waited for. ERR_INVAL where it is no regular file. */
+/* Works like file_read() for a path that another process controls. Never blocks
+ * on a FIFO or device, and returns ERR_INVAL unless the path is a regular file. */
 MUST_CHECK enum err file_read_regular(const char *path, size_t max,
     struct buf *buf, struct diag *diag);
-/* Opens standard input, output and error where who started the program had closed them:
- * else the next file or connection would take their places, and what is printed would
- * go there. */
+/* Opens /dev/null for each of stdin, stdout and stderr that is closed.
+ * Otherwise a later file or socket would get that descriptor and receive
+ * printed output. */
 void file_open_standard(void);
-/* Is the file its owner's secret? ERR_DENIED where others may read or change it.
- * Whether it can be read at all is seen by reading it. */
+/* Returns ERR_DENIED if the file is group-writable or accessible to other
+ * users. Returns OK if stat() fails; reading the file reports that error. */
 MUST_CHECK enum err file_check_private(const char *path, struct diag *diag);
 
-/* Follows files that somebody else writes. */
+/* Debounced change detection for files that another process writes. */
 struct file_watch {
-	uint64_t seen, taken; /* stamps, at the last look and of what was taken */
+	uint64_t seen, taken; /* stamps at the last poll and at the last reported change */
 };
-/* A number that changes when the file does, and with `sum`: that of other files which
- * belong to it, or 0. */
+/* Returns a hash of the file's inode, size and ctime. To cover several files,
+ * pass the previous result as `sum`; start with 0. */
 uint64_t file_stamp(const char *path, uint64_t sum);
-/* Is there something new to take? Once for each change, and only where two looks in a
- * row found the same: whoever writes may not be done yet. */
+/* Returns true once per change, after two consecutive polls saw the same stamp.
+ * The delay gives the writer time to finish. */
 bool file_watch_poll(struct file_watch *watch, uint64_t stamp);
 
-/* Writes beside, syncs, renames, syncs the directory: after a crash there is
- * the old file or the new one, whole. */
+/* Replaces the file atomically, with mode 0600: writes a temporary file, syncs
+ * it, renames it and syncs the directory. A crash leaves the complete old or
+ * new file. */
 MUST_CHECK enum err file_write_atomic(const char *path, const void *p,
     size_t len, struct diag *diag);
-/* The same, and programs of other users may read it. */
+/* Works like file_write_atomic(), with mode 0644. */
 MUST_CHECK enum err file_write_public(const char *path, const void *p,
     size_t len, struct diag *diag);
-/* Writes what a user asked for: to a device, a pipe or a link itself, and with
- * the mode that the umask leaves to a new file. Not atomic. */
+/* Writes to a user-specified output path, which may be a device, pipe or
+ * symbolic link. A new file gets mode 0666 minus the umask. Not atomic. Fails
+ * with ERR_IO. */
 MUST_CHECK enum err file_write(const char *path, const void *p, size_t len,
     struct diag *diag);
 /* Syncs a directory, so that a rename in it is durable. */
 MUST_CHECK enum err file_sync_dir(const char *path, struct diag *diag);
-/* Creates `path` and its parents (mode 0700 for those that are new). */
+/* Creates the directory `path` and any missing parents, with mode 0700. */
 MUST_CHECK enum err file_make_dirs(const char *path, struct diag *diag);
-/* Writes all bytes to a descriptor, through EINTR and short writes. */
+/* Writes all bytes to `fd`, retrying after EINTR and short writes. Fails with
+ * ERR_IO. */
 MUST_CHECK enum err file_write_all(int fd, const void *p, size_t len,
     struct diag *diag);
-/* Removes a file or a directory with all that is in it; no such path is OK.
- * Does not follow symbolic links. */
+/* Removes a file or directory recursively, without following symbolic links. A
+ * missing path is not an error. */
 MUST_CHECK enum err file_remove_tree(const char *path, struct diag *diag);
-/* Closes all files of this process but `keep` and the standard ones: for one that
- * was forked, and becomes no other program. */
+/* Closes all descriptors except `keep` and the standard streams. Intended for a
+ * child that forks without exec. */
 void file_close_others(int keep);

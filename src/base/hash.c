@@ -1,8 +1,8 @@
-/* Digests and hexadecimal.
+/* SHA-256 through OpenSSL, and hexadecimal encoding.
  *
- * Most texts are short, and there are some for each command. So these are
- * OpenSSL's older functions: the newer ones take memory for each digest, which
- * makes a short one half as long again. */
+ * This uses the deprecated SHA256_* functions because the EVP interface
+ * allocates for every digest, which makes short digests about 50% slower. Every
+ * command computes several of them. */
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include "base/hash.h"
 

@@ -1,4 +1,5 @@
-/* The algorithms of JSON Web Signatures, each a row of a table. */
+/* Table-driven JWS signing and verification: HMAC, RSA PKCS #1, RSA-PSS, ECDSA
+ * and EdDSA. */
 #include "base/jws.h"
 
 #include <assert.h>
@@ -19,8 +20,8 @@ enum jws_kind { JWS_HMAC, JWS_RSA, JWS_PSS, JWS_ECDSA, JWS_EDDSA };
 struct jws_alg {
 	const char *name;
 	enum jws_kind kind;
-	const char *digest; /* NULL: the algorithm has its own */
-	const char *curve; /* of ECDSA: the one that its name stands for */
+	const char *digest; /* NULL if built into the algorithm */
+	const char *curve; /* required curve, for ECDSA only */
 };
 
 static const struct jws_alg algs[] = {
@@ -39,9 +40,10 @@ static const struct jws_alg algs[] = {
 	{ "RS512", JWS_RSA, "SHA512", NULL },
 };
 
-/* What a key of the kind is called, and what OpenSSL calls it. */
+/* For each kind: OpenSSL's key type, its name in messages, and OPA's
+ * verification error. */
 static const struct {
-	const char *type, *name, *wrong;
+	const char *type, *name, *verify_error;
 } kinds[] = {
 	[JWS_HMAC] = { NULL, "a secret", "invalid HMAC signature" },
 	[JWS_RSA] = { "RSA", "an RSA key", "crypto/rsa: verification error" },
@@ -60,7 +62,7 @@ jws_alg_find(struct str name)
 	return NULL;
 }
 
-/* -- base64 --------------------------------------------------------------- */
+/* -- base64url -- */
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
     "abcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -108,9 +110,9 @@ jws_decode(struct str text, struct buf *out)
 	return ERR_SYNTAX;
 }
 
-/* -- keys ----------------------------------------------------------------- */
+/* -- Keys -- */
 
-/* A key that is encrypted is refused, rather than asked about. */
+/* Rejects encrypted keys instead of prompting for a password. */
 static int
 no_password(char *out, int size, int writing, void *data)
 {
@@ -158,9 +160,9 @@ has_curve(EVP_PKEY *key, const char *curve)
 	    strcmp(name, curve) == 0;
 }
 
-/* The key, if it is one for the algorithm. */
+/* Parses `text` and checks that the key matches the algorithm. */
 static MUST_CHECK enum err
-open_key(const struct jws_alg *alg, struct str text, bool private_only,
+parse_key(const struct jws_alg *alg, struct str text, bool private_only,
     struct jws_key *ret, struct diag *diag)
 {
 	EVP_PKEY *key;
@@ -203,7 +205,7 @@ jws_rsa_is_sound(EVP_PKEY *key)
 	return ok;
 }
 
-/* Can the algorithm use the key at all? */
+/* Returns true if the algorithm can use the key. */
 static bool
 is_usable(const struct jws_alg *alg, const struct jws_key *key)
 {
@@ -216,9 +218,9 @@ is_usable(const struct jws_alg *alg, const struct jws_key *key)
 	    (strcmp(type, "RSA") != 0 || jws_rsa_is_sound(key->pkey));
 }
 
-/* A context for one signature, or NULL. */
+/* Returns a context for signing or verifying once, or NULL. */
 static EVP_MD_CTX *
-begin(const struct jws_alg *alg, EVP_PKEY *key, bool verify, int salt)
+digest_context_new(const struct jws_alg *alg, EVP_PKEY *key, bool verify, int salt)
 {
 	const EVP_MD *md = alg->digest == NULL ? NULL :
 	    EVP_get_digestbyname(alg->digest);
@@ -241,7 +243,7 @@ begin(const struct jws_alg *alg, EVP_PKEY *key, bool verify, int salt)
 
 /* -- ECDSA ---------------------------------------------------------------- */
 
-/* Of the largest curve, P-521: one of the two numbers of a signature. */
+/* Size of r and s on the largest curve, P-521. */
 enum { NUMBER_BITS_MAX = 521, NUMBER_BYTES_MAX = 66 };
 
 static int
@@ -250,8 +252,8 @@ number_bytes(EVP_PKEY *key)
 	return (EVP_PKEY_get_bits(key) + 7) / 8;
 }
 
-/* OpenSSL writes the two numbers of a signature as DER; tokens have them side
- * by side. */
+/* Converts OpenSSL's DER signature at offset `from`, in place, to the r || s
+ * form of JWS. */
 static bool
 from_der(EVP_PKEY *key, struct buf *der, size_t from)
 {
@@ -304,7 +306,7 @@ to_der(EVP_PKEY *key, bool lax, struct str raw, struct buf *out)
 	return true;
 }
 
-/* -- signing and verifying ------------------------------------------------ */
+/* -- Signing and verification -- */
 
 static void
 hmac(const struct jws_alg *alg, struct str key, struct str input,
@@ -319,7 +321,8 @@ sign(const struct jws_alg *alg, EVP_PKEY *key, struct str input,
     struct buf *out)
 {
 	const unsigned char *p = (const unsigned char *)input.p;
-	EVP_MD_CTX *ctx = begin(alg, key, false, RSA_PSS_SALTLEN_DIGEST);
+	EVP_MD_CTX *ctx = digest_context_new(alg, key, false,
+	    RSA_PSS_SALTLEN_DIGEST);
 	size_t from = out->len, len = 0;
 	bool ok;
 
@@ -362,7 +365,7 @@ static bool
 verify(const struct jws_alg *alg, EVP_PKEY *key, bool lax, struct str input,
     struct str signature)
 {
-	EVP_MD_CTX *ctx = begin(alg, key, true,
+	EVP_MD_CTX *ctx = digest_context_new(alg, key, true,
 	    lax ? RSA_PSS_SALTLEN_AUTO : RSA_PSS_SALTLEN_DIGEST);
 	struct buf der = { 0 };
 	bool ok = ctx != NULL;
@@ -402,7 +405,7 @@ jws_sign(const struct jws_alg *alg, struct str text, struct str input,
     struct buf *out, struct diag *diag)
 {
 	struct jws_key key;
-	enum err e = open_key(alg, text, true, &key, diag);
+	enum err e = parse_key(alg, text, true, &key, diag);
 
 	if (e != OK)
 		return e;
@@ -416,7 +419,7 @@ jws_verify(const struct jws_alg *alg, struct str text, struct str input,
     struct str signature, struct diag *diag)
 {
 	struct jws_key key;
-	enum err e = open_key(alg, text, false, &key, diag);
+	enum err e = parse_key(alg, text, false, &key, diag);
 	bool ok;
 
 	if (e != OK)
@@ -424,5 +427,5 @@ jws_verify(const struct jws_alg *alg, struct str text, struct str input,
 	ok = jws_verify_with(alg, &key, false, input, signature);
 	EVP_PKEY_free(key.pkey);
 	return ok ? OK : err_set(diag, ERR_REFUSED,
-	    "failed to verify JWT signature: %s", kinds[alg->kind].wrong);
+	    "failed to verify JWT signature: %s", kinds[alg->kind].verify_error);
 }

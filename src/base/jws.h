@@ -1,53 +1,57 @@
-/* Signatures of JSON Web Tokens (RFC 7515, 7518, 8037), made and checked
- * through OpenSSL: those of bundles, and those that policies ask about. */
+/* JSON Web Signatures (JWS; RFC 7515, 7518, 8037) through OpenSSL, for bundle
+ * signing and the JWT builtins. */
 #pragma once
 
 #include "base/err.h"
 #include "base/str.h"
 
 enum {
-	JWS_KEY_BYTES_MAX = 64 << 10, /* of a PEM file, or a secret from one */
-	JWS_KEY_BITS_MIN = 1024, /* of RSA: shorter ones prove nothing */
-	JWS_KEY_BITS_MAX = 16384, /* as much as OpenSSL verifies with */
+	JWS_KEY_BYTES_MAX = 64 << 10, /* size of a PEM file or HMAC secret */
+	JWS_KEY_BITS_MIN = 1024, /* shorter RSA keys are insecure */
+	JWS_KEY_BITS_MAX = 16384, /* largest RSA key that OpenSSL verifies with */
 };
 
 struct jws_alg;
 struct evp_pkey_st; /* OpenSSL's EVP_PKEY */
 
-/* A key as it is used. Nothing verifies with one that has neither. */
+/* A parsed key: asymmetric or an HMAC secret. Verification fails if it has neither. */
 struct jws_key {
 	struct evp_pkey_st *pkey;
-	struct str secret; /* of an HMAC; `p` is NULL where there is none */
+	struct str secret; /* HMAC secret; `p` is NULL if absent */
 };
 
-/* NULL where no such algorithm is known. */
+/* Returns the algorithm with this name, such as "RS256", or NULL. */
 const struct jws_alg *jws_alg_find(struct str name);
 
-/* Appends the signature of `input`, as bytes. `key` is the PEM text of a
- * private key, or the secret of an HMAC. ERR_REFUSED for a key that is none
- * or is none of this algorithm's. */
+/* Appends the raw signature of `input` to `out`. `key` is a PEM private key or
+ * an HMAC secret. Returns ERR_REFUSED if the key is invalid or does not match
+ * the algorithm, and ERR_LIMIT if it is too long. */
 MUST_CHECK enum err jws_sign(const struct jws_alg *alg, struct str key,
     struct str input, struct buf *out, struct diag *diag);
-/* OK where `signature` is that of `input`; else ERR_REFUSED. `key` is the PEM
- * text of a public or private key or of a certificate, or the secret. */
+/* Verifies `signature` over `input`. `key` is a PEM public key, private key or
+ * certificate, or an HMAC secret. Returns ERR_REFUSED for a bad key or
+ * signature. */
 MUST_CHECK enum err jws_verify(const struct jws_alg *alg, struct str key,
     struct str input, struct str signature, struct diag *diag);
 
-/* The same with a key that was read already. One on another curve than the
- * algorithm names is used as it is, with the algorithm's digest. */
+/* Works like jws_sign() with a parsed key. An ECDSA key on a different curve
+ * than the algorithm specifies is accepted and used with the algorithm's
+ * digest. */
 MUST_CHECK enum err jws_sign_with(const struct jws_alg *alg,
     const struct jws_key *key, struct str input, struct buf *out,
     struct diag *diag);
-/* False also where the key is none of the algorithm's. A signature that is `lax`
- * may have a salt of any length, or numbers that are not filled up. */
+/* Returns true if the key matches the algorithm and the signature is valid.
+ * `lax` allows any PSS salt length and unpadded ECDSA integers. */
 bool jws_verify_with(const struct jws_alg *alg, const struct jws_key *key,
     bool lax, struct str input, struct str signature);
 
-/* Does a signature by the RSA key prove anything? Not where it is too short, or where
- * its exponent is one: then everybody can make it. */
+/* Returns true if the RSA key has an acceptable size and an odd public exponent
+ * above 1. With exponent 1, signatures can be forged. */
 bool jws_rsa_is_sound(struct evp_pkey_st *key);
 
-/* Base64 of RFC 4648 §5, without padding. Appends; ERR_SYNTAX for what is
- * none. */
+/* Appends unpadded base64url (RFC 4648 §5). */
 void jws_encode(struct str bytes, struct buf *out);
+
+/* Decodes unpadded base64url and appends the bytes. Returns ERR_SYNTAX, with
+ * `out` unchanged, for invalid input. */
 MUST_CHECK enum err jws_decode(struct str text, struct buf *out);

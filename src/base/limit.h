@@ -1,5 +1,5 @@
-/* What strangers can use up at most: one table, which manual pages are made
- * from. */
+/* Resource limits that protect against denial of service, as LIMIT_* constants
+ * generated from a table. */
 #pragma once
 
 enum {

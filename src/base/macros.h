@@ -1,4 +1,4 @@
-/* Small macros that every folder uses. */
+/* Compiler attributes and general-purpose macros. */
 #pragma once
 
 #include <stddef.h>
@@ -22,7 +22,7 @@
 #endif
 #endif
 
-/* A result that is meant to be ignored. A cast to void does not silence gcc. */
+/* Discards a result on purpose. A cast to void does not silence gcc. */
 #define IGNORE_RESULT(expr) \
 	do { \
 		if (expr) { \
@@ -30,14 +30,15 @@
 	} while (0)
 
 #ifdef NDEBUG
-#error "asserts state what holds, here and in production: build without NDEBUG"
+#error "assertions must stay enabled in production: build without NDEBUG"
 #endif
 
-/* A call that has an effect, and fails only by a bug or for want of memory; that
- * ends the process. An assert is for what has none. */
-#define MUST(done) \
+/* Aborts unless `condition` holds. Use it for calls with side effects that fail
+ * only through a bug or lack of memory; use assert() for pure conditions. */
+#define MUST(condition) \
 	do { \
-		if (!(done)) \
-			must_failed(#done, __FILE__, __LINE__); \
+		if (!(condition)) \
+			must_failed(#condition, __FILE__, __LINE__); \
 	} while (0)
-NORETURN void must_failed(const char *what, const char *file, int line);
+/* Prints the failed expression and aborts. Called by MUST(). */
+NORETURN void must_failed(const char *expression, const char *file, int line);

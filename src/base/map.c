@@ -1,8 +1,8 @@
-/* The insertion-ordered hash map: an array of entries and a table of numbers
- * into it (open addressing, linear probing, at most 3/4 full).
+/* Insertion-ordered hash map: an array of entries plus an index table with open
+ * addressing and linear probing, at most 3/4 full.
  *
- * SipHash-1-3 (Aumasson, Bernstein, 2012) under a key drawn at first use keeps
- * hostile keys from colliding. */
+ * SipHash-1-3 (Aumasson and Bernstein, 2012) with a random key prevents
+ * attackers from choosing colliding keys. */
 #include "base/map.h"
 
 #include <assert.h>
@@ -18,7 +18,7 @@ static uint64_t hash_key[2];
 static pthread_once_t hash_once = PTHREAD_ONCE_INIT;
 
 static void
-hash_draw_key(void)
+hash_init_key(void)
 {
 	if (getrandom(hash_key, sizeof(hash_key), 0) != sizeof(hash_key)) {
 		hash_key[0] = (uint64_t)time(NULL);
@@ -54,7 +54,7 @@ hash_bytes(const void *p, size_t len)
 	uint64_t v[4], word, last = (uint64_t)len << 56;
 	size_t i;
 
-	pthread_once(&hash_once, hash_draw_key);
+	pthread_once(&hash_once, hash_init_key);
 	v[0] = hash_key[0] ^ 0x736f6d6570736575u;
 	v[1] = hash_key[1] ^ 0x646f72616e646f6du;
 	v[2] = hash_key[0] ^ 0x6c7967656e657261u;
@@ -85,7 +85,7 @@ map_fini(struct map *map)
 	*map = (struct map){ 0 };
 }
 
-/* The slot that holds `key`, or the free one where it would go. */
+/* Returns the slot that holds `key`, or the free slot where it belongs. */
 static size_t
 map_slot(const struct map *map, struct str key, uint64_t hash)
 {
@@ -125,7 +125,7 @@ map_has(const struct map *map, struct str key)
 	return map_find(map, key) != NULL;
 }
 
-/* Makes room for one more: drops deleted entries and re-places the rest. */
+/* Makes room for another entry by dropping deleted entries and rehashing. */
 static void
 map_rebuild(struct map *map)
 {

@@ -1,7 +1,7 @@
-/* A map from byte strings to pointers that keeps the order of insertion.
+/* Insertion-ordered hash map from byte strings to pointers. Not thread-safe.
  *
- * The hash is seeded per process, so that nobody can choose colliding keys;
- * iteration goes by insertion, so that the seed is never visible. */
+ * The hash is seeded per process to prevent hash flooding. Iteration follows
+ * insertion order, so the seed never affects results. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,30 +11,33 @@
 #include "base/str.h"
 
 struct map_entry {
-	struct str key; /* NULL pointer = deleted */
+	struct str key; /* `p` is NULL in a deleted entry */
 	void *data;
 	uint64_t hash;
 };
 
-/* Starts zeroed. Keys are borrowed: they must outlive their entry. */
+/* A zeroed map is empty. Keys are borrowed and must outlive their entries. */
 struct map {
-	struct map_entry *entries; /* in order of insertion */
-	size_t n_entries; /* deleted ones included */
-	size_t n; /* live ones */
-	uint32_t *slots; /* entry number + 1, 0 = free */
+	struct map_entry *entries; /* in insertion order */
+	size_t n_entries; /* including deleted entries */
+	size_t n; /* number of live entries */
+	uint32_t *slots; /* entry index + 1, or 0 if free */
 	size_t n_slots; /* a power of two, or 0 */
 };
 
+/* Frees the table, but not the keys or values, and leaves the map empty. */
 void map_fini(struct map *map);
-/* NULL where there is none. */
+/* Returns the value for `key`, or NULL. */
 void *map_get(const struct map *map, struct str key);
+
+/* Returns true if `key` is present, even with a NULL value. */
 bool map_has(const struct map *map, struct str key);
-/* Inserts or replaces; returns what stood there before, or NULL. */
+/* Inserts or replaces an entry. Returns the previous value, or NULL. */
 void *map_put(struct map *map, struct str key, void *data);
-/* Removes; returns what stood there, or NULL. */
+/* Removes an entry and returns its value, or NULL. Safe during iteration. */
 void *map_delete(struct map *map, struct str key);
-/* for (size_t i = 0; (e = map_next(map, &i)) != NULL;) */
+/* Returns the next entry, or NULL at the end. Start with `*i` set to 0. */
 struct map_entry *map_next(const struct map *map, size_t *i);
 
-/* The seeded hash itself. */
+/* Returns the SipHash-1-3 of the bytes under the per-process key. */
 uint64_t hash_bytes(const void *p, size_t len);

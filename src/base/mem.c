@@ -1,4 +1,4 @@
-/* The heap: malloc that stops the process instead of failing. */
+/* malloc wrappers that abort on failure, and an allocator for huge pages. */
 #include "base/mem.h"
 
 #include <pthread.h>
@@ -13,25 +13,25 @@
 
 #include "base/macros.h"
 
-static _Thread_local uint64_t taken;
+static _Thread_local uint64_t n_allocations;
 
 uint64_t
 mem_count(void)
 {
-	return taken;
+	return n_allocations;
 }
 
 void
-must_failed(const char *what, const char *file, int line)
+must_failed(const char *expression, const char *file, int line)
 {
-	fprintf(stderr, "%s:%d: failed: %s\n", file, line, what);
+	fprintf(stderr, "%s:%d: failed: %s\n", file, line, expression);
 	abort();
 }
 
 static NORETURN void
 mem_exhausted(size_t size)
 {
-	fprintf(stderr, "out of memory: %zu bytes asked for\n", size);
+	fprintf(stderr, "out of memory: cannot allocate %zu bytes\n", size);
 	abort();
 }
 
@@ -42,16 +42,16 @@ mem_alloc(size_t size)
 
 	if (p == NULL)
 		mem_exhausted(size);
-	taken++;
+	n_allocations++;
 	return p;
 }
 
-/* -- large blocks ------------------------------------------------------------ */
+/* -- Huge pages -- */
 
-/* Cut out of malloc's heaps, where small pieces settle between them, such blocks
- * would be lost to everybody once they are free. And who evaluates a policy each
- * second takes and frees the same ones again: a few are kept, since the kernel
- * has to zero each new one. */
+/* Huge blocks bypass malloc, where small allocations between them would
+ * fragment the heap. A few are cached, because periodic policy evaluation
+ * allocates and frees them repeatedly and the kernel must zero each new
+ * mapping. */
 #ifdef HAS_ADDRESS_SANITIZER
 
 static void *
@@ -67,22 +67,22 @@ mem_free_huge(void *p)
 }
 
 static void *
-huge_take(void)
+huge_cache_pop(void)
 {
 	return NULL;
 }
 
 #else
 
-/* Nobody waits for the mutex: a process that was forked while another thread had it
- * would do so for ever. */
+/* The mutex is only ever taken with trylock: a child forked while another
+ * thread held it would otherwise deadlock. */
 static struct {
 	pthread_mutex_t mutex;
 	void *items[MEM_HUGE_KEPT];
 	size_t n;
-} kept = { .mutex = PTHREAD_MUTEX_INITIALIZER };
+} huge_cache = { .mutex = PTHREAD_MUTEX_INITIALIZER };
 
-/* Twice as much is mapped, and what is not at the right place given back. */
+/* Maps twice the size and unmaps the unaligned ends. */
 static void *
 huge_map(void)
 {
@@ -103,25 +103,25 @@ huge_map(void)
 void
 mem_free_huge(void *p)
 {
-	if (pthread_mutex_trylock(&kept.mutex) == 0) {
-		if (kept.n < MEM_HUGE_KEPT) {
-			kept.items[kept.n++] = p;
+	if (pthread_mutex_trylock(&huge_cache.mutex) == 0) {
+		if (huge_cache.n < MEM_HUGE_KEPT) {
+			huge_cache.items[huge_cache.n++] = p;
 			p = NULL;
 		}
-		MUST(pthread_mutex_unlock(&kept.mutex) == 0);
+		MUST(pthread_mutex_unlock(&huge_cache.mutex) == 0);
 	}
 	MUST(p == NULL || munmap(p, MEM_HUGE) == 0);
 }
 
 static void *
-huge_take(void)
+huge_cache_pop(void)
 {
 	void *p;
 
-	if (pthread_mutex_trylock(&kept.mutex) != 0)
+	if (pthread_mutex_trylock(&huge_cache.mutex) != 0)
 		return NULL;
-	p = kept.n == 0 ? NULL : kept.items[--kept.n];
-	MUST(pthread_mutex_unlock(&kept.mutex) == 0);
+	p = huge_cache.n == 0 ? NULL : huge_cache.items[--huge_cache.n];
+	MUST(pthread_mutex_unlock(&huge_cache.mutex) == 0);
 	return p;
 }
 
@@ -130,27 +130,27 @@ huge_take(void)
 void *
 mem_alloc_huge(void)
 {
-	void *p = huge_take();
+	void *p = huge_cache_pop();
 
 	if (p == NULL)
 		p = huge_map();
 	if (p == NULL)
 		mem_exhausted(MEM_HUGE);
-	taken++;
+	n_allocations++;
 	return p;
 }
 
-/* glibc raises the size from which on it maps blocks, and so keeps them, with each
- * that is freed; a value that was set stays. */
+/* glibc raises its mmap threshold as large blocks are freed, and then retains
+ * such blocks. Setting the threshold explicitly disables this. */
 void
 mem_settle(void)
 {
 #ifdef __GLIBC__
-	enum { MAPPED_FROM = 1 << 20, LEFT_AT_END = 4 << 20 };
+	enum { MMAP_THRESHOLD = 1 << 20, TRIM_THRESHOLD = 4 << 20 };
 
-	/* Sanitizers have an allocator of their own, which says no. */
-	IGNORE_RESULT(mallopt(M_MMAP_THRESHOLD, MAPPED_FROM) == 0 ||
-	    mallopt(M_TRIM_THRESHOLD, LEFT_AT_END) == 0);
+	/* Sanitizers replace the allocator and reject these options. */
+	IGNORE_RESULT(mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD) == 0 ||
+	    mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD) == 0);
 #endif
 }
 
@@ -167,7 +167,7 @@ mem_calloc(size_t n, size_t size)
 
 	if (p == NULL)
 		mem_exhausted(size);
-	taken++;
+	n_allocations++;
 	return p;
 }
 
@@ -177,7 +177,7 @@ mem_realloc(void *p, size_t size)
 	p = realloc(p, size == 0 ? 1 : size);
 	if (p == NULL)
 		mem_exhausted(size);
-	taken++;
+	n_allocations++;
 	return p;
 }
 
@@ -201,6 +201,6 @@ mem_memdup0(const void *p, size_t len)
 void
 mem_free(void *p)
 {
-	if (p != NULL) /* half of them are, and the call is a far one */
+	if (p != NULL) /* Half of all calls pass NULL; skip the library call. */
 		free(p);
 }

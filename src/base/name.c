@@ -1,11 +1,11 @@
-/* The alphabets of names, and their lengths. */
+/* Checks the length and character set of names. */
 #include "base/name.h"
 
 static const struct {
 	size_t bytes;
-	const char *others, *what;
+	const char *others, *description;
 } kinds[] = {
-#define NAME(ident, bytes, others, what) { bytes, others, what },
+#define NAME(ident, bytes, extra_chars, description) { bytes, extra_chars, description },
 #include "base/name.def"
 #undef NAME
 };
@@ -17,17 +17,17 @@ is_control(char c)
 }
 
 static bool
-is_allowed(const char *others, char c)
+is_allowed(const char *extra_chars, char c)
 {
-	if (others[0] == '\0' || is_control(c))
+	if (extra_chars[0] == '\0' || is_control(c))
 		return !is_control(c);
 	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-	    (c >= '0' && c <= '9') || strchr(others, c) != NULL;
+	    (c >= '0' && c <= '9') || strchr(extra_chars, c) != NULL;
 }
 
-/* The first byte that may not be there; the length where all may. */
+/* Returns the offset of the first invalid byte, or the length if there is none. */
 static size_t
-find_wrong(enum name_kind kind, struct str name)
+find_invalid(enum name_kind kind, struct str name)
 {
 	size_t i = 0;
 
@@ -40,28 +40,29 @@ bool
 name_is(enum name_kind kind, struct str name)
 {
 	return name.len != 0 && name.len <= kinds[kind].bytes &&
-	    find_wrong(kind, name) == name.len;
+	    find_invalid(kind, name) == name.len;
 }
 
 enum err
-name_check(enum name_kind kind, struct str name, const char *what,
+name_check(enum name_kind kind, struct str name, const char *label,
     struct diag *diag)
 {
-	size_t wrong;
+	size_t invalid;
 
 	if (name.len == 0)
-		return err_set(diag, ERR_INVAL, "the %s is empty", what);
+		return err_set(diag, ERR_INVAL, "the %s is empty", label);
 	if (name.len > kinds[kind].bytes)
 		return err_set(diag, ERR_INVAL,
-		    "the %s has %zu bytes, %zu are allowed", what, name.len,
-		    kinds[kind].bytes);
-	wrong = find_wrong(kind, name);
-	if (wrong == name.len)
+		    "the %s is too long: %zu bytes, the limit is %zu", label,
+		    name.len, kinds[kind].bytes);
+	invalid = find_invalid(kind, name);
+	if (invalid == name.len)
 		return OK;
-	if (is_control(name.p[wrong])) /* it would not show */
-		return err_set(diag, ERR_INVAL, "the %s has the byte 0x%02x: "
-		    "it may hold %s", what, (unsigned char)name.p[wrong],
-		    kinds[kind].what);
-	return err_set(diag, ERR_INVAL, "the %s \"" STR_FMT "\" may hold %s",
-	    what, STR_ARG(name), kinds[kind].what);
+	if (is_control(name.p[invalid])) /* The byte is not printable. */
+		return err_set(diag, ERR_INVAL,
+		    "the %s contains the byte "
+		    "0x%02x: it must contain %s",
+		    label, (unsigned char)name.p[invalid], kinds[kind].description);
+	return err_set(diag, ERR_INVAL, "the %s \"" STR_FMT "\" must contain %s",
+	    label, STR_ARG(name), kinds[kind].description);
 }

@@ -1,8 +1,9 @@
-/* Names that come from outside: of agents, regions, objects, tags.
+/* Validation of externally supplied names: agent ids, regions, object keys and
+ * tags.
  *
- * What is kept under a name is found, shown and forgotten by it, often as a C
- * string: a NUL in it would make two names of one. So each name is checked where
- * its bytes come in, and nothing behind that door needs to ask again. */
+ * Names are often handled as C strings, so an embedded NUL would make distinct
+ * names collide. Each name is therefore validated where it enters the process,
+ * and later code trusts it. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,18 +12,19 @@
 #include "base/str.h"
 
 enum name_kind {
-#define NAME(ident, bytes, others, what) NAME_##ident,
+#define NAME(ident, bytes, others, description) NAME_##ident,
 #include "base/name.def"
 #undef NAME
 };
 enum {
-#define NAME(ident, bytes, others, what) NAME_##ident##_BYTES = bytes,
+#define NAME(ident, bytes, others, description) NAME_##ident##_BYTES = bytes,
 #include "base/name.def"
 #undef NAME
 };
 
-/* Is it a name of this kind? An empty one is none. */
+/* Returns true if `name` is a valid name of this kind. The empty name is invalid. */
 bool name_is(enum name_kind kind, struct str name);
-/* The same; ERR_INVAL tells what is wrong with the `what` ("agent's id"). */
+/* Validates `name`. Returns ERR_INVAL with a message that refers to it as
+ * `label`, for example "agent id". */
 MUST_CHECK enum err name_check(enum name_kind kind, struct str name,
-    const char *what, struct diag *diag);
+    const char *label, struct diag *diag);

@@ -1,8 +1,9 @@
-/* Protocol buffers: the wire format. */
+/* Protocol Buffers wire format: varints, fixed-width integers and
+ * length-delimited fields. */
 #include "base/proto.h"
 
 static bool
-proto_break(struct proto *proto)
+proto_fail(struct proto *proto)
 {
 	proto->broken = true;
 	proto->p = proto->end;
@@ -26,18 +27,18 @@ proto_next_number(struct proto *proto, uint64_t *ret)
 			return true;
 		}
 	}
-	return proto_break(proto);
+	return proto_fail(proto);
 }
 
-/* The lowest byte first. */
+/* Reads a little-endian integer of `size` bytes. */
 static bool
-take_fixed(struct proto *proto, unsigned size, uint64_t *ret)
+read_fixed(struct proto *proto, unsigned size, uint64_t *ret)
 {
 	uint64_t n = 0;
 	unsigned i;
 
 	if ((size_t)(proto->end - proto->p) < size)
-		return proto_break(proto);
+		return proto_fail(proto);
 	for (i = 0; i < size; i++)
 		n |= (uint64_t)proto->p[i] << 8 * i;
 	proto->p += size;
@@ -48,17 +49,17 @@ take_fixed(struct proto *proto, unsigned size, uint64_t *ret)
 bool
 proto_next_fixed64(struct proto *proto, uint64_t *ret)
 {
-	return proto->p != proto->end && take_fixed(proto, 8, ret);
+	return proto->p != proto->end && read_fixed(proto, 8, ret);
 }
 
 static bool
-take_bytes(struct proto *proto, struct str *ret)
+read_bytes(struct proto *proto, struct str *ret)
 {
 	uint64_t len;
 
 	if (!proto_next_number(proto, &len) ||
 	    len > (size_t)(proto->end - proto->p))
-		return proto_break(proto);
+		return proto_fail(proto);
 	*ret = str_from((const char *)proto->p, (size_t)len);
 	proto->p += len;
 	return true;
@@ -72,19 +73,19 @@ proto_next(struct proto *proto, struct proto_field *ret)
 	if (!proto_next_number(proto, &tag))
 		return false;
 	if (tag >> 3 == 0 || tag > UINT32_MAX)
-		return proto_break(proto);
+		return proto_fail(proto);
 	*ret = (struct proto_field){ .tag = (uint32_t)tag };
 	switch (tag & 7) {
 	case PROTO_IS_NUMBER:
-		return proto_next_number(proto, &ret->n) || proto_break(proto);
+		return proto_next_number(proto, &ret->n) || proto_fail(proto);
 	case PROTO_IS_64:
-		return take_fixed(proto, 8, &ret->n);
+		return read_fixed(proto, 8, &ret->n);
 	case PROTO_IS_BYTES:
-		return take_bytes(proto, &ret->bytes);
+		return read_bytes(proto, &ret->bytes);
 	case PROTO_IS_32:
-		return take_fixed(proto, 4, &ret->n);
-	default: /* groups, which nobody writes any more */
-		return proto_break(proto);
+		return read_fixed(proto, 4, &ret->n);
+	default: /* deprecated groups */
+		return proto_fail(proto);
 	}
 }
 
@@ -103,9 +104,9 @@ proto_pair(struct str message, struct str *ret_key, struct str *ret_value)
 	return !in.broken;
 }
 
-/* Returns how many bytes it has. */
+/* Writes a varint and returns its length in bytes. */
 static size_t
-write_number(char *to, uint64_t n)
+write_varint(char *to, uint64_t n)
 {
 	size_t len = 0;
 
@@ -122,7 +123,7 @@ proto_add_number(struct buf *out, uint64_t n)
 
 	if (out->cap - out->len < BYTES_MAX)
 		buf_reserve(out, BYTES_MAX);
-	out->len += write_number(out->data + out->len, n);
+	out->len += write_varint(out->data + out->len, n);
 }
 
 void
@@ -149,7 +150,8 @@ proto_put_number(struct buf *out, unsigned field, uint64_t n)
 	proto_add_number(out, n);
 }
 
-/* There is room for a short length; a longer one moves what stands behind it. */
+/* One byte is reserved for the length. proto_end() moves the payload if it
+ * needs more. */
 size_t
 proto_begin(struct buf *out, unsigned field)
 {
@@ -159,16 +161,16 @@ proto_begin(struct buf *out, unsigned field)
 }
 
 void
-proto_end(struct buf *out, size_t begun)
+proto_end(struct buf *out, size_t start)
 {
-	size_t len = out->len - begun, more = 0, n;
+	size_t len = out->len - start, more = 0, n;
 
 	for (n = len; n >= 0x80; n >>= 7)
 		more++;
 	if (more > 0) {
 		buf_reserve(out, more);
-		memmove(out->data + begun + more, out->data + begun, len);
+		memmove(out->data + start + more, out->data + start, len);
 		out->len += more;
 	}
-	write_number(out->data + begun - 1, len);
+	write_varint(out->data + start - 1, len);
 }

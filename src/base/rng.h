@@ -1,5 +1,6 @@
-/* Seeded random numbers (xoshiro256**): the same seed, the same sequence, on
- * every machine. Not for secrets. */
+/* Deterministic pseudorandom numbers (xoshiro256**), and secure random bytes
+ * from the kernel. A seed gives the same sequence on every platform. Never use
+ * `struct rng` for secrets. */
 #pragma once
 
 #include <stddef.h>
@@ -9,15 +10,20 @@ struct rng {
 	uint64_t s[4];
 };
 
+/* Initializes the generator from `seed`. */
 void rng_seed(struct rng *rng, uint64_t seed);
+
+/* Returns the next 64 pseudorandom bits. */
 uint64_t rng_u64(struct rng *rng);
-/* 0 <= result < n, without bias; n > 0. */
+/* Returns an unbiased integer in [0, n). `n` must be positive. */
 uint64_t rng_below(struct rng *rng, uint64_t n);
-/* 0 <= result < 1, 53 bits. */
+/* Returns a double in [0, 1) with 53 random bits. */
 double rng_double(struct rng *rng);
-/* One step of splitmix64: a good hash of one word, used for seeding. */
+/* Hashes a 64-bit word with one step of SplitMix64. */
 uint64_t rng_mix(uint64_t x);
-/* Bytes from the operating system, for identities and secrets; never in pure
- * code. At most 256 at once. */
+/* Fills `out` with at most 256 secure random bytes from getrandom(). Not for
+ * deterministic code. */
 void rng_os_bytes(void *out, size_t len);
+
+/* Returns 64 secure random bits. */
 uint64_t rng_os_u64(void);

@@ -1,4 +1,5 @@
-/* Slices and the growing buffer. */
+/* String slice operations, Damerau-Levenshtein edit distance and the growable
+ * byte buffer. */
 #include "base/str.h"
 
 #include <assert.h>
@@ -48,15 +49,15 @@ str_is_below(struct str path, struct str folder)
 bool
 str_is_word(struct str s)
 {
-	/* A bit for each byte of ASCII: the digits; the letters and _. */
-	static const uint64_t of_words[4] = { 0x03ff000000000000,
+	/* Bitmap of identifier characters: digits, letters and the underscore. */
+	static const uint64_t identifier_chars[4] = { 0x03ff000000000000,
 		0x07fffffe87fffffe };
 	uint64_t all = 1;
 
 	for (size_t i = 0; i < s.len; i++) {
 		unsigned char c = (unsigned char)s.p[i];
 
-		all &= of_words[c / 64] >> c % 64;
+		all &= identifier_chars[c / 64] >> c % 64;
 	}
 	return all != 0 && s.len > 0 && !ascii_is_digit(s.p[0]);
 }
@@ -89,8 +90,9 @@ str_find(struct str s, struct str needle, size_t from)
 	if (needle.len == 0)
 		return (ptrdiff_t)from;
 	if (needle.len > s.len - from)
-		return -1; /* an empty text may have no address */
-	/* Sanitizers look at all that is left, each time that memmem is called. */
+		return -1; /* An empty slice may have a NULL pointer. */
+	/* Prefer memchr(): sanitizers check the whole remainder on every
+	 * memmem() call. */
 	hit = needle.len == 1 ?
 	    memchr(s.p + from, needle.p[0], s.len - from) :
 	    memmem(s.p + from, s.len - from, needle.p, needle.len);

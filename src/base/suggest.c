@@ -1,7 +1,8 @@
-/* Which name was meant, where one is not known. */
+/* "Did you mean" suggestions for typos: picks the candidate with the smallest
+ * edit distance. */
 #include "base/suggest.h"
 
-enum { SHOWN_MAX = 40 }; /* bytes of a key or word that are shown */
+enum { SHOWN_MAX = 40 }; /* bytes of the unknown name shown in the message */
 
 void
 nearest_init(struct nearest *nearest, struct str name)
@@ -21,12 +22,12 @@ nearest_try(struct nearest *nearest, struct str known)
 }
 
 enum err
-nearest_fail(const struct nearest *nearest, const char *what, struct diag *diag)
+nearest_fail(const struct nearest *nearest, const char *kind, struct diag *diag)
 {
 	struct str shown = nearest->name;
 
 	shown.len = MIN(shown.len, (size_t)SHOWN_MAX);
 	return err_set(diag, ERR_INVAL,
-	    "there is no %s \"" STR_FMT "\"; the nearest is \"" STR_FMT "\"",
-	    what, STR_ARG(shown), STR_ARG(nearest->best));
+	    "unknown %s \"" STR_FMT "\"; did you mean \"" STR_FMT "\"?",
+	    kind, STR_ARG(shown), STR_ARG(nearest->best));
 }

@@ -3,13 +3,19 @@
 
 #include "base/base.h"
 
-/* Which of the known names is nearest to one that is not known? */
+/* State of a search for the known name that is closest to an unknown one. */
 struct nearest {
 	struct str name, best;
 	unsigned distance;
 };
+
+/* Starts a search for `name`, which is borrowed. */
 void nearest_init(struct nearest *nearest, struct str name);
+
+/* Considers the candidate `known`, which is borrowed. The first candidate wins
+ * a tie. */
 void nearest_try(struct nearest *nearest, struct str known);
-/* ERR_INVAL: there is no WHAT "name"; the nearest is ... */
-enum err nearest_fail(const struct nearest *nearest, const char *what,
+/* Returns ERR_INVAL with a message that suggests the closest candidate. `kind`
+ * describes the name, for example "setting". */
+enum err nearest_fail(const struct nearest *nearest, const char *kind,
     struct diag *diag);

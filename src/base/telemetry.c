@@ -1,4 +1,5 @@
-/* Metrics: a map per metric from its label values to a number. */
+/* Prometheus metrics registry and OpenMetrics text exposition. Each metric has
+ * a hash map from label set to series. */
 #include "base/telemetry.h"
 
 #include <assert.h>
@@ -43,14 +44,14 @@ static const struct {
 const double metric_bounds[METRIC_BOUNDS] = { 0.0001, 0.00025, 0.0005, 0.001,
 	0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10 };
 
-/* One label set with its value. The key is the rendered label text, which is
- * also what /metrics prints; `first` is the first label's value. */
+/* A label set and its value. `key` is the rendered label text that /metrics
+ * prints, and `first` is the value of the first label. */
 struct series {
 	char *key;
 	char *first;
 	int64_t since_ns;
 	double value;
-	uint64_t counts[]; /* METRIC_BOUNDS + 1 of a histogram */
+	uint64_t counts[]; /* METRIC_BOUNDS + 1 buckets, for histograms only */
 };
 
 struct metrics {
@@ -108,7 +109,7 @@ add_label(struct buf *out, struct str name, const char *value)
 	buf_add_byte(out, '"');
 }
 
-/* The next label name of the table's list; empty at its end. */
+/* Returns the next name in a space-separated label list, or an empty slice. */
 static struct str
 next_label(const char **labels)
 {
@@ -140,14 +141,14 @@ series_key(struct metrics *metrics, enum metric_id id, const char *label1,
 	return buf_str(&metrics->key);
 }
 
-/* NULL where there are too many. */
+/* Finds or creates a series. Returns NULL at the cardinality limit. */
 static struct series *
-series_find(struct metrics *metrics, enum metric_id id, const char *label1,
+series_get_or_create(struct metrics *metrics, enum metric_id id, const char *label1,
     const char *label2, const char *state)
 {
 	struct str key = series_key(metrics, id, label1, label2, state);
 	struct series *series = map_get(&metrics->series[id], key);
-	bool times = metric_table[id].type == METRIC_HISTOGRAM;
+	bool is_histogram = metric_table[id].type == METRIC_HISTOGRAM;
 
 	if (series != NULL)
 		return series;
@@ -156,7 +157,7 @@ series_find(struct metrics *metrics, enum metric_id id, const char *label1,
 		return NULL;
 	}
 	series = mem_zalloc(sizeof(*series) +
-	    (times ? METRIC_BOUNDS + 1 : 0) * sizeof(series->counts[0]));
+	    (is_histogram ? METRIC_BOUNDS + 1 : 0) * sizeof(series->counts[0]));
 	series->key = mem_memdup0(key.p, key.len);
 	series->first = mem_strdup(label1 == NULL ? "" : label1);
 	series->since_ns = clock_wall_ns();
@@ -171,7 +172,8 @@ series_value(struct metrics *metrics, enum metric_id id, const char *label1,
     const char *label2, const char *state)
 {
 	static double dropped;
-	struct series *series = series_find(metrics, id, label1, label2, state);
+	struct series *series = series_get_or_create(metrics, id, label1,
+	    label2, state);
 
 	return series == NULL ? &dropped : &series->value;
 }
@@ -187,7 +189,8 @@ void
 metric_time(struct metrics *metrics, enum metric_id id, const char *label1,
     const char *label2, int64_t ns)
 {
-	struct series *series = series_find(metrics, id, label1, label2, NULL);
+	struct series *series = series_get_or_create(metrics, id, label1,
+	    label2, NULL);
 	double seconds = (double)ns / NS_PER_S;
 	size_t i = 0;
 
@@ -248,15 +251,15 @@ metric_name(enum metric_id id)
 
 void
 metric_state(struct metrics *metrics, enum metric_id id, const char *label,
-    const char *const *states, const char *now)
+    const char *const *states, const char *current)
 {
 	assert(metric_table[id].type == METRIC_STATESET);
-	for (; now == NULL && *states != NULL; states++)
+	for (; current == NULL && *states != NULL; states++)
 		series_remove(metrics, id,
 		    series_key(metrics, id, label, NULL, *states));
 	for (; *states != NULL; states++)
 		*series_value(metrics, id, label, NULL,
-		    *states) = strcmp(*states, now) == 0;
+		    *states) = strcmp(*states, current) == 0;
 }
 
 void
@@ -319,8 +322,8 @@ metric_next(const struct metrics *metrics, struct metric_at *at,
 	return false;
 }
 
-/* Most values are small whole numbers: those without printf, which would be
- * most of the time of a render with many series. */
+/* Formats integers without printf(), which would dominate the time to render
+ * many series. */
 static void
 render_value(double value, struct buf *out)
 {
@@ -357,7 +360,7 @@ render_sample(const char *name, const char *suffix, struct str labels,
 	buf_add_byte(out, '\n');
 }
 
-/* Each bucket has those of the buckets before it, too. */
+/* Renders a histogram with cumulative bucket counts. */
 static void
 render_histogram(const char *name, const struct series *series, struct buf *out)
 {

@@ -1,5 +1,8 @@
-/* Metrics: one table, read by the code that counts, by /metrics and by the
- * documentation. Used from the loop's thread only. */
+/* Registry of Regent's own Prometheus metrics, exposed in the OpenMetrics text
+ * format.
+ *
+ * telemetry.def defines the metrics for the instrumentation, /metrics and the
+ * manual. A registry is not thread-safe; use it on the event loop thread only. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,64 +17,72 @@ enum metric_id {
 };
 
 enum {
-	METRIC_LABELS_MAX = 2, /* labels of one metric */
-	/* Label sets in all, which is some of 20,000 targets and circuits;
-	 * more are dropped, and counted. */
+	METRIC_LABELS_MAX = 2, /* labels per metric */
+	/* Cardinality limit over all metrics, sized for about 20,000 targets
+	 * and circuits. Updates of further series are dropped and counted. */
 	METRIC_SERIES_MAX = 200000,
 	METRIC_BOUNDS = 15,
 };
 
-/* Of the buckets of histograms, in seconds: each has what is no longer than its bound, and
- * the one behind the last has the rest. */
+/* Inclusive upper bounds of the histogram buckets, in seconds. An additional
+ * bucket holds larger values. */
 extern const double metric_bounds[METRIC_BOUNDS];
 
 struct metrics;
 
+/* Creates an empty registry. */
 struct metrics *metrics_new(void);
-void metrics_free(struct metrics *metrics); /* NULL is fine */
+void metrics_free(struct metrics *metrics); /* Accepts NULL. */
 
-/* Label values in the order of the table; NULL where there is no such label.
- * They are copied. */
+/* Adds `delta` to a series, creating it if needed. Label values are given in
+ * table order and are copied; pass NULL for unused labels. */
 void metric_add(struct metrics *metrics, enum metric_id id, const char *label1,
     const char *label2, double delta);
-/* For a HISTOGRAM: something took so long. */
+/* Records a duration in a histogram. */
 void metric_time(struct metrics *metrics, enum metric_id id, const char *label1,
     const char *label2, int64_t ns);
+
+/* Sets the value of a series, creating it if needed. */
 void metric_set(struct metrics *metrics, enum metric_id id, const char *label1,
     const char *label2, double value);
-/* A STATESET: which of `states` (NULL behind the last) holds now; `now` NULL
- * forgets all of them. */
+/* Sets a state set: the series for `current` becomes 1 and the other `states`
+ * (a NULL-terminated list) become 0. A NULL `current` removes them all. */
 void metric_state(struct metrics *metrics, enum metric_id id, const char *label,
-    const char *const *states, const char *now);
-/* Forgets all series of one label value: the object is gone. */
+    const char *const *states, const char *current);
+/* Removes all series whose first label is `label1`, for example when an object
+ * is deleted. */
 void metric_forget(struct metrics *metrics, enum metric_id id,
     const char *label1);
-/* Forgets one series, and all series. */
+/* Removes one series. */
 void metric_remove(struct metrics *metrics, enum metric_id id,
     const char *label1, const char *label2);
+
+/* Removes all series of a metric. */
 void metric_clear(struct metrics *metrics, enum metric_id id);
-/* The name and the labels of the table, for tests and documents. */
+/* Returns the metric's name without a suffix. */
 const char *metric_name(enum metric_id id);
-/* 0 where there is no such series; of a histogram the sum. */
+/* Returns the value of a series (the sum, for a histogram), or 0 if it does not
+ * exist. */
 double metric_value(const struct metrics *metrics, enum metric_id id,
     const char *label1, const char *label2);
 
-/* One series after another, in order of the table, then of their first use. Those that
- * come or go between two calls may have one missed, or told twice. */
-struct metric_at { size_t id, i; }; /* begins as { 0 } */
+/* Iterator over all series, in table order and then creation order. Modifying
+ * the registry between calls can skip or repeat a series. */
+struct metric_at { size_t id, i; }; /* Start with { 0 }. */
 struct metric_series {
 	const char *name, *suffix, *help; /* borrowed from the table */
-	bool grows; /* a counter */
-	struct str labels; /* a="b",c="d", as in the text */
-	int64_t since_ns; /* it is there, by the wall's clock */
-	double value; /* of a histogram the sum */
-	const uint64_t *counts; /* METRIC_BOUNDS + 1; NULL = no histogram */
+	bool grows; /* true for a counter */
+	struct str labels; /* rendered as a="b",c="d" */
+	int64_t since_ns; /* creation time, Unix nanoseconds */
+	double value; /* the sum, for a histogram */
+	const uint64_t *counts; /* METRIC_BOUNDS + 1 buckets, or NULL */
 };
+
+/* Stores the next series in `ret`, or returns false at the end. */
 bool metric_next(const struct metrics *metrics, struct metric_at *at,
     struct metric_series *ret);
 
-/* Appends OpenMetrics text, "# EOF" included; series in order of the table,
- * then of their first use. */
+/* Appends all series in the OpenMetrics text format, including "# EOF". */
 void metrics_render(const struct metrics *metrics, struct buf *out);
 #define METRICS_CONTENT_TYPE \
 	"application/openmetrics-text; version=1.0.0; charset=utf-8"

@@ -1,23 +1,22 @@
-/* The difference of two texts.
+/* Myers diff algorithm.
  *
- * Myers, "An O(ND) Difference Algorithm and Its Variations" (1986), with the
- * linear-space refinement of its section 4b: the middle of a shortest path is
- * found from both ends, and both halves are compared again. What opa's
- * library does around it is done here too, since its output is what users
- * know: common ends are cut off first, a common part that is half of the
- * longer text is taken as the middle, and edits are tidied afterwards.
+ * This follows Myers, "An O(ND) Difference Algorithm and Its Variations"
+ * (1986), with the linear-space refinement of section 4b: search from both ends
+ * for the middle snake, then recurse into both halves. To match OPA's output,
+ * it also applies the heuristics of diff-match-patch: strip the common prefix
+ * and suffix, split at a common substring that covers half of the longer text,
+ * and merge edits afterwards.
  *
- * An edit is a slice of one of the texts. What follows each other in the list
- * follows each other in the text too, so tidying moves bounds and never
- * copies. */
+ * An edit is a slice of one of the texts. Adjacent edits are adjacent in the
+ * text, so merging only moves bounds and never copies. */
 #include "base/text_diff.h"
 
 enum {
-	DIFF_DEPTH_MAX = 200, /* halves in halves */
-	DIFF_STEPS_MAX = 1 << 28, /* comparisons, about a second's */
+	DIFF_DEPTH_MAX = 200, /* recursion depth */
+	DIFF_STEPS_MAX = 1 << 28, /* comparisons; about one second */
 };
 
-enum edit_kind { EDIT_SAME, EDIT_GONE, EDIT_COME };
+enum edit_kind { EDIT_EQUAL, EDIT_DELETE, EDIT_INSERT };
 
 struct runes {
 	const uint32_t *p;
@@ -26,7 +25,7 @@ struct runes {
 
 struct edit {
 	enum edit_kind kind;
-	struct runes text; /* of EDIT_SAME in the text before */
+	struct runes text; /* for EDIT_EQUAL, a slice of the old text */
 };
 
 struct edits {
@@ -73,7 +72,7 @@ common_suffix(struct runes a, struct runes b)
 	return n;
 }
 
-/* Where `needle` stands in `text` at or after `from`; text.n = nowhere. */
+/* Returns the index of `needle` in `text` at or after `from`, or text.n. */
 static size_t
 find(struct differ *d, struct runes text, struct runes needle, size_t from)
 {
@@ -99,7 +98,7 @@ append(struct differ *d, struct edits *edits, const struct edits *more)
 		avec_push(d->arena, edits, more->items[i]);
 }
 
-/* -- tidying -------------------------------------------------------------- */
+/* -- Merging edits -- */
 
 static void
 remove_at(struct edits *edits, size_t i)
@@ -109,34 +108,34 @@ remove_at(struct edits *edits, size_t i)
 	    (edits->n - i) * sizeof(*edits->items));
 }
 
-/* Adds what was removed and added between two equal parts, as one edit each;
- * what both have at their ends is equal too. */
+/* Appends one deletion and one insertion, moving their common prefix and suffix
+ * into the neighboring equalities. */
 static void
-join_run(struct differ *d, struct edits *out, struct edit *gone,
-    struct edit *come, struct edit *next)
+join_run(struct differ *d, struct edits *out, struct edit *deleted,
+    struct edit *inserted, struct edit *next)
 {
 	size_t n;
 
-	if (gone->text.p != NULL && come->text.p != NULL) {
-		n = common_prefix(come->text, gone->text);
+	if (deleted->text.p != NULL && inserted->text.p != NULL) {
+		n = common_prefix(inserted->text, deleted->text);
 		if (n > 0 && out->n > 0)
 			out->items[out->n - 1].text.n += n;
 		else if (n > 0)
-			push(d, out, EDIT_SAME, part(gone->text, 0, n));
-		gone->text = part(gone->text, n, gone->text.n);
-		come->text = part(come->text, n, come->text.n);
-		n = common_suffix(come->text, gone->text);
+			push(d, out, EDIT_EQUAL, part(deleted->text, 0, n));
+		deleted->text = part(deleted->text, n, deleted->text.n);
+		inserted->text = part(inserted->text, n, inserted->text.n);
+		n = common_suffix(inserted->text, deleted->text);
 		if (n > 0 && next->text.n == 0)
-			next->text.p = gone->text.p + gone->text.n;
-		gone->text.n -= n;
-		come->text.n -= n;
+			next->text.p = deleted->text.p + deleted->text.n;
+		deleted->text.n -= n;
+		inserted->text.n -= n;
 		next->text.p -= n;
 		next->text.n += n;
 	}
-	if (gone->text.p != NULL)
-		push(d, out, EDIT_GONE, gone->text);
-	if (come->text.p != NULL)
-		push(d, out, EDIT_COME, come->text);
+	if (deleted->text.p != NULL)
+		push(d, out, EDIT_DELETE, deleted->text);
+	if (inserted->text.p != NULL)
+		push(d, out, EDIT_INSERT, inserted->text);
 }
 
 static void
@@ -147,32 +146,32 @@ extend(struct edit *edit, struct runes text)
 	edit->text.n += text.n;
 }
 
-/* Joins neighbours of one kind; a run of edits becomes at most one of each. */
+/* Merges each run of edits into at most one deletion and one insertion. */
 static struct edits
 join(struct differ *d, const struct edits *edits)
 {
 	static const uint32_t nothing[1];
 	struct edits out = { 0 };
-	struct edit gone = { 0 }, come = { 0 }, next;
+	struct edit deleted = { 0 }, inserted = { 0 }, next;
 
 	for (size_t i = 0; i <= edits->n; i++) {
-		if (i < edits->n && edits->items[i].kind == EDIT_GONE) {
-			extend(&gone, edits->items[i].text);
+		if (i < edits->n && edits->items[i].kind == EDIT_DELETE) {
+			extend(&deleted, edits->items[i].text);
 			continue;
 		}
-		if (i < edits->n && edits->items[i].kind == EDIT_COME) {
-			extend(&come, edits->items[i].text);
+		if (i < edits->n && edits->items[i].kind == EDIT_INSERT) {
+			extend(&inserted, edits->items[i].text);
 			continue;
 		}
-		next = (struct edit){ EDIT_SAME, { nothing, 0 } };
+		next = (struct edit){ EDIT_EQUAL, { nothing, 0 } };
 		if (i < edits->n)
 			next = edits->items[i];
-		join_run(d, &out, &gone, &come, &next);
-		if (out.n > 0 && out.items[out.n - 1].kind == EDIT_SAME)
+		join_run(d, &out, &deleted, &inserted, &next);
+		if (out.n > 0 && out.items[out.n - 1].kind == EDIT_EQUAL)
 			out.items[out.n - 1].text.n += next.text.n;
 		else if (i < edits->n || next.text.n > 0)
-			push(d, &out, EDIT_SAME, next.text);
-		gone = come = (struct edit){ 0 };
+			push(d, &out, EDIT_EQUAL, next.text);
+		deleted = inserted = (struct edit){ 0 };
 	}
 	return out;
 }
@@ -190,8 +189,8 @@ begins_with(struct runes text, struct runes begin)
 	return text.n >= begin.n && runes_equal(part(text, 0, begin.n), begin);
 }
 
-/* An edit between two equal parts may be moved over one of them where it ends
- * or begins with the same text: A<BA>C is <AB>AC. True if one was. */
+/* Shifts edits sideways where that eliminates an equality: A<BA>C becomes
+ * <AB>AC. Returns true if anything changed. */
 static bool
 shift(struct edits *edits)
 {
@@ -201,7 +200,7 @@ shift(struct edits *edits)
 		struct edit *edit = &edits->items[i];
 		struct edit *before = edit - 1, *after = edit + 1;
 
-		if (before->kind != EDIT_SAME || after->kind != EDIT_SAME)
+		if (before->kind != EDIT_EQUAL || after->kind != EDIT_EQUAL)
 			continue;
 		if (ends_with(edit->text, before->text)) {
 			edit->text.p -= before->text.n;
@@ -220,17 +219,17 @@ shift(struct edits *edits)
 }
 
 static struct edits
-tidy(struct differ *d, const struct edits *edits)
+merge_edits(struct differ *d, const struct edits *edits)
 {
 	struct edits out = join(d, edits);
 
-	/* Each shift leaves one edit less. */
+	/* The loop terminates because each shift removes an edit. */
 	while (shift(&out))
 		out = join(d, &out);
 	return out;
 }
 
-/* -- comparing ------------------------------------------------------------ */
+/* -- Comparison -- */
 
 static struct edits compare(struct differ *d, struct runes a, struct runes b);
 
@@ -239,18 +238,18 @@ replaced(struct differ *d, struct runes a, struct runes b)
 {
 	struct edits edits = { 0 };
 
-	push(d, &edits, EDIT_GONE, a);
-	push(d, &edits, EDIT_COME, b);
+	push(d, &edits, EDIT_DELETE, a);
+	push(d, &edits, EDIT_INSERT, b);
 	return edits;
 }
 
-/* A part that two texts have in common, and where. */
+/* A common substring and its offsets in both texts. */
 struct middle {
 	size_t in_long, in_short, n;
 };
 
-/* The longest common part that holds the quarter of `l` at `at`, where it is
- * half of `l` at least. */
+/* Finds the longest common substring that contains the quarter of `l` starting
+ * at `at`. Its length is 0 unless it covers at least half of `l`. */
 static struct middle
 middle_at(struct differ *d, struct runes l, struct runes s, size_t at)
 {
@@ -284,26 +283,27 @@ half_match(struct differ *d, struct runes l, struct runes s)
 	return second.n > third.n ? second : third;
 }
 
-/* `n_a` and `n_b` runes, then what both have, then the rest. */
+/* Diffs the parts before and after a common substring of `n` runes at offsets
+ * `n_a` and `n_b`. */
 static struct edits
-around(struct differ *d, struct runes a, size_t n_a, struct runes b, size_t n_b,
-    size_t n)
+split_compare(struct differ *d, struct runes a, size_t n_a, struct runes b,
+    size_t n_b, size_t n)
 {
 	struct edits edits = compare(d, part(a, 0, n_a), part(b, 0, n_b));
 	struct edits rest = compare(d, part(a, n_a + n, a.n),
 	    part(b, n_b + n, b.n));
 
 	if (n > 0)
-		push(d, &edits, EDIT_SAME, part(a, n_a, n_a + n));
+		push(d, &edits, EDIT_EQUAL, part(a, n_a, n_a + n));
 	append(d, &edits, &rest);
 	return edits;
 }
 
-/* One of the two searches for the middle: v[k] is how far it came on diagonal
- * k; diagonals that left the texts are not followed. */
+/* The forward or reverse search frontier. v[k] is the furthest x reached on
+ * diagonal k. */
 struct front {
 	ptrdiff_t *v;
-	ptrdiff_t from, to; /* diagonals left out at either end */
+	ptrdiff_t from, to; /* out-of-bounds diagonals skipped at each end */
 	bool reverse;
 };
 
@@ -311,7 +311,7 @@ struct search {
 	struct runes a, b;
 	ptrdiff_t n_a, n_b, offset, length, delta;
 	struct front fronts[2];
-	ptrdiff_t x, y; /* where they met */
+	ptrdiff_t x, y; /* where the frontiers met */
 };
 
 static uint32_t
@@ -320,7 +320,7 @@ rune_at(struct runes text, ptrdiff_t i, bool reverse)
 	return text.p[reverse ? (ptrdiff_t)text.n - i - 1 : i];
 }
 
-/* The farthest point on diagonal `k` with `d` edits. */
+/* Returns the furthest x on diagonal `k` with `d` edits. */
 static ptrdiff_t
 advance(const struct search *s, const struct front *front, ptrdiff_t d,
     ptrdiff_t k)
@@ -337,7 +337,7 @@ advance(const struct search *s, const struct front *front, ptrdiff_t d,
 	return x;
 }
 
-/* Does the front, at `x` on diagonal `k`, meet the other one? */
+/* Returns true if the frontier, at `x` on diagonal `k`, overlaps the other one. */
 static bool
 meets(struct search *s, const struct front *front, ptrdiff_t k, ptrdiff_t x)
 {
@@ -352,8 +352,9 @@ meets(struct search *s, const struct front *front, ptrdiff_t k, ptrdiff_t x)
 	return true;
 }
 
-/* One step of a front. True if it met the other one, which only the first one
- * can find where the lengths differ by an odd number, else only the second. */
+/* Advances a frontier by one edit and returns true if it meets the other. The
+ * forward search detects this when the lengths differ by an odd number, and the
+ * reverse search otherwise. */
 static bool
 step(struct differ *differ, struct search *s, struct front *front, ptrdiff_t d)
 {
@@ -398,19 +399,19 @@ bisect(struct differ *differ, struct runes a, struct runes b)
 			break;
 		if (step(differ, &s, &s.fronts[0], d) ||
 		    step(differ, &s, &s.fronts[1], d))
-			return around(differ, a, (size_t)s.x, b, (size_t)s.y,
+			return split_compare(differ, a, (size_t)s.x, b, (size_t)s.y,
 			    0);
 	}
 	return replaced(differ, a, b);
 }
 
-/* Texts that neither begin nor end with the same. */
+/* Diffs texts that have no common prefix or suffix. */
 static struct edits
 compare_middle(struct differ *d, struct runes a, struct runes b)
 {
 	bool shrinks = a.n > b.n;
 	struct runes l = shrinks ? a : b, s = shrinks ? b : a;
-	enum edit_kind kind = shrinks ? EDIT_GONE : EDIT_COME;
+	enum edit_kind kind = shrinks ? EDIT_DELETE : EDIT_INSERT;
 	struct edits edits = { 0 };
 	struct middle middle;
 	size_t at;
@@ -422,7 +423,7 @@ compare_middle(struct differ *d, struct runes a, struct runes b)
 	at = find(d, l, s, 0);
 	if (at < l.n) {
 		push(d, &edits, kind, part(l, 0, at));
-		push(d, &edits, EDIT_SAME, shrinks ? part(a, at, at + s.n) : a);
+		push(d, &edits, EDIT_EQUAL, shrinks ? part(a, at, at + s.n) : a);
 		push(d, &edits, kind, part(l, at + s.n, l.n));
 		return edits;
 	}
@@ -432,40 +433,40 @@ compare_middle(struct differ *d, struct runes a, struct runes b)
 	if (middle.n == 0)
 		return bisect(d, a, b);
 	return shrinks ?
-	    around(d, a, middle.in_long, b, middle.in_short, middle.n) :
-	    around(d, a, middle.in_short, b, middle.in_long, middle.n);
+	    split_compare(d, a, middle.in_long, b, middle.in_short, middle.n) :
+	    split_compare(d, a, middle.in_short, b, middle.in_long, middle.n);
 }
 
 static struct edits
 compare(struct differ *d, struct runes a, struct runes b)
 {
 	struct edits edits = { 0 }, inner;
-	size_t before = common_prefix(a, b), behind;
+	size_t before = common_prefix(a, b), suffix;
 
 	if (a.n == 0 && b.n == 0)
 		return edits;
 	if (before > 0)
-		push(d, &edits, EDIT_SAME, part(a, 0, before));
+		push(d, &edits, EDIT_EQUAL, part(a, 0, before));
 	if (before == a.n && before == b.n)
 		return edits;
-	behind = common_suffix(part(a, before, a.n), part(b, before, b.n));
+	suffix = common_suffix(part(a, before, a.n), part(b, before, b.n));
 	d->depth++;
 	inner = d->depth > DIFF_DEPTH_MAX || d->steps > DIFF_STEPS_MAX ?
-	    replaced(d, part(a, before, a.n - behind),
-		part(b, before, b.n - behind)) :
-	    compare_middle(d, part(a, before, a.n - behind),
-		part(b, before, b.n - behind));
+	    replaced(d, part(a, before, a.n - suffix),
+		part(b, before, b.n - suffix)) :
+	    compare_middle(d, part(a, before, a.n - suffix),
+		part(b, before, b.n - suffix));
 	d->depth--;
 	append(d, &edits, &inner);
-	if (behind > 0)
-		push(d, &edits, EDIT_SAME, part(a, a.n - behind, a.n));
-	return tidy(d, &edits);
+	if (suffix > 0)
+		push(d, &edits, EDIT_EQUAL, part(a, a.n - suffix, a.n));
+	return merge_edits(d, &edits);
 }
 
-/* -- text ----------------------------------------------------------------- */
+/* -- Character diff -- */
 
 static struct runes
-runes_of(struct arena *arena, struct str text)
+decode_runes(struct arena *arena, struct str text)
 {
 	uint32_t *p = arena_array(arena, text.len + 1, sizeof(*p));
 	size_t n = 0;
@@ -478,20 +479,20 @@ runes_of(struct arena *arena, struct str text)
 static void
 add_edit(const struct edit *edit, struct buf *out)
 {
-	const char *colour = edit->kind == EDIT_COME ? "\x1b[32m" : "\x1b[31m";
+	const char *color = edit->kind == EDIT_INSERT ? "\x1b[32m" : "\x1b[31m";
 	char utf8[UTF8_MAX];
 
-	if (edit->kind != EDIT_SAME)
-		buf_add_c(out, colour);
+	if (edit->kind != EDIT_EQUAL)
+		buf_add_c(out, color);
 	for (size_t i = 0; i < edit->text.n; i++) {
 		uint32_t rune = edit->text.p[i];
 
-		if (rune == '\n' && edit->kind != EDIT_SAME)
-			buf_printf(out, "\x1b[0m\n%s", colour);
+		if (rune == '\n' && edit->kind != EDIT_EQUAL)
+			buf_printf(out, "\x1b[0m\n%s", color);
 		else
 			buf_add(out, utf8, utf8_encode(rune, utf8));
 	}
-	if (edit->kind != EDIT_SAME)
+	if (edit->kind != EDIT_EQUAL)
 		buf_add_c(out, "\x1b[0m");
 }
 
@@ -499,32 +500,33 @@ void
 diff_colours(struct str before, struct str after, struct buf *out)
 {
 	struct differ d = { .arena = arena_new() };
-	struct edits edits = compare(&d, runes_of(d.arena, before),
-	    runes_of(d.arena, after));
+	struct edits edits = compare(&d, decode_runes(d.arena, before),
+	    decode_runes(d.arena, after));
 
 	for (size_t i = 0; i < edits.n; i++)
 		add_edit(&edits.items[i], out);
 	arena_free(d.arena);
 }
 
-/* -- lines ---------------------------------------------------------------- */
+/* -- Unified diff -- */
 
-struct told_line {
+struct output_line {
 	char sign; /* ' ', '-' or '+' */
-	bool shown; /* it changed, or stands near one that did */
+	bool shown; /* changed, or context of a change */
 	struct str text;
 };
 
-/* Each line that is there is a rune: its place among those of both texts. */
+/* Interns each distinct line as one rune, so that the character algorithm can
+ * diff lines. */
 struct lines {
 	struct arena *arena;
 	VEC(struct str) all;
-	struct map places; /* line -> its place + 1 */
-	VEC(struct told_line) told;
+	struct map indexes; /* line -> index + 1 */
+	VEC(struct output_line) output;
 };
 
 static struct runes
-runes_of_lines(struct lines *lines, struct str text)
+intern_lines(struct lines *lines, struct str text)
 {
 	VEC(uint32_t) runes = { 0 };
 
@@ -532,15 +534,15 @@ runes_of_lines(struct lines *lines, struct str text)
 		ptrdiff_t end = str_find(text, STR("\n"), 0);
 		size_t len = end < 0 ? text.len : (size_t)end + 1;
 		struct str line = str_from(text.p, len);
-		size_t place = (size_t)(uintptr_t)map_get(&lines->places, line);
+		size_t index = (size_t)(uintptr_t)map_get(&lines->indexes, line);
 
-		if (place == 0) {
+		if (index == 0) {
 			avec_push(lines->arena, &lines->all, line);
-			place = lines->all.n;
-			IGNORE_RESULT(map_put(&lines->places, line,
-				    (void *)(uintptr_t)place));
+			index = lines->all.n;
+			IGNORE_RESULT(map_put(&lines->indexes, line,
+				    (void *)(uintptr_t)index));
 		}
-		avec_push(lines->arena, &runes, (uint32_t)place - 1);
+		avec_push(lines->arena, &runes, (uint32_t)index - 1);
 		text = str_from(text.p + len, text.len - len);
 	}
 	return (struct runes){ runes.items, runes.n };
@@ -550,49 +552,49 @@ static void
 add_lines(struct lines *lines, const struct edit *edit)
 {
 	static const char signs[] = {
-		[EDIT_SAME] = ' ', [EDIT_GONE] = '-', [EDIT_COME] = '+'
+		[EDIT_EQUAL] = ' ', [EDIT_DELETE] = '-', [EDIT_INSERT] = '+'
 	};
 
 	for (size_t i = 0; i < edit->text.n; i++)
-		avec_push(lines->arena, &lines->told,
-		    ((struct told_line){ signs[edit->kind],
-			edit->kind != EDIT_SAME,
+		avec_push(lines->arena, &lines->output,
+		    ((struct output_line){ signs[edit->kind],
+			edit->kind != EDIT_EQUAL,
 			lines->all.items[edit->text.p[i]] }));
 }
 
 static void
-show_around(struct lines *lines)
+mark_context(struct lines *lines)
 {
-	enum { AROUND = 3 };
-	size_t n = lines->told.n;
+	enum { CONTEXT = 3 };
+	size_t n = lines->output.n;
 
 	for (size_t i = 0; i < n; i++) {
-		if (lines->told.items[i].sign == ' ')
+		if (lines->output.items[i].sign == ' ')
 			continue;
-		for (size_t k = i - MIN(i, (size_t)AROUND);
-		     k < MIN(i + AROUND + 1, n); k++)
-			lines->told.items[k].shown = true;
+		for (size_t k = i - MIN(i, (size_t)CONTEXT);
+		     k < MIN(i + CONTEXT + 1, n); k++)
+			lines->output.items[k].shown = true;
 	}
 }
 
-/* One hunk, from `i` on; where it ends. */
+/* Appends the hunk that starts at line `i` and returns its end. */
 static size_t
 add_hunk(const struct lines *lines, size_t i, size_t before, size_t after,
     struct buf *out)
 {
-	const struct told_line *told = lines->told.items;
+	const struct output_line *output = lines->output.items;
 	size_t n_before = 0, n_after = 0, end = i;
 
-	for (; end < lines->told.n && told[end].shown; end++) {
-		n_before += told[end].sign != '+';
-		n_after += told[end].sign != '-';
+	for (; end < lines->output.n && output[end].shown; end++) {
+		n_before += output[end].sign != '+';
+		n_after += output[end].sign != '-';
 	}
 	buf_printf(out, "@@ -%zu,%zu +%zu,%zu @@\n", before + (n_before != 0),
 	    n_before, after + (n_after != 0), n_after);
 	for (; i < end; i++) {
-		struct str text = told[i].text;
+		struct str text = output[i].text;
 
-		buf_add_byte(out, told[i].sign);
+		buf_add_byte(out, output[i].sign);
 		buf_add_str(out, text);
 		if (!str_ends_with(text, STR("\n")))
 			buf_add_c(out, "\n\\ No newline at end of file\n");
@@ -605,25 +607,25 @@ diff_lines(struct str before, struct str after, struct buf *out)
 {
 	struct differ d = { .arena = arena_new() };
 	struct lines lines = { .arena = d.arena };
-	struct runes a = runes_of_lines(&lines, before);
-	struct runes b = runes_of_lines(&lines, after);
+	struct runes a = intern_lines(&lines, before);
+	struct runes b = intern_lines(&lines, after);
 	struct edits edits = compare(&d, a, b);
 	size_t n_before = 0, n_after = 0, i = 0;
 
 	for (size_t k = 0; k < edits.n; k++)
 		add_lines(&lines, &edits.items[k]);
-	show_around(&lines);
-	while (i < lines.told.n) {
-		const struct told_line *told = lines.told.items;
-		size_t end = told[i].shown ?
+	mark_context(&lines);
+	while (i < lines.output.n) {
+		const struct output_line *output = lines.output.items;
+		size_t end = output[i].shown ?
 		    add_hunk(&lines, i, n_before, n_after, out) :
 		    i + 1;
 
 		for (; i < end; i++) {
-			n_before += told[i].sign != '+';
-			n_after += told[i].sign != '-';
+			n_before += output[i].sign != '+';
+			n_after += output[i].sign != '-';
 		}
 	}
-	map_fini(&lines.places);
+	map_fini(&lines.indexes);
 	arena_free(d.arena);
 }

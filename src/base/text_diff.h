@@ -1,13 +1,13 @@
-/* The difference of two texts: character by character and in colours, or by lines. */
+/* Text diffs: a colored character diff and a unified line diff. */
 #pragma once
 
 #include "base/base.h"
 
-/* Appends `before` with what `after` lacks in red and what it has more in
- * green (ANSI escapes), each line on its own. Beyond some work it stops
- * looking for what the texts have in common. */
+/* Appends a character diff with deletions in red and insertions in green. ANSI
+ * colors are reset at each line end. Work is bounded, so the diff of large
+ * inputs may not be minimal. */
 void diff_colours(struct str before, struct str after, struct buf *out);
 
-/* Appends the hunks of a unified diff, with three lines around each change; nothing
- * where the texts are the same. */
+/* Appends the hunks of a unified diff with three lines of context. Appends
+ * nothing if the texts are equal. */
 void diff_lines(struct str before, struct str after, struct buf *out);

@@ -1,9 +1,9 @@
-/* Time zones: the tz database's binary files (TZif, RFC 8536).
+/* Parser for time zone files (TZif, RFC 8536), with daylight saving time rules.
  *
- * A file lists the instants at which the offset changes, and ends with a rule
- * in POSIX notation ("CET-1CEST,M3.5.0,M10.5.0/3") for all times after the
- * last of them. Every count is checked against the size of the file before it
- * is used, so that a damaged file is an error and no more. */
+ * A file lists the instants at which the offset changes and ends with a POSIX
+ * TZ rule ("CET-1CEST,M3.5.0,M10.5.0/3") for all later times. Every count is
+ * checked against the file size before use, so a corrupt file only causes an
+ * error. */
 #include "base/tz.h"
 
 #include <assert.h>
@@ -21,7 +21,7 @@ struct tz_type {
 	char abbrev[TZ_ABBREV_MAX];
 };
 
-/* When a rule's change happens: a day of the year and a time of that day. */
+/* The day and time of a recurring DST transition. */
 struct tz_change {
 	enum { CHANGE_JULIAN, CHANGE_DAY, CHANGE_MONTH } kind;
 	int month, week, day;
@@ -29,18 +29,18 @@ struct tz_change {
 };
 
 struct tz {
-	size_t n; /* transitions */
-	int64_t *at; /* sorted */
-	unsigned char *type; /* in force from `at` on */
+	size_t n; /* number of transitions */
+	int64_t *at; /* transition times, sorted */
+	unsigned char *type; /* type in effect from each transition */
 	size_t n_types;
 	struct tz_type *types;
-	/* The rule behind the last transition. */
+	/* The rule for times after the last transition. */
 	bool has_rule, has_dst;
 	struct tz_type std, dst;
 	struct tz_change dst_start, dst_end;
 };
 
-/* -- calendar -------------------------------------------------------------- */
+/* -- Calendar -- */
 
 bool
 is_leap_year(int64_t year)
@@ -48,8 +48,8 @@ is_leap_year(int64_t year)
 	return year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
 }
 
-/* Counts in eras of 400 years that start in March, so that the leap day is
- * the last of its year. */
+/* This counts in 400-year eras that start in March, so that the leap day ends
+ * the year. */
 int64_t
 days_from_date(int64_t year, unsigned month, int64_t day)
 {
@@ -79,7 +79,7 @@ date_from_days(int64_t days)
 	return date;
 }
 
-/* -- the rule -------------------------------------------------------------- */
+/* -- POSIX TZ rule -- */
 
 struct scan {
 	const char *p, *end;
@@ -109,7 +109,7 @@ scan_int(struct scan *s, int max, int *ret)
 	return s->p > from;
 }
 
-/* "CET" or "<+03>". */
+/* Parses an abbreviation: "CET" or "<+03>". */
 static bool
 scan_name(struct scan *s, char out[TZ_ABBREV_MAX])
 {
@@ -129,7 +129,7 @@ scan_name(struct scan *s, char out[TZ_ABBREV_MAX])
 	return n >= 3 && (!quoted || scan_char(s, '>'));
 }
 
-/* [+-]hh[:mm[:ss]] in seconds. */
+/* Parses [+-]hh[:mm[:ss]] into seconds. */
 static bool
 scan_time(struct scan *s, int32_t *ret)
 {
@@ -149,7 +149,7 @@ scan_time(struct scan *s, int32_t *ret)
 	return true;
 }
 
-/* ",M3.5.0/2", ",J60" or ",59". */
+/* Parses a transition: ",M3.5.0/2", ",J60" or ",59". */
 static bool
 scan_change(struct scan *s, struct tz_change *ret)
 {
@@ -181,7 +181,7 @@ parse_rule(struct tz *tz, struct str text)
 
 	if (!scan_name(&s, tz->std.abbrev) || !scan_time(&s, &tz->std.seconds))
 		return false;
-	tz->std.seconds = -tz->std.seconds; /* POSIX counts to the west */
+	tz->std.seconds = -tz->std.seconds; /* POSIX offsets are west of UTC. */
 	if (s.p == s.end)
 		return true;
 	tz->has_dst = true;
@@ -198,7 +198,7 @@ parse_rule(struct tz *tz, struct str text)
 	    scan_change(&s, &tz->dst_end) && s.p == s.end;
 }
 
-/* The day of `year` on which the change falls, as days since 1970. */
+/* Returns the day of the transition in `year`, as days since 1970. */
 static int64_t
 change_day(const struct tz_change *c, int64_t year)
 {
@@ -206,7 +206,7 @@ change_day(const struct tz_change *c, int64_t year)
 	int weekday;
 
 	switch (c->kind) {
-	case CHANGE_JULIAN: /* from 1; the leap day is never counted */
+	case CHANGE_JULIAN: /* 1-based, never counting the leap day */
 		day = days_from_date(year, 1, 1) + c->day - 1;
 		return day + (is_leap_year(year) && c->day >= 60);
 	case CHANGE_DAY:
@@ -217,7 +217,7 @@ change_day(const struct tz_change *c, int64_t year)
 	first = days_from_date(year, (unsigned)c->month, 1);
 	next = c->month == 12 ? days_from_date(year + 1, 1, 1) :
 	    days_from_date(year, (unsigned)c->month + 1, 1);
-	weekday = (int)(((first + 4) % 7 + 7) % 7); /* day 0 was a Thursday */
+	weekday = (int)(((first + 4) % 7 + 7) % 7); /* Day 0 was a Thursday. */
 	day = first + (c->day - weekday + 7) % 7 + 7 * (c->week - 1);
 	return day < next ? day : day - 7;
 }
@@ -241,9 +241,9 @@ rule_at(const struct tz *tz, int64_t t)
 	return t >= end && t < start ? &tz->std : &tz->dst;
 }
 
-/* -- the file -------------------------------------------------------------- */
+/* -- TZif file -- */
 
-/* Bytes not yet read; taking too many is remembered, not fatal. */
+/* A read cursor. Reading past the end sets `short_read`. */
 struct bytes {
 	const unsigned char *p;
 	size_t left;
@@ -251,7 +251,7 @@ struct bytes {
 };
 
 static const unsigned char *
-take(struct bytes *b, size_t n)
+consume(struct bytes *b, size_t n)
 {
 	const unsigned char *p = b->p;
 
@@ -283,7 +283,7 @@ struct header {
 static bool
 read_header(struct bytes *b, struct header *ret)
 {
-	const unsigned char *p = take(b, 44);
+	const unsigned char *p = consume(b, 44);
 
 	if (p == NULL || memcmp(p, "TZif", 4) != 0)
 		return false;
@@ -300,7 +300,7 @@ read_header(struct bytes *b, struct header *ret)
 	    ret->isstd <= TZ_FILE_MAX;
 }
 
-/* The bytes of a data block whose times have `width` bytes. */
+/* Returns the size of a data block whose times are `width` bytes wide. */
 static size_t
 block_size(const struct header *h, size_t width)
 {
@@ -334,11 +334,11 @@ read_block(struct tz *tz, struct bytes *b, const struct header *h, size_t width)
 	const unsigned char *times, *indexes, *types, *chars;
 	size_t i;
 
-	times = take(b, h->time * width);
-	indexes = take(b, h->time);
-	types = take(b, h->type * 6);
-	chars = take(b, h->chars);
-	IGNORE_RESULT(take(b, h->leap * (width + 4) + h->isstd + h->isut));
+	times = consume(b, h->time * width);
+	indexes = consume(b, h->time);
+	types = consume(b, h->type * 6);
+	chars = consume(b, h->chars);
+	IGNORE_RESULT(consume(b, h->leap * (width + 4) + h->isstd + h->isut));
 	if (b->short_read)
 		return false;
 	tz->n = h->time;
@@ -356,7 +356,7 @@ read_block(struct tz *tz, struct bytes *b, const struct header *h, size_t width)
 	return read_types(tz, types, (const char *)chars, h->chars);
 }
 
-/* The rule stands between two line feeds at the end. */
+/* Parses the footer: a rule between two newlines. */
 static bool
 read_footer(struct tz *tz, struct bytes *b)
 {
@@ -368,7 +368,7 @@ read_footer(struct tz *tz, struct bytes *b)
 	if (end == NULL)
 		return false;
 	if (end == p + 1)
-		return true; /* no rule: the last offset stays */
+		return true; /* Without a rule, the last offset applies. */
 	tz->has_rule = parse_rule(tz, str_from(p + 1, (size_t)(end - p - 1)));
 	return tz->has_rule;
 }
@@ -382,7 +382,7 @@ read_file(struct tz *tz, struct bytes *b)
 		return false;
 	if (h.version == '\0')
 		return read_block(tz, b, &h, 4);
-	return take(b, block_size(&h, 4)) != NULL && read_header(b, &h) &&
+	return consume(b, block_size(&h, 4)) != NULL && read_header(b, &h) &&
 	    read_block(tz, b, &h, 8) && read_footer(tz, b);
 }
 
@@ -412,7 +412,7 @@ tz_free(struct tz *tz)
 	mem_free(tz);
 }
 
-/* UTC, as if from a file without transitions. */
+/* Creates the UTC zone, which has no transitions. */
 static struct tz *
 utc(void)
 {
@@ -438,7 +438,7 @@ name_is_safe(struct str name)
 }
 
 static const char *
-database(void)
+database_dir(void)
 {
 	const char *dir = getenv("TZDIR");
 
@@ -453,7 +453,7 @@ tz_version(char out[TZ_VERSION_MAX])
 	struct buf path = { 0 }, bytes = { 0 };
 	size_t n = 0;
 
-	buf_printf(&path, "%s/tzdata.zi", database());
+	buf_printf(&path, "%s/tzdata.zi", database_dir());
 	if (file_read(buf_cstr(&path), TZ_DATABASE_MAX, &bytes, NULL) == OK &&
 	    str_starts_with(buf_str(&bytes), begin))
 		for (; n + 1 < TZ_VERSION_MAX && begin.len + n < bytes.len &&
@@ -476,7 +476,7 @@ tz_load(struct str name, struct tz **ret, struct diag *diag)
 	}
 	if (!name_is_safe(name))
 		return err_set(diag, ERR_INVAL, "time: invalid location name");
-	buf_printf(&path, "%s/" STR_FMT, database(), STR_ARG(name));
+	buf_printf(&path, "%s/" STR_FMT, database_dir(), STR_ARG(name));
 	e = file_read(buf_cstr(&path), TZ_FILE_MAX, &bytes, NULL);
 	if (e != OK)
 		e = err_set(diag, ERR_NOTFOUND, "unknown time zone " STR_FMT,
@@ -488,8 +488,7 @@ tz_load(struct str name, struct tz **ret, struct diag *diag)
 	return e;
 }
 
-/* What is in force before the first transition: the first type that is not
- * summer time. */
+/* Returns the type in effect before the first transition: the first non-DST type. */
 static const struct tz_type *
 first_type(const struct tz *tz)
 {
@@ -508,7 +507,7 @@ type_at(const struct tz *tz, int64_t t)
 
 	if (tz->has_rule && (tz->n == 0 || t >= tz->at[tz->n - 1]))
 		return rule_at(tz, t);
-	while (lo < hi) { /* the number of transitions at or before t */
+	while (lo < hi) { /* Count the transitions at or before t. */
 		mid = lo + (hi - lo) / 2;
 		if (tz->at[mid] <= t)
 			lo = mid + 1;
@@ -528,26 +527,26 @@ tz_at(const struct tz *tz, int64_t unix_seconds)
 	return offset;
 }
 
-/* -- those that are kept --------------------------------------------------- */
+/* -- Zone cache -- */
 
-struct known {
-	const struct known *next;
-	size_t n; /* how many there are from here on */
+struct cached_zone {
+	const struct cached_zone *next;
+	size_t n; /* length of the list from this node */
 	struct str name;
 	struct tz *tz;
 };
 
-/* Only ever grows at its front, so that readers need no lock. */
-static const struct known *_Atomic known_zones;
+/* A prepend-only list, so readers need no lock. */
+static const struct cached_zone *_Atomic zone_cache;
 
 const struct tz *
 tz_known(struct str name)
 {
-	const struct known *first = atomic_load(&known_zones);
-	struct known *zone;
+	const struct cached_zone *first = atomic_load(&zone_cache);
+	struct cached_zone *zone;
 	struct tz *tz;
 
-	for (const struct known *k = first; k != NULL; k = k->next)
+	for (const struct cached_zone *k = first; k != NULL; k = k->next)
 		if (str_eq(k->name, name))
 			return k->tz;
 	if ((first != NULL && first->n >= TZ_KNOWN_MAX) ||
@@ -556,10 +555,10 @@ tz_known(struct str name)
 	zone = mem_zalloc(sizeof(*zone));
 	zone->name = str_from(mem_memdup0(name.p, name.len), name.len);
 	zone->tz = tz;
-	/* Who reads the same at the same time adds it twice, which does no harm. */
+	/* Concurrent loads can add a zone twice, which is harmless. */
 	do {
 		zone->next = first;
 		zone->n = first == NULL ? 1 : first->n + 1;
-	} while (!atomic_compare_exchange_weak(&known_zones, &first, zone));
+	} while (!atomic_compare_exchange_weak(&zone_cache, &first, zone));
 	return tz;
 }

@@ -64,16 +64,17 @@ utf8_encode(uint32_t rune, char out[UTF8_MAX])
 	return 4;
 }
 
-/* Where the first byte stands that is not ASCII, which nearly all are. */
+/* Returns the offset of the first non-ASCII byte from `i` on, checking 8 bytes
+ * at a time. */
 static size_t
 skip_ascii(struct str s, size_t i)
 {
 	const uint64_t high = UINT64_C(0x8080808080808080);
-	uint64_t eight;
+	uint64_t chunk;
 
-	for (; s.len - i >= sizeof(eight); i += sizeof(eight)) {
-		memcpy(&eight, s.p + i, sizeof(eight));
-		if ((eight & high) != 0)
+	for (; s.len - i >= sizeof(chunk); i += sizeof(chunk)) {
+		memcpy(&chunk, s.p + i, sizeof(chunk));
+		if ((chunk & high) != 0)
 			break;
 	}
 	while (i < s.len && (unsigned char)s.p[i] < 0x80)

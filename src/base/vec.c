@@ -1,4 +1,4 @@
-/* Growth of vectors. */
+/* Capacity doubling for dynamic arrays. */
 #include "base/vec.h"
 
 #include <stdint.h>

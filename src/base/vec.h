@@ -1,10 +1,11 @@
-/* Vectors: growing arrays of any type, on the heap or in an arena.
+/* Generic dynamic arrays, on the heap or in an arena.
  *
- *	VEC(int) numbers = { 0 };
- *	vec_push(&numbers, 42);		heap: end with vec_fini
- *	avec_push(arena, &numbers, 42);	arena: never freed singly
+ *   VEC(int) numbers = { 0 };
  *
- * One vector uses one of the two, never both. */
+ *   vec_push(&numbers, 42);          heap: release with vec_fini()
+ *   avec_push(arena, &numbers, 42);  arena: released with the arena
+ *
+ * Never mix the two on one vector. */
 #pragma once
 
 #include <stddef.h>
@@ -37,7 +38,10 @@
 #define vec_fini(v) \
 	(mem_free((v)->items), (v)->items = NULL, (v)->n = (v)->cap = 0)
 
-/* Doubles the capacity (from 4); used by the macros only. */
+/* Doubles the capacity, starting at 4, and returns the new array. Only for
+ * vec_push(). */
 void *vec_grow(void *items, size_t *cap, size_t item_size);
+
+/* Works like vec_grow() in an arena. Only for avec_push(). */
 void *avec_grow(struct arena *arena, void *items, size_t *cap,
     size_t item_size);

@@ -1,8 +1,23 @@
-/* The front door of net: the event loop, framed streams, work on threads.
+/* Public header of the networking subsystem. Its folders, from the bottom up:
  *
- * The loop is libuv's own `uv_loop_t`: wrapping it would add words, not
- * safety. `bus.h` puts nng's sockets on it. Everything here belongs to the
- * loop's thread, except net_mailbox_post(), which any thread may call. */
+ *   pki/   X.509 certificates, SPIFFE identities, TLS sessions, enrollment
+ *   io/    framed streams, listeners, timers and the worker pool
+ *   sp/    nng's Scalability Protocols between agents and controllers
+ *   http/  HTTP server and client, authentication, per-client quotas
+ *   grpc/  gRPC server
+ *
+ * This header includes io/. Include the other folders' headers directly.
+ * Invariants:
+ *
+ * 1. Everything runs on one libuv loop and must be called from its thread,
+ *    except net_mailbox_post() and wakeup_signal(). Blocking work goes to the
+ *    worker pool.
+ * 2. Peers are untrusted. Connections, buffers, waiting time and handshake CPU
+ *    time are bounded by the LIMIT_* constants of base.
+ * 3. Listening on a non-loopback address requires certificates or an explicit
+ *    `insecure` option.
+ * 4. Objects with libuv handles are freed asynchronously, so run the loop once
+ *    more after closing them. */
 #pragma once
 
 #include <uv.h>

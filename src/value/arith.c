@@ -1,8 +1,8 @@
-/* Arithmetic on integers of any size. Whatever has a fraction, and every
- * division, is float.c's.
+/* Number arithmetic, with arbitrary-precision integers through GMP. Fractions
+ * and inexact division are handled in float.c.
  *
- * A result's size is known from the operands' digits before GMP sees them, so
- * no expression can make it allocate more than VALUE_DIGITS_MAX digits need. */
+ * The size of a result is estimated from the operands before GMP runs, so no
+ * expression can allocate more than VALUE_DIGITS_MAX digits. */
 #include <assert.h>
 #include <gmp.h>
 
@@ -15,7 +15,8 @@ too_big(struct diag *diag)
 	    VALUE_DIGITS_MAX);
 }
 
-/* False where it does not fit, or needs more than a machine instruction. */
+/* Computes with machine integers. Returns false on overflow or if the general
+ * path is needed. */
 static bool
 int64_arith(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
 {
@@ -26,7 +27,7 @@ int64_arith(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
 		return !__builtin_sub_overflow(a, b, ret);
 	case VALUE_MUL:
 		return !__builtin_mul_overflow(a, b, ret);
-	case VALUE_DIV: /* a quotient of 0 may be -0, which is a float's */
+	case VALUE_DIV: /* A zero quotient may be -0, which only floats represent. */
 		if (b == 0 || b == -1 || a == 0 || a % b != 0)
 			return false;
 		*ret = a / b;
@@ -40,7 +41,7 @@ int64_arith(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
 	return false;
 }
 
-/* Digits of an integer, written out. */
+/* Returns the number of decimal digits of an integer. */
 static int64_t
 integer_digits(const struct decimal *d)
 {
@@ -116,14 +117,14 @@ integer_arith(struct arena *arena, enum value_arith op, const struct decimal *a,
 	return OK;
 }
 
-/* all = all op v, where that stays within the limit. */
+/* Computes acc = acc op v, or returns ERR_LIMIT if the result would be too large. */
 static MUST_CHECK enum err
-fold_one(struct arena *arena, enum value_arith op, struct value v, mpz_t all,
+fold_one(struct arena *arena, enum value_arith op, struct value v, mpz_t acc,
     struct diag *diag)
 {
 	char scratch[VALUE_NUMBER_TEXT];
 	struct decimal d;
-	int64_t x = (int64_t)mpz_sizeinbase(all, 10), y, digits;
+	int64_t x = (int64_t)mpz_sizeinbase(acc, 10), y, digits;
 	mpz_t other;
 
 	if (v.tag == VALUE_INT) {
@@ -142,9 +143,9 @@ fold_one(struct arena *arena, enum value_arith op, struct value v, mpz_t all,
 	if (v.tag != VALUE_INT)
 		integer_to_mpz(&d, other);
 	if (op == VALUE_MUL)
-		mpz_mul(all, all, other);
+		mpz_mul(acc, acc, other);
 	else
-		mpz_add(all, all, other);
+		mpz_add(acc, acc, other);
 	mpz_clear(other);
 	return OK;
 }
@@ -156,20 +157,20 @@ value_integer_fold(struct arena *arena, enum value_arith op, struct value first,
 	size_t i = 0;
 	int64_t next;
 	enum err e;
-	mpz_t all;
+	mpz_t acc;
 
 	assert(op == VALUE_ADD || op == VALUE_MUL);
 	for (; first.tag == VALUE_INT && i < n &&
 	    numbers[i].tag == VALUE_INT &&
 	    int64_arith(op, first.i, numbers[i].i, &next); i++)
 		first.i = next;
-	mpz_init_set_ui(all, op == VALUE_MUL);
-	e = fold_one(arena, op, first, all, diag);
+	mpz_init_set_ui(acc, op == VALUE_MUL);
+	e = fold_one(arena, op, first, acc, diag);
 	for (; e == OK && i < n; i++)
-		e = fold_one(arena, op, numbers[i], all, diag);
+		e = fold_one(arena, op, numbers[i], acc, diag);
 	if (e == OK)
-		*ret = value_from_mpz(arena, all);
-	mpz_clear(all);
+		*ret = value_from_mpz(arena, acc);
+	mpz_clear(acc);
 	return e;
 }
 
@@ -180,7 +181,7 @@ is_zero(struct value v)
 }
 
 static __attribute__((noinline)) enum err
-arith_any(struct arena *arena, enum value_arith op, struct value a,
+arith_slow(struct arena *arena, enum value_arith op, struct value a,
     struct value b, struct value *ret, struct diag *diag)
 {
 	bool integral = value_is_integral(a) && value_is_integral(b);
@@ -208,7 +209,8 @@ arith_any(struct arena *arena, enum value_arith op, struct value a,
 	return integer_arith(arena, op, &x, &y, ret, diag);
 }
 
-/* Is it no integer? Of few that are none it says that they may be. */
+/* Returns true if `v` is known to be a non-integer. May return false for some
+ * non-integers. */
 static inline bool
 is_fraction(struct value v)
 {
@@ -217,8 +219,8 @@ is_fraction(struct value v)
 		((v.flags & NUMBER_DECIMAL) != 0 && v.i % 10 != 0));
 }
 
-/* Nearly all are two integers, or one of them has a fraction; the others take their
- * time. */
+/* Two int64 operands and short fractions take fast paths; everything else goes
+ * to arith_slow(). */
 enum err
 value_arith(struct arena *arena, enum value_arith op, struct value a,
     struct value b, struct value *ret, struct diag *diag)
@@ -234,7 +236,7 @@ value_arith(struct arena *arena, enum value_arith op, struct value a,
 	    (op != VALUE_DIV || !is_zero(b)) && real_arith(op, a, b, ret)) {
 		return OK;
 	}
-	return arith_any(arena, op, a, b, ret, diag);
+	return arith_slow(arena, op, a, b, ret, diag);
 }
 
 enum err

@@ -1,21 +1,22 @@
-/* Arrays, sets and objects: sorted arrays and what is done with them. */
+/* Arrays, sets and objects. Sets and objects are sorted arrays, built with
+ * merge sort or radix sort and searched with binary search. */
 #include <assert.h>
 
 #include "value/extent.h"
 
 enum {
-	INSERTION_MAX = 16, /* shorter runs are sorted by insertion */
-	RADIX_MIN = 64, /* longer ones by their bytes, where they have some */
-	/* Sets of so many are looked through for what repeats, if some of the first
-	 * ones do. */
-	REPEATED_MIN = 1024,
-	REPEATED_SEEN = 256,
-	REPEATED_TRIES = 8, /* slots for one of them */
+	INSERTION_MAX = 16, /* longest run for insertion sort */
+	RADIX_MIN = 64, /* shortest run for radix sort */
+	/* Sets of at least this size are deduplicated with a hash table before
+	 * sorting, if a sample shows duplicates. */
+	DEDUP_MIN = 1024,
+	DEDUP_SAMPLE = 256,
+	DEDUP_PROBES = 8, /* probes per element */
 };
 
-/* -- extent: 11 bits of depth above 13 of bulk, in `flags` and `extent` --- */
+/* -- Cached depth (11 bits) and size (13 bits), in `flags` and `extent` -- */
 
-/* Up to DEPTH_EXACT a depth is told exactly, above that in steps. */
+/* Depths up to DEPTH_EXACT are exact. Larger ones are rounded up to a step. */
 enum {
 	DEPTH_EXACT = 1535,
 	DEPTH_STEP = 17,
@@ -23,66 +24,67 @@ enum {
 };
 _Static_assert(DEPTH_EXACT + (DEPTH_LARGEST - DEPTH_EXACT) * DEPTH_STEP ==
 	VALUE_NESTED_MAX,
-    "all depths can be written");
+    "every depth must be encodable");
 
 enum {
-	BULK_FRACTION = 8, /* bits; and one more that is not stored */
-	BULK_BITS = EXTENT_BULK_BITS,
-	BULK_LARGEST = (1 << BULK_BITS) - 1,
+	SIZE_MANTISSA_BITS = 8, /* mantissa bits, plus an implicit leading one */
+	SIZE_BITS = EXTENT_BULK_BITS,
+	SIZE_CODE_MAX = (1 << SIZE_BITS) - 1,
 };
-_Static_assert(EXTENT_SMALL_BULK == 2 << BULK_FRACTION,
-    "a small bulk is written as it is");
+_Static_assert(EXTENT_SMALL_BULK == 2 << SIZE_MANTISSA_BITS,
+    "small sizes must encode as themselves");
 
-_Static_assert(VALUE_FLAT == 1 << BULK_BITS && VALUE_FLAT_MAX < 1 << BULK_FRACTION,
-    "value_flat() writes a depth of one, and the bulk as it is");
+_Static_assert(VALUE_FLAT == 1 << SIZE_BITS &&
+	VALUE_FLAT_MAX < 1 << SIZE_MANTISSA_BITS,
+    "value_flat() must encode depth 1 and the exact size");
 
 static unsigned
-extent_of(struct value v)
+packed_extent(struct value v)
 {
 	return (unsigned)v.flags << 16 | v.extent;
 }
 
 static unsigned
-bulk_write(uint64_t bulk)
+size_encode(uint64_t size)
 {
 	unsigned shift = 0;
 
-	if (bulk < 1 << BULK_FRACTION)
-		return (unsigned)bulk;
-	if (bulk > VALUE_BULK_MAX)
-		return BULK_LARGEST;
-	while (bulk >> shift >= 2 << BULK_FRACTION)
+	if (size < 1 << SIZE_MANTISSA_BITS)
+		return (unsigned)size;
+	if (size > VALUE_BULK_MAX)
+		return SIZE_CODE_MAX;
+	while (size >> shift >= 2 << SIZE_MANTISSA_BITS)
 		shift++;
-	bulk = (bulk + (UINT64_C(1) << shift) - 1) >> shift; /* no less */
-	if (bulk == 2 << BULK_FRACTION) {
-		bulk >>= 1;
+	size = (size + (UINT64_C(1) << shift) - 1) >> shift; /* round up */
+	if (size == 2 << SIZE_MANTISSA_BITS) {
+		size >>= 1;
 		shift++;
 	}
-	return MIN((shift + 1) << BULK_FRACTION |
-	    ((unsigned)bulk & ((1 << BULK_FRACTION) - 1)),
-	    (unsigned)BULK_LARGEST);
+	return MIN((shift + 1) << SIZE_MANTISSA_BITS |
+	    ((unsigned)size & ((1 << SIZE_MANTISSA_BITS) - 1)),
+	    (unsigned)SIZE_CODE_MAX);
 }
 
 static uint64_t
-bulk_read(unsigned bits)
+size_decode(unsigned bits)
 {
-	unsigned shift = bits >> BULK_FRACTION;
-	uint64_t fraction = bits & ((1 << BULK_FRACTION) - 1);
+	unsigned shift = bits >> SIZE_MANTISSA_BITS;
+	uint64_t fraction = bits & ((1 << SIZE_MANTISSA_BITS) - 1);
 
 	return shift == 0 ? fraction :
-	    (fraction | 1 << BULK_FRACTION) << (shift - 1);
+	    (fraction | 1 << SIZE_MANTISSA_BITS) << (shift - 1);
 }
 
 uint64_t
 value_bulk(struct value v)
 {
 	if (v.tag >= VALUE_ARRAY)
-		return bulk_read(extent_of(v) & BULK_LARGEST);
-	return 1 + v.len / EXTENT_UNIT; /* 0 of what is no text */
+		return size_decode(packed_extent(v) & SIZE_CODE_MAX);
+	return 1 + v.len / EXTENT_UNIT; /* `len` is 0 unless there is text. */
 }
 
 static unsigned
-depth_write(unsigned depth)
+depth_encode(unsigned depth)
 {
 	if (depth <= DEPTH_EXACT)
 		return depth;
@@ -94,7 +96,7 @@ depth_write(unsigned depth)
 unsigned
 value_depth(struct value v)
 {
-	unsigned bits = v.tag >= VALUE_ARRAY ? extent_of(v) >> BULK_BITS : 0;
+	unsigned bits = v.tag >= VALUE_ARRAY ? packed_extent(v) >> SIZE_BITS : 0;
 
 	return bits <= DEPTH_EXACT ?
 	    bits :
@@ -102,9 +104,9 @@ value_depth(struct value v)
 }
 
 static struct value
-with_extent(struct value v, unsigned depth, unsigned bulk)
+with_extent(struct value v, unsigned depth, unsigned size)
 {
-	unsigned extent = depth << BULK_BITS | bulk;
+	unsigned extent = depth << SIZE_BITS | size;
 
 	v.flags = (uint8_t)(extent >> 16);
 	v.extent = (uint16_t)extent;
@@ -112,30 +114,30 @@ with_extent(struct value v, unsigned depth, unsigned bulk)
 }
 
 struct value
-value_bounded(struct value v, unsigned depth, uint64_t bulk)
+value_bounded(struct value v, unsigned depth, uint64_t size)
 {
-	return with_extent(v, depth_write(MIN(depth, value_depth(v))),
-	    bulk_write(MIN(bulk, value_bulk(v))));
+	return with_extent(v, depth_encode(MIN(depth, value_depth(v))),
+	    size_encode(MIN(size, value_bulk(v))));
 }
 
 void
 extent_add_collection(struct extent *extent, struct value v)
 {
 	extent->depth = MAX(extent->depth, value_depth(v));
-	/* Not more, or the sum might wrap. */
+	/* Saturate so that the sum cannot overflow. */
 	extent->bulk = MIN(extent->bulk + value_bulk(v), VALUE_BULK_MAX);
 }
 
 struct value
 extent_close_large(struct value v, struct extent extent)
 {
-	return with_extent(v, depth_write(extent.depth + 1),
-	    bulk_write(extent.bulk + 1));
+	return with_extent(v, depth_encode(extent.depth + 1),
+	    size_encode(extent.bulk + 1));
 }
 
-/* `v` with the extent of its `n` parts. */
+/* Returns `v` with its depth and size computed from its `n` children. */
 static struct value
-measured(struct value v, const struct value *parts, size_t n)
+measure(struct value v, const struct value *parts, size_t n)
 {
 	struct extent extent = { 0 };
 
@@ -148,7 +150,7 @@ struct value
 value_array(const struct value *items, size_t n)
 {
 	assert(n <= UINT32_MAX);
-	return measured((struct value){ .tag = VALUE_ARRAY,
+	return measure((struct value){ .tag = VALUE_ARRAY,
 	    .len = (uint32_t)n, .items = items }, items, n);
 }
 
@@ -157,7 +159,7 @@ value_array_longer(struct value array, const struct value *items)
 {
 	struct extent extent = { value_depth(array) - 1, extent_bulk(array) - 1 };
 
-	/* Of large ones both are rounded. */
+	/* Large depths and sizes are rounded, so they must be recomputed. */
 	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH - 1 ||
 	    extent.bulk + 1 >= EXTENT_SMALL_BULK)
 		return value_array(items, (size_t)array.len + 1);
@@ -170,7 +172,7 @@ struct value
 value_set_sorted(const struct value *items, size_t n)
 {
 	assert(n <= UINT32_MAX);
-	return measured((struct value){ .tag = VALUE_SET,
+	return measure((struct value){ .tag = VALUE_SET,
 	    .len = (uint32_t)n, .items = items }, items, n);
 }
 
@@ -178,14 +180,14 @@ struct value
 value_object_sorted(const struct value_pair *pairs, size_t n)
 {
 	assert(n <= UINT32_MAX);
-	return measured((struct value){ .tag = VALUE_OBJECT,
+	return measure((struct value){ .tag = VALUE_OBJECT,
 	    .len = (uint32_t)n, .pairs = pairs },
 	    n == 0 ? NULL : &pairs[0].key, 2 * n);
 }
 
-/* -- sorting: stable, on values (a set) or pairs (an object) -------------- */
+/* -- Stable sorting of values (sets) and pairs (objects) -- */
 
-/* An element is `w` values, ordered by the first of them. */
+/* In all sort functions, an element is `w` values and the first is its key. */
 static void
 sort_insertion(struct value *v, size_t n, size_t w)
 {
@@ -205,7 +207,7 @@ sort_insertion(struct value *v, size_t n, size_t w)
 	}
 }
 
-/* Merges v[0..half) and v[half..n) through `tmp`, which holds `half`. */
+/* Merges v[0..half) and v[half..n). `tmp` must hold `half` elements. */
 static void
 sort_merge(struct value *v, size_t half, size_t n, size_t w, struct value *tmp)
 {
@@ -241,15 +243,16 @@ sort_part(struct value *v, size_t n, size_t w, struct value *tmp)
 	sort_merge(v, half, n, w, tmp);
 }
 
-/* An element by its number, and eight bytes that begin to tell its order. */
+/* An element's index and an order-preserving 8-byte prefix of its key. */
 struct rank {
 	uint64_t bytes;
 	uint32_t at;
 };
 
-/* How many bytes all begin with; false unless all are strings, or all int64. */
+/* Computes the length of the keys' common prefix. Returns false unless all keys
+ * are strings or all are int64. */
 static bool
-find_common(const struct value *v, size_t n, size_t w, size_t *ret)
+find_common_prefix(const struct value *v, size_t n, size_t w, size_t *ret)
 {
 	size_t common = v->len;
 
@@ -281,28 +284,28 @@ rank_bytes(const struct value *key, size_t common)
 	return bytes;
 }
 
-/* By one byte after the other from the last, of those that have `differing` bits, between
- * two arrays; returns the one that has them then. */
+/* Runs an LSD radix sort between two arrays, skipping bytes without `differing`
+ * bits. Returns the array that holds the result. */
 static struct rank *
 sort_ranks(struct rank *from, struct rank *to, size_t n, uint64_t differing)
 {
 	for (unsigned shift = 0; shift < 64; shift += 8) {
-		uint32_t places[UINT8_MAX + 1], sum = 0;
+		uint32_t offsets[UINT8_MAX + 1], sum = 0;
 		struct rank *other = from;
 
 		if ((uint8_t)(differing >> shift) == 0)
 			continue;
-		memset(places, 0, sizeof(places));
+		memset(offsets, 0, sizeof(offsets));
 		for (size_t i = 0; i < n; i++)
-			places[(uint8_t)(from[i].bytes >> shift)]++;
-		for (size_t i = 0; i < ARRAY_LEN(places); i++) {
-			uint32_t count = places[i];
+			offsets[(uint8_t)(from[i].bytes >> shift)]++;
+		for (size_t i = 0; i < ARRAY_LEN(offsets); i++) {
+			uint32_t count = offsets[i];
 
-			places[i] = sum;
+			offsets[i] = sum;
 			sum += count;
 		}
 		for (size_t i = 0; i < n; i++)
-			to[places[(uint8_t)(from[i].bytes >> shift)]++] =
+			to[offsets[(uint8_t)(from[i].bytes >> shift)]++] =
 			    from[i];
 		from = to;
 		to = other;
@@ -310,21 +313,21 @@ sort_ranks(struct rank *from, struct rank *to, size_t n, uint64_t differing)
 	return from;
 }
 
-/* Half of all comparisons go another way than foreseen, so none are made but among those
- * whose ranks are the same. `tmp` holds all elements. */
+/* Sorts by key prefix and compares only elements with equal prefixes, which
+ * avoids mispredicted branches. `tmp` must hold all elements. */
 static void
 sort_radix(struct value *v, size_t n, size_t w, size_t common,
     struct value *tmp)
 {
-	struct rank *room = mem_alloc(2 * n * sizeof(*room)), *ranks;
+	struct rank *scratch = mem_alloc(2 * n * sizeof(*scratch)), *ranks;
 	uint64_t differing = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		room[i] = (struct rank){ rank_bytes(&v[i * w], common),
+		scratch[i] = (struct rank){ rank_bytes(&v[i * w], common),
 			(uint32_t)i };
-		differing |= room[i].bytes ^ room[0].bytes;
+		differing |= scratch[i].bytes ^ scratch[0].bytes;
 	}
-	ranks = sort_ranks(room, room + n, n, differing);
+	ranks = sort_ranks(scratch, scratch + n, n, differing);
 	memcpy(tmp, v, n * w * sizeof(*v));
 	for (size_t i = 0; i < n; i++) {
 		v[i * w] = tmp[ranks[i].at * w];
@@ -336,10 +339,10 @@ sort_radix(struct value *v, size_t n, size_t w, size_t common,
 		if (end - i > 1)
 			sort_part(v + i * w, end - i, w, tmp);
 	}
-	mem_free(room);
+	mem_free(scratch);
 }
 
-/* How many from the first on are in order and all different. */
+/* Returns the length of the strictly increasing prefix. */
 static size_t
 count_sorted(const struct value *v, size_t n, size_t w)
 {
@@ -350,8 +353,8 @@ count_sorted(const struct value *v, size_t n, size_t w)
 	return i;
 }
 
-/* True where all are in order and different already, which is how most come:
- * then nothing is left to do. */
+/* Sorts the elements. Returns true in the common case that they were already
+ * sorted and unique. */
 static bool
 sort_values(struct value *v, size_t n, size_t w)
 {
@@ -365,7 +368,7 @@ sort_values(struct value *v, size_t n, size_t w)
 		return false;
 	}
 	tmp = mem_alloc(n * w * sizeof(*v));
-	if (n - sorted >= RADIX_MIN && find_common(v, n, w, &common)) {
+	if (n - sorted >= RADIX_MIN && find_common_prefix(v, n, w, &common)) {
 		sort_radix(v, n, w, common, tmp);
 	} else {
 		sort_part(v + sorted * w, n - sorted, w, tmp);
@@ -375,27 +378,27 @@ sort_values(struct value *v, size_t n, size_t w)
 	return false;
 }
 
-/* Two words that are all of a short string or an int64, with its tag and length; of
- * others they are a hash. */
+/* A fingerprint. Together with the tag and length it identifies a short string
+ * or an int64 exactly; for other values it is a hash. */
 struct digest {
 	uint64_t first, last;
 };
 
 static inline bool
-is_digested_whole(const struct value *v)
+has_exact_digest(const struct value *v)
 {
 	return v->tag == VALUE_INT ||
 	    (v->tag == VALUE_STRING && v->len <= sizeof(struct digest));
 }
 
 static ALWAYS_INLINE struct digest
-digest_of(const struct value *v)
+compute_digest(const struct value *v)
 {
 	const unsigned char *p = (const unsigned char *)v->text;
 	struct digest d = { 0 };
 	uint32_t first, last;
 
-	if (!is_digested_whole(v)) {
+	if (!has_exact_digest(v)) {
 		d.first = value_hash(*v);
 	} else if (v->tag == VALUE_INT) {
 		d.first = (uint64_t)v->i;
@@ -413,50 +416,51 @@ digest_of(const struct value *v)
 	return d;
 }
 
-/* Is `v`, whose digest is `d`, surely the other one? */
+/* Returns true if `v`, whose digest is `d`, equals `other`. */
 static inline bool
-is_repeated(const struct value *v, struct digest d, const struct value *other)
+is_duplicate(const struct value *v, struct digest d, const struct value *other)
 {
 	struct digest theirs;
 
-	if (!is_digested_whole(v))
+	if (!has_exact_digest(v))
 		return value_eq(*v, *other);
 	if (v->tag != other->tag || v->len != other->len)
 		return false;
-	theirs = digest_of(other);
+	theirs = compute_digest(other);
 	return d.first == theirs.first && d.last == theirs.last;
 }
 
-/* Drops most of what stood before already, and returns how many are left. Of many rows
- * made to few groups that takes less than to sort them all; where hardly any repeats of
- * the first ones behind those that are sorted, it is given up. One that finds no slot at
- * once is left to the sort, so that it is of no use to make many of one hash. */
+/* Removes most duplicates with a hash table and returns the remaining count.
+ * This beats sorting when many rows map to few groups, and stops early if the
+ * first unsorted elements show few duplicates. An element that finds no slot
+ * within DEDUP_PROBES is left to the sort, so hash collisions cannot cause
+ * quadratic time. */
 static size_t
-drop_repeated(struct value *items, size_t n, size_t sorted)
+drop_duplicates(struct value *items, size_t n, size_t sorted)
 {
 	size_t mask = 1, out = 0;
-	uint32_t *slots; /* an element's number, from 1 */
+	uint32_t *slots; /* element index + 1 */
 
 	while (mask < 2 * n)
 		mask = 2 * mask + 1;
-	slots = mem_calloc(mask + 1 + REPEATED_TRIES, sizeof(*slots));
+	slots = mem_calloc(mask + 1 + DEDUP_PROBES, sizeof(*slots));
 	for (size_t i = 0; i < n; i++) {
-		struct digest d = digest_of(&items[i]);
+		struct digest d = compute_digest(&items[i]);
 		uint32_t *slot =
 		    &slots[rng_mix(d.first + 31 * d.last + items[i].len) &
 			mask];
-		uint32_t *end = slot + REPEATED_TRIES;
+		uint32_t *end = slot + DEDUP_PROBES;
 
 		while (slot < end && *slot != 0 &&
-		    !is_repeated(&items[i], d, &items[*slot - 1]))
+		    !is_duplicate(&items[i], d, &items[*slot - 1]))
 			slot++;
 		if (slot < end && *slot != 0)
 			continue;
 		items[out++] = items[i];
 		if (slot < end)
 			*slot = (uint32_t)out;
-		if (i >= sorted + REPEATED_SEEN &&
-		    i + 1 - out < REPEATED_SEEN / 16) {
+		if (i >= sorted + DEDUP_SAMPLE &&
+		    i + 1 - out < DEDUP_SAMPLE / 16) {
 			memmove(&items[out], &items[i + 1],
 			    (n - i - 1) * sizeof(*items));
 			out += n - i - 1;
@@ -473,9 +477,9 @@ value_set_from(struct value *items, size_t n)
 	size_t out = 0, sorted;
 
 	assert(n <= UINT32_MAX);
-	sorted = n < REPEATED_MIN ? n : count_sorted(items, n, 1);
+	sorted = n < DEDUP_MIN ? n : count_sorted(items, n, 1);
 	if (sorted < n)
-		n = drop_repeated(items, n, sorted);
+		n = drop_duplicates(items, n, sorted);
 	if (sort_values(items, n, 1))
 		out = n;
 	for (size_t i = out; i < n; i++)
@@ -487,9 +491,10 @@ value_set_from(struct value *items, size_t n)
 _Static_assert(sizeof(struct value_pair) == 2 * sizeof(struct value),
     "a pair is sorted as two values");
 
-/* Sorts and dedupes; false where `once` is asked and a key has two values. */
+/* Sorts pairs and removes duplicate keys. Returns false if `strict` is set and
+ * a key has two different values. */
 static bool
-pairs_normalise(struct value_pair *pairs, size_t *n, bool once)
+pairs_normalize(struct value_pair *pairs, size_t *n, bool strict)
 {
 	size_t out = 0;
 
@@ -501,9 +506,9 @@ pairs_normalise(struct value_pair *pairs, size_t *n, bool once)
 			pairs[out++] = pairs[i];
 			continue;
 		}
-		if (once && !value_eq(pairs[out - 1].val, pairs[i].val))
+		if (strict && !value_eq(pairs[out - 1].val, pairs[i].val))
 			return false;
-		if (!once)
+		if (!strict)
 			pairs[out - 1].val = pairs[i].val;
 	}
 	*n = out;
@@ -513,20 +518,20 @@ pairs_normalise(struct value_pair *pairs, size_t *n, bool once)
 struct value
 value_object_from(struct value_pair *pairs, size_t n)
 {
-	pairs_normalise(pairs, &n, false);
+	pairs_normalize(pairs, &n, false);
 	return value_object_sorted(pairs, n);
 }
 
 enum err
 value_object_from_once(struct value_pair *pairs, size_t n, struct value *ret)
 {
-	if (!pairs_normalise(pairs, &n, true))
+	if (!pairs_normalize(pairs, &n, true))
 		return ERR_CONFLICT;
 	*ret = value_object_sorted(pairs, n);
 	return OK;
 }
 
-/* -- lookup --------------------------------------------------------------- */
+/* -- Lookup -- */
 
 const struct value *
 value_object_get(struct value object, struct value key)
@@ -555,7 +560,7 @@ value_object_get_c(struct value object, const char *key)
 	return value_object_get(object, value_string_c(key));
 }
 
-/* The member that equals `item`, in its own spelling, or NULL. */
+/* Returns the set's own element that equals `item`, or NULL. */
 static const struct value *
 set_find(struct value set, struct value item)
 {
@@ -612,7 +617,7 @@ value_path_c(struct value v, const char *const *keys)
 	return v;
 }
 
-/* -- building from others ------------------------------------------------- */
+/* -- Derived collections -- */
 
 struct value
 value_nest(struct arena *arena, struct str path, struct value v)
@@ -689,7 +694,7 @@ value_copy(struct arena *arena, struct value v)
 
 	switch ((enum value_tag)v.tag) {
 	case VALUE_NUM:
-		if (v.len != 0) /* others have their number inside */
+		if (v.len != 0) /* Other numbers are stored inline. */
 			v.text = arena_memdup(arena, v.text, v.len);
 		break;
 	case VALUE_STRING:
@@ -720,7 +725,8 @@ value_copy(struct arena *arena, struct value v)
 	return v;
 }
 
-/* A key as JSON has them: strings as they are, others as their JSON text. */
+/* Converts a key for JSON: a string is unchanged, and any other value becomes
+ * its JSON text. */
 static struct value
 key_to_json(struct arena *arena, struct value key)
 {

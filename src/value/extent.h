@@ -1,13 +1,14 @@
-/* Inside of value/: what a collection's parts come to, summed up while they are at
- * hand. */
+/* Accumulates a collection's nesting depth and total size (its extent) while it
+ * is built. Private to src/value. */
 #pragma once
 
 #include "value/value.h"
 
 enum {
-	EXTENT_UNIT = 16, /* bytes: a value's own */
-	EXTENT_BULK_BITS = 13, /* of `extent`; the depth stands above them */
-	/* Most collections are so small and flat that `extent` has both as they are. */
+	EXTENT_UNIT = 16, /* bytes per size unit: one struct value */
+	EXTENT_BULK_BITS = 13, /* low bits of `extent`; the depth is above them */
+	/* Below these bounds, which cover most collections, `extent` holds the
+	 * size and depth exactly. */
 	EXTENT_SMALL_BULK = 512,
 	EXTENT_SMALL_DEPTH = 8,
 };
@@ -17,22 +18,23 @@ struct extent {
 	uint64_t bulk;
 };
 
-/* One that is a collection. */
+/* Adds a child that is itself a collection. */
 void extent_add_collection(struct extent *extent, struct value v);
-/* extent_close() of any collection. */
+/* Implements the slow path of extent_close(). */
 struct value extent_close_large(struct value v, struct extent extent);
 
+/* Adds the child `v`. */
 static inline void
 extent_add(struct extent *extent, struct value v)
 {
 	if (v.tag < VALUE_ARRAY)
 		extent->bulk += 1 +
-		    v.len / EXTENT_UNIT; /* 0 of what is no text */
+		    v.len / EXTENT_UNIT; /* `len` is 0 unless there is text. */
 	else
 		extent_add_collection(extent, v);
 }
 
-/* value_bulk() of a collection. */
+/* Returns value_total_size() of a collection, inline for small ones. */
 static inline uint64_t
 extent_bulk(struct value v)
 {
@@ -41,7 +43,7 @@ extent_bulk(struct value v)
 	return bulk < EXTENT_SMALL_BULK ? bulk : value_bulk(v);
 }
 
-/* The collection `v` of such parts. */
+/* Stores the accumulated extent in the collection `v` and returns it. */
 static inline struct value
 extent_close(struct value v, struct extent extent)
 {

@@ -1,10 +1,10 @@
-/* Floating point as OPA has it: a mantissa of 64 bits, round to nearest even.
+/* Floating-point arithmetic compatible with OPA (Go's big.Float): a 64-bit
+ * mantissa, rounded to nearest even.
  *
- * That is neither an IEEE double (0.1 + 0.2 is 0.3 here) nor `long double`
- * everywhere, so MPFR does it. A result becomes a number's text again at once:
- * the shortest digits that lie within half a unit of the last place, an
- * integer written out, anything else with an exponent when it is below 1e-4
- * or from 1e6 on. */
+ * This differs from an IEEE double (0.1 + 0.2 is 0.3 here), and `long double`
+ * is not portable, so MPFR is used. Each result is converted back to the
+ * shortest decimal within half a ULP. Integers are written in full; other
+ * numbers use an exponent below 1e-4 and from 1e6 on. */
 #include <assert.h>
 #include <gmp.h>
 #include <mpfr.h>
@@ -16,7 +16,7 @@
 enum {
 	FLOAT_BITS = 64,
 	PRODUCT_BITS = 53,
-	BITS_MAX = VALUE_DIGITS_MAX / 10 * 33, /* of a rounded number */
+	BITS_MAX = VALUE_DIGITS_MAX / 10 * 33, /* bits in a rounded integer */
 	EXP_FORM_FROM = 6, /* Go's %g: exponents >= 6, and below -4 */
 	EXP_FORM_BELOW = -4,
 };
@@ -41,12 +41,12 @@ float_set(mpfr_t x, struct value v)
 		mem_free(text);
 }
 
-/* -- shortest digits ------------------------------------------------------ */
+/* -- Shortest decimal representation -- */
 
-/* Decimal digits 0.d1d2... * 10^exp, no zeros at the end. */
+/* A `struct digits` is 0.d1d2... * 10^exp, without trailing zeros. */
 enum {
-	/* Numbers half a unit of the last place apart differ within 21 digits;
-	 * more of them only tell whether a bound ends exactly there. */
+	/* Numbers half a ULP apart differ within 21 digits. The remaining
+	 * digits only show whether a bound ends exactly there. */
 	DIGITS_MAX = 40,
 };
 struct digits {
@@ -56,12 +56,12 @@ struct digits {
 };
 
 static struct digits
-digits_of(const mpfr_t x)
+digits_from_float(const mpfr_t x)
 {
 	struct digits out = { .n = DIGITS_MAX };
 	mpfr_exp_t exp;
 
-	/* Cut, not rounded: as if the exact expansion were looked at. */
+	/* Truncate, so that the digits are a prefix of the exact expansion. */
 	mpfr_get_str(out.d, &exp, 10, DIGITS_MAX, x, MPFR_RNDZ);
 	out.exp = exp;
 	while (out.n > 0 && out.d[out.n - 1] == '0')
@@ -76,7 +76,7 @@ digit_at(const struct digits *digits, size_t i)
 }
 
 static void
-digits_cut(struct digits *digits, size_t n)
+digits_truncate(struct digits *digits, size_t n)
 {
 	digits->n = MIN(n, digits->n);
 	while (digits->n > 0 && digits->d[digits->n - 1] == '0')
@@ -84,7 +84,7 @@ digits_cut(struct digits *digits, size_t n)
 }
 
 static void
-digits_up(struct digits *digits, size_t n)
+digits_round_up(struct digits *digits, size_t n)
 {
 	while (n > 0 && digit_at(digits, n - 1) == '9')
 		n--;
@@ -105,15 +105,14 @@ digits_nearest(struct digits *digits, size_t n)
 	bool half = next == '5' && n + 1 == digits->n;
 
 	if (half ? n > 0 && (digits->d[n - 1] & 1) != 0 : next >= '5')
-		digits_up(digits, n);
+		digits_round_up(digits, n);
 	else
-		digits_cut(digits, n);
+		digits_truncate(digits, n);
 }
 
-/* Go's rule (math/big, and strconv): cuts or rounds up at the first place
- * where the result lies between `low` and `high`, the digits of the number
- * less and plus half a unit of the last place; these included where the
- * number is even. */
+/* Applies Go's rule (math/big, strconv): truncates or rounds up at the first
+ * digit where the result lies between `low` and `high`, which are the number
+ * minus and plus half a ULP. The bounds are inclusive if the mantissa is even. */
 static void
 digits_shorten(struct digits *digits, const struct digits *low,
     const struct digits *high, bool even)
@@ -129,18 +128,18 @@ digits_shorten(struct digits *digits, const struct digits *low,
 		if (down && up)
 			digits_nearest(digits, i + 1);
 		else if (down)
-			digits_cut(digits, i + 1);
+			digits_truncate(digits, i + 1);
 		else
-			digits_up(digits, i + 1);
+			digits_round_up(digits, i + 1);
 		break;
 	}
 }
 
-/* `x` is positive. */
+/* Returns the shortest digits that identify `x`, which must be positive. */
 static struct digits
 digits_shortest(const mpfr_t x)
 {
-	struct digits digits = digits_of(x), low, high;
+	struct digits digits = digits_from_float(x), low, high;
 	mpfr_prec_t bits = mpfr_get_prec(x);
 	bool even = mpfr_min_prec(x) < bits;
 	mpfr_t bound, half;
@@ -149,16 +148,16 @@ digits_shortest(const mpfr_t x)
 	mpfr_init2(half, 2);
 	mpfr_set_ui_2exp(half, 1, mpfr_get_exp(x) - bits - 1, MPFR_RNDN);
 	mpfr_sub(bound, x, half, MPFR_RNDN);
-	low = digits_of(bound);
+	low = digits_from_float(bound);
 	mpfr_add(bound, x, half, MPFR_RNDN);
-	high = digits_of(bound);
+	high = digits_from_float(bound);
 	mpfr_clear(bound);
 	mpfr_clear(half);
 	digits_shorten(&digits, &low, &high, even);
 	return digits;
 }
 
-/* -- text ----------------------------------------------------------------- */
+/* -- Formatting -- */
 
 static void
 write_exp_form(const struct digits *digits, struct buf *out)
@@ -257,27 +256,28 @@ enum err
 float_fold_slow(struct arena *arena, enum value_arith op,
     const struct value *numbers, size_t n, struct value *ret, struct diag *diag)
 {
-	mpfr_t all, x;
+	mpfr_t acc, x;
 	enum err e;
 
 	assert(op == VALUE_ADD || op == VALUE_MUL);
-	mpfr_init2(all, op == VALUE_MUL ? PRODUCT_BITS : FLOAT_BITS);
+	mpfr_init2(acc, op == VALUE_MUL ? PRODUCT_BITS : FLOAT_BITS);
 	mpfr_init2(x, FLOAT_BITS);
-	mpfr_set_si(all, op == VALUE_MUL ? 1 : 0, MPFR_RNDN);
+	mpfr_set_si(acc, op == VALUE_MUL ? 1 : 0, MPFR_RNDN);
 	for (size_t i = 0; i < n; i++) {
 		float_set(x, numbers[i]);
 		if (op == VALUE_MUL)
-			mpfr_mul(all, all, x, MPFR_RNDN);
+			mpfr_mul(acc, acc, x, MPFR_RNDN);
 		else
-			mpfr_add(all, all, x, MPFR_RNDN);
+			mpfr_add(acc, acc, x, MPFR_RNDN);
 	}
-	e = value_from_float(arena, all, ret, diag);
-	mpfr_clear(all);
+	e = value_from_float(arena, acc, ret, diag);
+	mpfr_clear(acc);
 	mpfr_clear(x);
 	return e;
 }
 
-/* What is rounded is an integer for OPA: written exactly, not shortest. */
+/* Converts a rounded value exactly, because OPA treats it as an integer and not
+ * as a float. */
 static MUST_CHECK enum err
 value_from_integral_float(struct arena *arena, const mpfr_t x,
     struct value *ret, struct diag *diag)
@@ -316,7 +316,7 @@ float_round_slow(struct arena *arena, enum value_rounding op, struct value v,
 	case VALUE_FLOOR:
 		mpfr_floor(x, x);
 		break;
-	case VALUE_ROUND: /* OPA adds a half, in 64 bits too, and cuts */
+	case VALUE_ROUND: /* OPA adds 0.5 with 64-bit precision and truncates. */
 		if (mpfr_signbit(x))
 			mpfr_sub_d(x, x, 0.5, MPFR_RNDN);
 		else
@@ -332,7 +332,7 @@ float_round_slow(struct arena *arena, enum value_rounding op, struct value v,
 	return e;
 }
 
-/* -- both ways ------------------------------------------------------------ */
+/* -- Fast path with MPFR fallback -- */
 
 static bool
 sum_fast(const struct value *numbers, size_t n, struct value *ret)

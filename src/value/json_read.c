@@ -1,18 +1,18 @@
-/* JSON text to values, in one pass.
+/* Single-pass, non-recursive JSON parser.
  *
- * The whole text is copied into the arena once, and strings are slices of that
- * copy: a string with escapes is unescaped in place, since an escape is never
- * shorter than what it stands for. The exception are bytes that are no UTF-8,
- * which grow into U+FFFD: such a string gets its own memory. Elements wait on one
- * stack until their container closes, above a note of the one around it: so there is
- * one loop and no recursion. Keys are expected to come as they did before, and are then
- * neither searched nor sorted: see json_shape.h.
+ * The text is copied into the arena once, and strings are slices of that copy.
+ * Strings are unescaped in place, because an escape is never shorter than its
+ * result. Only a string with invalid UTF-8, which expands to U+FFFD, needs
+ * separate memory. Elements wait on an explicit stack until their container
+ * closes. Keys are predicted from earlier objects, which avoids scanning and
+ * sorting them; see json_shape.h.
  *
- * Where only parts are wanted, the others are left to json_skip(); if that does not say
- * yes, all is read again from the beginning. So there is one source of errors.
+ * With a projection, unwanted values go to json_skip(). If that gives up, the
+ * whole text is parsed again without the projection, so that all errors come
+ * from one place.
  *
- * Each function that reads takes the place where it begins and returns the one where
- * it ends, or NULL after fail(). */
+ * Each read function takes its start position and returns its end position, or
+ * NULL after fail(). */
 #include <assert.h>
 #include <stdio.h>
 
@@ -29,60 +29,62 @@ const struct json_limits json_limits_default = {
 };
 
 enum {
-	STACK_FIRST = 128, /* elements that most texts do not exceed */
-	DEEP = 100, /* levels from which on extents are looked after */
+	STACK_FIRST = 128, /* initial stack slots, enough for most texts */
+	DEEP = 100, /* depth above which extents are clamped */
 	INT64_DIGITS = 19,
-	BYTE_ROOM = 64, /* more than any byte of a text takes of the arena */
-	KEY_BYTES = 8, /* can be read of each key, whatever its length */
+	BYTE_ROOM = 64, /* upper bound of arena bytes per input byte */
+	KEY_BYTES = 8, /* bytes that are readable at any key, even a shorter one */
 };
 
-/* A collection that is open. It stands on the stack where its value will, and its
- * elements follow. */
+/* An open collection. It occupies the stack slot where its value will go,
+ * followed by its elements. */
 struct level {
-	/* Of the one around it, as in struct place; `outer` is how far below that is. */
+	/* `step` and `size` save the parent's cursor. `outer` is the byte
+	 * distance to the parent. */
 	struct shape_step *step;
-	uint64_t bulk;
+	uint64_t size;
 	size_t outer;
-	const struct value_parts *parts; /* that are wanted of this one */
-	size_t begin; /* in the text */
-	unsigned depth; /* of the deepest of its elements */
+	const struct value_parts *parts; /* projection for this collection */
+	size_t begin; /* offset in the text */
+	unsigned depth; /* depth of the deepest element */
 };
 enum { LEVEL_VALUES = 3 };
 _Static_assert(sizeof(struct level) <= LEVEL_VALUES * sizeof(struct value),
-    "a level has room on the stack");
+    "a level must fit in its stack slots");
 
 struct reader {
 	struct arena *arena;
-	struct str text; /* as given: unescaping changes the copy */
-	char *begin, *end; /* the copy; JSON_PAD zeros stand at `end` */
+	struct str text; /* original text; unescaping modifies the copy */
+	char *begin, *end; /* the copy, followed by JSON_PAD zeros */
 	unsigned depth, depth_max;
 	bool any_number;
-	bool learns; /* shapes */
-	bool roomy; /* the arena's budget is enough for any text so long */
+	bool record_shapes; /* whether to record new shapes */
+	bool budget_ok; /* the budget suffices for any text of this length */
 	/* The stack. Below `limit` there is room for a key and a level. */
 	struct value *bottom, *limit;
-	struct value *heap; /* NULL, or the bottom since the stack has grown */
-	struct level *level; /* the innermost */
+	struct value *heap; /* equals `bottom` once the stack has grown */
+	struct level *level; /* innermost open collection */
 	struct shapes *shapes;
-	struct shape_step *step; /* of the key that read_new_key() has read */
-	/* Stands for keys that have no step, and leads nowhere. */
-	struct shape_step loose;
-	enum err error; /* OK where json_skip() has given up */
+	struct shape_step *step; /* result of read_new_key() */
+	/* Placeholder step for keys that are not in the shape cache. It has no
+	 * successors. */
+	struct shape_step uncached;
+	enum err error; /* stays OK if json_skip() gave up */
 	struct diag *diag;
 };
 
-/* What changes with each value. It is apart to stay in registers: only functions that
- * are inlined get its address. */
-struct place {
-	/* Of the stack. Values are read right to there, since a copy of what was just
-	 * written would have to wait for it. */
+/* State that changes with every value. It is separate from the reader so that
+ * it stays in registers: only inlined functions receive its address. */
+struct cursor {
+	/* Top of the stack. Values are parsed directly into it to avoid a
+	 * store-forwarding stall. */
 	struct value *top;
-	struct shape_step *step; /* of the last key; NULL in an array */
-	uint64_t bulk; /* of the elements so far, less one for each */
+	struct shape_step *step; /* step of the last key; NULL in an array */
+	uint64_t size; /* total size of the elements so far, minus one each */
 };
 
 static __attribute__((cold)) char *
-fail(struct reader *r, const char *p, enum err e, const char *what)
+fail(struct reader *r, const char *p, enum err e, const char *message)
 {
 	unsigned row = 1, col = 1;
 	size_t len = MIN((size_t)(p - r->begin), r->text.len);
@@ -94,18 +96,18 @@ fail(struct reader *r, const char *p, enum err e, const char *what)
 			col = 1;
 		}
 	}
-	r->error = err_at(r->diag, e, NULL, row, col, "%s", what);
+	r->error = err_at(r->diag, e, NULL, row, col, "%s", message);
 	return NULL;
 }
 
 static __attribute__((cold, noinline)) char *
 fail_depth(struct reader *r, const char *p)
 {
-	char what[64];
+	char message[64];
 
-	IGNORE_RESULT(snprintf(what, sizeof(what), "nested more than %u deep",
+	IGNORE_RESULT(snprintf(message, sizeof(message), "nested more than %u deep",
 	    r->depth_max));
-	return fail(r, p, ERR_LIMIT, what);
+	return fail(r, p, ERR_LIMIT, message);
 }
 
 static char *
@@ -114,7 +116,7 @@ fail_memory(struct reader *r, const char *p)
 	return fail(r, p, ERR_LIMIT, "the value needs too much memory");
 }
 
-/* -- strings -------------------------------------------------------------- */
+/* -- Strings -- */
 
 static bool
 read_hex4(const char *p, const char *end, uint32_t *ret)
@@ -134,8 +136,8 @@ read_hex4(const char *p, const char *end, uint32_t *ret)
 	return true;
 }
 
-/* At the 'u' of an escape; a pair of surrogates is one rune, a lone one
- * becomes U+FFFD. */
+/* Decodes a \u escape, starting at the 'u'. A surrogate pair is one rune, and a
+ * lone surrogate becomes U+FFFD. */
 static char *
 read_unicode(struct reader *r, char *p, char **out)
 {
@@ -159,7 +161,7 @@ static char *
 read_escape(struct reader *r, char *p, char **out)
 {
 	static const char names[] = "\"\\/bfnrt";
-	static const char meant[] = "\"\\/\b\f\n\r\t";
+	static const char unescaped[] = "\"\\/\b\f\n\r\t";
 	const char *found;
 
 	p++;
@@ -168,12 +170,11 @@ read_escape(struct reader *r, char *p, char **out)
 	found = *p == '\0' ? NULL : strchr(names, *p);
 	if (found == NULL)
 		return fail(r, p, ERR_SYNTAX, "unknown escape in a string");
-	*(*out)++ = meant[found - names];
+	*(*out)++ = unescaped[found - names];
 	return p + 1;
 }
 
-/* Reads to the quote that ends a string, and writes to `out`, which may be the text
- * itself. */
+/* Unescapes up to the closing quote. `*out` may point into the text itself. */
 static char *
 unescape(struct reader *r, char *p, char **out)
 {
@@ -191,17 +192,17 @@ unescape(struct reader *r, char *p, char **out)
 			continue;
 		}
 		if (p == r->end)
-			return fail(r, p, ERR_SYNTAX, "a string does not end");
+			return fail(r, p, ERR_SYNTAX, "unterminated string");
 		if ((unsigned char)*p < 0x20)
 			return fail(r, p, ERR_SYNTAX,
-			    "a control character in a string");
+			    "control character in a string");
 		p += utf8_decode(p, (size_t)(r->end - p), &rune);
 		*out += utf8_encode(rune, *out);
 	}
 	return p;
 }
 
-/* Any string, from `begin` behind its quote on. */
+/* Parses any string. `begin` points just after the opening quote. */
 static char *
 read_string(struct reader *r, char *begin, struct value *ret)
 {
@@ -235,10 +236,10 @@ read_string(struct reader *r, char *begin, struct value *ret)
 	return p + 1;
 }
 
-/* -- other scalars -------------------------------------------------------- */
+/* -- Other scalars -- */
 
-/* Digits that can be counted, with or without a point, which nearly all numbers are;
- * NULL for others. */
+/* Parses a number that can be stored inline, as most can. Returns NULL for any
+ * other. */
 static char *
 read_decimal(char *p, struct value *ret)
 {
@@ -265,26 +266,26 @@ read_decimal(char *p, struct value *ret)
 	return end;
 }
 
-/* Others are what the other readers of numbers see there. */
+/* Parses any number, falling back to the general number parser. */
 static char *
 read_number(struct reader *r, char *p, struct value *ret)
 {
 	struct str text = str_from(p, (size_t)(r->end - p));
 	char *end = read_decimal(p, ret);
-	const char *wrong;
+	const char *error;
 	struct diag diag;
 	enum err e;
 
 	if (end != NULL)
 		return end;
-	wrong = number_scan(text, &text.len);
-	if (wrong != NULL)
-		return fail(r, p, ERR_SYNTAX, wrong);
+	error = number_scan(text, &text.len);
+	if (error != NULL)
+		return fail(r, p, ERR_SYNTAX, error);
 	e = number_from_text(text, ret, &diag);
 	if (e != OK && r->any_number)
 		*ret = value_int(0);
 	else if (e == ERR_LIMIT && text.len <= VALUE_DIGITS_MAX)
-		/* OPA refuses such exponents; digits have a limit of ours. */
+		/* OPA rejects such exponents too. The digit limit is Regent's own. */
 		return fail(r, p, ERR_SYNTAX, "invalid number: number too big");
 	else if (e != OK)
 		return fail(r, p, e, diag.text);
@@ -292,12 +293,12 @@ read_number(struct reader *r, char *p, struct value *ret)
 }
 
 static inline char *
-read_word(struct reader *r, char *p, const char *word, struct value v,
+read_literal(struct reader *r, char *p, const char *literal, struct value v,
     struct value *ret)
 {
-	size_t len = strlen(word);
+	size_t len = strlen(literal);
 
-	if (memcmp(p, word, len) != 0)
+	if (memcmp(p, literal, len) != 0)
 		return fail(r, p, ERR_SYNTAX, "expected a JSON value");
 	*ret = v;
 	return p + len;
@@ -310,11 +311,11 @@ read_scalar(struct reader *r, char *p, struct value *ret)
 	case '"':
 		return read_string(r, p + 1, ret);
 	case 't':
-		return read_word(r, p, "true", value_bool(true), ret);
+		return read_literal(r, p, "true", value_bool(true), ret);
 	case 'f':
-		return read_word(r, p, "false", value_bool(false), ret);
+		return read_literal(r, p, "false", value_bool(false), ret);
 	case 'n':
-		return read_word(r, p, "null", VALUE_NIL, ret);
+		return read_literal(r, p, "null", VALUE_NIL, ret);
 	default:
 		if (*p == '-' || ascii_is_digit(*p))
 			return read_number(r, p, ret);
@@ -324,10 +325,10 @@ read_scalar(struct reader *r, char *p, struct value *ret)
 	}
 }
 
-/* A string of plain text, or a short number without a sign and an exponent, which most
- * values are; NULL for others. */
+/* Parses the most common values: a plain ASCII string, or a short number
+ * without sign or exponent. Returns NULL for any other. */
 static ALWAYS_INLINE char *
-read_plain(char *p, struct place *at)
+read_plain(char *p, struct cursor *at)
 {
 	uint64_t u = (uint64_t)(unsigned char)*p - '0';
 	char *end = p + 1, *fraction;
@@ -338,7 +339,7 @@ read_plain(char *p, struct place *at)
 			return NULL;
 		u = (uint32_t)(end - p - 1);
 		*at->top = value_string(str_from(p + 1, u));
-		at->bulk += u / EXTENT_UNIT;
+		at->size += u / EXTENT_UNIT;
 		return end + 1;
 	}
 	if (u > 9)
@@ -362,10 +363,10 @@ read_plain(char *p, struct place *at)
 	return LIKELY((*end | 0x20) != 'e') ? end : NULL;
 }
 
-/* -- the stack ------------------------------------------------------------ */
+/* -- Stack -- */
 
 static inline struct level *
-level_around(struct level *level)
+level_parent(struct level *level)
 {
 	return (struct level *)(void *)((char *)level - level->outer);
 }
@@ -376,7 +377,7 @@ level_items(struct level *level)
 	return (struct value *)(void *)level + LEVEL_VALUES;
 }
 
-/* Returns where the top is then. */
+/* Doubles the stack and returns the relocated top. */
 static __attribute__((noinline)) struct value *
 grow(struct reader *r, struct value *top)
 {
@@ -393,55 +394,56 @@ grow(struct reader *r, struct value *top)
 }
 
 static ALWAYS_INLINE void
-make_room(struct reader *r, struct place *at)
+make_room(struct reader *r, struct cursor *at)
 {
 	if (!LIKELY(at->top < r->limit))
 		at->top = grow(r, at->top);
 }
 
-/* -- keys ----------------------------------------------------------------- */
+/* -- Keys -- */
 
 static inline uint64_t
-stamp_of(const struct value_parts *parts)
+projection_stamp(const struct value_parts *parts)
 {
 	return parts != NULL ? parts->stamp : 0;
 }
 
-/* The step for the key that `loose` stands for, of `key_len` bytes, and from `p` to
- * `end` in the text. */
+/* Adds a step for the key of `key_len` bytes whose source text spans `p` to
+ * `end`. Returns the placeholder step if the key is not cached. */
 static struct shape_step *
-learn_key(struct reader *r, const char *p, const char *end, size_t key_len,
+cache_key(struct reader *r, const char *p, const char *end, size_t key_len,
     struct shape_step **link)
 {
 	size_t len = (size_t)(end - p);
 	struct shape_step *step;
 
-	if (link == &r->loose.next || len > SHAPE_TEXT || !r->learns)
-		return &r->loose;
+	if (link == &r->uncached.next || len > SHAPE_TEXT || !r->record_shapes)
+		return &r->uncached;
 	step = shapes_add(r->shapes);
 	if (step != NULL) {
 		memcpy(step->text, p, SHAPE_TEXT);
 		step->next = NULL;
 		step->other = *link;
 		step->end = NULL;
-		step->stamp = stamp_of(r->level->parts);
+		step->stamp = projection_stamp(r->level->parts);
 		step->bits = UINT32_MAX >> (SHAPE_TEXT - len);
 		step->len = (uint8_t)len;
 		step->key_len = (uint8_t)key_len;
-		step->part = r->loose.part;
-		step->unwanted = r->loose.unwanted;
+		step->part = r->uncached.part;
+		step->unwanted = r->uncached.unwanted;
 		return *link = step;
 	}
 	if (!shapes_expire(r->shapes))
-		return &r->loose;
-	/* The steps of the objects around this one are gone, too. */
-	for (struct level *l = r->level; l->outer != 0; l = level_around(l))
+		return &r->uncached;
+	/* The cache was flushed, which invalidates the steps of the enclosing
+	 * objects. */
+	for (struct level *l = r->level; l->outer != 0; l = level_parent(l))
 		if (l->step != NULL)
-			l->step = &r->loose;
-	return &r->loose;
+			l->step = &r->uncached;
+	return &r->uncached;
 }
 
-/* A key that is not the one expected at `link`, with its colon. */
+/* Parses a key and its colon after the prediction at `link` missed. */
 static __attribute__((noinline)) char *
 read_new_key(struct reader *r, char *p, struct shape_step **link,
     struct value *ret)
@@ -451,7 +453,7 @@ read_new_key(struct reader *r, char *p, struct shape_step **link,
 	char *end;
 
 	p = json_past_space(p);
-	r->step = shape_step_find(link, p, stamp_of(parts));
+	r->step = shape_step_find(link, p, projection_stamp(parts));
 	if (r->step != NULL) {
 		*ret = value_string(str_from(p + 1, r->step->key_len));
 		return p + r->step->len;
@@ -468,22 +470,24 @@ read_new_key(struct reader *r, char *p, struct shape_step **link,
 	if (*end != ':')
 		return fail(r, end, ERR_SYNTAX, "expected : after a key");
 	end += end[1] == ' ' ? 2 : 1;
-	r->loose.part = 0;
-	r->loose.unwanted = false;
+	r->uncached.part = 0;
+	r->uncached.unwanted = false;
 	if (parts != NULL) {
-		r->loose.part = (uint16_t)value_parts_find(parts,
+		r->uncached.part = (uint16_t)value_parts_find(parts,
 		    value_str(*ret));
-		r->loose.unwanted = r->loose.part == parts->n && !parts->others;
+		r->uncached.unwanted = r->uncached.part == parts->n &&
+		    !parts->others;
 	}
-	r->step = plain ? learn_key(r, p, end, ret->len, link) : &r->loose;
+	r->step = plain ? cache_key(r, p, end, ret->len, link) : &r->uncached;
 	return end;
 }
 
-/* Pushes a key; steps that follow the `first` one of an object have its stamp. */
+/* Parses and pushes a key. Only an object's first step needs its stamp checked,
+ * because later steps inherit it. */
 static ALWAYS_INLINE char *
-read_key(struct reader *r, char *p, bool first, struct place *at)
+read_key(struct reader *r, char *p, bool first, struct cursor *at)
 {
-	uint64_t stamp = first ? stamp_of(r->level->parts) : 0;
+	uint64_t stamp = first ? projection_stamp(r->level->parts) : 0;
 	struct shape_step **link = first ? shapes_first(r->shapes, p, stamp) :
 					   &at->step->next;
 	struct shape_step *step = *link;
@@ -494,7 +498,7 @@ read_key(struct reader *r, char *p, bool first, struct place *at)
 		char *end = p + step->len;
 
 		at->step = step;
-		at->bulk += len / EXTENT_UNIT;
+		at->size += len / EXTENT_UNIT;
 		*at->top++ = value_string(str_from(p + 1, len));
 		return end;
 	}
@@ -502,11 +506,12 @@ read_key(struct reader *r, char *p, bool first, struct place *at)
 	if (p == NULL)
 		return NULL;
 	at->step = r->step;
-	at->bulk += at->top++->len / EXTENT_UNIT;
+	at->size += at->top++->len / EXTENT_UNIT;
 	return p;
 }
 
-/* The first bytes of a key as a number: most keys differ in them. */
+/* Returns the first 8 bytes of a key as a big-endian integer. Most keys differ
+ * in them. */
 static inline uint64_t
 key_begin(struct value key)
 {
@@ -519,7 +524,8 @@ key_begin(struct value key)
 	return key.len >= KEY_BYTES ? u : u & ~(UINT64_MAX >> 8 * key.len);
 }
 
-/* Makes `order` that of the keys; false where one stands there twice. */
+/* Stores the sort permutation of the keys in `order`. Returns false if a key is
+ * duplicated. */
 static bool
 sort_keys(const struct value_pair *pairs, size_t n, uint8_t order[SHAPE_KEYS])
 {
@@ -555,8 +561,8 @@ copy_pairs(struct value_pair *to, const struct value_pair *from, size_t n,
 		to[i] = from[order[i]];
 }
 
-/* The same where the order is not known; then the step of the last key learns it.
- * Returns how many are left where keys stand there twice. */
+/* Sorts pairs whose order is not cached, and caches it in the step of the last
+ * key. Returns the number of pairs after removing duplicate keys. */
 static __attribute__((noinline)) size_t
 sort_pairs(struct reader *r, struct value_pair *to,
     const struct value_pair *from, size_t n, struct shape_step *last)
@@ -567,17 +573,17 @@ sort_pairs(struct reader *r, struct value_pair *to,
 	if (n > SHAPE_KEYS || !sort_keys(from, n, order))
 		return value_object_from(memcpy(to, from, n * sizeof(*to)), n)
 		    .len;
-	if (last != &r->loose && (room = shapes_add(r->shapes)) != NULL)
+	if (last != &r->uncached && (room = shapes_add(r->shapes)) != NULL)
 		last->end = memcpy(room->order, order, sizeof(order));
 	copy_pairs(to, from, n, order);
 	return n;
 }
 
-/* -- collections ---------------------------------------------------------- */
+/* -- Collections -- */
 
-/* What is wanted of the next value. */
+/* Returns the projection for the next value. */
 static ALWAYS_INLINE const struct value_parts *
-parts_next(const struct reader *r, const struct place *at)
+parts_next(const struct reader *r, const struct cursor *at)
 {
 	const struct value_parts *parts = r->level->parts;
 
@@ -587,10 +593,10 @@ parts_next(const struct reader *r, const struct place *at)
 	    .parts;
 }
 
-/* At its bracket. */
+/* Opens the collection whose bracket is at `p`. */
 static ALWAYS_INLINE char *
 open_level(struct reader *r, char *p, const struct value_parts *parts,
-    struct place *at)
+    struct cursor *at)
 {
 	struct level *level = (struct level *)(void *)at->top;
 
@@ -598,23 +604,23 @@ open_level(struct reader *r, char *p, const struct value_parts *parts,
 		return fail_depth(r, p);
 	r->depth++;
 	*level = (struct level){ .step = at->step,
-		.bulk = at->bulk,
+		.size = at->size,
 		.outer = (size_t)((char *)level - (char *)r->level),
 		.parts = parts,
 		.begin = (size_t)(p - r->begin) };
 	r->level = level;
-	*at = (struct place){ level_items(level),
-		*p == '{' ? &r->loose : NULL };
+	*at = (struct cursor){ level_items(level),
+		*p == '{' ? &r->uncached : NULL };
 	make_room(r, at);
 	return json_past_space(p + 1);
 }
 
-/* The value of the innermost collection, whose `n` values are to stand at `items`. */
+/* Builds the innermost collection, moving its `n` values to `items`. */
 static ALWAYS_INLINE struct value
-take_level(struct reader *r, const struct place *at, void *items, size_t n)
+build_collection(struct reader *r, const struct cursor *at, void *items, size_t n)
 {
 	const void *from = level_items(r->level);
-	struct extent extent = { r->level->depth, at->bulk + n };
+	struct extent extent = { r->level->depth, at->size + n };
 	struct value v = {
 		.tag = VALUE_OBJECT, .len = (uint32_t)(n / 2), .items = items
 	};
@@ -633,9 +639,9 @@ take_level(struct reader *r, const struct place *at, void *items, size_t n)
 	return extent_close(v, extent);
 }
 
-/* At what has to be its bracket. Its value is left on top. */
+/* Expects the closing bracket at `p` and leaves the collection on top of the stack. */
 static ALWAYS_INLINE char *
-close_level(struct reader *r, char *p, struct place *at)
+close_level(struct reader *r, char *p, struct cursor *at)
 {
 	struct level *level = r->level;
 	size_t n = (size_t)(at->top - level_items(level));
@@ -647,28 +653,28 @@ close_level(struct reader *r, char *p, struct place *at)
 		    at->step != NULL ? "expected , or } in an object" :
 				       "expected , or ] in an array");
 	p++;
-	if (!LIKELY(r->roomy) && !arena_room(r->arena, n * sizeof(v)))
+	if (!LIKELY(r->budget_ok) && !arena_room(r->arena, n * sizeof(v)))
 		return fail_memory(r, p);
-	v = take_level(r, at, arena_alloc(r->arena, n * sizeof(v)), n);
-	/* Each level rounds the bulk up, which comes to far too much for thousands of
-	 * them; but there are no more parts than bytes. */
+	v = build_collection(r, at, arena_alloc(r->arena, n * sizeof(v)), n);
+	/* Each level rounds the size up, which compounds over thousands of
+	 * levels. The length of the source text bounds it. */
 	depth = level->depth + 1;
 	if (!LIKELY(depth <= DEEP))
 		v = value_bounded(v, depth,
 		    (uint64_t)(p - r->begin) - level->begin);
-	r->level = level_around(level);
+	r->level = level_parent(level);
 	r->level->depth = MAX(r->level->depth, depth);
 	r->depth--;
-	*at = (struct place){ (struct value *)(void *)level, level->step,
-		level->bulk + extent_bulk(v) - 1 };
+	*at = (struct cursor){ (struct value *)(void *)level, level->step,
+		level->size + extent_bulk(v) - 1 };
 	*at->top = v;
 	return p;
 }
 
-/* Behind a value on top: closes what ends there, and goes to the next value, or behind
- * the last bracket. */
+/* Continues after a value: closes finished collections, and returns the start
+ * of the next value or the end of the document. */
 static ALWAYS_INLINE char *
-read_between(struct reader *r, char *p, struct place *at)
+read_between(struct reader *r, char *p, struct cursor *at)
 {
 	for (;;) {
 		at->top++;
@@ -683,11 +689,11 @@ read_between(struct reader *r, char *p, struct place *at)
 	return at->step == NULL ? p : read_key(r, p, false, at);
 }
 
-/* Goes into a collection: to its first value, or where there is none to its end, as if
- * that were behind one. `*ret_more` says which. */
+/* Enters a collection. Sets `*ret_more` and returns its first value, or returns
+ * its closing bracket if there is nothing to parse. */
 static ALWAYS_INLINE char *
 read_opening(struct reader *r, char *p, const struct value_parts *parts,
-    struct place *at, bool *ret_more)
+    struct cursor *at, bool *ret_more)
 {
 	char *begin = p;
 
@@ -708,33 +714,33 @@ read_opening(struct reader *r, char *p, const struct value_parts *parts,
 	return p;
 }
 
-/* The collection that begins at `p`, to above the bottom of the stack. There is one
- * such loop for those who want `some` parts, and one for all others. */
+/* Parses the collection at `p`. The loop is inlined twice, with and without a
+ * projection. */
 static ALWAYS_INLINE char *
-read_collection(struct reader *r, char *p, bool some)
+read_collection(struct reader *r, char *p, bool projected)
 {
-	struct place at = { .top = level_items(r->level) };
+	struct cursor at = { .top = level_items(r->level) };
 
 	do {
 		bool more = false;
 		char *end;
 
-		if (some && at.step != NULL && at.step->unwanted) {
-			at.bulk -= at.top[-1].len / EXTENT_UNIT;
-			at.top -= 2; /* as if it were behind the one before */
+		if (projected && at.step != NULL && at.step->unwanted) {
+			at.size -= at.top[-1].len / EXTENT_UNIT;
+			at.top -= 2; /* Drop the key. */
 			p = *p == '"' && *(end = json_text_end(p + 1)) == '"' ?
 			    end + 1 :
 			    json_skip(p, r->depth_max - r->depth);
 		} else if (LIKELY((end = read_plain(p, &at)) != NULL)) {
 			p = end;
 		} else if (*p == '{' || *p == '[') {
-			p = read_opening(r, p, some ? parts_next(r, &at) : NULL,
-			    &at, &more);
+			p = read_opening(r, p,
+			    projected ? parts_next(r, &at) : NULL, &at, &more);
 		} else if ((end = json_past_space(p)) != p) {
 			p = end;
 			more = true;
 		} else if ((p = read_scalar(r, p, at.top)) != NULL) {
-			at.bulk += at.top->len / EXTENT_UNIT;
+			at.size += at.top->len / EXTENT_UNIT;
 		}
 		if (!more && p != NULL)
 			p = read_between(r, p, &at);
@@ -749,24 +755,24 @@ read_all(struct reader *r, char *p)
 }
 
 static __attribute__((noinline)) char *
-read_some(struct reader *r, char *p)
+read_projected(struct reader *r, char *p)
 {
 	return read_collection(r, p, true);
 }
 
-/* -- texts ---------------------------------------------------------------- */
+/* -- Documents -- */
 
-/* NULL where it has failed, or given up. */
+/* Parses the document. Returns NULL on error or if json_skip() gave up. */
 static char *
-read_text(struct reader *r, const struct json_limits *limits, bool some)
+read_text(struct reader *r, const struct json_limits *limits, bool projected)
 {
 	struct str text = r->text;
 	char *p;
 
 	assert(limits->bytes <= UINT32_MAX);
-	r->roomy = arena_room(r->arena, (text.len + JSON_PAD) * BYTE_ROOM);
+	r->budget_ok = arena_room(r->arena, (text.len + JSON_PAD) * BYTE_ROOM);
 	if (text.len > limits->bytes ||
-	    (!r->roomy && !arena_room(r->arena, text.len + 1))) {
+	    (!r->budget_ok && !arena_room(r->arena, text.len + 1))) {
 		r->error = err_set(r->diag, ERR_LIMIT,
 		    "JSON text of %zu bytes is too long", text.len);
 		return NULL;
@@ -779,7 +785,7 @@ read_text(struct reader *r, const struct json_limits *limits, bool some)
 	memset(r->end, 0, JSON_PAD);
 	p = json_past_space(r->begin);
 	if (*p == '{' || *p == '[')
-		p = some ? read_some(r, p) : read_all(r, p);
+		p = projected ? read_projected(r, p) : read_all(r, p);
 	else
 		p = read_scalar(r, p, level_items(r->level));
 	if (p != NULL && p != r->end && (p = json_past_space(p)) != r->end)
@@ -792,15 +798,16 @@ value_parts_from_json(struct arena *arena, struct str text,
     const struct json_limits *limits, const struct value_parts *parts,
     struct value *ret, struct value *ret_slots, struct diag *diag)
 {
-	/* The document is the element of a level around all. */
+	/* The document is the only element of an artificial outermost level. */
 	const struct value_part document = { .parts = parts };
-	const struct value_parts around = { .members = &document,
+	const struct value_parts outermost = { .members = &document,
 		.others = true };
 	struct value stack[STACK_FIRST];
 	struct reader r;
 	bool done;
 
-	/* One by one: to zero all of it takes as long as to read a member. */
+	/* Fields are set individually: zeroing the struct costs as much as
+	 * parsing a member. */
 	r.arena = arena;
 	r.text = text;
 	r.depth = 0;
@@ -808,12 +815,12 @@ value_parts_from_json(struct arena *arena, struct str text,
 	r.limit = stack + STACK_FIRST - LEVEL_VALUES;
 	r.heap = NULL;
 	r.level = (struct level *)(void *)stack;
-	*r.level = (struct level){ .parts = &around };
+	*r.level = (struct level){ .parts = &outermost };
 	r.shapes = (void *)arena_hints(arena, ARENA_HINTS_JSON);
-	r.learns = r.shapes->used || text.len >= SHAPE_WORTH;
+	r.record_shapes = r.shapes->used || text.len >= SHAPE_WORTH;
 	r.shapes->used = true;
-	r.loose.next = NULL;
-	r.loose.end = NULL;
+	r.uncached.next = NULL;
+	r.uncached.end = NULL;
 	r.error = OK;
 	r.diag = diag;
 	done = read_text(&r, limits != NULL ? limits : &json_limits_default,

@@ -1,8 +1,13 @@
-/* Inside of value/: how far plain text, white space and digits go in a JSON text.
+/* SIMD scanning of strings, white space and digits in JSON text. Private to
+ * src/value.
  *
- * Sixteen bytes are looked at together where the target has SSE2, as each x86-64 has,
- * and eight elsewhere; the functions of both ways are here, so that one test compares
- * them. All of them may read JSON_PAD bytes past the NUL that has to end the text. */
+ * With SSE2, 16 bytes are checked at a time; otherwise 8, with SWAR. The
+ * portable `_plain` variants are always compiled so that a test can compare
+ * both. The text must end with a NUL, and every function may read up to
+ * JSON_PAD bytes past it.
+ *
+ * A special byte is a quote, a backslash, a control character or a non-ASCII
+ * byte. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,11 +21,10 @@
 
 enum {
 	JSON_PAD = 64,
-	JSON_SAME = 32, /* bytes that json_same() may compare */
+	JSON_SAME = 32, /* most bytes that json_same() compares */
 };
 
-/* Not 0 if one of eight bytes is a quote, a backslash, a control character or not
- * ASCII. */
+/* Returns nonzero if any of the 8 bytes is special. */
 static inline uint64_t
 json_specials(uint64_t x)
 {
@@ -32,14 +36,14 @@ json_specials(uint64_t x)
 	    highs;
 }
 
-/* The same of sixteen, in two halves. */
+/* Returns true if any of the 16 bytes is special. */
 static inline bool
 json_has_specials_plain(uint64_t a, uint64_t b)
 {
 	return (json_specials(a) | json_specials(b)) != 0;
 }
 
-/* The first byte that is one of these. */
+/* Returns the first special byte. */
 static inline char *
 json_text_end_plain(char *p)
 {
@@ -56,7 +60,7 @@ json_text_end_plain(char *p)
 	return p;
 }
 
-/* A bit for each of 64 bytes that is one of these. */
+/* Returns a bitmask of the special bytes among the next 64. */
 static inline uint64_t
 json_special_block_plain(const char *p)
 {
@@ -72,7 +76,7 @@ json_special_block_plain(const char *p)
 	return bits;
 }
 
-/* The first byte that is no white space. */
+/* Returns the first byte that is not white space. */
 static inline char *
 json_space_end_plain(char *p)
 {
@@ -81,8 +85,8 @@ json_space_end_plain(char *p)
 	return p;
 }
 
-/* Do two texts of JSON_SAME bytes begin alike? `bits` are the lowest ones, one for
- * each byte that counts. */
+/* Returns true if two buffers of JSON_SAME bytes have a common prefix. `bits`
+ * has one low bit set for each byte of the prefix. */
 static inline bool
 json_same_plain(const char *a, const char *b, uint32_t bits)
 {
@@ -91,6 +95,7 @@ json_same_plain(const char *a, const char *b, uint32_t bits)
 
 #ifdef __SSE2__
 
+/* Returns a bitmask of the equal bytes among the next 16. */
 static inline uint32_t
 json_same_bytes(const char *a, const char *b)
 {
@@ -109,18 +114,18 @@ json_same(const char *a, const char *b, uint32_t bits)
 	    (other & ~(json_same_bytes(a + 16, b + 16) << 16)) == 0;
 }
 
-/* A bit for each byte that json_specials() looks for. With its second bit turned a
- * quote is a space, and follows the control characters; before these, as signed
- * bytes, stands what is not ASCII. */
+/* Returns a bitmask of the special bytes. Flipping bit 1 maps a quote to a
+ * space, just above the control characters, and non-ASCII bytes are negative,
+ * so one signed comparison finds all three. */
 static inline unsigned
 json_special_bits(__m128i x)
 {
-	__m128i turned = _mm_xor_si128(x, _mm_set1_epi8('"' ^ ' '));
+	__m128i flipped = _mm_xor_si128(x, _mm_set1_epi8('"' ^ ' '));
 
 	return (unsigned)
 	    _mm_movemask_epi8(_mm_or_si128(_mm_cmpgt_epi8(_mm_set1_epi8(' ' +
 							      1),
-					       turned),
+					       flipped),
 		_mm_cmpeq_epi8(x, _mm_set1_epi8('\\'))));
 }
 
@@ -210,12 +215,13 @@ json_space_end(char *p)
 #endif
 
 static __attribute__((noinline, unused)) char *
+/* Skips white space out of line, which keeps json_past_space() small. */
 json_past_much_space(char *p)
 {
 	return json_space_end(p);
 }
 
-/* json_space_end() where there mostly is none, or one. */
+/* Skips white space, with a fast path for zero or one space. */
 static inline char *
 json_past_space(char *p)
 {
@@ -226,8 +232,8 @@ json_past_space(char *p)
 	return json_past_much_space(p);
 }
 
-/* Appends the digits at `p` to `*number`, which may overflow: who counts them knows.
- * Returns where they end. */
+/* Accumulates the digits at `p` into `*number` and returns their end. The
+ * caller detects overflow from the digit count. */
 static inline char *
 json_digits_end_plain(char *p, uint64_t *number)
 {
@@ -240,8 +246,8 @@ json_digits_end_plain(char *p, uint64_t *number)
 
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
 
-/* For each of eight bytes less '0' that is no digit its highest bit, at least for the
- * first of them. */
+/* Takes 8 bytes with '0' subtracted, and sets the high bit of at least the
+ * first non-digit. */
 static inline uint64_t
 json_no_digits(uint64_t x)
 {
@@ -250,8 +256,8 @@ json_no_digits(uint64_t x)
 	return (x | (x + ones * (0x80 - 10))) & ones << 7;
 }
 
-/* What eight digits stand for: pairs of them are taken together, pairs of pairs, and
- * those. */
+/* Converts 8 digits to their value by combining pairs, then groups of four,
+ * then both halves. */
 static inline uint64_t
 json_digits(uint64_t x)
 {
@@ -262,8 +268,9 @@ json_digits(uint64_t x)
 	    32;
 }
 
-/* The first four are read one by one: how many there are is mostly foreseen, and then
- * what follows them need not wait until they are counted. */
+/* Works like json_digits_end_plain(). The first four digits are read one by
+ * one, because the branch predictor usually knows the length and later code
+ * then need not wait for the count. */
 static ALWAYS_INLINE char *
 json_digits_end(char *p, uint64_t *number)
 {

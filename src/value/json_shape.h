@@ -1,62 +1,64 @@
-/* Inside of value/: the shapes of objects that an arena has seen in JSON texts.
+/* Shape cache (hidden classes) that predicts object keys in the JSON parser.
+ * Private to src/value.
  *
- * Objects of one shape come again and again, in one text and in the next. Their keys
- * are kept as a tree: a step is a key as it was written, with its quotes and its colon,
- * and leads to those that have followed it. Who finds the text of a step has its key
- * without looking for the end; who comes to the end of an object by steps alone has the
- * order of its keys without comparing any.
+ * Objects with the same keys recur within and across documents. Their keys are
+ * stored in a per-arena trie: a step is a key's source text, including quotes
+ * and colon, and links to the keys that followed it. Matching a step avoids
+ * scanning the key, and matching a whole object yields its sort order without
+ * comparisons.
  *
- * What is read is the same with any shapes or none, and so is what it takes of the
- * arena. Their room is fixed, and so is the work for a key that is none of them. */
+ * The cache affects neither the result nor the arena usage. Its size is fixed,
+ * and so is the cost of a miss. */
 #pragma once
 
 #include "value/json_scan.h"
 #include "value/value.h"
 
 enum {
-	SHAPE_TEXT = JSON_SAME, /* bytes of a step at most */
-	SHAPE_KEYS = SHAPE_TEXT, /* of an object whose order is kept */
+	SHAPE_TEXT = JSON_SAME, /* most source bytes per step */
+	SHAPE_KEYS = SHAPE_TEXT, /* most keys in a cached sort order */
 	SHAPE_STEPS = 512,
 	SHAPE_FIRSTS_BITS = 7,
-	SHAPE_OTHERS = 8, /* steps that are tried for one key */
-	/* Many an arena has one text only; nothing is learnt of a first one that has
-	 * fewer bytes. */
+	SHAPE_OTHERS = 8, /* alternatives tried per key */
+	/* Many arenas parse only one text, so a first text shorter than this is
+	 * not cached. */
 	SHAPE_WORTH = 2048,
-	/* Keys that find no room, until all is forgotten to make some. */
+	/* The full cache is flushed after this many failed insertions. */
 	SHAPE_MISSES = 4 * SHAPE_STEPS,
 };
 
 struct shape_step {
 	union {
 		char text[SHAPE_TEXT];
-		uint8_t order[SHAPE_KEYS]; /* of one that is no key: see `end` */
+		uint8_t order[SHAPE_KEYS]; /* for a slot that `end` points to */
 	};
-	struct shape_step *next; /* what has followed last */
-	struct shape_step *other; /* what stood in its place before */
-	/* Of an object that ends here: for each of its sorted members, which one it is
-	 * of those in the text that are wanted. NULL = not known. */
+	struct shape_step *next; /* most recent successor */
+	struct shape_step *other; /* next alternative at this position */
+	/* Sort permutation of the projected members of an object that ends
+	 * here, or NULL if unknown. */
 	const uint8_t *end;
-	uint64_t stamp; /* of the parts that are wanted of its object; 0 = all */
-	uint32_t bits; /* one for each byte of the text */
-	uint16_t part; /* which of those parts it is */
+	uint64_t stamp; /* id of the object's projection, or 0 for none */
+	uint32_t bits; /* one bit per byte of `text` */
+	uint16_t part; /* member index in the projection */
 	uint8_t len, key_len;
 	bool unwanted;
 };
 
-/* They are the hints of an arena: zeroed up to the steps. */
+/* The cache lives in the arena's JSON hints. Everything before `steps` starts
+ * zeroed. */
 struct shapes {
 	struct shape_step *firsts[1 << SHAPE_FIRSTS_BITS];
 	uint32_t n, misses;
-	bool used; /* for a text before */
+	bool used; /* the arena has parsed a text before */
 	struct shape_step steps[SHAPE_STEPS];
 };
 _Static_assert(offsetof(struct shapes, steps) <= ARENA_HINT_BYTES,
-    "all but the steps is zeroed");
+    "everything but the steps must be zeroed");
 _Static_assert(sizeof(struct shapes) <= ARENA_JSON_HINT_BYTES,
-    "shapes are hints of the arena");
+    "the cache must fit in the arena's hints");
 
-/* Where the steps are that begin an object whose first key stands at `p`. What is
- * behind a short key is different each time, so only four bytes count. */
+/* Returns the bucket for an object whose first key is at `p`. Only four bytes
+ * are hashed, because the bytes after a short key vary. */
 static inline struct shape_step **
 shapes_first(struct shapes *shapes, const char *p, uint64_t stamp)
 {
@@ -67,14 +69,15 @@ shapes_first(struct shapes *shapes, const char *p, uint64_t stamp)
 	return &shapes->firsts[begin * 0x9e3779b1u >> (32 - SHAPE_FIRSTS_BITS)];
 }
 
+/* Returns true if the text at `p` matches the step. */
 static inline bool
 shape_step_is_at(const struct shape_step *step, const char *p)
 {
 	return json_same(p, step->text, step->bits);
 }
 
-/* The step at `link`, or one of the others there, that stands at `p`; it is the first
- * one afterwards. NULL where there is none. */
+/* Searches the alternatives at `link` for a match at `p` and moves it to the
+ * front. Returns NULL if none matches. */
 static inline struct shape_step *
 shape_step_find(struct shape_step **link, const char *p, uint64_t stamp)
 {
@@ -93,7 +96,7 @@ shape_step_find(struct shape_step **link, const char *p, uint64_t stamp)
 	return NULL;
 }
 
-/* Room for a step, or NULL. */
+/* Allocates a step, or returns NULL if the cache is full. */
 static inline struct shape_step *
 shapes_add(struct shapes *shapes)
 {
@@ -103,7 +106,7 @@ shapes_add(struct shapes *shapes)
 	return NULL;
 }
 
-/* Forgets all of them where that is due; true if so. */
+/* Flushes the cache after SHAPE_MISSES failed insertions. Returns true if it did. */
 static inline bool
 shapes_expire(struct shapes *shapes)
 {

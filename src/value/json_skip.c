@@ -1,7 +1,7 @@
-/* JSON that is only validated.
+/* Validates and skips JSON without building values.
  *
- * Each function takes the place where it begins and returns the one where it ends, or
- * NULL. Bytes that are no UTF-8 are no error in a string, so nobody looks for them. */
+ * Each function takes its start position and returns its end position, or NULL.
+ * Invalid UTF-8 in a string is not an error, so it is not checked. */
 #include "value/json_skip.h"
 
 #include "base/ascii.h"
@@ -10,14 +10,14 @@
 #include "value/value.h"
 
 enum {
-	SKIP_DEPTH = 63, /* a bit for each level, below one that marks the end */
+	SKIP_DEPTH = 63, /* one bit per level, below a sentinel bit */
 	SKIP_DIGITS = 1000,
 	SKIP_EXPONENT_DIGITS = 4,
 };
 _Static_assert(SKIP_DIGITS + 9999 < VALUE_EXP_MAX,
-    "no number that is passed over is too big");
+    "a skipped number must be within the limits");
 
-/* At a backslash. */
+/* Skips the escape that starts with the backslash at `p`. */
 static inline char *
 skip_escape(char *p)
 {
@@ -33,9 +33,8 @@ skip_escape(char *p)
 	return p + 6;
 }
 
-/* Which of 64 bytes are no plain text. Where a string ends is then a few steps away,
- * instead of the twenty that it takes from its bytes to their bits; and the next block
- * does not depend on that. */
+/* Bitmask of the special bytes in a 64-byte block. It is reused across strings,
+ * so that finding a string's end takes a few cycles instead of about twenty. */
 struct block {
 	char *begin;
 	uint64_t specials;
@@ -54,7 +53,7 @@ text_end(struct block *b, char *p)
 	return b->begin + (unsigned)__builtin_ctzll(b->specials);
 }
 
-/* At its first quote. */
+/* Skips the string whose opening quote is at `p`. */
 static ALWAYS_INLINE char *
 skip_string(struct block *b, char *p)
 {
@@ -69,18 +68,18 @@ skip_string(struct block *b, char *p)
 	return p + 1;
 }
 
-/* One at least. */
+/* Skips 1 to `max` digits. */
 static inline char *
-skip_digits(char *p, ptrdiff_t most)
+skip_digits(char *p, ptrdiff_t max)
 {
 	char *end = p;
 
 	while (ascii_is_digit(*end))
 		end++;
-	return end == p || end - p > most ? NULL : end;
+	return end == p || end - p > max ? NULL : end;
 }
 
-/* What follows a zero too many is an error of its own. */
+/* Skips a number. A digit after a leading zero is left for the parser to report. */
 static ALWAYS_INLINE char *
 skip_number(char *p)
 {
@@ -94,7 +93,7 @@ skip_number(char *p)
 	return p != NULL && ascii_is_digit(*p) ? NULL : p;
 }
 
-/* Of those that are no strings. */
+/* Skips a number, true, false or null. */
 static ALWAYS_INLINE char *
 skip_scalar(char *p)
 {
@@ -105,7 +104,7 @@ skip_scalar(char *p)
 	return memcmp(p, "false", 5) == 0 ? p + 5 : NULL;
 }
 
-/* With its colon. */
+/* Skips a key and its colon. */
 static ALWAYS_INLINE char *
 skip_key(struct block *b, char *p)
 {
@@ -116,8 +115,9 @@ skip_key(struct block *b, char *p)
 	return p + 1;
 }
 
-/* Behind a value: closes what ends there, and goes behind the next comma, or the last
- * bracket. The lowest bit of `levels` is set in an object. */
+/* Continues after a value: closes finished collections, and moves past the next
+ * comma or the last bracket. The lowest bit of `levels` is set inside an
+ * object. */
 static ALWAYS_INLINE char *
 skip_between(char *p, uint64_t *levels)
 {

@@ -1,8 +1,8 @@
-/* Inside of value/: passing over a JSON value that nobody wants. */
+/* Skips JSON values that a projection excludes. Private to src/value. */
 #pragma once
 
-/* Where the value ends that begins at `p`, or behind white space there, in a text that
- * ends with JSON_PAD zeros. It is one that the reader accepts within `depth` levels.
- * NULL says no more than that the reader has to look: at what is wrong, and at what is
- * rare, such as huge exponents and deep nesting. */
+/* Validates the value at `p`, after optional white space, and returns its end.
+ * The text must end with JSON_PAD zeros. A skipped value is one that the parser
+ * accepts within `depth` levels. NULL means that the parser must decide: the
+ * value is invalid or unusual, such as a huge exponent or deep nesting. */
 char *json_skip(char *p, unsigned depth);

@@ -1,18 +1,19 @@
-/* Values to JSON text, byte for byte as Go's encoder writes it.
+/* JSON encoder whose output is byte-identical to Go's encoding/json.
  *
- * Each function that writes takes the place in the buffer where it begins and returns the
- * one where it ends; the buffer's length is set only for those who need it. */
+ * Each write function takes its start position in the buffer and returns its
+ * end position. The buffer's length is updated only before calling code that
+ * needs it. */
 #include <assert.h>
 
 #include "value/json_scan.h"
 #include "value/number.h"
 
-/* Bytes that there is room for beyond what is asked: for any number that is not kept as
- * text, for punctuation, and for what json_text_end() reads. */
+/* Extra bytes reserved for an inline number, punctuation and over-reads by
+ * json_text_end(). */
 enum { SLACK = 8 + MAX((int)JSON_PAD, (int)VALUE_NUMBER_TEXT) };
 
-/* What a byte past the controls is, in a string. */
-enum { PLAIN, ESCAPED, HTML, SEPARATOR /* U+2028 and U+2029 may begin */ };
+/* Classes of the non-control bytes in a string. */
+enum { PLAIN, ESCAPED, HTML, SEPARATOR /* may start U+2028 or U+2029 */ };
 static const unsigned char class[256] = {
 	['"'] = ESCAPED,
 	['\\'] = ESCAPED,
@@ -22,7 +23,7 @@ static const unsigned char class[256] = {
 	[0xe2] = SEPARATOR,
 };
 
-/* Is there U+2028 or U+2029 at `i`? */
+/* Returns true if U+2028 or U+2029 is at offset `i`. */
 static bool
 is_separator(struct str s, size_t i)
 {
@@ -51,7 +52,7 @@ write_escape(unsigned char c, struct buf *out)
 	}
 }
 
-/* What is left of a string from byte `i` on, which is not plain. */
+/* Writes the string from offset `i` on, with escaping. */
 static void
 write_rest(struct str s, size_t i, unsigned flags, struct buf *out)
 {
@@ -79,9 +80,9 @@ write_rest(struct str s, size_t i, unsigned flags, struct buf *out)
 	buf_add(out, s.p + done, s.len - done);
 }
 
-/* Copies a text, and says whether all of it is plain. It is looked at on its way: to
- * read what was just written would take longer than all else. The last piece overlaps
- * the one before, so that no byte is read that is not the text's. */
+/* Copies a string and returns true if it has no special bytes. Bytes are
+ * checked while in registers, because reloading them would stall. The last
+ * chunk overlaps the previous one so that nothing outside the string is read. */
 static ALWAYS_INLINE bool
 copy_plain(char *to, const char *from, size_t n)
 {
@@ -126,19 +127,19 @@ copy_plain(char *to, const char *from, size_t n)
 
 struct writer {
 	struct buf *out;
-	char *end; /* of its room */
+	char *end; /* end of the buffer's capacity */
 	unsigned flags, depth;
 };
 
-/* Makes the buffer end at `p`, for functions that append to it. */
+/* Sets the buffer's length to `p`, so that buf functions can append. */
 static inline struct buf *
-pause_at(struct writer *w, char *p)
+sync_length(struct writer *w, char *p)
 {
 	w->out->len = (size_t)(p - w->out->data);
 	return w->out;
 }
 
-/* Goes on at its end, with room for so much more. */
+/* Reserves `more` bytes and returns the write position. */
 static char *
 resume(struct writer *w, size_t more)
 {
@@ -148,11 +149,11 @@ resume(struct writer *w, size_t more)
 }
 
 static inline char *
-room(struct writer *w, char *p, size_t more)
+reserve(struct writer *w, char *p, size_t more)
 {
 	if (LIKELY((size_t)(w->end - p) >= more + SLACK))
 		return p;
-	pause_at(w, p);
+	sync_length(w, p);
 	return resume(w, more);
 }
 
@@ -166,14 +167,14 @@ write_escaped(struct writer *w, char *p, struct str s)
 		memset(p + s.len, '"', JSON_PAD);
 		plain = (size_t)(json_text_end(p) - p);
 	}
-	write_rest(s, plain, w->flags, pause_at(w, p + plain));
+	write_rest(s, plain, w->flags, sync_length(w, p + plain));
 	return resume(w, 0);
 }
 
 static ALWAYS_INLINE char *
 write_string(struct writer *w, char *p, struct str s)
 {
-	p = room(w, p, s.len);
+	p = reserve(w, p, s.len);
 	*p++ = '"';
 	if (LIKELY((w->flags & JSON_HTML_ESCAPE) == 0 &&
 		copy_plain(p, s.p, s.len)))
@@ -187,7 +188,7 @@ write_string(struct writer *w, char *p, struct str s)
 static __attribute__((noinline)) char *
 write_line(struct writer *w, char *p, unsigned depth)
 {
-	p = room(w, p, 2 * (size_t)depth);
+	p = reserve(w, p, 2 * (size_t)depth);
 	*p++ = '\n';
 	return (char *)memset(p, ' ', 2 * (size_t)depth) + 2 * (size_t)depth;
 }
@@ -201,7 +202,7 @@ write_value(struct writer *w, char *p, const struct value *v)
 	static const struct {
 		char text[7];
 		uint8_t len;
-	} words[] = { [VALUE_NULL] = { "null", 4 },
+	} literals[] = { [VALUE_NULL] = { "null", 4 },
 		[VALUE_FALSE] = { "false", 5 },
 		[VALUE_TRUE] = { "true", 4 } };
 
@@ -211,7 +212,7 @@ write_value(struct writer *w, char *p, const struct value *v)
 		return write_object(w, p, v);
 	if (v->tag >= VALUE_ARRAY)
 		return write_items(w, p, v);
-	p = room(w, p, v->len);
+	p = reserve(w, p, v->len);
 	if (v->tag == VALUE_INT)
 		return p + int64_format(v->i, p);
 	if (v->tag == VALUE_NUM && v->len == 0)
@@ -219,11 +220,11 @@ write_value(struct writer *w, char *p, const struct value *v)
 	if (v->tag == VALUE_NUM)
 		return (char *)memcpy(p, v->text, v->len) + v->len;
 	assert(v->tag != VALUE_UNDEFINED);
-	memcpy(p, &words[v->tag], sizeof(words[0]));
-	return p + words[v->tag].len;
+	memcpy(p, &literals[v->tag], sizeof(literals[0]));
+	return p + literals[v->tag].len;
 }
 
-/* Behind the elements, each of which has a comma. */
+/* Closes a collection, overwriting the comma after its last element. */
 static inline char *
 write_end(struct writer *w, char *p, uint32_t n, char bracket)
 {
@@ -231,7 +232,7 @@ write_end(struct writer *w, char *p, uint32_t n, char bracket)
 	p -= n > 0;
 	if ((w->flags & JSON_INDENT) != 0 && n > 0)
 		p = write_line(w, p, w->depth);
-	p = room(w, p, 0);
+	p = reserve(w, p, 0);
 	*p = bracket;
 	return p + 1;
 }
@@ -239,7 +240,7 @@ write_end(struct writer *w, char *p, uint32_t n, char bracket)
 static char *
 write_items(struct writer *w, char *p, const struct value *v)
 {
-	p = room(w, p, 0);
+	p = reserve(w, p, 0);
 	*p++ = '[';
 	w->depth++;
 	for (uint32_t i = 0; i < v->len; i++) {
@@ -251,7 +252,7 @@ write_items(struct writer *w, char *p, const struct value *v)
 	return write_end(w, p, v->len, ']');
 }
 
-/* An object with keys that are no strings. */
+/* Writes an object that has non-string keys. */
 static __attribute__((noinline)) char *
 write_converted(struct writer *w, char *p, const struct value *v)
 {
@@ -268,12 +269,13 @@ write_object(struct writer *w, char *p, const struct value *v)
 {
 	const struct value_pair *pair = v->pairs;
 
-	/* Strings are the last of the scalars, so the ends tell about all. */
+	/* Keys are sorted by type, so checking the first and last covers all of
+	 * them. */
 	if (v->len > 0 &&
 	    (pair[0].key.tag != VALUE_STRING ||
 		pair[v->len - 1].key.tag != VALUE_STRING))
 		return write_converted(w, p, v);
-	p = room(w, p, 0);
+	p = reserve(w, p, 0);
 	*p++ = '{';
 	w->depth++;
 	for (uint32_t left = v->len; left > 0; left--, pair++) {
@@ -294,5 +296,5 @@ value_to_json(struct value v, unsigned flags, struct buf *out)
 {
 	struct writer w = { .out = out, .flags = flags };
 
-	pause_at(&w, write_value(&w, resume(&w, 0), &v));
+	sync_length(&w, write_value(&w, resume(&w, 0), &v));
 }

@@ -1,17 +1,17 @@
-/* Inside of value/: the extension types of our MessagePack, and what its two
- * readers share. */
+/* MessagePack extension types, and internals shared by the decoders. Private to
+ * src/value. */
 #pragma once
 
 #include "value/value.h"
 
 enum {
-	MSGPACK_EXT_SET = 1, /* its payload is the array of its members */
-	MSGPACK_EXT_NUMBER = 2, /* its payload is the number's text */
+	MSGPACK_EXT_SET = 1, /* payload: an array of the elements */
+	MSGPACK_EXT_NUMBER = 2, /* payload: the number's text */
 
-	MSGPACK_UNPACK_DEPTH = 80, /* nesting that msgpack_unpack() can hold */
+	MSGPACK_UNPACK_DEPTH = 80, /* deepest nesting that msgpack_unpack() supports */
 };
 
-/* Where a reader stands. */
+/* Decoder position and remaining limits. */
 struct msgpack_reader {
 	struct arena *arena;
 	const unsigned char *begin, *at, *end;
@@ -20,29 +20,33 @@ struct msgpack_reader {
 	struct diag *diag;
 };
 
-/* Makes one that stands at the first of `bytes`; `limits` may be NULL. ERR_LIMIT. */
+/* Initializes a reader at the start of `bytes`. `limits` may be NULL. Returns
+ * ERR_LIMIT if the input is too large. */
 MUST_CHECK enum err msgpack_begin(struct msgpack_reader *r, struct arena *arena,
     struct str bytes, const struct msgpack_limits *limits, struct diag *diag);
-/* The value that begins at `at`. */
+/* Decodes the value at the current position. */
 MUST_CHECK enum err msgpack_read_one(struct msgpack_reader *r,
     struct value *ret);
 
-/* One value that fills the reader's bytes, by our reader, and by msgpack-c's
- * unpacker: that knows no more than `false` about an error, and `depth_max` is
- * at most MSGPACK_UNPACK_DEPTH. Both accept the same. */
+/* Decodes one value that must span the whole input. */
 MUST_CHECK enum err msgpack_read_value(struct msgpack_reader r,
     struct value *ret);
+
+/* Works like msgpack_read_value() but uses msgpack-c's unpacker, which gives no
+ * error details. Both accept the same inputs. `depth_max` must not exceed
+ * MSGPACK_UNPACK_DEPTH. */
 MUST_CHECK bool msgpack_unpack_value(struct msgpack_reader r,
     struct value *ret);
 
-/* What both are made of. */
+/* Helpers shared by both decoders. */
 
-/* The string of `len` bytes that begins at `at`. */
+/* Decodes the string of `len` bytes at the current position. */
 MUST_CHECK enum err msgpack_read_string(struct msgpack_reader *r, uint64_t len,
     struct value *ret);
-/* The extension whose type stands at `at`, before `len` bytes. */
+/* Decodes an extension: a type byte followed by `len` bytes. */
 MUST_CHECK enum err msgpack_read_ext(struct msgpack_reader *r, uint64_t len,
     struct value *ret);
-/* Room for `n` elements of `width` values each, if so many can follow. */
+/* Allocates `n` elements of `width` values each, after checking the limits and
+ * the remaining input. */
 MUST_CHECK enum err msgpack_begin_items(struct msgpack_reader *r, uint64_t n,
     unsigned width, struct value **ret);

@@ -1,29 +1,31 @@
-/* The wanted parts of MessagePack; the rest is only validated.
+/* MessagePack decoding with projection pushdown: builds the wanted fields and
+ * only validates the rest.
  *
- * One walk does both, for what documents mostly are: maps with keys that are strings,
- * arrays and scalars. It says no more than yes or no. Whatever is wrong or rare is
- * left to the reader of all, which begins again, and has the errors. */
+ * This fast path handles maps with string keys, arrays and scalars, and reports
+ * only success or failure. On invalid or unusual input, the full decoder starts
+ * over and produces the error. */
 #include "value/msgpack.h"
 #include "value/projection.h"
 
 enum {
 	WALK_DEPTH = 64,
-	WALK_KEYS = 48, /* of a map that need not be in order */
+	WALK_KEYS = 48, /* most keys in an unsorted map */
 };
 
 enum kind { OTHER, SCALAR, FLOAT, STRING, ARRAY, MAP };
 
-/* What a value begins with. */
+/* The type and length prefix of a value. */
 struct head {
 	enum kind kind;
-	uint32_t n; /* bytes that follow, or elements */
+	uint32_t n; /* payload bytes, or number of elements */
 };
 
-/* Moves behind it; OTHER where it is cut off, too. */
+/* Reads a prefix. Returns OTHER for unusual types and truncated input. */
 static ALWAYS_INLINE struct head
 read_head(struct msgpack_reader *r)
 {
-	/* From 0xc0 on: how many bytes a scalar has, or else the length. */
+	/* For type bytes from 0xc0 on: the size of the scalar or of the length
+	 * field. */
 	static const struct {
 		uint8_t kind, size;
 	} heads[32] = { [0x00] = { SCALAR },
@@ -66,9 +68,10 @@ read_head(struct msgpack_reader *r)
 	return head;
 }
 
-/* Where it can, it looks at eight bytes at once, also behind a short text. */
+/* Skips a string and validates its UTF-8. Checks 8 bytes at a time, reading
+ * past a short string if the input allows. */
 static ALWAYS_INLINE bool
-pass_text(struct msgpack_reader *r, uint32_t len, struct str *ret)
+skip_string(struct msgpack_reader *r, uint32_t len, struct str *ret)
 {
 	size_t left = (size_t)(r->end - r->at);
 	uint64_t all = 0, x;
@@ -92,14 +95,14 @@ pass_text(struct msgpack_reader *r, uint32_t len, struct str *ret)
 	    utf8_valid(*ret);
 }
 
-/* The keys of a map so far, none of which may come twice. */
+/* Duplicate detection for the keys of one map. */
 struct keys {
-	uint64_t marks[4]; /* a bit for each, which spares most comparisons */
+	uint64_t marks[4]; /* Bloom filter that avoids most comparisons */
 	struct str seen[WALK_KEYS];
 };
 
 static inline bool
-is_new(struct keys *keys, uint32_t i, uint32_t n, struct str key)
+is_new_key(struct keys *keys, uint32_t i, uint32_t n, struct str key)
 {
 	unsigned mark = (unsigned)key.len * 37;
 	uint64_t bit;
@@ -128,9 +131,9 @@ static bool walk_map(struct msgpack_reader *r, uint32_t n,
 static bool walk_array(struct msgpack_reader *r, uint32_t n,
     const struct value_parts *parts, struct value *ret);
 
-/* One value, of which nothing is made. */
+/* Validates and skips one value. */
 static ALWAYS_INLINE bool
-pass(struct msgpack_reader *r)
+skip_value(struct msgpack_reader *r)
 {
 	const unsigned char *begin = r->at;
 	struct head head = read_head(r);
@@ -139,12 +142,12 @@ pass(struct msgpack_reader *r)
 
 	switch (head.kind) {
 	case STRING:
-		return pass_text(r, head.n, &text);
+		return skip_string(r, head.n, &text);
 	case MAP:
 		return walk_map(r, head.n, NULL, NULL);
 	case ARRAY:
 		return walk_array(r, head.n, NULL, NULL);
-	case FLOAT: /* only the largest exponents may be those of no number */
+	case FLOAT: /* Only the largest exponents can be NaN or infinity. */
 		if ((r->at[0] & 0x7f) == 0x7f)
 			break;
 		/* FALLTHROUGH */
@@ -173,7 +176,7 @@ walk(struct msgpack_reader *r, const struct value_parts *parts,
 	return msgpack_read_one(r, ret) == OK;
 }
 
-/* Goes into a collection of so many values, if the reader of all would. */
+/* Enters a collection of `n` values if the full decoder's limits allow it. */
 static inline bool
 enter(struct msgpack_reader *r, uint64_t n)
 {
@@ -185,15 +188,15 @@ enter(struct msgpack_reader *r, uint64_t n)
 	return true;
 }
 
-/* NULL where the arena has no room. */
+/* Allocates an array, or returns NULL if it exceeds the arena's budget. */
 static void *
-room_for(struct msgpack_reader *r, size_t n, size_t size)
+try_alloc(struct msgpack_reader *r, size_t n, size_t size)
 {
 	return arena_room(r->arena, n * size) ? arena_array(r->arena, n, size) :
 						NULL;
 }
 
-/* Of both, nothing is made where `ret` is NULL. */
+/* walk_array() and walk_map() only validate if `ret` is NULL. */
 static bool
 walk_array(struct msgpack_reader *r, uint32_t n,
     const struct value_parts *parts, struct value *ret)
@@ -202,12 +205,12 @@ walk_array(struct msgpack_reader *r, uint32_t n,
 	struct value *items = NULL;
 
 	if (!enter(r, n) ||
-	    (kept > 0 && (items = room_for(r, n, sizeof(*items))) == NULL))
+	    (kept > 0 && (items = try_alloc(r, n, sizeof(*items))) == NULL))
 		return false;
 	for (uint32_t i = 0; i < n; i++)
 		if (!(kept > 0 ?
 			    walk(r, parts->members[parts->n].parts, &items[i]) :
-			    pass(r)))
+			    skip_value(r)))
 			return false;
 	r->depth--;
 	if (ret != NULL)
@@ -225,7 +228,7 @@ walk_map(struct msgpack_reader *r, uint32_t n, const struct value_parts *parts,
 
 	if (!enter(r, 2 * (uint64_t)n) ||
 	    (ret != NULL &&
-		(pairs = room_for(r, parts->others ? n : MIN(n, parts->n),
+		(pairs = try_alloc(r, parts->others ? n : MIN(n, parts->n),
 		     sizeof(*pairs))) == NULL))
 		return false;
 	memset(keys.marks, 0, sizeof(keys.marks));
@@ -233,13 +236,13 @@ walk_map(struct msgpack_reader *r, uint32_t n, const struct value_parts *parts,
 		struct head head = read_head(r);
 		struct str key;
 
-		if (head.kind != STRING || !pass_text(r, head.n, &key) ||
-		    !is_new(&keys, i, n, key))
+		if (head.kind != STRING || !skip_string(r, head.n, &key) ||
+		    !is_new_key(&keys, i, n, key))
 			return false;
 		if (ret == NULL ||
 		    ((part = value_parts_find(parts, key)) == parts->n &&
 			!parts->others)) {
-			if (!pass(r))
+			if (!skip_value(r))
 				return false;
 			continue;
 		}

@@ -1,11 +1,10 @@
-/* MessagePack to values: a reader for bytes that a stranger may have sent.
- * Documents may nest too deeply for msgpack-c's unpacker and are read here; for
- * what that reads (msgpack_unpack.c) the checks, the extensions and the errors
- * are here.
+/* Bounds-checked MessagePack decoder for untrusted input. It decodes documents
+ * that may nest too deeply for msgpack-c's unpacker, and provides the checks,
+ * extensions and error messages for that unpacker too.
  *
- * Every count is checked against the bytes left (an element takes at least
- * one) before anything is allocated for it, nesting and the number of values
- * in all are limited, and what an arena holds is proportional to the input. */
+ * Every count is checked against the remaining bytes before anything is
+ * allocated. Depth and the total number of values are limited, so memory use is
+ * proportional to the input. */
 #include <assert.h>
 #include <math.h>
 
@@ -19,10 +18,10 @@ const struct msgpack_limits msgpack_limits_default = {
 };
 
 static enum err
-fail(struct msgpack_reader *r, enum err e, const char *what)
+fail(struct msgpack_reader *r, enum err e, const char *message)
 {
 	return err_set(r->diag, e, "MessagePack, byte %zu: %s",
-	    (size_t)(r->at - r->begin), what);
+	    (size_t)(r->at - r->begin), message);
 }
 
 static inline size_t
@@ -31,14 +30,14 @@ left(const struct msgpack_reader *r)
 	return (size_t)(r->end - r->at);
 }
 
-/* A big-endian number of `n` bytes. */
+/* Reads a big-endian integer of `n` bytes. */
 static MUST_CHECK enum err
 read_uint(struct msgpack_reader *r, unsigned n, uint64_t *ret)
 {
 	uint64_t u = 0;
 
 	if (left(r) < n)
-		return fail(r, ERR_SYNTAX, "cut off");
+		return fail(r, ERR_SYNTAX, "truncated input");
 	for (unsigned i = 0; i < n; i++)
 		u = u << 8 | *r->at++;
 	*ret = u;
@@ -49,7 +48,7 @@ static MUST_CHECK enum err
 read_bytes(struct msgpack_reader *r, uint64_t len, struct str *ret)
 {
 	if (left(r) < len)
-		return fail(r, ERR_SYNTAX, "cut off");
+		return fail(r, ERR_SYNTAX, "truncated input");
 	if (!arena_room(r->arena, (size_t)len))
 		return fail(r, ERR_LIMIT, "the value needs too much memory");
 	*ret = str_from((const char *)r->at, (size_t)len);
@@ -78,7 +77,8 @@ msgpack_begin_items(struct msgpack_reader *r, uint64_t n, unsigned width,
     struct value **ret)
 {
 	if (n > left(r) / width)
-		return fail(r, ERR_SYNTAX, "a count is more than what follows");
+		return fail(r, ERR_SYNTAX, "element count exceeds the "
+		    "remaining input");
 	if (n * width > r->items_left)
 		return fail(r, ERR_LIMIT, "too many values");
 	if (!arena_room(r->arena, (size_t)n * width * sizeof(**ret)))
@@ -132,7 +132,7 @@ read_map(struct msgpack_reader *r, uint64_t n, struct value *ret)
 		return e;
 	*ret = value_object_from((struct value_pair *)(void *)items, (size_t)n);
 	if (ret->len != n)
-		return fail(r, ERR_SYNTAX, "a map has a key twice");
+		return fail(r, ERR_SYNTAX, "duplicate map key");
 	return OK;
 }
 
@@ -142,8 +142,9 @@ is_array_head(unsigned char c)
 	return (c & 0xf0) == 0x90 || c == 0xdc || c == 0xdd;
 }
 
-/* The payload of a set is one array that fills it. That is asked first, since only the
- * array counts as a level: sets right in sets would have no limit. */
+/* Decodes a set, whose payload is exactly one array. The payload type is
+ * checked first because only the array counts as a level; directly nested sets
+ * would escape the depth limit. */
 static MUST_CHECK enum err
 read_set(struct msgpack_reader *r, uint64_t len, struct value *ret)
 {
@@ -153,18 +154,18 @@ read_set(struct msgpack_reader *r, uint64_t len, struct value *ret)
 	enum err e;
 
 	if (len > 0 && !is_array_head(*r->at))
-		return fail(r, ERR_SYNTAX, "a set is not made of an array");
+		return fail(r, ERR_SYNTAX, "set payload is not an array");
 	r->end = r->at + len;
 	e = msgpack_read_one(r, &v);
 	if (e == OK && r->at != r->end)
-		e = fail(r, ERR_SYNTAX, "a set's length is wrong");
+		e = fail(r, ERR_SYNTAX, "invalid set length");
 	r->end = end;
 	if (e != OK)
 		return e;
-	n = v.len; /* the array was just made here: it may be sorted */
+	n = v.len; /* The array is new, so it can be sorted in place. */
 	v = value_set_from((struct value *)(uintptr_t)v.items, n);
 	if (v.len != n)
-		return fail(r, ERR_SYNTAX, "a set has a member twice");
+		return fail(r, ERR_SYNTAX, "duplicate set element");
 	*ret = v;
 	return OK;
 }
@@ -180,14 +181,14 @@ msgpack_read_ext(struct msgpack_reader *r, uint64_t len, struct value *ret)
 	if (e != OK)
 		return e;
 	if (len > left(r))
-		return fail(r, ERR_SYNTAX, "cut off");
+		return fail(r, ERR_SYNTAX, "truncated input");
 	if (type == MSGPACK_EXT_SET)
 		return read_set(r, len, ret);
 	if (type != MSGPACK_EXT_NUMBER)
-		return fail(r, ERR_SYNTAX, "an unknown extension");
+		return fail(r, ERR_SYNTAX, "unknown extension type");
 	e = read_bytes(r, len, &text);
 	if (e == OK && value_number_parse(r->arena, text, ret, NULL) != OK)
-		e = fail(r, ERR_SYNTAX, "a number's text is wrong");
+		e = fail(r, ERR_SYNTAX, "invalid number text");
 	return e;
 }
 
@@ -227,14 +228,14 @@ read_int(struct msgpack_reader *r, unsigned size, bool is_signed,
 	e = read_uint(r, size, &u);
 	if (e != OK)
 		return e;
-	if (is_signed) /* extends the sign */
+	if (is_signed) /* sign extension */
 		*ret = value_int((int64_t)(u << unused) >> unused);
 	else
 		*ret = value_number_from_u64(r->arena, u);
 	return OK;
 }
 
-/* Whatever has its length behind the first byte. */
+/* Decodes extensions and the types whose length follows the type byte. */
 static MUST_CHECK enum err
 read_sized(struct msgpack_reader *r, unsigned char c, struct value *ret)
 {
@@ -258,7 +259,7 @@ read_sized(struct msgpack_reader *r, unsigned char c, struct value *ret)
 		return e != OK ? e : read_map(r, len, ret);
 	default: /* 0xc1, and bin: 0xc4 to 0xc6 */
 		r->at--;
-		return fail(r, ERR_SYNTAX, "this type is not allowed");
+		return fail(r, ERR_SYNTAX, "unsupported type");
 	}
 }
 
@@ -268,7 +269,7 @@ msgpack_read_one(struct msgpack_reader *r, struct value *ret)
 	unsigned char c;
 
 	if (r->at == r->end)
-		return fail(r, ERR_SYNTAX, "cut off");
+		return fail(r, ERR_SYNTAX, "truncated input");
 	c = *r->at++;
 	if (c <= 0x7f || c >= 0xe0) {
 		*ret = value_int(c <= 0x7f ? c : (int)c - 256);
@@ -346,5 +347,5 @@ value_from_msgpack(struct arena *arena, struct str bytes,
 		return e;
 	if (r.depth_max <= MSGPACK_UNPACK_DEPTH && msgpack_unpack_value(r, ret))
 		return OK;
-	return msgpack_read_value(r, ret); /* it says where and what is wrong */
+	return msgpack_read_value(r, ret); /* also produces the error message */
 }

@@ -1,12 +1,12 @@
-/* MessagePack to values by msgpack-c's unpacker: rows, entries and messages.
+/* MessagePack decoding with msgpack-c's unpacker, for rows, log entries and
+ * messages.
  *
- * Its library keeps a tree of its own, holds 32 levels, and allocates what a
- * count claims before it has seen one element: bytes from a stranger would have
- * to be read before it, and the tree be copied after it. So its unpacker is
- * compiled here, from the template that its headers bring for that. It finds
- * its way through the bytes and allocates nothing; the functions below build
- * our values in the arena at once, and every count, string and extension passes
- * the checks of our own reader. */
+ * The prebuilt library builds its own tree, supports only 32 levels, and
+ * allocates whatever a count claims before it sees any element. Untrusted input
+ * would need a validation pass before it and a copy after it. This file instead
+ * instantiates the unpacker from the template in msgpack-c's headers. The
+ * template allocates nothing; the callbacks below build values directly in the
+ * arena and apply the checks of msgpack_read.c. */
 #include <assert.h>
 #include <math.h>
 
@@ -22,7 +22,7 @@
 #define msgpack_unpack_object struct value
 #define msgpack_unpack_user struct msgpack_reader
 
-/* What the template calls for what it finds. A negative answer ends it. */
+/* Callbacks for the template. A negative result aborts decoding. */
 #define SCALARS(X) \
 	X(uint8, uint8_t) X(uint16, uint16_t) X(uint32, uint32_t) \
 	X(int8, int8_t) X(int16, int16_t) X(int32, int32_t) X(int64, int64_t)
@@ -83,7 +83,7 @@ build_false(struct msgpack_reader *r, struct value *ret)
 	return 0;
 }
 
-/* An empty string's `p` points nowhere. */
+/* For an empty string, `p` is invalid. */
 static inline int
 build_str(struct msgpack_reader *r, const char *begin, const char *p,
     unsigned len, struct value *ret)
@@ -105,7 +105,7 @@ build_bin(struct msgpack_reader *r, const char *begin, const char *p,
 	return -1;
 }
 
-/* `len` counts the type, and is 0 where it did not fit 32 bits. */
+/* `len` includes the type byte, and is 0 after a 32-bit overflow. */
 static inline int
 build_ext(struct msgpack_reader *r, const char *begin, const char *p,
     unsigned len, struct value *ret)
@@ -124,7 +124,7 @@ build_root(struct msgpack_reader *r)
 	return VALUE_UNDEF;
 }
 
-/* Until it is full, a collection has its tag, its length and its room. */
+/* Allocates a collection. Its extent is set when its last item arrives. */
 static inline int
 build_items(struct msgpack_reader *r, size_t n, enum value_tag tag,
     struct value *ret)
@@ -136,7 +136,7 @@ build_items(struct msgpack_reader *r, size_t n, enum value_tag tag,
 		return -1;
 	*ret = (struct value){ .tag = (uint8_t)tag, .len = (uint32_t)n,
 		.items = items };
-	r->depth += n > 0; /* of an empty one no item tells the end */
+	r->depth += n > 0; /* An empty collection gets no item callback. */
 	return 0;
 }
 
@@ -159,8 +159,8 @@ static int build_map_item(struct msgpack_reader *r, struct value *map,
 
 #include <msgpack/unpack_template.h>
 
-/* How many items are still to come, this one too: a frame of the template's
- * stack begins with the collection that it builds. */
+/* Returns the number of items still to come, including the current one. This
+ * relies on the collection being the first field of the template's stack frame. */
 static inline size_t
 items_left(const struct value *collection)
 {
@@ -194,7 +194,7 @@ build_map_item(struct msgpack_reader *r, struct value *map, struct value key,
 		*map = value_object_from(pairs, n);
 		r->depth--;
 	}
-	return map->len == n ? 0 : -1; /* no key stands twice */
+	return map->len == n ? 0 : -1; /* reject duplicate keys */
 }
 
 bool
@@ -206,7 +206,8 @@ msgpack_unpack_value(struct msgpack_reader r, struct value *ret)
 	assert(r.depth_max <= MSGPACK_UNPACK_DEPTH);
 	context.user = r;
 	context.user.diag = NULL;
-	/* Where a count stands is not told: all of them share the bytes. */
+	/* The callbacks do not know their position, so the input length bounds
+	 * the sum of all counts. */
 	context.user.items_left = MIN(r.items_left, len);
 	unpack_init(&context);
 	if (unpack_execute(&context, (const char *)r.at, len, &off) != 1 ||

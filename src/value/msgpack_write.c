@@ -1,14 +1,13 @@
-/* Values to canonical MessagePack: the shortest form of everything, which
- * msgpack-c's packer takes, keys and members in the total order, so that equal
- * values give equal bytes, but for the spelling of a number, which is kept. */
+/* Canonical MessagePack encoder. It uses the shortest form of every type and
+ * writes keys and set elements in sorted order. Equal values give equal bytes,
+ * except that numbers keep their original text. */
 #include <assert.h>
 #include <msgpack/pack_define.h>
 #include <msgpack/timestamp.h>
 
 #include "value/msgpack.h"
 
-/* Cannot fail. Of a length that the compiler knows, as that of most pieces, it
- * makes one store. */
+/* Appends bytes and never fails. With a constant length, this compiles to one store. */
 static inline int
 append(struct buf *out, const void *bytes, size_t len)
 {
@@ -21,8 +20,8 @@ append(struct buf *out, const void *bytes, size_t len)
 	return 0;
 }
 
-/* The packer is compiled here from the template that its headers bring: its own
- * instance calls a function pointer for each piece, and takes twice as long. */
+/* The packer is instantiated from msgpack-c's template. The prebuilt one calls
+ * a function pointer for every write and takes twice as long. */
 #define msgpack_pack_inline_func(name) static inline int msgpack_pack##name
 #define msgpack_pack_user struct buf *
 #define msgpack_pack_append_buffer(out, bytes, len) \
@@ -55,7 +54,7 @@ write_ext(int8_t type, struct str payload, struct buf *out)
 	msgpack_pack_ext_body(out, payload.p, payload.len);
 }
 
-/* Its length stands before it, so that it is written apart first. */
+/* Encodes into a temporary buffer, because the length precedes the payload. */
 static void
 write_set(struct value v, struct buf *out)
 {

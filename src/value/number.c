@@ -1,9 +1,8 @@
-/* Numbers: parsing, exact comparison, conversion.
+/* Number parsing, formatting, exact comparison and conversion.
  *
- * Nothing is ever rounded by a comparison. Of texts it does not compute either:
- * both are seen as normalised digits and a decimal point, and digits are compared
- * where the points agree. So 1e30000 against 1 costs a comparison of two small
- * integers. */
+ * Comparison never rounds. Numbers in text form are normalized to digits and a
+ * decimal exponent, and digits are compared only if the exponents are equal, so
+ * comparing 1e30000 with 1 is cheap. */
 #include "value/number.h"
 
 #include <assert.h>
@@ -15,9 +14,9 @@
 #include "base/ascii.h"
 
 enum {
-	INT64_DIGITS = 19, /* of INT64_MAX */
-	EXP_SATURATED = 1 << 30, /* an exponent's text may be any length */
-	DOUBLE_BITS = 53, /* of its mantissa */
+	INT64_DIGITS = 19, /* digits in INT64_MAX */
+	EXP_SATURATED = 1 << 30, /* exponents can have any number of digits */
+	DOUBLE_BITS = 53, /* mantissa bits */
 };
 #define DOUBLE_EXACT (UINT64_C(1) << DOUBLE_BITS)
 
@@ -39,9 +38,10 @@ static const char two_digits[] =
     "50515253545556575859606162636465666768697071727374"
     "75767778798081828384858687888990919293949596979899";
 
-/* Writes at least `least` digits, the last before `end`, and returns the first. */
+/* Writes `u` backwards from `end`, zero-padded to `min_digits`, and returns the
+ * start. */
 static char *
-digits_before(char *end, uint64_t u, unsigned least)
+digits_before(char *end, uint64_t u, unsigned min_digits)
 {
 	char *p = end;
 
@@ -51,24 +51,24 @@ digits_before(char *end, uint64_t u, unsigned least)
 	}
 	if (u != 0)
 		*--p = (char)('0' + u);
-	while (end - p < (ptrdiff_t)least)
+	while (end - p < (ptrdiff_t)min_digits)
 		*--p = '0';
 	return p;
 }
 
 static uint64_t
-size_of(int64_t i)
+magnitude(int64_t i)
 {
 	return i < 0 ? 0 - (uint64_t)i : (uint64_t)i;
 }
 
-/* How many digits it has; 0 has one. */
+/* Returns the number of decimal digits; 1 for zero. */
 static unsigned
-digits_of(uint64_t u)
+count_digits(uint64_t u)
 {
 	unsigned bits = 64 - (unsigned)__builtin_clzll(u | 1);
 	unsigned n = bits * 1233 >>
-	    12; /* log10(2) is a bit more than 1233 / 4096 */
+	    12; /* 1233 / 4096 is just below log10(2). */
 
 	return n + ((u | 1) >= number_tens[n]);
 }
@@ -80,15 +80,15 @@ int64_format(int64_t i, char out[])
 
 	if (i < 0)
 		*p++ = '-';
-	p += digits_of(size_of(i));
-	digits_before(p, size_of(i), 1);
+	p += count_digits(magnitude(i));
+	digits_before(p, magnitude(i), 1);
 	return (size_t)(p - out);
 }
 
 size_t
 number_format(struct value v, char out[VALUE_NUMBER_TEXT])
 {
-	uint64_t size = size_of(v.i), whole;
+	uint64_t size = magnitude(v.i), whole;
 	char *p = out;
 
 	assert(value_is_number(v) && v.len == 0);
@@ -99,7 +99,7 @@ number_format(struct value v, char out[VALUE_NUMBER_TEXT])
 	whole = size / number_tens[v.extent];
 	if (v.i < 0)
 		*p++ = '-';
-	p += digits_of(whole);
+	p += count_digits(whole);
 	digits_before(p, whole, 1);
 	*p = '.';
 	p += 1 + v.extent;
@@ -115,10 +115,10 @@ value_number_text(struct value v, char scratch[VALUE_NUMBER_TEXT])
 			    str_from(scratch, number_format(v, scratch));
 }
 
-/* -- decimals ------------------------------------------------------------- */
+/* -- Normalized decimals -- */
 
 static int64_t
-exponent_of(const char *p, const char *end)
+parse_exponent(const char *p, const char *end)
 {
 	int64_t exp = 0;
 	bool negative = false;
@@ -131,7 +131,7 @@ exponent_of(const char *p, const char *end)
 	return negative ? -exp : exp;
 }
 
-/* Drops zeros at both ends; `point` follows those at the front. */
+/* Strips leading and trailing zeros and adjusts `point`. */
 static void
 decimal_trim(struct decimal *d)
 {
@@ -159,7 +159,7 @@ decimal_trim(struct decimal *d)
 }
 
 static struct decimal
-decimal_of_text(struct str text)
+decimal_normalize(struct str text)
 {
 	const char *p = text.p, *end = text.p + text.len;
 	struct decimal d = { 0 };
@@ -181,7 +181,7 @@ decimal_of_text(struct str text)
 		d.fraction.len = (size_t)(p - d.fraction.p);
 	}
 	if (p < end)
-		d.point += exponent_of(p + 1, end);
+		d.point += parse_exponent(p + 1, end);
 	decimal_trim(&d);
 	return d;
 }
@@ -189,7 +189,7 @@ decimal_of_text(struct str text)
 struct decimal
 decimal_of(struct value v, char scratch[VALUE_NUMBER_TEXT])
 {
-	return decimal_of_text(value_number_text(v, scratch));
+	return decimal_normalize(value_number_text(v, scratch));
 }
 
 bool
@@ -198,7 +198,7 @@ decimal_is_integral(const struct decimal *d)
 	return d->n == 0 || d->point >= (int64_t)d->n;
 }
 
-/* Without signs. */
+/* Compares absolute values. */
 static int
 decimal_cmp_abs(const struct decimal *a, const struct decimal *b)
 {
@@ -231,15 +231,15 @@ decimal_cmp(const struct decimal *a, const struct decimal *b)
 	return x == 0 ? 0 : x * decimal_cmp_abs(a, b);
 }
 
-/* Is it a whole number of some power of ten? */
+/* Returns true for an int64 or a fixed-point decimal. */
 static inline bool
-is_counted(struct value v)
+is_fixed_point(struct value v)
 {
 	return v.tag == VALUE_INT || (v.flags & NUMBER_DECIMAL) != 0;
 }
 
 static int
-counted_cmp(struct value a, struct value b)
+fixed_point_cmp(struct value a, struct value b)
 {
 	__int128 x = a.i, y = b.i;
 
@@ -257,7 +257,7 @@ other_cmp(struct value a, struct value b)
 	struct decimal x, y;
 	struct real p, q;
 
-	/* Where both are the same float, they are spelt alike: see DIGITS_KEPT. */
+	/* Equal floats imply equal decimals; see DECIMAL_DIGITS_MAX. */
 	if (a.len == 0 && b.len == 0 && real_of(a, &p) && real_of(b, &q))
 		return real_cmp(p, q);
 	x = decimal_of(a, a_scratch);
@@ -268,7 +268,7 @@ other_cmp(struct value a, struct value b)
 int
 value_number_cmp(struct value a, struct value b)
 {
-	return is_counted(a) && is_counted(b) ? counted_cmp(a, b) :
+	return is_fixed_point(a) && is_fixed_point(b) ? fixed_point_cmp(a, b) :
 						other_cmp(a, b);
 }
 
@@ -307,7 +307,7 @@ value_number_hash(struct value v)
 	return hash_bytes(&hash, sizeof(hash));
 }
 
-/* -- text in -------------------------------------------------------------- */
+/* -- Parsing -- */
 
 const char *
 number_scan(struct str text, size_t *ret_len)
@@ -348,7 +348,7 @@ number_scan(struct str text, size_t *ret_len)
 	return NULL;
 }
 
-/* Canonical text of an int64: no sign before zero, digits only. */
+/* Parses a canonical int64: digits only, and not "-0". */
 static bool
 int64_from_text(struct str text, int64_t *ret)
 {
@@ -368,7 +368,7 @@ int64_from_text(struct str text, int64_t *ret)
 	return true;
 }
 
-/* Only an exponent can put the point far from the digits. */
+/* Only an exponent can move the decimal point far from the digits. */
 static bool
 has_exponent(struct str text)
 {
@@ -384,7 +384,7 @@ number_as_text(struct str text, struct value *ret, struct diag *diag)
 	if (text.len > VALUE_DIGITS_MAX + 16)
 		return err_set(diag, ERR_LIMIT, "number too big: more than %d "
 		    "digits", VALUE_DIGITS_MAX);
-	d = decimal_of_text(text);
+	d = decimal_normalize(text);
 	if (llabs(d.point) > VALUE_EXP_MAX && has_exponent(text))
 		return err_set(diag, ERR_LIMIT, "number too big");
 	*ret = (struct value){ .tag = VALUE_NUM,
@@ -398,11 +398,12 @@ struct value
 value_decimal(int64_t units, unsigned places)
 {
 	assert(places <= PLACES_MAX &&
-	    size_of(units) < number_tens[DIGITS_KEPT]);
+	    magnitude(units) < number_tens[DIGITS_KEPT]);
 	return number_counted(units, places);
 }
 
-/* Digits and a point, few enough to be counted; but "-0.0" has a sign. */
+/* Parses a number that fits the fixed-point form. "-0.0" does not, because it
+ * would lose its sign. */
 static bool
 decimal_from_text(struct str text, struct value *ret)
 {
@@ -444,14 +445,14 @@ enum err
 value_number_parse(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag)
 {
-	const char *wrong;
+	const char *error;
 	struct value v;
 	size_t len;
 	enum err e;
 
-	wrong = number_scan(text, &len);
-	if (wrong != NULL)
-		return err_set(diag, ERR_SYNTAX, "%s", wrong);
+	error = number_scan(text, &len);
+	if (error != NULL)
+		return err_set(diag, ERR_SYNTAX, "%s", error);
 	if (len != text.len)
 		return err_set(diag, ERR_SYNTAX, "illegal number format");
 	e = number_from_text(text, &v, diag);
@@ -463,7 +464,7 @@ value_number_parse(struct arena *arena, struct str text, struct value *ret,
 	return OK;
 }
 
-/* -- conversions ---------------------------------------------------------- */
+/* -- Conversions -- */
 
 bool
 value_is_integral(struct value v)
@@ -472,8 +473,8 @@ value_is_integral(struct value v)
 		return v.tag == VALUE_INT;
 	if ((v.flags & NUMBER_DECIMAL) == 0)
 		return (v.flags & NUMBER_INTEGRAL) != 0;
-	return v.i % 10 == 0 && /* hardly ever, and quickly seen */
-	    size_of(v.i) % number_tens[v.extent] == 0;
+	return v.i % 10 == 0 && /* cheap test that usually fails */
+	    magnitude(v.i) % number_tens[v.extent] == 0;
 }
 
 bool
@@ -509,13 +510,14 @@ value_to_u64(struct value v, uint64_t *ret)
 	    str_to_u64(value_number_text(v, scratch), ret);
 }
 
-/* False where the text decides. Each of the operands of the one operation is exact,
- * so that its result is the nearest double; but a float that is halfway between two
- * of them has a text that lies on one side. */
+/* Converts without strtod(), or returns false. Both operands of the single
+ * operation are exact, so the result is correctly rounded. A float exactly
+ * halfway between two doubles is excluded, because its text decides the
+ * direction. */
 static bool
 number_to_double(struct value v, double *ret)
 {
-	uint64_t size = size_of(v.i);
+	uint64_t size = magnitude(v.i);
 	double d;
 
 	if ((v.flags & NUMBER_DECIMAL) != 0 && size <= DOUBLE_EXACT) {
@@ -553,8 +555,8 @@ value_to_double(struct value v)
 	return d;
 }
 
-/* Of the decimals with at most 15 digits only one is read as a given double, if any is:
- * then it is the shortest. */
+/* Finds a decimal of at most 15 digits that converts to `d`. At most one
+ * exists, so it is the shortest representation. */
 static bool
 decimal_from_double(double d, struct value *ret)
 {
@@ -575,7 +577,7 @@ decimal_from_double(double d, struct value *ret)
 struct value
 value_number_from_double(struct arena *arena, double d)
 {
-	/* There %g writes no exponent. */
+	/* In this range, %g writes no exponent. */
 	bool common = fabs(d) >= 1e-4 && fabs(d) < 1e15;
 	char text[64];
 	struct value v;
@@ -590,7 +592,7 @@ value_number_from_double(struct arena *arena, double d)
 		if (strtod(text, NULL) == d)
 			break;
 	}
-	/* %g writes an integer of many digits with an exponent. */
+	/* %g would write a long integer with an exponent. */
 	if (d == floor(d) && fabs(d) < 1e17)
 		len = snprintf(text, sizeof(text), "%.0f", d + 0.0);
 	e = value_number_parse(arena, str_from(text, (size_t)len), &v, NULL);

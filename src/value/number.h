@@ -1,31 +1,30 @@
-/* Inside of value/: how numbers are kept, and what computes with them.
+/* Internal number representations and arithmetic. Private to src/value.
  *
- * A VALUE_NUM is text in an arena, or one of two forms that need no memory and
- * hardly any time: a decimal number as it was written (0.410), and a float that
- * was computed and that nobody has asked the text of yet. Every function here takes
- * all forms; text, GMP and MPFR are the long way, which the short one has to
- * agree with (tests/unit/value/test_forms.c). */
+ * A VALUE_NUM is either text in an arena or one of two inline forms: a
+ * fixed-point decimal as it was written (0.410), or a computed float that is
+ * formatted on demand. Every function accepts all forms. Text, GMP and MPFR are
+ * the reference path, and tests check that the fast paths agree with it. */
 #pragma once
 
 #include <gmp.h>
 
 #include "value/value.h"
 
-/* `flags` of a VALUE_NUM; it is text where it is neither DECIMAL nor REAL, and
- * only then `len` is not 0. */
+/* Bits in `flags` of a VALUE_NUM. Without DECIMAL or REAL the number is text,
+ * and only then is `len` nonzero. */
 enum {
-	NUMBER_INTEGRAL = 1, /* text of an integer by value: 1e3, 2^70 */
-	NUMBER_DECIMAL = 2, /* `i` / 10^extent: 410 and 3 are 0.410 */
-	NUMBER_REAL = 4, /* the mantissa `i` / 2^extent; see real.c */
-	NUMBER_NEGATIVE = 8, /* a REAL below zero */
+	NUMBER_INTEGRAL = 1, /* text with an integer value: 1e3, 2^70 */
+	NUMBER_DECIMAL = 2, /* `i` / 10^extent; 410 and 3 mean 0.410 */
+	NUMBER_REAL = 4, /* mantissa `i` / 2^extent; see soft_float.c */
+	NUMBER_NEGATIVE = 8, /* sign of a REAL */
 };
 
-/* A DECIMAL has at most that many digits and places. No two such numbers are the
- * same float of 64 bits, so that a float that one of them gives is spelt as it. */
+/* Most digits and decimal places in a DECIMAL. Distinct decimals of this size
+ * map to distinct 64-bit floats, so such a float formats as its decimal. */
 enum { DIGITS_KEPT = 18, PLACES_MAX = 19 };
 extern const uint64_t number_tens[PLACES_MAX + 1]; /* 10^i */
 
-/* value_decimal() of an int64 where there are no places. */
+/* Returns units / 10^places without range checks; an int64 if `places` is 0. */
 static inline struct value
 number_counted(int64_t units, unsigned places)
 {
@@ -35,9 +34,9 @@ number_counted(int64_t units, unsigned places)
 		.i = units };
 }
 
-/* 0.d1d2d3... * 10^point, d1 and the last digit not zero; `n` == 0 is zero.
- * The digits are those of `whole`, then those of `fraction`, both borrowed
- * from the number's text. */
+/* A normalized decimal, 0.d1d2d3... * 10^point, without leading or trailing
+ * zeros. Zero has `n` == 0. The digits are `whole` followed by `fraction`, both
+ * borrowed from the number's text. */
 struct decimal {
 	bool negative;
 	struct str whole, fraction;
@@ -45,70 +44,93 @@ struct decimal {
 	int64_t point;
 };
 
-/* `v` is a number; `scratch` may hold its digits, and is not needed where it is
- * kept as text. */
+/* Normalizes the number `v`. The result may point into `scratch`, which may be
+ * NULL if `v` is stored as text. */
 struct decimal decimal_of(struct value v, char scratch[VALUE_NUMBER_TEXT]);
+
+/* Returns digit `i` as a character. */
 static inline char
 decimal_digit(const struct decimal *d, size_t i)
 {
 	return i < d->whole.len ? d->whole.p[i] :
 	    d->fraction.p[i - d->whole.len];
 }
+/* Returns true if `d` has no fractional part. */
 bool decimal_is_integral(const struct decimal *d);
+
+/* Compares exactly and returns -1, 0 or 1. */
 int decimal_cmp(const struct decimal *a, const struct decimal *b);
-/* Writes an int64 and returns its length. */
+/* Writes `i` in decimal, without a NUL, and returns the length. */
 size_t int64_format(int64_t i, char out[]);
-/* The text of a number that is not kept as text. Where it is to stand: a copy would
- * wait for what was just written. */
+/* Formats an inline number and returns the length. Pass the final destination,
+ * because an extra copy would stall on the fresh stores. */
 size_t number_format(struct value v, char out[VALUE_NUMBER_TEXT]);
 
+/* Compares two numbers exactly by value. */
 int value_number_cmp(struct value a, struct value b);
+
+/* Hashes a number by value, regardless of its representation. */
 uint64_t value_number_hash(struct value v);
 
-/* How a text is no number: a reason in words, or NULL. `*ret_len` is how much
- * of `text` is the number, when it is one. */
+/* Scans a JSON number at the start of `text`. Returns NULL and sets `*ret_len`,
+ * or returns a static error message. */
 const char *number_scan(struct str text, size_t *ret_len);
-/* A number from text that number_scan accepted whole; may borrow the text. */
+/* Converts text that number_scan() accepted in full. The result may borrow
+ * `text`. Returns ERR_LIMIT if the number is too large. */
 MUST_CHECK enum err number_from_text(struct str text, struct value *ret,
     struct diag *diag);
-/* The same, which stays text. */
+/* Works like number_from_text() but always keeps the text form. */
 MUST_CHECK enum err number_as_text(struct str text, struct value *ret,
     struct diag *diag);
 
-/* arith.c; the size was checked. */
+/* Converts a GMP integer. The caller has checked its size. */
 struct value value_from_mpz(struct arena *arena, mpz_srcptr z);
 
-/* float.c; the operation was checked: no division by zero, no remainder. */
+/* Computes a floating-point operation. The caller has excluded division by zero
+ * and VALUE_REM. Returns ERR_LIMIT if the result is too large. */
 MUST_CHECK enum err float_arith(struct arena *arena, enum value_arith op,
     struct value a, struct value b, struct value *ret, struct diag *diag);
+
+/* Rounds `v` as a float. Returns ERR_LIMIT if the result is too large. */
 MUST_CHECK enum err float_round(struct arena *arena, enum value_rounding op,
     struct value v, struct value *ret, struct diag *diag);
-/* The same and value_float_fold() without the short way through real.c. */
+/* Implements value_float_fold() with MPFR only. */
 MUST_CHECK enum err float_fold_slow(struct arena *arena, enum value_arith op,
     const struct value *numbers, size_t n, struct value *ret,
     struct diag *diag);
+
+/* Implements float_arith() with MPFR only. */
 MUST_CHECK enum err float_arith_slow(struct arena *arena, enum value_arith op,
     struct value a, struct value b, struct value *ret, struct diag *diag);
+
+/* Implements float_round() with MPFR only. */
 MUST_CHECK enum err float_round_slow(struct arena *arena,
     enum value_rounding op, struct value v, struct value *ret,
     struct diag *diag);
 
-/* real.c: common numbers without MPFR, as floats: mantissa * 2^exp, the highest bit
- * of the mantissa set, or zero. */
+/* A software float, mantissa * 2^exp. The mantissa is zero or has its top bit set. */
 struct real {
 	uint64_t mantissa;
 	int exp;
 	bool negative;
 };
 
-/* False where a number is too large, too small or too long for it. */
+/* Converts a number. Returns false if it is out of range or has too many digits. */
 bool real_of(struct value v, struct real *ret);
+
+/* Compares two floats and returns -1, 0 or 1. */
 int real_cmp(struct real a, struct real b);
+
+/* Returns a + b, rounded to nearest even. */
 struct real real_add(struct real a, struct real b);
-/* The text of a REAL. */
+/* Formats a NUMBER_REAL and returns the length. */
 size_t real_spell(struct value v, char out[VALUE_NUMBER_TEXT]);
-/* False where a result is not common; then nothing was done. */
+/* Converts to a value. Returns false if the result has no inline form. */
 bool real_to_value(struct real x, struct value *ret);
+
+/* Computes `a op b`. Returns false if the slow path is needed. */
 bool real_arith(enum value_arith op, struct value a, struct value b,
     struct value *ret);
+
+/* Rounds `v`. Returns false if the slow path is needed. */
 bool real_round(enum value_rounding op, struct value v, struct value *ret);

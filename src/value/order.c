@@ -1,14 +1,13 @@
-/* The total order and the hash.
+/* Total ordering and hashing of values.
  *
- * Both recurse over nesting, which is bounded: no reader accepts, and no
- * builder can make from what readers accept in bounded steps, more than
- * JSON_DEPTH_MAX levels. */
+ * Both recurse into collections. The recursion is bounded because parsers and
+ * builders limit nesting to about JSON_DEPTH_MAX levels. */
 #include <assert.h>
 
 #include "value/number.h"
 
-/* null < booleans < numbers < strings < arrays < objects < sets: the tags are
- * in this order, except that numbers have two of them. */
+/* Returns the type's rank: null < booleans < numbers < strings < arrays <
+ * objects < sets. The tags are in this order, but numbers have two tags. */
 static inline unsigned
 rank(struct value v)
 {
@@ -35,9 +34,9 @@ value_type_name(struct value v)
 	return names[v.tag];
 }
 
-/* Four bytes as a number that has their order. */
+/* Loads four bytes as a big-endian integer, which preserves their order. */
 static inline uint64_t
-four_bytes(const char *text)
+load_be32(const char *text)
 {
 	const unsigned char *p = (const unsigned char *)text;
 
@@ -45,8 +44,8 @@ four_bytes(const char *text)
 	    (uint32_t)p[2] << 8 | p[3];
 }
 
-/* Not a part of value_cmp(), which mostly needs no call and nothing to be saved. Up to
- * sixteen bytes are two pieces that overlap, for which memcmp() would take longer. */
+/* This is out of line to keep value_cmp() cheap. Strings of up to 16 bytes are
+ * compared as two overlapping words, which is faster than memcmp(). */
 static __attribute__((noinline)) int
 string_cmp(struct value a, struct value b)
 {
@@ -61,11 +60,11 @@ string_cmp(struct value a, struct value b)
 	} else if (n > sizeof(x)) {
 		size_t at = memcmp(a.text, b.text, sizeof(x)) != 0 ? 0 : n - sizeof(x);
 
-		x = four_bytes(a.text + at) << 32 | four_bytes(a.text + at + 4);
-		y = four_bytes(b.text + at) << 32 | four_bytes(b.text + at + 4);
+		x = load_be32(a.text + at) << 32 | load_be32(a.text + at + 4);
+		y = load_be32(b.text + at) << 32 | load_be32(b.text + at + 4);
 	} else if (n >= 4) {
-		x = four_bytes(a.text) << 32 | four_bytes(a.text + n - 4);
-		y = four_bytes(b.text) << 32 | four_bytes(b.text + n - 4);
+		x = load_be32(a.text) << 32 | load_be32(a.text + n - 4);
+		y = load_be32(b.text) << 32 | load_be32(b.text + n - 4);
 	} else {
 		for (uint32_t i = 0; i < n; i++) {
 			x = x << 8 | (unsigned char)a.text[i];
@@ -136,7 +135,7 @@ value_cmp(struct value a, struct value b)
 		return (a.i > b.i) - (a.i < b.i);
 	if (a.tag != VALUE_STRING || b.tag != VALUE_STRING)
 		return other_cmp(a, b);
-	/* Keys, mostly, which differ at once. */
+	/* Most keys differ in their first byte. */
 	if (a.len != 0 && b.len != 0 && a.text[0] != b.text[0])
 		return (unsigned char)a.text[0] - (unsigned char)b.text[0];
 	return string_cmp(a, b);

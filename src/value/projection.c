@@ -1,4 +1,4 @@
-/* Trees of the parts that are wanted of a document. */
+/* Projection trees, which select the fields of a document to decode. */
 #include "value/projection.h"
 
 #include <assert.h>
@@ -17,22 +17,22 @@ value_parts_new(struct arena *arena, const struct value_part *members, size_t n,
     const struct value_part *others)
 {
 	struct value_parts *parts = arena_alloc(arena, sizeof(*parts));
-	struct value_part *own = arena_array(arena, n + 1, sizeof(*own));
+	struct value_part *sorted = arena_array(arena, n + 1, sizeof(*sorted));
 	uint64_t stamp = others != NULL;
 
 	assert(n <= VALUE_PARTS_MAX);
 	for (size_t i = 0; i < n; i++) {
-		own[i] = members[i];
-		own[i].key.p = arena_memdup(arena, own[i].key.p,
-		    own[i].key.len);
+		sorted[i] = members[i];
+		sorted[i].key.p = arena_memdup(arena, sorted[i].key.p,
+		    sorted[i].key.len);
 	}
-	qsort(own, n, sizeof(*own), by_key);
-	own[n] = (struct value_part){ .parts = others != NULL ? others->parts :
+	qsort(sorted, n, sizeof(*sorted), by_key);
+	sorted[n] = (struct value_part){ .parts = others != NULL ? others->parts :
 								NULL };
 	for (size_t i = 0; i < n; i++)
 		stamp = rng_mix(stamp ^
-		    hash_bytes(own[i].key.p, own[i].key.len));
-	*parts = (struct value_parts){ own, (uint32_t)n, others != NULL,
+		    hash_bytes(sorted[i].key.p, sorted[i].key.len));
+	*parts = (struct value_parts){ sorted, (uint32_t)n, others != NULL,
 		stamp << 1 | 1 };
 	return parts;
 }
@@ -45,7 +45,7 @@ value_parts_find(const struct value_parts *parts, struct str key)
 	while (low < high) {
 		uint32_t middle = low + (high - low) / 2;
 		struct str at = parts->members[middle].key;
-		/* Most keys differ at once. */
+		/* Most keys differ in their first byte. */
 		int order = at.len > 0 && key.len > 0 && at.p[0] != key.p[0] ?
 		    (unsigned char)at.p[0] - (unsigned char)key.p[0] :
 		    str_cmp(at, key);
@@ -60,22 +60,22 @@ value_parts_find(const struct value_parts *parts, struct str key)
 	return parts->n;
 }
 
-/* Members and pairs are in one order, so where there are as many of both no key is looked
- * at. Recursion ends with the tree. */
+/* Members and pairs are both sorted, so equal counts need no key comparisons.
+ * The depth of the tree bounds the recursion. */
 void
 value_parts_place(const struct value_parts *parts, const struct value *v,
     struct value *slots)
 {
 	bool known = v->tag == VALUE_OBJECT ? !parts->others :
 	    v->tag != VALUE_SET && (value_defined(*v) || value_is_missing(*v));
-	const struct value nothing = known ? VALUE_MISSING : VALUE_UNDEF;
+	const struct value absent = known ? VALUE_MISSING : VALUE_UNDEF;
 	const struct value_part *member = parts->members, *end = member + parts->n;
 	const struct value_pair *pair = v->pairs;
 	uint32_t left = v->tag == VALUE_OBJECT && known ? v->len : 0;
 	bool all = left == parts->n;
 
 	for (; member < end; member++) {
-		const struct value *found = &nothing;
+		const struct value *found = &absent;
 
 		if (all || (left > 0 && str_eq(value_str(pair->key), member->key))) {
 			found = &pair++->val;

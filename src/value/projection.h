@@ -1,25 +1,28 @@
-/* Reading only the parts of a document that somebody will look at; the rest is
- * validated and passed over. A door of its own: few have such wishes.
+/* Projection pushdown: decodes only the parts of a document that will be used,
+ * and validates the rest.
  *
- * Parts are a tree, and NULL stands for all of a value. Of any other a scalar is as it
- * is, and so is a set; an object has those of its members that are wanted, an array all
- * of its elements or none. A reader may give more than that, up to the whole.
+ * A projection is a tree, in which NULL selects a whole value. Under any other
+ * node, scalars and sets are kept whole, an object keeps its selected members,
+ * and an array keeps all of its elements or none. A decoder may return more
+ * than was selected.
  *
- * A member may have a slot: a number in an array where readers put its value, too, so that
- * nobody has to look for it. It has VALUE_MISSING where there is no such member; any other
- * undefined one says nothing, since the reader did not know where the member stands. */
+ * A member can have a slot: an array index where the decoder also stores its
+ * value, which saves a lookup. The slot holds VALUE_MISSING if the member is
+ * absent. Any other undefined value means that the decoder did not locate the
+ * member. */
 #pragma once
 
 #include "value/value.h"
 
 enum {
-	VALUE_PARTS_MAX = UINT16_MAX, /* members that one node names */
-	VALUE_NO_SLOT = 0, /* is never written */
+	VALUE_PARTS_MAX = UINT16_MAX, /* members per node */
+	VALUE_NO_SLOT = 0, /* this slot is never written */
 	VALUE_SLOTS = UINT8_MAX + 1,
 };
 
 #define VALUE_MISSING ((struct value){ .tag = VALUE_UNDEFINED, .len = 1 })
 
+/* Returns true if the slot value `v` marks an absent member. */
 static inline bool
 value_is_missing(struct value v)
 {
@@ -28,39 +31,43 @@ value_is_missing(struct value v)
 
 struct value_part {
 	struct str key;
-	const struct value_parts *parts; /* of its value */
-	uint8_t slot; /* only below members that have one */
+	const struct value_parts *parts; /* projection of the member's value */
+	uint8_t slot; /* used only if the parent member has a slot */
 };
 
 struct value_parts {
-	/* By key. One more follows them, without a key: for all other members of an
-	 * object, and for the elements of an array. */
+	/* Sorted by key. A final keyless entry applies to all other object
+	 * members and to array elements. */
 	const struct value_part *members;
 	uint32_t n;
-	bool others; /* these are wanted, too */
-	uint64_t stamp; /* the same only where keys and `others` are; never 0 */
+	bool others; /* whether that final entry is selected */
+	uint64_t stamp; /* nonzero hash of the keys and `others` */
 };
 
-/* A node in `arena`, which copies its `n` members, whose keys differ, but borrows what
- * is below them. `others` is NULL where no others are wanted. */
+/* Creates a node in `arena`. Copies the `n` members, whose keys must be
+ * distinct, and borrows their subtrees. `others` is NULL to drop unnamed
+ * members. */
 const struct value_parts *value_parts_new(struct arena *arena,
     const struct value_part *members, size_t n,
     const struct value_part *others);
-/* Which of the members has this key; `n` for the others. */
+/* Returns the index of the member with this key, or `n` if there is none. */
 uint32_t value_parts_find(const struct value_parts *parts, struct str key);
 
-/* As value_from_json() and value_from_msgpack(): they accept the same and have the same
- * errors, but for what the arena has room for. The value borrows nothing of `parts`. Of
- * `ret_slots`, which may be NULL, they write those that the parts name, and no others. */
+/* Works like value_from_json() with a projection. It accepts the same input and
+ * reports the same errors, but needs less of the arena's budget. The result
+ * does not borrow from `parts`. `ret_slots` may be NULL; only slots named in
+ * the projection are written. */
 MUST_CHECK enum err value_parts_from_json(struct arena *arena, struct str text,
     const struct json_limits *limits, const struct value_parts *parts,
     struct value *ret, struct value *ret_slots, struct diag *diag);
+
+/* Works like value_parts_from_json() for MessagePack. */
 MUST_CHECK enum err value_parts_from_msgpack(struct arena *arena,
     struct str bytes, const struct msgpack_limits *limits,
     const struct value_parts *parts, struct value *ret, struct value *ret_slots,
     struct diag *diag);
 
-/* For readers: writes the slots. `v` has no more than the parts; of VALUE_UNDEF they
- * say nothing. */
+/* Fills the slots from `v`, which must contain only projected members. For
+ * VALUE_UNDEF, the slots are marked unknown. For use by decoders. */
 void value_parts_place(const struct value_parts *parts, const struct value *v,
     struct value *slots);

@@ -1,9 +1,9 @@
-/* Floats of OPA's kind in machine integers: a mantissa of 64 bits, rounded to
- * the nearest, of two to the even one, as MPFR does it (float.c), which has the
- * rest: exponents far off, and texts of many digits.
+/* Software floating point with a 64-bit mantissa, rounded to nearest even. This
+ * is the fast path for float.c and gives the same results as MPFR, which
+ * handles extreme exponents and long inputs.
  *
- * A result stays a float, and is spelt only when somebody asks for its text:
- * most are compared or rounded. */
+ * Results stay in binary form and are formatted on demand, because most are
+ * only compared or rounded. */
 #include <assert.h>
 
 #include "value/number.h"
@@ -11,12 +11,12 @@
 typedef unsigned __int128 wide;
 
 enum {
-	WIDE_DIGITS = 38, /* always fit 128 bits */
+	WIDE_DIGITS = 38, /* digits that always fit in 128 bits */
 	EXACT_TENS = 27, /* 5^27 fits 64 bits */
-	WHOLE_MAX = 1000000, /* from there on OPA writes an exponent */
+	WHOLE_MAX = 1000000, /* OPA writes an exponent from here on */
 	SMALLEST_BITS = 77,
 };
-/* 10^-4 is this / 2^SMALLEST_BITS; of what is less OPA writes an exponent. */
+/* 10^-4 scaled by 2^SMALLEST_BITS. OPA writes smaller numbers with an exponent. */
 #define SMALLEST UINT64_C(0xd1b71758e219652c)
 #define TOP_BIT (UINT64_C(1) << 63)
 
@@ -29,9 +29,9 @@ leading_zeros(wide v)
 				      64 + __builtin_clzll((uint64_t)v));
 }
 
-/* v * 2^exp; `more` says that something stands behind the last bit. */
+/* Rounds v * 2^exp. `sticky` is set if nonzero bits were lost below `v`. */
 static struct real
-rounded(wide v, int exp, bool more, bool negative)
+rounded(wide v, int exp, bool sticky, bool negative)
 {
 	struct real x = { .negative = negative };
 	unsigned zeros;
@@ -45,9 +45,9 @@ rounded(wide v, int exp, bool more, bool negative)
 	x.exp = exp - (int)zeros + 64;
 	rest = (uint64_t)v;
 	if (rest > TOP_BIT ||
-	    (rest == TOP_BIT && (more || (x.mantissa & 1) != 0)))
+	    (rest == TOP_BIT && (sticky || (x.mantissa & 1) != 0)))
 		x.mantissa++;
-	if (x.mantissa == 0) { /* it was all ones */
+	if (x.mantissa == 0) { /* carry out of the mantissa */
 		x.mantissa = TOP_BIT;
 		x.exp++;
 	}
@@ -55,15 +55,15 @@ rounded(wide v, int exp, bool more, bool negative)
 }
 
 static struct real
-real_of_u64(uint64_t u, bool negative)
+real_from_u64(uint64_t u, bool negative)
 {
 	unsigned zeros = u == 0 ? 0 : (unsigned)__builtin_clzll(u);
 
 	return (struct real){ u << zeros, -(int)zeros, negative };
 }
 
-/* v / by, where v is less than 2^127. What is left of a division fits 64 bits, and is
- * computed in them: else it would be another division. */
+/* Returns v * 2^exp / by, for v below 2^127. The remainder fits in 64 bits and
+ * is computed by multiplication, which saves a division. */
 static struct real
 quotient(wide v, int exp, bool negative, struct real by)
 {
@@ -81,7 +81,7 @@ quotient(wide v, int exp, bool negative, struct real by)
 	    low * by.mantissa != 0, negative);
 }
 
-/* The same of a product of two mantissas: nothing stands behind its last bit. */
+/* Rounds the exact product of two mantissas. */
 static inline struct real
 rounded_product(wide v, int exp, bool negative)
 {
@@ -93,7 +93,7 @@ rounded_product(wide v, int exp, bool negative)
 	if (v == 0)
 		return (struct real){ .negative = negative };
 	x.mantissa += rest > TOP_BIT - (x.mantissa & 1);
-	if (x.mantissa == 0) { /* it was all ones */
+	if (x.mantissa == 0) { /* carry out of the mantissa */
 		x.mantissa = TOP_BIT;
 		x.exp++;
 	}
@@ -107,8 +107,8 @@ real_multiply(struct real a, struct real b)
 	    a.negative != b.negative);
 }
 
-/* 1 / 10^places, cut after 128 bits of which the first is set. */
-static const uint64_t tenths[PLACES_MAX + 1][2] = {
+/* 1 / 10^places, normalized and truncated to 128 bits. */
+static const uint64_t reciprocals[PLACES_MAX + 1][2] = {
 	{ 0 },
 	{ UINT64_C(0xcccccccccccccccc), UINT64_C(0xcccccccccccccccc) },
 	{ UINT64_C(0xa3d70a3d70a3d70a), UINT64_C(0x3d70a3d70a3d70a3) },
@@ -131,21 +131,22 @@ static const uint64_t tenths[PLACES_MAX + 1][2] = {
 	{ UINT64_C(0xec1e4a7db69561a5), UINT64_C(0x2b31e9e3d06c32e5) },
 };
 
-/* units / 10^places, without a division. The product is less than it by 2 at most, of
- * 2^64 in a unit of the mantissa. That never decides how it is rounded: with DIGITS_KEPT
- * digits it is no closer to the middle between two floats than 2^63 / 5^places. */
+/* Returns units / 10^places by multiplying with the reciprocal. The product is
+ * low by at most 2 in 2^64 of a ULP. That cannot change the rounding, because a
+ * decimal of DECIMAL_DIGITS_MAX digits is at least 2^63 / 5^places away from a
+ * tie. */
 static inline struct real
-real_of_decimal(uint64_t units, unsigned places, bool negative)
+real_from_decimal(uint64_t units, unsigned places, bool negative)
 {
 	unsigned zeros = units == 0 ? 0 : (unsigned)__builtin_clzll(units);
 	unsigned bits = 64 - (unsigned)__builtin_clzll(number_tens[places]);
-	wide low = (wide)(units << zeros) * tenths[places][1];
-	wide high = (wide)(units << zeros) * tenths[places][0] + (low >> 64);
+	wide low = (wide)(units << zeros) * reciprocals[places][1];
+	wide high = (wide)(units << zeros) * reciprocals[places][0] + (low >> 64);
 
 	return rounded_product(high, -(int)(63 + bits + zeros), negative);
 }
 
-/* a / b, of which b is not zero. */
+/* Returns a / b. `b` must not be zero. */
 static inline struct real
 real_divide(struct real a, struct real b)
 {
@@ -161,7 +162,7 @@ real_divide(struct real a, struct real b)
 	if (rest > b.mantissa - rest ||
 	    (rest == b.mantissa - rest && (x.mantissa & 1) != 0))
 		x.mantissa++;
-	if (x.mantissa == 0) { /* it was all ones */
+	if (x.mantissa == 0) { /* carry out of the mantissa */
 		x.mantissa = TOP_BIT;
 		x.exp++;
 	}
@@ -172,40 +173,40 @@ struct real
 real_add(struct real a, struct real b)
 {
 	wide x, y;
-	unsigned apart;
-	bool more;
+	unsigned shift;
+	bool sticky;
 
 	if (a.mantissa == 0 || b.mantissa == 0)
 		return a.mantissa == 0 ? b : a;
 	if (a.exp < b.exp || (a.exp == b.exp && a.mantissa < b.mantissa))
 		return real_add(b, a);
-	apart = (unsigned)(a.exp - b.exp);
+	shift = (unsigned)(a.exp - b.exp);
 	x = (wide)a.mantissa << 63;
 	y = (wide)b.mantissa << 63;
-	more = apart > 127 || (y & (((wide)1 << apart) - 1)) != 0;
-	y = apart > 127 ? 0 : y >> apart;
+	sticky = shift > 127 || (y & (((wide)1 << shift) - 1)) != 0;
+	y = shift > 127 ? 0 : y >> shift;
 	if (a.negative == b.negative)
 		x += y;
 	else
-		x -= y + more; /* what is lost of y is less than one */
-	return rounded(x, a.exp - 63, more, x != 0 && a.negative);
+		x -= y + sticky; /* The bits lost from y are worth less than one. */
+	return rounded(x, a.exp - 63, sticky, x != 0 && a.negative);
 }
 
-/* 10^n, exactly. */
+/* Returns 10^n exactly. */
 static struct real
 power_of_ten(unsigned n)
 {
-	struct real x = real_of_u64(number_tens[MIN(n, (unsigned)PLACES_MAX)],
+	struct real x = real_from_u64(number_tens[MIN(n, (unsigned)PLACES_MAX)],
 	    false);
 
 	return n <= PLACES_MAX ?
 	    x :
-	    real_multiply(x, real_of_u64(number_tens[n - PLACES_MAX], false));
+	    real_multiply(x, real_from_u64(number_tens[n - PLACES_MAX], false));
 }
 
-/* False for texts that need more than 128 bits. */
+/* Converts a number in text form. Returns false if it needs more than 128 bits. */
 static bool
-real_of_text(struct value v, struct real *ret)
+real_from_text(struct value v, struct real *ret)
 {
 	struct decimal d = decimal_of(v, NULL);
 	int64_t places = (int64_t)d.n - d.point;
@@ -225,14 +226,14 @@ as_real(struct value v, struct real *ret)
 	uint64_t size = v.i < 0 ? 0 - (uint64_t)v.i : (uint64_t)v.i;
 
 	if (v.tag == VALUE_INT)
-		*ret = real_of_u64(size, v.i < 0);
+		*ret = real_from_u64(size, v.i < 0);
 	else if ((v.flags & NUMBER_DECIMAL) != 0)
-		*ret = real_of_decimal(size, v.extent, v.i < 0);
+		*ret = real_from_decimal(size, v.extent, v.i < 0);
 	else if ((v.flags & NUMBER_REAL) != 0)
 		*ret = (struct real){ (uint64_t)v.i, -(int)v.extent,
 			(v.flags & NUMBER_NEGATIVE) != 0 };
 	else
-		return real_of_text(v, ret);
+		return real_from_text(v, ret);
 	return true;
 }
 
@@ -259,7 +260,7 @@ real_cmp(struct real a, struct real b)
 					  sign;
 }
 
-/* Of what is less than 2^63: without its sign, and without its fraction. */
+/* Returns the integer part of |x|, which must be below 2^63. */
 static uint64_t
 whole_part(struct real x, bool *ret_fraction)
 {
@@ -272,7 +273,8 @@ whole_part(struct real x, bool *ret_fraction)
 	return whole;
 }
 
-/* The text of others has an exponent, is "-0" or a large integer's. */
+/* Numbers that format with an exponent, as "-0" or as a big integer have no
+ * inline form. */
 bool
 real_to_value(struct real x, struct value *ret)
 {
@@ -300,13 +302,13 @@ real_to_value(struct real x, struct value *ret)
 	return true;
 }
 
-/* The first place where the number, cut or rounded up, lies within half a unit
- * of its last bit is the last one; these bounds included where it is even. */
+/* Generates digits until the truncated or rounded-up result is within half a
+ * ULP (Steele and White). The bounds are inclusive if the mantissa is even. */
 size_t
 real_spell(struct value v, char out[VALUE_NUMBER_TEXT])
 {
 	uint64_t mantissa = (uint64_t)v.i;
-	unsigned bits = v.extent + 1; /* half a unit is 1 */
+	unsigned bits = v.extent + 1; /* scaled so that half a ULP is 1 */
 	const wide one = (wide)1 << bits;
 	wide rest = (wide)mantissa << 1, half = 1;
 	size_t len = 0;
@@ -331,7 +333,7 @@ real_spell(struct value v, char out[VALUE_NUMBER_TEXT])
 	if (up &&
 	    (!down || rest > one / 2 || (rest == one / 2 && (digit & 1) != 0)))
 		digit++;
-	assert(digit <= 9); /* or a place before had been the last */
+	assert(digit <= 9); /* A carry would have ended the loop earlier. */
 	out[len++] = (char)('0' + digit);
 	return len;
 }
@@ -374,9 +376,9 @@ real_round(enum value_rounding op, struct value v, struct value *ret)
 	x.negative = false;
 	if (op == VALUE_ABS)
 		return real_to_value(x, ret);
-	if (op == VALUE_ROUND) /* OPA adds a half, in 64 bits too, and cuts */
+	if (op == VALUE_ROUND) /* OPA adds 0.5 with 64-bit precision and truncates. */
 		x = real_add(x, half);
-	if (x.mantissa != 0 && x.exp > -2) /* 2^62, or more */
+	if (x.mantissa != 0 && x.exp > -2) /* at least 2^62 */
 		return false;
 	whole = x.mantissa == 0 ? 0 : whole_part(x, &fraction);
 	if (x.mantissa != 0 && fraction &&

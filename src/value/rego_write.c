@@ -1,13 +1,14 @@
-/* Values as Rego terms, as OPA prints them; strings as Go quotes them. */
+/* Formats values as Rego terms, as OPA prints them. Strings are quoted like
+ * Go's strconv.Quote. */
 #include <assert.h>
 
 #include "value/number.h"
 
-/* Runes that Go does not print as they are, past ASCII: controls, spaces other
- * than ' ', formatting and private characters, by closed ranges. */
+/* Inclusive ranges of non-ASCII runes that Go escapes: control, space, format
+ * and private-use characters. */
 static const struct {
 	uint32_t first, last;
-} hidden[] = {
+} unprintable[] = {
 	{ 0x80, 0xa0 }, { 0xad, 0xad }, { 0x600, 0x605 }, { 0x61c, 0x61c },
 	{ 0x6dd, 0x6dd }, { 0x70f, 0x70f }, { 0x1680, 0x1680 },
 	{ 0x180e, 0x180e }, { 0x2000, 0x200f }, { 0x2028, 0x202f },
@@ -17,18 +18,18 @@ static const struct {
 };
 
 static bool
-is_hidden(uint32_t rune)
+is_unprintable(uint32_t rune)
 {
-	for (size_t i = 0; i < ARRAY_LEN(hidden); i++)
-		if (rune <= hidden[i].last)
-			return rune >= hidden[i].first;
+	for (size_t i = 0; i < ARRAY_LEN(unprintable); i++)
+		if (rune <= unprintable[i].last)
+			return rune >= unprintable[i].first;
 	return false;
 }
 
 static void
 write_ascii(unsigned char c, struct buf *out)
 {
-	static const char names[] = "abtnvfr"; /* from 0x07 on */
+	static const char names[] = "abtnvfr"; /* escapes for 0x07 to 0x0d */
 
 	if (c == '"' || c == '\\') {
 		buf_add_byte(out, '\\');
@@ -55,7 +56,7 @@ write_quoted(struct str s, struct buf *out)
 			buf_printf(out, "\\x%02x", (unsigned char)s.p[i]);
 		else if (rune < 0x80)
 			write_ascii((unsigned char)rune, out);
-		else if (is_hidden(rune))
+		else if (is_unprintable(rune))
 			buf_printf(out, rune > 0xffff ? "\\U%08x" : "\\u%04x",
 			    rune);
 		else

@@ -1,16 +1,15 @@
-/* Where elements wait until the collection is closed that they are of: for those
- * who read texts. A door of its own: nobody else needs it. */
+/* Parser stack that holds the elements of open collections until they close. */
 #pragma once
 
 #include "value/value.h"
 
-struct value_stack { /* a vector: vec_push, vec_fini */
+struct value_stack { /* Use with vec_push() and vec_fini(). */
 	struct value *items;
 	size_t n, cap;
 };
 
-/* Takes what was pushed since `base` off the stack, into the arena: an array of
- * values, or of pairs. False where that has no room. */
+/* Pops everything above `base` into an array of values or pairs in `arena`.
+ * Returns false if that exceeds the arena's budget. */
 static inline bool
 value_stack_take(struct arena *arena, struct value_stack *stack, size_t base,
     void *ret_items)

@@ -1,12 +1,12 @@
-/* The front door of grpc: a server of gRPC on the event loop.
+/* gRPC server on the libuv event loop.
  *
- * A method takes each message of a call as it comes. It answers at once or later, with
- * one message or with many, until it ends the call. So the four kinds of gRPC are one
- * here: a plain question is answered by grpc_answer(), a stream is told news by
- * grpc_send() for as long as both sides like.
+ * A method's handler receives each request message as it arrives, and responds
+ * immediately or later with any number of messages. This covers unary and
+ * streaming calls: grpc_respond() completes a unary call, and grpc_send()
+ * writes to a stream.
  *
- * Who may ask is what http says (net/http/auth.h), with the same addresses, certificates,
- * tokens and roles. All is called on the loop. */
+ * Addresses, authentication and roles are shared with HTTP (net/http/auth.h).
+ * Call all functions on the event loop thread. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,13 +17,13 @@
 
 enum {
 	GRPC_CONNECTIONS_MAX = 256,
-	GRPC_CALLS_MAX = 1000, /* of one connection, at the same time */
-	GRPC_CALLS_ALL_MAX = 16000, /* of all */
-	GRPC_MESSAGE_MAX = 4 << 20, /* bytes, unpacked too */
-	GRPC_HEADERS_MAX = 16 << 10, /* bytes of those that are looked at */
+	GRPC_CALLS_MAX = 1000, /* concurrent calls per connection */
+	GRPC_CALLS_ALL_MAX = 16000, /* concurrent calls per server */
+	GRPC_MESSAGE_MAX = 4 << 20, /* bytes, before and after decompression */
+	GRPC_HEADERS_MAX = 16 << 10, /* total bytes of the recognized headers */
 };
 
-/* How a call ended, in gRPC's numbers. */
+/* The standard gRPC status codes that the server uses. */
 enum grpc_status {
 	GRPC_OK = 0,
 	GRPC_INVALID_ARGUMENT = 3,
@@ -37,54 +37,54 @@ enum grpc_status {
 	GRPC_UNAUTHENTICATED = 16,
 };
 
-/* A call is there until grpc_end(), grpc_answer() or its method's `gone`, whichever
- * comes first; whoever keeps a pointer to it drops it then. None of these functions calls
- * `gone`. */
+/* A call is valid until grpc_end(), grpc_respond() or the method's `on_cancel`
+ * callback, whichever comes first. The functions below never invoke
+ * `on_cancel`. */
 struct grpc_call {
-	void *owner; /* the server's (http_door_config.owner) */
-	void *data; /* the method's own, starts as NULL */
-	enum http_role role; /* of who calls */
-	int64_t deadline_ns; /* monotonic; INT64_MAX = none. Watched here */
+	void *owner; /* from the listener's configuration */
+	void *data; /* for the handler; initially NULL */
+	enum http_role role; /* the client's role */
+	int64_t deadline_ns; /* monotonic, enforced by the server; INT64_MAX for none */
 };
 
-/* Who calls, as http_who(). */
+/* Stores the client's identity in `ret`. */
 void grpc_who(const struct grpc_call *call, struct http_who *ret);
 
-/* One row of a program's table of methods. */
+/* An entry in a server's method table. */
 struct grpc_method {
 	const char *path; /* "/package.Service/Method" */
-	enum http_role role; /* that is due */
-	bool streams; /* the client sends any number of messages, not just one */
+	enum http_role role; /* minimum role */
+	bool streams; /* client streaming */
 	void (*take)(struct grpc_call *call, struct str message);
-	/* Of a client that streams: it has nothing more to say, and may still
-	 * listen. NULL = that ends the call. */
+	/* Called when a streaming client half-closes. If NULL, that ends the call. */
 	void (*last)(struct grpc_call *call);
-	/* The client has left, or its deadline has passed. NULL = never mind. */
+	/* Called when the client disconnects or the deadline passes. May be NULL. */
 	void (*gone)(struct grpc_call *call);
-	const char *help; /* for people */
+	const char *help; /* description for the manual */
 	/* Ends a unary call whose message exceeds GRPC_MESSAGE_MAX. If NULL, the
 	 * call fails with an error status. */
 	void (*on_oversized)(struct grpc_call *call);
 };
 
-/* Sends a message; the call goes on. ERR_LIMIT: the client does not read what it was
- * sent before (LIMIT_ANSWER_BYTES), and this was not sent. */
+/* Queues a response message and keeps the call open. Returns ERR_LIMIT, without
+ * sending, if the connection's unread output would exceed LIMIT_UNREAD_BYTES. */
 MUST_CHECK enum err grpc_send(struct grpc_call *call, struct str message);
-/* The client of a stream says too much: beyond what it may send without waiting it has
- * to, for a second or so. Its other calls go on. */
+/* Applies backpressure by withholding this call's flow-control credit for up to
+ * a second. Other calls are unaffected. */
 void grpc_hold(struct grpc_call *call);
-/* Ends the call, behind what was sent. The text is for people; may be "". */
+/* Ends the call after its queued messages, with a status message that may be "". */
 void grpc_end(struct grpc_call *call, enum grpc_status status, const char *fmt,
     ...) PRINTF_LIKE(3, 4);
-/* Sends the only message, or the last one, and ends the call. */
+/* Sends the final message and ends the call. */
 void grpc_answer(struct grpc_call *call, struct str message);
 
-/* gRPC's protocol of health, for those who probe: a row of the table, whose `fn` says
- * by grpc_answer_health() whether all is well. */
+/* Method table entry for the gRPC health checking protocol. `fn` must call
+ * grpc_respond_health(). */
 #define GRPC_HEALTH(fn) \
 	{ "/grpc.health.v1.Health/Check", HTTP_ANYBODY, false, fn, NULL, NULL, \
-	    "As /health of HTTP." }
-void grpc_answer_health(struct grpc_call *call, bool well);
+	    "Report health, like GET /health." }
+/* Responds to a health check with SERVING or NOT_SERVING. */
+void grpc_answer_health(struct grpc_call *call, bool healthy);
 
 struct grpc_config {
 	struct http_door_config door;
@@ -94,11 +94,14 @@ struct grpc_config {
 
 struct grpc_server;
 
-/* Listens. The config's pointers must outlive the server. */
+/* Starts listening. The pointers in `config` must outlive the server. Fails
+ * like http_listener_open(). */
 MUST_CHECK enum err grpc_server_new(uv_loop_t *loop,
     const struct grpc_config *config, struct grpc_server **ret,
     struct diag *diag);
-/* Tells the clients, and closes; freed when the loop has run once more. NULL is
- * fine. */
+/* Cancels all calls, sends GOAWAY and closes the server. Memory is freed in the
+ * next loop iteration. Accepts NULL. */
 void grpc_server_free(struct grpc_server *server);
+
+/* Returns the TCP port, or 0 for a Unix socket. */
 unsigned grpc_server_port(const struct grpc_server *server);

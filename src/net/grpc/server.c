@@ -1,8 +1,9 @@
-/* The sockets of a gRPC server: who connects, TLS, and how much of it all there may be.
+/* Socket layer of the gRPC server: accepts connections, runs TLS and enforces
+ * connection limits.
  *
- * Connections stay for as long as clients like, idle ones too: a proxy keeps its own for
- * days. So nobody has to go who speaks HTTP/2 and reads what he is told, until places
- * become few; then who has no call under way makes room. */
+ * Idle connections have no timeout, because proxies keep them open for days. A
+ * client that completed the HTTP/2 preface and reads its output is evicted only
+ * when the server is full and it has no active call. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
@@ -15,10 +16,10 @@
 
 enum {
 	POLL_MS = 1000,
-	PLACES_PERCENT = 20, /* of the files that the process may open */
-	READ_BYTES = 64 << 10, /* from one connection in a turn of the loop */
-	OUT_MAX = 256 << 10, /* bytes that wait; a quarter of it is of ours */
-	CHECK_MS = 60000, /* certificates are checked so often */
+	FD_LIMIT_PERCENT = 20, /* share of the open-file limit */
+	READ_BYTES = 64 << 10, /* per connection and loop iteration */
+	OUT_MAX = 256 << 10, /* unsent bytes; the session adds at most a quarter */
+	CHECK_MS = 60000, /* interval for revalidating certificates */
 };
 
 struct conn {
@@ -26,38 +27,38 @@ struct conn {
 	struct sockaddr_storage from;
 	int fd;
 	uv_poll_t poll;
-	int events; /* that it waits for */
-	struct pki_session *tls; /* NULL = in the clear */
+	int events; /* events being polled */
+	struct pki_session *tls; /* NULL for plaintext */
 	struct grpc_session *session;
-	struct buf plain, out; /* to be sent: before TLS, and behind it */
-	size_t out_at; /* bytes of it that have gone */
-	size_t partial; /* as it is counted in the server */
-	int64_t since_ns, heard_ns; /* when it came, and last said anything */
-	int64_t wrote_ns; /* when the socket last took something */
-	int64_t checked_ns; /* when its certificate was */
+	struct buf plain, out; /* output before and after encryption */
+	size_t out_at; /* bytes of `out` already sent */
+	size_t partial; /* this connection's part of server->partial */
+	int64_t since_ns, last_read_ns; /* times of the accept and the last read */
+	int64_t wrote_ns; /* time of the last write progress */
+	int64_t checked_ns; /* time of the last certificate check */
 	bool closing;
 	struct conn *next, **link;
 };
 
 struct grpc_server {
 	struct grpc_config config;
-	struct http_door door;
+	struct http_door listener;
 	uv_loop_t *loop;
 	int fd;
 	uv_poll_t poll;
 	uv_timer_t timer;
-	unsigned handles; /* open uv handles: its own, and each connection's */
-	unsigned places, host_places, n_conns;
-	struct conn *conns; /* the newest first */
+	unsigned handles; /* open libuv handles, including the connections' */
+	unsigned conns_max, host_conns_max, n_conns;
+	struct conn *conns; /* newest first */
 	struct client_quota calls;
-	struct ratelimited_warning crowd;
-	size_t partial; /* bytes of messages that are not whole */
-	struct net_greeting greeting;
-	bool greets_later; /* some strangers wait for the timer */
+	struct ratelimited_warning limit_warning;
+	size_t partial; /* bytes in incomplete messages */
+	struct net_greeting handshake_budget;
+	bool handshakes_deferred; /* throttled handshakes are waiting for the timer */
 	char bytes[READ_BYTES];
 };
 
-/* -- the end of things ---------------------------------------------------- */
+/* -- Teardown -- */
 
 static void
 server_release(struct grpc_server *server)
@@ -65,7 +66,7 @@ server_release(struct grpc_server *server)
 	if (--server->handles != 0)
 		return;
 	close(server->fd);
-	http_door_close(&server->door);
+	http_door_close(&server->listener);
 	mem_free(server);
 }
 
@@ -90,7 +91,7 @@ conn_closed(uv_handle_t *handle)
 	server_release(server);
 }
 
-/* It is freed when the loop is next: until then whoever holds it may go on. */
+/* Closes a connection. Its memory stays valid until the next loop iteration. */
 static void
 conn_close(struct conn *conn)
 {
@@ -105,9 +106,9 @@ conn_close(struct conn *conn)
 	uv_close((uv_handle_t *)&conn->poll, conn_closed);
 }
 
-/* -- writing -------------------------------------------------------------- */
+/* -- Writing -- */
 
-/* Is there anything to send? */
+/* Refills the output buffer if it is empty. Returns true if there is output. */
 static bool
 conn_fill(struct conn *conn)
 {
@@ -130,7 +131,7 @@ conn_fill(struct conn *conn)
 
 static void conn_ready(uv_poll_t *poll, int status, int events);
 
-/* The kernel is told only what it does not know: that is a call each time. */
+/* Sets the polled events, avoiding a system call if they are unchanged. */
 static void
 conn_wait(struct conn *conn, int events)
 {
@@ -140,7 +141,7 @@ conn_wait(struct conn *conn, int events)
 	MUST(uv_poll_start(&conn->poll, events, conn_ready) == 0);
 }
 
-/* Sends all that the socket takes, and waits where it takes no more. */
+/* Writes until the socket would block. */
 static void
 conn_write(struct conn *conn)
 {
@@ -169,7 +170,8 @@ conn_write(struct conn *conn)
 		conn_wait(conn, events);
 }
 
-/* Not at once: calls can end as bytes leave, also that of whoever sends just now. */
+/* Schedules a write. Writing immediately could free the call that is currently
+ * sending. */
 static void
 conn_wake(void *data)
 {
@@ -179,45 +181,46 @@ conn_wake(void *data)
 		conn_wait(conn, UV_READABLE | UV_WRITABLE);
 }
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Reading -- */
 
-/* What a connection has of messages that are not whole. Where that is too much of all of
- * them together, who has most of it goes. */
+/* Accounts for incomplete messages. Above the server's limit, closes the
+ * connection that buffers the most. */
 static void
 conn_count(struct conn *conn)
 {
 	struct grpc_server *server = conn->server;
 	size_t partial = grpc_session_partial(conn->session);
-	struct conn *most = conn;
+	struct conn *largest = conn;
 
 	server->partial += partial - conn->partial;
 	conn->partial = partial;
 	if (server->partial <= LIMIT_PARTIAL_BYTES)
 		return;
 	for (struct conn *c = server->conns; c != NULL; c = c->next)
-		if (c->partial > most->partial)
-			most = c;
-	conn_close(most);
+		if (c->partial > largest->partial)
+			largest = c;
+	conn_close(largest);
 }
 
-/* Hands on what came; false where the connection is to end. */
+/* Passes received bytes to TLS and the session. Returns false if the connection
+ * must close. */
 static bool
-conn_take(struct conn *conn, const char *bytes, size_t len)
+conn_process(struct conn *conn, const char *bytes, size_t len)
 {
 	struct buf plain = { 0 };
 	struct diag diag = { 0 };
-	bool good;
+	bool ok;
 
 	if (conn->tls == NULL)
 		return grpc_session_read(conn->session, bytes, len);
-	good = pki_session_read(conn->tls, bytes, len, &plain, &conn->out,
+	ok = pki_session_read(conn->tls, bytes, len, &plain, &conn->out,
 	    &diag) == OK;
 	if (plain.len != 0)
-		good = grpc_session_read(conn->session, plain.data, plain.len) &&
-		    good;
+		ok = grpc_session_read(conn->session, plain.data, plain.len) &&
+		    ok;
 	buf_fini(&plain);
-	/* TLS answers by itself, and asks nobody whether that is read. */
-	return good && conn->out.len - conn->out_at <= OUT_MAX;
+	/* TLS generates output without flow control, so it needs its own limit. */
+	return ok && conn->out.len - conn->out_at <= OUT_MAX;
 }
 
 static void server_poll(uv_timer_t *timer);
@@ -226,19 +229,19 @@ static void
 conn_read(struct conn *conn)
 {
 	struct grpc_server *server = conn->server;
-	bool greets = conn->tls != NULL && !pki_session_is_open(conn->tls);
+	bool in_handshake = conn->tls != NULL && !pki_session_is_open(conn->tls);
 	int64_t now_ns = clock_mono_ns();
 	ssize_t n;
-	bool good;
+	bool ok;
 
-	if (greets &&
-	    !net_greeting_may(&server->greeting, uv_now(server->loop))) {
-		/* server_poll() goes on with all of them. */
+	if (in_handshake &&
+	    !net_greeting_may(&server->handshake_budget, uv_now(server->loop))) {
+		/* server_poll() resumes all throttled connections. */
 		conn_wait(conn, 0);
-		if (!server->greets_later)
+		if (!server->handshakes_deferred)
 			MUST(uv_timer_start(&server->timer, server_poll,
 			    NET_GREETING_MS, POLL_MS) == 0);
-		server->greets_later = true;
+		server->handshakes_deferred = true;
 		return;
 	}
 	n = read(conn->fd, server->bytes, sizeof(server->bytes));
@@ -248,12 +251,12 @@ conn_read(struct conn *conn)
 		conn_close(conn);
 		return;
 	}
-	conn->heard_ns = now_ns;
-	good = conn_take(conn, server->bytes, (size_t)n);
-	if (greets)
-		server->greeting.spent_ns += clock_mono_ns() - now_ns;
-	conn_write(conn); /* a last word, too */
-	if (!good)
+	conn->last_read_ns = now_ns;
+	ok = conn_process(conn, server->bytes, (size_t)n);
+	if (in_handshake)
+		server->handshake_budget.spent_ns += clock_mono_ns() - now_ns;
+	conn_write(conn); /* Also flushes a final alert or GOAWAY. */
+	if (!ok)
 		conn_close(conn);
 	else if (!conn->closing)
 		conn_count(conn);
@@ -272,66 +275,67 @@ conn_ready(uv_poll_t *poll, int status, int events)
 		conn_write(conn);
 }
 
-/* -- who comes ------------------------------------------------------------ */
+/* -- Accepting -- */
 
-/* A certificate that does not hold any more ends the connection (conn_poll). */
+/* conn_poll() closes the connection if its certificate becomes invalid. */
 static void
-conn_who(void *data, struct str authorization, struct http_who *ret)
+conn_get_principal(void *data, struct str authorization, struct http_who *ret)
 {
 	const struct conn *conn = data;
 	const struct pki_peer *peer = conn->tls == NULL ? NULL :
 	    pki_session_peer(conn->tls);
 
-	http_door_who(&conn->server->door, conn->fd, authorization, ret);
+	http_door_who(&conn->server->listener, conn->fd, authorization, ret);
 	ret->certified = peer != NULL;
 	if (peer != NULL)
 		ret->identity = *pki_peer_identity(peer);
 }
 
-/* Would this one rather go than the other? Who never spoke HTTP/2 goes first, and then
- * who was silent longest. */
+/* Returns true if `conn` should be evicted before `other`: first connections
+ * without an HTTP/2 preface, then the least recently active. */
 static bool
-is_idler(const struct conn *conn, const struct conn *other)
+evicts_before(const struct conn *conn, const struct conn *other)
 {
 	bool begun = grpc_session_has_begun(conn->session);
 
 	if (begun != grpc_session_has_begun(other->session))
 		return !begun;
-	return conn->heard_ns < other->heard_ns;
+	return conn->last_read_ns < other->last_read_ns;
 }
 
-/* Has the newcomer a place? Who has no call may make room: of the same machine, where
- * that has its share. */
+/* Returns true if a new connection fits, evicting one without calls if
+ * necessary. A host that has used its share can only evict its own connections. */
 static bool
-find_place(struct grpc_server *server, const struct sockaddr_storage *from)
+reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 {
-	struct conn *idle = NULL, *near = NULL;
-	unsigned same = 0;
-	bool has_share;
+	struct conn *idle = NULL, *host_idle = NULL;
+	unsigned n_from_host = 0;
+	bool host_full;
 
 	for (struct conn *c = server->conns; c != NULL; c = c->next) {
-		bool is_near = net_address_is_same_host(&c->from, from);
+		bool same_host = net_address_is_same_host(&c->from, from);
 
-		same += is_near;
+		n_from_host += same_host;
 		if (grpc_session_n_calls(c->session) != 0)
 			continue;
-		if (idle == NULL || is_idler(c, idle))
+		if (idle == NULL || evicts_before(c, idle))
 			idle = c;
-		if (is_near && (near == NULL || is_idler(c, near)))
-			near = c;
+		if (same_host && (host_idle == NULL || evicts_before(c, host_idle)))
+			host_idle = c;
 	}
-	has_share = server->host_places != 0 && same >= server->host_places;
-	if (!has_share && server->n_conns < server->places)
+	host_full = server->host_conns_max != 0 &&
+	    n_from_host >= server->host_conns_max;
+	if (!host_full && server->n_conns < server->conns_max)
 		return true;
-	if (has_share)
-		idle = near;
+	if (host_full)
+		idle = host_idle;
 	if (idle != NULL)
 		conn_close(idle);
 	else
-		log_warn_ratelimited(&server->crowd,
-		    "%u of %u connections for gRPC are taken, "
-		    "%u of them by one machine that wants another one",
-		    server->n_conns, server->places, same);
+		log_warn_ratelimited(&server->limit_warning,
+		    "gRPC connection limit reached: connections=%u max=%u "
+		    "host_connections=%u",
+		    server->n_conns, server->conns_max, n_from_host);
 	return idle != NULL;
 }
 
@@ -340,8 +344,8 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 {
 	struct conn *conn = mem_zalloc(sizeof(*conn));
 	const struct grpc_session_owner owner = { .config = &server->config,
-		.door = &server->door, .calls = &server->calls,
-		.wake = conn_wake, .who = conn_who, .data = conn };
+		.door = &server->listener, .calls = &server->calls,
+		.wake = conn_wake, .who = conn_get_principal, .data = conn };
 	const int on = 1;
 
 	if (from->ss_family != AF_UNIX)
@@ -350,11 +354,11 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 	conn->server = server;
 	conn->fd = fd;
 	conn->from = *from;
-	conn->since_ns = conn->heard_ns = conn->wrote_ns = conn->checked_ns =
+	conn->since_ns = conn->last_read_ns = conn->wrote_ns = conn->checked_ns =
 	    clock_mono_ns();
 	conn->session = grpc_session_new(&owner);
-	if (server->door.secure) {
-		conn->tls = pki_session_new(server->door.config.pki, false);
+	if (server->listener.secure) {
+		conn->tls = pki_session_new(server->listener.config.pki, false);
 		pki_session_allow_12(conn->tls);
 		pki_session_welcome(conn->tls, "h2");
 	}
@@ -370,7 +374,7 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 	conn_write(conn);
 }
 
-/* One at a time: the loop comes back as long as there are more. */
+/* Accepts one connection per loop iteration. */
 static void
 server_ready(uv_poll_t *poll, int status, int events)
 {
@@ -383,20 +387,20 @@ server_ready(uv_poll_t *poll, int status, int events)
 	UNUSED(status);
 	UNUSED(events);
 	if (fd < 0) {
-		/* There may be no file left: server_poll() tries again. */
+		/* Descriptors may be exhausted. server_poll() resumes accepting. */
 		if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED)
 			IGNORE_RESULT(uv_poll_stop(poll));
 		return;
 	}
-	if (find_place(server, &from))
+	if (reserve_slot(server, &from))
 		conn_new(server, fd, &from);
 	else
 		close(fd);
 }
 
-/* -- time ----------------------------------------------------------------- */
+/* -- Timeouts -- */
 
-/* May it stay? */
+/* Checks deadlines and the certificate. Returns false if the connection must close. */
 static bool
 conn_poll(struct conn *conn, int64_t now_ns)
 {
@@ -411,7 +415,7 @@ conn_poll(struct conn *conn, int64_t now_ns)
 		return false;
 	if (peer != NULL && now_ns - conn->checked_ns > CHECK_MS * NS_PER_MS) {
 		conn->checked_ns = now_ns;
-		if (pki_peer_check(conn->server->door.config.pki, peer, NULL) !=
+		if (pki_peer_check(conn->server->listener.config.pki, peer, NULL) !=
 		    OK)
 			return false;
 	}
@@ -425,43 +429,43 @@ server_poll(uv_timer_t *timer)
 	int64_t now_ns = clock_mono_ns();
 	struct conn *conn, *next;
 
-	server->greets_later = false;
-	http_door_poll(&server->door);
+	server->handshakes_deferred = false;
+	http_door_poll(&server->listener);
 	MUST(uv_poll_start(&server->poll, UV_READABLE, server_ready) == 0);
 	for (conn = server->conns; conn != NULL; conn = next) {
-		bool stays = conn_poll(conn, now_ns);
+		bool keep = conn_poll(conn, now_ns);
 
 		next = conn->next;
-		if (stays)
+		if (keep)
 			conn_write(conn);
 		else
 			conn_close(conn);
 	}
 }
 
-/* -- the server ----------------------------------------------------------- */
+/* -- Server lifecycle -- */
 
 enum err
 grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
     struct grpc_server **ret, struct diag *diag)
 {
 	struct grpc_server *server = mem_zalloc(sizeof(*server));
-	enum err e = http_door_open(&server->door, &config->door, &server->fd,
+	enum err e = http_door_open(&server->listener, &config->door, &server->fd,
 	    diag);
 
 	if (e != OK) {
-		http_door_close(&server->door);
+		http_door_close(&server->listener);
 		mem_free(server);
 		return e;
 	}
 	server->config = *config;
 	server->loop = loop;
-	server->crowd.log = config->door.crowded;
-	server->calls = (struct client_quota){ .resource = "calls by gRPC",
-		.max = GRPC_CALLS_ALL_MAX, .warning = server->crowd };
-	server->places = net_places(GRPC_CONNECTIONS_MAX, PLACES_PERCENT);
-	if (server->door.remote)
-		server->host_places = MAX(server->places *
+	server->limit_warning.log = config->door.crowded;
+	server->calls = (struct client_quota){ .resource = "gRPC calls",
+		.max = GRPC_CALLS_ALL_MAX, .warning = server->limit_warning };
+	server->conns_max = net_places(GRPC_CONNECTIONS_MAX, FD_LIMIT_PERCENT);
+	if (server->listener.remote)
+		server->host_conns_max = MAX(server->conns_max *
 		    LIMIT_HOST_SHARE / 100, 1u);
 	MUST(uv_poll_init(loop, &server->poll, server->fd) == 0 &&
 	    uv_timer_init(loop, &server->timer) == 0);

@@ -1,15 +1,16 @@
-/* gRPC over HTTP/2, which nghttp2 speaks.
+/* gRPC over HTTP/2, using nghttp2: message framing, flow control, deadlines and
+ * status trailers.
  *
- * A message is a byte that says whether it is packed, its length in four bytes, and
- * itself. The answer's trailers say how the call ended.
+ * A message is a compression flag byte, a 4-byte length and the payload.
+ * Response trailers carry the status.
  *
- * Pages of other places cannot have a browser ask here: it speaks HTTP/2 only over TLS,
- * where our certificate is not theirs, and it says of whom the page is (Origin), which
- * ends the call. So the name by which a client calls us (:authority) does not matter;
- * proxies put there what they like.
+ * Cross-site requests are impossible: browsers use HTTP/2 only over TLS, where
+ * the certificate does not match a foreign site, and any call with an Origin
+ * header is rejected. So :authority is not checked, and proxies may set it
+ * freely.
  *
- * nghttp2's streams and our calls are made and freed together. A call that has ended for
- * its method stays until its last bytes have left, or the client does not want them. */
+ * A call lives as long as its nghttp2 stream. After the handler ends it, it
+ * remains until its output is sent or the client resets the stream. */
 #include "net/grpc/session.h"
 
 #include <assert.h>
@@ -20,14 +21,14 @@
 #include "base/proto.h"
 
 enum {
-	PREFIX = 5, /* bytes before each message */
-	WINDOW = 1 << 20, /* bytes that a client may send without waiting */
-	WRITE_BYTES = 64 << 10, /* that are handed out at once, or little more */
-	HEADERS_USUAL = 128, /* bytes of those that are kept */
-	TEXT_MAX = 512, /* bytes of what a status says */
+	PREFIX = 5, /* message header size */
+	WINDOW = 1 << 20, /* flow-control window in bytes */
+	WRITE_BYTES = 64 << 10, /* approximate output per write */
+	HEADERS_INITIAL = 128, /* initial size of the header buffer */
+	TEXT_MAX = 512, /* status message size */
 };
 
-/* Headers of a request that mean something here. */
+/* Request headers that the server uses. */
 #define HEADERS(X) \
 	X(METHOD, ":method") \
 	X(PATH, ":path") \
@@ -51,28 +52,28 @@ static const struct str header_names[] = {
 };
 
 struct call {
-	struct grpc_call shown; /* first: what its method sees */
+	struct grpc_call base; /* the handler's view; must be the first field */
 	struct grpc_session *session;
 	int32_t stream;
-	const struct grpc_method *method; /* NULL until its headers are there */
-	struct quota_holder *sitter; /* whose place it has; the same */
-	enum http_role token; /* of the one that was shown */
-	struct buf headers; /* the values, one behind the other; until they are read */
+	const struct grpc_method *method; /* NULL until the call is authorized */
+	struct quota_holder *quota_holder; /* quota slot; NULL until the call is authorized */
+	enum http_role token; /* role of the bearer token */
+	struct buf headers; /* concatenated values; freed after dispatch */
 	struct {
 		size_t at, len;
 	} header[HEADER__COUNT];
-	struct buf in, out; /* what came, and what is to go */
-	size_t out_at; /* bytes of it that have gone */
-	int64_t since_ns; /* when the headers or the message began that are not whole */
-	bool held; /* the client may send no more than its window has */
-	size_t owed; /* bytes that it sent meanwhile, and gets back */
-	bool took; /* a message */
-	bool heard_all; /* the client has said all */
-	bool too_long; /* its headers are */
-	bool responded; /* the answer's headers are on their way */
-	bool ended; /* for its method */
+	struct buf in, out; /* received and pending message bytes */
+	size_t out_at; /* bytes of `out` already sent */
+	int64_t since_ns; /* start of the incomplete headers or message, or 0 */
+	bool throttled; /* flow-control credit is being withheld */
+	size_t withheld; /* withheld credit in bytes */
+	bool delivered; /* the handler has received a message */
+	bool half_closed; /* the client has half-closed */
+	bool too_long; /* the headers exceed GRPC_HEADERS_MAX */
+	bool responded; /* the response headers are submitted */
+	bool ended; /* ended from the handler's point of view */
 	enum grpc_status status;
-	char *text; /* what it says, or NULL; heap */
+	char *text; /* status message on the heap, or NULL */
 	struct call *next, **link;
 };
 
@@ -81,18 +82,18 @@ struct grpc_session {
 	nghttp2_session *h2;
 	struct call *calls;
 	size_t n_calls, partial, unread;
-	int64_t moved_ns; /* when the client last took some of what it is told */
-	bool busy; /* whoever works on it looks for what is to write */
-	bool begun;
+	int64_t progress_ns; /* time of the last output progress */
+	bool busy; /* inside a session function, whose caller will flush */
+	bool established;
 };
 
 static struct call *
-call_of(struct grpc_call *shown)
+call_from_base(struct grpc_call *base)
 {
-	return (struct call *)shown;
+	return (struct call *)base;
 }
 
-/* -- answers -------------------------------------------------------------- */
+/* -- Responses -- */
 
 static nghttp2_nv
 header(const char *name, const char *value)
@@ -101,9 +102,10 @@ header(const char *name, const char *value)
 		strlen(value), NGHTTP2_NV_FLAG_NONE };
 }
 
-#define ANSWER_HEADERS header(":status", "200"), header("content-type", "application/grpc")
+#define RESPONSE_HEADERS \
+	header(":status", "200"), header("content-type", "application/grpc")
 
-/* A header has printable characters, and the rest as %XX. */
+/* Percent-encodes a status message for the grpc-message header. */
 static void
 write_text(const char *text, struct buf *out)
 {
@@ -114,7 +116,7 @@ write_text(const char *text, struct buf *out)
 			buf_add_byte(out, *text);
 }
 
-/* How the call ended; as trailers, or where nothing was sent as all there is. */
+/* Submits the status as trailers, or as a Trailers-Only response. */
 static void
 submit_status(struct call *call)
 {
@@ -122,14 +124,14 @@ submit_status(struct call *call)
 	struct buf text = { 0 };
 	const char status[] = { (char)('0' + call->status / 10),
 		(char)('0' + call->status % 10), '\0' };
-	nghttp2_nv all[4] = { ANSWER_HEADERS };
+	nghttp2_nv all[4] = { RESPONSE_HEADERS };
 	size_t n = 2;
 
 	write_text(call->text != NULL ? call->text : "", &text);
 	all[n++] = header("grpc-status", status + (status[0] == '0'));
 	if (text.len != 0)
 		all[n++] = header("grpc-message", buf_cstr(&text));
-	/* Where these fail the stream has ended, and the call with it. */
+	/* These fail only if the stream has already closed. */
 	if (call->responded)
 		IGNORE_RESULT(nghttp2_submit_trailer(h2, call->stream, all + 2,
 		    n - 2));
@@ -140,9 +142,9 @@ submit_status(struct call *call)
 	buf_fini(&text);
 }
 
-/* nghttp2 has room for `size` bytes of the answer. */
+/* Supplies up to `size` bytes of the response to nghttp2. */
 static ssize_t
-read_answer(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
+read_response(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
     uint32_t *flags, nghttp2_data_source *source, void *data)
 {
 	struct call *call = source->ptr;
@@ -157,7 +159,7 @@ read_answer(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
 		memcpy(to, call->out.data + call->out_at, n);
 		call->out_at += n;
 		session->unread -= n;
-		session->moved_ns = clock_mono_ns();
+		session->progress_ns = clock_mono_ns();
 	}
 	if (call->out_at == call->out.len) {
 		buf_clear(&call->out);
@@ -171,14 +173,14 @@ read_answer(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
 	return (ssize_t)n;
 }
 
-/* The answer begins, or goes on. */
+/* Starts or resumes the response. */
 static void
 call_resume(struct call *call)
 {
 	struct grpc_session *session = call->session;
-	const nghttp2_nv headers[] = { ANSWER_HEADERS };
+	const nghttp2_nv headers[] = { RESPONSE_HEADERS };
 	const nghttp2_data_provider provider = { .source.ptr = call,
-		.read_callback = read_answer };
+		.read_callback = read_response };
 
 	if (call->responded)
 		IGNORE_RESULT(nghttp2_session_resume_data(session->h2, call->stream));
@@ -207,7 +209,7 @@ call_send(struct call *call, struct str message)
 	if (session->unread + PREFIX + len > LIMIT_ANSWER_BYTES)
 		return ERR_LIMIT;
 	if (session->unread == 0)
-		session->moved_ns = clock_mono_ns();
+		session->progress_ns = clock_mono_ns();
 	session->unread += PREFIX + len;
 	buf_reserve(&call->out, PREFIX + len);
 	buf_add(&call->out, prefix, PREFIX);
@@ -215,7 +217,7 @@ call_send(struct call *call, struct str message)
 	return OK;
 }
 
-/* Wakes nobody. */
+/* Ends the call without waking the connection. */
 static void
 call_end(struct call *call, enum grpc_status status, const char *text)
 {
@@ -234,9 +236,9 @@ call_end(struct call *call, enum grpc_status status, const char *text)
 }
 
 enum err
-grpc_send(struct grpc_call *shown, struct str message)
+grpc_send(struct grpc_call *base, struct str message)
 {
-	struct call *call = call_of(shown);
+	struct call *call = call_from_base(base);
 	enum err e = call_send(call, message);
 
 	if (e == OK) {
@@ -247,80 +249,82 @@ grpc_send(struct grpc_call *shown, struct str message)
 }
 
 void
-grpc_hold(struct grpc_call *shown)
+grpc_hold(struct grpc_call *base)
 {
-	call_of(shown)->held = true;
+	call_from_base(base)->throttled = true;
 }
 
-/* The client may send as many bytes again as were taken. */
+/* Returns flow-control credit for `len` bytes, unless the call is throttled. */
 static void
 call_consume(struct call *call, size_t len)
 {
-	call->owed += len;
-	if (call->held || call->owed == 0)
+	call->withheld += len;
+	if (call->throttled || call->withheld == 0)
 		return;
-	/* It fails where the stream has just ended. */
+	/* This fails if the stream has just closed. */
 	IGNORE_RESULT(nghttp2_session_consume_stream(call->session->h2, call->stream,
-	    call->owed));
-	call->owed = 0;
+	    call->withheld));
+	call->withheld = 0;
 }
 
 void
-grpc_end(struct grpc_call *shown, enum grpc_status status, const char *fmt, ...)
+grpc_end(struct grpc_call *base, enum grpc_status status, const char *fmt, ...)
 {
-	struct grpc_session *session = call_of(shown)->session;
+	struct grpc_session *session = call_from_base(base)->session;
 	char text[TEXT_MAX];
 	va_list ap;
 
 	va_start(ap, fmt);
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	call_end(call_of(shown), status, text);
+	call_end(call_from_base(base), status, text);
 	session_wake(session);
 }
 
 void
-grpc_answer(struct grpc_call *shown, struct str message)
+grpc_answer(struct grpc_call *base, struct str message)
 {
-	struct call *call = call_of(shown);
+	struct call *call = call_from_base(base);
 	struct grpc_session *session = call->session;
 
 	if (call_send(call, message) == OK)
 		call_end(call, GRPC_OK, "");
 	else
 		call_end(call, GRPC_RESOURCE_EXHAUSTED,
-		    "earlier answers were not read");
+		    "the client has not read earlier responses");
 	session_wake(session);
 }
 
 void
-grpc_answer_health(struct grpc_call *call, bool well)
+grpc_answer_health(struct grpc_call *call, bool healthy)
 {
 	enum { SERVING = 1, NOT_SERVING = 2 };
-	const char answer[] = { PROTO_NUMBER(1), well ? SERVING : NOT_SERVING };
+	const char response[] = { PROTO_NUMBER(1),
+		healthy ? SERVING : NOT_SERVING };
 
-	grpc_answer(call, str_from(answer, sizeof(answer)));
+	grpc_answer(call, str_from(response, sizeof(response)));
 }
 
-/* Ends what its method still works on, or waits for. */
+/* Notifies the handler of the cancellation and ends the call. */
 static void
 call_cancel(struct call *call, enum grpc_status status, const char *text)
 {
-	if (call->method != NULL && call->took && call->method->gone != NULL)
-		call->method->gone(&call->shown);
+	if (call->method != NULL && call->delivered && call->method->gone != NULL)
+		call->method->gone(&call->base);
 	call_end(call, status, text);
 }
 
-/* -- requests ------------------------------------------------------------- */
+/* -- Requests -- */
 
 static struct str
-header_of(const struct call *call, enum header which)
+get_header(const struct call *call, enum header which)
 {
 	return str_from(buf_str(&call->headers).p + call->header[which].at,
 	    call->header[which].len);
 }
 
-/* "200m": at most eight digits, and a unit. INT64_MAX where it is none. */
+/* Parses grpc-timeout, such as "200m", into nanoseconds. Returns INT64_MAX if
+ * it is absent or invalid. */
 static int64_t
 read_timeout(struct str text)
 {
@@ -359,80 +363,83 @@ find_method(const struct grpc_session *session, struct str path)
 }
 
 void
-grpc_who(const struct grpc_call *shown, struct http_who *ret)
+grpc_who(const struct grpc_call *base, struct http_who *ret)
 {
-	const struct call *call = (const struct call *)shown;
+	const struct call *call = (const struct call *)base;
 	const struct grpc_session_owner *owner = &call->session->owner;
 
 	owner->who(owner->data, STR(""), ret);
 	ret->token = call->token;
 }
 
-/* May he? If not the call has ended. */
+/* Authorizes the call and acquires a quota slot. On failure, ends the call and
+ * returns false. */
 static bool
-may_call(struct call *call, const struct grpc_method *method)
+authorize_call(struct call *call, const struct grpc_method *method)
 {
 	const struct grpc_session_owner *owner = &call->session->owner;
-	const struct http_door_config *door = &owner->door->config;
-	struct str authorization = header_of(call, HEADER_AUTHORIZATION);
-	struct http_who who;
+	const struct http_door_config *config = &owner->door->config;
+	struct str authorization = get_header(call, HEADER_AUTHORIZATION);
+	struct http_who principal;
 
-	owner->who(owner->data, authorization, &who);
-	call->token = who.token;
-	if (!http_door_role(owner->door, authorization, &call->shown.role))
-		call->shown.role = who.certified && door->role != NULL ?
-		    door->role(door->owner, &who.identity) : HTTP_ANYBODY;
-	if (call->shown.role >= method->role) {
-		call->sitter = quota_acquire(owner->calls, &who);
-		if (call->sitter == NULL)
+	owner->who(owner->data, authorization, &principal);
+	call->token = principal.token;
+	if (!http_door_role(owner->door, authorization, &call->base.role))
+		call->base.role = principal.certified && config->role != NULL ?
+		    config->role(config->owner, &principal.identity) : HTTP_ANYBODY;
+	if (call->base.role >= method->role) {
+		call->quota_holder = quota_acquire(owner->calls, &principal);
+		if (call->quota_holder == NULL)
 			call_end(call, GRPC_RESOURCE_EXHAUSTED,
-			    "too many calls at once");
-		return call->sitter != NULL;
+			    "too many concurrent calls");
+		return call->quota_holder != NULL;
 	}
-	call_end(call, call->shown.role == HTTP_ANYBODY ?
-	    GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "who asks from "
-	    "another machine shows a certificate or a token that may do this");
+	call_end(call, call->base.role == HTTP_ANYBODY ?
+	    GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "remote clients "
+	    "need a certificate or token that permits this call");
 	return false;
 }
 
-/* Its headers are there. */
+/* Validates and routes a call after its headers have arrived. */
 static void
 call_begin(struct call *call)
 {
-	struct str encoding = header_of(call, HEADER_ENCODING);
-	int64_t timeout_ns = read_timeout(header_of(call, HEADER_TIMEOUT));
+	struct str encoding = get_header(call, HEADER_ENCODING);
+	int64_t timeout_ns = read_timeout(get_header(call, HEADER_TIMEOUT));
 	const struct grpc_method *method = find_method(call->session,
-	    header_of(call, HEADER_PATH));
+	    get_header(call, HEADER_PATH));
 
-	if (header_of(call, HEADER_ORIGIN).len != 0)
-		call_end(call, GRPC_PERMISSION_DENIED, "pages cannot ask here");
+	if (get_header(call, HEADER_ORIGIN).len != 0)
+		call_end(call, GRPC_PERMISSION_DENIED, "requests from browsers "
+		    "are not allowed");
 	else if (call->too_long)
-		call_end(call, GRPC_RESOURCE_EXHAUSTED, "too long headers");
-	else if (!str_eq_c(header_of(call, HEADER_METHOD), "POST") ||
-	    !str_starts_with(header_of(call, HEADER_CONTENT_TYPE),
+		call_end(call, GRPC_RESOURCE_EXHAUSTED, "request headers are "
+		    "too large");
+	else if (!str_eq_c(get_header(call, HEADER_METHOD), "POST") ||
+	    !str_starts_with(get_header(call, HEADER_CONTENT_TYPE),
 	    STR("application/grpc")))
-		call_end(call, GRPC_INTERNAL, "only gRPC is spoken here");
+		call_end(call, GRPC_INTERNAL, "not a gRPC request");
 	else if (method == NULL)
-		call_end(call, GRPC_UNIMPLEMENTED, "no such method here");
+		call_end(call, GRPC_UNIMPLEMENTED, "unknown method");
 	else if (encoding.len != 0 && !str_eq_c(encoding, "identity") &&
 	    !str_eq_c(encoding, "gzip"))
 		call_end(call, GRPC_UNIMPLEMENTED,
-		    "messages may be packed by gzip only");
-	if (call->ended || !may_call(call, method))
+		    "unsupported message encoding: use gzip or identity");
+	if (call->ended || !authorize_call(call, method))
 		return;
 	call->method = method;
 	if (method->streams)
-		call->since_ns = 0; /* or its one message is due */
+		call->since_ns = 0; /* A unary call stays on the clock until its message. */
 	if (timeout_ns != INT64_MAX)
-		call->shown.deadline_ns = clock_mono_ns() + timeout_ns;
+		call->base.deadline_ns = clock_mono_ns() + timeout_ns;
 }
 
-/* -- messages ------------------------------------------------------------- */
+/* -- Messages -- */
 
-/* The next message that is whole, and steps behind it; its first byte says whether it
- * is packed. One that is too long ends the call. */
+/* Extracts the next complete message from `in`. Ends the call if the message is
+ * too long. */
 static bool
-next_message(struct call *call, struct str *in, bool *ret_packed,
+next_message(struct call *call, struct str *in, bool *ret_compressed,
     struct str *ret)
 {
 	const unsigned char *p = (const unsigned char *)in->p;
@@ -448,49 +455,49 @@ next_message(struct call *call, struct str *in, bool *ret_packed,
 	}
 	if (len > in->len - PREFIX)
 		return false;
-	*ret_packed = p[0] != 0;
+	*ret_compressed = p[0] != 0;
 	*ret = str_from(in->p + PREFIX, len);
 	*in = str_from(ret->p + len, in->len - PREFIX - len);
 	return true;
 }
 
 static void
-take_message(struct call *call, struct str message, bool packed)
+deliver_message(struct call *call, struct str message, bool compressed)
 {
 	struct buf plain = { 0 };
 	struct diag diag = { 0 };
-	enum err e = !packed ? OK :
+	enum err e = !compressed ? OK :
 	    gzip_unpack(message, GRPC_MESSAGE_MAX, &plain, &diag);
 
 	if (e == ERR_LIMIT && call->method->on_oversized != NULL) {
-		call->method->on_oversized(&call->shown);
+		call->method->on_oversized(&call->base);
 	} else if (e != OK) {
 		call_cancel(call, GRPC_INVALID_ARGUMENT, diag.text);
 	} else {
-		call->took = true;
-		call->method->take(&call->shown, packed ? buf_str(&plain) :
+		call->delivered = true;
+		call->method->take(&call->base, compressed ? buf_str(&plain) :
 		    message);
 	}
 	buf_fini(&plain);
 }
 
-/* Takes the messages that are whole. Their bytes are ours meanwhile, since a method may
- * end the call. */
+/* Delivers all complete messages. The buffer is detached meanwhile, because the
+ * handler may end the call. */
 static void
-call_take(struct call *call)
+call_deliver(struct call *call)
 {
 	struct grpc_session *session = call->session;
 	struct buf in = call->in;
 	struct str rest = buf_str(&in), message;
-	bool packed;
+	bool compressed;
 
 	call->in = (struct buf){ 0 };
 	session->partial -= in.len;
-	while (next_message(call, &rest, &packed, &message)) {
+	while (next_message(call, &rest, &compressed, &message)) {
 		if (!call->method->streams && rest.len != 0)
 			call_end(call, GRPC_INTERNAL, "more than one message");
 		else
-			take_message(call, message, packed);
+			deliver_message(call, message, compressed);
 		call->since_ns = 0;
 	}
 	if (!call->ended && rest.len != 0) {
@@ -506,43 +513,43 @@ call_take(struct call *call)
 }
 
 static void
-call_hear(struct call *call, const void *bytes, size_t len)
+call_receive(struct call *call, const void *bytes, size_t len)
 {
 	if (call->ended || call->method == NULL)
 		return;
 	buf_add(&call->in, bytes, len);
 	call->session->partial += len;
 	if (call->method->streams)
-		call_take(call);
+		call_deliver(call);
 	else if (call->in.len <= PREFIX + GRPC_MESSAGE_MAX)
 		return;
 	else if (call->method->on_oversized != NULL)
-		call->method->on_oversized(&call->shown);
+		call->method->on_oversized(&call->base);
 	else
 		call_end(call, GRPC_RESOURCE_EXHAUSTED,
 		    "the message is too long");
 }
 
-/* The client has said all. */
+/* Handles the end of the request stream. */
 static void
-call_heard(struct call *call)
+call_half_close(struct call *call)
 {
-	call->heard_all = true;
+	call->half_closed = true;
 	if (call->ended || call->method == NULL)
 		return;
 	if (!call->method->streams)
-		call_take(call);
+		call_deliver(call);
 	if (call->ended)
 		return;
-	if (call->in.len != 0 || (!call->method->streams && !call->took))
-		call_cancel(call, GRPC_INTERNAL, "the message is not whole");
+	if (call->in.len != 0 || (!call->method->streams && !call->delivered))
+		call_cancel(call, GRPC_INTERNAL, "incomplete message");
 	else if (call->method->streams && call->method->last != NULL)
-		call->method->last(&call->shown);
+		call->method->last(&call->base);
 	else if (call->method->streams)
 		call_cancel(call, GRPC_OK, "");
 }
 
-/* -- what nghttp2 tells --------------------------------------------------- */
+/* -- nghttp2 callbacks -- */
 
 static int
 on_begin(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
@@ -553,13 +560,13 @@ on_begin(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	if (frame->hd.type != NGHTTP2_HEADERS ||
 	    frame->headers.cat != NGHTTP2_HCAT_REQUEST)
 		return 0;
-	/* Not zeroed by the allocator, whose quick way is for malloc() alone. */
+	/* Avoid calloc(), which bypasses the allocator's fast path. */
 	call = mem_alloc(sizeof(*call));
 	*call = (struct call){ .session = session };
-	buf_reserve(&call->headers, HEADERS_USUAL);
+	buf_reserve(&call->headers, HEADERS_INITIAL);
 	call->stream = frame->hd.stream_id;
-	call->shown.owner = session->owner.door->config.owner;
-	call->shown.deadline_ns = INT64_MAX;
+	call->base.owner = session->owner.door->config.owner;
+	call->base.deadline_ns = INT64_MAX;
 	call->since_ns = clock_mono_ns();
 	call->next = session->calls;
 	call->link = &session->calls;
@@ -578,14 +585,14 @@ on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
 {
 	struct call *call = nghttp2_session_get_stream_user_data(h2,
 	    frame->hd.stream_id);
-	struct str said = str_from((const char *)name, name_len);
+	struct str key = str_from((const char *)name, name_len);
 
 	UNUSED(flags);
 	UNUSED(data);
 	if (call == NULL || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
 		return 0;
 	for (size_t i = 0; i < HEADER__COUNT; i++) {
-		if (!str_eq(said, header_names[i]))
+		if (!str_eq(key, header_names[i]))
 			continue;
 		call->too_long |= call->headers.len + len > GRPC_HEADERS_MAX;
 		if (call->too_long)
@@ -604,7 +611,7 @@ on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	struct call *call = nghttp2_session_get_stream_user_data(h2,
 	    frame->hd.stream_id);
 
-	session->begun |= frame->hd.type == NGHTTP2_SETTINGS;
+	session->established |= frame->hd.type == NGHTTP2_SETTINGS;
 	if (call == NULL || (frame->hd.type != NGHTTP2_HEADERS &&
 	    frame->hd.type != NGHTTP2_DATA))
 		return 0;
@@ -614,7 +621,7 @@ on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 		buf_fini(&call->headers);
 	}
 	if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
-		call_heard(call);
+		call_half_close(call);
 	return 0;
 }
 
@@ -628,13 +635,13 @@ on_data(nghttp2_session *h2, uint8_t flags, int32_t stream,
 	UNUSED(data);
 	MUST(nghttp2_session_consume_connection(h2, len) == 0);
 	if (call != NULL) {
-		call_hear(call, bytes, len);
+		call_receive(call, bytes, len);
 		call_consume(call, len);
 	}
 	return 0;
 }
 
-/* Who has its whole answer need not say the rest. */
+/* Resets the stream if the response ended before the request did. */
 static int
 on_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 {
@@ -642,7 +649,7 @@ on_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	    frame->hd.stream_id);
 
 	UNUSED(data);
-	if (call != NULL && !call->heard_all &&
+	if (call != NULL && !call->half_closed &&
 	    frame->hd.type == NGHTTP2_HEADERS &&
 	    (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
 		IGNORE_RESULT(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE,
@@ -655,12 +662,12 @@ call_free(struct call *call)
 {
 	struct grpc_session *session = call->session;
 
-	if (!call->ended && call->took && call->method->gone != NULL)
-		call->method->gone(&call->shown);
+	if (!call->ended && call->delivered && call->method->gone != NULL)
+		call->method->gone(&call->base);
 	*call->link = call->next;
 	if (call->next != NULL)
 		call->next->link = call->link;
-	quota_release(session->owner.calls, call->sitter);
+	quota_release(session->owner.calls, call->quota_holder);
 	session->n_calls--;
 	session->partial -= call->in.len;
 	session->unread -= call->out.len - call->out_at;
@@ -683,7 +690,7 @@ on_close(nghttp2_session *h2, int32_t stream, uint32_t code, void *data)
 	return 0;
 }
 
-/* -- sessions ------------------------------------------------------------- */
+/* -- Sessions -- */
 
 static nghttp2_session *
 h2_new(struct grpc_session *session)
@@ -763,15 +770,15 @@ grpc_session_write(struct grpc_session *session, struct buf *out)
 	session->busy = false;
 }
 
-/* Why has this call's time come? NULL = it has not. */
+/* Returns the reason why the call has timed out, or NULL. */
 static const char *
-call_is_late(const struct call *call, int64_t now_ns)
+call_timeout_reason(const struct call *call, int64_t now_ns)
 {
-	if (call->shown.deadline_ns <= now_ns)
-		return "the deadline has passed";
+	if (call->base.deadline_ns <= now_ns)
+		return "deadline exceeded";
 	if (call->since_ns != 0 &&
 	    now_ns - call->since_ns > LIMIT_MESSAGE_MS * NS_PER_MS)
-		return "the request did not come to its end";
+		return "timed out receiving the request";
 	return NULL;
 }
 
@@ -781,17 +788,17 @@ grpc_session_poll(struct grpc_session *session, int64_t now_ns)
 	session->busy = true;
 	for (struct call *call = session->calls; call != NULL;
 	    call = call->next) {
-		const char *why = call->ended ? NULL : call_is_late(call,
+		const char *reason = call->ended ? NULL : call_timeout_reason(call,
 		    now_ns);
 
-		if (why != NULL)
-			call_cancel(call, GRPC_DEADLINE_EXCEEDED, why);
-		call->held = false;
+		if (reason != NULL)
+			call_cancel(call, GRPC_DEADLINE_EXCEEDED, reason);
+		call->throttled = false;
 		call_consume(call, 0);
 	}
 	session->busy = false;
 	return session->unread == 0 ||
-	    now_ns - session->moved_ns <= LIMIT_WRITE_MS * NS_PER_MS;
+	    now_ns - session->progress_ns <= LIMIT_WRITE_MS * NS_PER_MS;
 }
 
 void
@@ -818,7 +825,7 @@ grpc_session_is_over(const struct grpc_session *session)
 bool
 grpc_session_has_begun(const struct grpc_session *session)
 {
-	return session->begun;
+	return session->established;
 }
 
 size_t

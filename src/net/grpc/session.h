@@ -1,40 +1,44 @@
-/* One connection's HTTP/2 and the calls on it, without its socket: bytes come in, and
- * bytes go out. */
+/* HTTP/2 state and gRPC calls of one connection, independent of the socket
+ * (sans I/O). Event loop thread only. */
 #pragma once
 
 #include "net/grpc/grpc.h"
 
 struct grpc_session;
 
-/* What a session asks of who has its socket. */
+/* Dependencies and callbacks that the connection provides to its session. */
 struct grpc_session_owner {
 	const struct grpc_config *config;
 	const struct http_door *door;
-	struct client_quota *calls; /* of all sessions */
-	/* There is something to write, and nobody reads now. Not to be written at once,
-	 * but soon. */
+	struct client_quota *calls; /* shared by all sessions */
+	/* Signals new output. The callback must schedule the write, not perform it. */
 	void (*wake)(void *data);
-	/* Who is it that says `authorization`? As http_who(). */
+	/* Identifies the client, given its Authorization header. */
 	void (*who)(void *data, struct str authorization, struct http_who *ret);
 	void *data;
 };
 
+/* Creates a session with a copy of `owner`, and queues the initial SETTINGS. */
 struct grpc_session *grpc_session_new(const struct grpc_session_owner *owner);
-void grpc_session_free(struct grpc_session *session); /* NULL is fine */
+void grpc_session_free(struct grpc_session *session); /* Accepts NULL. */
 
-/* False: this is no HTTP/2. What is left to write says why. */
+/* Processes received bytes. Returns false on a protocol error; any remaining
+ * output should still be sent. */
 bool grpc_session_read(struct grpc_session *session, const void *bytes, size_t len);
-/* Appends some of what is to be sent, as long as there is any. */
+/* Appends up to about 64 KiB of pending output. */
 void grpc_session_write(struct grpc_session *session, struct buf *out);
-/* Every second or so: ends calls whose time is over. False where the client reads
- * nothing of what waits for it. */
+/* Ends expired calls; call it about once a second. Returns false if the client
+ * has stopped reading its output. */
 bool grpc_session_poll(struct grpc_session *session, int64_t now_ns);
-/* Tells the client that nothing more is answered here. */
+/* Cancels all calls and queues GOAWAY. */
 void grpc_session_stop(struct grpc_session *session);
 
+/* Returns true if the session has nothing more to read or write. */
 bool grpc_session_is_over(const struct grpc_session *session);
-/* Did the client say that it speaks HTTP/2? */
+/* Returns true once the client's HTTP/2 SETTINGS have arrived. */
 bool grpc_session_has_begun(const struct grpc_session *session);
+
+/* Returns the number of open calls. */
 size_t grpc_session_n_calls(const struct grpc_session *session);
-/* Bytes of messages that are not whole yet. */
+/* Returns the bytes buffered in incomplete messages. */
 size_t grpc_session_partial(const struct grpc_session *session);

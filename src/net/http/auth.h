@@ -1,5 +1,5 @@
-/* Who may ask: where a server listens, and what it wants to see of those who come.
- * It is the same for all that is served here, HTTP and gRPC. */
+/* Listening sockets, client authentication and roles, shared by the HTTP and
+ * gRPC servers. Event loop thread only. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,77 +8,79 @@
 #include "base/base.h"
 #include "net/pki/pki.h"
 
-/* What one may do who asks from another machine; each may what those before it may.
- * On this machine all may everything. */
+/* Roles of remote clients. Each role includes the ones before it. Local clients
+ * have all roles. */
 enum http_role {
-	HTTP_ANYBODY, /* who showed nothing */
-	HTTP_VIEWER, /* who looks */
-	HTTP_CALLER, /* an application, which asks to call, and reports */
+	HTTP_ANYBODY, /* no valid credentials */
+	HTTP_VIEWER, /* read-only access */
+	HTTP_CALLER, /* an application that checks circuits and reports calls */
 };
 
-/* Who asks, as far as it is known: the owner of a certificate, over a Unix socket a
- * user of this machine, or whoever has a token. */
+/* The client's identity: a certificate, a Unix socket user (`local`), a bearer
+ * token or a remote address. */
 struct http_who {
 	bool certified, local;
-	bool here; /* on this machine, whoever it is */
-	enum http_role token; /* of the one that was shown, */
-	unsigned token_line; /* and where it stands in its file */
-	char machine[64]; /* another one, which nothing else is known of; or "" */
+	bool here; /* the client is on this host */
+	enum http_role token; /* role of the bearer token */
+	unsigned token_line; /* line of that token in the token file */
+	char machine[64]; /* remote address on a plaintext listener, or "" */
 	struct pki_identity identity;
 	uid_t uid;
 };
 
 struct http_door_config {
 	const char *address; /* "127.0.0.1:8080", "[::1]:0", "unix:/path" */
-	/* Other machines are served over TLS, with these credentials, and must
-	 * show a certificate or a token. NULL = they are not served, or... */
+	/* Credentials for serving remote clients over TLS. If NULL, a
+	 * non-loopback address requires `insecure`. */
 	struct pki *pki;
-	bool insecure; /* ... in the clear, and asked for a token at most */
-	const char *tokens; /* a file of them (net/http/bearer_tokens.h); NULL, "" = none */
-	/* What the owner of a certificate may do; NULL = nothing. */
-	enum http_role (*role)(void *owner, const struct pki_identity *who);
-	/* Names of this machine by which others ask, besides its own and its
-	 * certificate's. */
+	bool insecure; /* serve remote clients in plaintext */
+	const char *tokens; /* path of the bearer token file; NULL or "" for none */
+	/* Maps a client certificate to a role. If NULL, certificates grant no role. */
+	enum http_role (*role)(void *owner, const struct pki_identity *identity);
+	/* Accepted Host names besides the host name and those in the certificate. */
 	const char *const *hosts;
 	size_t n_hosts;
-	/* Is told when the file of tokens was read again: OK, or why it could
-	 * not be used. NULL = nobody. */
+	/* Called after each reload of the token file, with the result. May be NULL. */
 	void (*tell)(const struct diag *diag);
-	/* Is told at times who had to stay away, where places have run out. NULL =
-	 * nobody. */
+	/* Called with rate-limited warnings about exhausted limits. May be NULL. */
 	void (*crowded)(const char *text);
-	unsigned unix_mode; /* of a Unix socket's file; 0 = by the umask */
-	void *owner; /* handed to `role`, and to all who answer */
+	unsigned unix_mode; /* mode of the Unix socket; 0 uses the umask */
+	void *owner; /* passed to `role` and to handlers */
 };
 
 struct tokens;
 
-struct http_door { /* starts zeroed */
+struct http_door { /* Zero-initialize before opening. */
 	struct http_door_config config;
-	char *unix_path; /* removed at the end, or NULL */
-	bool loopback; /* browsers of this machine reach it as well */
-	bool remote; /* other machines may */
-	bool secure; /* it is asked over TLS */
-	struct tokens *tokens; /* NULL = none */
+	char *unix_path; /* unlinked on close; may be NULL */
+	bool loopback; /* reachable by local browsers */
+	bool remote; /* reachable from other hosts */
+	bool secure; /* uses TLS */
+	struct tokens *tokens; /* NULL without a token file */
 };
 
-/* Listens; the socket is the caller's. The config's pointers must outlive the door,
- * which is to be closed after an error, too. */
+/* Starts listening and loads the token file. The caller owns the socket, and
+ * must close the listener even after an error. The pointers in `config` must
+ * outlive it. Returns ERR_DENIED for a non-loopback address without `pki` or
+ * `insecure`, and ERR_IO if binding fails. */
 MUST_CHECK enum err http_door_open(struct http_door *door,
     const struct http_door_config *config, int *ret_fd, struct diag *diag);
+
+/* Frees the tokens and unlinks the Unix socket. */
 void http_door_close(struct http_door *door);
-/* Every second or so: reads the tokens again where their file has changed. */
+/* Reloads the token file if it changed. Call this about once a second. */
 void http_door_poll(struct http_door *door);
 
-/* Who says `authorization` (the header): what may he do? False where that is for his
- * certificate to say, if he has one. */
+/* Determines the role from the listener type and the Authorization header.
+ * Returns false if the client certificate must decide. */
 bool http_door_role(const struct http_door *door, struct str authorization,
     enum http_role *ret);
-/* Who is at the other end of the socket, and says `authorization`? His certificate is
- * for the server to look at, which has his TLS. */
+/* Identifies the peer of `fd` from the socket and the Authorization header. The
+ * server adds the certificate identity. */
 void http_door_who(const struct http_door *door, int fd,
     struct str authorization, struct http_who *ret);
-/* Did a page of somewhere else have its browser ask? By the headers Host and Origin,
- * empty where they are not there. Then it returns what to answer, else NULL. */
+/* Checks the Host and Origin headers, which are empty if absent, against
+ * cross-site requests and DNS rebinding. Returns NULL or a static error
+ * message. */
 const char *http_door_refuses(const struct http_door *door, struct str host,
     struct str origin);

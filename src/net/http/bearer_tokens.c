@@ -1,7 +1,7 @@
-/* Tokens: how programs without a certificate are known beyond this machine.
+/* Bearer token file parsing and constant-time token lookup.
  *
- * Digests are compared, and always all of them: how long that takes tells nothing
- * of any token. */
+ * A lookup compares SHA-256 digests against every entry, so its timing reveals
+ * nothing about any token. */
 #include "net/http/bearer_tokens.h"
 
 #include <openssl/crypto.h>
@@ -31,7 +31,7 @@ static const struct {
 	{ "caller", HTTP_CALLER },
 };
 
-/* -- reading ---------------------------------------------------------------- */
+/* -- Parsing -- */
 
 static bool
 is_blank(char c)
@@ -39,7 +39,7 @@ is_blank(char c)
 	return c == ' ' || c == '\t' || c == '\r';
 }
 
-/* The next word of a line, and steps behind it; empty at its end. */
+/* Consumes and returns the next word, or an empty slice at the end of the line. */
 static struct str
 next_word(struct str *line)
 {
@@ -69,11 +69,11 @@ next_line(struct str *text)
 	return line;
 }
 
-/* An error never shows the token. */
+/* Parses one line. Error messages never include the token. */
 static MUST_CHECK enum err
 read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 {
-	struct str name = next_word(&line), said = next_word(&line);
+	struct str name = next_word(&line), secret = next_word(&line);
 	struct token *token = &list->items[list->n];
 
 	if (name.len == 0 || *name.p == '#')
@@ -86,15 +86,14 @@ read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 		if (str_eq_c(name, roles[i].name))
 			token->role = roles[i].role;
 	if (token->role == HTTP_ANYBODY)
-		return err_set(diag, ERR_INVAL, "a line is ROLE TOKEN, with "
-		    "the role viewer or caller");
-	if (said.len < TOKEN_BYTES_MIN || said.len > TOKEN_BYTES_MAX)
-		return err_set(diag, ERR_INVAL, "a token has %d to %d "
+		return err_set(diag, ERR_INVAL, "expected ROLE TOKEN, where "
+		    "ROLE is viewer or caller");
+	if (secret.len < TOKEN_BYTES_MIN || secret.len > TOKEN_BYTES_MAX)
+		return err_set(diag, ERR_INVAL, "a token must have %d to %d "
 		    "characters", TOKEN_BYTES_MIN, TOKEN_BYTES_MAX);
 	if (next_word(&line).len != 0)
-		return err_set(diag, ERR_INVAL, "nothing may stand behind the "
-		    "token");
-	sha256_bytes(said.p, said.len, token->digest);
+		return err_set(diag, ERR_INVAL, "unexpected text after the token");
+	sha256_bytes(secret.p, secret.len, token->digest);
 	token->line = row;
 	list->n++;
 	return OK;
@@ -103,7 +102,7 @@ read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 static MUST_CHECK enum err
 read_list(const char *path, struct list *list, struct diag *diag)
 {
-	struct diag why = { 0 };
+	struct diag cause = { 0 };
 	struct buf bytes = { 0 };
 	struct str text;
 	unsigned row = 0;
@@ -115,10 +114,10 @@ read_list(const char *path, struct list *list, struct diag *diag)
 		return e;
 	for (text = buf_str(&bytes); e == OK && text.len > 0;) {
 		row++;
-		e = read_line(next_line(&text), row, list, &why);
+		e = read_line(next_line(&text), row, list, &cause);
 	}
 	buf_fini(&bytes);
-	return e == OK ? OK : err_at(diag, e, path, row, 0, "%s", why.text);
+	return e == OK ? OK : err_at(diag, e, path, row, 0, "%s", cause.text);
 }
 
 enum err
@@ -164,16 +163,16 @@ tokens_renew(struct tokens *tokens, bool *ret_changed, struct diag *diag)
 	return OK;
 }
 
-/* -- asking ----------------------------------------------------------------- */
+/* -- Lookup -- */
 
 enum http_role
-tokens_role(const struct tokens *tokens, struct str said, unsigned *ret_line)
+tokens_role(const struct tokens *tokens, struct str secret, unsigned *ret_line)
 {
 	unsigned char digest[SHA256_SIZE];
 	enum http_role role = HTTP_ANYBODY;
 
 	*ret_line = 0;
-	sha256_bytes(said.p, said.len, digest);
+	sha256_bytes(secret.p, secret.len, digest);
 	for (size_t i = 0; i < tokens->list.n; i++) {
 		const struct token *token = &tokens->list.items[i];
 

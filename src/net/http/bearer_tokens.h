@@ -1,31 +1,32 @@
-/* Tokens: how programs without a certificate are known beyond this machine. */
+/* Static bearer tokens from a file, which authenticate remote clients that have
+ * no certificate. Not thread-safe. */
 #pragma once
 
 #include "net/http/http.h"
 
 enum {
-	TOKENS_MAX = 256, /* lines of a file with one */
+	TOKENS_MAX = 256, /* tokens per file */
 	TOKENS_FILE_MAX = 64 << 10, /* bytes */
-	TOKEN_BYTES_MIN = 16, /* shorter ones are guessed */
+	TOKEN_BYTES_MIN = 16, /* shorter tokens can be guessed */
 	TOKEN_BYTES_MAX = 512,
 };
 
 struct tokens;
 
-/* Reads the file: "ROLE TOKEN" in each line, and comments that begin with '#'.
- * ERR_DENIED where others may read it, ERR_INVAL names the line. */
+/* Loads a file of "ROLE TOKEN" lines and '#' comments. Returns ERR_DENIED if
+ * other users can read it, and ERR_INVAL or ERR_LIMIT with the line number. */
 MUST_CHECK enum err tokens_open(const char *path, struct tokens **ret,
     struct diag *diag);
-void tokens_free(struct tokens *tokens); /* NULL is fine */
-/* Looks whether the file has changed, and takes it once two looks in a row found
- * it the same. Where it cannot be used the old ones stay, and the error is given
- * once. */
+void tokens_free(struct tokens *tokens); /* Accepts NULL. */
+/* Reloads the file once it has changed and stayed stable for two calls. If it
+ * is invalid, keeps the old tokens and returns the error once. */
 MUST_CHECK enum err tokens_renew(struct tokens *tokens, bool *ret_changed,
     struct diag *diag);
-/* What who says this may do; HTTP_ANYBODY where it is no token. `ret_line`: where it
- * stands in the file, else 0. */
-enum http_role tokens_role(const struct tokens *tokens, struct str said,
+/* Returns the role of `secret`, or HTTP_ANONYMOUS if it is unknown. `*ret_line`
+ * is its line in the file, or 0. */
+enum http_role tokens_role(const struct tokens *tokens, struct str secret,
     unsigned *ret_line);
-/* The same of what the header Authorization says, at a door that may have none. */
-enum http_role door_token_role(const struct http_door *door,
+/* Works like tokens_role() on an Authorization header. The listener need not
+ * have tokens. */
+enum http_role door_token_role(const struct http_door *listener,
     struct str authorization, unsigned *ret_line);

@@ -1,8 +1,8 @@
-/* The HTTP client: a curl multi handle whose sockets and timer the loop
- * watches.
+/* HTTP client built on libcurl's multi socket interface, with sockets and
+ * timers driven by libuv.
  *
- * Callbacks of users run only from client_deliver(), where curl is not on the
- * stack: so they may do anything with the client, freeing it included. */
+ * User callbacks run only from client_deliver(), when libcurl is not on the
+ * stack, so they may do anything with the client, including freeing it. */
 #include <arpa/inet.h>
 #include <assert.h>
 #include <stdio.h>
@@ -14,9 +14,9 @@
 #include "net/http/origin_check.h"
 
 enum {
-	CLIENT_IDLE_MAX = 32, /* connections kept for another request */
-	CLIENT_TYPE_MAX = 256, /* bytes kept of one header's value */
-	CLIENT_TOKEN_MAX = 16 << 10, /* bytes of a token's file */
+	CLIENT_IDLE_MAX = 32, /* idle connections in the pool */
+	CLIENT_TYPE_MAX = 256, /* bytes kept of a header value */
+	CLIENT_TOKEN_MAX = 16 << 10, /* size of a token file */
 };
 
 struct http_client {
@@ -25,7 +25,7 @@ struct http_client {
 	uv_timer_t timer;
 	struct http_call *calls; /* in flight */
 	size_t n_calls;
-	unsigned handles; /* open uv handles */
+	unsigned handles; /* open libuv handles */
 	bool delivering, closing;
 };
 
@@ -37,24 +37,24 @@ struct http_call {
 	http_reply_fn *fn;
 	void *owner;
 	size_t reply_max, head_bytes;
-	int64_t until_ns; /* 0 = at any time */
+	int64_t until_ns; /* 0 for no deadline */
 	bool too_long, too_late;
-	const struct reach *reach; /* NULL = anywhere */
-	char refused[INET6_ADDRSTRLEN]; /* the last address out of reach */
+	const struct reach *allowlist; /* NULL allows all addresses */
+	char refused[INET6_ADDRSTRLEN]; /* last address that the allowlist rejected */
 	struct buf body, content_type, etag;
 	char text[CURL_ERROR_SIZE];
 };
 
-/* One socket that curl wants to have watched. */
+/* A socket polled on behalf of libcurl. */
 struct watch {
 	struct http_client *client;
 	uv_poll_t poll;
 	curl_socket_t fd;
 };
 
-/* -- the life of a client ------------------------------------------------- */
+/* -- Client teardown -- */
 
-/* The timer's handle is open as long as the client is. */
+/* Frees the client after its last handle has closed. */
 static void
 client_closed(struct http_client *client)
 {
@@ -79,9 +79,9 @@ watch_closed(uv_handle_t *handle)
 	client_closed(client);
 }
 
-/* -- the life of a call --------------------------------------------------- */
+/* -- Call completion -- */
 
-/* Takes it from its client, so that nothing happens to it any more. */
+/* Removes the call from the client and from libcurl. */
 static void
 call_detach(struct http_call *call)
 {
@@ -145,19 +145,19 @@ call_report(struct http_call *call, CURLcode code)
 	    &status));
 	reply.status = (unsigned)status;
 	if (reply.e == ERR_LIMIT)
-		reply.text = "the answer is too long";
+		reply.text = "the response is too large";
 	else if (reply.e == ERR_CANCELLED)
-		reply.text = "it was too late to ask";
+		reply.text = "the deadline passed before the request was sent";
 	else if (reply.e == ERR_DENIED)
-		IGNORE_RESULT(snprintf(call->text, sizeof(call->text), "%s may not "
-		    "be reached from here", call->refused));
+		IGNORE_RESULT(snprintf(call->text, sizeof(call->text), "%s is "
+		    "not in the allowlist", call->refused));
 	if (reply.text[0] == '\0' && reply.e != OK)
 		reply.text = call->text[0] != '\0' ? call->text :
 		    curl_easy_strerror(code);
 	call->fn(call->owner, &reply);
 }
 
-/* Hands over what is complete. */
+/* Invokes the callbacks of finished calls. */
 static void
 client_deliver(struct http_client *client)
 {
@@ -175,14 +175,14 @@ client_deliver(struct http_client *client)
 		IGNORE_RESULT(curl_easy_getinfo(message->easy_handle,
 		    CURLINFO_PRIVATE, &call));
 		assert(call != NULL);
-		call_detach(call); /* its callback may free the client */
+		call_detach(call); /* The callback may free the client. */
 		call_report(call, code);
 		call_free(call);
 	}
 	client->delivering = false;
 }
 
-/* -- what curl wants of the loop ------------------------------------------ */
+/* -- Event loop integration -- */
 
 static void
 client_act(struct http_client *client, curl_socket_t fd, int flags)
@@ -231,15 +231,15 @@ watch_new(struct http_client *client, curl_socket_t fd)
 	return watch;
 }
 
-/* A socket that the loop cannot watch ends its call by the time-out. */
+/* If a socket cannot be polled, its call ends by timeout. */
 static int
-on_socket(CURL *easy, curl_socket_t fd, int what, void *owner, void *assigned)
+on_socket(CURL *easy, curl_socket_t fd, int action, void *owner, void *assigned)
 {
 	struct watch *watch = assigned;
 	int events = 0;
 
 	UNUSED(easy);
-	if (what == CURL_POLL_REMOVE) {
+	if (action == CURL_POLL_REMOVE) {
 		if (watch != NULL)
 			watch_close(watch);
 		return 0;
@@ -248,15 +248,15 @@ on_socket(CURL *easy, curl_socket_t fd, int what, void *owner, void *assigned)
 		watch = watch_new(owner, fd);
 	if (watch == NULL)
 		return -1;
-	if (what != CURL_POLL_OUT)
+	if (action != CURL_POLL_OUT)
 		events |= UV_READABLE;
-	if (what != CURL_POLL_IN)
+	if (action != CURL_POLL_IN)
 		events |= UV_WRITABLE;
 	return uv_poll_start(&watch->poll, events, watch_ready) == 0 ? 0 : -1;
 }
 
 static void
-timer_over(uv_timer_t *timer)
+timer_expired(uv_timer_t *timer)
 {
 	client_act(timer->data, CURL_SOCKET_TIMEOUT, 0);
 }
@@ -271,10 +271,10 @@ on_timer(CURLM *multi, long ms, void *owner)
 		return 0;
 	if (ms < 0)
 		return uv_timer_stop(&client->timer);
-	return uv_timer_start(&client->timer, timer_over, (uint64_t)ms, 0);
+	return uv_timer_start(&client->timer, timer_expired, (uint64_t)ms, 0);
 }
 
-/* -- the answer ----------------------------------------------------------- */
+/* -- Responses -- */
 
 static size_t
 on_body(char *p, size_t size, size_t n, void *owner)
@@ -290,7 +290,7 @@ on_body(char *p, size_t size, size_t n, void *owner)
 	return n;
 }
 
-/* The value of the header `name`, if this line is one. */
+/* Stores the header's value in `ret` if `line` is the header `name`. */
 static void
 keep_header(struct str line, const char *name, struct buf *ret)
 {
@@ -349,20 +349,20 @@ http_url_plain(const char *url, struct buf *plain, struct buf *all)
 		CURLUPART_PORT, CURLUPART_PATH, CURLUPART_QUERY };
 	char *parts[ARRAY_LEN(names)] = { NULL };
 	CURLU *parsed = url_new();
-	bool good;
+	bool ok;
 
-	good = curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
-	/* Only the query may be missing. */
-	for (size_t i = 0; good && i < ARRAY_LEN(names); i++)
-		good = curl_url_get(parsed, names[i], &parts[i],
+	ok = curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
+	/* Only the query is optional. */
+	for (size_t i = 0; ok && i < ARRAY_LEN(names); i++)
+		ok = curl_url_get(parsed, names[i], &parts[i],
 		    CURLU_DEFAULT_PORT) == CURLUE_OK ||
 		    names[i] == CURLUPART_QUERY;
-	if (good)
+	if (ok)
 		buf_printf(plain, "%s://%s:%s%s", parts[0],
 		    strcmp(parts[1], "localhost") == 0 ? "127.0.0.1" : parts[1],
 		    parts[2], parts[3]);
-	buf_add_str(all, good ? buf_str(plain) : str_from_c(url));
-	if (good && parts[4] != NULL)
+	buf_add_str(all, ok ? buf_str(plain) : str_from_c(url));
+	if (ok && parts[4] != NULL)
 		buf_printf(all, "?%s", parts[4]);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		curl_free(parts[i]);
@@ -385,7 +385,7 @@ http_url_is_local(const char *url)
 	return local;
 }
 
-/* -- what may be reached ---------------------------------------------------- */
+/* -- Egress allowlist -- */
 
 static void
 write_address(const struct sockaddr *to, char ret[INET6_ADDRSTRLEN])
@@ -396,17 +396,17 @@ write_address(const struct sockaddr *to, char ret[INET6_ADDRSTRLEN])
 	    sin_addr;
 
 	if (inet_ntop(to->sa_family, at, ret, INET6_ADDRSTRLEN) == NULL)
-		IGNORE_RESULT(snprintf(ret, INET6_ADDRSTRLEN, "its address"));
+		IGNORE_RESULT(snprintf(ret, INET6_ADDRSTRLEN, "the address"));
 }
 
-/* curl is about to connect: names are addresses by now, whoever owns them. */
+/* Checks the resolved address just before connecting, which defeats DNS rebinding. */
 static curl_socket_t
 on_open_socket(void *owner, curlsocktype purpose, struct curl_sockaddr *to)
 {
 	struct http_call *call = owner;
 
 	UNUSED(purpose);
-	if (!reach_allows(call->reach, &to->addr)) {
+	if (!reach_allows(call->allowlist, &to->addr)) {
 		write_address(&to->addr, call->refused);
 		return CURL_SOCKET_BAD;
 	}
@@ -414,7 +414,7 @@ on_open_socket(void *owner, curlsocktype purpose, struct curl_sockaddr *to)
 }
 
 enum err
-http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
+http_url_reach(const char *url, const struct reach *allowlist, struct diag *diag)
 {
 	struct sockaddr_in v4 = { .sin_family = AF_INET };
 	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6 };
@@ -430,84 +430,86 @@ http_url_reach(const char *url, const struct reach *reach, struct diag *diag)
 		if (host[0] == '[' && host[len - 1] == ']') {
 			host[len - 1] = '\0';
 			allowed = inet_pton(AF_INET6, host + 1,
-			    &v6.sin6_addr) != 1 || reach_allows(reach,
+			    &v6.sin6_addr) != 1 || reach_allows(allowlist,
 			    (const struct sockaddr *)&v6);
 		} else if (inet_pton(AF_INET, strcmp(host, "localhost") == 0 ?
 		    "127.0.0.1" : host, &v4.sin_addr) == 1) {
-			allowed = reach_allows(reach,
+			allowed = reach_allows(allowlist,
 			    (const struct sockaddr *)&v4);
 		}
 	}
 	if (!allowed)
-		e = err_set(diag, ERR_DENIED, "%s may not be reached from "
-		    "here: a controller's pull-allowlist says what may",
+		e = err_set(diag, ERR_DENIED, "%s is not in the controller's "
+		    "pull-allowlist",
 		    host[0] == '[' ? host + 1 : host);
 	curl_free(host);
 	curl_url_cleanup(parts);
 	return e;
 }
 
-/* -- asking --------------------------------------------------------------- */
+/* -- Requests -- */
 
-/* An option that curl knows; no memory stops the process. */
+/* Sets a known option, which can only fail for lack of memory. */
 #define SET(call, option, value) \
 	MUST(curl_easy_setopt((call)->easy, option, value) == CURLE_OK)
 
 static void
-call_set_body(struct http_call *call, const struct http_ask *ask)
+call_set_body(struct http_call *call, const struct http_ask *options)
 {
-	if (ask->body.len != 0) {
+	if (options->body.len != 0) {
 		SET(call, CURLOPT_POSTFIELDSIZE_LARGE,
-		    (curl_off_t)ask->body.len);
-		SET(call, CURLOPT_COPYPOSTFIELDS, ask->body.p);
+		    (curl_off_t)options->body.len);
+		SET(call, CURLOPT_COPYPOSTFIELDS, options->body.p);
 	}
-	if (ask->method != NULL)
-		SET(call, CURLOPT_CUSTOMREQUEST, ask->method);
+	if (options->method != NULL)
+		SET(call, CURLOPT_CUSTOMREQUEST, options->method);
 }
 
 static void
-call_set_limits(struct http_call *call, const struct http_ask *ask)
+call_set_limits(struct http_call *call, const struct http_ask *options)
 {
-	long ms = ask->timeout_ms != 0 ? (long)ask->timeout_ms :
+	long ms = options->timeout_ms != 0 ? (long)options->timeout_ms :
 	    HTTP_TIMEOUT_MS;
 
-	call->reply_max = ask->reply_max != 0 ? ask->reply_max : HTTP_REPLY_MAX;
+	call->reply_max = options->reply_max != 0 ? options->reply_max :
+						    HTTP_REPLY_MAX;
 	SET(call, CURLOPT_TIMEOUT_MS, ms);
 	SET(call, CURLOPT_CONNECTTIMEOUT_MS, ms);
 	SET(call, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)call->reply_max);
 	SET(call, CURLOPT_PROTOCOLS_STR, "http,https");
-	SET(call, CURLOPT_PROXY, ""); /* nor one of the environment */
+	SET(call, CURLOPT_PROXY, ""); /* also disables proxy environment variables */
 	SET(call, CURLOPT_NOSIGNAL, 1L);
 	SET(call, CURLOPT_QUICK_EXIT, 1L); /* do not wait for the resolver */
 }
 
 static void
-call_set_credentials(struct http_call *call, const struct http_ask *ask)
+call_set_credentials(struct http_call *call, const struct http_ask *options)
 {
-	if (ask->certificate != NULL)
-		SET(call, CURLOPT_SSLCERT, ask->certificate);
-	if (ask->key != NULL)
-		SET(call, CURLOPT_SSLKEY, ask->key);
+	if (options->certificate != NULL)
+		SET(call, CURLOPT_SSLCERT, options->certificate);
+	if (options->key != NULL)
+		SET(call, CURLOPT_SSLKEY, options->key);
 }
 
-/* A connection that is open already was asked for by somebody else. */
+/* With an allowlist, connections are not reused, because a pooled one was never
+ * checked against it. */
 static void
-call_set_reach(struct http_call *call, const struct http_ask *ask)
+call_set_allowlist(struct http_call *call, const struct http_ask *options)
 {
-	if (ask->anybody) {
+	if (options->anybody) {
 		SET(call, CURLOPT_SSL_VERIFYPEER, 0L);
 		SET(call, CURLOPT_SSL_VERIFYHOST, 0L);
 	}
-	if (ask->reach == NULL)
+	if (options->reach == NULL)
 		return;
-	call->reach = ask->reach;
+	call->allowlist = options->reach;
 	SET(call, CURLOPT_OPENSOCKETFUNCTION, on_open_socket);
 	SET(call, CURLOPT_OPENSOCKETDATA, call);
 	SET(call, CURLOPT_FRESH_CONNECT, 1L);
 	SET(call, CURLOPT_FORBID_REUSE, 1L);
 }
 
-/* The connection stands, and nothing was sent. */
+/* Checks the deadline after connecting and before sending. */
 static int
 on_ready(void *owner, char *to, char *from, int to_port, int from_port)
 {
@@ -521,16 +523,16 @@ on_ready(void *owner, char *to, char *from, int to_port, int from_port)
 	return call->too_late ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
 }
 
-/* The file may be exchanged at any time: no copy of it is kept. */
+/* The CA file is not cached, because it may be rotated at any time. */
 static void
-call_set_trust(struct http_call *call, const struct http_ask *ask)
+call_set_trust(struct http_call *call, const struct http_ask *options)
 {
-	if (ask->ca_file != NULL) {
-		SET(call, CURLOPT_CAINFO, ask->ca_file);
+	if (options->ca_file != NULL) {
+		SET(call, CURLOPT_CAINFO, options->ca_file);
 		SET(call, CURLOPT_CAPATH, NULL);
 		SET(call, CURLOPT_CA_CACHE_TIMEOUT, 0L);
 	}
-	call->until_ns = ask->until_ns;
+	call->until_ns = options->until_ns;
 	if (call->until_ns != 0) {
 		SET(call, CURLOPT_PREREQFUNCTION, on_ready);
 		SET(call, CURLOPT_PREREQDATA, call);
@@ -538,7 +540,7 @@ call_set_trust(struct http_call *call, const struct http_ask *ask)
 }
 
 static void
-call_set_answer(struct http_call *call)
+call_set_callbacks(struct http_call *call)
 {
 	SET(call, CURLOPT_PRIVATE, call);
 	SET(call, CURLOPT_ERRORBUFFER, call->text);
@@ -549,11 +551,11 @@ call_set_answer(struct http_call *call)
 }
 
 static void
-call_set_headers(struct http_call *call, const struct http_ask *ask)
+call_set_headers(struct http_call *call, const struct http_ask *options)
 {
 	const char *const *header;
 
-	for (header = ask->headers; header != NULL && *header != NULL;
+	for (header = options->headers; header != NULL && *header != NULL;
 	    header++) {
 		struct curl_slist *list = curl_slist_append(call->headers,
 		    *header);
@@ -565,19 +567,19 @@ call_set_headers(struct http_call *call, const struct http_ask *ask)
 }
 
 static enum err
-ask_check(const struct http_client *client, const struct http_ask *ask,
+check_options(const struct http_client *client, const struct http_ask *options,
     struct diag *diag)
 {
 	size_t n = 0;
 
-	if (!url_is_http(ask->url))
+	if (!url_is_http(options->url))
 		return err_set(diag, ERR_INVAL,
-		    "%.200s: begins with neither http:// nor https://",
-		    ask->url);
-	if (strlen(ask->url) > HTTP_URL_MAX)
+		    "%.200s: the URL must start with http:// or https://",
+		    options->url);
+	if (strlen(options->url) > HTTP_URL_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "the URL is longer than %d bytes", HTTP_URL_MAX);
-	while (ask->headers != NULL && ask->headers[n] != NULL)
+	while (options->headers != NULL && options->headers[n] != NULL)
 		n++;
 	if (n > HTTP_HEADERS_MAX)
 		return err_set(diag, ERR_INVAL, "more than %d headers",
@@ -589,45 +591,45 @@ ask_check(const struct http_client *client, const struct http_ask *ask,
 }
 
 enum err
-http_call(struct http_client *client, const struct http_ask *ask,
+http_call(struct http_client *client, const struct http_ask *options,
     struct http_call **ret, struct diag *diag)
 {
 	struct http_call *call;
-	enum err e = ask_check(client, ask, diag);
+	enum err e = check_options(client, options, diag);
 
-	assert(!client->closing && ask->fn != NULL);
+	assert(!client->closing && options->fn != NULL);
 	if (e != OK)
 		return e;
 	call = mem_zalloc(sizeof(*call));
 	call->client = client;
-	call->fn = ask->fn;
-	call->owner = ask->owner;
+	call->fn = options->fn;
+	call->owner = options->owner;
 	call->easy = curl_easy_init();
 	assert(call->easy != NULL);
-	if (curl_easy_setopt(call->easy, CURLOPT_URL, ask->url) != CURLE_OK) {
+	if (curl_easy_setopt(call->easy, CURLOPT_URL, options->url) != CURLE_OK) {
 		call_free(call);
-		return err_set(diag, ERR_INVAL, "%.200s: not a URL", ask->url);
+		return err_set(diag, ERR_INVAL, "%.200s: not a URL", options->url);
 	}
-	call_set_limits(call, ask);
-	call_set_reach(call, ask);
-	call_set_trust(call, ask);
-	call_set_credentials(call, ask);
-	call_set_answer(call);
-	call_set_body(call, ask);
-	call_set_headers(call, ask);
+	call_set_limits(call, options);
+	call_set_allowlist(call, options);
+	call_set_trust(call, options);
+	call_set_credentials(call, options);
+	call_set_callbacks(call);
+	call_set_body(call, options);
+	call_set_headers(call, options);
 	call->next = client->calls;
 	if (call->next != NULL)
 		call->next->prev = call;
 	client->calls = call;
 	client->n_calls++;
-	/* Starts it by a timer: nothing is called back from in here. */
+	/* libcurl starts the transfer from a timer, so no callback runs here. */
 	MUST(curl_multi_add_handle(client->multi, call->easy) == CURLM_OK);
 	if (ret != NULL)
 		*ret = call;
 	return OK;
 }
 
-/* -- the client ----------------------------------------------------------- */
+/* -- Client lifecycle -- */
 
 #define SET_MULTI(client, option, value) \
 	MUST(curl_multi_setopt((client)->multi, option, value) == CURLM_OK)
@@ -661,7 +663,7 @@ http_client_free(struct http_client *client)
 	client->closing = true;
 	while (client->calls != NULL)
 		http_call_cancel(client->calls);
-	/* Closes idle connections, whose watches go with them. */
+	/* This closes idle connections and their poll handles. */
 	IGNORE_RESULT(curl_multi_cleanup(client->multi));
 	uv_close((uv_handle_t *)&client->timer, timer_closed);
 }
@@ -683,7 +685,7 @@ http_bearer(const char *path, struct buf *header, struct diag *diag)
 	for (size_t i = begin; e == OK && i < header->len; i++)
 		if ((unsigned char)header->data[i] <= ' ')
 			e = err_at(diag, ERR_INVAL, path, 0, 0,
-			    "a token is one word");
+			    "the token contains white space");
 	if (e != OK)
 		header->len = before;
 	return e;

@@ -1,9 +1,9 @@
-/* Requests out: libcurl on the event loop.
+/* Asynchronous HTTP client: libcurl on the libuv event loop.
  *
- * Only http and https are spoken, redirects are not followed, and proxies of
- * the environment are ignored: a request goes where its URL says, or fails.
- * Every request is bounded in time and in bytes. Certificates are checked, but
- * where who asks says otherwise. */
+ * It supports only http and https, does not follow redirects and ignores proxy
+ * environment variables, so a request goes exactly where its URL says. Every
+ * request has a time and size limit. Certificates are verified by default. Use
+ * a client only on its loop's thread. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,88 +13,93 @@
 #include "net/http/egress_allowlist.h"
 
 enum {
-	HTTP_CALLS_MAX = 256, /* in flight, of one client */
-	HTTP_URL_MAX = 4096, /* bytes of a URL */
-	HTTP_HEADERS_MAX = 16, /* that a request adds */
-	HTTP_HEAD_MAX = 64 << 10, /* bytes of an answer's headers */
-	HTTP_REPLY_MAX = 1 << 20, /* default: bytes of an answer's body */
-	HTTP_TIMEOUT_MS = 10000, /* default: for the whole of it */
+	HTTP_CALLS_MAX = 256, /* requests in flight per client */
+	HTTP_URL_MAX = 4096, /* URL length */
+	HTTP_HEADERS_MAX = 16, /* extra headers per request */
+	HTTP_HEAD_MAX = 64 << 10, /* total size of the response headers */
+	HTTP_REPLY_MAX = 1 << 20, /* default limit for the response body */
+	HTTP_TIMEOUT_MS = 10000, /* default timeout for the whole request */
 };
 
-/* Does it begin with http:// or https:// and stay on this machine (localhost, a
- * loopback address)? */
+/* Returns true for an http or https URL whose host is localhost or a loopback
+ * address. */
 bool http_url_is_local(const char *url);
-/* Appends SCHEME://HOST:PORT/PATH to `plain`, with localhost as its address and
- * without whom it names, and to `all` the same with the query; a URL that curl
- * cannot read as it is. */
+/* Appends the normalized SCHEME://HOST:PORT/PATH to `plain`, without user info
+ * and with localhost as 127.0.0.1. Appends that plus the query to `all`, or the
+ * original URL if it does not parse. */
 void http_url_plain(const char *url, struct buf *plain, struct buf *all);
 
-/* Does the URL itself name an address that is out of reach? ERR_DENIED. A name may
- * still lead to one: that is found out when it is asked. */
-MUST_CHECK enum err http_url_reach(const char *url, const struct reach *reach,
+/* Returns ERR_DENIED if the URL's host is an IP address outside the allowlist.
+ * Host names are checked later, when connecting. */
+MUST_CHECK enum err http_url_reach(const char *url, const struct reach *allowlist,
     struct diag *diag);
 
-struct http_client; /* keeps connections that may be used again */
-struct http_call; /* one request in flight */
+struct http_client; /* pools connections */
+struct http_call; /* a request in flight */
 
 struct http_reply {
-	enum err e; /* OK: there is an answer, whatever its status;
-		     * ERR_TIMEOUT, ERR_LIMIT (too long), ERR_DENIED (out of
-		     * reach), ERR_CANCELLED (too late to ask), ERR_IO */
-	unsigned status; /* 200, 404, ...; 0 where none came */
-	const char *text; /* what went wrong, for people, or "" */
-	struct str content_type, etag; /* empty where not given */
+	/* OK for any HTTP status. Otherwise ERR_TIMEOUT, ERR_LIMIT (response
+	 * too large), ERR_DENIED (not in the allowlist), ERR_CANCELLED
+	 * (`until_ns` passed) or ERR_IO. */
+	enum err e;
+	unsigned status; /* HTTP status, or 0 if none was received */
+	const char *text; /* error message, or "" */
+	struct str content_type, etag; /* empty if absent */
 	struct str body;
 };
-/* Called once, on the loop; what is in the reply lives until it returns. It
- * may start or cancel other calls, and free the client. */
+/* Called once per request. `reply` is valid until the callback returns. The
+ * callback may start or cancel other calls and free the client. */
 typedef void http_reply_fn(void *owner, const struct http_reply *reply);
 
-/* All of it is copied. */
+/* Options for one request. Strings and the body are copied. */
 struct http_ask {
 	const char *url; /* "http://127.0.0.1:9100/metrics" */
-	const char *method; /* NULL = GET, or POST where there is a body */
-	struct str body; /* empty = none */
-	const char *const *headers; /* "Name: value", NULL behind the last */
+	const char *method; /* NULL means GET, or POST if there is a body */
+	struct str body; /* may be empty */
+	const char *const *headers; /* NULL-terminated list of "Name: value" */
 	size_t reply_max; /* bytes; 0 = HTTP_REPLY_MAX */
 	unsigned timeout_ms; /* 0 = HTTP_TIMEOUT_MS */
-	/* Where the URL is somebody else's word: what it may lead to. Borrowed
-	 * until the callback; NULL = anything. */
+	/* Restricts the addresses of an untrusted URL. Borrowed until the
+	 * callback. NULL allows all. */
 	const struct reach *reach;
-	bool anybody; /* with whatever certificate: the answer proves itself */
-	const char *ca_file; /* PEM: who signs the server's; NULL = as the system */
-	/* clock_boot_ns; 0 = none. Looked at once more when the connection
-	 * stands: after it nothing is sent, and the reply is ERR_CANCELLED. */
+	bool anybody; /* for responses that are authenticated otherwise */
+	const char *ca_file; /* PEM trust anchors; NULL for the system's */
+	/* Deadline for sending, in clock_boot_ns(), or 0. It is checked once
+	 * connected; if it has passed, nothing is sent and the result is
+	 * ERR_CANCELLED. */
 	int64_t until_ns;
-	/* Files of PEM that are shown to a server that asks who we are; NULL = none. */
+	/* PEM files of the client certificate and key, or NULL. */
 	const char *certificate, *key;
 	http_reply_fn *fn;
 	void *owner;
 };
 
+/* Creates a client on `loop`. */
 struct http_client *http_client_new(uv_loop_t *loop);
-/* Calls in flight end without their callback; the memory is freed when the
- * loop has run once more. NULL is fine. */
+/* Cancels all calls without their callbacks. Memory is freed in the next loop
+ * iteration. Accepts NULL. */
 void http_client_free(struct http_client *client);
 
-/* Files of PEM in a folder, each of which may be missing: ca.pem, whom servers are trusted
- * by; cert.pem and key.pem, which they are shown. */
-struct http_trust { /* begins zeroed; NULL = missing */
+/* Paths of the optional TLS files in a directory: ca.pem to verify servers, and
+ * cert.pem and key.pem for client authentication. */
+struct http_trust { /* Zero-initialize. NULL marks a missing file. */
 	char *ca, *certificate, *key;
 };
-/* Looks for them, again where it did before; "" is no folder. */
+/* Looks for the files in `folder`, replacing earlier results. "" finds none. */
 void http_trust_find(struct http_trust *trust, const char *folder);
+
+/* Frees the paths. */
 void http_trust_fini(struct http_trust *trust);
 
-/* Appends the header that shows the token in the file; nothing after an error. It is read
- * each time, since such files are exchanged. */
+/* Appends an Authorization header with the bearer token in `path`, or nothing
+ * on error. Reads the file on every call, because tokens are rotated. */
 MUST_CHECK enum err http_bearer(const char *path, struct buf *header,
     struct diag *diag);
 
-/* ERR_INVAL: not such a URL, or too many headers; ERR_BUSY: HTTP_CALLS_MAX. No
- * callback comes then. `*ret` (may be NULL) is good for http_call_cancel until
- * the callback. */
+/* Starts a request. Returns ERR_INVAL for a bad URL or too many headers, and
+ * ERR_BUSY at HTTP_CALLS_MAX; the callback is then not called. `ret` may be
+ * NULL, and `*ret` is valid until the callback. */
 MUST_CHECK enum err http_call(struct http_client *client,
-    const struct http_ask *ask, struct http_call **ret, struct diag *diag);
-/* Ends it without its callback. */
+    const struct http_ask *options, struct http_call **ret, struct diag *diag);
+/* Cancels a call without invoking its callback. */
 void http_call_cancel(struct http_call *call);

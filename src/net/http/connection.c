@@ -1,6 +1,7 @@
-/* Each connection is a visitor, who has so long for a whole question, and so long to
- * read the answer, however it drips. Where places become few the visitor who is silent
- * longest goes, before others are turned away. */
+/* Enforces read and write deadlines per HTTP connection. A deadline covers a
+ * whole request or response, so a slow client (Slowloris) cannot extend it.
+ * When slots run low, the longest-idle connection is evicted before new ones
+ * are refused. */
 #include "net/http/connection.h"
 
 #include <microhttpd.h>
@@ -14,23 +15,23 @@
 #include "net/http/tls.h"
 #include "net/net.h"
 
-enum { READ_MS = 1000 }; /* a reader of answers takes some of it in that time */
+enum { READ_MS = 1000 }; /* a response unread for this long counts as idle */
 
 struct visitor {
-	const struct visitors *among;
+	const struct visitors *set;
 	struct MHD_Connection *connection;
-	int fd; /* libmicrohttpd's */
+	int fd; /* owned by libmicrohttpd */
 	struct sockaddr_storage from;
-	enum visit visit;
-	bool spoke; /* it asked before */
-	uint64_t round; /* the last in which it has no more turn */
+	enum visit state;
+	bool had_request; /* has sent a request before */
+	uint64_t round; /* last round in which its turn was used */
 	int64_t since_ns;
-	struct tls *tls; /* as it was when he came */
+	struct tls *tls; /* credentials at accept time */
 	struct visitor *next, **link;
 };
 
 static struct visitor *
-visitor_of(struct MHD_Connection *connection)
+get_conn(struct MHD_Connection *connection)
 {
 	return MHD_get_connection_info(connection,
 	    MHD_CONNECTION_INFO_SOCKET_CONTEXT)
@@ -38,93 +39,95 @@ visitor_of(struct MHD_Connection *connection)
 }
 
 void
-visitor_is(struct MHD_Connection *connection, enum visit visit)
+visitor_is(struct MHD_Connection *connection, enum visit state)
 {
-	struct visitor *visitor = visitor_of(connection);
+	struct visitor *conn = get_conn(connection);
 
-	visitor->visit = visit;
-	visitor->spoke = true;
-	visitor->since_ns = clock_mono_ns();
+	conn->state = state;
+	conn->had_request = true;
+	conn->since_ns = clock_mono_ns();
 }
 
 static bool
-visitor_is_late(const struct visitor *visitor, int64_t now_ns)
+conn_is_expired(const struct visitor *conn, int64_t now_ns)
 {
-	int64_t ms = visitor->visit == VISIT_WRITING ? LIMIT_WRITE_MS :
-	    visitor->spoke			     ? HTTP_IDLE_S * 1000 :
+	int64_t ms = conn->state == VISIT_WRITING ? LIMIT_WRITE_MS :
+	    conn->had_request			     ? HTTP_IDLE_S * 1000 :
 						       LIMIT_FIRST_WORD_MS;
 
-	return visitor->visit != VISIT_ANSWERING &&
-	    now_ns - visitor->since_ns > ms * NS_PER_MS;
+	return conn->state != VISIT_ANSWERING &&
+	    now_ns - conn->since_ns > ms * NS_PER_MS;
 }
 
-/* libmicrohttpd finds its end, and closes. */
+/* Shuts down the socket, so that libmicrohttpd sees EOF and closes it. */
 static void
-visitor_end(struct visitor *visitor)
+conn_shutdown(struct visitor *conn)
 {
-	IGNORE_RESULT(shutdown(visitor->fd, SHUT_RDWR));
-	lobby_dismiss(visitor->among->lobby, visitor->connection);
-	visitor->since_ns = INT64_MAX; /* once is enough */
+	IGNORE_RESULT(shutdown(conn->fd, SHUT_RDWR));
+	lobby_dismiss(conn->set->lobby, conn->connection);
+	conn->since_ns = INT64_MAX; /* marks the connection as dropped */
 }
 
-/* Does it keep its place for nothing: without a question, or an answer that it
- * does not read? */
+/* Returns true if the connection is waiting for a request or not reading its
+ * response. */
 static bool
-visitor_is_idle(const struct visitor *visitor, int64_t now_ns)
+conn_is_idle(const struct visitor *conn, int64_t now_ns)
 {
-	return visitor->since_ns != INT64_MAX &&
-	    (visitor->visit == VISIT_READING ||
-		(visitor->visit == VISIT_WRITING &&
-		    now_ns - visitor->since_ns > READ_MS * NS_PER_MS));
+	return conn->since_ns != INT64_MAX &&
+	    (conn->state == VISIT_READING ||
+		(conn->state == VISIT_WRITING &&
+		    now_ns - conn->since_ns > READ_MS * NS_PER_MS));
 }
 
 static bool
-is_crowded(unsigned n, unsigned places)
+is_near_limit(unsigned n, unsigned max)
 {
-	return places != 0 && n > places / 4 * 3;
+	return max != 0 && n > max / 4 * 3;
 }
 
-/* Where places become few, of all or of the newcomer's machine, one of those goes. Who
- * never asked anything goes before who did, and then the oldest. */
+/* Evicts an idle connection if the server or the new client's host is near its
+ * limit. Prefers connections that never sent a request, then the oldest. */
 static void
-visitors_make_room(const struct visitors *visitors)
+evict_if_needed(const struct visitors *set)
 {
-	const struct visitor *newest = visitors->newest;
-	struct visitor *oldest = NULL, *near = NULL, *v;
+	const struct visitor *newest = set->newest;
+	struct visitor *oldest = NULL, *host_oldest = NULL, *v;
 	int64_t now_ns = clock_mono_ns();
-	unsigned n_near = 1;
+	unsigned n_from_host = 1;
 
 	for (v = newest->next; v != NULL; v = v->next) {
-		bool is_near = net_address_is_same_host(&v->from, &newest->from);
+		bool same_host = net_address_is_same_host(&v->from, &newest->from);
 
-		n_near += is_near;
-		if (!visitor_is_idle(v, now_ns))
+		n_from_host += same_host;
+		if (!conn_is_idle(v, now_ns))
 			continue;
-		if (oldest == NULL || !v->spoke || oldest->spoke)
+		if (oldest == NULL || !v->had_request || oldest->had_request)
 			oldest = v;
-		if (is_near && (near == NULL || !v->spoke || near->spoke))
-			near = v;
+		if (same_host &&
+		    (host_oldest == NULL || !v->had_request ||
+			host_oldest->had_request))
+			host_oldest = v;
 	}
-	if (is_crowded(n_near, visitors->host_places))
-		oldest = near;
-	else if (!is_crowded(visitors->n, visitors->places))
+	if (is_near_limit(n_from_host, set->host_places))
+		oldest = host_oldest;
+	else if (!is_near_limit(set->n, set->places))
 		return;
 	if (oldest != NULL)
-		visitor_end(oldest);
+		conn_shutdown(oldest);
 }
 
 void
-visitors_poll(const struct visitors *visitors)
+visitors_poll(const struct visitors *set)
 {
 	int64_t now_ns = clock_mono_ns();
 
-	for (struct visitor *v = visitors->newest; v != NULL; v = v->next)
-		if (v->since_ns != INT64_MAX && visitor_is_late(v, now_ns))
-			visitor_end(v);
+	for (struct visitor *v = set->newest; v != NULL; v = v->next)
+		if (v->since_ns != INT64_MAX && conn_is_expired(v, now_ns))
+			conn_shutdown(v);
 }
 
 static void
-name_from(struct MHD_Connection *connection, struct sockaddr_storage *ret)
+get_peer_address(struct MHD_Connection *connection, struct sockaddr_storage *ret)
 {
 	const struct sockaddr *from = MHD_get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
@@ -136,81 +139,81 @@ name_from(struct MHD_Connection *connection, struct sockaddr_storage *ret)
 }
 
 void *
-visitor_comes(struct visitors *visitors, struct MHD_Connection *connection,
+visitor_comes(struct visitors *set, struct MHD_Connection *connection,
     struct tls *tls)
 {
-	struct visitor *visitor = mem_zalloc(sizeof(*visitor));
+	struct visitor *conn = mem_zalloc(sizeof(*conn));
 
-	visitor->among = visitors;
-	visitor->connection = connection;
-	visitor->fd = MHD_get_connection_info(connection,
+	conn->set = set;
+	conn->connection = connection;
+	conn->fd = MHD_get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CONNECTION_FD)
 			  ->connect_fd;
-	visitor->since_ns = clock_mono_ns();
-	visitor->round = visitors->round; /* or newcomers would never let it end */
-	name_from(connection, &visitor->from);
+	conn->since_ns = clock_mono_ns();
+	/* Otherwise new connections could keep a round open forever. */
+	conn->round = set->round;
+	get_peer_address(connection, &conn->from);
 	if (tls != NULL) {
-		visitor->tls = tls_ref(tls);
-		tls_begin(visitor->tls,
+		conn->tls = tls_ref(tls);
+		tls_begin(conn->tls,
 		    MHD_get_connection_info(connection,
 			MHD_CONNECTION_INFO_GNUTLS_SESSION)
 			->tls_session);
 	}
-	visitor->next = visitors->newest;
-	visitor->link = &visitors->newest;
-	if (visitor->next != NULL)
-		visitor->next->link = &visitor->next;
-	visitors->newest = visitor;
-	visitors->n++;
-	visitors_make_room(visitors);
-	if (visitors->n == visitors->places)
-		log_warn_ratelimited(&visitors->crowd,
-		    "all %u connections for HTTP are "
-		    "taken: others wait",
-		    visitors->places);
-	return visitor;
+	conn->next = set->newest;
+	conn->link = &set->newest;
+	if (conn->next != NULL)
+		conn->next->link = &conn->next;
+	set->newest = conn;
+	set->n++;
+	evict_if_needed(set);
+	if (set->n == set->places)
+		log_warn_ratelimited(&set->crowd,
+		    "HTTP connection limit reached, new clients must wait: max=%u",
+		    set->places);
+	return conn;
 }
 
 void
-visitor_goes(struct visitors *visitors, void *context)
+visitor_goes(struct visitors *set, void *context)
 {
-	struct visitor *visitor = context;
+	struct visitor *conn = context;
 
-	*visitor->link = visitor->next;
-	if (visitor->next != NULL)
-		visitor->next->link = visitor->link;
-	visitors->n--;
-	tls_unref(visitor->tls);
-	mem_free(visitor);
+	*conn->link = conn->next;
+	if (conn->next != NULL)
+		conn->next->link = conn->link;
+	set->n--;
+	tls_unref(conn->tls);
+	mem_free(conn);
 }
 
 bool
-visitor_takes_turn(struct visitors *visitors, struct MHD_Connection *connection,
+visitor_takes_turn(struct visitors *set, struct MHD_Connection *connection,
     bool in_time)
 {
-	struct visitor *visitor = visitor_of(connection);
+	struct visitor *conn = get_conn(connection);
 
-	if (visitor->round == visitors->round)
+	if (conn->round == set->round)
 		return false;
 	if (in_time)
-		visitor->round = visitors->round;
+		conn->round = set->round;
 	else
-		visitors->overtime = true;
+		set->overtime = true;
 	return in_time;
 }
 
 void
-visitors_go_on(struct visitors *visitors)
+visitors_go_on(struct visitors *set)
 {
-	if (!visitors->overtime)
-		visitors->round++;
-	visitors->overtime = false;
+	if (!set->overtime)
+		set->round++;
+	set->overtime = false;
 }
 
 bool
 visitor_left(struct MHD_Connection *connection)
 {
-	struct pollfd fd = { .fd = visitor_of(connection)->fd,
+	struct pollfd fd = { .fd = get_conn(connection)->fd,
 		.events = POLLRDHUP };
 
 	return poll(&fd, 1, 0) > 0;
@@ -219,11 +222,11 @@ visitor_left(struct MHD_Connection *connection)
 void
 visitor_drop(struct MHD_Connection *connection)
 {
-	visitor_end(visitor_of(connection));
+	conn_shutdown(get_conn(connection));
 }
 
 bool
-visitors_crowd(const struct visitors *visitors)
+visitors_crowd(const struct visitors *set)
 {
-	return visitors->n > visitors->places / 2;
+	return set->n > set->places / 2;
 }

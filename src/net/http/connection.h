@@ -1,4 +1,5 @@
-/* Who is connected to the HTTP server, and for how long that is worth a place. */
+/* Connection tracking for the HTTP server: deadlines, eviction and round-robin
+ * scheduling. Event loop thread only. */
 #pragma once
 
 #include <microhttpd.h>
@@ -10,38 +11,43 @@ struct lobby;
 struct tls;
 struct visitor;
 
-struct visitors { /* of a server */
+struct visitors { /* All connections of a server. */
 	unsigned places, n;
-	unsigned host_places; /* of one other machine; 0 = all */
+	unsigned host_places; /* limit per remote host; 0 for none */
 	struct ratelimited_warning crowd;
-	struct lobby *lobby; /* NULL = in the clear */
+	struct lobby *lobby; /* NULL for plaintext */
 	struct visitor *newest;
-	uint64_t round; /* in which each has one question answered */
-	bool overtime; /* a run has ended before the round did */
+	uint64_t round; /* each connection gets one request per round */
+	bool overtime; /* the last run ended before the round did */
 };
 
-/* Has a question to say, waits for us, or has an answer to read. */
+/* A connection is receiving a request, waiting for the handler, or sending a
+ * response. */
 enum visit { VISIT_READING, VISIT_ANSWERING, VISIT_WRITING };
 
-/* A connection begins, with the credentials of now (NULL = in the clear); what it
- * returns is libmicrohttpd's context of its socket, until it ends. */
-void *visitor_comes(struct visitors *visitors,
+/* Registers a connection with the current credentials (NULL for plaintext).
+ * Returns its socket context for libmicrohttpd. */
+void *visitor_comes(struct visitors *set,
     struct MHD_Connection *connection, struct tls *tls);
-void visitor_goes(struct visitors *visitors, void *context);
-void visitor_is(struct MHD_Connection *connection, enum visit visit);
-/* May it have a question answered now? One each in a round, so that who sends a thousand
- * at once lets others go on between them; and none where the server's run is not
- * `in_time` any more, so that the loop does. */
-bool visitor_takes_turn(struct visitors *visitors,
+
+/* Unregisters a closed connection and frees its context. */
+void visitor_goes(struct visitors *set, void *context);
+
+/* Sets the connection's state and restarts its deadline. */
+void visitor_is(struct MHD_Connection *connection, enum visit state);
+/* Returns true if the connection may have a request handled now. Each
+ * connection gets one per round, so a pipelining client cannot starve others.
+ * None is allowed once the run is no longer `in_time`. */
+bool visitor_takes_turn(struct visitors *set,
     struct MHD_Connection *connection, bool in_time);
-/* A run begins: and a new round, unless somebody waits for his turn in this one. */
-void visitors_go_on(struct visitors *visitors);
-/* Did it close its side? */
+/* Starts a run, and a new round unless a connection is still waiting in the
+ * current one. */
+void visitors_go_on(struct visitors *set);
+/* Returns true if the peer has closed its side. */
 bool visitor_left(struct MHD_Connection *connection);
-/* Ends the connection, soon. */
+/* Shuts down the socket. libmicrohttpd closes the connection later. */
 void visitor_drop(struct MHD_Connection *connection);
-/* Ends those that took too long. */
-void visitors_poll(const struct visitors *visitors);
-/* Connections that wait for a next question are worth their places only as long as
- * there are enough of them: are there not? */
-bool visitors_crowd(const struct visitors *visitors);
+/* Drops connections that have missed their deadline. */
+void visitors_poll(const struct visitors *set);
+/* Returns true if more than half of the slots are used, which disables keep-alive. */
+bool visitors_crowd(const struct visitors *set);

@@ -1,4 +1,5 @@
-/* Networks, compared bit by bit. */
+/* CIDR matching for the egress allowlist (SSRF protection), and the default
+ * deny list. */
 #include "net/http/egress_allowlist.h"
 
 #include <arpa/inet.h>
@@ -6,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { V4_BITS = 96 }; /* before an IPv4 address in an IPv6 one */
+enum { V4_BITS = 96 }; /* length of the IPv4-mapped prefix */
 
 static const unsigned char v4_prefix[12] = { [10] = 0xff, [11] = 0xff };
 
@@ -24,7 +25,7 @@ parse_network(const char *text, struct reach_network *ret)
 {
 	size_t len = strcspn(text, "/");
 	char address[INET6_ADDRSTRLEN];
-	unsigned bits = 0, most;
+	unsigned bits = 0, bits_max;
 	const char *p;
 	bool v4;
 
@@ -34,9 +35,9 @@ parse_network(const char *text, struct reach_network *ret)
 	address[len] = '\0';
 	if (!parse_address(address, ret->bytes, &v4))
 		return false;
-	most = v4 ? 32 : 128;
+	bits_max = v4 ? 32 : 128;
 	if (text[len] == '\0')
-		bits = most;
+		bits = bits_max;
 	else if (text[len + 1] == '\0' || strlen(text + len + 1) > 3)
 		return false;
 	for (p = text + len + 1; text[len] != '\0' && *p != '\0'; p++) {
@@ -45,24 +46,24 @@ parse_network(const char *text, struct reach_network *ret)
 		bits = bits * 10 + (unsigned)(*p - '0');
 	}
 	ret->bits = bits + (v4 ? V4_BITS : 0);
-	return bits <= most;
+	return bits <= bits_max;
 }
 
 enum err
-reach_add(struct reach *reach, const char *network, struct diag *diag)
+reach_add(struct reach *allowlist, const char *network, struct diag *diag)
 {
-	if (reach->n == REACH_NETWORKS_MAX)
+	if (allowlist->n == REACH_NETWORKS_MAX)
 		return err_set(diag, ERR_LIMIT, "more than %d networks",
 		    REACH_NETWORKS_MAX);
-	if (!parse_network(network, &reach->networks[reach->n]))
-		return err_set(diag, ERR_INVAL, "%s is no network, such as "
-		    "10.0.0.0/8, 192.0.2.7 or fd00::/8", network);
-	reach->n++;
+	if (!parse_network(network, &allowlist->networks[allowlist->n]))
+		return err_set(diag, ERR_INVAL, "invalid network %s: use a "
+		    "form such as 10.0.0.0/8, 192.0.2.7 or fd00::/8", network);
+	allowlist->n++;
 	return OK;
 }
 
 static bool
-is_in(const struct reach_network *network, const unsigned char bytes[16])
+network_contains(const struct reach_network *network, const unsigned char bytes[16])
 {
 	unsigned whole = network->bits / 8, rest = network->bits % 8;
 
@@ -70,19 +71,19 @@ is_in(const struct reach_network *network, const unsigned char bytes[16])
 	    (network->bytes[whole] ^ bytes[whole]) >> (8 - rest) == 0);
 }
 
-/* Where no request goes unless it is told to. */
-static const char *const never[] = {
-	"0.0.0.0/8", "127.0.0.0/8", "::/128", "::1", /* this machine */
-	"169.254.0.0/16", "fe80::/10", /* link-local, and most clouds' secrets */
-	"100.100.100.200", "168.63.129.16", "192.0.0.192", /* the other ones */
+/* Networks that are denied unless explicitly allowed. */
+static const char *const denied_networks[] = {
+	"0.0.0.0/8", "127.0.0.0/8", "::/128", "::1", /* this host */
+	"169.254.0.0/16", "fe80::/10", /* link-local, including most metadata services */
+	"100.100.100.200", "168.63.129.16", "192.0.0.192", /* other metadata services */
 	"fd00:ec2::254", "fd20:ce::254", "224.0.0.0/4", "240.0.0.0/4",
-	"ff00::/8", /* no single machine */
+	"ff00::/8", /* multicast and reserved */
 };
 
-/* An IPv4 address also hides in those by which IPv6 networks reach it: of NAT64
- * (64:ff9b::/96), of 6to4 (2002::/16), and the old ::a.b.c.d. */
+/* Extracts an IPv4 address embedded by NAT64 (64:ff9b::/96), 6to4 (2002::/16)
+ * or the IPv4-compatible form ::a.b.c.d. */
 static bool
-hidden_v4(const unsigned char bytes[16], unsigned char ret[16])
+get_embedded_v4(const unsigned char bytes[16], unsigned char ret[16])
 {
 	static const unsigned char nat64[12] = { 0, 0x64, 0xff, 0x9b };
 	static const unsigned char old[12] = { 0 };
@@ -101,22 +102,22 @@ hidden_v4(const unsigned char bytes[16], unsigned char ret[16])
 }
 
 static bool
-is_never(const unsigned char bytes[16])
+is_denied(const unsigned char bytes[16])
 {
 	struct reach_network network;
 
-	for (size_t i = 0; i < ARRAY_LEN(never); i++) {
-		MUST(parse_network(never[i], &network));
-		if (is_in(&network, bytes))
+	for (size_t i = 0; i < ARRAY_LEN(denied_networks); i++) {
+		MUST(parse_network(denied_networks[i], &network));
+		if (network_contains(&network, bytes))
 			return true;
 	}
 	return false;
 }
 
 bool
-reach_allows(const struct reach *reach, const struct sockaddr *to)
+reach_allows(const struct reach *allowlist, const struct sockaddr *to)
 {
-	unsigned char bytes[16], hidden[16];
+	unsigned char bytes[16], embedded[16];
 
 	if (to->sa_family == AF_INET) {
 		memcpy(bytes, v4_prefix, sizeof(v4_prefix));
@@ -128,11 +129,11 @@ reach_allows(const struct reach *reach, const struct sockaddr *to)
 	} else {
 		return false;
 	}
-	if (reach->n == 0)
-		return !is_never(bytes) &&
-		    (!hidden_v4(bytes, hidden) || !is_never(hidden));
-	for (size_t i = 0; i < reach->n; i++)
-		if (is_in(&reach->networks[i], bytes))
+	if (allowlist->n == 0)
+		return !is_denied(bytes) &&
+		    (!get_embedded_v4(bytes, embedded) || !is_denied(embedded));
+	for (size_t i = 0; i < allowlist->n; i++)
+		if (network_contains(&allowlist->networks[i], bytes))
 			return true;
 	return false;
 }

@@ -1,6 +1,6 @@
-/* What a request may reach: networks, by the address that it really goes to. Names
- * prove nothing: whoever owns one lets it point where he likes, and changes that
- * between two questions. */
+/* Egress allowlist against server-side request forgery (SSRF). It checks the IP
+ * address of each connection, because a host name's owner can point it anywhere
+ * at any time. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,18 +11,21 @@
 enum { REACH_NETWORKS_MAX = 64 };
 
 struct reach_network {
-	unsigned char bytes[16]; /* IPv4 as ::ffff:a.b.c.d */
-	unsigned bits; /* of them that count */
+	unsigned char bytes[16]; /* IPv4 is stored as ::ffff:a.b.c.d */
+	unsigned bits; /* prefix length */
 };
 
-/* Zeroed it allows all but what no server of documents has: this machine itself,
- * link-local addresses, and those where clouds tell a machine its secrets. */
+/* An empty (zeroed) allowlist permits everything except loopback, link-local,
+ * multicast and cloud metadata addresses. */
 struct reach {
-	struct reach_network networks[REACH_NETWORKS_MAX]; /* only these */
+	struct reach_network networks[REACH_NETWORKS_MAX]; /* if any, only these are allowed */
 	size_t n;
 };
 
-/* Adds "10.0.0.0/8", "192.0.2.7" or "fd00::/8". ERR_INVAL, ERR_LIMIT. */
-MUST_CHECK enum err reach_add(struct reach *reach, const char *network,
+/* Adds a network such as "10.0.0.0/8", "192.0.2.7" or "fd00::/8". Returns
+ * ERR_INVAL for bad syntax, or ERR_LIMIT if the list is full. */
+MUST_CHECK enum err reach_add(struct reach *allowlist, const char *network,
     struct diag *diag);
-bool reach_allows(const struct reach *reach, const struct sockaddr *to);
+
+/* Returns true if connecting to `to` is allowed. */
+bool reach_allows(const struct reach *allowlist, const struct sockaddr *to);

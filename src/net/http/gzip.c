@@ -1,13 +1,13 @@
-/* gzip by zlib: a stream has members, one behind the other, each of which is unpacked
- * as far as there is room for it. */
+/* gzip through zlib, with multi-member streams and an output limit against
+ * decompression bombs. */
 #include "net/http/gzip.h"
 
 #include <zlib.h>
 
 enum {
-	GZIP_WINDOW = 15 + 16, /* the largest, with gzip's header */
-	GZIP_MEMORY = 8, /* as deflate's own default */
-	GZIP_PIECE = 64 << 10,
+	GZIP_WINDOW = 15 + 16, /* largest window, with a gzip header */
+	GZIP_MEMORY = 8, /* zlib's default */
+	GZIP_CHUNK = 64 << 10,
 };
 
 static void
@@ -20,7 +20,7 @@ read_from(z_stream *stream, struct str bytes)
 enum err
 gzip_unpack(struct str bytes, size_t max, struct buf *out, struct diag *diag)
 {
-	unsigned char piece[GZIP_PIECE];
+	unsigned char chunk[GZIP_CHUNK];
 	z_stream stream = { 0 };
 	size_t before = out->len;
 	int status = Z_OK;
@@ -31,10 +31,10 @@ gzip_unpack(struct str bytes, size_t max, struct buf *out, struct diag *diag)
 	read_from(&stream, bytes);
 	MUST(inflateInit2(&stream, GZIP_WINDOW) == Z_OK);
 	while (status == Z_OK && out->len - before <= max) {
-		stream.next_out = piece;
-		stream.avail_out = sizeof(piece);
+		stream.next_out = chunk;
+		stream.avail_out = sizeof(chunk);
 		status = inflate(&stream, Z_NO_FLUSH);
-		buf_add(out, piece, sizeof(piece) - stream.avail_out);
+		buf_add(out, chunk, sizeof(chunk) - stream.avail_out);
 		if (status == Z_STREAM_END && stream.avail_in > 0)
 			status = inflateReset(&stream);
 	}
@@ -50,7 +50,7 @@ gzip_unpack(struct str bytes, size_t max, struct buf *out, struct diag *diag)
 void
 gzip_pack(struct buf *text)
 {
-	unsigned char piece[GZIP_PIECE];
+	unsigned char chunk[GZIP_CHUNK];
 	struct str rest = buf_str(text);
 	struct buf out = { 0 };
 	z_stream stream = { 0 };
@@ -58,16 +58,16 @@ gzip_pack(struct buf *text)
 	MUST(deflateInit2(&stream, Z_DEFAULT_COMPRESSION, Z_DEFLATED,
 	    GZIP_WINDOW, GZIP_MEMORY, Z_DEFAULT_STRATEGY) == Z_OK);
 	do {
-		size_t n = MIN(rest.len, (size_t)GZIP_PIECE);
+		size_t n = MIN(rest.len, (size_t)GZIP_CHUNK);
 
 		read_from(&stream, str_from(rest.p, n));
 		rest = str_from(rest.p + n, rest.len - n);
 		do {
-			stream.next_out = piece;
-			stream.avail_out = sizeof(piece);
+			stream.next_out = chunk;
+			stream.avail_out = sizeof(chunk);
 			IGNORE_RESULT(deflate(&stream,
 			    rest.len == 0 ? Z_FINISH : Z_NO_FLUSH));
-			buf_add(&out, piece, sizeof(piece) - stream.avail_out);
+			buf_add(&out, chunk, sizeof(chunk) - stream.avail_out);
 		} while (stream.avail_out == 0);
 	} while (rest.len > 0);
 	IGNORE_RESULT(deflateEnd(&stream));

@@ -1,12 +1,11 @@
-/* Bodies that are packed by gzip. */
+/* gzip compression of HTTP and gRPC bodies. */
 #pragma once
 
 #include "base/base.h"
 
-/* Appends what was packed, once: what is packed again within stays so. ERR_SYNTAX for
- * what is no gzip, ERR_LIMIT for more than `max` bytes, which is not unpacked to its
- * end. */
+/* Decompresses one layer of gzip and appends the result. Returns ERR_SYNTAX for
+ * invalid data, and stops early with ERR_LIMIT above `max` bytes. */
 MUST_CHECK enum err gzip_unpack(struct str bytes, size_t max, struct buf *out,
     struct diag *diag);
-/* Replaces the text by itself, packed. */
+/* Compresses the buffer in place. */
 void gzip_pack(struct buf *text);

@@ -1,11 +1,11 @@
-/* Whoever reaches the port can begin handshakes, which cost him less than us. Left to
- * itself libmicrohttpd does all that are there in one run, and asks a client that has
- * fallen silent in one again and again, without a pause.
+/* TLS handshake throttling against denial of service. Any client can start a
+ * handshake, which costs the server more than the client. libmicrohttpd would
+ * process all pending handshakes in one run, and would busy-poll a client that
+ * stalls in one.
  *
- * So until its handshake has ended a connection is suspended, and its socket is watched
- * here. Who has said something is resumed for one run: one in each turn of the loop, in
- * the order in which they spoke, and while handshakes have not had their share of the
- * time (net_greeting). */
+ * So a connection stays suspended until its handshake completes, and its socket
+ * is watched here. Ready connections are resumed for one run each, one per loop
+ * iteration in FIFO order, while the handshake budget lasts. */
 #include "net/http/handshake_throttle.h"
 
 #include <microhttpd.h>
@@ -17,30 +17,30 @@
 #include "net/net.h"
 
 enum {
-	UNREAD_MAX = 1 << 20, /* bytes that are dropped at once */
-	RECORD_HANDSHAKE = 22, /* its first byte, while that is in the clear */
+	UNREAD_MAX = 1 << 20, /* most bytes discarded at once */
+	RECORD_HANDSHAKE = 22, /* TLS content type of a plaintext handshake record */
 };
 
 struct lobby {
 	void (*run)(void *server);
 	void *server;
-	/* Connections that libmicrohttpd has now, and those that wait. */
-	VEC(struct MHD_Connection *) greeting, waiting;
-	int fd; /* an epoll of those that wait */
+	/* Handshaking connections that are resumed and suspended, respectively. */
+	VEC(struct MHD_Connection *) active, waiting;
+	int fd; /* epoll instance for the suspended connections */
 	uv_poll_t poll;
-	uv_timer_t timer; /* while handshakes have no more time */
-	unsigned handles; /* open uv handles */
-	struct net_greeting share;
+	uv_timer_t timer; /* runs while the budget is exhausted */
+	unsigned handles; /* open libuv handles */
+	struct net_greeting budget;
 };
 
 static int
-socket_of(struct MHD_Connection *connection)
+get_socket(struct MHD_Connection *connection)
 {
 	return MHD_get_connection_info(connection,
 	    MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-/* Was it there? */
+/* Removes `connection` and returns true if it was in the list. */
 static bool
 list_remove(struct MHD_Connection **list, size_t *n,
     const struct MHD_Connection *connection)
@@ -59,49 +59,49 @@ drop_unread(int fd)
 	IGNORE_RESULT(recv(fd, NULL, UNREAD_MAX, MSG_TRUNC | MSG_DONTWAIT));
 }
 
-/* libmicrohttpd has it again; false where it had it all the time. */
+/* Resumes a connection. Returns false if it was not suspended. */
 static bool
-lobby_release(struct lobby *lobby, struct MHD_Connection *connection)
+throttle_resume(struct lobby *throttle, struct MHD_Connection *connection)
 {
-	if (!list_remove(lobby->waiting.items, &lobby->waiting.n, connection))
+	if (!list_remove(throttle->waiting.items, &throttle->waiting.n, connection))
 		return false;
-	MUST(epoll_ctl(lobby->fd, EPOLL_CTL_DEL, socket_of(connection),
+	MUST(epoll_ctl(throttle->fd, EPOLL_CTL_DEL, get_socket(connection),
 		 NULL) == 0);
 	MHD_resume_connection(connection);
 	return true;
 }
 
 void
-lobby_comes(struct lobby *lobby, struct MHD_Connection *connection)
+lobby_comes(struct lobby *throttle, struct MHD_Connection *connection)
 {
-	if (lobby != NULL)
-		vec_push(&lobby->greeting, connection);
+	if (throttle != NULL)
+		vec_push(&throttle->active, connection);
 }
 
 void
-lobby_goes(struct lobby *lobby, struct MHD_Connection *connection)
+lobby_goes(struct lobby *throttle, struct MHD_Connection *connection)
 {
-	if (lobby != NULL)
-		IGNORE_RESULT(list_remove(lobby->greeting.items, &lobby->greeting.n,
-		    connection));
+	if (throttle != NULL)
+		IGNORE_RESULT(list_remove(throttle->active.items,
+		    &throttle->active.n, connection));
 }
 
 void
-lobby_dismiss(struct lobby *lobby, struct MHD_Connection *connection)
+lobby_dismiss(struct lobby *throttle, struct MHD_Connection *connection)
 {
-	if (lobby == NULL)
+	if (throttle == NULL)
 		return;
-	if (lobby_release(lobby, connection) ||
-	    list_remove(lobby->greeting.items, &lobby->greeting.n, connection))
-		drop_unread(socket_of(connection));
+	if (throttle_resume(throttle, connection) ||
+	    list_remove(throttle->active.items, &throttle->active.n, connection))
+		drop_unread(get_socket(connection));
 }
 
 void
-lobby_sweep(struct lobby *lobby)
+lobby_sweep(struct lobby *throttle)
 {
-	while (lobby != NULL && lobby->greeting.n > 0) {
+	while (throttle != NULL && throttle->active.n > 0) {
 		struct MHD_Connection *connection =
-		    lobby->greeting.items[--lobby->greeting.n];
+		    throttle->active.items[--throttle->active.n];
 		void *session = MHD_get_connection_info(connection,
 		    MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
 		struct epoll_event event = { .data.ptr = connection,
@@ -110,64 +110,65 @@ lobby_sweep(struct lobby *lobby)
 
 		if (tls_is_open(session))
 			continue;
-		if (epoll_ctl(lobby->fd, EPOLL_CTL_ADD, socket_of(connection),
+		if (epoll_ctl(throttle->fd, EPOLL_CTL_ADD, get_socket(connection),
 		    &event) != 0) {
-			IGNORE_RESULT(shutdown(socket_of(connection), SHUT_RDWR));
+			IGNORE_RESULT(shutdown(get_socket(connection), SHUT_RDWR));
 			continue;
 		}
 		MHD_suspend_connection(connection);
-		vec_push(&lobby->waiting, connection);
+		vec_push(&throttle->waiting, connection);
 	}
 }
 
 static void
-lobby_admit(struct lobby *lobby, const struct epoll_event *event)
+throttle_admit(struct lobby *throttle, const struct epoll_event *event)
 {
 	struct MHD_Connection *connection = event->data.ptr;
-	int fd = socket_of(connection);
+	int fd = get_socket(connection);
 	unsigned char first;
 
-	/* Who says no more can end no handshake that needs an answer. But the last word of
-	 * one is encrypted, and a question may stand behind it. */
+	/* A client that has closed its side cannot finish a handshake that
+	 * needs a reply, so its input is discarded. An encrypted final flight
+	 * is kept, because a request may follow it. */
 	if ((event->events & EPOLLRDHUP) != 0 &&
 	    recv(fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 &&
 	    first == RECORD_HANDSHAKE)
 		drop_unread(fd);
-	MUST(lobby_release(lobby, connection));
-	vec_push(&lobby->greeting, connection);
+	MUST(throttle_resume(throttle, connection));
+	vec_push(&throttle->active, connection);
 }
 
-static void lobby_ready(uv_poll_t *poll, int status, int events);
+static void throttle_on_ready(uv_poll_t *poll, int status, int events);
 
 static void
-lobby_wake(uv_timer_t *timer)
+throttle_on_timer(uv_timer_t *timer)
 {
-	struct lobby *lobby = timer->data;
+	struct lobby *throttle = timer->data;
 
-	MUST(uv_poll_start(&lobby->poll, UV_READABLE, lobby_ready) == 0);
+	MUST(uv_poll_start(&throttle->poll, UV_READABLE, throttle_on_ready) == 0);
 }
 
 static void
-lobby_ready(uv_poll_t *poll, int status, int events)
+throttle_on_ready(uv_poll_t *poll, int status, int events)
 {
-	struct lobby *lobby = poll->data;
+	struct lobby *throttle = poll->data;
 	struct epoll_event event;
-	int64_t began_ns;
+	int64_t start_ns;
 
 	UNUSED(status);
 	UNUSED(events);
-	if (!net_greeting_may(&lobby->share, uv_now(poll->loop))) {
+	if (!net_greeting_may(&throttle->budget, uv_now(poll->loop))) {
 		MUST(uv_poll_stop(poll) == 0);
-		MUST(uv_timer_start(&lobby->timer, lobby_wake, NET_GREETING_MS,
-		    0) == 0);
+		MUST(uv_timer_start(&throttle->timer, throttle_on_timer,
+			 NET_GREETING_MS, 0) == 0);
 		return;
 	}
-	if (epoll_wait(lobby->fd, &event, 1, 0) != 1)
+	if (epoll_wait(throttle->fd, &event, 1, 0) != 1)
 		return;
-	began_ns = clock_mono_ns();
-	lobby_admit(lobby, &event);
-	lobby->run(lobby->server);
-	lobby->share.spent_ns += clock_mono_ns() - began_ns;
+	start_ns = clock_mono_ns();
+	throttle_admit(throttle, &event);
+	throttle->run(throttle->server);
+	throttle->budget.spent_ns += clock_mono_ns() - start_ns;
 }
 
 enum err
@@ -175,43 +176,45 @@ lobby_new(uv_loop_t *loop, void (*run)(void *server), void *server,
     struct lobby **ret, struct diag *diag)
 {
 	int fd = epoll_create1(EPOLL_CLOEXEC);
-	struct lobby *lobby;
+	struct lobby *throttle;
 
 	if (fd < 0)
-		return err_errno(diag, "cannot watch handshakes");
-	lobby = mem_zalloc(sizeof(*lobby));
-	*lobby = (struct lobby){ .run = run, .server = server, .fd = fd,
+		return err_errno(diag, "cannot create epoll instance for TLS "
+		    "handshakes");
+	throttle = mem_zalloc(sizeof(*throttle));
+	*throttle = (struct lobby){ .run = run, .server = server, .fd = fd,
 		.handles = 2 };
-	MUST(uv_poll_init(loop, &lobby->poll, fd) == 0);
-	MUST(uv_timer_init(loop, &lobby->timer) == 0);
-	lobby->poll.data = lobby->timer.data = lobby;
-	lobby_wake(&lobby->timer);
-	*ret = lobby;
+	MUST(uv_poll_init(loop, &throttle->poll, fd) == 0);
+	MUST(uv_timer_init(loop, &throttle->timer) == 0);
+	throttle->poll.data = throttle->timer.data = throttle;
+	throttle_on_timer(&throttle->timer);
+	*ret = throttle;
 	return OK;
 }
 
 static void
-lobby_closed(uv_handle_t *handle)
+throttle_on_closed(uv_handle_t *handle)
 {
-	struct lobby *lobby = handle->data;
+	struct lobby *throttle = handle->data;
 
-	if (--lobby->handles != 0)
+	if (--throttle->handles != 0)
 		return;
-	close(lobby->fd);
-	vec_fini(&lobby->greeting);
-	vec_fini(&lobby->waiting);
-	mem_free(lobby);
+	close(throttle->fd);
+	vec_fini(&throttle->active);
+	vec_fini(&throttle->waiting);
+	mem_free(throttle);
 }
 
 void
-lobby_free(struct lobby *lobby)
+lobby_free(struct lobby *throttle)
 {
-	if (lobby == NULL)
+	if (throttle == NULL)
 		return;
-	for (size_t i = 0; i < lobby->waiting.n; i++) {
-		IGNORE_RESULT(shutdown(socket_of(lobby->waiting.items[i]), SHUT_RDWR));
-		MHD_resume_connection(lobby->waiting.items[i]);
+	for (size_t i = 0; i < throttle->waiting.n; i++) {
+		IGNORE_RESULT(shutdown(get_socket(throttle->waiting.items[i]),
+		    SHUT_RDWR));
+		MHD_resume_connection(throttle->waiting.items[i]);
 	}
-	uv_close((uv_handle_t *)&lobby->poll, lobby_closed);
-	uv_close((uv_handle_t *)&lobby->timer, lobby_closed);
+	uv_close((uv_handle_t *)&throttle->poll, throttle_on_closed);
+	uv_close((uv_handle_t *)&throttle->timer, throttle_on_closed);
 }

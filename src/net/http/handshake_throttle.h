@@ -1,4 +1,5 @@
-/* Where connections stay until their TLS handshake has ended. */
+/* Limits the CPU time that the HTTP server spends on TLS handshakes. Event loop
+ * thread only. A NULL throttle is valid and does nothing. */
 #pragma once
 
 #include <microhttpd.h>
@@ -9,18 +10,21 @@
 
 struct lobby;
 
-/* `run` lets libmicrohttpd run once, and then calls lobby_sweep(). */
+/* Creates a throttle, or returns ERR_IO. `run` must run libmicrohttpd once and
+ * then call handshake_throttle_sweep(). */
 MUST_CHECK enum err lobby_new(uv_loop_t *loop, void (*run)(void *server),
     void *server, struct lobby **ret, struct diag *diag);
-/* Gives all back to libmicrohttpd, which stops only then; freed when the loop has run
- * once more. NULL is fine, here and below. */
-void lobby_free(struct lobby *lobby);
+/* Resumes all suspended connections, which libmicrohttpd requires before it
+ * stops. Memory is freed in the next loop iteration. */
+void lobby_free(struct lobby *throttle);
 
-/* A connection begins, and ends. */
-void lobby_comes(struct lobby *lobby, struct MHD_Connection *connection);
-void lobby_goes(struct lobby *lobby, struct MHD_Connection *connection);
-/* Its socket was shut: it waits for no turn. Newcomers come faster than turns, and
- * would find all places taken by those who have to go. */
-void lobby_dismiss(struct lobby *lobby, struct MHD_Connection *connection);
-/* After each run: who is not through with his handshake waits for his next turn. */
-void lobby_sweep(struct lobby *lobby);
+/* Registers a new connection. */
+void lobby_comes(struct lobby *throttle, struct MHD_Connection *connection);
+
+/* Unregisters a closed connection. */
+void lobby_goes(struct lobby *throttle, struct MHD_Connection *connection);
+/* Releases a connection whose socket was shut down, without waiting for its
+ * turn. Otherwise evicted connections would fill all slots. */
+void lobby_dismiss(struct lobby *throttle, struct MHD_Connection *connection);
+/* Suspends each connection whose handshake is incomplete. Call this after every run. */
+void lobby_sweep(struct lobby *throttle);

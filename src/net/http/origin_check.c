@@ -1,10 +1,10 @@
-/* Who led a browser here?
+/* Protection against cross-site request forgery (CSRF) and DNS rebinding.
  *
- * Whatever page a browser of this machine shows may ask listeners on loopback. A
- * page whose own name was turned to 127.0.0.1 could read the answers, too (DNS
- * rebinding). Both are known by the names that the browser tells: programs that
- * belong here use a loopback address or localhost. Where other machines may ask,
- * these use an address, or a name that is the server's. */
+ * Any page in a local browser can send requests to loopback listeners, and a
+ * page whose name is rebound to 127.0.0.1 can also read the responses. The Host
+ * and Origin headers reveal both: legitimate local clients use localhost or a
+ * loopback address, and remote ones use an IP address or one of the server's
+ * names. */
 #include "net/http/origin_check.h"
 
 #include <strings.h>
@@ -16,7 +16,7 @@ origin_is_name(struct str host, const char *name)
 	    strncasecmp(host.p, name, host.len) == 0;
 }
 
-/* "127.0.0.1", and not "127.evil.example". */
+/* Accepts "127.0.0.1" but not "127.evil.example". */
 static bool
 is_loopback(struct str text)
 {
@@ -67,7 +67,7 @@ origin_is_plain(struct str host)
 
 	if (name.len == 0)
 		return false;
-	if (str_starts_with(host, STR("["))) /* "[::1]", and not "[::1].evil" */
+	if (str_starts_with(host, STR("["))) /* Accept "[::1]" but not "[::1].evil". */
 		return name.p + name.len + 1 == host.p + host.len ||
 		    name.p[name.len + 1] == ':';
 	for (size_t i = 0; i < name.len; i++) {

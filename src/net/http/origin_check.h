@@ -1,22 +1,22 @@
-/* Who led a browser here? */
+/* Host and Origin header checks against cross-site request forgery (CSRF) and
+ * DNS rebinding. */
 #pragma once
 
 #include <stdbool.h>
 
 #include "base/base.h"
 
-/* Does "HOST" or "HOST:PORT" name this machine's loopback: localhost, 127.0.0.1,
- * [::1]? */
+/* Returns true if HOST[:PORT] is localhost or a loopback address. */
 bool origin_is_here(struct str host);
-/* The same of the URL that an Origin header is ("http://HOST:PORT"). */
+/* Returns true if an Origin ("http://HOST:PORT") has a loopback host. */
 bool origin_url_is_here(struct str url);
 
-/* Without the port, and an address without its brackets. */
+/* Returns the host without its port or IPv6 brackets. */
 struct str origin_host(struct str host);
-/* Is it that name? No matter in which case it is written. */
+/* Compares a host with `name`, ignoring case. */
 bool origin_is_name(struct str host, const char *name);
-/* Can nobody elsewhere let this name lead here: is it an address, or a name without
- * a dot, which only this network's own servers of names know? */
+/* Returns true if external DNS cannot control the host: it is an IP address or
+ * a name without dots. */
 bool origin_is_plain(struct str host);
-/* Is the page of this URL the server's own, which was asked as `host`? */
+/* Returns true if the Origin `url` matches the Host header `host`. */
 bool origin_url_is_of(struct str url, struct str host);

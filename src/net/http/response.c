@@ -1,30 +1,31 @@
-/* Answers as handlers begin them, and refusals. */
+/* Helpers that initialize HTTP responses and format JSON errors. */
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "net/http/http.h"
 
 void
-http_answer_init(struct http_answer *answer)
+http_answer_init(struct http_answer *response)
 {
-	*answer = (struct http_answer){ .status = 200,
+	*response = (struct http_answer){ .status = 200,
 		.content_type = "application/json" };
 }
 
 void
-http_allow(struct http_answer *answer, const char *methods)
+http_allow(struct http_answer *response, const char *methods)
 {
 	struct http_field *fields;
 
-	if (answer->arena == NULL)
-		answer->arena = arena_new();
-	fields = arena_zalloc(answer->arena, 2 * sizeof(*fields));
-	fields[0] = (struct http_field){ "Allow", arena_strdup(answer->arena, methods) };
-	answer->fields = fields;
+	if (response->arena == NULL)
+		response->arena = arena_new();
+	fields = arena_zalloc(response->arena, 2 * sizeof(*fields));
+	fields[0] = (struct http_field){ "Allow",
+		arena_strdup(response->arena, methods) };
+	response->fields = fields;
 }
 
 void
-http_fail(struct http_answer *answer, unsigned status, const char *fmt, ...)
+http_fail(struct http_answer *response, unsigned status, const char *fmt, ...)
 {
 	char text[512];
 	const char *c;
@@ -33,17 +34,17 @@ http_fail(struct http_answer *answer, unsigned status, const char *fmt, ...)
 	va_start(ap, fmt);
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	utf8_mend(text); /* of what was asked, any bytes may be in it */
-	answer->status = status;
-	buf_clear(&answer->body);
-	buf_add_c(&answer->body, "{\"error\":\"");
+	utf8_mend(text); /* The text can quote arbitrary request bytes. */
+	response->status = status;
+	buf_clear(&response->body);
+	buf_add_c(&response->body, "{\"error\":\"");
 	for (c = text; *c != '\0'; c++) {
 		if (*c == '"' || *c == '\\')
-			buf_printf(&answer->body, "\\%c", *c);
+			buf_printf(&response->body, "\\%c", *c);
 		else if ((unsigned char)*c < 0x20)
-			buf_printf(&answer->body, "\\u%04x", *c);
+			buf_printf(&response->body, "\\u%04x", *c);
 		else
-			buf_add_byte(&answer->body, *c);
+			buf_add_byte(&response->body, *c);
 	}
-	buf_add_c(&answer->body, "\"}\n");
+	buf_add_c(&response->body, "\"}\n");
 }

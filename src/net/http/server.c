@@ -1,12 +1,11 @@
-/* The HTTP server: libmicrohttpd without threads of its own. Its epoll
- * descriptor is readable when something came; a timer covers its time-outs, and
- * what it left for the next time: it takes one piece of a body at a time.
+/* HTTP server: libmicrohttpd in external event loop mode, with routing,
+ * authorization and memory limits.
  *
- * Its own time-out begins anew with each byte: how long a connection may take is
- * said in visitor.c, and when it may go on with its handshake in lobby.c.
- *
- * Who may ask at all, and with which role, is said by door.c; each route names the
- * role that is due from other machines. */
+ * The loop runs libmicrohttpd when its epoll descriptor is readable, on a timer
+ * for timeouts, and again when a run leaves work behind. libmicrohttpd's own
+ * timeout restarts with every byte, so connection.c enforces the real
+ * deadlines. handshake_throttle.c paces TLS handshakes, and auth.c determines
+ * the role that each route checks. */
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
@@ -26,60 +25,61 @@
 
 enum {
 	HTTP_POLL_MS = 1000,
-	PLACES_PERCENT = 20, /* of the files that the process may open */
-	BODIES_MAX = 16 << 20, /* bytes of bodies that are not whole yet */
-	BODY_SHORT = 64 << 10, /* there is always room for it, also in answers */
+	FD_LIMIT_PERCENT = 20, /* share of the open-file limit */
+	BODIES_MAX = 16 << 20, /* total bytes of incomplete request bodies */
+	BODY_SHORT = 64 << 10, /* bodies up to this size are exempt from the totals */
 };
 
 #define STOPPING "stopping"
 
 struct http_server {
 	struct http_config config;
-	struct visitors visitors;
+	struct visitors conns;
 	struct streams streams;
 	struct MHD_Daemon *daemon;
-	struct http_door door;
-	struct tls *tls; /* NULL = in the clear */
+	struct http_door listener;
+	struct tls *tls; /* NULL for plaintext */
 	uv_poll_t poll;
 	uv_timer_t timer;
 	uv_idle_t soon;
-	unsigned handles; /* open uv handles */
-	struct pending *later; /* those whose answer comes later */
-	struct pending *held; /* until this run has ended */
-	int64_t run_ends_ns; /* no more questions are answered in it then */
-	bool running; /* libmicrohttpd does, and may be in a handler */
-	bool stopping; /* what handlers use may be gone already */
-	size_t body_bytes; /* of all that are collected */
-	size_t answer_bytes; /* of all that are sent */
+	unsigned handles; /* open libuv handles */
+	struct request_state *deferred; /* requests with a deferred response */
+	struct request_state *held; /* requests suspended until this run ends */
+	int64_t run_ends_ns; /* no handler starts after this time */
+	bool running; /* inside MHD_run(), possibly in a handler */
+	bool stopping; /* handlers' dependencies may already be freed */
+	size_t body_bytes; /* total of all buffered request bodies */
+	size_t response_bytes; /* total of all responses being sent */
 };
 
-/* What is collected of one request until it is whole. */
-struct pending {
+/* State of one request. */
+struct request_state {
 	char *target;
-	bool begun; /* its headers have come */
+	bool has_headers; /* the headers have arrived */
 	struct buf body;
-	bool too_large, no_room;
-	/* Where the answer comes later: while `later` is set the connection
-	 * is suspended; then it is `ready`. */
+	bool too_large, over_budget;
+	/* While `deferred` is set, the connection is suspended. `ready` marks
+	 * that its response is available. */
 	struct http_server *server;
 	struct MHD_Connection *connection;
-	struct http_later *later;
-	struct http_stream *stream; /* NULL, or the answer goes on */
-	struct pending *prev, *next; /* in server->later */
-	struct pending *next_held;
+	struct http_later *deferred;
+	struct http_stream *stream; /* NULL unless streaming */
+	struct request_state *prev, *next; /* links in server->deferred */
+	struct request_state *next_held;
 	bool ready;
-	struct http_answer answer;
-	size_t answer_bytes; /* that are sent */
-	int64_t asked_ns; /* since when it is whole */
+	struct http_answer response;
+	size_t response_bytes; /* this request's part of the server's total */
+	int64_t received_ns; /* time at which the request was complete */
 };
 
 struct http_later {
-	struct pending *pending; /* NULL: nobody waits any more */
+	struct request_state *pending; /* NULL once the request is gone */
 };
 
 static void http_run_soon(void *data);
 
-/* Does the route's path match? Then *ret_rest is what its '*' stands for. */
+/* Returns true if the route's path matches, and sets `*ret_rest` to the text
+ * matched by '*'. */
 static bool
 route_matches(const struct http_route *route, const char *path,
     const char **ret_rest)
@@ -95,7 +95,7 @@ route_matches(const struct http_route *route, const char *path,
 	return true;
 }
 
-/* A HEAD is a GET whose body the library leaves out (RFC 9110, 9.3.2). */
+/* HEAD matches a GET route; libmicrohttpd omits the body (RFC 9110, 9.3.2). */
 static bool
 method_matches(const struct http_route *route, const char *method)
 {
@@ -105,10 +105,10 @@ method_matches(const struct http_route *route, const char *method)
 	    strcmp(route->method, MHD_HTTP_METHOD_GET) == 0);
 }
 
-/* -- who may ---------------------------------------------------------------- */
+/* -- Authorization -- */
 
 static struct str
-header_of(struct MHD_Connection *connection, const char *name)
+get_header(struct MHD_Connection *connection, const char *name)
 {
 	const char *value = MHD_lookup_connection_value(connection,
 	    MHD_HEADER_KIND, name);
@@ -117,98 +117,100 @@ header_of(struct MHD_Connection *connection, const char *name)
 }
 
 static enum http_role
-role_of_certificate(const struct http_server *server,
+get_certificate_role(const struct http_server *server,
     struct MHD_Connection *connection, struct diag *diag)
 {
 	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
 	    connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
-	const struct http_door_config *door = &server->door.config;
-	struct pki_identity who;
+	const struct http_door_config *config = &server->listener.config;
+	struct pki_identity identity;
 
 	if (info != NULL && tls_is_proxy(info->tls_session,
 	    server->config.proxy))
 		return HTTP_VIEWER;
-	if (info == NULL || door->role == NULL ||
-	    tls_peer(info->tls_session, door->pki, &who, diag) != OK)
+	if (info == NULL || config->role == NULL ||
+	    tls_peer(info->tls_session, config->pki, &identity, diag) != OK)
 		return HTTP_ANYBODY;
-	return door->role(door->owner, &who);
+	return config->role(config->owner, &identity);
 }
 
 void
 http_who(const struct http_request *request, struct http_who *ret)
 {
-	const struct pending *pending = request->state;
+	const struct request_state *pending = request->state;
 	const struct http_server *server = pending->server;
 	const union MHD_ConnectionInfo *tls = MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
 
-	http_door_who(&server->door, MHD_get_connection_info(
+	http_door_who(&server->listener, MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
-	    header_of(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION), ret);
+	    get_header(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION), ret);
 	ret->certified = server->tls != NULL && tls != NULL &&
-	    tls_peer(tls->tls_session, server->door.config.pki, &ret->identity,
+	    tls_peer(tls->tls_session, server->listener.config.pki, &ret->identity,
 	    NULL) == OK;
 }
 
 void
 http_from(const struct http_request *request, char out[HTTP_FROM_MAX])
 {
-	const struct pending *pending = request->state;
+	const struct request_state *pending = request->state;
 	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
 
 	_Static_assert((int)HTTP_FROM_MAX == (int)NET_ADDRESS_TEXT_MAX,
-	    "it is such a text");
+	    "the buffer must hold a formatted address");
 	strcpy(out, "@");
 	if (info != NULL && info->client_addr->sa_family != AF_UNIX)
 		net_address_format(info->client_addr, out);
 }
 
-/* What who asks may do. Where that is nothing, the diag may say why. */
+/* Returns the client's role. For HTTP_ANONYMOUS, `diag` may hold the reason. */
 static enum http_role
-role_of(const struct http_server *server, struct MHD_Connection *connection,
+get_role(const struct http_server *server, struct MHD_Connection *connection,
     struct diag *diag)
 {
 	enum http_role role;
 
-	return http_door_role(&server->door, header_of(connection,
+	return http_door_role(&server->listener, get_header(connection,
 	    MHD_HTTP_HEADER_AUTHORIZATION), &role) ? role :
-	    role_of_certificate(server, connection, diag);
+	    get_certificate_role(server, connection, diag);
 }
 
-/* May he? If not, that is the answer. */
+/* Checks the origin and the role. On failure, sets the error response and
+ * returns false. */
 static bool
-may(const struct http_server *server, const struct http_route *route,
-    struct http_request *request, struct http_answer *answer)
+authorize(const struct http_server *server, const struct http_route *route,
+    struct http_request *request, struct http_answer *response)
 {
-	const struct pending *pending = request->state;
+	const struct request_state *pending = request->state;
 	const char *refused = route->any_host ? NULL : http_door_refuses(
-	    &server->door,
-	    header_of(pending->connection, MHD_HTTP_HEADER_HOST),
-	    header_of(pending->connection, MHD_HTTP_HEADER_ORIGIN));
+	    &server->listener,
+	    get_header(pending->connection, MHD_HTTP_HEADER_HOST),
+	    get_header(pending->connection, MHD_HTTP_HEADER_ORIGIN));
 	struct diag diag = { 0 };
 
 	if (refused != NULL) {
-		http_fail(answer, MHD_HTTP_FORBIDDEN, "%s", refused);
+		http_fail(response, MHD_HTTP_FORBIDDEN, "%s", refused);
 		return false;
 	}
-	request->role = role_of(server, pending->connection, &diag);
+	request->role = get_role(server, pending->connection, &diag);
 	if (request->role >= route->role)
 		return true;
 	if (request->role == HTTP_ANYBODY)
-		http_fail(answer, MHD_HTTP_UNAUTHORIZED, "who asks from "
-		    "another machine shows a certificate or a token that may "
-		    "do this%s%s", diag.code == ERR_DENIED ? ": " : "",
+		http_fail(response, MHD_HTTP_UNAUTHORIZED,
+		    "remote clients need "
+		    "a certificate or token that permits this request%s%s",
+		    diag.code == ERR_DENIED ? ": " : "",
 		    diag.code == ERR_DENIED ? diag.text : "");
 	else
-		http_fail(answer, MHD_HTTP_FORBIDDEN,
-		    "this takes the role caller");
+		http_fail(response, MHD_HTTP_FORBIDDEN,
+		    "this request requires the caller role");
 	return false;
 }
 
 static void
 no_route(const struct http_server *server, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	const char *rest;
 	struct buf methods = { 0 };
@@ -222,30 +224,30 @@ no_route(const struct http_server *server, const struct http_request *request,
 			    method_matches(route, MHD_HTTP_METHOD_HEAD) ? ", HEAD" : "");
 	}
 	if (methods.len == 0) {
-		http_fail(answer, MHD_HTTP_NOT_FOUND, "no such path: %s",
+		http_fail(response, MHD_HTTP_NOT_FOUND, "no such path: %s",
 		    request->path);
 		return;
 	}
-	http_fail(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "%s does not take %s",
+	http_fail(response, MHD_HTTP_METHOD_NOT_ALLOWED, "%s does not support %s",
 	    request->path, request->method);
-	http_allow(answer, buf_cstr(&methods));
+	http_allow(response, buf_cstr(&methods));
 	buf_fini(&methods);
 }
 
 static void
 http_dispatch(struct http_server *server, struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	size_t i;
 
 	if (strlen(request->path) > HTTP_PATH_MAX) {
-		http_fail(answer, MHD_HTTP_URI_TOO_LONG,
+		http_fail(response, MHD_HTTP_URI_TOO_LONG,
 		    "the path is longer than %d bytes", HTTP_PATH_MAX);
 		return;
 	}
-	/* What stands behind it would not be seen: "pay%00x" would mean pay. */
+	/* A NUL would truncate the decoded path: "pay%00x" would match "pay". */
 	if (strstr(http_target(request), "%00") != NULL) {
-		http_fail(answer, MHD_HTTP_BAD_REQUEST, "no name has a NUL");
+		http_fail(response, MHD_HTTP_BAD_REQUEST, "the URL contains a NUL");
 		return;
 	}
 	for (i = 0; i < server->config.n_routes; i++) {
@@ -255,11 +257,11 @@ http_dispatch(struct http_server *server, struct http_request *request,
 			continue;
 		if (!method_matches(route, request->method))
 			continue;
-		if (may(server, route, request, answer))
-			route->fn(server->door.config.owner, request, answer);
+		if (authorize(server, route, request, response))
+			route->fn(server->listener.config.owner, request, response);
 		return;
 	}
-	no_route(server, request, answer);
+	no_route(server, request, response);
 }
 
 static void
@@ -269,118 +271,120 @@ http_connection(void *arg, struct MHD_Connection *connection, void **context,
 	struct http_server *server = arg;
 
 	if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-		*context = visitor_comes(&server->visitors, connection,
+		*context = visitor_comes(&server->conns, connection,
 		    server->tls);
-		lobby_comes(server->visitors.lobby, connection);
+		lobby_comes(server->conns.lobby, connection);
 	} else {
-		lobby_goes(server->visitors.lobby, connection);
-		visitor_goes(&server->visitors, *context);
+		lobby_goes(server->conns.lobby, connection);
+		visitor_goes(&server->conns, *context);
 	}
 }
 
-/* -- answers ---------------------------------------------------------------- */
+/* -- Responses -- */
 
 static void
-answer_fini(struct http_answer *answer)
+response_fini(struct http_answer *response)
 {
-	buf_fini(&answer->body);
-	arena_free(answer->arena);
-	answer->arena = NULL;
+	buf_fini(&response->body);
+	arena_free(response->arena);
+	response->arena = NULL;
 }
 
 static void
-add_header(struct MHD_Response *response, const char *name, const char *value)
+add_header(struct MHD_Response *mhd_response, const char *name, const char *value)
 {
 	if (value != NULL)
-		IGNORE_RESULT(MHD_add_response_header(response, name, value));
+		IGNORE_RESULT(MHD_add_response_header(mhd_response, name, value));
 }
 
 static void
-answer_pack(struct MHD_Connection *connection, struct http_answer *answer)
+response_compress(struct MHD_Connection *connection, struct http_answer *response)
 {
-	if (answer->pack && answer->encoding == NULL &&
-	    answer->body.len >= HTTP_PACK_MIN &&
-	    answer->body.len <= HTTP_PACK_MAX &&
-	    str_find(header_of(connection, MHD_HTTP_HEADER_ACCEPT_ENCODING),
+	if (response->pack && response->encoding == NULL &&
+	    response->body.len >= HTTP_PACK_MIN &&
+	    response->body.len <= HTTP_PACK_MAX &&
+	    str_find(get_header(connection, MHD_HTTP_HEADER_ACCEPT_ENCODING),
 		STR("gzip"), 0) >= 0) {
-		gzip_pack(&answer->body);
-		answer->encoding = "gzip";
+		gzip_pack(&response->body);
+		response->encoding = "gzip";
 	}
 }
 
 static void
-answer_headers(const struct http_server *server, struct MHD_Response *response,
-    const struct http_answer *answer)
+response_add_headers(const struct http_server *server,
+    struct MHD_Response *mhd_response, const struct http_answer *response)
 {
-	const struct http_field *field = answer->fields;
+	const struct http_field *field = response->fields;
 	char retry[16];
 
-	add_header(response, MHD_HTTP_HEADER_CONTENT_TYPE,
-	    answer->content_type);
-	add_header(response, MHD_HTTP_HEADER_CONTENT_ENCODING,
-	    answer->encoding);
-	if (answer->pack)
-		add_header(response, MHD_HTTP_HEADER_VARY, "Accept-Encoding");
+	add_header(mhd_response, MHD_HTTP_HEADER_CONTENT_TYPE,
+	    response->content_type);
+	add_header(mhd_response, MHD_HTTP_HEADER_CONTENT_ENCODING,
+	    response->encoding);
+	if (response->pack)
+		add_header(mhd_response, MHD_HTTP_HEADER_VARY, "Accept-Encoding");
 	for (; field != NULL && field->name != NULL; field++)
-		add_header(response, field->name, field->value);
-	IGNORE_RESULT(snprintf(retry, sizeof(retry), "%u", answer->retry_after_s));
-	if (answer->retry_after_s != 0)
-		add_header(response, MHD_HTTP_HEADER_RETRY_AFTER, retry);
-	if (answer->status == MHD_HTTP_UNAUTHORIZED)
-		add_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
+		add_header(mhd_response, field->name, field->value);
+	IGNORE_RESULT(snprintf(retry, sizeof(retry), "%u",
+	    response->retry_after_s));
+	if (response->retry_after_s != 0)
+		add_header(mhd_response, MHD_HTTP_HEADER_RETRY_AFTER, retry);
+	if (response->status == MHD_HTTP_UNAUTHORIZED)
+		add_header(mhd_response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
 		    "Bearer");
-	if (visitors_crowd(&server->visitors))
-		add_header(response, MHD_HTTP_HEADER_CONNECTION, "close");
+	if (visitors_crowd(&server->conns))
+		add_header(mhd_response, MHD_HTTP_HEADER_CONNECTION, "close");
 }
 
-/* Many who ask for long ones and do not read them leave room for others. */
+/* Accounts for the response's memory. Replaces a large response with 503 if too
+ * much output is unread. */
 static void
-answer_count(struct http_server *server, struct pending *pending,
-    struct http_answer *answer)
+response_account(struct http_server *server, struct request_state *pending,
+    struct http_answer *response)
 {
-	if (answer->body.len > BODY_SHORT &&
-	    server->answer_bytes > HTTP_ANSWERS_MAX) {
-		answer_fini(answer);
-		http_answer_init(answer);
-		http_fail(answer, MHD_HTTP_SERVICE_UNAVAILABLE,
-		    "too many long answers at once");
-		answer->retry_after_s = 1;
+	if (response->body.len > BODY_SHORT &&
+	    server->response_bytes > HTTP_ANSWERS_MAX) {
+		response_fini(response);
+		http_answer_init(response);
+		http_fail(response, MHD_HTTP_SERVICE_UNAVAILABLE,
+		    "too many large responses in progress");
+		response->retry_after_s = 1;
 	}
-	pending->answer_bytes = answer->body.len;
-	server->answer_bytes += pending->answer_bytes;
+	pending->response_bytes = response->body.len;
+	server->response_bytes += pending->response_bytes;
 }
 
 static enum MHD_Result
-http_answer_send(struct http_server *server, struct MHD_Connection *connection,
-    struct pending *pending, struct http_answer *answer)
+response_send(struct http_server *server, struct MHD_Connection *connection,
+    struct request_state *pending, struct http_answer *response)
 {
 	struct http_stream *stream = pending->stream;
-	struct MHD_Response *response;
+	struct MHD_Response *mhd_response;
 	enum MHD_Result result;
 
-	answer_count(server, pending, answer);
+	response_account(server, pending, response);
 	if (stream != NULL) {
-		response = stream_response(stream, buf_str(&answer->body));
+		mhd_response = stream_response(stream, buf_str(&response->body));
 	} else {
-		answer_pack(connection, answer);
-		response = MHD_create_response_from_buffer(answer->body.len,
-		    answer->body.data, MHD_RESPMEM_MUST_COPY);
+		response_compress(connection, response);
+		mhd_response = MHD_create_response_from_buffer(response->body.len,
+		    response->body.data, MHD_RESPMEM_MUST_COPY);
 	}
-	assert(response != NULL);
-	answer_headers(server, response, answer);
+	assert(mhd_response != NULL);
+	response_add_headers(server, mhd_response, response);
 	visitor_is(connection, VISIT_WRITING);
 	if (server->config.metrics != NULL && !server->stopping)
 		metric_time(server->config.metrics, METRIC_HTTP_TIME, NULL,
-		    NULL, clock_mono_ns() - pending->asked_ns);
-	result = MHD_queue_response(connection, answer->status, response);
-	MHD_destroy_response(response);
+		    NULL, clock_mono_ns() - pending->received_ns);
+	result = MHD_queue_response(connection, response->status, mhd_response);
+	MHD_destroy_response(mhd_response);
 	return result;
 }
 
 const char *
 http_target(const struct http_request *request)
 {
-	return ((const struct pending *)request->state)->target;
+	return ((const struct request_state *)request->state)->target;
 }
 
 struct header_reader {
@@ -403,7 +407,7 @@ void
 http_headers(const struct http_request *request,
     void (*fn)(void *ctx, const char *name, const char *value), void *ctx)
 {
-	const struct pending *pending = request->state;
+	const struct request_state *pending = request->state;
 	struct header_reader reader = { fn, ctx };
 
 	IGNORE_RESULT(MHD_get_connection_values(pending->connection, MHD_HEADER_KIND,
@@ -413,7 +417,7 @@ http_headers(const struct http_request *request,
 const char *
 http_query(const struct http_request *request, const char *name)
 {
-	const struct pending *pending = request->state;
+	const struct request_state *pending = request->state;
 	const char *value = NULL;
 
 	if (MHD_lookup_connection_value_n(pending->connection,
@@ -426,33 +430,33 @@ http_query(const struct http_request *request, const char *name)
 const char *
 http_header(const struct http_request *request, const char *name)
 {
-	const struct pending *pending = request->state;
-	struct str value = header_of(pending->connection, name);
+	const struct request_state *pending = request->state;
+	struct str value = get_header(pending->connection, name);
 
 	return value.p == NULL ? "" : value.p;
 }
 
-/* -- answers that come later ---------------------------------------------- */
+/* -- Deferred responses -- */
 
 struct http_later *
 http_later(const struct http_request *request)
 {
-	struct pending *pending = request->state;
+	struct request_state *pending = request->state;
 	struct http_server *server = pending->server;
 
-	assert(pending->later == NULL);
-	pending->later = mem_zalloc(sizeof(*pending->later));
-	pending->later->pending = pending;
-	pending->next = server->later;
+	assert(pending->deferred == NULL);
+	pending->deferred = mem_zalloc(sizeof(*pending->deferred));
+	pending->deferred->pending = pending;
+	pending->next = server->deferred;
 	if (pending->next != NULL)
 		pending->next->prev = pending;
-	server->later = pending;
-	return pending->later;
+	server->deferred = pending;
+	return pending->deferred;
 }
 
-/* Lets the connection go on, with the answer that it has now. */
+/* Resumes the connection, whose response is now ready. */
 static void
-pending_resume(struct pending *pending)
+pending_resume(struct request_state *pending)
 {
 	struct http_server *server = pending->server;
 
@@ -461,62 +465,63 @@ pending_resume(struct pending *pending)
 	if (pending->prev != NULL)
 		pending->prev->next = pending->next;
 	else
-		server->later = pending->next;
-	pending->later->pending = NULL;
-	pending->later = NULL;
+		server->deferred = pending->next;
+	pending->deferred->pending = NULL;
+	pending->deferred = NULL;
 	pending->ready = true;
 	MHD_resume_connection(pending->connection);
 }
 
 void
-http_later_end(struct http_later *later, struct http_answer *answer)
+http_later_end(struct http_later *deferred, struct http_answer *response)
 {
-	struct pending *pending = later->pending;
+	struct request_state *pending = deferred->pending;
 
 	if (pending != NULL) {
-		/* What its own callback still reads would change. */
+		/* Completing inside a handler would modify state that the handler still
+		 * reads. */
 		assert(!pending->server->running);
-		pending->answer = *answer;
-		answer->body = (struct buf){ 0 };
-		answer->arena = NULL;
+		pending->response = *response;
+		response->body = (struct buf){ 0 };
+		response->arena = NULL;
 		pending_resume(pending);
-		/* One run for all that end in this turn of the loop: a run goes over
-		 * all connections. */
+		/* Batch completions into one run, because a run visits every connection. */
 		http_run_soon(pending->server);
 	}
-	answer_fini(answer);
-	mem_free(later);
+	response_fini(response);
+	mem_free(deferred);
 }
 
-/* Those who wait are told that the server stops. */
+/* Fails all deferred requests with 503 and ends all streams. */
 static void
-http_later_abort(struct http_server *server)
+abort_deferred(struct http_server *server)
 {
-	while (server->later != NULL) {
-		http_answer_init(&server->later->answer);
-		http_fail(&server->later->answer, MHD_HTTP_SERVICE_UNAVAILABLE,
+	while (server->deferred != NULL) {
+		http_answer_init(&server->deferred->response);
+		http_fail(&server->deferred->response, MHD_HTTP_SERVICE_UNAVAILABLE,
 		    STOPPING);
-		pending_resume(server->later);
+		pending_resume(server->deferred);
 	}
 	streams_abort(&server->streams);
 	IGNORE_RESULT(MHD_run(server->daemon));
 }
 
 struct http_stream *
-http_stream(const struct http_request *request, struct http_answer *answer)
+http_stream(const struct http_request *request, struct http_answer *response)
 {
-	struct pending *pending = request->state;
-	struct http_who who;
+	struct request_state *pending = request->state;
+	struct http_who principal;
 
 	assert(pending->stream == NULL);
-	http_who(request, &who);
+	http_who(request, &principal);
 	pending->stream = stream_new(&pending->server->streams,
-	    pending->connection, &who);
+	    pending->connection, &principal);
 	if (pending->stream == NULL) {
-		http_fail(answer, MHD_HTTP_SERVICE_UNAVAILABLE,
-		    "%d may follow at once, and one person, token or machine "
-		    "%d %% of these", HTTP_STREAMS_MAX, LIMIT_PERSON_SHARE);
-		answer->retry_after_s = HTTP_STREAMS_RETRY_S;
+		http_fail(response, MHD_HTTP_SERVICE_UNAVAILABLE,
+		    "event stream quota exceeded: at most %d in total, and "
+		    "%d%% of them per client",
+		    HTTP_STREAMS_MAX, LIMIT_PERSON_SHARE);
+		response->retry_after_s = HTTP_STREAMS_RETRY_S;
 	}
 	return pending->stream;
 }
@@ -528,12 +533,13 @@ body_max(const struct http_server *server)
 	    server->config.body_max;
 }
 
-/* Is it not this connection's turn? Then its question waits for the next run. */
+/* Suspends the request until the next run and returns true if it is not this
+ * connection's turn. */
 static bool
 http_hold(struct http_server *server, struct MHD_Connection *connection,
-    struct pending *pending)
+    struct request_state *pending)
 {
-	if (server->stopping || visitor_takes_turn(&server->visitors, connection,
+	if (server->stopping || visitor_takes_turn(&server->conns, connection,
 	    clock_mono_ns() < server->run_ends_ns))
 		return false;
 	pending->connection = connection;
@@ -544,56 +550,57 @@ http_hold(struct http_server *server, struct MHD_Connection *connection,
 }
 
 static enum MHD_Result
-http_whole(struct http_server *server, struct MHD_Connection *connection,
-    const char *url, const char *method, struct pending *pending)
+handle_request(struct http_server *server, struct MHD_Connection *connection,
+    const char *url, const char *method, struct request_state *pending)
 {
 	struct http_request request = { .method = method, .path = url,
 		.rest = "", .body = buf_str(&pending->body),
 		.state = pending };
-	struct http_answer answer;
+	struct http_answer response;
 	enum MHD_Result result;
 
 	if (pending->ready)
-		return http_answer_send(server, connection, pending,
-		    &pending->answer);
+		return response_send(server, connection, pending,
+		    &pending->response);
 	if (http_hold(server, connection, pending))
 		return MHD_YES;
-	http_answer_init(&answer);
-	pending->asked_ns = clock_mono_ns();
+	http_answer_init(&response);
+	pending->received_ns = clock_mono_ns();
 	pending->connection = connection;
 	pending->server = server;
 	if (server->stopping)
-		http_fail(&answer, MHD_HTTP_SERVICE_UNAVAILABLE, STOPPING);
+		http_fail(&response, MHD_HTTP_SERVICE_UNAVAILABLE, STOPPING);
 	else if (pending->too_large)
-		http_fail(&answer, MHD_HTTP_CONTENT_TOO_LARGE,
+		http_fail(&response, MHD_HTTP_CONTENT_TOO_LARGE,
 		    "the body is larger than %zu bytes", body_max(server));
-	else if (pending->no_room)
-		http_fail(&answer, MHD_HTTP_SERVICE_UNAVAILABLE,
-		    "too many long bodies at once");
+	else if (pending->over_budget)
+		http_fail(&response, MHD_HTTP_SERVICE_UNAVAILABLE,
+		    "too many large request bodies in progress");
 	else
-		http_dispatch(server, &request, &answer);
-	if (pending->later != NULL) {
-		answer_fini(&answer);
+		http_dispatch(server, &request, &response);
+	if (pending->deferred != NULL) {
+		response_fini(&response);
 		visitor_is(connection, VISIT_ANSWERING);
 		MHD_suspend_connection(connection);
 		return MHD_YES;
 	}
-	result = http_answer_send(server, connection, pending, &answer);
-	answer_fini(&answer);
+	result = response_send(server, connection, pending, &response);
+	response_fini(&response);
 	return result;
 }
 
 static void
-body_drop(struct http_server *server, struct pending *pending)
+body_drop(struct http_server *server, struct request_state *pending)
 {
 	server->body_bytes -= pending->body.len;
 	buf_fini(&pending->body);
 }
 
-/* Many who never end a long one leave room for the short ones of others. */
+/* Buffers a body chunk. Large bodies share a limit, so that unfinished uploads
+ * cannot block small requests. */
 static void
-body_add(struct http_server *server, struct pending *pending, const char *data,
-    size_t len)
+body_add(struct http_server *server, struct request_state *pending,
+    const char *data, size_t len)
 {
 	size_t all = pending->body.len + len;
 
@@ -601,8 +608,8 @@ body_add(struct http_server *server, struct pending *pending, const char *data,
 		pending->too_large = true;
 	else if (all > BODY_SHORT && server->body_bytes + len >
 	    MAX((size_t)BODIES_MAX, 2 * body_max(server)))
-		pending->no_room = true;
-	if (pending->too_large || pending->no_room) {
+		pending->over_budget = true;
+	if (pending->too_large || pending->over_budget) {
 		body_drop(server, pending);
 		return;
 	}
@@ -610,11 +617,11 @@ body_add(struct http_server *server, struct pending *pending, const char *data,
 	server->body_bytes += len;
 }
 
-/* The request's first line has come: what is made here is its state from now on. */
+/* Creates the request's state when its request line arrives. */
 static void *
 http_begin(void *arg, const char *target, struct MHD_Connection *connection)
 {
-	struct pending *pending = mem_zalloc(sizeof(*pending));
+	struct request_state *pending = mem_zalloc(sizeof(*pending));
 
 	UNUSED(arg);
 	UNUSED(connection);
@@ -622,18 +629,18 @@ http_begin(void *arg, const char *target, struct MHD_Connection *connection)
 	return pending;
 }
 
-/* libmicrohttpd calls this with the headers, for each piece of the body, and
- * once more when the request is whole. */
+/* libmicrohttpd calls this for the headers, for each body chunk, and once more
+ * when the request is complete. */
 static enum MHD_Result
 http_access(void *arg, struct MHD_Connection *connection, const char *url,
     const char *method, const char *version, const char *data, size_t *size,
     void **state)
 {
-	struct pending *pending = *state;
+	struct request_state *pending = *state;
 
 	UNUSED(version);
-	if (!pending->begun) {
-		pending->begun = true;
+	if (!pending->has_headers) {
+		pending->has_headers = true;
 		return MHD_YES;
 	}
 	if (*size != 0) {
@@ -641,43 +648,43 @@ http_access(void *arg, struct MHD_Connection *connection, const char *url,
 		*size = 0;
 		return MHD_YES;
 	}
-	return http_whole(arg, connection, url, method, pending);
+	return handle_request(arg, connection, url, method, pending);
 }
 
 static void
 http_completed(void *arg, struct MHD_Connection *connection, void **state,
     enum MHD_RequestTerminationCode code)
 {
-	struct pending *pending = *state;
+	struct request_state *pending = *state;
 
 	UNUSED(code);
 	visitor_is(connection, VISIT_READING);
 	if (pending == NULL)
 		return;
-	assert(pending->later == NULL); /* it was suspended */
+	assert(pending->deferred == NULL); /* A suspended connection cannot complete. */
 	body_drop(arg, pending);
-	((struct http_server *)arg)->answer_bytes -= pending->answer_bytes;
-	answer_fini(&pending->answer);
+	((struct http_server *)arg)->response_bytes -= pending->response_bytes;
+	response_fini(&pending->response);
 	mem_free(pending->target);
 	mem_free(pending);
 	*state = NULL;
 }
 
-/* -- the loop ------------------------------------------------------------- */
+/* -- Event loop -- */
 
-/* The descriptor tells of nothing twice: whoever has more to read or to write
- * than one run took is due at once, behind what else the loop has to do. */
+/* Runs libmicrohttpd once. Its descriptor is edge-triggered, so leftover work
+ * schedules another run after the loop's other events. */
 static void
-http_run(struct http_server *server, int64_t questions_ms)
+http_run(struct http_server *server, int64_t handlers_ms)
 {
 	MHD_UNSIGNED_LONG_LONG ms = HTTP_POLL_MS;
 
 	server->running = true;
-	server->run_ends_ns = clock_mono_ns() + questions_ms * NS_PER_MS;
-	visitors_go_on(&server->visitors);
+	server->run_ends_ns = clock_mono_ns() + handlers_ms * NS_PER_MS;
+	visitors_go_on(&server->conns);
 	IGNORE_RESULT(MHD_run(server->daemon));
 	server->running = false;
-	lobby_sweep(server->visitors.lobby);
+	lobby_sweep(server->conns.lobby);
 	if (server->held != NULL)
 		http_run_soon(server);
 	for (; server->held != NULL; server->held = server->held->next_held)
@@ -686,9 +693,9 @@ http_run(struct http_server *server, int64_t questions_ms)
 		http_run_soon(server);
 }
 
-/* What it takes is counted as a handshake's: so questions wait for the next run. */
+/* This run is charged to the handshake budget, so it starts no handlers. */
 static void
-http_greet(void *server)
+run_handshake(void *server)
 {
 	http_run(server, 0);
 }
@@ -698,8 +705,8 @@ http_poll(uv_timer_t *timer)
 {
 	struct http_server *server = timer->data;
 
-	visitors_poll(&server->visitors);
-	http_door_poll(&server->door);
+	visitors_poll(&server->conns);
+	http_door_poll(&server->listener);
 	http_run(server, LIMIT_TURN_MS);
 }
 
@@ -710,8 +717,9 @@ http_soon(uv_idle_t *soon)
 	http_run(soon->data, LIMIT_TURN_MS);
 }
 
-/* Not at once: handlers could run, and change what the sender is going through. And not
- * by a timer: where one is due at once again, libuv 1.44 comes to nothing else. */
+/* Schedules a run. Running immediately could invoke handlers that modify the
+ * caller's data. An idle handle is used because a zero timer can starve libuv
+ * 1.44. */
 static void
 http_run_soon(void *data)
 {
@@ -737,7 +745,8 @@ http_watch(struct http_server *server, uv_loop_t *loop, struct diag *diag)
 
 	if (info == NULL ||
 	    uv_poll_init(loop, &server->poll, info->epoll_fd) != 0)
-		return err_set(diag, ERR_IO, "cannot watch the HTTP server");
+		return err_set(diag, ERR_IO, "cannot poll the HTTP server's "
+		    "descriptor");
 	server->poll.data = server;
 	server->handles++;
 	MUST(uv_poll_start(&server->poll, UV_READABLE, http_readable) == 0);
@@ -752,13 +761,13 @@ http_watch(struct http_server *server, uv_loop_t *loop, struct diag *diag)
 	return OK;
 }
 
-/* The TLS's certificate and key are those of whoever comes first; each connection
- * has its own (visitor_comes). */
+/* The daemon gets the initial certificate, and http_conn_on_accept() sets the
+ * current one for each connection. */
 static enum err
 http_start(struct http_server *server, int fd, struct diag *diag)
 {
 	const struct pki_pem pem = server->tls == NULL ? (struct pki_pem){ 0 } :
-	    pki_pem(server->door.config.pki);
+	    pki_pem(server->listener.config.pki);
 	struct MHD_OptionItem secure[] = {
 		{ MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)pem.key },
 		{ MHD_OPTION_HTTPS_MEM_CERT, 0, (void *)pem.cert },
@@ -770,8 +779,8 @@ http_start(struct http_server *server, int fd, struct diag *diag)
 		MHD_ALLOW_SUSPEND_RESUME |
 		(server->tls == NULL ? 0 : MHD_USE_TLS),
 	    0, NULL, NULL, http_access, server, MHD_OPTION_LISTEN_SOCKET, fd,
-	    MHD_OPTION_CONNECTION_LIMIT, server->visitors.places,
-	    MHD_OPTION_PER_IP_CONNECTION_LIMIT, server->visitors.host_places,
+	    MHD_OPTION_CONNECTION_LIMIT, server->conns.places,
+	    MHD_OPTION_PER_IP_CONNECTION_LIMIT, server->conns.host_places,
 	    MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S,
 	    MHD_OPTION_URI_LOG_CALLBACK, http_begin, server,
 	    MHD_OPTION_NOTIFY_COMPLETED, http_completed, server,
@@ -797,23 +806,23 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	server->streams.seats = (struct client_quota){ .resource = "event streams",
 		.max = HTTP_STREAMS_MAX,
 		.warning = { .log = config->door.crowded } };
-	server->visitors.places = net_places(HTTP_CONNECTIONS_MAX,
-	    PLACES_PERCENT);
-	server->visitors.crowd.log = config->door.crowded;
-	e = http_door_open(&server->door, &config->door, &fd, diag);
-	if (server->door.remote)
-		server->visitors.host_places = MAX(server->visitors.places *
+	server->conns.places = net_places(HTTP_CONNECTIONS_MAX,
+	    FD_LIMIT_PERCENT);
+	server->conns.crowd.log = config->door.crowded;
+	e = http_door_open(&server->listener, &config->door, &fd, diag);
+	if (server->listener.remote)
+		server->conns.host_places = MAX(server->conns.places *
 		    LIMIT_HOST_SHARE / 100, 1u);
-	if (e == OK && server->door.secure)
+	if (e == OK && server->listener.secure)
 		e = tls_new(config->door.pki, &server->tls, diag);
-	if (e == OK && server->door.secure)
-		e = lobby_new(loop, http_greet, server,
-		    &server->visitors.lobby, diag);
+	if (e == OK && server->listener.secure)
+		e = lobby_new(loop, run_handshake, server,
+		    &server->conns.lobby, diag);
 	if (e == OK)
 		e = http_start(server, fd, diag);
 	if (e != OK)
 		goto fail;
-	fd = -1; /* the daemon's now */
+	fd = -1; /* now owned by the daemon */
 	e = http_watch(server, loop, diag);
 	if (e != OK)
 		goto fail;
@@ -834,7 +843,7 @@ http_server_renew(struct http_server *server, struct diag *diag)
 
 	if (server == NULL || server->tls == NULL)
 		return OK;
-	e = tls_new(server->door.config.pki, &tls, diag);
+	e = tls_new(server->listener.config.pki, &tls, diag);
 	if (e != OK)
 		return e;
 	tls_unref(server->tls);
@@ -846,10 +855,10 @@ static void
 http_release(struct http_server *server)
 {
 	if (server->daemon != NULL) {
-		http_later_abort(server);
+		abort_deferred(server);
 		MHD_stop_daemon(server->daemon);
 	}
-	http_door_close(&server->door);
+	http_door_close(&server->listener);
 	tls_unref(server->tls);
 	mem_free(server);
 }
@@ -869,8 +878,8 @@ http_server_free(struct http_server *server)
 	if (server == NULL)
 		return;
 	server->stopping = true;
-	lobby_free(server->visitors.lobby);
-	server->visitors.lobby = NULL;
+	lobby_free(server->conns.lobby);
+	server->conns.lobby = NULL;
 	if (server->handles == 0) {
 		http_release(server);
 		return;

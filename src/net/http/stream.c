@@ -1,8 +1,9 @@
-/* Answers that go on. libmicrohttpd asks for more whenever the reader took what there
- * was; while there is nothing the connection is suspended, and costs nothing.
+/* Streaming HTTP responses, as used by server-sent events. libmicrohttpd pulls
+ * data as the client reads, and an idle stream's connection is suspended.
  *
- * A stream belongs to two: to the handler's side until http_stream_end(), and to
- * libmicrohttpd until the connection is gone. Who lets go last frees it. */
+ * A stream has two owners: the handler until http_stream_end(), and
+ * libmicrohttpd until the connection closes. The last one to release it frees
+ * it. */
 #include "net/http/stream.h"
 
 #include <microhttpd.h>
@@ -10,18 +11,18 @@
 #include "net/http/connection.h"
 
 struct http_stream {
-	struct streams *streams; /* NULL: libmicrohttpd is done with it */
+	struct streams *streams; /* NULL once libmicrohttpd has released it */
 	struct MHD_Connection *connection;
-	struct quota_holder *sitter; /* whose place it has; NULL once it is given back */
+	struct quota_holder *holder; /* quota slot; NULL once released */
 	struct buf bytes;
-	size_t sent; /* of these */
+	size_t sent; /* bytes of `bytes` already sent */
 	bool suspended;
-	bool ended; /* nothing comes behind these bytes */
-	bool released; /* by the handler's side */
+	bool ended; /* no more data will be added */
+	bool released; /* released by the handler */
 	struct http_stream *next, **link;
 };
 
-enum { STREAM_BLOCK = 16 << 10 }; /* bytes that are taken at once */
+enum { STREAM_BLOCK = 16 << 10 }; /* bytes per read callback */
 
 static void
 stream_free(struct http_stream *stream)
@@ -40,21 +41,21 @@ stream_wake(struct http_stream *stream)
 }
 
 static void
-stream_leave(struct http_stream *stream)
+stream_release_quota(struct http_stream *stream)
 {
-	quota_release(&stream->streams->seats, stream->sitter);
-	stream->sitter = NULL;
+	quota_release(&stream->streams->seats, stream->holder);
+	stream->holder = NULL;
 }
 
-/* Nobody hears of a reader that leaves while its connection is suspended: who loads a
- * page again and again would take all places. */
+/* Ends streams whose client has disconnected. Suspended connections report no
+ * events, so repeated page reloads would otherwise exhaust the quota. */
 static void
 streams_sweep(struct streams *streams)
 {
 	for (struct http_stream *s = streams->newest; s != NULL; s = s->next) {
 		if (!s->ended && !visitor_left(s->connection))
 			continue;
-		stream_leave(s);
+		stream_release_quota(s);
 		s->ended = true;
 		stream_wake(s);
 	}
@@ -62,17 +63,17 @@ streams_sweep(struct streams *streams)
 
 struct http_stream *
 stream_new(struct streams *streams, struct MHD_Connection *connection,
-    const struct http_who *who)
+    const struct http_who *principal)
 {
 	struct http_stream *stream;
-	struct quota_holder *sitter;
+	struct quota_holder *holder;
 
 	streams_sweep(streams);
-	sitter = quota_acquire(&streams->seats, who);
-	if (sitter == NULL)
+	holder = quota_acquire(&streams->seats, principal);
+	if (holder == NULL)
 		return NULL;
 	stream = mem_zalloc(sizeof(*stream));
-	stream->sitter = sitter;
+	stream->holder = holder;
 	stream->streams = streams;
 	stream->connection = connection;
 	stream->next = streams->newest;
@@ -83,7 +84,7 @@ stream_new(struct streams *streams, struct MHD_Connection *connection,
 	return stream;
 }
 
-/* -- libmicrohttpd's side ------------------------------------------------------ */
+/* -- libmicrohttpd callbacks -- */
 
 static ssize_t
 stream_read(void *arg, uint64_t position, char *to, size_t max)
@@ -111,11 +112,11 @@ stream_read(void *arg, uint64_t position, char *to, size_t max)
 }
 
 static void
-stream_gone(void *arg)
+stream_on_close(void *arg)
 {
 	struct http_stream *stream = arg;
 
-	stream_leave(stream);
+	stream_release_quota(stream);
 	*stream->link = stream->next;
 	if (stream->next != NULL)
 		stream->next->link = stream->link;
@@ -129,12 +130,13 @@ stream_response(struct http_stream *stream, struct str first)
 {
 	buf_add_str(&stream->bytes, first);
 	return MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK,
-	    stream_read, stream, stream_gone);
+	    stream_read, stream, stream_on_close);
 }
 
-/* -- the handler's side --------------------------------------------------------- */
+/* -- Handler interface -- */
 
-/* Who is always a little behind does not let the buffer grow. */
+/* Appends data, compacting first so that a slightly lagging reader does not
+ * grow the buffer. */
 static void
 stream_add(struct http_stream *stream, struct str bytes)
 {

@@ -1,4 +1,5 @@
-/* Answers that go on, at the server's side; http.h has what handlers do. */
+/* Server-side bookkeeping for streaming responses. The handlers' interface is
+ * in http.h. */
 #pragma once
 
 #include <microhttpd.h>
@@ -6,18 +7,18 @@
 #include "net/http/http.h"
 #include "net/http/client_quota.h"
 
-struct streams { /* of a server */
+struct streams { /* All streaming responses of a server. */
 	struct http_stream *newest;
 	struct client_quota seats;
-	void (*run)(void *server); /* has libmicrohttpd go on, soon */
+	void (*run)(void *server); /* schedules a libmicrohttpd run */
 	void *server;
 };
 
-/* NULL where there are as many as may be, of all or of this one. */
+/* Creates a stream, or returns NULL if the total or the client's quota is used up. */
 struct http_stream *stream_new(struct streams *streams,
-    struct MHD_Connection *connection, const struct http_who *who);
-/* What the answer is made of, which begins with `first`. */
+    struct MHD_Connection *connection, const struct http_who *principal);
+/* Creates the libmicrohttpd response, whose body starts with `first`. */
 struct MHD_Response *stream_response(struct http_stream *stream,
     struct str first);
-/* The server stops: ends them all, for their readers. */
+/* Ends all streams when the server stops. */
 void streams_abort(struct streams *streams);

@@ -1,15 +1,14 @@
-/* TLS of the HTTP server, which is GnuTLS's: our certificate, and theirs.
+/* GnuTLS credentials and client certificates (mutual TLS) for the HTTP server.
  *
- * GnuTLS checks that a client has the key of the certificate that it shows, and
- * nothing else. Whether that certificate proves anything is for pki to say, as
- * everywhere: so there is one place that knows whom we trust, and credentials that
- * come while the server runs count at once. */
+ * GnuTLS only checks that the client holds its certificate's key. net/pki
+ * verifies the chain, so trust is decided in one place and reloaded credentials
+ * apply immediately. */
 #include "net/http/tls.h"
 
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
 
-/* Of a client's RSA key, with the byte for the sign; as OpenSSL has them. */
+/* OpenSSL's limits for a client's RSA key, including the sign byte. */
 enum { MODULUS_BYTES_MAX = 2049, EXPONENT_BYTES_MAX = 9 };
 
 struct tls {
@@ -39,8 +38,8 @@ tls_new(const struct pki *pki, struct tls **ret, struct diag *diag)
 	    GNUTLS_X509_FMT_PEM);
 	if (rv < 0) {
 		tls_unref(tls);
-		return err_set(diag, ERR_INVAL, "the certificate cannot serve "
-		    "HTTP: %s", gnutls_strerror(rv));
+		return err_set(diag, ERR_INVAL, "cannot use the certificate "
+		    "for HTTPS: %s", gnutls_strerror(rv));
 	}
 	*ret = tls;
 	return OK;
@@ -63,8 +62,8 @@ tls_unref(struct tls *tls)
 	mem_free(tls);
 }
 
-/* The signature is checked before anybody asks whose the key is, and with one that was
- * made for it that takes seconds. */
+/* Rejects oversized RSA keys. The signature is verified before the chain, and a
+ * crafted key could make that take seconds. */
 static int
 refuse_slow_key(gnutls_session_t session, unsigned type, unsigned when,
     unsigned incoming, const gnutls_datum_t *message)
@@ -109,10 +108,10 @@ bool
 tls_is_open(void *session)
 {
 	char *description = gnutls_session_get_desc(session);
-	bool is = description != NULL;
+	bool result = description != NULL;
 
 	gnutls_free(description);
-	return is;
+	return result;
 }
 
 bool
@@ -121,7 +120,7 @@ tls_writes(void *session)
 	return gnutls_record_get_direction(session) == 1;
 }
 
-/* The certificates that were shown, one behind the other. */
+/* Appends the peer's DER certificates to `chain`. */
 static enum err
 tls_chain(void *session, struct buf *chain, struct diag *diag)
 {
@@ -158,9 +157,9 @@ bool
 tls_is_proxy(void *session, const struct pki_proxy *proxy)
 {
 	struct buf chain = { 0 };
-	bool is = proxy != NULL && tls_chain(session, &chain, NULL) == OK &&
+	bool result = proxy != NULL && tls_chain(session, &chain, NULL) == OK &&
 	    pki_proxy_check(proxy, buf_str(&chain), NULL) == OK;
 
 	buf_fini(&chain);
-	return is;
+	return result;
 }

@@ -1,31 +1,40 @@
-/* TLS of the HTTP server, which is GnuTLS's: our certificate, and theirs. */
+/* TLS for the HTTP server, through GnuTLS. Every `session` is a
+ * gnutls_session_t. Event loop thread only. */
 #pragma once
 
 #include "net/pki/pki.h"
 
-struct tls; /* a certificate and its key, as long as a connection has it */
+struct tls; /* a reference-counted certificate and key */
 
+/* Copies the current certificate and key from `pki`. Returns ERR_INVAL if
+ * GnuTLS rejects them. */
 MUST_CHECK enum err tls_new(const struct pki *pki, struct tls **ret,
     struct diag *diag);
-struct tls *tls_ref(struct tls *tls); /* NULL is fine, here and below */
+
+/* Adds a reference and returns `tls`. Accepts NULL. */
+struct tls *tls_ref(struct tls *tls);
+
+/* Drops a reference. Accepts NULL. */
 void tls_unref(struct tls *tls);
 
-/* Before the first byte of a `session` (gnutls_session_t): it shows this
- * certificate, and asks for one, but does without. */
+/* Configures a new session to present this certificate and request an optional
+ * client certificate. */
 void tls_begin(struct tls *tls, void *session);
-/* Has its handshake ended? And until then: does it wait for room to write? */
+/* Returns true if the handshake is complete. */
 bool tls_is_open(void *session);
+
+/* Returns true if the interrupted handshake is waiting to write. */
 bool tls_writes(void *session);
-/* Whose certificate was shown in that session? ERR_NOTFOUND: none; ERR_DENIED
- * tells why it proves nothing here. */
+/* Verifies the client certificate and returns its identity. Returns
+ * ERR_NOTFOUND if there is none, or ERR_DENIED with the reason. */
 MUST_CHECK enum err tls_peer(void *session, const struct pki *pki,
     struct pki_identity *ret, struct diag *diag);
 
-/* Is it the front proxy that showed a certificate there? */
+/* Returns true if the client certificate belongs to the front proxy. */
 bool tls_is_proxy(void *session, const struct pki_proxy *proxy);
 
-/* What is spoken, as GnuTLS writes it. The client chooses among the groups: those of
- * finite fields would take the loop a tenth of a second for each. */
+/* GnuTLS priority string. Finite-field groups are disabled, because the client
+ * picks the group and each such handshake would block the loop for 0.1 s. */
 #define TLS_PRIORITIES \
 	"NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-GROUP-ALL:+GROUP-X25519:" \
 	"+GROUP-SECP256R1:+GROUP-SECP384R1:-DHE-RSA"

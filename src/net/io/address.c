@@ -1,4 +1,4 @@
-/* Addresses: numeric hosts, localhost, and paths. */
+/* Parses and formats IPv4, IPv6 and Unix socket addresses, without DNS. */
 #include "net/io/address.h"
 
 #include <arpa/inet.h>
@@ -27,7 +27,7 @@ parse_unix(const char *path, struct net_address *address, struct diag *diag)
 	return OK;
 }
 
-/* The decimal number of a port, no sign, no space. */
+/* Parses a decimal port into network byte order. */
 static bool
 parse_port(const char *text, in_port_t *ret_port)
 {
@@ -195,7 +195,7 @@ net_unix_clear(const char *path, int type, struct diag *diag)
 	if (lstat(path, &st) != 0)
 		return OK;
 	if (!S_ISSOCK(st.st_mode))
-		return err_set(diag, ERR_EXISTS, "%s exists and is no socket",
+		return err_set(diag, ERR_EXISTS, "%s exists and is not a socket",
 		    path);
 	fd = socket(AF_UNIX, type | SOCK_CLOEXEC, 0);
 	if (fd < 0)
@@ -204,7 +204,7 @@ net_unix_clear(const char *path, int type, struct diag *diag)
 	IGNORE_RESULT(close(fd));
 	if (status == 0)
 		return err_set(diag, ERR_EXISTS,
-		    "%s: another process listens there", path);
+		    "%s: another process is listening on this socket", path);
 	if (unlink(path) != 0 && errno != ENOENT)
 		return err_errno(diag, path);
 	return OK;

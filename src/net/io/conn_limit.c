@@ -1,88 +1,88 @@
-/* Who may stay at a listener. */
+/* Total, per-host and unauthenticated connection limits, with oldest-first eviction. */
 #include "net/io/conn_limit.h"
 
 #include <sys/resource.h>
 
 #include "net/io/stream.h"
 
-struct place_host { /* a machine that is connected */
+struct place_host { /* Connection count of one source host. */
 	char *name;
 	unsigned n;
 };
 
 void
-places_fini(struct places *places)
+places_fini(struct places *limit)
 {
-	map_fini(&places->hosts);
+	map_fini(&limit->hosts);
 }
 
 static void
-stranger_add(struct places *places, struct place *place)
+unauthenticated_add(struct places *limit, struct place *slot)
 {
-	place->stranger = true;
-	place->older = places->newest;
-	if (places->newest != NULL)
-		places->newest->newer = place;
+	slot->stranger = true;
+	slot->older = limit->newest;
+	if (limit->newest != NULL)
+		limit->newest->newer = slot;
 	else
-		places->oldest = place;
-	places->newest = place;
-	places->n_strangers++;
+		limit->oldest = slot;
+	limit->newest = slot;
+	limit->n_strangers++;
 }
 
 void
-place_keep(struct places *places, struct place *place)
+place_keep(struct places *limit, struct place *slot)
 {
-	if (!place->stranger)
+	if (!slot->stranger)
 		return;
-	place->stranger = false;
-	*(place->newer != NULL ? &place->newer->older : &places->newest) =
-	    place->older;
-	*(place->older != NULL ? &place->older->newer : &places->oldest) =
-	    place->newer;
-	places->n_strangers--;
+	slot->stranger = false;
+	*(slot->newer != NULL ? &slot->newer->older : &limit->newest) =
+	    slot->older;
+	*(slot->older != NULL ? &slot->older->newer : &limit->oldest) =
+	    slot->newer;
+	limit->n_strangers--;
 }
 
 void
-place_join(struct places *places, struct place *place, struct str machine)
+place_join(struct places *limit, struct place *slot, struct str host_name)
 {
-	struct place_host *host = map_get(&places->hosts, machine);
+	struct place_host *host = map_get(&limit->hosts, host_name);
 
 	if (host == NULL) {
 		host = mem_zalloc(sizeof(*host));
-		host->name = mem_memdup0(machine.p, machine.len);
-		IGNORE_RESULT(map_put(&places->hosts, str_from(host->name,
-		    machine.len), host));
+		host->name = mem_memdup0(host_name.p, host_name.len);
+		IGNORE_RESULT(map_put(&limit->hosts, str_from(host->name,
+		    host_name.len), host));
 	}
 	host->n++;
-	places->n_all++;
-	place->host = host;
-	if (places->strangers_max != 0)
-		stranger_add(places, place);
+	limit->n_all++;
+	slot->host = host;
+	if (limit->strangers_max != 0)
+		unauthenticated_add(limit, slot);
 }
 
 void
-place_leave(struct places *places, struct place *place)
+place_leave(struct places *limit, struct place *slot)
 {
-	struct place_host *host = place->host;
+	struct place_host *host = slot->host;
 
 	if (host == NULL)
 		return;
-	place_keep(places, place);
-	place_holds(places, place, 0);
-	places->n_all--;
-	place->host = NULL;
+	place_keep(limit, slot);
+	place_holds(limit, slot, 0);
+	limit->n_all--;
+	slot->host = NULL;
 	if (--host->n != 0)
 		return;
-	IGNORE_RESULT(map_delete(&places->hosts, str_from_c(host->name)));
+	IGNORE_RESULT(map_delete(&limit->hosts, str_from_c(host->name)));
 	mem_free(host->name);
 	mem_free(host);
 }
 
 void
-place_holds(struct places *places, struct place *place, size_t partial)
+place_holds(struct places *limit, struct place *slot, size_t partial)
 {
-	places->partial += partial - place->partial;
-	place->partial = partial;
+	limit->partial += partial - slot->partial;
+	slot->partial = partial;
 }
 
 static bool
@@ -91,36 +91,36 @@ is_above(unsigned n, unsigned max)
 	return max != 0 && n > max;
 }
 
-/* The first stranger that said nothing, or else the first; of this one's machine
- * only, where that has too many. */
+/* The victim is the oldest unauthenticated connection, preferring one that has
+ * sent nothing. A host over its share can only evict its own. */
 struct place *
-places_crowded(const struct places *places, struct place *place)
+places_crowded(const struct places *limit, struct place *slot)
 {
-	bool of_host = is_above(place->host->n, places->host_max);
+	bool host_full = is_above(slot->host->n, limit->host_max);
 	struct place *first = NULL, *p;
 
-	if (!of_host && !is_above(places->n_strangers, places->strangers_max) &&
-	    !is_above(places->n_all, places->all_max))
+	if (!host_full && !is_above(limit->n_strangers, limit->strangers_max) &&
+	    !is_above(limit->n_all, limit->all_max))
 		return NULL;
-	for (p = places->oldest; p != NULL; p = p->newer) {
-		if (p == place || (of_host && p->host != place->host))
+	for (p = limit->oldest; p != NULL; p = p->newer) {
+		if (p == slot || (host_full && p->host != slot->host))
 			continue;
 		if (!p->heard)
 			return p;
 		if (first == NULL)
 			first = p;
 	}
-	return first != NULL ? first : place;
+	return first != NULL ? first : slot;
 }
 
 unsigned
-net_places(unsigned most, unsigned percent)
+net_places(unsigned max, unsigned percent)
 {
 	struct rlimit files;
 
 	if (getrlimit(RLIMIT_NOFILE, &files) != 0 ||
 	    files.rlim_cur == RLIM_INFINITY)
-		return most;
-	return (unsigned)MIN((rlim_t)most,
+		return max;
+	return (unsigned)MIN((rlim_t)max,
 	    MAX(files.rlim_cur * percent / 100, (rlim_t)1));
 }

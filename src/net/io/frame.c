@@ -1,4 +1,4 @@
-/* Frames on their way out: written once, and sent to as many as like. */
+/* Length-prefixed framing. A frame is encoded once and can be sent to many streams. */
 #include "net/io/frame.h"
 
 #include <arpa/inet.h>

@@ -1,4 +1,4 @@
-/* Frames on their way out, for stream.c; front door: net/io/stream.h. */
+/* Reference-counted outgoing frames with a length prefix. Private to net/io. */
 #pragma once
 
 #include "net/io/stream.h"

@@ -1,4 +1,4 @@
-/* Inside of net: a stream and its listener, for stream.c and listen.c. */
+/* Stream and listener state shared by stream.c and listener.c. Private to net/io. */
 #pragma once
 
 #include "net/io/conn_limit.h"
@@ -20,26 +20,27 @@ struct net_stream {
 	struct net_stream_config config;
 	const struct net_stream_ops *ops;
 	void *data;
-	struct net_listener *listener; /* that accepted it, or NULL */
-	struct place place; /* there */
+	struct net_listener *listener; /* the accepting listener, or NULL */
+	struct place place; /* slot in the listener's connection limit */
 	enum stream_state state;
-	bool quiet; /* the owner never heard of it, and will not of its end */
+	bool quiet; /* never reported to the owner, so its close is not either */
 	bool paused, parsing;
-	/* Since when it waits, with what came in `raw`, for its turn to greet, ms;
-	 * 0 = it does not. */
+	/* Loop time in ms since which the handshake in `raw` has been
+	 * throttled, or 0. */
 	uint64_t waits_at;
-	bool greeted; /* in a framing with a greeting */
-	uint64_t rest_until; /* paused for so long; 0 = until it is resumed */
-	struct pki_session *session; /* NULL: in the clear, or nothing came */
-	unsigned n_open; /* handles that are not closed */
+	bool greeted; /* the framing's protocol header has arrived */
+	uint64_t rest_until; /* end of a timed pause; 0 pauses until resumed */
+	struct pki_session *session; /* NULL for plaintext or before the first byte */
+	unsigned n_open; /* open libuv handles */
 	enum err why;
 	struct diag diag;
 	struct buf in;
-	struct buf raw; /* what came, before TLS has read it */
-	struct buf gathered; /* frames that wait for the end of this turn */
-	size_t queued; /* bytes that the socket has not taken */
-	size_t left_before; /* at the last tick */
-	uint64_t connect_at, frame_at, idle_at, write_at; /* since when, ms */
+	struct buf raw; /* received bytes that TLS has not processed */
+	struct buf gathered; /* frames batched until the end of this loop iteration */
+	size_t queued; /* bytes not yet written to the socket */
+	size_t left_before; /* unwritten bytes at the last tick */
+	/* start times of the timeouts, in ms */
+	uint64_t connect_at, frame_at, idle_at, write_at;
 	char peer[NET_ADDRESS_TEXT_MAX];
 };
 
@@ -49,20 +50,19 @@ struct net_listener {
 	const struct net_stream_ops *ops;
 	void *data;
 	struct net_address address;
-	unsigned n_streams; /* whose memory is not free */
+	unsigned n_streams; /* streams not yet freed */
 	struct places places;
-	struct net_greeting greeting; /* where it shares none */
+	struct net_greeting greeting; /* used unless the configuration shares a budget */
 	bool closing, closed;
 };
 
-/* A stream without a socket; closed as all are. */
+/* Creates an unconnected stream, which is closed like any other. */
 struct net_stream *net_stream_new(uv_loop_t *loop, bool is_unix,
     const struct net_stream_config *config, const struct net_stream_ops *ops,
     void *data);
-/* Its socket is connected. */
+/* Starts the handshake or opens the stream once its socket is connected. */
 void net_stream_connected(struct net_stream *stream);
-/* Begins the end; the first reason counts. */
-void net_stream_shut(struct net_stream *stream, enum err why, const char *text);
-/* One of the listener's streams is gone, or it closed itself: frees it with the
- * last. */
+/* Starts closing the stream. Only the first reason is kept. */
+void net_stream_shut(struct net_stream *stream, enum err reason, const char *text);
+/* Frees the listener if it is closed and its last stream is gone. */
 void net_listener_release(struct net_listener *listener);

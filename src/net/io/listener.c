@@ -1,4 +1,5 @@
-/* Listeners: they accept streams, and say who of them may stay. */
+/* TCP and Unix socket listeners, which accept framed streams and enforce
+ * connection limits. */
 #include <arpa/inet.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -16,7 +17,7 @@ net_listener_release(struct net_listener *listener)
 }
 
 static void
-name_peer(struct net_stream *stream, const struct net_listener *listener)
+format_peer(struct net_stream *stream, const struct net_listener *listener)
 {
 	struct sockaddr_storage peer;
 	int len = sizeof(peer);
@@ -30,23 +31,24 @@ name_peer(struct net_stream *stream, const struct net_listener *listener)
 		net_address_format((struct sockaddr *)&peer, stream->peer);
 }
 
-/* One more comes. Whoever comes is heard before as many others as may be stand
- * behind it: strangers_max should be above NET_BACKLOG. */
+/* Admits a new connection and evicts others as needed. The limit on
+ * unauthenticated connections should exceed NET_BACKLOG, so that a connection
+ * is read before later ones can evict it. */
 static void
-take_place(struct net_listener *listener, struct net_stream *stream)
+admit_connection(struct net_listener *listener, struct net_stream *stream)
 {
-	struct str machine = str_from_c(stream->peer);
+	struct str host = str_from_c(stream->peer);
 	const char *colon = strrchr(stream->peer, ':');
-	struct place *out;
+	struct place *victim;
 
 	if (colon != NULL && !net_address_is_unix(&listener->address))
-		machine.len = (size_t)(colon - stream->peer);
-	place_join(&listener->places, &stream->place, machine);
+		host.len = (size_t)(colon - stream->peer);
+	place_join(&listener->places, &stream->place, host);
 	while (stream->state != CLOSING &&
-	    (out = places_crowded(&listener->places, &stream->place)) != NULL)
-		net_stream_shut(CONTAINER_OF(out, struct net_stream, place),
-		    ERR_BUSY, out == &stream->place ? "too many connections" :
-			"had to make room for another");
+	    (victim = places_crowded(&listener->places, &stream->place)) != NULL)
+		net_stream_shut(CONTAINER_OF(victim, struct net_stream, place),
+		    ERR_BUSY, victim == &stream->place ? "too many connections" :
+			"evicted to make room for a new connection");
 }
 
 static void
@@ -56,7 +58,7 @@ on_connection(uv_stream_t *handle, int status)
 	struct net_stream *stream;
 
 	if (status != 0 || listener->closing)
-		return; /* the socket will be tried again */
+		return; /* libuv retries the accept. */
 	stream = net_stream_new(handle->loop,
 	    net_address_is_unix(&listener->address), &listener->config.stream,
 	    listener->ops, listener->data);
@@ -65,11 +67,11 @@ on_connection(uv_stream_t *handle, int status)
 	stream->quiet = true;
 	listener->n_streams++;
 	if (uv_accept(handle, &stream->h.stream) != 0) {
-		net_stream_shut(stream, ERR_IO, "cannot be accepted");
+		net_stream_shut(stream, ERR_IO, "cannot accept the connection");
 		return;
 	}
-	name_peer(stream, listener);
-	take_place(listener, stream);
+	format_peer(stream, listener);
+	admit_connection(listener, stream);
 	if (stream->state != CLOSING)
 		net_stream_connected(stream);
 }
@@ -90,7 +92,7 @@ bind_unix(struct net_listener *listener, struct diag *diag)
 	if (status != 0)
 		return err_set(diag, ERR_IO, "bind %s: %s", un->sun_path,
 		    uv_strerror(status));
-	/* Nobody can connect before it listens. */
+	/* No client can connect before listen(), so this is not racy. */
 	if (chmod(un->sun_path, mode == 0 ? 0600 : mode) != 0)
 		return err_errno(diag, un->sun_path);
 	return OK;
@@ -117,8 +119,8 @@ net_listen(uv_loop_t *loop, const struct net_address *address,
 	if (!net_address_is_local(address) && config->stream.pki == NULL &&
 	    !config->insecure)
 		return err_set(diag, ERR_DENIED,
-		    "%s can be reached from other machines: allowed only with "
-		    "credentials (--pki-dir FOLDER)",
+		    "%s is not a loopback address: listening on it requires "
+		    "certificates (--pki-dir FOLDER)",
 		    address->text);
 	listener = mem_zalloc(sizeof(*listener));
 	listener->config = *config;
@@ -179,7 +181,7 @@ net_listener_close(struct net_listener *listener)
 {
 	if (listener == NULL || listener->closing)
 		return;
-	/* libuv removes a Unix socket's file when it closes it. */
+	/* libuv unlinks a Unix socket when it closes it. */
 	listener->closing = true;
 	uv_close(&listener->h.handle, listener_closed);
 }

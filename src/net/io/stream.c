@@ -1,17 +1,15 @@
-/* Framed streams.
+/* Framed streams on libuv, with TLS, backpressure and timeouts.
  *
- * Input collects in one buffer that grows only with bytes that came, never
- * with a length that was promised; frames are handed out in place. Output is
- * counted until the socket took it. One coarse timer for each stream looks after
- * all its time limits: a limit is kept to a quarter of its length.
+ * The input buffer grows only with received bytes, never with an announced
+ * length, and frames are delivered in place. Output counts against the limit
+ * until it is written. One coarse timer per stream checks all timeouts, with a
+ * precision of a quarter of the shortest.
  *
- * TLS stands between the socket and these two: what comes goes through it into
- * the input's buffer, what is sent through it into the output. Until the other
- * side has proved who it is a stream is GREETING, which its owner does not see;
- * what costs memory begins with the first byte that it sends. A handshake takes
- * us a millisecond or two and a stranger nothing, who may repeat what he heard:
- * so there is a bound on the time that listeners give to all of them, and who
- * comes when it is over waits for his turn. */
+ * TLS sits between the socket and these buffers. A stream is invisible to its
+ * owner until the handshake completes, and TLS state is allocated only when the
+ * first byte arrives. A handshake costs the server a millisecond or two but can
+ * be replayed for free, so listeners have a time budget and queue the
+ * handshakes that exceed it. */
 #include "net/io/stream.h"
 
 #include <arpa/inet.h>
@@ -32,16 +30,16 @@ enum {
 	TICK_MIN_MS = 5,
 	TICK_MAX_MS = 5000,
 	KEEPALIVE_S = 30,
-	GATHER_BYTES = 16 << 10, /* no more wait for the end of a turn */
+	BATCH_BYTES = 16 << 10, /* flush a batch early at this size */
 };
 
-/* Bytes on their way out: frames, or what TLS has to say. */
-struct out {
+/* A pending write of frames or TLS records. */
+struct write_request {
 	uv_write_t write;
 	struct net_stream *stream;
 	size_t size;
 	struct buf bytes;
-	size_t n; /* packets, in the place of bytes */
+	size_t n; /* number of packets, used instead of `bytes` */
 	struct net_packet *packets[];
 };
 
@@ -69,42 +67,42 @@ on_closed(uv_handle_t *handle)
 }
 
 void
-net_stream_shut(struct net_stream *stream, enum err why, const char *text)
+net_stream_shut(struct net_stream *stream, enum err reason, const char *text)
 {
 	if (stream->state == CLOSING)
 		return;
 	if (stream->listener != NULL)
 		place_leave(&stream->listener->places, &stream->place);
 	stream->state = CLOSING;
-	stream->why = why;
-	if (why != OK)
-		IGNORE_RESULT(err_set(&stream->diag, why, "%s: %s", stream->peer,
+	stream->why = reason;
+	if (reason != OK)
+		IGNORE_RESULT(err_set(&stream->diag, reason, "%s: %s", stream->peer,
 		    text));
 	uv_close(&stream->h.handle, on_closed);
 	uv_close((uv_handle_t *)&stream->timer, on_closed);
 }
 
-/* Time. */
+/* -- Timeouts -- */
 
 static bool
-is_over(uint64_t now, uint64_t since, unsigned timeout_ms)
+has_expired(uint64_t now, uint64_t since, unsigned timeout_ms)
 {
 	return timeout_ms != 0 && now - since >= timeout_ms;
 }
 
 static void
-check_times(struct net_stream *stream, uint64_t now)
+check_timeouts(struct net_stream *stream, uint64_t now)
 {
 	const struct net_stream_config *config = &stream->config;
 	size_t left;
 
 	if ((stream->state <= GREETING || stream->place.stranger) &&
 	    stream->waits_at == 0 &&
-	    is_over(now, stream->connect_at, config->connect_timeout_ms)) {
+	    has_expired(now, stream->connect_at, config->connect_timeout_ms)) {
 		net_stream_shut(stream, ERR_TIMEOUT,
 		    stream->state == CONNECTING ?
-			"no connection in time" :
-			"did not say in time who it is");
+			"connection timed out" :
+			"authentication timed out");
 		return;
 	}
 	if (stream->state <= GREETING)
@@ -113,25 +111,25 @@ check_times(struct net_stream *stream, uint64_t now)
 	if (left < stream->left_before || left == 0)
 		stream->write_at = now;
 	stream->left_before = left;
-	if (is_over(now, stream->write_at, config->write_timeout_ms)) {
+	if (has_expired(now, stream->write_at, config->write_timeout_ms)) {
 		net_stream_shut(stream, ERR_TIMEOUT,
-		    "takes nothing that we send");
+		    "write timed out: the peer is not reading");
 		return;
 	}
 	if (stream->paused || stream->state == FINISHING)
 		return;
 	if (stream->in.len != 0 &&
-	    is_over(now, stream->frame_at, config->frame_timeout_ms))
+	    has_expired(now, stream->frame_at, config->frame_timeout_ms))
 		net_stream_shut(stream, ERR_TIMEOUT,
-		    "a frame did not end in time");
-	else if (is_over(now, stream->idle_at, config->idle_timeout_ms))
-		net_stream_shut(stream, ERR_TIMEOUT, "was silent for too long");
+		    "timed out in the middle of a frame");
+	else if (has_expired(now, stream->idle_at, config->idle_timeout_ms))
+		net_stream_shut(stream, ERR_TIMEOUT, "idle timeout");
 }
 
 static void flush(struct net_stream *stream);
 static void parse(struct net_stream *stream);
 static void timer_start(struct net_stream *stream, uint64_t first_ms);
-static void greet(struct net_stream *stream);
+static void step_handshake(struct net_stream *stream);
 static void on_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf);
 
 static void
@@ -141,21 +139,22 @@ on_poll(uv_timer_t *timer)
 
 	flush(stream);
 	if (stream->waits_at != 0)
-		greet(stream);
+		step_handshake(stream);
 	if (stream->rest_until != 0 &&
 	    uv_now(timer->loop) >= stream->rest_until)
 		net_stream_resume(stream);
 	if (stream->state == OPENED && !stream->paused && stream->in.len != 0)
-		parse(stream); /* what waited for net_stream_resume */
+		parse(stream); /* frames buffered while paused */
 	if (stream->state == CLOSING)
 		return;
-	check_times(stream, uv_now(timer->loop));
+	check_timeouts(stream, uv_now(timer->loop));
 	if (stream->state != CLOSING)
 		timer_start(stream,
 		    stream->waits_at != 0 ? NET_GREETING_MS : UINT64_MAX);
 }
 
-/* Sets the timer to a quarter of the shortest limit, or to `first_ms`. */
+/* Arms the timer for a quarter of the shortest timeout, or for `first_ms` if
+ * that is sooner. */
 static void
 timer_start(struct net_stream *stream, uint64_t first_ms)
 {
@@ -184,10 +183,10 @@ timer_start(struct net_stream *stream, uint64_t first_ms)
 		uv_timer_start(&stream->timer, on_poll, first_ms, 0);
 }
 
-/* Output. */
+/* -- Output -- */
 
 static void
-out_free(struct out *out)
+out_free(struct write_request *out)
 {
 	for (size_t i = 0; i < out->n; i++)
 		net_packet_unref(out->packets[i]);
@@ -198,7 +197,8 @@ out_free(struct out *out)
 static void
 on_written(uv_write_t *write, int status)
 {
-	struct out *out = CONTAINER_OF(write, struct out, write);
+	struct write_request *out = CONTAINER_OF(write, struct write_request,
+	    write);
 	struct net_stream *stream = out->stream;
 
 	stream->queued -= out->size;
@@ -211,10 +211,10 @@ on_written(uv_write_t *write, int status)
 		stream->ops->on_sent(stream, stream->data);
 }
 
-/* Gives what it has to the socket. */
+/* Starts a write and takes ownership of `out`. */
 static enum err
-put_out(struct net_stream *stream, struct out *out, const uv_buf_t bufs[],
-    size_t n)
+start_write(struct net_stream *stream, struct write_request *out,
+    const uv_buf_t bufs[], size_t n)
 {
 	int status;
 
@@ -232,32 +232,32 @@ put_out(struct net_stream *stream, struct out *out, const uv_buf_t bufs[],
 	return ERR_CLOSED;
 }
 
-/* The same with these bytes, of which there are some. */
+/* Writes `bytes`, which must not be empty, and takes its memory. */
 static enum err
-put(struct net_stream *stream, struct buf *bytes)
+write_raw(struct net_stream *stream, struct buf *bytes)
 {
-	struct out *out = mem_alloc(sizeof(*out));
+	struct write_request *out = mem_alloc(sizeof(*out));
 	uv_buf_t buf = uv_buf_init(bytes->data, (unsigned)bytes->len);
 
-	*out = (struct out){ .size = bytes->len, .bytes = *bytes };
+	*out = (struct write_request){ .size = bytes->len, .bytes = *bytes };
 	*bytes = (struct buf){ 0 };
-	return put_out(stream, out, &buf, 1);
+	return start_write(stream, out, &buf, 1);
 }
 
-/* Through TLS, where there is any. */
+/* Writes `bytes`, encrypting them if the stream uses TLS. */
 static enum err
-put_plain(struct net_stream *stream, struct buf *bytes)
+write_plaintext(struct net_stream *stream, struct buf *bytes)
 {
-	struct buf secret = { 0 };
+	struct buf ciphertext = { 0 };
 
 	if (stream->session == NULL)
-		return put(stream, bytes);
-	pki_session_write(stream->session, bytes->data, bytes->len, &secret);
+		return write_raw(stream, bytes);
+	pki_session_write(stream->session, bytes->data, bytes->len, &ciphertext);
 	buf_fini(bytes);
-	return put(stream, &secret);
+	return write_raw(stream, &ciphertext);
 }
 
-/* Sends what was gathered in this turn of the loop. */
+/* Writes the frames batched in this loop iteration. */
 static void
 flush(struct net_stream *stream)
 {
@@ -266,48 +266,50 @@ flush(struct net_stream *stream)
 	stream->gathered = (struct buf){ 0 };
 	stream->queued -= bytes.len;
 	if (bytes.len != 0 && stream->state != CLOSING)
-		IGNORE_RESULT(put_plain(stream, &bytes));
+		IGNORE_RESULT(write_plaintext(stream, &bytes));
 	buf_fini(&bytes);
 }
 
-/* The timer rings as soon as the loop has done what is due now. */
+/* Adds packets to the batch. A zero timer flushes it after the current loop
+ * iteration. */
 static void
-gather(struct net_stream *stream, struct net_packet *const packets[], size_t n,
-    size_t size)
+add_to_batch(struct net_stream *stream, struct net_packet *const packets[],
+    size_t n, size_t size)
 {
 	bool first = stream->gathered.len == 0;
 
 	for (size_t i = 0; i < n; i++)
 		buf_add(&stream->gathered, packets[i]->bytes, packets[i]->size);
 	stream->queued += size;
-	if (stream->gathered.len >= GATHER_BYTES)
+	if (stream->gathered.len >= BATCH_BYTES)
 		flush(stream);
 	else if (first)
 		timer_start(stream, 0);
 }
 
 static enum err
-put_packets(struct net_stream *stream, struct net_packet *const packets[],
+write_packets(struct net_stream *stream, struct net_packet *const packets[],
     size_t n, size_t size)
 {
-	struct out *out = mem_alloc(sizeof(*out) + n * sizeof(packets[0]));
+	struct write_request *out = mem_alloc(sizeof(*out) +
+	    n * sizeof(packets[0]));
 	uv_buf_t bufs[NET_PACKETS_MAX];
 
-	*out = (struct out){ .size = size, .n = n };
+	*out = (struct write_request){ .size = size, .n = n };
 	for (size_t i = 0; i < n; i++) {
 		out->packets[i] = net_packet_ref(packets[i]);
 		bufs[i] = uv_buf_init(packets[i]->bytes,
 		    (unsigned)packets[i]->size);
 	}
-	return put_out(stream, out, bufs, n);
+	return start_write(stream, out, bufs, n);
 }
 
-/* Input. */
+/* -- Input -- */
 
-/* The other side's greeting, in a framing that has one; false while it is not
- * there. */
+/* Consumes the peer's protocol header, if the framing has one. Returns false
+ * until it is complete and valid. */
 static bool
-take_greeting(struct net_stream *stream, size_t *at)
+read_protocol_header(struct net_stream *stream, size_t *at)
 {
 	struct str expected = stream->config.framing->expected;
 
@@ -316,7 +318,7 @@ take_greeting(struct net_stream *stream, size_t *at)
 	if (stream->in.len < expected.len)
 		return false;
 	if (memcmp(stream->in.data, expected.p, expected.len) != 0) {
-		net_stream_shut(stream, ERR_INVAL, "speaks another protocol");
+		net_stream_shut(stream, ERR_INVAL, "protocol mismatch");
 		return false;
 	}
 	stream->greeted = true;
@@ -326,7 +328,7 @@ take_greeting(struct net_stream *stream, size_t *at)
 	return true;
 }
 
-/* The frame whose header begins at `at`, if all of it is there. */
+/* Returns true and the payload if a complete frame starts at offset `at`. */
 static bool
 find_frame(struct net_stream *stream, size_t at, struct str *ret)
 {
@@ -337,19 +339,19 @@ find_frame(struct net_stream *stream, size_t at, struct str *ret)
 	if (stream->in.len - at < framing->header)
 		return false;
 	if (!framing->read((const unsigned char *)p, &len)) {
-		net_stream_shut(stream, ERR_INVAL, "speaks another protocol");
+		net_stream_shut(stream, ERR_INVAL, "protocol mismatch");
 		return false;
 	}
 	if (len > stream->config.frame_max) {
 		net_stream_shut(stream, ERR_LIMIT,
-		    "sends a frame that is too long");
+		    "received a frame that is too long");
 		return false;
 	}
 	*ret = str_from(p + framing->header, (size_t)len);
 	return stream->in.len - at - framing->header >= len;
 }
 
-/* Hands out the whole frames in the buffer, as long as the owner wants. */
+/* Delivers complete frames until the stream is paused or closed. */
 static void
 parse(struct net_stream *stream)
 {
@@ -360,7 +362,7 @@ parse(struct net_stream *stream)
 		return;
 	stream->parsing = true;
 	while (stream->state == OPENED && !stream->paused &&
-	    take_greeting(stream, &at) && find_frame(stream, at, &frame)) {
+	    read_protocol_header(stream, &at) && find_frame(stream, at, &frame)) {
 		if (stream->ops->on_whole != NULL)
 			stream->ops->on_whole(stream, stream->data);
 		if (stream->state != OPENED || stream->paused)
@@ -380,12 +382,12 @@ parse(struct net_stream *stream)
 	if (stream->place.host != NULL)
 		place_holds(&stream->listener->places, &stream->place,
 		    stream->in.len);
-	/* A long frame's memory is not kept for the short ones behind it. */
+	/* Release the memory that a large frame needed. */
 	if (stream->in.len == 0 && stream->in.cap > 4 * NET_READ_SIZE)
 		buf_fini(&stream->in);
 }
 
-/* With TLS it comes into a buffer of its own, which is empty in between. */
+/* With TLS, reads go to the separate `raw` buffer. */
 static void
 on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
@@ -398,9 +400,9 @@ on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 	*ret_buf = uv_buf_init(to->data + to->len, NET_READ_SIZE);
 }
 
-/* The owner hears of the stream. */
+/* Opens the stream and reports it to the owner. */
 static void
-opened(struct net_stream *stream)
+mark_open(struct net_stream *stream)
 {
 	struct buf greeting = { 0 };
 	uint64_t now = uv_now(stream->timer.loop);
@@ -410,14 +412,15 @@ opened(struct net_stream *stream)
 	stream->frame_at = stream->idle_at = stream->write_at = now;
 	timer_start(stream, UINT64_MAX);
 	buf_add_str(&greeting, stream->config.framing->greeting);
-	IGNORE_RESULT(greeting.len != 0 && put_plain(stream, &greeting) != OK);
+	IGNORE_RESULT(greeting.len != 0 &&
+	    write_plaintext(stream, &greeting) != OK);
 	if (stream->ops->on_open != NULL)
 		stream->ops->on_open(stream, stream->data);
 }
 
-/* Lets TLS read what came, or begin. */
+/* Passes received bytes to TLS, creating the session on first use. */
 static void
-decipher(struct net_stream *stream)
+process_tls(struct net_stream *stream)
 {
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
@@ -432,34 +435,34 @@ decipher(struct net_stream *stream)
 	e = pki_session_read(stream->session, stream->raw.data, stream->raw.len,
 	    &stream->in, &out, &diag);
 	buf_clear(&stream->raw);
-	IGNORE_RESULT(out.len != 0 && put(stream, &out) != OK);
+	IGNORE_RESULT(out.len != 0 && write_raw(stream, &out) != OK);
 	buf_fini(&out);
 	if (e != OK)
 		net_stream_shut(stream, e, diag.text);
 	else if (stream->queued > stream->config.send_max + NET_READ_SIZE)
-		/* TLS answers by itself: what is above is no frame of ours. */
+		/* Any excess is TLS's own output, such as key updates. */
 		net_stream_shut(stream, ERR_LIMIT,
-		    "asks for more than it takes");
+		    "the peer requests TLS output but does not read it");
 	else if (stream->state == GREETING &&
 	    pki_session_peer(stream->session) != NULL)
-		opened(stream);
+		mark_open(stream);
 }
 
 bool
-net_greeting_may(struct net_greeting *greeting, uint64_t now_ms)
+net_greeting_may(struct net_greeting *budget, uint64_t now_ms)
 {
 	const int64_t share_ns = NET_GREETING_MS * NS_PER_MS *
 	    LIMIT_HANDSHAKE_SHARE / 100;
 
-	if (now_ms - greeting->since_ms >= NET_GREETING_MS)
-		*greeting = (struct net_greeting){ .since_ms = now_ms };
-	return greeting->spent_ns < share_ns;
+	if (now_ms - budget->since_ms >= NET_GREETING_MS)
+		*budget = (struct net_greeting){ .since_ms = now_ms };
+	return budget->spent_ns < share_ns;
 }
 
-/* To greet who has gone on to another one takes as long as to greet who stays; where many
- * come at once most of the time went there. */
+/* Returns true if the peer has closed. After a reconnect storm, most handshake
+ * time would otherwise go to clients that have given up. */
 static bool
-has_left(const struct net_stream *stream)
+peer_has_closed(const struct net_stream *stream)
 {
 	struct pollfd at = { .events = POLLRDHUP };
 
@@ -467,31 +470,32 @@ has_left(const struct net_stream *stream)
 	return poll(&at, 1, 0) > 0;
 }
 
-/* The same for a stranger, when it is his turn: until then his own time stands
- * still. */
+/* Advances an incoming handshake if the budget allows. Time spent throttled
+ * does not count toward the connect timeout. */
 static void
-greet(struct net_stream *stream)
+step_handshake(struct net_stream *stream)
 {
 	struct net_listener *listener = stream->listener;
-	struct net_greeting *greeting = listener->config.greeting != NULL ?
+	struct net_greeting *budget = listener->config.greeting != NULL ?
 	    listener->config.greeting :
 	    &listener->greeting;
 	uint64_t now = uv_now(stream->timer.loop);
-	int64_t began = clock_mono_ns();
+	int64_t start_ns = clock_mono_ns();
 
-	if (stream->waits_at != 0 && has_left(stream)) {
-		net_stream_shut(stream, ERR_CLOSED, "left before its turn");
+	if (stream->waits_at != 0 && peer_has_closed(stream)) {
+		net_stream_shut(stream, ERR_CLOSED, "closed the connection "
+		    "while its handshake was queued");
 		return;
 	}
-	if (!net_greeting_may(greeting, now)) {
+	if (!net_greeting_may(budget, now)) {
 		if (stream->waits_at == 0)
 			stream->waits_at = now;
 		IGNORE_RESULT(uv_read_stop(&stream->h.stream));
 		timer_start(stream, NET_GREETING_MS);
 		return;
 	}
-	decipher(stream);
-	greeting->spent_ns += clock_mono_ns() - began;
+	process_tls(stream);
+	budget->spent_ns += clock_mono_ns() - start_ns;
 	if (stream->waits_at == 0)
 		return;
 	stream->connect_at += now - stream->waits_at;
@@ -512,7 +516,7 @@ on_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
 		net_stream_shut(stream, ERR_CLOSED,
 		    stream->in.len == 0 ?
 			"closed the connection" :
-			"closed the connection within a frame");
+			"closed the connection in the middle of a frame");
 		return;
 	}
 	if (n < 0) {
@@ -527,9 +531,9 @@ on_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
 	} else {
 		stream->raw.len += (size_t)n;
 		if (stream->state == GREETING && stream->listener != NULL)
-			greet(stream);
+			step_handshake(stream);
 		else
-			decipher(stream);
+			process_tls(stream);
 	}
 	parse(stream);
 	if (stream->place.host != NULL && stream->in.len > NET_READ_SIZE &&
@@ -537,8 +541,7 @@ on_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
 	    stream->listener->places.partial >
 	    stream->listener->config.partial_max)
 		net_stream_shut(stream, ERR_LIMIT,
-		    "all connections together hold too "
-		    "much that is not whole");
+		    "too much memory in incomplete frames across all connections");
 }
 
 void
@@ -556,13 +559,13 @@ net_stream_connected(struct net_stream *stream)
 		return;
 	}
 	if (stream->config.pki == NULL) {
-		opened(stream);
+		mark_open(stream);
 		return;
 	}
 	stream->state = GREETING;
 	timer_start(stream, UINT64_MAX);
 	if (stream->listener == NULL)
-		decipher(stream);
+		process_tls(stream);
 }
 
 static void
@@ -578,8 +581,8 @@ on_connect(uv_connect_t *connect, int status)
 		net_stream_connected(stream);
 }
 
-/* A peer that went away is an error of its stream, not the end of us: libuv
- * writes without MSG_NOSIGNAL. */
+/* libuv writes without MSG_NOSIGNAL, so a closed peer would otherwise kill the
+ * process. */
 static void
 ignore_sigpipe(void)
 {
@@ -648,7 +651,7 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
 	return OK;
 }
 
-/* Frames out. */
+/* -- Public interface -- */
 
 enum err
 net_stream_send_packets(struct net_stream *stream,
@@ -669,15 +672,15 @@ net_stream_send_packets(struct net_stream *stream,
 	if (stream->queued + size > stream->config.send_max)
 		return ERR_BUSY;
 	if (stream->config.gathers) {
-		gather(stream, packets, n, size);
+		add_to_batch(stream, packets, n, size);
 		return OK;
 	}
 	if (stream->session == NULL)
-		return put_packets(stream, packets, n, size);
+		return write_packets(stream, packets, n, size);
 	buf_reserve(&bytes, size);
 	for (size_t i = 0; i < n; i++)
 		buf_add(&bytes, packets[i]->bytes, packets[i]->size);
-	return put_plain(stream, &bytes);
+	return write_plaintext(stream, &bytes);
 }
 
 enum err
@@ -756,7 +759,7 @@ net_stream_resume(struct net_stream *stream)
 	stream->rest_until = 0;
 	stream->frame_at = stream->idle_at = uv_now(stream->timer.loop);
 	IGNORE_RESULT(uv_read_start(&stream->h.stream, on_alloc, on_read));
-	timer_start(stream, 0); /* frames that are in the buffer already */
+	timer_start(stream, 0); /* deliver buffered frames */
 }
 
 void

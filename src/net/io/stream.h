@@ -1,17 +1,19 @@
-/* Streams of frames over TCP and Unix sockets, and the listeners for them.
+/* Length-prefixed message streams over TCP and Unix sockets, with optional
+ * mutual TLS, and their listeners.
  *
- * A frame is a 4-byte big-endian length and that many bytes. Nothing that the
- * other side does can make a stream hold more than `frame_max` bytes of input
- * or `send_max` bytes of output, and nothing can make it wait for ever.
+ * A frame is a 4-byte big-endian length and a payload. A peer cannot make a
+ * stream buffer more than `frame_max` bytes of input or `send_max` bytes of
+ * output, or wait beyond the configured timeouts. With `pki`, both sides
+ * authenticate by TLS 1.3 before the first frame, and the owner never sees a
+ * peer that fails.
  *
- * With credentials a stream is TLS 1.3, on which both sides show certificates
- * before the first frame; whoever shows none is never heard of.
+ * Callback order: on_open once when the stream is ready (never if connecting
+ * fails), on_frame for each frame, and on_close exactly once. on_close is never
+ * called from inside one of the owner's calls, and the stream is freed after
+ * it.
  *
- * Life of a stream: on_open once when it is ready (never, if it could not be
- * connected), on_frame for each frame, on_close exactly once, always last and
- * never from inside a call of the owner; afterwards the stream is gone.
- *
- * The first stream makes the process ignore SIGPIPE. */
+ * Use streams only on the loop's thread. Creating the first one makes the
+ * process ignore SIGPIPE. */
 #pragma once
 
 #include <stdbool.h>
@@ -25,167 +27,181 @@
 #include "net/pki/pki.h"
 
 enum {
-	NET_READ_SIZE = 64 << 10, /* asked from the socket at once */
+	NET_READ_SIZE = 64 << 10, /* bytes per read */
 	NET_FRAME_HEADER = 4,
-	NET_HEADER_MAX = 16, /* of other framings */
-	NET_PACKETS_MAX = 64, /* sent at once */
-	NET_FRAME_LIMIT = 16 << 20, /* no stream may allow longer frames */
+	NET_HEADER_MAX = 16, /* longest header of a custom framing */
+	NET_PACKETS_MAX = 64, /* packets per send */
+	NET_FRAME_LIMIT = 16 << 20, /* upper bound for `frame_max` */
 	NET_BACKLOG = 128,
 };
 
 struct net_stream;
 struct net_listener;
 
-/* How frames stand in the stream, where they are not ours. */
+/* A custom frame format. */
 struct net_framing {
-	size_t header; /* bytes before a frame, at most NET_HEADER_MAX */
-	/* The length of the frame behind the header; false: this is none. */
+	size_t header; /* header size, at most NET_HEADER_MAX */
+	/* Decodes the payload length. Returns false for an invalid header. */
 	bool (*read)(const unsigned char *header, uint64_t *ret_len);
 	void (*write)(unsigned char *header, uint64_t len);
-	/* What either side says before its first frame; of the same length. */
+	/* Protocol headers that are sent and expected before the first frame.
+	 * Both have equal length. */
 	struct str greeting, expected;
 };
 
 struct net_stream_config {
-	const struct net_framing *framing; /* borrowed; NULL = ours */
-	size_t frame_max; /* bytes of one frame, either way */
-	size_t send_max; /* bytes that may wait to be sent */
-	struct pki *pki; /* whose credentials; NULL = in the clear */
-	bool tls_12; /* the other side may know no newer one */
-	/* To on_open, and of a stranger to net_stream_keep(). 0 = none, as for
-	 * all of them. */
+	const struct net_framing *framing; /* borrowed; NULL for the default */
+	size_t frame_max; /* largest payload in either direction */
+	size_t send_max; /* limit of the send queue in bytes */
+	struct pki *pki; /* credentials, or NULL for plaintext */
+	bool tls_12; /* also allow TLS 1.2 */
+	/* Time until on_open or, if the listener limits unauthenticated
+	 * streams, until net_stream_mark_authenticated(). For all timeouts, 0
+	 * disables. */
 	unsigned connect_timeout_ms;
 	unsigned frame_timeout_ms; /* from a frame's first byte to its last */
-	unsigned idle_timeout_ms; /* without a whole frame from the peer */
-	unsigned write_timeout_ms; /* without progress of what we send */
-	/* Frames of one turn of the loop are sent at its end, as one: for owners
-	 * who answer many at a time. */
+	unsigned idle_timeout_ms; /* without a complete frame from the peer */
+	unsigned write_timeout_ms; /* without write progress */
+	/* Batches the frames of one loop iteration into a single write. */
 	bool gathers;
-	/* The other side's greeting is all that it ever says: then it is no
-	 * stranger any more. */
+	/* The peer sends nothing but its protocol header, and then counts as
+	 * authenticated. */
 	bool only_hears;
 };
 
 struct net_stream_ops {
 	void (*on_open)(struct net_stream *stream, void *data); /* may be NULL */
-	/* A whole frame is there: who pauses the stream now gets it later. May
-	 * be NULL. */
+	/* Called before on_frame. Pausing the stream here postpones the frame.
+	 * May be NULL. */
 	void (*on_whole)(struct net_stream *stream, void *data);
-	/* The bytes are the stream's: they are gone after the call. */
+	/* Delivers a frame. `bytes` is valid only during the call. */
 	void (*on_frame)(struct net_stream *stream, const unsigned char *bytes,
 	    size_t len, void *data);
-	/* The socket took a frame: there is room again. May be NULL. */
+	/* Called after a write completes and frees queue space. May be NULL. */
 	void (*on_sent)(struct net_stream *stream, void *data);
-	/* `why` is OK when the owner closed, ERR_CLOSED at a clean end of the
-	 * input, ERR_TIMEOUT, ERR_LIMIT or ERR_IO. */
-	void (*on_close)(struct net_stream *stream, enum err why,
+	/* `reason` is OK if the owner closed the stream and ERR_CLOSED at EOF.
+	 * Any other code is an error that `diag` describes. */
+	void (*on_close)(struct net_stream *stream, enum err reason,
 	    const struct diag *diag, void *data);
-	/* Somebody came to the listener and did not prove who it is: the
-	 * reason, and the listener's data. May be NULL. */
+	/* Called with the listener's data when an accepted peer fails TLS
+	 * authentication. May be NULL. */
 	void (*on_stranger)(const struct diag *diag, void *data);
 };
 
-/* Starts to connect. Fails at once only when no socket can be made; `ops` and
- * `data` are borrowed until on_close. */
+/* Starts connecting. Returns ERR_INVAL for an empty address; other errors
+ * arrive through on_close. `ops` and `data` are borrowed until then. */
 MUST_CHECK enum err net_connect(uv_loop_t *loop,
     const struct net_address *address, const struct net_stream_config *config,
     const struct net_stream_ops *ops, void *data,
     struct net_stream **ret_stream, struct diag *diag);
 
-/* Queues one frame (a copy). ERR_BUSY when it would exceed `send_max`: nothing
- * is queued then; ERR_LIMIT when it is longer than `frame_max`; ERR_CLOSED
- * when the stream is not open. */
+/* Queues a copy of one frame. Returns ERR_BUSY if that would exceed `send_max`,
+ * ERR_LIMIT if it exceeds `frame_max`, and ERR_CLOSED if the stream is not
+ * open. */
 MUST_CHECK enum err net_stream_send(struct net_stream *stream,
     const void *bytes, size_t len);
-/* The same for a frame that is the parts one behind the other. */
+/* Works like net_stream_send() for the concatenation of `parts`. */
 MUST_CHECK enum err net_stream_sendv(struct net_stream *stream,
     const struct str parts[], size_t n_parts);
 
-/* A frame that goes to many streams of one framing, and is kept once. */
+/* A reference-counted encoded frame, for sending to many streams without copies. */
 struct net_packet;
+
+/* Encodes the concatenation of `parts`. `framing` may be NULL for the default. */
 struct net_packet *net_packet_new(const struct net_framing *framing,
     const struct str parts[], size_t n_parts);
+
+/* Adds a reference and returns `packet`. */
 struct net_packet *net_packet_ref(struct net_packet *packet);
-void net_packet_unref(struct net_packet *packet); /* NULL is fine */
+void net_packet_unref(struct net_packet *packet); /* Accepts NULL. */
+/* Returns the size in bytes, including the header. */
 size_t net_packet_size(const struct net_packet *packet);
-/* Queues them, one behind the other; at most NET_PACKETS_MAX. All or none are
- * taken; the caller keeps its references. Fails like net_stream_send. */
+/* Queues 1 to NET_PACKETS_MAX packets, all or none. The caller keeps its
+ * references. Fails like net_stream_send(). */
 MUST_CHECK enum err net_stream_send_packets(struct net_stream *stream,
     struct net_packet *const packets[], size_t n);
-/* Bytes that wait to be sent, frame headers included. */
+/* Returns the bytes in the send queue, including headers. */
 size_t net_stream_queued(const struct net_stream *stream);
+
+/* Returns true if the stream can send. */
 bool net_stream_is_open(const struct net_stream *stream);
 
-/* Closes; what was not sent yet is lost. Twice is fine until on_close. */
+/* Closes the stream and discards unsent data. May be repeated until on_close. */
 void net_stream_close(struct net_stream *stream);
-/* Reads no more and closes as soon as all that is queued was sent. */
+/* Stops reading and closes the stream once the send queue is empty. */
 void net_stream_finish(struct net_stream *stream);
-/* Stops and goes on reading, for an owner who cannot take more. While it is
- * paused the peer is not blamed for silence. */
+/* Stops reading, for backpressure. Read timeouts do not apply while paused. */
 void net_stream_pause(struct net_stream *stream);
+
+/* Resumes reading. Buffered frames are delivered in the next loop iteration. */
 void net_stream_resume(struct net_stream *stream);
-/* Resumes, and hands out at once what is there: from the loop, not from inside
- * a call of the stream. */
+/* Resumes and delivers buffered frames immediately. Do not call this from the
+ * stream's callbacks. */
 void net_stream_take(struct net_stream *stream);
-/* Pauses, and resumes by itself after about `ms`. */
+/* Pauses the stream for about `ms` milliseconds. */
 void net_stream_rest(struct net_stream *stream, unsigned ms);
 
+/* Replaces the `data` that callbacks receive. */
 void net_stream_set_data(struct net_stream *stream, void *data);
+
+/* Returns the `data` that callbacks receive. */
 void *net_stream_data(const struct net_stream *stream);
-/* The owner knows who this is: it keeps its place, where its listener counts
- * strangers. */
+/* Marks the peer as authenticated, which exempts it from eviction and the
+ * connect timeout. */
 void net_stream_keep(struct net_stream *stream);
-/* Who its certificate says it is; NULL in the clear. */
+/* Returns the peer's certificate identity, or NULL for plaintext. */
 const struct pki_identity *net_stream_identity(const struct net_stream *stream);
-/* Does that still hold? For who keeps streams for long: the certificate may be
- * over, or its authority no longer ours. */
+/* Revalidates the peer's certificate on a long-lived stream. Returns ERR_DENIED
+ * if it has expired or its CA is no longer trusted. */
 MUST_CHECK enum err net_stream_recheck(const struct net_stream *stream,
     struct diag *diag);
-/* Changes the limit of idle time, for a peer who proved who it is. */
+/* Changes the idle timeout, for example after authentication. */
 void net_stream_set_idle_timeout(struct net_stream *stream, unsigned ms);
-/* Who is at the other end of a Unix socket. ERR_UNSUPPORTED for TCP. */
+/* Returns the peer credentials (SO_PEERCRED) of a Unix socket, or
+ * ERR_UNSUPPORTED for TCP. */
 MUST_CHECK enum err net_stream_credentials(const struct net_stream *stream,
     uid_t *ret_uid, gid_t *ret_gid, pid_t *ret_pid);
-/* The other end's address, for messages. */
+/* Returns the peer's address for use in messages. */
 const char *net_stream_peer(const struct net_stream *stream);
 
-/* What strangers' handshakes may take of the loop's time: LIMIT_HANDSHAKE_SHARE of
- * each NET_GREETING_MS, for all listeners that have the same. */
+/* Incoming TLS handshakes may use LIMIT_HANDSHAKE_SHARE percent of each window
+ * of this length. Listeners can share a budget. */
 enum { NET_GREETING_MS = 100 };
 struct net_greeting {
 	uint64_t since_ms;
-	int64_t spent_ns; /* since then */
+	int64_t spent_ns; /* time used in the current window */
 };
-/* May one more begin now, by the loop's clock? */
-bool net_greeting_may(struct net_greeting *greeting, uint64_t now_ms);
+/* Returns true if the budget allows another handshake at loop time `now_ms`. */
+bool net_greeting_may(struct net_greeting *budget, uint64_t now_ms);
 
 struct net_listener_config {
 	struct net_stream_config stream;
-	/* Of those that the owner has not kept: for one more the first that said
-	 * nothing has to go, or else the first. 0 = nobody is a stranger. */
+	/* Limit on unauthenticated streams. Above it, the oldest is evicted,
+	 * preferring one that has sent nothing. 0 treats all streams as
+	 * authenticated. */
 	unsigned strangers_max;
-	/* Of all: a stranger makes room, else the new one is closed at once. 0 =
-	 * any number, as for the next ones. */
+	/* Limit on all streams. Above it, an unauthenticated stream is evicted
+	 * or the new one is closed. 0 disables this and the next two limits. */
 	unsigned streams_max;
-	unsigned host_max; /* the same, of one machine's */
-	size_t partial_max; /* bytes of frames that are not whole, together */
-	struct net_greeting *greeting; /* borrowed; NULL = one of its own */
-	bool insecure; /* other machines may come in the clear */
-	mode_t unix_mode; /* of the socket's file; 0 = 0600 */
+	unsigned host_max; /* like `streams_max`, per source host */
+	size_t partial_max; /* total bytes in incomplete frames */
+	struct net_greeting *greeting; /* borrowed; NULL for a private budget */
+	bool insecure; /* allow remote plaintext connections */
+	mode_t unix_mode; /* mode of the Unix socket; 0 means 0600 */
 };
 
-/* Listens. Each accepted stream gets `ops` and `data`, and on_open; there the
- * owner may give it data of its own. A file left behind by a dead listener is
- * replaced, a live one's is not (ERR_EXISTS). ERR_DENIED when the address is
- * not local, and there are no credentials. */
+/* Starts listening. Each accepted stream gets `ops` and `data`. A stale Unix
+ * socket is replaced, and a live one gives ERR_EXISTS. Returns ERR_DENIED for a
+ * non-loopback address without `pki` or `insecure`, and ERR_IO if binding
+ * fails. */
 MUST_CHECK enum err net_listen(uv_loop_t *loop,
     const struct net_address *address, const struct net_listener_config *config,
     const struct net_stream_ops *ops, void *data,
     struct net_listener **ret_listener, struct diag *diag);
-/* `most`, or the share of the descriptors that this process may open, if that is
- * less: its log and its state need some, too. */
-unsigned net_places(unsigned most, unsigned percent);
-/* The bound port (after listening on port 0); 0 for a Unix socket. */
+/* Returns the smaller of `max` and `percent` of RLIMIT_NOFILE, so that
+ * connections leave descriptors for other uses. */
+unsigned net_places(unsigned max, unsigned percent);
+/* Returns the bound TCP port, or 0 for a Unix socket. */
 unsigned net_listener_port(const struct net_listener *listener);
-/* Accepts no more and removes the socket's file; streams live on. */
-void net_listener_close(struct net_listener *listener); /* NULL is fine */
+/* Stops accepting and unlinks a Unix socket. Open streams are unaffected. */
+void net_listener_close(struct net_listener *listener); /* Accepts NULL. */

@@ -1,4 +1,4 @@
-/* An eventfd that the loop watches. It is written once between two calls. */
+/* Event loop wakeup through an eventfd, which is written at most once per callback. */
 #include "net/io/wakeup.h"
 
 #include <errno.h>
@@ -6,45 +6,45 @@
 #include <unistd.h>
 
 static void
-heard(uv_poll_t *poll, int status, int events)
+on_readable(uv_poll_t *poll, int status, int events)
 {
-	struct net_bell *bell = poll->data;
-	uint64_t times;
+	struct net_bell *wakeup = poll->data;
+	uint64_t count;
 
 	UNUSED(status);
 	UNUSED(events);
-	if (read(bell->fd, &times, sizeof(times)) < 0 && errno == EAGAIN)
+	if (read(wakeup->fd, &count, sizeof(count)) < 0 && errno == EAGAIN)
 		return;
-	/* Before the call: who rings during it is heard again. */
-	atomic_store(&bell->rung, false);
-	bell->fn(bell);
+	/* Clear the flag first, so that a signal during the callback is not lost. */
+	atomic_store(&wakeup->rung, false);
+	wakeup->fn(wakeup);
 }
 
 void
-net_bell_init(struct net_bell *bell, uv_loop_t *loop,
-    void (*fn)(struct net_bell *bell), void *data)
+net_bell_init(struct net_bell *wakeup, uv_loop_t *loop,
+    void (*fn)(struct net_bell *wakeup), void *data)
 {
-	bell->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	MUST(bell->fd >= 0);
-	atomic_init(&bell->rung, false);
-	bell->fn = fn;
-	bell->data = data;
-	MUST(uv_poll_init(loop, &bell->poll, bell->fd) == 0);
-	bell->poll.data = bell;
-	MUST(uv_poll_start(&bell->poll, UV_READABLE, heard) == 0);
+	wakeup->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	MUST(wakeup->fd >= 0);
+	atomic_init(&wakeup->rung, false);
+	wakeup->fn = fn;
+	wakeup->data = data;
+	MUST(uv_poll_init(loop, &wakeup->poll, wakeup->fd) == 0);
+	wakeup->poll.data = wakeup;
+	MUST(uv_poll_start(&wakeup->poll, UV_READABLE, on_readable) == 0);
 }
 
 void
-net_bell_ring(struct net_bell *bell)
+net_bell_ring(struct net_bell *wakeup)
 {
-	static const uint64_t once = 1;
+	static const uint64_t one = 1;
 
-	if (!atomic_exchange(&bell->rung, true))
-		MUST(write(bell->fd, &once, sizeof(once)) == sizeof(once));
+	if (!atomic_exchange(&wakeup->rung, true))
+		MUST(write(wakeup->fd, &one, sizeof(one)) == sizeof(one));
 }
 
 void
-net_bell_fini(struct net_bell *bell)
+net_bell_fini(struct net_bell *wakeup)
 {
-	close(bell->fd);
+	close(wakeup->fd);
 }

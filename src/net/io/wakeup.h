@@ -1,8 +1,8 @@
-/* A bell that any thread may ring, to have something called on the loop soon.
+/* Cross-thread wakeup of the event loop.
  *
- * As uv_async_t, of which libuv 1.44 makes the loop spin while a thread is still
- * ringing; where that one wakes the loop on its own core it stands still meanwhile,
- * and each message cost 0.1 ms. */
+ * This replaces uv_async_t. In libuv 1.44 the loop spins while a sender is
+ * inside uv_async_send(), which costs 0.1 ms per message if both threads share
+ * a core. */
 #pragma once
 
 #include <stdatomic.h>
@@ -11,17 +11,19 @@
 #include "base/base.h"
 
 struct net_bell {
-	uv_poll_t poll; /* to be closed with uv_close(), then net_bell_fini() */
+	uv_poll_t poll; /* close with uv_close(), then call wakeup_fini() */
 	int fd;
-	atomic_bool rung; /* and not heard yet */
-	void (*fn)(struct net_bell *bell);
+	atomic_bool rung; /* signaled but not yet handled */
+	void (*fn)(struct net_bell *wakeup);
 	void *data;
 };
 
-void net_bell_init(struct net_bell *bell, uv_loop_t *loop,
-    void (*fn)(struct net_bell *bell), void *data);
-/* Any thread. What was written before is seen by the call that follows; some rings may
- * be heard as one. */
-void net_bell_ring(struct net_bell *bell);
-/* In the callback of its uv_close(); nobody rings any more. */
-void net_bell_fini(struct net_bell *bell);
+/* Initializes a wakeup that calls `fn` on `loop`. Call this on the loop's thread. */
+void net_bell_init(struct net_bell *wakeup, uv_loop_t *loop,
+    void (*fn)(struct net_bell *wakeup), void *data);
+/* Schedules the callback, from any thread. Earlier writes are visible to it,
+ * and several signals may coalesce into one call. */
+void net_bell_ring(struct net_bell *wakeup);
+/* Closes the descriptor. Call this from the uv_close() callback, after all
+ * senders have stopped. */
+void net_bell_fini(struct net_bell *wakeup);

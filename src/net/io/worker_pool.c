@@ -1,5 +1,5 @@
-/* The mailbox is a list under a lock and one bell; the pool posts its
- * completions through a mailbox of its own. */
+/* Thread pool, mailbox and timers. The mailbox is a mutex-protected list with a
+ * wakeup, and the pool reports completions through its own mailbox. */
 #include "net/io/worker_pool.h"
 
 #include <assert.h>
@@ -11,7 +11,7 @@
 
 #include "net/io/wakeup.h"
 
-#define PROMPT_NS (100 * NS_PER_US) /* the least that Linux takes */
+#define LOOP_SLICE_NS (100 * NS_PER_US) /* shortest slice that Linux allows */
 
 struct post {
 	struct post *next;
@@ -20,14 +20,14 @@ struct post {
 };
 
 struct net_mailbox {
-	struct net_bell bell;
+	struct net_bell wakeup;
 	pthread_mutex_t lock;
 	struct post *first, **last;
 	bool closed;
 };
 
-/* Runs what was posted until now; what these calls post waits for the next
- * turn of the loop, so that the loop is never held. */
+/* Runs the callbacks posted so far. New posts wait for the next iteration, so
+ * they cannot starve the loop. */
 static void
 mailbox_run(struct net_mailbox *mailbox)
 {
@@ -48,9 +48,9 @@ mailbox_run(struct net_mailbox *mailbox)
 }
 
 static void
-on_bell(struct net_bell *bell)
+on_wakeup(struct net_bell *wakeup)
 {
-	struct net_mailbox *mailbox = bell->data;
+	struct net_mailbox *mailbox = wakeup->data;
 
 	if (!mailbox->closed)
 		mailbox_run(mailbox);
@@ -61,7 +61,7 @@ net_mailbox_new(uv_loop_t *loop)
 {
 	struct net_mailbox *mailbox = mem_zalloc(sizeof(*mailbox));
 
-	net_bell_init(&mailbox->bell, loop, on_bell, mailbox);
+	net_bell_init(&mailbox->wakeup, loop, on_wakeup, mailbox);
 	mailbox->last = &mailbox->first;
 	pthread_mutex_init(&mailbox->lock, NULL);
 	return mailbox;
@@ -79,14 +79,14 @@ net_mailbox_post(struct net_mailbox *mailbox, net_fn *fn, void *data)
 	*mailbox->last = post;
 	mailbox->last = &post->next;
 	pthread_mutex_unlock(&mailbox->lock);
-	net_bell_ring(&mailbox->bell);
+	net_bell_ring(&mailbox->wakeup);
 }
 
 static void
 mailbox_closed(uv_handle_t *handle)
 {
-	struct net_bell *bell = handle->data;
-	struct net_mailbox *mailbox = bell->data;
+	struct net_bell *wakeup = handle->data;
+	struct net_mailbox *mailbox = wakeup->data;
 	struct post *post = mailbox->first;
 
 	while (post != NULL) {
@@ -95,7 +95,7 @@ mailbox_closed(uv_handle_t *handle)
 		mem_free(post);
 		post = next;
 	}
-	net_bell_fini(&mailbox->bell);
+	net_bell_fini(&mailbox->wakeup);
 	pthread_mutex_destroy(&mailbox->lock);
 	mem_free(mailbox);
 }
@@ -108,7 +108,7 @@ net_mailbox_close(struct net_mailbox *mailbox)
 	assert(!mailbox->closed);
 	mailbox_run(mailbox);
 	mailbox->closed = true;
-	uv_close((uv_handle_t *)&mailbox->bell.poll, mailbox_closed);
+	uv_close((uv_handle_t *)&mailbox->wakeup.poll, mailbox_closed);
 }
 
 struct job {
@@ -122,9 +122,9 @@ struct net_pool {
 	struct net_mailbox *mailbox;
 	pthread_mutex_t lock;
 	pthread_cond_t wake;
-	struct job *first, **last; /* waiting */
+	struct job *first, **last; /* queued jobs */
 	bool stopping;
-	unsigned n_jobs, queue_max; /* jobs submitted and not reported */
+	unsigned n_jobs, queue_max; /* `n_jobs` counts jobs until `done` */
 	unsigned n_threads;
 	pthread_t threads[NET_POOL_THREADS_MAX];
 };
@@ -139,9 +139,9 @@ job_done(void *data)
 	mem_free(job);
 }
 
-/* The next job, or NULL when there is none and the pool stops. */
+/* Waits for a job. Returns NULL when the pool is stopping and the queue is empty. */
 static struct job *
-pool_take(struct net_pool *pool)
+pool_next_job(struct net_pool *pool)
 {
 	struct job *job;
 
@@ -158,7 +158,7 @@ pool_take(struct net_pool *pool)
 	return job;
 }
 
-/* A worker computes: woken, it does not push aside the loop that woke it. */
+/* Workers use SCHED_BATCH, so that waking one does not preempt the loop. */
 static void *
 pool_thread(void *data)
 {
@@ -167,7 +167,7 @@ pool_thread(void *data)
 	struct job *job;
 
 	IGNORE_RESULT(pthread_setschedparam(pthread_self(), SCHED_BATCH, &param));
-	while ((job = pool_take(pool)) != NULL) {
+	while ((job = pool_next_job(pool)) != NULL) {
 		job->run(job->data);
 		net_mailbox_post(pool->mailbox, job_done, job);
 	}
@@ -228,14 +228,14 @@ net_pool_close(struct net_pool *pool)
 	pthread_mutex_unlock(&pool->lock);
 	for (unsigned i = 0; i < pool->n_threads; i++)
 		pthread_join(pool->threads[i], NULL);
-	net_mailbox_close(pool->mailbox); /* reports the last ones */
+	net_mailbox_close(pool->mailbox); /* runs the last `done` callbacks */
 	pthread_cond_destroy(&pool->wake);
 	pthread_mutex_destroy(&pool->lock);
 	mem_free(pool);
 }
 
-/* The kernel's struct sched_attr, first version: the C library has none, and
- * the kernel's header is not to be had beside the C library's. */
+/* Version 0 of the kernel's struct sched_attr. glibc does not define it, and
+ * the kernel header conflicts with glibc's. */
 struct kernel_sched_attr {
 	uint32_t size, policy;
 	uint64_t flags;
@@ -245,15 +245,14 @@ struct kernel_sched_attr {
 };
 enum { KERNEL_RESET_ON_FORK = 1 };
 
-/* A thread with a shorter slice is taken before one with a longer one. Without
- * it, a worker that the loop wakes on its own core may keep it waiting there
- * for a whole slice of 3 ms. */
+/* The scheduler prefers threads with shorter slices. Otherwise a worker on the
+ * loop's core could delay it for a full 3 ms slice. */
 void
 net_loop_prompt(void)
 {
 	struct kernel_sched_attr attr = { .size = sizeof(attr),
 		.policy = SCHED_OTHER, .flags = KERNEL_RESET_ON_FORK,
-		.nice = getpriority(PRIO_PROCESS, 0), .runtime = PROMPT_NS };
+		.nice = getpriority(PRIO_PROCESS, 0), .runtime = LOOP_SLICE_NS };
 
 	IGNORE_RESULT(syscall(SYS_sched_setattr, 0, &attr, 0));
 }

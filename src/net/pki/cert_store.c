@@ -1,7 +1,8 @@
-/* A program's own credentials: read from a folder, and again when they change.
+/* Loads a program's certificate, key and trusted CAs from a directory, and
+ * reloads them on certificate rotation.
  *
- * All that one load gave is one `struct credentials`, replaced as a whole. TLS
- * sessions that began with the old ones keep what they need of them. */
+ * Each load produces one `struct credentials`, which replaces the previous one
+ * as a whole. Existing TLS sessions hold their own references to the old data. */
 #include <assert.h>
 #include <openssl/crypto.h>
 #include <openssl/err.h>
@@ -13,12 +14,12 @@
 
 #include "net/pki/internal.h"
 
-/* The names under which the three files are found. */
+/* Supported file naming conventions. */
 static const struct layout {
 	const char *ca, *cert, *key;
 } layouts[] = {
 	{ "ca.pem", "cert.pem", "key.pem" },
-	{ "ca.crt", "tls.crt", "tls.key" }, /* a Secret of cert-manager */
+	{ "ca.crt", "tls.crt", "tls.key" }, /* cert-manager Secret */
 	{ "bundle.pem", "svid.pem", "svid_key.pem" }, /* spiffe-helper */
 };
 
@@ -30,7 +31,7 @@ pki_path_in(const char *folder, const char *name, char out[PKI_PATH_BYTES],
 {
 	if (snprintf(out, PKI_PATH_BYTES, "%s/%s", folder, name) < PKI_PATH_BYTES)
 		return OK;
-	return err_set(diag, ERR_LIMIT, "the folder's name is too long");
+	return err_set(diag, ERR_LIMIT, "the directory path is too long");
 }
 
 static const struct layout *
@@ -54,7 +55,7 @@ pki_is_there(const char *folder)
 	return pki_exists_in(folder, pki_cert_name(folder));
 }
 
-/* A number that changes when one of the files does. */
+/* Returns a hash that changes when any of the three files does. */
 static uint64_t
 stamp(const char *folder)
 {
@@ -95,7 +96,7 @@ pki_read_file(const char *folder, const char *name, char path[PKI_PATH_BYTES],
 	if (e == OK)
 		e = file_read_regular(path, PKI_FILE_MAX, text, diag);
 	if (e == OK)
-		buf_cstr(text); /* with the NUL that other libraries want */
+		buf_cstr(text); /* Other libraries expect a C string. */
 	return e;
 }
 
@@ -156,14 +157,14 @@ add_der(struct buf *out, X509 *cert)
 	OPENSSL_free(der);
 }
 
-/* Our own certificate: what it says, and that it, the key and the authorities
- * belong together. Its time may be over. */
+/* Loads the program's certificate and checks it against the key and the CAs. An
+ * expired certificate is accepted. */
 static MUST_CHECK enum err
 load_cert(struct credentials *c, const char *folder, const char *name,
     struct pki_identity *ret_self, struct diag *diag)
 {
 	STACK_OF(X509) *certs = NULL;
-	struct diag why = { 0 };
+	struct diag cause = { 0 };
 	char path[PKI_PATH_BYTES];
 	X509 *cert;
 	enum err e = pki_read_file(folder, name, path, &c->cert, diag);
@@ -177,22 +178,22 @@ load_cert(struct credentials *c, const char *folder, const char *name,
 	cert = sk_X509_value(certs, 0);
 	if (c->chain.len > PKI_CHAIN_MAX ||
 	    sk_X509_num(certs) > PKI_CHAIN_CERTS_MAX)
-		e = err_set(&why, ERR_LIMIT, "too many certificates");
+		e = err_set(&cause, ERR_LIMIT, "too many certificates");
 	else if (X509_check_private_key(cert, c->pkey) != 1)
-		e = err_set(&why, ERR_INVAL, "it belongs to another key than "
-		    "the one beside it");
-	else if (pki_cert_identity(cert, ret_self, &why) != OK)
+		e = err_set(&cause, ERR_INVAL, "the certificate does not match "
+		    "the private key");
+	else if (pki_cert_identity(cert, ret_self, &cause) != OK)
 		e = ERR_INVAL;
 	else if (pki_cert_verify(c->store, cert, certs,
 		     X509_V_FLAG_NO_CHECK_TIME, &c->from_ns, &c->until_ns,
-		     &why) != OK)
+		     &cause) != OK)
 		e = ERR_INVAL;
 	else
 		MUST(SSL_CTX_use_cert_and_key(c->tls, cert, c->pkey, certs,
 			 1) == 1);
 	ERR_clear_error();
 	sk_X509_pop_free(certs, X509_free);
-	return e == OK ? OK : err_at(diag, e, path, 0, 0, "%s", why.text);
+	return e == OK ? OK : err_at(diag, e, path, 0, 0, "%s", cause.text);
 }
 
 static MUST_CHECK enum err
@@ -248,7 +249,7 @@ pki_close(struct pki *pki)
 enum err
 pki_reload(struct pki *pki, bool *ret_changed, struct diag *diag)
 {
-	char was[PKI_URI_MAX], is[PKI_URI_MAX];
+	char old_uri[PKI_URI_MAX], new_uri[PKI_URI_MAX];
 	struct pki_identity self;
 	struct credentials *c;
 	enum err e;
@@ -259,13 +260,13 @@ pki_reload(struct pki *pki, bool *ret_changed, struct diag *diag)
 	e = load(pki->folder, &c, &self, diag);
 	if (e != OK)
 		return e;
-	pki_identity_write(&pki->self, was);
-	pki_identity_write(&self, is);
-	if (strcmp(was, is) != 0) {
+	pki_identity_write(&pki->self, old_uri);
+	pki_identity_write(&self, new_uri);
+	if (strcmp(old_uri, new_uri) != 0) {
 		credentials_free(c);
-		return err_set(diag, ERR_CONFLICT, "%s has the certificate of "
-		    "%s now, this program is %s: start it again if that is "
-		    "meant", pki->folder, is, was);
+		return err_set(diag, ERR_CONFLICT, "%s now holds the "
+		    "certificate of %s, but this program runs as %s: restart "
+		    "it to change its identity", pki->folder, new_uri, old_uri);
 	}
 	credentials_free(pki->now);
 	pki->now = c;

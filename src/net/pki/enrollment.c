@@ -1,20 +1,19 @@
-/* How an agent that nobody knows gets a certificate.
+/* Agent enrollment (TLS bootstrapping) with a one-time join token, and
+ * certificate renewal.
  *
- * An operator makes a one-time token: a secret, and the fingerprint of the
- * cluster's authority. The secret is half of a pair of keys (Ed25519): the cluster
- * keeps the public half, so that whoever reads its state cannot come in the agent's
- * place. With the other half the agent signs its request for a certificate, and
- * says it to nobody; with the fingerprint it knows whose answer it got. So nothing
- * on the way is secret, and nobody there can change anything.
+ * A token holds a secret and the fingerprint of the cluster's CA. The secret
+ * seeds an Ed25519 key, and the cluster stores only the public key, so reading
+ * the state does not allow impersonation. The agent signs its certificate
+ * signing request (CSR) with that key and checks the response against the
+ * pinned CA. The exchange therefore needs no trusted channel.
  *
- * The answer is signed by an issuer, an authority of its own below the cluster's:
- * some members have its key. It may make agents and nobody else, as verify.c sees
- * to: whoever takes over such a member makes no members and no operators. The
- * authority's own key stays where it was, in a safe.
+ * An intermediate CA, the agent issuer, signs the certificate. Its key is on
+ * some members, and verify.c restricts it to agent identities, so a compromised
+ * member cannot create members or operators. The root key can stay offline.
  *
- * An agent renews its certificate by the same kind of request, which its old one
- * proves. The key stays: one file is replaced then, and an agent that is killed at
- * any moment has a certificate that fits. */
+ * For renewal, the agent authenticates with its current certificate and keeps
+ * its key. Only the certificate changes, so a crash never leaves a mismatched
+ * pair. */
 #include <openssl/crypto.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
@@ -25,7 +24,7 @@
 
 #include "net/pki/internal.h"
 
-/* -- tokens ------------------------------------------------------------------- */
+/* -- Join tokens -- */
 
 static EVP_PKEY *
 token_key(const unsigned char secret[PKI_SECRET_SIZE])
@@ -75,11 +74,11 @@ pki_token_read(struct str text, struct pki_token *ret, struct diag *diag)
 		*ret = token;
 		return OK;
 	}
-	return err_set(diag, ERR_INVAL, "a token ends with %d hexadecimal "
-	    "digits", PKI_TOKEN_HEX - 1);
+	return err_set(diag, ERR_INVAL, "invalid join token: it must end with "
+	    "%d hexadecimal digits", PKI_TOKEN_HEX - 1);
 }
 
-/* Whose request it is belongs to what is signed. */
+/* Builds the signed message, which binds the CSR to the region and the agent. */
 static void
 add_message(const char *region, const char *agent, struct str request,
     struct buf *out)
@@ -112,23 +111,23 @@ pki_token_sign(const struct pki_token *token, const char *region,
 
 enum err
 pki_proof_check(struct str proof, const char *region, const char *agent,
-    struct str request, struct str proved, struct diag *diag)
+    struct str request, struct str signature, struct diag *diag)
 {
 	unsigned char public[PKI_PROOF_SIZE], bytes[PKI_PROVED_SIZE];
 	struct buf message = { 0 };
 	EVP_MD_CTX *ctx;
 	EVP_PKEY *key;
-	bool good = false;
+	bool ok = false;
 
 	if (hex_decode(proof, public, sizeof(public)) != OK ||
-	    hex_decode(proved, bytes, sizeof(bytes)) != OK)
-		return err_set(diag, ERR_DENIED, "the token is another one");
+	    hex_decode(signature, bytes, sizeof(bytes)) != OK)
+		return err_set(diag, ERR_DENIED, "the join token does not match");
 	add_message(region, agent, request, &message);
 	key = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, public,
 	    sizeof(public));
 	ctx = EVP_MD_CTX_new();
 	MUST(ctx != NULL);
-	good = key != NULL &&
+	ok = key != NULL &&
 	    EVP_DigestVerifyInit(ctx, NULL, NULL, NULL, key) == 1 &&
 	    EVP_DigestVerify(ctx, bytes, sizeof(bytes),
 		(const unsigned char *)message.data, message.len) == 1;
@@ -136,11 +135,11 @@ pki_proof_check(struct str proof, const char *region, const char *agent,
 	EVP_PKEY_free(key);
 	buf_fini(&message);
 	ERR_clear_error();
-	return good ? OK : err_set(diag, ERR_DENIED,
-	    "the token is another one");
+	return ok ? OK : err_set(diag, ERR_DENIED,
+	    "the join token does not match");
 }
 
-/* -- requests ------------------------------------------------------------------- */
+/* -- Certificate signing requests -- */
 
 enum err
 pki_request_key(struct str text, char ret[SHA256_HEX_SIZE], struct diag *diag)
@@ -178,7 +177,7 @@ add_request(EVP_PKEY *key, struct buf *out)
 	X509_REQ_free(request);
 }
 
-/* -- the agent's folder --------------------------------------------------------- */
+/* -- The agent's directory -- */
 
 static MUST_CHECK enum err
 read_key(const char *folder, EVP_PKEY **ret, struct diag *diag)
@@ -195,8 +194,8 @@ read_key(const char *folder, EVP_PKEY **ret, struct diag *diag)
 	return e;
 }
 
-/* An agent that was stopped before its answer came asks with the key that it has,
- * as the token was used for that. */
+/* An existing key is reused, because an interrupted enrollment has already
+ * bound the token to it. */
 enum err
 pki_request(const char *folder, struct buf *request, struct diag *diag)
 {
@@ -218,9 +217,10 @@ pki_request(const char *folder, struct buf *request, struct diag *diag)
 	return e;
 }
 
-/* The authority with that fingerprint, and no other: nobody vouches for these. */
+/* Returns the CA with the pinned fingerprint, or NULL. The other certificates
+ * are untrusted. */
 static X509 *
-find_pinned(STACK_OF(X509) * certs, const unsigned char print[PKI_PRINT_SIZE])
+find_pinned(STACK_OF(X509) * certs, const unsigned char fingerprint[PKI_PRINT_SIZE])
 {
 	unsigned char digest[EVP_MAX_MD_SIZE];
 	unsigned len;
@@ -229,31 +229,31 @@ find_pinned(STACK_OF(X509) * certs, const unsigned char print[PKI_PRINT_SIZE])
 		X509 *cert = sk_X509_value(certs, i);
 
 		if (X509_digest(cert, EVP_sha256(), digest, &len) == 1 &&
-		    memcmp(digest, print, PKI_PRINT_SIZE) == 0)
+		    memcmp(digest, fingerprint, PKI_PRINT_SIZE) == 0)
 			return cert;
 	}
 	return NULL;
 }
 
 static MUST_CHECK enum err
-read_text(struct str text, const char *what, STACK_OF(X509) * *ret,
+read_text(struct str text, const char *label, STACK_OF(X509) * *ret,
     struct diag *diag)
 {
 	const struct buf copy = { (char *)text.p, text.len, text.len };
 
 	return text.len == 0 || text.len > PKI_FILE_MAX ?
-	    err_set(diag, ERR_INVAL, "%s: nothing, or too much", what) :
-	    pki_read_certs(what, &copy, ret, diag);
+	    err_set(diag, ERR_INVAL, "%s: empty or too large", label) :
+	    pki_read_certs(label, &copy, ret, diag);
 }
 
-/* Is it the certificate that was asked for? */
+/* Checks that the certificate is trusted and matches the key, region and agent. */
 static MUST_CHECK enum err
-check_answer(STACK_OF(X509) * certs, STACK_OF(X509) * trusted, EVP_PKEY *key,
+check_issued_cert(STACK_OF(X509) * certs, STACK_OF(X509) * trusted, EVP_PKEY *key,
     const char *region, const char *agent, struct diag *diag)
 {
 	X509_STORE *store = X509_STORE_new();
 	X509 *cert = sk_X509_value(certs, 0);
-	struct pki_identity who;
+	struct pki_identity identity;
 	int64_t from, until;
 	enum err e;
 
@@ -264,68 +264,71 @@ check_answer(STACK_OF(X509) * certs, STACK_OF(X509) * trusted, EVP_PKEY *key,
 		    1);
 	e = pki_cert_verify(store, cert, certs, 0, &from, &until, diag);
 	if (e == OK)
-		e = pki_cert_identity(cert, &who, diag);
+		e = pki_cert_identity(cert, &identity, diag);
 	if (e == OK && (X509_check_private_key(cert, key) != 1 ||
-	    who.kind != PKI_AGENT || strcmp(who.region, region) != 0 ||
-	    strcmp(who.name, agent) != 0))
-		e = err_set(diag, ERR_DENIED, "the certificate that came is "
-		    "somebody else's");
+	    identity.kind != PKI_AGENT || strcmp(identity.region, region) != 0 ||
+	    strcmp(identity.name, agent) != 0))
+		e = err_set(diag, ERR_DENIED, "the received certificate is for "
+		    "a different agent or key");
 	X509_STORE_free(store);
 	ERR_clear_error();
 	return e;
 }
 
-/* The certificate last: with it the folder counts. */
+/* The certificate is written last, because its presence marks the directory as
+ * complete. */
 enum err
 pki_answered(const char *folder, const char *region, const char *agent,
     const struct pki_token *token, struct str certificate,
     struct str authorities, struct diag *diag)
 {
 	STACK_OF(X509) *certs = NULL, *trusted = NULL;
-	STACK_OF(X509) *one = sk_X509_new_null();
+	STACK_OF(X509) *pinned_only = sk_X509_new_null();
 	EVP_PKEY *key = NULL;
 	X509 *pinned;
 	enum err e = read_key(folder, &key, diag);
 
-	MUST(one != NULL);
+	MUST(pinned_only != NULL);
 	if (e == OK)
 		e = read_text(certificate, "certificate", &certs, diag);
-	/* All of it is kept, and whoever is on the way may have added some. */
+	/* The whole chain is stored, so reject certificates that an attacker
+	 * may have appended. */
 	if (e == OK && sk_X509_num(certs) != 2)
-		e = err_set(diag, ERR_DENIED, "not a certificate and its "
-		    "issuer's");
+		e = err_set(diag, ERR_DENIED, "expected exactly a certificate "
+		    "and its issuer");
 	if (e == OK)
 		e = read_text(authorities, "authorities", &trusted, diag);
 	if (e == OK && token != NULL) {
 		pinned = find_pinned(trusted, token->print);
 		if (pinned == NULL)
-			e = err_set(diag, ERR_DENIED, "whoever answered is of "
-			    "another cluster than the token");
+			e = err_set(diag, ERR_DENIED, "the server belongs to a "
+			    "different cluster than the join token");
 		else
-			MUST(sk_X509_push(one, pinned) > 0);
+			MUST(sk_X509_push(pinned_only, pinned) > 0);
 	}
 	if (e == OK)
-		e = check_answer(certs, token == NULL ? trusted : one, key,
-		    region, agent, diag);
+		e = check_issued_cert(certs,
+		    token == NULL ? trusted : pinned_only, key, region, agent,
+		    diag);
 	if (e == OK)
 		e = pki_write_certs(folder, "ca.pem",
-		    token == NULL ? trusted : one, diag);
+		    token == NULL ? trusted : pinned_only, diag);
 	if (e == OK)
 		e = pki_write_certs(folder, "cert.pem", certs, diag);
-	sk_X509_free(one);
+	sk_X509_free(pinned_only);
 	sk_X509_pop_free(certs, X509_free);
 	sk_X509_pop_free(trusted, X509_free);
 	EVP_PKEY_free(key);
 	return e;
 }
 
-/* -- looking back ---------------------------------------------------------------- */
+/* -- Inspecting the current certificate -- */
 
 static STACK_OF(X509) * own_certs(const struct pki *pki)
 {
 	STACK_OF(X509) *certs = NULL;
 
-	/* It was read before. */
+	/* The chain was validated when it was loaded. */
 	MUST(pki_read_certs(pki->folder, &pki->now->cert, &certs, NULL) == OK);
 	return certs;
 }
@@ -335,12 +338,12 @@ pki_is_enrolled(const struct pki *pki)
 {
 	STACK_OF(X509) *certs = own_certs(pki);
 	char issuer[PKI_URI_MAX];
-	bool is = pki->self.kind == PKI_AGENT && sk_X509_num(certs) > 1 &&
+	bool enrolled = pki->self.kind == PKI_AGENT && sk_X509_num(certs) > 1 &&
 	    pki_cert_uri(sk_X509_value(certs, 1), issuer, NULL) == OK &&
 	    strstr(issuer, "/agent") != NULL;
 
 	sk_X509_pop_free(certs, X509_free);
-	return is;
+	return enrolled;
 }
 
 void
@@ -354,7 +357,7 @@ pki_authority_print(const struct pki *pki, unsigned char out[PKI_PRINT_SIZE])
 	MUST(ctx != NULL && X509_STORE_CTX_init(ctx, pki->now->store,
 		sk_X509_value(certs, 0), certs) == 1);
 	X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_NO_CHECK_TIME);
-	MUST(X509_verify_cert(ctx) == 1); /* it was when it was loaded */
+	MUST(X509_verify_cert(ctx) == 1); /* verified at load time */
 	chain = X509_STORE_CTX_get0_chain(ctx);
 	MUST(X509_digest(sk_X509_value(chain, sk_X509_num(chain) - 1),
 		EVP_sha256(), digest, &len) == 1);

@@ -1,5 +1,5 @@
-/* Front proxies: clients of an authority of others, known by the common name that it
- * gave them. */
+/* Authenticates a front proxy, such as the Kubernetes API aggregation layer, by
+ * a separate CA and a common name. */
 #include <openssl/crypto.h>
 #include <openssl/err.h>
 #include <openssl/x509.h>
@@ -21,7 +21,7 @@ pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret,
 	struct buf text = { 0 };
 	enum err e = file_read_regular(path, PKI_FILE_MAX, &text, diag);
 
-	IGNORE_RESULT(buf_cstr(&text)); /* an empty file is a text, too */
+	IGNORE_RESULT(buf_cstr(&text)); /* An empty file must still yield a buffer. */
 	if (e == OK)
 		e = pki_read_certs(path, &text, &certs, diag);
 	buf_fini(&text);
@@ -47,14 +47,14 @@ pki_proxy_free(struct pki_proxy *proxy)
 	mem_free(proxy);
 }
 
-/* Has its owner exactly that common name? */
+/* Returns true if the subject has exactly one common name and it equals `name`. */
 static bool
-is_named(X509 *cert, const char *name)
+has_common_name(X509 *cert, const char *name)
 {
 	X509_NAME *subject = X509_get_subject_name(cert);
 	int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
 	unsigned char *text = NULL;
-	bool is;
+	bool matches;
 	int len;
 
 	if (at < 0 ||
@@ -62,10 +62,10 @@ is_named(X509 *cert, const char *name)
 		return false;
 	len = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(
 	    X509_NAME_get_entry(subject, at)));
-	is = len >= 0 && str_eq_c(str_from((const char *)text, (size_t)len),
+	matches = len >= 0 && str_eq_c(str_from((const char *)text, (size_t)len),
 	    name);
 	OPENSSL_free(text);
-	return is;
+	return matches;
 }
 
 enum err
@@ -84,9 +84,9 @@ pki_proxy_check(const struct pki_proxy *proxy, struct str chain,
 		e = pki_cert_verify(proxy->store, cert, certs, 0, &from, &until,
 		    diag);
 	}
-	if (e == OK && !is_named(cert, proxy->name))
-		e = err_set(diag, ERR_DENIED, "the certificate is not that of "
-		    "the front proxy, %s", proxy->name);
+	if (e == OK && !has_common_name(cert, proxy->name))
+		e = err_set(diag, ERR_DENIED, "the certificate does not belong "
+		    "to the front proxy %s", proxy->name);
 	X509_free(cert);
 	sk_X509_pop_free(certs, X509_free);
 	ERR_clear_error();

@@ -1,4 +1,4 @@
-/* Identities as they are written in certificates. */
+/* Parsing and formatting of SPIFFE IDs. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 
 #define SCHEME "spiffe://"
 
-/* What stands before the next '/', and steps behind that. */
+/* Consumes and returns the next path segment. */
 static struct str
 next_part(struct str *rest)
 {
@@ -21,7 +21,7 @@ next_part(struct str *rest)
 	}
 	part.len = (size_t)(slash - rest->p);
 	*rest = str_from(slash + 1, rest->len - part.len - 1);
-	/* "member/2/" has an empty part at its end, which nothing expects. */
+	/* Keep a trailing slash as leftover input, so that "member/2/" is rejected. */
 	if (rest->len == 0)
 		*rest = str_from("/", 1);
 	return part;
@@ -53,7 +53,7 @@ read_name(struct str part, char out[NAME_ID_BYTES + 1])
 	return true;
 }
 
-/* A number from 1, written in the one way. */
+/* Parses a positive decimal number without leading zeros. */
 static bool
 read_member(struct str part, uint64_t *ret_member)
 {
@@ -106,19 +106,19 @@ pki_identity_parse(struct str uri, struct pki_identity *ret_identity,
     struct diag *diag)
 {
 	struct pki_identity identity = { 0 };
-	char shown[80];
-	size_t n = MIN(uri.len, sizeof(shown) - 1);
+	char printable[80];
+	size_t n = MIN(uri.len, sizeof(printable) - 1);
 
 	if (read_uri(uri, &identity)) {
 		*ret_identity = identity;
 		return OK;
 	}
 	for (size_t i = 0; i < n; i++)
-		shown[i] = uri.p[i] > ' ' && uri.p[i] <= '~' ? uri.p[i] : '?';
-	shown[n] = '\0';
-	return err_set(diag, ERR_INVAL, "\"%s\" is no identity: expected "
+		printable[i] = uri.p[i] > ' ' && uri.p[i] <= '~' ? uri.p[i] : '?';
+	printable[n] = '\0';
+	return err_set(diag, ERR_INVAL, "invalid identity \"%s\": expected "
 	    "spiffe://CLUSTER/member/NUMBER, /agent/REGION/ID or "
-	    "/operator/NAME", shown);
+	    "/operator/NAME", printable);
 }
 
 void

@@ -1,4 +1,4 @@
-/* Inside pki: what its files share about certificates. */
+/* Certificate structures and OpenSSL helpers. Private to net/pki. */
 #pragma once
 
 #include <openssl/evp.h>
@@ -13,14 +13,14 @@ struct pki {
 	char *folder;
 	struct pki_identity self;
 	struct credentials *now;
-	uint64_t loads; /* how often `now` became another */
-	struct file_watch watch; /* of the three files */
+	uint64_t loads; /* incremented on each successful load */
+	struct file_watch watch; /* watches the three files */
 };
 
-/* What one load of the folder gave. */
+/* The result of one load of the directory. */
 struct credentials {
-	struct buf ca, cert, key; /* the files, each with a NUL behind it */
-	struct buf chain; /* the certificates of `cert` as they travel */
+	struct buf ca, cert, key; /* NUL-terminated PEM files */
+	struct buf chain; /* `cert` as concatenated DER */
 	X509_STORE *store;
 	EVP_PKEY *pkey;
 	SSL_CTX *tls;
@@ -30,73 +30,87 @@ struct credentials {
 struct pki_peer {
 	struct pki_identity identity;
 	X509 *cert;
-	STACK_OF(X509) * others; /* those that it showed beside its own */
+	STACK_OF(X509) * others; /* the rest of the peer's chain */
 	int64_t until_ns;
 };
 
-/* identity.c: a cluster's name, and a machine's: as domains are written */
+/* Returns true for a valid cluster or host name: lowercase letters, digits,
+ * '-', '.' and '_'. */
 bool pki_is_cluster(struct str name);
 
-/* folder.c: of files in a folder; `path` is filled for errors about what is in
- * them. A private one must be nobody else's to read. */
+/* Joins `folder` and `name`, or returns ERR_LIMIT. */
 MUST_CHECK enum err pki_path_in(const char *folder, const char *name,
     char out[PKI_PATH_BYTES], struct diag *diag);
+
+/* Reads a file into NUL-terminated `text`, and stores its path for later error
+ * messages. */
 MUST_CHECK enum err pki_read_file(const char *folder, const char *name,
     char path[PKI_PATH_BYTES], struct buf *text, struct diag *diag);
+
+/* Works like pki_read_file(), but returns ERR_DENIED if other users can access
+ * the file. */
 MUST_CHECK enum err pki_read_private(const char *folder, const char *name,
     char path[PKI_PATH_BYTES], struct buf *text, struct diag *diag);
-/* Under which name pki_open() looks for the certificate there. */
+/* Returns the name of the certificate file that pki_open() would use. */
 const char *pki_cert_name(const char *folder);
 
-/* issue.c */
+/* Returns true if the file exists. */
 bool pki_exists_in(const char *folder, const char *name);
+
+/* Atomically writes a private key as PKCS #8 PEM with mode 0600. */
 MUST_CHECK enum err pki_write_key(const char *folder, const char *name,
     EVP_PKEY *key, struct diag *diag);
+
+/* Atomically writes certificates as PEM. */
 MUST_CHECK enum err pki_write_certs(const char *folder, const char *name,
     STACK_OF(X509) * certs, struct diag *diag);
 
-/* verify.c */
-
-/* Trusts each of the certificates as it stands there. */
+/* Creates a store in which each certificate is a trust anchor. The caller frees it. */
 X509_STORE *pki_store_of(STACK_OF(X509) * certs);
-/* Reads certificates that stand one behind the other. */
+/* Parses concatenated DER certificates into `certs`, or returns ERR_DENIED. */
 MUST_CHECK enum err pki_read_chain(struct str chain, STACK_OF(X509) * certs,
     struct diag *diag);
-/* Is the name below that of the authority? */
+/* Returns true if `uri` is a path below `issuer`. */
 bool pki_is_below(const char *uri, const char *issuer);
 
-/* The one URI among the certificate's names. */
+/* Extracts the URI subject alternative name. Returns ERR_DENIED unless there is
+ * exactly one. */
 MUST_CHECK enum err pki_cert_uri(X509 *cert, char out[PKI_URI_MAX],
     struct diag *diag);
-/* Who the certificate says its owner is; no authority. */
+/* Extracts the identity of a leaf certificate. Returns ERR_DENIED for a CA or
+ * an invalid URI. */
 MUST_CHECK enum err pki_cert_identity(X509 *cert,
     struct pki_identity *ret_identity, struct diag *diag);
-/* Verifies what the context holds, and tells the time in which all certificates
- * up to the authority's hold. */
+/* Verifies the chain in `ctx` and returns the period in which all of it is
+ * valid, or ERR_DENIED. */
 MUST_CHECK enum err pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns,
     int64_t *ret_until_ns, struct diag *diag);
-/* The same for a certificate with those that came along; `flags` are OpenSSL's
- * (X509_V_FLAG). */
+/* Works like pki_ctx_verify() for `cert` with the untrusted intermediates
+ * `others` and X509_V_FLAG_* `flags`. */
 MUST_CHECK enum err pki_cert_verify(X509_STORE *store, X509 *cert,
     STACK_OF(X509) * others, unsigned long flags, int64_t *ret_from_ns,
     int64_t *ret_until_ns, struct diag *diag);
-/* Is it somebody of our cluster? */
+/* Returns ERR_DENIED if the identity belongs to another cluster. */
 MUST_CHECK enum err pki_check_cluster(const struct pki *pki,
     const struct pki_identity *identity, struct diag *diag);
-/* A peer whose certificates were verified already; takes neither. */
+/* Creates a peer from verified certificates, adding references to them. */
 struct pki_peer *pki_peer_of(X509 *cert, STACK_OF(X509) * others,
     const struct pki_identity *identity, int64_t until_ns);
 
-/* session.c: for connections of either side, with `store`'s authorities. */
+/* Creates a mutual TLS context for clients and servers that trusts `store`. */
 SSL_CTX *pki_tls_new(X509_STORE *store);
 
-/* pem.c */
+/* Parses one or more PEM certificates, or returns ERR_INVAL. `path` is only for
+ * errors. */
 MUST_CHECK enum err pki_read_certs(const char *path, const struct buf *text,
     STACK_OF(X509) * *ret_certs, struct diag *diag);
+
+/* Parses an unencrypted EC or RSA private key. Returns ERR_INVAL or ERR_UNSUPPORTED. */
 MUST_CHECK enum err pki_read_key(const char *path, struct buf *text,
     EVP_PKEY **ret_key, struct diag *diag);
-/* A request for a certificate, which its key signed. */
+/* Parses a PEM CSR and checks its 256-bit EC key and signature, or returns
+ * ERR_INVAL. */
 MUST_CHECK enum err pki_read_request(struct str text, X509_REQ **ret,
     struct diag *diag);
-/* The newest of OpenSSL's reasons; forgets all. */
+/* Returns OpenSSL's latest error reason and clears its error queue. */
 const char *pki_openssl_says(void);

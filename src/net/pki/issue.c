@@ -1,6 +1,6 @@
-/* A cluster's own authority, for those who have none: its key signs
- * certificates and is needed for nothing else, so it can lie in a safe. Below it may
- * be issuers of agents, whose keys members have (enrol.c). */
+/* Built-in certificate authority (CA). It issues certificates for members,
+ * operators and agents, and intermediate CAs for agent enrollment. The root key
+ * is needed only for issuing and can be kept offline. */
 #include <openssl/bn.h>
 #include <openssl/crypto.h>
 #include <openssl/err.h>
@@ -19,20 +19,20 @@
 #define ISSUER_KEY "issuer-key.pem"
 
 enum {
-	SERIAL_BITS = 127, /* random, so that none is given twice */
-	EARLIER_S = 86400, /* who has a clock that is hours behind takes it */
-	LABEL_BYTES = 64, /* what X.509 allows; longer ones are cut */
+	SERIAL_BITS = 127, /* random, so that serial numbers do not repeat */
+	BACKDATE_S = 86400, /* backdating, to tolerate clock skew */
+	LABEL_BYTES = 64, /* X.509 limit for a common name; longer ones are truncated */
 };
 
-/* One certificate to be made. */
-struct order {
-	const char *uri; /* its owner's identity */
-	const char *label; /* for people who look at it with other tools */
+/* Parameters of a certificate to issue. */
+struct cert_spec {
+	const char *uri; /* SPIFFE ID */
+	const char *label; /* common name, for display only */
 	const char *const *hosts;
 	size_t n_hosts;
 	int64_t valid_ns;
 	bool is_ca;
-	X509 *issuer; /* NULL: it signs itself */
+	X509 *issuer; /* NULL for a self-signed certificate */
 	EVP_PKEY *issuer_key;
 };
 
@@ -48,16 +48,16 @@ add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
 	X509_EXTENSION_free(extension);
 }
 
-/* Adds the identity, and the machine's names and addresses. */
+/* Adds the subject alternative names: the identity, host names and IP addresses. */
 static MUST_CHECK enum err
-add_names(X509 *cert, const struct order *order, struct diag *diag)
+add_names(X509 *cert, const struct cert_spec *spec, struct diag *diag)
 {
 	GENERAL_NAMES *names = sk_GENERAL_NAME_new_null();
 	enum err e = OK;
 
 	MUST(names != NULL);
-	for (size_t i = 0; e == OK && i <= order->n_hosts; i++) {
-		const char *text = i == 0 ? order->uri : order->hosts[i - 1];
+	for (size_t i = 0; e == OK && i <= spec->n_hosts; i++) {
+		const char *text = i == 0 ? spec->uri : spec->hosts[i - 1];
 		ASN1_OCTET_STRING *ip = i == 0 ? NULL : a2i_IPADDRESS(text);
 		GENERAL_NAME *name = GENERAL_NAME_new();
 		ASN1_IA5STRING *string;
@@ -72,8 +72,8 @@ add_names(X509 *cert, const struct order *order, struct diag *diag)
 		GENERAL_NAME_set0_value(name, i == 0 ? GEN_URI : GEN_DNS,
 		    string);
 		if (i > 0 && !pki_is_cluster(str_from_c(text)))
-			e = err_set(diag, ERR_INVAL, "\"%s\" is no machine's "
-			    "name (a-z, 0-9, '-', '.') or address", text);
+			e = err_set(diag, ERR_INVAL, "\"%s\" is not an IP "
+			    "address or a host name (a-z, 0-9, '-', '.')", text);
 	}
 	MUST(X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1);
 	GENERAL_NAMES_free(names);
@@ -93,51 +93,51 @@ set_serial(X509 *cert)
 	BN_free(serial);
 }
 
-/* Of an authority only issuers of agents may be authorities, too. */
+/* Returns the basic constraints. The root allows one level of intermediate CAs. */
 static const char *
-constraints_of(const struct order *order)
+basic_constraints(const struct cert_spec *spec)
 {
-	return !order->is_ca ? "critical,CA:FALSE" : order->issuer == NULL ?
+	return !spec->is_ca ? "critical,CA:FALSE" : spec->issuer == NULL ?
 	    "critical,CA:TRUE,pathlen:1" : "critical,CA:TRUE,pathlen:0";
 }
 
-/* Never longer than the issuer's own: it would hold nobody. */
+/* Sets the validity period, ending no later than the issuer's. */
 static void
-set_times(X509 *cert, const struct order *order)
+set_times(X509 *cert, const struct cert_spec *spec)
 {
 	time_t now = (time_t)(clock_wall_ns() / NS_PER_S);
-	time_t until = now + (time_t)(order->valid_ns / NS_PER_S);
+	time_t until = now + (time_t)(spec->valid_ns / NS_PER_S);
 
-	MUST(ASN1_TIME_set(X509_getm_notBefore(cert), now - EARLIER_S) != NULL &&
+	MUST(ASN1_TIME_set(X509_getm_notBefore(cert), now - BACKDATE_S) != NULL &&
 	    ASN1_TIME_set(X509_getm_notAfter(cert), until) != NULL);
-	if (order->issuer != NULL &&
+	if (spec->issuer != NULL &&
 	    ASN1_TIME_compare(X509_get0_notAfter(cert),
-		X509_get0_notAfter(order->issuer)) > 0)
+		X509_get0_notAfter(spec->issuer)) > 0)
 		MUST(X509_set1_notAfter(cert,
-			 X509_get0_notAfter(order->issuer)) == 1);
+			 X509_get0_notAfter(spec->issuer)) == 1);
 }
 
 static MUST_CHECK enum err
-make_cert(const struct order *order, EVP_PKEY *key, X509 **ret_cert,
+create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert,
     struct diag *diag)
 {
-	bool is_ca = order->is_ca, alone = order->issuer == NULL;
-	X509 *cert = X509_new(), *issuer = alone ? cert : order->issuer;
+	bool is_ca = spec->is_ca, self_signed = spec->issuer == NULL;
+	X509 *cert = X509_new(), *issuer = self_signed ? cert : spec->issuer;
 	X509_NAME *subject;
 	enum err e;
 
 	MUST(cert != NULL && X509_set_version(cert, X509_VERSION_3) == 1 &&
 	    X509_set_pubkey(cert, key) == 1);
 	set_serial(cert);
-	set_times(cert, order);
+	set_times(cert, spec);
 	subject = X509_get_subject_name(cert);
 	MUST(X509_NAME_add_entry_by_txt(subject, "O", MBSTRING_ASC,
 		 (const unsigned char *)"regent", -1, -1, 0) == 1 &&
 	    X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC,
-		(const unsigned char *)order->label, -1, -1, 0) == 1 &&
+		(const unsigned char *)spec->label, -1, -1, 0) == 1 &&
 	    X509_set_issuer_name(cert, X509_get_subject_name(issuer)) == 1);
 	add_extension(cert, issuer, NID_basic_constraints,
-	    constraints_of(order));
+	    basic_constraints(spec));
 	add_extension(cert, issuer, NID_key_usage, is_ca ?
 		"critical,keyCertSign,cRLSign" : "critical,digitalSignature");
 	if (!is_ca)
@@ -145,18 +145,18 @@ make_cert(const struct order *order, EVP_PKEY *key, X509 **ret_cert,
 		    "serverAuth,clientAuth");
 	add_extension(cert, issuer, NID_subject_key_identifier, "hash");
 	add_extension(cert, issuer, NID_authority_key_identifier, "keyid");
-	e = add_names(cert, order, diag);
+	e = add_names(cert, spec, diag);
 	if (e != OK) {
 		X509_free(cert);
 		return e;
 	}
-	MUST(X509_sign(cert, alone ? key : order->issuer_key, EVP_sha256()) >
+	MUST(X509_sign(cert, self_signed ? key : spec->issuer_key, EVP_sha256()) >
 	    0);
 	*ret_cert = cert;
 	return OK;
 }
 
-/* -- files -------------------------------------------------------------------- */
+/* -- Files -- */
 
 bool
 pki_exists_in(const char *folder, const char *name)
@@ -201,7 +201,7 @@ pki_write_key(const char *folder, const char *name, EVP_PKEY *key,
 }
 
 static BIO *
-bio_of_certs(STACK_OF(X509) * certs)
+certs_to_bio(STACK_OF(X509) * certs)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
@@ -215,11 +215,10 @@ enum err
 pki_write_certs(const char *folder, const char *name, STACK_OF(X509) * certs,
     struct diag *diag)
 {
-	return write_bio(folder, name, bio_of_certs(certs), diag);
+	return write_bio(folder, name, certs_to_bio(certs), diag);
 }
 
-/* The key first: between the two files nobody takes the new certificate for
- * one of the old key. */
+/* Writes the key first, so that the new certificate never appears with the old key. */
 static MUST_CHECK enum err
 write_pair(const char *folder, const char *key_name, EVP_PKEY *key,
     const char *cert_name, X509 *cert, struct diag *diag)
@@ -239,27 +238,28 @@ pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
     struct diag *diag)
 {
 	char uri[PKI_URI_MAX], label[LABEL_BYTES + 1];
-	struct order order = { .uri = uri, .label = label,
+	struct cert_spec spec = { .uri = uri, .label = label,
 		.valid_ns = valid_ns, .is_ca = true };
 	EVP_PKEY *key;
 	X509 *cert;
 	enum err e;
 
 	if (!pki_is_cluster(str_from_c(cluster)))
-		return err_set(diag, ERR_INVAL, "\"%s\" is no cluster's name: "
-		    "a-z, 0-9, '-', '.' and '_', at most %d of them", cluster,
+		return err_set(diag, ERR_INVAL, "invalid cluster name \"%s\": "
+		    "use at most %d of a-z, 0-9, '-', '.' and '_'", cluster,
 		    PKI_CLUSTER_BYTES);
 	e = file_make_dirs(folder, diag);
 	if (e != OK)
 		return e;
 	if (pki_exists_in(folder, CA_CERT) || pki_exists_in(folder, CA_KEY))
-		return err_at(diag, ERR_EXISTS, folder, 0, 0, "an authority is "
-		    "there already: what it issued would be worth nothing");
+		return err_at(diag, ERR_EXISTS, folder, 0, 0, "a CA already "
+		    "exists here, and replacing it would invalidate its "
+		    "certificates");
 	snprintf(uri, sizeof(uri), "spiffe://%s", cluster);
 	snprintf(label, sizeof(label), "authority of %s", cluster);
 	key = EVP_EC_gen("P-256");
 	MUST(key != NULL);
-	e = make_cert(&order, key, &cert, diag);
+	e = create_cert(&spec, key, &cert, diag);
 	if (e == OK) {
 		e = write_pair(folder, CA_KEY, key, CA_CERT, cert, diag);
 		X509_free(cert);
@@ -268,13 +268,13 @@ pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
 	return e;
 }
 
-/* An authority's certificate and key, read. */
+/* A loaded CA certificate and key. */
 struct authority {
 	struct buf cert_text, key_text;
 	STACK_OF(X509) * certs;
 	EVP_PKEY *key;
 	char uri[PKI_URI_MAX];
-	const char *cluster; /* in it */
+	const char *cluster; /* points into `uri` */
 };
 
 static void
@@ -311,33 +311,33 @@ authority_read(const char *folder, const char *cert_name, const char *key_name,
 		return e;
 	if (X509_check_private_key(sk_X509_value(authority->certs, 0),
 		authority->key) != 1)
-		return err_at(diag, ERR_INVAL, path, 0, 0, "its first "
-		    "certificate belongs to another key than %s", key_name);
+		return err_at(diag, ERR_INVAL, path, 0, 0, "the first "
+		    "certificate does not match the key in %s", key_name);
 	if (pki_cert_uri(sk_X509_value(authority->certs, 0), authority->uri,
 		diag) != OK ||
 	    !str_starts_with(str_from_c(authority->uri), STR("spiffe://")))
-		return err_at(diag, ERR_INVAL, path, 0, 0, "no authority of "
-		    "a cluster: make one with regent pki init");
+		return err_at(diag, ERR_INVAL, path, 0, 0, "not a cluster CA: "
+		    "create one with regent pki init");
 	authority->cluster = authority->uri + strlen("spiffe://");
 	return OK;
 }
 
-/* That of a whole cluster. */
+/* Loads the cluster's root CA. */
 static MUST_CHECK enum err
 root_read(const char *folder, struct authority *root, struct diag *diag)
 {
 	enum err e = authority_read(folder, CA_CERT, CA_KEY, root, diag);
 
 	return e != OK || pki_is_cluster(str_from_c(root->cluster)) ? e :
-	    err_at(diag, ERR_INVAL, folder, 0, 0, "no authority of a cluster: "
-		"make one with regent pki init");
+	    err_at(diag, ERR_INVAL, folder, 0, 0, "not a cluster CA: create "
+	    "one with regent pki init");
 }
 
-/* A folder keeps its owner: two programs with one folder would be one. */
+/* Refuses to overwrite the certificate of a different identity. */
 static MUST_CHECK enum err
 check_owner(const char *folder, const char *uri, struct diag *diag)
 {
-	char path[PKI_PATH_BYTES], was[PKI_URI_MAX];
+	char path[PKI_PATH_BYTES], existing_uri[PKI_URI_MAX];
 	const char *name = pki_cert_name(folder);
 	STACK_OF(X509) *certs = NULL;
 	struct buf text = { 0 };
@@ -346,17 +346,18 @@ check_owner(const char *folder, const char *uri, struct diag *diag)
 	if (pki_exists_in(folder, name) &&
 	    pki_read_file(folder, name, path, &text, NULL) == OK &&
 	    pki_read_certs(path, &text, &certs, NULL) == OK &&
-	    pki_cert_uri(sk_X509_value(certs, 0), was, NULL) == OK &&
-	    strcmp(was, uri) != 0)
-		e = err_at(diag, ERR_EXISTS, path, 0, 0, "this is the "
-		    "certificate of %s: give each its own folder", was);
+	    pki_cert_uri(sk_X509_value(certs, 0), existing_uri, NULL) == OK &&
+	    strcmp(existing_uri, uri) != 0)
+		e = err_at(diag, ERR_EXISTS, path, 0, 0, "this certificate "
+		    "belongs to %s: use a separate directory for each "
+		    "identity", existing_uri);
 	sk_X509_pop_free(certs, X509_free);
 	buf_fini(&text);
 	return e;
 }
 
 static MUST_CHECK enum err
-issue(const struct authority *authority, struct order *order,
+issue(const struct authority *authority, struct cert_spec *spec,
     const char *folder, struct diag *diag)
 {
 	EVP_PKEY *key = EVP_EC_gen("P-256");
@@ -364,9 +365,9 @@ issue(const struct authority *authority, struct order *order,
 	enum err e;
 
 	MUST(key != NULL);
-	order->issuer = sk_X509_value(authority->certs, 0);
-	order->issuer_key = authority->key;
-	e = make_cert(order, key, &cert, diag);
+	spec->issuer = sk_X509_value(authority->certs, 0);
+	spec->issuer_key = authority->key;
+	e = create_cert(spec, key, &cert, diag);
 	if (e == OK)
 		e = file_make_dirs(folder, diag);
 	if (e == OK)
@@ -387,13 +388,13 @@ pki_issue(const char *authority_folder, const char *name,
 	struct authority authority = { 0 };
 	char uri[PKI_URI_MAX + 1], label[LABEL_BYTES + 1];
 	struct pki_identity identity;
-	struct order order = { .uri = uri, .label = label, .hosts = hosts,
+	struct cert_spec spec = { .uri = uri, .label = label, .hosts = hosts,
 		.n_hosts = n_hosts, .valid_ns = valid_ns };
 	enum err e;
 
 	if (n_hosts > PKI_HOSTS_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "more than %d names of machines", PKI_HOSTS_MAX);
+		    "more than %d host names", PKI_HOSTS_MAX);
 	e = root_read(authority_folder, &authority, diag);
 	if (e == OK) {
 		snprintf(uri, sizeof(uri), "spiffe://%s/%s", authority.cluster,
@@ -401,19 +402,19 @@ pki_issue(const char *authority_folder, const char *name,
 		snprintf(label, sizeof(label), "%s", name);
 		e = pki_identity_parse(str_from_c(uri), &identity, NULL);
 		if (e != OK)
-			e = err_set(diag, e, "\"%s\" names nobody: expected "
+			e = err_set(diag, e, "invalid name \"%s\": expected "
 			    "member/NUMBER, agent/REGION/ID or operator/NAME",
 			    name);
 	}
 	if (e == OK)
 		e = check_owner(folder, uri, diag);
 	if (e == OK)
-		e = issue(&authority, &order, folder, diag);
+		e = issue(&authority, &spec, folder, diag);
 	authority_fini(&authority);
 	return e;
 }
 
-/* -- issuers of agents ------------------------------------------------------------ */
+/* -- Agent issuers -- */
 
 enum err
 pki_issuer_new(const char *authority_folder, const char *region,
@@ -421,7 +422,7 @@ pki_issuer_new(const char *authority_folder, const char *region,
 {
 	struct authority root = { 0 };
 	char uri[2 * PKI_URI_MAX], label[LABEL_BYTES + 1];
-	struct order order = { .uri = uri, .label = label,
+	struct cert_spec spec = { .uri = uri, .label = label,
 		.valid_ns = valid_ns, .is_ca = true };
 	EVP_PKEY *key = EVP_EC_gen("P-256");
 	X509 *cert = NULL;
@@ -432,16 +433,16 @@ pki_issuer_new(const char *authority_folder, const char *region,
 		e = name_check(NAME_ID, str_from_c(region), "region", diag);
 	if (e == OK && X509_get_pathlen(sk_X509_value(root.certs, 0)) == 0)
 		e = err_at(diag, ERR_UNSUPPORTED, authority_folder, 0, 0,
-		    "this authority may have no issuers below it: make a new "
-		    "one with regent pki init");
+		    "this CA does not allow intermediate CAs: create a new one "
+		    "with regent pki init");
 	if (e == OK) {
 		snprintf(uri, sizeof(uri), "%s/agent%s%s", root.uri,
 		    region == NULL ? "" : "/", region == NULL ? "" : region);
 		snprintf(label, sizeof(label), "issuer of agents%s%s",
 		    region == NULL ? "" : " in ", region == NULL ? "" : region);
-		order.issuer = sk_X509_value(root.certs, 0);
-		order.issuer_key = root.key;
-		e = make_cert(&order, key, &cert, diag);
+		spec.issuer = sk_X509_value(root.certs, 0);
+		spec.issuer_key = root.key;
+		e = create_cert(&spec, key, &cert, diag);
 	}
 	if (e == OK)
 		e = file_make_dirs(folder, diag);
@@ -460,7 +461,7 @@ pki_issues(const struct pki *pki)
 	return pki_exists_in(pki->folder, ISSUER_CERT);
 }
 
-/* What the agent is to have in its file, the issuer's certificate behind its own. */
+/* Appends the agent's certificate and then the issuer's, as PEM. */
 static void
 add_chain(X509 *cert, const struct authority *issuer, struct buf *out)
 {
@@ -475,16 +476,16 @@ add_chain(X509 *cert, const struct authority *issuer, struct buf *out)
 	BIO_free(bio);
 }
 
-/* The issuer is read each time: so a new one counts at once. */
+/* The issuer is loaded on every call, so a replacement takes effect immediately. */
 enum err
 pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
     struct str request_text, int64_t valid_ns, struct buf *certificate,
     struct diag *diag)
 {
 	struct authority issuer = { 0 };
-	struct pki_identity who = { .kind = PKI_AGENT };
+	struct pki_identity identity = { .kind = PKI_AGENT };
 	char uri[PKI_URI_MAX], label[LABEL_BYTES + 1];
-	struct order order = { .uri = uri, .label = label,
+	struct cert_spec spec = { .uri = uri, .label = label,
 		.valid_ns = valid_ns };
 	X509_REQ *request = NULL;
 	X509 *cert = NULL;
@@ -494,20 +495,20 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 		e = authority_read(pki->folder, ISSUER_CERT, ISSUER_KEY,
 		    &issuer, diag);
 	if (e == OK) {
-		snprintf(who.cluster, sizeof(who.cluster), "%s",
+		snprintf(identity.cluster, sizeof(identity.cluster), "%s",
 		    pki->self.cluster);
-		snprintf(who.region, sizeof(who.region), "%s", region);
-		snprintf(who.name, sizeof(who.name), "%s", agent);
-		pki_identity_write(&who, uri);
+		snprintf(identity.region, sizeof(identity.region), "%s", region);
+		snprintf(identity.name, sizeof(identity.name), "%s", agent);
+		pki_identity_write(&identity, uri);
 		snprintf(label, sizeof(label), "%s", agent);
-		order.issuer = sk_X509_value(issuer.certs, 0);
-		order.issuer_key = issuer.key;
+		spec.issuer = sk_X509_value(issuer.certs, 0);
+		spec.issuer_key = issuer.key;
 		if (!pki_is_below(uri, issuer.uri))
-			e = err_set(diag, ERR_DENIED, "the issuer here is that "
-			    "of %s, not of %s", issuer.uri, uri);
+			e = err_set(diag, ERR_DENIED, "this member's issuer "
+			    "covers %s and cannot issue %s", issuer.uri, uri);
 	}
 	if (e == OK)
-		e = make_cert(&order, X509_REQ_get0_pubkey(request), &cert,
+		e = create_cert(&spec, X509_REQ_get0_pubkey(request), &cert,
 		    diag);
 	if (e == OK)
 		add_chain(cert, &issuer, certificate);

@@ -1,4 +1,4 @@
-/* Certificates and keys as files have them. */
+/* PEM parsing of certificates, private keys and certificate signing requests. */
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
@@ -15,7 +15,7 @@ pki_openssl_says(void)
 	return reason == NULL ? "no reason given" : reason;
 }
 
-/* What is encrypted, whatever it is, would make OpenSSL ask at the terminal. */
+/* Rejects encrypted input, for which OpenSSL would prompt on the terminal. */
 static int
 no_password(char *out, int size, int writes, void *data)
 {
@@ -38,7 +38,8 @@ pki_read_certs(const char *path, const struct buf *text,
 	while ((cert = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL)
 		MUST(sk_X509_push(certs, cert) > 0);
 	BIO_free(bio);
-	/* It ends where nothing more begins; anything else is damage. */
+	/* NO_START_LINE is the normal end of input. Any other error means
+	 * corruption. */
 	if (sk_X509_num(certs) > 0 &&
 	    ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE) {
 		ERR_clear_error();
@@ -46,7 +47,8 @@ pki_read_certs(const char *path, const struct buf *text,
 		return OK;
 	}
 	sk_X509_pop_free(certs, X509_free);
-	return err_at(diag, ERR_INVAL, path, 0, 0, "no certificates in PEM: %s",
+	return err_at(diag, ERR_INVAL, path, 0, 0, "cannot read PEM "
+	    "certificates: %s",
 	    pki_openssl_says());
 }
 
@@ -62,7 +64,7 @@ pki_read_key(const char *path, struct buf *text, EVP_PKEY **ret_key,
 	BIO_free(bio);
 	if (key == NULL)
 		return err_at(diag, ERR_INVAL, path, 0, 0,
-		    "no private key in PEM without a password: %s",
+		    "cannot read an unencrypted PEM private key: %s",
 		    pki_openssl_says());
 	if (!EVP_PKEY_is_a(key, "EC") && !EVP_PKEY_is_a(key, "RSA")) {
 		EVP_PKEY_free(key);
@@ -95,6 +97,6 @@ pki_read_request(struct str text, X509_REQ **ret, struct diag *diag)
 	}
 	X509_REQ_free(request);
 	ERR_clear_error();
-	return err_set(diag, ERR_INVAL, "no request for a certificate, in PEM "
-	    "and with a key of P-256 that signed it");
+	return err_set(diag, ERR_INVAL, "invalid certificate signing request: "
+	    "expected PEM, signed with its own P-256 key");
 }

@@ -1,7 +1,7 @@
-/* TLS 1.3 over buffers: both sides show certificates, and prove them.
+/* Mutual TLS (mTLS) over OpenSSL memory BIOs.
  *
- * Who the other side is gets decided within the handshake, so that whoever is
- * refused hears it as TLS says such things. */
+ * The peer's identity is checked inside the handshake, so a rejected peer
+ * receives a proper TLS alert. */
 #include <assert.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -12,20 +12,20 @@
 struct pki_session {
 	struct pki *pki;
 	SSL *ssl;
-	BIO *in, *out; /* the SSL's */
-	struct pki_peer *peer; /* proved once the handshake is over */
-	uint64_t believed; /* by which load of our credentials it was checked */
-	struct diag refused; /* why we refuse the other side */
-	const char *protocol; /* that is spoken within, or NULL */
+	BIO *in, *out; /* owned by `ssl` */
+	struct pki_peer *peer; /* authenticated once the handshake completes */
+	uint64_t checked_at_load; /* value of pki->loads at the last check */
+	struct diag rejection; /* reason for rejecting the peer */
+	const char *protocol; /* ALPN protocol, or NULL */
 };
 
-/* Named, as a system may begin with a curve that takes ten times as long; the
- * loop waits for each handshake. */
+/* The groups are fixed because a system default can be ten times slower, and
+ * handshakes block the loop. */
 #define GROUPS "X25519:P-256"
 
-enum { RECORD_MAX = 16 << 10 /* bytes of what one record says */ };
+enum { RECORD_MAX = 16 << 10 /* plaintext bytes per record */ };
 
-/* OpenSSL asks: do we believe the certificates that came? */
+/* Verifies the peer's chain and identity for OpenSSL. */
 static int
 verify(X509_STORE_CTX *ctx, void *unused)
 {
@@ -33,7 +33,7 @@ verify(X509_STORE_CTX *ctx, void *unused)
 	    SSL_get_ex_data_X509_STORE_CTX_idx());
 	struct pki_session *session = SSL_get_app_data(ssl);
 	X509 *cert = X509_STORE_CTX_get0_cert(ctx);
-	struct diag *diag = &session->refused;
+	struct diag *diag = &session->rejection;
 	struct pki_identity identity;
 	int64_t from, until;
 
@@ -52,9 +52,9 @@ verify(X509_STORE_CTX *ctx, void *unused)
 	return 1;
 }
 
-/* Which of the protocols that the other side offers is spoken? (ALPN, RFC 7301) */
+/* Selects the application protocol (ALPN, RFC 7301). */
 static int
-choose(SSL *ssl, const unsigned char **ret, unsigned char *ret_len,
+select_alpn(SSL *ssl, const unsigned char **ret, unsigned char *ret_len,
     const unsigned char *offered, unsigned len, void *unused)
 {
 	const struct pki_session *session = SSL_get_app_data(ssl);
@@ -88,12 +88,12 @@ pki_tls_new(X509_STORE *store)
 	SSL_CTX_set_verify(tls,
 	    SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
 	SSL_CTX_set_cert_verify_callback(tls, verify, NULL);
-	SSL_CTX_set_alpn_select_cb(tls, choose, NULL);
+	SSL_CTX_set_alpn_select_cb(tls, select_alpn, NULL);
 	return tls;
 }
 
 struct pki_session *
-pki_session_new(struct pki *pki, bool dials)
+pki_session_new(struct pki *pki, bool is_client)
 {
 	struct pki_session *session = mem_zalloc(sizeof(*session));
 
@@ -105,7 +105,7 @@ pki_session_new(struct pki *pki, bool dials)
 	    session->out != NULL);
 	SSL_set_bio(session->ssl, session->in, session->out);
 	SSL_set_app_data(session->ssl, session);
-	if (dials)
+	if (is_client)
 		SSL_set_connect_state(session->ssl);
 	else
 		SSL_set_accept_state(session->ssl);
@@ -148,25 +148,25 @@ pki_session_peer(const struct pki_session *session)
 	return SSL_is_init_finished(session->ssl) ? session->peer : NULL;
 }
 
-/* The end of a chain is known, and what else is believed only a reload changes. */
+/* Only expiry or a reload can invalidate a verified chain. */
 enum err
 pki_session_check(struct pki_session *session, struct diag *diag)
 {
 	const struct pki *pki = session->pki;
 	enum err e;
 
-	if (session->believed == pki->loads &&
+	if (session->checked_at_load == pki->loads &&
 	    clock_wall_ns() < session->peer->until_ns)
 		return OK;
 	e = pki_peer_check(pki, session->peer, diag);
 	if (e == OK)
-		session->believed = pki->loads;
+		session->checked_at_load = pki->loads;
 	return e;
 }
 
-/* Hands on what TLS wants to be sent. */
+/* Moves pending TLS output to `out`. */
 static void
-take_out(struct pki_session *session, struct buf *out)
+drain_output(struct pki_session *session, struct buf *out)
 {
 	size_t n = BIO_ctrl_pending(session->out);
 
@@ -177,23 +177,24 @@ take_out(struct pki_session *session, struct buf *out)
 	out->len += n;
 }
 
-/* Why a session ended, in words for whoever reads the log. */
+/* Translates an OpenSSL failure into a diagnostic. */
 static enum err
-ended(struct pki_session *session, int why, struct diag *diag)
+session_error(struct pki_session *session, int ssl_error, struct diag *diag)
 {
 	int reason = ERR_GET_REASON(ERR_peek_error());
 
-	if (why == SSL_ERROR_ZERO_RETURN)
+	if (ssl_error == SSL_ERROR_ZERO_RETURN)
 		return err_set(diag, ERR_CLOSED, "closed the connection");
-	if (session->refused.code != OK)
-		return err_set(diag, ERR_DENIED, "%s", session->refused.text);
+	if (session->rejection.code != OK)
+		return err_set(diag, ERR_DENIED, "%s", session->rejection.text);
 	if (reason >= SSL_AD_REASON_OFFSET)
-		return err_set(diag, ERR_DENIED, "refuses our certificate: %s",
+		return err_set(diag, ERR_DENIED, "the peer rejected our "
+		    "certificate: %s",
 		    SSL_alert_desc_string_long(reason - SSL_AD_REASON_OFFSET));
 	return err_set(diag, ERR_DENIED, "%s: %s",
 	    SSL_is_init_finished(session->ssl) ?
-		"sends what was changed on its way" :
-		"does not prove by TLS 1.3 who it is", pki_openssl_says());
+		"received a corrupt TLS record" :
+		"TLS 1.3 handshake failed", pki_openssl_says());
 }
 
 enum err
@@ -201,7 +202,7 @@ pki_session_read(struct pki_session *session, const void *bytes, size_t len,
     struct buf *plain, struct buf *out, struct diag *diag)
 {
 	enum err e = OK;
-	int n, why;
+	int n, ssl_error;
 
 	assert(len <= INT32_MAX);
 	ERR_clear_error();
@@ -213,11 +214,11 @@ pki_session_read(struct pki_session *session, const void *bytes, size_t len,
 		if (n > 0)
 			plain->len += (size_t)n;
 	} while (n > 0);
-	why = SSL_get_error(session->ssl, n);
-	if (why != SSL_ERROR_WANT_READ)
-		e = ended(session, why, diag);
+	ssl_error = SSL_get_error(session->ssl, n);
+	if (ssl_error != SSL_ERROR_WANT_READ)
+		e = session_error(session, ssl_error, diag);
 	ERR_clear_error();
-	take_out(session, out);
+	drain_output(session, out);
 	return e;
 }
 
@@ -227,7 +228,7 @@ pki_session_write(struct pki_session *session, const void *bytes, size_t len,
 {
 	assert(pki_session_is_open(session) && len <= INT32_MAX);
 	ERR_clear_error();
-	/* Into memory it takes all at once. */
+	/* A write to a memory BIO is never partial. */
 	MUST(len == 0 || SSL_write(session->ssl, bytes, (int)len) == (int)len);
-	take_out(session, out);
+	drain_output(session, out);
 }

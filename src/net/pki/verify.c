@@ -1,11 +1,11 @@
-/* What a certificate proves, and signatures made with its key.
+/* X.509 chain verification, and signatures made with a certificate's key.
  *
- * Every certificate of ca.pem is trusted as it stands there, whoever signed it:
- * so a folder may name an intermediate authority alone.
+ * Every certificate in ca.pem is a trust anchor, so the file may contain only
+ * an intermediate CA.
  *
- * An authority whose own name has a path, as the issuers of agents have
- * ("spiffe://CLUSTER/agent/eu"), vouches only for what is below that name. X.509 has
- * no such constraint: its own of URIs end with the host. */
+ * A CA whose URI has a path, like the agent issuer "spiffe://CLUSTER/agent/eu",
+ * may only issue identities below that path. This is checked here because X.509
+ * name constraints on URIs cover only the host. */
 #include <assert.h>
 #include <limits.h>
 #include <openssl/err.h>
@@ -28,7 +28,7 @@ pki_store_of(STACK_OF(X509) * certs)
 	return store;
 }
 
-/* -- certificates ------------------------------------------------------------ */
+/* -- Certificates -- */
 
 enum err
 pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag)
@@ -48,7 +48,7 @@ pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag)
 		    (size_t)ASN1_STRING_length(text));
 		n_uris++;
 	}
-	/* A NUL within would end the name early. */
+	/* An embedded NUL would truncate the name. */
 	if (n_uris == 1 && uri.len < PKI_URI_MAX && uri.len > 0 &&
 	    memchr(uri.p, 0, uri.len) == NULL) {
 		memcpy(out, uri.p, uri.len);
@@ -59,7 +59,7 @@ pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag)
 	GENERAL_NAMES_free(names);
 	ERR_clear_error();
 	return uri.len != 0 ? OK : err_set(diag, ERR_DENIED,
-	    "the certificate names %s identity (a URI spiffe://CLUSTER/...)",
+	    "the certificate has %s identity (a URI spiffe://CLUSTER/...)",
 	    n_uris == 0 ? "no" : n_uris == 1 ? "no usable" : "more than one");
 }
 
@@ -72,7 +72,7 @@ pki_cert_identity(X509 *cert, struct pki_identity *ret_identity,
 
 	if (e == OK && X509_check_ca(cert) != 0)
 		e = err_set(diag, ERR_DENIED,
-		    "it is the certificate of an authority");
+		    "a CA certificate cannot be used as an identity");
 	if (e == OK &&
 	    pki_identity_parse(str_from_c(uri), ret_identity, diag) != OK)
 		e = ERR_DENIED;
@@ -88,7 +88,7 @@ time_ns(const ASN1_TIME *time)
 	if (ASN1_TIME_to_tm(time, &tm) != 1)
 		return 0;
 	s = timegm(&tm);
-	/* "99991231235959Z" is how a certificate says that it never ends. */
+	/* "99991231235959Z" means no expiry, so saturate. */
 	return s >= INT64_MAX / NS_PER_S ? INT64_MAX : s * NS_PER_S;
 }
 
@@ -100,7 +100,7 @@ pki_is_below(const char *uri, const char *issuer)
 	return strncmp(uri, issuer, len) == 0 && uri[len] == '/';
 }
 
-/* May those that vouch for the first certificate do so? */
+/* Checks that the leaf's identity is below the path of every CA in the chain. */
 static MUST_CHECK enum err
 check_names(const STACK_OF(X509) * chain, struct diag *diag)
 {
@@ -109,14 +109,14 @@ check_names(const STACK_OF(X509) * chain, struct diag *diag)
 
 	for (int i = 1; i < sk_X509_num(chain); i++) {
 		if (pki_cert_uri(sk_X509_value(chain, i), issuer, NULL) != OK)
-			continue; /* others' authorities need no such name */
+			continue; /* External CAs need no URI. */
 		host = strstr(issuer, "://");
 		if (host == NULL || strchr(host + 3, '/') == NULL)
 			continue;
 		if (pki_cert_uri(sk_X509_value(chain, 0), uri, diag) != OK ||
 		    !pki_is_below(uri, issuer))
-			return err_set(diag, ERR_DENIED, "the certificate "
-			    "proves nothing here: %s may not issue it", issuer);
+			return err_set(diag, ERR_DENIED, "certificate "
+			    "verification failed: %s may not issue it", issuer);
 	}
 	return OK;
 }
@@ -129,8 +129,8 @@ pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
 	const STACK_OF(X509) * chain;
 
 	if (X509_verify_cert(ctx) != 1)
-		return err_set(diag, ERR_DENIED, "the certificate proves "
-		    "nothing here: %s", X509_verify_cert_error_string(
+		return err_set(diag, ERR_DENIED, "certificate verification "
+		    "failed: %s", X509_verify_cert_error_string(
 			X509_STORE_CTX_get_error(ctx)));
 	chain = X509_STORE_CTX_get0_chain(ctx);
 	if (check_names(chain, diag) != OK) {
@@ -165,7 +165,7 @@ pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) * others,
 	return e;
 }
 
-/* -- peers --------------------------------------------------------------------- */
+/* -- Peers -- */
 
 struct pki_peer *
 pki_peer_of(X509 *cert, STACK_OF(X509) * others,
@@ -210,14 +210,14 @@ pki_read_chain(struct str chain, STACK_OF(X509) * certs, struct diag *diag)
 	const unsigned char *end = at + chain.len;
 
 	if (chain.len == 0 || chain.len > PKI_CHAIN_MAX)
-		return err_set(diag, ERR_DENIED, "no certificate, or more than "
-		    "%d bytes of them", PKI_CHAIN_MAX);
+		return err_set(diag, ERR_DENIED, "the certificate chain is "
+		    "empty or exceeds %d bytes", PKI_CHAIN_MAX);
 	while (at < end) {
 		X509 *cert = d2i_X509(NULL, &at, end - at);
 
 		if (cert == NULL)
 			return err_set(diag, ERR_DENIED,
-			    "the certificate cannot be read: %s",
+			    "cannot parse the certificate: %s",
 			    pki_openssl_says());
 		MUST(sk_X509_push(certs, cert) > 0);
 		if (sk_X509_num(certs) > PKI_CHAIN_CERTS_MAX)
@@ -234,7 +234,7 @@ pki_check_cluster(const struct pki *pki, const struct pki_identity *identity,
 	if (strcmp(pki->self.cluster, identity->cluster) == 0)
 		return OK;
 	return err_set(diag, ERR_DENIED, "the certificate is for the cluster "
-	    "%s, this is %s", identity->cluster, pki->self.cluster);
+	    "%s, not %s", identity->cluster, pki->self.cluster);
 }
 
 enum err
@@ -275,9 +275,9 @@ pki_peer_check(const struct pki *pki, const struct pki_peer *peer,
 	    &from, &until, diag);
 }
 
-/* -- signatures -------------------------------------------------------------------- */
+/* -- Signatures -- */
 
-/* The purpose goes in with its NUL: no message can begin as another purpose. */
+/* The purpose is signed with its NUL, so that it cannot run into the message. */
 void
 pki_sign(const struct pki *pki, const char *purpose, struct str message,
     unsigned char out[PKI_SIGNATURE_MAX], size_t *ret_len)
@@ -312,6 +312,6 @@ pki_peer_verify(const struct pki_peer *peer, const char *purpose,
 		signature.len) == 1;
 	EVP_MD_CTX_free(ctx);
 	ERR_clear_error();
-	return ok ? OK : err_set(diag, ERR_DENIED, "the signature is not one "
-	    "of its sender for this %s", purpose);
+	return ok ? OK : err_set(diag, ERR_DENIED, "invalid signature for this "
+	    "%s", purpose);
 }

@@ -1,21 +1,18 @@
-/* Messages over nng, handed to the event loop. Who listens is in server.c, who hears
- * publications in subscriber.c; here is who asks and pushes.
+/* nng client sockets (REQ and PUSH), integrated with the event loop.
  *
- * Each request in flight is a lane: an aio and a context. A lane's callback runs on
- * an nng thread; it only moves the answer into the inbox, which a mutex guards, and
- * wakes the loop. Invariants:
+ * Each request in flight uses a lane: an aio and a context. A lane's
+ * callback runs on an nng thread, moves the response into a mutex-protected
+ * inbox and wakes the loop. Invariants:
  *
- * 1. A lane has at most one operation in flight; who starts it owns the lane
- *    until its callback has run.
- * 2. After bus_close has returned no nng thread touches the bus, except one
- *    that nng did not let go of: then the bus stays as it is for ever.
+ * 1. A lane has at most one operation in flight, and the code that started
+ *    it owns the lane until its callback has run.
+ * 2. After bus_close() returns, no nng thread touches the bus. If nng hangs,
+ *    the bus is leaked instead.
  *
- * nng 1.5 may wait for ever in nng_close (its issue 1543: the thread that
- * tears connections down waits for a task that was prepared and never begun;
- * one close in some hundred of a socket that is just receiving). So sockets are
- * closed on a thread that is waited for only so long. After the first that hung
- * that thread of nng's is lost to the whole process: others are not waited for
- * at all. */
+ * nng 1.5 can deadlock in nng_close() (nng issue 1543; about one in several
+ * hundred closes of a receiving socket). Sockets are therefore closed on a
+ * helper thread with a timeout. After one hang, nng's reaper thread is lost
+ * for the whole process, so later closes are not awaited. */
 #include "net/sp/client.h"
 
 #include <assert.h>

@@ -1,18 +1,17 @@
-/* Messages over nng, handed to the event loop: publish and subscribe, request
- * and reply, push and pull.
+/* Messaging over nng's Scalability Protocols (SP): publish/subscribe,
+ * request/reply and push/pull.
  *
- * Who listens (PUB, REP, PULL) is served by us, within the limits of
- * base/limit.def, and who hears (SUB) is our own, too. Who asks or pushes is nng,
- * which calls back on its own threads: such a bus puts the answers into an inbox
- * and wakes the loop. Every callback
- * below runs on the loop's thread, and every function must be called from there.
- * Messages are opaque bytes of at most BUS_MESSAGE_MAX.
+ * Regent implements the listening sockets (PUB, REP, PULL) and SUB itself,
+ * so that its resource limits apply. REQ and PUSH use nng, whose threads
+ * hand responses to the loop. Call every function on the loop's thread; all
+ * callbacks run there. Messages are opaque and at most BUS_MESSAGE_MAX
+ * bytes.
  *
- * What nng 1.5 does to the unwary, and what is done about it here: sockets are
- * opened once and closed only at the end; a request is never cancelled (REQ
- * crashes on that): it is sent again by nng when the connection changes; every
- * socket has a limit on what it receives. PUB drops silently when a subscriber is
- * slow: whoever needs every message numbers them and asks for what is missing. */
+ * To avoid bugs in nng 1.5, sockets are opened once and closed only at
+ * shutdown, and requests are never canceled; nng resends them after a
+ * reconnect. Every socket has a receive limit. PUB silently drops messages
+ * for a slow subscriber, so callers that need every message must number them
+ * and request the missing ones. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,18 +1,19 @@
-/* Messages that prove who sent them.
+/* Secure sessions over SP: an authenticated X25519 key exchange, then
+ * AES-256-GCM.
  *
- * As bytes, numbers big-endian:
+ * Wire format, with big-endian integers:
  *
  *	hello		H version share chain(2+) signature
  *	welcome		W version id share chain(2+) signature(2+) sealed
- *			(within: number, and tag and key of each stream)
+ *			(sealed: number, and tag and key of each stream)
  *	message		S id number sealed
- *	refusal		R id why
+ *	refusal		R id reason
  *	publication	P tag number sealed signature(+2)
  *
- * Both keys of a session come from the shared secret and the digest of all that
- * was said before (as TLS 1.3 does it): who put another certificate to somebody's
- * hello has other keys than he. An answer has its question's number, so that
- * none fits another question. */
+ * As in TLS 1.3, both session keys derive from the shared secret and the
+ * transcript hash, so substituting a certificate yields different keys. A
+ * response carries its request's number and cannot be replayed for another
+ * request. */
 #include "net/sp/secure_session.h"
 
 #include <assert.h>

@@ -1,19 +1,19 @@
-/* Messages that prove who sent them, for sockets that cannot tell: nng does not
- * say whose certificate a connection showed.
+/* Authenticated encryption for nng sockets, which do not expose the peer's
+ * certificate.
  *
- * An agent and a member greet each other once. Both sign, each with its
- * certificate's key, and agree on keys (X25519) that nobody in between learns.
- * After that a message costs some microseconds: it is encrypted and numbered
- * (AES-256-GCM), so that nobody else reads, changes, makes or repeats it.
+ * An agent and a member perform one handshake. Each signs with its
+ * certificate's key, and they agree on session keys with X25519. Messages
+ * are then numbered and encrypted with AES-256-GCM, which prevents reading,
+ * forgery and replay.
  *
- *	agent	hello: its certificate, half a secret, signed
- *	member	welcome: the same, and the hello's digest is signed with it; and
- *		what the agent needs to hear the member's publications
- *	agent	question N
- *	member	answer N, or a refusal
+ *	agent	hello: certificate, key share, signature
+ *	member	welcome: certificate, key share, a signature that covers
+ *		the hello, and the keys for its publications
+ *	agent	request N
+ *	member	response N, or a refusal
  *
- * What is published to a region is encrypted with a key that only its agents were
- * told, numbered, and signed once for all who hear it. */
+ * Publications are numbered, encrypted with a per-region key and signed once
+ * for all subscribers. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,19 +1,18 @@
-/* The listening side of the bus: nng's protocol over streams that have limits.
+/* Server side of nng's SP protocol, implemented on streams with resource
+ * limits.
  *
- * nng's own listeners take any number of connections, wait for ever for the end
- * of a message that was announced, and stop answering everybody when some
- * clients read no answers. So what it says on a connection is spoken here: each
- * side's greeting, a length before each message, and before a question the
- * numbers that lead its answer back.
+ * nng's own listeners accept unlimited connections, wait forever for an
+ * announced message, and stall when some clients do not read their
+ * responses. This file therefore implements the wire protocol: the protocol
+ * header, length-prefixed messages and the request backtrace.
  *
- * Who has a whole message, or news that wait to be sent, waits for its turn in
- * one queue, and has one message taken in each. A turn of the loop takes
- * LIMIT_TURN_MS of them; while nobody waits there is no queue. Meanwhile a
- * connection is not read: what it sends waits in its own buffers. Invariants:
+ * Clients with a complete message or pending publications wait in one round-
+ * robin queue. Each loop iteration serves it for LIMIT_LOOP_SLICE_MS. A
+ * waiting connection is not read, which applies backpressure. Invariants:
  *
- * 1. A client is in one queue at most.
- * 2. A client that may ask no more is held until one of its answers is on its
- *    way; if it is only that all ask too much, it stands in `crowd`. */
+ * 1. A client is in at most one queue.
+ * 2. A client at its request limit is held until one of its responses is
+ *    sent. At the server-wide limit, it waits in `crowd`. */
 #include "net/sp/server.h"
 
 #include <assert.h>

@@ -1,5 +1,4 @@
-/* The listening side of the bus, for bus.c: nng's protocol over streams that
- * have limits. */
+/* Server side of nng's SP protocol (PUB, REP, PULL). Private to net/sp. */
 #pragma once
 
 #include "net/sp/client.h"

@@ -1,12 +1,12 @@
-/* One connection to one controller, dialled again and again.
+/* SP subscriber (SUB) with automatic reconnection to one controller.
  *
- * nng's own SUB wakes three threads for each message, and does not say whose
- * certificate the connection showed: then each agent would have to verify the
- * signature of each publication, which takes it longer than all else.
+ * nng's own SUB wakes three threads per message and does not expose the
+ * peer's certificate, which would force each agent to verify the signature
+ * of every publication.
  *
- * A controller that begins is dialled by all its agents at once: each waits for a
- * time of its own, and longer each time. A host is found by its name on a thread of
- * libuv's pool, anew for each connection, and its addresses are tried in turn. */
+ * Reconnects use exponential backoff with jitter, because all agents dial a
+ * restarted controller at once. The host name is resolved on libuv's thread
+ * pool for each connection, and its addresses are tried in turn. */
 #include "net/sp/subscriber.h"
 
 #include <assert.h>

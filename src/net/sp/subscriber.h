@@ -1,4 +1,4 @@
-/* Who hears what a controller publishes, for bus.c: nng's protocol over a stream. */
+/* SP subscriber (SUB) for a controller's publications. Private to net/sp. */
 #pragma once
 
 #include "net/sp/client.h"

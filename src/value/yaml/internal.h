@@ -1,5 +1,5 @@
-/* The one reader of YAML (read.c), for those who make something of what it reads:
- * values (yaml.c), and nodes that know their lines (node.c). */
+/* Event-driven YAML reader, shared by the builders of values and of node trees.
+ * Private to src/value/yaml. */
 #pragma once
 
 #include <yaml.h>
@@ -11,14 +11,14 @@
 struct yaml_node;
 struct yaml_reader;
 
-/* What becomes of a scalar or a collection. */
+/* The result of building a scalar or a collection. */
 union yaml_made {
 	struct value value;
 	struct yaml_node *node;
 };
 
-/* Both begin with the current event. The members of a collection are read by
- * yaml_next() and yaml_read(), up to its end. */
+/* Callbacks that build the node at the current event. `collection` reads its
+ * children with yaml_next() and yaml_read() up to the end event. */
 struct yaml_maker {
 	enum err (*scalar)(struct yaml_reader *r, union yaml_made *ret);
 	enum err (*collection)(struct yaml_reader *r, bool mapping,
@@ -26,46 +26,49 @@ struct yaml_maker {
 };
 
 struct yaml_reader {
-	/* Whoever reads says these. */
+	/* Set by the caller. */
 	const struct yaml_maker *maker;
 	struct arena *arena;
-	struct arena *nodes; /* for the maker of those */
+	struct arena *nodes; /* holds nodes, for the node builder */
 	struct diag *diag;
-	const char *file; /* NULL where nobody asks for places */
-	bool go; /* as Go's library reads, and in its words */
-	bool whole; /* what follows the first document must be YAML, too */
-	/* The reader's own. */
+	const char *file; /* file name for diagnostics, or NULL */
+	bool go; /* follow the behavior and messages of Go's yaml.v3 */
+	bool whole; /* also validate the text after the first document */
+	/* Internal state. */
 	yaml_parser_t parser;
-	yaml_event_t event; /* the current one */
+	yaml_event_t event; /* current event */
 	bool has_event;
-	struct map anchors; /* name -> what it stands for, in the arena */
+	struct map anchors; /* name -> struct anchor, in the arena */
 	size_t n_nodes, n_aliased;
-	unsigned depth, deepest; /* deepest: of what was read last */
-	struct value_stack stack; /* of the maker of values */
+	unsigned depth, deepest; /* `deepest` is the greatest depth reached */
+	struct value_stack stack; /* used by the value builder */
 };
 
-/* Reads the text's document; `*ret` stays as it is where there is none. */
+/* Reads the first document, or leaves `*ret` unchanged if there is none.
+ * Returns ERR_SYNTAX or ERR_LIMIT. */
 MUST_CHECK enum err yaml_read_text(struct yaml_reader *r, struct str text,
     union yaml_made *ret);
-MUST_CHECK enum err yaml_next(struct yaml_reader *r);
-/* What begins with the current event. */
-MUST_CHECK enum err yaml_read(struct yaml_reader *r, union yaml_made *ret);
-/* Is the current event the key `<<`, whose mappings are merged into this one? */
-bool yaml_is_merge(const struct yaml_reader *r);
-/* Tells what is wrong at the current event; returns `e`. */
-MUST_CHECK enum err yaml_fail(struct yaml_reader *r, enum err e,
-    const char *what);
 
-/* -- scalar.c: what a scalar stands for ------------------------------------- */
+/* Advances to the next event, or returns ERR_SYNTAX. */
+MUST_CHECK enum err yaml_next(struct yaml_reader *r);
+/* Builds the node that starts at the current event, resolving anchors and aliases. */
+MUST_CHECK enum err yaml_read(struct yaml_reader *r, union yaml_made *ret);
+/* Returns true if the current event is the merge key `<<`. */
+bool yaml_is_merge(const struct yaml_reader *r);
+/* Records an error at the current event and returns `e`. */
+MUST_CHECK enum err yaml_fail(struct yaml_reader *r, enum err e,
+    const char *message);
+
+/* -- Scalar resolution -- */
 
 struct yaml_scalar {
-	struct str text; /* as written but for its quotes; ends with the event */
-	const char *tag; /* "!!str", "!!int", ...; in Go's way only */
-	bool tagged; /* the text says so itself */
-	bool is_text; /* it stands for its text; else for this: */
-	struct value value; /* undefined: infinity or NaN */
+	struct str text; /* unquoted text, valid until the next event */
+	const char *tag; /* "!!str", "!!int", ...; reliable in Go mode only */
+	bool tagged; /* the tag was explicit */
+	bool is_text; /* a string; otherwise use `value` */
+	struct value value; /* undefined for infinity and NaN */
 };
-/* The current event's, as the reader reads. */
+/* Resolves the current scalar event with the reader's schema. */
 MUST_CHECK enum err yaml_scalar(struct yaml_reader *r, struct yaml_scalar *ret);
-/* A number as a key of Go's maps. */
+/* Appends a non-string scalar as Go formats a map key. */
 void yaml_key_text(const struct yaml_scalar *scalar, struct buf *out);

@@ -1,8 +1,8 @@
-/* YAML as nodes, with lines. What scalars stand for and what is no YAML is told as
- * Go's yaml.v3 tells it.
+/* Builds YAML node trees with line numbers. Scalar resolution and errors match
+ * Go's yaml.v3.
  *
- * An alias is the node it names: no copy, so few bytes cannot become many; and the
- * reader counts what aliases stand for. */
+ * An alias shares the anchored node instead of copying it, and the reader
+ * limits the expanded size. */
 #include "value/yaml/node.h"
 
 #include <assert.h>
@@ -10,10 +10,10 @@
 #include "value/yaml/internal.h"
 #include "value/yaml/yaml.h"
 
-/* Each of them is compared with each key that is there. */
+/* Merging is quadratic in the number of keys. */
 enum { YAML_MERGED_PAIRS_MAX = 1000 };
 
-/* -- nodes ---------------------------------------------------------------- */
+/* -- Nodes -- */
 
 static struct yaml_node *
 node_new(struct yaml_reader *r, enum yaml_kind kind, const char *tag)
@@ -27,7 +27,7 @@ node_new(struct yaml_reader *r, enum yaml_kind kind, const char *tag)
 }
 
 static enum err
-make_scalar(struct yaml_reader *r, union yaml_made *ret)
+build_scalar(struct yaml_reader *r, union yaml_made *ret)
 {
 	struct yaml_node *node;
 	struct yaml_scalar scalar;
@@ -47,7 +47,7 @@ make_scalar(struct yaml_reader *r, union yaml_made *ret)
 	return OK;
 }
 
-/* The tag as it is written, or what the node is. */
+/* Returns the explicit tag, or the default for the collection's kind. */
 static const char *
 collection_tag(struct yaml_reader *r, bool mapping)
 {
@@ -63,7 +63,7 @@ collection_tag(struct yaml_reader *r, bool mapping)
 	    arena_strdup(r->arena, tag);
 }
 
-struct nodes { /* a vector: avec_push */
+struct nodes { /* Use with avec_push(). */
 	struct yaml_node **items;
 	size_t n, cap;
 };
@@ -77,7 +77,8 @@ has_key(const struct nodes *nodes, struct str text)
 	return false;
 }
 
-/* Adds the pairs of a mapping, or of each in a list, whose keys are not there. */
+/* Adds the pairs of a mapping, or of a sequence of mappings, whose keys are not
+ * yet in `to`. */
 static MUST_CHECK enum err
 merge(struct yaml_reader *r, const struct yaml_node *from, bool listed,
     struct nodes *to)
@@ -93,7 +94,7 @@ merge(struct yaml_reader *r, const struct yaml_node *from, bool listed,
 		return yaml_fail(r, ERR_SYNTAX, "map merge requires map or "
 		    "sequence of maps as the value");
 	if (from->n + to->n > 2 * YAML_MERGED_PAIRS_MAX)
-		return yaml_fail(r, ERR_LIMIT, "too much is merged");
+		return yaml_fail(r, ERR_LIMIT, "too many merged keys");
 	for (size_t i = 0; i < from->n; i += 2) {
 		if (has_key(to, from->items[i]->text))
 			continue;
@@ -104,7 +105,7 @@ merge(struct yaml_reader *r, const struct yaml_node *from, bool listed,
 }
 
 static MUST_CHECK enum err
-make_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
+build_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
 {
 	yaml_event_type_t end = mapping ? YAML_MAPPING_END_EVENT :
 					  YAML_SEQUENCE_END_EVENT;
@@ -138,12 +139,12 @@ make_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
 }
 
 static enum err
-make_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
+build_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
 {
 	struct yaml_node *node = node_new(r, mapping ? YAML_KIND_MAPPING :
 	    YAML_KIND_SEQUENCE, collection_tag(r, mapping));
 	struct nodes items = { 0 };
-	enum err e = make_items(r, mapping, &items);
+	enum err e = build_items(r, mapping, &items);
 
 	node->items = items.items;
 	node->n = items.n;
@@ -155,15 +156,15 @@ enum err
 yaml_node_read(struct arena *arena, struct arena *scratch, struct str text,
     struct yaml_node **ret, const char **ret_error)
 {
-	static const struct yaml_maker nodes = { make_scalar, make_collection };
+	static const struct yaml_maker nodes = { build_scalar, build_collection };
 	struct diag diag = { 0 };
 	struct yaml_reader r = { .maker = &nodes, .arena = arena,
 		.nodes = scratch, .diag = &diag, .go = true };
-	union yaml_made made = { .node = NULL };
-	enum err e = yaml_read_text(&r, text, &made);
+	union yaml_made result = { .node = NULL };
+	enum err e = yaml_read_text(&r, text, &result);
 
 	if (e == OK)
-		*ret = made.node;
+		*ret = result.node;
 	else
 		*ret_error = arena_strdup(arena, diag.text);
 	return e;
@@ -197,9 +198,10 @@ yaml_row(struct str text, const struct str path[], size_t n)
 	return row;
 }
 
-/* -- values --------------------------------------------------------------- */
+/* -- Conversion to values -- */
 
-/* Most mappings are so small that a look at each pair of keys is quicker than a map. */
+/* Returns true for a small mapping with distinct keys. Pairwise comparison is
+ * faster than a hash map at that size. */
 static bool
 has_few_different_keys(const struct yaml_node *mapping)
 {
@@ -218,7 +220,7 @@ bool
 yaml_node_twice(const struct yaml_node *mapping, struct buf *errors)
 {
 	struct map seen = { 0 };
-	bool twice = false;
+	bool duplicates = false;
 
 	if (has_few_different_keys(mapping))
 		return false;
@@ -239,10 +241,10 @@ yaml_node_twice(const struct yaml_node *mapping, struct buf *errors)
 		    "defined at line %u", key->line, buf_cstr(&quoted),
 		    first->line);
 		buf_fini(&quoted);
-		twice = true;
+		duplicates = true;
 	}
 	map_fini(&seen);
-	return twice;
+	return duplicates;
 }
 
 struct walk {
@@ -251,8 +253,8 @@ struct walk {
 	const char *error;
 	const char *path[YAML_DEPTH_MAX];
 	size_t depth;
-	bool typed; /* the outermost mapping */
-	unsigned lenient; /* mappings around: in them Go looks at no key */
+	bool typed; /* the outermost mapping has string keys */
+	unsigned lenient; /* enclosing untyped mappings, where Go accepts any key */
 };
 
 static MUST_CHECK enum err walk_value(struct walk *w,
@@ -331,7 +333,7 @@ walk_value(struct walk *w, const struct yaml_node *node, struct value *ret)
 		*ret = node->value;
 		return OK;
 	}
-	assert(w->depth < YAML_DEPTH_MAX); /* the reader counted */
+	assert(w->depth < YAML_DEPTH_MAX); /* enforced by the reader */
 	w->depth++;
 	e = node->kind == YAML_KIND_SEQUENCE ? walk_sequence(w, node, ret) :
 					       walk_mapping(w, node, ret);

@@ -1,32 +1,32 @@
-/* libyaml's events: nesting, anchors and aliases, documents. What is made of them
- * says a maker. Go's yaml.v3 is a port of libyaml, so that where and why a text
- * is no YAML is the same.
+/* Reads libyaml's events and handles nesting, anchors, aliases and documents. A
+ * builder creates the result. Go's yaml.v3 is a port of libyaml, so syntax
+ * errors match.
  *
- * Events and not libyaml's document tree, so that nothing is built that was not
- * counted: nesting is limited, and what aliases stand for is counted or they are
- * refused, since few bytes could stand for many. */
+ * Using events instead of libyaml's document tree lets limits apply before
+ * anything is built. Nesting is bounded, and aliases are counted or rejected to
+ * prevent the billion laughs attack. */
 #include <stdlib.h>
 
 #include "value/yaml/internal.h"
 #include "value/yaml/yaml.h"
 
-/* What an alias stands for. */
+/* An anchored node, with its expanded size and height. */
 struct anchor {
-	bool whole; /* false while it is read */
+	bool complete; /* false while the node is being read */
 	union yaml_made made;
 	size_t nodes;
 	unsigned height;
 };
 
 enum err
-yaml_fail(struct yaml_reader *r, enum err e, const char *what)
+yaml_fail(struct yaml_reader *r, enum err e, const char *message)
 {
 	yaml_mark_t at = r->event.start_mark;
 
 	if (r->go)
-		return err_set(r->diag, e, "yaml: %s", what);
+		return err_set(r->diag, e, "yaml: %s", message);
 	return err_at(r->diag, e, r->file, (unsigned)at.line + 1,
-	    (unsigned)at.column + 1, "%s", what);
+	    (unsigned)at.column + 1, "%s", message);
 }
 
 static enum err
@@ -36,21 +36,21 @@ fail_depth(struct yaml_reader *r)
 	    arena_printf(r->arena, "nested more than %d deep", YAML_DEPTH_MAX));
 }
 
-/* Go's library counts lines from 0 where the parser and not the scanner fails, and
- * does not name the first. */
+/* Formats the error as Go does: parser errors count lines from 0, scanner
+ * errors from 1, and the first line is omitted. */
 static enum err
 fail_as_go(struct yaml_reader *r)
 {
 	const yaml_parser_t *p = &r->parser;
-	const char *what = p->problem == NULL ? "unknown problem parsing YAML "
+	const char *message = p->problem == NULL ? "unknown problem parsing YAML "
 	    "content" : p->problem;
 	size_t line = p->context_mark.line != 0 ? p->context_mark.line :
 						  p->problem_mark.line;
 
 	if (line != 0 && p->error == YAML_SCANNER_ERROR)
 		line++;
-	return line == 0 ? err_set(r->diag, ERR_SYNTAX, "yaml: %s", what) :
-	    err_set(r->diag, ERR_SYNTAX, "yaml: line %zu: %s", line, what);
+	return line == 0 ? err_set(r->diag, ERR_SYNTAX, "yaml: %s", message) :
+	    err_set(r->diag, ERR_SYNTAX, "yaml: line %zu: %s", line, message);
 }
 
 enum err
@@ -70,10 +70,10 @@ yaml_next(struct yaml_reader *r)
 	    (unsigned)p->problem_mark.column + 1, "%s%s%s",
 	    p->context == NULL ? "" : p->context,
 	    p->context == NULL ? "" : ": ",
-	    p->problem == NULL ? "not YAML" : p->problem);
+	    p->problem == NULL ? "invalid YAML" : p->problem);
 }
 
-/* The name that the node of the current event gets, NULL where it has none. */
+/* Returns the anchor of the current event, or NULL. */
 static const char *
 anchor_name(const struct yaml_reader *r)
 {
@@ -113,7 +113,7 @@ read_alias(struct yaml_reader *r, union yaml_made *ret)
 	if (anchor == NULL)
 		return yaml_fail(r, ERR_SYNTAX, arena_printf(r->arena,
 		    "unknown anchor '%s' referenced", name));
-	if (!anchor->whole)
+	if (!anchor->complete)
 		return yaml_fail(r, ERR_SYNTAX, arena_printf(r->arena,
 		    "anchor '%s' value contains itself", name));
 	if (r->depth + anchor->height > YAML_DEPTH_MAX)
@@ -173,7 +173,7 @@ yaml_read(struct yaml_reader *r, union yaml_made *ret)
 	return OK;
 }
 
-/* Stream start, at most one document that is read, stream end. */
+/* Reads the stream and builds at most one document. */
 static MUST_CHECK enum err
 read_stream(struct yaml_reader *r, union yaml_made *ret)
 {
@@ -186,7 +186,7 @@ read_stream(struct yaml_reader *r, union yaml_made *ret)
 		if (e == OK)
 			e = yaml_read(r, ret);
 		if (e == OK)
-			e = yaml_next(r); /* the document's end */
+			e = yaml_next(r); /* document end */
 		if (e == OK && r->whole)
 			e = yaml_next(r);
 	}

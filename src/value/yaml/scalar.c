@@ -1,5 +1,5 @@
-/* What scalars stand for: by the core schema of YAML 1.2, as texts of operators
- * are read, and as Go's yaml.v3 has it, by which OPA reads bundles, inputs and
+/* Resolves YAML scalars in two modes: the YAML 1.2 core schema for operators'
+ * files, and Go's yaml.v3 rules, which OPA uses for bundles, inputs and
  * annotations. */
 #include <errno.h>
 #include <math.h>
@@ -8,12 +8,12 @@
 #include "base/ascii.h"
 #include "value/yaml/internal.h"
 
-/* A plain scalar that is neither a text nor a number with digits. */
-static const struct word {
+/* Plain scalars with a fixed meaning. */
+static const struct keyword {
 	char text[sizeof("false")];
 	const char *tag;
-	uint8_t value; /* a tag of value, VALUE_UNDEFINED: no JSON number */
-} words[] = {
+	uint8_t value; /* enum value_tag; VALUE_UNDEFINED for infinity and NaN */
+} keywords[] = {
 	{ "", "!!null", VALUE_NULL }, { "~", "!!null", VALUE_NULL },
 	{ "null", "!!null", VALUE_NULL }, { "Null", "!!null", VALUE_NULL },
 	{ "NULL", "!!null", VALUE_NULL }, { "true", "!!bool", VALUE_TRUE },
@@ -35,18 +35,18 @@ static const struct word {
 };
 
 static bool
-read_word(struct str text, struct yaml_scalar *ret)
+read_keyword(struct str text, struct yaml_scalar *ret)
 {
-	char padded[sizeof(words[0].text)] = "";
+	char padded[sizeof(keywords[0].text)] = "";
 
 	if (text.len >= sizeof(padded) || memchr(text.p, '\0', text.len) != NULL)
 		return false;
 	memcpy(padded, text.p, text.len);
-	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
-		if (memcmp(padded, words[i].text, sizeof(padded)) != 0)
+	for (size_t i = 0; i < ARRAY_LEN(keywords); i++) {
+		if (memcmp(padded, keywords[i].text, sizeof(padded)) != 0)
 			continue;
-		ret->tag = words[i].tag;
-		ret->value = (struct value){ .tag = words[i].value };
+		ret->tag = keywords[i].tag;
+		ret->value = (struct value){ .tag = keywords[i].value };
 		ret->is_text = false;
 		return true;
 	}
@@ -61,9 +61,9 @@ skip_digits(struct str s, size_t i)
 	return i;
 }
 
-/* -- the core schema ------------------------------------------------------ */
+/* -- Core schema -- */
 
-/* 0x1f and 0o17, which must fit 63 bits. */
+/* Parses 0x1f or 0o17. The value must fit in 63 bits. */
 static bool
 core_radix(struct str s, struct value *ret)
 {
@@ -84,7 +84,7 @@ core_radix(struct str s, struct value *ret)
 	return true;
 }
 
-/* Writes the JSON text of a core schema number; false where it is none. */
+/* Writes a core schema number as JSON. Returns false if `s` is not a number. */
 static bool
 core_number(struct str s, struct buf *out)
 {
@@ -128,7 +128,7 @@ core_plain(struct yaml_reader *r, struct yaml_scalar *ret)
 	enum err e = OK;
 
 	ret->is_text = false;
-	if (read_word(ret->text, ret) || core_radix(ret->text, &ret->value))
+	if (read_keyword(ret->text, ret) || core_radix(ret->text, &ret->value))
 		return OK;
 	if (core_number(ret->text, &text))
 		e = value_number_parse(r->arena, buf_str(&text), &ret->value,
@@ -158,9 +158,9 @@ core_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 	return plain ? core_plain(r, ret) : OK;
 }
 
-/* -- Go's numbers --------------------------------------------------------- */
+/* -- Numbers in Go mode -- */
 
-/* 12, 0x1f, 0b11, 0o17 and 017, with a sign; up to 64 bits. */
+/* Parses an optionally signed 64-bit integer: 12, 0x1f, 0b11, 0o17 or 017. */
 static bool
 go_int(struct arena *arena, const char *s, struct value *ret)
 {
@@ -189,7 +189,8 @@ go_int(struct arena *arena, const char *s, struct value *ret)
 	return true;
 }
 
-/* A double as Go writes JSON: with an exponent below 1e-6 and from 1e21 on. */
+/* Converts a double as Go's JSON encoder does, with an exponent below 1e-6 and
+ * from 1e21 on. */
 static struct value
 go_double(struct arena *arena, double d)
 {
@@ -219,7 +220,7 @@ go_double(struct arena *arena, double d)
 	return v;
 }
 
-/* What no double can hold is a text. */
+/* Parses a float. Returns false on overflow, which makes the scalar a string. */
 static bool
 go_float(struct arena *arena, struct str s, struct value *ret)
 {
@@ -248,7 +249,7 @@ go_float(struct arena *arena, struct str s, struct value *ret)
 	return true;
 }
 
-/* As Go's maps have it, whose keys are texts: of 32 bits. */
+/* Go formats float keys with 32-bit precision. */
 void
 yaml_key_text(const struct yaml_scalar *scalar, struct buf *out)
 {
@@ -277,9 +278,9 @@ yaml_key_text(const struct yaml_scalar *scalar, struct buf *out)
 		buf_printf(out, "%.*f", MAX(n - exp, 0), (double)f);
 }
 
-/* -- Go's other scalars --------------------------------------------------- */
+/* -- Other scalars in Go mode -- */
 
-/* 1999-12-31, alone or with a time of day: Go prints it as RFC 3339. */
+/* Parses a date with an optional time and converts it to RFC 3339, as Go does. */
 static bool
 go_time(struct arena *arena, struct str text, struct value *ret)
 {
@@ -326,7 +327,7 @@ go_time(struct arena *arena, struct str text, struct value *ret)
 	return true;
 }
 
-/* A number may have underscores, but not one that begins with a point. */
+/* Parses a number. Underscores are ignored unless it starts with a point. */
 static bool
 go_number(struct arena *arena, struct yaml_scalar *scalar)
 {
@@ -347,16 +348,16 @@ go_number(struct arena *arena, struct yaml_scalar *scalar)
 	return found;
 }
 
-/* What it stands for if nothing says that it is a text. */
+/* Resolves the type of a plain scalar. */
 static void
 go_plain(struct arena *arena, struct yaml_scalar *scalar)
 {
 	struct str s = scalar->text;
 
-	if (read_word(s, scalar))
+	if (read_keyword(s, scalar))
 		return;
 	scalar->is_text = false;
-	/* libyaml ends its texts with a NUL. */
+	/* libyaml NUL-terminates scalars. */
 	if (strlen(s.p) == s.len && strchr("+-.0123456789", s.p[0]) != NULL) {
 		if (go_time(arena, s, &scalar->value)) {
 			scalar->tag = "!!timestamp";
@@ -404,7 +405,7 @@ go_binary(struct yaml_reader *r, struct yaml_scalar *scalar)
 	    "!!binary value contains invalid base64 data");
 }
 
-/* Is it one of the tags whose scalars must look like it? */
+/* Returns true if the scalar's text must match this tag. */
 static bool
 is_resolved(const char *tag)
 {
@@ -417,7 +418,7 @@ is_resolved(const char *tag)
 	return false;
 }
 
-/* Other tags than those say nothing: it is a text. */
+/* Resolves a tagged scalar. An unknown tag yields a string. */
 static MUST_CHECK enum err
 go_tagged(struct yaml_reader *r, const char *tag, struct yaml_scalar *ret)
 {

@@ -1,12 +1,13 @@
-/* YAML to values: what operators write, strictly, and what OPA reads, as it does.
+/* Builds values from YAML, in a strict mode for operators' files and an
+ * OPA-compatible mode.
  *
- * A value is made as soon as its collection ends, so that the memory is the text's
- * size times a constant. */
+ * Each collection is built as soon as it ends, so memory use is linear in the
+ * input. */
 #include "value/yaml/yaml.h"
 
 #include "value/yaml/internal.h"
 
-/* -- scalars -------------------------------------------------------------- */
+/* -- Scalars -- */
 
 static struct value
 text_value(struct yaml_reader *r, const struct yaml_scalar *scalar)
@@ -15,7 +16,7 @@ text_value(struct yaml_reader *r, const struct yaml_scalar *scalar)
 	    scalar->text.len), scalar->text.len));
 }
 
-/* A day that is not called one stays a text. */
+/* Returns true for a string. An untagged timestamp stays a string. */
 static bool
 is_text(const struct yaml_scalar *scalar)
 {
@@ -24,7 +25,7 @@ is_text(const struct yaml_scalar *scalar)
 }
 
 static enum err
-make_scalar(struct yaml_reader *r, union yaml_made *ret)
+build_scalar(struct yaml_reader *r, union yaml_made *ret)
 {
 	struct yaml_scalar scalar;
 	enum err e = yaml_scalar(r, &scalar);
@@ -41,17 +42,17 @@ make_scalar(struct yaml_reader *r, union yaml_made *ret)
 	return OK;
 }
 
-/* -- collections ---------------------------------------------------------- */
+/* -- Collections -- */
 
 static MUST_CHECK enum err
-take_items(struct yaml_reader *r, size_t base, void *ret_items)
+pop_items(struct yaml_reader *r, size_t base, void *ret_items)
 {
 	return value_stack_take(r->arena, &r->stack, base, ret_items) ? OK :
 	    yaml_fail(r, ERR_LIMIT, "the value needs too much memory");
 }
 
 static MUST_CHECK enum err
-make_sequence(struct yaml_reader *r, struct value *ret)
+build_sequence(struct yaml_reader *r, struct value *ret)
 {
 	size_t base = r->stack.n, n;
 	union yaml_made item;
@@ -70,13 +71,13 @@ make_sequence(struct yaml_reader *r, struct value *ret)
 		vec_push(&r->stack, item.value);
 	}
 	n = r->stack.n - base;
-	e = take_items(r, base, &items);
+	e = pop_items(r, base, &items);
 	if (e == OK)
 		*ret = value_array(items, n);
 	return e;
 }
 
-/* Keys are texts, whatever they look like. */
+/* Converts a scalar key to a string. */
 static MUST_CHECK enum err
 key_value(struct yaml_reader *r, const struct yaml_scalar *scalar,
     struct value *ret)
@@ -104,10 +105,10 @@ key_value(struct yaml_reader *r, const struct yaml_scalar *scalar,
 }
 
 static MUST_CHECK enum err
-make_key(struct yaml_reader *r, struct value *ret)
+build_key(struct yaml_reader *r, struct value *ret)
 {
 	struct yaml_scalar scalar = { .tag = "!!int" };
-	union yaml_made made;
+	union yaml_made result;
 	enum err e;
 
 	if (r->event.type == YAML_MAPPING_START_EVENT ||
@@ -118,17 +119,17 @@ make_key(struct yaml_reader *r, struct value *ret)
 		e = yaml_scalar(r, &scalar);
 		if (e == OK && is_text(&scalar))
 			scalar.value = text_value(r, &scalar);
-	} else { /* it is an alias, or has a name */
-		e = yaml_read(r, &made);
+	} else { /* an alias or an anchored scalar */
+		e = yaml_read(r, &result);
 		if (e == OK)
-			scalar.value = made.value;
+			scalar.value = result.value;
 	}
 	return e == OK ? key_value(r, &scalar, ret) : e;
 }
 
-/* What mappings are merged into one, and have less to say the later. */
+/* Mappings to merge. Earlier ones take precedence. */
 struct merges {
-	struct value of[YAML_MERGED_MAX];
+	struct value items[YAML_MERGED_MAX];
 	size_t n;
 };
 
@@ -152,60 +153,60 @@ add_merge(struct yaml_reader *r, struct value v, struct merges *merges)
 		    "sequence of maps as the value");
 	if (merges->n == YAML_MERGED_MAX)
 		return yaml_fail(r, ERR_LIMIT, "too many mappings are merged");
-	merges->of[merges->n++] = v;
+	merges->items[merges->n++] = v;
 	return OK;
 }
 
-/* The mapping's own `n` pairs stand behind those of the merges: of equal keys
- * the last one counts. */
+/* Merges by placing the mapping's own `n` pairs last, because the last
+ * duplicate key wins. */
 static MUST_CHECK enum err
 merge(struct yaml_reader *r, const struct merges *merges,
     struct value_pair *pairs, size_t n, struct value *ret)
 {
 	struct value_pair *all;
-	size_t room = n, at = 0;
+	size_t total = n, at = 0;
 
 	if (merges->n == 0) {
 		*ret = value_object_from(pairs, n);
 		return OK;
 	}
 	for (size_t i = 0; i < merges->n; i++)
-		room += merges->of[i].len;
-	if (!arena_room(r->arena, room * sizeof(*all)))
+		total += merges->items[i].len;
+	if (!arena_room(r->arena, total * sizeof(*all)))
 		return yaml_fail(r, ERR_LIMIT, "the value needs too much memory");
-	all = arena_array(r->arena, room, sizeof(*all));
+	all = arena_array(r->arena, total, sizeof(*all));
 	for (size_t i = merges->n; i-- > 0;)
-		for (uint32_t k = 0; k < merges->of[i].len; k++)
-			all[at++] = merges->of[i].pairs[k];
+		for (uint32_t k = 0; k < merges->items[i].len; k++)
+			all[at++] = merges->items[i].pairs[k];
 	if (n > 0)
 		memcpy(all + at, pairs, n * sizeof(*pairs));
-	*ret = value_object_from(all, room);
+	*ret = value_object_from(all, total);
 	return OK;
 }
 
 static MUST_CHECK enum err
-make_pair(struct yaml_reader *r, struct merges *merges)
+build_pair(struct yaml_reader *r, struct merges *merges)
 {
 	bool merged = yaml_is_merge(r);
 	struct value key = VALUE_UNDEF;
-	union yaml_made made;
-	enum err e = merged ? OK : make_key(r, &key);
+	union yaml_made result;
+	enum err e = merged ? OK : build_key(r, &key);
 
 	if (e == OK)
 		e = yaml_next(r);
 	if (e == OK)
-		e = yaml_read(r, &made);
+		e = yaml_read(r, &result);
 	if (e != OK)
 		return e;
 	if (merged)
-		return add_merge(r, made.value, merges);
+		return add_merge(r, result.value, merges);
 	vec_push(&r->stack, key);
-	vec_push(&r->stack, made.value);
+	vec_push(&r->stack, result.value);
 	return OK;
 }
 
 static MUST_CHECK enum err
-make_mapping(struct yaml_reader *r, struct value *ret)
+build_mapping(struct yaml_reader *r, struct value *ret)
 {
 	size_t base = r->stack.n, n;
 	struct value_pair *pairs;
@@ -219,12 +220,12 @@ make_mapping(struct yaml_reader *r, struct value *ret)
 			return e;
 		if (r->event.type == YAML_MAPPING_END_EVENT)
 			break;
-		e = make_pair(r, &merges);
+		e = build_pair(r, &merges);
 		if (e != OK)
 			return e;
 	}
 	n = (r->stack.n - base) / 2;
-	e = take_items(r, base, &pairs);
+	e = pop_items(r, base, &pairs);
 	if (e != OK)
 		return e;
 	if (r->go)
@@ -235,7 +236,7 @@ make_mapping(struct yaml_reader *r, struct value *ret)
 	return OK;
 }
 
-/* Go's library looks at no tag of a collection. */
+/* Checks a collection's tag. Go ignores these tags. */
 static MUST_CHECK enum err
 check_tag(struct yaml_reader *r, const yaml_char_t *tag, const char *allowed)
 {
@@ -246,7 +247,7 @@ check_tag(struct yaml_reader *r, const yaml_char_t *tag, const char *allowed)
 }
 
 static enum err
-make_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
+build_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
 {
 	enum err e = mapping ?
 	    check_tag(r, r->event.data.mapping_start.tag, YAML_CORE "map") :
@@ -254,25 +255,25 @@ make_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
 
 	if (e != OK)
 		return e;
-	return mapping ? make_mapping(r, &ret->value) :
-			 make_sequence(r, &ret->value);
+	return mapping ? build_mapping(r, &ret->value) :
+			 build_sequence(r, &ret->value);
 }
 
-/* -- texts ---------------------------------------------------------------- */
+/* -- Documents -- */
 
-static const struct yaml_maker values = { make_scalar, make_collection };
+static const struct yaml_maker values = { build_scalar, build_collection };
 
 static MUST_CHECK enum err
 read_value(struct yaml_reader *r, struct str text, struct value *ret)
 {
-	union yaml_made made = { .value = VALUE_NIL };
+	union yaml_made result = { .value = VALUE_NIL };
 	enum err e;
 
 	r->maker = &values;
 	r->whole = true;
-	e = yaml_read_text(r, text, &made);
+	e = yaml_read_text(r, text, &result);
 	if (e == OK)
-		*ret = made.value;
+		*ret = result.value;
 	return e;
 }
 

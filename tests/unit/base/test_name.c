@@ -62,7 +62,7 @@ it_is_said_what_is_wrong(void **state)
 	assert_int_equal(name_check(NAME_ID, STR("a b"), "id", &diag),
 	    ERR_INVAL);
 	assert_string_equal(diag.text, "the id \"a b\" may hold letters, "
-	    "digits, '-', '_' and '.' only");
+	    "digits, '-', '_' and '.'");
 	/* The text would end at the NUL. */
 	assert_int_equal(name_check(NAME_TEXT, STR("a\0b"), "tag", &diag),
 	    ERR_INVAL);

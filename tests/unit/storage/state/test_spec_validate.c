@@ -24,7 +24,7 @@ a_key_has_four_parts(void **state)
 	assert_int_equal(state_key_parse(STR("eu/a/b/c d"), &key, &f->diag),
 	    ERR_INVAL);
 	assert_string_equal(f->diag.text, "the name \"c d\" may hold letters, "
-	    "digits, '-', '_' and '.' only");
+	    "digits, '-', '_' and '.'");
 	assert_int_equal(state_key_parse(str_from("e\0/a/b/c", 8), &key,
 	    &f->diag), ERR_INVAL);
 	assert_int_equal(state_name_check(STR("*"), "region", true, NULL), OK);
