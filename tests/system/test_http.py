@@ -78,7 +78,7 @@ def test_who_shows_nothing_hears_whether_it_is_well(fleet, places):
     for place in places:
         until(lambda p=place: p.status("/health") == 200, 20, "it is well")
         status, text, _ = place.ask("/metrics")
-        assert status == 401 and "certificate or a token" in text
+        assert status == 401 and "certificate or token" in text
         assert place.status("/metrics", "z" * 20) == 401
     assert "feed" not in places[1].ask("/health")[1]
     assert "feed" in places[1].ask("/health", VIEWER)[1]
@@ -177,7 +177,7 @@ def test_certificates_have_roles(fleet, places):
         fleet.issue("operator/ann", authority="theirs")
     controller, agent = places
     status, text, _ = controller.ask("/metrics", pki=foreign)
-    assert status == 401 and "proves nothing here" in text
+    assert status == 401 and "certificate verification failed" in text
     assert controller.status("/metrics", pki=ann) == 401  # none was granted
     fleet.ask_json("role", "grant", "ann", "viewer")
     assert controller.status("/metrics", pki=ann) == 200

@@ -478,7 +478,7 @@ def test_a_pull_reaches_no_secrets(secure):
             "--every", "5s").code == OK
         row = until(lambda: [r for r in secure.any().ask_json("data", "list")
                              if r.get("error")], 30, "the pull has failed")[0]
-        assert "may not be reached from here" in row["error"]["text"], row
+        assert "allowlist" in row["error"]["text"], row
         assert server.asked == 0
     finally:
         server.close()

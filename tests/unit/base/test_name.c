@@ -61,13 +61,14 @@ it_is_said_what_is_wrong(void **state)
 	assert_string_equal(diag.text, "the id is empty");
 	assert_int_equal(name_check(NAME_ID, STR("a b"), "id", &diag),
 	    ERR_INVAL);
-	assert_string_equal(diag.text, "the id \"a b\" may hold letters, "
+	assert_string_equal(diag.text, "the id \"a b\" must contain "
+	    "only letters, "
 	    "digits, '-', '_' and '.'");
 	/* The text would end at the NUL. */
 	assert_int_equal(name_check(NAME_TEXT, STR("a\0b"), "tag", &diag),
 	    ERR_INVAL);
-	assert_string_equal(diag.text, "the tag has the byte 0x00: it may "
-	    "hold no control characters");
+	assert_string_equal(diag.text, "the tag contains the byte 0x00: it "
+	    "must contain no control characters");
 }
 
 int

@@ -585,8 +585,8 @@ settings_that_cannot_be_read_keep_what_stands(void **state)
 	world_target(&w);
 	assert_int_equal(w.result.failure, PIPELINE_BAD_SPEC);
 	assert_int_equal(w.result.desired, 3);
-	assert_string_equal(w.result.text, "there is no setting of a "
-	    "target \"up_tolerence\"; the nearest is \"up_tolerance\"");
+	assert_string_equal(w.result.text, "unknown setting of a "
+	    "target \"up_tolerence\"; did you mean \"up_tolerance\"?");
 	world_fini(&w);
 }
 

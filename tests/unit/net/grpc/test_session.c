@@ -219,7 +219,7 @@ there_are_not_too_many_calls_at_once(void **state)
 	kept = client_ask(client, "/t.T/Keep", STR("a"), NULL);
 	more = client_ask(client, "/t.T/Echo", STR("b"), NULL);
 	carry(world);
-	client_expect(more, GRPC_RESOURCE_EXHAUSTED, "too many calls", NULL);
+	client_expect(more, GRPC_RESOURCE_EXHAUSTED, "too many concurrent", NULL);
 	grpc_answer(world->kept, STR("c"));
 	carry(world);
 	client_expect(kept, GRPC_OK, "", "c");
@@ -239,18 +239,18 @@ what_cannot_be_answered_is_told_so(void **state)
 		const char *text;
 	} rows[] = {
 		{ "/t.T/None", { 0 }, STR("\0\0\0\0\0"), GRPC_UNIMPLEMENTED,
-		    "no such method" },
+		    "unknown method" },
 		{ "/t.T/Refuse", { 0 }, STR("\0\0\0\0\0"), GRPC_NOT_FOUND,
 		    "100%25 \"no\"%0A" },
 		{ "/t.T/Echo", { "origin", "http://localhost" }, STR(""),
-		    GRPC_PERMISSION_DENIED, "pages" },
+		    GRPC_PERMISSION_DENIED, "browsers" },
 		{ "/t.T/Echo", { "content-type", "application/json" }, STR(""),
-		    GRPC_INTERNAL, "only gRPC" },
+		    GRPC_INTERNAL, "not a gRPC" },
 		{ "/t.T/Echo", { "grpc-encoding", "zstd" }, STR(""),
 		    GRPC_UNIMPLEMENTED, "gzip" },
-		{ "/t.T/Echo", { 0 }, STR(""), GRPC_INTERNAL, "not whole" },
+		{ "/t.T/Echo", { 0 }, STR(""), GRPC_INTERNAL, "incomplete" },
 		{ "/t.T/Echo", { 0 }, STR("\0\0\0\0\2x"), GRPC_INTERNAL,
-		    "not whole" },
+		    "incomplete" },
 		{ "/t.T/Echo", { 0 }, STR("\0\0\0\0\0\0\0\0\0\0"),
 		    GRPC_INTERNAL, "more than one" },
 		{ "/t.T/Echo", { 0 }, STR("\1\0\0\0\3abc"),
@@ -340,7 +340,7 @@ a_call_whose_time_is_over_ends(void **state)
 	assert_true(grpc_session_poll(world->session, now_ns + NS_PER_S +
 	    LIMIT_MESSAGE_MS * NS_PER_MS));
 	carry(world);
-	client_expect(slow, GRPC_DEADLINE_EXCEEDED, "its end", NULL);
+	client_expect(slow, GRPC_DEADLINE_EXCEEDED, "timed out", NULL);
 	assert_false(quiet->closed);
 	assert_string_equal(buf_cstr(&world->log), "take:a take:b gone ");
 }

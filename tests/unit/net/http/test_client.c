@@ -294,7 +294,7 @@ what_is_too_late_is_not_sent(void **state)
 	wait_replies(world, 1);
 	assert_int_equal(world->seen[0].e, ERR_CANCELLED);
 	assert_int_equal(world->seen[0].status, 0);
-	assert_string_equal(world->seen[0].text, "it was too late to ask");
+	assert_non_null(strstr(world->seen[0].text, "deadline"));
 	ask(world, port_of(world), "/echo/a",
 	    &(struct http_ask){ .until_ns = now + 60 * NS_PER_S }, NULL);
 	wait_replies(world, 2);
@@ -377,7 +377,7 @@ an_answer_that_is_too_long_is_cut_off(void **state)
 	    &(struct http_ask){ .reply_max = 9999 }, NULL);
 	wait_replies(world, 1);
 	assert_int_equal(world->seen[0].e, ERR_LIMIT);
-	assert_string_equal(world->seen[0].text, "the answer is too long");
+	assert_string_equal(world->seen[0].text, "the response is too large");
 	ask(world, port_of(world), "/large",
 	    &(struct http_ask){ .reply_max = 10000 }, NULL);
 	wait_replies(world, 2);

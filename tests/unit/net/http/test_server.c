@@ -359,7 +359,7 @@ what_has_no_route_is_told_so(void **state)
 	UNUSED(state);
 	expect("GET /v1/things/" HEAD "\r\n", "404", "no such path");
 	expect("GET /nothing" HEAD "\r\n", "404", "no such path: /nothing");
-	expect("GET /v1/echo" HEAD "\r\n", "405", "does not take GET");
+	expect("GET /v1/echo" HEAD "\r\n", "405", "does not support GET");
 	expect("GET /v1/echo" HEAD "\r\n", "405", "Allow: POST\r\n");
 	expect("GET /v1/refuse" HEAD "\r\n", "503",
 	    "{\"error\":\"say \\\"no\\\"\"}");

@@ -241,7 +241,7 @@ nobody_hears_of_a_stranger(void **state)
 	fd = dial_raw();
 	assert_int_equal(write(fd, "\0\0\0\5hello", 9), 9);
 	RUN_UNTIL(w.server.n_strangers == 2);
-	assert_non_null(strstr(w.server.diag.text, "who it is"));
+	assert_non_null(strstr(w.server.diag.text, "handshake failed"));
 	assert_int_equal(w.server.n_opened + w.server.n_closed, 0);
 	close(fd);
 }

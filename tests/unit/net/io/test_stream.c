@@ -267,7 +267,7 @@ a_silent_peer_runs_out_of_time(void **state)
 	fd = dial_raw(&address);
 	run_until(&server.n_closed, 1);
 	assert_int_equal(server.why, ERR_TIMEOUT);
-	assert_non_null(strstr(server.diag.text, "silent"));
+	assert_non_null(strstr(server.diag.text, "idle"));
 	close(fd);
 }
 
@@ -285,7 +285,7 @@ an_end_within_a_frame_is_told(void **state)
 	close(fd);
 	run_until(&server.n_closed, 1);
 	assert_int_equal(server.why, ERR_CLOSED);
-	assert_non_null(strstr(server.diag.text, "within a frame"));
+	assert_non_null(strstr(server.diag.text, "middle of a frame"));
 }
 
 static void

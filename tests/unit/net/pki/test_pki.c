@@ -70,16 +70,16 @@ what_is_wrong_with_a_folder_is_named(void **state)
 	assert_int_equal(chmod(made_path(made, "one/key.pem"), 0644), 0);
 	assert_refused(made, "one", "one/key.pem", "chmod 600");
 	copy(made, "other/key.pem", "one/key.pem");
-	assert_refused(made, "one", "one/cert.pem", "another key");
+	assert_refused(made, "one", "one/cert.pem", "does not match");
 	copy(made, "other/cert.pem", "one/cert.pem");
 	assert_refused(made, "one", "one/cert.pem", "certificate");
 	copy(made, "other/ca.pem", "one/ca.pem");
 	pki_close(made_open(made, "one"));
 	copy(made, "one/ca.pem", "one/key.pem");
-	assert_refused(made, "one", "one/key.pem", "no private key");
+	assert_refused(made, "one", "one/key.pem", "PEM private key");
 	assert_int_equal(file_write(made_path(made, "one/ca.pem"), "x", 1,
 			     NULL), OK);
-	assert_refused(made, "one", "one/ca.pem", "no certificates");
+	assert_refused(made, "one", "one/ca.pem", "PEM certificates");
 	/* Whoever waits there waits for ever. */
 	assert_int_equal(unlink(made_path(made, "one/ca.pem")), 0);
 	assert_int_equal(mkfifo(made_path(made, "one/ca.pem"), 0600), 0);
@@ -88,7 +88,7 @@ what_is_wrong_with_a_folder_is_named(void **state)
 	copy(made, "ours/ca.pem", "other/cert.pem");
 	copy(made, "ours/ca.pem", "other/ca.pem");
 	copy(made, "ours/ca-key.pem", "other/key.pem");
-	assert_refused(made, "other", "other/cert.pem", "authority");
+	assert_refused(made, "other", "other/cert.pem", "CA certificate");
 }
 
 static void
@@ -444,7 +444,7 @@ strangers_are_refused_and_told_why(void **state)
 	assert_int_equal(a.e, ERR_DENIED);
 	assert_non_null(strstr(a.diag.text, "issuer"));
 	assert_int_equal(b.e, ERR_DENIED);
-	assert_non_null(strstr(b.diag.text, "refuses our certificate"));
+	assert_non_null(strstr(b.diag.text, "rejected our certificate"));
 	assert_null(pki_session_peer(a.session));
 	assert_null(pki_session_peer(b.session));
 	side_fini(&a);

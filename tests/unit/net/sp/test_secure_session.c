@@ -238,7 +238,7 @@ strangers_greet_in_vain(void **state)
 	struct world *w = *state;
 
 	refuses_hello_of(w, "theirs", "agent/eu/n1", MADE_YEAR / 2,
-	    "proves nothing here");
+	    "verification failed");
 	refuses_hello_of(w, "ours", "member/2", MADE_YEAR / 2, "is no agent");
 	refuses_hello_of(w, "ours", "agent/eu/n1", -NS_PER_S, "expired");
 }

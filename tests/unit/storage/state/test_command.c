@@ -54,8 +54,8 @@ arguments_that_do_not_fit_are_named(void **state)
 	    "\"state\":\"ajar\"}"), ERR_INVAL,
 	    "a circuit is forced open or closed");
 	refused(f, STATE_ACTIVATE, json(f, "{\"region\":\"e u\","
-	    "\"version\":1}"), ERR_INVAL, "the region \"e u\" may hold "
-	    "letters, digits, '-', '_' and '.'");
+	    "\"version\":1}"), ERR_INVAL, "the region \"e u\" must contain "
+	    "only letters, digits, '-', '_' and '.'");
 	refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%064d\",\"size\":99999999}", 1), ERR_LIMIT,
 	    "a bundle has 1 to 16777216 bytes");

@@ -23,7 +23,8 @@ a_key_has_four_parts(void **state)
 	assert_string_equal(f->diag.text, "the namespace is empty");
 	assert_int_equal(state_key_parse(STR("eu/a/b/c d"), &key, &f->diag),
 	    ERR_INVAL);
-	assert_string_equal(f->diag.text, "the name \"c d\" may hold letters, "
+	assert_string_equal(f->diag.text, "the name \"c d\" must contain "
+	    "only letters, "
 	    "digits, '-', '_' and '.'");
 	assert_int_equal(state_key_parse(str_from("e\0/a/b/c", 8), &key,
 	    &f->diag), ERR_INVAL);
