@@ -6,7 +6,7 @@
  *   http/  HTTP server and client, authentication, per-client quotas
  *   grpc/  gRPC server
  *
- * This header includes io/. Include the other folders' headers directly.
+ * This header includes io/ and sp/. Include the other headers directly.
  * Invariants:
  *
  * 1. Everything runs on one libuv loop and must be called from its thread,

@@ -73,7 +73,7 @@ def test_one_person_does_not_take_all_event_streams(fleet):
     taken = [follow(fleet, "bob") for _ in range(STREAMS)]
     assert len([s for s in taken if s]) == STREAMS // 2
     assert follow(fleet, "ann")
-    until(lambda: "event streams are taken" in fleet.any().text(), 10,
+    until(lambda: "quota exceeded" in fleet.any().text(), 10,
           "the log says who wanted more")
     taken.clear()
 

@@ -1,4 +1,4 @@
-/* Arenas and vectors. */
+/* Tests the arena allocator, huge page cache and dynamic arrays. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,41 +9,41 @@
 #include "base/base.h"
 
 static void
-pieces_are_aligned_and_do_not_overlap(void **state)
+allocations_are_aligned_and_disjoint(void **state)
 {
 	struct arena *arena = arena_new();
-	unsigned char *pieces[200];
+	unsigned char *ptrs[200];
 	size_t i, k;
 
 	UNUSED(state);
-	for (i = 0; i < ARRAY_LEN(pieces); i++) {
-		pieces[i] = arena_alloc(arena, i);
-		assert_non_null(pieces[i]);
-		assert_int_equal((uintptr_t)pieces[i] % ARENA_ALIGN, 0);
-		memset(pieces[i], (int)i, i);
+	for (i = 0; i < ARRAY_LEN(ptrs); i++) {
+		ptrs[i] = arena_alloc(arena, i);
+		assert_non_null(ptrs[i]);
+		assert_int_equal((uintptr_t)ptrs[i] % ARENA_ALIGN, 0);
+		memset(ptrs[i], (int)i, i);
 	}
-	for (i = 0; i < ARRAY_LEN(pieces); i++)
+	for (i = 0; i < ARRAY_LEN(ptrs); i++)
 		for (k = 0; k < i; k++)
-			assert_int_equal(pieces[i][k], i);
+			assert_int_equal(ptrs[i][k], i);
 	arena_free(arena);
 }
 
 static void
-one_that_expects_much_takes_it_at_once(void **state)
+large_size_hint_allocates_one_block(void **state)
 {
 	struct arena *arena = arena_new();
-	uint64_t taken = mem_count();
+	uint64_t n_before = mem_count();
 
 	UNUSED(state);
 	arena_expect(arena, MEM_HUGE);
 	for (int i = 0; i < 1000; i++)
 		memset(arena_alloc(arena, 1000), 1, 1000);
-	assert_int_equal(mem_count() - taken, 1);
+	assert_int_equal(mem_count() - n_before, 1);
 	arena_free(arena);
 }
 
 static void
-large_pieces_get_their_own_block(void **state)
+large_allocation_gets_dedicated_block(void **state)
 {
 	struct arena *arena = arena_new();
 	unsigned char *p = arena_zalloc(arena, 1 << 20);
@@ -57,7 +57,7 @@ large_pieces_get_their_own_block(void **state)
 }
 
 static void
-a_reset_forgets_everything(void **state)
+reset_frees_all_allocations(void **state)
 {
 	struct arena *arena = arena_new();
 	int round;
@@ -73,7 +73,7 @@ a_reset_forgets_everything(void **state)
 }
 
 static void
-a_budget_is_told_and_never_fails(void **state)
+exceeding_budget_is_reported_without_failing(void **state)
 {
 	struct arena *arena = arena_new();
 
@@ -112,7 +112,7 @@ vectors_grow_and_keep_their_items(void **state)
 }
 
 static void
-only_the_last_piece_grows_where_it_stands(void **state)
+only_latest_allocation_extends_in_place(void **state)
 {
 	struct arena *arena = arena_new();
 	char *first = arena_strdup(arena, "first");
@@ -130,9 +130,9 @@ only_the_last_piece_grows_where_it_stands(void **state)
 	arena_free(arena);
 }
 
-/* Who takes and frees the same again and again does not ask the system for it. */
+/* Repeated allocation cycles exercise the huge page cache. */
 static void
-large_blocks_are_used_again(void **state)
+reused_huge_blocks_are_aligned_and_disjoint(void **state)
 {
 	void *blocks[MEM_HUGE_KEPT + 2];
 
@@ -171,7 +171,7 @@ hints_outlive_resets(void **state)
 }
 
 static void
-pieces_aside_do_not_stand_between_the_others(void **state)
+back_allocations_keep_front_contiguous(void **state)
 {
 	struct arena *arena = arena_new();
 	char *first = arena_alloc(arena, 16);
@@ -194,15 +194,15 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(pieces_are_aligned_and_do_not_overlap),
-		cmocka_unit_test(one_that_expects_much_takes_it_at_once),
-		cmocka_unit_test(large_pieces_get_their_own_block),
-		cmocka_unit_test(large_blocks_are_used_again),
-		cmocka_unit_test(only_the_last_piece_grows_where_it_stands),
-		cmocka_unit_test(pieces_aside_do_not_stand_between_the_others),
-		cmocka_unit_test(a_reset_forgets_everything),
+		cmocka_unit_test(allocations_are_aligned_and_disjoint),
+		cmocka_unit_test(large_size_hint_allocates_one_block),
+		cmocka_unit_test(large_allocation_gets_dedicated_block),
+		cmocka_unit_test(reused_huge_blocks_are_aligned_and_disjoint),
+		cmocka_unit_test(only_latest_allocation_extends_in_place),
+		cmocka_unit_test(back_allocations_keep_front_contiguous),
+		cmocka_unit_test(reset_frees_all_allocations),
 		cmocka_unit_test(hints_outlive_resets),
-		cmocka_unit_test(a_budget_is_told_and_never_fails),
+		cmocka_unit_test(exceeding_budget_is_reported_without_failing),
 		cmocka_unit_test(vectors_grow_and_keep_their_items),
 	};
 

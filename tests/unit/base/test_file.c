@@ -1,4 +1,4 @@
-/* Whole files in a temporary directory. */
+/* Tests file reads, atomic writes and change detection in a temporary directory. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -43,7 +43,7 @@ path_in(void **state, const char *name)
 }
 
 static void
-what_is_written_is_read_back(void **state)
+atomic_write_round_trips(void **state)
 {
 	struct buf buf = { 0 };
 	struct diag diag;
@@ -58,23 +58,23 @@ what_is_written_is_read_back(void **state)
 	buf_fini(&buf);
 }
 
-/* The folder may belong to others, too. */
+/* Another user could plant a symbolic link in a shared directory. */
 static void
-what_others_read_is_written_where_no_link_leads(void **state)
+public_write_does_not_follow_planted_symlink(void **state)
 {
 	struct diag diag = { 0 };
 	struct buf buf = { 0 };
-	struct stat is;
+	struct stat st;
 
 	assert_int_equal(file_write_atomic(path_in(state, "own"), "own", 3,
 	    &diag), OK);
-	assert_int_equal(stat(path_in(state, "own"), &is), 0);
-	assert_int_equal(is.st_mode & 0777, 0600);
+	assert_int_equal(stat(path_in(state, "own"), &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0600);
 	assert_int_equal(symlink("own", path_in(state, "f.new")), 0);
 	assert_int_equal(file_write_public(path_in(state, "f"), "all", 3,
 	    &diag), OK);
-	assert_int_equal(lstat(path_in(state, "f"), &is), 0);
-	assert_int_equal(is.st_mode, S_IFREG | 0644);
+	assert_int_equal(lstat(path_in(state, "f"), &st), 0);
+	assert_int_equal(st.st_mode, S_IFREG | 0644);
 	assert_int_equal(file_read(path_in(state, "own"), 100, &buf, &diag),
 	    OK);
 	assert_true(str_eq_c(buf_str(&buf), "own"));
@@ -82,17 +82,17 @@ what_others_read_is_written_where_no_link_leads(void **state)
 }
 
 static void
-what_a_user_asked_for_is_written_through_links(void **state)
+plain_write_follows_symlink(void **state)
 {
 	struct buf buf = { 0 };
 	struct diag diag = { 0 };
-	struct stat is;
+	struct stat st;
 
 	assert_int_equal(symlink("f", path_in(state, "link")), 0);
 	assert_int_equal(file_write(path_in(state, "link"), "one", 3, &diag),
 	    OK);
-	assert_int_equal(lstat(path_in(state, "link"), &is), 0);
-	assert_true(S_ISLNK(is.st_mode));
+	assert_int_equal(lstat(path_in(state, "link"), &st), 0);
+	assert_true(S_ISLNK(st.st_mode));
 	assert_int_equal(file_read(path_in(state, "f"), 100, &buf, &diag), OK);
 	assert_true(str_eq_c(buf_str(&buf), "one"));
 	buf_fini(&buf);
@@ -101,7 +101,7 @@ what_a_user_asked_for_is_written_through_links(void **state)
 }
 
 static void
-a_file_past_the_limit_is_refused(void **state)
+oversized_file_is_rejected(void **state)
 {
 	struct buf buf = { 0 };
 	struct diag diag = { 0 };
@@ -118,7 +118,7 @@ a_file_past_the_limit_is_refused(void **state)
 }
 
 static void
-directories_are_made_with_their_parents(void **state)
+make_dirs_creates_parents(void **state)
 {
 	struct diag diag;
 
@@ -131,7 +131,7 @@ directories_are_made_with_their_parents(void **state)
 }
 
 static void
-a_forked_process_keeps_what_it_needs_alone(void **state)
+close_others_keeps_only_one_descriptor(void **state)
 {
 	int fds[3], status;
 	pid_t pid;
@@ -152,7 +152,7 @@ a_forked_process_keeps_what_it_needs_alone(void **state)
 }
 
 static void
-a_file_is_taken_once_it_is_left_alone(void **state)
+watch_reports_change_once_file_is_stable(void **state)
 {
 	const char *path = path_in(state, "watched");
 	struct file_watch watch = { .seen = file_stamp(path, 0) };
@@ -164,7 +164,7 @@ a_file_is_taken_once_it_is_left_alone(void **state)
 	assert_false(file_watch_poll(&watch, file_stamp(path, 0)));
 	assert_true(file_watch_poll(&watch, file_stamp(path, 0)));
 	assert_false(file_watch_poll(&watch, file_stamp(path, 0)));
-	/* While somebody writes, nothing is taken. */
+	/* No change is reported while the file keeps changing. */
 	for (int i = 2; i < 5; i++) {
 		assert_int_equal(file_write_atomic(path, "abcde", (size_t)i,
 		    &diag), OK);
@@ -182,13 +182,13 @@ main(void)
 {
 #define IN_DIR(test) cmocka_unit_test_setup_teardown(test, make_dir, remove_dir)
 	const struct CMUnitTest tests[] = {
-		IN_DIR(what_is_written_is_read_back),
-		IN_DIR(what_others_read_is_written_where_no_link_leads),
-		IN_DIR(what_a_user_asked_for_is_written_through_links),
-		IN_DIR(a_file_past_the_limit_is_refused),
-		IN_DIR(directories_are_made_with_their_parents),
-		IN_DIR(a_file_is_taken_once_it_is_left_alone),
-		cmocka_unit_test(a_forked_process_keeps_what_it_needs_alone),
+		IN_DIR(atomic_write_round_trips),
+		IN_DIR(public_write_does_not_follow_planted_symlink),
+		IN_DIR(plain_write_follows_symlink),
+		IN_DIR(oversized_file_is_rejected),
+		IN_DIR(make_dirs_creates_parents),
+		IN_DIR(watch_reports_change_once_file_is_stable),
+		cmocka_unit_test(close_others_keeps_only_one_descriptor),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

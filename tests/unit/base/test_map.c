@@ -1,4 +1,4 @@
-/* The insertion-ordered map, against a brute-force model. */
+/* Tests the insertion-ordered hash map against a brute-force model. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,14 +14,14 @@ enum { KEYS = 200 };
 static char names[KEYS][8];
 
 static struct str
-key_of(unsigned i)
+make_key(unsigned i)
 {
 	IGNORE_RESULT(snprintf(names[i], sizeof(names[i]), "k%u", i));
 	return str_from_c(names[i]);
 }
 
 static void
-a_random_history_matches_the_model(void **state)
+random_operations_match_model(void **state)
 {
 	struct map map = { 0 };
 	void *model[KEYS] = { 0 };
@@ -35,24 +35,24 @@ a_random_history_matches_the_model(void **state)
 		void *data = (void *)(uintptr_t)step;
 
 		if (rng_below(&rng, 3) == 0) {
-			assert_ptr_equal(map_delete(&map, key_of(i)), model[i]);
+			assert_ptr_equal(map_delete(&map, make_key(i)), model[i]);
 			live -= model[i] != NULL;
 			model[i] = NULL;
 		} else {
-			assert_ptr_equal(map_put(&map, key_of(i), data),
+			assert_ptr_equal(map_put(&map, make_key(i), data),
 			    model[i]);
 			live += model[i] == NULL;
 			model[i] = data;
 		}
 		assert_int_equal(map.n, live);
 		i = (unsigned)rng_below(&rng, KEYS);
-		assert_ptr_equal(map_get(&map, key_of(i)), model[i]);
+		assert_ptr_equal(map_get(&map, make_key(i)), model[i]);
 	}
 	map_fini(&map);
 }
 
 static void
-iteration_goes_by_insertion(void **state)
+iteration_follows_insertion_order(void **state)
 {
 	struct map map = { 0 };
 	struct map_entry *e;
@@ -61,8 +61,8 @@ iteration_goes_by_insertion(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < KEYS; i++)
-		IGNORE_RESULT(map_put(&map, key_of(i), names[i]));
-	IGNORE_RESULT(map_delete(&map, key_of(1)));
+		IGNORE_RESULT(map_put(&map, make_key(i), names[i]));
+	IGNORE_RESULT(map_delete(&map, make_key(1)));
 	for (i = 0; (e = map_next(&map, &at)) != NULL; i++) {
 		i += i == 1;
 		assert_ptr_equal(e->data, names[i]);
@@ -72,7 +72,7 @@ iteration_goes_by_insertion(void **state)
 }
 
 static void
-an_empty_map_has_nothing(void **state)
+empty_map_finds_nothing(void **state)
 {
 	struct map map = { 0 };
 	size_t at = 0;
@@ -89,9 +89,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_random_history_matches_the_model),
-		cmocka_unit_test(iteration_goes_by_insertion),
-		cmocka_unit_test(an_empty_map_has_nothing),
+		cmocka_unit_test(random_operations_match_model),
+		cmocka_unit_test(iteration_follows_insertion_order),
+		cmocka_unit_test(empty_map_finds_nothing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

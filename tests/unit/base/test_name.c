@@ -1,4 +1,4 @@
-/* Names from outside: what each kind may hold, and what it never does. */
+/* Tests validation of names: character sets, lengths and error messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include "base/name.h"
 
 static void
-each_kind_has_an_alphabet(void **state)
+each_kind_has_its_character_set(void **state)
 {
 	UNUSED(state);
 	assert_true(name_is(NAME_ID, STR("node-1.b_C")));
@@ -22,14 +22,14 @@ each_kind_has_an_alphabet(void **state)
 }
 
 static void
-no_name_holds_a_control_character(void **state)
+control_characters_are_rejected(void **state)
 {
-	static const char wrong[] = { '\0', '\n', '\x1b', '\x7f' };
+	static const char control[] = { '\0', '\n', '\x1b', '\x7f' };
 
 	UNUSED(state);
 	for (int kind = NAME_ID; kind <= NAME_TEXT; kind++)
-		for (size_t i = 0; i < sizeof(wrong); i++) {
-			const char name[] = { 'a', wrong[i], 'b' };
+		for (size_t i = 0; i < sizeof(control); i++) {
+			const char name[] = { 'a', control[i], 'b' };
 
 			assert_false(name_is((enum name_kind)kind,
 			    str_from(name, 3)));
@@ -39,7 +39,7 @@ no_name_holds_a_control_character(void **state)
 }
 
 static void
-a_name_has_one_byte_at_least_and_some_at_most(void **state)
+empty_and_overlong_names_are_rejected(void **state)
 {
 	char long_name[NAME_ID_BYTES + 1];
 
@@ -51,7 +51,7 @@ a_name_has_one_byte_at_least_and_some_at_most(void **state)
 }
 
 static void
-it_is_said_what_is_wrong(void **state)
+error_names_the_violation(void **state)
 {
 	struct diag diag = { 0 };
 
@@ -64,7 +64,7 @@ it_is_said_what_is_wrong(void **state)
 	assert_string_equal(diag.text, "the id \"a b\" must contain "
 	    "only letters, "
 	    "digits, '-', '_' and '.'");
-	/* The text would end at the NUL. */
+	/* The name is not quoted, because the NUL would truncate the message. */
 	assert_int_equal(name_check(NAME_TEXT, STR("a\0b"), "tag", &diag),
 	    ERR_INVAL);
 	assert_string_equal(diag.text, "the tag contains the byte 0x00: it "
@@ -75,10 +75,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_kind_has_an_alphabet),
-		cmocka_unit_test(no_name_holds_a_control_character),
-		cmocka_unit_test(a_name_has_one_byte_at_least_and_some_at_most),
-		cmocka_unit_test(it_is_said_what_is_wrong),
+		cmocka_unit_test(each_kind_has_its_character_set),
+		cmocka_unit_test(control_characters_are_rejected),
+		cmocka_unit_test(empty_and_overlong_names_are_rejected),
+		cmocka_unit_test(error_names_the_violation),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

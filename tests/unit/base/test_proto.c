@@ -1,4 +1,4 @@
-/* Protocol buffers. */
+/* Tests the Protocol Buffers wire format reader and writer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include "base/proto.h"
 
 static void
-fields_come_one_by_one_with_their_type(void **state)
+fields_are_read_with_wire_type(void **state)
 {
 	struct proto in = proto_from(STR("\x08\x96\x01\x12\x02hi"
 	    "\x19\0\0\0\0\0\0\xf8\x3f\x25\x07\0\0\0"));
@@ -33,7 +33,7 @@ fields_come_one_by_one_with_their_type(void **state)
 }
 
 static void
-a_message_may_be_empty(void **state)
+empty_message_is_valid(void **state)
 {
 	struct proto in = proto_from(str_from(NULL, 0));
 	struct proto_field f;
@@ -44,7 +44,7 @@ a_message_may_be_empty(void **state)
 }
 
 static void
-what_is_cut_off_or_no_message_is_broken(void **state)
+truncated_or_invalid_input_is_malformed(void **state)
 {
 	static const struct str texts[] = { STR("\x08"), STR("\x08\x80"),
 		STR("\x12\x03hi"), STR("\x19\0\0\0"), STR("\x25\0"),
@@ -65,7 +65,7 @@ what_is_cut_off_or_no_message_is_broken(void **state)
 }
 
 static void
-numbers_may_have_a_sign(void **state)
+zigzag_decodes_signed_integers(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(proto_zigzag(0), 0);
@@ -75,7 +75,7 @@ numbers_may_have_a_sign(void **state)
 }
 
 static void
-what_is_written_is_read_again(void **state)
+nested_messages_round_trip(void **state)
 {
 	static const size_t sizes[] = { 0, 1, 124, 125, 126, 20000 };
 	struct proto_field f;
@@ -112,11 +112,11 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(fields_come_one_by_one_with_their_type),
-		cmocka_unit_test(a_message_may_be_empty),
-		cmocka_unit_test(what_is_cut_off_or_no_message_is_broken),
-		cmocka_unit_test(numbers_may_have_a_sign),
-		cmocka_unit_test(what_is_written_is_read_again),
+		cmocka_unit_test(fields_are_read_with_wire_type),
+		cmocka_unit_test(empty_message_is_valid),
+		cmocka_unit_test(truncated_or_invalid_input_is_malformed),
+		cmocka_unit_test(zigzag_decodes_signed_integers),
+		cmocka_unit_test(nested_messages_round_trip),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Metrics and their text. */
+/* Tests the metrics registry and its OpenMetrics output. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include "net/http/http.h"
 
 static void
-what_is_counted_is_rendered(void **state)
+series_render_as_openmetrics(void **state)
 {
 	static const char *const states[] = { "closed", "open", NULL };
 	struct metrics *metrics = metrics_new();
@@ -48,7 +48,7 @@ what_is_counted_is_rendered(void **state)
 }
 
 static void
-a_forgotten_object_leaves_no_series(void **state)
+remove_by_label_drops_all_its_series(void **state)
 {
 	struct metrics *metrics = metrics_new();
 	struct buf out = { 0 };
@@ -85,7 +85,7 @@ series_have_a_limit(void **state)
 }
 
 static void
-series_are_removed_one_by_one_and_all_together(void **state)
+remove_and_clear_drop_series(void **state)
 {
 	static const char *const states[] = { "closed", "open", NULL };
 	struct metrics *metrics = metrics_new();
@@ -136,7 +136,7 @@ assert_has(struct buf *out, const char *lines)
 }
 
 static void
-times_fall_into_buckets(void **state)
+durations_fill_cumulative_buckets(void **state)
 {
 	struct metrics *metrics = metrics_new();
 	struct buf out = { 0 };
@@ -173,13 +173,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_counted_is_rendered),
-		cmocka_unit_test(a_forgotten_object_leaves_no_series),
+		cmocka_unit_test(series_render_as_openmetrics),
+		cmocka_unit_test(remove_by_label_drops_all_its_series),
 		cmocka_unit_test(series_have_a_limit),
 		cmocka_unit_test(
-		    series_are_removed_one_by_one_and_all_together),
+		    remove_and_clear_drop_series),
 		cmocka_unit_test(too_many_series_are_dropped_and_counted),
-		cmocka_unit_test(times_fall_into_buckets),
+		cmocka_unit_test(durations_fill_cumulative_buckets),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

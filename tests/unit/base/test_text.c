@@ -1,4 +1,5 @@
-/* Strings, buffers, UTF-8, hexadecimal, digests, times, errors. */
+/* Tests strings, buffers, UTF-8, hexadecimal, SHA-256, timestamps, diagnostics
+ * and random numbers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,10 +10,10 @@
 #include "base/base.h"
 
 static void
-a_buffer_grows_and_is_taken(void **state)
+buffer_grows_and_transfers_ownership(void **state)
 {
 	struct buf buf = { 0 };
-	char *taken;
+	char *text;
 	int i;
 
 	UNUSED(state);
@@ -21,14 +22,14 @@ a_buffer_grows_and_is_taken(void **state)
 	buf_add_byte(&buf, '\0');
 	buf_add_c(&buf, "end");
 	assert_int_equal(buf.len, 10 * 2 + 90 * 3 + 4);
-	taken = buf_take(&buf);
-	assert_string_equal(taken + 291, "end");
+	text = buf_take(&buf);
+	assert_string_equal(text + 291, "end");
 	assert_null(buf.data);
-	mem_free(taken);
+	mem_free(text);
 }
 
 static void
-a_find_goes_from_an_offset(void **state)
+find_starts_at_offset(void **state)
 {
 	struct str s = STR("banana");
 
@@ -45,7 +46,7 @@ a_find_goes_from_an_offset(void **state)
 }
 
 static void
-digits_are_a_number_where_they_fit(void **state)
+u64_parsing_rejects_overflow_and_junk(void **state)
 {
 	uint64_t u = 7;
 
@@ -62,7 +63,7 @@ digits_are_a_number_where_they_fit(void **state)
 }
 
 static void
-a_distance_counts_edits(void **state)
+distance_counts_edits(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(str_distance(STR(""), STR("abc")), 3);
@@ -74,7 +75,7 @@ a_distance_counts_edits(void **state)
 }
 
 static void
-every_code_point_survives_utf8(void **state)
+every_code_point_round_trips(void **state)
 {
 	uint32_t rune, back;
 	char bytes[UTF8_MAX];
@@ -92,7 +93,7 @@ every_code_point_survives_utf8(void **state)
 }
 
 static void
-broken_utf8_is_found_where_it_breaks(void **state)
+invalid_utf8_offset_is_reported(void **state)
 {
 	char bytes[] = "\xc3\xbc\xff\xc0x\xe2";
 
@@ -108,7 +109,7 @@ broken_utf8_is_found_where_it_breaks(void **state)
 }
 
 static void
-hexadecimal_reads_back(void **state)
+hexadecimal_round_trips(void **state)
 {
 	unsigned char in[3] = { 0x00, 0xa5, 0xff }, out[3];
 	char hex[7];
@@ -123,9 +124,9 @@ hexadecimal_reads_back(void **state)
 }
 
 static void
-a_digest_in_pieces_equals_the_whole(void **state)
+incremental_digest_equals_one_shot(void **state)
 {
-	unsigned char whole[SHA256_SIZE], pieces[SHA256_SIZE];
+	unsigned char whole[SHA256_SIZE], incremental[SHA256_SIZE];
 	char hex[SHA256_HEX_SIZE];
 	struct sha256 *sha = sha256_new();
 
@@ -133,15 +134,15 @@ a_digest_in_pieces_equals_the_whole(void **state)
 	sha256_bytes("abc", 3, whole);
 	sha256_add(sha, "a", 1);
 	sha256_add(sha, "bc", 2);
-	sha256_finish(sha, pieces);
-	assert_memory_equal(whole, pieces, SHA256_SIZE);
+	sha256_finish(sha, incremental);
+	assert_memory_equal(whole, incremental, SHA256_SIZE);
 	hex_encode(whole, SHA256_SIZE, hex);
 	assert_string_equal(hex, "ba7816bf8f01cfea414140de5dae2223"
 	    "b00361a396177a9cb410ff61f20015ad");
 }
 
 static void
-numbers_are_written_highest_byte_first(void **state)
+integers_are_big_endian(void **state)
 {
 	static const char bytes[] = "\x01\x02\x03\x04\x05\x06\x07\xff"
 	    "\xfe\x00\x00\x01";
@@ -174,7 +175,7 @@ times_are_formatted_in_utc(void **state)
 }
 
 static void
-a_duration_is_a_sum_of_units(void **state)
+duration_sums_its_components(void **state)
 {
 	static const struct {
 		const char *text;
@@ -202,11 +203,11 @@ a_duration_is_a_sum_of_units(void **state)
 }
 
 static void
-a_time_is_read_back(void **state)
+rfc3339_round_trips(void **state)
 {
 	static const struct {
 		const char *text;
-		int64_t ns; /* INT64_MIN = it is none */
+		int64_t ns; /* INT64_MIN if invalid */
 	} cases[] = {
 		{ "1970-01-01T00:00:00Z", 0 },
 		{ "2025-03-15T14:30:00Z", INT64_C(1742049000000000000) },
@@ -243,7 +244,7 @@ a_time_is_read_back(void **state)
 }
 
 static void
-an_error_says_where_it_happened(void **state)
+diagnostic_includes_location(void **state)
 {
 	struct diag diag = { 0 };
 	char out[200];
@@ -287,19 +288,19 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_buffer_grows_and_is_taken),
-		cmocka_unit_test(a_find_goes_from_an_offset),
-		cmocka_unit_test(digits_are_a_number_where_they_fit),
-		cmocka_unit_test(a_distance_counts_edits),
-		cmocka_unit_test(every_code_point_survives_utf8),
-		cmocka_unit_test(broken_utf8_is_found_where_it_breaks),
-		cmocka_unit_test(hexadecimal_reads_back),
-		cmocka_unit_test(a_digest_in_pieces_equals_the_whole),
-		cmocka_unit_test(numbers_are_written_highest_byte_first),
+		cmocka_unit_test(buffer_grows_and_transfers_ownership),
+		cmocka_unit_test(find_starts_at_offset),
+		cmocka_unit_test(u64_parsing_rejects_overflow_and_junk),
+		cmocka_unit_test(distance_counts_edits),
+		cmocka_unit_test(every_code_point_round_trips),
+		cmocka_unit_test(invalid_utf8_offset_is_reported),
+		cmocka_unit_test(hexadecimal_round_trips),
+		cmocka_unit_test(incremental_digest_equals_one_shot),
+		cmocka_unit_test(integers_are_big_endian),
 		cmocka_unit_test(times_are_formatted_in_utc),
-		cmocka_unit_test(a_duration_is_a_sum_of_units),
-		cmocka_unit_test(a_time_is_read_back),
-		cmocka_unit_test(an_error_says_where_it_happened),
+		cmocka_unit_test(duration_sums_its_components),
+		cmocka_unit_test(rfc3339_round_trips),
+		cmocka_unit_test(diagnostic_includes_location),
 		cmocka_unit_test(the_same_seed_gives_the_same_numbers),
 	};
 

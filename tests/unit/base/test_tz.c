@@ -1,4 +1,4 @@
-/* Time zones: the calendar, the transitions, the rule behind them. */
+/* Tests calendar arithmetic, time zone transitions and POSIX TZ rules. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -18,7 +18,7 @@ load(const char *name)
 	return tz;
 }
 
-/* Seconds since 1970 of midnight UTC. */
+/* Returns the Unix time of midnight UTC on the date. */
 static int64_t
 at(int64_t year, unsigned month, int64_t day)
 {
@@ -26,7 +26,7 @@ at(int64_t year, unsigned month, int64_t day)
 }
 
 static void
-every_day_of_800_years_comes_back(void **state)
+dates_round_trip_over_800_years(void **state)
 {
 	int64_t first = days_from_date(1600, 1, 1), last, day;
 	struct tz_date date, before = { 1599, 12, 31 };
@@ -45,7 +45,7 @@ every_day_of_800_years_comes_back(void **state)
 }
 
 static void
-transitions_of_the_past_are_read(void **state)
+historical_transitions_apply(void **state)
 {
 	struct tz *tz = load("America/New_York");
 
@@ -62,7 +62,7 @@ transitions_of_the_past_are_read(void **state)
 }
 
 static void
-the_rule_holds_for_the_far_future(void **state)
+posix_rule_applies_to_future_dates(void **state)
 {
 	struct tz *berlin = load("Europe/Berlin");
 	struct tz *sydney = load("Australia/Sydney");
@@ -75,7 +75,7 @@ the_rule_holds_for_the_far_future(void **state)
 	    "CET");
 	assert_string_equal(tz_at(berlin, at(2100, 3, 28) + 3600).abbrev,
 	    "CEST");
-	/* Where summer is at the turn of the year. */
+	/* In the southern hemisphere, DST spans the new year. */
 	assert_int_equal(tz_at(sydney, at(2200, 1, 1)).seconds, 11 * 3600);
 	assert_int_equal(tz_at(sydney, at(2200, 7, 1)).seconds, 10 * 3600);
 	tz_free(berlin);
@@ -83,7 +83,7 @@ the_rule_holds_for_the_far_future(void **state)
 }
 
 static void
-names_cannot_leave_the_database(void **state)
+path_traversal_is_rejected(void **state)
 {
 	static const char *const bad[] = { "../passwd", "/etc/localtime",
 		"a/../../b", "\\x" };
@@ -102,28 +102,27 @@ names_cannot_leave_the_database(void **state)
 }
 
 static void
-zones_are_kept_up_to_a_number(void **state)
+zone_cache_is_bounded(void **state)
 {
 	const struct tz *berlin = tz_known(STR("Europe/Berlin"));
 	char name[TZ_NAME_MAX] = "Europe";
-	size_t kept = 1;
+	size_t cached = 1;
 
 	UNUSED(state);
 	assert_non_null(berlin);
 	assert_int_equal(tz_at(berlin, at(2024, 7, 1)).seconds, 7200);
 	assert_null(tz_known(STR("Europe/Atlantis")));
-	for (size_t i = 6; i < 6 + TZ_KNOWN_MAX; i++) { /* other names of it */
+	for (size_t i = 6; i < 6 + TZ_KNOWN_MAX; i++) { /* aliases with extra slashes */
 		memcpy(name + i, "//Berlin", 9);
-		kept += tz_known(str_from_c(name)) != NULL;
+		cached += tz_known(str_from_c(name)) != NULL;
 	}
-	assert_int_equal(kept, TZ_KNOWN_MAX);
+	assert_int_equal(cached, TZ_KNOWN_MAX);
 	assert_ptr_equal(tz_known(STR("Europe/Berlin")), berlin);
 }
 
-/* Every prefix, and every file with one byte changed, is read or refused, and
- * never more than that. */
+/* Truncated and corrupted files must parse or fail without crashing. */
 static void
-damaged_files_are_refused(void **state)
+corrupt_files_are_rejected(void **state)
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
@@ -152,12 +151,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_day_of_800_years_comes_back),
-		cmocka_unit_test(transitions_of_the_past_are_read),
-		cmocka_unit_test(the_rule_holds_for_the_far_future),
-		cmocka_unit_test(names_cannot_leave_the_database),
-		cmocka_unit_test(zones_are_kept_up_to_a_number),
-		cmocka_unit_test(damaged_files_are_refused),
+		cmocka_unit_test(dates_round_trip_over_800_years),
+		cmocka_unit_test(historical_transitions_apply),
+		cmocka_unit_test(posix_rule_applies_to_future_dates),
+		cmocka_unit_test(path_traversal_is_rejected),
+		cmocka_unit_test(zone_cache_is_bounded),
+		cmocka_unit_test(corrupt_files_are_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

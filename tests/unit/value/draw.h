@@ -1,4 +1,4 @@
-/* JSON texts by chance, each with the value that it stands for. */
+/* Generates random JSON texts together with their expected values. */
 #pragma once
 
 #include "value/value.h"
@@ -7,9 +7,9 @@ enum { DRAW_DEPTH = 5, DRAW_MANY = 50 };
 
 struct drawing {
 	struct rng rng;
-	struct arena *arena; /* of the values */
+	struct arena *arena; /* holds the values */
 	struct buf text;
-	unsigned names; /* of keys, beyond the odd ones: with few, shapes repeat */
+	unsigned names; /* number of distinct plain keys; few make shapes repeat */
 	bool spaces;
 };
 
@@ -83,7 +83,7 @@ draw_collection(struct drawing *d, unsigned depth, bool object)
 			value_array(items, n);
 }
 
-/* Appends its text. */
+/* Generates a value and appends its JSON text. */
 static struct value
 draw_value(struct drawing *d, unsigned depth)
 {
@@ -103,7 +103,7 @@ draw_value(struct drawing *d, unsigned depth)
 	return v;
 }
 
-/* The next text, in the place of the last. */
+/* Generates the next document, replacing the previous one. */
 static inline struct value
 draw_text(struct drawing *d)
 {

@@ -1,5 +1,5 @@
-/* The parts of a value that was read whole: what the readers of parts are compared
- * with. */
+/* Reference implementation of projections, for comparison with the projecting
+ * decoders. */
 #pragma once
 
 #include "value/projection.h"
@@ -36,8 +36,8 @@ parts_of(struct arena *arena, struct value v, const struct value_parts *parts)
 	return value_object_sorted(pairs, n);
 }
 
-/* Does each slot have what `v` has there, or nothing where that may not be known? Recursion
- * ends with the tree. */
+/* Returns true if each slot matches `v`. A slot may be unknown only where the
+ * decoder cannot locate the member. */
 static inline bool
 slots_are_of(const struct value *slots, struct value v, const struct value_parts *parts,
     bool known)
@@ -46,14 +46,16 @@ slots_are_of(const struct value *slots, struct value v, const struct value_parts
 		const struct value_part *member = &parts->members[i];
 		struct value slot = slots[member->slot];
 		struct value want = value_get(v, value_string(member->key));
-		bool sure = known && v.tag != VALUE_SET &&
+		bool must_be_known = known && v.tag != VALUE_SET &&
 		    (v.tag != VALUE_OBJECT || !parts->others);
 
 		if (member->slot == VALUE_NO_SLOT)
 			continue;
-		if (value_defined(slot) || value_is_missing(slot) ? !value_eq(slot, want) : sure)
+		if (value_defined(slot) || value_is_missing(slot) ?
+			!value_eq(slot, want) :
+			must_be_known)
 			return false;
-		if (!slots_are_of(slots, want, member->parts, sure))
+		if (!slots_are_of(slots, want, member->parts, must_be_known))
 			return false;
 	}
 	return true;

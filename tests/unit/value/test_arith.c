@@ -1,4 +1,4 @@
-/* Arithmetic, with the results that OPA gives. */
+/* Tests arithmetic and rounding against OPA's results. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -33,7 +33,7 @@ number(struct arena *arena, const char *text)
 	return v;
 }
 
-/* "=" at the front of `expected` stands for an error's text. */
+/* Checks `a op b`. If `expected` starts with "=", the rest is an error message. */
 static void
 expect(struct arena *arena, const char *a, char op, const char *b,
     const char *expected)
@@ -103,7 +103,7 @@ the_exponent_form_starts_at_six_digits(void **state)
 }
 
 static void
-errors_have_opa_s_texts(void **state)
+error_messages_match_opa(void **state)
 {
 	expect(*state, "1", '/', "0", "=divide by zero");
 	expect(*state, "1", '/', "0.0", "=divide by zero");
@@ -113,7 +113,7 @@ errors_have_opa_s_texts(void **state)
 }
 
 static void
-sizes_are_refused_before_they_are_computed(void **state)
+oversized_results_are_rejected_early(void **state)
 {
 	struct value v = number(*state, "1e30000"), w = VALUE_UNDEF;
 	unsigned squarings = 0;
@@ -131,7 +131,7 @@ sizes_are_refused_before_they_are_computed(void **state)
 }
 
 static void
-what_is_computed_can_be_read_back(void **state)
+large_result_round_trips_through_json(void **state)
 {
 	struct value v = number(*state, "1e30000"), w;
 	struct buf text = { 0 };
@@ -182,10 +182,9 @@ rounding_follows_opa(void **state)
 		}
 }
 
-/* The digits of a result are enough to get the same float back: adding zero
- * changes nothing. */
+/* A result's digits must identify its float, so adding zero changes nothing. */
 static void
-a_result_plus_a_zero_fraction_stays(void **state)
+adding_zero_preserves_float_result(void **state)
 {
 	struct value zero = number(*state, "0.0");
 	char x[VALUE_NUMBER_TEXT], y[VALUE_NUMBER_TEXT];
@@ -215,7 +214,7 @@ a_result_plus_a_zero_fraction_stays(void **state)
 	}
 }
 
-/* A fold is what its steps are, one after another. */
+/* A fold must equal applying the operation step by step. */
 static void
 folds_equal_their_steps(void **state)
 {
@@ -244,7 +243,7 @@ folds_equal_their_steps(void **state)
 }
 
 static void
-a_fold_ends_where_it_gets_too_long(void **state)
+fold_stops_at_digit_limit(void **state)
 {
 	static char text[VALUE_DIGITS_MAX / 2 + 2];
 	struct value numbers[2], v;
@@ -266,13 +265,13 @@ main(void)
 		TEST(integers_are_exact),
 		TEST(fractions_have_a_mantissa_of_64_bits),
 		TEST(the_exponent_form_starts_at_six_digits),
-		TEST(errors_have_opa_s_texts),
-		TEST(sizes_are_refused_before_they_are_computed),
-		TEST(what_is_computed_can_be_read_back),
+		TEST(error_messages_match_opa),
+		TEST(oversized_results_are_rejected_early),
+		TEST(large_result_round_trips_through_json),
 		TEST(rounding_follows_opa),
-		TEST(a_result_plus_a_zero_fraction_stays),
+		TEST(adding_zero_preserves_float_result),
 		TEST(folds_equal_their_steps),
-		TEST(a_fold_ends_where_it_gets_too_long),
+		TEST(fold_stops_at_digit_limit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Order and collections, against simple models. */
+/* Tests value ordering, sets, objects and cached extents against simple models. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -67,7 +67,7 @@ types_are_ordered_as_in_opa(void **state)
 }
 
 static void
-sets_are_sorted_and_keep_the_first_spelling(void **state)
+sets_are_sorted_and_keep_first_duplicate(void **state)
 {
 	struct value items[] = {
 		value_int(3), read_json(*state, "1.0"), value_int(1),
@@ -81,7 +81,7 @@ sets_are_sorted_and_keep_the_first_spelling(void **state)
 	expect(value_get(set, value_int(1)), "1.0");
 }
 
-/* With many that repeat, and with hardly any. */
+/* Covers inputs with many duplicates and with few. */
 static void
 large_sets_have_each_member_once(void **state)
 {
@@ -104,7 +104,7 @@ large_sets_have_each_member_once(void **state)
 			struct value v = set.items[i * 7 % size];
 
 			assert_true(value_eq(v, value_int(i * 7 % size)));
-			assert_int_equal(v.tag, /* as it was spelt first */
+			assert_int_equal(v.tag, /* the first representation wins */
 			    i % 3 == 0 ? VALUE_NUM : VALUE_INT);
 		}
 	}
@@ -148,10 +148,10 @@ large_objects_sort_stably_and_the_last_value_wins(void **state)
 		    object.pairs[i].key) < 0);
 }
 
-/* Strings with `common` bytes before a few that differ, or else integers; one in `odd`
- * is neither. */
+/* Returns a string with a `common`-byte prefix, or an integer if `common` is
+ * negative. One in `odd` keys is a decimal instead. */
 static struct value
-draw_key(struct arena *arena, struct rng *rng, int common, uint64_t odd)
+random_key(struct arena *arena, struct rng *rng, int common, uint64_t odd)
 {
 	static const char bytes[] = "\0a\x7f";
 	size_t len = (size_t)MAX(common, 0);
@@ -174,14 +174,14 @@ draw_key(struct arena *arena, struct rng *rng, int common, uint64_t odd)
 }
 
 static void
-strings_have_the_order_of_their_bytes(void **state)
+strings_compare_bytewise(void **state)
 {
 	struct rng rng;
 
 	rng_seed(&rng, 1);
 	for (int i = 0; i < 20000; i++) {
-		struct value a = draw_key(*state, &rng, i % 18, UINT64_MAX);
-		struct value b = draw_key(*state, &rng, i % 18, UINT64_MAX);
+		struct value a = random_key(*state, &rng, i % 18, UINT64_MAX);
+		struct value b = random_key(*state, &rng, i % 18, UINT64_MAX);
 		int order = str_cmp(value_str(a), value_str(b));
 
 		assert_int_equal(value_cmp(a, b) < 0, order < 0);
@@ -189,9 +189,9 @@ strings_have_the_order_of_their_bytes(void **state)
 	}
 }
 
-/* Each key is there with the last of its values, and nothing else is. */
+/* Each key must appear exactly once, with its last value. */
 static void
-many_keys_of_one_type_are_sorted_by_their_bytes(void **state)
+radix_sort_orders_and_deduplicates_keys(void **state)
 {
 	struct rng rng;
 
@@ -204,7 +204,7 @@ many_keys_of_one_type_are_sorted_by_their_bytes(void **state)
 		struct value object, set;
 
 		for (size_t i = 0; i < n; i++) {
-			keys[i] = draw_key(*state, &rng, round % 4 * 6 - 6,
+			keys[i] = random_key(*state, &rng, round % 4 * 6 - 6,
 			    round % 5 == 0 ? 100 : UINT64_MAX);
 			pairs[i] = (struct value_pair){ keys[i],
 				value_int((int64_t)i) };
@@ -231,7 +231,7 @@ many_keys_of_one_type_are_sorted_by_their_bytes(void **state)
 }
 
 static void
-once_means_one_value_for_a_key(void **state)
+strict_object_rejects_conflicting_keys(void **state)
 {
 	struct value_pair same[] = {
 		{ value_int(1), value_int(2) },
@@ -278,7 +278,7 @@ merge_is_recursive_and_the_first_wins(void **state)
 }
 
 static void
-with_replaces_or_inserts(void **state)
+object_with_replaces_or_inserts(void **state)
 {
 	struct value v = read_json(*state, "{\"b\":1,\"d\":2}");
 
@@ -295,7 +295,7 @@ with_replaces_or_inserts(void **state)
 }
 
 static void
-a_copy_outlives_the_arena_it_came_from(void **state)
+copy_outlives_source_arena(void **state)
 {
 	struct arena *other = arena_new();
 	struct value v = value_copy(*state,
@@ -305,9 +305,9 @@ a_copy_outlives_the_arena_it_came_from(void **state)
 	expect(v, "{\"a\": [1.50, \"text\", {}], \"b\": {\"c\": \"\"}}");
 }
 
-/* What shares nothing: the sum, level by level. */
+/* Without sharing, the size is the sum over all levels. */
 static void
-bulk_and_depth_are_of_all_that_is_inside(void **state)
+size_and_depth_cover_all_children(void **state)
 {
 	struct value v = read_json(*state, "[1, \"sixteen bytes...\", [[]], "
 	    "{\"a\": null}]");
@@ -320,7 +320,7 @@ bulk_and_depth_are_of_all_that_is_inside(void **state)
 }
 
 static void
-bulk_is_never_less_than_it_is_and_stays_at_its_most(void **state)
+size_is_upper_bound_and_saturates(void **state)
 {
 	struct value *pair, v = value_array(NULL, 0);
 	uint64_t exact = 1;
@@ -339,9 +339,9 @@ bulk_is_never_less_than_it_is_and_stays_at_its_most(void **state)
 	assert_true(value_bulk(v) == VALUE_BULK_MAX);
 }
 
-/* A chain is told far from too large to be had. */
+/* Rounding must not inflate the size of a deep chain beyond usable limits. */
 static void
-bulk_of_what_is_only_deep_stays_small(void **state)
+size_of_deep_chain_stays_small(void **state)
 {
 	struct value *item, v = value_int(1);
 
@@ -355,7 +355,7 @@ bulk_of_what_is_only_deep_stays_small(void **state)
 }
 
 static void
-what_json_nests_deeply_is_measured_well(void **state)
+deep_json_has_tight_extent(void **state)
 {
 	struct buf text = { 0 };
 	struct value v;
@@ -373,7 +373,7 @@ what_json_nests_deeply_is_measured_well(void **state)
 }
 
 static void
-a_longer_array_measures_what_a_new_one_does(void **state)
+extended_array_has_extent_of_new_array(void **state)
 {
 	struct value items[700], array = value_array(NULL, 0);
 
@@ -395,21 +395,21 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(types_are_ordered_as_in_opa),
-		TEST(sets_are_sorted_and_keep_the_first_spelling),
+		TEST(sets_are_sorted_and_keep_first_duplicate),
 		TEST(large_sets_have_each_member_once),
 		TEST(large_objects_sort_stably_and_the_last_value_wins),
-		TEST(strings_have_the_order_of_their_bytes),
-		TEST(many_keys_of_one_type_are_sorted_by_their_bytes),
-		TEST(once_means_one_value_for_a_key),
+		TEST(strings_compare_bytewise),
+		TEST(radix_sort_orders_and_deduplicates_keys),
+		TEST(strict_object_rejects_conflicting_keys),
 		TEST(get_follows_each_kind_of_collection),
 		TEST(merge_is_recursive_and_the_first_wins),
-		TEST(with_replaces_or_inserts),
-		TEST(a_copy_outlives_the_arena_it_came_from),
-		TEST(bulk_and_depth_are_of_all_that_is_inside),
-		TEST(bulk_is_never_less_than_it_is_and_stays_at_its_most),
-		TEST(bulk_of_what_is_only_deep_stays_small),
-		TEST(a_longer_array_measures_what_a_new_one_does),
-		TEST(what_json_nests_deeply_is_measured_well),
+		TEST(object_with_replaces_or_inserts),
+		TEST(copy_outlives_source_arena),
+		TEST(size_and_depth_cover_all_children),
+		TEST(size_is_upper_bound_and_saturates),
+		TEST(size_of_deep_chain_stays_small),
+		TEST(extended_array_has_extent_of_new_array),
+		TEST(deep_json_has_tight_extent),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

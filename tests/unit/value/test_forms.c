@@ -1,5 +1,5 @@
-/* The forms in which numbers are kept against the way through their text: with any
- * operation both give the same. */
+/* Differential test: inline numbers and software floats must give the results
+ * of the text and MPFR path. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -12,9 +12,9 @@
 
 enum { PAIRS = 200000, TEXT = 64 };
 
-/* Numbers of all lengths; often with few digits, as people write them. */
+/* Generates numbers of all lengths, biased toward few digits. */
 static void
-draw_text(struct rng *rng, char text[TEXT])
+random_text(struct rng *rng, char text[TEXT])
 {
 	static const char *const odd[] = { "0", "-0", "0.0", "-0.0", "0.00",
 		"1.0", "-1.50", "1e3", "1e400", "2.5E-3", "0.5", "-0.5",
@@ -53,23 +53,23 @@ draw_text(struct rng *rng, char text[TEXT])
 }
 
 struct pair {
-	struct value kept, spelt; /* of the same text */
+	struct value compact, textual; /* two representations of one number */
 };
 
 static struct pair
-draw(struct arena *arena, struct rng *rng)
+random_pair(struct arena *arena, struct rng *rng)
 {
 	char *text = arena_alloc(arena, TEXT);
 	struct pair p;
 
-	draw_text(rng, text);
-	assert_int_equal(number_from_text(str_from_c(text), &p.kept, NULL), OK);
-	assert_int_equal(number_as_text(str_from_c(text), &p.spelt, NULL), OK);
+	random_text(rng, text);
+	assert_int_equal(number_from_text(str_from_c(text), &p.compact, NULL), OK);
+	assert_int_equal(number_as_text(str_from_c(text), &p.textual, NULL), OK);
 	return p;
 }
 
 static struct str
-text_of(struct arena *arena, struct value v)
+format_number(struct arena *arena, struct value v)
 {
 	char scratch[VALUE_NUMBER_TEXT];
 	struct str s = value_number_text(v, scratch);
@@ -81,15 +81,16 @@ static void
 assert_same(struct arena *arena, struct value fast, struct value slow,
     const struct pair *a, const struct pair *b)
 {
-	struct str x = text_of(arena, fast), y = text_of(arena, slow);
+	struct str x = format_number(arena, fast), y = format_number(arena, slow);
 
 	if (!str_eq(x, y) || value_is_integral(fast) != value_is_integral(slow))
 		fail_msg(STR_FMT ", " STR_FMT ": " STR_FMT " is not " STR_FMT,
-		    STR_ARG(text_of(arena, a->spelt)),
-		    STR_ARG(text_of(arena, b->spelt)), STR_ARG(x), STR_ARG(y));
+		    STR_ARG(format_number(arena, a->textual)),
+		    STR_ARG(format_number(arena, b->textual)), STR_ARG(x),
+		    STR_ARG(y));
 }
 
-/* What can be asked of a value, and the bytes that are replicated. */
+/* Checks that all accessors and encodings agree for both values. */
 static void
 assert_equivalent(struct arena *arena, struct value a, struct value b)
 {
@@ -97,7 +98,7 @@ assert_equivalent(struct arena *arena, struct value a, struct value b)
 	int64_t i = 0, j = 0;
 	uint64_t u = 0, w = 0;
 
-	assert_true(str_eq(text_of(arena, a), text_of(arena, b)));
+	assert_true(str_eq(format_number(arena, a), format_number(arena, b)));
 	assert_int_equal(value_is_integral(a), value_is_integral(b));
 	assert_true(value_hash(a) == value_hash(b));
 	assert_true(value_to_double(a) == value_to_double(b));
@@ -123,7 +124,7 @@ sign(int c)
 }
 
 static void
-a_number_is_its_text(void **state)
+inline_number_equals_text_form(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
@@ -131,13 +132,14 @@ a_number_is_its_text(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 19);
 	for (size_t i = 0; i < PAIRS; i++) {
-		struct pair a = draw(arena, &rng), b = draw(arena, &rng);
+		struct pair a = random_pair(arena, &rng),
+			    b = random_pair(arena, &rng);
 
-		assert_equivalent(arena, a.kept, a.spelt);
-		assert_int_equal(sign(value_cmp(a.kept, b.kept)),
-		    sign(value_cmp(a.spelt, b.spelt)));
-		assert_int_equal(sign(value_cmp(a.kept, b.spelt)),
-		    sign(value_cmp(a.spelt, b.kept)));
+		assert_equivalent(arena, a.compact, a.textual);
+		assert_int_equal(sign(value_cmp(a.compact, b.compact)),
+		    sign(value_cmp(a.textual, b.textual)));
+		assert_int_equal(sign(value_cmp(a.compact, b.textual)),
+		    sign(value_cmp(a.textual, b.compact)));
 		if (i % 1000 == 0)
 			arena_reset(arena);
 	}
@@ -145,7 +147,7 @@ a_number_is_its_text(void **state)
 }
 
 static void
-what_is_computed_has_the_same_text(void **state)
+fast_arithmetic_matches_mpfr(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
@@ -154,28 +156,29 @@ what_is_computed_has_the_same_text(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 20);
 	for (size_t i = 0; i < PAIRS; i++) {
-		struct pair a = draw(arena, &rng), b = draw(arena, &rng), c;
+		struct pair a = random_pair(arena, &rng),
+			    b = random_pair(arena, &rng), c;
 		enum value_arith op = (enum value_arith)rng_below(&rng, 4);
 
-		if (op == VALUE_DIV && value_eq(b.kept, value_int(0)))
+		if (op == VALUE_DIV && value_eq(b.compact, value_int(0)))
 			continue;
-		if (!real_arith(op, a.kept, b.kept, &c.kept))
+		if (!real_arith(op, a.compact, b.compact, &c.compact))
 			continue;
 		fast++;
-		assert_int_equal(float_arith_slow(arena, op, a.spelt, b.spelt,
-				     &c.spelt, NULL),
+		assert_int_equal(float_arith_slow(arena, op, a.textual, b.textual,
+				     &c.textual, NULL),
 		    OK);
-		assert_same(arena, c.kept, c.spelt, &a, &b);
-		assert_equivalent(arena, c.kept, c.spelt);
-		/* A result is compared and computed with like its text. */
-		assert_int_equal(sign(value_cmp(c.kept, b.kept)),
-		    sign(value_cmp(c.spelt, b.spelt)));
-		if (value_arith(arena, VALUE_ADD, c.kept, b.kept, &a.kept,
+		assert_same(arena, c.compact, c.textual, &a, &b);
+		assert_equivalent(arena, c.compact, c.textual);
+		/* A result must compare and add like its text form. */
+		assert_int_equal(sign(value_cmp(c.compact, b.compact)),
+		    sign(value_cmp(c.textual, b.textual)));
+		if (value_arith(arena, VALUE_ADD, c.compact, b.compact, &a.compact,
 			NULL) == OK) {
-			assert_int_equal(value_arith(arena, VALUE_ADD, c.spelt,
-					     b.spelt, &a.spelt, NULL),
+			assert_int_equal(value_arith(arena, VALUE_ADD, c.textual,
+					     b.textual, &a.textual, NULL),
 			    OK);
-			assert_same(arena, a.kept, a.spelt, &c, &b);
+			assert_same(arena, a.compact, a.textual, &c, &b);
 		}
 		if (i % 1000 == 0)
 			arena_reset(arena);
@@ -185,7 +188,7 @@ what_is_computed_has_the_same_text(void **state)
 }
 
 static void
-both_ways_round_alike(void **state)
+fast_rounding_matches_mpfr(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
@@ -193,14 +196,14 @@ both_ways_round_alike(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 21);
 	for (size_t i = 0; i < PAIRS; i++) {
-		struct pair a = draw(arena, &rng);
+		struct pair a = random_pair(arena, &rng);
 		struct value x, y;
 		enum value_rounding op = (enum value_rounding)rng_below(&rng,
 		    4);
 
-		if (!real_round(op, a.kept, &x))
+		if (!real_round(op, a.compact, &x))
 			continue;
-		assert_int_equal(float_round_slow(arena, op, a.spelt, &y, NULL),
+		assert_int_equal(float_round_slow(arena, op, a.textual, &y, NULL),
 		    OK);
 		assert_same(arena, x, y, &a, &a);
 		if (i % 1000 == 0)
@@ -210,7 +213,7 @@ both_ways_round_alike(void **state)
 }
 
 static void
-both_ways_fold_alike(void **state)
+fast_fold_matches_mpfr(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
@@ -218,20 +221,20 @@ both_ways_fold_alike(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 22);
 	for (size_t i = 0; i < PAIRS / 10; i++) {
-		struct value kept[5], spelt[5], x, y;
+		struct value compact[5], textual[5], x, y;
 		enum value_arith op = rng_below(&rng, 2) == 0 ? VALUE_ADD :
 								VALUE_MUL;
 		struct pair a;
 		size_t n;
 
 		for (n = 0; n <= rng_below(&rng, 5) && n < 5; n++) {
-			a = draw(arena, &rng);
-			kept[n] = a.kept;
-			spelt[n] = a.spelt;
+			a = random_pair(arena, &rng);
+			compact[n] = a.compact;
+			textual[n] = a.textual;
 		}
-		assert_int_equal(value_float_fold(arena, op, kept, n, &x, NULL),
+		assert_int_equal(value_float_fold(arena, op, compact, n, &x, NULL),
 		    OK);
-		assert_int_equal(float_fold_slow(arena, op, spelt, n, &y, NULL),
+		assert_int_equal(float_fold_slow(arena, op, textual, n, &y, NULL),
 		    OK);
 		assert_same(arena, x, y, &a, &a);
 		if (i % 1000 == 0)
@@ -244,10 +247,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_number_is_its_text),
-		cmocka_unit_test(what_is_computed_has_the_same_text),
-		cmocka_unit_test(both_ways_round_alike),
-		cmocka_unit_test(both_ways_fold_alike),
+		cmocka_unit_test(inline_number_equals_text_form),
+		cmocka_unit_test(fast_arithmetic_matches_mpfr),
+		cmocka_unit_test(fast_rounding_matches_mpfr),
+		cmocka_unit_test(fast_fold_matches_mpfr),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

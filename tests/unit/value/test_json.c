@@ -1,4 +1,4 @@
-/* Reading and writing of JSON, and of Rego terms. */
+/* Tests JSON parsing and encoding, and the formatting of Rego terms. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -61,7 +61,7 @@ expect_error(struct arena *arena, const char *text, enum err e, unsigned row,
 }
 
 static void
-what_is_canonical_comes_back_unchanged(void **state)
+canonical_json_round_trips(void **state)
 {
 	static const char *const texts[] = {
 		"null", "true", "false", "0", "-1", "1.0", "1e2", "0.10",
@@ -93,7 +93,7 @@ escapes_are_decoded(void **state)
 }
 
 static void
-lone_surrogates_and_wrong_bytes_become_replacements(void **state)
+invalid_unicode_becomes_replacement_character(void **state)
 {
 	expect(*state, "\"\\ud83d\"", 0, "\"\xef\xbf\xbd\"");
 	expect(*state, "\"\\ude00x\\ud83d\\n\"", 0,
@@ -105,7 +105,7 @@ lone_surrogates_and_wrong_bytes_become_replacements(void **state)
 }
 
 static void
-errors_have_a_place(void **state)
+errors_have_row_and_column(void **state)
 {
 	expect_error(*state, "", ERR_SYNTAX, 1, 1);
 	expect_error(*state, "\n [1,\n 2", ERR_SYNTAX, 3, 3);
@@ -114,7 +114,7 @@ errors_have_a_place(void **state)
 }
 
 static void
-what_is_no_json_is_refused(void **state)
+invalid_json_is_rejected(void **state)
 {
 	static const char *const texts[] = {
 		"tru", "nul", "[1,]", "{\"a\":1,}", "{a:1}", "{\"a\" 1}",
@@ -133,7 +133,7 @@ what_is_no_json_is_refused(void **state)
 }
 
 static void
-a_nul_byte_is_data_in_the_wrong_place(void **state)
+embedded_nul_is_syntax_error(void **state)
 {
 	struct value v;
 
@@ -167,7 +167,7 @@ nesting_is_limited(void **state)
 }
 
 static void
-an_arena_s_budget_is_respected(void **state)
+arena_budget_is_enforced(void **state)
 {
 	struct value v;
 
@@ -177,7 +177,7 @@ an_arena_s_budget_is_respected(void **state)
 }
 
 static void
-huge_exponents_are_refused_at_once(void **state)
+huge_exponents_are_rejected(void **state)
 {
 	expect_error(*state, "[1e999999999]", ERR_SYNTAX, 1, 2);
 	expect_error(*state, "1e-99999999999999999999", ERR_SYNTAX, 1, 1);
@@ -193,9 +193,9 @@ html_and_separators_are_escaped_as_go_does(void **state)
 	    "\"\\u003c\\u0026\\u003e\"");
 }
 
-/* Wherever it stands in a text of whatever length. */
+/* Covers every position in strings of every length. */
 static void
-one_escape_is_not_overlooked(void **state)
+single_special_byte_is_escaped(void **state)
 {
 	enum { LENGTH_MAX = 40 };
 	static const char specials[] = "\"\\\n";
@@ -219,7 +219,7 @@ one_escape_is_not_overlooked(void **state)
 }
 
 static void
-indented_text_is_as_go_s(void **state)
+indentation_matches_go(void **state)
 {
 	expect(*state, "{\"a\":[1,{}],\"b\":{\"c\":[]}}", JSON_INDENT,
 	    "{\n  \"a\": [\n    1,\n    {}\n  ],\n  \"b\": {\n"
@@ -276,19 +276,19 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_is_canonical_comes_back_unchanged),
+		TEST(canonical_json_round_trips),
 		TEST(keys_are_sorted_and_the_last_duplicate_wins),
 		TEST(escapes_are_decoded),
-		TEST(lone_surrogates_and_wrong_bytes_become_replacements),
-		TEST(errors_have_a_place),
-		TEST(what_is_no_json_is_refused),
-		TEST(a_nul_byte_is_data_in_the_wrong_place),
+		TEST(invalid_unicode_becomes_replacement_character),
+		TEST(errors_have_row_and_column),
+		TEST(invalid_json_is_rejected),
+		TEST(embedded_nul_is_syntax_error),
 		TEST(nesting_is_limited),
-		TEST(an_arena_s_budget_is_respected),
-		TEST(huge_exponents_are_refused_at_once),
+		TEST(arena_budget_is_enforced),
+		TEST(huge_exponents_are_rejected),
 		TEST(html_and_separators_are_escaped_as_go_does),
-		TEST(one_escape_is_not_overlooked),
-		TEST(indented_text_is_as_go_s),
+		TEST(single_special_byte_is_escaped),
+		TEST(indentation_matches_go),
 		TEST(sets_and_other_keys_become_json),
 		TEST(rego_terms_print_as_opa_prints_them),
 	};

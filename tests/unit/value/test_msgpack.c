@@ -1,4 +1,5 @@
-/* MessagePack: what comes back, what is canonical, what is refused. */
+/* Tests MessagePack round trips, canonical encoding and rejection of malicious
+ * input. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -23,7 +24,7 @@ teardown(void **state)
 	return 0;
 }
 
-/* By our reader, and by msgpack-c's unpacker, which must find the same. */
+/* Decodes with both decoders and checks that they agree. */
 static enum err
 read_twice(struct arena *arena, struct str bytes, struct value *ret,
     struct diag *diag)
@@ -95,7 +96,7 @@ random_value(struct arena *arena, struct rng *rng, unsigned depth)
 }
 
 static void
-any_value_comes_back_equal_and_in_its_spelling(void **state)
+random_values_round_trip(void **state)
 {
 	struct buf first = { 0 }, second = { 0 };
 	struct rng rng;
@@ -124,10 +125,10 @@ any_value_comes_back_equal_and_in_its_spelling(void **state)
 	buf_fini(&second);
 }
 
-/* What is hashed, signed or in a log must not change with the packer. The
- * digest is of what the first one wrote; random_value() is part of it. */
+/* Encoded bytes are hashed, signed and logged, so they must never change. The
+ * golden digest also depends on random_value(). */
 static void
-the_bytes_stay_what_they_always_were(void **state)
+encoding_matches_golden_digest(void **state)
 {
 	static const char golden[] =
 	    "3e4733538a83802041ce2d15a9586f42d7a38c61104bd7a7819c78b78ccf90b1";
@@ -143,9 +144,9 @@ the_bytes_stay_what_they_always_were(void **state)
 	buf_fini(&all);
 }
 
-/* `n` different integers, as a string `n` bytes. */
+/* Returns a collection of `n` distinct integers, or a string of `n` bytes. */
 static struct value
-of_length(struct arena *arena, enum value_tag tag, size_t n)
+make_with_length(struct arena *arena, enum value_tag tag, size_t n)
 {
 	struct value *items = arena_array(arena, 2 * n + 1, sizeof(*items));
 	size_t width = tag == VALUE_OBJECT ? 2 : 1;
@@ -167,7 +168,7 @@ of_length(struct arena *arena, enum value_tag tag, size_t n)
 }
 
 static void
-every_length_has_its_shortest_head(void **state)
+lengths_use_shortest_prefix(void **state)
 {
 #define HEAD(text) { text, sizeof(text) - 1 }
 	static const struct {
@@ -207,16 +208,16 @@ every_length_has_its_shortest_head(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf out = { 0 };
 
-		value_to_msgpack(of_length(*state, cases[i].tag, cases[i].n),
+		value_to_msgpack(make_with_length(*state, cases[i].tag, cases[i].n),
 		    &out);
 		if (!str_starts_with(buf_str(&out), cases[i].head))
-			fail_msg("case %zu has another head", i);
+			fail_msg("case %zu has the wrong prefix", i);
 		buf_fini(&out);
 	}
 }
 
 static void
-the_order_of_construction_does_not_show(void **state)
+encoding_ignores_insertion_order(void **state)
 {
 	enum { N = 40, ROUNDS = 20 };
 	struct buf first = { 0 }, other = { 0 };
@@ -279,7 +280,7 @@ integers_take_their_shortest_form(void **state)
 }
 
 static void
-long_strings_and_arrays_come_back(void **state)
+long_strings_and_arrays_round_trip(void **state)
 {
 	static const size_t lengths[] = { 0, 15, 16, 31, 32, 255, 256, 65535,
 	    65536 };
@@ -317,7 +318,7 @@ assert_text(struct value v, const char *expected)
 	assert_true(str_eq_c(value_number_text(v, scratch), expected));
 }
 
-/* These bytes are stored and hashed: however a number is kept, they stay. */
+/* The stored bytes must not depend on a number's internal representation. */
 static void
 a_fraction_is_written_as_its_text(void **state)
 {
@@ -353,7 +354,7 @@ a_fraction_is_written_as_its_text(void **state)
 }
 
 static void
-others_numbers_are_understood(void **state)
+native_floats_and_uint64_are_decoded(void **state)
 {
 	struct value v;
 
@@ -371,25 +372,25 @@ others_numbers_are_understood(void **state)
 }
 
 static void
-hostile_bytes_are_refused(void **state)
+malformed_input_is_rejected(void **state)
 {
 	static const struct str cases[] = {
-		{ "", 0 }, { "\x92\x01", 2 }, /* cut off */
-		{ "\x01\x01", 2 }, /* more than one */
-		{ "\xdd\xff\xff\xff\xff", 5 }, /* counts that nothing backs */
+		{ "", 0 }, { "\x92\x01", 2 }, /* truncated */
+		{ "\x01\x01", 2 }, /* trailing value */
+		{ "\xdd\xff\xff\xff\xff", 5 }, /* counts beyond the input */
 		{ "\xdf\x7f\xff\xff\xff\x01\x01", 7 },
 		{ "\xdb\xff\xff\xff\xff", 5 },
 		{ "\xc9\xff\xff\xff\xff\x01", 6 },
 		{ "\xa2\xff\xfe", 3 }, /* not UTF-8 */
-		{ "\xc1", 1 }, { "\xc4\x00", 2 }, /* never, bin */
+		{ "\xc1", 1 }, { "\xc4\x00", 2 }, /* reserved byte, bin */
 		{ "\xcb\x7f\xf0\0\0\0\0\0\0", 9 }, /* infinity */
 		{ "\xca\x7f\xc0\0\0", 5 }, /* NaN */
-		{ "\x82\x01\x01\x01\x02", 5 }, /* a key twice */
-		{ "\xd5\x01\x91", 3 }, /* a set cut off by its length */
-		{ "\xd6\x01\x91\x01\x01\x01", 6 }, /* and one longer */
-		{ "\xd4\x01\x80", 3 }, /* a set of no array */
-		{ "\xc7\x03\x01\x92\x01\x01", 6 }, /* a member twice */
-		{ "\xd5\x02" "01", 4 }, /* no JSON number */
+		{ "\x82\x01\x01\x01\x02", 5 }, /* duplicate key */
+		{ "\xd5\x01\x91", 3 }, /* set length too short */
+		{ "\xd6\x01\x91\x01\x01\x01", 6 }, /* set length too long */
+		{ "\xd4\x01\x80", 3 }, /* set payload is not an array */
+		{ "\xc7\x03\x01\x92\x01\x01", 6 }, /* duplicate set element */
+		{ "\xd5\x02" "01", 4 }, /* invalid number text */
 		{ "\xd4\x03" "1", 3 }, /* an unknown extension */
 	};
 
@@ -405,7 +406,7 @@ hostile_bytes_are_refused(void **state)
 }
 
 static void
-limits_hold(void **state)
+limits_are_enforced(void **state)
 {
 	struct msgpack_limits limits = { 10, 2, 4 };
 	struct buf deep = { 0 };
@@ -427,7 +428,7 @@ limits_hold(void **state)
 }
 
 static void
-sets_right_in_sets_are_refused_at_once(void **state)
+directly_nested_set_payloads_are_rejected(void **state)
 {
 	enum { LEVELS = 300000, HEAD = 6 };
 	struct buf deep = { 0 };
@@ -445,7 +446,7 @@ sets_right_in_sets_are_refused_at_once(void **state)
 	buf_fini(&deep);
 }
 
-/* The library that msgpack-c comes as holds 32 levels. */
+/* msgpack-c's prebuilt library would support only 32 levels. */
 static void
 rows_nest_as_deep_as_their_limit(void **state)
 {
@@ -471,17 +472,17 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(any_value_comes_back_equal_and_in_its_spelling),
-		TEST(the_bytes_stay_what_they_always_were),
-		TEST(every_length_has_its_shortest_head),
-		TEST(the_order_of_construction_does_not_show),
+		TEST(random_values_round_trip),
+		TEST(encoding_matches_golden_digest),
+		TEST(lengths_use_shortest_prefix),
+		TEST(encoding_ignores_insertion_order),
 		TEST(integers_take_their_shortest_form),
-		TEST(long_strings_and_arrays_come_back),
+		TEST(long_strings_and_arrays_round_trip),
 		TEST(a_fraction_is_written_as_its_text),
-		TEST(others_numbers_are_understood),
-		TEST(hostile_bytes_are_refused),
-		TEST(limits_hold),
-		TEST(sets_right_in_sets_are_refused_at_once),
+		TEST(native_floats_and_uint64_are_decoded),
+		TEST(malformed_input_is_rejected),
+		TEST(limits_are_enforced),
+		TEST(directly_nested_set_payloads_are_rejected),
 		TEST(rows_nest_as_deep_as_their_limit),
 	};
 

@@ -1,4 +1,4 @@
-/* Numbers: parsing, exact order, conversions. */
+/* Tests number parsing, exact comparison and conversion. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -40,7 +40,7 @@ number(struct arena *arena, const char *text)
 static void
 numbers_are_ordered_exactly(void **state)
 {
-	/* Ascending; those on one line are equal. */
+	/* Rows are in ascending order, and the numbers in a row are equal. */
 	static const char *const lines[][4] = {
 		{ "-1e30000" }, { "-9223372036854775809" },
 		{ "-9223372036854775808", "-9223372036854775808.0" },
@@ -76,7 +76,7 @@ numbers_are_ordered_exactly(void **state)
 }
 
 static void
-only_canonical_int64s_are_kept_as_such(void **state)
+only_canonical_integers_are_int64(void **state)
 {
 	assert_int_equal(number(*state, "-9223372036854775808").tag, VALUE_INT);
 	assert_int_equal(number(*state, "9223372036854775807").tag, VALUE_INT);
@@ -90,7 +90,7 @@ only_canonical_int64s_are_kept_as_such(void **state)
 }
 
 static void
-what_is_no_number_is_refused(void **state)
+invalid_numbers_are_rejected(void **state)
 {
 	static const struct {
 		const char *text;
@@ -120,7 +120,7 @@ what_is_no_number_is_refused(void **state)
 }
 
 static void
-int64_is_taken_from_any_spelling(void **state)
+integral_numbers_convert_to_int64(void **state)
 {
 	int64_t i = 0;
 
@@ -136,7 +136,7 @@ int64_is_taken_from_any_spelling(void **state)
 }
 
 static void
-doubles_come_back_from_their_text(void **state)
+doubles_round_trip(void **state)
 {
 	static const double doubles[] = {
 		0, 1, -1.5, 0.1, 1.0 / 3, 1e15, 1e22, 123456789012345680.0,
@@ -153,7 +153,7 @@ doubles_come_back_from_their_text(void **state)
 	assert_true(value_to_double(number(*state, "1e-30000")) == 0);
 }
 
-/* The first that is read as `d`, of 1, 2, 3... digits. */
+/* Finds the shortest text that parses as `d` by trying each precision. */
 static void
 shortest_text(double d, char text[64])
 {
@@ -178,7 +178,7 @@ doubles_have_their_shortest_text(void **state)
 		double d = (rng_double(&rng) - 0.5) *
 		    pow(10, (double)rng_below(&rng, 24) - 6);
 
-		if (i % 4 != 0) { /* as people write them */
+		if (i % 4 != 0) { /* few decimal places */
 			snprintf(text, sizeof(text), "%.*f", places, d);
 			d = strtod(text, NULL);
 		}
@@ -231,10 +231,10 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(numbers_are_ordered_exactly),
-		TEST(only_canonical_int64s_are_kept_as_such),
-		TEST(what_is_no_number_is_refused),
-		TEST(int64_is_taken_from_any_spelling),
-		TEST(doubles_come_back_from_their_text),
+		TEST(only_canonical_integers_are_int64),
+		TEST(invalid_numbers_are_rejected),
+		TEST(integral_numbers_convert_to_int64),
+		TEST(doubles_round_trip),
 		TEST(doubles_have_their_shortest_text),
 		TEST(unsigned_numbers_past_int64_are_text),
 		TEST(integers_of_each_length_are_written),

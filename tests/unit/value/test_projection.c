@@ -1,4 +1,5 @@
-/* Reading the parts that are wanted, against reading all. */
+/* Differential test of projected JSON and MessagePack decoding against full
+ * decoding. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -12,14 +13,14 @@ enum { TEXTS = 6000, TREES = 20, NAMES = 5, TREE_DEPTH = 3 };
 
 struct fixture {
 	struct drawing d;
-	struct arena *kept, *arena;
+	struct arena *tree_arena, *arena;
 	const struct value_parts *trees[TREES];
-	uint8_t last_slot; /* of the tree that is being drawn */
+	uint8_t last_slot; /* last slot assigned in the tree being generated */
 	struct value slots[VALUE_SLOTS];
 };
 
 static const struct value_parts *
-draw_parts(struct fixture *f, unsigned depth, bool slotted)
+random_projection(struct fixture *f, unsigned depth, bool slotted)
 {
 	static const char *const keys[] = { "k3", "k0", "k1", "", "k4",
 		"\xc3\xa4", "a key of twenty-nine bytes ..." };
@@ -33,10 +34,12 @@ draw_parts(struct fixture *f, unsigned depth, bool slotted)
 
 		if (rng_below(&f->d.rng, 3) == 0)
 			members[n++] = (struct value_part){ str_from_c(keys[i]),
-				draw_parts(f, depth + 1, slot != VALUE_NO_SLOT), slot };
+				random_projection(f, depth + 1,
+				    slot != VALUE_NO_SLOT),
+				slot };
 	}
-	others.parts = draw_parts(f, depth + 1, false);
-	return value_parts_new(f->kept, members, n,
+	others.parts = random_projection(f, depth + 1, false);
+	return value_parts_new(f->tree_arena, members, n,
 	    rng_below(&f->d.rng, 3) == 0 ? &others : NULL);
 }
 
@@ -46,12 +49,12 @@ setup(void **state)
 	struct fixture *f = mem_zalloc(sizeof(*f));
 
 	f->d = (struct drawing){ .arena = arena_new(), .names = NAMES };
-	f->kept = arena_new();
+	f->tree_arena = arena_new();
 	f->arena = arena_new();
 	rng_seed(&f->d.rng, 1);
 	for (size_t i = 0; i < TREES; i++) {
 		f->last_slot = VALUE_NO_SLOT;
-		f->trees[i] = draw_parts(f, 0, true);
+		f->trees[i] = random_projection(f, 0, true);
 	}
 	*state = f;
 	return 0;
@@ -64,7 +67,7 @@ teardown(void **state)
 
 	buf_fini(&f->d.text);
 	arena_free(f->d.arena);
-	arena_free(f->kept);
+	arena_free(f->tree_arena);
 	arena_free(f->arena);
 	mem_free(f);
 	return 0;
@@ -87,9 +90,9 @@ expect_same_diag(const struct diag *a, const struct diag *b)
 	assert_string_equal(a->text, b->text);
 }
 
-/* One arena has the shapes of all trees, and of no tree. */
+/* One arena is reused, so its shape cache mixes different projections. */
 static void
-what_is_read_is_what_is_wanted_and_no_more(void **state)
+result_contains_exactly_the_projection(void **state)
 {
 	struct fixture *f = *state;
 	struct buf packed = { 0 };
@@ -124,9 +127,9 @@ what_is_read_is_what_is_wanted_and_no_more(void **state)
 	buf_fini(&packed);
 }
 
-/* Changes a byte, or cuts it off. */
+/* Changes one byte or truncates the input. */
 static void
-spoil(struct rng *rng, struct buf *text, bool json)
+corrupt(struct rng *rng, struct buf *text, bool json)
 {
 	static const char marks[] = "\"\\{}[],:0-.eu \n\x01tx";
 	size_t at = rng_below(rng, text->len);
@@ -140,11 +143,11 @@ spoil(struct rng *rng, struct buf *text, bool json)
 }
 
 static void
-what_is_wrong_in_any_part_is_the_same_error(void **state)
+errors_match_full_decoder(void **state)
 {
 	struct fixture *f = *state;
 	struct buf packed = { 0 };
-	int refused = 0;
+	int rejected = 0;
 
 	for (int i = 0; i < 4 * TEXTS; i++) {
 		const struct value_parts *parts = f->trees[i % TREES];
@@ -156,10 +159,10 @@ what_is_wrong_in_any_part_is_the_same_error(void **state)
 
 		buf_clear(&packed);
 		value_to_msgpack(draw_text(&f->d), &packed);
-		spoil(&f->d.rng, &f->d.text, true);
-		spoil(&f->d.rng, &packed, false);
+		corrupt(&f->d.rng, &f->d.text, true);
+		corrupt(&f->d.rng, &packed, false);
 		arena_reset(f->arena);
-		refused += value_from_json(f->arena, buf_str(&f->d.text), &json,
+		rejected += value_from_json(f->arena, buf_str(&f->d.text), &json,
 			       &v[0], &all[0]) != OK;
 		IGNORE_RESULT(value_parts_from_json(f->arena, buf_str(&f->d.text),
 		    &json, parts, &w[0], NULL, &some[0]));
@@ -173,15 +176,15 @@ what_is_wrong_in_any_part_is_the_same_error(void **state)
 			    parts_of(f->arena, w[k], parts)));
 		}
 	}
-	assert_in_range(refused, TEXTS, 4 * TEXTS - TEXTS / 10);
+	assert_in_range(rejected, TEXTS, 4 * TEXTS - TEXTS / 10);
 	buf_fini(&packed);
 }
 
 static void
-what_is_rare_is_left_to_the_reader_of_all(void **state)
+unusual_input_falls_back_to_full_decoder(void **state)
 {
 	struct fixture *f = *state;
-	const struct value_parts *none = value_parts_new(f->kept, NULL, 0,
+	const struct value_parts *none = value_parts_new(f->tree_arena, NULL, 0,
 	    NULL);
 	struct buf deep = { 0 };
 	struct value v;
@@ -212,9 +215,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_read_is_what_is_wanted_and_no_more),
-		cmocka_unit_test(what_is_wrong_in_any_part_is_the_same_error),
-		cmocka_unit_test(what_is_rare_is_left_to_the_reader_of_all),
+		cmocka_unit_test(result_contains_exactly_the_projection),
+		cmocka_unit_test(errors_match_full_decoder),
+		cmocka_unit_test(unusual_input_falls_back_to_full_decoder),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

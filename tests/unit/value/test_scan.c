@@ -1,5 +1,4 @@
-/* Many bytes at once against one after another: how far text, white space and digits
- * go in a JSON text. */
+/* Differential test of the SIMD JSON scanners against their portable variants. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -11,9 +10,9 @@
 
 enum { TEXTS = 200000, LEN_MAX = 70 };
 
-/* Up to LEN_MAX bytes that are mostly of one kind, a NUL, and what one may read. */
+/* Generates up to LEN_MAX bytes, mostly from `kind`, followed by zero padding. */
 static char *
-draw(struct rng *rng, const char *kind, char text[LEN_MAX + JSON_PAD])
+random_text(struct rng *rng, const char *kind, char text[LEN_MAX + JSON_PAD])
 {
 	static const char others[] =
 	    "\"\\ \n\r\t,:.eE+-019az\x01\x1f\x7f\x80\xff";
@@ -28,7 +27,7 @@ draw(struct rng *rng, const char *kind, char text[LEN_MAX + JSON_PAD])
 }
 
 static void
-text_ends_at_the_same_byte(void **state)
+string_scanners_agree(void **state)
 {
 	char text[LEN_MAX + JSON_PAD];
 	struct rng rng;
@@ -36,7 +35,7 @@ text_ends_at_the_same_byte(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int i = 0; i < TEXTS; i++) {
-		char *p = draw(&rng, "abcxyz !#[]^_~09", text);
+		char *p = random_text(&rng, "abcxyz !#[]^_~09", text);
 
 		assert_ptr_equal(json_text_end(p), json_text_end_plain(p));
 		assert_true(json_special_block(p) ==
@@ -45,7 +44,7 @@ text_ends_at_the_same_byte(void **state)
 }
 
 static void
-white_space_ends_at_the_same_byte(void **state)
+white_space_scanners_agree(void **state)
 {
 	char text[LEN_MAX + JSON_PAD];
 	struct rng rng;
@@ -53,14 +52,14 @@ white_space_ends_at_the_same_byte(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 2);
 	for (int i = 0; i < TEXTS; i++) {
-		char *p = draw(&rng, "    \n\r\t", text);
+		char *p = random_text(&rng, "    \n\r\t", text);
 
 		assert_ptr_equal(json_space_end(p), json_space_end_plain(p));
 	}
 }
 
 static void
-digits_are_the_same_number(void **state)
+digit_scanners_agree(void **state)
 {
 	char text[LEN_MAX + JSON_PAD];
 	struct rng rng;
@@ -68,7 +67,7 @@ digits_are_the_same_number(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 3);
 	for (int i = 0; i < TEXTS; i++) {
-		char *p = draw(&rng, "0123456789", text);
+		char *p = random_text(&rng, "0123456789", text);
 		uint64_t a = rng_below(&rng, 1000), b = a;
 
 		assert_ptr_equal(json_digits_end(p, &a),
@@ -78,7 +77,7 @@ digits_are_the_same_number(void **state)
 }
 
 static void
-the_same_bytes_are_special(void **state)
+special_bytes_are_detected_at_any_offset(void **state)
 {
 	UNUSED(state);
 	for (unsigned at = 0; at < 16; at++) {
@@ -101,7 +100,7 @@ the_same_bytes_are_special(void **state)
 }
 
 static void
-texts_begin_alike_up_to_their_first_difference(void **state)
+prefix_comparison_ignores_later_bytes(void **state)
 {
 	UNUSED(state);
 	for (unsigned len = 1; len <= JSON_SAME; len++) {
@@ -121,12 +120,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(text_ends_at_the_same_byte),
-		cmocka_unit_test(white_space_ends_at_the_same_byte),
-		cmocka_unit_test(digits_are_the_same_number),
-		cmocka_unit_test(the_same_bytes_are_special),
+		cmocka_unit_test(string_scanners_agree),
+		cmocka_unit_test(white_space_scanners_agree),
+		cmocka_unit_test(digit_scanners_agree),
+		cmocka_unit_test(special_bytes_are_detected_at_any_offset),
 		cmocka_unit_test(
-		    texts_begin_alike_up_to_their_first_difference),
+		    prefix_comparison_ignores_later_bytes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

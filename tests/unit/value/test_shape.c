@@ -1,4 +1,4 @@
-/* What an arena remembers of the objects that were read changes nothing but the time. */
+/* Tests that the JSON shape cache never affects parse results. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 enum { TEXTS = 4000 };
 
 static struct shapes *
-shapes_of(struct arena *arena)
+get_shapes(struct arena *arena)
 {
 	return (void *)arena_hints(arena, ARENA_HINTS_JSON);
 }
@@ -41,9 +41,9 @@ expect_same(struct value v, struct value expected)
 	buf_fini(&b);
 }
 
-/* With many names the room is used up again and again, in the middle of texts. */
+/* With many distinct keys, the cache fills and is flushed in mid-document. */
 static void
-texts_are_their_values_whatever_was_read_before(void **state)
+result_is_independent_of_cache_state(void **state)
 {
 	static const unsigned names[] = { 2, 6, 1000 };
 	struct drawing d = { .arena = arena_new() };
@@ -70,29 +70,29 @@ texts_are_their_values_whatever_was_read_before(void **state)
 }
 
 static void
-a_shape_is_learnt_once(void **state)
+shape_is_cached_once(void **state)
 {
 	struct arena *arena = arena_new();
 
 	UNUSED(state);
 	read_text(arena, STR("{\"first\":0}"));
-	assert_int_equal(shapes_of(arena)->n, 0);
+	assert_int_equal(get_shapes(arena)->n, 0);
 	read_text(arena, STR("[{\"b\":1,\"a\":2},{\"b\":3,\"c\":4}]"));
-	/* Three keys, and two orders. */
-	assert_int_equal(shapes_of(arena)->n, 5);
+	/* The cache holds three keys and two sort orders. */
+	assert_int_equal(get_shapes(arena)->n, 5);
 	read_text(arena,
 	    STR("[{\"b\":\"x\",\"a\":[]},{\"b\":null,\"c\":0.5}]"));
-	assert_int_equal(shapes_of(arena)->n, 5);
+	assert_int_equal(get_shapes(arena)->n, 5);
 	arena_free(arena);
 }
 
-/* The first step is that of "z", and then of another key, which must not learn what
- * follows "z". */
+/* After the flush, another key reuses the step of "z" and must not inherit its
+ * successor. */
 static void
-shapes_may_be_forgotten_inside_of_an_object(void **state)
+flush_inside_object_is_safe(void **state)
 {
 	struct arena *arena = arena_new();
-	const struct shape_step *first = shapes_of(arena)->steps;
+	const struct shape_step *first = get_shapes(arena)->steps;
 	struct buf text = { 0 };
 	struct value v;
 
@@ -116,9 +116,9 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    texts_are_their_values_whatever_was_read_before),
-		cmocka_unit_test(a_shape_is_learnt_once),
-		cmocka_unit_test(shapes_may_be_forgotten_inside_of_an_object),
+		    result_is_independent_of_cache_state),
+		cmocka_unit_test(shape_is_cached_once),
+		cmocka_unit_test(flush_inside_object_is_safe),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

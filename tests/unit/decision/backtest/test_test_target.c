@@ -143,8 +143,8 @@ static const struct {
 	{ "regent.pipeline({}, numbers.range(1, 10001))", "10000" },
 	{ "regent.pipeline({\"kind\": \"job\"}, [])", "target.kind" },
 	{ CIRCUIT("\"settings\": {\"permitz\": 1}", ""),
-	    "circuit: there is no setting of a circuit \"permitz\"; the "
-	    "nearest is \"permits\"" },
+	    "circuit: unknown setting of a circuit \"permitz\"; "
+	    "did you mean \"permits\"?" },
 	{ CIRCUIT("\"scope\": \"agent\"", ""), "circuit.scope" },
 	{ CIRCUIT("\"entry\": \"nowhere\"", ""), "circuit.entry" },
 	{ CIRCUIT("\"key\": \"pay\"", TICK("")), "circuit.key" },

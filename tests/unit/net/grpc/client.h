@@ -1,4 +1,4 @@
-/* A gRPC client over bytes in memory, for tests: nghttp2's, and what it heard. */
+/* In-memory gRPC test client, built on nghttp2, that records responses. */
 #pragma once
 
 #include <setjmp.h>
@@ -17,21 +17,21 @@ enum { CLIENT_CALLS_MAX = 64 };
 
 struct client_call {
 	int32_t stream;
-	struct buf said; /* what it is to send */
-	bool goes_on; /* there may be more to send */
-	struct buf heard; /* the answer's body */
-	int status; /* -1: not told */
+	struct buf said; /* request bytes still to send */
+	bool goes_on; /* the request stream stays open */
+	struct buf heard; /* response body */
+	int status; /* -1 until received */
 	struct buf text;
 	bool closed;
-	uint32_t code; /* it was closed with */
+	uint32_t code; /* HTTP/2 error code of the close */
 };
 
 struct client {
 	nghttp2_session *h2;
 	struct client_call calls[CLIENT_CALLS_MAX];
 	size_t n_calls;
-	bool gone_away; /* the server said so */
-	bool is_deaf; /* it takes no bytes of answers */
+	bool gone_away; /* GOAWAY was received */
+	bool is_deaf; /* simulates a client that does not read */
 };
 
 static inline struct client_call *
@@ -160,7 +160,7 @@ client_frame(struct buf *out, struct str message)
 	buf_add_str(out, message);
 }
 
-/* Says more in a call that goes on. */
+/* Sends another message on an open call. */
 static inline void
 client_say(struct client *client, struct client_call *call, struct str message)
 {
@@ -175,12 +175,12 @@ client_end(struct client *client, struct client_call *call)
 	IGNORE_RESULT(nghttp2_session_resume_data(client->h2, call->stream));
 }
 
-/* "name: value", besides those that all have; or instead of one of these. */
+/* A request header that adds to or replaces the defaults. */
 struct client_header {
 	const char *name, *value;
 };
 
-/* `bytes` are sent as they are. */
+/* Starts a call that sends `bytes` without message framing. */
 static inline struct client_call *
 client_call_raw(struct client *client, const char *path, struct str bytes,
     bool goes_on, const struct client_header *more)
@@ -226,7 +226,7 @@ client_ask(struct client *client, const char *path, struct str message,
 	return call;
 }
 
-/* All that is to be sent now. */
+/* Appends all pending output to `out`. */
 static inline void
 client_write(struct client *client, struct buf *out)
 {
@@ -244,7 +244,8 @@ client_read(struct client *client, struct str bytes)
 	    (const uint8_t *)bytes.p, bytes.len), bytes.len);
 }
 
-/* Was this the whole answer: status, text, and a message or none? */
+/* Checks the status, a substring of its text, and the response message (NULL
+ * for none). */
 static inline void
 client_expect(const struct client_call *call, enum grpc_status status,
     const char *text, const char *message)
@@ -256,7 +257,7 @@ client_expect(const struct client_call *call, enum grpc_status status,
 		client_frame(&wanted, str_from_c(message));
 	buf_add_str(&said, buf_str(&call->text));
 	if (strstr(buf_cstr(&said), text) == NULL)
-		fail_msg("'%s' has no '%s'", buf_cstr(&said), text);
+		fail_msg("'%s' does not contain '%s'", buf_cstr(&said), text);
 	assert_int_equal(call->status, status);
 	assert_int_equal(call->heard.len, wanted.len);
 	if (wanted.len != 0)

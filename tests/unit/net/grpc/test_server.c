@@ -1,5 +1,5 @@
-/* The server over real sockets. The client is a thread with blocking ones, so that it
- * knows nothing of the loop. */
+/* Tests the gRPC server over real sockets. The client runs on a thread with
+ * blocking sockets. */
 #include "client.h"
 
 #include <arpa/inet.h>
@@ -16,23 +16,23 @@
 #include "unit/net/pki/fixture.h"
 
 enum {
-	PATIENCE_S = 20, /* for an answer: a bound, no measure */
-	CROWD = GRPC_CONNECTIONS_MAX + 20,
-	RECORDS = 1 << 14, /* each of which TLS answers, with 27 bytes */
+	TIMEOUT_S = 20, /* generous response timeout */
+	MANY_CONNECTIONS = GRPC_CONNECTIONS_MAX + 20,
+	RECORDS = 1 << 14, /* TLS key updates; each gets a 27-byte reply */
 };
 
-/* What one client does, and what came of it. */
-struct visit {
+/* One client's behavior and results. */
+struct scenario {
 	const char *address;
-	struct http_door_config door;
-	const char *cert; /* a folder with a certificate to show, or NULL */
+	struct http_door_config listener;
+	const char *cert; /* directory with a client certificate, or NULL */
 	const struct client_header *headers;
 	struct client client;
 	uv_async_t done;
 	unsigned port;
 	bool is_tls, was_closed, negotiated;
-	bool pesters; /* has TLS answer, and reads none of it */
-	unsigned beside; /* connections that say nothing, and stay */
+	bool floods; /* floods TLS key updates without reading */
+	unsigned n_idle; /* idle connections opened first */
 };
 
 static void
@@ -41,50 +41,50 @@ echo(struct grpc_call *call, struct str message)
 	grpc_answer(call, message);
 }
 
-static struct grpc_call *kept;
+static struct grpc_call *open_call;
 
 static void
-keep(struct grpc_call *call, struct str message)
+hold_call(struct grpc_call *call, struct str message)
 {
 	UNUSED(message);
-	kept = call;
+	open_call = call;
 }
 
 static void
-gone(struct grpc_call *call)
+on_cancel(struct grpc_call *call)
 {
-	assert_ptr_equal(call, kept);
-	kept = NULL;
+	assert_ptr_equal(call, open_call);
+	open_call = NULL;
 }
 
 static const struct grpc_method methods[] = {
 	{ "/t.T/Echo", HTTP_CALLER, false, echo, NULL, NULL, "" },
-	{ "/t.T/Keep", HTTP_CALLER, false, keep, NULL, gone, "" },
+	{ "/t.T/Keep", HTTP_CALLER, false, hold_call, NULL, on_cancel, "" },
 };
 
 static int
-dial(const struct visit *visit)
+dial(const struct scenario *scenario)
 {
-	const struct timeval patience = { .tv_sec = PATIENCE_S };
+	const struct timeval timeout = { .tv_sec = TIMEOUT_S };
 	struct sockaddr_in tcp = { .sin_family = AF_INET,
-		.sin_port = htons((uint16_t)visit->port),
+		.sin_port = htons((uint16_t)scenario->port),
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
 	struct sockaddr_un local = { .sun_family = AF_UNIX };
-	int fd = socket(visit->port != 0 ? AF_INET : AF_UNIX, SOCK_STREAM, 0);
+	int fd = socket(scenario->port != 0 ? AF_INET : AF_UNIX, SOCK_STREAM, 0);
 
-	if (visit->port == 0)
+	if (scenario->port == 0)
 		snprintf(local.sun_path, sizeof(local.sun_path), "%s",
-		    visit->address + strlen("unix:"));
-	assert_int_equal(visit->port != 0 ?
+		    scenario->address + strlen("unix:"));
+	assert_int_equal(scenario->port != 0 ?
 	    connect(fd, (struct sockaddr *)&tcp, sizeof(tcp)) :
 	    connect(fd, (struct sockaddr *)&local, sizeof(local)), 0);
-	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience,
-	    sizeof(patience)), 0);
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout,
+	    sizeof(timeout)), 0);
 	return fd;
 }
 
 static SSL *
-shake_hands(struct visit *visit, SSL_CTX *ctx, int fd)
+tls_handshake(struct scenario *scenario, SSL_CTX *ctx, int fd)
 {
 	static const unsigned char protocols[] = "\x02h3\x02h2";
 	const unsigned char *chosen;
@@ -92,11 +92,11 @@ shake_hands(struct visit *visit, SSL_CTX *ctx, int fd)
 	unsigned len;
 	SSL *ssl;
 
-	if (visit->cert != NULL) {
-		snprintf(path, sizeof(path), "%s/cert.pem", visit->cert);
+	if (scenario->cert != NULL) {
+		snprintf(path, sizeof(path), "%s/cert.pem", scenario->cert);
 		assert_int_equal(SSL_CTX_use_certificate_chain_file(ctx, path),
 		    1);
-		snprintf(path, sizeof(path), "%s/key.pem", visit->cert);
+		snprintf(path, sizeof(path), "%s/key.pem", scenario->cert);
 		assert_int_equal(SSL_CTX_use_PrivateKey_file(ctx, path,
 		    SSL_FILETYPE_PEM), 1);
 	}
@@ -104,13 +104,13 @@ shake_hands(struct visit *visit, SSL_CTX *ctx, int fd)
 	assert_int_equal(SSL_set_alpn_protos(ssl, protocols,
 	    sizeof(protocols) - 1), 0);
 	assert_int_equal(SSL_set_fd(ssl, fd), 1);
-	visit->was_closed = SSL_connect(ssl) != 1;
+	scenario->was_closed = SSL_connect(ssl) != 1;
 	SSL_get0_alpn_selected(ssl, &chosen, &len);
-	visit->negotiated = len == 2 && memcmp(chosen, "h2", 2) == 0;
+	scenario->negotiated = len == 2 && memcmp(chosen, "h2", 2) == 0;
 	return ssl;
 }
 
-static atomic_bool choked; /* the kernel takes no more of what is sent */
+static atomic_bool send_blocked; /* makes send() fail with EAGAIN */
 
 ssize_t __real_send(int fd, const void *bytes, size_t len, int flags);
 ssize_t __wrap_send(int fd, const void *bytes, size_t len, int flags);
@@ -118,13 +118,14 @@ ssize_t __wrap_send(int fd, const void *bytes, size_t len, int flags);
 ssize_t
 __wrap_send(int fd, const void *bytes, size_t len, int flags)
 {
-	if (!atomic_load(&choked))
+	if (!atomic_load(&send_blocked))
 		return __real_send(fd, bytes, len, flags);
 	errno = EAGAIN;
 	return -1;
 }
 
-/* As if each piece of a handshake took so long: then it is this long until the next. */
+/* Simulated cost of a handshake step, and the minimum gap that throttling must
+ * then leave. */
 enum { HANDSHAKE_MS = 30, APART_MS = 100 };
 
 static _Atomic int64_t passed_ns, last_ns;
@@ -157,33 +158,34 @@ __wrap_pki_session_read(struct pki_session *session, const void *bytes,
 	return __real_pki_session_read(session, bytes, len, plain, out, diag);
 }
 
-/* Does the server close? */
+/* Floods key updates and returns true if the server closes the connection. */
 static bool
-pester(struct visit *visit, SSL *ssl, int fd)
+flood_key_updates(struct scenario *scenario, SSL *ssl, int fd)
 {
 	struct pollfd closed = { .fd = fd };
 	struct buf begin = { 0 };
 	char *bytes;
 	long len;
 
-	client_write(&visit->client, &begin);
+	client_write(&scenario->client, &begin);
 	assert_int_equal(SSL_write(ssl, begin.data, (int)begin.len), begin.len);
 	buf_fini(&begin);
-	atomic_store(&choked, true);
+	atomic_store(&send_blocked, true);
 	SSL_set0_wbio(ssl, BIO_new(BIO_s_mem()));
 	for (int i = 0; i < RECORDS; i++)
 		assert_true(SSL_key_update(ssl, SSL_KEY_UPDATE_REQUESTED) == 1 &&
 		    SSL_do_handshake(ssl) == 1);
 	len = BIO_get_mem_data(SSL_get_wbio(ssl), &bytes);
 	IGNORE_RESULT(file_write_all(fd, bytes, (size_t)len, NULL));
-	len = poll(&closed, 1, PATIENCE_S * 1000);
-	atomic_store(&choked, false);
+	len = poll(&closed, 1, TIMEOUT_S * 1000);
+	atomic_store(&send_blocked, false);
 	return len > 0;
 }
 
-/* Until the call has its answer, or the connection is closed. */
+/* Exchanges data until the call or the connection closes. */
 static void
-talk(struct visit *visit, const struct client_call *call, int fd, SSL *ssl)
+exchange(struct scenario *scenario, const struct client_call *call, int fd,
+    SSL *ssl)
 {
 	struct buf out = { 0 };
 	char bytes[4096];
@@ -191,7 +193,7 @@ talk(struct visit *visit, const struct client_call *call, int fd, SSL *ssl)
 
 	while (!call->closed && n > 0) {
 		buf_clear(&out);
-		client_write(&visit->client, &out);
+		client_write(&scenario->client, &out);
 		if (out.len != 0)
 			n = ssl != NULL ? SSL_write(ssl, out.data,
 			    (int)out.len) : write(fd, out.data, out.len);
@@ -199,78 +201,79 @@ talk(struct visit *visit, const struct client_call *call, int fd, SSL *ssl)
 			n = ssl != NULL ? SSL_read(ssl, bytes, sizeof(bytes)) :
 			    read(fd, bytes, sizeof(bytes));
 		if (n > 0)
-			client_read(&visit->client, str_from(bytes, (size_t)n));
+			client_read(&scenario->client, str_from(bytes, (size_t)n));
 	}
-	visit->was_closed = n <= 0;
+	scenario->was_closed = n <= 0;
 	buf_fini(&out);
 }
 
 static void *
-visit_main(void *arg)
+client_main(void *arg)
 {
-	struct visit *visit = arg;
+	struct scenario *scenario = arg;
 	SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
 	struct client_call *call;
-	int fds[CROWD], fd;
+	int fds[MANY_CONNECTIONS], fd;
 	SSL *ssl;
 
-	for (unsigned i = 0; i < visit->beside; i++)
-		fds[i] = dial(visit);
-	fd = dial(visit);
-	ssl = visit->is_tls ? shake_hands(visit, ctx, fd) : NULL;
-	client_init(&visit->client);
-	call = client_ask(&visit->client, "/t.T/Echo", STR("hello"),
-	    visit->headers);
-	if (visit->pesters)
-		visit->was_closed = pester(visit, ssl, fd);
-	else if (!visit->was_closed)
-		talk(visit, call, fd, ssl);
+	for (unsigned i = 0; i < scenario->n_idle; i++)
+		fds[i] = dial(scenario);
+	fd = dial(scenario);
+	ssl = scenario->is_tls ? tls_handshake(scenario, ctx, fd) : NULL;
+	client_init(&scenario->client);
+	call = client_ask(&scenario->client, "/t.T/Echo", STR("hello"),
+	    scenario->headers);
+	if (scenario->floods)
+		scenario->was_closed = flood_key_updates(scenario, ssl, fd);
+	else if (!scenario->was_closed)
+		exchange(scenario, call, fd, ssl);
 	SSL_free(ssl);
 	SSL_CTX_free(ctx);
 	close(fd);
-	while (visit->beside > 0)
-		close(fds[--visit->beside]);
-	IGNORE_RESULT(uv_async_send(&visit->done));
+	while (scenario->n_idle > 0)
+		close(fds[--scenario->n_idle]);
+	IGNORE_RESULT(uv_async_send(&scenario->done));
 	return NULL;
 }
 
 static void
-visit_done(uv_async_t *done)
+client_done(uv_async_t *done)
 {
 	uv_stop(done->loop);
 }
 
-/* Serves one client; its call is then in visit->client. */
+/* Runs a server for one client and returns the client's call. */
 static const struct client_call *
-serve(struct visit *visit)
+serve(struct scenario *scenario)
 {
-	struct grpc_config config = { .door = visit->door, .methods = methods,
+	struct grpc_config config = { .door = scenario->listener,
+		.methods = methods,
 		.n_methods = ARRAY_LEN(methods) };
 	struct grpc_server *server;
 	struct diag diag = { 0 };
 	pthread_t thread;
 	uv_loop_t loop;
 
-	config.door.address = visit->address;
+	config.door.address = scenario->address;
 	assert_int_equal(uv_loop_init(&loop), 0);
 	if (grpc_server_new(&loop, &config, &server, &diag) != OK)
 		fail_msg("%s", diag.text);
-	visit->port = grpc_server_port(server);
-	assert_int_equal(uv_async_init(&loop, &visit->done, visit_done), 0);
-	assert_int_equal(pthread_create(&thread, NULL, visit_main, visit), 0);
+	scenario->port = grpc_server_port(server);
+	assert_int_equal(uv_async_init(&loop, &scenario->done, client_done), 0);
+	assert_int_equal(pthread_create(&thread, NULL, client_main, scenario), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	grpc_server_free(server);
-	uv_close((uv_handle_t *)&visit->done, NULL);
+	uv_close((uv_handle_t *)&scenario->done, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	return &visit->client.calls[0];
+	return &scenario->client.calls[0];
 }
 
 static void
-everybody_on_this_machine_is_answered(void **state)
+local_clients_need_no_credentials(void **state)
 {
-	struct visit tcp = { .address = "127.0.0.1:0" }, local = { 0 };
+	struct scenario tcp = { .address = "127.0.0.1:0" }, local = { 0 };
 	char address[64];
 
 	UNUSED(state);
@@ -285,37 +288,38 @@ everybody_on_this_machine_is_answered(void **state)
 }
 
 static void
-silent_connections_keep_nobody_out(void **state)
+idle_connections_are_evicted_for_new_client(void **state)
 {
-	struct visit visit = { .address = "127.0.0.1:0", .beside = CROWD };
+	struct scenario scenario = { .address = "127.0.0.1:0",
+		.n_idle = MANY_CONNECTIONS };
 
 	UNUSED(state);
-	client_expect(serve(&visit), GRPC_OK, "", "hello");
-	client_fini(&visit.client);
+	client_expect(serve(&scenario), GRPC_OK, "", "hello");
+	client_fini(&scenario.client);
 }
 
 static enum http_role
-role_of(void *owner, const struct pki_identity *who)
+get_role(void *owner, const struct pki_identity *identity)
 {
 	UNUSED(owner);
-	return who->kind == PKI_OPERATOR ? HTTP_CALLER : HTTP_ANYBODY;
+	return identity->kind == PKI_OPERATOR ? HTTP_CALLER : HTTP_ANYBODY;
 }
 
 static void
-others_show_a_certificate_or_a_token(void **state)
+remote_clients_need_certificate_or_token(void **state)
 {
 	static const char token[] = "caller 0123456789abcdef0123\n";
-	static const struct client_header said[] = {
+	static const struct client_header auth_headers[] = {
 		{ "authorization", "Bearer 0123456789abcdef0123" }, { 0 } };
 	struct made *made = *state;
 	const char *tokens = made_path(made, "tokens");
 	const struct {
 		const char *cert;
 		const struct client_header *headers;
-		int status; /* -1: not even that */
+		int status; /* -1 if the handshake fails */
 	} rows[] = {
 		{ NULL, NULL, GRPC_UNAUTHENTICATED },
-		{ NULL, said, GRPC_OK },
+		{ NULL, auth_headers, GRPC_OK },
 		{ made_path(made, "ann"), NULL, GRPC_OK },
 		{ made_path(made, "n1"), NULL, GRPC_UNAUTHENTICATED },
 		{ made_path(made, "stranger"), NULL, -1 },
@@ -330,52 +334,52 @@ others_show_a_certificate_or_a_token(void **state)
 	    OK);
 	pki = made_open(made, "m1");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		struct visit visit = { .address = "0.0.0.0:0", .is_tls = true,
-			.door = { .pki = pki, .tokens = tokens,
-			    .role = role_of },
+		struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true,
+			.listener = { .pki = pki, .tokens = tokens,
+			    .role = get_role },
 			.cert = rows[i].cert, .headers = rows[i].headers };
 
-		assert_int_equal(serve(&visit)->status, rows[i].status);
-		assert_true(visit.negotiated || rows[i].status < 0);
-		client_fini(&visit.client);
+		assert_int_equal(serve(&scenario)->status, rows[i].status);
+		assert_true(scenario.negotiated || rows[i].status < 0);
+		client_fini(&scenario.client);
 	}
 	pki_close(pki);
 }
 
 static void
-who_reads_nothing_is_told_little(void **state)
+unread_tls_output_closes_connection(void **state)
 {
 	struct made *made = *state;
-	struct visit visit = { .address = "0.0.0.0:0", .is_tls = true,
-		.pesters = true };
+	struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true,
+		.floods = true };
 
 	made_issue(made, "ours", "member/1", MADE_YEAR, "m1");
-	visit.door.pki = made_open(made, "m1");
-	IGNORE_RESULT(serve(&visit));
-	assert_true(visit.was_closed);
-	client_fini(&visit.client);
-	pki_close(visit.door.pki);
+	scenario.listener.pki = made_open(made, "m1");
+	IGNORE_RESULT(serve(&scenario));
+	assert_true(scenario.was_closed);
+	client_fini(&scenario.client);
+	pki_close(scenario.listener.pki);
 }
 
-/* The loop has other things to do. */
+/* Handshakes must leave loop time for other work. */
 static void
-handshakes_of_strangers_take_turns(void **state)
+slow_handshakes_are_throttled(void **state)
 {
 	struct made *made = *state;
-	struct visit visit = { .address = "0.0.0.0:0", .is_tls = true };
+	struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true };
 
 	made_issue(made, "ours", "member/1", MADE_YEAR, "m1");
-	visit.door.pki = made_open(made, "m1");
+	scenario.listener.pki = made_open(made, "m1");
 	atomic_store(&is_slow, true);
-	client_expect(serve(&visit), GRPC_UNAUTHENTICATED, "certificate", NULL);
+	client_expect(serve(&scenario), GRPC_UNAUTHENTICATED, "certificate", NULL);
 	atomic_store(&is_slow, false);
 	assert_true(last_ns != 0);
-	client_fini(&visit.client);
-	pki_close(visit.door.pki);
+	client_fini(&scenario.client);
+	pki_close(scenario.listener.pki);
 }
 
 static void
-beyond_this_machine_takes_certificates(void **state)
+remote_address_requires_certificates(void **state)
 {
 	const struct grpc_config config = { .door.address = "0.0.0.0:0" };
 	struct grpc_server *server;
@@ -390,26 +394,27 @@ beyond_this_machine_takes_certificates(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-/* Until all is done that can be. */
+/* Runs the loop until pending work is done. */
 static void
-turn(uv_loop_t *loop)
+run_pending(uv_loop_t *loop)
 {
 	for (int i = 0; i < 10; i++)
 		uv_run(loop, UV_RUN_NOWAIT);
 }
 
-/* The client breaks the rules of its stream, whose end cannot be written until it reads
- * what it was sent. Whoever sends more just then goes on with what is the call's. */
+/* The client violates flow control, but the reset cannot be written until it
+ * reads its backlog. A grpc_send() at that moment must not free the call under
+ * the sender. */
 static void
-nobody_is_gone_while_he_is_told(void **state)
+send_does_not_free_its_own_call(void **state)
 {
 	static const char wrong[] = "\0\0\x04\x08\0\0\0\0\x01"
-	    "\x7f\xff\xff\xff"; /* so much cannot be read */
+	    "\x7f\xff\xff\xff"; /* window overflow */
 	static char long_message[1 << 20], bytes[1 << 16];
 	const nghttp2_settings_entry wide = {
 		NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 4 << 20 };
 	char address[64];
-	struct visit visit = { .address = address };
+	struct scenario scenario = { .address = address };
 	const struct grpc_config config = { .door.address = address,
 		.methods = methods, .n_methods = ARRAY_LEN(methods) };
 	struct grpc_server *server;
@@ -422,34 +427,35 @@ nobody_is_gone_while_he_is_told(void **state)
 	    (int)getpid());
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(grpc_server_new(&loop, &config, &server, NULL), OK);
-	fd = dial(&visit);
-	client_init(&visit.client);
-	assert_int_equal(nghttp2_submit_settings(visit.client.h2,
+	fd = dial(&scenario);
+	client_init(&scenario.client);
+	assert_int_equal(nghttp2_submit_settings(scenario.client.h2,
 	    NGHTTP2_FLAG_NONE, &wide, 1), 0);
-	assert_int_equal(nghttp2_session_set_local_window_size(visit.client.h2,
+	assert_int_equal(nghttp2_session_set_local_window_size(scenario.client.h2,
 	    NGHTTP2_FLAG_NONE, 0, 4 << 20), 0);
-	IGNORE_RESULT(client_ask(&visit.client, "/t.T/Keep", STR("hello"), NULL));
-	client_write(&visit.client, &out);
+	IGNORE_RESULT(client_ask(&scenario.client, "/t.T/Keep", STR("hello"),
+	    NULL));
+	client_write(&scenario.client, &out);
 	assert_int_equal(write(fd, out.data, out.len), out.len);
-	while (kept == NULL)
+	while (open_call == NULL)
 		uv_run(&loop, UV_RUN_ONCE);
-	assert_int_equal(grpc_send(kept, str_from(long_message,
+	assert_int_equal(grpc_send(open_call, str_from(long_message,
 	    sizeof(long_message))), OK);
-	turn(&loop);
+	run_pending(&loop);
 	assert_int_equal(write(fd, wrong, sizeof(wrong) - 1), sizeof(wrong) - 1);
-	turn(&loop);
-	assert_non_null(kept);
+	run_pending(&loop);
+	assert_non_null(open_call);
 	while (recv(fd, bytes, sizeof(bytes), MSG_DONTWAIT) > 0)
 		;
-	assert_int_equal(grpc_send(kept, STR("more")), OK);
-	assert_non_null(kept);
-	while (kept != NULL)
+	assert_int_equal(grpc_send(open_call, STR("more")), OK);
+	assert_non_null(open_call);
+	while (open_call != NULL)
 		uv_run(&loop, UV_RUN_ONCE);
 	close(fd);
 	grpc_server_free(server);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	client_fini(&visit.client);
+	client_fini(&scenario.client);
 	buf_fini(&out);
 }
 
@@ -457,19 +463,19 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(everybody_on_this_machine_is_answered),
-		cmocka_unit_test(silent_connections_keep_nobody_out),
+		cmocka_unit_test(local_clients_need_no_credentials),
+		cmocka_unit_test(idle_connections_are_evicted_for_new_client),
 		cmocka_unit_test_setup_teardown(
-		    others_show_a_certificate_or_a_token, made_setup,
+		    remote_clients_need_certificate_or_token, made_setup,
 		    made_teardown),
 		cmocka_unit_test_setup_teardown(
-		    who_reads_nothing_is_told_little, made_setup,
+		    unread_tls_output_closes_connection, made_setup,
 		    made_teardown),
 		cmocka_unit_test_setup_teardown(
-		    handshakes_of_strangers_take_turns, made_setup,
+		    slow_handshakes_are_throttled, made_setup,
 		    made_teardown),
-		cmocka_unit_test(beyond_this_machine_takes_certificates),
-		cmocka_unit_test(nobody_is_gone_while_he_is_told),
+		cmocka_unit_test(remote_address_requires_certificates),
+		cmocka_unit_test(send_does_not_free_its_own_call),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -1,16 +1,16 @@
-/* gRPC between a client and a session, whose bytes are carried by hand. */
+/* Tests gRPC sessions against an in-memory client, without sockets. */
 #include "client.h"
 
 #include "base/limit.h"
 #include "net/grpc/session.h"
 
-struct world {
+struct fixture {
 	struct grpc_session *session;
 	struct client client;
-	struct http_door door;
+	struct http_door listener;
 	struct client_quota calls;
-	struct buf log; /* what methods saw */
-	struct grpc_call *kept; /* answered later */
+	struct buf log; /* trace of handler callbacks */
+	struct grpc_call *open_call; /* call awaiting a deferred response */
 	unsigned woken;
 };
 
@@ -21,27 +21,27 @@ echo(struct grpc_call *call, struct str message)
 }
 
 static void
-keep(struct grpc_call *call, struct str message)
+hold_call(struct grpc_call *call, struct str message)
 {
-	struct world *world = call->owner;
+	struct fixture *f = call->owner;
 
-	buf_printf(&world->log, "take:" STR_FMT " ", STR_ARG(message));
-	world->kept = call;
+	buf_printf(&f->log, "take:" STR_FMT " ", STR_ARG(message));
+	f->open_call = call;
 }
 
 static void
 last(struct grpc_call *call)
 {
-	buf_add_c(&((struct world *)call->owner)->log, "last ");
+	buf_add_c(&((struct fixture *)call->owner)->log, "last ");
 }
 
 static void
 gone(struct grpc_call *call)
 {
-	struct world *world = call->owner;
+	struct fixture *f = call->owner;
 
-	buf_add_c(&world->log, "gone ");
-	world->kept = NULL;
+	buf_add_c(&f->log, "gone ");
+	f->open_call = NULL;
 }
 
 static void
@@ -53,15 +53,15 @@ refuse(struct grpc_call *call, struct str message)
 
 static const struct grpc_method methods[] = {
 	{ "/t.T/Echo", HTTP_CALLER, false, echo, NULL, NULL, "" },
-	{ "/t.T/Keep", HTTP_CALLER, false, keep, NULL, gone, "" },
+	{ "/t.T/Keep", HTTP_CALLER, false, hold_call, NULL, gone, "" },
 	{ "/t.T/Refuse", HTTP_CALLER, false, refuse, NULL, NULL, "" },
-	{ "/t.T/Talk", HTTP_CALLER, true, keep, last, gone, "" },
+	{ "/t.T/Talk", HTTP_CALLER, true, hold_call, last, gone, "" },
 };
 
 static void
 wake(void *data)
 {
-	((struct world *)data)->woken++;
+	((struct fixture *)data)->woken++;
 }
 
 static void
@@ -77,60 +77,60 @@ setup(void **state)
 {
 	static const struct grpc_config config = { .methods = methods,
 		.n_methods = ARRAY_LEN(methods) };
-	struct world *world = mem_zalloc(sizeof(*world));
+	struct fixture *f = mem_zalloc(sizeof(*f));
 	const struct grpc_session_owner owner = { .config = &config,
-		.door = &world->door, .calls = &world->calls, .wake = wake,
-		.who = who, .data = world };
+		.door = &f->listener, .calls = &f->calls, .wake = wake,
+		.who = who, .data = f };
 
-	world->door.loopback = true;
-	world->calls = (struct client_quota){ .resource = "calls", .max = 10 };
-	world->door.config.owner = world;
-	world->session = grpc_session_new(&owner);
-	client_init(&world->client);
-	*state = world;
+	f->listener.loopback = true;
+	f->calls = (struct client_quota){ .resource = "calls", .max = 10 };
+	f->listener.config.owner = f;
+	f->session = grpc_session_new(&owner);
+	client_init(&f->client);
+	*state = f;
 	return 0;
 }
 
 static int
 teardown(void **state)
 {
-	struct world *world = *state;
+	struct fixture *f = *state;
 
-	grpc_session_free(world->session);
-	assert_int_equal(world->calls.n, 0);
-	client_fini(&world->client);
-	buf_fini(&world->log);
-	mem_free(world);
+	grpc_session_free(f->session);
+	assert_int_equal(f->calls.n, 0);
+	client_fini(&f->client);
+	buf_fini(&f->log);
+	mem_free(f);
 	return 0;
 }
 
-/* Carries bytes to and fro until nobody has any more. */
+/* Moves bytes in both directions until neither side has output. */
 static void
-carry(struct world *world)
+pump(struct fixture *f)
 {
 	struct buf bytes = { 0 };
 	bool more = true;
 
 	while (more) {
 		buf_clear(&bytes);
-		client_write(&world->client, &bytes);
+		client_write(&f->client, &bytes);
 		more = bytes.len != 0;
-		assert_true(grpc_session_read(world->session, buf_str(&bytes).p,
+		assert_true(grpc_session_read(f->session, buf_str(&bytes).p,
 		    bytes.len));
 		buf_clear(&bytes);
-		grpc_session_write(world->session, &bytes);
+		grpc_session_write(f->session, &bytes);
 		more |= bytes.len != 0;
-		if (!world->client.is_deaf)
-			client_read(&world->client, buf_str(&bytes));
+		if (!f->client.is_deaf)
+			client_read(&f->client, buf_str(&bytes));
 	}
 	buf_fini(&bytes);
 }
 
 static void
-a_question_is_answered_at_once_or_later(void **state)
+unary_call_completes_immediately_or_later(void **state)
 {
-	struct world *world = *state;
-	struct client *client = &world->client;
+	struct fixture *f = *state;
+	struct client *client = &f->client;
 	struct client_call *now = client_ask(client, "/t.T/Echo", STR("hello"),
 	    NULL);
 	struct client_call *later = client_ask(client, "/t.T/Keep",
@@ -138,98 +138,98 @@ a_question_is_answered_at_once_or_later(void **state)
 	struct client_call *empty = client_ask(client, "/t.T/Echo", STR(""),
 	    NULL);
 
-	carry(world);
+	pump(f);
 	client_expect(now, GRPC_OK, "", "hello");
 	client_expect(empty, GRPC_OK, "", "");
 	assert_int_equal(later->status, -1);
-	assert_int_equal(world->woken, 0);
-	grpc_answer(world->kept, STR("done"));
-	assert_int_equal(world->woken, 1);
-	carry(world);
+	assert_int_equal(f->woken, 0);
+	grpc_answer(f->open_call, STR("done"));
+	assert_int_equal(f->woken, 1);
+	pump(f);
 	client_expect(later, GRPC_OK, "", "done");
 	assert_true(later->closed);
-	assert_int_equal(grpc_session_n_calls(world->session), 0);
-	assert_string_equal(buf_cstr(&world->log), "take:wait ");
+	assert_int_equal(grpc_session_n_calls(f->session), 0);
+	assert_string_equal(buf_cstr(&f->log), "take:wait ");
 }
 
 static void
-both_sides_talk_as_long_as_they_like(void **state)
+bidirectional_stream_delivers_all_messages(void **state)
 {
-	struct world *world = *state;
-	struct client *client = &world->client;
+	struct fixture *f = *state;
+	struct client *client = &f->client;
 	struct client_call *call = client_call_raw(client, "/t.T/Talk",
 	    STR("\0\0\0\0\1a\0\0\0\0\2b"), true, NULL);
 
-	carry(world);
-	assert_string_equal(buf_cstr(&world->log), "take:a ");
-	assert_int_equal(grpc_session_partial(world->session), 6);
+	pump(f);
+	assert_string_equal(buf_cstr(&f->log), "take:a ");
+	assert_int_equal(grpc_session_partial(f->session), 6);
 	buf_add_c(&call->said, "c");
 	client_say(client, call, STR("d"));
-	carry(world);
-	assert_string_equal(buf_cstr(&world->log), "take:a take:bc take:d ");
-	assert_int_equal(grpc_session_partial(world->session), 0);
-	assert_int_equal(grpc_send(world->kept, STR("x")), OK);
-	carry(world);
-	assert_int_equal(grpc_send(world->kept, STR("y")), OK);
+	pump(f);
+	assert_string_equal(buf_cstr(&f->log), "take:a take:bc take:d ");
+	assert_int_equal(grpc_session_partial(f->session), 0);
+	assert_int_equal(grpc_send(f->open_call, STR("x")), OK);
+	pump(f);
+	assert_int_equal(grpc_send(f->open_call, STR("y")), OK);
 	client_end(client, call);
-	carry(world);
-	assert_string_equal(buf_cstr(&world->log),
+	pump(f);
+	assert_string_equal(buf_cstr(&f->log),
 	    "take:a take:bc take:d last ");
 	assert_int_equal(call->heard.len, 12);
 	assert_false(call->closed);
-	grpc_end(world->kept, GRPC_OK, "%s", "");
-	carry(world);
+	grpc_end(f->open_call, GRPC_OK, "%s", "");
+	pump(f);
 	assert_int_equal(call->status, GRPC_OK);
 	assert_true(call->closed);
 }
 
-/* Whoever ends the call first: the other side hears of it. */
+/* Each side is notified when the other ends the call first. */
 static void
-a_call_may_end_before_its_client_does(void **state)
+either_side_can_end_a_stream(void **state)
 {
-	struct world *world = *state;
-	struct client *client = &world->client;
+	struct fixture *f = *state;
+	struct client *client = &f->client;
 	struct client_call *call = client_call_raw(client, "/t.T/Talk",
 	    STR("\0\0\0\0\1a"), true, NULL);
 
-	carry(world);
-	grpc_end(world->kept, GRPC_UNAVAILABLE, "later");
-	carry(world);
+	pump(f);
+	grpc_end(f->open_call, GRPC_UNAVAILABLE, "later");
+	pump(f);
 	client_expect(call, GRPC_UNAVAILABLE, "later", NULL);
 	assert_true(call->closed);
 	assert_int_equal(call->code, NGHTTP2_NO_ERROR);
 	call = client_call_raw(client, "/t.T/Talk", STR("\0\0\0\0\1b"), true,
 	    NULL);
-	carry(world);
+	pump(f);
 	nghttp2_submit_rst_stream(client->h2, 0, call->stream, NGHTTP2_CANCEL);
-	carry(world);
-	assert_string_equal(buf_cstr(&world->log), "take:a take:b gone ");
-	assert_int_equal(grpc_session_n_calls(world->session), 0);
+	pump(f);
+	assert_string_equal(buf_cstr(&f->log), "take:a take:b gone ");
+	assert_int_equal(grpc_session_n_calls(f->session), 0);
 }
 
-/* Of all connections. */
+/* The quota is shared by all connections. */
 static void
-there_are_not_too_many_calls_at_once(void **state)
+call_quota_is_enforced(void **state)
 {
-	struct world *world = *state;
-	struct client *client = &world->client;
+	struct fixture *f = *state;
+	struct client *client = &f->client;
 	struct client_call *kept, *more;
 
-	world->calls.max = 1;
+	f->calls.max = 1;
 	kept = client_ask(client, "/t.T/Keep", STR("a"), NULL);
 	more = client_ask(client, "/t.T/Echo", STR("b"), NULL);
-	carry(world);
+	pump(f);
 	client_expect(more, GRPC_RESOURCE_EXHAUSTED, "too many concurrent", NULL);
-	grpc_answer(world->kept, STR("c"));
-	carry(world);
+	grpc_answer(f->open_call, STR("c"));
+	pump(f);
 	client_expect(kept, GRPC_OK, "", "c");
 	more = client_ask(client, "/t.T/Echo", STR("d"), NULL);
-	carry(world);
+	pump(f);
 	client_expect(more, GRPC_OK, "", "d");
 }
 
 static void
-what_cannot_be_answered_is_told_so(void **state)
+invalid_requests_get_error_status(void **state)
 {
 	static const struct {
 		const char *path;
@@ -260,27 +260,27 @@ what_cannot_be_answered_is_told_so(void **state)
 		{ "/t.T/Talk", { 0 }, STR("\0\1\0\0\0x"),
 		    GRPC_RESOURCE_EXHAUSTED, "too long" },
 	};
-	struct world *world = *state;
+	struct fixture *f = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		const struct client_header headers[] = { rows[i].header,
 			{ 0 } };
-		struct client_call *call = client_call_raw(&world->client,
+		struct client_call *call = client_call_raw(&f->client,
 		    rows[i].path, rows[i].bytes, false, headers);
 
-		carry(world);
+		pump(f);
 		client_expect(call, rows[i].status, rows[i].text, NULL);
 		assert_true(call->closed);
 	}
-	assert_int_equal(grpc_session_partial(world->session), 0);
+	assert_int_equal(grpc_session_partial(f->session), 0);
 }
 
 static void
-a_packed_message_is_unpacked(void **state)
+gzip_message_is_decompressed(void **state)
 {
 	const struct client_header headers[] = { { "grpc-encoding", "gzip" },
 		{ 0 } };
-	struct world *world = *state;
+	struct fixture *f = *state;
 	struct buf text = { 0 }, bytes = { 0 };
 	struct client_call *call;
 
@@ -288,41 +288,41 @@ a_packed_message_is_unpacked(void **state)
 	gzip_pack(&text);
 	client_frame(&bytes, buf_str(&text));
 	bytes.data[0] = 1;
-	call = client_call_raw(&world->client, "/t.T/Echo", buf_str(&bytes),
+	call = client_call_raw(&f->client, "/t.T/Echo", buf_str(&bytes),
 	    false, headers);
-	carry(world);
+	pump(f);
 	client_expect(call, GRPC_OK, "", "hello");
 	buf_fini(&text);
 	buf_fini(&bytes);
 }
 
-/* As Envoy's first question for its configuration; and the longest. */
+/* The sizes are Envoy's first discovery request and a full flow-control window. */
 static void
 long_messages_pass_in_both_directions(void **state)
 {
 	static const size_t sizes[] = { 57700, 1 << 20 };
-	struct world *world = *state;
+	struct fixture *f = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
 		char *text = mem_zalloc(sizes[i] + 1);
 		struct client_call *call;
 
 		memset(text, 'x', sizes[i]);
-		call = client_ask(&world->client, "/t.T/Echo",
+		call = client_ask(&f->client, "/t.T/Echo",
 		    str_from_c(text), NULL);
-		carry(world);
+		pump(f);
 		client_expect(call, GRPC_OK, "", text);
 		mem_free(text);
 	}
 }
 
 static void
-a_call_whose_time_is_over_ends(void **state)
+expired_call_gets_deadline_exceeded(void **state)
 {
 	const struct client_header in_time[] = { { "grpc-timeout", "200m" },
 		{ 0 } };
-	struct world *world = *state;
-	struct client *client = &world->client;
+	struct fixture *f = *state;
+	struct client *client = &f->client;
 	struct client_call *late = client_ask(client, "/t.T/Keep", STR("a"),
 	    in_time);
 	struct client_call *slow = client_call_raw(client, "/t.T/Echo",
@@ -331,116 +331,116 @@ a_call_whose_time_is_over_ends(void **state)
 	    STR("\0\0\0\0\1b"), true, NULL);
 	int64_t now_ns;
 
-	carry(world);
+	pump(f);
 	now_ns = clock_mono_ns();
-	assert_true(grpc_session_poll(world->session, now_ns + NS_PER_S));
-	carry(world);
+	assert_true(grpc_session_poll(f->session, now_ns + NS_PER_S));
+	pump(f);
 	client_expect(late, GRPC_DEADLINE_EXCEEDED, "deadline", NULL);
 	assert_false(slow->closed);
-	assert_true(grpc_session_poll(world->session, now_ns + NS_PER_S +
+	assert_true(grpc_session_poll(f->session, now_ns + NS_PER_S +
 	    LIMIT_MESSAGE_MS * NS_PER_MS));
-	carry(world);
+	pump(f);
 	client_expect(slow, GRPC_DEADLINE_EXCEEDED, "timed out", NULL);
 	assert_false(quiet->closed);
-	assert_string_equal(buf_cstr(&world->log), "take:a take:b gone ");
+	assert_string_equal(buf_cstr(&f->log), "take:a take:b gone ");
 }
 
 static void
-who_does_not_read_is_told_no_more(void **state)
+unread_output_is_limited(void **state)
 {
-	struct world *world = *state;
+	struct fixture *f = *state;
 	char *text = mem_zalloc(LIMIT_ANSWER_BYTES / 4);
 	struct str message = str_from(text, LIMIT_ANSWER_BYTES / 4);
 	unsigned n = 0;
 
-	client_call_raw(&world->client, "/t.T/Talk", STR("\0\0\0\0\1a"), true,
+	client_call_raw(&f->client, "/t.T/Talk", STR("\0\0\0\0\1a"), true,
 	    NULL);
-	carry(world);
-	world->client.is_deaf = true;
-	while (grpc_send(world->kept, message) == OK) {
-		carry(world);
+	pump(f);
+	f->client.is_deaf = true;
+	while (grpc_send(f->open_call, message) == OK) {
+		pump(f);
 		assert_true(++n < 10);
 	}
-	assert_true(grpc_session_poll(world->session, clock_mono_ns()));
-	assert_false(grpc_session_poll(world->session, clock_mono_ns() +
+	assert_true(grpc_session_poll(f->session, clock_mono_ns()));
+	assert_false(grpc_session_poll(f->session, clock_mono_ns() +
 	    (LIMIT_WRITE_MS + 1) * NS_PER_MS));
 	mem_free(text);
 }
 
-/* Its other calls do not notice. */
+/* Throttling one call must not affect the others. */
 static void
-who_says_too_much_waits(void **state)
+throttled_call_gets_backpressure(void **state)
 {
-	struct world *world = *state;
-	struct client *client = &world->client;
+	struct fixture *f = *state;
+	struct client *client = &f->client;
 	struct client_call *call = client_call_raw(client, "/t.T/Talk",
 	    STR("\0\0\0\0\1a"), true, NULL);
 	struct client_call *other;
 	struct str text = str_from(mem_zalloc(3 << 20), 3 << 20);
 
-	carry(world);
-	grpc_hold(world->kept);
+	pump(f);
+	grpc_hold(f->open_call);
 	client_say(client, call, text);
-	carry(world);
+	pump(f);
 	assert_true(call->said.len > 1 << 20);
 	other = client_ask(client, "/t.T/Echo", STR("hello"), NULL);
-	carry(world);
+	pump(f);
 	client_expect(other, GRPC_OK, "", "hello");
-	assert_true(grpc_session_poll(world->session, clock_mono_ns()));
-	carry(world);
+	assert_true(grpc_session_poll(f->session, clock_mono_ns()));
+	pump(f);
 	assert_int_equal(call->said.len, 0);
-	assert_int_equal(grpc_session_partial(world->session), 0);
+	assert_int_equal(grpc_session_partial(f->session), 0);
 	mem_free((char *)text.p);
 }
 
 static void
-who_stops_says_so(void **state)
+stop_cancels_calls_and_sends_goaway(void **state)
 {
-	struct world *world = *state;
-	struct client_call *call = client_ask(&world->client, "/t.T/Keep",
+	struct fixture *f = *state;
+	struct client_call *call = client_ask(&f->client, "/t.T/Keep",
 	    STR("a"), NULL);
 
-	carry(world);
-	grpc_session_stop(world->session);
-	carry(world);
+	pump(f);
+	grpc_session_stop(f->session);
+	pump(f);
 	client_expect(call, GRPC_UNAVAILABLE, "stopping", NULL);
-	assert_true(world->client.gone_away);
-	assert_string_equal(buf_cstr(&world->log), "take:a gone ");
+	assert_true(f->client.gone_away);
+	assert_string_equal(buf_cstr(&f->log), "take:a gone ");
 }
 
 static void
-what_is_no_http_2_ends_the_session(void **state)
+http1_request_ends_session(void **state)
 {
 	static const char other[] = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
-	struct world *world = *state;
+	struct fixture *f = *state;
 
-	assert_false(grpc_session_has_begun(world->session));
-	assert_false(grpc_session_read(world->session, other, strlen(other)));
+	assert_false(grpc_session_has_begun(f->session));
+	assert_false(grpc_session_read(f->session, other, strlen(other)));
 }
 
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
-/* It would keep its place for ever, whoever asks. */
+/* Otherwise an unauthenticated client could hold a stream forever. */
 static void
-headers_without_an_end_have_a_time(void **state)
+incomplete_headers_time_out(void **state)
 {
 	enum { FRAME_HEAD = 9, FLAGS = 4 };
-	struct world *world = *state;
+	struct fixture *f = *state;
 	struct buf bytes = { 0 };
 
-	carry(world);
-	IGNORE_RESULT(client_ask(&world->client, "/t.T/Echo", STR("hello"), NULL));
-	client_write(&world->client, &bytes);
+	pump(f);
+	IGNORE_RESULT(client_ask(&f->client, "/t.T/Echo", STR("hello"), NULL));
+	client_write(&f->client, &bytes);
 	bytes.data[FLAGS] &= (char)~NGHTTP2_FLAG_END_HEADERS;
-	assert_true(grpc_session_read(world->session, bytes.data, FRAME_HEAD +
+	assert_true(grpc_session_read(f->session, bytes.data, FRAME_HEAD +
 	    ((size_t)(unsigned char)bytes.data[1] << 8) +
 	    (unsigned char)bytes.data[2]));
-	assert_int_equal(grpc_session_n_calls(world->session), 1);
-	assert_true(grpc_session_poll(world->session, clock_mono_ns() +
+	assert_int_equal(grpc_session_n_calls(f->session), 1);
+	assert_true(grpc_session_poll(f->session, clock_mono_ns() +
 	    2 * LIMIT_MESSAGE_MS * NS_PER_MS));
 	buf_clear(&bytes);
-	grpc_session_write(world->session, &bytes);
-	assert_int_equal(grpc_session_n_calls(world->session), 0);
+	grpc_session_write(f->session, &bytes);
+	assert_int_equal(grpc_session_n_calls(f->session), 0);
 	buf_fini(&bytes);
 }
 
@@ -448,19 +448,19 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CASE(a_question_is_answered_at_once_or_later),
-		CASE(both_sides_talk_as_long_as_they_like),
-		CASE(a_call_may_end_before_its_client_does),
-		CASE(there_are_not_too_many_calls_at_once),
-		CASE(what_cannot_be_answered_is_told_so),
-		CASE(a_packed_message_is_unpacked),
+		CASE(unary_call_completes_immediately_or_later),
+		CASE(bidirectional_stream_delivers_all_messages),
+		CASE(either_side_can_end_a_stream),
+		CASE(call_quota_is_enforced),
+		CASE(invalid_requests_get_error_status),
+		CASE(gzip_message_is_decompressed),
 		CASE(long_messages_pass_in_both_directions),
-		CASE(a_call_whose_time_is_over_ends),
-		CASE(who_does_not_read_is_told_no_more),
-		CASE(who_says_too_much_waits),
-		CASE(who_stops_says_so),
-		CASE(what_is_no_http_2_ends_the_session),
-		CASE(headers_without_an_end_have_a_time),
+		CASE(expired_call_gets_deadline_exceeded),
+		CASE(unread_output_is_limited),
+		CASE(throttled_call_gets_backpressure),
+		CASE(stop_cancels_calls_and_sends_goaway),
+		CASE(http1_request_ends_session),
+		CASE(incomplete_headers_time_out),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Files of tokens, and which names lead here. */
+/* Tests bearer token files and the DNS rebinding check. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,13 +13,13 @@
 #include "net/http/origin_check.h"
 #include "net/http/bearer_tokens.h"
 
-#define LOOKS "viewer 0123456789abcdef\n"
+#define VIEWER_LINE "viewer 0123456789abcdef\n"
 
 static enum http_role
-role_of(const struct tokens *tokens, struct str said)
+get_role(const struct tokens *tokens, struct str secret)
 {
 	unsigned line;
-	enum http_role role = tokens_role(tokens, said, &line);
+	enum http_role role = tokens_role(tokens, secret, &line);
 
 	assert_int_equal(line != 0, role != HTTP_ANYBODY);
 	return role;
@@ -44,7 +44,7 @@ teardown(void **state)
 }
 
 static void
-put(const char *path, const char *text)
+write_tokens(const char *path, const char *text)
 {
 	struct diag diag = { 0 };
 
@@ -54,41 +54,41 @@ put(const char *path, const char *text)
 }
 
 static void
-a_token_has_the_role_of_its_line(void **state)
+token_maps_to_its_role(void **state)
 {
 	struct tokens *tokens;
 	struct diag diag = { 0 };
 
-	put(*state, "# of the fleet\n\n" LOOKS
+	write_tokens(*state, "# of the fleet\n\n" VIEWER_LINE
 	    "  caller\tfedcba9876543210  \r\nviewer fedcba9876543210");
 	assert_int_equal(tokens_open(*state, &tokens, &diag), OK);
-	assert_int_equal(role_of(tokens, STR("0123456789abcdef")),
+	assert_int_equal(get_role(tokens, STR("0123456789abcdef")),
 	    HTTP_VIEWER);
-	assert_int_equal(role_of(tokens, STR("fedcba9876543210")),
+	assert_int_equal(get_role(tokens, STR("fedcba9876543210")),
 	    HTTP_CALLER);
-	assert_int_equal(role_of(tokens, STR("0123456789abcdeF")),
+	assert_int_equal(get_role(tokens, STR("0123456789abcdeF")),
 	    HTTP_ANYBODY);
-	assert_int_equal(role_of(tokens, STR("0123456789abcde")),
+	assert_int_equal(get_role(tokens, STR("0123456789abcde")),
 	    HTTP_ANYBODY);
-	assert_int_equal(role_of(tokens, STR("")), HTTP_ANYBODY);
+	assert_int_equal(get_role(tokens, STR("")), HTTP_ANYBODY);
 	tokens_free(tokens);
 }
 
 static void
-a_wrong_line_is_named_and_its_token_is_not(void **state)
+parse_error_has_line_but_no_token(void **state)
 {
 	static const char *const wrong[] = {
-		LOOKS "admin 0123456789abcdef",
-		LOOKS "viewer short",
-		LOOKS "viewer",
-		LOOKS "viewer 0123456789abcdef 0123456789abcdef",
+		VIEWER_LINE "admin 0123456789abcdef",
+		VIEWER_LINE "viewer short",
+		VIEWER_LINE "viewer",
+		VIEWER_LINE "viewer 0123456789abcdef 0123456789abcdef",
 	};
 	struct tokens *tokens;
 
 	for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
 		struct diag diag = { 0 };
 
-		put(*state, wrong[i]);
+		write_tokens(*state, wrong[i]);
 		assert_int_equal(tokens_open(*state, &tokens, &diag),
 		    ERR_INVAL);
 		assert_int_equal(diag.row, 2);
@@ -105,48 +105,48 @@ too_many_tokens_are_refused(void **state)
 
 	for (int i = 0; i <= TOKENS_MAX; i++)
 		buf_printf(&text, "viewer %032d\n", i);
-	put(*state, buf_cstr(&text));
+	write_tokens(*state, buf_cstr(&text));
 	assert_int_equal(tokens_open(*state, &tokens, NULL), ERR_LIMIT);
 	buf_fini(&text);
 }
 
 static void
-a_file_that_others_read_is_no_secret(void **state)
+world_readable_file_is_rejected(void **state)
 {
 	struct tokens *tokens;
 
-	put(*state, LOOKS);
+	write_tokens(*state, VIEWER_LINE);
 	assert_int_equal(chmod(*state, 0644), 0);
 	assert_int_equal(tokens_open(*state, &tokens, NULL), ERR_DENIED);
 }
 
 static void
-a_new_file_is_taken_and_a_wrong_one_is_not(void **state)
+reload_accepts_only_valid_file(void **state)
 {
 	struct tokens *tokens;
 	struct diag diag = { 0 };
 	bool changed;
 
-	put(*state, LOOKS);
+	write_tokens(*state, VIEWER_LINE);
 	assert_int_equal(tokens_open(*state, &tokens, &diag), OK);
-	put(*state, "caller aaaaaaaaaaaaaaaaaaaa\n");
+	write_tokens(*state, "caller aaaaaaaaaaaaaaaaaaaa\n");
 	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
-	assert_false(changed); /* it may still be written to */
+	assert_false(changed); /* The file is not yet known to be stable. */
 	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
 	assert_true(changed);
-	assert_int_equal(role_of(tokens, STR("0123456789abcdef")),
+	assert_int_equal(get_role(tokens, STR("0123456789abcdef")),
 	    HTTP_ANYBODY);
-	put(*state, "nonsense\n");
+	write_tokens(*state, "nonsense\n");
 	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
 	assert_int_equal(tokens_renew(tokens, &changed, &diag), ERR_INVAL);
 	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
-	assert_int_equal(role_of(tokens, STR("aaaaaaaaaaaaaaaaaaaa")),
+	assert_int_equal(get_role(tokens, STR("aaaaaaaaaaaaaaaaaaaa")),
 	    HTTP_CALLER);
 	tokens_free(tokens);
 }
 
 static void
-names_with_dots_may_be_anybodys(void **state)
+dotted_names_are_not_rebinding_safe(void **state)
 {
 	static const struct {
 		const char *host;
@@ -178,12 +178,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_token_has_the_role_of_its_line),
-		cmocka_unit_test(a_wrong_line_is_named_and_its_token_is_not),
+		cmocka_unit_test(token_maps_to_its_role),
+		cmocka_unit_test(parse_error_has_line_but_no_token),
 		cmocka_unit_test(too_many_tokens_are_refused),
-		cmocka_unit_test(a_file_that_others_read_is_no_secret),
-		cmocka_unit_test(a_new_file_is_taken_and_a_wrong_one_is_not),
-		cmocka_unit_test(names_with_dots_may_be_anybodys),
+		cmocka_unit_test(world_readable_file_is_rejected),
+		cmocka_unit_test(reload_accepts_only_valid_file),
+		cmocka_unit_test(dotted_names_are_not_rebinding_safe),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -1,4 +1,4 @@
-/* Places that somebody has for long: nobody gets all of them. */
+/* Tests the per-client quota for long-lived requests. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,33 +12,33 @@
 
 enum { ALL = 8, SHARE = ALL * LIMIT_PERSON_SHARE / 100 };
 
-static unsigned n_told;
-static char told[200];
+static unsigned n_warnings;
+static char last_warning[200];
 
 static void
-tell(const char *text)
+record_warning(const char *text)
 {
-	n_told++;
-	snprintf(told, sizeof(told), "%s", text);
+	n_warnings++;
+	snprintf(last_warning, sizeof(last_warning), "%s", text);
 }
 
-/* How many does he get? They are added to `taken`. */
+/* Acquires slots into `holders` until the quota refuses, and returns their number. */
 static unsigned
-take_all(struct client_quota *seats, const struct http_who *who,
-    struct quota_holder *taken[ALL])
+acquire_all(struct client_quota *quota, const struct http_who *principal,
+    struct quota_holder *holders[ALL])
 {
-	struct quota_holder *sitter;
+	struct quota_holder *holder;
 	unsigned n = 0;
 
-	while ((sitter = quota_acquire(seats, who)) != NULL) {
-		taken[seats->n - 1] = sitter;
+	while ((holder = quota_acquire(quota, principal)) != NULL) {
+		holders[quota->n - 1] = holder;
 		n++;
 	}
 	return n;
 }
 
 static void
-nobody_keeps_all_others_out(void **state)
+one_client_gets_only_its_share(void **state)
 {
 	const struct http_who ann = { .certified = true,
 		.identity = { .kind = PKI_OPERATOR, .cluster = "c",
@@ -53,43 +53,44 @@ nobody_keeps_all_others_out(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(others); i++) {
-		struct client_quota seats = { .resource = "streams", .max = ALL,
-			.warning = { .log = tell } };
-		struct quota_holder *taken[ALL];
+		struct client_quota quota = { .resource = "streams", .max = ALL,
+			.warning = { .log = record_warning } };
+		struct quota_holder *holders[ALL];
 
-		n_told = 0;
-		assert_int_equal(take_all(&seats, &ann, taken), SHARE);
-		assert_int_equal(n_told, 1);
-		assert_non_null(strstr(told, "4 of 8 streams are taken, 4 of "
-		    "them by spiffe://c/operator/ann"));
-		assert_int_equal(take_all(&seats, &others[i], taken), SHARE);
-		assert_int_equal(n_told, 1); /* once in a while */
+		n_warnings = 0;
+		assert_int_equal(acquire_all(&quota, &ann, holders), SHARE);
+		assert_int_equal(n_warnings, 1);
+		assert_non_null(strstr(last_warning,
+		    "client_used=4 "
+		    "client=spiffe://c/operator/ann"));
+		assert_int_equal(acquire_all(&quota, &others[i], holders), SHARE);
+		assert_int_equal(n_warnings, 1); /* The warning is rate-limited. */
 		for (size_t k = 0; k < ALL; k++)
-			quota_release(&seats, taken[k]);
-		assert_int_equal(seats.n, 0);
+			quota_release(&quota, holders[k]);
+		assert_int_equal(quota.n, 0);
 	}
 }
 
-/* Who shows nothing on this machine may be anybody of it. */
+/* Anonymous local clients cannot be distinguished from each other. */
 static void
-who_is_not_known_has_no_share(void **state)
+anonymous_client_has_only_total_limit(void **state)
 {
-	const struct http_who anybody = { .here = true };
-	struct client_quota seats = { .resource = "streams", .max = ALL };
-	struct quota_holder *taken[ALL];
+	const struct http_who anonymous = { .here = true };
+	struct client_quota quota = { .resource = "streams", .max = ALL };
+	struct quota_holder *holders[ALL];
 
 	UNUSED(state);
-	assert_int_equal(take_all(&seats, &anybody, taken), ALL);
+	assert_int_equal(acquire_all(&quota, &anonymous, holders), ALL);
 	for (size_t k = 0; k < ALL; k++)
-		quota_release(&seats, taken[k]);
+		quota_release(&quota, holders[k]);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(nobody_keeps_all_others_out),
-		cmocka_unit_test(who_is_not_known_has_no_share),
+		cmocka_unit_test(one_client_gets_only_its_share),
+		cmocka_unit_test(anonymous_client_has_only_total_limit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* What a request may reach. */
+/* Tests the egress allowlist and its default deny list. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,30 +23,30 @@ allows(const struct reach *reach, const char *address)
 }
 
 static void
-secrets_are_out_of_reach(void **state)
+default_denies_local_and_metadata_addresses(void **state)
 {
-	static const char *const no[] = { "127.0.0.1", "127.255.0.9", "0.0.0.0",
+	static const char *const denied[] = { "127.0.0.1", "127.255.0.9", "0.0.0.0",
 		"169.254.169.254", "100.100.100.200", "224.0.0.1",
 		"255.255.255.255", "::", "::1", "fe80::1", "febf::1",
 		"fd00:ec2::254", "ff02::1", "::ffff:127.0.0.1",
 		"::ffff:169.254.169.254", "64:ff9b::7f00:1",
 		"2002:7f00:1::", "::127.0.0.1" };
-	static const char *const yes[] = { "10.0.0.1", "192.168.1.1", "8.8.8.8",
+	static const char *const allowed[] = { "10.0.0.1", "192.168.1.1", "8.8.8.8",
 		"169.253.0.1", "126.255.255.255", "128.0.0.1", "2001:db8::1",
 		"fd00::1", "fec0::1", "64:ff9b::808:808" };
 	const struct reach reach = { .n = 0 };
 
 	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(no); i++)
-		if (allows(&reach, no[i]))
-			fail_msg("%s is allowed", no[i]);
-	for (size_t i = 0; i < ARRAY_LEN(yes); i++)
-		if (!allows(&reach, yes[i]))
-			fail_msg("%s is refused", yes[i]);
+	for (size_t i = 0; i < ARRAY_LEN(denied); i++)
+		if (allows(&reach, denied[i]))
+			fail_msg("%s is allowed", denied[i]);
+	for (size_t i = 0; i < ARRAY_LEN(allowed); i++)
+		if (!allows(&reach, allowed[i]))
+			fail_msg("%s is refused", allowed[i]);
 }
 
 static void
-only_what_is_named_is_allowed(void **state)
+explicit_list_allows_only_its_networks(void **state)
 {
 	struct reach reach = { .n = 0 };
 	struct diag diag = { 0 };
@@ -70,7 +70,7 @@ only_what_is_named_is_allowed(void **state)
 }
 
 static void
-what_is_no_network_is_refused(void **state)
+invalid_networks_are_rejected(void **state)
 {
 	static const char *const bad[] = { "", "a", "10.0.0", "10.0.0.0/",
 		"10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8 ", "::/129",
@@ -88,7 +88,7 @@ what_is_no_network_is_refused(void **state)
 }
 
 static void
-a_url_with_such_an_address_is_refused(void **state)
+url_with_denied_address_is_rejected(void **state)
 {
 	static const struct {
 		const char *url;
@@ -102,7 +102,7 @@ a_url_with_such_an_address_is_refused(void **state)
 		{ "https://[::1]/", ERR_DENIED },
 		{ "https://[fe80::1]/", ERR_DENIED },
 		{ "http://10.0.0.1/", OK },
-		{ "http://example.com/", OK }, /* to be looked up */
+		{ "http://example.com/", OK }, /* checked after DNS resolution */
 	};
 	const struct reach reach = { .n = 0 };
 	struct diag diag = { 0 };
@@ -117,10 +117,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(secrets_are_out_of_reach),
-		cmocka_unit_test(only_what_is_named_is_allowed),
-		cmocka_unit_test(what_is_no_network_is_refused),
-		cmocka_unit_test(a_url_with_such_an_address_is_refused),
+		cmocka_unit_test(default_denies_local_and_metadata_addresses),
+		cmocka_unit_test(explicit_list_allows_only_its_networks),
+		cmocka_unit_test(invalid_networks_are_rejected),
+		cmocka_unit_test(url_with_denied_address_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

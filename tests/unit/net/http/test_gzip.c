@@ -1,4 +1,4 @@
-/* What was packed comes back, once, and not for ever. */
+/* Tests gzip compression, multi-member streams and the output limit. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +9,7 @@
 #include "net/http/http.h"
 
 static void
-a_bomb_is_not_unpacked(void **state)
+decompression_bomb_hits_limit(void **state)
 {
 	struct buf text = { 0 }, out = { 0 };
 	struct diag diag = { 0 };
@@ -29,7 +29,7 @@ a_bomb_is_not_unpacked(void **state)
 }
 
 static void
-what_is_packed_within_stays_packed(void **state)
+only_one_layer_is_decompressed(void **state)
 {
 	struct buf text = { 0 }, once = { 0 }, out = { 0 };
 	struct diag diag = { 0 };
@@ -47,7 +47,7 @@ what_is_packed_within_stays_packed(void **state)
 }
 
 static void
-a_stream_has_members_and_nothing_else(void **state)
+members_concatenate_and_junk_is_rejected(void **state)
 {
 	struct buf text = { 0 }, more = { 0 }, out = { 0 };
 	struct diag diag = { 0 };
@@ -75,9 +75,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_bomb_is_not_unpacked),
-		cmocka_unit_test(what_is_packed_within_stays_packed),
-		cmocka_unit_test(a_stream_has_members_and_nothing_else),
+		cmocka_unit_test(decompression_bomb_hits_limit),
+		cmocka_unit_test(only_one_layer_is_decompressed),
+		cmocka_unit_test(members_concatenate_and_junk_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

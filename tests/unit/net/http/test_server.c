@@ -1,5 +1,5 @@
-/* The HTTP server over real sockets. The client is a thread with blocking
- * sockets, so that it knows nothing of the loop. */
+/* Tests the HTTP server over real sockets. The client runs on a thread with
+ * blocking sockets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,44 +21,44 @@
 #include "net/http/http.h"
 
 enum {
-	PATIENCE_S = 20, /* for an answer: a bound, no measure */
-	CROWD_MAX = HTTP_CONNECTIONS_MAX + 20,
+	TIMEOUT_S = 20, /* generous response timeout */
+	EXTRA_MAX = HTTP_CONNECTIONS_MAX + 20,
 };
 
 struct client {
 	uv_async_t done;
 	uv_loop_t *loop;
-	unsigned port; /* 0: the Unix socket */
+	unsigned port; /* 0 for the Unix socket */
 	const char *path;
 	struct str request;
-	const char *asks; /* on connections beside it, */
-	unsigned beside; /* so many, whose answers begin, and stay open */
-	struct buf answer;
+	const char *extra_path; /* path requested on the extra connections */
+	unsigned n_extra; /* number of extra connections, which stay open */
+	struct buf response;
 };
 
 static void
 echo(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	assert_string_equal(owner, "owner");
-	buf_printf(&answer->body, "%s %s [%s] ", request->method, request->path,
+	buf_printf(&response->body, "%s %s [%s] ", request->method, request->path,
 	    request->rest);
-	buf_add_str(&answer->body, request->body);
+	buf_add_str(&response->body, request->body);
 }
 
 static void
 refuse(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
-	http_fail(answer, 503, "say \"%s\"", "no");
-	answer->retry_after_s = 7;
+	http_fail(response, 503, "say \"%s\"", "no");
+	response->retry_after_s = 7;
 }
 
 static void
-dress(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+serve_with_headers(void *owner, const struct http_request *request,
+    struct http_answer *response)
 {
 	static const struct http_field fields[] = { { "X-Frame-Options",
 							"DENY" },
@@ -67,121 +67,123 @@ dress(void *owner, const struct http_request *request,
 	    HTTP_PACK_MIN;
 
 	UNUSED(owner);
-	answer->fields = fields;
-	answer->pack = true;
+	response->fields = fields;
+	response->pack = true;
 	for (size_t i = 0; i < len; i++)
-		buf_add_byte(&answer->body, 'a');
+		buf_add_byte(&response->body, 'a');
 }
 
-/* Two of them are too many for a third. */
+/* Two unread responses of this size exhaust the server's limit. */
 static void
-fill(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+serve_large(void *owner, const struct http_request *request,
+    struct http_answer *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
-	buf_reserve(&answer->body, HTTP_ANSWERS_MAX / 2 + 1);
-	answer->body.len = HTTP_ANSWERS_MAX / 2 + 1;
-	memset(answer->body.data, 'a', answer->body.len);
+	buf_reserve(&response->body, HTTP_ANSWERS_MAX / 2 + 1);
+	response->body.len = HTTP_ANSWERS_MAX / 2 + 1;
+	memset(response->body.data, 'a', response->body.len);
 }
 
-/* -- an answer that goes on: three pieces come, each when the loop turns -- */
+/* -- Streaming: a timer sends the chunks -- */
 
-static struct telling {
+static struct streamer {
 	struct http_stream *stream;
-	unsigned pieces;
-	bool flood; /* long ones, all at once */
-	bool refused; /* the last one */
+	unsigned chunks;
+	bool flood; /* send large chunks without pausing */
+	bool refused; /* the last send failed */
 	uv_timer_t timer;
-} telling;
+} streamer;
 
 static void
-tell(uv_timer_t *timer)
+send_chunks(uv_timer_t *timer)
 {
 	static char bytes[HTTP_STREAM_BYTES / 2];
-	struct str piece = telling.flood ? str_from(bytes, sizeof(bytes)) :
+	struct str chunk = streamer.flood ? str_from(bytes, sizeof(bytes)) :
 					   STR(" more");
 
 	do
-		telling.refused = !http_stream_send(telling.stream, piece);
-	while (telling.flood && --telling.pieces != 0 && !telling.refused);
-	if (telling.flood || --telling.pieces == 0) {
-		http_stream_end(telling.stream);
-		telling.stream = NULL;
+		streamer.refused = !http_stream_send(streamer.stream, chunk);
+	while (streamer.flood && --streamer.chunks != 0 && !streamer.refused);
+	if (streamer.flood || --streamer.chunks == 0) {
+		http_stream_end(streamer.stream);
+		streamer.stream = NULL;
 		IGNORE_RESULT(uv_timer_stop(timer));
 	}
 }
 
 static void
-tell_if(uv_timer_t *timer)
+on_stream_timer(uv_timer_t *timer)
 {
-	if (telling.stream != NULL)
-		tell(timer);
+	if (streamer.stream != NULL)
+		send_chunks(timer);
 }
 
 static void
-follow(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+serve_stream(void *owner, const struct http_request *request,
+    struct http_answer *response)
 {
 	UNUSED(owner);
-	telling.stream = http_stream(request, answer);
-	answer->content_type = "text/event-stream";
-	buf_add_c(&answer->body, "first");
+	streamer.stream = http_stream(request, response);
+	response->content_type = "text/event-stream";
+	buf_add_c(&response->body, "first");
 }
 
-/* Questions that are answered before the loop turns. */
+/* Counts the requests handled per loop iteration. */
 static struct {
 	uv_prepare_t prepare;
-	unsigned n, most, all;
-} turn;
+	unsigned n, max, all;
+} iteration;
 
 static void
-loop_turns(uv_prepare_t *prepare)
+on_iteration(uv_prepare_t *prepare)
 {
 	UNUSED(prepare);
-	turn.n = 0;
+	iteration.n = 0;
 }
 
 static void
-take_turn(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+count_request(void *owner, const struct http_request *request,
+    struct http_answer *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
-	UNUSED(answer);
-	turn.all++;
-	turn.most = MAX(turn.most, ++turn.n);
+	UNUSED(response);
+	iteration.all++;
+	iteration.max = MAX(iteration.max, ++iteration.n);
 }
 
 static void
-dawdle(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+count_request_slowly(void *owner, const struct http_request *request,
+    struct http_answer *response)
 {
-	take_turn(owner, request, answer);
+	count_request(owner, request, response);
 	uv_sleep(LIMIT_TURN_MS + 1);
 }
 
-/* Ends what it said would come later, before it has returned. */
+/* Completes a deferred response inside the handler, which is a bug. */
 static void
-hurry(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+complete_too_early(void *owner, const struct http_request *request,
+    struct http_answer *response)
 {
 	UNUSED(owner);
-	http_later_end(http_later(request), answer);
+	http_later_end(http_later(request), response);
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/v1/hurry", HTTP_ANYBODY, hurry, "Is wrong." },
+	{ "GET", "/v1/hurry", HTTP_ANYBODY, complete_too_early,
+	    "Misuses deferral." },
 	{ "POST", "/v1/echo", HTTP_CALLER, echo, "Echoes." },
 	{ "GET", "/v1/things/*", HTTP_VIEWER, echo,
 	    "Echoes the rest of the path." },
-	{ "GET", "/v1/asked", HTTP_CALLER, echo, "Asked by proxies.", true },
-	{ "GET", "/v1/follow", HTTP_VIEWER, follow, "Goes on." },
-	{ "GET", "/v1/dress", HTTP_VIEWER, dress, "Has headers." },
+	{ "GET", "/v1/asked", HTTP_CALLER, echo, "Accepts any Host.", true },
+	{ "GET", "/v1/follow", HTTP_VIEWER, serve_stream, "Streams." },
+	{ "GET", "/v1/dress", HTTP_VIEWER, serve_with_headers, "Has headers." },
 	{ "GET", "/v1/refuse", HTTP_ANYBODY, refuse, "Refuses." },
-	{ "GET", "/v1/fill", HTTP_VIEWER, fill, "Is long." },
-	{ "GET", "/v1/turn", HTTP_VIEWER, take_turn, "Counts." },
-	{ "GET", "/v1/dawdle", HTTP_VIEWER, dawdle, "Counts, slowly." },
+	{ "GET", "/v1/fill", HTTP_VIEWER, serve_large, "Is long." },
+	{ "GET", "/v1/turn", HTTP_VIEWER, count_request, "Counts." },
+	{ "GET", "/v1/dawdle", HTTP_VIEWER, count_request_slowly,
+	    "Counts, slowly." },
 };
 
 static int
@@ -206,28 +208,28 @@ client_connect(struct client *client)
 }
 
 static void
-be_patient(int fd)
+set_read_timeout(int fd)
 {
-	const struct timeval patience = { .tv_sec = PATIENCE_S };
+	const struct timeval timeout = { .tv_sec = TIMEOUT_S };
 
-	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience,
-	    sizeof(patience)), 0);
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout,
+	    sizeof(timeout)), 0);
 }
 
-/* Asks on many connections and closes none. */
+/* Sends a request on each extra connection and leaves it open. */
 static void
-crowd(struct client *client, int fds[CROWD_MAX])
+open_extra(struct client *client, int fds[EXTRA_MAX])
 {
-	char request[128], answer[4096];
+	char request[128], response[4096];
 
 	IGNORE_RESULT(snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\n"
-	    "Host: localhost\r\n\r\n", client->asks));
-	for (unsigned i = 0; i < client->beside; i++) {
+	    "Host: localhost\r\n\r\n", client->extra_path));
+	for (unsigned i = 0; i < client->n_extra; i++) {
 		fds[i] = client_connect(client);
-		be_patient(fds[i]);
+		set_read_timeout(fds[i]);
 		assert_int_equal(file_write_all(fds[i], request,
 		    strlen(request), NULL), OK);
-		assert_true(read(fds[i], answer, sizeof(answer)) > 0);
+		assert_true(read(fds[i], response, sizeof(response)) > 0);
 	}
 }
 
@@ -235,21 +237,21 @@ static void *
 client_main(void *arg)
 {
 	struct client *client = arg;
-	int fds[CROWD_MAX], fd;
-	char piece[4096];
+	int fds[EXTRA_MAX], fd;
+	char chunk[4096];
 	struct diag diag;
 	ssize_t n;
 
-	crowd(client, fds);
+	open_extra(client, fds);
 	fd = client_connect(client);
-	be_patient(fd);
+	set_read_timeout(fd);
 	IGNORE_RESULT(file_write_all(fd, client->request.p, client->request.len,
 	    &diag));
-	while ((n = read(fd, piece, sizeof(piece))) > 0)
-		buf_add(&client->answer, piece, (size_t)n);
+	while ((n = read(fd, chunk, sizeof(chunk))) > 0)
+		buf_add(&client->response, chunk, (size_t)n);
 	close(fd);
-	while (client->beside > 0)
-		close(fds[--client->beside]);
+	while (client->n_extra > 0)
+		close(fds[--client->n_extra]);
 	IGNORE_RESULT(uv_async_send(&client->done));
 	return NULL;
 }
@@ -265,15 +267,15 @@ client_done(uv_async_t *done)
 /* Starts a server at `address`, sends `request` and returns the answer, which
  * the caller frees. */
 static char *
-exchange_beside(const char *address, struct str request, const char *asks,
-    unsigned beside)
+exchange_with_extra(const char *address, struct str request, const char *extra_path,
+    unsigned n_extra)
 {
 	char name[] = "owner";
 	struct http_config config = { .door.address = address,
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
 		.door.owner = name };
 	struct client client = { .request = request, .path = address + 5,
-		.asks = asks, .beside = beside };
+		.extra_path = extra_path, .n_extra = n_extra };
 	struct http_server *server;
 	struct diag diag = { 0 };
 	pthread_t thread;
@@ -285,11 +287,12 @@ exchange_beside(const char *address, struct str request, const char *asks,
 	client.loop = &loop;
 	assert_int_equal(uv_async_init(&loop, &client.done, client_done), 0);
 	client.done.data = &client;
-	assert_int_equal(uv_prepare_init(&loop, &turn.prepare), 0);
-	assert_int_equal(uv_prepare_start(&turn.prepare, loop_turns), 0);
-	assert_int_equal(uv_timer_init(&loop, &telling.timer), 0);
-	if (telling.pieces != 0)
-		assert_int_equal(uv_timer_start(&telling.timer, tell_if, 1, 1),
+	assert_int_equal(uv_prepare_init(&loop, &iteration.prepare), 0);
+	assert_int_equal(uv_prepare_start(&iteration.prepare, on_iteration), 0);
+	assert_int_equal(uv_timer_init(&loop, &streamer.timer), 0);
+	if (streamer.chunks != 0)
+		assert_int_equal(uv_timer_start(&streamer.timer,
+				     on_stream_timer, 1, 1),
 		    0);
 	assert_int_equal(pthread_create(&thread, NULL, client_main, &client),
 	    0);
@@ -297,28 +300,28 @@ exchange_beside(const char *address, struct str request, const char *asks,
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	http_server_free(server);
 	uv_close((uv_handle_t *)&client.done, NULL);
-	uv_close((uv_handle_t *)&telling.timer, NULL);
-	uv_close((uv_handle_t *)&turn.prepare, NULL);
+	uv_close((uv_handle_t *)&streamer.timer, NULL);
+	uv_close((uv_handle_t *)&iteration.prepare, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	return buf_take(&client.answer);
+	return buf_take(&client.response);
 }
 
 static char *
 exchange(const char *address, struct str request)
 {
-	return exchange_beside(address, request, "", 0);
+	return exchange_with_extra(address, request, "", 0);
 }
 
 static void
 expect(const char *request, const char *status, const char *body)
 {
-	char *answer = exchange("127.0.0.1:0", str_from_c(request));
+	char *response = exchange("127.0.0.1:0", str_from_c(request));
 
-	assert_memory_equal(answer + strlen("HTTP/1.1 "), status,
+	assert_memory_equal(response + strlen("HTTP/1.1 "), status,
 	    strlen(status));
-	assert_non_null(strstr(answer, body));
-	mem_free(answer);
+	assert_non_null(strstr(response, body));
+	mem_free(response);
 }
 
 #define HEAD " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
@@ -334,27 +337,27 @@ a_request_reaches_its_route(void **state)
 	expect("HEAD /v1/things/a" HEAD "\r\n", "200", "Content-Length: ");
 }
 
-/* Who sends many at once, and reads no answer before, lets others go on. */
+/* A pipelining client must not starve others. */
 static void
-the_loop_turns_between_questions_of_one(void **state)
+pipelined_requests_yield_to_loop(void **state)
 {
 	struct buf request = { 0 };
-	char *answer;
+	char *response;
 
 	UNUSED(state);
 	for (int i = 0; i < 99; i++)
 		buf_add_c(&request, "GET /v1/turn HTTP/1.1\r\n"
 		    "Host: localhost\r\n\r\n");
 	buf_add_c(&request, "GET /v1/turn" HEAD "\r\n");
-	answer = exchange("127.0.0.1:0", buf_str(&request));
-	assert_int_equal(turn.all, 100);
-	assert_in_range(turn.most, 1, 10); /* the loop looks at sockets twice or so */
-	mem_free(answer);
+	response = exchange("127.0.0.1:0", buf_str(&request));
+	assert_int_equal(iteration.all, 100);
+	assert_in_range(iteration.max, 1, 10); /* One iteration can poll more than once. */
+	mem_free(response);
 	buf_fini(&request);
 }
 
 static void
-what_has_no_route_is_told_so(void **state)
+errors_have_status_body_and_headers(void **state)
 {
 	UNUSED(state);
 	expect("GET /v1/things/" HEAD "\r\n", "404", "no such path");
@@ -367,57 +370,57 @@ what_has_no_route_is_told_so(void **state)
 }
 
 static void
-an_answer_has_the_headers_that_it_is_given(void **state)
+response_has_headers_and_compression(void **state)
 {
-	char *answer;
+	char *response;
 
 	UNUSED(state);
 	expect("GET /v1/dress" HEAD "\r\n", "200", "ETag: \"7\"\r\n");
 	expect("GET /v1/dress" HEAD "\r\n", "200", "aaaaaaaa");
-	answer = exchange("127.0.0.1:0",
+	response = exchange("127.0.0.1:0",
 	    STR("GET /v1/dress" HEAD "Accept-Encoding: gzip, br\r\n\r\n"));
-	assert_non_null(strstr(answer, "Content-Encoding: gzip\r\n"));
-	assert_non_null(strstr(answer, "X-Frame-Options: DENY\r\n"));
-	assert_null(strstr(answer, "aaaaaaaa"));
-	mem_free(answer);
-	/* It would hold the loop. */
-	answer = exchange("127.0.0.1:0", STR("GET /v1/dress?long" HEAD
+	assert_non_null(strstr(response, "Content-Encoding: gzip\r\n"));
+	assert_non_null(strstr(response, "X-Frame-Options: DENY\r\n"));
+	assert_null(strstr(response, "aaaaaaaa"));
+	mem_free(response);
+	/* Compressing a large body would block the loop. */
+	response = exchange("127.0.0.1:0", STR("GET /v1/dress?long" HEAD
 	    "Accept-Encoding: gzip\r\n\r\n"));
-	assert_non_null(strstr(answer, "aaaaaaaa"));
-	mem_free(answer);
+	assert_non_null(strstr(response, "aaaaaaaa"));
+	mem_free(response);
 }
 
 static void
-an_answer_may_go_on(void **state)
+stream_delivers_all_chunks(void **state)
 {
-	char *answer;
+	char *response;
 
 	UNUSED(state);
-	telling = (struct telling){ .pieces = 3 };
-	answer = exchange("127.0.0.1:0", STR("GET /v1/follow" HEAD "\r\n"));
-	assert_non_null(strstr(answer, "text/event-stream"));
-	assert_non_null(strstr(answer, "first"));
-	assert_int_equal(telling.pieces, 0);
-	assert_false(telling.refused);
-	answer[strlen(answer) - 7] = '\0'; /* the last chunk, which is empty */
-	assert_string_equal(answer + strlen(answer) - 5, " more");
-	mem_free(answer);
+	streamer = (struct streamer){ .chunks = 3 };
+	response = exchange("127.0.0.1:0", STR("GET /v1/follow" HEAD "\r\n"));
+	assert_non_null(strstr(response, "text/event-stream"));
+	assert_non_null(strstr(response, "first"));
+	assert_int_equal(streamer.chunks, 0);
+	assert_false(streamer.refused);
+	response[strlen(response) - 7] = '\0'; /* Drop the empty final chunk. */
+	assert_string_equal(response + strlen(response) - 5, " more");
+	mem_free(response);
 }
 
-/* However fast it reads: all of it comes at once. */
+/* The backlog overflows before the client can read anything. */
 static void
-who_does_not_keep_up_is_dropped(void **state)
+lagging_stream_reader_is_dropped(void **state)
 {
 	UNUSED(state);
-	telling = (struct telling){ .pieces = 9, .flood = true };
+	streamer = (struct streamer){ .chunks = 9, .flood = true };
 	mem_free(exchange("127.0.0.1:0", STR("GET /v1/follow" HEAD "\r\n")));
-	assert_true(telling.refused);
-	telling = (struct telling){ .pieces = 0 };
+	assert_true(streamer.refused);
+	streamer = (struct streamer){ .chunks = 0 };
 }
 
-/* Pages of other places may not have a browser ask for them. */
+/* Cross-site and DNS rebinding requests must fail. */
 static void
-who_was_led_here_is_sent_away(void **state)
+foreign_host_or_origin_is_forbidden(void **state)
 {
 	static const struct {
 		const char *headers, *status;
@@ -444,9 +447,9 @@ who_was_led_here_is_sent_away(void **state)
 	}
 }
 
-/* nginx sends them all, for one. */
+/* For example, nginx forwards its client's headers. */
 static void
-a_proxy_may_have_the_headers_of_its_client(void **state)
+any_host_route_skips_origin_check(void **state)
 {
 	UNUSED(state);
 	expect("GET /v1/asked HTTP/1.1\r\nHost: shop.example\r\n"
@@ -458,19 +461,19 @@ static void
 garbage_reaches_no_route(void **state)
 {
 	static const char garbage[] = "nonsense\r\n\r\n";
-	char *answer = exchange("127.0.0.1:0", str_from_c(garbage));
+	char *response = exchange("127.0.0.1:0", str_from_c(garbage));
 
 	UNUSED(state);
-	assert_true(answer[0] == '\0' ||
-	    strncmp(answer, "HTTP/1.1 4", 10) == 0);
-	mem_free(answer);
+	assert_true(response[0] == '\0' ||
+	    strncmp(response, "HTTP/1.1 4", 10) == 0);
+	mem_free(response);
 }
 
 static void
 a_body_past_the_limit_is_refused(void **state)
 {
 	struct buf request = { 0 };
-	char *answer;
+	char *response;
 
 	UNUSED(state);
 	buf_printf(&request, "POST /v1/echo" HEAD "Content-Length: %d\r\n\r\n",
@@ -478,19 +481,18 @@ a_body_past_the_limit_is_refused(void **state)
 	buf_reserve(&request, HTTP_BODY_MAX + 1);
 	memset(request.data + request.len, 'x', HTTP_BODY_MAX + 1);
 	request.len += HTTP_BODY_MAX + 1;
-	answer = exchange("127.0.0.1:0", buf_str(&request));
-	assert_memory_equal(answer, "HTTP/1.1 413", 12);
-	mem_free(answer);
+	response = exchange("127.0.0.1:0", buf_str(&request));
+	assert_memory_equal(response, "HTTP/1.1 413", 12);
+	mem_free(response);
 	buf_fini(&request);
 }
 
-/* All of it is there at once, and nothing comes after it that would wake the
- * server up. */
+/* The whole body arrives at once, so no later event wakes the server. */
 static void
-a_body_of_many_pieces_is_read_to_its_end(void **state)
+large_body_is_read_completely(void **state)
 {
 	struct buf request = { 0 };
-	char *answer;
+	char *response;
 
 	UNUSED(state);
 	buf_printf(&request, "POST /v1/echo" HEAD "Content-Length: %d\r\n\r\n",
@@ -498,26 +500,26 @@ a_body_of_many_pieces_is_read_to_its_end(void **state)
 	buf_reserve(&request, HTTP_BODY_MAX);
 	memset(request.data + request.len, 'x', HTTP_BODY_MAX);
 	request.len += HTTP_BODY_MAX;
-	answer = exchange("127.0.0.1:0", buf_str(&request));
-	assert_memory_equal(answer, "HTTP/1.1 200", 12);
-	assert_true(strlen(answer) > HTTP_BODY_MAX);
-	mem_free(answer);
+	response = exchange("127.0.0.1:0", buf_str(&request));
+	assert_memory_equal(response, "HTTP/1.1 200", 12);
+	assert_true(strlen(response) > HTTP_BODY_MAX);
+	mem_free(response);
 	buf_fini(&request);
 }
 
 static void
-a_unix_socket_serves_as_well(void **state)
+unix_socket_serves_requests(void **state)
 {
 	char address[64];
-	char *answer;
+	char *response;
 
 	UNUSED(state);
 	IGNORE_RESULT(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
 	    (int)getpid()));
-	answer = exchange(address, STR("GET /v1/things/x" HEAD "\r\n"));
-	assert_non_null(strstr(answer, "[x]"));
+	response = exchange(address, STR("GET /v1/things/x" HEAD "\r\n"));
+	assert_non_null(strstr(response, "[x]"));
 	assert_int_not_equal(access(address + 5, F_OK), 0);
-	mem_free(answer);
+	mem_free(response);
 }
 
 static enum err
@@ -531,37 +533,37 @@ serve_at(const char *address, unsigned mode, struct http_server **ret,
 	return http_server_new(loop, &config, ret, &diag);
 }
 
-/* Those who were answered may keep their connections, but not everybody's. */
+/* Keep-alive connections must not use up all slots. */
 static void
 many_idle_connections_leave_room_for_others(void **state)
 {
-	char *answer = exchange_beside("127.0.0.1:0",
-	    STR("GET /v1/things/y" HEAD "\r\n"), "/v1/things/x", CROWD_MAX);
+	char *response = exchange_with_extra("127.0.0.1:0",
+	    STR("GET /v1/things/y" HEAD "\r\n"), "/v1/things/x", EXTRA_MAX);
 
 	UNUSED(state);
-	assert_memory_equal(answer, "HTTP/1.1 200", 12);
-	mem_free(answer);
+	assert_memory_equal(response, "HTTP/1.1 200", 12);
+	mem_free(response);
 }
 
 static void
-long_answers_that_nobody_reads_leave_room_for_others(void **state)
+unread_large_responses_do_not_block_small_ones(void **state)
 {
-	char *answer = exchange_beside("127.0.0.1:0",
+	char *response = exchange_with_extra("127.0.0.1:0",
 	    STR("GET /v1/fill" HEAD "\r\n"), "/v1/fill", 2);
 
 	UNUSED(state);
-	assert_memory_equal(answer, "HTTP/1.1 503", 12);
-	assert_non_null(strstr(answer, "Retry-After: 1\r\n"));
-	mem_free(answer);
-	answer = exchange_beside("127.0.0.1:0",
+	assert_memory_equal(response, "HTTP/1.1 503", 12);
+	assert_non_null(strstr(response, "Retry-After: 1\r\n"));
+	mem_free(response);
+	response = exchange_with_extra("127.0.0.1:0",
 	    STR("GET /v1/things/y" HEAD "\r\n"), "/v1/fill", 2);
-	assert_memory_equal(answer, "HTTP/1.1 200", 12);
-	mem_free(answer);
+	assert_memory_equal(response, "HTTP/1.1 200", 12);
+	mem_free(response);
 }
 
-/* Neither a file of somebody's nor the place of a server that is there. */
+/* Binding must replace neither a regular file nor a live socket. */
 static void
-a_unix_socket_takes_nothing_away(void **state)
+unix_socket_does_not_replace_used_path(void **state)
 {
 	struct http_server *server, *other;
 	char address[64];
@@ -585,9 +587,9 @@ a_unix_socket_takes_nothing_away(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-/* And nobody has a second one answered while another waits for his first. */
+/* No client gets a second response while another waits for its first. */
 static void
-the_loop_turns_between_slow_questions_of_many(void **state)
+slow_requests_are_scheduled_round_robin(void **state)
 {
 #define DAWDLE "GET /v1/dawdle HTTP/1.1\r\nHost: localhost\r\n\r\n"
 	const struct http_config config = { .door.address = "127.0.0.1:0",
@@ -608,12 +610,12 @@ the_loop_turns_between_slow_questions_of_many(void **state)
 		assert_int_equal(file_write_all(fds[i], requests.p, requests.len,
 		    NULL), OK);
 	}
-	turn.all = turn.most = 0;
-	while (turn.all < ARRAY_LEN(fds) + 2) {
-		turn.n = 0;
+	iteration.all = iteration.max = 0;
+	while (iteration.all < ARRAY_LEN(fds) + 2) {
+		iteration.n = 0;
 		uv_run(&loop, UV_RUN_ONCE);
 	}
-	assert_in_range(turn.most, 1, 3); /* its timer, idle and poll */
+	assert_in_range(iteration.max, 1, 3); /* timer, idle and poll callbacks */
 	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
 		assert_int_equal(recv(fds[i], &byte, 1, MSG_DONTWAIT), 1);
 		close(fds[i]);
@@ -621,7 +623,7 @@ the_loop_turns_between_slow_questions_of_many(void **state)
 	http_server_free(server);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	turn.all = turn.most = 0;
+	iteration.all = iteration.max = 0;
 }
 
 static void
@@ -657,7 +659,7 @@ a_wrong_address_is_refused(void **state)
 }
 
 static void
-no_handler_ends_its_own_later(void **state)
+completing_inside_handler_aborts(void **state)
 {
 	const struct rlimit none = { 0 };
 	int status;
@@ -675,9 +677,9 @@ no_handler_ends_its_own_later(void **state)
 	assert_int_equal(WTERMSIG(status), SIGABRT);
 }
 
-/* What its handlers use may be gone already. */
+/* The handlers' dependencies may already be freed. */
 static void
-a_server_that_stops_asks_no_handler(void **state)
+stopping_server_calls_no_handler(void **state)
 {
 	struct metrics *metrics = metrics_new();
 	const struct http_config config = { .door.address = "127.0.0.1:0",
@@ -687,7 +689,7 @@ a_server_that_stops_asks_no_handler(void **state)
 	const struct str request = STR("GET /v1/things/x HTTP/1.1\r\n"
 	    "Host: localhost\r\n\r\n");
 	struct client client = { 0 };
-	char answer[4096] = "";
+	char response[4096] = "";
 	struct http_server *server;
 	struct diag diag = { 0 };
 	uv_loop_t loop;
@@ -699,18 +701,18 @@ a_server_that_stops_asks_no_handler(void **state)
 	client.port = http_server_port(server);
 	fd = client_connect(&client);
 	assert_int_equal(file_write_all(fd, request.p, request.len, NULL), OK);
-	while (recv(fd, answer, sizeof(answer), MSG_DONTWAIT) < 0)
+	while (recv(fd, response, sizeof(response), MSG_DONTWAIT) < 0)
 		uv_run(&loop, UV_RUN_ONCE);
-	assert_non_null(strstr(answer, " 200 "));
+	assert_non_null(strstr(response, " 200 "));
 	assert_true(metric_value(metrics, METRIC_HTTP_TIME, NULL, NULL) > 0);
 	assert_int_equal(file_write_all(fd, request.p, request.len, NULL), OK);
 	http_server_free(server);
-	metrics_free(metrics); /* as its owner does, before the loop runs on */
+	metrics_free(metrics); /* The owner frees these before the loop runs again. */
 	uv_run(&loop, UV_RUN_DEFAULT);
-	be_patient(fd);
-	memset(answer, 0, sizeof(answer));
-	assert_true(read(fd, answer, sizeof(answer) - 1) >= 0);
-	assert_null(strstr(answer, " 200 "));
+	set_read_timeout(fd);
+	memset(response, 0, sizeof(response));
+	assert_true(read(fd, response, sizeof(response) - 1) >= 0);
+	assert_null(strstr(response, " 200 "));
 	close(fd);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
@@ -720,24 +722,24 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_request_reaches_its_route),
-		cmocka_unit_test(what_has_no_route_is_told_so),
-		cmocka_unit_test(an_answer_has_the_headers_that_it_is_given),
-		cmocka_unit_test(an_answer_may_go_on),
-		cmocka_unit_test(who_does_not_keep_up_is_dropped),
-		cmocka_unit_test(who_was_led_here_is_sent_away),
-		cmocka_unit_test(a_proxy_may_have_the_headers_of_its_client),
+		cmocka_unit_test(errors_have_status_body_and_headers),
+		cmocka_unit_test(response_has_headers_and_compression),
+		cmocka_unit_test(stream_delivers_all_chunks),
+		cmocka_unit_test(lagging_stream_reader_is_dropped),
+		cmocka_unit_test(foreign_host_or_origin_is_forbidden),
+		cmocka_unit_test(any_host_route_skips_origin_check),
 		cmocka_unit_test(garbage_reaches_no_route),
 		cmocka_unit_test(a_body_past_the_limit_is_refused),
-		cmocka_unit_test(a_body_of_many_pieces_is_read_to_its_end),
-		cmocka_unit_test(a_unix_socket_serves_as_well),
+		cmocka_unit_test(large_body_is_read_completely),
+		cmocka_unit_test(unix_socket_serves_requests),
 		cmocka_unit_test(many_idle_connections_leave_room_for_others),
-		cmocka_unit_test(long_answers_that_nobody_reads_leave_room_for_others),
-		cmocka_unit_test(a_unix_socket_takes_nothing_away),
-		cmocka_unit_test(the_loop_turns_between_questions_of_one),
-		cmocka_unit_test(the_loop_turns_between_slow_questions_of_many),
+		cmocka_unit_test(unread_large_responses_do_not_block_small_ones),
+		cmocka_unit_test(unix_socket_does_not_replace_used_path),
+		cmocka_unit_test(pipelined_requests_yield_to_loop),
+		cmocka_unit_test(slow_requests_are_scheduled_round_robin),
 		cmocka_unit_test(a_wrong_address_is_refused),
-		cmocka_unit_test(no_handler_ends_its_own_later),
-		cmocka_unit_test(a_server_that_stops_asks_no_handler),
+		cmocka_unit_test(completing_inside_handler_aborts),
+		cmocka_unit_test(stopping_server_calls_no_handler),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

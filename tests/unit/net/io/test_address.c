@@ -1,4 +1,4 @@
-/* Written addresses. */
+/* Tests parsing and formatting of socket addresses. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 
 static const struct {
 	const char *text;
-	const char *formatted; /* NULL = refused */
+	const char *formatted; /* NULL if invalid */
 	bool is_unix, is_local;
 } cases[] = {
 	{ "127.0.0.1:7000", "127.0.0.1:7000", false, true },
@@ -72,7 +72,7 @@ an_address_that_is_too_long_is_refused(void **state)
 	text[sizeof(text) - 1] = 0;
 	text[0] = '/';
 	assert_int_equal(net_address_parse(text, &address, NULL), ERR_INVAL);
-	text[120] = 0; /* an address, but no path of a socket */
+	text[120] = 0; /* fits the address text but not sun_path */
 	assert_int_equal(net_address_parse(text, &address, NULL), ERR_INVAL);
 }
 

@@ -1,4 +1,4 @@
-/* Who may stay at a listener. */
+/* Tests connection limits and the eviction order. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +9,7 @@
 #include "net/io/conn_limit.h"
 
 static void
-strangers_go_in_the_order_they_came_and_the_silent_first(void **state)
+eviction_prefers_silent_then_oldest(void **state)
 {
 	struct places places = { .strangers_max = 2 };
 	struct place p[4] = { 0 };
@@ -23,7 +23,7 @@ strangers_go_in_the_order_they_came_and_the_silent_first(void **state)
 	assert_ptr_equal(places_crowded(&places, &p[2]), &p[1]);
 	p[1].heard = true;
 	assert_ptr_equal(places_crowded(&places, &p[2]), &p[0]);
-	place_keep(&places, &p[0]); /* its owner knows it */
+	place_keep(&places, &p[0]); /* now exempt from eviction */
 	assert_null(places_crowded(&places, &p[2]));
 	for (int i = 0; i < 4; i++)
 		place_leave(&places, &p[i]);
@@ -32,7 +32,7 @@ strangers_go_in_the_order_they_came_and_the_silent_first(void **state)
 }
 
 static void
-where_all_are_known_the_new_one_goes(void **state)
+new_connection_loses_to_authenticated_ones(void **state)
 {
 	struct places places = { .strangers_max = 9, .all_max = 2 };
 	struct place p[3] = { 0 };
@@ -49,9 +49,9 @@ where_all_are_known_the_new_one_goes(void **state)
 	places_fini(&places);
 }
 
-/* Whoever floods has the places of its own machine alone. */
+/* A flooding host can only evict its own connections. */
 static void
-no_machine_has_all_places(void **state)
+host_over_its_share_evicts_its_own(void **state)
 {
 	struct places places = { .strangers_max = 9, .all_max = 9,
 		.host_max = 2 };
@@ -70,7 +70,7 @@ no_machine_has_all_places(void **state)
 }
 
 static void
-what_is_not_whole_is_counted(void **state)
+partial_bytes_are_summed(void **state)
 {
 	struct places places = { 0 };
 	struct place p[2] = { 0 };
@@ -93,10 +93,10 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    strangers_go_in_the_order_they_came_and_the_silent_first),
-		cmocka_unit_test(where_all_are_known_the_new_one_goes),
-		cmocka_unit_test(no_machine_has_all_places),
-		cmocka_unit_test(what_is_not_whole_is_counted),
+		    eviction_prefers_silent_then_oldest),
+		cmocka_unit_test(new_connection_loses_to_authenticated_ones),
+		cmocka_unit_test(host_over_its_share_evicts_its_own),
+		cmocka_unit_test(partial_bytes_are_summed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Streams with credentials, and what becomes of strangers. */
+/* Tests streams with mutual TLS: authentication, eviction and handshake throttling. */
 #include "unit/net/pki/fixture.h"
 
 #include <sys/socket.h>
@@ -7,24 +7,24 @@
 #include "net/sp/client.h"
 #include "net/net.h"
 
-enum { FRAME_MAX = 1 << 20, STRANGERS_MAX = 4 };
+enum { FRAME_MAX = 1 << 20, UNAUTHENTICATED_MAX = 4 };
 
-/* One end's memory of what happened. */
+/* Events recorded at one end of a stream. */
 struct end {
 	struct net_stream *stream;
-	unsigned n_opened, n_frames, n_closed, n_strangers;
+	unsigned n_opened, n_frames, n_closed, n_auth_failures;
 	size_t n_bytes;
 	bool keep;
 	struct pki_identity other;
-	enum err why;
+	enum err reason;
 	struct diag diag;
 };
 
-static struct world {
+static struct fixture {
 	uv_loop_t loop;
 	struct pki *one, *two, *foreign;
 	struct net_listener *listener;
-	struct net_greeting *greeting; /* of the listener */
+	struct net_greeting *budget; /* the listener's handshake budget */
 	struct net_address address;
 	struct end server, client;
 } w;
@@ -42,7 +42,7 @@ on_open(struct net_stream *stream, void *data)
 		net_stream_keep(stream);
 }
 
-/* The server gives back what it gets. */
+/* Records the frame. The server also echoes it. */
 static void
 on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
     void *data)
@@ -56,14 +56,14 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 }
 
 static void
-on_close(struct net_stream *stream, enum err why, const struct diag *diag,
+on_close(struct net_stream *stream, enum err reason, const struct diag *diag,
     void *data)
 {
 	struct end *end = data;
 
 	UNUSED(stream);
 	end->n_closed++;
-	end->why = why;
+	end->reason = reason;
 	end->diag = *diag;
 	end->stream = NULL;
 }
@@ -73,7 +73,7 @@ on_stranger(const struct diag *diag, void *data)
 {
 	struct end *end = data;
 
-	end->n_strangers++;
+	end->n_auth_failures++;
 	end->diag = *diag;
 }
 
@@ -99,7 +99,7 @@ listen_to(unsigned strangers_max, unsigned connect_timeout_ms)
 	struct net_listener_config config = {
 		.stream = limits(w.one, connect_timeout_ms),
 		.strangers_max = strangers_max,
-		.greeting = w.greeting,
+		.greeting = w.budget,
 	};
 	char text[64];
 
@@ -183,14 +183,14 @@ teardown(void **state)
 }
 
 static void
-frames_of_every_size_come_back_from_who_is_known(void **state)
+frames_round_trip_over_mutual_tls(void **state)
 {
 	static char bytes[FRAME_MAX];
 	const size_t sizes[] = { 0, 1, 16384, 65536, 70000, FRAME_MAX };
 	size_t sum = 0;
 
 	UNUSED(state);
-	listen_to(STRANGERS_MAX, 10000);
+	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.two);
 	RUN_UNTIL(w.client.n_opened == 1 && w.server.n_opened == 1);
 	assert_true(w.client.other.member == 1 && w.server.other.member == 2);
@@ -204,16 +204,16 @@ frames_of_every_size_come_back_from_who_is_known(void **state)
 	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
 	net_stream_close(w.client.stream);
 	RUN_UNTIL(w.server.n_closed == 1);
-	assert_int_equal(w.server.why, ERR_CLOSED);
+	assert_int_equal(w.server.reason, ERR_CLOSED);
 }
 
-/* The client's credentials become those of another authority. */
+/* The client's credentials are replaced by those of another CA. */
 static void
-who_was_believed_is_so_no_more_after_a_reload(void **state)
+recheck_fails_after_ca_change(void **state)
 {
 	bool changed = false;
 
-	listen_to(STRANGERS_MAX, 10000);
+	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.two);
 	RUN_UNTIL(w.client.n_opened == 1 && w.server.n_opened == 1);
 	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
@@ -228,35 +228,35 @@ who_was_believed_is_so_no_more_after_a_reload(void **state)
 }
 
 static void
-nobody_hears_of_a_stranger(void **state)
+failed_handshake_never_opens_stream(void **state)
 {
 	int fd;
 
 	UNUSED(state);
-	listen_to(STRANGERS_MAX, 10000);
+	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.foreign);
 	RUN_UNTIL(w.client.n_closed == 1);
-	assert_int_equal(w.client.why, ERR_DENIED);
-	RUN_UNTIL(w.server.n_strangers == 1);
+	assert_int_equal(w.client.reason, ERR_DENIED);
+	RUN_UNTIL(w.server.n_auth_failures == 1);
 	fd = dial_raw();
 	assert_int_equal(write(fd, "\0\0\0\5hello", 9), 9);
-	RUN_UNTIL(w.server.n_strangers == 2);
+	RUN_UNTIL(w.server.n_auth_failures == 2);
 	assert_non_null(strstr(w.server.diag.text, "handshake failed"));
 	assert_int_equal(w.server.n_opened + w.server.n_closed, 0);
 	close(fd);
 }
 
 static void
-who_says_nothing_has_to_make_room(void **state)
+idle_connections_are_evicted_first(void **state)
 {
-	int fds[2 * STRANGERS_MAX];
+	int fds[2 * UNAUTHENTICATED_MAX];
 
 	UNUSED(state);
 	w.server.keep = true;
-	listen_to(STRANGERS_MAX, 10000);
+	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.two);
 	RUN_UNTIL(w.server.n_opened == 1);
-	/* Somebody speaks, slowly: he is not the first to go. */
+	/* A connection that has sent bytes is evicted after idle ones. */
 	fds[0] = dial_raw();
 	assert_int_equal(write(fds[0], "\26\3\1", 3), 3);
 	for (int i = 0; i < 10; i++)
@@ -266,33 +266,33 @@ who_says_nothing_has_to_make_room(void **state)
 		for (int k = 0; k < 10; k++)
 			uv_run(&w.loop, UV_RUN_NOWAIT);
 	}
-	RUN_UNTIL(is_closed(fds[ARRAY_LEN(fds) - STRANGERS_MAX]));
+	RUN_UNTIL(is_closed(fds[ARRAY_LEN(fds) - UNAUTHENTICATED_MAX]));
 	assert_false(is_closed(fds[0]));
-	assert_false(is_closed(fds[ARRAY_LEN(fds) - STRANGERS_MAX + 1]));
+	assert_false(is_closed(fds[ARRAY_LEN(fds) - UNAUTHENTICATED_MAX + 1]));
 	assert_int_equal(w.server.n_closed, 0);
 	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
 		close(fds[i]);
 }
 
 static void
-a_stranger_has_little_time(void **state)
+unauthenticated_stream_times_out(void **state)
 {
 	int fd;
 
 	UNUSED(state);
-	listen_to(STRANGERS_MAX, 300);
+	listen_to(UNAUTHENTICATED_MAX, 300);
 	fd = dial_raw();
 	assert_int_equal(write(fd, "\26\3\1", 3), 3);
 	RUN_UNTIL(is_closed(fd));
 	close(fd);
-	/* So has one that is somebody, but not whom the owner keeps. */
+	/* The timeout also applies after TLS, until the owner marks the stream. */
 	dial(w.two);
 	RUN_UNTIL(w.server.n_opened == 1);
 	RUN_UNTIL(w.server.n_closed == 1);
-	assert_int_equal(w.server.why, ERR_TIMEOUT);
+	assert_int_equal(w.server.reason, ERR_TIMEOUT);
 }
 
-/* How many of them have got an answer? */
+/* Returns the number of sockets that have received a reply. */
 static unsigned
 count_answered(const int fds[], size_t n)
 {
@@ -304,9 +304,9 @@ count_answered(const int fds[], size_t n)
 	return answered;
 }
 
-/* Each costs us time, and whoever repeats a hello that he heard nothing. */
+/* Replaying a ClientHello is free for an attacker but costs the server CPU time. */
 static void
-a_crowd_of_handshakes_does_not_stop_the_loop(void **state)
+handshake_flood_does_not_block_loop(void **state)
 {
 	struct pki_session *session = pki_session_new(w.two, true);
 	struct buf hello = { 0 }, plain = { 0 };
@@ -320,7 +320,7 @@ a_crowd_of_handshakes_does_not_stop_the_loop(void **state)
 		fds[i] = dial_raw();
 		assert_int_equal(write(fds[i], hello.data, hello.len),
 		    (ssize_t)hello.len);
-		if (i % 50 == 0) /* more than wait to be accepted */
+		if (i % 50 == 0) /* Accept before the backlog overflows. */
 			uv_run(&w.loop, UV_RUN_NOWAIT);
 	}
 	uv_run(&w.loop, UV_RUN_NOWAIT);
@@ -328,7 +328,7 @@ a_crowd_of_handshakes_does_not_stop_the_loop(void **state)
 	assert_in_range(count_answered(fds, ARRAY_LEN(fds)), 1,
 	    ARRAY_LEN(fds) - 1);
 	RUN_UNTIL(count_answered(fds, ARRAY_LEN(fds)) == ARRAY_LEN(fds));
-	/* And a member comes in between. */
+	/* A legitimate member can still connect. */
 	w.server.keep = true;
 	dial(w.two);
 	RUN_UNTIL(w.server.n_opened == 1);
@@ -340,7 +340,7 @@ a_crowd_of_handshakes_does_not_stop_the_loop(void **state)
 }
 
 static void
-listeners_share_their_time_for_strangers(void **state)
+handshake_budget_resets_each_window(void **state)
 {
 	struct net_greeting greeting = { 0 };
 
@@ -354,26 +354,26 @@ listeners_share_their_time_for_strangers(void **state)
 	assert_int_equal(greeting.spent_ns, 0);
 }
 
-/* Nobody is blamed for the time that he waits for us. */
+/* Time spent throttled must not count toward the connect timeout. */
 static void
-who_waits_for_his_turn_has_time(void **state)
+throttled_handshake_does_not_time_out(void **state)
 {
 	int64_t until_ns = clock_mono_ns() + NS_PER_S;
 	struct net_greeting busy = { 0 };
 
 	UNUSED(state);
-	w.greeting = &busy;
-	listen_to(STRANGERS_MAX, 300);
+	w.budget = &busy;
+	listen_to(UNAUTHENTICATED_MAX, 300);
 	w.server.keep = true;
 	dial(w.two);
-	while (clock_mono_ns() < until_ns) { /* others have all the time */
+	while (clock_mono_ns() < until_ns) { /* Keep the budget exhausted. */
 		busy = (struct net_greeting){ uv_now(&w.loop), NS_PER_S };
 		uv_run(&w.loop, UV_RUN_NOWAIT);
 	}
-	assert_int_equal(w.server.n_opened + w.server.n_strangers, 0);
+	assert_int_equal(w.server.n_opened + w.server.n_auth_failures, 0);
 	busy.spent_ns = 0;
 	RUN_UNTIL(w.server.n_opened == 1);
-	/* The listener is closed before `busy` is gone. */
+	/* Close the listener while `busy` is still in scope. */
 	net_listener_close(w.listener);
 	w.listener = NULL;
 }
@@ -397,20 +397,20 @@ handles(void)
 }
 
 static void
-who_left_before_his_turn_keeps_no_place(void **state)
+closed_throttled_connection_is_released(void **state)
 {
 	int64_t until_ns = clock_mono_ns() + 20 * NS_PER_S;
 	struct net_greeting busy = { 0 };
 	unsigned before;
 
 	UNUSED(state);
-	w.greeting = &busy;
-	listen_to(STRANGERS_MAX, 0);
+	w.budget = &busy;
+	listen_to(UNAUTHENTICATED_MAX, 0);
 	before = handles();
 	dial(w.two);
 	for (int i = 0; i < 1000 || handles() > before; i++) {
 		assert_true(clock_mono_ns() < until_ns);
-		/* There is time for nobody. */
+		/* Keep the budget exhausted. */
 		busy = (struct net_greeting){ uv_now(&w.loop), NS_PER_S };
 		uv_run(&w.loop, UV_RUN_NOWAIT);
 		if (i == 999)
@@ -421,7 +421,7 @@ who_left_before_his_turn_keeps_no_place(void **state)
 }
 
 static void
-on_news(void *owner, struct str bytes, uint64_t reply)
+on_publication(void *owner, struct str bytes, uint64_t reply)
 {
 	unsigned *n = owner;
 
@@ -430,7 +430,7 @@ on_news(void *owner, struct str bytes, uint64_t reply)
 	++*n;
 }
 
-/* Publishes until something is heard. */
+/* Publishes until the subscriber receives a message. */
 static void
 publish_to(struct bus *pub, const unsigned *n)
 {
@@ -445,7 +445,7 @@ publish_to(struct bus *pub, const unsigned *n)
 }
 
 static void
-a_subscriber_knows_who_publishes(void **state)
+subscriber_learns_publisher_identity(void **state)
 {
 	struct diag diag = { 0 };
 	struct bus *pub, *sub;
@@ -458,7 +458,8 @@ a_subscriber_knows_who_publishes(void **state)
 	bus_secure(pub, w.one);
 	assert_int_equal(bus_listen(pub, "tcp://127.0.0.1:0", false, &diag),
 	    OK);
-	assert_int_equal(bus_open(&w.loop, BUS_SUB, on_news, &n, &sub, &diag),
+	assert_int_equal(bus_open(&w.loop, BUS_SUB, on_publication, &n, &sub,
+			     &diag),
 	    OK);
 	assert_null(bus_speaker(sub));
 	bus_secure(sub, w.two);
@@ -467,10 +468,10 @@ a_subscriber_knows_who_publishes(void **state)
 	publish_to(pub, &n);
 	assert_int_equal(bus_speaker(sub)->kind, PKI_MEMBER);
 	assert_int_equal(bus_speaker(sub)->member, 1);
-	/* Sent away, it comes back. */
+	/* The subscriber reconnects after being disconnected. */
 	bus_renew(pub);
 	publish_to(pub, &n);
-	/* While it moves nobody speaks. */
+	/* While it reconnects, the subscriber has no peer. */
 	assert_int_equal(bus_dial(sub, url, &diag), OK);
 	assert_null(bus_speaker(sub));
 	bus_close(sub);
@@ -482,16 +483,16 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(frames_of_every_size_come_back_from_who_is_known),
-		TEST(who_was_believed_is_so_no_more_after_a_reload),
-		TEST(nobody_hears_of_a_stranger),
-		TEST(who_says_nothing_has_to_make_room),
-		TEST(a_stranger_has_little_time),
-		TEST(listeners_share_their_time_for_strangers),
-		TEST(who_waits_for_his_turn_has_time),
-		TEST(who_left_before_his_turn_keeps_no_place),
-		TEST(a_subscriber_knows_who_publishes),
-		TEST(a_crowd_of_handshakes_does_not_stop_the_loop),
+		TEST(frames_round_trip_over_mutual_tls),
+		TEST(recheck_fails_after_ca_change),
+		TEST(failed_handshake_never_opens_stream),
+		TEST(idle_connections_are_evicted_first),
+		TEST(unauthenticated_stream_times_out),
+		TEST(handshake_budget_resets_each_window),
+		TEST(throttled_handshake_does_not_time_out),
+		TEST(closed_throttled_connection_is_released),
+		TEST(subscriber_learns_publisher_identity),
+		TEST(handshake_flood_does_not_block_loop),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

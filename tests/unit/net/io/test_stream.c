@@ -1,4 +1,4 @@
-/* Framed streams and listeners, over real sockets. */
+/* Tests framed streams and listeners over real sockets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,16 +17,16 @@
 
 enum { FRAME_MAX = 1 << 20 };
 
-/* One end's memory of what happened. */
+/* Events recorded at one end of a stream. */
 struct end {
 	struct net_stream *stream;
-	struct net_listener *close_listener; /* when the stream closes */
+	struct net_listener *close_listener; /* closed together with the stream */
 	struct end *close_other;
 	unsigned n_frames, n_opened, n_closed;
-	unsigned n_sent; /* times that the socket took something */
+	unsigned n_sent; /* completed writes */
 	size_t n_bytes;
 	char last[64];
-	enum err why;
+	enum err reason;
 	struct diag diag;
 	bool echo, pause, close_at_frame, finish_at_frame;
 };
@@ -81,14 +81,14 @@ on_sent(struct net_stream *stream, void *data)
 }
 
 static void
-on_close(struct net_stream *stream, enum err why, const struct diag *diag,
+on_close(struct net_stream *stream, enum err reason, const struct diag *diag,
     void *data)
 {
 	struct end *end = data;
 
 	UNUSED(stream);
 	end->n_closed++;
-	end->why = why;
+	end->reason = reason;
 	end->diag = *diag;
 	end->stream = NULL;
 	net_listener_close(end->close_listener);
@@ -135,7 +135,7 @@ dial(const struct net_address *address, const struct net_stream_config *config,
 	    &client->stream, NULL), OK);
 }
 
-/* A plain socket, for what a well-behaved client never does. */
+/* Connects a raw socket, for simulating a misbehaving client. */
 static int
 dial_raw(const struct net_address *address)
 {
@@ -172,7 +172,7 @@ teardown(void **state)
 }
 
 static void
-frames_of_every_size_come_back_whole(void **state)
+frames_of_all_sizes_round_trip(void **state)
 {
 	static char bytes[FRAME_MAX];
 	const size_t sizes[] = { 0, 1, 3, 65532, 65536, 70000, FRAME_MAX };
@@ -196,8 +196,8 @@ frames_of_every_size_come_back_whole(void **state)
 	    ERR_LIMIT);
 	net_stream_close(client.stream);
 	run_until(&server.n_closed, 1);
-	assert_int_equal(client.why, OK);
-	assert_int_equal(server.why, ERR_CLOSED);
+	assert_int_equal(client.reason, OK);
+	assert_int_equal(server.reason, ERR_CLOSED);
 }
 
 static void
@@ -219,7 +219,7 @@ parts_become_one_frame(void **state)
 }
 
 static void
-a_promised_gigabyte_closes_the_stream_and_costs_nothing(void **state)
+oversized_length_prefix_closes_stream(void **state)
 {
 	struct end server = { 0 };
 	struct net_address address;
@@ -230,13 +230,13 @@ a_promised_gigabyte_closes_the_stream_and_costs_nothing(void **state)
 	fd = dial_raw(&address);
 	assert_int_equal(write(fd, "\x40\0\0\0x", 5), 5);
 	run_until(&server.n_closed, 1);
-	assert_int_equal(server.why, ERR_LIMIT);
+	assert_int_equal(server.reason, ERR_LIMIT);
 	assert_int_equal(server.n_frames, 0);
 	close(fd);
 }
 
 static void
-a_frame_that_never_ends_runs_out_of_time(void **state)
+incomplete_frame_times_out(void **state)
 {
 	struct net_stream_config config = limits;
 	struct end server = { 0 };
@@ -249,12 +249,12 @@ a_frame_that_never_ends_runs_out_of_time(void **state)
 	fd = dial_raw(&address);
 	assert_int_equal(write(fd, "\0\0\0\x09half", 8), 8);
 	run_until(&server.n_closed, 1);
-	assert_int_equal(server.why, ERR_TIMEOUT);
+	assert_int_equal(server.reason, ERR_TIMEOUT);
 	close(fd);
 }
 
 static void
-a_silent_peer_runs_out_of_time(void **state)
+idle_peer_times_out(void **state)
 {
 	struct net_stream_config config = limits;
 	struct end server = { 0 };
@@ -266,13 +266,13 @@ a_silent_peer_runs_out_of_time(void **state)
 	listen_any(&server, &config, &address);
 	fd = dial_raw(&address);
 	run_until(&server.n_closed, 1);
-	assert_int_equal(server.why, ERR_TIMEOUT);
+	assert_int_equal(server.reason, ERR_TIMEOUT);
 	assert_non_null(strstr(server.diag.text, "idle"));
 	close(fd);
 }
 
 static void
-an_end_within_a_frame_is_told(void **state)
+eof_inside_frame_is_reported(void **state)
 {
 	struct end server = { 0 };
 	struct net_address address;
@@ -284,7 +284,7 @@ an_end_within_a_frame_is_told(void **state)
 	assert_int_equal(write(fd, "\0\0\0\x09half", 8), 8);
 	close(fd);
 	run_until(&server.n_closed, 1);
-	assert_int_equal(server.why, ERR_CLOSED);
+	assert_int_equal(server.reason, ERR_CLOSED);
 	assert_non_null(strstr(server.diag.text, "middle of a frame"));
 }
 
@@ -309,12 +309,12 @@ a_peer_that_does_not_read_gets_a_bounded_queue(void **state)
 	assert_int_equal(e, ERR_BUSY);
 	assert_true(net_stream_queued(server.stream) <= config.send_max);
 	run_until(&server.n_closed, 1);
-	assert_int_equal(server.why, ERR_TIMEOUT);
+	assert_int_equal(server.reason, ERR_TIMEOUT);
 	close(fd);
 }
 
 static void
-nothing_listens_is_an_error_of_the_stream(void **state)
+refused_connection_is_reported_on_close(void **state)
 {
 	struct end client = { 0 };
 	struct net_address address;
@@ -324,12 +324,12 @@ nothing_listens_is_an_error_of_the_stream(void **state)
 	dial(&address, &limits, &client);
 	assert_int_equal(client.n_closed, 0);
 	run_until(&client.n_closed, 1);
-	assert_int_equal(client.why, ERR_IO);
+	assert_int_equal(client.reason, ERR_IO);
 	assert_int_equal(client.n_opened, 0);
 }
 
 static void
-writing_to_who_went_away_ends_only_the_stream(void **state)
+write_after_reset_raises_no_sigpipe(void **state)
 {
 	struct end server = { 0 };
 	struct net_address address;
@@ -340,18 +340,18 @@ writing_to_who_went_away_ends_only_the_stream(void **state)
 	listen_any(&server, &limits, &address);
 	fd = dial_raw(&address);
 	run_until(&server.n_opened, 1);
-	/* A reset, and writes before the loop has seen it. */
+	/* Reset the connection, then write before the loop notices. */
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger,
 	    sizeof(linger)), 0);
 	close(fd);
 	for (int i = 0; i < 3; i++)
 		IGNORE_RESULT(net_stream_send(server.stream, "abc", 3));
 	run_until(&server.n_closed, 1);
-	assert_int_not_equal(server.why, OK);
+	assert_int_not_equal(server.reason, OK);
 }
 
 static void
-the_owner_may_close_within_a_frame(void **state)
+close_in_on_frame_stops_delivery(void **state)
 {
 	struct end server = { .close_at_frame = true }, client = { 0 };
 	struct net_address address;
@@ -365,11 +365,11 @@ the_owner_may_close_within_a_frame(void **state)
 	run_until(&server.n_closed, 1);
 	run_until(&client.n_closed, 1);
 	assert_int_equal(server.n_frames, 1);
-	assert_int_equal(server.why, OK);
+	assert_int_equal(server.reason, OK);
 }
 
 static void
-what_is_queued_is_sent_before_the_end(void **state)
+finish_flushes_send_queue(void **state)
 {
 	static char bytes[FRAME_MAX];
 	struct end server = { .finish_at_frame = true, .echo = true };
@@ -388,7 +388,7 @@ what_is_queued_is_sent_before_the_end(void **state)
 }
 
 static void
-frames_of_one_turn_go_as_one(void **state)
+batched_frames_use_one_write(void **state)
 {
 	static char bytes[FRAME_MAX];
 	struct net_stream_config gathers = limits;
@@ -404,12 +404,12 @@ frames_of_one_turn_go_as_one(void **state)
 		assert_int_equal(net_stream_send(client.stream, "more", 4), OK);
 	assert_int_equal(net_stream_queued(client.stream),
 	    3 * (NET_FRAME_HEADER + 4));
-	/* What else wants the timer does not keep them. */
+	/* Rearming the timer must not delay the batch. */
 	net_stream_set_idle_timeout(client.stream, 60000);
 	run_until(&server.n_frames, 3);
 	assert_int_equal(client.n_sent, 1);
 	assert_int_equal(net_stream_queued(client.stream), 0);
-	/* Long ones do not wait, and take along what does. */
+	/* A large frame flushes the batch immediately. */
 	assert_int_equal(net_stream_send(client.stream, "more", 4), OK);
 	assert_int_equal(net_stream_send(client.stream, bytes, sizeof(bytes)),
 	    OK);
@@ -421,7 +421,7 @@ frames_of_one_turn_go_as_one(void **state)
 }
 
 static void
-a_paused_stream_goes_on_where_it_stopped(void **state)
+resume_delivers_paused_frames(void **state)
 {
 	struct end server = { .pause = true }, client = { 0 };
 	struct net_address address;
@@ -466,7 +466,7 @@ more_connections_than_allowed_are_closed(void **state)
 }
 
 static void
-a_unix_socket_tells_who_connects(void **state)
+unix_socket_reports_peer_credentials(void **state)
 {
 	struct net_listener_config config = {
 		.stream = limits, .streams_max = 2,
@@ -505,7 +505,7 @@ a_unix_socket_tells_who_connects(void **state)
 }
 
 static void
-a_socket_left_behind_is_replaced(void **state)
+stale_unix_socket_is_replaced(void **state)
 {
 	struct net_listener_config config = {
 		.stream = limits, .streams_max = 2,
@@ -532,7 +532,7 @@ a_socket_left_behind_is_replaced(void **state)
 }
 
 static void
-one_packet_goes_to_many(void **state)
+shared_packet_can_be_sent_twice(void **state)
 {
 	const struct str parts[] = { STR("ab"), STR("c") };
 	struct net_packet *packet = net_packet_new(NULL, parts, 2);
@@ -553,7 +553,7 @@ one_packet_goes_to_many(void **state)
 }
 
 static void
-other_machines_are_refused_in_the_clear(void **state)
+remote_plaintext_listener_is_denied(void **state)
 {
 	struct net_listener_config config = {
 		.stream = limits, .streams_max = 2,
@@ -575,24 +575,24 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(frames_of_every_size_come_back_whole),
+		TEST(frames_of_all_sizes_round_trip),
 		TEST(parts_become_one_frame),
-		TEST(a_promised_gigabyte_closes_the_stream_and_costs_nothing),
-		TEST(a_frame_that_never_ends_runs_out_of_time),
-		TEST(a_silent_peer_runs_out_of_time),
-		TEST(an_end_within_a_frame_is_told),
+		TEST(oversized_length_prefix_closes_stream),
+		TEST(incomplete_frame_times_out),
+		TEST(idle_peer_times_out),
+		TEST(eof_inside_frame_is_reported),
 		TEST(a_peer_that_does_not_read_gets_a_bounded_queue),
-		TEST(nothing_listens_is_an_error_of_the_stream),
-		TEST(writing_to_who_went_away_ends_only_the_stream),
-		TEST(the_owner_may_close_within_a_frame),
-		TEST(what_is_queued_is_sent_before_the_end),
-		TEST(frames_of_one_turn_go_as_one),
-		TEST(a_paused_stream_goes_on_where_it_stopped),
+		TEST(refused_connection_is_reported_on_close),
+		TEST(write_after_reset_raises_no_sigpipe),
+		TEST(close_in_on_frame_stops_delivery),
+		TEST(finish_flushes_send_queue),
+		TEST(batched_frames_use_one_write),
+		TEST(resume_delivers_paused_frames),
 		TEST(more_connections_than_allowed_are_closed),
-		TEST(a_unix_socket_tells_who_connects),
-		TEST(a_socket_left_behind_is_replaced),
-		TEST(one_packet_goes_to_many),
-		TEST(other_machines_are_refused_in_the_clear),
+		TEST(unix_socket_reports_peer_credentials),
+		TEST(stale_unix_socket_is_replaced),
+		TEST(shared_packet_can_be_sent_twice),
+		TEST(remote_plaintext_listener_is_denied),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

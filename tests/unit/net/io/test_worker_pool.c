@@ -1,4 +1,4 @@
-/* Mailbox, workers, timers. */
+/* Tests the mailbox, worker pool, timers and wakeups. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -182,34 +182,34 @@ a_stopped_timer_does_not_call(void **state)
 	net_timer_free(ticks.timer);
 }
 
-static unsigned n_heard;
+static unsigned n_wakeups;
 
 static void
-bell_closed(uv_handle_t *handle)
+wakeup_closed(uv_handle_t *handle)
 {
 	net_bell_fini(handle->data);
 }
 
 static void
-heard(struct net_bell *bell)
+on_wakeup(struct net_bell *wakeup)
 {
-	if (++n_heard < 3)
-		net_bell_ring(bell);
+	if (++n_wakeups < 3)
+		net_bell_ring(wakeup);
 	else
-		uv_close((uv_handle_t *)&bell->poll, bell_closed);
+		uv_close((uv_handle_t *)&wakeup->poll, wakeup_closed);
 }
 
 static void
-who_rings_while_a_bell_is_heard_is_heard_again(void **state)
+signal_during_callback_is_not_lost(void **state)
 {
-	struct net_bell bell;
+	struct net_bell wakeup;
 
 	UNUSED(state);
-	net_bell_init(&bell, &loop, heard, NULL);
-	net_bell_ring(&bell);
-	net_bell_ring(&bell);
+	net_bell_init(&wakeup, &loop, on_wakeup, NULL);
+	net_bell_ring(&wakeup);
+	net_bell_ring(&wakeup);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
-	assert_int_equal(n_heard, 3);
+	assert_int_equal(n_wakeups, 3);
 }
 
 int
@@ -217,7 +217,7 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(who_rings_while_a_bell_is_heard_is_heard_again),
+		TEST(signal_during_callback_is_not_lost),
 		TEST(posts_from_a_thread_arrive_on_the_loop_in_order),
 		TEST(jobs_run_on_threads_and_are_reported_on_the_loop),
 		TEST(closing_a_pool_waits_for_its_jobs),

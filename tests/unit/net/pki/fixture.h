@@ -1,5 +1,4 @@
-/* Authorities and folders of credentials, made for a test in a folder of its
- * own that is gone afterwards. */
+/* Test fixture that creates CAs and credentials in a temporary directory. */
 #pragma once
 
 #include <setjmp.h>
@@ -21,12 +20,14 @@ struct made {
 	struct arena *arena;
 };
 
+/* Returns the path of `name` in the fixture's directory. */
 static inline const char *
 made_path(struct made *made, const char *name)
 {
 	return arena_printf(made->arena, "%s/%s", made->dir, name);
 }
 
+/* Issues a certificate for `name` from the CA `authority` into `folder`. */
 static inline void
 made_issue(struct made *made, const char *authority, const char *name,
     int64_t valid_ns, const char *folder)
@@ -38,6 +39,7 @@ made_issue(struct made *made, const char *authority, const char *name,
 		fail_msg("%s", diag.text);
 }
 
+/* Loads the credentials in `folder`, or fails the test. */
 static inline struct pki *
 made_open(struct made *made, const char *folder)
 {
@@ -49,7 +51,7 @@ made_open(struct made *made, const char *folder)
 	return pki;
 }
 
-/* Two clusters' authorities, "ours" and "theirs". */
+/* Creates the directory with two unrelated CAs, "ours" and "theirs". */
 static inline int
 made_setup(void **state)
 {
@@ -68,6 +70,7 @@ made_setup(void **state)
 	return 0;
 }
 
+/* Removes the directory and frees the fixture. */
 static inline int
 made_teardown(void **state)
 {

@@ -1,23 +1,22 @@
-/* How agents get certificates: tokens, requests, and issuers that make agents
- * only. */
+/* Tests agent enrollment: join tokens, CSRs and the restrictions on agent issuers. */
 #include "fixture.h"
 
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
-struct enrolling {
+struct enrollment {
 	struct pki *member;
 	struct pki_token token;
-	char proof[PKI_PROOF_HEX], proved[PKI_PROVED_HEX];
+	char proof[PKI_PROOF_HEX], signature[PKI_PROVED_HEX];
 	struct buf request, certificate;
 	struct diag diag;
 };
 
-/* A member with an issuer, and the request of agent eu/n1. */
+/* Sets up a member with an issuer, and a signed CSR of agent eu/n1. */
 static void
-begin(struct made *made, struct enrolling *e, const char *region)
+begin(struct made *made, struct enrollment *e, const char *region)
 {
-	*e = (struct enrolling){ .member = NULL };
+	*e = (struct enrollment){ .member = NULL };
 	made_issue(made, "ours", "member/1", MADE_YEAR, "member");
 	e->member = made_open(made, "member");
 	assert_int_equal(pki_issuer_new(made_path(made, "ours"), region,
@@ -28,11 +27,11 @@ begin(struct made *made, struct enrolling *e, const char *region)
 	pki_authority_print(e->member, e->token.print);
 	assert_int_equal(pki_request(made_path(made, "n1"), &e->request,
 			     &e->diag), OK);
-	pki_token_sign(&e->token, "eu", "n1", buf_str(&e->request), e->proved);
+	pki_token_sign(&e->token, "eu", "n1", buf_str(&e->request), e->signature);
 }
 
 static void
-end(struct made *made, struct enrolling *e)
+end(struct made *made, struct enrollment *e)
 {
 	pki_close(e->member);
 	buf_fini(&e->request);
@@ -42,7 +41,7 @@ end(struct made *made, struct enrolling *e)
 }
 
 static enum err
-issue(struct enrolling *e, const char *region, const char *agent)
+issue(struct enrollment *e, const char *region, const char *agent)
 {
 	buf_clear(&e->certificate);
 	return pki_issue_agent(e->member, region, agent, buf_str(&e->request),
@@ -50,7 +49,7 @@ issue(struct enrolling *e, const char *region, const char *agent)
 }
 
 static enum err
-answered(struct made *made, struct enrolling *e, const struct pki_token *token,
+install(struct made *made, struct enrollment *e, const struct pki_token *token,
     const char *authorities)
 {
 	return pki_answered(made_path(made, "n1"), "eu", "n1", token,
@@ -58,36 +57,36 @@ answered(struct made *made, struct enrolling *e, const struct pki_token *token,
 }
 
 static void
-a_token_proves_one_request_of_one_agent(void **state)
+token_signature_binds_agent_and_csr(void **state)
 {
 	struct made *made = *state;
 	struct pki_token token;
 	char text[PKI_TOKEN_HEX], other[PKI_PROOF_HEX], key[SHA256_HEX_SIZE];
-	struct enrolling e;
-	struct str request, proof, proved;
+	struct enrollment e;
+	struct str request, proof, signature;
 
 	begin(made, &e, NULL);
 	request = buf_str(&e.request);
 	proof = str_from_c(e.proof);
-	proved = str_from_c(e.proved);
+	signature = str_from_c(e.signature);
 	pki_token_write(&e.token, text);
 	assert_int_equal(pki_token_read(str_from_c(text), &token, NULL), OK);
 	assert_memory_equal(&token, &e.token, sizeof(token));
 	assert_int_equal(pki_token_read(str_from_c(text + 1), &token, NULL),
 	    ERR_INVAL);
-	assert_int_equal(pki_proof_check(proof, "eu", "n1", request, proved,
+	assert_int_equal(pki_proof_check(proof, "eu", "n1", request, signature,
 			     NULL), OK);
-	assert_int_equal(pki_proof_check(proof, "eu", "n2", request, proved,
+	assert_int_equal(pki_proof_check(proof, "eu", "n2", request, signature,
 			     NULL), ERR_DENIED);
-	assert_int_equal(pki_proof_check(proof, "us", "n1", request, proved,
+	assert_int_equal(pki_proof_check(proof, "us", "n1", request, signature,
 			     NULL), ERR_DENIED);
-	assert_int_equal(pki_proof_check(proof, "eu", "n1", STR("x"), proved,
+	assert_int_equal(pki_proof_check(proof, "eu", "n1", STR("x"), signature,
 			     NULL), ERR_DENIED);
 	assert_int_equal(pki_proof_check(proof, "eu", "n1", request, STR("00"),
 			     NULL), ERR_DENIED);
 	pki_token_new(&token, other);
 	assert_int_equal(pki_proof_check(str_from_c(other), "eu", "n1",
-			     request, proved, NULL), ERR_DENIED);
+			     request, signature, NULL), ERR_DENIED);
 	assert_int_equal(pki_request_key(request, key, NULL), OK);
 	assert_int_equal(pki_request_key(STR("nonsense"), key, NULL),
 	    ERR_INVAL);
@@ -95,18 +94,18 @@ a_token_proves_one_request_of_one_agent(void **state)
 }
 
 static void
-an_answer_makes_a_folder_that_members_believe(void **state)
+installed_certificate_is_trusted(void **state)
 {
 	struct made *made = *state;
 	char first[SHA256_HEX_SIZE], again[SHA256_HEX_SIZE];
-	struct enrolling e;
+	struct enrollment e;
 	struct pki_peer *peer;
 	struct pki *agent;
 
 	begin(made, &e, NULL);
 	assert_false(pki_is_there(made_path(made, "n1")));
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
-	assert_int_equal(answered(made, &e, &e.token, pki_pem(e.member).ca),
+	assert_int_equal(install(made, &e, &e.token, pki_pem(e.member).ca),
 	    OK);
 	agent = made_open(made, "n1");
 	assert_string_equal(pki_self(agent)->name, "n1");
@@ -119,7 +118,7 @@ an_answer_makes_a_folder_that_members_believe(void **state)
 			     &e.diag), OK);
 	pki_peer_free(peer);
 	pki_close(agent);
-	/* The next one is for the same key. */
+	/* A second CSR reuses the key. */
 	assert_int_equal(pki_request_key(buf_str(&e.request), first, NULL), OK);
 	buf_clear(&e.request);
 	assert_int_equal(pki_request(made_path(made, "n1"), &e.request, NULL),
@@ -130,22 +129,22 @@ an_answer_makes_a_folder_that_members_believe(void **state)
 }
 
 static void
-an_answer_of_somebody_else_is_not_taken(void **state)
+foreign_certificate_is_not_installed(void **state)
 {
 	struct made *made = *state;
 	struct buf theirs = { 0 };
-	struct enrolling e;
+	struct enrollment e;
 
 	begin(made, &e, NULL);
 	assert_int_equal(file_read(made_path(made, "theirs/ca.pem"),
 			     PKI_FILE_MAX, &theirs, NULL), OK);
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
-	assert_int_equal(answered(made, &e, &e.token, buf_cstr(&theirs)),
+	assert_int_equal(install(made, &e, &e.token, buf_cstr(&theirs)),
 	    ERR_DENIED);
-	assert_int_equal(answered(made, &e, NULL, buf_cstr(&theirs)),
+	assert_int_equal(install(made, &e, NULL, buf_cstr(&theirs)),
 	    ERR_DENIED);
 	assert_int_equal(issue(&e, "eu", "n2"), OK);
-	assert_int_equal(answered(made, &e, &e.token, pki_pem(e.member).ca),
+	assert_int_equal(install(made, &e, &e.token, pki_pem(e.member).ca),
 	    ERR_DENIED);
 	assert_false(pki_is_there(made_path(made, "n1")));
 	buf_fini(&theirs);
@@ -153,10 +152,10 @@ an_answer_of_somebody_else_is_not_taken(void **state)
 }
 
 static void
-an_issuer_of_one_region_makes_no_agents_of_another(void **state)
+regional_issuer_rejects_other_regions(void **state)
 {
 	struct made *made = *state;
-	struct enrolling e;
+	struct enrollment e;
 
 	begin(made, &e, "eu");
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
@@ -165,7 +164,7 @@ an_issuer_of_one_region_makes_no_agents_of_another(void **state)
 	end(made, &e);
 }
 
-/* -- an issuer that was taken over ---------------------------------------------- */
+/* -- Compromised issuer -- */
 
 static void *
 read_pem(struct made *made, const char *file, bool is_key)
@@ -185,8 +184,7 @@ read_pem(struct made *made, const char *file, bool is_key)
 	return read;
 }
 
-/* A certificate with that name, as the issuer's key can sign any, and the
- * issuer's behind it. */
+/* Signs an arbitrary URI with the issuer's key and appends the DER chain. */
 static void
 forge(struct made *made, const char *uri, struct buf *chain)
 {
@@ -218,7 +216,7 @@ forge(struct made *made, const char *uri, struct buf *chain)
 }
 
 static void
-an_issuer_makes_neither_members_nor_operators(void **state)
+forged_member_or_operator_is_rejected(void **state)
 {
 	static const struct {
 		const char *uri;
@@ -230,7 +228,7 @@ an_issuer_makes_neither_members_nor_operators(void **state)
 		{ "spiffe://shop/operator/ann", ERR_DENIED },
 	};
 	struct made *made = *state;
-	struct enrolling e;
+	struct enrollment e;
 
 	begin(made, &e, "eu");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
@@ -251,12 +249,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_token_proves_one_request_of_one_agent),
-		cmocka_unit_test(an_answer_makes_a_folder_that_members_believe),
-		cmocka_unit_test(an_answer_of_somebody_else_is_not_taken),
+		cmocka_unit_test(token_signature_binds_agent_and_csr),
+		cmocka_unit_test(installed_certificate_is_trusted),
+		cmocka_unit_test(foreign_certificate_is_not_installed),
 		cmocka_unit_test(
-		    an_issuer_of_one_region_makes_no_agents_of_another),
-		cmocka_unit_test(an_issuer_makes_neither_members_nor_operators),
+		    regional_issuer_rejects_other_regions),
+		cmocka_unit_test(forged_member_or_operator_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, made_setup, made_teardown);

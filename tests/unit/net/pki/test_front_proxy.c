@@ -1,8 +1,8 @@
-/* Front proxies: who has a certificate of another authority, and the right name. */
+/* Tests front proxy authentication by CA and common name. */
 #include "fixture.h"
 
 static enum err
-checks(struct made *made, const char *name, const char *folder)
+check_proxy(struct made *made, const char *name, const char *folder)
 {
 	struct pki *pki = made_open(made, folder);
 	struct pki_proxy *proxy;
@@ -18,7 +18,7 @@ checks(struct made *made, const char *name, const char *folder)
 }
 
 static void
-it_has_their_authority_and_the_name(void **state)
+proxy_needs_matching_ca_and_name(void **state)
 {
 	struct made *made = *state;
 	struct pki_proxy *proxy;
@@ -26,10 +26,10 @@ it_has_their_authority_and_the_name(void **state)
 
 	made_issue(made, "theirs", "operator/front", MADE_YEAR, "a");
 	made_issue(made, "ours", "operator/front", MADE_YEAR, "b");
-	assert_int_equal(checks(made, "operator/front", "a"), OK);
-	assert_int_equal(checks(made, "operator/fron", "a"), ERR_DENIED);
-	assert_int_equal(checks(made, "operator/front2", "a"), ERR_DENIED);
-	assert_int_equal(checks(made, "operator/front", "b"), ERR_DENIED);
+	assert_int_equal(check_proxy(made, "operator/front", "a"), OK);
+	assert_int_equal(check_proxy(made, "operator/fron", "a"), ERR_DENIED);
+	assert_int_equal(check_proxy(made, "operator/front2", "a"), ERR_DENIED);
+	assert_int_equal(check_proxy(made, "operator/front", "b"), ERR_DENIED);
 	assert_int_equal(pki_proxy_open(made_path(made, "a/key.pem"), "x",
 	    &proxy, &diag), ERR_INVAL);
 	assert_int_equal(pki_proxy_open(made_path(made, "none"), "x", &proxy,
@@ -44,7 +44,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(it_has_their_authority_and_the_name),
+		cmocka_unit_test(proxy_needs_matching_ca_and_name),
 	};
 
 	return cmocka_run_group_tests(tests, made_setup, made_teardown);

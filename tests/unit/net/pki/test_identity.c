@@ -1,4 +1,4 @@
-/* Identities: one way to write each, and nothing else is one. */
+/* Tests parsing and formatting of SPIFFE IDs. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,11 +11,11 @@
 #define LONG_63 "abcdefghijklmnopqrstuvwxyz0123456789abcdefghijklmnopqrstuvwxyz0"
 
 static void
-each_kind_is_read_and_written_the_same(void **state)
+each_kind_round_trips(void **state)
 {
 	static const struct {
 		const char *uri;
-		struct pki_identity is;
+		struct pki_identity expected;
 	} cases[] = {
 		{ "spiffe://shop/member/2",
 		    { .kind = PKI_MEMBER, .cluster = "shop", .member = 2 } },
@@ -33,24 +33,24 @@ each_kind_is_read_and_written_the_same(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		const struct pki_identity *is = &cases[i].is;
+		const struct pki_identity *expected = &cases[i].expected;
 		struct pki_identity got = { 0 };
 		char written[PKI_URI_MAX];
 
 		assert_int_equal(pki_identity_parse(str_from_c(cases[i].uri),
 				     &got, NULL), OK);
-		assert_int_equal(got.kind, is->kind);
-		assert_true(got.member == is->member);
-		assert_string_equal(got.cluster, is->cluster);
-		assert_string_equal(got.region, is->region);
-		assert_string_equal(got.name, is->name);
+		assert_int_equal(got.kind, expected->kind);
+		assert_true(got.member == expected->member);
+		assert_string_equal(got.cluster, expected->cluster);
+		assert_string_equal(got.region, expected->region);
+		assert_string_equal(got.name, expected->name);
 		pki_identity_write(&got, written);
 		assert_string_equal(written, cases[i].uri);
 	}
 }
 
 static void
-nothing_else_is_an_identity(void **state)
+noncanonical_uris_are_rejected(void **state)
 {
 	static const char *const cases[] = {
 		"", "spiffe://", "spiffe:///member/2", "spiffe://shop",
@@ -80,7 +80,7 @@ nothing_else_is_an_identity(void **state)
 
 		if (pki_identity_parse(str_from_c(cases[i]), &got, &diag) !=
 		    ERR_INVAL)
-			fail_msg("\"%s\" was taken", cases[i]);
+			fail_msg("\"%s\" was accepted", cases[i]);
 		assert_non_null(strstr(diag.text, "/member/NUMBER"));
 	}
 	assert_int_equal(pki_identity_parse(
@@ -93,8 +93,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_kind_is_read_and_written_the_same),
-		cmocka_unit_test(nothing_else_is_an_identity),
+		cmocka_unit_test(each_kind_round_trips),
+		cmocka_unit_test(noncanonical_uris_are_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* nng brings a TLS of its own (mbed TLS): it reads what `regent pki` writes,
- * and lets nobody in without a certificate of the authority. */
+/* Tests that nng's own TLS (mbed TLS) accepts Regent's certificates and rejects
+ * other CAs. */
 #include "fixture.h"
 
 #include <nng/nng.h>
@@ -8,7 +8,7 @@
 #include <nng/supplemental/tls/tls.h>
 
 static nng_tls_config *
-config_of(struct pki *pki, nng_tls_mode mode)
+make_tls_config(struct pki *pki, nng_tls_mode mode)
 {
 	struct pki_pem pem = pki_pem(pki);
 	nng_tls_config *config;
@@ -22,17 +22,17 @@ config_of(struct pki *pki, nng_tls_mode mode)
 	return config;
 }
 
-/* Pushes a word to a listener; true if it arrives. */
+/* Pushes a message to a listener and returns true if it arrives. */
 static bool
 arrives(struct pki *listener, struct pki *dialer, nng_duration ms)
 {
-	nng_tls_config *server = config_of(listener, NNG_TLS_MODE_SERVER);
-	nng_tls_config *client = config_of(dialer, NNG_TLS_MODE_CLIENT);
+	nng_tls_config *server = make_tls_config(listener, NNG_TLS_MODE_SERVER);
+	nng_tls_config *client = make_tls_config(dialer, NNG_TLS_MODE_CLIENT);
 	nng_socket pull, push;
 	nng_listener at;
 	nng_dialer to;
-	char url[64], word[8];
-	size_t len = sizeof(word);
+	char url[64], message[8];
+	size_t len = sizeof(message);
 	int port, status;
 
 	assert_int_equal(nng_pull0_open(&pull), 0);
@@ -52,16 +52,16 @@ arrives(struct pki *listener, struct pki *dialer, nng_duration ms)
 	assert_int_equal(nng_dialer_start(to, NNG_FLAG_NONBLOCK), 0);
 	status = nng_send(push, (void *)(uintptr_t) "hello", 5, 0);
 	if (status == 0)
-		status = nng_recv(pull, word, &len, 0);
+		status = nng_recv(pull, message, &len, 0);
 	nng_close(push);
 	nng_close(pull);
 	nng_tls_config_free(server);
 	nng_tls_config_free(client);
-	return status == 0 && str_eq(str_from(word, len), STR("hello"));
+	return status == 0 && str_eq(str_from(message, len), STR("hello"));
 }
 
 static void
-nng_takes_the_folders_and_refuses_strangers(void **state)
+nng_accepts_own_ca_and_rejects_others(void **state)
 {
 	struct made *made = *state;
 	struct pki *member, *agent, *stranger;
@@ -85,7 +85,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-		    nng_takes_the_folders_and_refuses_strangers, made_setup,
+		    nng_accepts_own_ca_and_rejects_others, made_setup,
 		    made_teardown),
 	};
 

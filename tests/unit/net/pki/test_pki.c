@@ -1,13 +1,13 @@
-/* Folders of credentials, what they prove, and TLS between two of them. */
+/* Tests loading and rotating credentials, signatures and mutual TLS sessions. */
 #include "fixture.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* -- folders ------------------------------------------------------------------- */
+/* -- Credentials -- */
 
 static void
-a_folder_says_whose_it_is(void **state)
+issued_credentials_load_with_identity(void **state)
 {
 	struct made *made = *state;
 	int64_t now = clock_wall_ns();
@@ -31,7 +31,8 @@ a_folder_says_whose_it_is(void **state)
 	assert_int_equal(st.st_mode & 0777, 0600);
 }
 
-/* Opens the folder, which must fail, naming `file` and saying `text`. */
+/* Checks that loading `folder` fails with an error about `file` that contains
+ * `text`. */
 static void
 assert_refused(struct made *made, const char *folder, const char *file,
     const char *text)
@@ -60,7 +61,7 @@ copy(struct made *made, const char *from, const char *to)
 }
 
 static void
-what_is_wrong_with_a_folder_is_named(void **state)
+load_error_names_the_file(void **state)
 {
 	struct made *made = *state;
 
@@ -80,11 +81,11 @@ what_is_wrong_with_a_folder_is_named(void **state)
 	assert_int_equal(file_write(made_path(made, "one/ca.pem"), "x", 1,
 			     NULL), OK);
 	assert_refused(made, "one", "one/ca.pem", "PEM certificates");
-	/* Whoever waits there waits for ever. */
+	/* Reading a FIFO would block forever. */
 	assert_int_equal(unlink(made_path(made, "one/ca.pem")), 0);
 	assert_int_equal(mkfifo(made_path(made, "one/ca.pem"), 0600), 0);
 	assert_refused(made, "one", "one/ca.pem", "not a regular file");
-	/* An authority is nobody. */
+	/* A CA certificate is not an identity. */
 	copy(made, "ours/ca.pem", "other/cert.pem");
 	copy(made, "ours/ca.pem", "other/ca.pem");
 	copy(made, "ours/ca-key.pem", "other/key.pem");
@@ -92,7 +93,7 @@ what_is_wrong_with_a_folder_is_named(void **state)
 }
 
 static void
-other_issuers_file_names_are_known(void **state)
+cert_manager_file_names_are_supported(void **state)
 {
 	struct made *made = *state;
 
@@ -107,14 +108,14 @@ other_issuers_file_names_are_known(void **state)
 	assert_refused(made, "secret", "secret/tls.key", "No such file");
 	copy(made, "one/key.pem", "secret/tls.key");
 	pki_close(made_open(made, "secret"));
-	/* It is somebody's, whatever its files are called. */
+	/* The ownership check covers these file names too. */
 	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", NULL, 0,
 			     MADE_YEAR, made_path(made, "secret"), &diag),
 	    ERR_EXISTS);
 }
 
 static void
-issuing_refuses_what_would_confuse(void **state)
+issuing_rejects_conflicts_and_bad_names(void **state)
 {
 	struct made *made = *state;
 	struct diag diag = { 0 };
@@ -147,7 +148,7 @@ issuing_refuses_what_would_confuse(void **state)
 }
 
 static void
-new_files_are_taken_once_they_are_still(void **state)
+reload_waits_for_stable_valid_files(void **state)
 {
 	struct made *made = *state;
 	struct diag diag = { 0 };
@@ -168,7 +169,7 @@ new_files_are_taken_once_they_are_still(void **state)
 	assert_true(changed);
 	assert_true(pki_until_ns(pki) > until);
 
-	/* What cannot be used is said once, and changes nothing. */
+	/* An invalid update is reported once and changes nothing. */
 	until = pki_until_ns(pki);
 	assert_int_equal(unlink(made_path(made, "one/key.pem")), 0);
 	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
@@ -177,7 +178,7 @@ new_files_are_taken_once_they_are_still(void **state)
 	assert_false(changed);
 	assert_true(pki_until_ns(pki) == until);
 
-	/* Nobody becomes somebody else while he runs. */
+	/* A reload cannot change the identity. */
 	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
 	copy(made, "two/key.pem", "one/key.pem");
 	copy(made, "two/cert.pem", "one/cert.pem");
@@ -187,7 +188,7 @@ new_files_are_taken_once_they_are_still(void **state)
 	pki_close(pki);
 }
 
-/* -- proofs -------------------------------------------------------------------- */
+/* -- Signatures -- */
 
 static void
 a_signature_is_for_one_sender_purpose_and_message(void **state)
@@ -229,7 +230,7 @@ a_signature_is_for_one_sender_purpose_and_message(void **state)
 }
 
 static void
-whoever_another_authority_knows_is_nobody(void **state)
+foreign_or_malformed_chain_is_denied(void **state)
 {
 	struct made *made = *state;
 	struct diag diag = { 0 };
@@ -255,14 +256,14 @@ whoever_another_authority_knows_is_nobody(void **state)
 }
 
 static void
-a_certificate_holds_for_its_time(void **state)
+expired_certificate_is_denied(void **state)
 {
 	struct made *made = *state;
 	struct diag diag = { 0 };
 	struct pki_peer *peer;
 	struct pki *pki;
 
-	/* It began a day ago, and is over. */
+	/* The certificate has already expired. */
 	made_issue(made, "ours", "member/1", -NS_PER_S, "one");
 	pki = made_open(made, "one");
 	assert_true(pki_until_ns(pki) < clock_wall_ns());
@@ -287,9 +288,9 @@ append(struct made *made, const char *from, const char *to)
 	buf_fini(&text);
 }
 
-/* Do both folders' owners believe each other? */
+/* Returns true if the two identities trust each other. */
 static bool
-agree(struct made *made, const char *a, const char *b)
+trust_each_other(struct made *made, const char *a, const char *b)
 {
 	struct pki *one = made_open(made, a), *two = made_open(made, b);
 	struct pki_peer *x = NULL, *y = NULL;
@@ -303,9 +304,9 @@ agree(struct made *made, const char *a, const char *b)
 	return ok;
 }
 
-/* As README.md says. At each step some have the new folder and some the old. */
+/* Follows the documented CA rotation. Each step mixes old and new credentials. */
 static void
-an_authority_is_replaced_while_all_go_on(void **state)
+ca_rotation_keeps_peers_trusted(void **state)
 {
 	static const struct {
 		const char *from, *append_from, *append_to;
@@ -326,53 +327,53 @@ an_authority_is_replaced_while_all_go_on(void **state)
 			copy(made, "only.pem", "theirs/ca.pem");
 		made_issue(made, steps[i].from, "member/1", MADE_YEAR / 2,
 		    "one");
-		assert_true(agree(made, "one", "two"));
+		assert_true(trust_each_other(made, "one", "two"));
 		made_issue(made, steps[i].from, "member/2", MADE_YEAR / 2,
 		    "two");
-		assert_true(agree(made, "one", "two"));
+		assert_true(trust_each_other(made, "one", "two"));
 	}
-	/* Whose certificate was of the old one is nobody now. */
+	/* Certificates from the old CA are now rejected. */
 	made_issue(made, "ours", "member/3", MADE_YEAR / 2, "three");
-	assert_false(agree(made, "one", "three"));
+	assert_false(trust_each_other(made, "one", "three"));
 }
 
-/* -- sessions ------------------------------------------------------------------- */
+/* -- TLS sessions -- */
 
 struct side {
 	struct pki_session *session;
-	struct buf heard, out;
+	struct buf received, out;
 	struct diag diag;
 	enum err e;
 };
 
-/* Hands bytes to and fro until nobody has more to say; in pieces of `piece`. */
+/* Exchanges bytes in chunks of `chunk` until neither side has output. */
 static void
-talk(struct side *a, struct side *b, size_t piece)
+pump(struct side *a, struct side *b, size_t chunk)
 {
 	struct side *from = a, *to = b;
 
 	for (int quiet = 0; quiet < 2;) {
-		struct buf carried = from->out;
+		struct buf bytes = from->out;
 
 		from->out = (struct buf){ 0 };
-		quiet = carried.len == 0 ? quiet + 1 : 0;
-		for (size_t at = 0; at < carried.len && to->e == OK;
-		     at += piece)
-			to->e = pki_session_read(to->session, carried.data + at,
-			    MIN(piece, carried.len - at), &to->heard, &to->out,
+		quiet = bytes.len == 0 ? quiet + 1 : 0;
+		for (size_t at = 0; at < bytes.len && to->e == OK;
+		     at += chunk)
+			to->e = pki_session_read(to->session, bytes.data + at,
+			    MIN(chunk, bytes.len - at), &to->received, &to->out,
 			    &to->diag);
-		buf_fini(&carried);
+		buf_fini(&bytes);
 		from = from == a ? b : a;
 		to = to == a ? b : a;
 	}
 }
 
 static void
-side_init(struct side *side, struct pki *pki, bool dials)
+side_init(struct side *side, struct pki *pki, bool is_client)
 {
-	*side = (struct side){ .session = pki_session_new(pki, dials) };
-	if (dials)
-		side->e = pki_session_read(side->session, NULL, 0, &side->heard,
+	*side = (struct side){ .session = pki_session_new(pki, is_client) };
+	if (is_client)
+		side->e = pki_session_read(side->session, NULL, 0, &side->received,
 		    &side->out, &side->diag);
 	assert_int_equal(side->e, OK);
 }
@@ -381,14 +382,14 @@ static void
 side_fini(struct side *side)
 {
 	pki_session_free(side->session);
-	buf_fini(&side->heard);
+	buf_fini(&side->received);
 	buf_fini(&side->out);
 }
 
 static void
-both_sides_know_each_other_before_a_word(void **state)
+handshake_authenticates_both_sides(void **state)
 {
-	static const size_t pieces[] = { 1, 100, 1 << 20 };
+	static const size_t chunks[] = { 1, 100, 1 << 20 };
 	struct made *made = *state;
 	struct buf text = { 0 };
 	struct side a, b;
@@ -400,21 +401,21 @@ both_sides_know_each_other_before_a_word(void **state)
 	two = made_open(made, "two");
 	for (int i = 0; i < 100000; i++)
 		buf_printf(&text, "%d ", i);
-	for (size_t i = 0; i < ARRAY_LEN(pieces); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(chunks); i++) {
 		side_init(&a, one, true);
 		side_init(&b, two, false);
 		assert_null(pki_session_peer(a.session));
-		talk(&a, &b, pieces[i]);
+		pump(&a, &b, chunks[i]);
 		assert_true(pki_peer_identity(pki_session_peer(a.session))
 				->member == 2);
 		assert_true(pki_peer_identity(pki_session_peer(b.session))
 				->member == 1);
-		assert_int_equal(a.heard.len + b.heard.len, 0);
+		assert_int_equal(a.received.len + b.received.len, 0);
 		pki_session_write(a.session, text.data, text.len, &a.out);
 		pki_session_write(b.session, "yes", 3, &b.out);
-		talk(&a, &b, MAX(pieces[i], 1000));
-		assert_true(str_eq(buf_str(&b.heard), buf_str(&text)));
-		assert_true(str_eq(buf_str(&a.heard), STR("yes")));
+		pump(&a, &b, MAX(chunks[i], 1000));
+		assert_true(str_eq(buf_str(&b.received), buf_str(&text)));
+		assert_true(str_eq(buf_str(&a.received), STR("yes")));
 		side_fini(&a);
 		side_fini(&b);
 	}
@@ -424,23 +425,23 @@ both_sides_know_each_other_before_a_word(void **state)
 }
 
 static void
-strangers_are_refused_and_told_why(void **state)
+rejected_peer_receives_alert(void **state)
 {
 	struct made *made = *state;
 	struct side a, b;
-	struct pki *one, *stranger, *expired;
+	struct pki *one, *foreign, *expired;
 
 	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
 	made_issue(made, "theirs", "member/2", MADE_YEAR / 2, "stranger");
 	made_issue(made, "ours", "member/2", -NS_PER_S, "expired");
 	one = made_open(made, "one");
-	stranger = made_open(made, "stranger");
+	foreign = made_open(made, "stranger");
 	expired = made_open(made, "expired");
 
-	/* The listener has another authority: the dialer refuses it. */
+	/* The client rejects a server from another CA. */
 	side_init(&a, one, true);
-	side_init(&b, stranger, false);
-	talk(&a, &b, 1000);
+	side_init(&b, foreign, false);
+	pump(&a, &b, 1000);
 	assert_int_equal(a.e, ERR_DENIED);
 	assert_non_null(strstr(a.diag.text, "issuer"));
 	assert_int_equal(b.e, ERR_DENIED);
@@ -452,7 +453,7 @@ strangers_are_refused_and_told_why(void **state)
 
 	side_init(&a, expired, true);
 	side_init(&b, one, false);
-	talk(&a, &b, 1000);
+	pump(&a, &b, 1000);
 	assert_int_equal(b.e, ERR_DENIED);
 	assert_non_null(strstr(b.diag.text, "expired"));
 	assert_int_equal(a.e, ERR_DENIED);
@@ -461,20 +462,20 @@ strangers_are_refused_and_told_why(void **state)
 	side_fini(&a);
 	side_fini(&b);
 
-	/* Somebody who speaks no TLS at all. */
+	/* The peer does not use TLS. */
 	side_init(&b, one, false);
 	b.e = pki_session_read(b.session, "\0\0\0\144\1\1\0\0hello", 13,
-	    &b.heard, &b.out, &b.diag);
+	    &b.received, &b.out, &b.diag);
 	assert_int_equal(b.e, ERR_DENIED);
-	assert_int_equal(b.heard.len, 0);
+	assert_int_equal(b.received.len, 0);
 	side_fini(&b);
 	pki_close(one);
-	pki_close(stranger);
+	pki_close(foreign);
 	pki_close(expired);
 }
 
 static void
-changed_bytes_end_a_session(void **state)
+tampered_record_ends_session(void **state)
 {
 	struct made *made = *state;
 	struct side a, b;
@@ -484,12 +485,12 @@ changed_bytes_end_a_session(void **state)
 	one = made_open(made, "one");
 	side_init(&a, one, true);
 	side_init(&b, one, false);
-	talk(&a, &b, 1000);
+	pump(&a, &b, 1000);
 	pki_session_write(a.session, "a word", 6, &a.out);
 	a.out.data[a.out.len - 1] ^= 1;
-	talk(&a, &b, 1000);
+	pump(&a, &b, 1000);
 	assert_int_equal(b.e, ERR_DENIED);
-	assert_int_equal(b.heard.len, 0);
+	assert_int_equal(b.received.len, 0);
 	side_fini(&a);
 	side_fini(&b);
 	pki_close(one);
@@ -502,18 +503,18 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CASE(a_folder_says_whose_it_is),
-		CASE(what_is_wrong_with_a_folder_is_named),
-		CASE(other_issuers_file_names_are_known),
-		CASE(issuing_refuses_what_would_confuse),
-		CASE(new_files_are_taken_once_they_are_still),
+		CASE(issued_credentials_load_with_identity),
+		CASE(load_error_names_the_file),
+		CASE(cert_manager_file_names_are_supported),
+		CASE(issuing_rejects_conflicts_and_bad_names),
+		CASE(reload_waits_for_stable_valid_files),
 		CASE(a_signature_is_for_one_sender_purpose_and_message),
-		CASE(whoever_another_authority_knows_is_nobody),
-		CASE(a_certificate_holds_for_its_time),
-		CASE(an_authority_is_replaced_while_all_go_on),
-		CASE(both_sides_know_each_other_before_a_word),
-		CASE(strangers_are_refused_and_told_why),
-		CASE(changed_bytes_end_a_session),
+		CASE(foreign_or_malformed_chain_is_denied),
+		CASE(expired_certificate_is_denied),
+		CASE(ca_rotation_keeps_peers_trusted),
+		CASE(handshake_authenticates_both_sides),
+		CASE(rejected_peer_receives_alert),
+		CASE(tampered_record_ends_session),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

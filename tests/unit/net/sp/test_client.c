@@ -1,4 +1,4 @@
-/* The bus over real sockets: loopback TCP and ipc. */
+/* Tests SP messaging over loopback TCP and IPC sockets. */
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -15,89 +15,89 @@
 
 enum { WAIT_MS = 10000, FINI_S = 5 };
 
-struct box {
+struct fixture {
 	uv_loop_t loop;
 	uv_timer_t timer;
-	struct bus *server; /* replies with what it got, doubled */
+	struct bus *server; /* replies with the request repeated twice */
 	unsigned got, wanted;
 	char last[64];
-	bool late;
+	bool timed_out;
 };
 
 static void
-box_late(uv_timer_t *timer)
+on_timeout(uv_timer_t *timer)
 {
-	struct box *box = timer->data;
+	struct fixture *f = timer->data;
 
-	box->late = true;
-	uv_stop(&box->loop);
+	f->timed_out = true;
+	uv_stop(&f->loop);
 }
 
 static void
-box_init(struct box *box)
+fixture_init(struct fixture *f)
 {
-	*box = (struct box){ 0 };
-	assert_int_equal(uv_loop_init(&box->loop), 0);
-	assert_int_equal(uv_timer_init(&box->loop, &box->timer), 0);
-	box->timer.data = box;
+	*f = (struct fixture){ 0 };
+	assert_int_equal(uv_loop_init(&f->loop), 0);
+	assert_int_equal(uv_timer_init(&f->loop, &f->timer), 0);
+	f->timer.data = f;
 }
 
-/* Runs the loop until `wanted` messages came. */
+/* Runs the loop until `wanted` messages have arrived. */
 static void
-box_run(struct box *box, unsigned wanted)
+fixture_run(struct fixture *f, unsigned wanted)
 {
-	box->wanted = wanted;
-	uv_timer_start(&box->timer, box_late, WAIT_MS, 0);
-	if (box->got < wanted)
-		uv_run(&box->loop, UV_RUN_DEFAULT);
-	uv_timer_stop(&box->timer);
-	assert_false(box->late);
-}
-
-static void
-box_fini(struct box *box)
-{
-	uv_close((uv_handle_t *)&box->timer, NULL);
-	uv_run(&box->loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&box->loop), 0);
+	f->wanted = wanted;
+	uv_timer_start(&f->timer, on_timeout, WAIT_MS, 0);
+	if (f->got < wanted)
+		uv_run(&f->loop, UV_RUN_DEFAULT);
+	uv_timer_stop(&f->timer);
+	assert_false(f->timed_out);
 }
 
 static void
-box_got(struct box *box, struct str bytes)
+fixture_fini(struct fixture *f)
 {
-	IGNORE_RESULT(snprintf(box->last, sizeof(box->last), STR_FMT,
+	uv_close((uv_handle_t *)&f->timer, NULL);
+	uv_run(&f->loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&f->loop), 0);
+}
+
+static void
+record_message(struct fixture *f, struct str bytes)
+{
+	IGNORE_RESULT(snprintf(f->last, sizeof(f->last), STR_FMT,
 	    STR_ARG(bytes)));
-	if (++box->got >= box->wanted)
-		uv_stop(&box->loop);
+	if (++f->got >= f->wanted)
+		uv_stop(&f->loop);
 }
 
 static void
 on_message(void *owner, struct str bytes, uint64_t reply)
 {
 	assert_int_equal(reply, 0);
-	box_got(owner, bytes);
+	record_message(owner, bytes);
 }
 
 static void
 on_request(void *owner, struct str bytes, uint64_t reply)
 {
-	struct box *box = owner;
+	struct fixture *f = owner;
 	struct buf twice = { 0 };
 
 	buf_add_str(&twice, bytes);
 	buf_add_str(&twice, bytes);
-	bus_reply(box->server, reply, buf_str(&twice));
+	bus_reply(f->server, reply, buf_str(&twice));
 	buf_fini(&twice);
 }
 
 static void
-on_answer(void *arg, struct str bytes)
+on_response(void *arg, struct str bytes)
 {
-	box_got(arg, bytes);
+	record_message(arg, bytes);
 }
 
 static const char *
-url_of(struct bus *bus)
+get_url(struct bus *bus)
 {
 	static char url[64];
 
@@ -107,19 +107,19 @@ url_of(struct bus *bus)
 }
 
 static struct bus *
-opened(struct box *box, enum bus_kind kind, bus_message_fn *fn)
+open_bus(struct fixture *f, enum bus_kind kind, bus_message_fn *fn)
 {
 	struct diag diag;
 	struct bus *bus;
 
-	assert_int_equal(bus_open(&box->loop, kind, fn, box, &bus, &diag), OK);
+	assert_int_equal(bus_open(&f->loop, kind, fn, f, &bus, &diag), OK);
 	return bus;
 }
 
 static struct bus *
-listening(struct box *box, enum bus_kind kind, bus_message_fn *fn)
+open_listener(struct fixture *f, enum bus_kind kind, bus_message_fn *fn)
 {
-	struct bus *bus = opened(box, kind, fn);
+	struct bus *bus = open_bus(f, kind, fn);
 	struct diag diag;
 
 	assert_int_equal(bus_listen(bus, "tcp://127.0.0.1:0", false, &diag),
@@ -127,171 +127,171 @@ listening(struct box *box, enum bus_kind kind, bus_message_fn *fn)
 	return bus;
 }
 
-/* Publishes until something is heard. */
+/* Publishes until the subscriber receives the message. */
 static void
-publish_to(struct box *box, struct bus *pub, const char *news)
+publish_to(struct fixture *f, struct bus *pub, const char *message)
 {
 	int64_t end_ns = clock_mono_ns() + WAIT_MS * NS_PER_MS;
 
-	while (strcmp(box->last, news) != 0) {
+	while (strcmp(f->last, message) != 0) {
 		assert_true(clock_mono_ns() < end_ns);
-		bus_publish(pub, STR(""), str_from_c(news));
-		uv_run(&box->loop, UV_RUN_NOWAIT);
+		bus_publish(pub, STR(""), str_from_c(message));
+		uv_run(&f->loop, UV_RUN_NOWAIT);
 	}
 }
 
 static void
-a_subscriber_hears_whoever_is_there(void **state)
+subscriber_reconnects_to_new_publisher(void **state)
 {
-	struct box box;
+	struct fixture f;
 	struct bus *pub, *sub;
 	struct diag diag;
 	char url[64];
 
 	UNUSED(state);
-	box_init(&box);
+	fixture_init(&f);
 	snprintf(url, sizeof(url), "ipc:///tmp/regent-bus-%d", (int)getpid());
-	sub = opened(&box, BUS_SUB, on_message);
+	sub = open_bus(&f, BUS_SUB, on_message);
 	assert_int_equal(bus_dial(sub, url, &diag), OK);
-	pub = opened(&box, BUS_PUB, NULL);
+	pub = open_bus(&f, BUS_PUB, NULL);
 	assert_int_equal(bus_listen(pub, url, false, &diag), OK);
-	publish_to(&box, pub, "first");
+	publish_to(&f, pub, "first");
 	bus_close(pub);
-	pub = opened(&box, BUS_PUB, NULL);
+	pub = open_bus(&f, BUS_PUB, NULL);
 	assert_int_equal(bus_listen(pub, url, false, &diag), OK);
-	publish_to(&box, pub, "again");
+	publish_to(&f, pub, "again");
 	assert_null(bus_speaker(sub));
 	bus_close(pub);
-	/* A name that nobody has to be asked for. */
-	pub = listening(&box, BUS_PUB, NULL);
+	/* This host name resolves without DNS. */
+	pub = open_listener(&f, BUS_PUB, NULL);
 	snprintf(url, sizeof(url), "tcp://127.1:%u", bus_port(pub));
 	assert_int_equal(bus_dial(sub, url, &diag), OK);
-	publish_to(&box, pub, "named");
+	publish_to(&f, pub, "named");
 	bus_close(sub);
 	bus_close(pub);
-	box_fini(&box);
+	fixture_fini(&f);
 }
 
 static void
 a_flood_is_pulled_without_loss(void **state)
 {
 	enum { FLOOD = 5000 };
-	struct box box;
+	struct fixture f;
 	struct bus *push, *pull;
 	struct diag diag;
 	unsigned sent = 0;
 
 	UNUSED(state);
-	box_init(&box);
-	box.wanted = FLOOD;
-	pull = listening(&box, BUS_PULL, on_message);
-	push = opened(&box, BUS_PUSH, NULL);
-	assert_int_equal(bus_dial(push, url_of(pull), &diag), OK);
+	fixture_init(&f);
+	f.wanted = FLOOD;
+	pull = open_listener(&f, BUS_PULL, on_message);
+	push = open_bus(&f, BUS_PUSH, NULL);
+	assert_int_equal(bus_dial(push, get_url(pull), &diag), OK);
 	while (sent < FLOOD) {
 		if (bus_send(push, STR("report")) == OK)
 			sent++;
 		else
-			uv_run(&box.loop, UV_RUN_NOWAIT);
+			uv_run(&f.loop, UV_RUN_NOWAIT);
 	}
-	box_run(&box, FLOOD);
-	assert_int_equal(box.got, FLOOD);
+	fixture_run(&f, FLOOD);
+	assert_int_equal(f.got, FLOOD);
 	assert_int_equal(bus_stats(pull).received, FLOOD);
 	bus_close(push);
 	bus_close(pull);
-	box_fini(&box);
+	fixture_fini(&f);
 }
 
 static void
 a_request_is_answered(void **state)
 {
-	struct box box;
+	struct fixture f;
 	struct bus *req;
 	struct diag diag;
 
 	UNUSED(state);
-	box_init(&box);
-	box.server = listening(&box, BUS_REP, on_request);
-	req = opened(&box, BUS_REQ, NULL);
-	assert_int_equal(bus_dial(req, url_of(box.server), &diag), OK);
-	assert_int_equal(bus_ask(req, STR("ab"), on_answer, &box), OK);
-	box_run(&box, 1);
-	assert_string_equal(box.last, "abab");
+	fixture_init(&f);
+	f.server = open_listener(&f, BUS_REP, on_request);
+	req = open_bus(&f, BUS_REQ, NULL);
+	assert_int_equal(bus_dial(req, get_url(f.server), &diag), OK);
+	assert_int_equal(bus_ask(req, STR("ab"), on_response, &f), OK);
+	fixture_run(&f, 1);
+	assert_string_equal(f.last, "abab");
 	bus_close(req);
-	bus_close(box.server);
-	box_fini(&box);
+	bus_close(f.server);
+	fixture_fini(&f);
 }
 
 static void
-no_more_requests_are_taken_than_fit(void **state)
+too_many_requests_return_busy(void **state)
 {
-	struct box box;
+	struct fixture f;
 	struct bus *req;
 	struct diag diag;
 	int i;
 
 	UNUSED(state);
-	box_init(&box);
-	req = opened(&box, BUS_REQ, NULL);
+	fixture_init(&f);
+	req = open_bus(&f, BUS_REQ, NULL);
 	for (i = 0; i < BUS_REQUESTS_MAX; i++)
-		assert_int_equal(bus_ask(req, STR("x"), on_answer, &box), OK);
-	assert_int_equal(bus_ask(req, STR("x"), on_answer, &box), ERR_BUSY);
-	box.server = listening(&box, BUS_REP, on_request);
-	assert_int_equal(bus_dial(req, url_of(box.server), &diag), OK);
-	box_run(&box, BUS_REQUESTS_MAX);
+		assert_int_equal(bus_ask(req, STR("x"), on_response, &f), OK);
+	assert_int_equal(bus_ask(req, STR("x"), on_response, &f), ERR_BUSY);
+	f.server = open_listener(&f, BUS_REP, on_request);
+	assert_int_equal(bus_dial(req, get_url(f.server), &diag), OK);
+	fixture_run(&f, BUS_REQUESTS_MAX);
 	assert_int_equal(bus_stats(req).in_flight, 0);
 	bus_close(req);
-	bus_close(box.server);
-	box_fini(&box);
+	bus_close(f.server);
+	fixture_fini(&f);
 }
 
-/* An agent that changes its controller keeps its sockets and its requests. */
+/* An agent keeps its sockets and pending requests when it switches controllers. */
 static void
-a_thousand_moves_lose_no_request(void **state)
+redialing_loses_no_request(void **state)
 {
 	enum { MOVES = 1000 };
-	struct box box;
+	struct fixture f;
 	struct bus *req, *reps[2];
 	struct diag diag;
 	char urls[2][64];
-	unsigned asked = 0, i;
+	unsigned n_requests = 0, i;
 
 	UNUSED(state);
-	box_init(&box);
+	fixture_init(&f);
 	for (i = 0; i < 2; i++) {
-		/* Both answer through box.server: lanes are per bus. */
-		reps[i] = listening(&box, BUS_REP, on_request);
+		/* Only the first server stays open; the second URL is a dead address. */
+		reps[i] = open_listener(&f, BUS_REP, on_request);
 		IGNORE_RESULT(snprintf(urls[i], sizeof(urls[i]), "%s",
-		    url_of(reps[i])));
+		    get_url(reps[i])));
 	}
-	req = opened(&box, BUS_REQ, NULL);
+	req = open_bus(&f, BUS_REQ, NULL);
 	bus_close(reps[1]);
-	box.server = reps[0];
-	box.wanted = UINT32_MAX;
+	f.server = reps[0];
+	f.wanted = UINT32_MAX;
 	for (i = 0; i < MOVES; i++) {
 		assert_int_equal(bus_dial(req, urls[i % 2], &diag), OK);
-		if (bus_ask(req, STR("m"), on_answer, &box) == OK)
-			asked++;
-		uv_run(&box.loop, UV_RUN_NOWAIT);
+		if (bus_ask(req, STR("m"), on_response, &f) == OK)
+			n_requests++;
+		uv_run(&f.loop, UV_RUN_NOWAIT);
 	}
 	assert_int_equal(bus_dial(req, urls[0], &diag), OK);
-	box_run(&box, asked);
-	assert_int_equal(box.got, asked);
-	assert_true(asked >= BUS_REQUESTS_MAX);
+	fixture_run(&f, n_requests);
+	assert_int_equal(f.got, n_requests);
+	assert_true(n_requests >= BUS_REQUESTS_MAX);
 	bus_close(req);
 	bus_close(reps[0]);
-	box_fini(&box);
+	fixture_fini(&f);
 }
 
 static void
-only_loopback_is_bound_without_a_word(void **state)
+remote_plaintext_listener_is_denied(void **state)
 {
-	struct box box;
+	struct fixture f;
 	struct bus *pub;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	box_init(&box);
-	pub = opened(&box, BUS_PUB, NULL);
+	fixture_init(&f);
+	pub = open_bus(&f, BUS_PUB, NULL);
 	assert_int_equal(bus_listen(pub, "tcp://0.0.0.0:0", false, &diag),
 	    ERR_DENIED);
 	assert_non_null(strstr(diag.text, "--insecure"));
@@ -300,13 +300,13 @@ only_loopback_is_bound_without_a_word(void **state)
 	assert_false(bus_url_is_local("tcp://12.0.0.1:5"));
 	assert_false(bus_url_is_local("tcp://*:5"));
 	bus_close(pub);
-	box_fini(&box);
+	fixture_fini(&f);
 }
 
-static int failed; /* tests */
+static int failed; /* number of failed tests */
 
 static void
-leave(int number)
+on_alarm(int number)
 {
 	UNUSED(number);
 	_exit(failed);
@@ -316,17 +316,17 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_subscriber_hears_whoever_is_there),
+		cmocka_unit_test(subscriber_reconnects_to_new_publisher),
 		cmocka_unit_test(a_flood_is_pulled_without_loss),
 		cmocka_unit_test(a_request_is_answered),
-		cmocka_unit_test(no_more_requests_are_taken_than_fit),
-		cmocka_unit_test(a_thousand_moves_lose_no_request),
-		cmocka_unit_test(only_loopback_is_bound_without_a_word),
+		cmocka_unit_test(too_many_requests_return_busy),
+		cmocka_unit_test(redialing_loses_no_request),
+		cmocka_unit_test(remote_plaintext_listener_is_denied),
 	};
 
 	failed = cmocka_run_group_tests(tests, NULL, NULL);
-	/* A close that hangs in nng hangs here as well, as in the daemons. */
-	IGNORE_RESULT(signal(SIGALRM, leave));
+	/* nng_fini() can hang, so exit after a timeout. */
+	IGNORE_RESULT(signal(SIGALRM, on_alarm));
 	IGNORE_RESULT(alarm(FINI_S));
 	nng_fini();
 	return failed;

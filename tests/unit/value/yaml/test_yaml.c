@@ -1,4 +1,4 @@
-/* YAML to values: the core schema, places of errors, what is refused. */
+/* Tests YAML parsing in strict and OPA-compatible mode. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -62,7 +62,7 @@ collections_nest_in_both_styles(void **state)
 }
 
 static void
-numbers_keep_their_text_as_far_as_json_has_it(void **state)
+numbers_convert_to_json_syntax(void **state)
 {
 	expect(*state, "[1.0, 1e3, 0.10, -0, 12345678901234567890]",
 	    "[1.0,1e3,0.10,-0,12345678901234567890]");
@@ -75,7 +75,7 @@ numbers_keep_their_text_as_far_as_json_has_it(void **state)
 }
 
 static void
-only_the_core_schema_s_words_are_special(void **state)
+only_core_schema_keywords_are_resolved(void **state)
 {
 	expect(*state, "[true, FALSE, Null, ~, yes, no, on, off, y, tRue]",
 	    "[true,false,null,null,\"yes\",\"no\",\"on\",\"off\",\"y\","
@@ -99,7 +99,7 @@ block_scalars_are_strings(void **state)
 }
 
 static void
-core_tags_are_obeyed_and_others_refused(void **state)
+only_core_tags_are_accepted(void **state)
 {
 	expect(*state, "[!!str 1, !!int '1', ! 1, !!seq [], !!map {}]",
 	    "[\"1\",1,\"1\",[],{}]");
@@ -110,7 +110,7 @@ core_tags_are_obeyed_and_others_refused(void **state)
 }
 
 static void
-what_could_grow_or_mislead_is_refused(void **state)
+strict_mode_rejects_unsafe_features(void **state)
 {
 	struct buf deep = { 0 };
 
@@ -135,7 +135,7 @@ what_could_grow_or_mislead_is_refused(void **state)
 }
 
 static void
-a_key_has_one_value(void **state)
+conflicting_duplicate_key_is_rejected(void **state)
 {
 	struct diag diag = { 0 };
 	struct value v;
@@ -146,7 +146,7 @@ a_key_has_one_value(void **state)
 }
 
 static void
-errors_of_syntax_have_their_place(void **state)
+syntax_error_has_line_number(void **state)
 {
 	struct diag diag = { 0 };
 	struct value v;
@@ -175,7 +175,7 @@ check_data(struct arena *arena, const char *text, const char *want)
 }
 
 static void
-data_follow_aliases_and_merges(void **state)
+opa_mode_expands_aliases_and_merges(void **state)
 {
 	struct arena *arena = arena_new();
 
@@ -193,9 +193,9 @@ data_follow_aliases_and_merges(void **state)
 	arena_free(arena);
 }
 
-/* What the real opa answers. */
+/* The expected values come from the real opa. */
 static void
-scalars_of_data_are_go_s(void **state)
+opa_mode_scalars_match_go(void **state)
 {
 	struct arena *arena = arena_new();
 
@@ -221,7 +221,7 @@ scalars_of_data_are_go_s(void **state)
 }
 
 static void
-what_data_cannot_be_is_told_as_go_tells_it(void **state)
+opa_mode_errors_match_go(void **state)
 {
 	struct arena *arena = arena_new();
 	struct buf laughs = { 0 }, deep = { 0 };
@@ -236,7 +236,7 @@ what_data_cannot_be_is_told_as_go_tells_it(void **state)
 	    "yaml: anchor 'a' value contains itself");
 	check_data(arena, "<<: 1", "yaml: map merge requires map or sequence "
 	    "of maps as the value");
-	/* Each line stands for ten of the one before; or nests further. */
+	/* Each line expands the previous one tenfold, or nests it deeper. */
 	buf_add_c(&laughs, "a0: &a0 [1]\n");
 	buf_add_c(&deep, "a0: &a0 [1]\n");
 	for (int i = 1; i < 40; i++) {
@@ -260,17 +260,17 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(collections_nest_in_both_styles),
-		TEST(numbers_keep_their_text_as_far_as_json_has_it),
-		TEST(only_the_core_schema_s_words_are_special),
+		TEST(numbers_convert_to_json_syntax),
+		TEST(only_core_schema_keywords_are_resolved),
 		TEST(keys_become_strings),
 		TEST(block_scalars_are_strings),
-		TEST(core_tags_are_obeyed_and_others_refused),
-		TEST(what_could_grow_or_mislead_is_refused),
-		TEST(a_key_has_one_value),
-		TEST(errors_of_syntax_have_their_place),
-		cmocka_unit_test(data_follow_aliases_and_merges),
-		cmocka_unit_test(scalars_of_data_are_go_s),
-		cmocka_unit_test(what_data_cannot_be_is_told_as_go_tells_it),
+		TEST(only_core_tags_are_accepted),
+		TEST(strict_mode_rejects_unsafe_features),
+		TEST(conflicting_duplicate_key_is_rejected),
+		TEST(syntax_error_has_line_number),
+		cmocka_unit_test(opa_mode_expands_aliases_and_merges),
+		cmocka_unit_test(opa_mode_scalars_match_go),
+		cmocka_unit_test(opa_mode_errors_match_go),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
