@@ -1,4 +1,4 @@
-/* Hints on errors, by their table. */
+/* Attaches hints to Rego errors by glob-matching them against hint.def. */
 #include "rego/hint.h"
 
 enum hint {
@@ -16,8 +16,8 @@ static const struct hint_row {
 #undef X
 };
 
-/* Each piece between two stars is taken where it comes first, and the last one
- * at the end: that finds a match wherever there is one. */
+/* Matches each segment between two stars at its first occurrence, and the last
+ * segment at the end. This finds a match whenever one exists. */
 bool
 hint_matches(const char *pattern, struct str text, struct str *ret_first)
 {
@@ -27,14 +27,14 @@ hint_matches(const char *pattern, struct str text, struct str *ret_first)
 	if (!str_starts_with(text, str_from(pattern, n)))
 		return false;
 	for (pattern += n; *pattern == '*'; pattern += n) {
-		struct str piece;
+		struct str segment;
 		ptrdiff_t found;
 
 		n = strcspn(++pattern, "*");
-		piece = str_from(pattern, n);
+		segment = str_from(pattern, n);
 		if (pattern[n] != '\0')
-			found = str_find(text, piece, at);
-		else if (str_ends_with(text, piece))
+			found = str_find(text, segment, at);
+		else if (str_ends_with(text, segment))
 			found = (ptrdiff_t)(text.len - n);
 		else
 			found = -1;
@@ -48,9 +48,10 @@ hint_matches(const char *pattern, struct str text, struct str *ret_first)
 	return at == text.len;
 }
 
-/* A name that is nearly one of the two documents'. */
+/* Returns "input" or "data" if the name looks like a misspelling of it, or else
+ * the empty string. */
 static struct str
-near_document(struct str name)
+suggest_root_document(struct str name)
 {
 	if (str_distance(name, STR("input")) <= 2 && name.len >= 3)
 		return STR("input");
@@ -58,10 +59,10 @@ near_document(struct str name)
 	    STR("data") : str_from("", 0);
 }
 
-/* What $1 stands for in the row's hint; false where the row is not meant. `text`
- * is the error's, with the lines that say more. */
+/* Returns true if the table row applies to the error, and stores the value of
+ * $1 in `ret`. `text` is the error message followed by its detail lines. */
 static bool
-row_fits(size_t row, const struct rego_error *error, const char *text,
+row_matches(size_t row, const struct rego_error *error, const char *text,
     struct str *ret)
 {
 	struct str ignored = str_from("", 0);
@@ -76,19 +77,19 @@ row_fits(size_t row, const struct rego_error *error, const char *text,
 	    !hint_matches(rows[row].source, source, &ignored))
 		return false;
 	if (row == HINT_UNSAFE_INPUT)
-		*ret = near_document(*ret);
+		*ret = suggest_root_document(*ret);
 	return row != HINT_UNSAFE_INPUT || ret->len > 0;
 }
 
 static const char *
-fill(struct arena *arena, const char *hint, struct str by)
+expand_hint(struct arena *arena, const char *hint, struct str replacement)
 {
 	struct buf out = { 0 };
 	const char *copy;
 
 	for (; *hint != '\0'; hint++) {
 		if (hint[0] == '$' && hint[1] == '1') {
-			buf_add_str(&out, by);
+			buf_add_str(&out, replacement);
 			hint++;
 		} else {
 			buf_add_byte(&out, *hint);
@@ -107,12 +108,12 @@ hints_add(struct rego_errors *errors, size_t from)
 		const char *text = error->details == NULL ? error->text :
 		    arena_printf(errors->arena, "%s\n%s", error->text,
 			error->details);
-		struct str by;
+		struct str capture;
 
 		for (size_t row = 0; row < ARRAY_LEN(rows) &&
 		    error->hint == NULL; row++)
-			if (row_fits(row, error, text, &by))
-				error->hint = fill(errors->arena,
-				    rows[row].hint, by);
+			if (row_matches(row, error, text, &capture))
+				error->hint = expand_hint(errors->arena,
+				    rows[row].hint, capture);
 	}
 }

@@ -1,12 +1,13 @@
-/* Hints on errors: how to mend what newcomers do wrong most. */
+/* Hints that suggest a fix for common Rego mistakes. */
 #pragma once
 
 #include "rego/syntax/error.h"
 
-/* Gives those errors from number `from` on a hint that have none, and that the
- * table knows. */
+/* Adds a hint, allocated in the errors' arena, to each error from index `from`
+ * on that has none and matches a row of hint.def. */
 void hints_add(struct rego_errors *errors, size_t from);
 
-/* Is the text like the pattern, in which * stands for anything? *ret_first is
- * what the first one stands for, where there is one. */
+/* Returns true if the text matches a glob pattern in which * matches anything.
+ * If the pattern has a *, `ret_first` receives the text that the first one
+ * matched. */
 bool hint_matches(const char *pattern, struct str text, struct str *ret_first);

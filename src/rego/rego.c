@@ -1,5 +1,5 @@
-/* The engine's front door: what is kept between compiling, preparing and
- * evaluating, and how long it lives. */
+/* Entry points of the Rego engine: runs the compiler, the planner and the VM,
+ * and manages the lifetime of policies and prepared queries. */
 #include "rego/rego.h"
 
 #include <assert.h>
@@ -21,23 +21,24 @@
 
 struct rego_policy {
 	atomic_uint refs;
-	struct arena *arena; /* this policy lives in it too */
+	struct arena *arena; /* Also holds this struct. */
 	struct compiled *compiled;
 	struct plan plan;
 	struct rego_rule_info *rules;
 };
 
 struct rego_query {
-	struct rego_policy *policy; /* one reference */
-	struct arena *arena; /* this query lives in it too */
+	struct rego_policy *policy; /* The query owns one reference. */
+	struct arena *arena; /* Also holds this struct. */
 	struct compiled_query compiled;
 	struct ir_func *func;
-	const struct straight *straight; /* of the one rule that it asks for, or NULL */
+	const struct leaf *leaf; /* The leaf form of the queried rule, or NULL. */
 };
 
-/* Copies what errors from number `from` on still borrow, and adds hints. */
+/* Copies borrowed locations into the errors' arena and adds hints, for the
+ * errors from index `from` on. */
 static void
-own_errors(struct rego_errors *errors, size_t from)
+finalize_errors(struct rego_errors *errors, size_t from)
 {
 	for (size_t i = from; i < errors->list.n; i++) {
 		struct ast_loc *loc = &errors->list.items[i].loc;
@@ -58,10 +59,10 @@ phase_done(const struct rego_options *options, enum rego_phase phase)
 		options->watch->done(options->watch->ctx, phase);
 }
 
-/* -- policies ------------------------------------------------------------- */
+/* Policies */
 
 static const struct features *
-features_of(const struct rego_capabilities *capabilities)
+get_features(const struct rego_capabilities *capabilities)
 {
 	return capabilities != NULL ? &capabilities->features : NULL;
 }
@@ -80,7 +81,7 @@ copy_sources(struct arena *arena, const struct rego_source *sources, size_t n)
 	return copies;
 }
 
-/* The modules borrow the sources. */
+/* Parses each source into a module that borrows the source text. */
 static enum err
 parse_sources(struct arena *arena, const struct rego_source *sources, size_t n,
     const struct rego_capabilities *capabilities, struct ast_module **modules,
@@ -89,12 +90,14 @@ parse_sources(struct arena *arena, const struct rego_source *sources, size_t n,
 	enum err result = OK;
 
 	for (size_t i = 0; i < n; i++) {
-		const struct parse_how how = { .version = sources[i].version,
+		const struct parse_how parse_options = {
+			.version = sources[i].version,
 			.also_v1 = sources[i].also_v1,
 			.annotated = true,
-			.features = features_of(capabilities) };
+			.features = get_features(capabilities)
+		};
 		enum err e = parse_source(arena, sources[i].file,
-		    sources[i].text, &how, &modules[i], errors);
+		    sources[i].text, &parse_options, &modules[i], errors);
 
 		if (e != OK)
 			result = e;
@@ -113,8 +116,8 @@ is_keyed(const struct ast_rule *rule)
 	return false;
 }
 
-/* `path` has the path of its package, and is left so. The rule's goes up to where it
- * has a variable. */
+/* Describes a rule. `path` holds the package path and is restored before
+ * returning. The rule's path ends before its first variable. */
 static struct rego_rule_info
 rule_info(struct arena *arena, const struct ast_rule *rule, const char *package,
     struct buf *path)
@@ -180,9 +183,9 @@ rego_builtin_fits(const struct rego_builtin *builtin)
 }
 
 static struct arena *
-arena_for(const struct rego_source *sources, size_t n)
+new_policy_arena(const struct rego_source *sources, size_t n)
 {
-	enum { POLICY_PER_BYTE = 32 }; /* bytes of a policy for one of its text */
+	enum { POLICY_PER_BYTE = 32 }; /* Arena bytes per byte of source. */
 	struct arena *arena = arena_new();
 	size_t bytes = 0;
 
@@ -198,7 +201,7 @@ rego_compile(const struct rego_source *sources, size_t n,
     struct rego_errors *errors)
 {
 	static const struct rego_options defaults;
-	struct arena *arena = arena_for(sources, n);
+	struct arena *arena = new_policy_arena(sources, n);
 	struct rego_policy *policy = arena_zalloc(arena, sizeof(*policy));
 	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
 	size_t from = errors->list.n;
@@ -222,11 +225,11 @@ rego_compile(const struct rego_source *sources, size_t n,
 		e = plan_init(&policy->plan, policy->compiled, errors);
 	if (e == OK && !policy->compiled->options.trace &&
 	    !policy->compiled->options.only_check)
-		code_make(&policy->plan.program, arena);
+		code_generate(&policy->plan.program, arena);
 	if (parsed)
 		phase_done(options, REGO_MODULE_COMPILE);
 	if (e != OK) {
-		own_errors(errors, from);
+		finalize_errors(errors, from);
 		arena_free(arena);
 		return e;
 	}
@@ -247,7 +250,7 @@ rego_check_syntax(const struct rego_source *sources, size_t n,
 
 	e = parse_sources(arena, copy_sources(arena, sources, n), n, capabilities,
 	    arena_array(arena, n, sizeof(struct ast_module *)), errors);
-	own_errors(errors, from);
+	finalize_errors(errors, from);
 	arena_free(arena);
 	return e;
 }
@@ -270,7 +273,7 @@ rego_read_package(const struct rego_source *source,
 		*ret = arena_strndup(errors->arena, text.data, text.len);
 		buf_fini(&text);
 	}
-	own_errors(errors, from);
+	finalize_errors(errors, from);
 	arena_free(arena);
 	return e;
 }
@@ -322,17 +325,19 @@ rego_policy_filter(const struct rego_policy *policy, const char *path,
 		chain = annotation_chain(arena, &compiled->annotations,
 		    compiled->rules[rule]);
 	for (size_t i = 0; i < chain.n; i++) {
-		const struct ast_compile *said = chain.items[i].annotation ==
+		const struct ast_compile *annotation = chain.items[i].annotation ==
 			NULL ?
 		    NULL :
 		    chain.items[i].annotation->compile;
 
-		for (size_t k = 0; said != NULL && k < said->unknowns.n; k++)
+		for (size_t k = 0;
+		     annotation != NULL && k < annotation->unknowns.n; k++)
 			avec_push(arena, &unknowns,
-			    print_term_kept(arena, said->unknowns.items[k]));
-		if (said == NULL || said->mask_rule == NULL || mask != NULL)
+			    print_term_kept(arena, annotation->unknowns.items[k]));
+		if (annotation == NULL || annotation->mask_rule == NULL ||
+		    mask != NULL)
 			continue;
-		mask = print_term_kept(arena, said->mask_rule);
+		mask = print_term_kept(arena, annotation->mask_rule);
 		if (strncmp(mask, "data.", 5) != 0)
 			mask = arena_printf(arena, "%s.%s",
 			    policy->rules[rule].package, mask);
@@ -349,13 +354,15 @@ rego_query_labels(const struct rego_query *query, const struct ast_rule *rule,
 	struct value labels = VALUE_UNDEF;
 
 	while (chain.n > 0) {
-		const struct ast_annotation *said = chain.items[--chain.n].annotation;
+		const struct ast_annotation *annotation =
+		    chain.items[--chain.n].annotation;
 
-		if (said == NULL || !value_defined(said->labels))
+		if (annotation == NULL || !value_defined(annotation->labels))
 			continue;
-		for (uint32_t i = 0; i < said->labels.len; i++)
+		for (uint32_t i = 0; i < annotation->labels.len; i++)
 			labels = value_object_with(arena, labels,
-			    said->labels.pairs[i].key, said->labels.pairs[i].val);
+			    annotation->labels.pairs[i].key,
+			    annotation->labels.pairs[i].val);
 	}
 	return labels;
 }
@@ -381,9 +388,9 @@ rego_policy_print(const struct rego_policy *policy, struct buf *out)
 	ir_print(&policy->plan.program, false, out);
 }
 
-/* "a/b" as the ref data.a.b. */
+/* Converts the entry point "a/b" to the ref data.a.b. */
 static struct ast_list
-read_entry(const char *path, struct arena *arena)
+parse_entrypoint(const char *path, struct arena *arena)
 {
 	struct ast_term *head = ast_new_term(arena, TERM_VAR);
 	VEC(struct ast_term *) parts = { 0 };
@@ -404,7 +411,7 @@ read_entry(const char *path, struct arena *arena)
 
 enum err
 rego_policy_fold(const struct rego_policy *policy,
-    const struct partial_how *how, const char *const *entries, size_t n_entries,
+    const struct partial_how *options, const char *const *entries, size_t n_entries,
     struct arena *arena, struct partial_edits *ret, const char **ret_missing)
 {
 	size_t n;
@@ -417,7 +424,7 @@ rego_policy_fold(const struct rego_policy *policy,
 		struct buf text = { 0 };
 		struct ast_term ref;
 
-		all[n++] = read_entry(entries[i], arena);
+		all[n++] = parse_entrypoint(entries[i], arena);
 		ref = ast_ref_of(all[n - 1]);
 		if (compiled_find(policy->compiled, &ref) != NULL)
 			continue;
@@ -428,25 +435,25 @@ rego_policy_fold(const struct rego_policy *policy,
 	}
 	if (n == 0)
 		return ERR_INVAL;
-	partial_rules(&policy->plan, how, all, n, arena, ret);
+	partial_rules(&policy->plan, options, all, n, arena, ret);
 	return OK;
 }
 
-/* -- queries -------------------------------------------------------------- */
+/* Queries */
 
 static void
-make_code(const struct ir_program *program, struct rego_query *query,
+generate_bytecode(const struct ir_program *program, struct rego_query *query,
     struct arena *arena)
 {
 	const struct ir_func *rule;
 
-	code_make_query(query->func, arena);
+	code_generate_query(query->func, arena);
 	rule = query->func->code != NULL ? query->func->code->rule : NULL;
 	if (rule != NULL && query->compiled.n_exprs > 0)
-		query->straight = straight_make(program, rule, arena);
+		query->leaf = leaf_compile(program, rule, arena);
 }
 
-/* A query is in the version that all modules are in, else in v1. */
+/* Returns the Rego version for queries: v0 if all modules are v0, else v1. */
 static enum rego_version
 query_version(const struct rego_policy *policy)
 {
@@ -458,8 +465,8 @@ query_version(const struct rego_policy *policy)
 	return compiled->n_modules > 0 ? REGO_V0 : REGO_V1;
 }
 
-/* Imports bring keywords to a query of v0, too: all of v1, which has none that v0
- * could miss. */
+/* Returns true if the imports enable future keywords. A v0 query is then parsed
+ * as v1, which has all of those keywords. */
 static bool
 imports_keywords(const struct rego_options *options)
 {
@@ -471,7 +478,8 @@ imports_keywords(const struct rego_options *options)
 	return false;
 }
 
-/* The module whose names a query knows; NULL where it has none. */
+/* Builds the module whose package and imports the query is resolved in. Stores
+ * NULL if the options give neither. */
 static enum err
 parse_context(struct arena *arena, const struct rego_options *options,
     struct ast_module **ret, struct rego_errors *errors)
@@ -484,7 +492,7 @@ parse_context(struct arena *arena, const struct rego_options *options,
 	*ret = NULL;
 	if (options->package == NULL && options->n_imports == 0)
 		return OK;
-	/* A package that nothing else has. */
+	/* The default package name is one that no policy uses. */
 	buf_printf(&text, "package %s\n",
 	    options->package != NULL ? options->package : "__query__");
 	for (size_t i = 0; i < options->n_imports; i++)
@@ -492,14 +500,15 @@ parse_context(struct arena *arena, const struct rego_options *options,
 	copy = str_from(arena_strndup(arena, text.data, text.len), text.len);
 	buf_fini(&text);
 	e = parse_module(arena, "", copy, REGO_V1, ret, errors);
-	/* The first import stands in row 1, as the package does. */
+	/* Report the first import on line 1, like the package. */
 	for (size_t i = from; i < errors->list.n; i++)
 		if (errors->list.items[i].loc.row > 1)
 			errors->list.items[i].loc.row--;
 	return e;
 }
 
-/* Of one that is compiled; it is ready then. */
+/* Plans a compiled query and generates its bytecode. On success the query is
+ * ready for evaluation. */
 static enum err
 plan_prepared(struct rego_policy *policy, struct rego_query *query,
     struct arena *arena, struct rego_errors *errors)
@@ -510,7 +519,7 @@ plan_prepared(struct rego_policy *policy, struct rego_query *query,
 	if (e != OK)
 		return e;
 	if (!policy->compiled->options.trace)
-		make_code(&policy->plan.program, query, arena);
+		generate_bytecode(&policy->plan.program, query, arena);
 	rego_policy_ref(policy);
 	query->policy = policy;
 	query->arena = arena;
@@ -526,7 +535,7 @@ rego_prepare(struct rego_policy *policy, struct str query,
 	struct rego_query *prepared = arena_zalloc(arena, sizeof(*prepared));
 	size_t from = errors->list.n;
 	struct ast_module *context;
-	struct parse_how how;
+	struct parse_how parse_options;
 	struct ast_body body;
 	bool parsed;
 	enum err e;
@@ -535,14 +544,14 @@ rego_prepare(struct rego_policy *policy, struct str query,
 	if (options == NULL)
 		options = &policy->compiled->options;
 	query.p = arena_strndup(arena, query.p, query.len);
-	how = (struct parse_how){ .not_keyword = options->not_keyword,
+	parse_options = (struct parse_how){ .not_keyword = options->not_keyword,
 		.version = options->query_v0 ? REGO_V0 :
 		    options->query_v2 ? REGO_V2 : query_version(policy),
-		.features = features_of(
+		.features = get_features(
 		    policy->compiled->options.capabilities) };
-	if (how.version == REGO_V0 && imports_keywords(options))
-		how.version = REGO_V1;
-	e = parse_query_how(arena, "", query, &how, &body, errors);
+	if (parse_options.version == REGO_V0 && imports_keywords(options))
+		parse_options.version = REGO_V1;
+	e = parse_query_how(arena, "", query, &parse_options, &body, errors);
 	parsed = e == OK;
 	phase_done(options, REGO_QUERY_PARSE);
 	if (e == OK)
@@ -555,7 +564,7 @@ rego_prepare(struct rego_policy *policy, struct str query,
 	if (parsed)
 		phase_done(options, REGO_QUERY_COMPILE);
 	if (e != OK) {
-		own_errors(errors, from);
+		finalize_errors(errors, from);
 		arena_free(arena);
 		return e;
 	}
@@ -571,12 +580,13 @@ rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
 	struct str path = str_from_c(rego_policy_rule(policy, i).path);
 	struct arena *arena = arena_new();
 	struct rego_query *prepared = arena_zalloc(arena, sizeof(*prepared));
-	struct rego_errors unsaid = { .arena = arena };
+	struct rego_errors ignored = { .arena = arena };
 
-	/* A trace tells where in the query's text it is. */
+	/* Tracing needs locations within the query text, so it takes the
+	 * general path. */
 	if (!compiled->options.trace && compile_rule_query(arena, compiled,
 	    compiled->rules[i], path, &prepared->compiled) &&
-	    plan_prepared(policy, prepared, arena, &unsaid) == OK) {
+	    plan_prepared(policy, prepared, arena, &ignored) == OK) {
 		*ret = prepared;
 		return OK;
 	}
@@ -633,25 +643,25 @@ rego_query_print_code(const struct rego_query *query, struct buf *out)
 	const struct ir_program *program = &query->policy->plan.program;
 
 	code_print(query->func, out);
-	if (query->straight != NULL)
-		straight_print(query->straight, out);
+	if (query->leaf != NULL)
+		leaf_print(query->leaf, out);
 	for (size_t i = 0; i < program->n_funcs; i++)
 		code_print(program->funcs[i], out);
 }
 
 enum err
-rego_query_rest(const struct rego_query *query, const struct partial_how *how,
+rego_query_rest(const struct rego_query *query, const struct partial_how *options,
     struct arena *arena, struct partial_answer *ret, struct rego_errors *errors)
 {
 	size_t from = errors->list.n;
-	enum err e = partial_query(&query->policy->plan, how, &query->compiled,
+	enum err e = partial_query(&query->policy->plan, options, &query->compiled,
 	    arena, ret, errors);
 
-	own_errors(errors, from);
+	finalize_errors(errors, from);
 	return e;
 }
 
-/* -- evaluation ----------------------------------------------------------- */
+/* Evaluation */
 
 struct rego_batch *
 rego_batch_new(const struct rego_policy *policy)
@@ -662,7 +672,7 @@ rego_batch_new(const struct rego_policy *policy)
 struct rego_steady *
 rego_steady_new(const struct rego_policy *policy, struct value data)
 {
-	return steady_new(&policy->plan.program, data);
+	return precomputed_new(&policy->plan.program, data);
 }
 
 static struct value
@@ -679,7 +689,7 @@ bindings(const struct rego_query *query, const struct vm_row *row,
 	return value_object_from(pairs, n);
 }
 
-/* The results of a query that asks for one rule and nothing else. */
+/* Evaluates a query that consists of a single reference to a rule. */
 static enum err
 eval_rule(const struct rego_query *query, const struct rego_eval *eval,
     struct arena *arena, struct rego_results *ret, struct rego_errors *errors)
@@ -720,7 +730,7 @@ rego_eval(const struct rego_query *query, const struct rego_eval *eval,
 	e = vm_run(&query->policy->plan.program, query->func, eval, arena,
 	    &rows, errors);
 	if (e != OK) {
-		own_errors(errors, from);
+		finalize_errors(errors, from);
 		return e;
 	}
 	list = arena_array(arena, rows.list.n, sizeof(*list));
@@ -737,7 +747,7 @@ rego_eval(const struct rego_query *query, const struct rego_eval *eval,
 	return OK;
 }
 
-/* Apart, so that straight rules do not wait for its frame. */
+/* Not inlined, so that the leaf rule fast path does not pay for this stack frame. */
 static __attribute__((noinline)) enum err
 eval_value(const struct rego_query *query, const struct rego_eval *eval,
     struct arena *arena, struct value *ret, struct rego_errors *errors)
@@ -749,8 +759,8 @@ eval_value(const struct rego_query *query, const struct rego_eval *eval,
 	e = vm_run_value(&query->policy->plan.program, query->func, eval, arena,
 	    &v, errors);
 	if (e != OK)
-		own_errors(errors, from);
-	else /* where there is no expression, it is a variable's */
+		finalize_errors(errors, from);
+	else /* Without expressions, `v` is the value of a variable. */
 		*ret = query->compiled.n_exprs == 0 ? VALUE_UNDEF : v;
 	return e;
 }
@@ -759,8 +769,8 @@ enum err
 rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
     struct arena *arena, struct value *ret, struct rego_errors *errors)
 {
-	if (query->straight != NULL &&
-	    LIKELY(straight_answer(query->straight, eval, arena, ret)))
+	if (query->leaf != NULL &&
+	    LIKELY(leaf_eval(query->leaf, eval, arena, ret)))
 		return OK;
 	return eval_value(query, eval, arena, ret, errors);
 }
@@ -769,14 +779,14 @@ void
 rego_why(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out)
 {
-	why_query(&query->policy->plan, &query->compiled, eval, out);
+	explain_query(&query->policy->plan, &query->compiled, eval, out);
 }
 
 bool
 rego_why_hint(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out)
 {
-	return why_near(&query->policy->plan, &query->compiled, eval, out);
+	return explain_near_miss(&query->policy->plan, &query->compiled, eval, out);
 }
 
 enum err

@@ -1,24 +1,21 @@
-/* The front door of the engine: compile modules, prepare a query, evaluate.
+/* Public API of the Rego engine: compile modules, prepare a query, evaluate it.
  *
- * A `rego_policy` is immutable once compiled and may be shared by any number
- * of threads; each evaluation has its own arena and leaves nothing behind.
- * There is no global state but what is made once: time zones, and the builtins by
- * their names.
+ * Policies and prepared queries are immutable and may be shared by any number
+ * of threads. Each evaluation uses its own arena. The only global state is
+ * initialized once: the time zones and the builtin name table.
  *
- * The folders have an order, which a house test (tests/lint/lint.py) keeps;
- * each may include those before it:
- *
- *	yaml regex types	text to values, patterns, types: know no policy
- *	builtin		the table of builtins, and what they do
- *	schema template	those of them that are languages of their own
- *	syntax		modules to trees, and back to text
- *	compile		trees that are checked and rewritten
- *	plan code vm	trees to statements; these to byte code; both run
- *	why		what a result is due to
- *	partial		what is left of policies when a part of the data is known
- *	rego.h		all of it together
- *	tool		what authors use, with `format`, which needs `syntax` only
- */
+ * The folders are layered, and tests/lint enforces the order. Each may include
+ * only those listed before it:
+ *   regex, types        regular expressions and the type system
+ *   builtin             the builtin table and implementations
+ *   schema, template    builtins that are languages of their own
+ *   syntax              parser, AST and printer
+ *   compile             semantic checks and AST rewriting
+ *   plan, bytecode, vm  AST to IR, IR to bytecode, and their interpreters
+ *   explain             explanations of results
+ *   partial             partial evaluation
+ *   rego.h              this API
+ *   tool                authoring tools (`format` needs only `syntax`) */
 #pragma once
 
 #include "rego/builtin/globs.h"
@@ -33,144 +30,177 @@
 #include "value/value.h"
 
 struct rego_source {
-	const char *file; /* as it appears in errors */
+	const char *file; /* The file name shown in errors. */
 	struct str text;
 	enum rego_version version;
-	bool also_v1; /* of version 0: has to be version 1, too */
+	bool also_v1; /* A v0 module must also be valid v1. */
 };
 
-/* Can it be brought: is its name made of names and dots, and not the language's
- * own, its arity small enough, and its type one with as many operands? */
+/* Returns true if a custom builtin can be registered: its name consists of
+ * dot-separated identifiers and is not reserved, its arity is at most
+ * BUILTIN_ARGS_MAX, and its type declares that many operands. */
 bool rego_builtin_fits(const struct rego_builtin *builtin);
 
 struct rego_policy;
 struct rego_query;
 
-/* Parses and compiles all modules together. On failure ERR_SYNTAX, and
- * `errors` (whose arena the caller made) says why. */
+/* Parses and compiles all modules together. `options` may be NULL. The caller
+ * owns one reference to the policy. On failure, returns ERR_SYNTAX and appends
+ * to `errors`, whose arena the caller provides. */
 MUST_CHECK enum err rego_compile(const struct rego_source *sources, size_t n,
     const struct rego_options *options, struct rego_policy **ret,
     struct rego_errors *errors);
-/* Only whether they parse. */
+/* Parses the sources without compiling them. Returns ERR_SYNTAX and appends to
+ * `errors` if any source is invalid. */
 MUST_CHECK enum err rego_check_syntax(const struct rego_source *sources,
     size_t n, const struct rego_capabilities *capabilities,
     struct rego_errors *errors);
-/* Whether one does, and its package, in the errors' arena: "data.a.b". */
+/* Parses one source and returns its package path, such as "data.a.b", in the
+ * errors' arena. Returns ERR_SYNTAX if the source is invalid. */
 MUST_CHECK enum err rego_read_package(const struct rego_source *source,
     const struct rego_capabilities *capabilities, const char **ret,
     struct rego_errors *errors);
-void rego_policy_ref(struct rego_policy *policy);
-void rego_policy_unref(struct rego_policy *policy); /* NULL is fine */
 
-/* Rules in it, for callers that look for tests or entry points. */
+/* Acquires a reference to the policy. */
+void rego_policy_ref(struct rego_policy *policy);
+
+/* Releases a reference, and frees the policy with the last one. Accepts NULL. */
+void rego_policy_unref(struct rego_policy *policy);
+
+/* Describes a rule, for callers that search for tests or entry points. */
 struct rego_rule_info {
 	const char *path; /* "data.pkg.test_x" */
 	const char *package; /* "data.pkg" */
 	const char *name; /* "test_x" */
 	const char *file;
 	unsigned row, col;
-	bool keyed; /* its ref goes on with variables: test_x[note] */
+	bool keyed; /* The ref contains variables: test_x[note]. */
 };
+
+/* Returns the number of rules, not counting `else` branches. */
 size_t rego_policy_n_rules(const struct rego_policy *policy);
+
+/* Describes rule `i`. The strings belong to the policy. */
 struct rego_rule_info rego_policy_rule(const struct rego_policy *policy,
     size_t i);
-/* What annotations say of the rule at `path`, "data.a.b", as a filter for rows: texts in
- * the arena, all refs that are unknown, and the rule that masks columns (NULL = none). */
+/* The data filtering annotations of a rule: the refs that are unknown, and the
+ * rule that masks columns (NULL if there is none). */
 struct rego_filter_info {
 	const char *const *unknowns;
 	size_t n_unknowns;
 	const char *mask;
 };
+
+/* Returns the data filtering annotations of the rule at `path`, such as
+ * "data.a.b". The strings are allocated in `arena`. */
 struct rego_filter_info rego_policy_filter(const struct rego_policy *policy,
     const char *path, struct arena *arena);
+
+/* Returns true if `path`, such as "data.a.b", names a rule, a package or a
+ * prefix of one. */
 bool rego_policy_has_path(const struct rego_policy *policy, const char *path);
-/* The plan of its rules as text, for people and tests. */
+/* Appends the IR of all rules as text, for debugging and tests. */
 void rego_policy_print(const struct rego_policy *policy, struct buf *out);
 
-/* What can be said shorter of the documents at `entries`, slash separated paths, of
- * those that annotations name, and of all that these depend on; see partial.h. The
- * result lives in `arena` and borrows from the policy. ERR_NOTFOUND with the path
- * of an entry that is not there, in `arena`; ERR_INVAL where there is no entry. */
+/* Partially evaluates the rules at `entries` (slash-separated paths), the entry
+ * points that annotations declare, and their dependencies; partial.h describes
+ * the result. It lives in `arena` and borrows from the policy. Returns
+ * ERR_NOTFOUND and stores the path in `ret_missing` if an entry does not exist,
+ * or ERR_INVAL if there are no entry points. */
 MUST_CHECK enum err rego_policy_fold(const struct rego_policy *policy,
-    const struct partial_how *how, const char *const *entries, size_t n_entries,
+    const struct partial_how *options, const char *const *entries, size_t n_entries,
     struct arena *arena, struct partial_edits *ret, const char **ret_missing);
 
-/* Prepares a query text ("data.scaling", "x = data.p; x > 1", ...) against a
- * policy, which it keeps alive. Immutable and shareable like the policy. */
+/* Compiles a query such as "data.scaling" or "x = data.p; x > 1" against a
+ * policy, and keeps a reference to the policy. NULL `options` selects those of
+ * the policy. Returns ERR_SYNTAX and appends to `errors` on failure. Free the
+ * result with rego_query_free(). */
 MUST_CHECK enum err rego_prepare(struct rego_policy *policy, struct str query,
     const struct rego_options *options, struct rego_query **ret,
     struct rego_errors *errors);
-/* The same for the path of rego_policy_rule(), in a third of the time. */
+/* Prepares a query for the path of rule `i`, in about a third of the time that
+ * rego_prepare() takes. */
 MUST_CHECK enum err rego_prepare_rule(struct rego_policy *policy, size_t i,
     struct rego_query **ret, struct rego_errors *errors);
-void rego_query_free(struct rego_query *query); /* NULL is fine */
-/* The expressions that its results have values for: place and text. */
+
+/* Frees a query and releases its policy. Accepts NULL. */
+void rego_query_free(struct rego_query *query);
+/* Returns the number of expression values in each result of the query. */
 size_t rego_query_n_exprs(const struct rego_query *query);
+
+/* Returns the location and the text of expression `i`. */
 struct ast_loc rego_query_expr(const struct rego_query *query, size_t i);
-/* The labels that annotations give a rule of its policy, as a trace names it: an object,
- * where those nearer to the rule win, or UNDEF. */
+/* Returns the annotation labels of a rule from a trace event, as an object in
+ * `arena`, or VALUE_UNDEF. Annotations nearer to the rule take precedence. */
 struct value rego_query_labels(const struct rego_query *query,
     const struct ast_rule *rule, struct arena *arena);
-/* The parts of an input that it can read, for value_parts_from_json(): with these alone
- * rego_eval() and rego_eval_value() say what they say with all. NULL = all, as of a policy
- * that is traced; else in `arena`. It takes about as long as to plan the rules that the
- * query needs, so it pays for those who ask often. */
+/* Returns the input projection of the query, in `arena`: the parts of the input
+ * that it can read. Evaluating with only those parts gives the same result as
+ * with the whole input. NULL means the whole input, as for a traced policy. The
+ * analysis takes about as long as planning the rules involved, so it pays off
+ * only for queries that are evaluated often. */
 const struct value_parts *rego_query_reads(const struct rego_query *query,
     struct arena *arena);
-/* How many `slots` an evaluation of it has; VALUE_SLOTS are enough for any. */
+/* Returns the length of the `slots` array for an evaluation of the query. It is
+ * at most VALUE_SLOTS. */
 size_t rego_query_n_slots(const struct rego_query *query);
-/* Its plan and that of all rules as text, with the source beside it. */
+/* Appends the IR of the query and of all rules, annotated with source lines. */
 void rego_query_print(const struct rego_query *query, struct buf *out);
-/* The byte code of both, likewise. */
+/* Appends the bytecode of the query and of all rules, annotated with source lines. */
 void rego_query_print_code(const struct rego_query *query, struct buf *out);
 
-/* What is left of a query that was prepared with `partial_query`. Fails as rego_eval(). */
+/* Partially evaluates a query that was prepared with `partial_query`, and
+ * returns the residual in `arena`. Fails like rego_eval(). */
 MUST_CHECK enum err rego_query_rest(const struct rego_query *query,
-    const struct partial_how *how, struct arena *arena,
+    const struct partial_how *options, struct arena *arena,
     struct partial_answer *ret, struct rego_errors *errors);
 
-/* One solution: the values of the query's expressions and its bindings. */
+/* One solution of a query: its expression values and variable bindings. */
 struct rego_result {
 	const struct value *exprs;
 	size_t n_exprs;
-	struct value bindings; /* an object; wildcards and generated vars out */
+	struct value bindings; /* An object without wildcards and generated variables. */
 };
 struct rego_results {
-	const struct rego_result *list; /* none = undefined */
+	const struct rego_result *list; /* Empty if the query is undefined. */
 	size_t n;
 };
 
-/* Evaluates. The result lives in `arena` and borrows from the policy, the
- * input and the data: value_copy what must outlive these. ERR_EVAL, ERR_LIMIT or
- * ERR_CANCELLED with `errors` filled (one error); meanwhile the arena's budget
- * is set from the limits. */
+/* Evaluates a query. The results live in `arena` and borrow from the policy,
+ * the input and the data; use value_copy() for values that must outlive those.
+ * Returns ERR_EVAL, ERR_LIMIT or ERR_CANCELLED and appends one error on
+ * failure. The arena's budget is set from the limits during the call. */
 MUST_CHECK enum err rego_eval(const struct rego_query *query,
     const struct rego_eval *eval, struct arena *arena, struct rego_results *ret,
     struct rego_errors *errors);
 
-/* For evaluations of queries of the policy, which outlives it: see struct rego_eval. */
+/* Creates a cache that a batch of evaluations shares through struct rego_eval.
+ * The policy must outlive it. */
 struct rego_batch *rego_batch_new(const struct rego_policy *policy);
-/* Computes what depends on the data alone, which outlives it too. That may take a second. */
+/* Precomputes the rules that depend only on `data`, which can take up to a
+ * second. The policy and the data must outlive the result. */
 struct rego_steady *rego_steady_new(const struct rego_policy *policy,
     struct value data);
 
-/* The query's single value: for queries that are one ref or term. UNDEF where
- * undefined. */
+/* Evaluates a query that is a single ref or term, and returns its value or
+ * VALUE_UNDEF. Ownership and errors are those of rego_eval(). */
 MUST_CHECK enum err rego_eval_value(const struct rego_query *query,
     const struct rego_eval *eval, struct arena *arena, struct value *ret,
     struct rego_errors *errors);
 
-/* Appends why the query has its value, in at most 20 lines: of a rule which of
- * its conditions hold or fail, with their values. Evaluates again and again,
- * within the limits of `eval` for all of it; what it finds wrong it says. */
+/* Appends an explanation of the query's result, in at most 20 lines: which
+ * conditions of a rule hold or fail, and their values. It runs many
+ * evaluations, which share the limits of `eval`. Errors are reported in the
+ * text. */
 void rego_why(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out);
 
-/* Of a query that is undefined: is a field of the input missing while there is
- * one that has nearly its name? Then appends a hint. */
+/* Appends a hint and returns true if an undefined query reads a missing input
+ * field and the input has a field with a similar name. */
 bool rego_why_hint(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out);
 
-/* Parses one ground Rego term (sets and any keys allowed): input_term. */
+/* Parses one ground Rego term, which may contain sets and non-string keys, into
+ * `arena`. Returns ERR_SYNTAX if it is invalid or not constant. */
 MUST_CHECK enum err rego_parse_value(struct arena *arena, struct str text,
     struct value *ret, struct rego_errors *errors);

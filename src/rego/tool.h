@@ -1,4 +1,5 @@
-/* The front door of the engine's tools. */
+/* Public header of the Rego authoring tools: includes the test runner, the REPL
+ * and the other tools that the CLI uses. */
 #pragma once
 
 #include "rego/compile/capabilities.h"

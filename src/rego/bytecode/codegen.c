@@ -1,4 +1,5 @@
-/* From the IR to byte code: blocks become places to jump to. */
+/* Bytecode generation: flattens IR blocks into instructions and jumps, with
+ * instruction selection. */
 #include <assert.h>
 
 #include "rego/bytecode/peephole.h"
@@ -6,33 +7,34 @@
 #include "rego/bytecode/const_regex.h"
 #include "value/projection.h"
 
-/* Several uses of one path of a document. */
+/* The use count and memoization slot of a document path. */
 struct path {
 	unsigned uses;
 	int32_t slot;
 };
 
-/* What has no place yet: where a block ends, or a loop's body begins. */
+/* A jump target that is resolved later. */
 typedef int32_t label;
 
-struct maker {
+struct codegen {
 	struct arena *arena;
-	struct ir_program *program; /* NULL = that of a query, which is immutable */
-	struct map *paths; /* by root and keys; NULL = none have slots */
-	struct map *patterns; /* of the policy, or NULL */
+	struct ir_program *program; /* NULL for a query, which must not modify it. */
+	struct map *paths; /* Keyed by root and keys; NULL disables memoization. */
+	struct map *patterns; /* The policy's regexes, or NULL. */
 	const struct ir_func *func;
-	struct draft draft; /* but that it goes on at labels */
-	VEC(int32_t) places; /* of labels; heap, as all here */
-	VEC(label) ends; /* of the blocks around, the innermost last */
-	unsigned loops; /* around */
-	uint32_t first_state; /* the local of the outermost loop's */
-	uint32_t *reads; /* heap; see reads_count() */
-	uint32_t n_places; /* for keys */
+	struct draft draft; /* Its jumps still refer to labels. */
+	VEC(int32_t) label_positions; /* The position of each label. */
+	VEC(label) ends; /* The ends of the open blocks, innermost last. */
+	unsigned loops; /* The loop nesting depth. */
+	uint32_t first_state; /* The first local of the outermost loop's state. */
+	uint32_t *reads; /* From use_counts_compute(). */
+	uint32_t n_key_caches; /* Inline cache entries assigned so far. */
 };
 
-/* -- paths ----------------------------------------------------------------- */
+/* Document paths */
 
-/* Two keys of the input are found as soon as they are remembered. */
+/* Returns true if memoizing the path pays off. Two input keys are as fast to
+ * look up as the memo. */
 static bool
 is_long_path(const struct ir_stmt *stmt)
 {
@@ -40,10 +42,10 @@ is_long_path(const struct ir_stmt *stmt)
 	    (stmt->op == IR_DATA && stmt->n_args > 0);
 }
 
-/* Counts the uses; one that may run several times is several. Recursion ends at
- * IR_NEST_MAX. */
+/* Counts the uses of each path; a use that can repeat counts twice. IR_NEST_MAX
+ * bounds the recursion. */
 static void
-count_paths(struct maker *m, const struct ir_block *block, unsigned uses)
+count_paths(struct codegen *m, const struct ir_block *block, unsigned uses)
 {
 	struct buf name = { 0 };
 
@@ -72,7 +74,7 @@ count_paths(struct maker *m, const struct ir_block *block, unsigned uses)
 }
 
 static int32_t
-slot_of(const struct maker *m, const struct ir_stmt *stmt)
+get_memo_slot(const struct codegen *m, const struct ir_stmt *stmt)
 {
 	struct buf name = { 0 };
 	const struct path *path;
@@ -82,13 +84,14 @@ slot_of(const struct maker *m, const struct ir_stmt *stmt)
 	index_name_path(m->func, stmt, &name);
 	path = map_get(m->paths, buf_str(&name));
 	buf_fini(&name);
-	return path != NULL ? path->slot : CODE_NO_SLOT; /* an index may ask for more */
+	return path != NULL ? path->slot : CODE_NO_SLOT; /* An index may use uncounted paths. */
 }
 
-/* The slot (value/projection.h) of a path, which may be NULL; a new one unless it has one.
- * VALUE_NO_SLOT where it is none of the input by strings, or all are taken. */
+/* Returns the input slot (value/projection.h) of a path, allocating it if
+ * needed. Returns VALUE_NO_SLOT if `path` is NULL or not an input path of
+ * strings, or if the slots are used up. */
 static uint8_t
-input_slot_of(const struct maker *m, const struct ir_stmt *path)
+get_input_slot(const struct codegen *m, const struct ir_stmt *path)
 {
 	struct ir_program *program = m->program;
 	uint8_t slot = VALUE_NO_SLOT;
@@ -111,83 +114,83 @@ input_slot_of(const struct maker *m, const struct ir_stmt *path)
 	return slot;
 }
 
-/* -- instructions ---------------------------------------------------------- */
+/* Instructions */
 
 static label
-new_label(struct maker *m)
+new_label(struct codegen *m)
 {
-	vec_push(&m->places, -1);
-	return (label)m->places.n - 1;
+	vec_push(&m->label_positions, -1);
+	return (label)m->label_positions.n - 1;
 }
 
 static void
-place(struct maker *m, label at)
+place(struct codegen *m, label at)
 {
-	m->places.items[at] = (int32_t)m->draft.instrs.n;
+	m->label_positions.items[at] = (int32_t)m->draft.instrs.n;
 }
 
-/* The end of the block that a break of `n` levels leaves last. */
+/* Returns the label that a break of `n` levels jumps to. */
 static label
-end_of(const struct maker *m, uint32_t n)
+break_label(const struct codegen *m, uint32_t n)
 {
 	return m->ends.items[n < m->ends.n ? m->ends.n - 1 - n : 0];
 }
 
 /* Adds an instruction for a statement. */
 static struct code_instr *
-add(struct maker *m, enum code_op op, const struct ir_stmt *stmt)
+add(struct codegen *m, enum code_op op, const struct ir_stmt *stmt)
 {
 	vec_push(&m->draft.instrs,
 	    ((struct code_instr){ .op = (uint8_t)op,
 		.target = stmt->target,
 		.a = stmt->a,
 		.b = stmt->b,
-		.fail = end_of(m, 0),
+		.fail = break_label(m, 0),
 		.stmt = stmt }));
 	return &vec_last(&m->draft.instrs);
 }
 
 static void
-add_jump(struct maker *m, const struct ir_stmt *stmt, label to)
+add_jump(struct codegen *m, const struct ir_stmt *stmt, label to)
 {
 	add(m, CODE_JUMP, stmt)->fail = to;
 }
 
-/* A statement whose block a break of n levels leaves goes on at the n-th jump
- * behind it. */
+/* Adds a statement for the IR interpreter, followed by a jump table: a break of
+ * n levels takes the n-th jump. */
 static void
-add_plain(struct maker *m, const struct ir_stmt *stmt)
+add_plain(struct codegen *m, const struct ir_stmt *stmt)
 {
 	uint32_t jumps = stmt->block != NULL ? (uint32_t)m->ends.n : 0;
-	label behind = new_label(m);
+	label after = new_label(m);
 
-	add(m, CODE_PLAIN, stmt)->n = behind;
+	add(m, CODE_PLAIN, stmt)->n = after;
 	for (uint32_t n = 1; n <= jumps; n++)
-		add_jump(m, stmt, end_of(m, n));
-	place(m, behind);
+		add_jump(m, stmt, break_label(m, n));
+	place(m, after);
 }
 
-/* -- builtins -------------------------------------------------------------- */
+/* Builtins */
 
 static void
-add_builtin(struct maker *m, const struct ir_stmt *stmt)
+add_builtin(struct codegen *m, const struct ir_stmt *stmt)
 {
-	const struct direct *direct = direct_of(stmt);
+	const struct intrinsic *intrinsic = intrinsic_find(stmt);
 	struct code_instr *instr = add(m, CODE_BUILTIN, stmt);
 
-	if (direct != NULL) {
-		instr->op = (uint8_t)direct->op;
-		instr->how = direct->how;
+	if (intrinsic != NULL) {
+		instr->op = (uint8_t)intrinsic->op;
+		instr->mode = intrinsic->mode;
 		instr->a = stmt->args[0];
 		instr->b = stmt->n_args > 1 ? stmt->args[1] : 0;
-	} else if (m->patterns != NULL && direct_knows(stmt->builtin)) {
+	} else if (m->patterns != NULL && intrinsic_is_standard(stmt->builtin)) {
 		patterns_add(m->patterns, m->func, stmt);
 	}
 }
 
-/* The result is only asked whether it is false. */
+/* Fuses the test for false into the instruction. */
 static void
-mark_tested(struct maker *m, struct code_instr *instr)
+mark_tested(struct codegen *m, struct code_instr *instr)
 {
 	instr->test = true;
 	if (instr->op == CODE_COMPARE && m->reads[instr->target] == 1 &&
@@ -196,12 +199,12 @@ mark_tested(struct maker *m, struct code_instr *instr)
 		instr->op = CODE_BOUND;
 }
 
-/* -- literals -------------------------------------------------------------- */
+/* Literals */
 
-/* Of an object whose keys are constants, the same statement with them in order;
- * NULL where they are not, or two are equal. */
+/* Returns a copy of an object statement with its keys sorted, or NULL unless
+ * the keys are distinct constants. */
 static const struct ir_stmt *
-sort_keys(struct maker *m, const struct ir_stmt *stmt)
+sort_keys(struct codegen *m, const struct ir_stmt *stmt)
 {
 	const struct value *constants = m->func->constants;
 	struct ir_stmt *sorted = arena_memdup(m->arena, stmt, sizeof(*stmt));
@@ -232,11 +235,11 @@ sort_keys(struct maker *m, const struct ir_stmt *stmt)
 	return sorted;
 }
 
-/* -- statements ------------------------------------------------------------ */
+/* Statements */
 
-static void add_block(struct maker *m, const struct ir_block *block);
+static void add_block(struct codegen *m, const struct ir_block *block);
 
-/* Statements but for those of loops. */
+/* Counts the statements of a block, excluding loop bodies. */
 static uint32_t
 count_stmts(const struct ir_block *block)
 {
@@ -250,22 +253,22 @@ count_stmts(const struct ir_block *block)
 }
 
 static uint8_t
-steps_of(const struct ir_block *block)
+block_fuel(const struct ir_block *block)
 {
 	return (uint8_t)MIN(1 + count_stmts(block) / CODE_STATEMENTS,
 	    (uint32_t)CODE_STEPS_MAX);
 }
 
 static void
-add_scan(struct maker *m, const struct ir_stmt *stmt)
+add_scan(struct codegen *m, const struct ir_stmt *stmt)
 {
 	uint32_t state = m->first_state + m->loops * CODE_LOOP_LOCALS;
-	label body = new_label(m), behind = new_label(m);
+	label body = new_label(m), after = new_label(m);
 	struct code_instr *instr = add(m, CODE_SCAN, stmt);
 
 	instr->n = (int32_t)state;
-	instr->how = m->reads[stmt->target] > 0;
-	instr->fail = behind;
+	instr->mode = m->reads[stmt->target] > 0;
+	instr->fail = after;
 	m->draft.n_locals = MAX(m->draft.n_locals, state + CODE_LOOP_LOCALS);
 	m->loops++;
 	place(m, body);
@@ -273,14 +276,14 @@ add_scan(struct maker *m, const struct ir_stmt *stmt)
 	m->loops--;
 	instr = add(m, CODE_TURN, stmt);
 	instr->n = (int32_t)state;
-	instr->how = m->reads[stmt->target] > 0;
-	instr->count = steps_of(stmt->block);
+	instr->mode = m->reads[stmt->target] > 0;
+	instr->count = block_fuel(stmt->block);
 	instr->fail = body;
-	place(m, behind);
+	place(m, after);
 }
 
 static void
-add_object(struct maker *m, const struct ir_stmt *stmt)
+add_object(struct codegen *m, const struct ir_stmt *stmt)
 {
 	const struct ir_stmt *sorted = sort_keys(m, stmt);
 
@@ -290,7 +293,7 @@ add_object(struct maker *m, const struct ir_stmt *stmt)
 		add_plain(m, stmt);
 }
 
-/* Statements that have an instruction of the same fields. */
+/* Finds the instruction that has the same fields as the statement. */
 static bool
 find_same(enum ir_op op, enum code_op *ret)
 {
@@ -327,15 +330,15 @@ find_same(enum ir_op op, enum code_op *ret)
 }
 
 static void
-add_path(struct maker *m, const struct ir_stmt *stmt)
+add_path(struct codegen *m, const struct ir_stmt *stmt)
 {
 	struct code_instr *instr = add(m,
 	    stmt->op == IR_INPUT ? CODE_INPUT : CODE_DATA, stmt);
 	struct value key = stmt->op == IR_INPUT && stmt->n_args == 1 ?
 	    m->func->constants[~stmt->args[0]] : VALUE_UNDEF;
 
-	instr->n = slot_of(m, stmt);
-	instr->count = input_slot_of(m, stmt);
+	instr->n = get_memo_slot(m, stmt);
+	instr->count = get_input_slot(m, stmt);
 	if (key.tag != VALUE_STRING || key.len < 2 || key.len > 16)
 		return;
 	instr->op = key.len < 4 ? CODE_FIELD_2 :
@@ -345,7 +348,7 @@ add_path(struct maker *m, const struct ir_stmt *stmt)
 }
 
 static void
-add_equal(struct maker *m, const struct ir_stmt *stmt)
+add_equal(struct codegen *m, const struct ir_stmt *stmt)
 {
 	struct code_instr *instr = add(m, CODE_EQUAL, stmt);
 	ir_operand local = MAX(stmt->a, stmt->b), text = MIN(stmt->a, stmt->b);
@@ -359,17 +362,17 @@ add_equal(struct maker *m, const struct ir_stmt *stmt)
 }
 
 static void
-add_stmt(struct maker *m, const struct ir_stmt *stmt)
+add_stmt(struct codegen *m, const struct ir_stmt *stmt)
 {
 	enum code_op op;
 
 	switch ((enum ir_op)stmt->op) {
 	case IR_BLOCK:
-	case IR_NOT: /* a break leaves both in the same way */
+	case IR_NOT: /* A break leaves both in the same way. */
 		add_block(m, stmt->block);
 		break;
 	case IR_BREAK:
-		add_jump(m, stmt, end_of(m, stmt->n));
+		add_jump(m, stmt, break_label(m, stmt->n));
 		break;
 	case IR_SCAN:
 		add_scan(m, stmt);
@@ -402,7 +405,7 @@ add_stmt(struct maker *m, const struct ir_stmt *stmt)
 	}
 }
 
-/* Is the result asked by the next statement only whether it is false? */
+/* Returns true if the next statement tests this call's result for false. */
 static bool
 is_tested(const struct ir_stmt *stmt, const struct ir_stmt *next)
 {
@@ -410,9 +413,10 @@ is_tested(const struct ir_stmt *stmt, const struct ir_stmt *next)
 	    next->op == IR_NOT_FALSE && next->a == stmt->target;
 }
 
-/* One statement, with the next one where that only tests it: how many that are. */
+/* Adds a statement, fused with the next one if that tests its result. Returns
+ * the number of statements used. */
 static uint32_t
-add_tested(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+add_tested(struct codegen *m, const struct ir_stmt *stmts, uint32_t n)
 {
 	add_stmt(m, stmts);
 	if (n == 1 || !is_tested(&stmts[0], &stmts[1]))
@@ -421,51 +425,52 @@ add_tested(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
 	return 2;
 }
 
-/* -- short cuts ------------------------------------------------------------ */
+/* Fast paths */
 
-/* An instruction that has the result of `n_cut` statements sooner, and skips them; or
- * else leaves it to them. It is the last one so far. How many statements were added. */
+/* Adds the `n_cut` statements that the most recent instruction skips on success
+ * and falls back to otherwise. Returns the number of statements used. */
 static uint32_t
-add_behind_cut(struct maker *m, const struct ir_stmt *stmts, uint32_t n_cut,
+add_fallback(struct codegen *m, const struct ir_stmt *stmts, uint32_t n_cut,
     uint32_t n)
 {
 	struct code_instr *cut = &vec_last(&m->draft.instrs);
-	label behind = new_label(m);
+	label after = new_label(m);
 	uint32_t i = 0;
 
-	cut->n = behind;
+	cut->n = after;
 	cut->target = stmts[n_cut - 1].target;
 	cut->test = n_cut < n && is_tested(&stmts[n_cut - 1], &stmts[n_cut]);
 	while (i < n_cut)
 		i += add_tested(m, stmts + i, n - i);
-	place(m, behind);
+	place(m, after);
 	return i;
 }
 
-/* Is the least or greatest of these operands all that is wanted of an array? Then it is
- * not made. */
+/* Adds a fast path for min or max of an array literal that avoids building the
+ * array. Returns the number of statements used, or 0. */
 static uint32_t
-add_extreme(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+add_extreme(struct codegen *m, const struct ir_stmt *stmts, uint32_t n)
 {
-	const struct direct *direct = n > 1 && stmts->op == IR_MAKE_ARRAY ?
-	    direct_of(&stmts[1]) : NULL;
+	const struct intrinsic *intrinsic = n > 1 && stmts->op == IR_MAKE_ARRAY ?
+	    intrinsic_find(&stmts[1]) : NULL;
 	struct code_instr *instr;
 
-	if (direct == NULL || direct->op != CODE_EXTREME ||
+	if (intrinsic == NULL || intrinsic->op != CODE_EXTREME ||
 	    stmts[1].args[0] != stmts->target || m->reads[stmts->target] != 1 ||
 	    stmts->n_args == 0 || stmts->n_args > CODE_FEW)
 		return 0;
 	instr = add(m, stmts->n_args == 2 ? CODE_EITHER : CODE_EXTREME_OF, stmts);
-	instr->how = direct->how;
+	instr->mode = intrinsic->mode;
 	instr->a = stmts->args[0];
 	instr->b = stmts->args[stmts->n_args - 1];
-	return add_behind_cut(m, stmts, 2, n);
+	return add_fallback(m, stmts, 2, n);
 }
 
-/* Its factors are read first. Where one is not there, the statements find that out in
- * their order: an error may come before. */
+/* Adds the floating-point fast path for a product. It reads the factors first,
+ * and falls back to the statements if one is undefined, because an earlier one
+ * may raise an error. */
 static uint32_t
-add_product(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
+add_product(struct codegen *m, const struct ir_stmt *stmts, uint32_t n)
 {
 	struct product product;
 	struct code_instr *instr;
@@ -476,7 +481,7 @@ add_product(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
 		return 0;
 	exact = new_label(m);
 	for (uint32_t i = 0; i < product.n_stmts; i++) {
-		if (!product_reads(&stmts[i]))
+		if (!product_stmt_is_read(&stmts[i]))
 			continue;
 		add_stmt(m, &stmts[i]);
 		vec_last(&m->draft.instrs).fail = exact;
@@ -489,41 +494,42 @@ add_product(struct maker *m, const struct ir_stmt *stmts, uint32_t n)
 		.target = stmts[product.n_stmts - 1].target,
 		.loc = stmts->loc };
 	instr = add(m, product.op, factors);
-	instr->how = product.how;
+	instr->mode = product.mode;
 	instr->count = (uint8_t)product.n_above;
 	place(m, exact);
-	return add_behind_cut(m, stmts, product.n_stmts, n);
+	return add_fallback(m, stmts, product.n_stmts, n);
 }
 
-/* -- blocks ---------------------------------------------------------------- */
+/* Blocks */
 
-/* The blocks of the function's rules: each goes on with the next that may hold. */
+/* Adds the indexed rule blocks of a function. Each continues with the next
+ * candidate. */
 static void
-add_rules(struct maker *m)
+add_rules(struct codegen *m)
 {
-	static const struct ir_stmt nothing;
+	static const struct ir_stmt empty_stmt;
 	const struct ir_stmt *blocks = m->func->body->stmts + m->draft.index->first;
 	const struct ir_stmt *path = m->draft.index->path;
 	struct code_instr *instr = add(m, CODE_CHOOSE,
-	    path != NULL ? path : &nothing);
+	    path != NULL ? path : &empty_stmt);
 	int32_t lists = (int32_t)m->func->n_locals;
 
-	instr->how = path == NULL;
-	instr->n = path != NULL ? slot_of(m, path) : CODE_NO_SLOT;
-	instr->count = input_slot_of(m, path);
+	instr->mode = path == NULL;
+	instr->n = path != NULL ? get_memo_slot(m, path) : CODE_NO_SLOT;
+	instr->count = get_input_slot(m, path);
 	instr->a = m->draft.index->argument;
 	instr->b = lists;
 	for (uint32_t i = 0; i < m->draft.index->n; i++) {
 		m->draft.index->places[i] = (int32_t)m->draft.instrs.n;
 		add_block(m, blocks[i].block);
-		add(m, CODE_OTHER, &nothing)->b = lists;
+		add(m, CODE_OTHER, &empty_stmt)->b = lists;
 	}
 	m->draft.index->places[m->draft.index->n] = (int32_t)m->draft.instrs.n;
 }
 
-/* Recursion ends at IR_NEST_MAX. */
+/* IR_NEST_MAX bounds the recursion. */
 static void
-add_block(struct maker *m, const struct ir_block *block)
+add_block(struct codegen *m, const struct ir_block *block)
 {
 	label end = new_label(m);
 
@@ -548,11 +554,11 @@ add_block(struct maker *m, const struct ir_block *block)
 	m->ends.n--;
 }
 
-/* -- functions ------------------------------------------------------------- */
+/* Functions */
 
-/* Marks locals that may be asked before they have a value: all others need none
- * when the function begins. What the function returns at its `end` may have none,
- * what it returns in between has. Recursion ends at IR_NEST_MAX. */
+/* Marks the locals that may be read before they are assigned; only those need
+ * initialization. A return at the `end` of the function may read an undefined
+ * local, but other returns cannot. IR_NEST_MAX bounds the recursion. */
 static void
 mark_unset(const struct ir_block *block, bool end, bool *unset)
 {
@@ -571,7 +577,7 @@ mark_unset(const struct ir_block *block, bool end, bool *unset)
 }
 
 static void
-add_resets(struct maker *m)
+add_resets(struct codegen *m)
 {
 	bool *unset = mem_calloc(m->func->n_locals, sizeof(*unset));
 
@@ -589,18 +595,18 @@ add_resets(struct maker *m)
 	mem_free(unset);
 }
 
-/* Gives a search for keys its numbers in `places`. */
+/* Assigns inline cache entries to an instruction that looks up keys. */
 static void
-place_keys(struct maker *m, struct code_instr *instr)
+assign_key_caches(struct codegen *m, struct code_instr *instr)
 {
-	int32_t place = (int32_t)(m->n_places % CODE_PLACES);
+	int32_t place = (int32_t)(m->n_key_caches % CODE_KEY_CACHE_SIZE);
 
 	switch ((enum code_op)instr->op) {
 	case CODE_INPUT:
 		instr->a = place;
 		break;
 	case CODE_CHOOSE:
-		if (!instr->how)
+		if (!instr->mode)
 			instr->a = place;
 		break;
 	case CODE_FIELD_2:
@@ -613,28 +619,28 @@ place_keys(struct maker *m, struct code_instr *instr)
 	default:
 		return;
 	}
-	m->n_places += MAX(instr->stmt->n_args, 1);
+	m->n_key_caches += MAX(instr->stmt->n_args, 1);
 }
 
-/* Makes of an instruction one of a draft. */
+/* Resolves an instruction's labels and converts its operands to byte offsets. */
 static void
-settle(struct maker *m, struct code_instr *instr)
+resolve_instr(struct codegen *m, struct code_instr *instr)
 {
 	const int32_t local = (int32_t)sizeof(struct value);
 
-	instr->fail = m->places.items[instr->fail];
+	instr->fail = m->label_positions.items[instr->fail];
 	if (code_skips(instr))
-		instr->n = m->places.items[instr->n];
+		instr->n = m->label_positions.items[instr->n];
 	instr->target *= local;
 	instr->a *= local;
 	instr->b *= local;
 	if (instr->op == CODE_SCAN || instr->op == CODE_TURN)
 		instr->n *= local;
-	place_keys(m, instr);
+	assign_key_caches(m, instr);
 }
 
 bool
-code_is_brief(const struct code *code)
+code_is_short(const struct code *code)
 {
 	for (size_t i = 0; i < code->n; i++)
 		switch ((enum code_op)code->instrs[i].op) {
@@ -647,12 +653,12 @@ code_is_brief(const struct code *code)
 		default:
 			break;
 		}
-	return code->n <= CODE_BRIEF;
+	return code->n <= CODE_SHORT_MAX;
 }
 
-/* The rule whose value is the query's only row, or NULL. */
+/* Returns the rule whose value is the query's only result, or NULL. */
 static const struct ir_func *
-rule_of_query(const struct ir_func *query)
+find_queried_rule(const struct ir_func *query)
 {
 	const struct ir_stmt *call = query->body->stmts, *row = call + 1;
 
@@ -664,9 +670,9 @@ rule_of_query(const struct ir_func *query)
 }
 
 static void
-make_func(struct maker *m, struct ir_func *func)
+generate_func(struct codegen *m, struct ir_func *func)
 {
-	static const struct ir_stmt nothing;
+	static const struct ir_stmt empty_stmt;
 	struct code *code = arena_alloc(m->arena, sizeof(*code));
 	label end;
 
@@ -676,45 +682,45 @@ make_func(struct maker *m, struct ir_func *func)
 	    (m->draft.index != NULL ? CODE_LISTS_LOCALS : 0);
 	m->draft.n_args = func->n_args;
 	m->draft.n_locals = m->first_state;
-	m->draft.instrs.n = m->places.n = 0;
-	m->reads = reads_count(func);
+	m->draft.instrs.n = m->label_positions.n = 0;
+	m->reads = use_counts_compute(func);
 	end = new_label(m);
 	vec_push(&m->ends, end);
 	add_resets(m);
 	add_block(m, func->body);
 	place(m, end);
-	add(m, CODE_END, &nothing);
+	add(m, CODE_END, &empty_stmt);
 	m->ends.n--;
 	for (size_t i = 0; i < m->draft.instrs.n; i++)
-		settle(m, &m->draft.instrs.items[i]);
+		resolve_instr(m, &m->draft.instrs.items[i]);
 	*code = (struct code){
-		.steps = m->draft.index != NULL ? 1 : steps_of(func->body),
-		.constants = code_turn(m->arena, func->constants,
+		.steps = m->draft.index != NULL ? 1 : block_fuel(func->body),
+		.constants = code_reverse_constants(m->arena, func->constants,
 		    func->n_constants),
 		.n_constants = func->n_constants,
-		.rule = func->kind == IR_QUERY ? rule_of_query(func) : NULL,
-		.spliced = code,
+		.rule = func->kind == IR_QUERY ? find_queried_rule(func) : NULL,
+		.inlined = code,
 	};
 	draft_finish(&m->draft, m->arena, code);
-	code->brief = func->kind == IR_FUNCTION && code_is_brief(code);
+	code->is_short = func->kind == IR_FUNCTION && code_is_short(code);
 	func->code = code;
 	mem_free(m->reads);
 }
 
 static void
-maker_fini(struct maker *m)
+codegen_fini(struct codegen *m)
 {
 	assert(m->ends.n == 0);
 	vec_fini(&m->draft.instrs);
-	vec_fini(&m->places);
+	vec_fini(&m->label_positions);
 	vec_fini(&m->ends);
 }
 
 void
-code_make(struct ir_program *program, struct arena *arena)
+code_generate(struct ir_program *program, struct arena *arena)
 {
 	struct map paths = { 0 };
-	struct maker m = { .arena = arena, .program = program, .paths = &paths,
+	struct codegen m = { .arena = arena, .program = program, .paths = &paths,
 		.patterns = &program->patterns };
 	const struct map_entry *entry;
 
@@ -733,21 +739,21 @@ code_make(struct ir_program *program, struct arena *arena)
 	}
 	for (size_t i = 0; i < program->n_funcs; i++)
 		if (!program->funcs[i]->seldom)
-			make_func(&m, program->funcs[i]);
-	maker_fini(&m);
+			generate_func(&m, program->funcs[i]);
+	codegen_fini(&m);
 	map_fini(&paths);
-	splice_all(program, arena);
+	inline_rules_all(program, arena);
 }
 
 void
-code_make_query(struct ir_func *query, struct arena *arena)
+code_generate_query(struct ir_func *query, struct arena *arena)
 {
-	struct maker m = { .arena = arena };
-	const struct ir_func *rule = rule_of_query(query);
+	struct codegen m = { .arena = arena };
+	const struct ir_func *rule = find_queried_rule(query);
 
 	if (rule == NULL || !rule->seldom)
-		make_func(&m, query);
-	maker_fini(&m);
+		generate_func(&m, query);
+	codegen_fini(&m);
 }
 
 void

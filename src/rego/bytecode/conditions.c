@@ -1,7 +1,8 @@
-/* The first statements of blocks, as long as they can neither err nor be noticed. */
+/* Extracts index conditions from the leading statements of a block, up to the
+ * first that can raise an error or have a side effect. */
 #include "rego/bytecode/conditions.h"
 
-enum { GLOB_MAX = 200 }; /* bytes of a pattern */
+enum { GLOB_MAX = 200 }; /* Bytes of a pattern. */
 
 void
 index_name_path(const struct ir_func *func, const struct ir_stmt *path,
@@ -15,9 +16,9 @@ index_name_path(const struct ir_func *func, const struct ir_stmt *path,
 	}
 }
 
-/* `*ret_new`: nobody has read that path before. */
+/* Returns the document for a path, creating it and setting `*ret_new` on first use. */
 static const struct document *
-document_of(struct reader *r, const struct ir_stmt *path, bool *ret_new)
+get_document(struct reader *r, const struct ir_stmt *path, bool *ret_new)
 {
 	struct buf name = { 0 };
 	struct document *document;
@@ -38,7 +39,8 @@ document_of(struct reader *r, const struct ir_stmt *path, bool *ret_new)
 	return document;
 }
 
-/* Of the keys that a block needs, one that no block before has tells the most. */
+/* Records a key that the block requires, preferring one that no earlier block
+ * uses, as it is the most selective. */
 static void
 need_key(struct reader *r, const struct ir_stmt *path)
 {
@@ -51,8 +53,8 @@ need_key(struct reader *r, const struct ir_stmt *path)
 	condition.value = r->func->constants[~path->args[--above.n_args]];
 	if (condition.value.tag != VALUE_STRING)
 		return;
-	IGNORE_RESULT(document_of(r, path, &is_new));
-	condition.document = document_of(r, &above, &ignored)->id;
+	IGNORE_RESULT(get_document(r, path, &is_new));
+	condition.document = get_document(r, &above, &ignored)->id;
 	if (r->conditions.n == 0 || vec_last(&r->conditions).block != r->block)
 		vec_push(&r->conditions, condition);
 	else if (is_new)
@@ -60,7 +62,7 @@ need_key(struct reader *r, const struct ir_stmt *path)
 }
 
 static void
-hold(struct reader *r, const struct ir_stmt *path)
+track_path(struct reader *r, const struct ir_stmt *path)
 {
 	bool ignored;
 
@@ -68,7 +70,7 @@ hold(struct reader *r, const struct ir_stmt *path)
 		need_key(r, path);
 	} else if (r->n_held < HELD_MAX) {
 		r->held[r->n_held].local = path->target;
-		r->held[r->n_held++].document = document_of(r, path, &ignored)->id;
+		r->held[r->n_held++].document = get_document(r, path, &ignored)->id;
 	}
 }
 
@@ -98,11 +100,11 @@ add(struct reader *r, ir_operand operand, enum index_test test,
 		    ((struct condition){ document, r->block, test, value }));
 }
 
-/* Of an order, either side may be the constant. */
+/* Adds a comparison with a constant on either side. */
 static void
 add_order(struct reader *r, ir_operand a, ir_operand b, enum index_test test)
 {
-	static const enum index_test turned[] = {
+	static const enum index_test mirrored[] = {
 		[INDEX_EQUAL] = INDEX_EQUAL,
 		[INDEX_ABOVE] = INDEX_BELOW,
 		[INDEX_FROM] = INDEX_UP_TO,
@@ -113,7 +115,7 @@ add_order(struct reader *r, ir_operand a, ir_operand b, enum index_test test)
 	if (ir_is_constant(b))
 		add(r, a, test, r->func->constants[~b]);
 	else if (ir_is_constant(a))
-		add(r, b, turned[test], r->func->constants[~a]);
+		add(r, b, mirrored[test], r->func->constants[~a]);
 }
 
 static void
@@ -124,9 +126,9 @@ add_members(struct reader *r, ir_operand operand, struct value in)
 		    in.tag == VALUE_OBJECT ? in.pairs[i].val : in.items[i]);
 }
 
-/* Is each of the delimiters one byte? */
+/* Returns true if each delimiter is a single byte. */
 static bool
-are_plain(struct value delimiters)
+are_single_bytes(struct value delimiters)
 {
 	for (uint32_t i = 0;
 	     delimiters.tag == VALUE_ARRAY && i < delimiters.len; i++)
@@ -136,7 +138,7 @@ are_plain(struct value delimiters)
 	return delimiters.tag == VALUE_ARRAY || delimiters.tag == VALUE_NULL;
 }
 
-/* What a text that the pattern fits begins with, or else ends with. */
+/* Adds the literal prefix of a glob pattern as a condition, or else its suffix. */
 static void
 add_glob(struct reader *r, ir_operand operand, struct value pattern,
     struct value delimiters)
@@ -145,11 +147,11 @@ add_glob(struct reader *r, ir_operand operand, struct value pattern,
 	size_t begin = 0, end = 0;
 
 	if (pattern.tag != VALUE_STRING || text.len > GLOB_MAX ||
-	    !are_plain(delimiters))
+	    !are_single_bytes(delimiters))
 		return;
 	for (size_t i = 0; i < text.len; i++)
 		if (strchr("[]{}\\!,", text.p[i]) != NULL)
-			return; /* it might be wrong */
+			return; /* The pattern might be invalid. */
 	while (begin < text.len && strchr("*?", text.p[begin]) == NULL)
 		begin++;
 	while (end < text.len &&
@@ -163,8 +165,8 @@ add_glob(struct reader *r, ir_operand operand, struct value pattern,
 		    value_string(str_from(text.p + text.len - end, end)));
 }
 
-/* A builtin whose result only has to be true, where `tested`. False where it may
- * err, so that what stands behind it decides nothing. */
+/* Adds the condition of a builtin call whose result is `tested`. Returns false
+ * if the call can raise an error, so that later statements must not be indexed. */
 static bool
 read_builtin(struct reader *r, const struct ir_stmt *stmt, bool tested)
 {
@@ -215,7 +217,7 @@ conditions_read(struct reader *r, const struct ir_block *block)
 		switch ((enum ir_op)stmt->op) {
 		case IR_INPUT:
 		case IR_DATA:
-			hold(r, stmt);
+			track_path(r, stmt);
 			break;
 		case IR_EQUAL:
 			add_order(r, stmt->a, stmt->b, INDEX_EQUAL);

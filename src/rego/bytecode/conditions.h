@@ -1,9 +1,10 @@
-/* What the blocks of a function ask first: of that an index is made. */
+/* Extracts the leading conditions of a function's rule blocks, from which the
+ * rule index is built. */
 #pragma once
 
 #include "rego/bytecode/index.h"
 
-enum { HELD_MAX = 16 }; /* locals of a block whose documents are known */
+enum { HELD_MAX = 16 }; /* Locals per block whose documents are tracked. */
 
 struct condition {
 	uint32_t document, block;
@@ -11,20 +12,21 @@ struct condition {
 	struct value value;
 };
 
-/* Arguments of the function are documents; paths are numbered behind them. */
+/* A document that conditions refer to. Function arguments are numbered first,
+ * and paths after them. */
 struct document {
 	uint32_t id;
-	const struct ir_stmt *path; /* that reads it; NULL of an argument */
-	uint32_t distinct; /* conditions about it */
+	const struct ir_stmt *path; /* The statement that reads it; NULL for an argument. */
+	uint32_t distinct; /* The number of distinct conditions on it. */
 };
 
 struct reader {
 	const struct ir_func *func;
 	struct arena *arena;
-	struct map paths; /* by name, a struct document */
-	VEC(struct condition) conditions; /* heap; by block */
-	/* Instead of what documents are: which keys the objects of the input have. Each is
-	 * told as INDEX_EQUAL, one for a block. */
+	struct map paths; /* Maps path names to struct document. */
+	VEC(struct condition) conditions; /* On the heap, ordered by block. */
+	/* Collects the input keys that blocks require instead of values, as one
+	 * INDEX_EQUAL condition per block. */
 	bool by_keys;
 	uint32_t block;
 	struct {
@@ -34,5 +36,5 @@ struct reader {
 	unsigned n_held;
 };
 
-/* Adds the conditions of the block whose number is `r->block`. */
+/* Appends the conditions of `block`, whose number is `r->block`. */
 void conditions_read(struct reader *r, const struct ir_block *block);

@@ -1,13 +1,13 @@
-/* Regular expressions that are constants of a policy: compiled once, so that
- * evaluations need not. */
+/* Precompiles constant regular expressions once per policy instead of in each
+ * evaluation. */
 #include "rego/bytecode/const_regex.h"
 
 #include "rego/regex/regex.h"
 
 enum {
-	PATTERNS_MAX = 250, /* of a policy */
-	PATTERN_STEPS = 20000, /* that one may take to compile */
-	PATTERN_BYTES = 1 << 15, /* that it may hold */
+	PATTERNS_MAX = 250, /* Per policy. */
+	PATTERN_STEPS = 20000, /* Compilation steps per pattern. */
+	PATTERN_BYTES = 1 << 15, /* Memory per pattern. */
 };
 
 static bool
@@ -20,18 +20,19 @@ spend(void *owner, uint64_t n)
 }
 
 static bool
-room(void *owner, size_t bytes)
+allow_bytes(void *owner, size_t bytes)
 {
 	UNUSED(owner);
 	return bytes <= PATTERN_BYTES;
 }
 
-/* Those that fail, or are too large, have none: the evaluation tells. */
+/* Adds a pattern. An invalid or oversized one maps to NULL, and is left to the
+ * evaluation. */
 static void
 add(struct map *patterns, struct str text)
 {
 	uint64_t left = PATTERN_STEPS;
-	const struct regex_budget budget = { &left, spend, room };
+	const struct regex_budget budget = { &left, spend, allow_bytes };
 	struct regex *regex = NULL;
 
 	if (patterns->n == PATTERNS_MAX || map_has(patterns, text))

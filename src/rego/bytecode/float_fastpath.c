@@ -1,10 +1,12 @@
-/* Products and quotients of which only a whole number or an order is wanted, as in
- * `ceil(replicas * cpu / target)` and `errors / calls > 0.05`.
+/* Floating-point filter: finds products and quotients that are only rounded or
+ * compared, such as `ceil(replicas * cpu / target)` and `errors / calls >
+ * 0.05`.
  *
- * OPA's numbers have 64 bits of mantissa, and to get each of them right takes ten times as
- * long as doubles do. These give the same whole number and the same order unless the result
- * is very near to where that changes: then, and for all that is not above zero, the
- * statements run as they stand. See approx_round() in packed_value.h. */
+ * OPA's numbers have a 64-bit mantissa, and exact arithmetic on them is ten
+ * times slower than on doubles. Doubles give the same integer or ordering
+ * unless the result is very close to a boundary. In that case, and for factors
+ * that are not positive, the original statements run. approx_round() in
+ * packed_value.h has the error bound. */
 #include "rego/bytecode/peephole.h"
 
 enum { PRODUCT_STMTS_MAX = 24 };
@@ -13,20 +15,20 @@ struct finder {
 	const struct ir_stmt *stmts;
 	const uint32_t *reads;
 	struct product product;
-	uint32_t n_used; /* of the statements that multiply or divide */
+	uint32_t n_used; /* Multiplications and divisions consumed. */
 };
 
 bool
-product_reads(const struct ir_stmt *stmt)
+product_stmt_is_read(const struct ir_stmt *stmt)
 {
 	return stmt->op == IR_INPUT || stmt->op == IR_DATA || stmt->op == IR_DOT;
 }
 
 static bool
-multiplies(const struct direct *direct)
+multiplies(const struct intrinsic *intrinsic)
 {
-	return direct != NULL && direct->op == CODE_ARITH &&
-	    (direct->how == VALUE_MUL || direct->how == VALUE_DIV);
+	return intrinsic != NULL && intrinsic->op == CODE_ARITH &&
+	    (intrinsic->mode == VALUE_MUL || intrinsic->mode == VALUE_DIV);
 }
 
 static bool
@@ -43,21 +45,21 @@ add_factor(struct product *product, ir_operand operand, bool above)
 	return true;
 }
 
-/* An operand of the statement `at`, or what it was made of before. Recursion ends at
- * PRODUCT_STMTS_MAX. */
+/* Adds an operand of statement `at` as a factor, or the factors that it was
+ * computed from. PRODUCT_STMTS_MAX bounds the recursion. */
 static bool
 add_operand(struct finder *f, uint32_t at, ir_operand operand, bool above)
 {
 	while (at-- > 0) {
 		const struct ir_stmt *stmt = &f->stmts[at];
 
-		if (stmt->target != operand || product_reads(stmt))
+		if (stmt->target != operand || product_stmt_is_read(stmt))
 			continue;
 		f->n_used++;
 		return f->reads[operand] == 1 &&
 		    add_operand(f, at, stmt->args[0], above) &&
 		    add_operand(f, at, stmt->args[1],
-			above == (direct_of(stmt)->how == VALUE_MUL));
+			above == (intrinsic_find(stmt)->mode == VALUE_MUL));
 	}
 	return add_factor(&f->product, operand, above);
 }
@@ -72,9 +74,10 @@ uses(const struct ir_stmt *stmt, ir_operand local)
 	    (stmt->op == IR_DOT && (stmt->a == local || stmt->b == local));
 }
 
-/* Those that read run twice, the first time before the others. */
+/* Returns true if the statement's target is not used earlier. The reads run
+ * twice, first ahead of the arithmetic, so they must not overwrite anything. */
 static bool
-writes_anew(const struct ir_stmt *stmts, uint32_t at)
+writes_fresh_local(const struct ir_stmt *stmts, uint32_t at)
 {
 	for (uint32_t i = 0; i < at; i++)
 		if (uses(&stmts[i], stmts[at].target))
@@ -88,23 +91,23 @@ product_find(const struct ir_stmt *stmts, uint32_t n, const uint32_t *reads,
     struct product *ret)
 {
 	struct finder f = { stmts, reads };
-	const struct direct *last = NULL;
+	const struct intrinsic *last = NULL;
 	uint32_t at, n_products = 0;
 
-	if (!multiplies(direct_of(stmts)))
+	if (!multiplies(intrinsic_find(stmts)))
 		return false;
 	for (at = 0; at < MIN(n, (uint32_t)PRODUCT_STMTS_MAX); at++) {
-		last = direct_of(&stmts[at]);
-		if (!product_reads(&stmts[at]) && !multiplies(last))
+		last = intrinsic_find(&stmts[at]);
+		if (!product_stmt_is_read(&stmts[at]) && !multiplies(last))
 			break;
-		if (!writes_anew(stmts, at))
+		if (!writes_fresh_local(stmts, at))
 			return false;
 		n_products += multiplies(last);
 	}
 	if (last == NULL || (last->op != CODE_COMPARE &&
-	    (last->op != CODE_ROUND || last->how == VALUE_ABS)))
+	    (last->op != CODE_ROUND || last->mode == VALUE_ABS)))
 		return false;
-	f.product = (struct product){ .n_stmts = at + 1, .how = last->how,
+	f.product = (struct product){ .n_stmts = at + 1, .mode = last->mode,
 		.op = last->op == CODE_ROUND ? CODE_NEAR_ROUND :
 					       CODE_NEAR_COMPARE };
 	if (!add_operand(&f, at, stmts[at].args[0], true) ||

@@ -1,4 +1,5 @@
-/* Indexes of rules: made when a policy is compiled, never changed. */
+/* Builds and searches rule indexes: hash tables for equality, prefixes and
+ * suffixes, sorted bounds for ranges, and decision table rows. */
 #include "rego/bytecode/index.h"
 
 #include <assert.h>
@@ -8,13 +9,13 @@
 #include "rego/bytecode/conditions.h"
 
 enum {
-	SPREAD = 16, /* entries for each range that all lists may have */
-	SPARSE = 4, /* entries of a table for each constant, at least */
+	SPREAD = 16, /* Maximum list entries per range condition. */
+	SPARSE = 4, /* Minimum table entries per constant. */
 };
 
-/* -- tables ----------------------------------------------------------------- */
+/* Hash tables */
 
-/* A list with room for `n` blocks, which is empty. */
+/* Allocates an empty list with room for `n` blocks. */
 static uint32_t *
 new_list(struct arena *arena, size_t n)
 {
@@ -25,46 +26,47 @@ new_list(struct arena *arena, size_t n)
 	return list;
 }
 
-/* A block for the list at `list`. */
-struct listed {
+/* A pending addition of a block to a list. */
+struct pending_entry {
 	struct index_list *list;
 	uint32_t block;
 };
 
-/* An index that is being made. */
-struct filling {
+/* An index under construction. */
+struct index_builder {
 	struct code_index *index;
 	struct arena *arena;
-	VEC(struct listed) listed; /* heap; those of one list in their order */
+	VEC(struct pending_entry) pending; /* On the heap, in insertion order. */
 };
 
 static const struct index_list no_blocks = { INDEX_END, INDEX_END };
 
-/* Until make_lists(), a list of several has the last one, and how many they are. */
+/* Queues a block for a list. Until make_lists(), a list of several blocks holds
+ * its last block and its length. */
 static void
-list_add(struct filling *f, struct index_list *list, uint32_t block)
+list_add(struct index_builder *f, struct index_list *list, uint32_t block)
 {
-	/* A block may ask for one value several times. */
+	/* A block may test the same value repeatedly. */
 	if (list->first == block)
 		return;
 	if (list->first != INDEX_END)
 		list->second = list->second == INDEX_END ? 2 : list->second + 1;
 	list->first = block;
-	vec_push(&f->listed, ((struct listed){ list, block }));
+	vec_push(&f->pending, ((struct pending_entry){ list, block }));
 }
 
-/* Gives the lists of several blocks their room, and fills it from the end. */
+/* Allocates the lists of several blocks, and fills them from the end. */
 static void
-make_lists(struct filling *f)
+make_lists(struct index_builder *f)
 {
 	uint32_t *lists, used = 0;
 	size_t n = 0;
 
-	for (size_t i = 0; i < f->listed.n; i++)
-		n += f->listed.items[i].list->second != INDEX_END;
+	for (size_t i = 0; i < f->pending.n; i++)
+		n += f->pending.items[i].list->second != INDEX_END;
 	lists = f->index->lists = new_list(f->arena, n + n / 2);
-	for (size_t i = f->listed.n; i-- > 0;) {
-		struct index_list *list = f->listed.items[i].list;
+	for (size_t i = f->pending.n; i-- > 0;) {
+		struct index_list *list = f->pending.items[i].list;
 
 		if (list->second == INDEX_END)
 			continue;
@@ -73,13 +75,13 @@ make_lists(struct filling *f)
 			f->index->longest = MAX(f->index->longest, list->second);
 			*list = (struct index_list){ used - 1, 0 };
 		}
-		lists[--list->first] = f->listed.items[i].block;
+		lists[--list->first] = f->pending.items[i].block;
 	}
 	f->index->n_lists = used;
 }
 
-/* Nobody but the policy chooses what stands in a table, so this can be simpler than
- * hash_bytes(). The last piece overlaps the one before. */
+/* Hashes a string. Only the policy chooses the keys, so this can be weaker than
+ * hash_bytes(). The last word overlaps the one before it. */
 static inline uint64_t
 hash_text(uint64_t seed, const char *p, size_t len)
 {
@@ -115,7 +117,7 @@ hash_value(uint64_t seed, struct value v)
 	return value_hash(v);
 }
 
-/* Where the hash is, or would be. */
+/* Returns the entry for a hash, or the free entry where it belongs. */
 static inline struct index_entry *
 find_entry(const struct index_table *table, uint64_t hash)
 {
@@ -127,9 +129,9 @@ find_entry(const struct index_table *table, uint64_t hash)
 	return &table->entries[at];
 }
 
-/* Blocks by the values of `n` conditions, which are in the order of blocks. */
+/* Builds a table from the values of `n` conditions, which are ordered by block. */
 static struct index_table
-make_table(struct filling *f, const struct condition *conditions, size_t n)
+make_table(struct index_builder *f, const struct condition *conditions, size_t n)
 {
 	struct index_table table = { .mask = 1 };
 
@@ -158,7 +160,7 @@ compare_lengths(const void *a, const void *b)
 }
 
 static struct index_affixes
-make_affixes(struct filling *f, const struct condition *conditions, size_t n)
+make_affixes(struct index_builder *f, const struct condition *conditions, size_t n)
 {
 	uint32_t *lengths = arena_array(f->arena, n, sizeof(*lengths));
 	struct index_affixes affixes = { .lengths = lengths };
@@ -175,11 +177,11 @@ make_affixes(struct filling *f, const struct condition *conditions, size_t n)
 	return affixes;
 }
 
-/* -- ranges ----------------------------------------------------------------- */
+/* Ranges */
 
-/* The stretch of a scale in which a number is; no greater number is in one before. */
+/* Returns the bucket of a number. The mapping is monotonic. */
 static inline uint32_t
-find_stretch(const struct index_scale *scale, struct value v)
+find_bucket(const struct index_scale *scale, struct value v)
 {
 	double d = v.tag == VALUE_INT ? (double)v.i : value_to_double(v);
 
@@ -188,8 +190,8 @@ find_stretch(const struct index_scale *scale, struct value v)
 	return (uint32_t)(d < scale->last ? d : scale->last);
 }
 
-/* As find_place(), among `n` integers from `from` on: nobody could foresee which half it
- * is, so that there are no branches to go wrong. */
+/* Finds a position like find_position(), among `n` integer bounds from `from`
+ * on. The binary search is branchless, because its branches are unpredictable. */
 static inline uint32_t
 find_integer(const struct index_bound *bounds, uint32_t from, uint32_t n,
     int64_t v)
@@ -203,16 +205,16 @@ find_integer(const struct index_bound *bounds, uint32_t from, uint32_t n,
 	return 2 * from + (bounds[from].v.i <= v) + (bounds[from].v.i < v);
 }
 
-/* Where a value stands among the bounds: 2 i + 1 is the i-th of them, and the even
- * numbers are what lies between. */
+/* Returns the position of a value among the bounds: 2i + 1 is bound i, and even
+ * positions are the gaps. */
 static inline uint32_t
-find_place(const struct code_index *index, struct value v)
+find_position(const struct code_index *index, struct value v)
 {
 	const struct index_bound *bounds = index->bounds;
 	uint32_t low = 0, high = index->n_bounds;
 
 	if (index->scale.firsts != NULL && value_is_number(v)) {
-		low = index->scale.firsts[find_stretch(&index->scale, v)];
+		low = index->scale.firsts[find_bucket(&index->scale, v)];
 		high = low + index->scale.width;
 	}
 	if (index->integers && v.tag == VALUE_INT)
@@ -231,8 +233,8 @@ find_place(const struct code_index *index, struct value v)
 	return 2 * low;
 }
 
-/* There are as many stretches as bounds. Where these crowd in a few, the search is as
- * long as it would be without. */
+/* Builds one bucket per bound. If the bounds are clustered, the search is no
+ * slower than without buckets. */
 static struct index_scale
 make_scale(struct arena *arena, const struct index_bound *bounds, uint32_t n)
 {
@@ -247,21 +249,21 @@ make_scale(struct arena *arena, const struct index_bound *bounds, uint32_t n)
 	if (!isnormal(scale.factor))
 		return scale;
 	firsts = arena_array(arena, n, sizeof(*firsts));
-	for (uint32_t stretch = 0, i = 0; stretch < n; stretch++) {
-		firsts[stretch] = i;
-		while (i < n && find_stretch(&scale, bounds[i].v) <= stretch)
+	for (uint32_t bucket = 0, i = 0; bucket < n; bucket++) {
+		firsts[bucket] = i;
+		while (i < n && find_bucket(&scale, bounds[i].v) <= bucket)
 			i++;
-		scale.width = MAX(scale.width, i - firsts[stretch]);
+		scale.width = MAX(scale.width, i - firsts[bucket]);
 	}
-	for (uint32_t stretch = 0; stretch < n; stretch++)
-		firsts[stretch] = MIN(firsts[stretch], n - scale.width);
+	for (uint32_t bucket = 0; bucket < n; bucket++)
+		firsts[bucket] = MIN(firsts[bucket], n - scale.width);
 	scale.firsts = firsts;
 	return scale;
 }
 
-/* The different values of the conditions, in order, without blocks. */
+/* Builds the sorted, distinct bounds of the conditions, with empty block lists. */
 static struct index_bound *
-make_bounds(struct filling *f, const struct condition *conditions, size_t n)
+make_bounds(struct index_builder *f, const struct condition *conditions, size_t n)
 {
 	struct code_index *index = f->index;
 	struct value *values = mem_calloc(n + 1, sizeof(*values));
@@ -284,8 +286,8 @@ make_bounds(struct filling *f, const struct condition *conditions, size_t n)
 	return bounds;
 }
 
-/* The places from `first` to `last` for which a block's conditions hold; returns
- * how many conditions these were. */
+/* Computes the range of positions for which the first block's conditions hold.
+ * Returns the number of conditions used. */
 static size_t
 find_range(const struct code_index *index, const struct condition *conditions,
     size_t n, uint32_t *first, uint32_t *last)
@@ -295,20 +297,21 @@ find_range(const struct code_index *index, const struct condition *conditions,
 	*first = 0;
 	*last = 2 * index->n_bounds;
 	for (; i < n && conditions[i].block == conditions[0].block; i++) {
-		uint32_t place = find_place(index, conditions[i].value);
+		uint32_t position = find_position(index, conditions[i].value);
 		enum index_test test = conditions[i].test;
 
 		if (test == INDEX_ABOVE || test == INDEX_FROM)
-			*first = MAX(*first, place + (test == INDEX_ABOVE));
+			*first = MAX(*first, position + (test == INDEX_ABOVE));
 		else
-			*last = MIN(*last, place - (test == INDEX_BELOW));
+			*last = MIN(*last, position - (test == INDEX_BELOW));
 	}
 	return i;
 }
 
-/* False where the ranges overlap so much that their lists would be too long. */
+/* Fills the range lists. Returns false if the ranges overlap so much that the
+ * lists would be too long. */
 static bool
-make_ranges(struct filling *f, const struct condition *conditions, size_t n)
+make_ranges(struct index_builder *f, const struct condition *conditions, size_t n)
 {
 	struct index_bound *bounds = make_bounds(f, conditions, n);
 	uint32_t first, last;
@@ -320,13 +323,13 @@ make_ranges(struct filling *f, const struct condition *conditions, size_t n)
 		for (; first <= last; first++)
 			list_add(f, &bounds[first / 2].blocks[first % 2],
 			    block);
-		if (f->listed.n > SPREAD * n)
+		if (f->pending.n > SPREAD * n)
 			return false;
 	}
 	return true;
 }
 
-/* -- rows ------------------------------------------------------------------- */
+/* Decision table rows */
 
 static bool
 is_same_path(const struct ir_func *func, const struct ir_stmt *a,
@@ -344,10 +347,10 @@ is_same_path(const struct ir_func *func, const struct ir_stmt *a,
 	return true;
 }
 
-/* Is the pattern the beginning that was found of it and a star, with one delimiter at
- * most? */
+/* Returns true if the glob pattern is the row's prefix followed by `*`, with at
+ * most one delimiter. */
 static bool
-is_beginning(struct value pattern, struct value delimiters,
+is_prefix_glob(struct value pattern, struct value delimiters,
     struct index_row *row)
 {
 	if (row->test != INDEX_BEGINS || pattern.len != row->key.len + 1 ||
@@ -359,10 +362,11 @@ is_beginning(struct value pattern, struct value delimiters,
 	return row->stop != '\0';
 }
 
-/* Do the statements before the last one say just the `n` conditions that were found of
- * them? A test gives one at most, unless it is a membership. */
+/* Returns true if the statements before the last one are exactly the `n`
+ * extracted conditions. Each test except membership yields at most one
+ * condition. */
 static bool
-says_no_more(const struct reader *r, const struct code_index *index,
+has_only_conditions(const struct reader *r, const struct code_index *index,
     const struct ir_block *block, size_t n, struct index_row *row)
 {
 	const struct ir_stmt *last = &block->stmts[block->n - 1], *glob = NULL;
@@ -387,12 +391,12 @@ says_no_more(const struct reader *r, const struct code_index *index,
 	}
 	return tests == n &&
 	    (glob == NULL ||
-		is_beginning(r->func->constants[~glob->args[0]],
+		is_prefix_glob(r->func->constants[~glob->args[0]],
 		    r->func->constants[~glob->args[1]], row));
 }
 
-/* Makes a row of the block that has these conditions on the document, if it is one.
- * Nothing stands before the blocks, so the first that gives a value meets no other. */
+/* Converts a block to a row if possible. No statement may precede the blocks,
+ * so that the first result cannot conflict with an earlier one. */
 static bool
 make_row(const struct reader *r, const struct code_index *index,
     const struct condition *conditions, size_t n, struct index_row *row)
@@ -411,16 +415,17 @@ make_row(const struct reader *r, const struct code_index *index,
 	row->key = conditions[0].value;
 	row->test = (uint8_t)conditions[0].test;
 	if ((last->op != IR_RETURN && last->op != IR_ASSIGN_ONCE) ||
-	    !ir_is_constant(last->a) || !says_no_more(r, index, block, n, row))
+	    !ir_is_constant(last->a) ||
+	    !has_only_conditions(r, index, block, n, row))
 		return false;
 	row->result = r->func->constants[~last->a];
 	row->target = last->op == IR_RETURN ? -1 : last->target;
 	return true;
 }
 
-/* Where each has a line of its own, with its key. */
+/* Copies the rows so that each is aligned to a cache line and holds its key inline. */
 static const struct index_row *
-keep_rows(struct arena *arena, const struct index_row *rows, size_t n)
+copy_rows_aligned(struct arena *arena, const struct index_row *rows, size_t n)
 {
 	char *room = arena_array(arena, n + 1, sizeof(*rows));
 	struct index_row *kept = memcpy(room + -(uintptr_t)room % ARENA_LINE,
@@ -434,7 +439,7 @@ keep_rows(struct arena *arena, const struct index_row *rows, size_t n)
 	return kept;
 }
 
-/* -- making one ------------------------------------------------------------- */
+/* Construction */
 
 static int
 by_distinct(const void *a, const void *b)
@@ -446,8 +451,8 @@ by_distinct(const void *a, const void *b)
 	return (x->id > y->id) - (x->id < y->id);
 }
 
-/* All documents, on the heap: those first about which there are the most different
- * conditions. One without any ends them. */
+/* Returns all documents in a heap array, most distinct conditions first. An
+ * entry without conditions terminates it. */
 static struct document *
 rank(struct reader *r)
 {
@@ -484,16 +489,16 @@ rank(struct reader *r)
 	return documents;
 }
 
-/* Conditions by what finds them. */
-struct sorted {
-	VEC(struct condition) equal, begins, ends, ranges; /* heap */
+/* Conditions grouped by lookup structure. */
+struct condition_groups {
+	VEC(struct condition) equal, begins, ends, ranges; /* On the heap. */
 	VEC(uint32_t) others;
 };
 
-/* Of a block's conditions on the document, those that tell the most. */
+/* Groups the most selective of a block's conditions on the document. */
 static void
-sort_block(struct sorted *sorted, const struct condition *conditions, size_t n,
-    uint32_t block)
+sort_block(struct condition_groups *sorted, const struct condition *conditions,
+    size_t n, uint32_t block)
 {
 	const struct condition *begins = NULL, *ends = NULL;
 	bool equal = false;
@@ -530,16 +535,15 @@ copy_list(struct arena *arena, const uint32_t *blocks, size_t n)
 	return list;
 }
 
-/* Fills the tables of the index from what was sorted; false where they would be too
- * large. */
+/* Fills the index's tables. Returns false if they would be too large. */
 static bool
-fill(struct code_index *index, struct sorted *sorted, struct arena *arena)
+fill(struct code_index *index, struct condition_groups *sorted, struct arena *arena)
 {
-	struct filling f = { .index = index, .arena = arena };
+	struct index_builder f = { .index = index, .arena = arena };
 	uint32_t *all = new_list(arena, index->n);
 
 	if (!make_ranges(&f, sorted->ranges.items, sorted->ranges.n)) {
-		vec_fini(&f.listed);
+		vec_fini(&f.pending);
 		return false;
 	}
 	for (uint32_t i = 0; i < index->n; i++)
@@ -554,7 +558,7 @@ fill(struct code_index *index, struct sorted *sorted, struct arena *arena)
 	    sorted->begins.n);
 	index->ends = make_affixes(&f, sorted->ends.items, sorted->ends.n);
 	make_lists(&f);
-	vec_fini(&f.listed);
+	vec_fini(&f.pending);
 	index->places = arena_array(arena, index->n + 1,
 	    sizeof(*index->places));
 	return true;
@@ -564,8 +568,8 @@ static bool
 sort_and_fill(const struct reader *r, uint32_t document, bool with_rows,
     struct code_index *index)
 {
-	struct sorted sorted = { 0 };
-	VEC(struct condition) own = { 0 }; /* the block's */
+	struct condition_groups sorted = { 0 };
+	VEC(struct condition) own = { 0 }; /* The current block's conditions. */
 	struct index_row *rows = mem_calloc(index->n, sizeof(*rows));
 	size_t at = 0, n_rows = 0;
 	bool ok;
@@ -582,7 +586,7 @@ sort_and_fill(const struct reader *r, uint32_t document, bool with_rows,
 	}
 	ok = fill(index, &sorted, r->arena);
 	if (ok && n_rows > 0)
-		index->rows = keep_rows(r->arena, rows, index->n);
+		index->rows = copy_rows_aligned(r->arena, rows, index->n);
 	mem_free(rows);
 	vec_fini(&own);
 	vec_fini(&sorted.equal);
@@ -593,89 +597,91 @@ sort_and_fill(const struct reader *r, uint32_t document, bool with_rows,
 	return ok;
 }
 
-/* Gives the index those by the paths among the documents that follow its own. */
+/* Adds secondary indexes on the next best document paths. */
 static void
-add_sieves(const struct reader *r, const struct document *documents,
+add_secondary_indexes(const struct reader *r, const struct document *documents,
     struct code_index *index)
 {
-	struct code_index *sieves = arena_array(r->arena, SIEVES_MAX, sizeof(*sieves));
+	struct code_index *all = arena_array(r->arena, INDEX_SECONDARY_MAX, sizeof(*all));
 
-	for (size_t i = 0; i < SIEVES_MAX && documents[i].distinct > 1; i++) {
-		struct code_index *sieve = &sieves[index->n_sieves];
+	for (size_t i = 0; i < INDEX_SECONDARY_MAX && documents[i].distinct > 1; i++) {
+		struct code_index *secondary = &all[index->n_secondary];
 
-		*sieve = (struct code_index){ .path = documents[i].path,
+		*secondary = (struct code_index){ .path = documents[i].path,
 			.first = index->first, .n = index->n };
-		if (sieve->path == NULL || !sort_and_fill(r, documents[i].id, false, sieve))
+		if (secondary->path == NULL ||
+		    !sort_and_fill(r, documents[i].id, false, secondary))
 			continue;
-		sieve_prepare(sieve, r->arena);
-		index->n_sieves++;
+		multi_index_prepare(secondary, r->arena);
+		index->n_secondary++;
 	}
-	index->sieves = sieves;
+	index->secondary = all;
 }
 
-/* False where none pays. */
+/* Builds the index on the best document. Returns false if it would not pay off. */
 static bool
-make_by(const struct reader *r, const struct document *documents,
+build_for_document(const struct reader *r, const struct document *documents,
     struct code_index *index)
 {
 	bool many = documents->distinct >= (r->by_keys ? INDEX_KEYS_MIN : INDEX_MIN);
-	bool may_sift = !r->by_keys && documents->distinct > 1 &&
-	    index->n >= SIEVE_BLOCKS_MIN && index->n <= SIEVE_BLOCKS_MAX;
+	bool may_intersect = !r->by_keys && documents->distinct > 1 &&
+	    index->n >= MULTI_INDEX_BLOCKS_MIN && index->n <= MULTI_INDEX_BLOCKS_MAX;
 
 	index->path = documents->path;
 	index->argument = (ir_operand)documents->id;
-	if ((!many && !may_sift) || !sort_and_fill(r, documents->id, true, index))
+	if ((!many && !may_intersect) || !sort_and_fill(r, documents->id, true, index))
 		return false;
-	if (may_sift && index->longest + index->n_others >= SIEVE_CROWD)
-		add_sieves(r, documents + 1, index);
-	if (index->n_sieves == 0)
+	if (may_intersect && index->longest + index->n_others >= MULTI_INDEX_CANDIDATES_MIN)
+		add_secondary_indexes(r, documents + 1, index);
+	if (index->n_secondary == 0)
 		return many && index->n_others <= index->n / 2;
-	sieve_prepare(index, r->arena);
+	multi_index_prepare(index, r->arena);
 	return true;
 }
 
-/* `index` says which blocks these are, and by what they are to be found. */
+/* Builds an index for the blocks and the mode that `index` specifies, or
+ * returns NULL. */
 static struct code_index *
-make_of(const struct ir_func *func, struct code_index index, struct arena *arena)
+try_build(const struct ir_func *func, struct code_index index, struct arena *arena)
 {
 	struct reader r = { .func = func, .arena = arena, .by_keys = index.by_keys };
-	struct code_index *made = NULL;
+	struct code_index *built = NULL;
 	struct document *documents;
 
 	for (; r.block < index.n; r.block++)
 		conditions_read(&r, func->body->stmts[index.first + r.block].block);
 	documents = rank(&r);
-	if (make_by(&r, documents, &index))
-		made = arena_memdup(arena, &index, sizeof(index));
+	if (build_for_document(&r, documents, &index))
+		built = arena_memdup(arena, &index, sizeof(index));
 	mem_free(documents);
 	map_fini(&r.paths);
 	vec_fini(&r.conditions);
-	return made;
+	return built;
 }
 
 struct code_index *
 index_make(const struct ir_func *func, struct arena *arena)
 {
 	const struct ir_block *body = func->body;
-	struct code_index index = { .first = 0 }, *made;
+	struct code_index index = { .first = 0 }, *built;
 
 	while (index.first < body->n && body->stmts[index.first].op != IR_BLOCK)
 		index.first++;
 	while (index.first + index.n < body->n &&
 	    body->stmts[index.first + index.n].op == IR_BLOCK)
 		index.n++;
-	made = index.n < INDEX_MIN ? NULL : make_of(func, index, arena);
+	built = index.n < INDEX_MIN ? NULL : try_build(func, index, arena);
 	index.by_keys = true;
-	return made != NULL || index.n < INDEX_KEYS_MIN ?
-	    made :
-	    make_of(func, index, arena);
+	return built != NULL || index.n < INDEX_KEYS_MIN ?
+	    built :
+	    try_build(func, index, arena);
 }
 
-/* -- using it --------------------------------------------------------------- */
+/* Lookup */
 
-/* Adds a list, unless it is empty; `n` counts those that find no room, too. */
+/* Adds a non-empty candidate list. `n` also counts lists that do not fit. */
 static inline void
-lead(const struct code_index *index, const struct index_list *list,
+add_candidates(const struct code_index *index, const struct index_list *list,
     struct index_lists *lists, unsigned *n)
 {
 	if (list->first == INDEX_END)
@@ -702,12 +708,12 @@ find_affixes(const struct code_index *index, bool last, struct str text,
 			return;
 		hash = hash_text(index->seed,
 		    last ? text.p + text.len - len : text.p, len);
-		lead(index, &find_entry(&affixes->table, hash)->blocks, lists,
-		    n);
+		add_candidates(index,
+		    &find_entry(&affixes->table, hash)->blocks, lists, n);
 	}
 }
 
-/* False where all blocks have to run, or might as well. */
+/* Adds the candidates for an object's keys. Returns false if all blocks must run. */
 static bool
 find_keys(const struct code_index *index, struct value v,
     struct index_lists *lists, unsigned n)
@@ -721,7 +727,7 @@ find_keys(const struct code_index *index, struct value v,
 			continue;
 		if (value_bulk(key) >= INDEX_BULK_MAX)
 			return false;
-		lead(index, &find_entry(&index->equal,
+		add_candidates(index, &find_entry(&index->equal,
 		    hash_value(index->seed, key))->blocks, lists, &n);
 	}
 	return n <= INDEX_LISTS;
@@ -741,10 +747,10 @@ index_find(const struct code_index *index, struct value v,
 		return;
 	if (!index->by_keys && bulk < INDEX_BULK_MAX &&
 	    (!affixes || v.tag == VALUE_STRING)) {
-		uint32_t place;
+		uint32_t position;
 
 		if (index->equal.mask > 1)
-			lead(index,
+			add_candidates(index,
 			    &find_entry(&index->equal,
 				hash_value(index->seed, v))
 				 ->blocks,
@@ -752,18 +758,20 @@ index_find(const struct code_index *index, struct value v,
 		find_affixes(index, false, value_str(v), ret, &n);
 		find_affixes(index, true, value_str(v), ret, &n);
 		if (index->n_bounds > 0) {
-			place = find_place(index, v);
-			lead(index, &index->bounds[place / 2].blocks[place % 2],
+			position = find_position(index, v);
+			add_candidates(index,
+			    &index->bounds[position / 2].blocks[position % 2],
 			    ret, &n);
 		}
 		if (n <= INDEX_LISTS)
 			return;
 	}
-	/* Who would err about it has to run, and so does all that is large. */
+	/* Run all blocks if the value is large or could make a condition raise
+	 * an error. */
 	index_lead_to(index->all, ret);
 }
 
-/* The row that holds for the value, if its lists have no other block. */
+/* Returns the matching row if it is the only candidate, or else NULL. */
 static inline const struct index_row *
 find_row(const struct code_index *index, struct value v,
     const struct index_lists *lists)
@@ -776,7 +784,7 @@ find_row(const struct code_index *index, struct value v,
 	    list[1] != INDEX_END || !value_defined(index->rows[*list].result))
 		return NULL;
 	row = &index->rows[*list];
-	/* Bounds lead to what holds, hashes only to what may. */
+	/* Range lookups are exact, but hash lookups must be verified. */
 	if (row->test >= INDEX_ABOVE)
 		return row;
 	if (row->test == INDEX_EQUAL)

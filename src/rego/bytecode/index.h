@@ -1,79 +1,82 @@
-/* Which rules of a function may hold: found by a document that their bodies ask
- * about, so that the others need not begin.
+/* Rule indexing: selects the rules of a function that can match a document, so
+ * that the others are skipped.
  *
- * Bodies stand in the function as blocks, one behind the other. Of each, the first
- * statements are read, as long as they can neither err nor be noticed. Where many
- * compare the same path of the input or of data, or the same argument, with
- * constants, it decides: the constants are in tables, and what it is leads to lists
- * of blocks, which then run in their order. A rule may be tried in vain, for the
- * block compares again; none is left out that might hold, or might err. Where the blocks
- * ask for different keys of one object instead, those that it has decide. Where
- * one document leaves many, others are asked too: see sieve.c.
+ * The rule bodies are consecutive blocks, and their leading conditions are
+ * extracted as conditions.h describes. If many compare the same input path,
+ * data path or argument with constants, the constants go into lookup tables
+ * that map the document's value to lists of candidate blocks. Candidates run in
+ * source order and repeat the comparison, so false positives are harmless. No
+ * rule that could match or raise an error is skipped. If the blocks require
+ * different keys of one object, its keys select them. If one document leaves
+ * many candidates, secondary indexes narrow them down (multi_index.c).
  *
- * Of thousands of rules little is in the nearest caches, so the time is that of the
- * lines which are read one after the other. A table has hashes instead of constants,
- * and a list of one block stands in its entry: that is one line. A number is first
- * found in a table by its size, which makes two. The code of a rule and its constants
- * would be four more; so a rule that says no more than a row of a table would, a constant
- * for a condition on the document, is one line too, which is read instead. */
+ * With thousands of rules, the time is dominated by dependent cache misses. A
+ * table stores hashes instead of constants, and a single-block list inline, so
+ * a lookup costs one cache line. A number is first mapped to a bucket, which
+ * makes two. A rule's code and constants would cost four more, so a rule that
+ * only maps a condition to a constant is stored as a one-line decision table
+ * row. */
 #pragma once
 
 #include "rego/plan/ir.h"
 
 enum {
-	INDEX_MIN = 8, /* blocks for which an index pays */
-	INDEX_KEYS_MIN = 32, /* keys, likewise: each of an object is looked for */
-	INDEX_LISTS = 8, /* that one value leads to */
-	INDEX_BULK_MAX = 64, /* of a value that is looked for */
-	INDEX_FEW = 32, /* blocks that sieves may leave, with the end of their list */
+	INDEX_MIN = 8, /* Blocks from which an index pays off. */
+	/* The threshold for indexing by keys, each of which costs a lookup. */
+	INDEX_KEYS_MIN = 32,
+	INDEX_LISTS = 8, /* Candidate lists per value. */
+	INDEX_BULK_MAX = 64, /* The largest value that is looked up. */
+	INDEX_FEW = 32, /* Candidates after intersection, plus the terminator. */
 
-	SIEVES_MAX = 5, /* documents besides the first */
-	SIEVE_BLOCKS_MIN = 32,
-	SIEVE_BLOCKS_MAX = 1 << 16,
-	SIEVE_CROWD = 6, /* blocks that the first leaves, from which on they pay */
+	INDEX_SECONDARY_MAX = 5, /* Documents besides the first. */
+	MULTI_INDEX_BLOCKS_MIN = 32,
+	MULTI_INDEX_BLOCKS_MAX = 1 << 16,
+	MULTI_INDEX_CANDIDATES_MIN = 6, /* Candidates from which intersection pays off. */
 };
-#define INDEX_END UINT32_MAX /* of a list */
+#define INDEX_END UINT32_MAX /* Terminates a block list. */
 
-/* Blocks, up to INDEX_END: here if they are one or none, else elsewhere. */
+/* A list of blocks that ends with INDEX_END. Lists of up to one block are
+ * stored inline. */
 struct index_list {
-	uint32_t first; /* or where they stand in `lists` of the index */
-	uint32_t second; /* INDEX_END, unless they do */
+	uint32_t first; /* The block, or an offset into the index's `lists`. */
+	uint32_t second; /* INDEX_END if the list is inline. */
 };
 
-/* Blocks by the hash of a constant. */
+/* A hash table entry that maps a constant to blocks. */
 struct index_entry {
-	uint32_t check; /* one half of it; the other says where it stands */
-	struct index_list blocks; /* none = free */
+	uint32_t check; /* The low half of the hash; the high half selects the bucket. */
+	struct index_list blocks; /* Empty if the entry is free. */
 };
 struct index_table {
 	struct index_entry *entries;
-	uint32_t mask; /* entries, less one */
+	uint32_t mask; /* The number of entries minus one. */
 };
 
-/* The blocks that hold between the bound before and this one, and for this one. */
+/* A range boundary, with the blocks for the values just below it and for the
+ * value itself. */
 struct index_bound {
 	struct value v;
 	struct index_list blocks[2];
 };
 
-/* Bounds that are all numbers, by equal stretches from the least to the greatest. */
+/* Equal-width buckets over numeric bounds, for interpolation search. */
 struct index_scale {
 	double least, factor;
-	/* Of each, the first of `width` bounds that have all of its own among them.
-	 * NULL = there is no scale. */
+	/* Per bucket, the first of `width` bounds that include all bounds in
+	 * the bucket. NULL if there are no buckets. */
 	const uint32_t *firsts;
 	uint32_t last, width;
 };
 
-/* Texts that the document begins or ends with, by their lengths. */
+/* The indexed prefixes or suffixes, and their distinct lengths. */
 struct index_affixes {
 	struct index_table table;
 	const uint32_t *lengths;
-	uint32_t n; /* 0 = there are none */
+	uint32_t n; /* The number of lengths; may be 0. */
 };
 
-/* How a document has to be for a block to hold. EQUAL is one of several where it
- * is looked for in a collection. */
+/* The kind of condition that a block puts on a document. A membership test
+ * becomes several EQUAL conditions. */
 enum index_test {
 	INDEX_EQUAL,
 	INDEX_BEGINS,
@@ -86,55 +89,56 @@ enum index_test {
 
 enum { INDEX_ROW_TEXT = 24 };
 
-/* All that a block says. */
+/* A decision table row: the complete effect of a block. */
 struct index_row {
-	struct value result; /* undefined = it is no row */
-	struct value key; /* of the tests that are no orders */
-	int32_t target; /* the local that gets the result; -1 = it is returned */
+	struct value result; /* VALUE_UNDEF if the block is not a row. */
+	struct value key; /* For equality and affix tests. */
+	int32_t target; /* The local for the result; -1 returns it. */
 	uint8_t test; /* enum index_test */
-	char stop; /* what must not follow the beginning, or NUL */
-	char text[INDEX_ROW_TEXT]; /* of the key, if it fits */
+	char stop; /* A byte that must not follow the prefix, or NUL. */
+	char text[INDEX_ROW_TEXT]; /* The key's text, if it fits. */
 };
-_Static_assert(sizeof(struct index_row) == ARENA_LINE, "a row is one line");
+_Static_assert(sizeof(struct index_row) == ARENA_LINE, "a row must fill one "
+    "cache line");
 
-/* A long list, with a bit for each block. */
+/* The bitmap form of a long block list. */
 struct index_set {
 	const uint32_t *list;
 	const void *bits;
 };
 
 struct code_index {
-	const struct ir_stmt *path; /* of the document; NULL = an argument */
+	const struct ir_stmt *path; /* The document; NULL for an argument. */
 	ir_operand argument;
-	bool by_keys; /* `equal` has keys that the document must have */
-	uint32_t first, n; /* statements of the function's body */
-	const uint32_t *all; /* blocks */
-	const uint32_t *others; /* those that do not compare it */
+	bool by_keys; /* `equal` holds keys that the document must have. */
+	uint32_t first, n; /* The range of blocks in the function's body. */
+	const uint32_t *all; /* The list of all blocks. */
+	const uint32_t *others; /* Blocks with no condition on the document. */
 	uint32_t n_others;
 	struct index_table equal;
 	struct index_affixes begins, ends;
-	const struct index_bound *bounds; /* one more is above all */
+	const struct index_bound *bounds; /* Followed by a sentinel above all values. */
 	uint32_t n_bounds;
-	bool integers; /* all of them are */
+	bool integers; /* All bounds are integers. */
 	struct index_scale scale;
-	uint64_t seed; /* of the hashes */
+	uint64_t seed; /* The hash seed. */
 	uint32_t *lists;
-	size_t n_lists; /* numbers in all of them, with their ends */
-	uint32_t longest; /* of those; 0 where none has several blocks */
-	const struct index_row *rows; /* by block; NULL = none is one */
-	int32_t *places; /* the instructions of the blocks, and behind them */
-	const struct code_index *sieves; /* of the same blocks by other paths */
-	uint32_t n_sieves;
-	VEC(struct index_set) sets; /* by list; only where there are sieves, and of these */
+	size_t n_lists; /* The used length of `lists`, with terminators. */
+	uint32_t longest; /* The longest list; 0 if all are inline. */
+	const struct index_row *rows; /* Per block; NULL if there are no rows. */
+	int32_t *places; /* The first instruction of each block, then the end. */
+	const struct code_index *secondary; /* Indexes of the same blocks by other paths. */
+	uint32_t n_secondary;
+	VEC(struct index_set) sets; /* Sorted by list; only for multi-key indexes. */
 };
 
-/* The lists that a value leads to; the rest is NULL. */
+/* The candidate lists for a value. Unused entries are NULL. */
 struct index_lists {
 	const uint32_t *at[INDEX_LISTS];
-	uint32_t few[INDEX_FEW]; /* the one that sieves have left */
+	uint32_t few[INDEX_FEW]; /* Holds the result of an intersection. */
 };
 
-/* One step of the hashes by which indexes of rules, and of collections, find things. */
+/* Mixes a word into a hash. Rule indexes and hash joins use it. */
 static inline uint64_t
 index_mix(uint64_t hash, uint64_t more)
 {
@@ -142,31 +146,33 @@ index_mix(uint64_t hash, uint64_t more)
 	return hash ^ hash >> 32;
 }
 
-/* What a path of a document is known by. */
+/* Replaces the contents of `out` with a unique name for a document path. */
 void index_name_path(const struct ir_func *func, const struct ir_stmt *path,
     struct buf *out);
 
-/* The index of a function's rules, in `arena`; NULL where none pays. */
+/* Builds the rule index of a function in `arena`. Returns NULL if an index
+ * would not pay off. The index is immutable once code generation ends. */
 struct code_index *index_make(const struct ir_func *func, struct arena *arena);
 
-/* What the document's value, which may be undefined, leads to. */
+/* Finds the candidate lists for a document's value, which may be undefined. */
 void index_find(const struct code_index *index, struct value v,
     struct index_lists *ret);
 
-/* The same; but where that is one row, which holds, it returns this, and the lists are
- * empty. Else NULL. */
+/* Finds the candidates like index_find(). If the only one is a matching row,
+ * returns it and leaves the lists empty. Otherwise returns NULL. */
 const struct index_row *index_choose(const struct code_index *index,
     struct value v, struct index_lists *ret);
 
-/* Gives an index that has sieves, or is one, its sets. */
-void sieve_prepare(struct code_index *index, struct arena *arena);
-/* Have they so many blocks that sieves pay? */
-bool sieve_pays(const struct index_lists *lists);
-/* Leaves of the lists what the documents of the sieves lead to as well, where that is few. */
-void sieve_sift(const struct code_index *index, const struct value *values,
+/* Builds the bitmaps of a primary or secondary index in `arena`. */
+void multi_index_prepare(struct code_index *index, struct arena *arena);
+/* Returns true if the lists have enough candidates to justify an intersection. */
+bool multi_index_is_worthwhile(const struct index_lists *lists);
+/* Intersects the candidates with those of the secondary indexes, whose document
+ * values are `values`. Leaves the lists unchanged if too many remain. */
+void multi_index_intersect(const struct code_index *index, const struct value *values,
     struct index_lists *lists);
 
-/* Makes it the only one of the lists; NULL leaves none. */
+/* Replaces the candidates with one list, or with none if it is NULL. */
 static inline void
 index_lead_to(const uint32_t *list, struct index_lists *lists)
 {
@@ -174,13 +180,13 @@ index_lead_to(const uint32_t *list, struct index_lists *lists)
 	lists->at[0] = list;
 }
 
-/* The next block, or INDEX_END. */
+/* Removes and returns the lowest candidate block, or INDEX_END. */
 static inline uint32_t
 index_next(struct index_lists *lists)
 {
 	uint32_t next = INDEX_END;
 
-	if (lists->at[0] != NULL && lists->at[1] == NULL) { /* mostly */
+	if (lists->at[0] != NULL && lists->at[1] == NULL) { /* The common case. */
 		next = *lists->at[0];
 		lists->at[0] += next != INDEX_END;
 		return next;

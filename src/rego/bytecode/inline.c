@@ -1,133 +1,136 @@
-/* Short rules in the code of those who ask for them.
+/* Inlines short rules into their callers.
  *
- * To call a rule and to remember what it came to takes as long as three of its
- * instructions, and most rules have few more. One that only reads, compares and computes
- * may be evaluated twice: nobody sees that. Its locals come behind those of its caller,
- * its constants too, and where it returns it gives its value and goes on behind itself.
+ * Calling and memoizing a rule costs about three instructions, and most rules
+ * have few more. A rule that only reads, compares and computes can be evaluated
+ * twice without any observable effect. Its locals and constants are appended to
+ * the caller's, and each return becomes an assignment and a jump.
  *
- * Code grows little by that: a rule is spliced where few ask for it, and not in loops and
- * functions, where to remember it is cheaper. */
+ * To limit code growth, only rules with few callers are inlined, and never
+ * inside loops or functions, where memoization is cheaper. */
 #include "rego/bytecode/peephole.h"
 
 enum {
-	SPLICE_CALLERS_MAX = 2, /* of a rule */
-	SPLICE_INSTRS_MAX = 128, /* that one function gets, and that it has before */
-	SPLICE_NEVER = SPLICE_INSTRS_MAX + 1,
+	INLINE_CALLERS_MAX = 2, /* Callers of an inlined rule. */
+	INLINE_INSTRS_MAX = 128, /* Bounds a function's own and its added instructions. */
+	INLINE_NEVER = INLINE_INSTRS_MAX + 1,
 	CELL = sizeof(struct value),
 };
 
-struct splicer {
+struct inliner {
 	struct arena *arena;
-	uint32_t *callers; /* by function; heap, as all here */
+	uint32_t *callers; /* Call counts per function. */
 	struct draft draft;
 	VEC(struct value) constants;
 	uint32_t steps;
 };
 
-/* A function's code in the draft. */
+/* A function that is being copied into the draft. */
 struct part {
 	const struct ir_func *func;
-	int32_t locals, constants; /* how many stand before its own */
-	const struct code_instr *call; /* in the draft's terms; NULL = it is none's */
+	int32_t locals, constants; /* The offsets of its locals and constants. */
+	/* The call that it replaces; NULL for the caller itself. */
+	const struct code_instr *call;
 	unsigned depth;
 };
 
-/* Where an instruction of a part goes on while that has no end. */
-enum { AT_BEHIND = -1, AT_FAILED = -2 };
+/* Placeholder jump targets for the two exits of an inlined rule. */
+enum { AT_SUCCEEDED = -1, AT_FAILED = -2 };
 
-/* -- which ----------------------------------------------------------------- */
+/* Inlining heuristics */
 
-/* How many instructions the rule has with all that it calls; SPLICE_NEVER or more where it
- * cannot be spliced. Recursion ends at CODE_SPLICE_DEPTH. */
+/* Returns the instruction count of a rule including its callees, or at least
+ * INLINE_NEVER if it cannot be inlined. CODE_INLINE_DEPTH bounds the recursion. */
 static uint32_t
-size_of(const struct splicer *s, const struct ir_func *rule, unsigned depth)
+inlined_size(const struct inliner *s, const struct ir_func *rule, unsigned depth)
 {
 	const struct code *code = rule->code;
 	uint32_t size = code->n;
 
-	if (depth > CODE_SPLICE_DEPTH || rule->kind != IR_COMPLETE ||
-	    s->callers[rule->id] > SPLICE_CALLERS_MAX)
-		return SPLICE_NEVER;
-	for (uint32_t i = 0; i < code->n && size < SPLICE_NEVER; i++)
+	if (depth > CODE_INLINE_DEPTH || rule->kind != IR_COMPLETE ||
+	    s->callers[rule->id] > INLINE_CALLERS_MAX)
+		return INLINE_NEVER;
+	for (uint32_t i = 0; i < code->n && size < INLINE_NEVER; i++)
 		switch ((enum code_op)code->instrs[i].op) {
 		case CODE_RULE:
-			size += size_of(s, code->instrs[i].stmt->func, depth + 1);
+			size += inlined_size(s, code->instrs[i].stmt->func,
+			    depth + 1);
 			break;
 		case CODE_PLAIN:
-		case CODE_ASSIGN_ONCE: /* a conflict is told of its function */
+		case CODE_ASSIGN_ONCE: /* A conflict is reported by rerunning its function. */
 		case CODE_CHOOSE:
 		case CODE_SCAN:
 		case CODE_CALL:
 		case CODE_BUILTIN:
-			return SPLICE_NEVER;
+			return INLINE_NEVER;
 		default:
 			break;
 		}
 	return size;
 }
 
-/* Marks the calls of a function that are spliced; false where there is none. */
+/* Marks the calls of a function that are inlined. Returns false if there are none. */
 static bool
-choose_calls(const struct splicer *s, const struct ir_func *func, bool *ret)
+choose_calls(const struct inliner *s, const struct ir_func *func, bool *ret)
 {
 	const struct code *code = func->code;
-	uint32_t room = SPLICE_INSTRS_MAX, loops = 0;
+	uint32_t room = INLINE_INSTRS_MAX, loops = 0;
 
 	if (code == NULL || func->n_args > 0 || code->index != NULL ||
-	    code->n > SPLICE_INSTRS_MAX)
+	    code->n > INLINE_INSTRS_MAX)
 		return false;
 	for (uint32_t i = 0; i < code->n; i++) {
 		const struct code_instr *in = &code->instrs[i];
 		uint32_t size = in->op == CODE_RULE && loops == 0 ?
-		    size_of(s, in->stmt->func, 1) : SPLICE_NEVER;
+		    inlined_size(s, in->stmt->func, 1) : INLINE_NEVER;
 
 		loops += in->op == CODE_SCAN;
 		loops -= in->op == CODE_TURN;
 		ret[i] = size <= room;
 		room -= ret[i] ? size : 0;
 	}
-	return room < SPLICE_INSTRS_MAX;
+	return room < INLINE_INSTRS_MAX;
 }
 
-/* -- operands -------------------------------------------------------------- */
+/* Operand relocation */
 
 static ir_operand
-moved(const struct part *part, ir_operand operand)
+relocate(const struct part *part, ir_operand operand)
 {
 	return ir_is_constant(operand) ? operand - part->constants :
 					 operand + part->locals;
 }
 
 static const struct ir_stmt *
-move_stmt(struct splicer *s, const struct part *part, const struct ir_stmt *stmt)
+relocate_stmt(struct inliner *s, const struct part *part,
+    const struct ir_stmt *stmt)
 {
 	struct ir_stmt *copy = arena_memdup(s->arena, stmt, sizeof(*stmt));
 	ir_operand *args = arena_array(s->arena, stmt->n_args, sizeof(*args));
 
 	for (unsigned i = 0; i < stmt->n_args; i++)
-		args[i] = moved(part, stmt->args[i]);
+		args[i] = relocate(part, stmt->args[i]);
 	copy->args = args;
-	copy->target = moved(part, stmt->target);
-	copy->a = moved(part, stmt->a);
-	copy->b = moved(part, stmt->b);
+	copy->target = relocate(part, stmt->target);
+	copy->a = relocate(part, stmt->a);
+	copy->b = relocate(part, stmt->b);
 	return copy;
 }
 
 static void
-move_instr(struct splicer *s, const struct part *part, struct code_instr *in)
+relocate_instr(struct inliner *s, const struct part *part, struct code_instr *in)
 {
-	in->target = moved(part, in->target / CELL) * CELL;
-	if (in->op != CODE_INPUT) /* where its keys stood is the same here */
-		in->a = moved(part, in->a / CELL) * CELL;
-	in->b = moved(part, in->b / CELL) * CELL;
-	in->stmt = move_stmt(s, part, in->stmt);
+	in->target = relocate(part, in->target / CELL) * CELL;
+	if (in->op != CODE_INPUT) /* The inline cache index of INPUT is not relocated. */
+		in->a = relocate(part, in->a / CELL) * CELL;
+	in->b = relocate(part, in->b / CELL) * CELL;
+	in->stmt = relocate_stmt(s, part, in->stmt);
 }
 
-/* -- instructions ---------------------------------------------------------- */
+/* Instructions */
 
-/* One for the operand of a return. */
+/* Adds an instruction that takes the operand of a return. */
 static void
-add_like(struct splicer *s, const struct code_instr *ret, enum code_op op,
+add_for_return(struct inliner *s, const struct code_instr *ret, enum code_op op,
     enum ir_op ir, int32_t target, int32_t fail)
 {
 	struct ir_stmt *stmt = arena_memdup(s->arena, ret->stmt, sizeof(*stmt));
@@ -148,30 +151,33 @@ may_be_unset(const struct code *code, int32_t local)
 	return false;
 }
 
-/* What takes the place of a return, which was moved. */
+/* Adds the instructions that replace a relocated return. */
 static void
-add_give(struct splicer *s, const struct part *part, struct code_instr ret)
+add_inlined_return(struct inliner *s, const struct part *part,
+    struct code_instr ret)
 {
 	const struct code_instr *call = part->call;
 
 	if (ret.a >= 0 &&
 	    may_be_unset(part->func->code, ret.a - part->locals * CELL))
-		add_like(s, &ret, CODE_IS_DEFINED, IR_IS_DEFINED, 0, ret.fail);
+		add_for_return(s, &ret, CODE_IS_DEFINED, IR_IS_DEFINED, 0,
+		    ret.fail);
 	if (call->test && ret.a >= 0)
-		add_like(s, &ret, CODE_NOT_FALSE, IR_NOT_FALSE, 0, AT_FAILED);
+		add_for_return(s, &ret, CODE_NOT_FALSE, IR_NOT_FALSE, 0, AT_FAILED);
 	if (call->test && ret.a < 0 &&
 	    s->constants.items[~(ret.a / CELL)].tag == VALUE_FALSE)
-		add_like(s, &ret, CODE_JUMP, IR_BREAK, 0, AT_FAILED);
+		add_for_return(s, &ret, CODE_JUMP, IR_BREAK, 0, AT_FAILED);
 	else
-		add_like(s, &ret, CODE_GIVE, IR_ASSIGN, call->target, AT_BEHIND);
+		add_for_return(s, &ret, CODE_GIVE, IR_ASSIGN, call->target,
+		    AT_SUCCEEDED);
 }
 
-static void add_part(struct splicer *s, const struct part *part,
+static void add_part(struct inliner *s, const struct part *part,
     const bool *chosen);
 
-/* The rule that an instruction of the part calls. */
+/* Inlines the rule that an instruction of `part` calls. */
 static void
-add_rule(struct splicer *s, const struct part *part,
+add_rule(struct inliner *s, const struct part *part,
     const struct code_instr *call)
 {
 	const struct ir_func *rule = call->stmt->func;
@@ -187,65 +193,65 @@ add_rule(struct splicer *s, const struct part *part,
 	add_part(s, &inner, NULL);
 }
 
-/* The instructions from `from` on are of one of the part's, and go on at others of the
- * part, whose places are known now. Those of a rule know theirs, but for its ends. */
+/* Resolves the jumps of the instructions from `from` to `to`, which replace one
+ * original instruction. In an inlined rule, only the exits remain unresolved. */
 static void
-place_jumps(struct splicer *s, uint32_t from, uint32_t to,
-    const struct code_instr *call, const int32_t *places)
+resolve_jumps(struct inliner *s, uint32_t from, uint32_t to,
+    const struct code_instr *call, const int32_t *positions)
 {
 	for (uint32_t i = from; i < to; i++) {
 		struct code_instr *in = &s->draft.instrs.items[i];
 
 		if (call != NULL && in->fail < 0)
-			in->fail = in->fail == AT_BEHIND ? (int32_t)to :
-							   places[call->fail];
+			in->fail = in->fail == AT_SUCCEEDED ? (int32_t)to :
+							   positions[call->fail];
 		else if (call == NULL && in->fail >= 0)
-			in->fail = places[in->fail];
+			in->fail = positions[in->fail];
 		if (call == NULL && code_skips(in))
-			in->n = places[in->n];
+			in->n = positions[in->n];
 	}
 }
 
-/* `chosen`: which of its calls are spliced; NULL = all. Recursion ends at
- * CODE_SPLICE_DEPTH. */
+/* Copies a function into the draft. `chosen` marks the calls to inline, or is
+ * NULL for all. CODE_INLINE_DEPTH bounds the recursion. */
 static void
-add_part(struct splicer *s, const struct part *part, const bool *chosen)
+add_part(struct inliner *s, const struct part *part, const bool *chosen)
 {
 	const struct code *code = part->func->code;
-	struct code_instr own[SPLICE_INSTRS_MAX];
-	int32_t places[SPLICE_INSTRS_MAX + 1];
-	bool calls[SPLICE_INSTRS_MAX];
+	struct code_instr own[INLINE_INSTRS_MAX];
+	int32_t positions[INLINE_INSTRS_MAX + 1];
+	bool calls[INLINE_INSTRS_MAX];
 
 	for (uint32_t i = 0; i < code->n; i++) {
 		struct code_instr *in = &own[i];
 
-		places[i] = (int32_t)s->draft.instrs.n;
+		positions[i] = (int32_t)s->draft.instrs.n;
 		*in = draft_instr(code, i);
 		calls[i] = chosen != NULL ? chosen[i] : in->op == CODE_RULE;
 		if (part->call != NULL)
-			move_instr(s, part, in);
+			relocate_instr(s, part, in);
 		if (calls[i])
 			add_rule(s, part, in);
 		else if (part->call != NULL && in->op == CODE_RETURN)
-			add_give(s, part, *in);
+			add_inlined_return(s, part, *in);
 		else if (part->call != NULL && in->op == CODE_END)
-			add_like(s, in, CODE_JUMP, IR_BREAK, 0, AT_FAILED);
+			add_for_return(s, in, CODE_JUMP, IR_BREAK, 0, AT_FAILED);
 		else
 			vec_push(&s->draft.instrs, *in);
 	}
-	places[code->n] = (int32_t)s->draft.instrs.n;
+	positions[code->n] = (int32_t)s->draft.instrs.n;
 	for (uint32_t i = 0; i < code->n; i++)
-		place_jumps(s, (uint32_t)places[i], (uint32_t)places[i + 1],
-		    calls[i] ? &own[i] : NULL, places);
+		resolve_jumps(s, (uint32_t)positions[i], (uint32_t)positions[i + 1],
+		    calls[i] ? &own[i] : NULL, positions);
 }
 
-/* -- functions ------------------------------------------------------------- */
+/* Functions */
 
 static void
-splice_func(struct splicer *s, struct ir_func *func, const bool *chosen)
+inline_into_func(struct inliner *s, struct ir_func *func, const bool *chosen)
 {
 	struct code *codes = arena_array(s->arena, 2, sizeof(*codes));
-	struct code *spliced = codes + 1;
+	struct code *inlined = codes + 1;
 
 	s->draft.instrs.n = s->constants.n = 0;
 	s->draft.n_locals = func->code->n_locals;
@@ -255,22 +261,22 @@ splice_func(struct splicer *s, struct ir_func *func, const bool *chosen)
 	add_part(s, &(struct part){ .func = func }, chosen);
 	func->constants = arena_memdup(s->arena, s->constants.items,
 	    s->constants.n * sizeof(*s->constants.items));
-	codes[0] = *spliced = *func->code;
-	codes[0].spliced = spliced->spliced = spliced;
-	spliced->steps = (uint8_t)MIN(s->steps, (uint32_t)CODE_STEPS_MAX);
-	spliced->constants = code_turn(s->arena, func->constants,
+	codes[0] = *inlined = *func->code;
+	codes[0].inlined = inlined->inlined = inlined;
+	inlined->steps = (uint8_t)MIN(s->steps, (uint32_t)CODE_STEPS_MAX);
+	inlined->constants = code_reverse_constants(s->arena, func->constants,
 	    s->constants.n);
-	spliced->n_constants = (uint32_t)s->constants.n;
-	draft_finish(&s->draft, s->arena, spliced);
+	inlined->n_constants = (uint32_t)s->constants.n;
+	draft_finish(&s->draft, s->arena, inlined);
 	func->code = codes;
 }
 
 void
-splice_all(struct ir_program *program, struct arena *arena)
+inline_rules_all(struct ir_program *program, struct arena *arena)
 {
-	struct splicer s = { .arena = arena,
+	struct inliner s = { .arena = arena,
 		.callers = mem_calloc(program->n_funcs + 1, sizeof(uint32_t)) };
-	bool chosen[SPLICE_INSTRS_MAX];
+	bool chosen[INLINE_INSTRS_MAX];
 
 	for (size_t i = 0; i < program->n_funcs; i++) {
 		const struct code *code = program->funcs[i]->code;
@@ -281,7 +287,7 @@ splice_all(struct ir_program *program, struct arena *arena)
 	}
 	for (size_t i = 0; i < program->n_funcs; i++)
 		if (choose_calls(&s, program->funcs[i], chosen))
-			splice_func(&s, program->funcs[i], chosen);
+			inline_into_func(&s, program->funcs[i], chosen);
 	mem_free(s.callers);
 	vec_fini(&s.draft.instrs);
 	vec_fini(&s.constants);

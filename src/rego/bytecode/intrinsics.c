@@ -1,7 +1,7 @@
-/* The commonest builtins, which are instructions. */
+/* Intrinsics: the common builtins that have their own bytecode instructions. */
 #include "rego/bytecode/peephole.h"
 
-static const struct direct directs[] = {
+static const struct intrinsic intrinsics[] = {
 	{ "gt", CODE_COMPARE, CODE_MORE },
 	{ "gte", CODE_COMPARE, CODE_MORE | CODE_SAME },
 	{ "lt", CODE_COMPARE, CODE_LESS },
@@ -34,19 +34,19 @@ static const struct direct directs[] = {
 };
 
 bool
-direct_knows(const struct builtin *builtin)
+intrinsic_is_standard(const struct builtin *builtin)
 {
 	return builtin->fn != NULL && builtin->own == NULL;
 }
 
-const struct direct *
-direct_of(const struct ir_stmt *stmt)
+const struct intrinsic *
+intrinsic_find(const struct ir_stmt *stmt)
 {
-	if (stmt->op != IR_CALL_BUILTIN || !direct_knows(stmt->builtin))
+	if (stmt->op != IR_CALL_BUILTIN || !intrinsic_is_standard(stmt->builtin))
 		return NULL;
-	for (size_t i = 0; i < ARRAY_LEN(directs); i++)
-		if (directs[i].name[0] == stmt->builtin->name[0] &&
-		    strcmp(directs[i].name, stmt->builtin->name) == 0)
-			return &directs[i];
+	for (size_t i = 0; i < ARRAY_LEN(intrinsics); i++)
+		if (intrinsics[i].name[0] == stmt->builtin->name[0] &&
+		    strcmp(intrinsics[i].name, stmt->builtin->name) == 0)
+			return &intrinsics[i];
 	return NULL;
 }

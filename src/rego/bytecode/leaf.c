@@ -1,72 +1,71 @@
-/* From byte code to a straight rule, an instruction after the other; straight_trim.c takes
- * away what that leaves to be done in vain.
+/* Translates bytecode to a leaf rule, one instruction at a time. leaf_opt.c
+ * then removes the redundancy.
  *
- * Tests only go on or fail here, so where the byte code has true or false as a result, two
- * moves follow. */
+ * Leaf tests only continue or fail, so a boolean result needs two extra moves. */
 #include "rego/bytecode/leaf.h"
 #include "rego/bytecode/packed_value.h"
 
 #include "value/projection.h"
 
-/* Constants that follow those of the function. */
+/* Constants that are appended to the function's own. */
 enum special { SPECIAL_TRUE, SPECIAL_FALSE, SPECIAL_MISSING, SPECIALS };
 
-/* Where an instruction goes on is the number of one of the byte code until all are there;
- * with this bit it is that of one of its own already. */
-enum { OWN = 1 << 15 };
+/* During translation, a jump target is a bytecode index. This bit marks a
+ * target that is already a leaf index. */
+enum { RESOLVED = 1 << 15 };
 
-enum { KEY_MAX = 128 }; /* bytes: the bulk of all fits one */
+enum { KEY_MAX = 128 }; /* Bytes per key, so that the total size fits in a byte. */
 
-struct straightener {
+struct leaf_compiler {
 	struct arena *arena;
 	const struct ir_func *rule;
 	const struct code *code;
-	const struct code_instr *from; /* the one in hand */
-	uint16_t at; /* its number */
-	VEC(struct straight_instr) instrs; /* heap */
+	const struct code_instr *from; /* The current bytecode instruction. */
+	uint16_t at; /* Its index. */
+	VEC(struct leaf_instr) instrs; /* On the heap. */
 	bool reads[VALUE_SLOTS];
 };
 
-/* -- operands -------------------------------------------------------------- */
+/* Operands */
 
-static struct straight_operand
-operand_of(ir_operand operand)
+static struct leaf_operand
+from_ir_operand(ir_operand operand)
 {
 	return ir_is_constant(operand) ?
-	    straight_operand(STRAIGHT_CONSTANT, (size_t)~operand) :
-	    straight_operand(STRAIGHT_LOCAL, (size_t)operand);
+	    leaf_operand(LEAF_CONSTANT, (size_t)~operand) :
+	    leaf_operand(LEAF_LOCAL, (size_t)operand);
 }
 
-static struct straight_operand
+static struct leaf_operand
 operand_at(int32_t bytes)
 {
-	return operand_of(code_operand(bytes));
+	return from_ir_operand(code_operand(bytes));
 }
 
-static struct straight_operand
-special(const struct straightener *s, enum special which)
+static struct leaf_operand
+special(const struct leaf_compiler *s, enum special which)
 {
-	return straight_operand(STRAIGHT_CONSTANT, s->code->n_constants + which);
+	return leaf_operand(LEAF_CONSTANT, s->code->n_constants + which);
 }
 
-/* Undefined where it is none. */
+/* Returns the value of a constant operand, or VALUE_UNDEF. */
 static struct value
-constant_of(const struct straightener *s, struct straight_operand operand)
+get_constant(const struct leaf_compiler *s, struct leaf_operand operand)
 {
-	return operand.base == STRAIGHT_CONSTANT ?
-	    s->rule->constants[straight_number(operand.at)] : VALUE_UNDEF;
+	return operand.base == LEAF_CONSTANT ?
+	    s->rule->constants[leaf_operand_index(operand.at)] : VALUE_UNDEF;
 }
 
-/* -- instructions ---------------------------------------------------------- */
+/* Instructions */
 
-/* With the fields of the one in hand. */
-static struct straight_instr *
-add(struct straightener *s, enum straight_op op)
+/* Adds an instruction with the fields of the current bytecode instruction. */
+static struct leaf_instr *
+add(struct leaf_compiler *s, enum leaf_op op)
 {
 	const struct code_instr *from = s->from;
 
-	vec_push(&s->instrs, ((struct straight_instr){ .op = (uint8_t)op,
-	    .how = from->how,
+	vec_push(&s->instrs, ((struct leaf_instr){ .op = (uint8_t)op,
+	    .mode = from->mode,
 	    .target = (uint16_t)from->target,
 	    .fail = (uint16_t)code_fails_to(from, s->at),
 	    .a = operand_at(from->a),
@@ -74,62 +73,62 @@ add(struct straightener *s, enum straight_op op)
 	return &vec_last(&s->instrs);
 }
 
-/* The number of the one that will be added behind `n` others. */
+/* Returns the jump target `n` instructions after the next one to be added. */
 static uint16_t
-own_after(const struct straightener *s, unsigned n)
+leaf_target_after(const struct leaf_compiler *s, unsigned n)
 {
-	return (uint16_t)(OWN | (s->instrs.n + n));
+	return (uint16_t)(RESOLVED | (s->instrs.n + n));
 }
 
 static void
-add_move(struct straightener *s, struct straight_operand from, uint16_t to)
+add_move(struct leaf_compiler *s, struct leaf_operand from, uint16_t to)
 {
-	struct straight_instr *in = add(s, STRAIGHT_MOVE);
+	struct leaf_instr *in = add(s, LEAF_MOVE);
 
 	in->a = from;
 	in->fail = to;
 }
 
-/* The last one was a test, of which the byte code has a result. */
+/* Adds the moves that store the boolean result of the preceding test. */
 static void
-add_truth(struct straightener *s)
+add_bool_result(struct leaf_compiler *s)
 {
 	if (!s->from->test)
-		vec_last(&s->instrs).fail = own_after(s, 1);
+		vec_last(&s->instrs).fail = leaf_target_after(s, 1);
 	add_move(s, special(s, SPECIAL_TRUE), s->at + 1);
 	if (!s->from->test)
 		add_move(s, special(s, SPECIAL_FALSE), s->at + 1);
 }
 
-/* The target has its value: fails if that is false and must not be, and goes on `skip`
- * instructions further. */
+/* Finishes a fast path: tests the result if required, then jumps `skip`
+ * instructions ahead. */
 static void
-add_end(struct straightener *s, int32_t skip)
+add_end(struct leaf_compiler *s, int32_t skip)
 {
 	if (s->from->test)
-		add(s, STRAIGHT_HOLDS)->a = operand_at(s->from->target);
-	add(s, STRAIGHT_JUMP)->fail = (uint16_t)(s->at + skip);
+		add(s, LEAF_HOLDS)->a = operand_at(s->from->target);
+	add(s, LEAF_JUMP)->fail = (uint16_t)(s->at + skip);
 }
 
 static void
-add_input(struct straightener *s)
+add_input(struct leaf_compiler *s)
 {
-	struct straight_operand slot = straight_operand(STRAIGHT_SLOT, s->from->count);
+	struct leaf_operand slot = leaf_operand(LEAF_SLOT, s->from->count);
 
 	if (s->from->count == VALUE_NO_SLOT) {
-		add(s, STRAIGHT_GIVE_UP);
+		add(s, LEAF_GIVE_UP);
 		return;
 	}
 	s->reads[s->from->count] = true;
-	add(s, STRAIGHT_HAS)->a = slot;
+	add(s, LEAF_HAS)->a = slot;
 	add_move(s, slot, s->at + 1);
 }
 
-/* -- comparisons ----------------------------------------------------------- */
+/* Comparisons */
 
-/* The least units of a number with so many places that are above the bound, or not below
- * it. All but integers have 18 digits at most, so that the ends of int64 can stand for what
- * is beyond them. */
+/* Returns the smallest integer, scaled to `places` decimal places, that is
+ * above the bound, or not below it. Non-integers have at most 18 digits, so the
+ * result can saturate. */
 static int64_t
 least_units(struct packed_value bound, unsigned places, bool above)
 {
@@ -146,22 +145,23 @@ least_units(struct packed_value bound, unsigned places, bool above)
 	return units + (above || !whole);
 }
 
-/* False where the constant is not one that it can be made for. */
+/* Specializes a comparison to ABOVE or BELOW. Returns false if the constant
+ * does not allow it. */
 static bool
-make_bound(struct straightener *s, struct straight_instr *in)
+make_bound(struct leaf_compiler *s, struct leaf_instr *in)
 {
-	struct value v = constant_of(s, in->b);
-	bool less = (in->how & CODE_LESS) != 0, same = (in->how & CODE_SAME) != 0;
+	struct value v = get_constant(s, in->b);
+	bool less = (in->mode & CODE_LESS) != 0, same = (in->mode & CODE_SAME) != 0;
 	struct packed_value bound = packed_load(&v);
 	int64_t *least;
 
 	if (!packed_is_fixed_point(bound) || bound.i == INT64_MAX ||
-	    less == ((in->how & CODE_MORE) != 0))
+	    less == ((in->mode & CODE_MORE) != 0))
 		return false;
-	least = arena_array(s->arena, STRAIGHT_PLACES, sizeof(*least));
-	for (unsigned i = 0; i < STRAIGHT_PLACES; i++)
+	least = arena_array(s->arena, LEAF_PLACES, sizeof(*least));
+	for (unsigned i = 0; i < LEAF_PLACES; i++)
 		least[i] = least_units(bound, i, less == same);
-	in->op = less ? STRAIGHT_BELOW : STRAIGHT_ABOVE;
+	in->op = less ? LEAF_BELOW : LEAF_ABOVE;
 	in->least = least;
 	return true;
 }
@@ -172,157 +172,161 @@ is_short_text(struct value v)
 	return v.tag == VALUE_STRING && v.len < PACKED_SMALL;
 }
 
-/* `how`: enum code_order. A constant comes to stand second. */
+/* Adds a comparison with any constant as second operand. `mode` is an enum
+ * code_order. */
 static void
-add_compare(struct straightener *s, unsigned how)
+add_compare(struct leaf_compiler *s, unsigned mode)
 {
-	struct straight_instr *in = add(s, STRAIGHT_COMPARE);
-	struct straight_operand a = in->a;
+	struct leaf_instr *in = add(s, LEAF_COMPARE);
+	struct leaf_operand a = in->a;
 
-	in->how = (uint8_t)how;
-	if (a.base == STRAIGHT_CONSTANT) {
+	in->mode = (uint8_t)mode;
+	if (a.base == LEAF_CONSTANT) {
 		in->a = in->b;
 		in->b = a;
-		in->how = (uint8_t)((how & CODE_SAME) | (how & CODE_LESS) << 2 |
-		    (how & CODE_MORE) >> 2);
+		in->mode = (uint8_t)((mode & CODE_SAME) | (mode & CODE_LESS) << 2 |
+		    (mode & CODE_MORE) >> 2);
 	}
-	if (make_bound(s, in) || !is_short_text(constant_of(s, in->b)))
+	if (make_bound(s, in) || !is_short_text(get_constant(s, in->b)))
 		return;
-	in->keys = &s->rule->constants[straight_number(in->b.at)];
+	in->keys = &s->rule->constants[leaf_operand_index(in->b.at)];
 	in->n_args = 1;
-	if (how == CODE_SAME)
-		in->op = STRAIGHT_TEXT;
-	if (how == (CODE_LESS | CODE_MORE))
-		in->op = STRAIGHT_OTHER_TEXT;
+	if (mode == CODE_SAME)
+		in->op = LEAF_TEXT;
+	if (mode == (CODE_LESS | CODE_MORE))
+		in->op = LEAF_OTHER_TEXT;
 }
 
 static void
-add_member(struct straightener *s)
+add_member(struct leaf_compiler *s)
 {
-	struct straight_instr *in = add(s, STRAIGHT_MEMBER);
-	struct value of = constant_of(s, in->b);
+	struct leaf_instr *in = add(s, LEAF_MEMBER);
+	struct value of = get_constant(s, in->b);
 	bool texts = (of.tag == VALUE_ARRAY || of.tag == VALUE_SET) && of.len > 0;
 
 	if (of.len > CODE_FEW) {
-		in->op = STRAIGHT_GIVE_UP;
+		in->op = LEAF_GIVE_UP;
 		return;
 	}
 	for (uint32_t i = 0; texts && i < of.len; i++)
 		texts = is_short_text(of.items[i]);
 	if (!texts)
 		return;
-	in->op = STRAIGHT_TEXT;
+	in->op = LEAF_TEXT;
 	in->keys = of.items;
 	in->n_args = (uint8_t)of.len;
 }
 
-/* -- lists of operands ----------------------------------------------------- */
+/* Operand lists */
 
-/* With every `step`-th operand of the statement, from the last of the first so many on. */
-static struct straight_instr *
-add_list(struct straightener *s, enum straight_op op, unsigned step)
+/* Adds an instruction with the last of every `step` operands of the statement. */
+static struct leaf_instr *
+add_list(struct leaf_compiler *s, enum leaf_op op, unsigned step)
 {
 	const struct ir_stmt *stmt = s->from->stmt;
-	struct straight_instr *in = add(s, op);
-	struct straight_operand *args;
+	struct leaf_instr *in = add(s, op);
+	struct leaf_operand *args;
 
-	if (stmt->n_args == 0 || stmt->n_args > STRAIGHT_ARGS_MAX) {
-		in->op = STRAIGHT_GIVE_UP;
+	if (stmt->n_args == 0 || stmt->n_args > LEAF_ARGS_MAX) {
+		in->op = LEAF_GIVE_UP;
 		return in;
 	}
 	in->n_args = (uint8_t)(stmt->n_args / step);
 	in->bulk = (uint8_t)stmt->n_args;
 	in->args = args = arena_array(s->arena, in->n_args, sizeof(*args));
 	for (unsigned i = 0; i < in->n_args; i++)
-		args[i] = operand_of(stmt->args[i * step + step - 1]);
+		args[i] = from_ir_operand(stmt->args[i * step + step - 1]);
 	return in;
 }
 
 static void
-add_object(struct straightener *s)
+add_object(struct leaf_compiler *s)
 {
-	struct straight_instr *in = add_list(s, STRAIGHT_OBJECT, 2);
+	struct leaf_instr *in = add_list(s, LEAF_OBJECT, 2);
 	struct value *keys = arena_array(s->arena, in->n_args, sizeof(*keys));
 
 	for (size_t i = 0; i < in->n_args; i++) {
 		keys[i] = s->rule->constants[~s->from->stmt->args[2 * i]];
 		in->bulk += (uint8_t)(keys[i].len / sizeof(*keys));
 		if (keys[i].tag != VALUE_STRING || keys[i].len > KEY_MAX)
-			in->op = STRAIGHT_GIVE_UP;
+			in->op = LEAF_GIVE_UP;
 	}
 	in->keys = keys;
 }
 
 static void
-add_product(struct straightener *s, enum straight_op op)
+add_product(struct leaf_compiler *s, enum leaf_op op)
 {
-	struct straight_instr *in = add_list(s, op, 1);
+	struct leaf_instr *in = add_list(s, op, 1);
 
 	in->n_above = s->from->count;
 	in->fail = s->at + 1;
 	add_end(s, s->from->n);
 }
 
-/* The target is written before the last operand is read, but it is none of them. */
+/* Adds min or max as a chain of pairwise instructions. The target is written
+ * early, but is never an operand. */
 static void
-add_extreme(struct straightener *s)
+add_extreme(struct leaf_compiler *s)
 {
 	const struct ir_stmt *stmt = s->from->stmt;
 
 	for (unsigned i = MIN(1u, stmt->n_args - 1u); i < stmt->n_args; i++) {
-		struct straight_instr *in = add(s, STRAIGHT_EITHER);
+		struct leaf_instr *in = add(s, LEAF_EITHER);
 
-		in->a = i > 1 ? operand_at(s->from->target) : operand_of(stmt->args[0]);
-		in->b = operand_of(stmt->args[i]);
+		in->a = i > 1 ? operand_at(s->from->target) :
+				from_ir_operand(stmt->args[0]);
+		in->b = from_ir_operand(stmt->args[i]);
 	}
 	add_end(s, s->from->n);
 }
 
-/* -- rules ----------------------------------------------------------------- */
+/* Rules */
 
-/* A second value is rare, and may be a conflict. */
+/* Translates ASSIGN_ONCE. A second value is rare and may be a conflict, so it
+ * bails out. */
 static void
-add_once(struct straightener *s)
+add_once(struct leaf_compiler *s)
 {
-	uint16_t second = own_after(s, 2);
-	struct straight_instr *in = add(s, STRAIGHT_LACKS);
+	uint16_t second = leaf_target_after(s, 2);
+	struct leaf_instr *in = add(s, LEAF_LACKS);
 
 	in->a = operand_at(s->from->target);
 	in->fail = second;
 	add_move(s, operand_at(s->from->a), s->at + 1);
-	add(s, STRAIGHT_GIVE_UP);
+	add(s, LEAF_GIVE_UP);
 }
 
-/* Those that have one of the same fields; GIVE_UP for all that have none at all. */
-static enum straight_op
-same_as(enum code_op op)
+/* Returns the leaf instruction with the same fields, or GIVE_UP if there is none. */
+static enum leaf_op
+equivalent_op(enum code_op op)
 {
 	static const struct {
 		enum code_op code;
-		enum straight_op straight;
+		enum leaf_op leaf;
 	} same[] = {
-		{ CODE_JUMP, STRAIGHT_JUMP },
-		{ CODE_END, STRAIGHT_END },
-		{ CODE_RETURN, STRAIGHT_RETURN },
-		{ CODE_GIVE, STRAIGHT_MOVE },
-		{ CODE_ARITH, STRAIGHT_ARITH },
-		{ CODE_ROUND, STRAIGHT_ROUND },
-		{ CODE_COUNT, STRAIGHT_COUNT },
-		{ CODE_TYPE, STRAIGHT_TYPE },
-		{ CODE_AFFIX, STRAIGHT_AFFIX },
-		{ CODE_NOT_FALSE, STRAIGHT_HOLDS },
-		{ CODE_IS_DEFINED, STRAIGHT_HAS },
-		{ CODE_IS_UNDEFINED, STRAIGHT_LACKS },
+		{ CODE_JUMP, LEAF_JUMP },
+		{ CODE_END, LEAF_END },
+		{ CODE_RETURN, LEAF_RETURN },
+		{ CODE_GIVE, LEAF_MOVE },
+		{ CODE_ARITH, LEAF_ARITH },
+		{ CODE_ROUND, LEAF_ROUND },
+		{ CODE_COUNT, LEAF_COUNT },
+		{ CODE_TYPE, LEAF_TYPE },
+		{ CODE_AFFIX, LEAF_AFFIX },
+		{ CODE_NOT_FALSE, LEAF_HOLDS },
+		{ CODE_IS_DEFINED, LEAF_HAS },
+		{ CODE_IS_UNDEFINED, LEAF_LACKS },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(same); i++)
 		if (same[i].code == op)
-			return same[i].straight;
-	return STRAIGHT_GIVE_UP;
+			return same[i].leaf;
+	return LEAF_GIVE_UP;
 }
 
 static void
-add_instr(struct straightener *s)
+add_instr(struct leaf_compiler *s)
 {
 	enum code_op op = (enum code_op)s->from->op;
 
@@ -335,7 +339,7 @@ add_instr(struct straightener *s)
 		break;
 	case CODE_COMPARE:
 	case CODE_BOUND:
-		add_compare(s, s->from->how);
+		add_compare(s, s->from->mode);
 		break;
 	case CODE_EQUAL:
 	case CODE_IS_TEXT:
@@ -349,10 +353,10 @@ add_instr(struct straightener *s)
 		add_extreme(s);
 		break;
 	case CODE_NEAR_ROUND:
-		add_product(s, STRAIGHT_NEAR_ROUND);
+		add_product(s, LEAF_NEAR_ROUND);
 		break;
 	case CODE_NEAR_COMPARE:
-		add_product(s, STRAIGHT_NEAR_COMPARE);
+		add_product(s, LEAF_NEAR_COMPARE);
 		break;
 	case CODE_RESET:
 		add_move(s, special(s, SPECIAL_MISSING), s->at + 1);
@@ -364,68 +368,69 @@ add_instr(struct straightener *s)
 		add_once(s);
 		break;
 	case CODE_MAKE_ARRAY:
-		add_list(s, STRAIGHT_ARRAY, 1);
+		add_list(s, LEAF_ARRAY, 1);
 		break;
 	case CODE_MAKE_OBJECT:
 		add_object(s);
 		break;
 	default:
-		add(s, same_as(op));
+		add(s, equivalent_op(op));
 		break;
 	}
 	if (op == CODE_COMPARE || op == CODE_BOUND || op == CODE_MEMBER ||
 	    op == CODE_TYPE || op == CODE_AFFIX)
-		add_truth(s);
+		add_bool_result(s);
 }
 
-/* False where it would give up on a way that is not rare. */
+/* Translates all reachable instructions. Returns false if one is unsupported. */
 static bool
-add_all(struct straightener *s)
+add_all(struct leaf_compiler *s)
 {
-	uint16_t places[STRAIGHT_CODE_MAX];
-	bool reached[STRAIGHT_CODE_MAX] = { true };
+	uint16_t positions[LEAF_CODE_MAX];
+	bool reached[LEAF_CODE_MAX] = { true };
 
 	for (s->at = 0; s->at < s->code->n; s->at++) {
 		size_t first = s->instrs.n;
 
-		places[s->at] = (uint16_t)first;
+		positions[s->at] = (uint16_t)first;
 		s->from = &s->code->instrs[s->at];
 		if (!reached[s->at] && s->from->op != CODE_END)
 			continue;
 		add_instr(s);
-		if (s->instrs.items[first].op == STRAIGHT_GIVE_UP)
+		if (s->instrs.items[first].op == LEAF_GIVE_UP)
 			return false;
 		for (size_t i = first; i < s->instrs.n; i++)
-			if ((s->instrs.items[i].fail & OWN) == 0)
+			if ((s->instrs.items[i].fail & RESOLVED) == 0)
 				reached[s->instrs.items[i].fail] = true;
-		if (straight_goes_on(&vec_last(&s->instrs)))
+		if (leaf_falls_through(&vec_last(&s->instrs)))
 			reached[s->at + 1] = true;
 	}
 	for (size_t i = 0; i < s->instrs.n; i++) {
 		uint16_t *fail = &s->instrs.items[i].fail;
 
-		*fail = (*fail & OWN) != 0 ? *fail & (OWN - 1) : places[*fail];
+		*fail = (*fail & RESOLVED) != 0 ? *fail & (RESOLVED - 1) :
+						  positions[*fail];
 	}
 	return true;
 }
 
-/* The slots that are read, with those above them: these have lower numbers. */
+/* Lists the slots that are read and their ancestors, which have lower numbers. */
 static void
-list_slots(struct straightener *s, struct straight *straight)
+list_slots(struct leaf_compiler *s, struct leaf *leaf)
 {
-	const struct ir_program *program = straight->program;
+	const struct ir_program *program = leaf->program;
 	uint8_t *slots = arena_alloc(s->arena, program->inputs.n);
 
 	for (size_t i = program->inputs.n; i > 0; i--)
 		s->reads[program->inputs.items[i - 1].parent] |= s->reads[i];
 	for (size_t i = 1; i <= program->inputs.n; i++)
 		if (s->reads[i])
-			slots[straight->n_slots++] = (uint8_t)i;
-	straight->slots = slots;
+			slots[leaf->n_slots++] = (uint8_t)i;
+	leaf->slots = slots;
 }
 
 static const struct value *
-constants_of(const struct straightener *s)
+build_constants(const struct leaf_compiler *s)
 {
 	uint32_t n = s->code->n_constants;
 	struct value *all = arena_array(s->arena, n + SPECIALS, sizeof(*all));
@@ -438,26 +443,26 @@ constants_of(const struct straightener *s)
 	return all;
 }
 
-const struct straight *
-straight_make(const struct ir_program *program, const struct ir_func *rule,
+const struct leaf *
+leaf_compile(const struct ir_program *program, const struct ir_func *rule,
     struct arena *arena)
 {
-	const struct code *code = rule->code != NULL ? rule->code->spliced : NULL;
-	struct straightener s = { .arena = arena, .rule = rule, .code = code };
-	struct straight *straight = NULL;
+	const struct code *code = rule->code != NULL ? rule->code->inlined : NULL;
+	struct leaf_compiler s = { .arena = arena, .rule = rule, .code = code };
+	struct leaf *leaf = NULL;
 
 	if (code == NULL || rule->kind != IR_COMPLETE ||
-	    code->n > STRAIGHT_CODE_MAX || code->n_constants > STRAIGHT_CODE_MAX ||
-	    code->n_locals > STRAIGHT_LOCALS)
+	    code->n > LEAF_CODE_MAX || code->n_constants > LEAF_CODE_MAX ||
+	    code->n_locals > LEAF_LOCALS)
 		return NULL;
 	if (add_all(&s)) {
-		straight = arena_alloc(arena, sizeof(*straight));
-		*straight = (struct straight){ .constants = constants_of(&s),
+		leaf = arena_alloc(arena, sizeof(*leaf));
+		*leaf = (struct leaf){ .constants = build_constants(&s),
 			.n_constants = code->n_constants + SPECIALS,
 			.program = program };
-		list_slots(&s, straight);
-		straight_trim(s.instrs.items, (uint32_t)s.instrs.n, arena, straight);
+		list_slots(&s, leaf);
+		leaf_optimize(s.instrs.items, (uint32_t)s.instrs.n, arena, leaf);
 	}
 	vec_fini(&s.instrs);
-	return straight;
+	return leaf;
 }

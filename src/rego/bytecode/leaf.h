@@ -1,130 +1,135 @@
-/* Straight rules: those that only read the input, compare, compute and put a result
- * together, with neither loops nor calls. Most small policies are one, once short rules are
- * spliced in.
+/* Leaf rules: rules that only read the input, compare, compute and build a
+ * result, without loops or calls. After inlining, most small policies are one
+ * leaf rule.
  *
- * To set up an evaluation takes as long as such a rule itself, and it needs none of that: it
- * cannot run for long, go deep, or have anything replaced. So a query that asks for one is
- * answered without, by a shorter form of its byte code, in which slots of the input
+ * Setting up the VM takes as long as running such a rule, which cannot run
+ * long, recurse or be affected by `with`. A query for a leaf rule therefore
+ * runs a more compact code without the VM. In that code, input slots
  * (value/projection.h) and constants are operands like locals:
  *
- *	0 field -> 3 input ("cpu") -> L1	0 above  -> 2 input.cpu 0.85
- *	1 bound -> 3 gt (L1, 0.85)		1 return -> 2 true
- *	2 return true				2 end
- *	3 end
+ *   0 field -> 3 input ("cpu") -> L1    0 above  -> 2 input.cpu 0.85
+ *   1 bound -> 3 gt (L1, 0.85)          1 return -> 2 true
+ *   2 return true                       2 end
+ *   3 end
  *
- *	1. It goes forward only.
- *	2. It has no errors. Before what might be one, or might be large enough to be paid
- *	   for, it gives up, and the byte code begins anew: nobody sees what was done in vain.
- *	3. Nothing is done with an operand that is undefined: the instruction fails.
+ * Invariants:
+ * 1. All jumps go forward.
+ * 2. It raises no errors. Before an operation that could raise one or cost
+ *    fuel, it bails out, and the bytecode restarts the rule. The discarded work
+ *    is unobservable.
+ * 3. An instruction with an undefined operand fails.
  *
- * straight.c makes one, straight_trim.c shortens it, and vm/straight.c runs it; as C
- * (emit_straight.c) it has the quick ways only, and leaves the rest to that. */
+ * leaf.c compiles a leaf rule, leaf_opt.c optimizes it, and vm/leaf_interp.c
+ * runs it. */
 #pragma once
 
 #include "rego/bytecode/bytecode.h"
 
-enum straight_op {
-#define X(NAME, name, reads, text) STRAIGHT_##NAME,
+enum leaf_op {
+#define X(NAME, name, reads, text) LEAF_##NAME,
 #include "rego/bytecode/leaf.def"
 #undef X
 };
 
 enum {
-	STRAIGHT_CODE_MAX = 256, /* instructions of the byte code, and its constants */
-	STRAIGHT_LOCALS = 64, /* a bit for each */
-	STRAIGHT_ARGS_MAX = 2 * CODE_FEW,
-	STRAIGHT_BULK_MAX = 4096, /* of a value */
-	STRAIGHT_PLACES = 20, /* behind the point of a number: none, and up to 19 */
+	LEAF_CODE_MAX = 256, /* Bounds the instructions and the constants of the bytecode. */
+	LEAF_LOCALS = 64, /* Fits a 64-bit liveness mask. */
+	LEAF_ARGS_MAX = 2 * CODE_FEW,
+	LEAF_BULK_MAX = 4096, /* The largest value size. */
+	LEAF_PLACES = 20, /* Decimal places: 0 to 19. */
 };
 
-enum straight_base {
-	STRAIGHT_CONSTANT,
-	STRAIGHT_SLOT,
-	STRAIGHT_LOCAL,
-	STRAIGHT_BASES,
+enum leaf_base {
+	LEAF_CONSTANT,
+	LEAF_SLOT,
+	LEAF_LOCAL,
+	LEAF_BASES,
 };
 
-struct straight_operand {
+/* Returns the operand for value `number` of a base. */
+struct leaf_operand {
 	uint16_t base; /* enum straight_base */
-	uint16_t at; /* bytes from there */
+	uint16_t at; /* The byte offset from the base. */
 };
 
-struct straight_instr {
+struct leaf_instr {
 	uint8_t op; /* enum straight_op */
-	uint8_t how; /* as in the byte code */
-	uint8_t n_args; /* or texts */
+	uint8_t mode; /* As in struct code_instr. */
+	uint8_t n_args; /* Operands, or strings of a TEXT. */
 	union {
-		uint8_t n_above; /* factors of a product that multiply */
-		uint8_t bulk; /* of a collection, where its operands are short */
+		uint8_t n_above; /* The numerator factors of a product. */
+		uint8_t bulk; /* A collection's size if its operands are small. */
 	};
-	uint16_t target; /* a local, in bytes */
-	uint16_t fail; /* the number of an instruction */
-	struct straight_operand a, b;
-	const struct straight_operand *args;
+	uint16_t target; /* The byte offset of a local. */
+	uint16_t fail; /* An instruction index. */
+	struct leaf_operand a, b;
+	const struct leaf_operand *args;
 	union {
-		/* Of ABOVE and BELOW, by the places that a number has: its least units that are
-		 * above the constant `b`, or not below. */
+		/* For ABOVE and BELOW, indexed by decimal places: the smallest scaled
+		 * integer that is above the constant `b`, or not below it. */
 		const int64_t *least;
-		const struct value *keys; /* of an OBJECT; the texts of a TEXT */
+		const struct value *keys; /* The keys of an OBJECT or the strings of a TEXT. */
 	};
 };
-_Static_assert(sizeof(struct straight_instr) == 32, "two in a line of the cache");
+_Static_assert(sizeof(struct leaf_instr) == 32, "two instructions must fit in "
+    "a cache line");
 
-struct straight {
-	const struct straight_instr *instrs;
+struct leaf {
+	const struct leaf_instr *instrs;
 	const struct value *constants;
 	const struct ir_program *program;
-	const uint8_t *slots; /* that it reads, each behind the one above it */
+	const uint8_t *slots; /* The slots that it reads, parents first. */
 	uint32_t n, n_slots, n_constants;
-	const uint64_t *live; /* by instruction: the locals that are read from there on */
+	const uint64_t *live; /* Per instruction, a mask of the live locals. */
 };
 
-/* The straight form of a rule, in `arena`; NULL where it has none. */
-const struct straight *straight_make(const struct ir_program *program,
+/* Compiles a rule to its immutable leaf form in `arena`. Returns NULL if it is
+ * not a leaf rule. */
+const struct leaf *leaf_compile(const struct ir_program *program,
     const struct ir_func *rule, struct arena *arena);
 
-static inline struct straight_operand
-straight_operand(enum straight_base base, size_t number)
+static inline struct leaf_operand
+leaf_operand(enum leaf_base base, size_t number)
 {
-	return (struct straight_operand){ (uint16_t)base,
+	return (struct leaf_operand){ (uint16_t)base,
 		(uint16_t)(number * sizeof(struct value)) };
 }
 
+/* Converts a byte offset to a value index. */
 static inline unsigned
-straight_number(uint16_t at)
+leaf_operand_index(uint16_t at)
 {
 	return at / (unsigned)sizeof(struct value);
 }
 
-/* -- straight_trim.c ------------------------------------------------------- */
+/* leaf_opt.c */
 
-/* The operands that an instruction reads; `pair` may be their room. */
-const struct straight_operand *straight_reads(const struct straight_instr *in,
-    struct straight_operand pair[2], unsigned *ret_n);
-/* May the next one follow it? */
+/* Returns the operands that an instruction reads, possibly stored in `pair`. */
+const struct leaf_operand *leaf_reads(const struct leaf_instr *in,
+    struct leaf_operand pair[2], unsigned *ret_n);
+/* Returns true if execution can continue with the next instruction. */
 static inline bool
-straight_goes_on(const struct straight_instr *in)
+leaf_falls_through(const struct leaf_instr *in)
 {
-	return in->op > STRAIGHT_MOVE;
+	return in->op > LEAF_MOVE;
 }
-/* May the one at its `fail`? */
+/* Returns true if execution can continue at `fail`. */
 static inline bool
-straight_jumps(const struct straight_instr *in)
+leaf_jumps(const struct leaf_instr *in)
 {
-	return in->op != STRAIGHT_END && in->op != STRAIGHT_GIVE_UP;
+	return in->op != LEAF_END && in->op != LEAF_GIVE_UP;
 }
-/* Does it give its target a value? */
+/* Returns true if the instruction writes its target. */
 static inline bool
-straight_writes(const struct straight_instr *in)
+leaf_writes(const struct leaf_instr *in)
 {
-	return in->op == STRAIGHT_MOVE || in->op >= STRAIGHT_ARITH;
+	return in->op == LEAF_MOVE || in->op >= LEAF_ARITH;
 }
-/* Shortens `n` instructions, the last of which is an END, and gives `straight` what is
- * left of them. */
-void straight_trim(struct straight_instr *instrs, uint32_t n, struct arena *arena,
-    struct straight *straight);
+/* Optimizes `n` instructions that end with END, and stores the result in `leaf`. */
+void leaf_optimize(struct leaf_instr *instrs, uint32_t n, struct arena *arena,
+    struct leaf *leaf);
 
-/* -- print.c --------------------------------------------------------------- */
+/* print.c */
 
-/* Appends it as text. */
-void straight_print(const struct straight *straight, struct buf *out);
+/* Appends the disassembly of a leaf rule. */
+void leaf_print(const struct leaf *leaf, struct buf *out);

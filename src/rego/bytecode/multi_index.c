@@ -1,21 +1,22 @@
-/* Indexes by several documents, where one alone leaves many blocks: rules for each method
- * and resource and role.
+/* Multi-key rule indexing by bitmap intersection, for policies in which no
+ * single document is selective, such as one rule per method, resource and role.
  *
- * Each document has an index of its own. What its lists have is a set, a bit for each block,
- * and those may hold that are in all sets. Long lists are kept as such sets, too, which takes
- * no more than twice their memory; of short ones the bits are set as they are needed. So the
- * time is that of a few instructions for each document and 64 blocks. */
+ * Each document has its own index. Its candidates form a bitmap with one bit
+ * per block, and only blocks in all bitmaps can match. Long lists also have a
+ * precomputed bitmap, which at most doubles their memory; short lists are
+ * converted on demand. A lookup costs a few instructions per document and 64
+ * blocks. */
 #include <stdlib.h>
 
 #include "rego/bytecode/index.h"
 
-enum { WORD = 64 }; /* bits */
+enum { WORD = 64 }; /* Bits. */
 
-/* Two words, which processors have instructions for. */
+/* A SIMD vector of two words. */
 typedef uint64_t pair __attribute__((vector_size(16)));
 
 static size_t
-pairs_of(const struct code_index *index)
+bitmap_len(const struct code_index *index)
 {
 	return (index->n + 2 * WORD - 1) / (2 * WORD);
 }
@@ -36,7 +37,7 @@ by_list(const void *a, const void *b)
 	    ((uintptr_t)x->list < (uintptr_t)y->list);
 }
 
-/* Returns its length. */
+/* Precomputes the bitmap of a list if it is long. Returns the list's length. */
 static size_t
 keep_if_long(struct code_index *index, const uint32_t *list, struct arena *arena)
 {
@@ -45,16 +46,16 @@ keep_if_long(struct code_index *index, const uint32_t *list, struct arena *arena
 
 	while (list[n] != INDEX_END)
 		n++;
-	if (n < 2 * pairs_of(index))
+	if (n < 2 * bitmap_len(index))
 		return n;
-	set = arena_zalloc(arena, pairs_of(index) * sizeof(*set));
+	set = arena_zalloc(arena, bitmap_len(index) * sizeof(*set));
 	add_blocks(set, list);
 	avec_push(arena, &index->sets, ((struct index_set){ list, set }));
 	return n;
 }
 
 void
-sieve_prepare(struct code_index *index, struct arena *arena)
+multi_index_prepare(struct code_index *index, struct arena *arena)
 {
 	keep_if_long(index, index->others, arena);
 	for (size_t at = 0; at < index->n_lists; at++)
@@ -63,9 +64,9 @@ sieve_prepare(struct code_index *index, struct arena *arena)
 		qsort(index->sets.items, index->sets.n, sizeof(*index->sets.items), by_list);
 }
 
-/* NULL where it is not kept as one. */
+/* Returns the precomputed bitmap of a list, or NULL. */
 static const pair *
-set_of(const struct code_index *index, const uint32_t *list)
+find_bitmap(const struct code_index *index, const uint32_t *list)
 {
 	const struct index_set key = { list };
 	const struct index_set *found = index->sets.n == 0 ? NULL :
@@ -74,79 +75,83 @@ set_of(const struct code_index *index, const uint32_t *list)
 	return found != NULL ? found->bits : NULL;
 }
 
-/* The blocks of all lists, which may be made in `room`. */
+/* Returns the union of the lists as a bitmap, which may be built in `scratch`. */
 static const pair *
-unite(const struct code_index *index, const struct index_lists *lists, pair *room)
+bitmap_union(const struct code_index *index, const struct index_lists *lists,
+    pair *scratch)
 {
-	const pair *set = lists->at[1] == NULL ? set_of(index, lists->at[0]) : NULL;
-	size_t n = pairs_of(index);
+	const pair *set = lists->at[1] == NULL ?
+	    find_bitmap(index, lists->at[0]) :
+	    NULL;
+	size_t n = bitmap_len(index);
 
 	if (set != NULL)
 		return set;
-	memset(room, 0, n * sizeof(*room));
+	memset(scratch, 0, n * sizeof(*scratch));
 	for (unsigned i = 0; i < INDEX_LISTS && lists->at[i] != NULL; i++) {
-		set = set_of(index, lists->at[i]);
+		set = find_bitmap(index, lists->at[i]);
 		if (set == NULL)
-			add_blocks(room, lists->at[i]);
+			add_blocks(scratch, lists->at[i]);
 		for (size_t k = 0; set != NULL && k < n; k++)
-			room[k] |= set[k];
+			scratch[k] |= set[k];
 	}
-	return room;
+	return scratch;
 }
 
-/* Makes them the only list, unless they are too many for that. */
+/* Replaces the lists with the blocks in the bitmap, unless there are too many. */
 static void
-take_few(const pair *set, size_t n, struct index_lists *lists)
+bitmap_to_list(const pair *set, size_t n, struct index_lists *lists)
 {
-	unsigned taken = 0;
+	unsigned n_blocks = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		if (LIKELY((set[i][0] | set[i][1]) == 0))
 			continue;
 		for (unsigned half = 0; half < 2; half++)
 			for (uint64_t bits = set[i][half]; bits != 0; bits &= bits - 1) {
-				if (taken == INDEX_FEW - 1)
+				if (n_blocks == INDEX_FEW - 1)
 					return;
-				lists->few[taken++] = (uint32_t)((2 * i + half) * WORD) +
+				lists->few[n_blocks++] =
+				    (uint32_t)((2 * i + half) * WORD) +
 				    (uint32_t)__builtin_ctzll(bits);
 			}
 	}
-	lists->few[taken] = INDEX_END;
+	lists->few[n_blocks] = INDEX_END;
 	index_lead_to(lists->few, lists);
 }
 
 bool
-sieve_pays(const struct index_lists *lists)
+multi_index_is_worthwhile(const struct index_lists *lists)
 {
 	unsigned n = 0;
 
 	for (unsigned i = 0; i < INDEX_LISTS && lists->at[i] != NULL; i++)
 		for (const uint32_t *block = lists->at[i]; *block != INDEX_END; block++)
-			if (++n == SIEVE_CROWD)
+			if (++n == MULTI_INDEX_CANDIDATES_MIN)
 				return true;
 	return false;
 }
 
 void
-sieve_sift(const struct code_index *index, const struct value *values,
+multi_index_intersect(const struct code_index *index, const struct value *values,
     struct index_lists *lists)
 {
-	pair all[SIEVE_BLOCKS_MAX / (2 * WORD)], room[ARRAY_LEN(all)];
-	const pair *left = unite(index, lists, all);
-	size_t n = pairs_of(index);
+	pair all[MULTI_INDEX_BLOCKS_MAX / (2 * WORD)], scratch[ARRAY_LEN(all)];
+	const pair *left = bitmap_union(index, lists, all);
+	size_t n = bitmap_len(index);
 
-	for (uint32_t i = 0; i < index->n_sieves; i++) {
-		const struct code_index *sieve = &index->sieves[i];
+	for (uint32_t i = 0; i < index->n_secondary; i++) {
+		const struct code_index *secondary = &index->secondary[i];
 		struct index_lists own;
 		const pair *set;
 
-		index_find(sieve, values[i], &own);
-		if (own.at[0] == sieve->all)
+		index_find(secondary, values[i], &own);
+		if (own.at[0] == secondary->all)
 			continue;
-		set = unite(sieve, &own, room);
+		set = bitmap_union(secondary, &own, scratch);
 		for (size_t k = 0; k < n; k++)
 			all[k] = left[k] & set[k];
 		left = all;
 	}
-	take_few(left, n, lists);
+	bitmap_to_list(left, n, lists);
 }

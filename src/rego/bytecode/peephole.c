@@ -1,34 +1,33 @@
-/* The last step of byte code: what the planner says for every case, and this function has
- * no use for, is left out.
+/* Peephole optimization: dead code elimination and jump threading.
  *
- * Most of it is about locals that never get a value. A rule whose first solution is its
- * last returns it at once; so its result is not there when its `else`, its default and its
- * end ask for it, and they need not ask. */
+ * Most dead code tests locals that are never assigned. A rule with early exit
+ * returns its value directly, so the checks of its result local in the `else`
+ * branches, the default rule and the epilogue have a known outcome. */
 #include "rego/bytecode/peephole.h"
 
 #include "rego/bytecode/index.h"
 
 enum {
-	SWEEPS_MAX = 4, /* two are usual */
-	JUMPS_MAX = 16, /* that are followed */
+	SWEEPS_MAX = 4, /* Two are typical. */
+	JUMPS_MAX = 16, /* The longest jump chain that is followed. */
 };
 
 struct flow {
 	struct code_instr *instrs;
 	uint32_t n;
-	bool *reached; /* by instruction */
-	bool *written; /* by local: may it have a value? */
-	bool more; /* one was found that was not known to */
+	bool *reached; /* Per instruction. */
+	bool *written; /* Per local: it may have a value. */
+	bool changed; /* This sweep found a newly written local. */
 };
 
 const struct value *
-code_turn(struct arena *arena, const struct value *constants, size_t n)
+code_reverse_constants(struct arena *arena, const struct value *constants, size_t n)
 {
-	struct value *turned = arena_array(arena, n, sizeof(*turned));
+	struct value *reversed = arena_array(arena, n, sizeof(*reversed));
 
 	for (size_t i = 0; i < n; i++)
-		turned[n - 1 - i] = constants[i];
-	return turned + n;
+		reversed[n - 1 - i] = constants[i];
+	return reversed + n;
 }
 
 struct code_instr
@@ -42,7 +41,7 @@ draft_instr(const struct code *code, uint32_t at)
 	return in;
 }
 
-/* -- what is reached ------------------------------------------------------- */
+/* Reachability */
 
 static bool
 is_written(const struct flow *flow, int32_t operand)
@@ -51,9 +50,9 @@ is_written(const struct flow *flow, int32_t operand)
 }
 
 static void
-note_written(struct flow *flow, int32_t local)
+mark_written(struct flow *flow, int32_t local)
 {
-	flow->more |= !is_written(flow, local);
+	flow->changed |= !is_written(flow, local);
 	flow->written[(size_t)local / sizeof(struct value)] = true;
 }
 
@@ -72,7 +71,7 @@ does_nothing(const struct flow *flow, const struct code_instr *in)
 	    (in->op == CODE_RESET && !is_written(flow, in->target));
 }
 
-/* What follows an instruction that is reached, and what it writes. */
+/* Marks the successors and the written locals of a reachable instruction. */
 static void
 follow(struct flow *flow, uint32_t i)
 {
@@ -87,16 +86,17 @@ follow(struct flow *flow, uint32_t i)
 	if (code_skips(in))
 		flow->reached[in->n] = true;
 	if (in->op == CODE_SCAN)
-		note_written(flow, in->b);
+		mark_written(flow, in->b);
 	if (in->op != CODE_RESET && ir_has_field(in->stmt, 't'))
-		note_written(flow, in->target);
+		mark_written(flow, in->target);
 	if (code_skips(in))
-		note_written(flow, in->target);
+		mark_written(flow, in->target);
 }
 
-/* Only the turn of a loop goes back, to what was reached before: so one sweep finds all,
- * unless a local gets a value behind who asks for it. False where that does not end, or
- * the plain evaluator has a part in the function. */
+/* Computes reachability to a fixed point. Only loops jump backwards, and to
+ * reached code, so another sweep is needed only if a local is written after it
+ * is tested. Returns false if it does not converge or the function uses the IR
+ * interpreter. */
 static bool
 find_reached(struct flow *flow, const struct draft *draft)
 {
@@ -107,24 +107,24 @@ find_reached(struct flow *flow, const struct draft *draft)
 		flow->reached[index->places[i]] = true;
 	memset(flow->written, true, draft->n_args);
 	for (unsigned sweep = 0; sweep < SWEEPS_MAX; sweep++) {
-		flow->more = false;
+		flow->changed = false;
 		for (uint32_t i = 0; i < flow->n; i++) {
 			if (flow->instrs[i].op == CODE_PLAIN)
 				return false;
 			if (flow->reached[i])
 				follow(flow, i);
 		}
-		if (!flow->more)
+		if (!flow->changed)
 			return true;
 	}
 	return false;
 }
 
-/* -- what stays ------------------------------------------------------------ */
+/* Code removal */
 
-/* The first instruction from there on that does something. */
+/* Returns the first instruction from `at` on that has an effect. */
 static int32_t
-settled(const struct flow *flow, int32_t at)
+thread_jumps(const struct flow *flow, int32_t at)
 {
 	for (unsigned i = 0; i < JUMPS_MAX; i++) {
 		const struct code_instr *in = &flow->instrs[at];
@@ -139,11 +139,12 @@ settled(const struct flow *flow, int32_t at)
 	return at;
 }
 
-/* From the end, so that a jump sees whether anything stays between it and its aim. */
+/* Removes no-ops and redundant jumps. It runs backwards, so that each jump
+ * knows whether any code remains before its target. */
 static void
-leave_out(struct flow *flow)
+remove_dead_code(struct flow *flow)
 {
-	int32_t next = (int32_t)flow->n - 1; /* that stays */
+	int32_t next = (int32_t)flow->n - 1; /* The next instruction that is kept. */
 
 	for (int32_t i = next - 1; i >= 0; i--) {
 		struct code_instr *in = &flow->instrs[i];
@@ -152,7 +153,7 @@ leave_out(struct flow *flow)
 			continue;
 		if (always_fails(flow, in))
 			in->op = CODE_JUMP;
-		in->fail = settled(flow, in->fail);
+		in->fail = thread_jumps(flow, in->fail);
 		if (does_nothing(flow, in) ||
 		    (in->op == CODE_JUMP && in->fail > i && in->fail <= next))
 			flow->reached[i] = false;
@@ -161,9 +162,10 @@ leave_out(struct flow *flow)
 	}
 }
 
-/* `stay`: by instruction. Who went on at one that does not, goes on at the next. */
+/* Copies the instructions that `keep` marks. A jump to a removed instruction
+ * goes to the next kept one. */
 static void
-compact(struct draft *draft, const bool *stay, struct arena *arena,
+compact(struct draft *draft, const bool *keep, struct arena *arena,
     struct code *code)
 {
 	uint32_t all = (uint32_t)draft->instrs.n, n = 0;
@@ -173,13 +175,13 @@ compact(struct draft *draft, const bool *stay, struct arena *arena,
 
 	for (uint32_t i = 0; i < all; i++) {
 		moved[i] = (int32_t)n;
-		n += stay[i];
+		n += keep[i];
 	}
 	instrs = arena_array(arena, n, sizeof(*instrs));
 	for (uint32_t i = 0; i < all; i++) {
 		struct code_instr in = draft->instrs.items[i];
 
-		if (!stay[i])
+		if (!keep[i])
 			continue;
 		in.fail = (moved[in.fail] - moved[i]) * (int32_t)sizeof(in);
 		if (code_skips(&in))
@@ -197,12 +199,12 @@ void
 draft_finish(struct draft *draft, struct arena *arena, struct code *code)
 {
 	uint32_t n = (uint32_t)draft->instrs.n;
-	/* An instruction without a target names the first local. */
+	/* An instruction without a target refers to local 0. */
 	bool *marks = mem_calloc(n + draft->n_locals + 1, sizeof(*marks));
 	struct flow flow = { draft->instrs.items, n, marks, marks + n };
 
 	if (find_reached(&flow, draft))
-		leave_out(&flow);
+		remove_dead_code(&flow);
 	else
 		memset(flow.reached, true, n);
 	compact(draft, flow.reached, arena, code);

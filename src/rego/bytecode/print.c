@@ -1,18 +1,18 @@
-/* The byte code as text: an instruction a line, then where it goes on if it
- * fails, the statement that it was made of, and the source of that.
+/* The bytecode disassembler. Each line shows an instruction, its failure
+ * target, its IR statement and its source:
  *
- *	rule data.shop.allow args=0 locals=2 steps=1
- *	   0 field       -> 3 input ("user") -> L1    # shop.rego:5  input.user ==
- *	   1 is_text     -> 3 equal L1 "ada"
- *	   2 return      -> 3 return true
- *	   3 end */
+ *   rule data.shop.allow args=0 locals=2 steps=1
+ *      0 field       -> 3 input ("user") -> L1    # shop.rego:5  input.user ==
+ *      1 is_text     -> 3 equal L1 "ada"
+ *      2 return      -> 3 return true
+ *      3 end */
 #include <ctype.h>
 #include <stdio.h>
 
 #include "rego/bytecode/leaf.h"
 #include "value/projection.h"
 
-enum { PRINT_COLUMN = 72 }; /* where the source begins */
+enum { PRINT_COLUMN = 72 }; /* The column of the source text. */
 
 static const char *const names[] = {
 #define X(name, text) #name,
@@ -20,13 +20,13 @@ static const char *const names[] = {
 #undef X
 };
 
-/* Can it go on elsewhere than at the next one? */
+/* Returns true if the instruction uses its failure target. */
 static bool
 jumps(const struct code_instr *instr)
 {
 	switch ((enum code_op)instr->op) {
 	case CODE_END:
-	case CODE_CHOOSE: /* it says where to by itself */
+	case CODE_CHOOSE: /* The index determines the target. */
 	case CODE_OTHER:
 	case CODE_NEAR_ROUND:
 	case CODE_ROW:
@@ -45,7 +45,7 @@ jumps(const struct code_instr *instr)
 	}
 }
 
-/* "L1 * L2 / L4 -> L6" */
+/* Appends a product, such as "L1 * L2 / L4 -> L6". */
 static void
 print_product(const struct ir_func *func, const struct code_instr *instr,
     struct buf *out)
@@ -69,7 +69,7 @@ static void
 print_instr(const struct ir_func *func, uint32_t i,
     const struct ast_loc **shown, struct buf *out)
 {
-	const struct code_instr *instr = &func->code->spliced->instrs[i];
+	const struct code_instr *instr = &func->code->inlined->instrs[i];
 	char name[16], to[16] = "";
 	size_t begin = out->len, n = 0;
 
@@ -88,7 +88,7 @@ print_instr(const struct ir_func *func, uint32_t i,
 		if (instr->test)
 			buf_add_c(out, ", not false");
 		if (code_skips(instr) && instr->op != CODE_PLAIN)
-			buf_printf(out, ", on at %u", i + (uint32_t)instr->n);
+			buf_printf(out, ", skip to %u", i + (uint32_t)instr->n);
 		ir_print_source(instr->stmt->loc, begin + PRINT_COLUMN, shown,
 		    out);
 	}
@@ -98,7 +98,7 @@ print_instr(const struct ir_func *func, uint32_t i,
 void
 code_print(const struct ir_func *func, struct buf *out)
 {
-	const struct code *code = func->code == NULL ? NULL : func->code->spliced;
+	const struct code *code = func->code == NULL ? NULL : func->code->inlined;
 	const struct ast_loc *shown = NULL;
 
 	if (code == NULL)
@@ -110,9 +110,9 @@ code_print(const struct ir_func *func, struct buf *out)
 		print_instr(func, i, &shown, out);
 }
 
-/* -- straight rules -------------------------------------------------------- */
+/* Leaf rules */
 
-/* Recursion ends at IR_PATH_MAX. */
+/* IR_PATH_MAX bounds the recursion. */
 static void
 print_slot(const struct ir_program *program, unsigned slot, struct buf *out)
 {
@@ -127,49 +127,49 @@ print_slot(const struct ir_program *program, unsigned slot, struct buf *out)
 }
 
 static void
-print_straight_operand(const struct straight *straight, struct straight_operand operand,
+print_leaf_operand(const struct leaf *leaf, struct leaf_operand operand,
     struct buf *out)
 {
-	unsigned number = straight_number(operand.at);
+	unsigned number = leaf_operand_index(operand.at);
 
 	buf_add_byte(out, ' ');
-	if (operand.base == STRAIGHT_LOCAL)
+	if (operand.base == LEAF_LOCAL)
 		buf_printf(out, "L%u", number);
-	else if (operand.base == STRAIGHT_SLOT)
-		print_slot(straight->program, number, out);
-	else if (value_defined(straight->constants[number]))
-		value_to_rego(straight->constants[number], out);
+	else if (operand.base == LEAF_SLOT)
+		print_slot(leaf->program, number, out);
+	else if (value_defined(leaf->constants[number]))
+		value_to_rego(leaf->constants[number], out);
 	else
 		buf_add_c(out, "undefined");
 }
 
 void
-straight_print(const struct straight *straight, struct buf *out)
+leaf_print(const struct leaf *leaf, struct buf *out)
 {
-	static const char *const straight_names[] = {
+	static const char *const leaf_names[] = {
 #define X(NAME, name, reads, text) #name,
 #include "rego/bytecode/leaf.def"
 #undef X
 	};
 
-	buf_add_c(out, "straight\n");
-	for (uint32_t i = 0; i < straight->n; i++) {
-		const struct straight_instr *in = &straight->instrs[i];
-		struct straight_operand pair[2];
+	buf_add_c(out, "leaf\n");
+	for (uint32_t i = 0; i < leaf->n; i++) {
+		const struct leaf_instr *in = &leaf->instrs[i];
+		struct leaf_operand pair[2];
 		unsigned n;
-		const struct straight_operand *reads = straight_reads(in, pair, &n);
+		const struct leaf_operand *reads = leaf_reads(in, pair, &n);
 
-		if (!straight_jumps(in)) {
-			buf_printf(out, "%4u %s\n", i, straight_names[in->op]);
+		if (!leaf_jumps(in)) {
+			buf_printf(out, "%4u %s\n", i, leaf_names[in->op]);
 			continue;
 		}
-		buf_printf(out, "%4u %-12s -> %-3u", i, straight_names[in->op], in->fail);
+		buf_printf(out, "%4u %-12s -> %-3u", i, leaf_names[in->op], in->fail);
 		for (unsigned k = 0; k < n; k++)
-			print_straight_operand(straight, reads[k], out);
-		if (in->op == STRAIGHT_TEXT || in->op == STRAIGHT_OTHER_TEXT)
-			print_straight_operand(straight, in->b, out);
-		if (straight_writes(in))
-			buf_printf(out, " -> L%u", straight_number(in->target));
+			print_leaf_operand(leaf, reads[k], out);
+		if (in->op == LEAF_TEXT || in->op == LEAF_OTHER_TEXT)
+			print_leaf_operand(leaf, in->b, out);
+		if (leaf_writes(in))
+			buf_printf(out, " -> L%u", leaf_operand_index(in->target));
 		end_line(out);
 	}
 }

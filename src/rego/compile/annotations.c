@@ -1,7 +1,6 @@
-/* Annotations in the compiler: the set of them all, and the calls of
- * rego.metadata that become constants.
+/* Indexes METADATA annotations and folds calls of rego.metadata into constants:
  *
- *	x := rego.metadata.rule()	__local0__ = {...}; x = __local0__ */
+ *   x := rego.metadata.rule()  becomes  __local0__ = {...}; x = __local0__ */
 #include "rego/compile/annotations.h"
 
 #include <stdlib.h>
@@ -9,9 +8,9 @@
 #include "rego/compile/compiler.h"
 #include "rego/syntax/print.h"
 
-/* -- the set -------------------------------------------------------------- */
+/* Annotation index */
 
-/* Of the first `n` parts of a path. */
+/* Returns the lookup key for the first `n` parts of a path. */
 static struct str
 path_key(struct arena *arena, const struct ast_list *path, size_t n)
 {
@@ -33,7 +32,8 @@ entry_cmp(const void *a, const void *b)
 }
 
 static void
-list_of_map(struct arena *arena, struct map *map, struct annotation_list *ret)
+map_to_sorted_list(struct arena *arena, struct map *map,
+    struct annotation_list *ret)
 {
 	const struct map_entry *entry;
 	size_t at = 0;
@@ -78,11 +78,11 @@ annotation_set_build(struct arena *arena, struct ast_module *const *modules,
 		for (size_t i = 0; i < modules[m]->annotations.n; i++)
 			add_to_maps(arena, &packages, &paths,
 			    modules[m]->annotations.items[i], errors);
-	list_of_map(arena, &packages, &ret->packages);
-	list_of_map(arena, &paths, &ret->paths);
+	map_to_sorted_list(arena, &packages, &ret->packages);
+	map_to_sorted_list(arena, &paths, &ret->paths);
 }
 
-/* Asks for the first `n` parts of the path. */
+/* Returns the annotation at the first `n` parts of the path, or NULL. */
 static struct ast_annotation *
 find(const struct annotation_list *list, const struct ast_list *path, size_t n)
 {
@@ -144,11 +144,11 @@ annotation_chain(struct arena *arena, const struct annotation_set *set,
 {
 	struct ast_list path = annotation_rule_path(arena, rule);
 	const struct ast_list *package = &rule->module->package->list;
-	struct ast_annotations around = annotations_of_subpackages(arena, set,
+	struct ast_annotations enclosing = annotations_of_subpackages(arena, set,
 	    package);
 	struct annotation_chain chain = { 0 };
 
-	chain.items = arena_array(arena, rule->own.n + around.n + 3,
+	chain.items = arena_array(arena, rule->own.n + enclosing.n + 3,
 	    sizeof(*chain.items));
 	for (size_t i = rule->own.n; i > 0; i--)
 		add_link(&chain, rule->own.items[i - 1]);
@@ -156,18 +156,18 @@ annotation_chain(struct arena *arena, const struct annotation_set *set,
 		chain.items[chain.n++] = (struct annotation_link){ path, NULL };
 	add_link(&chain, annotation_of_document(set, &path));
 	add_link(&chain, annotation_of_package(set, package));
-	for (size_t i = around.n; i > 0; i--)
-		add_link(&chain, around.items[i - 1]);
+	for (size_t i = enclosing.n; i > 0; i--)
+		add_link(&chain, enclosing.items[i - 1]);
 	return chain;
 }
 
-/* -- the stages ----------------------------------------------------------- */
+/* Compiler stages */
 
 enum call_kind { CALL_CHAIN, CALL_RULE, CALL__COUNT };
 static const char *const call_names[CALL__COUNT] = { "rego.metadata.chain",
 	"rego.metadata.rule" };
 
-/* Calls of a rule or of a module, and what takes their place. */
+/* The metadata calls of a rule and the variables that replace them. */
 struct calls {
 	struct compiler *c;
 	const struct ast_expr *first[CALL__COUNT];
@@ -192,7 +192,7 @@ is_call(struct calls *calls, const struct ast_expr *expr, enum call_kind kind)
 }
 
 static bool
-note_call(struct ast_visitor *visitor, struct ast_expr *expr)
+record_call(struct ast_visitor *visitor, struct ast_expr *expr)
 {
 	struct calls *calls = visitor->ctx;
 
@@ -209,7 +209,7 @@ has_calls(const struct calls *calls)
 	    calls->first[CALL_RULE] != NULL;
 }
 
-/* `out = var` in the place of the call; `var` where there is no output. */
+/* Replaces a call with `out = var`, or with `var` if it has no output operand. */
 static bool
 replace_call(struct ast_visitor *visitor, struct ast_expr *expr)
 {
@@ -232,9 +232,9 @@ replace_call(struct ast_visitor *visitor, struct ast_expr *expr)
 	return false;
 }
 
-/* As deep as a block's YAML may be. */
+/* Converts a value to a term. The YAML depth limit bounds the recursion. */
 static struct ast_term *
-term_of(struct compiler *c, struct value v, const struct ast_loc *loc)
+value_to_term(struct compiler *c, struct value v, const struct ast_loc *loc)
 {
 	struct ast_term *term = make_true(c, loc);
 
@@ -246,7 +246,7 @@ term_of(struct compiler *c, struct value v, const struct ast_loc *loc)
 		term->list.items = arena_array(c->arena, v.len,
 		    sizeof(*term->list.items));
 		for (size_t i = 0; i < v.len; i++)
-			term->list.items[i] = term_of(c, v.items[i], loc);
+			term->list.items[i] = value_to_term(c, v.items[i], loc);
 	} else if (v.tag == VALUE_OBJECT) {
 		term->kind = TERM_OBJECT;
 		term->object.n = v.len;
@@ -254,8 +254,8 @@ term_of(struct compiler *c, struct value v, const struct ast_loc *loc)
 		    sizeof(*term->object.pairs));
 		for (size_t i = 0; i < v.len; i++)
 			term->object.pairs[i] = (struct ast_pair){
-				term_of(c, v.pairs[i].key, loc),
-				term_of(c, v.pairs[i].val, loc),
+				value_to_term(c, v.pairs[i].key, loc),
+				value_to_term(c, v.pairs[i].val, loc),
 			};
 	}
 	return term;
@@ -286,7 +286,7 @@ chain_value(struct compiler *c, const struct ast_rule *rule)
 	return value_array(items, chain.n);
 }
 
-/* The rule's own annotation that was written first. */
+/* Returns the rule's first annotation as a value. */
 static struct value
 rule_value(struct compiler *c, const struct ast_rule *rule)
 {
@@ -299,7 +299,7 @@ static void
 rewrite_rule(struct compiler *c, struct ast_rule *rule)
 {
 	struct calls calls = { .c = c };
-	struct ast_visitor find = { .expr = note_call, .ctx = &calls };
+	struct ast_visitor find = { .expr = record_call, .ctx = &calls };
 	struct ast_visitor replace = { .expr = replace_call, .ctx = &calls };
 	struct exprs out = { 0 };
 
@@ -309,7 +309,7 @@ rewrite_rule(struct compiler *c, struct ast_rule *rule)
 
 		if (calls.first[k] == NULL)
 			continue;
-		eq = expr_capture(c, term_of(c, k == CALL_CHAIN ?
+		eq = expr_capture(c, value_to_term(c, k == CALL_CHAIN ?
 		    chain_value(c, rule) : rule_value(c, rule),
 		    calls.first[k]->loc));
 		calls.var[k] = eq->call.items[1]->var;

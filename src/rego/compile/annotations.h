@@ -1,28 +1,28 @@
-/* The annotations of all modules, by what they are about. */
+/* Index of the METADATA annotations of all modules, by target path. */
 #pragma once
 
 #include "rego/syntax/annotations.h"
 
 struct annotation_entry {
-	struct str path; /* print_key() */
+	struct str path; /* Formatted by print_key(). */
 	struct ast_annotation *annotation;
 };
 
 struct annotation_list {
-	struct annotation_entry *items; /* by path */
+	struct annotation_entry *items; /* Sorted by path. */
 	size_t n;
 };
 
-/* Made by a compile stage; immutable afterwards. */
+/* Built by a compiler stage and immutable afterwards. */
 struct annotation_set {
-	struct annotation_list packages; /* of package scope */
-	struct annotation_list paths; /* of document and subpackages scope */
+	struct annotation_list packages; /* Package scope. */
+	struct annotation_list paths; /* Document and subpackages scopes. */
 };
 
-/* A place above a rule, and what is said of it. */
+/* One link of an annotation chain: a path and its annotation. */
 struct annotation_link {
 	struct ast_list path;
-	const struct ast_annotation *annotation; /* NULL: nothing */
+	const struct ast_annotation *annotation; /* May be NULL. */
 };
 
 struct annotation_chain {
@@ -30,23 +30,25 @@ struct annotation_chain {
 	size_t n;
 };
 
-/* Of all the modules, which have been read for annotations; two of one scope
- * for one path are an error. */
+/* Indexes the parsed annotations of the modules in `arena`. Reports an error
+ * for two annotations of the same scope on one path. */
 void annotation_set_build(struct arena *arena,
     struct ast_module *const *modules, size_t n, struct annotation_set *ret,
     struct rego_errors *errors);
 
-/* NULL where there is none. `path` begins with `data`. */
+/* Returns the package annotation at `path`, which starts with `data`, or NULL. */
 const struct ast_annotation *annotation_of_package(
     const struct annotation_set *set, const struct ast_list *path);
+
+/* Returns the document or subpackages annotation at `path`, or NULL. */
 const struct ast_annotation *annotation_of_document(
     const struct annotation_set *set, const struct ast_list *path);
-/* Those with subpackages scope of the package and of the ones around it, the
- * outermost first. */
+/* Returns the subpackages annotations of a package and its ancestors, outermost
+ * first, in `arena`. */
 struct ast_annotations annotations_of_subpackages(struct arena *arena,
     const struct annotation_set *set, const struct ast_list *path);
-/* As rego.metadata.chain() has it: the rule's own, the nearest first (or one
- * link without any), its document's, its package's, and those of the packages
- * around it outwards. */
+/* Returns the chain of rego.metadata.chain(), in `arena`: the rule's
+ * annotations, nearest first (or one empty link), then those of its document,
+ * its package and the enclosing packages. */
 struct annotation_chain annotation_chain(struct arena *arena,
     const struct annotation_set *set, const struct ast_rule *rule);

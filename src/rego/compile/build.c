@@ -1,4 +1,4 @@
-/* Making, comparing and printing nodes. */
+/* Helpers that construct, compare and print AST nodes for the compiler stages. */
 #include "rego/compile/compiler.h"
 #include "rego/syntax/order.h"
 #include "rego/syntax/print.h"
@@ -50,7 +50,7 @@ make_operator(struct compiler *c, struct str name, const struct ast_loc *loc)
 	return ref;
 }
 
-/* Aside, because there no room is lost to alignment. */
+/* Allocates from the arena's side block, which avoids alignment padding. */
 static struct ast_term **
 list_new(struct compiler *c, size_t n)
 {
@@ -151,16 +151,17 @@ is_lone_true(const struct ast_body *body)
 }
 
 void
-body_extend_all(struct compiler *c, struct ast_body *body, const struct exprs *by)
+body_extend_all(struct compiler *c, struct ast_body *body,
+    const struct exprs *extra)
 {
 	struct exprs all = { 0 };
 
-	if (by->list.n == 0)
+	if (extra->list.n == 0)
 		return;
 	for (size_t i = is_lone_true(body); i < body->n; i++)
 		exprs_add(c, &all, body->exprs[i]);
-	for (size_t i = 0; i < by->list.n; i++)
-		exprs_add(c, &all, by->list.items[i]);
+	for (size_t i = 0; i < extra->list.n; i++)
+		exprs_add(c, &all, extra->list.items[i]);
 	body_set(c, body, &all);
 }
 
@@ -210,28 +211,28 @@ term_is_root_doc(const struct ast_term *term)
 }
 
 static bool
-find_open(struct ast_visitor *visitor, struct ast_term *term)
+find_non_constant(struct ast_visitor *visitor, struct ast_term *term)
 {
-	bool *open = visitor->ctx;
+	bool *found = visitor->ctx;
 
 	if (term->kind == TERM_VAR || term->kind == TERM_REF ||
 	    term->kind == TERM_CALL || term->kind == TERM_TEMPLATE ||
 	    ast_is_comp(term))
-		*open = true;
-	return *open;
+		*found = true;
+	return *found;
 }
 
 bool
 term_is_constant(const struct ast_term *term)
 {
-	bool open = false;
-	struct ast_visitor visitor = { .term = find_open, .ctx = &open,
+	bool found = false;
+	struct ast_visitor visitor = { .term = find_non_constant, .ctx = &found,
 		.no_constants = true };
 
 	if (ast_is_constant(term))
 		return true;
 	ast_walk_term(&visitor, (struct ast_term *)term);
-	return !open;
+	return !found;
 }
 
 static bool
@@ -304,7 +305,7 @@ term_eq(const struct ast_term *a, const struct ast_term *b)
 	return ast_term_cmp(a, b) == 0;
 }
 
-/* -- text ----------------------------------------------------------------- */
+/* Formatting for error messages */
 
 struct str
 var_text(struct compiler *c, struct str var)

@@ -1,8 +1,8 @@
-/* What concerns calls of builtins and functions: void ones, print, unknown
- * ones, wrong numbers of arguments, and builtins that v1 has dropped. */
+/* Compiler stages for function calls: void calls used as values, print()
+ * rewriting, undefined functions, arity checks and deprecated builtins. */
 #include "rego/compile/compiler.h"
 
-/* -- void calls ----------------------------------------------------------- */
+/* Void calls */
 
 static bool
 void_term(struct ast_visitor *visitor, struct ast_term *term)
@@ -41,7 +41,7 @@ stage_void_calls(struct compiler *c, struct ast_module *module)
 	compile_each_rule(c, module, void_calls_rule);
 }
 
-/* -- print ---------------------------------------------------------------- */
+/* print() calls */
 
 static bool
 erase_in_body(struct ast_visitor *visitor, struct ast_body *body)
@@ -64,7 +64,7 @@ erase_in_body(struct ast_visitor *visitor, struct ast_body *body)
 	return false;
 }
 
-struct printing {
+struct print_ctx {
 	struct compiler *c;
 	struct var_set *safe;
 };
@@ -72,7 +72,7 @@ struct printing {
 static bool
 print_closure_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct printing *p = visitor->ctx;
+	struct print_ctx *p = visitor->ctx;
 
 	if (!ast_is_comp(term))
 		return false;
@@ -83,7 +83,7 @@ print_closure_term(struct ast_visitor *visitor, struct ast_term *term)
 static bool
 print_closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
-	struct printing *p = visitor->ctx;
+	struct print_ctx *p = visitor->ctx;
 	struct ast_every *every = expr->every;
 
 	if (expr->kind == EXPR_EVERY) {
@@ -101,7 +101,8 @@ print_closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	return false;
 }
 
-/* `{l | l = arg}`: an undefined argument makes an empty set. */
+/* Wraps an argument as `{l | l = arg}`, so that an undefined argument yields an
+ * empty set. */
 static struct ast_term *
 print_argument(struct compiler *c, struct ast_term *arg,
     const struct var_set *safe)
@@ -148,11 +149,11 @@ print_calls_expr(struct compiler *c, struct ast_expr *expr,
     const struct var_set *known)
 {
 	struct var_set inside = { 0 };
-	struct printing p = { c, &inside };
+	struct print_ctx p = { c, &inside };
 	struct ast_visitor closures = { .term = print_closure_term,
 		.expr = print_closure_expr, .ctx = &p };
 
-	if (expr->kind == EXPR_EVERY) /* it adds variables of its own */
+	if (expr->kind == EXPR_EVERY) /* `every` adds its own variables. */
 		var_set_add_all(c->scratch, &inside, known);
 	else
 		inside = *known;
@@ -161,10 +162,10 @@ print_calls_expr(struct compiler *c, struct ast_expr *expr,
 		rewrite_print(c, expr, known);
 }
 
-/* Adds what an expression makes known to the ones behind it: what it binds to
- * `bound` and `known`, variables of the compiler to `known` only. */
+/* Adds the variables that an expression binds to `bound` and `known`, and its
+ * generated variables to `known` only. */
 static void
-print_known(struct compiler *c, struct ast_expr *expr, struct var_set *bound,
+add_bound_vars(struct compiler *c, struct ast_expr *expr, struct var_set *bound,
     struct var_set *known)
 {
 	struct var_set outputs = { 0 }, vars = { 0 };
@@ -194,7 +195,7 @@ print_calls_body(struct compiler *c, struct ast_body *body,
 	var_set_add_all(c->scratch, &bound, safe);
 	for (size_t i = 0; i < body->n; i++) {
 		print_calls_expr(c, body->exprs[i], &known);
-		print_known(c, body->exprs[i], &bound, &known);
+		add_bound_vars(c, body->exprs[i], &bound, &known);
 	}
 }
 
@@ -202,7 +203,7 @@ static void
 print_calls_rule(struct compiler *c, struct ast_rule *rule)
 {
 	struct var_set safe = { 0 };
-	struct printing p = { c, &safe };
+	struct print_ctx p = { c, &safe };
 	struct ast_visitor erase = { .body = erase_in_body, .ctx = c };
 	struct ast_visitor closures = { .term = print_closure_term,
 		.expr = print_closure_expr, .ctx = &p };
@@ -223,7 +224,7 @@ stage_print_calls(struct compiler *c, struct ast_module *module)
 	compile_each_rule(c, module, print_calls_rule);
 }
 
-/* -- unknown functions, numbers of arguments ------------------------------ */
+/* Undefined functions and arity */
 
 static void
 arity_error(struct compiler *c, const struct ast_expr *expr, int arity,
@@ -242,7 +243,7 @@ arity_error(struct compiler *c, const struct ast_expr *expr, int arity,
 	typing_arity_error(c, expr, builtin);
 }
 
-/* Is it replaced by something else where it is called? */
+/* Returns true if a `with` modifier on the expression replaces the builtin. */
 static bool
 is_replaced_here(struct compiler *c, const struct ast_expr *expr,
     const struct builtin *builtin)
@@ -325,7 +326,7 @@ stage_undefined_funcs(struct compiler *c, struct ast_module *module)
 		compile_each_rule(c, module, undefined_funcs_rule);
 }
 
-/* -- deprecated builtins -------------------------------------------------- */
+/* Deprecated builtins */
 
 static bool
 deprecated_expr(struct ast_visitor *visitor, struct ast_expr *expr)

@@ -1,4 +1,4 @@
-/* Reading capabilities. */
+/* Parses OPA capabilities files and looks up builtins in them. */
 #include "rego/compile/capabilities.h"
 
 #include <stdlib.h>
@@ -40,14 +40,15 @@ builtin_find_in(const struct builtin_set *set, struct str name)
 }
 
 static MUST_CHECK enum err
-refuse(struct diag *diag, const char *what)
+invalid_capabilities(struct diag *diag, const char *reason)
 {
-	return err_set(diag, ERR_SYNTAX, "no capabilities: %s", what);
+	return err_set(diag, ERR_SYNTAX, "invalid capabilities: %s", reason);
 }
 
-/* A field of an object, which is a list of it, or absent; NULL is none. */
+/* Reads an array field of an object. A missing or null field yields an empty array. */
 static MUST_CHECK enum err
-list_of(struct value v, const char *name, struct value *ret, struct diag *diag)
+get_array_field(struct value v, const char *name, struct value *ret,
+    struct diag *diag)
 {
 	const struct value *list = value_object_get_c(v, name);
 
@@ -55,13 +56,13 @@ list_of(struct value v, const char *name, struct value *ret, struct diag *diag)
 	if (list == NULL || list->tag == VALUE_NULL)
 		return OK;
 	if (list->tag != VALUE_ARRAY)
-		return err_set(diag, ERR_SYNTAX, "no capabilities: %s is no "
-		    "list", name);
+		return err_set(diag, ERR_SYNTAX, "invalid capabilities: %s "
+		    "must be an array", name);
 	*ret = *list;
 	return OK;
 }
 
-/* -- words ---------------------------------------------------------------- */
+/* Features and keywords */
 
 static unsigned
 feature_bit(struct str name)
@@ -83,29 +84,31 @@ read_features(struct arena *arena, struct value v, struct features *ret,
     struct diag *diag)
 {
 	struct value list;
-	enum err e = list_of(v, "features", &list, diag);
+	enum err e = get_array_field(v, "features", &list, diag);
 
 	for (size_t i = 0; i < list.len && e == OK; i++)
 		if (list.items[i].tag != VALUE_STRING)
-			return refuse(diag, "a feature is no string");
+			return invalid_capabilities(diag,
+			    "features must be strings");
 		else
 			ret->list |= feature_bit(value_str(list.items[i]));
 	if (e == OK)
-		e = list_of(v, "future_keywords", &list, diag);
+		e = get_array_field(v, "future_keywords", &list, diag);
 	for (size_t i = 0; i < list.len && e == OK; i++) {
-		struct str word;
+		struct str keyword;
 
 		if (list.items[i].tag != VALUE_STRING)
-			return refuse(diag, "a keyword is no string");
-		word = value_str(list.items[i]);
-		ret->words |= feature_word(word);
-		if (feature_word(word) == 0 && ret->unknown == NULL)
-			ret->unknown = arena_strndup(arena, word.p, word.len);
+			return invalid_capabilities(diag,
+			    "future_keywords must be strings");
+		keyword = value_str(list.items[i]);
+		ret->words |= feature_word(keyword);
+		if (feature_word(keyword) == 0 && ret->unknown == NULL)
+			ret->unknown = arena_strndup(arena, keyword.p, keyword.len);
 	}
 	return e;
 }
 
-/* -- builtins ------------------------------------------------------------- */
+/* Builtins */
 
 static MUST_CHECK enum err
 read_builtin(struct arena *arena, struct value v, struct builtin *ret,
@@ -119,7 +122,7 @@ read_builtin(struct arena *arena, struct value v, struct builtin *ret,
 	enum err e = OK;
 
 	if (name == NULL || name->tag != VALUE_STRING)
-		return refuse(diag, "a builtin has no name");
+		return invalid_capabilities(diag, "a builtin has no name");
 	text = value_str(*name);
 	known = builtin_find(text);
 	*ret = known != NULL ? *known : (struct builtin){ .help = "",
@@ -130,9 +133,10 @@ read_builtin(struct arena *arena, struct value v, struct builtin *ret,
 	if (e != OK || decl == NULL)
 		return e;
 	if (ret->decl == NULL || ret->decl->kind != TYPE_FUNCTION)
-		return refuse(diag, "a builtin's declaration is none of a "
-		    "function");
-	/* What is called has as many operands as it is written for. */
+		return invalid_capabilities(diag,
+		    "a builtin's declaration must be a "
+		    "function type");
+	/* The implementation cannot be called with a different number of operands. */
 	if (ret->decl->function.n != ret->arity) {
 		ret->arity = (unsigned)ret->decl->function.n;
 		ret->fn = NULL;
@@ -144,30 +148,30 @@ read_builtin(struct arena *arena, struct value v, struct builtin *ret,
 	return OK;
 }
 
-/* Of those with one name the last counts. */
+/* Adds a builtin. The last definition of a name wins. */
 static void
-keep_row(struct map *places, struct builtin *rows, size_t *n,
+add_builtin(struct map *by_name, struct builtin *rows, size_t *n,
     const struct builtin *row)
 {
 	struct str name = str_from_c(row->name);
-	struct builtin *place = map_get(places, name);
+	struct builtin *entry = map_get(by_name, name);
 
-	if (place == NULL) {
-		place = &rows[(*n)++];
-		(void)map_put(places, name, place);
+	if (entry == NULL) {
+		entry = &rows[(*n)++];
+		(void)map_put(by_name, name, entry);
 	}
-	*place = *row;
+	*entry = *row;
 }
 
 static MUST_CHECK enum err
 read_builtins(struct arena *arena, struct value v,
     struct rego_capabilities *capabilities, struct diag *diag)
 {
-	struct map places = { 0 };
+	struct map by_name = { 0 };
 	struct builtin *rows, row;
 	struct value list;
 	size_t n = 0;
-	enum err e = list_of(v, "builtins", &list, diag);
+	enum err e = get_array_field(v, "builtins", &list, diag);
 
 	if (e != OK)
 		return e;
@@ -175,18 +179,18 @@ read_builtins(struct arena *arena, struct value v,
 	for (size_t i = 0; i < list.len && e == OK; i++) {
 		e = list.items[i].tag == VALUE_OBJECT ?
 		    read_builtin(arena, list.items[i], &row, diag) :
-		    refuse(diag, "a builtin is no object");
+		    invalid_capabilities(diag, "builtins must be objects");
 		if (e == OK)
-			keep_row(&places, rows, &n, &row);
+			add_builtin(&by_name, rows, &n, &row);
 	}
-	map_fini(&places);
+	map_fini(&by_name);
 	qsort(rows, n, sizeof(*rows), compare_rows);
 	capabilities->builtins = rows;
 	capabilities->n_builtins = n;
 	return e;
 }
 
-/* An empty list is one, here: then nobody may be asked. */
+/* Reads allow_net. Unlike a missing list, an empty list denies all hosts. */
 static MUST_CHECK enum err
 read_hosts(struct value v, struct value *ret, struct diag *diag)
 {
@@ -196,9 +200,10 @@ read_hosts(struct value v, struct value *ret, struct diag *diag)
 		return OK;
 	for (size_t i = 0; hosts->tag == VALUE_ARRAY && i < hosts->len; i++)
 		if (hosts->items[i].tag != VALUE_STRING)
-			return refuse(diag, "a host of allow_net is no string");
+			return invalid_capabilities(diag,
+			    "allow_net hosts must be strings");
 	*ret = *hosts;
-	return list_of(v, "allow_net", ret, diag);
+	return get_array_field(v, "allow_net", ret, diag);
 }
 
 enum err
@@ -211,7 +216,7 @@ capabilities_read(struct arena *arena, struct str text,
 	    diag);
 
 	if (e == OK && v.tag != VALUE_OBJECT)
-		e = refuse(diag, "they are an object");
+		e = invalid_capabilities(diag, "expected a JSON object");
 	if (e == OK)
 		e = read_features(arena, v, &read->features, diag);
 	if (e == OK)

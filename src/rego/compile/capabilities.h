@@ -1,5 +1,5 @@
-/* What policies may use, where not all that this engine can do: a file of
- * OPA's capabilities, read. */
+/* OPA capabilities files, which restrict the builtins and language features
+ * that policies may use. */
 #pragma once
 
 #include "rego/builtin/builtin.h"
@@ -8,31 +8,33 @@
 
 struct rego_capabilities {
 	struct features features;
-	/* The builtins that there are, sorted by name. One that the engine does
-	 * not know can be called in policies, which ends their evaluation. */
+	/* Sorted by name. A call of a builtin that the engine does not
+	 * implement compiles, but fails the evaluation. */
 	const struct builtin *builtins;
 	size_t n_builtins;
-	/* allow_net: the hosts that policies may ask, an array of texts; UNDEF = any. */
+	/* The allow_net list: an array of host names, or VALUE_UNDEF to allow
+	 * any host. */
 	struct value hosts;
 };
 
-/* NULL where there is none. */
+/* Returns the builtin with that name in the capabilities, or NULL. */
 const struct builtin *capabilities_builtin(
     const struct rego_capabilities *capabilities, struct str name);
 
-/* Those that a policy has besides the table's, or, with capabilities, besides
- * theirs. */
+/* The custom builtins of a policy, in addition to the standard ones or those of
+ * its capabilities. */
 struct builtin_set {
 	const struct builtin *rows;
 	size_t n;
-	const struct rego_capabilities *capabilities; /* NULL = all */
+	const struct rego_capabilities *capabilities; /* NULL allows all builtins. */
 };
 
-/* One of the set, else of its capabilities or the table. */
+/* Finds a builtin in the set, then in its capabilities or the standard table.
+ * Returns NULL if there is none. */
 const struct builtin *builtin_find_in(const struct builtin_set *set,
     struct str name);
 
-/* Reads the text of a capabilities file; all of it lives in `arena`.
- * ERR_SYNTAX; ERR_LIMIT. */
+/* Parses a capabilities file into `arena`. Returns ERR_SYNTAX if it is invalid,
+ * or ERR_LIMIT if it exceeds the JSON limits. */
 MUST_CHECK enum err capabilities_read(struct arena *arena, struct str text,
     const struct rego_capabilities **ret, struct diag *diag);

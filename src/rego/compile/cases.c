@@ -1,4 +1,5 @@
-/* Test rules: names of their own, and rules that make all of their cases. */
+/* Gives duplicate test rules unique names, and adds a rule that enumerates the
+ * cases of each parameterized test. */
 #include "rego/compile/cases.h"
 
 #include <string.h>
@@ -18,7 +19,7 @@ cases_is_test(struct str name)
 	return str_starts_with(name, STR("test_")) || cases_is_todo(name);
 }
 
-/* -- names ---------------------------------------------------------------- */
+/* Renaming */
 
 static struct str
 part_name(const struct ast_term *part)
@@ -30,7 +31,8 @@ part_name(const struct ast_term *part)
 	return STR("");
 }
 
-/* The parts of the ref up to the one that names the test; 0 if none does. */
+/* Returns the number of ref parts up to and including the test name, or 0 if
+ * the rule is not a test. */
 static size_t
 name_length(const struct ast_head *head)
 {
@@ -40,11 +42,10 @@ name_length(const struct ast_head *head)
 	return 0;
 }
 
-/* The ref with another name for its part `at`, and only its first `n` parts.
- * The parts themselves are the rule's own. */
+/* Returns a copy of the first `n` parts of the ref, with part `at` renamed. */
 static struct ast_term *
-renamed(struct arena *arena, const struct ast_term *ref, size_t at, size_t n,
-    const char *name)
+copy_renamed_ref(struct arena *arena, const struct ast_term *ref, size_t at,
+    size_t n, const char *name)
 {
 	struct ast_term *copy = ast_copy_term(arena, ref);
 	struct ast_term *part = copy->list.items[at];
@@ -72,13 +73,13 @@ rename_rule(struct arena *arena, struct ast_rule *rule, size_t at,
 	    STR_ARG(part_name(rule->head.ref->list.items[at])), number);
 
 	for (; rule != NULL; rule = rule->else_rule)
-		set_ref(&rule->head, renamed(arena, rule->head.ref, at,
+		set_ref(&rule->head, copy_renamed_ref(arena, rule->head.ref, at,
 		    rule->head.ref->list.n, name));
 }
 
-/* -- cases ---------------------------------------------------------------- */
+/* Parameterized tests */
 
-/* A variable, and whether it was seen. */
+/* State of a search for one variable. */
 struct search {
 	struct str var;
 	bool found;
@@ -94,8 +95,8 @@ search_term(struct ast_visitor *visitor, struct ast_term *term)
 	return search->found;
 }
 
-/* How many expressions of the body there are up to the first with `var`; 0 where
- * none has it, which is the name of a rule then. */
+/* Returns the length of the body up to and including the first expression that
+ * uses `var`. Returns 0 if none does; `var` then names a rule. */
 static size_t
 body_until(const struct ast_body *body, struct str var)
 {
@@ -110,13 +111,13 @@ body_until(const struct ast_body *body, struct str var)
 	return 0;
 }
 
-/* What a walk over the key's terms has to find out. */
-struct extent {
+/* The length of the body prefix that binds the variables of a test's key. */
+struct body_prefix {
 	const struct ast_body *body;
 	size_t n;
 };
 
-/* The name of the function is no variable, though the body may call it, too. */
+/* Visits the arguments only, because the function name is not a variable. */
 static void
 extend_args(struct ast_visitor *visitor, const struct ast_list *call)
 {
@@ -127,7 +128,7 @@ extend_args(struct ast_visitor *visitor, const struct ast_list *call)
 static bool
 extend_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct extent *extent = visitor->ctx;
+	struct body_prefix *extent = visitor->ctx;
 
 	if (term->kind == TERM_VAR)
 		extent->n = MAX(extent->n, body_until(extent->body, term->var));
@@ -146,15 +147,15 @@ extend_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	return true;
 }
 
-/* The rule that makes the cases of `rule`, whose test is named by the first
- * `n` parts of its ref. */
+/* Builds the rule that enumerates the cases of `rule`. The first `n` parts of
+ * its ref name the test. */
 static struct ast_rule *
 cases_rule(struct arena *arena, const struct ast_rule *rule, size_t n)
 {
 	const struct ast_list *ref = &rule->head.ref->list;
 	struct ast_rule *cases = arena_memdup(arena, rule, sizeof(*rule));
 	struct ast_term *key = ast_new_term(arena, TERM_ARRAY);
-	struct extent extent = { .body = &rule->body };
+	struct body_prefix extent = { .body = &rule->body };
 	struct ast_visitor visitor = { .term = extend_term,
 		.expr = extend_expr, .ctx = &extent };
 
@@ -168,7 +169,7 @@ cases_rule(struct arena *arena, const struct ast_rule *rule, size_t n)
 	}
 	cases->head = (struct ast_head){ .loc = rule->head.loc, .key = key,
 		.contains = true, .contains_word = true };
-	set_ref(&cases->head, renamed(arena, rule->head.ref, n - 1, n,
+	set_ref(&cases->head, copy_renamed_ref(arena, rule->head.ref, n - 1, n,
 	    arena_printf(arena, CASES_PREFIX STR_FMT,
 	    STR_ARG(part_name(ref->items[n - 1])))));
 	cases->added = true;
@@ -190,10 +191,10 @@ is_keyed(const struct ast_rule *rule, size_t n)
 	return false;
 }
 
-/* -- modules -------------------------------------------------------------- */
+/* Modules */
 
-/* How often a path of a test was there before; counts it. `seen` maps paths
- * to numbers. */
+/* Counts an occurrence of a test path in `seen`, and returns the number of
+ * earlier ones. */
 static size_t
 count_path(struct arena *arena, struct map *seen,
     const struct ast_module *module, const struct ast_head *head, size_t n)

@@ -1,4 +1,4 @@
-/* The stages in order, and what carries them. */
+/* The compiler driver: runs the stages (passes) in order and collects their errors. */
 #include <assert.h>
 
 #include "rego/compile/compiler.h"
@@ -6,14 +6,14 @@
 #define LIMIT_TEXT "error limit reached"
 
 struct stage {
-	compile_module_fn *module; /* for each module, by file name, or */
+	compile_module_fn *module; /* Runs per module, unless `all` is set. */
 	void (*all)(struct compiler *c);
-	unsigned needs; /* HAS_*: rules without any of them are passed over */
+	unsigned needs; /* HAS_* flags; rules with none of them are skipped. */
 };
 
-/* The order is OPA's, and much of it is needed: names are resolved before
- * locals shadow them; calls are hoisted before heads and comprehensions are
- * freed of refs; safety looks at `==` before it becomes `=`. */
+/* The stages, in OPA's order. Names must be resolved before locals shadow them,
+ * calls must be hoisted before refs are moved out of heads and comprehensions,
+ * and the safety check must see `==` before it becomes `=`. */
 static const struct stage stages[] = {
 	{ .module = stage_normalise },
 	{ .all = stage_input_schema },
@@ -57,7 +57,7 @@ static PRINTF_LIKE(5, 0) void add_error(struct compiler *c, enum rego_code code,
 	if (details.lines != NULL)
 		rego_error_details(c->errors, details.lines, details.json);
 	buf_fini(&text);
-	/* Of modules the last one that fits says that there may be more. */
+	/* When modules reach the error limit, add a final error that says so. */
 	if (!c->is_query && c->errors->list.n ==
 	    (c->errors->limit != 0 ? c->errors->limit : REGO_ERRORS_MAX))
 		rego_error_add(c->errors, REGO_COMPILE, NULL, LIMIT_TEXT);
@@ -100,9 +100,9 @@ compile_complain_details(struct compiler *c, enum rego_code code,
 	va_end(ap);
 }
 
-/* Before a stage changes the rule: one that a tool has added gets variables other
- * than `__local0__`, ..., so that those of all others are called as without it. NULL
- * where the work on rules is done. */
+/* Sets the current rule, or NULL after the last one. Rules added by a tool use
+ * a separate variable generator, so that they do not change the numbering of
+ * `__local0__`, ... in the other rules. */
 static void
 enter_rule(struct compiler *c, struct ast_rule *rule)
 {
@@ -136,7 +136,7 @@ void
 compile_foresee(const struct compiler *c, struct ast_rule *const *at,
     struct ast_rule *const *end)
 {
-	enum { AHEAD = 4 }; /* of a rule so far away only the beginning */
+	enum { AHEAD = 4 }; /* At this distance, prefetch only the header. */
 
 	if (end - at > AHEAD)
 		__builtin_prefetch(&at[AHEAD]->extent);
@@ -208,7 +208,8 @@ error_cmp(const struct rego_error *a, const struct rego_error *b)
 	return order != 0 ? order : strcmp(a->text, b->text);
 }
 
-/* By place; the mark that there are more stays last. There are few. */
+/* Sorts the errors by location, keeping the limit marker last. Insertion sort
+ * is enough for so few. */
 static void
 sort_errors(struct compiler *c)
 {
@@ -243,8 +244,8 @@ sort_modules(struct compiled *compiled)
 	}
 }
 
-/* The rules of each module become a part of the list of all, so that a stage sees which
- * come next. */
+/* Makes each module's rule array a slice of one array of all rules, so that
+ * stages can prefetch across modules. */
 static void
 list_rules(struct compiled *compiled)
 {
@@ -298,9 +299,10 @@ run(struct compiler *c)
 			run_stage(c, &stages[i]);
 }
 
-/* Where the caller declares none, it takes and gives anything. */
+/* Returns the type declaration of a custom builtin. The default accepts and
+ * returns any value. */
 static const char *
-own_type(struct arena *arena, const struct rego_builtin *own)
+custom_builtin_type(struct arena *arena, const struct rego_builtin *own)
 {
 	struct buf type = { 0 };
 	const char *copy;
@@ -316,9 +318,9 @@ own_type(struct arena *arena, const struct rego_builtin *own)
 	return copy;
 }
 
-/* The caller's builtins as rows of a table. */
+/* Converts the custom builtins to builtin table rows. */
 static struct builtin_set
-own_builtins(struct arena *arena, const struct rego_options *options)
+custom_builtin_set(struct arena *arena, const struct rego_options *options)
 {
 	size_t n = options->n_builtins;
 	struct builtin *rows = arena_array(arena, n, sizeof(*rows));
@@ -335,7 +337,7 @@ own_builtins(struct arena *arena, const struct rego_options *options)
 			.name = copies[i].name,
 			.arity = own->arity,
 			.fn = builtin_own,
-			.type = own_type(arena, own),
+			.type = custom_builtin_type(arena, own),
 			.help = "",
 			.own = &copies[i],
 		};
@@ -361,12 +363,12 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 		.other_gen = { .arena = arena, .names.prefix = STR("__locala") },
 	};
 
-	if (options->only_check) /* so it can use what stages give back */
+	if (options->only_check) /* Reuse the memory that the stages free. */
 		arena_spare(arena);
 	compiled->arena = arena;
 	compiled->options = *options;
-	compiled->own = own_builtins(arena, options);
-	compiled->options.builtins = NULL; /* the caller's */
+	compiled->own = custom_builtin_set(arena, options);
+	compiled->options.builtins = NULL; /* The caller owns the array. */
 	compiled->options.data = VALUE_UNDEF;
 	compiled->n_modules = n;
 	compiled->modules = arena_array(arena, n, sizeof(modules[0]));
@@ -375,7 +377,7 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 	sort_modules(compiled);
 	list_rules(compiled);
 	run(&c);
-	if (options->only_check) /* nothing will be traced */
+	if (options->only_check) /* Names are needed only for tracing. */
 		c.gen.names.written.n = c.other_gen.names.written.n = 0;
 	compiled->renamed = compile_end(&c);
 	if (errors->list.n > c.n_errors) {

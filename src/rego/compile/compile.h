@@ -1,20 +1,19 @@
-/* The compiler's front door: parsed modules in, rewritten ones out.
+/* The Rego compiler: checks parsed modules and queries, and rewrites their AST
+ * into the normal form that the planner expects.
  *
- * After it the planner may rely on this:
- *
- * 1. Every ref is absolute: it begins with the variable `data` or `input`, or
- *    with a local variable. Bare `data` and `input` are refs of one part.
- * 2. The user's local variables, arguments too, are called __local<n>__;
- *    generated ones share that numbering. Wildcards are called $<n>.
- * 3. Bodies stand in an order in which every variable is bound before an
- *    expression that needs it.
- * 4. There are no nested calls: f(g(x)) is two expressions, `g(x, l)` with its
- *    output as last argument, and `f(l)`. Operands of calls and of `=` hold no
- *    refs but at the top of an `=`; refs and comprehensions in other places
- *    are bound to generated variables before.
- * 5. `:=`, `some` and (in modules) `==` are gone: they have become `=`.
- *    `every` always has a key. `print` is gone, or internal.print.
- * 6. Heads (key, value, arguments, parts of the ref) hold no refs and no
+ * The output satisfies these invariants:
+ * 1. Every ref is absolute: it starts with `data`, `input` or a local variable.
+ *    Bare `data` and `input` are one-part refs.
+ * 2. Local variables, arguments and generated variables are named __local<n>__.
+ *    Wildcards are named $<n>.
+ * 3. Bodies are ordered so that each variable is bound before it is used.
+ * 4. Calls are not nested: f(g(x)) becomes `g(x, l)`, with the output as last
+ *    argument, and `f(l)`. A ref or a comprehension occurs as an operand only
+ *    at the top level of `=`; all others are first bound to generated
+ *    variables.
+ * 5. `:=`, `some` and (in modules) `==` have become `=`. `every` always has a
+ *    key. `print` is erased or has become internal.print.
+ * 6. Rule heads (key, value, arguments and ref parts) contain no refs and no
  *    comprehensions. */
 #pragma once
 
@@ -26,21 +25,23 @@
 #include "rego/compile/options.h"
 #include "rego/syntax/ast.h"
 
-/* A node of the rule tree. Rules stand at the longest part of their path that
- * has no variable: p[x].q at p. */
+/* A node of the rule tree. A rule belongs to the node of its longest ground
+ * prefix: p[x].q belongs to p. */
 struct rule_node {
-	struct value key; /* a string for all but odd paths such as p[1] */
-	struct rule_node *parent; /* NULL at the root, which is `data` */
-	struct ast_rule **rules; /* as written, module by module; may be none */
+	struct value key; /* A string, except in paths such as p[1]. */
+	struct rule_node *parent; /* NULL at the root, which is `data`. */
+	struct ast_rule **rules; /* In source order; may be empty. */
 	size_t n_rules;
-	struct rule_node **children; /* by value_cmp of their keys */
+	struct rule_node **children; /* Sorted by key with value_cmp(). */
 	size_t n_children;
 	struct guesses guesses;
-	bool hidden; /* data.system: not seen when data is iterated */
+	bool hidden; /* Skipped when `data` is iterated (data.system). */
 };
 
-/* Variables that the compiler made, and what the user called them. */
+/* Maps generated variable names to the names in the source. */
 struct renamed_vars;
+
+/* Returns the source name of a generated variable, or `var` if it has none. */
 struct str renamed_var(const struct renamed_vars *renamed, struct str var);
 struct rule_graph;
 struct type;
@@ -48,28 +49,29 @@ struct type_node;
 
 struct compiled {
 	struct arena *arena;
-	struct ast_module **modules; /* by file name */
+	struct ast_module **modules; /* Sorted by file name. */
 	size_t n_modules;
-	struct rule_node *root; /* never NULL */
-	struct ast_rule **rules; /* all but the elses, module by module */
+	struct rule_node *root; /* Never NULL. */
+	struct ast_rule **rules; /* All rules except `else` branches. */
 	size_t n_rules;
-	struct rule_graph *graph; /* the compiler's: who depends on whom */
-	struct type_node *types; /* the compiler's: what rules make */
-	const struct type *input; /* what a schema says of it, or NULL */
+	struct rule_graph *graph; /* The rule dependency graph. */
+	struct type_node *types; /* The inferred types of the rules. */
+	const struct type *input; /* From the input schema, or NULL. */
 	struct rego_options options;
 	const struct renamed_vars *renamed;
 	struct annotation_set annotations;
-	struct builtin_set own; /* builtins of the caller's */
+	struct builtin_set own; /* Custom builtins. */
 };
 
-/* Are they written the same? */
+/* Returns true if two terms are syntactically equal. */
 bool term_eq(const struct ast_term *a, const struct ast_term *b);
 
-/* The operator's name as a builtin has it: "count", "io.jwt.decode". Empty where it
- * is no ref of names. */
+/* Returns the dotted name of an operator, such as "count" or "io.jwt.decode",
+ * in `arena`. Returns an empty string if the term is not a ref of identifiers. */
 struct str operator_name(struct arena *arena, const struct ast_term *ref);
 
-/* What a rule makes. */
+/* Whether a rule defines one value or contributes to a set. */
+/* Returns the kind of a rule. */
 enum rule_kind { RULE_SINGLE_VALUE, RULE_MULTI_VALUE };
 
 static inline enum rule_kind
@@ -78,51 +80,52 @@ rule_kind(const struct ast_rule *rule)
 	return rule->head.value != NULL ? RULE_SINGLE_VALUE : RULE_MULTI_VALUE;
 }
 
-/* Compiles the modules together, in place: they belong to the result, and must
- * live in `arena` like all it makes. The result is immutable. ERR_SYNTAX with
- * `errors` filled. */
+/* Compiles the modules together, in place. They must live in `arena`, and they
+ * become part of the immutable result. Returns ERR_SYNTAX and appends to
+ * `errors` on failure. */
 MUST_CHECK enum err compile_modules(struct arena *arena,
     struct ast_module **modules, size_t n, const struct rego_options *options,
     struct compiled **ret, struct rego_errors *errors);
 
-/* NULL where there is none. */
+/* Returns the child with that key, or NULL. */
 const struct rule_node *rule_node_child(const struct rule_node *node,
     struct value key);
-/* Follows the constant parts of a ref that begins with `data`, as far as there
- * are nodes; `*ret_used` says how many parts were followed (at least 1). NULL
- * where it begins with something else. */
+/* Follows the constant parts of a `data` ref through the rule tree as far as
+ * nodes exist, and stores the number of parts followed (at least 1) in
+ * `ret_used`. Returns NULL if the ref does not start with `data`. */
 const struct rule_node *compiled_walk(const struct compiled *compiled,
     const struct ast_term *ref, size_t *ret_used);
-/* The node that all of the ref leads to, or NULL. */
+/* Returns the node that the whole ref leads to, or NULL. */
 const struct rule_node *compiled_find(const struct compiled *compiled,
     const struct ast_term *ref);
 
-/* A variable of a query that its results show. */
+/* A query variable that appears in the result bindings. */
 struct query_var {
-	struct str var; /* its name in the compiled body */
-	struct str name; /* as the user wrote it */
+	struct str var; /* The name in the compiled body. */
+	struct str name; /* The name in the source. */
 };
 
 struct compiled_query {
 	struct ast_body body;
-	struct query_var *vars; /* in order of first appearance */
+	struct query_var *vars; /* In order of first appearance. */
 	size_t n_vars;
-	/* For each expression of the query as written: the variable that has
-	 * its value, empty where the value is `true`. */
+	/* For each source expression, the variable that holds its value. It is
+	 * empty if the value is `true`. */
 	struct str *exprs;
-	struct ast_loc *expr_locs; /* with the text of each */
+	struct ast_loc *expr_locs; /* Includes the source text. */
 	size_t n_exprs;
 	const struct renamed_vars *renamed;
 };
 
-/* Compiles an ad-hoc query against modules; it is rewritten in place. Both
- * the body and the result live in `arena`. Names in it mean what they mean in
- * `context`, a module without rules, or NULL. */
+/* Compiles an ad hoc query in place. The body and the result live in `arena`.
+ * Names are resolved in `context`, a module without rules, which may be NULL.
+ * Returns ERR_SYNTAX and appends to `errors` on failure. */
 MUST_CHECK enum err compile_query(struct arena *arena,
     const struct compiled *compiled, struct ast_module *context,
     struct ast_body body, const struct rego_options *options,
     struct compiled_query *ret, struct rego_errors *errors);
-/* What that makes of `path`, which is the text of the rule's. False where the rule is a
- * function, or its path has more than names. */
+/* Builds the result of compile_query() for `path`, the text of a rule's path,
+ * without running the stages. Returns false if the rule is a function or the
+ * path is not a plain sequence of names. */
 bool compile_rule_query(struct arena *arena, const struct compiled *compiled,
     const struct ast_rule *rule, struct str path, struct compiled_query *ret);

@@ -1,7 +1,8 @@
-/* Rules that cannot stand together. */
+/* Detects conflicts between rule definitions, and between rules and packages or
+ * base documents. */
 #include "rego/compile/compiler.h"
 
-enum { MIXED_RULES_MAX = 5000 }; /* at one ref, both sets and others */
+enum { MIXED_RULES_MAX = 5000 }; /* Bounds the pairwise check at one node. */
 
 struct conflict {
 	struct compiler *c;
@@ -36,7 +37,8 @@ is_prefix(const struct ast_list *a, const struct ast_list *b)
 	return true;
 }
 
-/* Keeps those that are no extension of another, by path. */
+/* Adds a rule to the sorted conflict list, keeping only rules whose path does
+ * not extend another's. */
 static void
 add_conflict(struct conflict *conflict, struct ast_rule *rule)
 {
@@ -45,24 +47,26 @@ add_conflict(struct conflict *conflict, struct ast_rule *rule)
 	size_t at = 0, n = 0;
 
 	for (size_t i = 0; i < conflict->found.n; i++) {
-		struct ast_list its = rule_path(c->scratch, conflict->found.items[i]);
+		struct ast_list other_path = rule_path(c->scratch,
+		    conflict->found.items[i]);
 
-		if (is_prefix(&its, &path))
+		if (is_prefix(&other_path, &path))
 			return;
 	}
 	for (size_t i = 0; i < conflict->found.n; i++) {
-		struct ast_list its = rule_path(c->scratch, conflict->found.items[i]);
+		struct ast_list other_path = rule_path(c->scratch,
+		    conflict->found.items[i]);
 
-		if (!is_prefix(&path, &its))
+		if (!is_prefix(&path, &other_path))
 			conflict->found.items[n++] = conflict->found.items[i];
 	}
 	conflict->found.n = n;
 	avec_push(c->scratch, &conflict->found, rule);
 	for (at = conflict->found.n - 1; at > 0; at--) {
-		struct ast_list its = rule_path(c->scratch,
+		struct ast_list other_path = rule_path(c->scratch,
 		    conflict->found.items[at - 1]);
 
-		if (path_cmp(&its, &path) <= 0)
+		if (path_cmp(&other_path, &path) <= 0)
 			break;
 		conflict->found.items[at] = conflict->found.items[at - 1];
 	}
@@ -131,17 +135,17 @@ report_defaults(struct compiler *c, const struct rule_node *node,
 	buf_fini(&text);
 }
 
-/* What the rules of one node are, taken together. */
-struct census {
+/* A summary of the rules at one node. */
+struct rule_summary {
 	size_t complete, partial, defaults;
 	bool single, multi, sets, objects_of_sets;
 	bool arities_differ, any_ground, any_open;
 };
 
-static struct census
-take_census(const struct rule_node *node)
+static struct rule_summary
+summarize_rules(const struct rule_node *node)
 {
-	struct census census = { 0 };
+	struct rule_summary summary = { 0 };
 
 	for (size_t i = 0; i < node->n_rules; i++) {
 		const struct ast_rule *rule = node->rules[i];
@@ -149,29 +153,29 @@ take_census(const struct rule_node *node)
 		bool ground = ground_prefix(ref) == ref->n;
 		bool multi = rule_kind(rule) == RULE_MULTI_VALUE;
 
-		census.defaults += rule->is_default;
-		census.any_ground |= ground;
-		census.any_open |= !ground;
-		census.multi |= multi;
-		census.single |= !multi;
+		summary.defaults += rule->is_default;
+		summary.any_ground |= ground;
+		summary.any_open |= !ground;
+		summary.multi |= multi;
+		summary.single |= !multi;
 		if (!multi && ground)
-			census.complete++;
+			summary.complete++;
 		else
-			census.partial++;
+			summary.partial++;
 		if (multi && ground)
-			census.sets = true;
+			summary.sets = true;
 		if (multi && !ground)
-			census.objects_of_sets = true;
+			summary.objects_of_sets = true;
 		if (rule->head.args.n != node->rules[0]->head.args.n)
-			census.arities_differ = true;
+			summary.arities_differ = true;
 	}
-	return census;
+	return summary;
 }
 
-/* Could both rules write to the same place? Not where the refs have different
- * constants at some part. */
+/* Returns true if two refs can denote the same document, that is, no part has
+ * different constants. */
 static bool
-refs_meet(const struct ast_list *a, const struct ast_list *b)
+refs_overlap(const struct ast_list *a, const struct ast_list *b)
 {
 	for (size_t i = 0; i < a->n && i < b->n; i++) {
 		if (term_is_ground(a->items[i]) &&
@@ -182,10 +186,11 @@ refs_meet(const struct ast_list *a, const struct ast_list *b)
 	return true;
 }
 
-/* Do a set and another value meet at one place? Each rule is compared with
- * each: where there are too many for that, they do. */
+/* Returns true if a multi-value rule and a single-value rule can define the
+ * same document. The check is quadratic, so it assumes a conflict above
+ * MIXED_RULES_MAX rules. */
 static bool
-kinds_meet(const struct rule_node *node)
+kinds_overlap(const struct rule_node *node)
 {
 	if (node->n_rules > MIXED_RULES_MAX)
 		return true;
@@ -196,7 +201,7 @@ kinds_meet(const struct rule_node *node)
 			const struct ast_rule *b = node->rules[k];
 
 			if (rule_kind(a) != rule_kind(b) &&
-			    refs_meet(&a->head.ref->list, &b->head.ref->list))
+			    refs_overlap(&a->head.ref->list, &b->head.ref->list))
 				return true;
 		}
 	}
@@ -206,25 +211,25 @@ kinds_meet(const struct rule_node *node)
 static void
 check_node(struct compiler *c, const struct rule_node *node)
 {
-	struct census census = take_census(node);
+	struct rule_summary summary = summarize_rules(node);
 	struct conflict conflict = { .c = c };
 	const struct ast_rule *last = node->rules[node->n_rules - 1];
 
-	if (census.any_ground && node->n_children > 0)
+	if (summary.any_ground && node->n_children > 0)
 		rules_below(&conflict, node);
-	if (conflict.found.n == 0 && node->n_children > 0 && census.any_open) {
+	if (conflict.found.n == 0 && node->n_children > 0 && summary.any_open) {
 		conflict.functions_only = true;
 		rules_below(&conflict, node);
 	}
 	if (conflict.found.n > 0)
 		report_conflict(c, node, &conflict, path_text(c, last));
-	else if ((census.single && census.multi && kinds_meet(node)) ||
-	    census.arities_differ ||
-	    (census.complete > 0 && census.partial > 0) ||
-	    (census.sets && census.objects_of_sets))
+	else if ((summary.single && summary.multi && kinds_overlap(node)) ||
+	    summary.arities_differ ||
+	    (summary.complete > 0 && summary.partial > 0) ||
+	    (summary.sets && summary.objects_of_sets))
 		compile_error(c, REGO_TYPE, &node->rules[0]->loc,
 		    "conflicting rules %s found", path_text(c, last));
-	else if (census.defaults > 1)
+	else if (summary.defaults > 1)
 		report_defaults(c, node, path_text(c, last));
 }
 
@@ -239,7 +244,7 @@ check_tree(struct compiler *c, const struct rule_node *node)
 }
 
 static void
-clash_error(struct compiler *c, const struct rule_node *node)
+report_data_conflict(struct compiler *c, const struct rule_node *node)
 {
 	const struct rule_node *nodes[COMPILE_PATH_MAX];
 	struct buf path = { 0 };
@@ -258,9 +263,9 @@ clash_error(struct compiler *c, const struct rule_node *node)
 	buf_fini(&path);
 }
 
-/* `at` is the base document of the node's path. What is no object leaves no
- * room for the rules below. Recursion is as deep as the longest path of a
- * rule. */
+/* Reports rules that overlap `at`, the base document at the node's path. A
+ * value other than an object conflicts with all rules below it. The longest
+ * rule path bounds the recursion. */
 static void
 check_data(struct compiler *c, const struct rule_node *node, struct value at)
 {
@@ -268,13 +273,13 @@ check_data(struct compiler *c, const struct rule_node *node, struct value at)
 	    (node->parent != NULL && node->key.tag != VALUE_STRING))
 		return;
 	if (node->n_rules > 0)
-		clash_error(c, node);
+		report_data_conflict(c, node);
 	for (size_t i = 0; i < node->n_children; i++)
 		check_data(c, node->children[i], at.tag == VALUE_OBJECT ?
 		    value_get(at, node->children[i]->key) : at);
 }
 
-/* Modules whose package stands where a rule is; by file name, as all are. */
+/* The modules whose package path equals a rule's path, sorted by file name. */
 struct hidden_packages {
 	VEC(const struct ast_module *) found;
 };

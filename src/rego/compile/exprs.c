@@ -1,23 +1,23 @@
-/* Hoists what must be evaluated first into expressions of its own: nested
- * calls, then the refs and comprehensions in heads and comprehension terms,
- * and last those among operands. */
+/* Flattens expressions (A-normal form). Hoists nested calls into separate
+ * expressions, then the refs and comprehensions in rule and comprehension
+ * heads, and finally those in operands. */
 #include "rego/compile/capabilities.h"
 #include "rego/compile/compiler.h"
 #include "rego/syntax/order.h"
 
-/* -- refs in the heads' refs ---------------------------------------------- */
+/* Composite parts of head refs */
 
-/* May the head have such a ref, as far as capabilities say? Version 1 has all
- * of them. */
+/* Returns true if the capabilities allow the rule's head ref, or reports an
+ * error. Rego v1 allows all head refs. */
 static bool
-head_ref_fits(struct compiler *c, const struct ast_rule *rule)
+check_head_ref(struct compiler *c, const struct ast_rule *rule)
 {
 	const struct rego_capabilities *capabilities =
 	    c->compiled->options.capabilities;
 	unsigned general = FEATURE_HEAD_REFS | FEATURE_V1 | FEATURE_V2, list;
 	const struct ast_term *ref = rule->head.ref;
 	size_t n = ref->list.n;
-	bool fits = true;
+	bool allowed = true;
 
 	list = capabilities == NULL ? general : capabilities->features.list;
 	if ((list & general) != 0)
@@ -37,9 +37,9 @@ head_ref_fits(struct compiler *c, const struct ast_rule *rule)
 		compile_error(c, REGO_TYPE, &rule->loc, "rule heads with "
 		    "general refs (containing variables) are not supported: %s",
 		    ref_text(c, ref));
-		fits = false;
+		allowed = false;
 	}
-	return fits;
+	return allowed;
 }
 
 static void
@@ -47,7 +47,7 @@ head_refs_rule(struct compiler *c, struct ast_rule *rule)
 {
 	struct ast_list *ref = &rule->head.ref->list;
 
-	if (!head_ref_fits(c, rule))
+	if (!check_head_ref(c, rule))
 		return;
 	for (size_t i = 1; i < ref->n; i++) {
 		struct ast_term *part = ref->items[i];
@@ -56,7 +56,7 @@ head_refs_rule(struct compiler *c, struct ast_rule *rule)
 		if (part->kind == TERM_VAR || part->kind == TERM_SCALAR)
 			continue;
 		capture = expr_capture(c, part);
-		/* One of its own, since locals have not got their names yet. */
+		/* Use an unshared operator, because locals have not been renamed yet. */
 		capture->call.items[0] = make_operator(c, STR("eq"), part->loc);
 		ref->items[i] = capture->call.items[1];
 		if (i + 1 == ref->n && rule->head.key != NULL &&
@@ -73,12 +73,12 @@ stage_head_refs(struct compiler *c, struct ast_module *module)
 	compile_each_rule(c, module, head_refs_rule);
 }
 
-/* -- nested calls --------------------------------------------------------- */
+/* Nested calls */
 
 static struct ast_term *hoist_term(struct compiler *c, struct ast_term *term,
     struct exprs *support);
 
-/* The term becomes the variable that has the call's result. */
+/* Hoists a call into `support` and replaces the term with its output variable. */
 static struct ast_term *
 hoist_call(struct compiler *c, struct ast_term *term, struct exprs *support)
 {
@@ -98,7 +98,7 @@ hoist_call(struct compiler *c, struct ast_term *term, struct exprs *support)
 	return term;
 }
 
-/* `[1, 2][i]` becomes `l = [1, 2]` and `l[i]`. */
+/* Hoists the parts of a ref: `[1, 2][i]` becomes `l = [1, 2]` and `l[i]`. */
 static void
 hoist_ref(struct compiler *c, struct ast_term *term, struct exprs *support)
 {
@@ -108,7 +108,7 @@ hoist_ref(struct compiler *c, struct ast_term *term, struct exprs *support)
 	for (size_t i = 0; i < term->list.n; i++) {
 		struct ast_term *part = term->list.items[i], *call = NULL;
 
-		/* Its operands are hoisted in place. */
+		/* Keep a copy for error messages, since hoisting modifies the operands. */
 		if (part->kind == TERM_CALL)
 			call = ast_copy_term(c->arena, part);
 		term->list.items[i] = hoist_term(c, part, support);
@@ -147,7 +147,7 @@ hoist_term(struct compiler *c, struct ast_term *term, struct exprs *support)
 	switch (term->kind) {
 	case TERM_SCALAR:
 	case TERM_VAR:
-	case TERM_TEMPLATE: /* they are calls by now */
+	case TERM_TEMPLATE: /* Already rewritten as calls. */
 		break;
 	case TERM_CALL:
 		return hoist_call(c, term, support);
@@ -155,8 +155,8 @@ hoist_term(struct compiler *c, struct ast_term *term, struct exprs *support)
 		hoist_ref(c, term, support);
 		break;
 	case TERM_SET:
-		/* OPA evaluates sets and objects in their order, and by now
-		 * locals have other names. */
+		/* OPA evaluates sets and objects in sorted order, and renaming locals may
+		 * have changed that order. */
 		ast_term_sort(c->scratch, term);
 		/* fall through */
 	case TERM_ARRAY:
@@ -182,7 +182,7 @@ hoist_term(struct compiler *c, struct ast_term *term, struct exprs *support)
 	return term;
 }
 
-/* Hoists a term of `expr`; what comes out is evaluated in the same world. */
+/* Hoists a term of `expr`. The hoisted expressions inherit its `with` modifiers. */
 static struct ast_term *
 hoist_operand(struct compiler *c, const struct ast_expr *expr,
     struct ast_term *term, struct exprs *out)
@@ -234,7 +234,7 @@ hoist_expr(struct compiler *c, struct ast_expr *expr, struct exprs *out)
 	case EXPR_NOT_BODY:
 		expr_terms_body(c, &expr->body);
 		break;
-	case EXPR_AND: /* it is a NOT_BODY by now */
+	case EXPR_AND: /* Already rewritten as EXPR_NOT_BODY. */
 	case EXPR_OR:
 	case EXPR_SOME:
 		break;
@@ -275,7 +275,7 @@ stage_expr_terms(struct compiler *c, struct ast_module *module)
 	compile_each_rule(c, module, expr_terms_rule);
 }
 
-/* -- refs in comprehension terms and heads -------------------------------- */
+/* Refs in comprehension heads and rule heads */
 
 static void
 capture_if_eval(struct compiler *c, struct ast_term **term,
@@ -343,7 +343,7 @@ stage_refs_in_head(struct compiler *c, struct ast_module *module)
 	compile_each_rule(c, module, refs_in_head_rule);
 }
 
-/* -- `==` ----------------------------------------------------------------- */
+/* Rewriting `==` */
 
 static bool
 equal_to_eq(struct ast_visitor *visitor, struct ast_expr *expr)
@@ -363,7 +363,7 @@ equals_body(struct compiler *c, struct ast_body *body)
 		ast_walk_body(&visitor, body);
 }
 
-/* -- refs and comprehensions among operands ------------------------------- */
+/* Refs and comprehensions in operands */
 
 static struct ast_term *
 capture_dynamic(struct compiler *c, const struct ast_expr *expr,
@@ -375,11 +375,11 @@ capture_dynamic(struct compiler *c, const struct ast_expr *expr,
 	capture->n_with = expr->n_with;
 	exprs_add(c, out, capture);
 	subject_set(c, capture->call.items[1]->var, term);
-	return capture->call.items[1]; /* no later stage changes a variable */
+	return capture->call.items[1]; /* Later stages never modify a variable. */
 }
 
 static struct ast_term *
-dynamic_one(struct compiler *c, const struct ast_expr *expr,
+hoist_dynamic(struct compiler *c, const struct ast_expr *expr,
     struct ast_term *term, struct exprs *out)
 {
 	if (term->is_constant)
@@ -392,7 +392,7 @@ dynamic_one(struct compiler *c, const struct ast_expr *expr,
 		return term;
 	case TERM_REF:
 		for (size_t i = 1; i < term->list.n; i++)
-			term->list.items[i] = dynamic_one(c, expr,
+			term->list.items[i] = hoist_dynamic(c, expr,
 			    term->list.items[i], out);
 		return capture_dynamic(c, expr, term, out);
 	case TERM_SET:
@@ -400,7 +400,7 @@ dynamic_one(struct compiler *c, const struct ast_expr *expr,
 		/* fall through */
 	case TERM_ARRAY:
 		for (size_t i = 0; i < term->list.n; i++)
-			term->list.items[i] = dynamic_one(c, expr,
+			term->list.items[i] = hoist_dynamic(c, expr,
 			    term->list.items[i], out);
 		return term;
 	case TERM_OBJECT:
@@ -408,8 +408,8 @@ dynamic_one(struct compiler *c, const struct ast_expr *expr,
 		for (size_t i = 0; i < term->object.n; i++) {
 			struct ast_pair *pair = &term->object.pairs[i];
 
-			pair->key = dynamic_one(c, expr, pair->key, out);
-			pair->val = dynamic_one(c, expr, pair->val, out);
+			pair->key = hoist_dynamic(c, expr, pair->key, out);
+			pair->val = hoist_dynamic(c, expr, pair->val, out);
 		}
 		return term;
 	case TERM_ARRAY_COMP:
@@ -421,14 +421,14 @@ dynamic_one(struct compiler *c, const struct ast_expr *expr,
 	return term;
 }
 
-/* Here a ref or comprehension may stay, but not what is inside of it. */
+/* Hoists from inside a term, but leaves a top-level ref or comprehension in place. */
 static struct ast_term *
-dynamic_inside(struct compiler *c, const struct ast_expr *expr,
+hoist_dynamic_children(struct compiler *c, const struct ast_expr *expr,
     struct ast_term *term, struct exprs *out)
 {
 	if (term->kind == TERM_REF) {
 		for (size_t i = 1; i < term->list.n; i++)
-			term->list.items[i] = dynamic_one(c, expr,
+			term->list.items[i] = hoist_dynamic(c, expr,
 			    term->list.items[i], out);
 		return term;
 	}
@@ -436,7 +436,7 @@ dynamic_inside(struct compiler *c, const struct ast_expr *expr,
 		dynamic_terms_body(c, &term->comp->body);
 		return term;
 	}
-	return dynamic_one(c, expr, term, out);
+	return hoist_dynamic(c, expr, term, out);
 }
 
 static void
@@ -446,19 +446,19 @@ dynamic_expr(struct compiler *c, struct ast_expr *expr, struct exprs *out)
 
 	switch (expr->kind) {
 	case EXPR_TERM:
-		expr->term = dynamic_inside(c, expr, expr->term, out);
+		expr->term = hoist_dynamic_children(c, expr, expr->term, out);
 		break;
 	case EXPR_CALL:
 		for (size_t i = 1; i < expr->call.n; i++) {
 			struct ast_term **operand = &expr->call.items[i];
 
 			*operand = eq ?
-			    dynamic_inside(c, expr, *operand, out) :
-			    dynamic_one(c, expr, *operand, out);
+			    hoist_dynamic_children(c, expr, *operand, out) :
+			    hoist_dynamic(c, expr, *operand, out);
 		}
 		break;
 	case EXPR_EVERY:
-		expr->every->domain = dynamic_one(c, expr, expr->every->domain,
+		expr->every->domain = hoist_dynamic(c, expr, expr->every->domain,
 		    out);
 		dynamic_terms_body(c, &expr->every->body);
 		break;
@@ -499,10 +499,11 @@ stage_dynamic_terms(struct compiler *c, struct ast_module *module)
 	compile_each_rule(c, module, dynamic_terms_rule);
 }
 
-/* -- what tests compare --------------------------------------------------- */
+/* Operands of test comparisons */
 
-/* Each side of an equation in a test rule gets an expression of its own, so that
- * the side is known that has no value, and the value of the other. */
+/* Moves each side of an equality in a test rule into its own expression, so
+ * that a failure report can show which side is undefined and the value of the
+ * other. */
 static void
 test_values_body(struct compiler *c, struct ast_body *body)
 {

@@ -1,27 +1,28 @@
-/* The graph of rules: edges, order, and who depends on whom. */
+/* Builds the rule dependency graph and its reverse edges, and sorts it
+ * topologically. */
 #include "rego/compile/graph.h"
 
 #include <stdlib.h>
 
 #include "rego/compile/narrow.h"
 
-/* A walk over what refs can mean. */
+/* State of a search for the rules that refs may refer to. */
 struct walk {
 	const struct compiled *compiled;
-	struct arena *arena; /* of the edges */
-	uint32_t *seen; /* by rule: the search that has found it */
-	uint32_t *edge_at; /* by rule: its edge among those found */
+	struct arena *arena; /* Holds the edges. */
+	uint32_t *seen; /* Per rule, the last search that found it. */
+	uint32_t *edge_at; /* Per rule, its index in `found`. */
 	uint32_t search;
-	struct rule_dependencies *node; /* of this one, or NULL */
-	const struct ast_list *ref; /* for this ref */
+	struct rule_dependencies *node; /* The node being built, or NULL. */
+	const struct ast_list *ref; /* The ref being followed. */
 	const struct known_vars *known;
-	const struct var_set *bound; /* by the expressions before */
-	bool open; /* a ref had a part that is no scalar */
+	const struct var_set *bound; /* Bound by earlier expressions. */
+	bool open; /* Some ref has a non-scalar part. */
 	VEC(struct rule_edge) found;
 };
 
 static struct walk
-walk_of(const struct compiled *compiled, struct arena *arena, size_t n)
+walk_init(const struct compiled *compiled, struct arena *arena, size_t n)
 {
 	return (struct walk){
 		.compiled = compiled,
@@ -31,7 +32,7 @@ walk_of(const struct compiled *compiled, struct arena *arena, size_t n)
 	};
 }
 
-/* -- edges ---------------------------------------------------------------- */
+/* Edges */
 
 static size_t
 count_in_ref(const struct ast_list *ref, struct str var)
@@ -44,7 +45,7 @@ count_in_ref(const struct ast_list *ref, struct str var)
 	return n;
 }
 
-/* Does only one value come into question for every variable? */
+/* Returns true if no variable of the ref is known to have several possible values. */
 static bool
 is_narrowed_to_one(const struct walk *g, const struct ast_list *ref)
 {
@@ -58,8 +59,8 @@ is_narrowed_to_one(const struct walk *g, const struct ast_list *ref)
 	return true;
 }
 
-/* Does the ref meet the rule whatever its variables hold? One that nothing
- * has bound runs through all values. */
+/* Returns true if the ref refers to the rule for all values of its variables.
+ * An unbound variable iterates over all keys. */
 static bool
 selects_always(const struct walk *g, const struct ast_rule *rule)
 {
@@ -103,9 +104,9 @@ add_edge(struct walk *g, struct ast_rule *rule)
 	}
 }
 
-/* Could the rule's path and the ref mean the same from part `i` on? */
+/* Returns true if the rule's path can match the ref from part `i` on. */
 static bool
-may_meet(const struct walk *g, const struct ast_rule *rule, size_t i)
+may_match(const struct walk *g, const struct ast_rule *rule, size_t i)
 {
 	for (; i < rule->path.n && i < g->ref->n; i++) {
 		const struct ast_term *part = rule->path.items[i];
@@ -132,13 +133,13 @@ static void
 follow_child(struct walk *g, const struct rule_node *child, size_t i)
 {
 	for (size_t r = 0; r < child->n_rules; r++) {
-		if (may_meet(g, child->rules[r], i + 1))
+		if (may_match(g, child->rules[r], i + 1))
 			add_edge(g, child->rules[r]);
 	}
 	follow(g, child, i + 1);
 }
 
-/* Part `i` of the ref chooses among the node's children. */
+/* Follows the children that part `i` of the ref can select. */
 static void
 follow(struct walk *g, const struct rule_node *node, size_t i)
 {
@@ -146,7 +147,7 @@ follow(struct walk *g, const struct rule_node *node, size_t i)
 	const struct rule_node *child;
 
 	if (i >= g->ref->n) {
-		/* The node's own rules are there already. */
+		/* The node's own rules have already been added. */
 		for (size_t k = 0; k < node->n_children; k++)
 			add_all_below(g, node->children[k]);
 		return;
@@ -175,7 +176,7 @@ follow_ref(struct walk *g, const struct ast_list *ref)
 	follow(g, g->compiled->root, 1);
 }
 
-/* As long as there are only refs that mean the same whatever variables hold. */
+/* Follows ground refs, and stops at the first ref that is not ground. */
 static bool
 collect_plain_refs(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -197,7 +198,7 @@ collect_refs(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
-/* -- the graph ------------------------------------------------------------ */
+/* Graph construction */
 
 static void
 number_rules(struct compiler *c, struct rule_graph *graph)
@@ -226,8 +227,8 @@ number_rules(struct compiler *c, struct rule_graph *graph)
 	}
 }
 
-/* A ref that a stage took out of the head: the head's variables are bound
- * before the body. */
+/* Returns true if the expression was hoisted from the rule's head, whose
+ * variables count as bound before the body. */
 static bool
 was_in_head(const struct ast_rule *rule, const struct ast_expr *expr)
 {
@@ -239,7 +240,8 @@ was_in_head(const struct ast_rule *rule, const struct ast_expr *expr)
 	    str_eq(expr->call.items[1]->var, value->var);
 }
 
-/* Most rules need no look at their variables. False where this one does. */
+/* Adds the edges of a rule whose refs are all ground, which is the common case.
+ * Returns false if the rule needs variable analysis. */
 static bool
 add_plain_edges(struct walk *g, struct ast_rule *rule)
 {
@@ -287,8 +289,8 @@ reverse_edges(struct compiler *c, struct rule_graph *graph)
 	uint32_t *first = arena_zalloc(c->arena,
 	    (graph->n + 2) * sizeof(*first));
 
-	/* Counted two places further, so that filling leaves each start where
-	 * it belongs. */
+	/* Count with an offset of two, so that the fill pass leaves each start
+	 * index in place. */
 	for (size_t i = 0; i < graph->n; i++) {
 		for (size_t k = 0; k < graph->nodes[i].edges.n; k++)
 			first[graph->nodes[i].edges.items[k].to + 2]++;
@@ -315,7 +317,7 @@ graph_make(struct compiler *c)
 	struct walk g;
 
 	number_rules(c, graph);
-	g = walk_of(c->compiled, arena, graph->n);
+	g = walk_init(c->compiled, arena, graph->n);
 	for (size_t i = 0; i < graph->n; i++) {
 		if (i + 1 < graph->n)
 			ast_foresee(graph->nodes[i + 1].rule);
@@ -336,10 +338,10 @@ graph_make(struct compiler *c)
 	c->compiled->graph = graph;
 }
 
-/* -- order ---------------------------------------------------------------- */
+/* Topological sort */
 
 static int
-place_cmp(const void *a, const void *b)
+location_cmp(const void *a, const void *b)
 {
 	const struct ast_rule *x = *(struct ast_rule *const *)a;
 	const struct ast_rule *y = *(struct ast_rule *const *)b;
@@ -356,60 +358,61 @@ place_cmp(const void *a, const void *b)
 	    (x->number < y->number);
 }
 
-/* Mostly they are in order already. */
+/* Sorts rules by source location, skipping the sort if they are already in order. */
 static void
-sort_by_place(struct ast_rule **rules, size_t n)
+sort_by_location(struct ast_rule **rules, size_t n)
 {
 	size_t i = 1;
 
-	while (i < n && place_cmp(&rules[i - 1], &rules[i]) < 0)
+	while (i < n && location_cmp(&rules[i - 1], &rules[i]) < 0)
 		i++;
 	if (i < n)
-		qsort(rules, n, sizeof(*rules), place_cmp);
+		qsort(rules, n, sizeof(*rules), location_cmp);
 }
 
 struct order_step {
 	struct ast_rule *rule;
-	struct ast_rule **next; /* what it depends on, not yet looked at */
+	struct ast_rule **next; /* Dependencies not yet visited. */
 	size_t n;
 };
 
-/* The rules that one depends on and that are not entered yet, by their places. */
+/* Returns a search frame with the rule's unvisited dependencies, sorted by location. */
 static struct order_step
 step_into(const struct rule_graph *graph, struct ast_rule *rule,
-    const bool *entered, struct arena *arena)
+    const bool *visited, struct arena *arena)
 {
 	const struct rule_dependencies *node = &graph->nodes[rule->number];
 	struct order_step step = { .rule = rule,
 		.next = arena_array(arena, node->edges.n, sizeof(*step.next)) };
 
 	for (size_t i = 0; i < node->edges.n; i++)
-		if (!entered[node->edges.items[i].to])
+		if (!visited[node->edges.items[i].to])
 			step.next[step.n++] = graph->nodes[node->edges.items[i].to].rule;
-	sort_by_place(step.next, step.n);
+	sort_by_location(step.next, step.n);
 	return step;
 }
 
-/* Appends what `start` depends on and then itself. Each rule is entered once,
- * so that there are never more steps than rules. */
+/* Appends the dependencies of `start` and then `start`, by iterative
+ * depth-first search. Each rule is visited once, so `steps` needs one entry per
+ * rule. */
 static size_t
 order_from(const struct rule_graph *graph, struct arena *arena,
-    struct ast_rule *start, struct order_step *steps, bool *entered,
+    struct ast_rule *start, struct order_step *steps, bool *visited,
     struct ast_rule **order, size_t n_order)
 {
 	size_t n = 0;
-	struct ast_rule *enter = entered[start->number] ? NULL : start;
+	struct ast_rule *enter = visited[start->number] ? NULL : start;
 
 	while (enter != NULL || n > 0) {
 		struct order_step *top;
 
 		if (enter != NULL) {
-			entered[enter->number] = true;
-			steps[n++] = step_into(graph, enter, entered, arena);
+			visited[enter->number] = true;
+			steps[n++] = step_into(graph, enter, visited, arena);
 			enter = NULL;
 		}
 		top = &steps[n - 1];
-		while (top->n > 0 && entered[top->next[0]->number]) {
+		while (top->n > 0 && visited[top->next[0]->number]) {
 			top->next++;
 			top->n--;
 		}
@@ -429,14 +432,14 @@ graph_order(const struct rule_graph *graph, struct arena *arena)
 	struct ast_rule **rules = arena_array(arena, graph->n, sizeof(*rules));
 	struct ast_rule **order = arena_array(arena, graph->n, sizeof(*order));
 	struct order_step *steps = arena_array(arena, graph->n, sizeof(*steps));
-	bool *entered = arena_zalloc(arena, graph->n);
+	bool *visited = arena_zalloc(arena, graph->n);
 	size_t n = 0;
 
 	for (size_t i = 0; i < graph->n; i++)
 		rules[i] = graph->nodes[i].rule;
-	sort_by_place(rules, graph->n);
+	sort_by_location(rules, graph->n);
 	for (size_t i = 0; i < graph->n; i++)
-		n = order_from(graph, arena, rules[i], steps, entered, order,
+		n = order_from(graph, arena, rules[i], steps, visited, order,
 		    n);
 	return order;
 }
@@ -446,7 +449,7 @@ graph_affected(struct compiler *c, struct arena *arena,
     const struct ast_list *ref, size_t *ret_n)
 {
 	const struct rule_graph *graph = c->compiled->graph;
-	struct walk g = walk_of(c->compiled, arena, graph->n);
+	struct walk g = walk_init(c->compiled, arena, graph->n);
 	struct known_vars none = { 0 };
 	uint32_t *affected = arena_array(arena, graph->n, sizeof(*affected));
 	size_t n = 0;
@@ -485,7 +488,7 @@ bool *
 graph_replaced(struct compiler *c, struct arena *arena)
 {
 	const struct rule_graph *graph = c->compiled->graph;
-	struct walk g = walk_of(c->compiled, arena, graph->n);
+	struct walk g = walk_init(c->compiled, arena, graph->n);
 	struct ast_visitor visitor = { .with = collect_target, .ctx = &g };
 	struct known_vars none = { 0 };
 	bool *replaced = arena_zalloc(arena, graph->n * sizeof(*replaced));

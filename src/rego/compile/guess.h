@@ -1,25 +1,27 @@
-/* Where a search among the sorted children of a node looks first: mostly it ends there.
+/* Hash hints that choose the first probe of a binary search among a node's
+ * sorted children. The first probe usually hits.
  *
- * A guess is no more than that. So the hash may be a cheap one: who makes names collide
- * gets a binary search, with one more step. */
+ * A wrong hint costs only one extra step, so the hash can be cheap and need not
+ * resist collisions. */
 #pragma once
 
 #include "value/value.h"
 
 enum {
-	GUESS_FROM = 3, /* children */
+	GUESS_FROM = 3, /* The minimum number of children. */
 	GUESS_UP_TO = 1 << 14,
 };
 
 struct guesses {
-	const uint16_t *places; /* among the children; NULL = no guesses */
-	unsigned shift; /* from a hash to one of these */
+	const uint16_t *places; /* Child indexes; NULL if there are no hints. */
+	unsigned shift; /* Maps a hash to an index into the table. */
 };
 
+/* Hashes the length and up to 12 bytes of a name. */
 static inline uint32_t
 guess_hash(struct str name)
 {
-	const uint32_t golden = 0x9e3779b1; /* spreads all bits to the highest */
+	const uint32_t golden = 0x9e3779b1; /* Fibonacci hashing. */
 	uint32_t first = 0, middle = 0, last = 0;
 
 	if (name.len >= sizeof(first)) {
@@ -33,7 +35,8 @@ guess_hash(struct str name)
 	return (((first + (uint32_t)name.len) * golden + middle) * golden + last) * golden;
 }
 
-/* Below `n`, the number of children, if there are any. */
+/* Returns the index to probe first. It is less than `n`, the number of
+ * children, unless `n` is 0. */
 static inline size_t
 guess_place(struct guesses guesses, struct value key, size_t n)
 {

@@ -1,20 +1,21 @@
-/* Gives local variables names of their own and removes `:=` and `some`.
+/* Renames local variables uniquely (alpha renaming), removes `:=` and `some`,
+ * and reports unused variables.
  *
  * A scope is a rule or the body of a comprehension, an `every` or a `not { }`.
- * A variable that is only used, never declared, keeps its name; declaring it
- * afterwards in the same scope is an error. */
+ * A variable that is used without a declaration keeps its name, and declaring
+ * it later in the same scope is an error. */
 #include "rego/compile/compiler.h"
 
 enum occurrence { OCC_NEW, OCC_ARG, OCC_SEEN, OCC_ASSIGNED, OCC_DECLARED };
 
 struct declaration {
-	struct str gen; /* empty: only counted */
+	struct str gen; /* The generated name; empty if only counted. */
 	enum occurrence occ;
 	unsigned count;
 };
 
 struct scope {
-	struct var_set names; /* the user's; by position in `list` */
+	struct var_set names; /* Source names, parallel to `list`. */
 	VEC(struct declaration) list;
 	struct scope *outer;
 };
@@ -22,17 +23,17 @@ struct scope {
 struct locals {
 	struct compiler *c;
 	struct scope *scope;
-	bool failed; /* errors in this rule: no talk of unused variables */
-	bool complained;
-	/* In an `else` what its rule has made of the arguments, which are its
-	 * own; NULL in the rule. */
+	bool failed; /* The rule has errors, so unused variables are not reported. */
+	bool reported_unused;
+	/* In an `else` branch, the argument scope of its rule, whose names the
+	 * branch shares. NULL otherwise. */
 	const struct scope *args;
 };
 
 static void local_body(struct locals *l, struct ast_body *body,
     const struct var_set *used);
 
-/* -- scopes --------------------------------------------------------------- */
+/* Scopes */
 
 static struct declaration *
 scope_get(const struct scope *scope, struct str var)
@@ -43,7 +44,7 @@ scope_get(const struct scope *scope, struct str var)
 }
 
 static struct declaration *
-scope_make(struct locals *l, struct str var)
+scope_get_or_add(struct locals *l, struct str var)
 {
 	struct scope *scope = l->scope;
 	size_t at = (size_t)(var_set_add(l->c->scratch, &scope->names, var) -
@@ -55,9 +56,9 @@ scope_make(struct locals *l, struct str var)
 	return &scope->list.items[at];
 }
 
-/* The innermost declaration, or NULL. */
+/* Returns the innermost declaration of the variable, or NULL. */
 static struct declaration *
-declared(const struct locals *l, struct str var)
+find_declaration(const struct locals *l, struct str var)
 {
 	for (struct scope *s = l->scope; s != NULL; s = s->outer) {
 		struct declaration *d = scope_get(s, var);
@@ -69,7 +70,7 @@ declared(const struct locals *l, struct str var)
 }
 
 static void
-seen(struct locals *l, struct str var)
+count_use(struct locals *l, struct str var)
 {
 	for (struct scope *s = l->scope; s != NULL; s = s->outer) {
 		struct declaration *d = scope_get(s, var);
@@ -84,7 +85,7 @@ seen(struct locals *l, struct str var)
 static void
 insert(struct locals *l, struct str var, struct str gen, enum occurrence occ)
 {
-	struct declaration *d = scope_make(l, var);
+	struct declaration *d = scope_get_or_add(l, var);
 
 	*d = (struct declaration){ .gen = gen, .occ = occ, .count = 1 };
 	if (!str_eq(var, gen))
@@ -105,12 +106,12 @@ local_error(struct locals *l, const struct ast_loc *loc, const char *fmt, ...)
 	buf_fini(&text);
 }
 
-/* Declares `var` in the innermost scope; false after an error. */
+/* Declares `var` in the innermost scope. Returns false after reporting an error. */
 static bool
 declare(struct locals *l, struct str var, enum occurrence occ,
     const struct ast_loc *loc, struct str *ret_gen)
 {
-	static const char *const how[] = {
+	static const char *const verbs[] = {
 		[OCC_SEEN] = "referenced",
 		[OCC_ASSIGNED] = "assigned",
 		[OCC_DECLARED] = "declared",
@@ -124,7 +125,7 @@ declare(struct locals *l, struct str var, enum occurrence occ,
 	}
 	if (d != NULL && d->occ != OCC_NEW) {
 		local_error(l, loc, "var " STR_FMT " %s above", STR_ARG(var),
-		    how[d->occ]);
+		    verbs[d->occ]);
 		return false;
 	}
 	gen = var_gen_new(&l->c->gen);
@@ -134,28 +135,28 @@ declare(struct locals *l, struct str var, enum occurrence occ,
 	return true;
 }
 
-/* -- terms ---------------------------------------------------------------- */
+/* Terms */
 
 static void
 local_var(struct locals *l, struct ast_term *term)
 {
-	const struct declaration *d = declared(l, term->var);
+	const struct declaration *d = find_declaration(l, term->var);
 	struct str var = term->var;
 
 	if (d != NULL) {
 		term->var = d->gen;
-		seen(l, var);
+		count_use(l, var);
 	} else {
 		insert(l, var, var, OCC_SEEN);
 	}
 }
 
-/* `input` and `data` alone may be locals. */
+/* Renames a bare `input` or `data` that a local variable shadows. */
 static void
 local_root_doc(struct locals *l, struct ast_term *term)
 {
 	struct str var = term->list.items[0]->var;
-	const struct declaration *d = declared(l, var);
+	const struct declaration *d = find_declaration(l, var);
 
 	if (d == NULL || d->occ == OCC_SEEN)
 		return;
@@ -171,7 +172,7 @@ operator_shadowed(struct locals *l, const struct ast_term *operator)
 	if (operator->kind != TERM_REF || operator->list.items[0]->kind !=
 	    TERM_VAR)
 		return false;
-	d = declared(l, operator->list.items[0]->var);
+	d = find_declaration(l, operator->list.items[0]->var);
 	return d != NULL && !str_eq(d->gen, operator->list.items[0]->var);
 }
 
@@ -226,7 +227,8 @@ local_term(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
-/* A `with input` means the document even where a local is called input. */
+/* Renames in a `with` modifier. The target `input` is the document even if a
+ * local variable shadows it. */
 static bool
 local_with(struct ast_visitor *visitor, struct ast_with *with)
 {
@@ -236,7 +238,7 @@ local_with(struct ast_visitor *visitor, struct ast_with *with)
 
 	ast_walk_term(visitor, target);
 	ast_walk_term(visitor, with->value);
-	d = declared(l, STR("input"));
+	d = find_declaration(l, STR("input"));
 	if (d == NULL || d->occ == OCC_SEEN)
 		return true;
 	if (target->kind == TERM_VAR && str_eq(target->var, d->gen))
@@ -255,9 +257,10 @@ local_visitor(struct locals *l)
 		.ctx = l, .no_constants = true };
 }
 
-/* -- expressions ---------------------------------------------------------- */
+/* Expressions */
 
-/* The left side of `:=`: variables, also inside of arrays and objects. */
+/* Declares the variables on the left of `:=`, including those in array and
+ * object patterns. */
 static void
 assign_to(struct locals *l, struct ast_term *term)
 {
@@ -318,7 +321,7 @@ local_assign(struct locals *l, struct ast_expr *expr)
 	expr->from_assignment = true;
 }
 
-/* `some k, v in xs` becomes `v = xs[k]`; its new variables are declared. */
+/* Rewrites `some k, v in xs` as `v = xs[k]` and declares its variables. */
 static void
 local_some_in(struct locals *l, struct ast_expr *expr)
 {
@@ -326,7 +329,7 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	struct ast_list *call = &expr->symbols.items[0]->list;
 	struct ast_visitor visitor = local_visitor(l);
 	struct ast_term *key, *val, *in, *ref, *parts[2];
-	struct ast_expr alone;
+	struct ast_expr without_modifiers;
 	const struct str *names;
 	struct var_set bound = { 0 }, domain = { 0 }, outputs = { 0 };
 	const unsigned skip = VARS_SKIP_REF_HEAD | VARS_SKIP_OBJECT_KEYS |
@@ -367,12 +370,12 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	expr->call = (struct ast_list){ call->items, 3 };
 	if (ast_is_var(call->items[0]->list.items[0], "internal"))
 		expr_to_eq(expr);
-	else /* a rule or an import has that name, and others share the path */
+	else /* A rule or an import has that name, so the path is shared. */
 		expr->call.items[0] = make_operator(c, STR("eq"), expr->loc);
-	/* Whatever its `with` needs: that is asked for later. */
-	alone = *expr;
-	alone.n_with = 0;
-	outputs_of_expr(c, &alone, &domain, &outputs);
+	/* Ignore the `with` modifiers here; their variables are checked later. */
+	without_modifiers = *expr;
+	without_modifiers.n_with = 0;
+	outputs_of_expr(c, &without_modifiers, &domain, &outputs);
 	names = var_set_sorted(c->scratch, &outputs);
 	for (size_t i = 0; i < outputs.n_live; i++)
 		if (!declare(l, names[i], OCC_DECLARED, expr->loc, NULL))
@@ -380,7 +383,7 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	ast_walk_expr(&visitor, expr);
 }
 
-/* False: the expression is gone. */
+/* Rewrites a `some` declaration. Returns false if the expression must be removed. */
 static bool
 local_some(struct locals *l, struct ast_expr *expr)
 {
@@ -431,33 +434,34 @@ out:
 
 static bool local_expr(struct locals *l, struct ast_expr *expr);
 
-/* A body without braces declares nothing; `what` it is, for errors. */
+/* Rewrites a body without braces, which may not declare variables. `context`
+ * names the construct in errors. */
 static void
-local_implicit(struct locals *l, struct ast_body *body, const char *what)
+local_implicit(struct locals *l, struct ast_body *body, const char *context)
 {
 	for (size_t i = 0; i < body->n; i++) {
 		struct ast_expr *inner = body->exprs[i];
 
 		if (expr_is_assign(inner))
 			local_error(l, inner->loc,
-			    "cannot assign vars inside %s", what);
+			    "cannot assign vars inside %s", context);
 		else
 			(void)local_expr(l, inner);
 	}
 }
 
-/* A body that may stand in braces, which make it a scope. One that has become
- * scopes of its own need not count as implicit any more. */
+/* Rewrites a body that is a scope only if it has braces. A nested `and` or `or`
+ * creates its own scopes, so it counts as having braces. */
 static void
 local_closure(struct locals *l, struct ast_body *body, bool *braces,
-    const char *what)
+    const char *context)
 {
 	struct scope scope = { .outer = l->scope };
 	struct var_set used = { 0 };
 
 	if (!*braces) {
 		*braces = ast_is_logic(body->exprs[0]);
-		local_implicit(l, body, what);
+		local_implicit(l, body, context);
 		return;
 	}
 	l->scope = &scope;
@@ -478,20 +482,20 @@ local_not(struct locals *l, struct ast_expr *expr)
 static void
 local_logic(struct locals *l, struct ast_expr *expr)
 {
-	const char *what = expr->kind == EXPR_AND ? "implicit and operand" :
+	const char *context = expr->kind == EXPR_AND ? "implicit and operand" :
 						    "implicit or operand";
 	struct ast_visitor visitor = local_visitor(l);
 
 	for (size_t i = 0; i < expr->logic.n; i++) {
 		struct ast_operand *operand = &expr->logic.operands[i];
 
-		local_closure(l, &operand->body, &operand->braces, what);
+		local_closure(l, &operand->body, &operand->braces, context);
 	}
 	ast_walk_withs(&visitor, expr);
 	logic_to_not(l->c, expr);
 }
 
-/* False: the expression is gone. */
+/* Rewrites an expression. Returns false if it must be removed. */
 static bool
 local_expr(struct locals *l, struct ast_expr *expr)
 {
@@ -524,10 +528,10 @@ local_expr(struct locals *l, struct ast_expr *expr)
 	return true;
 }
 
-/* -- unused variables ----------------------------------------------------- */
+/* Unused variables */
 
 static const struct ast_loc *
-place_of_declaration(struct locals *l, const struct ast_body *body,
+declaration_location(struct locals *l, const struct ast_body *body,
     struct str var, struct str gen)
 {
 	for (size_t i = 0; i < body->n; i++) {
@@ -542,7 +546,7 @@ place_of_declaration(struct locals *l, const struct ast_body *body,
 }
 
 static const struct ast_loc *
-place_of_assignment(struct locals *l, const struct ast_body *body,
+assignment_location(struct locals *l, const struct ast_body *body,
     struct str gen)
 {
 	for (size_t i = 0; i < body->n; i++) {
@@ -555,7 +559,8 @@ place_of_assignment(struct locals *l, const struct ast_body *body,
 	return body->exprs[0]->loc;
 }
 
-/* `written` has the declarations as they were before the body was rewritten. */
+/* Reports unused variables. `written` holds the declarations from before the
+ * rewrite. */
 static void
 check_unused(struct locals *l, const struct ast_body *body,
     const struct ast_body *written, const struct var_set *used)
@@ -564,7 +569,7 @@ check_unused(struct locals *l, const struct ast_body *body,
 	struct var_set in_body = { 0 };
 	bool collected = false;
 
-	if (l->failed || l->complained)
+	if (l->failed || l->reported_unused)
 		return;
 	for (size_t i = 0; l->c->options->strict && i < scope->list.n; i++) {
 		const struct declaration *d = &scope->list.items[i];
@@ -574,12 +579,12 @@ check_unused(struct locals *l, const struct ast_body *body,
 		    var_is_wildcard(var) || var_set_has(used, var) ||
 		    var_set_has(used, d->gen))
 			continue;
-		l->complained = true;
+		l->reported_unused = true;
 		compile_complain(l->c, REGO_COMPILE,
-		    place_of_assignment(l, body, d->gen),
+		    assignment_location(l, body, d->gen),
 		    "assigned var " STR_FMT " unused", STR_ARG(var));
 	}
-	if (l->complained)
+	if (l->reported_unused)
 		return;
 	for (size_t i = 0; i < scope->list.n; i++) {
 		const struct declaration *d = &scope->list.items[i];
@@ -593,16 +598,16 @@ check_unused(struct locals *l, const struct ast_body *body,
 		collected = true;
 		if (var_set_has(&in_body, d->gen))
 			continue;
-		l->complained = true;
+		l->reported_unused = true;
 		compile_complain(l->c, REGO_COMPILE,
-		    place_of_declaration(l, written, var, d->gen),
+		    declaration_location(l, written, var, d->gen),
 		    "declared var " STR_FMT " unused", STR_ARG(var));
 	}
 }
 
-/* The first expression of a body, and all of its `some`. */
+/* Copies the `some` declarations of a body and the location of its first expression. */
 static struct ast_body
-declarations_of(struct compiler *c, const struct ast_body *body)
+copy_declarations(struct compiler *c, const struct ast_body *body)
 {
 	struct exprs copies = { 0 };
 
@@ -623,7 +628,7 @@ static void
 local_body(struct locals *l, struct ast_body *body, const struct var_set *used)
 {
 	struct compiler *c = l->c;
-	struct ast_body written = declarations_of(c, body);
+	struct ast_body written = copy_declarations(c, body);
 	struct exprs left = { 0 };
 
 	for (size_t i = 0; i < body->n; i++) {
@@ -647,9 +652,9 @@ local_vars_body(struct compiler *c, struct ast_body *body)
 	local_body(&l, body, &used);
 }
 
-/* -- rules ---------------------------------------------------------------- */
+/* Rules */
 
-/* Arguments: variables of patterns get names; no calls, no sets. */
+/* Renames the variables in argument patterns. Skips sets and rejects calls. */
 static bool
 local_argument(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -657,11 +662,11 @@ local_argument(struct ast_visitor *visitor, struct ast_term *term)
 
 	switch (term->kind) {
 	case TERM_VAR: {
-		const struct declaration *d = declared(l, term->var);
+		const struct declaration *d = find_declaration(l, term->var);
 		struct str gen;
 
 		if (d != NULL) {
-			seen(l, term->var);
+			count_use(l, term->var);
 			term->var = d->gen;
 		} else {
 			d = l->args != NULL ? scope_get(l->args, term->var) :
@@ -682,7 +687,7 @@ local_argument(struct ast_visitor *visitor, struct ast_term *term)
 			ast_walk_term(visitor, term->object.pairs[i].val);
 		return true;
 	case TERM_CALL:
-		if (l->args == NULL) /* an else has those of its rule */
+		if (l->args == NULL) /* An `else` branch shares its rule's arguments. */
 			local_error(l, term->loc,
 			    "rule arguments cannot contain calls");
 		return true;
@@ -700,8 +705,8 @@ local_argument(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
-/* Comprehensions and template strings in the head are scopes of their own,
- * outside of the body. */
+/* Renames in comprehensions and template strings in the head, which are scopes
+ * separate from the body. */
 static bool
 nested_head(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -718,7 +723,7 @@ nested_head(struct ast_visitor *visitor, struct ast_term *term)
 	return true;
 }
 
-/* Variables of the head that the body declares. */
+/* Renames the head variables that the body declares. */
 static bool
 rename_head(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -737,7 +742,8 @@ rename_head(struct ast_visitor *visitor, struct ast_term *term)
 	return true;
 }
 
-/* A variable called like a builtin must not be taken for it later. */
+/* Renames variables that are named like builtins, so that later stages do not
+ * confuse them. */
 static void
 rename_builtin_names(struct locals *l, struct ast_rule *rule)
 {
@@ -767,7 +773,7 @@ rename_builtin_names(struct locals *l, struct ast_rule *rule)
 	for (size_t i = 0; i < vars.n_live; i++)
 		if (!var_set_has(&in_body, names[i]) &&
 		    !var_set_has(&in_with, names[i]) &&
-		    declared(l, names[i]) == NULL)
+		    find_declaration(l, names[i]) == NULL)
 			insert(l, names[i], var_gen_new(&c->gen), OCC_SEEN);
 }
 
@@ -793,7 +799,7 @@ walk_head_but_name(struct ast_visitor *visitor, struct ast_head *head)
 }
 
 static void
-note_unused_args(struct locals *l, struct var_set *unused,
+remove_used_args(struct locals *l, struct var_set *unused,
     const struct var_set *used)
 {
 	struct var_set args = { 0 };
@@ -808,7 +814,8 @@ note_unused_args(struct locals *l, struct var_set *unused,
 	var_set_remove(unused, e->var);
 }
 
-/* `rule_args` is filled by the rule and read by its branches. */
+/* Rewrites a rule or an `else` branch. The rule fills `rule_args`, and its
+ * branches read it. */
 static void
 local_rule(struct compiler *c, struct ast_rule *rule, bool is_else,
     struct scope *rule_args, struct var_set *unused)
@@ -833,7 +840,7 @@ local_rule(struct compiler *c, struct ast_rule *rule, bool is_else,
 	local_body(&l, &rule->body, &used);
 	ast_walk_list(&rename, &rule->head.args);
 	walk_head_but_name(&rename, &rule->head);
-	note_unused_args(&l, unused, &used);
+	remove_used_args(&l, unused, &used);
 }
 
 static void

@@ -1,16 +1,14 @@
-/* `and` and `or` become bodies under `not`.
+/* Desugars `and` and `or` into nested `not` bodies (De Morgan's laws).
  *
- * They are conditions, not values: they bind nothing outside, have one result,
- * and leave out the operands that do not matter any more. `not` has just these
- * rules:
+ * Both are conditions: they bind nothing outside, have at most one solution,
+ * and short-circuit. `not` has the same properties:
  *
- *	a or b	= not { not { a }; not { b } }
- *	a and b	= not { not { not { not { a } }; not { not { b } } } }
- */
+ *   a or b  = not { not { a }; not { b } }
+ *   a and b = not { not { not { not { a } }; not { not { b } } } } */
 #include "rego/compile/compiler.h"
 
 static struct ast_expr *
-not_of(struct compiler *c, struct ast_body body, bool braces,
+negate_body(struct compiler *c, struct ast_body body, bool braces,
     const struct ast_expr *from)
 {
 	struct ast_expr *expr = ast_new_expr(c->arena, EXPR_NOT_BODY);
@@ -21,11 +19,11 @@ not_of(struct compiler *c, struct ast_body body, bool braces,
 	return expr;
 }
 
-/* not { expr } */
+/* Returns `not { expr }`. */
 static struct ast_expr *
-not_one(struct compiler *c, struct ast_expr *expr)
+negate_expr(struct compiler *c, struct ast_expr *expr)
 {
-	return not_of(c, body_of_expr(c, expr), true, expr);
+	return negate_body(c, body_of_expr(c, expr), true, expr);
 }
 
 void
@@ -37,18 +35,18 @@ logic_to_not(struct compiler *c, struct ast_expr *expr)
 
 	for (size_t i = 0; i < logic.n; i++) {
 		const struct ast_operand *operand = &logic.operands[i];
-		struct ast_expr *fails = not_of(c, operand->body,
+		struct ast_expr *fails = negate_body(c, operand->body,
 		    operand->braces, expr);
 
 		if (expr->kind == EXPR_AND) {
-			fails = not_one(c, fails);
+			fails = negate_expr(c, fails);
 			fails->of_logic = true;
 		}
 		exprs_add(c, &failures, fails);
 	}
 	body_set(c, &all, &failures);
 	if (expr->kind == EXPR_AND) {
-		all = body_of_expr(c, not_of(c, all, true, expr));
+		all = body_of_expr(c, negate_body(c, all, true, expr));
 		all.exprs[0]->of_logic = true;
 	}
 	expr->kind = EXPR_NOT_BODY;

@@ -1,3 +1,5 @@
+/* Value-set analysis: computes the possible values of variables that are bound
+ * to constants or to members of constant collections. */
 #include "rego/compile/narrow.h"
 #include "rego/syntax/parse.h"
 
@@ -26,7 +28,7 @@ known_vars_allow(const struct known_vars *known, const struct ast_term *term,
 
 	if (term->kind == TERM_SCALAR)
 		return value_eq(term->scalar, value);
-	if (var == NULL) /* a constant array, object or set is no scalar */
+	if (var == NULL) /* A constant collection cannot equal a scalar. */
 		return !term_is_constant(term) || value_is_collection(value);
 	for (size_t i = 0; i < var->n; i++) {
 		if (value_eq(var->values[i], value))
@@ -35,10 +37,10 @@ known_vars_allow(const struct known_vars *known, const struct ast_term *term,
 	return false;
 }
 
-static bool values_of(struct compiler *c, const struct known_vars *known,
+static bool possible_values(struct compiler *c, const struct known_vars *known,
     const struct ast_term *term, struct values *ret);
 
-/* Adds the members of a collection: elements, or an object's values. */
+/* Adds the elements of a collection, or the values of an object. */
 static bool
 add_members(struct values *to, struct value v)
 {
@@ -51,14 +53,15 @@ add_members(struct values *to, struct value v)
 	return true;
 }
 
-/* `xs[i].name`: a constant part chooses one member, any other all of them. */
+/* Computes the possible values of a ref such as `xs[i].name`. A constant part
+ * selects one member, and any other part selects all. */
 static bool
-values_of_ref(struct compiler *c, const struct known_vars *known,
+possible_ref_values(struct compiler *c, const struct known_vars *known,
     const struct ast_list *ref, struct values *ret)
 {
-	struct values now;
+	struct values current;
 
-	if (!values_of(c, known, ref->items[0], &now))
+	if (!possible_values(c, known, ref->items[0], &current))
 		return false;
 	for (size_t i = 1; i < ref->n; i++) {
 		const struct ast_term *part = ref->items[i];
@@ -67,26 +70,26 @@ values_of_ref(struct compiler *c, const struct known_vars *known,
 			    sizeof(struct value)),
 		};
 
-		for (size_t k = 0; k < now.n; k++) {
+		for (size_t k = 0; k < current.n; k++) {
 			struct value member;
 
 			if (part->kind != TERM_SCALAR) {
-				if (!add_members(&next, now.items[k]))
+				if (!add_members(&next, current.items[k]))
 					return false;
 				continue;
 			}
-			member = value_get(now.items[k], part->scalar);
+			member = value_get(current.items[k], part->scalar);
 			if (value_defined(member))
 				next.items[next.n++] = member;
 		}
-		now = next;
+		current = next;
 	}
-	*ret = now;
+	*ret = current;
 	return true;
 }
 
 static bool
-values_of(struct compiler *c, const struct known_vars *known,
+possible_values(struct compiler *c, const struct known_vars *known,
     const struct ast_term *term, struct values *ret)
 {
 	const struct known_var *var;
@@ -100,7 +103,7 @@ values_of(struct compiler *c, const struct known_vars *known,
 		return true;
 	}
 	if (term->kind == TERM_REF)
-		return values_of_ref(c, known, &term->list, ret);
+		return possible_ref_values(c, known, &term->list, ret);
 	if (!term_is_constant(term) ||
 	    term_to_value(c->scratch, term, &value) != OK)
 		return false;
@@ -121,10 +124,10 @@ known_vars_add(struct compiler *c, struct known_vars *known,
 		struct values values;
 
 		if (term->kind != TERM_VAR ||
-		    !values_of(c, known, expr->call.items[3 - side], &values))
+		    !possible_values(c, known, expr->call.items[3 - side], &values))
 			continue;
-		/* No value at all: the body fails, which is no reason to
-		 * see no dependency. */
+		/* An empty set means that the body fails, but its dependencies must still
+		 * count. */
 		var = (struct known_var){ term->var, values.items, values.n };
 		if (values.n > 0 && known_vars_get(known, term) == NULL)
 			avec_push(c->scratch, &known->list, var);

@@ -1,11 +1,11 @@
-/* Variables of a body that can only have certain values, known when it is
- * compiled: `some root in ["foo", "bar"]; data[root].p` cannot mean all of
- * data. */
+/* Value-set analysis (constant propagation) for the variables of a body. It
+ * narrows dependencies: `some root in ["foo", "bar"]; data[root].p` does not
+ * depend on all of `data`. */
 #pragma once
 
 #include "rego/compile/compiler.h"
 
-enum { NARROW_VALUES_MAX = 64 }; /* more are as good as unknown */
+enum { NARROW_VALUES_MAX = 64 }; /* Larger sets count as unknown. */
 
 struct known_var {
 	struct str var;
@@ -17,13 +17,13 @@ struct known_vars {
 	VEC(struct known_var) list;
 };
 
-/* Notes what `expr` says, if that is something. Called for the expressions of
- * a body in order: only what stands before counts. */
+/* Records the possible values of a variable that `expr` binds, in the scratch
+ * arena. Call it for the expressions of a body in order. */
 void known_vars_add(struct compiler *c, struct known_vars *known,
     const struct ast_expr *expr);
-/* NULL where nothing is known. */
+/* Returns the possible values of a variable term, or NULL if they are unknown. */
 const struct known_var *known_vars_get(const struct known_vars *known,
     const struct ast_term *term);
-/* Can the term have this value? True for what is not known. */
+/* Returns false only if the term cannot have this value. */
 bool known_vars_allow(const struct known_vars *known,
     const struct ast_term *term, struct value value);

@@ -1,16 +1,17 @@
-/* The first look at a rule: one form for what may be written in several, the limits
- * that the stages rely on, and notes of what they will find. */
+/* The first compiler stage: normalizes syntax variants, enforces the size
+ * limits that later stages rely on, and sets each rule's HAS_* flags. */
 #include "rego/compile/compiler.h"
 #include "rego/syntax/order.h"
 
-struct normalise {
+struct normalizer {
 	struct compiler *c;
 	bool not_keyword;
 };
 
-/* Names that look generated are taken, in modules. */
+/* Records a variable name. In modules, names that look generated are reserved,
+ * so that the generators skip them. */
 static void
-note_var(struct compiler *c, struct str var)
+record_var(struct compiler *c, struct str var)
 {
 	if (var_is_generated(var) && !c->is_query) {
 		(void)var_set_add(c->arena, &c->gen.used, var);
@@ -38,20 +39,20 @@ holds_constants(const struct ast_term *term)
 }
 
 static bool
-normalise_term(struct ast_visitor *visitor, struct ast_term *term)
+normalize_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct compiler *c = ((struct normalise *)visitor->ctx)->c;
+	struct compiler *c = ((struct normalizer *)visitor->ctx)->c;
 
 	switch (term->kind) {
 	case TERM_VAR:
-		note_var(c, term->var);
+		record_var(c, term->var);
 		if (var_is_root(term->var))
 			root_var_to_ref(c, term);
 		return true;
 	case TERM_REF:
 		if (term->list.items[0]->kind != TERM_VAR)
 			return false;
-		note_var(c, term->list.items[0]->var);
+		record_var(c, term->list.items[0]->var);
 		ast_walk_list(visitor, &(struct ast_list){ term->list.items + 1,
 		    term->list.n - 1 });
 		return true;
@@ -77,8 +78,8 @@ normalise_term(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
-/* Where future.keywords.not is imported, `not x` scopes all that x expands
- * to: it becomes a body of its own. */
+/* Rewrites `not x` as a body. With future.keywords.not, the negation covers
+ * everything that x expands to. */
 static void
 negation_to_body(struct compiler *c, struct ast_expr *expr)
 {
@@ -94,9 +95,9 @@ negation_to_body(struct compiler *c, struct ast_expr *expr)
 }
 
 static bool
-normalise_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+normalize_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
-	struct normalise *n = visitor->ctx;
+	struct normalizer *n = visitor->ctx;
 
 	if (expr->n_with > 0)
 		compile_note(n->c, HAS_WITH);
@@ -108,7 +109,7 @@ normalise_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	if (expr->kind != EXPR_SOME || expr->symbols.items[0]->kind != TERM_VAR)
 		return false;
 	for (size_t i = 0; i < expr->symbols.n; i++)
-		note_var(n->c, expr->symbols.items[i]->var);
+		record_var(n->c, expr->symbols.items[i]->var);
 	ast_walk_withs(visitor, expr);
 	return true;
 }
@@ -116,34 +117,34 @@ normalise_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static bool
 check_body(struct ast_visitor *visitor, struct ast_body *body)
 {
-	return !compile_body_fits(((struct normalise *)visitor->ctx)->c, body);
+	return !compile_body_fits(((struct normalizer *)visitor->ctx)->c, body);
 }
 
 static struct ast_visitor
-normaliser(struct normalise *n)
+normalize_visitor(struct normalizer *n)
 {
-	return (struct ast_visitor){ .term = normalise_term,
-		.expr = normalise_expr, .ctx = n, .no_constants = true };
+	return (struct ast_visitor){ .term = normalize_term,
+		.expr = normalize_expr, .ctx = n, .no_constants = true };
 }
 
 void
 normalise_body(struct compiler *c, struct ast_body *body, bool not_keyword)
 {
-	struct normalise n = { c, not_keyword || c->options->not_keyword };
-	struct ast_visitor visitor = normaliser(&n);
+	struct normalizer n = { c, not_keyword || c->options->not_keyword };
+	struct ast_visitor visitor = normalize_visitor(&n);
 
 	ast_walk_body(&visitor, body);
 }
 
-/* -- rules ---------------------------------------------------------------- */
+/* Rules */
 
-/* The stages change terms in place, and the parser lets heads share some: the ref
- * and arguments of an else or a further body with their rule, a key with the ref's
- * last part. */
+/* Copies the head terms that the parser shares, because the stages modify terms
+ * in place. An `else` branch or an extra body shares the ref and the arguments
+ * of its rule, and a key is shared with the ref's last part. */
 static void
 unshare_head(struct compiler *c, struct ast_head *head)
 {
-	if (head->ref->list.n > 1) /* no stage changes a name */
+	if (head->ref->list.n > 1) /* No stage modifies a plain name. */
 		head->ref = ast_copy_term(c->arena, head->ref);
 	head->args = make_list(c, head->args.items, head->args.n);
 	for (size_t i = 0; i < head->args.n; i++)
@@ -152,7 +153,7 @@ unshare_head(struct compiler *c, struct ast_head *head)
 }
 
 static void
-note_head(struct compiler *c, const struct ast_head *head)
+set_head_flags(struct compiler *c, const struct ast_head *head)
 {
 	if (head->ref->list.n > 1)
 		compile_note(c, HAS_HEAD_REF);
@@ -162,11 +163,11 @@ note_head(struct compiler *c, const struct ast_head *head)
 }
 
 static void
-normalise_rule(struct compiler *c, struct ast_rule *rule)
+normalize_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct normalise n = { c,
+	struct normalizer n = { c,
 		c->module->not_keyword || c->options->not_keyword };
-	struct ast_visitor visitor = normaliser(&n);
+	struct ast_visitor visitor = normalize_visitor(&n);
 
 	rule->module = c->module;
 	if (rule->module->package->list.n + rule->head.ref->list.n >
@@ -176,7 +177,7 @@ normalise_rule(struct compiler *c, struct ast_rule *rule)
 	unshare_head(c, &rule->head);
 	visitor.body = check_body;
 	ast_walk_rule(&visitor, rule);
-	note_head(c, &rule->head);
+	set_head_flags(c, &rule->head);
 }
 
 void
@@ -186,5 +187,5 @@ stage_normalise(struct compiler *c, struct ast_module *module)
 		compile_error(c, REGO_COMPILE, module->package->loc,
 		    "path has more than %d parts", COMPILE_PATH_MAX);
 	else
-		compile_each_rule(c, module, normalise_rule);
+		compile_each_rule(c, module, normalize_rule);
 }

@@ -1,10 +1,11 @@
-/* What a compilation is told. */
+/* Options for compiling Rego modules and queries. */
 #pragma once
 
 #include "rego/builtin/host.h"
 #include "value/value.h"
 
-/* Tells a caller which part of the work is done. The engine reads no clock. */
+/* The phases whose completion is reported to the caller, which can time them.
+ * The engine itself reads no clock. */
 enum rego_phase {
 	REGO_MODULE_PARSE,
 	REGO_MODULE_COMPILE,
@@ -16,16 +17,17 @@ struct rego_watch {
 	void *ctx;
 };
 
-/* A JSON Schema that policies may name in annotations. */
+/* A JSON Schema that annotations can refer to by name. */
 struct rego_schema {
-	/* The parts behind `schema`, an array of strings: schema.a.b is
-	 * ["a", "b"]. The one at [] is the input's. */
+	/* The path after `schema`, as an array of strings: schema.a.b is ["a",
+	 * "b"]. The schema at [] describes the input. */
 	struct value path;
 	struct value schema;
 };
 
-/* What the input is of rules in a package, by a JSON Schema. Where that leaves names
- * open, one that is nearly a name that it has is an error: it was misspelt. */
+/* The input schema for the rules of one package. Even if the schema allows
+ * additional properties, a name that is close to a declared one is rejected as
+ * a misspelling. */
 struct rego_input {
 	const char *package; /* "data.scaling" */
 	struct value schema;
@@ -34,46 +36,47 @@ struct rego_input {
 struct rego_capabilities;
 
 struct rego_options {
-	bool strict; /* compiler strict mode (-S) */
-	bool not_keyword; /* force future.keywords.not semantics */
-	bool tests; /* prepare test rules, see cases.h */
-	bool test_values; /* keep what test rules compare apart, to be shown */
-	bool trace; /* evaluations can tell what they do, see rego/plan/trace.h */
-	bool print; /* keep print() calls; without it they are erased */
-	/* Only errors are of interest: the policy tells of its rules, but keeps no
-	 * plan, and no query may be prepared against it. */
+	bool strict; /* Strict mode (-S). */
+	bool not_keyword; /* Forces future.keywords.not semantics. */
+	bool tests; /* Rewrites test rules as test_rules.h describes. */
+	bool test_values; /* Keeps the operands of test comparisons for reports. */
+	bool trace; /* Enables trace events (rego/plan/trace.h). */
+	bool print; /* Keeps print() calls instead of erasing them. */
+	/* Only checks for errors. The policy lists its rules but has no plan,
+	 * so no query may be prepared against it. */
 	bool only_check;
-	bool borrow; /* the sources outlive the policy, which need not copy them */
-	bool host; /* let policies call what only a host can do */
-	/* Unless NULL, a call of what asks other machines is an error, and this its
-	 * text, with the builtin's name behind it. */
+	bool borrow; /* The sources outlive the policy and are not copied. */
+	bool host; /* Allows builtins that need host functions. */
+	/* If not NULL, calling a builtin that uses the network is an error with
+	 * this text, followed by the builtin's name. */
 	const char *offline;
-	size_t errors_max; /* 0 = REGO_ERRORS_MAX */
-	const struct rego_watch *watch; /* used while compiling; may be NULL */
-	/* Of queries: what names mean in them, as in a module of that package
-	 * ("a.b") with those imports ("data.x as y"). */
-	const char *package; /* NULL = none */
+	size_t errors_max; /* 0 selects REGO_ERRORS_MAX. */
+	const struct rego_watch *watch; /* Borrowed while compiling; may be NULL. */
+	/* The package ("a.b") and the imports ("data.x as y") in which the
+	 * names of a query are resolved. */
+	const char *package; /* May be NULL. */
 	const char *const *imports;
 	size_t n_imports;
-	/* Base documents (an object, or UNDEF), borrowed while compiling: one
-	 * where a rule stands is an error, "conflicting rule for data path". */
+	/* The base documents (an object or VALUE_UNDEF), borrowed while
+	 * compiling. A document at a rule's path causes the error "conflicting
+	 * rule for data path". */
 	struct value data;
-	bool data_last; /* it is looked at when there is no other error */
-	const struct rego_schema *schemas; /* borrowed while compiling */
+	bool data_last; /* Checks `data` only if there is no other error. */
+	const struct rego_schema *schemas; /* Borrowed while compiling. */
 	size_t n_schemas;
-	const struct rego_input *inputs; /* the same, for where no schema is at [] */
+	const struct rego_input *inputs; /* Borrowed; ignored if a schema is at []. */
 	size_t n_inputs;
-	const struct rego_builtin *builtins; /* copied; for all of the policy */
-	size_t n_builtins; /* REGO_BUILTINS_MAX at most */
-	/* What policies and queries may use, see capabilities.h: lives as long
-	 * as the policy. NULL = all. */
+	const struct rego_builtin *builtins; /* Custom builtins; copied. */
+	size_t n_builtins; /* At most REGO_BUILTINS_MAX. */
+	/* Restricts builtins and features; NULL allows all. It must outlive the
+	 * policy. */
 	const struct rego_capabilities *capabilities;
-	bool query_v0; /* a query is of version 0, even without modules */
-	bool query_v2; /* the same of version 2 */
-	/* A query is for rego_query_rest: its expressions must hold, and nobody
-	 * asks for their values. */
+	bool query_v0; /* Parses queries as Rego v0. */
+	bool query_v2; /* Parses queries as Rego v2. */
+	/* Prepares the query for partial evaluation: its expressions are
+	 * conditions, and their values are not captured. */
 	bool partial_query;
-	/* Functions may stand in modules that are not here: calls of them are
-	 * not checked. Of compile_modules, whose result has no plan then. */
+	/* Allows calls of functions from modules that are not being compiled.
+	 * Only for compile_modules(); the result cannot be planned. */
 	bool partial;
 };

@@ -1,11 +1,11 @@
-/* Where a variable gets its value, for errors that say that a rule may be
- * recursive: from the rule's head, or an expression before the ref. */
+/* Traces a variable to the head argument or the earlier expression that binds
+ * it, to explain "rule may be recursive" errors. */
 #include "rego/compile/graph.h"
 #include "rego/types/types.h"
 
 enum {
-	MEMBERS_SHOWN = 5, /* of a collection */
-	CHAIN_MAX = 100, /* of variables that stand for each other */
+	MEMBERS_SHOWN = 5, /* Collection members shown in a message. */
+	CHAIN_MAX = 100, /* Variable aliases that are followed. */
 };
 
 struct search {
@@ -22,7 +22,7 @@ is_ref(struct ast_visitor *visitor, struct ast_term *term)
 	return search->found;
 }
 
-/* How many expressions stand before that with the ref. */
+/* Returns the index of the expression that contains the ref. */
 static size_t
 count_before(const struct ast_body *body, const struct ast_list *ref)
 {
@@ -43,10 +43,10 @@ is_var(const struct ast_term *term, struct str var)
 	return term->kind == TERM_VAR && str_eq(term->var, var);
 }
 
-/* The other side of the first `=` with the variable, or NULL. Sets
- * `*ret_builtin` where a call makes it. */
+/* Returns the other side of the first `=` on the variable, or NULL. Sets
+ * `ret_builtin` if a builtin call binds the variable. */
 static const struct ast_term *
-binding_of(struct compiler *c, const struct ast_body *body, size_t n,
+find_binding(struct compiler *c, const struct ast_body *body, size_t n,
     struct str var, const struct builtin **ret_builtin)
 {
 	const struct ast_term *found = NULL;
@@ -74,16 +74,16 @@ binding_of(struct compiler *c, const struct ast_body *body, size_t n,
 	return found;
 }
 
-/* A constant collection, itself or by the variable that has it. */
+/* Returns the constant collection that the term is or is bound to, or NULL. */
 static const struct ast_term *
-collection_of(struct compiler *c, const struct ast_body *body, size_t n,
+resolve_collection(struct compiler *c, const struct ast_body *body, size_t n,
     const struct ast_term *term)
 {
 	const struct builtin *builtin = NULL;
 
 	for (size_t i = 0; i <= MIN(n, CHAIN_MAX) && term != NULL &&
 	     term->kind == TERM_VAR; i++)
-		term = binding_of(c, body, n, term->var, &builtin);
+		term = find_binding(c, body, n, term->var, &builtin);
 	return term != NULL && term->kind != TERM_SCALAR &&
 		term_is_constant(term) ?
 	    term :
@@ -101,7 +101,7 @@ constant_prefix(const struct ast_list *ref)
 }
 
 static bool
-note_ref(struct compiler *c, const struct ast_body *body, size_t n,
+describe_ref(struct compiler *c, const struct ast_body *body, size_t n,
     const char *name, const struct ast_term *term, struct buf *out)
 {
 	const struct ast_list *ref = &term->list;
@@ -121,7 +121,7 @@ note_ref(struct compiler *c, const struct ast_body *body, size_t n,
 	}
 	if (ref->n != 2 || term_is_constant(ref->items[1]))
 		return false;
-	members = collection_of(c, body, n, ref->items[0]);
+	members = resolve_collection(c, body, n, ref->items[0]);
 	if (members == NULL)
 		return false;
 	count = members->kind == TERM_OBJECT ? members->object.n :
@@ -144,24 +144,24 @@ list_has(const struct ast_list *list, size_t from, struct str var)
 }
 
 static void
-note_head(struct compiler *c, const struct ast_rule *rule, const char *name,
+describe_head(struct compiler *c, const struct ast_rule *rule, const char *name,
     struct str var, struct buf *out)
 {
 	const struct ast_head *head = &rule->head;
-	const char *what = NULL;
+	const char *role = NULL;
 
 	if (list_has(&head->args, 0, var))
-		what = "an argument";
+		role = "an argument";
 	else if (list_has(&head->ref->list, 1, var) ||
 	    (head->key != NULL && is_var(head->key, var)))
-		what = "a key";
-	if (what != NULL)
-		buf_printf(out, " (%s is %s of %s)", name, what,
+		role = "a key";
+	if (role != NULL)
+		buf_printf(out, " (%s is %s of %s)", name, role,
 		    list_text(c, &rule->path, rule->path.n));
 }
 
-/* The variable itself, or that it stands for, and what gives it its value: a
- * call, or else a term, if anything does. */
+/* A variable after following aliases, and the builtin or the term that binds
+ * it, if any. */
 struct origin {
 	struct str var;
 	const struct builtin *builtin;
@@ -169,13 +169,13 @@ struct origin {
 };
 
 static struct origin
-origin_of(struct compiler *c, const struct ast_body *body, size_t n,
+find_origin(struct compiler *c, const struct ast_body *body, size_t n,
     const struct ast_term *var)
 {
 	struct origin origin = { .var = var->var };
 
-	for (size_t turn = 0; turn <= CHAIN_MAX; turn++) {
-		origin.term = binding_of(c, body, n, origin.var,
+	for (size_t depth = 0; depth <= CHAIN_MAX; depth++) {
+		origin.term = find_binding(c, body, n, origin.var,
 		    &origin.builtin);
 		if (origin.builtin != NULL || origin.term == NULL ||
 		    origin.term->kind != TERM_VAR)
@@ -205,13 +205,13 @@ origin_note(struct compiler *c, const struct ast_rule *rule,
 				       "time)");
 		return;
 	}
-	origin = origin_of(c, body, n, term);
+	origin = find_origin(c, body, n, term);
 	if (origin.builtin != NULL)
 		buf_printf(out, " (%s is computed by %s)", name,
 		    origin.builtin->name);
 	else if (origin.term == NULL || origin.term->kind != TERM_REF ||
-	    !note_ref(c, body, n, name, origin.term, out))
-		note_head(c, rule, name, origin.var, out);
+	    !describe_ref(c, body, n, name, origin.term, out))
+		describe_head(c, rule, name, origin.var, out);
 }
 
 bool
@@ -223,7 +223,7 @@ origin_admits(struct compiler *c, const struct ast_rule *rule,
 
 	if (ref->items[i]->kind != TERM_VAR)
 		return true;
-	origin = origin_of(c, &rule->body, count_before(&rule->body, ref),
+	origin = find_origin(c, &rule->body, count_before(&rule->body, ref),
 	    ref->items[i]);
 	if (origin.builtin == NULL)
 		return true;
@@ -240,7 +240,7 @@ origin_is_constant(struct compiler *c, const struct ast_rule *rule,
 	const struct ast_term *term = ref->items[i];
 
 	if (term->kind == TERM_VAR)
-		term = origin_of(c, &rule->body, count_before(&rule->body,
+		term = find_origin(c, &rule->body, count_before(&rule->body,
 		    ref), term).term;
 	return term != NULL && term->kind == TERM_SCALAR;
 }

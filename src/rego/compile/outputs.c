@@ -1,4 +1,5 @@
-/* Which variables an expression binds. */
+/* Computes the output variables of an expression, which are those that it
+ * binds. The safety check uses them. */
 #include "rego/compile/compiler.h"
 #include "rego/compile/unify.h"
 
@@ -21,7 +22,7 @@ struct outputs {
 	struct var_set *ret;
 };
 
-/* A ref whose head is known enumerates the rest of its variables. */
+/* A ref with a safe head binds its other variables by iteration. */
 static bool
 output_term(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -38,7 +39,7 @@ output_term(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 static void
-outputs_of_terms(struct arena *arena, struct ast_expr *expr,
+term_output_vars(struct arena *arena, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret)
 {
 	struct outputs o = { arena, safe, ret };
@@ -51,8 +52,8 @@ outputs_of_terms(struct arena *arena, struct ast_expr *expr,
 		ast_walk_expr(&visitor, expr);
 }
 
-/* Is the left side a variable that gets a value which is known, and has no variables
- * to run through? Most equations are like that. */
+/* Returns true if the equality binds only a variable on its left to a known
+ * value, without iteration. This is the common case. */
 static bool
 binds_only_left(const struct ast_expr *expr, const struct var_set *safe)
 {
@@ -69,7 +70,7 @@ binds_only_left(const struct ast_expr *expr, const struct var_set *safe)
 }
 
 static void
-outputs_of_eq(struct compiler *c, struct ast_expr *expr,
+eq_output_vars(struct compiler *c, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret)
 {
 	struct arena *passing = c->passing;
@@ -81,14 +82,14 @@ outputs_of_eq(struct compiler *c, struct ast_expr *expr,
 			    expr->call.items[1]->var);
 		return;
 	}
-	/* Of all that are safe, which may be many, only its own matter. */
+	/* The safe set can be large, so copy only this expression's variables. */
 	vars_of_list(passing, &own, VARS_SKIP_CLOSURES, &expr->call, 1);
 	VAR_SET_EACH(e, &own) {
 		if (var_set_has(safe, e->var))
 			(void)var_set_add(passing, &basis, e->var);
 	}
-	outputs_of_terms(passing, expr, safe, &basis);
-	/* What `:=` binds cannot make its right side safe. */
+	term_output_vars(passing, expr, safe, &basis);
+	/* The variables that `:=` binds cannot make its right side safe. */
 	if (expr->from_assignment) {
 		vars_of_term(passing, &left, 0, expr->call.items[1]);
 		VAR_SET_EACH(e, &left)
@@ -104,9 +105,9 @@ outputs_of_eq(struct compiler *c, struct ast_expr *expr,
 	arena_reset(passing);
 }
 
-/* A call's operands beyond its arity are outputs once its inputs are known. */
+/* Operands beyond a call's arity are outputs once its inputs are safe. */
 static void
-outputs_of_call(struct compiler *c, struct ast_expr *expr,
+call_output_vars(struct compiler *c, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret)
 {
 	const unsigned skip = VARS_SKIP_CLOSURES | VARS_SKIP_SETS |
@@ -117,7 +118,7 @@ outputs_of_call(struct compiler *c, struct ast_expr *expr,
 
 	if (arity < 0)
 		return;
-	outputs_of_terms(c->scratch, expr, safe, &outputs);
+	term_output_vars(c->scratch, expr, safe, &outputs);
 	if ((size_t)arity + 1 < operands.n) {
 		operands.n = (size_t)arity + 1;
 		vars_of_list(c->scratch, &inputs, skip, &operands, 1);
@@ -146,9 +147,9 @@ outputs_of_expr(struct compiler *c, struct ast_expr *expr,
 			return;
 	}
 	if (expr_is_eq(expr))
-		outputs_of_eq(c, expr, safe, ret);
+		eq_output_vars(c, expr, safe, ret);
 	else if (expr->kind == EXPR_CALL)
-		outputs_of_call(c, expr, safe, ret);
+		call_output_vars(c, expr, safe, ret);
 	else
-		outputs_of_terms(c->scratch, expr, safe, ret);
+		term_output_vars(c->scratch, expr, safe, ret);
 }

@@ -1,8 +1,8 @@
-/* Ad-hoc queries: the same stages for one body, against compiled modules. */
+/* Compiles ad hoc queries by running the stages on a single body, against
+ * compiled modules. */
 #include "rego/compile/compiler.h"
 
-/* A variable in a ref may run through many values, and so does what a relation
- * gives. */
+/* Detects iteration: a variable in a ref, or a call of a relation. */
 static bool
 iterates_term(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -25,7 +25,7 @@ iterates_term(struct ast_visitor *visitor, struct ast_term *term)
 	return *found;
 }
 
-/* May the query have more than one result? */
+/* Returns true if the query can have more than one result. */
 static bool
 iterates(struct ast_body *body)
 {
@@ -71,9 +71,9 @@ declares_only(const struct ast_expr *expr)
 	    expr->symbols.items[0]->kind == TERM_VAR;
 }
 
-/* Gives each expression that has a value a variable that catches it. Where
- * there may be several results, or several expressions, the value must also
- * not be false. `written` are the expressions as numbered by the query. */
+/* Captures the value of each expression in a variable. If the query iterates or
+ * has several expressions, the value must also not be false. `written` receives
+ * the source expressions in order. */
 static void
 capture_values(struct compiler *c, struct ast_body *body,
     struct compiled_query *query, struct ast_body *written)
@@ -114,8 +114,8 @@ capture_values(struct compiler *c, struct ast_body *body,
 	body_set(c, body, &out);
 }
 
-/* Results show the expressions in the order in which they are evaluated, and
- * none that a stage has left out. */
+/* Sorts the result expressions into evaluation order, and drops those that a
+ * stage removed. */
 static void
 order_exprs(struct compiler *c, const struct ast_body *body,
     const struct ast_body *written, struct compiled_query *query)
@@ -138,9 +138,9 @@ order_exprs(struct compiler *c, const struct ast_body *body,
 	query->n_exprs = n;
 }
 
-/* The variables that a result shows, by the names that the user gave them. */
+/* Collects the variables of the result bindings, with their source names. */
 static void
-note_vars(struct compiler *c, struct ast_body *body,
+collect_result_vars(struct compiler *c, struct ast_body *body,
     struct compiled_query *query)
 {
 	struct var_set vars = { 0 };
@@ -180,7 +180,7 @@ safety_stage(struct compiler *c, struct ast_body *body)
 
 static const struct {
 	query_stage_fn *fn;
-	unsigned needs; /* HAS_*: passed over without any of them */
+	unsigned needs; /* HAS_* flags; the stage is skipped without them. */
 } query_stages[] = {
 	{ local_vars_body },
 	{ templates_body, HAS_TEMPLATES },
@@ -197,10 +197,11 @@ static const struct {
 	{ deprecated_body },
 };
 
-/* Is it the names that lead to a rule which is no function, and to no other on the way?
- * Each test is asked for so, and most decisions: the stages would find nothing to do. */
+/* Returns true if the query is a plain path to a non-function rule, with no
+ * other rule on the way. Tests and most decisions are queried this way, and the
+ * stages have nothing to do for them. */
 static bool
-names_a_rule(const struct compiled *compiled, const struct ast_body *body)
+is_plain_rule_ref(const struct compiled *compiled, const struct ast_body *body)
 {
 	const struct ast_expr *expr = body->exprs[0];
 	const struct rule_node *node;
@@ -256,13 +257,13 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 		if (context != NULL)
 			resolve_query(&c, &body);
 		root_overrides_body(&c, &body);
-		ready = names_a_rule(compiled, &body);
+		ready = is_plain_rule_ref(compiled, &body);
 		if (!options->partial_query)
 			capture_values(&c, &body, &query, &written);
 	}
 	if (!ready)
 		run_stages(&c, &body);
-	note_vars(&c, &body, &query);
+	collect_result_vars(&c, &body, &query);
 	order_exprs(&c, &body, &written, &query);
 	query.renamed = compile_end(&c);
 	if (errors->list.n > c.n_errors)
@@ -286,7 +287,7 @@ compile_rule_query(struct arena *arena, const struct compiled *compiled,
 	ref->list = rule->path;
 	ref->loc = loc;
 	expr = expr_of_term(&c, ref);
-	if (!names_a_rule(compiled, &body))
+	if (!is_plain_rule_ref(compiled, &body))
 		return false;
 	body.exprs = arena_memdup(arena, &expr, sizeof(expr));
 	*ret = (struct compiled_query){ .body = body, .expr_locs = loc, .n_exprs = 1,

@@ -1,28 +1,28 @@
-/* No rule may depend on itself.
+/* Rejects recursive rules by cycle detection in the dependency graph.
  *
- * A ref with variables depends on every rule that it can meet. If only such
- * refs close a cycle, the rule "may be" recursive: whether it is depends on
- * values. That is an error too. */
+ * A ref with variables depends on every rule that it can match. If a cycle
+ * needs such a ref, the rule "may be" recursive, depending on run-time values.
+ * That is also an error. */
 #include "rego/compile/graph.h"
 
 struct cycles {
 	struct compiler *c;
-	struct arena *arena; /* of the search */
-	struct rule_dependencies *nodes; /* of the graph */
+	struct arena *arena; /* Working memory of the search. */
+	struct rule_dependencies *nodes; /* The graph's nodes. */
 	size_t n;
-	uint32_t *seen; /* by node: the search that has seen it */
+	uint32_t *seen; /* Per node, the last search that visited it. */
 	uint32_t search;
 };
 
-/* -- cycles --------------------------------------------------------------- */
+/* Cycle detection */
 
-/* One step of a depth-first search. */
+/* A stack frame of the depth-first search. */
 struct frame {
 	uint32_t node;
-	size_t next; /* its edge to follow next */
+	size_t next; /* The next edge to follow. */
 };
 
-/* Looks for a way from `start` back to itself; its length, or 0. */
+/* Searches for a path from `start` back to itself. Returns its length, or 0. */
 static size_t
 search_cycle(struct cycles *g, size_t start, bool static_only,
     struct frame *path)
@@ -59,20 +59,20 @@ rule_text(struct cycles *g, const struct ast_rule *rule)
 	return list_text(g->c, &rule->path, rule->path.n);
 }
 
-/* The edge that was taken from frame `i`. */
+/* Returns the edge that was followed from frame `i`. */
 static const struct rule_edge *
 edge_taken(const struct cycles *g, const struct frame *path, size_t i)
 {
 	return &g->nodes[path[i].node].edges.items[path[i].next - 1];
 }
 
-enum { CONDITIONS_MAX = 2 }; /* that are told */
+enum { CONDITIONS_MAX = 2 }; /* Conditions shown in a message. */
 
-/* The parts of a ref that must have certain values to mean the target, each
- * variable once; false where there are too many, or one needs two values, or
- * one that it cannot have. */
+/* Finds the ref parts that must have specific values to refer to the target,
+ * once per variable. Returns false if there are none or too many, or if a
+ * variable needs two values or an impossible one. */
 static bool
-conditions_of(struct compiler *c, const struct ast_rule *rule,
+find_conditions(struct compiler *c, const struct ast_rule *rule,
     const struct ast_list *ref, const struct ast_rule *target,
     size_t parts[CONDITIONS_MAX], size_t *ret_n)
 {
@@ -101,7 +101,7 @@ conditions_of(struct compiler *c, const struct ast_rule *rule,
 	return n > 0;
 }
 
-/* What the variables must be for the first doubtful edge to close it. */
+/* Appends the variable values for which the first dynamic edge closes the cycle. */
 static void
 explain(struct cycles *g, const struct frame *path, size_t i, struct buf *out)
 {
@@ -110,16 +110,16 @@ explain(struct cycles *g, const struct frame *path, size_t i, struct buf *out)
 	const struct ast_rule *target = g->nodes[edge->to].rule;
 	const struct ast_list *ref = edge->ref;
 	size_t parts[CONDITIONS_MAX], n = 0;
-	bool told = conditions_of(g->c, rule, ref, target, parts, &n);
+	bool has_conditions = find_conditions(g->c, rule, ref, target, parts, &n);
 
 	g->c->show_subjects = true;
 	buf_printf(out, " (%s",
 	    list_text(g->c, ref, MIN(ref->n, target->path.n)));
 	if (i > 0)
 		buf_printf(out, " in %s", rule_text(g, rule));
-	buf_printf(out, " %s %s", told ? "refers to" : "could refer to",
+	buf_printf(out, " %s %s", has_conditions ? "refers to" : "could refer to",
 	    rule_text(g, target));
-	for (size_t k = 0; told && k < n; k++) {
+	for (size_t k = 0; has_conditions && k < n; k++) {
 		buf_printf(out, "%s%s is ", k == 0 ? " if " : " and ",
 		    ref_text(g->c, ref->items[parts[k]]));
 		value_to_rego(target->path.items[parts[k]]->scalar, out);
@@ -134,21 +134,21 @@ report_cycle(struct cycles *g, size_t start, const struct frame *path, size_t n)
 {
 	const struct ast_rule *rule = g->nodes[start].rule;
 	struct buf text = { 0 };
-	size_t doubtful = n;
+	size_t first_dynamic = n;
 
 	for (size_t i = n; i-- > 0;) {
 		if (!edge_taken(g, path, i)->is_static)
-			doubtful = i;
+			first_dynamic = i;
 	}
 	for (size_t i = 0; i < n; i++)
 		buf_printf(&text, "%s -> ",
 		    rule_text(g, g->nodes[path[i].node].rule));
 	buf_add_c(&text, rule_text(g, rule));
-	if (doubtful < n)
-		explain(g, path, doubtful, &text);
+	if (first_dynamic < n)
+		explain(g, path, first_dynamic, &text);
 	compile_error(g->c, REGO_RECURSION, &rule->loc,
 	    "rule %s %s recursive: %s", rule_text(g, rule),
-	    doubtful < n ? "may be" : "is", buf_cstr(&text));
+	    first_dynamic < n ? "may be" : "is", buf_cstr(&text));
 	buf_fini(&text);
 }
 
@@ -163,8 +163,8 @@ check_rule(struct cycles *g, size_t start, struct frame *path)
 		report_cycle(g, start, path, n);
 }
 
-/* Rules on no cycle need no search of their own. Finds those whose
- * dependencies, depth first, all end: cycles and what leads to them remain. */
+/* Marks the rules that are on a cycle or lead to one, in a single depth-first
+ * pass. Only those need a search of their own. */
 static bool *
 may_be_on_cycle(struct cycles *g, struct frame *path)
 {

@@ -1,9 +1,11 @@
-/* Imports and names: makes every ref absolute. */
+/* Name resolution: expands imports and rule names to absolute refs, and rejects
+ * shadowing. */
 #include "rego/compile/compiler.h"
 
-/* -- what is declared in a body ------------------------------------------- */
+/* Declared variables */
 
-/* Terms declare nothing outside of themselves. */
+/* Adds the variables that an expression declares. Declarations inside terms
+ * stay local to those terms. */
 static void
 declared_by(struct arena *arena, const struct ast_expr *expr, struct var_set *set)
 {
@@ -49,28 +51,28 @@ declared_vars(struct arena *arena, const struct ast_body *body,
 		declared_by(arena, body->exprs[i], set);
 }
 
-/* -- resolving ------------------------------------------------------------ */
+/* Resolution */
 
 struct global {
-	const struct ast_list *ref; /* an import's path, or */
-	struct str rule; /* the name of a rule of this package */
+	const struct ast_list *ref; /* An import's path, or NULL for a rule. */
+	struct str rule; /* The name of a rule in this package. */
 	bool used;
 };
 
 struct resolve {
 	struct compiler *c;
-	const struct var_set *names; /* of the package's rules */
-	struct var_set imports; /* name -> index into `list` by position */
+	const struct var_set *names; /* The names of the package's rules. */
+	struct var_set imports; /* Import names, parallel to `list`. */
 	struct global *list;
-	struct global own; /* the rule that was looked up last */
-	struct ignore *ignore; /* innermost scope */
+	struct global own; /* The most recently found rule. */
+	struct local_scope *ignore; /* The innermost scope. */
 	const struct ast_rule *rule;
 };
 
-/* Names that are declared locally hide the globals. */
-struct ignore {
+/* A scope of local declarations, which shadow imports and rules. */
+struct local_scope {
 	struct var_set vars;
-	struct ignore *outer;
+	struct local_scope *outer;
 };
 
 static void resolve_term(struct resolve *r, struct ast_term *term);
@@ -83,7 +85,7 @@ find_name(struct resolve *r, struct str var)
 
 	if (e == NULL && !var_set_has(r->names, var))
 		return NULL;
-	for (struct ignore *i = r->ignore; i != NULL; i = i->outer) {
+	for (struct local_scope *i = r->ignore; i != NULL; i = i->outer) {
 		if (var_set_has(&i->vars, var))
 			return NULL;
 	}
@@ -93,9 +95,9 @@ find_name(struct resolve *r, struct str var)
 	return &r->own;
 }
 
-/* The global's path, then `tail`. All that refer to the package, or to an
- * import, share its parts, and these stand where they were referred to last:
- * that is where OPA reports what is wrong with such a ref. */
+/* Returns the global's path followed by `tail`. All refs to a package or an
+ * import share its terms, so those terms carry the location of the last use.
+ * OPA reports errors in such refs at that location. */
 static struct ast_list
 global_path(struct resolve *r, const struct global *global,
     const struct ast_loc *loc, struct ast_term *const *tail, size_t n_tail)
@@ -164,7 +166,7 @@ resolve_list(struct resolve *r, const struct ast_list *list)
 static void
 resolve_comp(struct resolve *r, struct ast_comp *comp)
 {
-	struct ignore scope = { .outer = r->ignore };
+	struct local_scope scope = { .outer = r->ignore };
 
 	declared_vars(r->c->scratch, &comp->body, &scope.vars);
 	r->ignore = &scope;
@@ -176,7 +178,7 @@ resolve_comp(struct resolve *r, struct ast_comp *comp)
 }
 
 static void
-note_void(struct compiler *c, const struct ast_term *operator)
+flag_void_call(struct compiler *c, const struct ast_term *operator)
 {
 	const struct builtin *builtin = compile_builtin(c, operator);
 
@@ -204,7 +206,7 @@ resolve_term(struct resolve *r, struct ast_term *term)
 		break;
 	case TERM_CALL:
 		resolve_list(r, &term->list);
-		note_void(r->c, term->list.items[0]);
+		flag_void_call(r->c, term->list.items[0]);
 		break;
 	case TERM_OBJECT:
 		for (size_t i = 0; i < term->object.n; i++) {
@@ -226,7 +228,7 @@ resolve_term(struct resolve *r, struct ast_term *term)
 static void
 resolve_every(struct resolve *r, struct ast_every *every)
 {
-	struct ignore scope = { .outer = r->ignore };
+	struct local_scope scope = { .outer = r->ignore };
 
 	if (every->key != NULL)
 		vars_of_term(r->c->scratch, &scope.vars, 0, every->key);
@@ -278,7 +280,7 @@ resolve_body(struct resolve *r, struct ast_body *body)
 		resolve_expr(r, body->exprs[i]);
 }
 
-/* Variables of the arguments; patterns have none in keys and sets. */
+/* Collects argument variables. Object keys and sets in patterns declare none. */
 static bool
 argument_vars(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -318,7 +320,7 @@ static void
 resolve_rule(struct resolve *r, struct ast_rule *rule)
 {
 	struct ast_head *head = &rule->head;
-	struct ignore scope = { 0 };
+	struct local_scope scope = { 0 };
 	struct ast_visitor visitor = { .term = argument_vars, .ctx = r };
 
 	r->ignore = &scope;
@@ -372,12 +374,12 @@ add_names(struct arena *arena, const struct ast_module *module,
 		    module->rules[i]->head.ref->list.items[0]->var);
 }
 
-/* For each module the names of its package's rules, in whatever module these are. */
+/* Returns, for each module, the rule names of its package across all modules. */
 static const struct var_set **
 collect_packages(struct compiler *c, struct arena *arena)
 {
 	const struct compiled *compiled = c->compiled;
-	struct var_set packages = { 0 }; /* by their paths' texts */
+	struct var_set packages = { 0 }; /* Keyed by package path. */
 	const struct var_set **names = arena_array(arena, compiled->n_modules,
 	    sizeof(*names));
 
@@ -422,7 +424,7 @@ import_text(struct compiler *c, const struct ast_import *import)
 }
 
 static void
-complain_unused(struct resolve *r, struct ast_module *module)
+report_unused_imports(struct resolve *r, struct ast_module *module)
 {
 	for (size_t i = 0; i < module->n_imports; i++) {
 		const struct ast_import *import = &module->imports[i];
@@ -454,7 +456,7 @@ resolve_module(struct compiler *c, struct ast_module *module,
 	collect_imports(&r, module);
 	compile_each_chain(c, module, resolve_chain, &r);
 	if (c->options->strict)
-		complain_unused(&r, module);
+		report_unused_imports(&r, module);
 }
 
 void
@@ -477,7 +479,7 @@ resolve_query(struct compiler *c, struct ast_body *body)
 	const struct compiled *compiled = c->compiled;
 	struct var_set names = { 0 };
 	struct resolve r = { .c = c, .names = &names };
-	struct ignore scope = { 0 };
+	struct local_scope scope = { 0 };
 
 	for (size_t m = 0; m < compiled->n_modules; m++)
 		if (term_eq(compiled->modules[m]->package, c->module->package))
@@ -488,7 +490,7 @@ resolve_query(struct compiler *c, struct ast_body *body)
 	resolve_body(&r, body);
 }
 
-/* -- checks --------------------------------------------------------------- */
+/* Shadowing checks */
 
 static bool
 is_strict(const struct compiler *c, const struct ast_module *module)

@@ -1,14 +1,15 @@
-/* Safety: every variable is bound somewhere, and bodies are reordered so that
- * it is bound before it is needed.
+/* The safety check: verifies that every variable is bound, and reorders bodies
+ * so that variables are bound before use.
  *
- * An expression is placed as soon as what was placed before binds what it
- * needs; of several the first as written. So the order changes as little as
- * possible, and always in the same way.
+ * An expression is placed as soon as the earlier ones bind its inputs, and ties
+ * keep the source order. The result is deterministic and as close to the source
+ * as possible.
  *
- * To be exact, the order is that of rounds through the body, each of which places
- * what fits when it comes to it. There may be as many rounds as expressions, so they
- * are not gone through: one that did not fit is due again when a variable of it gets
- * safe, in this round if it stands further on, else in the next. */
+ * The order equals that of repeated passes over the body, each placing the
+ * expressions that are ready. That would be quadratic, so a worklist is used
+ * instead: a blocked expression is queued again when one of its variables
+ * becomes safe, in the current pass if it comes later in the body and in the
+ * next pass otherwise. */
 #include "rego/compile/compiler.h"
 
 struct unsafe_expr {
@@ -19,20 +20,20 @@ struct unsafe_expr {
 struct safety {
 	struct compiler *c;
 	VEC(struct unsafe_expr) unsafe;
-	struct var_set places; /* in `unsafe`, by the expressions' addresses */
-	struct var_set outer; /* what is bound around the body that is looked at */
-	VEC(struct str) added; /* to `outer`, for the closures that it is in */
-	struct ast_expr *current; /* whose closures are looked at */
+	struct var_set indexes; /* Maps expression addresses to indexes in `unsafe`. */
+	struct var_set outer; /* Variables bound outside the current body. */
+	VEC(struct str) added; /* Variables added to `outer` for enclosing closures. */
+	struct ast_expr *current; /* The expression whose closures are being checked. */
 };
 
 static struct var_set *
-unsafe_of(struct safety *s, struct ast_expr *expr)
+get_unsafe_vars(struct safety *s, struct ast_expr *expr)
 {
 	struct arena *scratch = s->c->scratch;
 	struct str key = str_from(arena_memdup(scratch, &expr, sizeof(expr)),
 	    sizeof(expr));
-	size_t at = (size_t)(var_set_add(scratch, &s->places, key) -
-	    s->places.entries);
+	size_t at = (size_t)(var_set_add(scratch, &s->indexes, key) -
+	    s->indexes.entries);
 
 	if (at == s->unsafe.n)
 		avec_push(scratch, &s->unsafe,
@@ -40,7 +41,7 @@ unsafe_of(struct safety *s, struct ast_expr *expr)
 	return &s->unsafe.items[at].vars;
 }
 
-/* -- variables that closures need ----------------------------------------- */
+/* Variables captured by closures */
 
 struct closures {
 	struct arena *arena;
@@ -79,7 +80,8 @@ closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	return false;
 }
 
-/* False where it has none. */
+/* Adds the variables in the expression's closures. Returns false if it has no
+ * closures. */
 static bool
 vars_in_closures(struct arena *arena, struct ast_expr *expr,
     struct var_set *set)
@@ -92,61 +94,64 @@ vars_in_closures(struct arena *arena, struct ast_expr *expr,
 	return closures.found;
 }
 
-/* -- placing -------------------------------------------------------------- */
+/* Scheduling */
 
-/* An expression that waits for its place. */
+/* An expression that is being scheduled. */
 struct candidate {
 	struct ast_expr *expr;
-	struct var_set vars; /* outside of its closures */
-	struct var_set closed; /* inside of them */
-	struct var_set unsafe; /* what it still needs, once it was tried */
-	struct var_set needed; /* by its closures, of the body's own */
-	bool needs_those; /* `unsafe` is what is left of them */
-	bool has_closures, tried, due, done;
+	struct var_set vars; /* Variables outside its closures. */
+	struct var_set closed; /* Variables inside its closures. */
+	struct var_set unsafe; /* Inputs still unbound after the last attempt. */
+	struct var_set needed; /* Body variables that its closures capture. */
+	bool tracks_captured; /* `unsafe` tracks the captured variables. */
+	bool has_closures, tried, queued, done;
 };
 
-/* One of the candidates that have a variable which is not safe yet. */
-struct waiting {
+/* An entry in the list of candidates that wait for a variable. */
+struct waiter {
 	struct candidate *it;
-	struct waiting *next;
+	struct waiter *next;
 };
 
-/* A turn says when a candidate is tried: its round times the length of the body, and
- * its place there. */
-struct placing {
+/* State of reordering one body. A turn orders the attempts: it is the pass
+ * number times the body length, plus the candidate's index. */
+struct scheduler {
 	struct compiler *c;
-	struct arena *trial; /* NULL until one is tried again */
-	struct candidate *candidates; /* as written */
+	struct arena *retry_arena; /* Scratch memory for retries; created on demand. */
+	struct candidate *candidates; /* In source order. */
 	size_t n;
 	size_t turn;
-	VEC(size_t) due; /* turns behind the first round: a heap, the next first */
-	struct var_set awaited; /* `data` is a struct waiting */
+	VEC(size_t) queue; /* A min-heap of the turns after the first pass. */
+	struct var_set awaited; /* Each entry's `data` is a struct waiter list. */
 	VEC(struct candidate *) placed;
 	const struct var_set *outer;
 	struct var_set safe;
-	struct var_set body_vars; /* only where there are closures */
+	struct var_set body_vars; /* Filled only if the body has closures. */
 	bool has_closures;
 };
 
 enum { SAFETY_SKIP = VARS_SAFETY | VARS_PROMOTE_NOT };
 
 static void
-placing_init(struct placing *p, struct compiler *c, const struct ast_body *body,
+scheduler_init(struct scheduler *p, struct compiler *c, const struct ast_body *body,
     const struct var_set *outer)
 {
 	struct arena *scratch = c->scratch;
 
-	*p = (struct placing){ .c = c, .n = body->n, .outer = outer };
+	*p = (struct scheduler){ .c = c, .n = body->n, .outer = outer };
 	p->candidates = arena_zalloc(scratch, p->n * sizeof(*p->candidates));
 	for (size_t i = 0; i < p->n; i++) {
-		struct candidate *it = &p->candidates[i];
+		struct candidate *candidate = &p->candidates[i];
 
-		it->expr = body->exprs[i];
-		it->has_closures = compile_has(c, HAS_ANY_COMPS | HAS_BODIES) &&
-		    vars_in_closures(scratch, it->expr, &it->closed);
-		p->has_closures |= it->has_closures;
-		vars_of_expr(scratch, &it->vars, SAFETY_SKIP, it->expr);
-		VAR_SET_EACH(e, &it->vars) {
+		candidate->expr = body->exprs[i];
+		candidate->has_closures = compile_has(c,
+					      HAS_ANY_COMPS | HAS_BODIES) &&
+		    vars_in_closures(scratch, candidate->expr,
+			&candidate->closed);
+		p->has_closures |= candidate->has_closures;
+		vars_of_expr(scratch, &candidate->vars, SAFETY_SKIP,
+		    candidate->expr);
+		VAR_SET_EACH(e, &candidate->vars) {
 			if (var_set_has(outer, e->var))
 				(void)var_set_add(scratch, &p->safe, e->var);
 		}
@@ -156,24 +161,24 @@ placing_init(struct placing *p, struct compiler *c, const struct ast_body *body,
 }
 
 static void
-due_add(struct placing *p, size_t turn)
+queue_push(struct scheduler *p, size_t turn)
 {
-	size_t at = p->due.n;
+	size_t at = p->queue.n;
 
-	avec_push(p->c->scratch, &p->due, turn);
-	for (; at > 0 && p->due.items[(at - 1) / 2] > turn; at = (at - 1) / 2)
-		p->due.items[at] = p->due.items[(at - 1) / 2];
-	p->due.items[at] = turn;
+	avec_push(p->c->scratch, &p->queue, turn);
+	for (; at > 0 && p->queue.items[(at - 1) / 2] > turn; at = (at - 1) / 2)
+		p->queue.items[at] = p->queue.items[(at - 1) / 2];
+	p->queue.items[at] = turn;
 }
 
 static size_t
-due_take(struct placing *p)
+queue_pop(struct scheduler *p)
 {
-	size_t *heap = p->due.items, first = heap[0], last = vec_pop(&p->due);
+	size_t *heap = p->queue.items, first = heap[0], last = vec_pop(&p->queue);
 	size_t at = 0;
 
-	for (size_t child = 1; child < p->due.n; child = 2 * at + 1) {
-		child += child + 1 < p->due.n && heap[child + 1] < heap[child];
+	for (size_t child = 1; child < p->queue.n; child = 2 * at + 1) {
+		child += child + 1 < p->queue.n && heap[child + 1] < heap[child];
 		if (heap[child] > last)
 			break;
 		heap[at] = heap[child];
@@ -183,14 +188,15 @@ due_take(struct placing *p)
 	return first;
 }
 
-/* Of any of its variables it may depend whether it fits. */
+/* Registers the candidate to be retried when any of its unsafe variables
+ * becomes safe. */
 static void
-await_vars(struct placing *p, struct candidate *it)
+await_vars(struct scheduler *p, struct candidate *candidate)
 {
 	struct arena *scratch = p->c->scratch;
 	struct var_set all = { 0 };
 
-	vars_of_expr(scratch, &all, 0, it->expr);
+	vars_of_expr(scratch, &all, 0, candidate->expr);
 	VAR_SET_EACH(e, &all) {
 		struct var_entry *awaited;
 
@@ -198,147 +204,154 @@ await_vars(struct placing *p, struct candidate *it)
 			continue;
 		awaited = var_set_add(scratch, &p->awaited, e->var);
 		awaited->data = arena_memdup(scratch,
-		    &(struct waiting){ it, awaited->data },
-		    sizeof(struct waiting));
+		    &(struct waiter){ candidate, awaited->data },
+		    sizeof(struct waiter));
 	}
 }
 
 static void
-make_safe(struct placing *p, struct str var)
+make_safe(struct scheduler *p, struct str var)
 {
 	struct var_entry *awaited = var_set_get(&p->awaited, var);
 
 	(void)var_set_add(p->c->scratch, &p->safe, var);
 	if (awaited == NULL)
 		return;
-	for (struct waiting *w = awaited->data; w != NULL; w = w->next) {
+	for (struct waiter *w = awaited->data; w != NULL; w = w->next) {
 		size_t turn = p->turn - p->turn % p->n +
 		    (size_t)(w->it - p->candidates);
 
-		if (!w->it->done && !w->it->due)
-			due_add(p, turn > p->turn ? turn : turn + p->n);
-		w->it->due = true;
+		if (!w->it->done && !w->it->queued)
+			queue_push(p, turn > p->turn ? turn : turn + p->n);
+		w->it->queued = true;
 	}
 	awaited->data = NULL;
 }
 
-/* What closures in it need of the body's own variables becomes what the
- * expression needs. True where that is just what it binds: it closes over
- * itself, and cannot be placed. */
+/* Makes the body variables that closures capture inputs of the expression.
+ * Returns true if they are exactly its outputs: the expression then depends on
+ * itself and cannot be placed. */
 static bool
-closes_over_itself(struct arena *scratch, const struct placing *p,
-    struct candidate *it, const struct var_set *outputs)
+closes_over_itself(struct arena *scratch, const struct scheduler *p,
+    struct candidate *candidate, const struct var_set *outputs)
 {
-	VAR_SET_EACH(e, &it->closed) {
-		if (!it->tried && var_set_has(&p->body_vars, e->var) &&
+	VAR_SET_EACH(e, &candidate->closed) {
+		if (!candidate->tried && var_set_has(&p->body_vars, e->var) &&
 		    !var_set_has(p->outer, e->var))
-			(void)var_set_add(scratch, &it->needed, e->var);
+			(void)var_set_add(scratch, &candidate->needed, e->var);
 	}
-	if (it->needed.n_live == 0)
+	if (candidate->needed.n_live == 0)
 		return false;
-	if (var_set_eq(&it->needed, outputs))
+	if (var_set_eq(&candidate->needed, outputs))
 		return true;
-	if (!it->needs_those)
-		it->unsafe = (struct var_set){ 0 };
-	it->needs_those = true;
-	var_set_add_all(scratch, &it->unsafe, &it->needed);
+	if (!candidate->tracks_captured)
+		candidate->unsafe = (struct var_set){ 0 };
+	candidate->tracks_captured = true;
+	var_set_add_all(scratch, &candidate->unsafe, &candidate->needed);
 	return false;
 }
 
-/* One with many variables may be tried again for each: so what that takes lives only until
- * the next one is. */
+/* Computes a candidate's outputs. It may be retried once per variable, so
+ * retries use an arena that is reset each time. */
 static void
-find_outputs(struct placing *p, const struct candidate *it, struct var_set *ret)
+find_outputs(struct scheduler *p, const struct candidate *candidate,
+    struct var_set *ret)
 {
 	struct arena *scratch = p->c->scratch;
 
-	if (it->tried) {
-		if (p->trial == NULL)
-			p->trial = arena_new();
-		arena_reset(p->trial);
-		p->c->scratch = p->trial;
+	if (candidate->tried) {
+		if (p->retry_arena == NULL)
+			p->retry_arena = arena_new();
+		arena_reset(p->retry_arena);
+		p->c->scratch = p->retry_arena;
 	}
-	outputs_of_expr(p->c, it->expr, &p->safe, ret);
+	outputs_of_expr(p->c, candidate->expr, &p->safe, ret);
 	p->c->scratch = scratch;
 }
 
 static bool
-is_bound(const struct placing *p, const struct var_set *outputs, struct str var)
+is_bound(const struct scheduler *p, const struct var_set *outputs, struct str var)
 {
 	return var_set_has(outputs, var) || var_set_has(&p->safe, var);
 }
 
-/* Is all that it needs bound, before it or by itself? `outputs` is what it binds. */
+/* Returns true if all inputs of the candidate are bound, by earlier expressions
+ * or by itself. Adds the variables that it binds to `outputs`. */
 static bool
-fits_now(struct placing *p, struct candidate *it, struct var_set *outputs)
+is_ready(struct scheduler *p, struct candidate *candidate, struct var_set *outputs)
 {
 	struct arena *scratch = p->c->scratch;
-	bool first = !it->tried;
+	bool first = !candidate->tried;
 
-	/* It needs nothing, and has nothing that it could bind. */
-	if (first && !it->has_closures && var_set_within(&it->vars, &p->safe))
+	/* The expression has no unbound variables. */
+	if (first && !candidate->has_closures &&
+	    var_set_within(&candidate->vars, &p->safe))
 		return true;
-	find_outputs(p, it, outputs);
-	VAR_SET_EACH(e, &it->vars) {
-		if (first && (it->has_closures ? !var_set_has(p->outer, e->var) :
-		    !is_bound(p, outputs, e->var)))
-			(void)var_set_add(scratch, &it->unsafe, e->var);
+	find_outputs(p, candidate, outputs);
+	VAR_SET_EACH(e, &candidate->vars) {
+		if (first &&
+		    (candidate->has_closures ? !var_set_has(p->outer, e->var) :
+					       !is_bound(p, outputs, e->var)))
+			(void)var_set_add(scratch, &candidate->unsafe, e->var);
 	}
-	if (closes_over_itself(scratch, p, it, outputs))
+	if (closes_over_itself(scratch, p, candidate, outputs))
 		return false;
-	VAR_SET_EACH(e, &it->unsafe) {
+	VAR_SET_EACH(e, &candidate->unsafe) {
 		if (is_bound(p, outputs, e->var))
-			var_set_remove(&it->unsafe, e->var);
+			var_set_remove(&candidate->unsafe, e->var);
 	}
-	return it->unsafe.n_live == 0;
+	return candidate->unsafe.n_live == 0;
 }
 
 static void
-take_turn(struct placing *p, size_t turn)
+try_candidate(struct scheduler *p, size_t turn)
 {
-	struct candidate *it = &p->candidates[turn < p->n ? turn : turn % p->n];
+	struct candidate *candidate =
+	    &p->candidates[turn < p->n ? turn : turn % p->n];
 	struct var_set outputs = { 0 };
 
 	p->turn = turn;
-	it->due = false;
-	it->done = fits_now(p, it, &outputs);
-	if (it->done) {
-		avec_push(p->c->scratch, &p->placed, it);
+	candidate->queued = false;
+	candidate->done = is_ready(p, candidate, &outputs);
+	if (candidate->done) {
+		avec_push(p->c->scratch, &p->placed, candidate);
 		VAR_SET_EACH(e, &outputs)
 		make_safe(p, e->var);
-	} else if (!it->tried) {
-		await_vars(p, it);
+	} else if (!candidate->tried) {
+		await_vars(p, candidate);
 	}
-	it->tried = true;
+	candidate->tried = true;
 }
 
-static void safety_in_closures(struct safety *s, const struct placing *p);
+static void safety_in_closures(struct safety *s, const struct scheduler *p);
 
-/* Reorders `body` where all of it is safe; notes in `s->unsafe` what is not. */
+/* Reorders `body` if it is safe, or else records the unsafe variables in
+ * `s->unsafe`. */
 static void
 reorder(struct safety *s, struct ast_body *body)
 {
 	struct compiler *c = s->c;
 	size_t n_before = s->unsafe.n;
 	struct exprs order = { 0 };
-	struct placing p;
+	struct scheduler p;
 
 	if (!compile_body_fits(c, body))
 		return;
-	placing_init(&p, c, body, &s->outer);
+	scheduler_init(&p, c, body, &s->outer);
 	for (size_t i = 0; i < p.n; i++)
-		take_turn(&p, i);
-	while (p.due.n > 0)
-		take_turn(&p, due_take(&p));
-	arena_free(p.trial);
+		try_candidate(&p, i);
+	while (p.queue.n > 0)
+		try_candidate(&p, queue_pop(&p));
+	arena_free(p.retry_arena);
 	for (size_t i = 0; i < p.n; i++) {
-		struct candidate *it = &p.candidates[i];
+		struct candidate *candidate = &p.candidates[i];
 
-		if (it->unsafe.n_live > 0)
-			var_set_add_all(c->scratch, unsafe_of(s, it->expr),
-			    &it->unsafe);
-		else if (!it->done)
-			avec_push(c->scratch, &p.placed, it);
+		if (candidate->unsafe.n_live > 0)
+			var_set_add_all(c->scratch,
+			    get_unsafe_vars(s, candidate->expr),
+			    &candidate->unsafe);
+		else if (!candidate->done)
+			avec_push(c->scratch, &p.placed, candidate);
 	}
 	if (p.has_closures)
 		safety_in_closures(s, &p);
@@ -349,7 +362,7 @@ reorder(struct safety *s, struct ast_body *body)
 	body_set(c, body, &order);
 }
 
-/* -- closures ------------------------------------------------------------- */
+/* Closures */
 
 static void
 add_outer(struct safety *s, const struct var_set *vars)
@@ -378,7 +391,7 @@ safety_closure(struct safety *s, struct ast_body *body,
 	VAR_SET_EACH(e, &terms) {
 		if (!var_set_has(&bound, e->var) &&
 		    !var_set_has(&s->outer, e->var))
-			(void)var_set_add(scratch, unsafe_of(s, s->current),
+			(void)var_set_add(scratch, get_unsafe_vars(s, s->current),
 			    e->var);
 	}
 	reorder(s, body);
@@ -420,27 +433,27 @@ safety_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	return true;
 }
 
-/* A closure sees what is bound outside and by the expressions before. */
+/* Checks closures, which see the variables bound outside and by earlier expressions. */
 static void
-safety_in_closures(struct safety *s, const struct placing *p)
+safety_in_closures(struct safety *s, const struct scheduler *p)
 {
 	size_t n_added = s->added.n;
 	struct ast_visitor visitor = { .term = safety_term,
 		.expr = safety_expr, .ctx = s, .no_constants = true };
 
 	for (size_t i = 0; i < p->placed.n; i++) {
-		const struct candidate *it = p->placed.items[i];
+		const struct candidate *candidate = p->placed.items[i];
 
-		s->current = it->expr;
-		if (it->has_closures)
-			ast_walk_expr(&visitor, it->expr);
-		add_outer(s, &it->vars);
+		s->current = candidate->expr;
+		if (candidate->has_closures)
+			ast_walk_expr(&visitor, candidate->expr);
+		add_outer(s, &candidate->vars);
 	}
 	while (s->added.n > n_added)
 		var_set_remove(&s->outer, vec_pop(&s->added));
 }
 
-/* -- errors --------------------------------------------------------------- */
+/* Errors */
 
 static int
 loc_cmp(const struct ast_loc *a, const struct ast_loc *b)
@@ -485,8 +498,8 @@ report_var(struct compiler *c, struct str name, const struct ast_loc *loc,
 		    "var " STR_FMT " is unsafe%s", STR_ARG(name), scope);
 }
 
-/* The user's variables; those that are unsafe only because what is assigned
- * to them is are left out, if there are others. False if there are none. */
+/* Reports unsafe source variables, and returns false if there are none.
+ * Assignment targets are omitted if other variables explain the error. */
 static bool
 report_vars(struct safety *s, const char *scope)
 {
@@ -551,9 +564,10 @@ safety_body(struct compiler *c, struct ast_body *body,
 		report(&s, scope);
 }
 
-/* -- rules ---------------------------------------------------------------- */
+/* Rules */
 
-/* A rule that shares its line with rules of other names is named. */
+/* Returns " in rule NAME" if the rule shares its line with a rule of another
+ * name, or else "". */
 static const char *
 rule_scope(struct compiler *c, const struct ast_rule *rule)
 {
@@ -563,10 +577,11 @@ rule_scope(struct compiler *c, const struct ast_rule *rule)
 
 	for (size_t i = 0; i < module->n_rules; i++) {
 		const struct ast_rule *other = module->rules[i];
-		const struct ast_list *its = &other->head.ref->list;
+		const struct ast_list *other_ref = &other->head.ref->list;
 
 		if (other->loc.row == rule->loc.row &&
-		    strcmp(list_text(c, its, ground_prefix(its)), name) != 0)
+		    strcmp(list_text(c, other_ref, ground_prefix(other_ref)),
+			name) != 0)
 			return arena_printf(c->arena, " in rule %s", name);
 	}
 	return "";

@@ -1,24 +1,23 @@
-/* Template strings become calls of internal.template_string, whose argument
- * has an array of the parts.
+/* Desugars template strings (string interpolation) into calls:
  *
- *	$"a {x} {input.y}"	internal.template_string(["a ", {x}, " ",
- *				    {l | l = input.y}])
+ *   $"a {x} {input.y}"
+ *   internal.template_string(["a ", {x}, " ", {l | l = input.y}])
  *
- * An expression without a value makes an empty set, which is written as
- * <undefined>. Its variables must be bound by the body outside: it binds none,
- * or there would be several results. */
+ * An undefined expression yields an empty set, which prints as <undefined>. Its
+ * variables must be bound by the enclosing body; otherwise it could have
+ * several results. */
 #include "rego/compile/compiler.h"
 
 struct templates {
 	struct compiler *c;
-	const struct var_set *safe; /* what the body around binds */
+	const struct var_set *safe; /* Variables that the enclosing body binds. */
 };
 
 static void templates_in_body(struct compiler *c, struct ast_body *body,
     const struct var_set *outer, struct var_set *ret_safe);
 static struct ast_visitor templates_visitor(struct templates *t);
 
-/* The term whose value a part writes; NULL after an error. */
+/* Returns the term that a part interpolates, or NULL after reporting an error. */
 static struct ast_term *
 part_term(struct compiler *c, struct ast_expr *part)
 {
@@ -77,7 +76,7 @@ is_constant_rule(const struct ast_rule *rule)
 	    term_is_constant(rule->head.value);
 }
 
-/* Does the ref name a rule that has a value whatever the input is? */
+/* Returns true if the ref names a rule that is defined for every input. */
 static bool
 is_always_defined(struct compiler *c, const struct ast_term *ref)
 {
@@ -95,7 +94,7 @@ is_always_defined(struct compiler *c, const struct ast_term *ref)
 	return node->n_rules == 1 && is_constant_rule(first);
 }
 
-/* A set with the part's value, if it has one. */
+/* Returns a set term that holds the part's value if it is defined. */
 static struct ast_term *
 part_set(struct templates *t, struct ast_expr *part)
 {
@@ -106,7 +105,7 @@ part_set(struct templates *t, struct ast_expr *part)
 	if (term == NULL)
 		return NULL;
 	set = make_true(c, term->loc);
-	/* No `with` changes a variable. */
+	/* A `with` modifier cannot change a variable. */
 	if (term->kind == TERM_VAR ||
 	    (part->n_with == 0 && is_always_defined(c, term))) {
 		set->kind = TERM_SET;
@@ -149,7 +148,7 @@ rewrite_call(struct templates *t, struct ast_term *term)
 	term->list = make_list(c, (struct ast_term *[]){ operator, array }, 2);
 }
 
-/* Without expressions it is a plain string. */
+/* Folds a template without expressions into a plain string. */
 static bool
 rewrite_constant(struct compiler *c, struct ast_term *term)
 {
@@ -206,7 +205,7 @@ template_term(struct ast_visitor *visitor, struct ast_term *term)
 	}
 	if (!rewrite_constant(t->c, term))
 		rewrite_call(t, term);
-	ast_walk_inside(visitor, term); /* templates in its parts */
+	ast_walk_inside(visitor, term); /* Rewrite nested templates. */
 	return true;
 }
 
@@ -238,7 +237,8 @@ templates_visitor(struct templates *t)
 		.expr = template_expr, .ctx = t, .no_constants = true };
 }
 
-/* `*ret_safe` becomes what is bound in the body and outside of it. */
+/* Rewrites the templates in a body. `ret_safe` receives the variables bound
+ * inside and outside it. */
 static void
 templates_in_body(struct compiler *c, struct ast_body *body,
     const struct var_set *outer, struct var_set *ret_safe)

@@ -1,4 +1,5 @@
-/* The rule tree: which rules stand at which path. */
+/* The rule tree: a trie that maps `data` paths to rules, with lookups of
+ * functions and builtins. */
 #include "rego/compile/compiler.h"
 
 struct ast_list
@@ -33,7 +34,7 @@ ground_prefix(const struct ast_list *ref)
 	return n;
 }
 
-/* The position of `key` among the children, or where it would be. */
+/* Returns the index of `key` among the children, or its insertion point. */
 static size_t
 child_position(const struct rule_node *node, struct value key, bool *found)
 {
@@ -66,7 +67,7 @@ rule_node_child(const struct rule_node *node, struct value key)
 }
 
 static struct rule_node *
-child_make(struct compiler *c, struct rule_node *node, struct value key)
+get_or_add_child(struct compiler *c, struct rule_node *node, struct value key)
 {
 	bool found;
 	size_t at = child_position(node, key, &found);
@@ -76,7 +77,7 @@ child_make(struct compiler *c, struct rule_node *node, struct value key)
 		return node->children[at];
 	child = arena_zalloc(c->arena, sizeof(*child));
 	child->key = key;
-	/* Each ref is compared with some: in their modules they are far apart. */
+	/* Copy the key for cache locality, since every ref lookup compares it. */
 	if (key.tag == VALUE_STRING && key.len > 0)
 		child->key = value_string(str_from(memcpy(arena_alloc_aside(c->arena,
 		    key.len), key.text, key.len), key.len));
@@ -96,11 +97,11 @@ child_make(struct compiler *c, struct rule_node *node, struct value key)
 }
 
 static struct rule_node *
-node_make(struct compiler *c, struct rule_node *node, const struct ast_list *path,
-    size_t from, size_t to)
+get_or_add_path(struct compiler *c, struct rule_node *node,
+    const struct ast_list *path, size_t from, size_t to)
 {
 	for (size_t i = from; i < to; i++)
-		node = child_make(c, node, path->items[i]->scalar);
+		node = get_or_add_child(c, node, path->items[i]->scalar);
 	return node;
 }
 
@@ -119,28 +120,28 @@ node_add_rule(struct compiler *c, struct rule_node *node, struct ast_rule *rule)
 	rules[node->n_rules++] = rule;
 }
 
-/* Recursion is as deep as the longest path of a rule. */
+/* Builds the search hints. The longest rule path bounds the recursion. */
 static void
-make_guesses(struct arena *arena, struct rule_node *node)
+build_search_hints(struct arena *arena, struct rule_node *node)
 {
-	enum { PLACES_PER_CHILD = 4, HASH_BITS = 32 };
+	enum { SLOTS_PER_CHILD = 4, HASH_BITS = 32 };
 	size_t n = node->n_children;
 	unsigned bits = 0;
-	uint16_t *places;
+	uint16_t *indexes;
 
 	for (size_t i = 0; i < n; i++)
-		make_guesses(arena, node->children[i]);
+		build_search_hints(arena, node->children[i]);
 	if (n < GUESS_FROM || n > GUESS_UP_TO)
 		return;
-	while ((size_t)1 << bits < n * PLACES_PER_CHILD)
+	while ((size_t)1 << bits < n * SLOTS_PER_CHILD)
 		bits++;
-	places = arena_array(arena, (size_t)1 << bits, sizeof(*places));
+	indexes = arena_array(arena, (size_t)1 << bits, sizeof(*indexes));
 	for (size_t i = 0; i < (size_t)1 << bits; i++)
-		places[i] = (uint16_t)(n / 2);
-	node->guesses = (struct guesses){ places, HASH_BITS - bits };
+		indexes[i] = (uint16_t)(n / 2);
+	node->guesses = (struct guesses){ indexes, HASH_BITS - bits };
 	for (size_t i = 0; i < n; i++)
 		if (node->children[i]->key.tag == VALUE_STRING)
-			places[guess_hash(value_str(node->children[i]->key)) >>
+			indexes[guess_hash(value_str(node->children[i]->key)) >>
 			    node->guesses.shift] = (uint16_t)i;
 }
 
@@ -157,19 +158,21 @@ stage_rule_tree(struct compiler *c)
 	for (size_t m = 0; m < compiled->n_modules; m++) {
 		struct ast_module *module = compiled->modules[m];
 		const struct ast_list *names = &module->package->list;
-		struct rule_node *package = node_make(c, compiled->root, names, 1,
-		    names->n);
+		struct rule_node *package = get_or_add_path(c, compiled->root,
+		    names, 1, names->n);
 
 		for (size_t i = 0; i < module->n_rules; i++) {
 			struct ast_rule *rule = module->rules[i];
 			struct ast_list path = rule_path(c->scratch, rule);
 
-			node_add_rule(c, node_make(c, package, &path, names->n,
-			    ground_prefix(&path)), rule);
+			node_add_rule(c,
+			    get_or_add_path(c, package, &path, names->n,
+				ground_prefix(&path)),
+			    rule);
 		}
 		arena_reset(c->scratch);
 	}
-	make_guesses(c->arena, compiled->root);
+	build_search_hints(c->arena, compiled->root);
 	at = child_position(compiled->root, value_string_c("system"), &found);
 	if (found) {
 		system = compiled->root->children[at];

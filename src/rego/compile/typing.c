@@ -1,10 +1,9 @@
-/* The type checker: what is certain to fail is refused before it runs.
+/* The type checker: infers rule types and rejects expressions that are certain
+ * to fail.
  *
- * Rules are checked in the order of their dependencies, so that the type of
- * what a rule refers to is known when it is its turn. Nothing is required of
- * a policy: what is not known may be anything. The rules are OPA's, with what
- * they leave unchecked (the bodies of `every` and `not`, but for their
- * refs). */
+ * Rules are checked in dependency order, so the types of referenced rules are
+ * known. Typing is gradual: an unknown value may have any type. The checks are
+ * OPA's, so in the bodies of `every` and `not` only refs are checked. */
 #include "rego/compile/typing.h"
 
 #include "rego/compile/graph.h"
@@ -22,7 +21,7 @@ typing_fini(struct typing *t)
 	arena_free(t->arena);
 }
 
-/* -- errors --------------------------------------------------------------- */
+/* Errors */
 
 static int
 type_error_cmp(const struct type_error *a, const struct type_error *b)
@@ -42,7 +41,7 @@ type_error_cmp(const struct type_error *a, const struct type_error *b)
 	return strcmp(a->details, b->details);
 }
 
-/* Keeps the first of the sorted errors, as many as are shown. */
+/* Merges errors into the sorted list, keeping only as many as are reported. */
 static void
 keep_first(struct typing *t, struct type_errors *all,
     const struct type_errors *found)
@@ -78,7 +77,7 @@ report(struct typing *t, const struct type_errors *errors)
 	}
 }
 
-/* -- rules ---------------------------------------------------------------- */
+/* Rules */
 
 static bool
 default_var(struct ast_visitor *visitor, struct ast_term *term)
@@ -102,20 +101,19 @@ function_type(struct typing *t, const struct type_env *env,
 	struct ast_visitor visitor = { .term = default_var, .ctx = ctx };
 	const struct type *result;
 
-	/* An argument that the body says nothing of may be anything. */
+	/* An argument that the body does not constrain has type any. */
 	ast_walk_list(&visitor, &head->args);
 	for (size_t i = 0; i < head->args.n; i++)
 		args[i].type = type_of_term(t, env, head->args.items[i]);
 	result = type_of_term(t, env, head->value);
-	/* From a function that is not here. */
+	/* The value comes from a function in a module that is not being compiled. */
 	if (result == NULL && t->c->options->partial)
 		result = &type_any;
 	return type_function(t->arena, args, head->args.n,
 	    (struct type_arg){ .type = result });
 }
 
-/* The objects around `type` for the parts of a path that are not constant,
- * and those behind them. */
+/* Wraps `type` in one object type for each path part from `from` on. */
 static const struct type *
 nested_objects(struct typing *t, const struct type_env *env,
     const struct ast_list *path, size_t from, const struct type *type)
@@ -156,28 +154,28 @@ check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule,
     struct type_errors *all)
 {
 	struct type_errors errors = { 0 };
-	struct type_env *around = rules;
+	struct type_env *outer = rules;
 	const struct type_env *env;
 	const struct type *type;
 
 	t->work = 0;
 	typing_input(t, rule);
 	if (t->scopes != 0) {
-		around = type_env_new(t, rules);
-		typing_annotations(t, around, rule, &errors);
+		outer = type_env_new(t, rules);
+		typing_annotations(t, outer, rule, &errors);
 		keep_first(t, all, &errors);
 		errors.list.n = 0;
 	}
-	env = typing_body(t, around, &rule->body, &errors);
+	env = typing_body(t, outer, &rule->body, &errors);
 	if (errors.list.n > 0) {
-		/* Those that refer to it shall not fail, too. */
+		/* Give the rule type any, so that its dependents do not fail too. */
 		keep_first(t, all, &errors);
 		type_node_put(t->rules_arena, rules->tree, &rule->path,
 		    rule->path.n, &type_any);
 		return;
 	}
 	type = rule_type(t, env, rule);
-	/* `default x := {}` says nothing of what a test puts there. */
+	/* `default x := {}` does not constrain the value that a `with` substitutes. */
 	if (t->replaced != NULL && t->replaced[rule->number])
 		type = type_without_empty(t->arena, type);
 	if (type != NULL)
@@ -188,7 +186,7 @@ check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule,
 void
 stage_types(struct compiler *c)
 {
-	enum { POLICY_PER_TYPES = 8 }; /* bytes of one for a byte of the other */
+	enum { POLICY_PER_TYPES = 8 }; /* Policy bytes per byte of types. */
 	struct rule_graph *graph = c->compiled->graph;
 	struct type_errors errors = { 0 };
 	struct type_env rules = { 0 };
@@ -218,7 +216,7 @@ stage_types(struct compiler *c)
 	report(&t, &errors);
 	if (c->options->only_check) {
 		arena_free(t.rules_arena);
-	} else { /* for the queries of the policy, which come later */
+	} else { /* Keep the rule types for checking queries. */
 		type_tree_keep(c->arena, rules.tree);
 		c->compiled->types = rules.tree;
 	}

@@ -1,4 +1,4 @@
-/* Bodies: each expression in its environment. */
+/* Type-checks the expressions of a body: calls, equalities, `in` and `with`. */
 #include "rego/compile/graph.h"
 #include "rego/compile/typing.h"
 
@@ -9,7 +9,7 @@ add_error(struct typing *t, struct type_errors *errors, struct type_error error)
 }
 
 static char *
-take_text(struct typing *t, struct buf *text)
+buf_to_arena(struct typing *t, struct buf *text)
 {
 	char *copy = arena_strndup(t->arena, buf_str(text).p, text->len);
 
@@ -26,10 +26,10 @@ match_error(struct typing *t, const struct ast_loc *loc,
 	type_print_match(left, right, &details);
 	type_match_to_json(left, right, &json);
 	return (struct type_error){
-		.json = take_text(t, &json),
+		.json = buf_to_arena(t, &json),
 		.loc = loc,
 		.text = "match error",
-		.details = take_text(t, &details),
+		.details = buf_to_arena(t, &details),
 		.unknown = type_is_unknown(left) || type_is_unknown(right),
 	};
 }
@@ -46,7 +46,7 @@ operand_types(struct typing *t, const struct type_env *env,
 	return types;
 }
 
-/* `have` has the types of the operands. */
+/* Builds a call error. `have` holds the operand types. */
 static struct type_error
 call_error(struct typing *t, const struct ast_loc *loc,
     const struct ast_list *call, const struct type *const *have,
@@ -59,8 +59,8 @@ call_error(struct typing *t, const struct ast_loc *loc,
 		error.unknown |= type_is_unknown(have[i]);
 	type_print_call(have, call->n - 1, function, with_result, &details);
 	type_call_to_json(have, call->n - 1, function, with_result, &json);
-	error.json = take_text(t, &json);
-	error.details = take_text(t, &details);
+	error.json = buf_to_arena(t, &json);
+	error.details = buf_to_arena(t, &details);
 	error.text = arena_printf(t->arena, "%s: %s",
 	    ref_text(t->c, call->items[0]), text);
 	return error;
@@ -75,11 +75,11 @@ typing_call_error(struct typing *t, const struct type_env *env,
 	    function, with_result);
 }
 
-/* -- calls ---------------------------------------------------------------- */
+/* Calls */
 
-/* The type that operand `i` must have; the result counts as the last one. */
+/* Returns the declared type of operand `i`. The result counts as the last operand. */
 static const struct type *
-wanted(const struct type *function, size_t i)
+operand_type(const struct type *function, size_t i)
 {
 	if (i < function->function.n)
 		return function->function.args[i].type;
@@ -98,13 +98,13 @@ check_operands(struct typing *t, const struct type_env *env,
 	const struct type *const *have = operand_types(t, env, call);
 
 	for (size_t i = 0; i + 1 < call->n; i++) {
-		const struct type *want = wanted(function, i);
+		const struct type *want = operand_type(function, i);
 
 		if (type_is_unknown(have[i]) || type_unifies(have[i], want)) {
 			if (typing_unify_term(t, env, call->items[i + 1], want,
 				false))
 				continue;
-			/* With what it has said of their variables. */
+			/* Show the types that unification has inferred so far. */
 			have = operand_types(t, env, call);
 		}
 		*ret = call_error(t, expr->loc, call, have,
@@ -121,7 +121,7 @@ check_function(struct typing *t, const struct type_env *env,
 	const struct ast_list *call = &expr->call;
 	const struct ast_term *operator= call->items[0];
 	const struct type *type = type_of_term(t, env, operator);
-	size_t most;
+	size_t max_operands;
 
 	if (type_is_any(type) || (type == NULL && t->c->options->partial))
 		return true;
@@ -131,8 +131,8 @@ check_function(struct typing *t, const struct type_env *env,
 			    ref_text(t->c, operator)) };
 		return false;
 	}
-	most = type->function.n + (type->function.result.type != NULL);
-	if (call->n - 1 > most && type->function.variadic == NULL) {
+	max_operands = type->function.n + (type->function.result.type != NULL);
+	if (call->n - 1 > max_operands && type->function.variadic == NULL) {
 		*ret = typing_call_error(t, env, expr->loc, call,
 		    "too many arguments", type, true);
 		return false;
@@ -160,7 +160,7 @@ check_eq(struct typing *t, const struct type_env *env,
 	return false;
 }
 
-/* -- `in` ----------------------------------------------------------------- */
+/* The `in` operator */
 
 static bool
 check_member(struct typing *t, const struct type_env *env,
@@ -178,7 +178,7 @@ check_member(struct typing *t, const struct type_env *env,
 	return false;
 }
 
-/* What is in a collection depends on its type, which no declaration says. */
+/* Checks `in`, whose operand types depend on the collection and cannot be declared. */
 static bool
 check_in(struct typing *t, const struct type_env *env,
     const struct ast_expr *expr, bool keyed, struct type_error *ret)
@@ -212,9 +212,9 @@ is_internal(const struct ast_expr *expr, const char *name)
 	    str_eq_c(value_str(ref->list.items[1]->scalar), name);
 }
 
-/* -- `with` --------------------------------------------------------------- */
+/* The `with` modifier */
 
-/* A function may only be replaced by one that takes as many operands. */
+/* Checks that each replaced function has the arity of its replacement. */
 static bool
 check_withs(struct typing *t, const struct type_env *env,
     const struct ast_expr *expr, struct type_error *ret)
@@ -241,8 +241,8 @@ check_withs(struct typing *t, const struct type_env *env,
 		    &details);
 		type_call_to_json(have, value->function.n, target, false,
 		    &json);
-		ret->details = take_text(t, &details);
-		ret->json = take_text(t, &json);
+		ret->details = buf_to_arena(t, &details);
+		ret->json = buf_to_arena(t, &json);
 		ret->text = arena_printf(t->arena, "%s: arity mismatch",
 		    ref_text(t->c, with->target));
 		return false;
@@ -250,7 +250,7 @@ check_withs(struct typing *t, const struct type_env *env,
 	return true;
 }
 
-/* Takes these rules for anything, but for a function that is `replaced` itself. */
+/* Gives the rules type any, except for the function `replaced`. */
 static void
 relax(struct typing *t, struct type_node *tree, const uint32_t *rules, size_t n,
     const struct ast_term *replaced)
@@ -265,7 +265,7 @@ relax(struct typing *t, struct type_node *tree, const uint32_t *rules, size_t n,
 
 		if (replaced != NULL && term_eq(&ref, replaced))
 			continue;
-		if (rule->module != module) /* mostly it is the same */
+		if (rule->module != module) /* Consecutive rules usually share a module. */
 			package = type_node_make(t->arena, tree, &rule->path, 0,
 			    in_package);
 		module = rule->module;
@@ -276,8 +276,8 @@ relax(struct typing *t, struct type_node *tree, const uint32_t *rules, size_t n,
 	}
 }
 
-/* The rules that a replaced document changes, taken for anything; NULL where
- * there are none. The same for all that replace it. */
+/* Returns a tree in which the rules affected by replacing `target` have type
+ * any, or NULL if there are none. The tree is cached per target. */
 static struct type_node *
 relaxed_rules(struct typing *t, const struct ast_term *target, bool function)
 {
@@ -313,7 +313,7 @@ env_inside(struct typing *t, const struct type_env *next, struct type_node *tree
 	return arena_memdup(t->c->scratch, &env, sizeof(env));
 }
 
-/* What a replaced document may be: what it was, or what replaces it. */
+/* Returns the union of a document's type and the type of its replacement. */
 static const struct type *
 replaced_type(struct typing *t, const struct type_env *env,
     const struct ast_with *with, const struct type *target)
@@ -329,7 +329,7 @@ replaced_type(struct typing *t, const struct type_env *env,
 	return type != NULL ? type : &type_any;
 }
 
-/* The environment in which an expression with modifiers is checked. */
+/* Returns the environment for checking an expression with `with` modifiers. */
 static const struct type_env *
 env_with(struct typing *t, const struct type_env *env,
     const struct ast_expr *expr)
@@ -361,7 +361,7 @@ env_with(struct typing *t, const struct type_env *env,
 	return replaced == NULL ? inner : env_inside(t, inner, replaced);
 }
 
-/* -- expressions ---------------------------------------------------------- */
+/* Expressions */
 
 static bool
 check_expr(struct typing *t, const struct type_env *env,
@@ -399,7 +399,7 @@ check_closure(struct ast_visitor *visitor, struct ast_term *term)
 	    &errors);
 	if (errors.list.n == 0)
 		return false;
-	/* The errors of the last one that has some are shown. */
+	/* Only the errors of the last failing comprehension are reported. */
 	*closures->errors = errors;
 	return true;
 }
@@ -424,7 +424,7 @@ check_in_body(struct typing *t, const struct type_env *env,
 		add_error(t, errors, inside.list.items[i]);
 	if (check_expr(t, inner, expr, &error))
 		return;
-	/* What follows from an error inside of it is not worth another. */
+	/* Suppress an error that follows from a nested one. */
 	if (inside.list.n == 0 || !error.unknown)
 		add_error(t, errors, error);
 }

@@ -1,4 +1,4 @@
-/* Environments: what is known of variables and documents. */
+/* Type environments, and type inference for terms and refs. */
 #include "rego/compile/typing.h"
 
 #include "rego/syntax/parse.h"
@@ -22,11 +22,11 @@ type_env_new(struct typing *t, const struct type_env *next)
 	return env;
 }
 
-/* -- trees ---------------------------------------------------------------- */
+/* Type trees */
 
-/* A name for a key among the children of a node; false for a key that it cannot
- * have. Most are their own; the others are made in `text`, and begin with a byte
- * that no string has. */
+/* Encodes a key as a child name, or returns false if the node cannot have that
+ * key. A string is its own name. Other names are built in `text` and start with
+ * a byte that is invalid in UTF-8. */
 static inline bool
 key_name(const struct type_node *node, const struct ast_term *key,
     struct buf *text, struct str *ret)
@@ -52,7 +52,7 @@ key_name(const struct type_node *node, const struct ast_term *key,
 }
 
 static __attribute__((noinline)) const struct var_entry *
-find_by_made_name(const struct type_node *node, const struct ast_term *key)
+find_by_encoded_name(const struct type_node *node, const struct ast_term *key)
 {
 	const struct var_entry *e = NULL;
 	struct buf text = { 0 };
@@ -76,11 +76,11 @@ type_node_child(const struct type_node *node, const struct ast_term *key)
 	else if (key->kind == TERM_SCALAR && key->scalar.tag == VALUE_STRING)
 		e = var_set_get(&node->children, value_str(key->scalar));
 	else
-		e = find_by_made_name(node, key);
+		e = find_by_encoded_name(node, key);
 	return e == NULL ? NULL : e->data;
 }
 
-/* The child, which is made if need be, and which the caller is going to change. */
+/* Returns the child, creating it if needed, and invalidates the node's cached type. */
 static struct type_node *
 add_child(struct arena *arena, struct type_node *node,
     const struct ast_term *key)
@@ -100,7 +100,8 @@ add_child(struct arena *arena, struct type_node *node,
 	e = var_set_add(arena, &node->children, name);
 	if (e->data != NULL)
 		return e->data;
-	/* So the list of children stays the last piece, and can grow where it is. */
+	/* Allocate from the side block, so that the child list can still grow
+	 * in place. */
 	e->data = child = arena_alloc_aside(arena, sizeof(*child));
 	*child = (struct type_node){
 		.key = key->kind == TERM_SCALAR ? key->scalar : VALUE_UNDEF };
@@ -138,8 +139,7 @@ open_object(struct typing *t, const struct type *key, const struct type *val)
 	return type_object_open(t->arena, NULL, 0, key, val);
 }
 
-/* The object with another key and value, whose type is `type` once `n` keys
- * are followed. */
+/* Widens an object type so that the path of `n` keys leads to `type`. */
 static const struct type *
 widen_object(struct typing *t, const struct type *object,
     const struct value *keys, size_t n, const struct type *type)
@@ -161,7 +161,7 @@ widen_object(struct typing *t, const struct type *object,
 	return type_object_open(t->arena, props, n_props, key, type);
 }
 
-/* Joins two objects that are known by the types of their keys only. */
+/* Merges two types, combining objects that have only dynamic properties. */
 static const struct type *merge(struct typing *t, const struct type *a,
     const struct type *b);
 
@@ -182,8 +182,8 @@ merge_objects(struct typing *t, const struct type *a, const struct type *b)
 	    merge(t, a->object.val, b->object.val));
 }
 
-/* An object into the member of a union that is like it; NULL where there is
- * none. */
+/* Merges an object type into the matching member of a union. Returns NULL if
+ * there is none. */
 static const struct type *
 merge_into_union(struct typing *t, const struct type *object,
     const struct type *all)
@@ -242,7 +242,7 @@ path_keys(struct typing *t, const struct ast_list *path, size_t from, size_t n,
 	return true;
 }
 
-/* Joins what stands below into an object that now stands above. */
+/* Merges the types of a node's descendants into the object type at `top`. */
 static void
 absorb(struct typing *t, struct type_node *top, const struct type_node *node,
     struct value *keys, size_t n)
@@ -252,7 +252,7 @@ absorb(struct typing *t, struct type_node *top, const struct type_node *node,
 		const struct type *object = type_unwrap(top->type);
 
 		if (object->kind != TYPE_OBJECT)
-			return; /* bounded away */
+			return; /* The type was widened to bound its size. */
 		keys[n] = child->key;
 		if (child->type == NULL)
 			absorb(t, top, child, keys, n + 1);
@@ -311,12 +311,12 @@ type_node_extent(struct typing *t, struct type_node *node)
 		props[n++].type = type_node_extent(t, child);
 	}
 	extent = type_object_open(t->arena, props, n, &type_string, &type_any);
-	if (!t->c->is_query) /* queries share the tree, in any thread */
+	if (!t->c->is_query) /* Queries share the tree across threads. */
 		node->extent = extent;
 	return extent;
 }
 
-/* Recursion is as deep as the longest path of a rule. */
+/* The longest rule path bounds the recursion. */
 static void
 keep_types(struct arena *arena, struct map *copies, struct type_node *node)
 {
@@ -335,7 +335,7 @@ type_tree_keep(struct arena *arena, struct type_node *tree)
 	map_fini(&copies);
 }
 
-/* -- types of terms ------------------------------------------------------- */
+/* Types of terms */
 
 bool
 type_key_of(struct typing *t, const struct ast_term *term, struct value *ret)
@@ -371,7 +371,7 @@ type_of_comp(struct typing *t, const struct type_env *env,
 	    type_array(t->arena, NULL, 0, val);
 }
 
-/* Which of two keys that are not constant comes later in OPA's order. */
+/* Returns true if a non-constant key sorts after `than` in OPA's order. */
 static bool
 is_later(const struct ast_term *key, const struct ast_term *than)
 {
@@ -458,7 +458,7 @@ type_of_term(struct typing *t, const struct type_env *env,
 	return NULL;
 }
 
-/* -- types of refs -------------------------------------------------------- */
+/* Types of refs */
 
 static const struct type *
 builtin_type(struct typing *t, const struct ast_list *ref, size_t n)
@@ -477,7 +477,7 @@ builtin_type(struct typing *t, const struct ast_list *ref, size_t n)
 	return known->data;
 }
 
-/* What follows the first `i` parts of a ref that has type `type` there. */
+/* Returns the type that parts `i` to `n` - 1 of a ref select from `type`. */
 static const struct type *
 select_parts(struct typing *t, const struct type *type,
     const struct ast_list *ref, size_t i, size_t n)
@@ -499,7 +499,7 @@ select_parts(struct typing *t, const struct type *type,
 	return type;
 }
 
-/* False: this environment does not know. */
+/* Looks up a ref below `node`. Returns false if this environment does not have it. */
 static bool
 find_ref(struct typing *t, struct type_node *node,
     const struct ast_list *ref, size_t n, const struct type **ret)

@@ -1,23 +1,23 @@
-/* Refs: does what they lead to exist, and can its keys be these?
+/* Type-checks refs: the target must exist, and the keys must have the right
+ * types.
  *
- * A ref is followed through the trees as far as they go, and from there on
- * through types. Variables in it get the types of the keys that they can
- * have. */
+ * A ref is followed through the environment trees as far as possible, and then
+ * through types. Its unbound variables get the types of the possible keys. */
 #include "rego/compile/typing.h"
 
 #include <inttypes.h>
 
 struct ref_check {
 	struct typing *t;
-	const struct type_env *env; /* the innermost */
+	const struct type_env *env; /* The innermost environment. */
 	struct type_errors *errors;
 	const struct ast_list *ref;
-	bool input_of_package; /* `ref` goes through it */
+	bool input_of_package; /* `ref` is checked against a per-package schema. */
 };
 
 static void check_terms(struct ref_check *r, struct ast_expr *expr);
 
-/* -- errors --------------------------------------------------------------- */
+/* Errors */
 
 static const char *
 part_text(struct compiler *c, const struct ast_list *ref, size_t n)
@@ -46,8 +46,8 @@ add_terms(struct compiler *c, const struct ast_list *list, struct buf *out)
 	buf_add_byte(out, ']');
 }
 
-/* A term as OPA writes it in JSON; what is neither a constant, a variable nor
- * a ref by its text. */
+/* Appends a term in OPA's JSON form. Objects, comprehensions and templates are
+ * written as text. */
 static void
 add_term(struct compiler *c, const struct ast_term *term, struct buf *out)
 {
@@ -80,7 +80,7 @@ add_term(struct compiler *c, const struct ast_term *term, struct buf *out)
 	}
 }
 
-/* The beginning of the details: the ref, and where in it the error is. */
+/* Starts the JSON details with the ref and the position of the error. */
 static void
 begin_json(struct ref_check *r, size_t i, struct buf *json)
 {
@@ -134,8 +134,8 @@ undefined_text(struct ref_check *r)
 	    part_text(r->t->c, r->ref, r->ref->n));
 }
 
-/* Part `i` is no key of what stands before it; `one_of` are the keys that
- * are, where they are known, else `want` is their type. */
+/* Reports that part `i` is not a valid key. `one_of` lists the valid keys if
+ * they are known; otherwise `want` is their type. */
 static void
 invalid_part(struct ref_check *r, size_t i, const struct type *have,
     const struct type *want, const struct value *one_of)
@@ -171,8 +171,8 @@ invalid_part(struct ref_check *r, size_t i, const struct type *have,
 	add_ref_error(r, undefined_text(r), &out, &json);
 }
 
-/* Part `i` is behind the end of an array, or before its begin. False where it
- * is not, or where nobody knows how long the array is. */
+/* Reports an error and returns true if part `i` is out of bounds for an array
+ * of known length. */
 static bool
 outside_of_array(struct ref_check *r, size_t i, const struct type *array)
 {
@@ -200,7 +200,7 @@ outside_of_array(struct ref_check *r, size_t i, const struct type *array)
 	return true;
 }
 
-/* Is it a variable that nobody wrote? Then it is no part of a name. */
+/* Returns true if part `i` is a generated variable, which error messages omit. */
 static bool
 is_generated_part(struct ref_check *r, size_t i)
 {
@@ -209,7 +209,7 @@ is_generated_part(struct ref_check *r, size_t i)
 	return var_is_generated(str_from_c(part_text(r->t->c, &part, 1)));
 }
 
-/* Nothing can stand behind part `i`. */
+/* Reports that the value at part `i` cannot be indexed. */
 static void
 unsupported_part(struct ref_check *r, size_t i, const struct type *have)
 {
@@ -257,7 +257,7 @@ collect_keys(struct arena *arena, const struct type *type, struct value **keys,
 	}
 }
 
-/* The keys that an object is known to have, as a set. */
+/* Returns the set of static keys of an object type. */
 static struct value
 keys_of_type(struct arena *arena, const struct type *type)
 {
@@ -284,7 +284,7 @@ keys_of_node(struct arena *arena, const struct type_node *node)
 	return value_set_from(keys, n);
 }
 
-/* -- through types -------------------------------------------------------- */
+/* Following types */
 
 static const struct type *
 type_of_part(struct ref_check *r, size_t i)
@@ -292,7 +292,7 @@ type_of_part(struct ref_check *r, size_t i)
 	return type_of_term(r->t, r->env, r->ref->items[i]);
 }
 
-/* Nothing is in `type`, so that a constant finds nothing, ever. */
+/* Checks part `i` against an empty collection type, in which no constant key exists. */
 static void
 check_empty(struct ref_check *r, const struct type *type, size_t i)
 {
@@ -313,9 +313,10 @@ check_empty(struct ref_check *r, const struct type *type, size_t i)
 		invalid_part(r, i, have, keys, NULL);
 }
 
-/* p95_latency_ms is another name than p99_latency_ms, and no slip. */
+/* Returns false if the first difference is between digits: p95_latency_ms is
+ * not a misspelling of p99_latency_ms. */
 static bool
-has_digits_of(struct str a, struct str b)
+differs_in_non_digit(struct str a, struct str b)
 {
 	static const char digits[] = "0123456789";
 
@@ -326,10 +327,10 @@ has_digits_of(struct str a, struct str b)
 	return true;
 }
 
-/* Is it no name that `keys` has, but nearly one: by two edits, or by an end that is
- * missing? */
+/* Returns true if `name` is not in `keys`, but is a prefix of a key or within
+ * two edits of one. */
 static bool
-is_misspelt(struct value name, struct value keys)
+is_misspelled(struct value name, struct value keys)
 {
 	enum { EDITS_MAX = 2, NAME_MIN = 4 };
 	bool near = false;
@@ -337,21 +338,21 @@ is_misspelt(struct value name, struct value keys)
 	if (name.tag != VALUE_STRING || name.len < NAME_MIN)
 		return false;
 	for (uint32_t i = 0; i < keys.len; i++) {
-		struct str said = value_str(name), key;
+		struct str written = value_str(name), key;
 
 		if (value_eq(keys.items[i], name))
 			return false;
 		if (keys.items[i].tag != VALUE_STRING)
 			continue;
 		key = value_str(keys.items[i]);
-		near |= str_starts_with(key, said) ||
-		    (str_distance(key, said) <= EDITS_MAX &&
-			has_digits_of(key, said));
+		near |= str_starts_with(key, written) ||
+		    (str_distance(key, written) <= EDITS_MAX &&
+			differs_in_non_digit(key, written));
 	}
 	return near;
 }
 
-/* Checks the parts from `i` on, which stand behind something of `type`. */
+/* Checks the parts from `i` on, which index a value of `type`. */
 static void
 check_parts(struct ref_check *r, const struct type *type, size_t i)
 {
@@ -385,7 +386,7 @@ check_parts(struct ref_check *r, const struct type *type, size_t i)
 			}
 			if (r->input_of_package) {
 				one_of = keys_of_type(arena, type);
-				if (is_misspelt(key, one_of)) {
+				if (is_misspelled(key, one_of)) {
 					invalid_part(r, i, NULL, keys, &one_of);
 					return;
 				}
@@ -411,9 +412,9 @@ check_parts(struct ref_check *r, const struct type *type, size_t i)
 	}
 }
 
-/* -- through trees -------------------------------------------------------- */
+/* Following environment trees */
 
-/* Packages have names: data[1] cannot be. */
+/* Checks that a package path part is a string: data[1] is invalid. */
 static bool
 check_package_part(struct ref_check *r, const struct type_node *node, size_t i)
 {
@@ -450,7 +451,7 @@ check_variable_part(struct ref_check *r, struct type_node *node, size_t i)
 	return false;
 }
 
-/* No environment has it. */
+/* Checks a ref that no environment has. */
 static void
 check_unknown(struct ref_check *r)
 {
@@ -465,8 +466,8 @@ check_unknown(struct ref_check *r)
 	r->input_of_package = false;
 }
 
-/* Checks part `i` as a key of `node`, which belongs to `env`; where that does
- * not have it, the ref is followed anew in the next environment. */
+/* Checks part `i` as a key of `node` in `env`. If the key is missing, restarts
+ * the ref in the next environment. */
 static void
 check_nodes(struct ref_check *r, const struct type_env *env,
     struct type_node *node, size_t i)
@@ -524,7 +525,8 @@ visit_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	return true;
 }
 
-/* The operands, not the operator; what a `with` has is not looked at. */
+/* Checks the operands of an expression, but not its operator or its `with`
+ * modifiers. */
 static void
 check_terms(struct ref_check *r, struct ast_expr *expr)
 {

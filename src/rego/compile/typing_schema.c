@@ -1,9 +1,10 @@
-/* What JSON Schemas say of documents: the schema of the input, and those that
- * annotations give to documents for the rules below them. */
+/* Applies JSON Schemas to type checking: the input schema, and the schemas that
+ * annotations assign to documents. */
 #include "rego/compile/typing.h"
 #include "rego/schema/schema.h"
 
-/* The type of schema `i` of the options; NULL and an error where it is none. */
+/* Returns the type of schema `i` of the options, or NULL and fills `diag` if it
+ * is invalid. */
 static const struct type *
 schema_type(struct typing *t, size_t i, struct diag *diag)
 {
@@ -18,7 +19,7 @@ schema_type(struct typing *t, size_t i, struct diag *diag)
 	return t->schemas[i];
 }
 
-/* What is wrong with the input's schema is told before all else. */
+/* Runs early, so that an invalid input schema is reported before other errors. */
 void
 stage_input_schema(struct compiler *c)
 {
@@ -69,9 +70,9 @@ typing_input(struct typing *t, const struct ast_rule *rule)
 	t->input_of_package = t->input != NULL;
 }
 
-/* Does the ref, which begins with `schema`, go along the path? */
+/* Returns true if the ref, which starts with `schema`, names the path. */
 static bool
-is_at(const struct ast_list *ref, struct value path)
+ref_matches_path(const struct ast_list *ref, struct value path)
 {
 	if (ref->n != path.len + 1)
 		return false;
@@ -85,7 +86,8 @@ is_at(const struct ast_list *ref, struct value path)
 	return true;
 }
 
-/* Undefined where the annotation's schema is of no interest. */
+/* Returns the type of an annotation's schema, or NULL if it is ignored or
+ * invalid. Sets `ret_error` if it is invalid. */
 static const struct type *
 annotated_type(struct typing *t, const struct ast_schema *schema,
     const char **ret_error)
@@ -105,7 +107,8 @@ annotated_type(struct typing *t, const struct ast_schema *schema,
 	if (options->n_schemas == 0)
 		return NULL;
 	for (size_t i = 0; i < options->n_schemas; i++) {
-		if (!is_at(&schema->schema->list, options->schemas[i].path))
+		if (!ref_matches_path(&schema->schema->list,
+			options->schemas[i].path))
 			continue;
 		type = schema_type(t, i, &diag);
 		if (type == NULL)
@@ -117,10 +120,10 @@ annotated_type(struct typing *t, const struct ast_schema *schema,
 	return NULL;
 }
 
-/* An object with one property, inside of others, for the parts of a path. The
- * others are as open as `like` is. */
+/* Wraps `type` in one single-property object per path part. The objects allow
+ * the same dynamic properties as `like`. */
 static const struct type *
-object_for(struct typing *t, struct ast_term *const *path, size_t n,
+wrap_in_objects(struct typing *t, struct ast_term *const *path, size_t n,
     const struct type *type, const struct type *like)
 {
 	while (n-- > 0) {
@@ -137,10 +140,10 @@ object_for(struct typing *t, struct ast_term *const *path, size_t n,
 	return type;
 }
 
-/* `type` with what the path leads to replaced by `by`. */
+/* Returns `type` with the type at the path replaced. */
 static const struct type *
 override(struct typing *t, const struct type *type,
-    struct ast_term *const *path, size_t n, const struct type *by)
+    struct ast_term *const *path, size_t n, const struct type *replacement)
 {
 	struct type_prop *props, *at = NULL;
 	const struct type *object = type_unwrap(type);
@@ -150,7 +153,7 @@ override(struct typing *t, const struct type *type,
 	if (!type_key_of(t, path[0], &key))
 		return type;
 	if (object == NULL || object->kind != TYPE_OBJECT)
-		return object_for(t, path, n, by,
+		return wrap_in_objects(t, path, n, replacement,
 		    type_object_open(t->arena, NULL, 0, &type_any, &type_any));
 	n_props = object->object.n;
 	props = arena_array(t->arena, n_props + 1, sizeof(*props));
@@ -160,13 +163,13 @@ override(struct typing *t, const struct type *type,
 			at = &props[i];
 	}
 	if (at != NULL && n > 1) {
-		at->type = override(t, at->type, path + 1, n - 1, by);
+		at->type = override(t, at->type, path + 1, n - 1, replacement);
 	} else if (at != NULL) {
-		at->type = by;
+		at->type = replacement;
 	} else {
 		props[n_props].key = key;
-		props[n_props++].type = object_for(t, path + 1, n - 1, by,
-		    object);
+		props[n_props++].type = wrap_in_objects(t, path + 1, n - 1,
+		    replacement, object);
 	}
 	return object->object.open ?
 	    type_object_open(t->arena, props, n_props, object->object.key,
@@ -197,7 +200,8 @@ apply(struct typing *t, struct type_env *env, const struct ast_rule *rule,
 	}
 }
 
-/* Schemas by name count only where the options have some. */
+/* Returns true if the annotation has an effective schema. Named schemas count
+ * only if the options provide schemas. */
 static bool
 has_schema(const struct compiler *c, const struct ast_annotation *annotation)
 {
@@ -225,7 +229,7 @@ typing_scopes(const struct compiler *c)
 }
 
 static void
-renew_around(struct typing *t, const struct ast_module *module)
+load_package_annotations(struct typing *t, const struct ast_module *module)
 {
 	const struct annotation_set *set = &t->c->compiled->annotations;
 	const struct ast_list *package = &module->package->list;
@@ -248,7 +252,7 @@ typing_annotations(struct typing *t, struct type_env *env,
 	const struct annotation_set *set = &t->c->compiled->annotations;
 	struct ast_list path = { rule->path.items, ground_prefix(&rule->path) };
 
-	renew_around(t, rule->module);
+	load_package_annotations(t, rule->module);
 	for (size_t i = 0; i < t->around.n; i++)
 		apply(t, env, rule, t->around.items[i], errors);
 	if ((t->scopes & ~(1u << SCOPE_RULE | 1u << SCOPE_PACKAGE)) != 0)

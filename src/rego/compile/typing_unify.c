@@ -1,4 +1,4 @@
-/* Unification of terms: what their variables must be. */
+/* Type unification: infers the types of the variables in terms. */
 #include "rego/compile/typing.h"
 
 static bool
@@ -22,7 +22,7 @@ unify_any(struct typing *t, const struct type_env *env,
 	return true;
 }
 
-/* A collection and a union: with any of its members. */
+/* Unifies a collection term with any member of a union type. */
 static bool
 unify_members(struct typing *t, const struct type_env *env,
     const struct ast_term *term, const struct type *type)
@@ -136,9 +136,9 @@ typing_unify_term(struct typing *t, const struct type_env *env,
 	return type_unifies(type_of_term(t, env, term), type);
 }
 
-/* -- two terms ------------------------------------------------------------ */
+/* Unifying two terms */
 
-/* A collection with unknown parts, and a variable that nothing is known of. */
+/* Unifies a partly unknown collection with a variable of unknown type. */
 static bool
 unify_with_var(struct typing *t, const struct type_env *env,
     const struct ast_term *term, const struct ast_term *var)
@@ -187,7 +187,7 @@ unify_objects(struct typing *t, const struct type_env *env,
 	return true;
 }
 
-/* Both have unknown parts. */
+/* Unifies two terms whose types are both partly unknown. */
 static bool
 unify_unknown(struct typing *t, const struct type_env *env,
     const struct ast_term *a, const struct ast_term *b, bool *ret_known)
@@ -241,7 +241,7 @@ typing_unify_typed(struct typing *t, const struct type_env *env,
 	unifies = unify_unknown(t, env, a, b, &known);
 	if (known)
 		return unifies;
-	/* A comprehension that is not known as a whole still has a kind. */
+	/* A comprehension has a known kind even if its element type is unknown. */
 	if (a->kind == TERM_VAR && type_a == NULL && type_b != NULL)
 		return typing_unify_term(t, env, a, type_b, false);
 	if (b->kind == TERM_VAR && type_b == NULL && type_a != NULL)

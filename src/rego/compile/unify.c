@@ -1,8 +1,10 @@
+/* Static unification: propagates safety between the variables on both sides of
+ * `a = b`. */
 #include "rego/compile/unify.h"
 
 #include "rego/compile/compile.h"
 
-/* `a` becomes known when all of `needs` are. */
+/* A variable that becomes safe when all of `needs` are safe. */
 struct unknown {
 	struct str var;
 	struct var_set needs;
@@ -27,7 +29,7 @@ is_safe(const struct unifier *u, struct str var)
 }
 
 static struct unknown *
-unknown_of(struct unifier *u, struct str var)
+find_unknown(struct unifier *u, struct str var)
 {
 	for (size_t i = 0; i < u->unknown.n; i++) {
 		if (str_eq(u->unknown.items[i].var, var))
@@ -36,8 +38,8 @@ unknown_of(struct unifier *u, struct str var)
 	return NULL;
 }
 
-/* Marks it, and what that makes known: variables that waited for nothing
- * else, and those it was to be built from. */
+/* Marks a variable safe, then transitively the variables that waited only for
+ * it and those that it is composed of. */
 static void
 mark_safe(struct unifier *u, struct str var)
 {
@@ -46,7 +48,7 @@ mark_safe(struct unifier *u, struct str var)
 	avec_push(u->arena, &work, var);
 	while (work.n > 0) {
 		struct str next = vec_pop(&work);
-		struct unknown *own = unknown_of(u, next);
+		struct unknown *own = find_unknown(u, next);
 
 		(void)var_set_add(u->arena, u->unified, next);
 		if (own != NULL) {
@@ -74,7 +76,7 @@ mark_safe(struct unifier *u, struct str var)
 static void
 mark_unknown(struct unifier *u, struct str var, struct str need)
 {
-	struct unknown *own = unknown_of(u, var);
+	struct unknown *own = find_unknown(u, var);
 
 	if (own == NULL) {
 		avec_push(u->arena, &u->unknown,
@@ -94,7 +96,7 @@ mark_all_safe(struct unifier *u, struct ast_term *term)
 	mark_safe(u, e->var);
 }
 
-/* A variable and a collection: each makes the other known. */
+/* Unifies a variable with a collection. If either is safe, so is the other. */
 static void
 unify_collection(struct unifier *u, struct str var, struct ast_term *term)
 {
@@ -168,7 +170,8 @@ unify_var(struct unifier *u, struct str var, struct ast_term *b)
 	}
 }
 
-/* What comes whole from elsewhere makes all of a pattern known. */
+/* Marks all variables of a pattern safe if the value that it is matched against
+ * is safe. */
 static void
 unify_source(struct unifier *u, struct ast_term *source, struct ast_term *b)
 {

@@ -1,3 +1,5 @@
+/* Variable sets (a linear array with a Bloom filter that grows into an
+ * open-addressing hash table), variable collection and fresh names. */
 #include "rego/compile/vars.h"
 
 #include <assert.h>
@@ -8,10 +10,10 @@
 
 enum { VARS_FIRST = 4, VARS_HASH_FROM = 32, VARS_SLOTS_FIRST = 128 };
 
-/* Tells most of a few names apart, without a look at all of their bytes: those
- * that the compiler made differ where they end. */
+/* Hashes a few bytes near the end of a name, where generated names differ. Used
+ * for small sets only. */
 static inline uint32_t
-glance(struct str var)
+quick_hash(struct str var)
 {
 	uint32_t word;
 
@@ -27,14 +29,14 @@ glance(struct str var)
 }
 
 static inline uint64_t
-sign_of(uint32_t hash)
+filter_bit(uint32_t hash)
 {
-	const uint32_t golden = 0x9e3779b1; /* spreads all bits to the highest */
+	const uint32_t golden = 0x9e3779b1; /* Fibonacci hashing. */
 
 	return (uint64_t)1 << (hash * golden >> 26);
 }
 
-/* Names are too short for a call of memcmp() to pay. */
+/* Compares bytes inline, because names are too short to justify calling memcmp(). */
 static ALWAYS_INLINE bool
 same_bytes(const char *a, const char *b, size_t len)
 {
@@ -50,25 +52,25 @@ same_bytes(const char *a, const char *b, size_t len)
 }
 
 static ALWAYS_INLINE bool
-is_entry_of(const struct var_entry *e, struct str var, uint32_t hash)
+entry_matches(const struct var_entry *e, struct str var, uint32_t hash)
 {
 	return e->hash == hash && e->var.len == var.len &&
 	    (e->var.p == var.p || same_bytes(e->var.p, var.p, var.len));
 }
 
-/* The slot that has the name, or the free one where it would go. */
+/* Returns the slot that holds the name, or the free slot where it belongs. */
 static uint32_t *
-slot_of(const struct var_set *set, struct str var, uint32_t hash)
+find_slot(const struct var_set *set, struct str var, uint32_t hash)
 {
 	uint32_t mask = set->n_slots - 1, at = hash & mask;
 
 	while (set->slots[at] != 0 &&
-	    !is_entry_of(&set->entries[set->slots[at] - 1], var, hash))
+	    !entry_matches(&set->entries[set->slots[at] - 1], var, hash))
 		at = (at + 1) & mask;
 	return &set->slots[at];
 }
 
-/* Among many names the hash is one that nobody can make collide. */
+/* Grows the hash table. Large sets use a hash that resists deliberate collisions. */
 static void
 rehash(struct arena *arena, struct var_set *set)
 {
@@ -81,30 +83,30 @@ rehash(struct arena *arena, struct var_set *set)
 
 		if (first)
 			e->hash = (uint32_t)hash_bytes(e->var.p, e->var.len);
-		*slot_of(set, e->var, e->hash) = i + 1;
+		*find_slot(set, e->var, e->hash) = i + 1;
 	}
 }
 
-/* These two also find entries that were removed. */
+/* Searches a small set. Like find_in_large(), it also finds removed entries. */
 static ALWAYS_INLINE struct var_entry *
-find_in_few(const struct var_set *set, struct str var, uint32_t hash)
+find_in_small(const struct var_set *set, struct str var, uint32_t hash)
 {
-	if ((set->signs & sign_of(hash)) == 0)
+	if ((set->signs & filter_bit(hash)) == 0)
 		return NULL;
-	/* Who is asked for was mostly added a short while ago. */
+	/* Search backwards, since most lookups are for recent entries. */
 	for (uint32_t at = set->n; at-- > 0;)
-		if (is_entry_of(&set->entries[at], var, hash))
+		if (entry_matches(&set->entries[at], var, hash))
 			return &set->entries[at];
 	return NULL;
 }
 
 static __attribute__((noinline)) struct var_entry *
-find_in_many(const struct var_set *set, struct str var, uint32_t *ret_hash)
+find_in_large(const struct var_set *set, struct str var, uint32_t *ret_hash)
 {
 	uint32_t at;
 
 	*ret_hash = (uint32_t)hash_bytes(var.p, var.len);
-	at = *slot_of(set, var, *ret_hash);
+	at = *find_slot(set, var, *ret_hash);
 	return at == 0 ? NULL : &set->entries[at - 1];
 }
 
@@ -116,8 +118,8 @@ var_set_get(const struct var_set *set, struct str var)
 
 	if (set->n_live == 0)
 		return NULL;
-	e = set->n_slots == 0 ? find_in_few(set, var, glance(var)) :
-				find_in_many(set, var, &hash);
+	e = set->n_slots == 0 ? find_in_small(set, var, quick_hash(var)) :
+				find_in_large(set, var, &hash);
 	return e != NULL && e->live ? e : NULL;
 }
 
@@ -133,11 +135,11 @@ grow(struct arena *arena, struct var_set *set)
 }
 
 static __attribute__((noinline)) struct var_entry *
-add_slowly(struct arena *arena, struct var_set *set, struct str var)
+add_slow_path(struct arena *arena, struct var_set *set, struct str var)
 {
-	uint32_t hash = glance(var);
-	struct var_entry *e = set->n_slots == 0 ? find_in_few(set, var, hash) :
-						  find_in_many(set, var, &hash);
+	uint32_t hash = quick_hash(var);
+	struct var_entry *e = set->n_slots == 0 ? find_in_small(set, var, hash) :
+						  find_in_large(set, var, &hash);
 	bool is_new = e == NULL;
 
 	if (!is_new && e->live)
@@ -151,17 +153,17 @@ add_slowly(struct arena *arena, struct var_set *set, struct str var)
 	if (set->n > MAX(set->n_slots / 2, (uint32_t)VARS_HASH_FROM))
 		rehash(arena, set);
 	else if (set->n_slots == 0)
-		set->signs |= sign_of(hash);
+		set->signs |= filter_bit(hash);
 	else if (is_new)
-		*slot_of(set, var, hash) = set->n;
+		*find_slot(set, var, hash) = set->n;
 	return e;
 }
 
-/* Mostly the set is small, and its signs say that the name is new. */
+/* The fast path handles a small set whose filter shows that the name is new. */
 struct var_entry *
 var_set_add(struct arena *arena, struct var_set *set, struct str var)
 {
-	uint32_t hash = glance(var);
+	uint32_t hash = quick_hash(var);
 	struct var_entry *e;
 
 	if (set->cap == 0) {
@@ -169,9 +171,9 @@ var_set_add(struct arena *arena, struct var_set *set, struct str var)
 		set->entries = arena_array(arena, VARS_FIRST, sizeof(*e));
 	}
 	if (set->n >= MIN(set->cap, (uint32_t)VARS_HASH_FROM) ||
-	    (set->signs & sign_of(hash)) != 0)
-		return add_slowly(arena, set, var);
-	set->signs |= sign_of(hash);
+	    (set->signs & filter_bit(hash)) != 0)
+		return add_slow_path(arena, set, var);
+	set->signs |= filter_bit(hash);
 	set->n_live++;
 	e = &set->entries[set->n++];
 	*e = (struct var_entry){ .var = var, .hash = hash, .live = true };
@@ -251,7 +253,7 @@ var_set_eq(const struct var_set *a, const struct var_set *b)
 	return a->n_live == b->n_live && var_set_within(a, b);
 }
 
-/* -- collection ----------------------------------------------------------- */
+/* Collecting variables */
 
 struct collect {
 	struct arena *arena;
@@ -259,7 +261,7 @@ struct collect {
 	unsigned skip;
 };
 
-/* This is the commonest of all walks: so it is one of its own, without callbacks. */
+/* Collection is the most frequent AST walk, so it avoids the visitor's callbacks. */
 static void collect_inside(const struct collect *c, const struct ast_term *term);
 static void collect_expr(const struct collect *c, const struct ast_expr *expr);
 
@@ -345,8 +347,8 @@ collect_inside(const struct collect *c, const struct ast_term *term)
 	}
 }
 
-/* Is it bound by an expression that a stage took out of the negated one, or
- * by one side of a `=`? */
+/* Returns true if the variable is one side of an `=` or the output of a hoisted
+ * call. */
 static bool
 binds_directly(const struct ast_expr *expr, struct str var)
 {
@@ -369,8 +371,8 @@ binds_directly(const struct ast_expr *expr, struct str var)
 	return false;
 }
 
-/* Of an implicit `not` counts what nothing in it binds for another of its
- * expressions. */
+/* Collects the variables of a `not` without braces, except those that one of
+ * its expressions binds for another. */
 static void
 collect_implicit_not(const struct collect *c, const struct ast_body *body)
 {
@@ -394,8 +396,7 @@ collect_implicit_not(const struct collect *c, const struct ast_body *body)
 	}
 }
 
-/* What is written without braces counts: behind `not`, or as an operand of
- * `and` or `or`. */
+/* Collects from the operands of `not`, `and` and `or` that have no braces. */
 static void
 collect_promoted(const struct collect *c, const struct ast_expr *expr)
 {
@@ -408,7 +409,8 @@ collect_promoted(const struct collect *c, const struct ast_expr *expr)
 		collect_promoted(c, expr->body.exprs[i]);
 }
 
-/* Functions may stand on both sides of a `with`: they are no variables. */
+/* Collects from a `with` modifier. Both sides can name functions, which are not
+ * variables. */
 static void
 collect_with(const struct collect *c, const struct ast_with *with)
 {
@@ -440,7 +442,7 @@ collect_expr(const struct collect *c, const struct ast_expr *expr)
 		collect_list(c, &expr->symbols, 0);
 		break;
 	case EXPR_EVERY:
-		if (!closures) { /* nor does its `with` count then */
+		if (!closures) { /* Its `with` modifiers are skipped too. */
 			collect_term(c, expr->every->domain);
 			return;
 		}
@@ -501,7 +503,7 @@ vars_of_with(struct arena *arena, struct var_set *set, unsigned skip,
 	collect_with(&(struct collect){ arena, set, skip }, with);
 }
 
-/* -- new ones ------------------------------------------------------------- */
+/* Fresh variables */
 
 struct str
 var_gen_new(struct var_gen *gen)

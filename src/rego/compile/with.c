@@ -1,5 +1,5 @@
-/* `with`: what may be replaced by what. Values that must be evaluated are
- * bound to variables before the expression, outside of the new world. */
+/* Validates the targets of `with` modifiers. Values that need evaluation are
+ * bound to variables before the expression, outside the modifier's scope. */
 #include "rego/compile/compiler.h"
 
 enum with_value { WITH_INVALID, WITH_AS_IS, WITH_EVALUATE };
@@ -12,7 +12,8 @@ begins_with(const struct ast_term *term, const char *root)
 	    str_eq_c(term->list.items[0]->var, root);
 }
 
-/* A builtin that is one variable becomes a ref, as others are. */
+/* Converts a builtin name that is a single variable to a ref, like other
+ * builtin names. */
 static void
 builtin_to_ref(struct compiler *c, struct ast_term *term)
 {

@@ -1,7 +1,8 @@
-/* Conditions: which one of a body fails, and those that hold. */
+/* Explains a rule body: finds its first failing condition by binary search, or
+ * lists the conditions that hold. */
 #include "rego/explain/internal.h"
 
-/* -- what was written ---------------------------------------------------------- */
+/* Locating conditions */
 
 static bool
 is_inside(const struct ast_loc *inner, const struct ast_loc *outer)
@@ -11,7 +12,7 @@ is_inside(const struct ast_loc *inner, const struct ast_loc *outer)
 }
 
 const struct ast_expr *
-body_written(const struct ast_body *body, const struct ast_expr *expr)
+body_source_expr(const struct ast_body *body, const struct ast_expr *expr)
 {
 	const struct ast_expr *found = NULL;
 
@@ -29,65 +30,65 @@ body_written(const struct ast_body *body, const struct ast_expr *expr)
 }
 
 size_t
-body_reach(struct why *w, const struct scene *scene,
+body_satisfied_len(struct explainer *ex, const struct context *context,
     const struct ast_body *body)
 {
-	struct place place = { scene, body, body->n };
+	struct prefix prefix = { context, body, body->n };
 	size_t holds = 0, fails = body->n;
 
-	if (why_ask_holds(w, &place))
+	if (subquery_holds(ex, &prefix))
 		return body->n;
 	while (fails - holds > 1) {
-		place.n = holds + (fails - holds) / 2;
-		if (why_ask_holds(w, &place))
-			holds = place.n;
+		prefix.n = holds + (fails - holds) / 2;
+		if (subquery_holds(ex, &prefix))
+			holds = prefix.n;
 		else
-			fails = place.n;
+			fails = prefix.n;
 	}
 	return holds;
 }
 
-/* -- one that fails ------------------------------------------------------------ */
+/* Failing conditions */
 
 static void
-tell_body(struct why *w, unsigned indent, const struct scene *scene,
+explain_body(struct explainer *ex, unsigned indent, const struct context *context,
     const struct ast_body *body)
 {
-	size_t n = body_reach(w, scene, body);
+	size_t n = body_satisfied_len(ex, context, body);
 
 	if (n == body->n) {
-		tell_holding(w, indent, scene, body);
+		explain_success(ex, indent, context, body);
 		return;
 	}
-	if (!why_begin(w, indent))
+	if (!explain_line_begin(ex, indent))
 		return;
-	tell_failing(w, indent, &(struct place){ scene, body, n });
+	explain_failure(ex, indent, &(struct prefix){ context, body, n });
 }
 
-/* The first member of an `every`'s domain for which its body fails. */
+/* Explains the first member of the domain for which the body of an `every` fails. */
 static void
-tell_every(struct why *w, unsigned indent, const struct place *place,
+explain_every(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr)
 {
 	const struct ast_every *every = expr->every;
-	struct scene scene = why_scene_inside(w, place, expr);
+	struct context context = context_nested(ex, prefix, expr);
 	struct ast_body none = { 0 };
-	struct place inside = { &scene, &none, 0 };
+	struct prefix inside = { &context, &none, 0 };
 	struct vm_rows rows;
 	struct value domain;
 
-	if (!why_ask_term(w, &inside, NULL, every->domain, &rows)) {
-		why_line(w, indent, "what it goes through is undefined");
+	if (!subquery_term(ex, &inside, NULL, every->domain, &rows)) {
+		explain_line(ex, indent, "the domain is undefined");
 		return;
 	}
 	domain = rows.list.items[0].values[0];
 	if (!value_is_collection(domain)) {
-		why_line(w, indent, "what it goes through is no collection: %s",
+		explain_line(ex, indent, "the domain is not a collection: %s",
 		    value_type_name(domain));
 		return;
 	}
-	for (uint32_t i = 0; i < domain.len && !w->stopped; i++) {
-		struct scene member = scene;
+	for (uint32_t i = 0; i < domain.len && !ex->stopped; i++) {
+		struct context member = context;
 		struct value key = domain.tag == VALUE_OBJECT ?
 		    domain.pairs[i].key : domain.tag == VALUE_SET ?
 		    domain.items[i] : value_int(i);
@@ -95,33 +96,33 @@ tell_every(struct why *w, unsigned indent, const struct place *place,
 		    domain.pairs[i].val : domain.items[i];
 
 		if (every->key != NULL)
-			why_scene_add(w, &member, make_equation(w, every->key,
-			    make_constant(w, key)));
-		why_scene_add(w, &member, make_equation(w, every->value,
-		    make_constant(w, v)));
-		if (body_reach(w, &member, &every->body) == every->body.n)
+			context_add(ex, &member, explain_new_equation(ex, every->key,
+			    explain_new_constant(ex, key)));
+		context_add(ex, &member, explain_new_equation(ex, every->value,
+		    explain_new_constant(ex, v)));
+		if (body_satisfied_len(ex, &member, &every->body) == every->body.n)
 			continue;
-		if (why_begin(w, indent)) {
-			buf_add_c(w->out, "not for ");
-			why_value(w, v);
-			why_end(w);
+		if (explain_line_begin(ex, indent)) {
+			buf_add_c(ex->out, "fails for ");
+			explain_add_value(ex, v);
+			explain_line_end(ex);
 		}
-		tell_body(w, indent + 1, &member, &every->body);
+		explain_body(ex, indent + 1, &member, &every->body);
 		return;
 	}
 }
 
-/* An empty comprehension is behind many a count that is too small: those of an
- * expression, or with NULL those of all that holds. */
+/* Explains empty comprehensions, a common cause of a count that is too low.
+ * `written` selects those of one expression, and NULL all in the prefix. */
 static void
-tell_comprehensions(struct why *w, unsigned indent, const struct place *place,
+explain_comprehensions(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *written)
 {
-	for (size_t i = 0; i < place->n; i++) {
-		struct ast_expr *expr = place->body->exprs[i];
-		struct place before = { place->scene, place->body, i };
+	for (size_t i = 0; i < prefix->n; i++) {
+		struct ast_expr *expr = prefix->body->exprs[i];
+		struct prefix before = { prefix->context, prefix->body, i };
 		const struct ast_term *comp;
-		struct scene scene;
+		struct context context;
 		struct vm_rows rows;
 
 		if (!expr->generated || expr->kind != EXPR_CALL ||
@@ -132,84 +133,84 @@ tell_comprehensions(struct why *w, unsigned indent, const struct place *place,
 		if ((comp->kind != TERM_ARRAY_COMP &&
 			comp->kind != TERM_SET_COMP &&
 			comp->kind != TERM_OBJECT_COMP) ||
-		    !why_ask_term(w, &before, expr, comp, &rows) ||
+		    !subquery_term(ex, &before, expr, comp, &rows) ||
 		    rows.list.items[0].values[0].len > 0)
 			continue;
-		scene = why_scene_inside(w, &before, expr);
-		if (!why_begin(w, indent))
+		context = context_nested(ex, &before, expr);
+		if (!explain_line_begin(ex, indent))
 			return;
-		why_source(w, comp->loc->text);
-		buf_add_c(w->out, " has no members:");
-		why_end(w);
-		tell_body(w, indent + 1, &scene, &comp->comp->body);
+		explain_add_source(ex, comp->loc->text);
+		buf_add_c(ex->out, " has no members:");
+		explain_line_end(ex);
+		explain_body(ex, indent + 1, &context, &comp->comp->body);
 	}
 }
 
-/* What is behind a condition that fails. */
+/* Explains the cause of a failing condition. */
 static void
-tell_behind(struct why *w, unsigned indent, const struct place *place,
+explain_cause(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr, const struct ast_expr *written)
 {
-	struct scene scene;
+	struct context context;
 
 	switch (expr->kind) {
 	case EXPR_EVERY:
-		tell_every(w, indent, place, expr);
+		explain_every(ex, indent, prefix, expr);
 		return;
 	case EXPR_NOT_BODY:
-		scene = why_scene_inside(w, place, expr);
-		tell_body(w, indent, &scene, &expr->body);
+		context = context_nested(ex, prefix, expr);
+		explain_body(ex, indent, &context, &expr->body);
 		return;
 	default:
-		tell_types(w, indent, place, expr);
-		tell_missing(w, indent, place, expr);
-		tell_comprehensions(w, indent, place, written);
-		tell_rules_of(w, indent, place, expr);
+		explain_types(ex, indent, prefix, expr);
+		explain_missing(ex, indent, prefix, expr);
+		explain_comprehensions(ex, indent, prefix, written);
+		explain_referenced_rules(ex, indent, prefix, expr);
 		return;
 	}
 }
 
 void
-tell_failing(struct why *w, unsigned indent, const struct place *place)
+explain_failure(struct explainer *ex, unsigned indent, const struct prefix *prefix)
 {
-	const struct ast_expr *expr = place->body->exprs[place->n];
-	const struct ast_expr *written = body_written(place->body, expr);
+	const struct ast_expr *expr = prefix->body->exprs[prefix->n];
+	const struct ast_expr *written = body_source_expr(prefix->body, expr);
 	const char *failure, *builtin;
-	struct place next = { place->scene, place->body, place->n + 1 };
+	struct prefix next = { prefix->context, prefix->body, prefix->n + 1 };
 
-	IGNORE_RESULT(why_ask_holds(w, &next));
-	failure = w->failure;
-	builtin = w->builtin_error;
+	IGNORE_RESULT(subquery_holds(ex, &next));
+	failure = ex->failure;
+	builtin = ex->builtin_error;
 	if (written->loc->row != 0)
-		buf_printf(w->out, "line %u: ", written->loc->row);
+		buf_printf(ex->out, "line %u: ", written->loc->row);
 	if (written->generated && written->loc->text.len > 0)
-		buf_add_c(w->out, "the value ");
-	why_source(w, written->loc->text);
+		buf_add_c(ex->out, "the value ");
+	explain_add_source(ex, written->loc->text);
 	if (failure != NULL) {
-		buf_printf(w->out, " fails: %s", failure);
-		why_end(w);
+		buf_printf(ex->out, " fails: %s", failure);
+		explain_line_end(ex);
 		return;
 	}
-	/* A query tests the value that it has caught of an expression. */
+	/* A query tests the captured value of an expression. */
 	if (expr->generated && expr->kind == EXPR_TERM)
 		expr = written;
-	why_parts(w, place, expr);
+	explain_add_operands(ex, prefix, expr);
 	if (builtin != NULL)
-		buf_printf(w->out, ": %s", builtin);
-	why_end(w);
-	tell_behind(w, indent + 1, place, expr, written);
+		buf_printf(ex->out, ": %s", builtin);
+	explain_line_end(ex);
+	explain_cause(ex, indent + 1, prefix, expr, written);
 }
 
-/* -- those that hold ----------------------------------------------------------- */
+/* Conditions that hold */
 
 void
-tell_holding(struct why *w, unsigned indent, const struct scene *scene,
+explain_success(struct explainer *ex, unsigned indent, const struct context *context,
     const struct ast_body *body)
 {
-	struct place place = { scene, body, body->n };
+	struct prefix prefix = { context, body, body->n };
 	unsigned n = 0;
 
-	for (size_t i = 0; i < body->n && n < WHY_CONDITIONS_MAX; i++) {
+	for (size_t i = 0; i < body->n && n < EXPLAIN_CONDITIONS_MAX; i++) {
 		const struct ast_expr *expr = body->exprs[i];
 
 		if (expr->generated || expr->loc->row == 0 ||
@@ -217,12 +218,12 @@ tell_holding(struct why *w, unsigned indent, const struct scene *scene,
 			expr->term->kind == TERM_SCALAR))
 			continue;
 		n++;
-		if (!why_begin(w, indent))
+		if (!explain_line_begin(ex, indent))
 			return;
-		buf_printf(w->out, "line %u: ", expr->loc->row);
-		why_source(w, expr->loc->text);
-		why_parts(w, &place, expr);
-		why_end(w);
+		buf_printf(ex->out, "line %u: ", expr->loc->row);
+		explain_add_source(ex, expr->loc->text);
+		explain_add_operands(ex, &prefix, expr);
+		explain_line_end(ex);
 	}
-	tell_comprehensions(w, indent, &place, NULL);
+	explain_comprehensions(ex, indent, &prefix, NULL);
 }

@@ -1,116 +1,117 @@
-/* Explanations of rules, packages and queries. */
+/* Explains the values of rules, packages and queries. */
 #include "rego/explain/explain.h"
 
 #include "rego/explain/internal.h"
 
-/* -- one rule ------------------------------------------------------------------- */
+/* Single rules */
 
-/* The scene of a rule: what is asked for is bound before its body. */
-static struct scene
-rule_scene(struct why *w, const struct scene *world,
+/* Returns the context of a rule's body, with the requested arguments and key bound. */
+static struct context
+rule_context(struct explainer *ex, const struct context *outer,
     const struct ast_rule *rule, const struct subject *subject)
 {
-	struct scene scene = *world;
+	struct context context = *outer;
 	struct ast_term *key = rule->head.key;
 	size_t n = rule->head.ref->list.n;
 
 	for (size_t i = 0; i < subject->n_args && i < rule->head.args.n; i++)
-		why_scene_add(w, &scene, make_equation(w, rule->head.args.items[i],
-		    make_constant(w, subject->args[i])));
+		context_add(ex, &context, explain_new_equation(ex, rule->head.args.items[i],
+		    explain_new_constant(ex, subject->args[i])));
 	if (!value_defined(subject->key))
-		return scene;
+		return context;
 	if (rule->head.value != NULL)
 		key = n > 1 ? rule->head.ref->list.items[n - 1] : NULL;
 	if (key != NULL)
-		why_scene_add(w, &scene,
-		    make_equation(w, key, make_constant(w, subject->key)));
-	return scene;
+		context_add(ex, &context,
+		    explain_new_equation(ex, key, explain_new_constant(ex, subject->key)));
+	return context;
 }
 
 static void
-add_place(struct why *w, const struct ast_rule *rule)
+add_location(struct explainer *ex, const struct ast_rule *rule)
 {
-	buf_printf(w->out, "%s:%u ", rule->loc.file, rule->loc.row);
+	buf_printf(ex->out, "%s:%u ", rule->loc.file, rule->loc.row);
 	if (rule->is_default)
-		buf_add_c(w->out, "the default ");
+		buf_add_c(ex->out, "the default ");
 }
 
-/* The value of a rule whose body holds: its head's, or its members. */
+/* Appends the value or the members of a rule whose body holds. */
 static void
-add_result(struct why *w, const struct scene *scene,
+add_result(struct explainer *ex, const struct context *context,
     const struct ast_rule *rule)
 {
-	struct place place = { scene, &rule->body, rule->body.n };
+	struct prefix prefix = { context, &rule->body, rule->body.n };
 	const struct ast_term *term = rule->head.value != NULL ?
 	    rule->head.value : rule->head.key;
 	struct vm_rows rows = { 0 };
 
-	IGNORE_RESULT(why_ask_term(w, &place, NULL, term, &rows));
+	IGNORE_RESULT(subquery_term(ex, &prefix, NULL, term, &rows));
 	if (rule->is_default)
-		buf_add_c(w->out, "gives ");
+		buf_add_c(ex->out, "gives ");
 	else if (rule->head.value == NULL)
-		buf_add_c(w->out, "holds for ");
+		buf_add_c(ex->out, "holds for ");
 	else if (!rule->head.generated_value)
-		buf_add_c(w->out, "holds and gives ");
+		buf_add_c(ex->out, "holds and gives ");
 	else {
-		buf_add_c(w->out, "holds");
+		buf_add_c(ex->out, "holds");
 		return;
 	}
-	why_values(w, &rows, 0);
+	explain_add_values(ex, &rows, 0);
 }
 
-/* Lines about a rule; true if its body holds. */
+/* Explains one rule. Returns true if its body holds. */
 static bool
-tell_rule(struct why *w, unsigned indent, const struct scene *world,
+explain_rule(struct explainer *ex, unsigned indent, const struct context *outer,
     const struct ast_rule *rule, const struct subject *subject)
 {
-	struct scene scene = rule_scene(w, world, rule, subject);
-	struct place none = { &scene, &rule->body, 0 };
+	struct context context = rule_context(ex, outer, rule, subject);
+	struct prefix none = { &context, &rule->body, 0 };
 	size_t n;
 
-	if (!why_begin(w, indent))
+	if (!explain_line_begin(ex, indent))
 		return true;
-	add_place(w, rule);
-	if (!why_ask_holds(w, &none) && w->failure == NULL) {
-		buf_add_c(w->out, rule->head.args.n > 0 ?
-			"is about other arguments" : "is about other keys");
-		why_end(w);
+	add_location(ex, rule);
+	if (!subquery_holds(ex, &none) && ex->failure == NULL) {
+		buf_add_c(ex->out,
+		    rule->head.args.n > 0 ? "does not match these arguments" :
+					    "does not match this key");
+		explain_line_end(ex);
 		return false;
 	}
-	n = body_reach(w, &scene, &rule->body);
+	n = body_satisfied_len(ex, &context, &rule->body);
 	if (n == rule->body.n) {
-		add_result(w, &scene, rule);
-		why_end(w);
-		tell_holding(w, indent + 1, &scene, &rule->body);
+		add_result(ex, &context, rule);
+		explain_line_end(ex);
+		explain_success(ex, indent + 1, &context, &rule->body);
 		return true;
 	}
-	buf_add_c(w->out, "fails at ");
-	tell_failing(w, indent, &(struct place){ &scene, &rule->body, n });
+	buf_add_c(ex->out, "fails at ");
+	explain_failure(ex, indent, &(struct prefix){ &context, &rule->body, n });
 	return false;
 }
 
-/* Does a rule, or an else of it, hold? */
+/* Returns true if the rule or one of its `else` branches holds. */
 static bool
-chain_holds(struct why *w, const struct scene *world,
+chain_holds(struct explainer *ex, const struct context *outer,
     const struct ast_rule *rule, const struct subject *subject)
 {
 	for (; rule != NULL; rule = rule->else_rule) {
-		struct scene scene = rule_scene(w, world, rule, subject);
-		struct place place = { &scene, &rule->body, rule->body.n };
+		struct context context = rule_context(ex, outer, rule, subject);
+		struct prefix prefix = { &context, &rule->body, rule->body.n };
 
-		if (why_ask_holds(w, &place))
+		if (subquery_holds(ex, &prefix))
 			return true;
 	}
 	return false;
 }
 
-/* -- a path --------------------------------------------------------------------- */
+/* Rule paths */
 
-/* A ref to the node, and to a key below it. */
+/* Returns a ref to the node, followed by `key` if that is defined. */
 static struct ast_term *
-node_ref(struct why *w, const struct rule_node *node, struct value key)
+node_ref(struct explainer *ex, const struct rule_node *node, struct value key)
 {
-	struct ast_term *ref = ast_new_term(w->arena, TERM_REF);
+	struct ast_term *ref = ast_new_term(ex->arena, TERM_REF);
 	const struct rule_node *at;
 	size_t n = 1, i;
 
@@ -118,66 +119,65 @@ node_ref(struct why *w, const struct rule_node *node, struct value key)
 		n++;
 	i = n;
 	ref->list.n = n + value_defined(key);
-	ref->list.items = arena_array(w->arena, n + 1, sizeof(ref));
+	ref->list.items = arena_array(ex->arena, n + 1, sizeof(ref));
 	if (value_defined(key))
-		ref->list.items[n] = make_constant(w, key);
+		ref->list.items[n] = explain_new_constant(ex, key);
 	for (at = node; at->parent != NULL; at = at->parent)
-		ref->list.items[--i] = make_constant(w, at->key);
-	ref->list.items[0] = ast_new_term(w->arena, TERM_VAR);
+		ref->list.items[--i] = explain_new_constant(ex, at->key);
+	ref->list.items[0] = ast_new_term(ex->arena, TERM_VAR);
 	ref->list.items[0]->var = STR("data");
 	return ref;
 }
 
-/* A call of the function at the node. */
+/* Returns a call of the subject's function. */
 static struct ast_term *
-node_call(struct why *w, const struct subject *subject)
+node_call(struct explainer *ex, const struct subject *subject)
 {
-	struct ast_term *call = ast_new_term(w->arena, TERM_CALL);
+	struct ast_term *call = ast_new_term(ex->arena, TERM_CALL);
 
 	call->list.n = subject->n_args + 1;
-	call->list.items = arena_array(w->arena, call->list.n, sizeof(call));
-	call->list.items[0] = node_ref(w, subject->node, VALUE_UNDEF);
+	call->list.items = arena_array(ex->arena, call->list.n, sizeof(call));
+	call->list.items[0] = node_ref(ex, subject->node, VALUE_UNDEF);
 	for (size_t i = 0; i < subject->n_args; i++)
-		call->list.items[i + 1] = make_constant(w, subject->args[i]);
+		call->list.items[i + 1] = explain_new_constant(ex, subject->args[i]);
 	return call;
 }
 
-/* "data.p.f(1) is undefined"; returns the value. */
+/* Appends text such as "data.p.f(1) is undefined", and returns the value. */
 static struct value
-tell_value(struct why *w, const struct scene *world,
+explain_value(struct explainer *ex, const struct context *outer,
     const struct subject *subject)
 {
 	struct ast_body none = { 0 };
-	struct place place = { world, &none, 0 };
-	struct ast_term *ref = node_ref(w, subject->node, subject->key);
+	struct prefix prefix = { outer, &none, 0 };
+	struct ast_term *ref = node_ref(ex, subject->node, subject->key);
 	struct value value = VALUE_UNDEF;
 	struct vm_rows rows = { 0 };
 	const char *failure = NULL;
 
-	if (why_ask_term(w, &place, NULL, subject->n_args > 0 ?
-	    node_call(w, subject) : ref, &rows))
+	if (subquery_term(ex, &prefix, NULL, subject->n_args > 0 ?
+	    node_call(ex, subject) : ref, &rows))
 		value = rows.list.items[0].values[0];
 	else
-		failure = w->failure;
-	plan_print_path(&ref->list, 0, w->out);
+		failure = ex->failure;
+	plan_print_path(&ref->list, 0, ex->out);
 	for (size_t i = 0; i < subject->n_args; i++) {
-		buf_add_c(w->out, i == 0 ? "(" : ", ");
-		why_value(w, subject->args[i]);
+		buf_add_c(ex->out, i == 0 ? "(" : ", ");
+		explain_add_value(ex, subject->args[i]);
 	}
-	buf_add_c(w->out, subject->n_args > 0 ? ") " : " ");
+	buf_add_c(ex->out, subject->n_args > 0 ? ") " : " ");
 	if (failure != NULL) {
-		buf_printf(w->out, "fails: %s", failure);
+		buf_printf(ex->out, "fails: %s", failure);
 	} else {
-		buf_add_c(w->out, "is ");
-		why_value(w, value);
+		buf_add_c(ex->out, "is ");
+		explain_add_value(ex, value);
 	}
 	return value;
 }
 
-/* The rules of a node, those that decide its value first: where one holds, it
- * is shown and the others are not, unless they hold as well. */
+/* Explains the rules of a node. If any holds, only those that hold are shown. */
 static void
-tell_rules(struct why *w, unsigned indent, const struct scene *world,
+explain_rules(struct explainer *ex, unsigned indent, const struct context *outer,
     const struct subject *subject)
 {
 	const struct rule_node *node = subject->node;
@@ -187,7 +187,7 @@ tell_rules(struct why *w, unsigned indent, const struct scene *world,
 
 	for (size_t i = 0; i < node->n_rules; i++)
 		any |= !node->rules[i]->is_default &&
-		    chain_holds(w, world, node->rules[i], subject);
+		    chain_holds(ex, outer, node->rules[i], subject);
 	for (size_t i = 0; i < node->n_rules; i++) {
 		const struct ast_rule *rule = node->rules[i];
 
@@ -195,59 +195,59 @@ tell_rules(struct why *w, unsigned indent, const struct scene *world,
 			fallback = rule;
 			continue;
 		}
-		if (any && !chain_holds(w, world, rule, subject))
+		if (any && !chain_holds(ex, outer, rule, subject))
 			continue;
-		if (++shown > WHY_RULES_MAX) {
-			why_line(w, indent, "... and other rules");
+		if (++shown > EXPLAIN_RULES_MAX) {
+			explain_line(ex, indent, "... and other rules");
 			break;
 		}
 		for (; rule != NULL; rule = rule->else_rule)
-			if (tell_rule(w, indent, world, rule, subject))
+			if (explain_rule(ex, indent, outer, rule, subject))
 				break;
 	}
 	if (!any && fallback != NULL)
-		IGNORE_RESULT(tell_rule(w, indent, world, fallback, subject));
+		IGNORE_RESULT(explain_rule(ex, indent, outer, fallback, subject));
 }
 
-/* All paths with rules at or below a node, a line each. Recursion is as deep as
- * the longest path of a rule. */
+/* Writes one line per rule path at or below a node. The longest rule path
+ * bounds the recursion. */
 static void
-tell_package(struct why *w, unsigned indent, const struct scene *world,
+explain_package(struct explainer *ex, unsigned indent, const struct context *outer,
     const struct rule_node *node)
 {
 	struct subject subject = { .node = node, .key = VALUE_UNDEF };
 
 	if (node->n_rules > 0) {
-		if (node->rules[0]->head.args.n == 0 && why_begin(w, indent)) {
-			IGNORE_RESULT(tell_value(w, world, &subject).tag);
-			why_end(w);
+		if (node->rules[0]->head.args.n == 0 && explain_line_begin(ex, indent)) {
+			IGNORE_RESULT(explain_value(ex, outer, &subject).tag);
+			explain_line_end(ex);
 		}
 		return;
 	}
 	for (size_t i = 0; i < node->n_children; i++)
-		tell_package(w, indent, world, node->children[i]);
+		explain_package(ex, indent, outer, node->children[i]);
 }
 
 void
-tell_node(struct why *w, unsigned indent, const struct scene *scene,
+explain_node(struct explainer *ex, unsigned indent, const struct context *context,
     const struct subject *subject)
 {
 	if (subject->node->n_rules == 0) {
-		tell_package(w, indent, scene, subject->node);
+		explain_package(ex, indent, context, subject->node);
 		return;
 	}
-	if (w->depth >= WHY_DEPTH_MAX || !why_begin(w, indent))
+	if (ex->depth >= EXPLAIN_DEPTH_MAX || !explain_line_begin(ex, indent))
 		return;
-	w->depth++;
-	IGNORE_RESULT(tell_value(w, scene, subject).tag);
-	why_end(w);
-	tell_rules(w, indent + 1, scene, subject);
-	w->depth--;
+	ex->depth++;
+	IGNORE_RESULT(explain_value(ex, context, subject).tag);
+	explain_line_end(ex);
+	explain_rules(ex, indent + 1, context, subject);
+	ex->depth--;
 }
 
-/* -- rules that a condition refers to ------------------------------------------- */
+/* Rules that a condition refers to */
 
-/* `limit := 10` needs no explanation. */
+/* Returns true for a rule such as `limit := 10`, which needs no explanation. */
 static bool
 is_constant(const struct rule_node *node)
 {
@@ -259,98 +259,99 @@ is_constant(const struct rule_node *node)
 	    rule->body.exprs[0]->term->kind == TERM_SCALAR;
 }
 
-/* Rules with fixed keys are no one's rules but theirs. */
+/* Reports a computed key that names nothing in a package. */
 static void
-tell_no_child(struct why *w, unsigned indent, const struct subject *subject)
+explain_no_child(struct explainer *ex, unsigned indent, const struct subject *subject)
 {
 	const struct ast_term *ref;
 
 	if (!value_defined(subject->key) ||
 	    rule_node_child(subject->node, subject->key) != NULL ||
-	    !why_begin(w, indent))
+	    !explain_line_begin(ex, indent))
 		return;
-	ref = node_ref(w, subject->node, VALUE_UNDEF);
-	plan_print_path(&ref->list, 0, w->out);
-	buf_add_c(w->out, " has no ");
-	why_value(w, subject->key);
-	why_end(w);
+	ref = node_ref(ex, subject->node, VALUE_UNDEF);
+	plan_print_path(&ref->list, 0, ex->out);
+	buf_add_c(ex->out, " has no ");
+	explain_add_value(ex, subject->key);
+	explain_line_end(ex);
 }
 
 static void
-tell_ref_rules(struct why *w, unsigned indent, const struct place *place,
+explain_ref_rules(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr, const struct ast_term *ref)
 {
 	struct subject subject = { .key = VALUE_UNDEF };
-	struct scene scene;
+	struct context context;
 	struct vm_rows rows;
 	size_t used;
 
 	if (ref->kind != TERM_REF)
 		return;
-	subject.node = compiled_walk(w->plan->compiled, ref, &used);
+	subject.node = compiled_walk(ex->plan->compiled, ref, &used);
 	if (subject.node == NULL || (subject.node->n_rules > 0 &&
 	    subject.node->rules[0]->head.args.n > 0))
 		return;
 	if (used < ref->list.n &&
-	    why_ask_term(w, place, expr, ref->list.items[used], &rows))
+	    subquery_term(ex, prefix, expr, ref->list.items[used], &rows))
 		subject.key = rows.list.items[0].values[0];
 	if (subject.node->n_rules == 0) {
-		/* What a ref of constants lacks is told with the others. */
+		/* explain_missing() reports a missing constant key. */
 		if (used < ref->list.n &&
 		    ref->list.items[used]->kind != TERM_SCALAR)
-			tell_no_child(w, indent, &subject);
+			explain_no_child(ex, indent, &subject);
 		return;
 	}
 	if (is_constant(subject.node))
 		return;
-	scene = why_scene_apart(w, place, expr);
-	tell_node(w, indent, &scene, &subject);
+	context = context_detached(ex, prefix, expr);
+	explain_node(ex, indent, &context, &subject);
 }
 
 static void
-tell_call_rules(struct why *w, unsigned indent, const struct place *place,
+explain_call_rules(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr)
 {
 	struct subject subject = { .key = VALUE_UNDEF };
-	struct scene scene;
+	struct context context;
 	struct vm_rows rows;
 
-	subject.node = compiled_find(w->plan->compiled, expr->call.items[0]);
+	subject.node = compiled_find(ex->plan->compiled, expr->call.items[0]);
 	if (subject.node == NULL || subject.node->n_rules == 0)
 		return;
 	subject.n_args = subject.node->rules[0]->head.args.n;
 	if (expr->call.n - 1 < subject.n_args)
 		return;
-	if (!why_ask_terms(w, place, expr, expr->call.items + 1, subject.n_args,
+	if (!subquery_terms(ex, prefix, expr, expr->call.items + 1, subject.n_args,
 	    &rows))
 		return;
 	subject.args = rows.list.items[0].values;
-	scene = why_scene_apart(w, place, expr);
-	tell_node(w, indent, &scene, &subject);
+	context = context_detached(ex, prefix, expr);
+	explain_node(ex, indent, &context, &subject);
 }
 
-static void tell_rules_behind(struct why *w, unsigned indent,
-    const struct place *place, const struct ast_expr *expr, unsigned steps);
+static void explain_rules_within(struct explainer *ex, unsigned indent,
+    const struct prefix *prefix, const struct ast_expr *expr, unsigned steps);
 
-/* The rules that a variable's value comes from. */
+/* Explains the rules that a variable's value comes from. */
 static void
-tell_origin(struct why *w, unsigned indent, const struct place *place,
+explain_origin(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     struct str var, unsigned steps)
 {
-	for (size_t i = place->n; i > 0; i--) {
-		struct place before = { place->scene, place->body, i - 1 };
-		const struct ast_expr *expr = place->body->exprs[i - 1];
+	for (size_t i = prefix->n; i > 0; i--) {
+		struct prefix before = { prefix->context, prefix->body, i - 1 };
+		const struct ast_expr *expr = prefix->body->exprs[i - 1];
 
-		if (!why_gives(expr, var))
+		if (!expr_binds_var(expr, var))
 			continue;
-		tell_rules_behind(w, indent, &before, expr, steps + 1);
+		explain_rules_within(ex, indent, &before, expr, steps + 1);
 		return;
 	}
 }
 
-/* Those of refs, calls and, a few steps back, of variables. */
+/* Explains the rules behind refs and calls, and behind variables up to
+ * EXPLAIN_STEPS_MAX steps back. */
 static void
-tell_rules_behind(struct why *w, unsigned indent, const struct place *place,
+explain_rules_within(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr, unsigned steps)
 {
 	const struct ast_term *one = expr->term;
@@ -361,29 +362,30 @@ tell_rules_behind(struct why *w, unsigned indent, const struct place *place,
 		terms = (struct ast_term *const *)&one;
 		n = 1;
 	} else if (expr->kind == EXPR_CALL) {
-		tell_call_rules(w, indent, place, expr);
+		explain_call_rules(ex, indent, prefix, expr);
 		n = expr->call.n - 1;
 	}
 	for (size_t i = 0; i < n; i++) {
-		if (terms[i]->kind == TERM_VAR && steps < WHY_STEPS_MAX)
-			tell_origin(w, indent, place, terms[i]->var, steps);
+		if (terms[i]->kind == TERM_VAR && steps < EXPLAIN_STEPS_MAX)
+			explain_origin(ex, indent, prefix, terms[i]->var, steps);
 		else
-			tell_ref_rules(w, indent, place, expr, terms[i]);
+			explain_ref_rules(ex, indent, prefix, expr, terms[i]);
 	}
 }
 
 void
-tell_rules_of(struct why *w, unsigned indent, const struct place *place,
+explain_referenced_rules(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr)
 {
-	tell_rules_behind(w, indent, place, expr, 0);
+	explain_rules_within(ex, indent, prefix, expr, 0);
 }
 
-/* -- the query ------------------------------------------------------------------ */
+/* Queries */
 
-/* What a query is about that is one ref: a node, and a key behind it. */
+/* Finds the node and the key that a single-ref query refers to. Returns false
+ * for other queries. */
 static bool
-query_subject(const struct why *w, const struct compiled_query *query,
+query_subject(const struct explainer *ex, const struct compiled_query *query,
     struct subject *ret)
 {
 	const struct ast_term *ref;
@@ -399,7 +401,7 @@ query_subject(const struct why *w, const struct compiled_query *query,
 		return false;
 	ref = expr->call.items[1];
 	ret->key = VALUE_UNDEF;
-	ret->node = compiled_walk(w->plan->compiled, ref, &used);
+	ret->node = compiled_walk(ex->plan->compiled, ref, &used);
 	if (ret->node == NULL || used == ref->list.n)
 		return ret->node != NULL;
 	if (used + 1 < ref->list.n || ret->node->n_rules == 0 ||
@@ -409,22 +411,22 @@ query_subject(const struct why *w, const struct compiled_query *query,
 	return true;
 }
 
-/* A query that is one expression has a value, also where that is false: here it
- * is a condition like any other. */
+/* Returns the query's body. A single expression is given a test, so that false
+ * counts as a failure. */
 static struct ast_body
-query_body(struct why *w, const struct compiled_query *query)
+query_body(struct explainer *ex, const struct compiled_query *query)
 {
 	struct ast_body body = { 0 };
 	struct ast_expr *test;
 
 	if (query->n_exprs != 1 || query->exprs[0].len == 0)
 		return query->body;
-	test = ast_new_expr(w->arena, EXPR_TERM);
+	test = ast_new_expr(ex->arena, EXPR_TERM);
 	test->generated = true;
 	test->loc = &query->expr_locs[0];
-	test->term = ast_new_term(w->arena, TERM_VAR);
+	test->term = ast_new_term(ex->arena, TERM_VAR);
 	test->term->var = query->exprs[0];
-	body.exprs = arena_array(w->arena, query->body.n + 1,
+	body.exprs = arena_array(ex->arena, query->body.n + 1,
 	    sizeof(struct ast_expr *));
 	while (body.n < query->body.n) {
 		body.exprs[body.n] = query->body.exprs[body.n];
@@ -435,65 +437,65 @@ query_body(struct why *w, const struct compiled_query *query)
 }
 
 static void
-tell_query(struct why *w, const struct compiled_query *query)
+explain_query_body(struct explainer *ex, const struct compiled_query *query)
 {
-	const struct ast_body made = query_body(w, query), *body = &made;
-	struct scene scene = { 0 };
-	size_t n = body_reach(w, &scene, body);
+	const struct ast_body tested = query_body(ex, query), *body = &tested;
+	struct context context = { 0 };
+	size_t n = body_satisfied_len(ex, &context, body);
 
 	if (n == body->n) {
-		why_line(w, 0, "the query holds");
-		tell_holding(w, 1, &scene, body);
-	} else if (why_begin(w, 0)) {
-		buf_add_c(w->out, "the query fails at ");
-		tell_failing(w, 0, &(struct place){ &scene, body, n });
+		explain_line(ex, 0, "the query holds");
+		explain_success(ex, 1, &context, body);
+	} else if (explain_line_begin(ex, 0)) {
+		buf_add_c(ex->out, "the query fails at ");
+		explain_failure(ex, 0, &(struct prefix){ &context, body, n });
 	}
 }
 
 static void
-explain(struct why *w, const struct compiled_query *query)
+explain(struct explainer *ex, const struct compiled_query *query)
 {
 	struct subject subject = { 0 };
-	struct scene scene = { 0 };
+	struct context context = { 0 };
 
-	w->eval.print = NULL;
-	w->eval.trace = NULL;
-	if (w->eval.limits.fuel == 0)
-		w->eval.limits.fuel = REGO_FUEL_DEFAULT;
-	if (query_subject(w, query, &subject))
-		tell_node(w, 0, &scene, &subject);
+	ex->eval.print = NULL;
+	ex->eval.trace = NULL;
+	if (ex->eval.limits.fuel == 0)
+		ex->eval.limits.fuel = REGO_FUEL_DEFAULT;
+	if (query_subject(ex, query, &subject))
+		explain_node(ex, 0, &context, &subject);
 	else
-		tell_query(w, query);
-	if (w->stopped)
-		buf_add_c(w->out, "(ended by a limit)\n");
+		explain_query_body(ex, query);
+	if (ex->stopped)
+		buf_add_c(ex->out, "(stopped by an evaluation limit)\n");
 }
 
 void
-why_query(const struct plan *plan, const struct compiled_query *query,
+explain_query(const struct plan *plan, const struct compiled_query *query,
     const struct rego_eval *eval, struct buf *out)
 {
-	struct why w = { .plan = plan, .eval = *eval, .arena = arena_new(),
+	struct explainer ex = { .plan = plan, .eval = *eval, .arena = arena_new(),
 		.out = out };
 
-	explain(&w, query);
-	arena_free(w.arena);
+	explain(&ex, query);
+	arena_free(ex.arena);
 }
 
 bool
-why_near(const struct plan *plan, const struct compiled_query *query,
+explain_near_miss(const struct plan *plan, const struct compiled_query *query,
     const struct rego_eval *eval, struct buf *out)
 {
 	struct buf lines = { 0 };
-	struct why w = { .plan = plan, .eval = *eval, .arena = arena_new(),
+	struct explainer ex = { .plan = plan, .eval = *eval, .arena = arena_new(),
 		.out = &lines };
 	bool found;
 
-	w.eval.limits.fuel = WHY_NEAR_FUEL;
-	explain(&w, query);
-	found = w.near != NULL;
+	ex.eval.limits.fuel = EXPLAIN_NEAR_FUEL;
+	explain(&ex, query);
+	found = ex.near != NULL;
 	if (found)
-		buf_add_c(out, w.near);
+		buf_add_c(out, ex.near);
 	buf_fini(&lines);
-	arena_free(w.arena);
+	arena_free(ex.arena);
 	return found;
 }

@@ -1,127 +1,143 @@
-/* What the files of the explainer share. */
+/* Internal interface of the explainer. Everything is allocated in the
+ * explanation's arena and used by one thread. */
 #pragma once
 
 #include "rego/compile/vars.h"
 #include "rego/vm/vm.h"
 #include "rego/explain/explain.h"
 
-/* One explanation. */
-struct why {
+/* The state of one explanation. */
+struct explainer {
 	const struct plan *plan;
-	struct rego_eval eval; /* its limits are what is left of them */
+	struct rego_eval eval; /* Its fuel limit is the remaining fuel. */
 	struct arena *arena;
 	struct buf *out;
 	unsigned lines;
-	unsigned depth; /* of rules that explain each other */
-	unsigned names; /* variables that were made */
-	bool stopped; /* a limit ended it: no question is answered any more */
-	const char *failure; /* the error of the last question, or NULL */
-	const char *builtin_error; /* of a builtin in it, or NULL */
-	const char *near; /* the first field of the input that is nearly one */
+	unsigned depth; /* The depth of nested rule explanations. */
+	unsigned names; /* The number of generated variables. */
+	bool stopped; /* A limit was reached, so all further subqueries fail. */
+	const char *failure; /* The error of the last subquery, or NULL. */
+	const char *builtin_error; /* Its first builtin error, or NULL. */
+	const char *near; /* The first hint about a misspelled input field. */
 };
 
-/* What is true around a body: expressions to put before it, and the `with`s
- * that all of it is evaluated in. Everything is borrowed. */
-struct scene {
+/* The context of a body: the expressions that precede it and the `with`
+ * modifiers that apply to it. Everything is borrowed. */
+struct context {
 	struct ast_body before;
 	const struct ast_with *with;
 	size_t n_with;
 };
 
-/* The part of a body that is evaluated already, and where. */
-struct place {
-	const struct scene *scene;
+/* A prefix of a body, in its context. */
+struct prefix {
+	const struct context *context;
 	const struct ast_body *body;
-	size_t n; /* expressions of it that hold */
+	size_t n; /* The number of expressions. */
 };
 
-/* -- ask.c: questions ------------------------------------------------------- */
+/* subquery.c */
 
-/* Do the first `n` expressions of the body hold? Then *ret has a row for each
- * solution, with the values of the variables. */
-bool why_ask_body(struct why *w, const struct place *place,
+/* Evaluates a prefix and returns true if it has solutions. `*ret` then has one
+ * row of variable values per solution. */
+bool subquery_body(struct explainer *ex, const struct prefix *prefix,
     const struct query_var *vars, size_t n_vars, struct vm_rows *ret);
-bool why_ask_holds(struct why *w, const struct place *place);
-/* The values that a term has where the place is, in the world of `expr`; none
- * where it is undefined. */
-bool why_ask_term(struct why *w, const struct place *place,
+
+/* Returns true if a prefix has a solution. */
+bool subquery_holds(struct explainer *ex, const struct prefix *prefix);
+/* Evaluates a term after a prefix, under the `with` modifiers of `expr`, which
+ * may be NULL. Returns false if it is undefined. */
+bool subquery_term(struct explainer *ex, const struct prefix *prefix,
     const struct ast_expr *expr, const struct ast_term *term,
     struct vm_rows *ret);
-/* The same for several at once: a row has all of them. */
-bool why_ask_terms(struct why *w, const struct place *place,
+/* Evaluates several terms like subquery_term(), with one column each. */
+bool subquery_terms(struct explainer *ex, const struct prefix *prefix,
     const struct ast_expr *expr, struct ast_term *const *terms, size_t n,
     struct vm_rows *ret);
 
-struct ast_term *make_constant(struct why *w, struct value v);
-struct ast_expr *make_equation(struct why *w, struct ast_term *a,
+/* Creates a constant term. */
+struct ast_term *explain_new_constant(struct explainer *ex, struct value v);
+
+/* Creates `a = b`. */
+struct ast_expr *explain_new_equation(struct explainer *ex, struct ast_term *a,
     struct ast_term *b);
-/* The scene with what holds at the place before it, in the world of `expr`. */
-struct scene why_scene_inside(struct why *w, const struct place *place,
+/* Returns the context for a body nested in `expr`: the prefix and the `with`
+ * modifiers of `expr`. */
+struct context context_nested(struct explainer *ex, const struct prefix *prefix,
     const struct ast_expr *expr);
-/* An empty scene in that world, its `with`s as constants. */
-struct scene why_scene_apart(struct why *w, const struct place *place,
+/* Returns a context with only the `with` modifiers, whose values are evaluated
+ * to constants. */
+struct context context_detached(struct explainer *ex, const struct prefix *prefix,
     const struct ast_expr *expr);
-void why_scene_add(struct why *w, struct scene *scene, struct ast_expr *expr);
 
-/* -- show.c: lines ---------------------------------------------------------- */
+/* Appends an expression to a context. */
+void context_add(struct explainer *ex, struct context *context, struct ast_expr *expr);
 
-/* Begins a line, indented; false where there is no room for it any more. */
-bool why_begin(struct why *w, unsigned indent);
-void why_end(struct why *w);
-void why_line(struct why *w, unsigned indent, const char *fmt, ...)
+/* output.c */
+
+/* Starts an indented line. Returns false if the line limit is reached. */
+bool explain_line_begin(struct explainer *ex, unsigned indent);
+
+/* Ends the current line. */
+void explain_line_end(struct explainer *ex);
+
+/* Writes a whole line, unless the line limit is reached. */
+void explain_line(struct explainer *ex, unsigned indent, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
-void why_value(struct why *w, struct value v);
-/* The distinct values of a column: "1, 2 or 3"; "undefined" without any. */
-void why_values(struct why *w, const struct vm_rows *rows, size_t column);
-/* The first line of a source text, cut. */
-void why_source(struct why *w, struct str text);
-/* Where an `else` has no braces, its condition has the place and the text of all
- * of it, as OPA has it. */
-bool why_is_else(struct str text);
 
-/* Does the expression give the variable its value? */
-bool why_gives(const struct ast_expr *expr, struct str var);
+/* Appends a value, truncated if it is long. */
+void explain_add_value(struct explainer *ex, struct value v);
+/* Appends the distinct values of a column, such as "1, 2 or 3", or "undefined". */
+void explain_add_values(struct explainer *ex, const struct vm_rows *rows, size_t column);
+/* Appends the first line of a source text, truncated if it is long. */
+void explain_add_source(struct explainer *ex, struct str text);
+/* Returns true if the text is a whole `else`. As in OPA, the condition of an
+ * `else` without braces has that location. */
+bool source_is_else(struct str text);
 
-/* -- term.c: what the parts of an expression are ---------------------------- */
+/* Returns true if the expression binds the variable. */
+bool expr_binds_var(const struct ast_expr *expr, struct str var);
 
-/* Appends ", where x is 1, input.y is undefined" for what `expr` is made of. */
-void why_parts(struct why *w, const struct place *place,
+/* operands.c */
+
+/* Appends the operand values of `expr`: ", where x is 1, input.y is undefined". */
+void explain_add_operands(struct explainer *ex, const struct prefix *prefix,
     const struct ast_expr *expr);
-/* A line where a number is compared with a string that is one. */
-void tell_types(struct why *w, unsigned indent, const struct place *place,
+/* Writes a hint if a number is compared with a numeric string. */
+void explain_types(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr);
-/* Lines about what is missing in a ref that is undefined. */
-void tell_missing(struct why *w, unsigned indent, const struct place *place,
+/* Writes which part of each undefined ref is missing. */
+void explain_missing(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr);
 
-/* -- body.c: conditions ----------------------------------------------------- */
+/* body.c */
 
-/* The expression that the user wrote, of which `expr` is all or a part. */
-const struct ast_expr *body_written(const struct ast_body *body,
+/* Returns the source expression from which `expr` was generated, or `expr`. */
+const struct ast_expr *body_source_expr(const struct ast_body *body,
     const struct ast_expr *expr);
-/* How much of a body holds: `body->n` if all of it does. */
-size_t body_reach(struct why *w, const struct scene *scene,
+/* Returns the length of the longest prefix that has a solution. */
+size_t body_satisfied_len(struct explainer *ex, const struct context *context,
     const struct ast_body *body);
-/* Appends "line 3: x > 1, where x is 0" about the expression that fails at the
- * place, ends the line, and goes on with lines about what is behind it. */
-void tell_failing(struct why *w, unsigned indent, const struct place *place);
-/* Lines for the conditions of a body that holds. */
-void tell_holding(struct why *w, unsigned indent, const struct scene *scene,
+/* Finishes the current line with the failing expression after the prefix, such
+ * as "line 3: x > 1, where x is 0", and then explains its cause. */
+void explain_failure(struct explainer *ex, unsigned indent, const struct prefix *prefix);
+/* Lists the conditions of a body that holds. */
+void explain_success(struct explainer *ex, unsigned indent, const struct context *context,
     const struct ast_body *body);
 
-/* -- why.c: rules ----------------------------------------------------------- */
+/* explain.c */
 
-/* What of a rule tree's node is asked for. */
+/* The rule tree node to explain, with its arguments or key. */
 struct subject {
 	const struct rule_node *node;
-	const struct value *args; /* of a function */
+	const struct value *args; /* For a function. */
 	size_t n_args;
-	struct value key; /* of a partial rule, or undefined */
+	struct value key; /* For a partial rule; otherwise VALUE_UNDEF. */
 };
 
-/* Lines about a node in the world of the scene, which has nothing before. */
-void tell_node(struct why *w, unsigned indent, const struct scene *scene,
+/* Explains a node. The context may contain only `with` modifiers. */
+void explain_node(struct explainer *ex, unsigned indent, const struct context *context,
     const struct subject *subject);
-/* Goes on with the rules that the failing expression at the place refers to. */
-void tell_rules_of(struct why *w, unsigned indent, const struct place *place,
+/* Explains the rules that a failing expression refers to. */
+void explain_referenced_rules(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr);

@@ -1,74 +1,74 @@
-/* Lines of an explanation, and what stands in them. */
+/* Formats the lines of an explanation, with limits on their number and length. */
 #include <stdarg.h>
 
 #include "rego/explain/internal.h"
 
 bool
-why_begin(struct why *w, unsigned indent)
+explain_line_begin(struct explainer *ex, unsigned indent)
 {
-	if (w->lines >= WHY_LINES_MAX)
+	if (ex->lines >= EXPLAIN_LINES_MAX)
 		return false;
-	w->lines++;
-	if (w->lines == WHY_LINES_MAX) {
-		buf_add_c(w->out, "... (there is more)\n");
+	ex->lines++;
+	if (ex->lines == EXPLAIN_LINES_MAX) {
+		buf_add_c(ex->out, "... (output truncated)\n");
 		return false;
 	}
 	for (unsigned i = 0; i < indent; i++)
-		buf_add_c(w->out, "  ");
+		buf_add_c(ex->out, "  ");
 	return true;
 }
 
 void
-why_end(struct why *w)
+explain_line_end(struct explainer *ex)
 {
-	buf_add_byte(w->out, '\n');
+	buf_add_byte(ex->out, '\n');
 }
 
 void
-why_line(struct why *w, unsigned indent, const char *fmt, ...)
+explain_line(struct explainer *ex, unsigned indent, const char *fmt, ...)
 {
 	va_list ap;
 
-	if (!why_begin(w, indent))
+	if (!explain_line_begin(ex, indent))
 		return;
 	va_start(ap, fmt);
-	buf_vprintf(w->out, fmt, ap);
+	buf_vprintf(ex->out, fmt, ap);
 	va_end(ap);
-	why_end(w);
+	explain_line_end(ex);
 }
 
-/* Adds as much of a text as there is room for, whole runes. */
+/* Appends at most `max` bytes of text, cut at a character boundary. */
 static void
-add_cut(struct why *w, struct str text, size_t max)
+add_truncated(struct explainer *ex, struct str text, size_t max)
 {
 	if (text.len <= max) {
-		buf_add_str(w->out, text);
+		buf_add_str(ex->out, text);
 		return;
 	}
 	text.len = max;
 	text.len = utf8_invalid_at(text);
-	buf_add_str(w->out, text);
-	buf_add_c(w->out, "...");
+	buf_add_str(ex->out, text);
+	buf_add_c(ex->out, "...");
 }
 
 void
-why_value(struct why *w, struct value v)
+explain_add_value(struct explainer *ex, struct value v)
 {
 	struct buf text = { 0 };
 
 	if (!value_defined(v)) {
-		buf_add_c(w->out, "undefined");
+		buf_add_c(ex->out, "undefined");
 		return;
 	}
 	value_to_rego(v, &text);
-	add_cut(w, buf_str(&text), WHY_VALUE_BYTES_MAX);
+	add_truncated(ex, buf_str(&text), EXPLAIN_VALUE_BYTES_MAX);
 	buf_fini(&text);
 }
 
 void
-why_values(struct why *w, const struct vm_rows *rows, size_t column)
+explain_add_values(struct explainer *ex, const struct vm_rows *rows, size_t column)
 {
-	struct value seen[WHY_VALUES_MAX];
+	struct value seen[EXPLAIN_VALUES_MAX];
 	size_t n = 0;
 	bool more = false;
 
@@ -78,32 +78,32 @@ why_values(struct why *w, const struct vm_rows *rows, size_t column)
 
 		while (k < n && !value_eq(seen[k], v))
 			k++;
-		more = k == WHY_VALUES_MAX;
+		more = k == EXPLAIN_VALUES_MAX;
 		if (k == n && !more)
 			seen[n++] = v;
 	}
 	if (n == 0)
-		buf_add_c(w->out, "undefined");
+		buf_add_c(ex->out, "undefined");
 	for (size_t i = 0; i < n; i++) {
 		if (i > 0)
-			buf_add_c(w->out, i + 1 == n && !more ? " or " : ", ");
-		why_value(w, seen[i]);
+			buf_add_c(ex->out, i + 1 == n && !more ? " or " : ", ");
+		explain_add_value(ex, seen[i]);
 	}
 	if (more)
-		buf_add_c(w->out, ", ...");
+		buf_add_c(ex->out, ", ...");
 }
 
 bool
-why_is_else(struct str text)
+source_is_else(struct str text)
 {
 	return str_starts_with(text, STR("else "));
 }
 
 void
-why_source(struct why *w, struct str text)
+explain_add_source(struct explainer *ex, struct str text)
 {
 	size_t n = 0;
-	ptrdiff_t at = why_is_else(text) ? str_find(text, STR(" if "), 0) : -1;
+	ptrdiff_t at = source_is_else(text) ? str_find(text, STR(" if "), 0) : -1;
 
 	if (at >= 0) {
 		text = str_from(text.p + at + 4, text.len - (size_t)at - 4);
@@ -112,7 +112,7 @@ why_source(struct why *w, struct str text)
 	}
 	while (n < text.len && text.p[n] != '\n' && text.p[n] != '\r')
 		n++;
-	add_cut(w, str_from(text.p, n), WHY_TEXT_MAX);
-	if (n < text.len && n <= WHY_TEXT_MAX)
-		buf_add_c(w->out, " ...");
+	add_truncated(ex, str_from(text.p, n), EXPLAIN_TEXT_MAX);
+	if (n < text.len && n <= EXPLAIN_TEXT_MAX)
+		buf_add_c(ex->out, " ...");
 }

@@ -1,10 +1,11 @@
-/* What an expression is made of, and the values of that. */
+/* Explains the operands of an expression: their values, missing fields and
+ * likely misspellings. */
 #include "rego/compile/compile.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
 #include "rego/explain/internal.h"
 
-enum { PARTS_MAX = 6 }; /* of an expression that are shown */
+enum { PARTS_MAX = 6 }; /* Operands shown per expression. */
 
 static bool
 is_variable(const struct ast_term *term, struct str name)
@@ -12,7 +13,7 @@ is_variable(const struct ast_term *term, struct str name)
 	return term->kind == TERM_VAR && str_eq(term->var, name);
 }
 
-/* An operator that the compiler has made is a plain name. */
+/* Returns true for `a = b`. A generated operator is a plain name. */
 static bool
 is_equation(const struct ast_expr *expr)
 {
@@ -24,7 +25,7 @@ is_equation(const struct ast_expr *expr)
 }
 
 bool
-why_gives(const struct ast_expr *expr, struct str var)
+expr_binds_var(const struct ast_expr *expr, struct str var)
 {
 	const struct ast_list *call = &expr->call;
 
@@ -35,24 +36,24 @@ why_gives(const struct ast_expr *expr, struct str var)
 	return expr->generated && is_variable(call->items[call->n - 1], var);
 }
 
-/* The parts of an expression that have a name in the source. */
+/* The operands of an expression that appear in the source. */
 struct parts {
 	struct arena *arena;
-	const struct place *place;
-	const struct var_set *bound; /* variables that have a value there */
-	struct str whole; /* the expression, which is no part of itself */
+	const struct prefix *prefix;
+	const struct var_set *bound; /* The variables bound at that point. */
+	struct str whole; /* The expression's own text, which is excluded. */
 	const struct ast_term *items[PARTS_MAX];
 	size_t n;
 };
 
-/* The source of a part; where that is an `else`, what it would be. */
+/* Returns an operand's source text, or prints it if its location is a whole `else`. */
 static struct str
 part_text(struct arena *arena, const struct ast_term *term)
 {
 	struct buf text = { 0 };
 	struct str ret = term->loc->text;
 
-	if (!why_is_else(ret))
+	if (!source_is_else(ret))
 		return ret;
 	print_term(term, &text);
 	ret = str_from(arena_strndup(arena, text.data, text.len), text.len);
@@ -73,20 +74,20 @@ parts_add(struct parts *parts, const struct ast_term *term)
 	parts->items[parts->n++] = term;
 }
 
-/* What a variable stands for whose own text is all of an `else`. */
+/* Adds the ref bound to a variable whose location is a whole `else`. */
 static void
 add_else_part(struct parts *parts, struct str var)
 {
-	for (size_t i = 0; i < parts->place->n; i++) {
-		const struct ast_expr *expr = parts->place->body->exprs[i];
+	for (size_t i = 0; i < parts->prefix->n; i++) {
+		const struct ast_expr *expr = parts->prefix->body->exprs[i];
 
-		if (why_gives(expr, var) && is_equation(expr) &&
+		if (expr_binds_var(expr, var) && is_equation(expr) &&
 		    expr->call.items[2]->kind == TERM_REF)
 			parts_add(parts, expr->call.items[2]);
 	}
 }
 
-/* Keeps the walk out of what is shown whole, and out of closures. */
+/* Collects operands, without descending into refs, calls or closures. */
 static bool
 visit_term(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -97,7 +98,7 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 	case TERM_CALL:
 		return true;
 	case TERM_VAR:
-		if (why_is_else(term->loc->text))
+		if (source_is_else(term->loc->text))
 			add_else_part(parts, term->var);
 		else if (var_set_has(parts->bound, term->var) &&
 		    !str_eq(term->loc->text, parts->whole))
@@ -115,13 +116,13 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 static void
-find_bound(struct why *w, const struct place *place, struct var_set *ret)
+find_bound(struct explainer *ex, const struct prefix *prefix, struct var_set *ret)
 {
-	struct ast_body done = { place->body->exprs, place->n };
+	struct ast_body done = { prefix->body->exprs, prefix->n };
 
-	vars_of_body(w->arena, ret, VARS_SAFETY,
-	    (struct ast_body *)&place->scene->before);
-	vars_of_body(w->arena, ret, VARS_SAFETY, &done);
+	vars_of_body(ex->arena, ret, VARS_SAFETY,
+	    (struct ast_body *)&prefix->context->before);
+	vars_of_body(ex->arena, ret, VARS_SAFETY, &done);
 }
 
 static bool
@@ -130,19 +131,19 @@ is_bound(const struct var_set *bound, const struct ast_term *term)
 	return term->kind == TERM_VAR && var_set_has(bound, term->var);
 }
 
-/* The first `n` parts of a ref. */
+/* Returns the first `n` parts of a ref. */
 static struct ast_term *
-ref_head(struct why *w, const struct ast_term *ref, size_t n)
+ref_head(struct explainer *ex, const struct ast_term *ref, size_t n)
 {
-	struct ast_term *head = arena_memdup(w->arena, ref, sizeof(*ref));
+	struct ast_term *head = arena_memdup(ex->arena, ref, sizeof(*ref));
 
 	head->list.n = n;
 	return head;
 }
 
-/* `some x in xs` has become `x = xs[i]`, in the place of xs. */
+/* Shows `xs` instead of `xs[i]`, which `some x in xs` was rewritten to. */
 static void
-domains_only(struct why *w, struct parts *parts)
+domains_only(struct explainer *ex, struct parts *parts)
 {
 	for (size_t i = 0; i < parts->n; i++) {
 		const struct ast_term *term = parts->items[i];
@@ -152,20 +153,20 @@ domains_only(struct why *w, struct parts *parts)
 			continue;
 		last = term->list.items[term->list.n - 1];
 		if (last->kind == TERM_VAR)
-			parts->items[i] = ref_head(w, term, term->list.n - 1);
+			parts->items[i] = ref_head(ex, term, term->list.n - 1);
 	}
 }
 
-/* The operands of an expression; those of a call without its operator. */
+/* Collects the operands of an expression, excluding the operator. */
 static void
-find_parts(struct why *w, const struct place *place,
+find_parts(struct explainer *ex, const struct prefix *prefix,
     const struct ast_expr *expr, const struct var_set *bound, struct parts *ret)
 {
 	struct ast_visitor visitor = { .term = visit_term, .ctx = ret };
 
-	*ret = (struct parts){ .arena = w->arena, .place = place,
+	*ret = (struct parts){ .arena = ex->arena, .prefix = prefix,
 		.bound = bound, .whole = expr->loc->text };
-	/* A variable on its own is a condition about its value. */
+	/* A lone variable is its own operand. */
 	if (expr->kind == EXPR_TERM && expr->term->kind == TERM_VAR)
 		ret->whole = (struct str){ 0 };
 	if (expr->kind == EXPR_TERM)
@@ -174,40 +175,40 @@ find_parts(struct why *w, const struct place *place,
 		ast_walk_term(&visitor, expr->every->domain);
 	if (expr->kind != EXPR_CALL)
 		return;
-	/* What a variable is given is its value. */
+	/* After an assignment, show only the variable. */
 	for (size_t i = 1; i < expr->call.n; i++)
 		if (i == 1 || !expr->from_assignment ||
 		    !is_bound(bound, expr->call.items[1]))
 			ast_walk_term(&visitor, expr->call.items[i]);
 	if (str_starts_with(expr->loc->text, STR("some ")))
-		domains_only(w, ret);
+		domains_only(ex, ret);
 }
 
 void
-why_parts(struct why *w, const struct place *place, const struct ast_expr *expr)
+explain_add_operands(struct explainer *ex, const struct prefix *prefix, const struct ast_expr *expr)
 {
 	struct var_set bound = { 0 };
 	struct parts parts;
 
-	find_bound(w, place, &bound);
-	find_parts(w, place, expr, &bound, &parts);
+	find_bound(ex, prefix, &bound);
+	find_parts(ex, prefix, expr, &bound, &parts);
 	for (size_t i = 0; i < parts.n; i++) {
 		struct vm_rows rows = { 0 };
 
-		IGNORE_RESULT(why_ask_term(w, place, expr, parts.items[i], &rows));
-		buf_add_c(w->out, i == 0 ? ", where " : ", ");
-		why_source(w, part_text(w->arena, parts.items[i]));
-		buf_add_c(w->out, " is ");
-		why_values(w, &rows, 0);
+		IGNORE_RESULT(subquery_term(ex, prefix, expr, parts.items[i], &rows));
+		buf_add_c(ex->out, i == 0 ? ", where " : ", ");
+		explain_add_source(ex, part_text(ex->arena, parts.items[i]));
+		buf_add_c(ex->out, " is ");
+		explain_add_values(ex, &rows, 0);
 	}
 }
 
-/* -- what is missing ---------------------------------------------------------- */
+/* Missing fields */
 
-/* The key of an object that is nearest to one that it has not; NULL where none
- * is near. */
+/* Returns the object's key with the smallest edit distance to `key`, or NULL if
+ * none is close. */
 static const struct value *
-near_key(struct value object, struct value key)
+find_similar_key(struct value object, struct value key)
 {
 	unsigned best = MAX(key.len / 3, 1);
 	const struct value *found = NULL;
@@ -228,16 +229,16 @@ near_key(struct value object, struct value key)
 }
 
 static void
-note_near(struct why *w, struct str path, struct value key, struct value near)
+record_near_miss(struct explainer *ex, struct str path, struct value key, struct value near)
 {
-	if (w->near == NULL && str_starts_with(path, STR("input")))
-		w->near = arena_printf(w->arena, STR_FMT " has no \"" STR_FMT
+	if (ex->near == NULL && str_starts_with(path, STR("input")))
+		ex->near = arena_printf(ex->arena, STR_FMT " has no \"" STR_FMT
 		    "\": did you mean \"" STR_FMT "\"?", STR_ARG(path),
 		    STR_ARG(value_str(key)), STR_ARG(value_str(near)));
 }
 
 static void
-tell_absent(struct why *w, unsigned indent, const struct ast_term *ref,
+explain_absent(struct explainer *ex, unsigned indent, const struct ast_term *ref,
     size_t n, struct value at)
 {
 	struct value key = ref->list.items[n]->scalar;
@@ -245,129 +246,130 @@ tell_absent(struct why *w, unsigned indent, const struct ast_term *ref,
 	struct buf path = { 0 };
 	struct ast_list head = { ref->list.items, n };
 
-	if (!why_begin(w, indent))
+	if (!explain_line_begin(ex, indent))
 		return;
 	plan_print_path(&head, 0, &path);
 	if (at.tag == VALUE_OBJECT && key.tag == VALUE_STRING)
-		near = near_key(at, key);
-	buf_printf(w->out, "%s ", path.len > 0 && !var_is_generated(
+		near = find_similar_key(at, key);
+	buf_printf(ex->out, "%s ", path.len > 0 && !var_is_generated(
 	    buf_str(&path)) ? buf_cstr(&path) : "it");
 	if (!value_is_collection(at)) {
-		buf_printf(w->out, "is %s, which has no ", value_type_name(at));
-		why_value(w, key);
+		buf_printf(ex->out, "is %s, which has no ", value_type_name(at));
+		explain_add_value(ex, key);
 	} else {
-		buf_add_c(w->out, "has no ");
-		why_value(w, key);
+		buf_add_c(ex->out, "has no ");
+		explain_add_value(ex, key);
 	}
 	if (near != NULL) {
-		buf_add_c(w->out, "; hint: it has ");
-		why_value(w, *near);
-		note_near(w, buf_str(&path), key, *near);
+		buf_add_c(ex->out, "; hint: it has ");
+		explain_add_value(ex, *near);
+		record_near_miss(ex, buf_str(&path), key, *near);
 	}
-	why_end(w);
+	explain_line_end(ex);
 	buf_fini(&path);
 }
 
-/* The first part of a ref into data at which there is neither a document nor a
- * package or rule. All of data is not evaluated for that. */
+/* Reports the first part of a `data` ref that is neither a document, a package
+ * nor a rule, without evaluating all of `data`. */
 static void
-tell_data(struct why *w, unsigned indent, const struct ast_term *ref)
+explain_data(struct explainer *ex, unsigned indent, const struct ast_term *ref)
 {
-	const struct rule_node *node = w->plan->compiled->root;
-	struct value base = w->eval.data;
+	const struct rule_node *node = ex->plan->compiled->root;
+	struct value base = ex->eval.data;
 
 	for (size_t i = 1; i < ref->list.n; i++) {
 		struct value key = ref->list.items[i]->scalar;
 
 		if (node != NULL && node->n_rules > 0)
-			return; /* which is told as a rule */
+			return; /* The rule is explained separately. */
 		if (node != NULL)
 			node = rule_node_child(node, key);
 		base = value_get(base, key);
 		if (node != NULL || value_defined(base))
 			continue;
-		if (why_begin(w, indent)) {
+		if (explain_line_begin(ex, indent)) {
 			struct ast_list head = { ref->list.items, i };
 
-			plan_print_path(&head, 0, w->out);
-			buf_add_c(w->out, " has no ");
-			why_value(w, key);
-			why_end(w);
+			plan_print_path(&head, 0, ex->out);
+			buf_add_c(ex->out, " has no ");
+			explain_add_value(ex, key);
+			explain_line_end(ex);
 		}
 		return;
 	}
 }
 
-/* Says how far a ref of constants leads. Rules on its way are told elsewhere. */
+/* Reports where a constant ref becomes undefined. Rules on its path are
+ * explained separately. */
 static void
-tell_ref(struct why *w, unsigned indent, const struct place *place,
+explain_ref(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr, const struct ast_term *ref)
 {
 	const struct ast_term *head = ref->list.items[0];
 	struct vm_rows rows;
 	size_t n = ref->list.n;
 
-	if (n < 2 || why_ask_term(w, place, expr, ref, &rows))
+	if (n < 2 || subquery_term(ex, prefix, expr, ref, &rows))
 		return;
 	for (size_t i = 1; i < n; i++)
 		if (ref->list.items[i]->kind != TERM_SCALAR)
 			return;
 	if (head->kind == TERM_VAR && str_eq_c(head->var, "data")) {
-		tell_data(w, indent, ref);
+		explain_data(ex, indent, ref);
 		return;
 	}
 	while (--n > 0) {
-		struct ast_term *part = ref_head(w, ref, n);
+		struct ast_term *part = ref_head(ex, ref, n);
 
-		if (!why_ask_term(w, place, expr, part, &rows))
+		if (!subquery_term(ex, prefix, expr, part, &rows))
 			continue;
-		tell_absent(w, indent, ref, n, rows.list.items[0].values[0]);
+		explain_absent(ex, indent, ref, n, rows.list.items[0].values[0]);
 		return;
 	}
 	if (head->kind == TERM_VAR && str_eq_c(head->var, "input"))
-		why_line(w, indent, "there is no input");
+		explain_line(ex, indent, "there is no input");
 }
 
 void
-tell_missing(struct why *w, unsigned indent, const struct place *place,
+explain_missing(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr)
 {
 	struct var_set bound = { 0 };
 	struct parts parts;
 
-	find_bound(w, place, &bound);
-	find_parts(w, place, expr, &bound, &parts);
+	find_bound(ex, prefix, &bound);
+	find_parts(ex, prefix, expr, &bound, &parts);
 	for (size_t i = 0; i < parts.n; i++)
 		if (parts.items[i]->kind == TERM_REF)
-			tell_ref(w, indent, place, expr, parts.items[i]);
+			explain_ref(ex, indent, prefix, expr, parts.items[i]);
 }
 
-/* -- types --------------------------------------------------------------------- */
+/* Type mismatches */
 
 static bool
-is_number_text(struct why *w, struct value v)
+is_number_text(struct explainer *ex, struct value v)
 {
 	struct value number;
 
 	return v.tag == VALUE_STRING &&
-	    value_number_parse(w->arena, value_str(v), &number, NULL) == OK;
+	    value_number_parse(ex->arena, value_str(v), &number, NULL) == OK;
 }
 
 void
-tell_types(struct why *w, unsigned indent, const struct place *place,
+explain_types(struct explainer *ex, unsigned indent, const struct prefix *prefix,
     const struct ast_expr *expr)
 {
 	struct vm_rows rows;
 	struct value a, b;
 
 	if (expr->kind != EXPR_CALL || expr->call.n < 3 ||
-	    compiled_find(w->plan->compiled, expr->call.items[0]) != NULL ||
-	    !why_ask_terms(w, place, expr, expr->call.items + 1, 2, &rows))
+	    compiled_find(ex->plan->compiled, expr->call.items[0]) != NULL ||
+	    !subquery_terms(ex, prefix, expr, expr->call.items + 1, 2, &rows))
 		return;
 	a = rows.list.items[0].values[0];
 	b = rows.list.items[0].values[1];
-	if ((value_is_number(a) && is_number_text(w, b)) ||
-	    (value_is_number(b) && is_number_text(w, a)))
-		why_line(w, indent, "hint: one is a number and one a string; "
-		    "to_number() makes a number of a string");
+	if ((value_is_number(a) && is_number_text(ex, b)) ||
+	    (value_is_number(b) && is_number_text(ex, a)))
+		explain_line(ex, indent, "hint: a number is compared with a "
+		    "string; convert the string with to_number()");
 }

@@ -1,46 +1,48 @@
-/* `x = input.user; x > 3` is `input.user > 3`: a variable that only carries what a
- * term says gives its place to the term.
+/* Copy propagation for residual bodies: `x = input.user; x > 3` becomes
+ * `input.user > 3`.
  *
- * The equation also says that the term is defined. So one of the variable's places
- * must say that, too: an operand of an expression that is neither negated, nor in
- * another world, nor inside of a closure. */
+ * The equation also requires the term to be defined, so at least one use of the
+ * variable must be strict: an operand of an expression that is not negated, not
+ * under a `with` and not inside a closure. */
 #include "rego/partial/internal.h"
 
 enum {
-	TIDY_PAIR_FUEL = 8, /* each expression is looked at for each */
-	TIDY_COPIED_MAX = 16, /* nodes of a term that is put in several places */
-	TIDY_MOVED_MAX = 100, /* and in one: so it is not deeper than parsers read */
+	FUEL_PER_PAIR = 8, /* The pass examines every pair of expressions. */
+	COPIED_NODES_MAX = 16, /* Nodes of a term with several uses. */
+	/* Nodes of a term with one use, so that the result stays parseable. */
+	MOVED_NODES_MAX = 100,
 };
 
-/* A variable's places in a body. */
-struct places {
+/* The uses of a variable in a body. */
+struct var_uses {
 	struct str var;
-	const struct ast_term *term; /* what stands for it */
-	size_t all, firm; /* those that say that it is defined */
-	bool fixed; /* one of them takes only a variable */
+	const struct ast_term *term; /* Its replacement. */
+	size_t all, strict; /* Strict uses require it to be defined. */
+	bool fixed; /* Some use cannot be replaced. */
 	bool replace;
 	struct partial *partial;
 };
 
-/* `a.b` for `x` in `x.c`. */
+/* Splices a ref into the head of another: `a.b` for `x` in `x.c`. */
 static void
-join(struct places *p, struct ast_list *ref)
+join(struct var_uses *p, struct ast_list *ref)
 {
-	const struct ast_list *by = &p->term->list;
-	struct ast_list joined = { .n = by->n + ref->n - 1 };
+	const struct ast_list *replacement = &p->term->list;
+	struct ast_list joined = { .n = replacement->n + ref->n - 1 };
 
 	joined.items = arena_array(p->partial->arena, joined.n,
 	    sizeof(*joined.items));
-	for (size_t i = 0; i < by->n; i++)
-		joined.items[i] = by->items[i];
+	for (size_t i = 0; i < replacement->n; i++)
+		joined.items[i] = replacement->items[i];
 	for (size_t i = 1; i < ref->n; i++)
-		joined.items[by->n + i - 1] = ref->items[i];
+		joined.items[replacement->n + i - 1] = ref->items[i];
 	*ref = joined;
 }
 
-/* In a path of data the number 2 finds the key "2", too. */
+/* Returns true if joining changes a lookup: in a `data` path, the number 2 also
+ * matches the key "2". */
 static bool
-reads_otherwise(const struct ast_term *ref, const struct ast_list *keys)
+changes_lookup(const struct ast_term *ref, const struct ast_list *keys)
 {
 	for (size_t i = 0; ast_is_var(ref->list.items[0], "data") && i < keys->n; i++)
 		if (keys->items[i]->kind == TERM_SCALAR &&
@@ -52,7 +54,7 @@ reads_otherwise(const struct ast_term *ref, const struct ast_list *keys)
 static bool
 visit_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct places *p = visitor->ctx;
+	struct var_uses *p = visitor->ctx;
 
 	if (term->kind == TERM_REF && term->list.items[0]->kind == TERM_VAR &&
 	    str_eq(term->list.items[0]->var, p->var)) {
@@ -60,7 +62,8 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 			term->list.n - 1 };
 
 		p->all++;
-		p->fixed |= p->term->kind != TERM_REF || reads_otherwise(p->term, &rest);
+		p->fixed |= p->term->kind != TERM_REF ||
+		    changes_lookup(p->term, &rest);
 		ast_walk_list(visitor, &rest);
 		if (p->replace)
 			join(p, &term->list);
@@ -74,9 +77,9 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 	return true;
 }
 
-/* Is the variable in a term that has a value only if the variable has one? */
+/* Returns true if the term is undefined whenever the variable is. */
 static bool
-is_firm(const struct ast_term *term, struct str var)
+is_strict_use(const struct ast_term *term, struct str var)
 {
 	bool found = false;
 
@@ -85,15 +88,16 @@ is_firm(const struct ast_term *term, struct str var)
 	if (term->kind == TERM_REF || term->kind == TERM_ARRAY ||
 	    term->kind == TERM_CALL)
 		for (size_t i = 0; i < term->list.n && !found; i++)
-			found = is_firm(term->list.items[i], var);
+			found = is_strict_use(term->list.items[i], var);
 	return found;
 }
 
-/* Under a `with`, however deep it stands, the term may say something else. */
+/* A use under a `with`, at any depth, cannot be replaced, because the term may
+ * have another value there. */
 static bool
 visit_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
-	struct places *p = visitor->ctx;
+	struct var_uses *p = visitor->ctx;
 	size_t before = p->all;
 
 	if (expr->n_with == 0)
@@ -105,7 +109,7 @@ visit_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 }
 
 static void
-count_places(struct places *p, struct ast_expr *expr)
+count_uses(struct var_uses *p, struct ast_expr *expr)
 {
 	struct ast_visitor visitor = { .term = visit_term, .expr = visit_expr,
 		.ctx = p, .no_constants = true };
@@ -115,14 +119,14 @@ count_places(struct places *p, struct ast_expr *expr)
 	if (p->all == before || expr->negated || expr->n_with > 0)
 		return;
 	if (expr->kind == EXPR_TERM) {
-		p->firm += is_firm(expr->term, p->var);
+		p->strict += is_strict_use(expr->term, p->var);
 	} else if (expr->kind == EXPR_CALL) {
 		const struct ast_term *last =
 		    expr->call.items[expr->call.n - 1];
 
 		for (size_t i = 1; i < expr->call.n; i++)
-			p->firm += is_firm(expr->call.items[i], p->var);
-		/* It may be what the call gives. */
+			p->strict += is_strict_use(expr->call.items[i], p->var);
+		/* The variable may be the call's output. */
 		if (!partial_is_eq(expr) && last->kind == TERM_VAR &&
 		    str_eq(last->var, p->var) &&
 		    partial_has_output(p->partial, expr))
@@ -142,9 +146,9 @@ has_wildcard(struct arena *arena, struct ast_term *term)
 	return false;
 }
 
-/* What the expression says that a variable is, `*ret_var`; NULL = nothing. */
+/* Returns the term that the expression binds to `*ret_var`, or NULL. */
 static struct ast_term *
-carried(struct partial *p, const struct ast_expr *expr, size_t side,
+bound_term(struct partial *p, const struct ast_expr *expr, size_t side,
     struct ast_term **ret_var)
 {
 	const struct ast_list *call = &expr->call;
@@ -177,8 +181,9 @@ shares_any(struct arena *arena, const struct ast_expr *expr, const struct var_se
 	return false;
 }
 
-/* With the term at `to` instead of `at`, is each of its variables still bound before it
- * is needed? `inner` has them; those that are bound before either place are taken out. */
+/* Returns true if the body stays safe when the term moves from `at` to `to`.
+ * `inner` holds the term's variables; those bound before both positions are
+ * removed from it. */
 static bool
 stays_safe(struct partial *p, const struct ast_body *body, size_t at, size_t to,
     struct var_set *inner)
@@ -204,10 +209,10 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
     const struct var_set *kept, const struct var_set *given)
 {
 	struct ast_term *var;
-	struct ast_term *term = carried(p, body->exprs[at], side, &var);
-	struct places places = { .partial = p, .term = term };
+	struct ast_term *term = bound_term(p, body->exprs[at], side, &var);
+	struct var_uses uses = { .partial = p, .term = term };
 	struct var_set inner = { 0 };
-	size_t first = 0; /* of the variable's other places */
+	size_t first = 0; /* The index of the first use. */
 
 	if (term == NULL || var->kind != TERM_VAR ||
 	    (term->kind != TERM_SCALAR && term->kind != TERM_VAR &&
@@ -218,21 +223,21 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 	vars_of_term(p->scratch, &inner, VARS_SKIP_CALL_HEAD, term);
 	if (var_set_has(&inner, var->var))
 		return false;
-	places.var = var->var;
+	uses.var = var->var;
 	for (size_t i = 0; i < body->n; i++) {
 		if (i != at)
-			count_places(&places, body->exprs[i]);
-		first += places.all == 0;
+			count_uses(&uses, body->exprs[i]);
+		first += uses.all == 0;
 	}
-	if (places.fixed || places.firm == 0 ||
-	    partial_size(term) > (places.all > 1 ? TIDY_COPIED_MAX : TIDY_MOVED_MAX))
+	if (uses.fixed || uses.strict == 0 ||
+	    partial_size(term) >
+		(uses.all > 1 ? COPIED_NODES_MAX : MOVED_NODES_MAX))
 		return false;
-	if (places.all > 1 &&
+	if (uses.all > 1 &&
 	    (term->kind == TERM_CALL || has_wildcard(p->scratch, term)))
 		return false;
-	/* A closure needs variables that are bound before it: not by what is only
-	 * true behind it. */
-	if (places.all > places.firm && !term_is_ground(term))
+	/* The variables of a closure must be bound before it. */
+	if (uses.all > uses.strict && !term_is_ground(term))
 		return false;
 	VAR_SET_EACH(e, &inner) {
 		if (var_is_root(e->var) || var_set_has(given, e->var))
@@ -240,21 +245,21 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 	}
 	if (!stays_safe(p, body, at, first, &inner))
 		return false;
-	places.replace = true;
+	uses.replace = true;
 	for (size_t i = 0; i < body->n; i++)
 		if (i != at)
-			count_places(&places, body->exprs[i]);
+			count_uses(&uses, body->exprs[i]);
 	return true;
 }
 
 void
-partial_tidy(struct partial *p, struct ast_body *body,
+partial_propagate_copies(struct partial *p, struct ast_body *body,
     const struct var_set *kept, const struct var_set *given)
 {
-	uint64_t cost = (uint64_t)body->n * body->n * TIDY_PAIR_FUEL;
+	uint64_t cost = (uint64_t)body->n * body->n * FUEL_PER_PAIR;
 	size_t before;
 
-	/* It is right without, too: what must be done goes first. */
+	/* The pass is optional, so it must leave fuel for the required work. */
 	do {
 		before = body->n;
 		if (cost > p->eval.limits.fuel / 2 || !partial_spend(p, cost))

@@ -1,4 +1,5 @@
-/* What is known is a query, which the plain evaluator answers. */
+/* Evaluates fully known expressions as subqueries on the VM, and turns their
+ * solutions into branches. */
 #include "rego/partial/internal.h"
 #include "rego/syntax/print.h"
 
@@ -16,27 +17,28 @@ partial_is_large(struct value v)
 	return len > PARTIAL_VALUE_MAX;
 }
 
-/* Its solutions, as the values of `outputs`. False where there is no answer. */
+/* Runs an expression and returns its solutions as the values of `outputs`.
+ * Returns false if they are unavailable. */
 static bool
 run(struct partial *p, struct arena *arena, struct ast_expr *expr,
     const struct var_set *outputs, struct vm_rows *ret)
 {
-	struct rego_errors unsaid = { .arena = arena };
+	struct rego_errors ignored = { .arena = arena };
 	struct compiled_query query = { .body = { &expr, 1 } };
 	struct ir_func *func;
 	uint64_t used = 0;
 	enum err e;
 
-	if (!partial_spend(p, PARTIAL_ASK_FUEL))
+	if (!partial_spend(p, PARTIAL_SUBQUERY_FUEL))
 		return false;
 	query.vars = arena_zalloc(arena, outputs->n * sizeof(*query.vars));
 	VAR_SET_EACH(o, outputs)
 	query.vars[query.n_vars++].var = o->var;
-	if (plan_query(p->plan, arena, &query, &func, &unsaid) != OK)
+	if (plan_query(p->plan, arena, &query, &func, &ignored) != OK)
 		return false;
 	p->eval.fuel_used = &used;
 	e = vm_run(&p->plan->program, func, &p->eval, arena, ret,
-	    p->errors != NULL ? p->errors : &unsaid);
+	    p->errors != NULL ? p->errors : &ignored);
 	if (e != OK && p->errors != NULL)
 		p->stopped = e;
 	if (!partial_spend(p, used) || e != OK)
@@ -51,10 +53,8 @@ run(struct partial *p, struct arena *arena, struct ast_expr *expr,
 	return true;
 }
 
-/* Many ways ask for the same documents, and rules are remembered within one question
- * only. */
 bool
-partial_ask_ref(struct partial *p, struct ast_term *ref, struct value *ret)
+partial_eval_ref(struct partial *p, struct ast_term *ref, struct value *ret)
 {
 	struct ast_term *var = partial_var(p, STR("__constant__"));
 	const char *text = print_term_kept(p->arena, ref);
@@ -77,10 +77,10 @@ partial_ask_ref(struct partial *p, struct ast_term *ref, struct value *ret)
 	return true;
 }
 
-/* Of `true` and `1 = 2`, in which most ways end. */
+/* Evaluates `true`, `1 = 2` and similar without the VM. Most branches end in these. */
 static bool
 compare_constants(struct partial *p, const struct ast_expr *expr,
-    struct partial_ways *ret)
+    struct partial_branches *ret)
 {
 	struct partial_side side;
 
@@ -90,14 +90,14 @@ compare_constants(struct partial *p, const struct ast_expr *expr,
 		return false;
 	if (expr->negated != (side.other == NULL ? side.term->scalar.tag != VALUE_FALSE :
 	    value_eq(side.term->scalar, side.other->scalar)))
-		(void)partial_way(p, ret, 0);
+		(void)partial_add_branch(p, ret, 0);
 	return true;
 }
 
-/* `x = data.a.b`, as most questions are. */
+/* Evaluates the common form `x = data.a.b` through the cache. */
 static bool
-ask_document(struct partial *p, const struct ast_expr *expr,
-    struct partial_ways *ret)
+eval_document(struct partial *p, const struct ast_expr *expr,
+    struct partial_branches *ret)
 {
 	struct partial_side side;
 	struct value v;
@@ -107,19 +107,19 @@ ask_document(struct partial *p, const struct ast_expr *expr,
 		const struct ast_list *ref = &side.term->list;
 
 		if (side.term->kind != TERM_REF || ref->items[0]->kind != TERM_VAR ||
-		    !term_is_ground(side.term) || !partial_ask_ref(p, side.term, &v))
+		    !term_is_ground(side.term) || !partial_eval_ref(p, side.term, &v))
 			continue;
 		if (value_defined(v))
-			partial_add(partial_way(p, ret, 1),
-			    partial_instead(p, &side, partial_constant(p, v)));
+			partial_add(partial_add_branch(p, ret, 1),
+			    partial_replace_side(p, &side, partial_constant(p, v)));
 		return true;
 	}
 	return false;
 }
 
-/* -- what an expression binds ---------------------------------------------------------- */
+/* Output variables */
 
-struct mention {
+struct var_search {
 	struct str var;
 	bool found;
 };
@@ -127,7 +127,7 @@ struct mention {
 static bool
 find_var(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct mention *m = visitor->ctx;
+	struct var_search *m = visitor->ctx;
 
 	m->found |= term->kind == TERM_VAR && str_eq(term->var, m->var);
 	return m->found;
@@ -137,7 +137,7 @@ static bool
 is_used_later(struct partial *p, struct str var, const struct partial_goal *goals,
     const struct ast_head *head)
 {
-	struct mention m = { var, false };
+	struct var_search m = { var, false };
 	struct ast_visitor visitor = { .term = find_var, .ctx = &m,
 		.no_constants = true };
 
@@ -148,12 +148,12 @@ is_used_later(struct partial *p, struct str var, const struct partial_goal *goal
 	return m.found;
 }
 
-/* Solutions that differ only in what nobody uses are one. They are told apart by their
- * texts, for builtins can tell 1 from 1.0. */
+/* Drops solutions that differ only in unused variables. They are compared as
+ * text, because builtins can distinguish 1 from 1.0. */
 static void
-drop_repeats(struct partial *p, struct vm_rows *rows, size_t n_outputs)
+drop_duplicates(struct partial *p, struct vm_rows *rows, size_t n_outputs)
 {
-	struct value *all = arena_array(p->asking, rows->list.n, sizeof(*all));
+	struct value *all = arena_array(p->subquery_arena, rows->list.n, sizeof(*all));
 	struct var_set seen = { 0 };
 	size_t n = 0;
 
@@ -166,7 +166,7 @@ drop_repeats(struct partial *p, struct vm_rows *rows, size_t n_outputs)
 
 		if (!partial_spend(p, value_bulk(row)))
 			break;
-		(void)var_set_add(p->asking, &seen, str_from_c(print_term_kept(p->asking,
+		(void)var_set_add(p->subquery_arena, &seen, str_from_c(print_term_kept(p->subquery_arena,
 		    &(struct ast_term){ .kind = TERM_SCALAR, .scalar = row })));
 		if (seen.n > n)
 			rows->list.items[n++] = rows->list.items[i];
@@ -175,16 +175,16 @@ drop_repeats(struct partial *p, struct vm_rows *rows, size_t n_outputs)
 }
 
 bool
-partial_ask(struct partial *p, struct ast_expr *expr,
+partial_eval_known(struct partial *p, struct ast_expr *expr,
     const struct partial_goal *goals, const struct ast_head *head,
-    struct partial_ways *ret)
+    struct partial_branches *ret)
 {
 	struct var_set vars = { 0 }, outputs = { 0 };
-	/* An evaluation takes far more than what it gives; but a trace keeps all. */
-	struct arena *arena = p->eval.trace != NULL ? p->arena : p->asking;
+	/* Evaluate in a temporary arena, unless a trace refers to the values. */
+	struct arena *arena = p->eval.trace != NULL ? p->arena : p->subquery_arena;
 	struct vm_rows rows = { 0 };
 
-	if (compare_constants(p, expr, ret) || ask_document(p, expr, ret))
+	if (compare_constants(p, expr, ret) || eval_document(p, expr, ret))
 		return true;
 	if (!expr->negated && (expr->kind == EXPR_TERM || expr->kind == EXPR_CALL))
 		vars_of_expr(p->arena, &vars, VARS_SAFETY, expr);
@@ -193,22 +193,22 @@ partial_ask(struct partial *p, struct ast_expr *expr,
 		    is_used_later(p, e->var, goals, head))
 			(void)var_set_add(p->arena, &outputs, e->var);
 	}
-	arena_reset(p->asking);
+	arena_reset(p->subquery_arena);
 	if (!run(p, arena, expr, &outputs, &rows))
 		return false;
 	if (rows.list.n > 1)
-		drop_repeats(p, &rows, outputs.n);
-	if (!partial_ways_fit(p, ret, rows.list.n))
+		drop_duplicates(p, &rows, outputs.n);
+	if (!partial_branches_fit(p, ret, rows.list.n))
 		return false;
 	for (size_t i = 0; i < rows.list.n; i++) {
-		struct ast_body *way = partial_way(p, ret, outputs.n);
+		struct ast_body *branch = partial_add_branch(p, ret, outputs.n);
 
 		VAR_SET_EACH(o, &outputs) {
-			struct value v = rows.list.items[i].values[way->n];
+			struct value v = rows.list.items[i].values[branch->n];
 
 			if (!partial_spend(p, value_bulk(v)))
 				return false;
-			partial_add(way, partial_equation(p, expr, partial_var(p, o->var),
+			partial_add(branch, partial_equation(p, expr, partial_var(p, o->var),
 			    partial_constant(p, value_copy(p->arena, v))));
 		}
 	}

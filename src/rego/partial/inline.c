@@ -1,29 +1,32 @@
-/* The bodies of rules in the place of what names these rules.
+/* Rule inlining for partial evaluation: replaces a reference to rules with
+ * their bodies.
  *
- * That says the same where the ref goes as far as each rule's value or member: what is
- * put together of several rules is there even without any. And what names them must need
- * one of them: `default` and `else` hold where others do not.
+ * This is sound if the ref reaches the value or a member of each rule, since a
+ * collection built from several rules exists even if none holds. The reference
+ * must also need one of the bodies to hold, which excludes `default` and
+ * `else`.
  *
- * Two rules that have different values at once are an error, and in their place two
- * ways. Of a query that is accepted, as in OPA; rules take in only those that cannot be
- * such. */
+ * Two rules with different values are a conflict, but become two branches when
+ * inlined. As in OPA, this is accepted for queries. Rules inline only those
+ * that cannot conflict. */
 #include "rego/partial/internal.h"
 
-/* What names rules. */
-struct mention {
+/* A ref or a call that refers to rules. */
+struct rule_use {
 	const struct ast_expr *expr;
-	const struct partial_side *side; /* NULL for a call */
+	const struct partial_side *side; /* NULL for a call. */
 	const struct ast_list *ref;
-	struct ast_list args; /* of a call */
-	struct ast_term *result; /* what the value equals; NULL = it holds */
+	struct ast_list args; /* The arguments of a call. */
+	/* The term that the value must equal; NULL if it is a condition. */
+	struct ast_term *result;
 	struct partial_rules rules;
 };
 
-/* -- which rules ------------------------------------------------------------------ */
+/* Selecting rules */
 
-/* Can the default's value be what is asked for? */
+/* Returns true if the default value could satisfy the reference. */
 static bool
-default_counts(struct partial *p, const struct mention *m,
+default_counts(struct partial *p, const struct rule_use *m,
     const struct ast_rule *rule)
 {
 	struct value v, other;
@@ -43,14 +46,15 @@ default_counts(struct partial *p, const struct mention *m,
 	return !partial_value(p, m->result, &other) || value_eq(v, other);
 }
 
-/* False where the rule cannot be taken in. */
+/* Adds a rule to the candidates. Returns false if it prevents inlining. */
 static bool
-add_rule(struct partial *p, struct mention *m, struct ast_rule *rule)
+add_rule(struct partial *p, struct rule_use *m, struct ast_rule *rule)
 {
 	bool is_function = rule->head.args.n > 0;
 
 	if (is_function && m->side != NULL)
-		return m->ref->n >= rule->path.n; /* it has no value, but its package */
+		/* A function has no value, but its package does. */
+		return m->ref->n >= rule->path.n;
 	if (rule->else_rule != NULL ||
 	    m->ref->n < rule->path.n + (rule_kind(rule) == RULE_MULTI_VALUE))
 		return false;
@@ -60,10 +64,10 @@ add_rule(struct partial *p, struct mention *m, struct ast_rule *rule)
 	return true;
 }
 
-/* Of the node that the first `i` parts of the ref lead to, and of those below it.
- * Recursion is as deep as the longest path of a rule. */
+/* Adds the rules at and below the node that the first `i` parts of the ref lead
+ * to. The longest rule path bounds the recursion. */
 static bool
-add_rules(struct partial *p, struct mention *m, const struct rule_node *node,
+add_rules(struct partial *p, struct rule_use *m, const struct rule_node *node,
     size_t i)
 {
 	bool can = partial_spend(p, node->n_rules + 1);
@@ -98,35 +102,35 @@ cannot_conflict(const struct partial_rules *rules)
 	return true;
 }
 
-/* -- their bodies ----------------------------------------------------------------- */
+/* Substituting bodies */
 
-/* The equations between what is asked for and a rule's head: those that are sure to
- * need nothing of the body go before it, where they spare most of its ways. */
+/* The equations between the reference and a rule's head. Those that do not
+ * depend on the body go before it, where they prune branches. */
 struct matches {
-	struct ast_body before, behind;
+	struct ast_body before, after;
 };
 
 static void
-match(struct partial *p, const struct mention *m, struct ast_term *asked,
+match(struct partial *p, const struct rule_use *m, struct ast_term *requested,
     struct ast_term *own, struct matches *ret)
 {
-	bool early = asked->kind == TERM_SCALAR &&
+	bool early = requested->kind == TERM_SCALAR &&
 	    (own->kind == TERM_VAR || own->kind == TERM_SCALAR);
 
-	partial_add(early ? &ret->before : &ret->behind,
-	    partial_equation(p, m->expr, asked, own));
+	partial_add(early ? &ret->before : &ret->after,
+	    partial_equation(p, m->expr, requested, own));
 }
 
 static void
-put_in(struct partial *p, const struct mention *m, const struct ast_rule *rule,
-    struct partial_ways *ret)
+inline_rule(struct partial *p, const struct rule_use *m,
+    const struct ast_rule *rule, struct partial_branches *ret)
 {
 	size_t at = rule->path.n, room = at + m->args.n + 2;
 	struct matches all = {
 		{ arena_array(p->arena, room, sizeof(struct ast_expr *)), 0 },
 		{ arena_array(p->arena, room, sizeof(struct ast_expr *)), 0 } };
 	struct ast_term *value = rule->head.value;
-	struct ast_body *way = partial_way(p, ret, room + rule->body.n);
+	struct ast_body *branch = partial_add_branch(p, ret, room + rule->body.n);
 
 	for (size_t i = 0; i < m->args.n; i++)
 		partial_add(&all.before, partial_equation(p, m->expr,
@@ -140,36 +144,36 @@ put_in(struct partial *p, const struct mention *m, const struct ast_rule *rule,
 		match(p, m, m->ref->items[at++], value, &all);
 	}
 	value = partial_ref(p, value, m->ref, at);
-	partial_add_all(way, &all.before);
-	partial_add_all(way, &rule->body);
-	partial_add_all(way, &all.behind);
-	partial_add(way, m->side != NULL ? partial_instead(p, m->side, value) :
+	partial_add_all(branch, &all.before);
+	partial_add_all(branch, &rule->body);
+	partial_add_all(branch, &all.after);
+	partial_add(branch, m->side != NULL ? partial_replace_side(p, m->side, value) :
 	    m->result != NULL ? partial_equation(p, m->expr, m->result, value) :
-				partial_holds(p, m->expr, value));
+				partial_term_expr(p, m->expr, value));
 }
 
 static bool
-inline_rules(struct partial *p, struct mention *m, struct partial_ways *ret)
+inline_rules(struct partial *p, struct rule_use *m, struct partial_branches *ret)
 {
-	if (!p->how->inlines || p->kept.n > PARTIAL_EXPRS_MAX ||
+	if (!p->options->inlines || p->kept.n > PARTIAL_EXPRS_MAX ||
 	    arena_bytes(p->arena) - p->bytes_before > PARTIAL_INLINED_MAX ||
-	    !ast_is_var(m->ref->items[0], "data") || partial_is_whole(p, m->ref) ||
+	    !ast_is_var(m->ref->items[0], "data") || partial_is_preserved(p, m->ref) ||
 	    !partial_is_virtual(p, m->ref) ||
 	    !add_rules(p, m, p->plan->compiled->root, 1) ||
 	    (p->errors == NULL && !cannot_conflict(&m->rules)) ||
-	    !partial_ways_fit(p, ret, m->rules.n))
+	    !partial_branches_fit(p, ret, m->rules.n))
 		return false;
 	for (size_t i = 0; i < m->rules.n; i++)
-		put_in(p, m, partial_fresh_rule(p, m->rules.items[i]), ret);
+		inline_rule(p, m, partial_fresh_rule(p, m->rules.items[i]), ret);
 	p->folded = true;
 	return true;
 }
 
 bool
 partial_inline_ref(struct partial *p, const struct partial_side *side,
-    struct partial_ways *ret)
+    struct partial_branches *ret)
 {
-	struct mention m = { .expr = side->expr, .side = side,
+	struct rule_use m = { .expr = side->expr, .side = side,
 		.ref = &side->term->list, .result = side->other };
 
 	return inline_rules(p, &m, ret);
@@ -177,10 +181,10 @@ partial_inline_ref(struct partial *p, const struct partial_side *side,
 
 bool
 partial_inline_call(struct partial *p, const struct ast_expr *expr,
-    struct partial_ways *ret)
+    struct partial_branches *ret)
 {
 	const struct ast_list *call = &expr->call;
-	struct mention m = { .expr = expr, .ref = &call->items[0]->list,
+	struct rule_use m = { .expr = expr, .ref = &call->items[0]->list,
 		.args = { call->items + 1, call->n - 1 } };
 
 	if (partial_has_output(p, expr))

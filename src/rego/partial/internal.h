@@ -1,4 +1,5 @@
-/* What the files of partial evaluation share. */
+/* Internal interface of partial evaluation. A struct partial is used by one
+ * thread, and new AST nodes live in its arena. */
 #pragma once
 
 #include "rego/compile/vars.h"
@@ -8,68 +9,76 @@
 
 enum partial_state {
 	PARTIAL_UNSEEN,
-	PARTIAL_WITHIN,
+	PARTIAL_IN_PROGRESS,
 	PARTIAL_KNOWN,
 	PARTIAL_UNKNOWN
 };
 
-/* An expression that is still to be taken on this way, and those behind it. Ways share
- * their ends. */
+/* A linked list of the expressions that remain on a branch. Branches share
+ * their tails. */
 struct partial_goal {
 	const struct ast_expr *expr;
-	bool settled; /* it is what was left of others already */
+	bool is_residual; /* It needs no further evaluation. */
 	const struct partial_goal *next;
 };
 
 struct partial {
 	const struct plan *plan;
-	const struct partial_how *how;
+	const struct partial_how *options;
 	struct arena *arena;
-	struct rego_eval eval; /* its fuel is what is left */
-	size_t bytes_before; /* that it had */
-	struct arena *scratch; /* of one look at an expression */
-	struct arena *asking; /* of one question */
-	/* Of a query. NULL for rules, which stay right where an expression that ends
-	 * in an error is kept, and may go on naming what they named. */
+	struct rego_eval eval; /* Its fuel limit is the remaining fuel. */
+	size_t bytes_before; /* The arena's size at the start. */
+	struct arena *scratch; /* Reset for each analysis of an expression. */
+	struct arena *subquery_arena; /* Reset for each subquery. */
+	/* Receives the errors of a query. NULL when optimizing rules, which
+	 * keep a failing expression and may still refer to the original rules. */
 	struct rego_errors *errors;
-	enum err stopped; /* not OK: what comes of it from now on is of no use */
+	enum err stopped; /* Unless it is OK, all further results are invalid. */
 
-	/* What is known. */
-	VEC(struct ast_list) unknowns; /* the caller's, then what a `with` replaces */
-	struct var_set replaced; /* names of builtins that one replaces */
-	/* What is looked at may be asked for within a `with` of the policies: what one
-	 * replaces is unknown. A query itself never is. */
-	bool in_world;
-	uint8_t *rules[2]; /* enum partial_state, by in_world and the rules' numbers */
-	size_t n_rules; /* with each `else` */
-	unsigned depth; /* of rules that are being looked at */
-	struct map constants; /* text of a ref -> struct value */
-	bool only_small; /* what is too large to be written counts as unknown */
+	/* What is known and unknown. */
+	VEC(struct ast_list) unknowns; /* The caller's unknowns, then the `with` targets. */
+	struct var_set replaced; /* The builtins that some `with` replaces. */
+	/* The current code may run under a `with` of the policy, so all `with`
+	 * targets are unknown. This never holds for the query itself. */
+	bool under_with;
+	uint8_t *rules[2]; /* enum partial_state, by `under_with` and rule number. */
+	size_t n_rules; /* Includes `else` branches. */
+	unsigned depth; /* The depth of the rules being analyzed. */
+	struct map constants; /* Maps the text of a ref to its struct value. */
+	bool only_small; /* Values too large to print count as unknown. */
 
-	/* The way that is being gone. A variable is free, or bound to a term, or open:
-	 * an expression that was kept binds it, when what is left is evaluated. */
-	struct var_set vars; /* `data` is its term; its own where open; NULL where free */
-	VEC(size_t) trail; /* places in `vars` of those that are not free, in order */
+	/* The current branch. A variable is free, bound to a term, or deferred:
+	 * a residual expression binds it at run time. */
+	struct var_set vars; /* `data` is its term, itself if deferred, or NULL if free. */
+	VEC(size_t) trail; /* The indexes in `vars` of all bindings, for backtracking. */
 	VEC(struct ast_expr *) kept;
-	unsigned nested; /* bodies of `not` and `every` that are being solved */
-	unsigned n_vars; /* that were made */
-	bool folded; /* something of a document was evaluated, or taken in */
-	bool crowded; /* an expression was kept, for it had too many ways */
+	unsigned nested; /* The nesting depth of `not` and `every` bodies. */
+	unsigned n_vars; /* The number of generated variables. */
+	bool folded; /* A document was evaluated or a rule was inlined. */
+	bool crowded; /* An expression was kept because it had too many branches. */
 };
 
-/* -- known.c: what an expression reads ---------------------------------------- */
+/* unknowns.c */
 
-/* `query` is NULL where any may be asked. */
+/* Initializes the evaluator. `query` limits the analysis of `with` targets to
+ * the rules that it reaches; NULL analyzes all rules. */
 void partial_init(struct partial *p, const struct plan *plan,
-    const struct partial_how *how, struct ast_body *query, struct arena *arena);
+    const struct partial_how *options, struct ast_body *query, struct arena *arena);
+
+/* Frees the working memory outside the caller's arena. */
 void partial_fini(struct partial *p);
 
-/* Does the expression read nothing unknown, and no variable that is open?
- * `*ret_reads` (or NULL) says whether it reads a document at all. */
+/* Returns true if the expression reads no unknown and no deferred variable.
+ * `ret_reads`, which may be NULL, is set if it reads any document. */
 bool partial_is_known(struct partial *p, struct ast_expr *expr, bool *ret_reads);
+
+/* Returns true if the term reads no unknown and no deferred variable. */
 bool partial_term_is_known(struct partial *p, struct ast_term *term);
-/* Calls `fn` for each node of the rules that the ref may mean, until one returns false. */
+/* Visits a rule tree node. Returns false to stop. */
 typedef bool partial_node_fn(const struct rule_node *node, void *ctx);
+
+/* Calls `fn` for each node that the ref may refer to. Returns false if `fn`
+ * stopped it. */
 bool partial_each_node(const struct partial *p, const struct ast_list *ref,
     partial_node_fn *fn, void *ctx);
 
@@ -77,101 +86,127 @@ struct partial_rules {
 	struct ast_rule **items;
 	size_t n, cap;
 };
-/* The rules that these refs or that body (or NULL) may mean, and all that they name. */
-struct partial_rules partial_reach(const struct partial *p,
+/* Returns the rules that the refs and the body, which may be NULL, refer to
+ * transitively. */
+struct partial_rules partial_reachable_rules(const struct partial *p,
     const struct ast_list *refs, size_t n, struct ast_body *body);
 
-/* Is the last operand of the call its one result? */
+/* Returns true if the last operand of the call is its single output. */
 bool partial_has_output(const struct partial *p, const struct ast_expr *call);
-/* Is it a builtin's, which cannot take a constant that it gets? */
+/* Returns true if the call passes a builtin a constant of the wrong type. */
 bool partial_is_ill_typed(struct partial *p, const struct ast_expr *call);
-/* May the document be one that is unknown itself? */
+/* Returns true if the document may overlap an unknown. */
 bool partial_is_unknown(const struct partial *p, const struct ast_list *ref);
-/* Is all of it one of the caller's unknowns? */
+/* Returns true if the document lies entirely within one of the caller's unknowns. */
 bool partial_is_within_unknown(const struct partial *p, const struct ast_list *ref);
-/* Did the caller ask for it to be named in what is left? */
-bool partial_is_whole(const struct partial *p, const struct ast_list *ref);
-/* Do rules alone make the document of data, all of which are here? */
+/* Returns true if the caller requires the residual to keep referring to the
+ * document. */
+bool partial_is_preserved(const struct partial *p, const struct ast_list *ref);
+/* Returns true if the `data` document is defined only by rules, all of which
+ * are available. */
 bool partial_is_virtual(const struct partial *p, const struct ast_list *ref);
 
-/* -- terms.c: making them, and what variables stand for ------------------------- */
+/* terms.c */
 
+/* Creates a constant term. */
 struct ast_term *partial_constant(struct partial *p, struct value v);
+
+/* Creates a variable term. */
 struct ast_term *partial_var(struct partial *p, struct str name);
+
+/* Creates a fresh variable. */
 struct ast_term *partial_new_var(struct partial *p);
-/* `head`, and behind it the parts of `ref` from `from` on, if there are any. */
+/* Returns `head` followed by the parts of `ref` from `from` on, or `head` if
+ * there are none. */
 struct ast_term *partial_ref(struct partial *p, struct ast_term *head,
     const struct ast_list *ref, size_t from);
-/* `a = b`, and `term` alone, at the place of `at`. */
+/* Creates `a = b` at the location of `at`, which may be NULL. */
 struct ast_expr *partial_equation(struct partial *p, const struct ast_expr *at,
     struct ast_term *a, struct ast_term *b);
-struct ast_expr *partial_holds(struct partial *p, const struct ast_expr *at,
+
+/* Creates an expression of one term at the location of `at`, which may be NULL. */
+struct ast_expr *partial_term_expr(struct partial *p, const struct ast_expr *at,
     struct ast_term *term);
+
+/* Returns true for `a = b`. */
 bool partial_is_eq(const struct ast_expr *expr);
 
-/* A side of an equation, or the term of an expression that is no more. */
+/* One side of an equation, or the term of a single-term expression. */
 struct partial_side {
 	const struct ast_expr *expr;
 	struct ast_term *term;
-	struct ast_term *other; /* NULL = it must hold */
+	struct ast_term *other; /* NULL for a single term. */
 };
-/* False where it has no side `i`. */
+/* Gets side `i` of an expression. Returns false if there is none. */
 bool partial_side(const struct ast_expr *expr, size_t i, struct partial_side *ret);
-/* The same expression with `term` on that side. */
-struct ast_expr *partial_instead(struct partial *p,
+/* Returns a new expression with `term` on that side. */
+struct ast_expr *partial_replace_side(struct partial *p,
     const struct partial_side *side, struct ast_term *term);
 
-/* False where it is no constant. */
+/* Converts a term to a value. Returns false if it is not constant. */
 bool partial_value(struct partial *p, const struct ast_term *term,
     struct value *ret);
-/* Is it made of constants and variables alone? */
+/* Returns true if the term consists only of constants and variables. */
 bool partial_is_plain(const struct ast_term *term);
-/* Its nodes; a value is one. */
+/* Returns the number of AST nodes in a term. A value counts as one. */
 size_t partial_size(struct ast_term *term);
-/* What it is, where that is written: VALUE_UNDEF's for a variable or a ref. */
+/* Returns the value tag of a literal, or that of VALUE_UNDEF for other terms. */
 enum value_tag partial_shape(const struct ast_term *term);
-/* Of what is written as a collection; 0 for all else. */
+/* Returns the number of members of a collection literal, or 0 for other terms. */
 size_t partial_n_members(const struct ast_term *term);
+
+/* Returns the key and the value of member `i` of a collection literal. */
 struct ast_pair partial_member(struct partial *p, const struct ast_term *term,
     size_t i);
 
+/* Returns true if the variable is neither bound nor deferred. */
 bool partial_is_free(const struct partial *p, struct str var);
-bool partial_is_open(const struct partial *p, struct str var);
+
+/* Returns true if a residual expression binds the variable. */
+bool partial_is_deferred(const struct partial *p, struct str var);
+
+/* Returns true if the term has a free variable. Resets the scratch arena. */
 bool partial_has_free(struct partial *p, const struct ast_term *term);
-/* To a term without free variables. */
+/* Binds a free variable to a term without free variables. */
 void partial_bind(struct partial *p, struct str var, struct ast_term *term);
-/* Those of them that are free. */
-void partial_open(struct partial *p, const struct var_set *vars);
-/* Frees all but the first `n` of the trail. */
+/* Defers those of the variables that are free. */
+void partial_defer(struct partial *p, const struct var_set *vars);
+/* Undoes all bindings after the first `n` of the trail. */
 void partial_unbind(struct partial *p, size_t n);
 
-/* Copies, with what their variables are bound to. */
+/* Returns a copy of an expression with the current bindings substituted. */
 struct ast_expr *partial_plug(struct partial *p, const struct ast_expr *expr);
+
+/* Returns a copy of a term with the current bindings substituted. */
 struct ast_term *partial_plug_term(struct partial *p, const struct ast_term *term);
-/* A copy in which the variables that are free have names that nothing else has. */
+/* Returns a copy of a body with its free variables renamed apart. */
 struct ast_body partial_fresh_body(struct partial *p, const struct ast_body *body);
-/* The same of all variables of a rule, without its `else`. */
+/* Returns a copy of a rule, without `else` branches, with all variables renamed
+ * apart. */
 struct ast_rule *partial_fresh_rule(struct partial *p, const struct ast_rule *rule);
 
-/* -- solve.c: all ways through a body -------------------------------------------- */
+/* solve.c */
 
-/* What can stand for an expression: bodies of which one must hold. */
-struct partial_ways {
+/* The expansion of an expression: a disjunction of bodies. */
+struct partial_branches {
 	VEC(struct ast_body) list;
-	size_t max; /* for which there is room; 1 at least */
-	bool settled; /* as a goal may be */
+	size_t max; /* The limit on branches; at least 1. */
+	bool is_residual; /* The bodies need no further evaluation. */
 };
-/* False where there is no room for so many. */
-bool partial_ways_fit(struct partial *p, const struct partial_ways *ways, size_t n);
-/* One more, with room for `n` expressions. It stays where it is until the next. */
-struct ast_body *partial_way(struct partial *p, struct partial_ways *ways, size_t n);
+/* Returns true if `n` branches are within the limit. */
+bool partial_branches_fit(struct partial *p, const struct partial_branches *branches, size_t n);
+/* Adds a branch with room for `n` expressions. The pointer is valid until the
+ * next one is added. */
+struct ast_body *partial_add_branch(struct partial *p, struct partial_branches *branches, size_t n);
 
+/* Appends an expression to a body that has room for it. */
 static inline void
 partial_add(struct ast_body *body, struct ast_expr *expr)
 {
 	body->exprs[body->n++] = expr;
 }
 
+/* Appends all expressions of `more` to a body that has room for them. */
 static inline void
 partial_add_all(struct ast_body *body, const struct ast_body *more)
 {
@@ -179,7 +214,7 @@ partial_add_all(struct ast_body *body, const struct ast_body *more)
 		partial_add(body, more->exprs[i]);
 }
 
-/* One of the bodies that another has become, and its head there. */
+/* One residual body, with its specialized head. */
 struct partial_case {
 	struct ast_body body;
 	struct ast_head head;
@@ -189,49 +224,59 @@ struct partial_cases {
 	size_t n, cap;
 };
 
-/* What is left of a body on the way that is being gone, which stays as it is: `max`
- * cases at most. The arguments of `head` (or NULL) are unknown; the variables of its
- * ref keep their names. */
+/* Returns at most `max` residual cases of a body under the current bindings,
+ * which it restores. `head` may be NULL. Its arguments are unknown, and the
+ * variables of its ref keep their names. */
 struct partial_cases partial_solve(struct partial *p, const struct ast_head *head,
     const struct ast_body *body, size_t max);
-/* False where the steps or the bytes are spent, or nobody waits any more. */
+/* Charges fuel. Returns false if the fuel or the memory is exhausted, or the
+ * evaluation is cancelled. */
 bool partial_spend(struct partial *p, uint64_t steps);
 
-/* -- the rest: each finds the ways of one kind of expression, or is false --------- */
+/* Expansion of expressions. False means that the expression is kept. */
 
-/* ask.c: of one that is known. What it binds counts if `head` or the goals have it. */
-bool partial_ask(struct partial *p, struct ast_expr *expr,
+/* Evaluates a known expression, with one branch per solution. Only the
+ * variables that `head` or the goals use are bound. */
+bool partial_eval_known(struct partial *p, struct ast_expr *expr,
     const struct partial_goal *goals, const struct ast_head *head,
-    struct partial_ways *ret);
-/* The value of a ref without variables that is known, which may be undefined. */
-bool partial_ask_ref(struct partial *p, struct ast_term *ref, struct value *ret);
+    struct partial_branches *ret);
+/* Evaluates a known ground ref, whose value may be undefined. Results are
+ * cached, since many branches read the same documents. Returns false if the
+ * value is unavailable. */
+bool partial_eval_ref(struct partial *p, struct ast_term *ref, struct value *ret);
+
+/* Returns true if the value prints as more than PARTIAL_VALUE_MAX bytes. */
 bool partial_is_large(struct value v);
 
-/* apart.c: of an equation or a term, by what is known or written of it. */
-bool partial_apart(struct partial *p, const struct ast_expr *expr,
-    struct partial_ways *ret);
+/* Expands a partly unknown equation or term. */
+bool partial_decompose(struct partial *p, const struct ast_expr *expr,
+    struct partial_branches *ret);
 
-/* inline.c: of what names rules, by their bodies. */
+/* Expands a ref to the bodies of its rules. */
 bool partial_inline_ref(struct partial *p, const struct partial_side *side,
-    struct partial_ways *ret);
+    struct partial_branches *ret);
+
+/* Expands a call to the bodies of its function. */
 bool partial_inline_call(struct partial *p, const struct ast_expr *expr,
-    struct partial_ways *ret);
+    struct partial_branches *ret);
 
-/* logic.c: of `not`, which `and` and `or` are made of, and of `every`. */
+/* Expands a negation, including the compiled forms of `and` and `or`. */
 bool partial_not(struct partial *p, const struct ast_expr *expr,
-    struct partial_ways *ret);
+    struct partial_branches *ret);
+
+/* Unrolls an `every` over a known domain. */
 bool partial_every(struct partial *p, const struct ast_expr *expr,
-    struct partial_ways *ret);
+    struct partial_branches *ret);
 
-/* -- tidy.c ---------------------------------------------------------------------- */
+/* copy_propagation.c */
 
-/* Leaves out variables that only carry something from one expression to others,
- * but for those in `kept`. Those in `given` are bound before it. */
-void partial_tidy(struct partial *p, struct ast_body *body,
+/* Removes variables that only copy a term, except those in `kept`. Those in
+ * `given` are bound before the body. */
+void partial_propagate_copies(struct partial *p, struct ast_body *body,
     const struct var_set *kept, const struct var_set *given);
 
-/* -- rules.c --------------------------------------------------------------------- */
+/* optimize_rules.c */
 
-/* Appends them as rules; those that say the same once. */
+/* Appends the cases as rules, without duplicates. */
 void partial_write(struct partial *p, const struct partial_cases *cases,
     struct buf *out);

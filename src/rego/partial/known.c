@@ -1,13 +1,14 @@
-/* What an expression reads, through rules too. */
+/* Binding-time analysis: decides whether an expression depends on an unknown,
+ * directly or through rules. */
 #include "rego/compile/capabilities.h"
 #include "rego/partial/internal.h"
 #include "rego/syntax/print.h"
 
-/* -- refs --------------------------------------------------------------------- */
+/* Refs */
 
-/* Could one be the other, or a part of it? */
+/* Returns true if the two documents can be equal, or one can contain the other. */
 static bool
-refs_meet(const struct ast_list *a, const struct ast_list *b)
+refs_overlap(const struct ast_list *a, const struct ast_list *b)
 {
 	if (!str_eq(a->items[0]->var, b->items[0]->var))
 		return false;
@@ -30,15 +31,15 @@ partial_ref_is_below(const struct ast_list *ref, const struct ast_list *above)
 	return below;
 }
 
-/* Recursion is as deep as the longest path of a rule. */
+/* The longest rule path bounds the recursion. */
 static bool
 each_below(const struct rule_node *node, partial_node_fn *fn, void *ctx)
 {
-	bool goes_on = fn(node, ctx);
+	bool more = fn(node, ctx);
 
-	for (size_t i = 0; goes_on && i < node->n_children; i++)
-		goes_on = each_below(node->children[i], fn, ctx);
-	return goes_on;
+	for (size_t i = 0; more && i < node->n_children; i++)
+		more = each_below(node->children[i], fn, ctx);
+	return more;
 }
 
 bool
@@ -60,7 +61,7 @@ partial_each_node(const struct partial *p, const struct ast_list *ref,
 struct reach {
 	const struct partial *p;
 	struct partial_rules found;
-	bool *seen; /* by the rules' numbers */
+	bool *seen; /* Indexed by rule number. */
 };
 
 static bool
@@ -88,7 +89,7 @@ reach_term(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 struct partial_rules
-partial_reach(const struct partial *p, const struct ast_list *refs, size_t n,
+partial_reachable_rules(const struct partial *p, const struct ast_list *refs, size_t n,
     struct ast_body *body)
 {
 	struct reach r = { .p = p, .seen = arena_zalloc(p->arena, p->n_rules) };
@@ -106,7 +107,7 @@ partial_reach(const struct partial *p, const struct ast_list *refs, size_t n,
 	return r.found;
 }
 
-/* Is it the root's document, or below it? */
+/* Returns true if the ref is at or below a slash-separated bundle root. */
 static bool
 is_below(const struct ast_list *ref, struct str root)
 {
@@ -124,11 +125,11 @@ is_below(const struct ast_list *ref, struct str root)
 	return true;
 }
 
-/* Is all of the document here? */
+/* Returns true if the whole document is available in this bundle. */
 static bool
-is_here(const struct partial *p, const struct ast_list *ref)
+is_available(const struct partial *p, const struct ast_list *ref)
 {
-	struct value roots = p->how->roots, key;
+	struct value roots = p->options->roots, key;
 	bool below = false;
 
 	if (!value_defined(roots))
@@ -142,25 +143,25 @@ is_here(const struct partial *p, const struct ast_list *ref)
 	    rule_node_child(p->plan->compiled->root, key) != NULL;
 }
 
-/* -- rules -------------------------------------------------------------------- */
+/* Rules */
 
 struct reader {
 	struct partial *p;
-	bool on_the_way; /* its variables are those of the way that is gone */
+	bool uses_bindings; /* The variables belong to the current branch. */
 	bool unknown, reads;
 };
 
-static struct ast_visitor reading(struct reader *reader);
+static struct ast_visitor reader_visitor(struct reader *reader);
 
 static bool
 rule_is_known(struct partial *p, struct ast_rule *rule)
 {
-	uint8_t *state = &p->rules[p->in_world][rule->number];
+	uint8_t *state = &p->rules[p->under_with][rule->number];
 	struct reader reader = { .p = p };
-	struct ast_visitor visitor = reading(&reader);
+	struct ast_visitor visitor = reader_visitor(&reader);
 
 	if (*state == PARTIAL_UNSEEN && p->depth < PARTIAL_DEPTH_MAX) {
-		*state = PARTIAL_WITHIN;
+		*state = PARTIAL_IN_PROGRESS;
 		p->depth++;
 		for (struct ast_rule *r = rule; r != NULL; r = r->else_rule)
 			ast_walk_rule(&visitor, r);
@@ -180,15 +181,15 @@ node_is_known(const struct rule_node *node, void *ctx)
 	return known;
 }
 
-/* -- expressions --------------------------------------------------------------- */
+/* Expressions */
 
 bool
 partial_is_unknown(const struct partial *p, const struct ast_list *ref)
 {
-	size_t n = p->in_world ? p->unknowns.n : p->how->n_unknowns;
+	size_t n = p->under_with ? p->unknowns.n : p->options->n_unknowns;
 
 	for (size_t i = 0; i < n; i++)
-		if (refs_meet(&p->unknowns.items[i], ref))
+		if (refs_overlap(&p->unknowns.items[i], ref))
 			return true;
 	return false;
 }
@@ -196,22 +197,22 @@ partial_is_unknown(const struct partial *p, const struct ast_list *ref)
 bool
 partial_is_within_unknown(const struct partial *p, const struct ast_list *ref)
 {
-	for (size_t i = 0; i < p->how->n_unknowns; i++)
-		if (partial_ref_is_below(ref, &p->how->unknowns[i]))
+	for (size_t i = 0; i < p->options->n_unknowns; i++)
+		if (partial_ref_is_below(ref, &p->options->unknowns[i]))
 			return true;
 	return false;
 }
 
 bool
-partial_is_whole(const struct partial *p, const struct ast_list *ref)
+partial_is_preserved(const struct partial *p, const struct ast_list *ref)
 {
-	for (size_t i = 0; i < p->how->n_whole; i++)
-		if (refs_meet(&p->how->whole[i], ref))
+	for (size_t i = 0; i < p->options->n_whole; i++)
+		if (refs_overlap(&p->options->whole[i], ref))
 			return true;
 	return false;
 }
 
-/* A package without rules is an object, too. */
+/* Stops at a package without rules, which is still an object. */
 static bool
 has_rules(const struct rule_node *node, void *ctx)
 {
@@ -228,32 +229,33 @@ partial_is_virtual(const struct partial *p, const struct ast_list *ref)
 	for (size_t i = 1; i < ref->n && ref->items[i]->kind == TERM_SCALAR; i++)
 		base = value_get(base, ref->items[i]->scalar);
 	return !value_defined(base) && !partial_is_unknown(p, ref) &&
-	    is_here(p, ref) && partial_each_node(p, ref, has_rules, &any) && any;
+	    is_available(p, ref) &&
+	    partial_each_node(p, ref, has_rules, &any) && any;
 }
 
 static bool
 document_is_known(struct partial *p, const struct ast_list *ref)
 {
-	if (partial_is_unknown(p, ref) || partial_is_whole(p, ref))
+	if (partial_is_unknown(p, ref) || partial_is_preserved(p, ref))
 		return false;
 	if (str_eq(ref->items[0]->var, STR("input")))
 		return true;
-	return is_here(p, ref) && partial_each_node(p, ref, node_is_known, p);
+	return is_available(p, ref) && partial_each_node(p, ref, node_is_known, p);
 }
 
-/* The functions of an application are never asked. What a query's rules print is left
- * out. */
+/* Returns true if a builtin may be called now. Custom builtins never are, and
+ * void ones such as print() only for a query, which drops their output. */
 static bool
 result_is_known(const struct partial *p, const struct builtin *builtin)
 {
 	if ((builtin->flags & BUILTIN_VOID) != 0)
 		return p->errors != NULL;
-	return builtin_is_steady(builtin) || (p->how->for_now &&
+	return builtin_is_steady(builtin) || (p->options->for_now &&
 	    (builtin->flags & BUILTIN_HOST) == 0 && builtin->fn != NULL &&
 	    builtin->own == NULL);
 }
 
-/* Of a ref that names no builtin: true. */
+/* Returns false only if the ref names a builtin whose result is unknown. */
 static bool
 call_is_known(struct partial *p, const struct ast_term *ref)
 {
@@ -265,14 +267,14 @@ call_is_known(struct partial *p, const struct ast_term *ref)
 	builtin = builtin_find_in(&p->plan->compiled->own, buf_str(&name));
 	known = builtin == NULL ||
 	    (result_is_known(p, builtin) &&
-		!(p->in_world && var_set_has(&p->replaced, buf_str(&name))));
+		!(p->under_with && var_set_has(&p->replaced, buf_str(&name))));
 	buf_fini(&name);
 	return known;
 }
 
-/* NULL where the call is of a rule. */
+/* Returns the builtin that a call names, or NULL. */
 static const struct builtin *
-called(const struct partial *p, const struct ast_expr *call)
+called_builtin(const struct partial *p, const struct ast_expr *call)
 {
 	const struct builtin *builtin;
 	struct buf name = { 0 };
@@ -286,11 +288,11 @@ called(const struct partial *p, const struct ast_expr *call)
 bool
 partial_is_ill_typed(struct partial *p, const struct ast_expr *call)
 {
-	const struct builtin *builtin = called(p, call);
+	const struct builtin *builtin = called_builtin(p, call);
 	struct value v;
 
 	if (builtin == NULL ||
-	    (p->in_world && var_set_has(&p->replaced, str_from_c(builtin->name))))
+	    (p->under_with && var_set_has(&p->replaced, str_from_c(builtin->name))))
 		return false;
 	for (unsigned i = 0; i < builtin->arity && i + 1 < call->call.n; i++)
 		if (partial_value(p, call->call.items[i + 1], &v) &&
@@ -305,7 +307,7 @@ partial_has_output(const struct partial *p, const struct ast_expr *call)
 	const struct ast_term *operator= call->call.items[0];
 	const struct rule_node *node =
 	    compiled_find(p->plan->compiled, operator);
-	const struct builtin *builtin = called(p, call);
+	const struct builtin *builtin = called_builtin(p, call);
 
 	if (node != NULL)
 		return node->n_rules > 0 &&
@@ -322,7 +324,7 @@ read_term(struct ast_visitor *visitor, struct ast_term *term)
 	if (r->unknown)
 		return true;
 	if (term->kind == TERM_VAR)
-		r->unknown = r->on_the_way && partial_is_open(r->p, term->var);
+		r->unknown = r->uses_bindings && partial_is_deferred(r->p, term->var);
 	if (term->kind != TERM_REF || term->list.items[0]->kind != TERM_VAR)
 		return false;
 	if (var_is_root(term->list.items[0]->var)) {
@@ -334,7 +336,7 @@ read_term(struct ast_visitor *visitor, struct ast_term *term)
 	return r->unknown;
 }
 
-/* What is replaced is not read. */
+/* Visits only the value, since the target is not read. */
 static bool
 read_with(struct ast_visitor *visitor, struct ast_with *with)
 {
@@ -343,7 +345,7 @@ read_with(struct ast_visitor *visitor, struct ast_with *with)
 }
 
 static struct ast_visitor
-reading(struct reader *reader)
+reader_visitor(struct reader *reader)
 {
 	return (struct ast_visitor){
 		.term = read_term, .with = read_with, .ctx = reader
@@ -353,8 +355,8 @@ reading(struct reader *reader)
 bool
 partial_is_known(struct partial *p, struct ast_expr *expr, bool *ret_reads)
 {
-	struct reader reader = { .p = p, .on_the_way = true };
-	struct ast_visitor visitor = reading(&reader);
+	struct reader reader = { .p = p, .uses_bindings = true };
+	struct ast_visitor visitor = reader_visitor(&reader);
 
 	ast_walk_expr(&visitor, expr);
 	if (ret_reads != NULL)
@@ -370,10 +372,10 @@ partial_term_is_known(struct partial *p, struct ast_term *term)
 	return partial_is_known(p, &expr, NULL);
 }
 
-/* -- what there is in all worlds ------------------------------------------------ */
+/* Targets of `with` */
 
 static bool
-note_target(struct ast_visitor *visitor, struct ast_with *with)
+record_with_target(struct ast_visitor *visitor, struct ast_with *with)
 {
 	struct partial *p = visitor->ctx;
 	const struct ast_term *target = with->target;
@@ -394,22 +396,22 @@ note_target(struct ast_visitor *visitor, struct ast_with *with)
 
 void
 partial_init(struct partial *p, const struct plan *plan,
-    const struct partial_how *how, struct ast_body *query, struct arena *arena)
+    const struct partial_how *options, struct ast_body *query, struct arena *arena)
 {
 	const struct compiled *compiled = plan->compiled;
-	struct ast_visitor visitor = { .with = note_target, .ctx = p };
+	struct ast_visitor visitor = { .with = record_with_target, .ctx = p };
 	struct partial_rules rules = { compiled->rules, compiled->n_rules, 0 };
 
-	*p = (struct partial){ .plan = plan, .how = how, .arena = arena,
-		.eval = how->eval, .in_world = true,
+	*p = (struct partial){ .plan = plan, .options = options, .arena = arena,
+		.eval = options->eval, .under_with = true,
 		.bytes_before = arena_bytes(arena), .scratch = arena_new(),
-		.asking = arena_new() };
+		.subquery_arena = arena_new() };
 	p->eval.slots = NULL;
 	p->eval.print = NULL;
 	if (p->eval.limits.fuel == 0 || p->eval.limits.fuel > PARTIAL_FUEL_MAX)
 		p->eval.limits.fuel = PARTIAL_FUEL_MAX;
-	for (size_t i = 0; i < how->n_unknowns; i++)
-		avec_push(arena, &p->unknowns, how->unknowns[i]);
+	for (size_t i = 0; i < options->n_unknowns; i++)
+		avec_push(arena, &p->unknowns, options->unknowns[i]);
 	for (size_t i = 0; i < rules.n; i++)
 		for (struct ast_rule *r = rules.items[i]; r != NULL; r = r->else_rule)
 			p->n_rules++;
@@ -417,7 +419,7 @@ partial_init(struct partial *p, const struct plan *plan,
 		p->rules[i] = arena_zalloc(arena, p->n_rules);
 	if (query != NULL) {
 		ast_walk_body(&visitor, query);
-		rules = partial_reach(p, NULL, 0, query);
+		rules = partial_reachable_rules(p, NULL, 0, query);
 	}
 	for (size_t i = 0; i < rules.n; i++)
 		for (struct ast_rule *r = rules.items[i]; r != NULL; r = r->else_rule)
@@ -429,5 +431,5 @@ partial_fini(struct partial *p)
 {
 	map_fini(&p->constants);
 	arena_free(p->scratch);
-	arena_free(p->asking);
+	arena_free(p->subquery_arena);
 }

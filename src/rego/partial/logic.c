@@ -1,50 +1,51 @@
-/* `not` and `every`: their bodies are solved by themselves, and what is left of them
- * is put together. */
+/* Partial evaluation of `not` and `every`: solves their bodies separately and
+ * multiplies the residuals out to disjunctive normal form. */
 #include "rego/partial/internal.h"
 
-enum { PRODUCT_MAX = 64 }; /* ways that one expression is multiplied out to */
+enum { PRODUCT_MAX = 64 }; /* Branches that one expression expands to. */
 
-/* Of which one must hold, for each of several things that all must. */
+/* A conjunction of disjunctions. */
 struct factors {
 	VEC(struct partial_cases) list;
-	size_t n_ways, n_exprs; /* of their product, and of each of its bodies at most */
+	size_t n_branches, n_exprs; /* The product's branches, and their maximum length. */
 };
 
-/* False where they become too many. */
+/* Adds a disjunction. Returns false if the product becomes too large. */
 static bool
 add_factor(struct partial *p, struct factors *all, struct partial_cases factor,
-    const struct partial_ways *ways)
+    const struct partial_branches *branches)
 {
 	size_t longest = 0;
 
 	for (size_t i = 0; i < factor.n; i++)
 		longest = MAX(longest, factor.items[i].body.n);
 	avec_push(p->arena, &all->list, factor);
-	all->n_ways *= factor.n;
+	all->n_branches *= factor.n;
 	all->n_exprs += longest;
-	return all->n_ways <= MIN(ways->max, (size_t)PRODUCT_MAX) &&
+	return all->n_branches <= MIN(branches->max, (size_t)PRODUCT_MAX) &&
 	    p->kept.n + all->n_exprs <= PARTIAL_EXPRS_MAX;
 }
 
 static bool
-multiply(struct partial *p, const struct factors *all, struct partial_ways *ret)
+multiply(struct partial *p, const struct factors *all, struct partial_branches *ret)
 {
-	for (size_t i = 0; i < all->n_ways; i++) {
-		struct ast_body *way = partial_way(p, ret, all->n_exprs);
-		size_t rest = all->n_ways;
+	for (size_t i = 0; i < all->n_branches; i++) {
+		struct ast_body *branch = partial_add_branch(p, ret, all->n_exprs);
+		size_t rest = all->n_branches;
 
 		for (size_t k = 0; k < all->list.n; k++) {
 			const struct partial_cases *factor = &all->list.items[k];
 
 			rest /= factor->n;
-			partial_add_all(way, &factor->items[i / rest % factor->n].body);
+			partial_add_all(branch, &factor->items[i / rest % factor->n].body);
 		}
 	}
-	ret->settled = true;
+	ret->is_residual = true;
 	return true;
 }
 
-/* False where they are nested too deeply. */
+/* Solves a nested body. Returns false if it is nested too deeply or evaluation
+ * has stopped. */
 static bool
 solve_inside(struct partial *p, const struct ast_body *body,
     struct partial_cases *ret)
@@ -57,11 +58,11 @@ solve_inside(struct partial *p, const struct ast_body *body,
 	return p->stopped == OK;
 }
 
-/* -- not ---------------------------------------------------------------------------- */
+/* Negation */
 
-/* What an expression denies; no expressions where it denies nothing. */
+/* Returns the body that an expression negates, or an empty body. */
 static struct ast_body
-denied(struct partial *p, const struct ast_expr *expr)
+negated_body(struct partial *p, const struct ast_expr *expr)
 {
 	struct ast_expr *inner;
 
@@ -74,17 +75,18 @@ denied(struct partial *p, const struct ast_expr *expr)
 	return (struct ast_body){ arena_memdup(p->arena, &inner, sizeof(inner)), 1 };
 }
 
-/* not { not a; not b } is a, or b: this is how `or` and `and` are compiled. */
+/* Expands `not { not a; not b }` to a or b. `or` and `and` compile to this form. */
 static bool
-deny_denials(struct partial *p, const struct ast_body *body, struct partial_ways *ret)
+expand_double_negation(struct partial *p, const struct ast_body *body,
+    struct partial_branches *ret)
 {
 	if (body->n > ret->max)
 		return false;
 	for (size_t i = 0; i < body->n; i++)
-		if (denied(p, body->exprs[i]).n == 0)
+		if (negated_body(p, body->exprs[i]).n == 0)
 			return false;
 	for (size_t i = 0; i < body->n; i++) {
-		struct ast_body inner = denied(p, body->exprs[i]);
+		struct ast_body inner = negated_body(p, body->exprs[i]);
 
 		inner = partial_fresh_body(p, &inner);
 		avec_push(p->arena, &ret->list, inner);
@@ -105,10 +107,11 @@ is_flat(struct partial *p, const struct ast_term *term, bool ref)
 	return true;
 }
 
-/* Does `not` before it say just that it does not hold? `not f(input.x)` also says that
- * there is an x: the compiler takes such operands out. */
+/* Returns true if prefixing `not` exactly negates the expression. `not
+ * f(input.x)` does not, since the compiler hoists the operand and requires it
+ * to be defined. */
 static bool
-has_opposite(struct partial *p, const struct ast_expr *expr)
+can_negate(struct partial *p, const struct ast_expr *expr)
 {
 	bool all = expr->n_with == 0;
 
@@ -121,15 +124,17 @@ has_opposite(struct partial *p, const struct ast_expr *expr)
 	return all;
 }
 
-/* A body fails where one of its expressions does. False where that cannot be said. */
+/* Negates a conjunction into one case per expression (De Morgan). Returns false
+ * if that cannot be expressed. */
 static bool
-opposites(struct partial *p, const struct ast_body *body, struct partial_cases *ret)
+negate_conjunction(struct partial *p, const struct ast_body *body,
+    struct partial_cases *ret)
 {
 	*ret = (struct partial_cases){ 0 };
 	for (size_t i = 0; i < body->n; i++) {
 		const struct partial_case one = { .body = { &body->exprs[i], 1 } };
 
-		if (!has_opposite(p, body->exprs[i]))
+		if (!can_negate(p, body->exprs[i]))
 			return false;
 		body->exprs[i]->negated = !body->exprs[i]->negated;
 		avec_push(p->arena, ret, one);
@@ -138,29 +143,29 @@ opposites(struct partial *p, const struct ast_body *body, struct partial_cases *
 }
 
 bool
-partial_not(struct partial *p, const struct ast_expr *expr, struct partial_ways *ret)
+partial_not(struct partial *p, const struct ast_expr *expr, struct partial_branches *ret)
 {
-	const struct ast_body body = denied(p, expr);
-	struct factors all = { .n_ways = 1 };
+	const struct ast_body body = negated_body(p, expr);
+	struct factors all = { .n_branches = 1 };
 	struct partial_cases cases, factor;
 
-	if (p->how->enumerates && deny_denials(p, &body, ret))
+	if (p->options->enumerates && expand_double_negation(p, &body, ret))
 		return true;
 	if (!solve_inside(p, &body, &cases))
 		return false;
 	for (size_t i = 0; i < cases.n; i++)
 		if (cases.items[i].body.n == 0)
-			return true; /* it always holds */
+			return true; /* The negated body always holds. */
 	for (size_t i = 0; i < cases.n; i++)
-		if (!opposites(p, &cases.items[i].body, &factor) ||
+		if (!negate_conjunction(p, &cases.items[i].body, &factor) ||
 		    !add_factor(p, &all, factor, ret))
 			return false;
 	return multiply(p, &all, ret);
 }
 
-/* -- every -------------------------------------------------------------------------- */
+/* The `every` keyword */
 
-/* Its body for one member, with variables of its own. */
+/* Returns the body for one member, with fresh variables. */
 static struct ast_body
 body_for(struct partial *p, const struct ast_expr *expr, struct ast_pair member)
 {
@@ -177,18 +182,18 @@ body_for(struct partial *p, const struct ast_expr *expr, struct ast_pair member)
 
 bool
 partial_every(struct partial *p, const struct ast_expr *expr,
-    struct partial_ways *ret)
+    struct partial_branches *ret)
 {
 	const struct ast_term *domain = expr->every->domain;
 	size_t n = partial_n_members(domain);
-	struct factors all = { .n_ways = 1 };
+	struct factors all = { .n_branches = 1 };
 
-	if (!p->how->enumerates || domain->kind == TERM_VAR ||
+	if (!p->options->enumerates || domain->kind == TERM_VAR ||
 	    !partial_is_plain(domain) || n > PARTIAL_EXPRS_MAX)
 		return false;
 	if (domain->kind == TERM_SCALAR && !value_is_collection(domain->scalar))
 		return true;
-	for (size_t i = 0; i < n && all.n_ways > 0; i++) {
+	for (size_t i = 0; i < n && all.n_branches > 0; i++) {
 		struct ast_body body = body_for(p, expr, partial_member(p, domain, i));
 		struct partial_cases cases;
 

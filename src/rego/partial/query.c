@@ -1,31 +1,33 @@
-/* A query: bodies of which one must hold, and rules that they still name. */
+/* Partial evaluation of a query: produces the residual queries and their
+ * support modules. */
 #include "rego/partial/internal.h"
 #include "rego/syntax/print.h"
 
-/* The variables that a body has, and those around it. */
+/* The variables of a body, linked to those of the enclosing bodies. */
 struct scope {
 	struct var_set vars;
 	const struct scope *outer;
 };
 
-struct residue {
+struct residual {
 	struct partial *p;
-	VEC(const struct rule_node *) documents; /* named in what is left */
-	bool *named; /* by the number of a node's first rule */
-	/* Rules for the bodies of `not`, which a query could have only with an import. */
-	struct partial_rules denials;
+	VEC(const struct rule_node *) documents; /* Rule nodes that the residual refers to. */
+	bool *named; /* Indexed by the number of a node's first rule. */
+	/* Helper rules for `not` bodies, which a query could only contain with
+	 * an import. */
+	struct partial_rules negations;
 	const struct scope *scope;
-	struct var_set written; /* queries */
-	uint64_t bulk; /* of the constants so far */
-	bool needs_input; /* that is known: it could not be put in everywhere */
+	struct var_set written; /* The queries emitted so far. */
+	uint64_t bulk; /* The total size of the constants so far. */
+	bool needs_input; /* The known input could not be substituted everywhere. */
 	struct partial_answer *ret;
 };
 
-/* -- refs in what is left --------------------------------------------------------- */
+/* Refs in the residual */
 
-/* data.partial, and behind it the parts of a ref from `from` on. */
+/* Returns data.partial followed by the parts of a ref from `from` on. */
 static struct ast_term *
-in_answer(struct partial *p, const struct ast_list *ref, size_t from)
+support_ref(struct partial *p, const struct ast_list *ref, size_t from)
 {
 	struct ast_term *term = partial_ref(p, partial_constant(p,
 	    value_string_c("partial")), ref, from);
@@ -34,24 +36,24 @@ in_answer(struct partial *p, const struct ast_list *ref, size_t from)
 }
 
 static struct ast_term *
-name_in_answer(struct partial *p, struct str name)
+support_name(struct partial *p, struct str name)
 {
 	struct ast_term *part = partial_constant(p, value_string(name));
 
-	return in_answer(p, &(struct ast_list){ &part, 1 }, 0);
+	return support_ref(p, &(struct ast_list){ &part, 1 }, 0);
 }
 
-/* Nobody defines it, and it may be of any type. */
+/* Returns a ref that is always undefined and has type any. */
 static struct ast_term *
-nothing(struct partial *p)
+undefined_ref(struct partial *p)
 {
-	return name_in_answer(p, STR("__nothing__"));
+	return support_name(p, STR("__nothing__"));
 }
 
 static bool
-name_node(const struct rule_node *node, void *ctx)
+queue_node(const struct rule_node *node, void *ctx)
 {
-	struct residue *r = ctx;
+	struct residual *r = ctx;
 
 	if (node->n_rules > 0 && !r->named[node->rules[0]->number]) {
 		r->named[node->rules[0]->number] = true;
@@ -67,26 +69,26 @@ has_no_rules(const struct rule_node *node, void *ctx)
 	return node->n_rules == 0;
 }
 
-/* data.a.b as data.partial.a.b, whose rules are part of the answer. What a `with`
- * replaces keeps its name. */
+/* Rewrites data.a.b as data.partial.a.b and queues its rules for the support
+ * modules. A `with` target keeps its name. */
 static void
-name_document(struct residue *r, struct ast_term *term)
+redirect_to_support(struct residual *r, struct ast_term *term)
 {
 	const struct ast_list ref = term->list;
-	bool in_world = r->p->in_world;
+	bool under_with = r->p->under_with;
 
-	r->p->in_world = true;
+	r->p->under_with = true;
 	if (ref.n > 1 && ref.items[1]->kind == TERM_SCALAR &&
 	    partial_is_virtual(r->p, &ref)) {
-		IGNORE_RESULT(partial_each_node(r->p, &ref, name_node, r));
-		term->list = in_answer(r->p, &ref, 1)->list;
+		IGNORE_RESULT(partial_each_node(r->p, &ref, queue_node, r));
+		term->list = support_ref(r->p, &ref, 1)->list;
 	} else {
 		r->needs_input |= !partial_each_node(r->p, &ref, has_no_rules, NULL);
 	}
-	r->p->in_world = in_world;
+	r->p->under_with = under_with;
 }
 
-/* Puts in the value of as much of the ref as is constant, if that is known. */
+/* Replaces the constant prefix of a ref with its value if that is known. */
 static bool
 fold_ref(struct partial *p, struct ast_term *term)
 {
@@ -106,7 +108,7 @@ fold_ref(struct partial *p, struct ast_term *term)
 		if ((node != NULL && node->n_rules > 0 &&
 		    node->rules[0]->head.has_args) ||
 		    !partial_term_is_known(p, &prefix) ||
-		    !partial_ask_ref(p, &prefix, &v))
+		    !partial_eval_ref(p, &prefix, &v))
 			return false;
 	}
 	if (value_defined(v) && (n == term->list.n ||
@@ -114,24 +116,24 @@ fold_ref(struct partial *p, struct ast_term *term)
 		*term = *partial_ref(p, partial_constant(p, v), &term->list, n);
 		return true;
 	}
-	/* It is still what binds the variables in its keys. */
+	/* The ref must still bind the variables in its keys. */
 	prefix.list = term->list;
-	*term = *partial_ref(p, nothing(p), &prefix.list, n);
+	*term = *partial_ref(p, undefined_ref(p), &prefix.list, n);
 	return true;
 }
 
 static bool
-settle_term(struct ast_visitor *visitor, struct ast_term *term)
+finalize_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct residue *r = visitor->ctx;
+	struct residual *r = visitor->ctx;
 	const struct ast_term *head = term->kind == TERM_REF ?
 	    term->list.items[0] : NULL;
 
 	if (head != NULL && (head->kind == TERM_SCALAR ||
 	    (head->kind == TERM_VAR && var_is_root(head->var))) &&
-	    !r->p->how->bare && !fold_ref(r->p, term)) {
+	    !r->p->options->bare && !fold_ref(r->p, term)) {
 		if (ast_is_var(head, "data"))
-			name_document(r, term);
+			redirect_to_support(r, term);
 		else
 			r->needs_input |= !partial_is_within_unknown(r->p, &term->list);
 	}
@@ -142,7 +144,7 @@ settle_term(struct ast_visitor *visitor, struct ast_term *term)
 	head = term->list.items[0];
 	if (head->kind == TERM_SCALAR)
 		r->bulk += value_bulk(head->scalar);
-	/* What stands for nothing is a ref, and done. */
+	/* A folded head needs no further visit. */
 	if (head->kind != TERM_SCALAR && head->kind != TERM_REF)
 		ast_walk_term(visitor, term->list.items[0]);
 	ast_walk_list(visitor, &(struct ast_list){ term->list.items + 1,
@@ -150,7 +152,7 @@ settle_term(struct ast_visitor *visitor, struct ast_term *term)
 	return true;
 }
 
-/* -- bodies in what is left ------------------------------------------------------- */
+/* Bodies in the residual */
 
 static bool
 is_in_scope(const struct scope *scope, struct str var)
@@ -160,20 +162,20 @@ is_in_scope(const struct scope *scope, struct str var)
 	return scope != NULL && !var_is_root(var);
 }
 
-/* `not { ... }` becomes `not data.partial.__not0__(x, y)`. */
+/* Rewrites `not { ... }` as `not data.partial.__not0__(x, y)`. */
 static void
-name_denial(struct residue *r, struct ast_expr *expr)
+extract_negation(struct residual *r, struct ast_expr *expr)
 {
 	struct partial *p = r->p;
 	struct ast_rule *rule = arena_zalloc(p->arena, sizeof(*rule));
 	struct ast_term *name = partial_var(p, ast_numbered(p->arena, STR("__not"),
-	    (unsigned)r->denials.n, STR("__")));
+	    (unsigned)r->negations.n, STR("__")));
 	struct var_set vars = { 0 };
 	struct ast_list call = { 0 };
 
 	vars_of_body(p->arena, &vars, VARS_SKIP_CALL_HEAD, &expr->body);
 	call.items = arena_array(p->arena, vars.n + 1, sizeof(*call.items));
-	call.items[call.n++] = name_in_answer(p, name->var);
+	call.items[call.n++] = support_name(p, name->var);
 	VAR_SET_EACH(e, &vars) {
 		if (is_in_scope(r->scope, e->var))
 			call.items[call.n++] = partial_var(p, e->var);
@@ -184,7 +186,7 @@ name_denial(struct residue *r, struct ast_expr *expr)
 		.value = partial_constant(p, value_bool(true)) };
 	rule->head.ref->list = (struct ast_list){
 		arena_memdup(p->arena, &name, sizeof(name)), 1 };
-	avec_push(p->arena, &r->denials, rule);
+	avec_push(p->arena, &r->negations, rule);
 	expr->negated = true;
 	expr->kind = call.n > 1 ? EXPR_CALL : EXPR_TERM;
 	if (call.n > 1)
@@ -194,11 +196,11 @@ name_denial(struct residue *r, struct ast_expr *expr)
 }
 
 static bool
-settle_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+finalize_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
-	struct residue *r = visitor->ctx;
+	struct residual *r = visitor->ctx;
 	struct scope scope = { .outer = r->scope };
-	bool in_world = r->p->in_world;
+	bool under_with = r->p->under_with;
 
 	if (expr->kind == EXPR_EVERY) {
 		if (expr->every->key != NULL)
@@ -206,12 +208,12 @@ settle_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 		vars_of_term(r->p->arena, &scope.vars, 0, expr->every->value);
 	}
 	r->scope = &scope;
-	r->p->in_world |= expr->n_with > 0;
+	r->p->under_with |= expr->n_with > 0;
 	if (expr->kind == EXPR_NOT_BODY)
-		name_denial(r, expr);
+		extract_negation(r, expr);
 	else
 		ast_walk_expr_terms(visitor, expr);
-	r->p->in_world = in_world;
+	r->p->under_with = under_with;
 	r->scope = scope.outer;
 	for (size_t i = 0; i < expr->n_with; i++)
 		ast_walk_term(visitor, expr->with[i].value);
@@ -219,9 +221,9 @@ settle_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 }
 
 static bool
-settle_body(struct ast_visitor *visitor, struct ast_body *body)
+finalize_body(struct ast_visitor *visitor, struct ast_body *body)
 {
-	struct residue *r = visitor->ctx;
+	struct residual *r = visitor->ctx;
 	struct scope scope = { .outer = r->scope };
 
 	vars_of_body(r->p->arena, &scope.vars, VARS_SAFETY, body);
@@ -233,25 +235,25 @@ settle_body(struct ast_visitor *visitor, struct ast_body *body)
 }
 
 static void
-check_bulk(struct residue *r)
+check_size(struct residual *r)
 {
 	size_t max = PARTIAL_ANSWER_MAX / sizeof(struct value);
 
 	if (r->p->stopped != OK || r->bulk <= max)
 		return;
-	rego_error_add(r->p->errors, REGO_EVAL_INTERNAL, NULL, "what is left has more "
-	    "than %zu values: make large documents unknown", max);
+	rego_error_add(r->p->errors, REGO_EVAL_INTERNAL, NULL, "the residual "
+	    "has more than %zu values: mark large documents as unknown", max);
 	r->p->stopped = ERR_LIMIT;
 }
 
-/* What is left of a body, which names nothing but unknowns and rules of the answer. */
+/* Returns the residual of a body, which refers only to unknowns and support rules. */
 static struct partial_cases
-solve(struct residue *r, const struct ast_head *head, const struct ast_body *body)
+solve(struct residual *r, const struct ast_head *head, const struct ast_body *body)
 {
 	struct partial *p = r->p;
 	struct partial_cases cases = partial_solve(p, head, body, PARTIAL_QUERIES_MAX);
-	struct ast_visitor visitor = { .term = settle_term, .expr = settle_expr,
-		.body = settle_body, .ctx = r };
+	struct ast_visitor visitor = { .term = finalize_term, .expr = finalize_expr,
+		.body = finalize_body, .ctx = r };
 	struct scope args = { 0 };
 
 	vars_of_list(p->arena, &args.vars, 0, &head->args, 0);
@@ -263,13 +265,13 @@ solve(struct residue *r, const struct ast_head *head, const struct ast_body *bod
 		ast_walk_term(&visitor, own->value != NULL ? own->value : own->key);
 	}
 	r->scope = NULL;
-	check_bulk(r);
+	check_size(r);
 	if (p->stopped != OK)
 		cases.n = 0;
 	return cases;
 }
 
-/* -- rules ------------------------------------------------------------------------- */
+/* Support rules */
 
 static bool
 hides_builtin(struct str name)
@@ -284,11 +286,11 @@ hides_builtin(struct str name)
 	return false;
 }
 
-/* A copy of the rule for the answer; `*ret_package` is where it stands there. Bodies of
- * other packages come into that, so no rule in it may have a builtin's name: `max` of a.b
- * is `b.max` of a. */
+/* Copies a rule for the support module `*ret_package`. Bodies from other
+ * packages are inlined there, so no rule may shadow a builtin: `max` in a.b
+ * becomes `b.max` in a. */
 static struct ast_rule *
-rule_in_answer(struct residue *r, const struct ast_rule *rule,
+support_rule(struct residual *r, const struct ast_rule *rule,
     struct ast_list *ret_package)
 {
 	struct ast_rule *copy = partial_fresh_rule(r->p, rule);
@@ -305,9 +307,9 @@ rule_in_answer(struct residue *r, const struct ast_rule *rule,
 	return copy;
 }
 
-/* Where the next rule of a package is written; of none where it has no parts. */
+/* Returns the buffer for the next rule of a package. An empty path selects the root. */
 static struct buf *
-next_rule(struct residue *r, struct ast_list package)
+next_rule(struct residual *r, struct ast_list package)
 {
 	struct ast_term ref = ast_ref_of(package);
 	struct partial_module added = { .package = package.n == 0 ? "data" :
@@ -326,16 +328,17 @@ next_rule(struct residue *r, struct ast_list package)
 	return &r->ret->modules.items[i].text;
 }
 
-/* It is there, though nothing makes it hold: a set is empty, not undefined. */
+/* Writes a rule that never holds, so that the document still exists: a set must
+ * be empty, not undefined. */
 static void
-write_nothing(struct residue *r, const struct ast_rule *rule)
+write_empty_rule(struct residual *r, const struct ast_rule *rule)
 {
 	struct partial *p = r->p;
 	struct ast_term *var = partial_new_var(p);
-	struct ast_expr *never = partial_equation(p, NULL, var, nothing(p));
+	struct ast_expr *never = partial_equation(p, NULL, var, undefined_ref(p));
 	struct ast_list package;
 	struct partial_case one = { { &never, 1 },
-		rule_in_answer(r, rule, &package)->head };
+		support_rule(r, rule, &package)->head };
 	struct ast_list *ref = &one.head.ref->list;
 
 	for (size_t i = 1; i < ref->n; i++)
@@ -347,9 +350,9 @@ write_nothing(struct residue *r, const struct ast_rule *rule)
 	partial_write(p, &(struct partial_cases){ &one, 1, 1 }, next_rule(r, package));
 }
 
-/* The cases of an `else`, for the arguments that the first rule of its chain has. */
+/* Solves an `else` branch with the arguments of the first rule of its chain. */
 static struct partial_cases
-solve_else(struct residue *r, const struct ast_rule *first,
+solve_else(struct residual *r, const struct ast_rule *first,
     const struct ast_rule *rule)
 {
 	struct partial *p = r->p;
@@ -367,18 +370,19 @@ solve_else(struct residue *r, const struct ast_rule *first,
 	return solve(r, &own->head, &body);
 }
 
-/* Each case is a link of the chain. False where there is none. */
+/* Writes an `else` chain with one link per case. Returns false if there are no
+ * cases. */
 static bool
-write_chain(struct residue *r, const struct ast_rule *rule)
+write_chain(struct residual *r, const struct ast_rule *rule)
 {
 	struct partial *p = r->p;
-	struct ast_expr *always = partial_holds(p, NULL,
+	struct ast_expr *always = partial_term_expr(p, NULL,
 	    partial_constant(p, value_bool(true)));
 	struct ast_list package;
-	struct ast_rule *first = rule_in_answer(r, rule, &package);
+	struct ast_rule *first = support_rule(r, rule, &package);
 	struct ast_rule *chain = NULL, **end = &chain;
 
-	/* `_` could not be named again. */
+	/* Name the arguments, because `_` cannot be referred to again. */
 	for (size_t i = 0; i < first->head.args.n; i++)
 		first->head.args.items[i] = partial_new_var(p);
 	for (const struct ast_rule *at = rule; at != NULL; at = at->else_rule) {
@@ -397,7 +401,8 @@ write_chain(struct residue *r, const struct ast_rule *rule)
 	return chain != NULL;
 }
 
-/* It can have no body: comprehensions that the compiler took out go back in. */
+/* Writes a default rule. It cannot have a body, so hoisted comprehensions are
+ * substituted back. */
 static void
 write_default(struct partial *p, const struct partial_case *one, struct buf *out)
 {
@@ -415,16 +420,16 @@ write_default(struct partial *p, const struct partial_case *one, struct buf *out
 	print_rule(&rule, out);
 }
 
-/* False where nothing is left of it. */
+/* Writes the residual of a rule. Returns false if it has none. */
 static bool
-write_rule(struct residue *r, const struct ast_rule *rule)
+write_rule(struct residual *r, const struct ast_rule *rule)
 {
 	struct partial_cases cases;
 	struct ast_list package;
 
 	if (rule->else_rule != NULL)
 		return write_chain(r, rule);
-	rule = rule_in_answer(r, rule, &package);
+	rule = support_rule(r, rule, &package);
 	cases = solve(r, &rule->head, &rule->body);
 	if (cases.n > 0 && rule->is_default)
 		write_default(r->p, &cases.items[0], next_rule(r, package));
@@ -434,33 +439,33 @@ write_rule(struct residue *r, const struct ast_rule *rule)
 }
 
 static void
-write_document(struct residue *r, struct ast_rule *const *rules, size_t n)
+write_document(struct residual *r, struct ast_rule *const *rules, size_t n)
 {
 	bool any = false;
 
-	/* With a default alone the type checker would know what keys it has not. */
+	/* With only a default, the type checker would reject keys that it lacks. */
 	for (size_t i = 0; i < n; i++)
 		any |= write_rule(r, rules[i]) && (!rules[i]->is_default ||
 		    rules[i]->head.value->kind == TERM_SCALAR);
 	if (!any)
-		write_nothing(r, rules[0]);
+		write_empty_rule(r, rules[0]);
 }
 
-/* Each may name more. */
+/* Writes the queued support rules, which may queue more. */
 static void
-write_named(struct residue *r)
+write_support_rules(struct residual *r)
 {
-	size_t documents = 0, denials = 0;
+	size_t documents = 0, negations = 0;
 
-	r->p->in_world = true;
+	r->p->under_with = true;
 	while (r->p->stopped == OK &&
-	    (documents < r->documents.n || denials < r->denials.n)) {
+	    (documents < r->documents.n || negations < r->negations.n)) {
 		if (documents < r->documents.n) {
 			const struct rule_node *node = r->documents.items[documents++];
 
 			write_document(r, node->rules, node->n_rules);
 		} else {
-			struct ast_rule *rule = r->denials.items[denials++];
+			struct ast_rule *rule = r->negations.items[negations++];
 
 			write_document(r, &rule, 1);
 		}
@@ -471,12 +476,12 @@ write_named(struct residue *r)
 	}
 }
 
-/* -- queries ------------------------------------------------------------------------- */
+/* Queries */
 
-/* The query with its variables called as they were written. Those that the compiler
- * made get other names, for it will make these again of what is left. */
+/* Restores the source names of the query's variables. Generated variables are
+ * renamed, because compiling the residual generates those names again. */
 static struct ast_body
-as_written(struct partial *p, const struct compiled_query *query)
+restore_var_names(struct partial *p, const struct compiled_query *query)
 {
 	struct ast_body body;
 
@@ -489,7 +494,7 @@ as_written(struct partial *p, const struct compiled_query *query)
 	return body;
 }
 
-/* A head that keeps the variables that the results show. */
+/* Returns a head that preserves the query's result variables. */
 static struct ast_head
 query_head(struct partial *p, const struct query_var *vars, size_t n)
 {
@@ -509,7 +514,8 @@ struct withs {
 	size_t n, cap;
 };
 
-/* Recursion is as deep as the longest unknown. */
+/* Adds a `with` for each known part of `v`. The longest unknown bounds the
+ * recursion. */
 static void
 add_known(struct partial *p, struct ast_term *ref, struct value v, struct withs *ret)
 {
@@ -536,17 +542,18 @@ find_document(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
-/* Who evaluates what is left has the unknowns alone. Where a ref is there for known parts
- * too, as under a `with` or in `input[key]`, the queries bring these along. */
+/* Attaches the known input to the queries as `with` modifiers. The residual is
+ * evaluated with only the unknowns, but a ref such as `input[key]` may need
+ * known parts too. */
 static void
-give_input(struct residue *r, const struct partial_cases *cases)
+attach_known_input(struct residual *r, const struct partial_cases *cases)
 {
 	struct partial *p = r->p;
 	struct ast_term *input = partial_var(p, STR("input"));
 	struct ast_term root = ast_ref_of((struct ast_list){ &input, 1 });
 	struct withs known = { 0 };
 
-	p->in_world = false;
+	p->under_with = false;
 	if (value_defined(p->eval.input))
 		add_known(p, ast_copy_term(p->arena, &root), p->eval.input, &known);
 	for (size_t i = 0; i < cases->n && known.n > 0; i++)
@@ -566,12 +573,12 @@ give_input(struct residue *r, const struct partial_cases *cases)
 			expr->with = all.items;
 			expr->n_with = (unsigned)all.n;
 			r->bulk += value_bulk(p->eval.input);
-			check_bulk(r);
+			check_size(r);
 		}
 }
 
 static void
-write_query(struct residue *r, const struct ast_body *body)
+write_query(struct residual *r, const struct ast_body *body)
 {
 	struct arena *arena = r->p->arena;
 	struct buf text = { 0 };
@@ -589,29 +596,29 @@ write_query(struct residue *r, const struct ast_body *body)
 }
 
 enum err
-partial_query(const struct plan *plan, const struct partial_how *how,
+partial_query(const struct plan *plan, const struct partial_how *options,
     const struct compiled_query *query, struct arena *arena,
     struct partial_answer *ret, struct rego_errors *errors)
 {
 	struct partial p;
 	struct partial_answer answer = { 0 };
-	struct residue r = { .p = &p, .ret = &answer };
+	struct residual r = { .p = &p, .ret = &answer };
 	struct ast_body body = query->body;
 	struct partial_cases cases;
 	struct ast_head head;
 
-	partial_init(&p, plan, how, &body, arena);
+	partial_init(&p, plan, options, &body, arena);
 	p.errors = errors;
-	p.in_world = false;
+	p.under_with = false;
 	r.named = arena_zalloc(arena, p.n_rules);
-	body = as_written(&p, query);
+	body = restore_var_names(&p, query);
 	head = query_head(&p, query->vars, query->n_vars);
 	cases = solve(&r, &head, &body);
 	answer.crowded = p.crowded;
-	if (!how->bare)
-		write_named(&r);
+	if (!options->bare)
+		write_support_rules(&r);
 	if (r.needs_input)
-		give_input(&r, &cases);
+		attach_known_input(&r, &cases);
 	for (size_t i = 0; i < cases.n && p.stopped == OK; i++)
 		write_query(&r, &cases.items[i].body);
 	partial_fini(&p);

@@ -1,4 +1,5 @@
-/* Rules: which ones are looked at, and their new text. */
+/* Bundle optimization: partially evaluates the rules that the entry points
+ * reach, and produces source edits. */
 #include <stdlib.h>
 
 #include "base/ascii.h"
@@ -6,7 +7,7 @@
 #include "rego/syntax/annotations.h"
 #include "rego/syntax/print.h"
 
-/* -- entry points ------------------------------------------------------------------ */
+/* Entry points */
 
 static bool
 is_entry(const struct ast_annotations *annotations)
@@ -34,7 +35,7 @@ partial_entries(const struct plan *plan, struct arena *arena, size_t *ret_n)
 	return found.items;
 }
 
-/* -- text ------------------------------------------------------------------------ */
+/* Printing */
 
 void
 partial_mend_escapes(struct buf *text)
@@ -79,11 +80,11 @@ partial_write_body(const struct ast_body *body, const char *indent, struct buf *
 	for (size_t i = 0; i < body->n; i++) {
 		buf_clear(&text);
 		print_expr(body->exprs[i], &text);
-		/* A sign would go on with the line before. */
+		/* A leading minus sign would continue the previous line. */
 		if (i > 0)
 			buf_add_c(out, text.data[0] == '-' ? ";\n" : "\n");
 		buf_add_c(out, indent);
-		/* `a | b` behind a brace would be a comprehension. */
+		/* `a | b` after a brace would parse as a comprehension. */
 		if (i == 0 && is_union(body->exprs[0]))
 			buf_add_c(out, "true; ");
 		buf_add_str(out, buf_str(&text));
@@ -98,7 +99,7 @@ write_case(const struct partial_case *one, struct buf *out)
 	struct ast_head head = one->head;
 	const struct ast_term *value = head.value;
 
-	/* `p if { ... }` says that it is true. */
+	/* `p if { ... }` implies the value true. */
 	if (value != NULL && value->kind == TERM_SCALAR &&
 	    value->scalar.tag == VALUE_TRUE && one->body.n > 0)
 		head.value = NULL;
@@ -113,7 +114,7 @@ write_case(const struct partial_case *one, struct buf *out)
 		print_expr(one->body.exprs[0], out);
 		if (out->data[at] != '{')
 			return;
-		/* Behind `if` that would be a body. */
+		/* A brace after `if` would parse as a body. */
 		out->len = at - strlen(" if ");
 	}
 	buf_add_c(out, " if {\n");
@@ -144,9 +145,9 @@ partial_write(struct partial *p, const struct partial_cases *cases,
 	buf_fini(&text);
 }
 
-/* -- rules ------------------------------------------------------------------------ */
+/* Rules */
 
-/* One of several bodies in braces behind a head that is written once. */
+/* Returns true if the rule is one of several bodies that share a head in the source. */
 static bool
 shares_head(const struct ast_rule *rule)
 {
@@ -161,17 +162,17 @@ shares_head(const struct ast_rule *rule)
 	return false;
 }
 
-/* What keeps cases from standing in a module. */
+/* Reasons why a residual cannot be written into a module. */
 struct obstacles {
 	const struct compiled *compiled;
 	const struct ast_module *module;
-	bool large; /* a value */
-	bool foreign; /* words that mean something else there */
+	bool large; /* A value is too large. */
+	bool name_clash; /* A name or keyword has another meaning there. */
 };
 
-/* Does the name mean a rule or an import there, and no builtin? */
+/* Returns true if a rule or an import of the module shadows the name. */
 static bool
-is_hidden(const struct obstacles *o, struct str name)
+is_shadowed(const struct obstacles *o, struct str name)
 {
 	const struct rule_node *package = compiled_find(o->compiled, o->module->package);
 
@@ -195,8 +196,8 @@ find_in_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	o->large = o->large || (term->kind == TERM_SCALAR &&
 	    term->loc == &ast_nowhere && partial_is_large(term->scalar));
-	o->foreign |= term->kind == TERM_VAR && !var_is_root(term->var) &&
-	    is_hidden(o, term->var);
+	o->name_clash |= term->kind == TERM_VAR && !var_is_root(term->var) &&
+	    is_shadowed(o, term->var);
 	return false;
 }
 
@@ -205,11 +206,11 @@ find_in_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
 	struct obstacles *o = visitor->ctx;
 
-	o->foreign |= expr->kind == EXPR_NOT_BODY && !o->module->not_keyword;
+	o->name_clash |= expr->kind == EXPR_NOT_BODY && !o->module->not_keyword;
 	return false;
 }
 
-/* The ways through its body may be more than those that are left in the end. */
+/* Solves a rule. It may use more intermediate branches than final bodies. */
 static struct obstacles
 solve_rule(struct partial *p, const struct ast_rule *rule, struct partial_cases *ret)
 {
@@ -218,7 +219,7 @@ solve_rule(struct partial *p, const struct ast_rule *rule, struct partial_cases 
 		.ctx = &o };
 
 	p->folded = false;
-	*ret = partial_solve(p, &rule->head, &rule->body, PARTIAL_WAYS_MAX);
+	*ret = partial_solve(p, &rule->head, &rule->body, PARTIAL_BRANCHES_MAX);
 	if (ret->n > PARTIAL_BODIES_MAX) {
 		p->folded = false;
 		*ret = partial_solve(p, &rule->head, &rule->body, PARTIAL_BODIES_MAX);
@@ -253,9 +254,9 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 		o = solve_rule(p, rule, &cases);
 		p->only_small = false;
 	}
-	/* Without any solution the document must still be there: others name it,
-	 * and a set is empty, not undefined. */
-	if (!p->folded || cases.n == 0 || p->stopped != OK || o.foreign)
+	/* A rule without solutions must stay, because others refer to it and a
+	 * set must be empty, not undefined. */
+	if (!p->folded || cases.n == 0 || p->stopped != OK || o.name_clash)
 		return;
 	partial_write(p, &cases, &text);
 	partial_mend_escapes(&text);
@@ -276,15 +277,15 @@ edit_cmp(const void *a, const void *b)
 }
 
 void
-partial_rules(const struct plan *plan, const struct partial_how *how,
+partial_rules(const struct plan *plan, const struct partial_how *options,
     const struct ast_list *entries, size_t n_entries, struct arena *arena,
     struct partial_edits *ret)
 {
 	struct partial p;
 	struct partial_rules rules;
 
-	partial_init(&p, plan, how, NULL, arena);
-	rules = partial_reach(&p, entries, n_entries, NULL);
+	partial_init(&p, plan, options, NULL, arena);
+	rules = partial_reachable_rules(&p, entries, n_entries, NULL);
 	*ret = (struct partial_edits){ 0 };
 	for (size_t i = 0; i < rules.n; i++)
 		edit_rule(&p, rules.items[i], ret);

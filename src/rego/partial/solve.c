@@ -1,15 +1,16 @@
-/* All ways through a body, depth first.
+/* The search of partial evaluation: depth-first backtracking over a body, with
+ * choice points and a trail as in Prolog.
  *
- * An expression is taken with what its variables are bound to. It binds one more, or
- * other bodies take its place, of which one must hold, or it is kept. The first of those
- * bodies is gone at once; the others wait as choices, with how far the trail and what
- * was kept went then. So there is no recursion over solutions, and nothing is copied to
- * go back.
+ * Each expression is taken with the current bindings substituted. It binds a
+ * variable, expands to a disjunction of bodies, or is kept in the residual.
+ * Alternatives wait as choice points that record the lengths of the trail and
+ * of the residual, so backtracking needs neither recursion nor copying.
  *
- * 1. A variable is bound to constants and open variables only, which are defined: so
- *    the equation need not be kept.
- * 2. What is kept has no bound variable, and those that were free are open afterwards.
- *    So nothing that comes later changes it. */
+ * Invariants:
+ * 1. Variables are bound only to constants and deferred variables. Those are
+ *    always defined, so the equation can be dropped.
+ * 2. A kept expression has no bound variables, and its free variables become
+ *    deferred, so later steps never change it. */
 #include "rego/partial/internal.h"
 #include "rego/syntax/print.h"
 
@@ -20,9 +21,9 @@ struct choice {
 
 struct search {
 	struct partial *p;
-	const struct ast_head *head; /* or NULL */
-	struct var_set fixed; /* variables that others know, */
-	struct var_set given; /* and those of them that others bind */
+	const struct ast_head *head; /* May be NULL. */
+	struct var_set fixed; /* Variables that are visible outside the body. */
+	struct var_set given; /* Those of them that are bound outside. */
 	size_t first_kept;
 	size_t max;
 	const struct partial_goal *goals;
@@ -52,49 +53,49 @@ partial_spend(struct partial *p, uint64_t steps)
 	else if (*fuel <= steps ||
 	    arena_bytes(p->arena) - p->bytes_before > PARTIAL_BYTES_MAX)
 		stop(p, ERR_LIMIT, REGO_EVAL_INTERNAL, "partial evaluation "
-		    "takes too many steps or too much memory: make less unknown, "
-		    "or disable the inlining of some rules");
+		    "exceeded its step or memory limit: use fewer unknowns, "
+		    "or disable inlining for some rules");
 	else
 		*fuel -= steps;
 	return p->stopped == OK;
 }
 
-/* -- ways ------------------------------------------------------------------------- */
+/* Branches */
 
 bool
-partial_ways_fit(struct partial *p, const struct partial_ways *ways, size_t n)
+partial_branches_fit(struct partial *p, const struct partial_branches *branches, size_t n)
 {
-	p->crowded |= n > ways->max && p->nested == 0;
-	return n <= ways->max;
+	p->crowded |= n > branches->max && p->nested == 0;
+	return n <= branches->max;
 }
 
 struct ast_body *
-partial_way(struct partial *p, struct partial_ways *ways, size_t n)
+partial_add_branch(struct partial *p, struct partial_branches *branches, size_t n)
 {
 	const struct ast_body body = {
 		arena_array(p->arena, n, sizeof(*body.exprs)), 0 };
 
-	avec_push(p->arena, &ways->list, body);
-	return &vec_last(&ways->list);
+	avec_push(p->arena, &branches->list, body);
+	return &vec_last(&branches->list);
 }
 
 static void
-choose_later(struct search *s, const struct ast_body *body, bool settled)
+push_choice(struct search *s, const struct ast_body *body, bool is_residual)
 {
 	struct partial *p = s->p;
 	struct partial_goal *goals = arena_array(p->arena, body->n, sizeof(*goals));
 	struct choice choice = { s->goals, p->trail.n, p->kept.n };
 
 	for (size_t i = body->n; i-- > 0; choice.goals = &goals[i])
-		goals[i] = (struct partial_goal){ body->exprs[i], settled,
+		goals[i] = (struct partial_goal){ body->exprs[i], is_residual,
 			choice.goals };
 	avec_push(p->arena, &s->choices, choice);
 }
 
-/* -- one expression ----------------------------------------------------------------- */
+/* Single expressions */
 
 static bool
-binds(struct partial *p, const struct ast_expr *expr)
+try_bind(struct partial *p, const struct ast_expr *expr)
 {
 	struct partial_side side;
 
@@ -117,7 +118,7 @@ binds(struct partial *p, const struct ast_expr *expr)
 	return false;
 }
 
-/* The name behind `internal.` of what it calls, or none. */
+/* Returns NAME if the expression calls internal.NAME, or else "". */
 static struct str
 internal_name(const struct ast_expr *expr)
 {
@@ -130,15 +131,15 @@ internal_name(const struct ast_expr *expr)
 }
 
 static bool
-find_ways(struct search *s, struct ast_expr *expr, struct partial_ways *ret)
+expand_expr(struct search *s, struct ast_expr *expr, struct partial_branches *ret)
 {
 	struct partial *p = s->p;
 	bool reads;
 
 	if (p->errors != NULL && str_eq_c(internal_name(expr), "print"))
-		return partial_way(p, ret, 0) != NULL;
+		return partial_add_branch(p, ret, 0) != NULL;
 	if (partial_is_known(p, expr, &reads)) {
-		bool answered = partial_ask(p, expr, s->goals, s->head, ret);
+		bool answered = partial_eval_known(p, expr, s->goals, s->head, ret);
 
 		p->folded |= answered && reads;
 		return answered;
@@ -151,12 +152,12 @@ find_ways(struct search *s, struct ast_expr *expr, struct partial_ways *ret)
 		return partial_every(p, expr, ret);
 	if (expr->kind == EXPR_CALL && !partial_is_eq(expr))
 		return partial_is_ill_typed(p, expr) || partial_inline_call(p, expr, ret);
-	return partial_apart(p, expr, ret);
+	return partial_decompose(p, expr, ret);
 }
 
-/* Questions tell of themselves. */
+/* Emits the Save trace event. Subqueries emit their own events. */
 static void
-tell_kept(struct partial *p, const struct ast_expr *expr)
+trace_save(struct partial *p, const struct ast_expr *expr)
 {
 	struct buf text = { 0 };
 
@@ -174,52 +175,55 @@ keep(struct partial *p, struct ast_expr *expr)
 	struct var_set vars = { 0 };
 
 	vars_of_expr(p->arena, &vars, VARS_SAFETY, expr);
-	partial_open(p, &vars);
+	partial_defer(p, &vars);
 	avec_push(p->arena, &p->kept, expr);
 }
 
-/* Takes the next goal. False where the way ends there, or goes on as choices. */
+/* Processes the next goal. Returns false if the branch fails or continues as
+ * choice points. */
 static bool
-take(struct search *s)
+process_goal(struct search *s)
 {
 	struct partial *p = s->p;
 	const struct partial_goal *goal = s->goals;
 	struct ast_expr *expr = partial_plug(p, goal->expr);
-	struct partial_ways ways = { .max = s->max - s->choices.n - s->cases.n };
+	struct partial_branches branches = { .max = s->max - s->choices.n - s->cases.n };
 
 	s->goals = goal->next;
-	if (!goal->settled && binds(p, expr))
+	if (!goal->is_residual && try_bind(p, expr))
 		return true;
-	if (goal->settled || !find_ways(s, expr, &ways)) {
-		if (!goal->settled && p->eval.trace != NULL)
-			tell_kept(p, expr);
+	if (goal->is_residual || !expand_expr(s, expr, &branches)) {
+		if (!goal->is_residual && p->eval.trace != NULL)
+			trace_save(p, expr);
 		keep(p, expr);
 		return true;
 	}
-	for (size_t i = ways.list.n; i-- > 0;)
-		choose_later(s, &ways.list.items[i], ways.settled);
+	for (size_t i = branches.list.n; i-- > 0;)
+		push_choice(s, &branches.list.items[i], branches.is_residual);
 	return false;
 }
 
-/* -- the end of a way ----------------------------------------------------------------- */
+/* Finishing a branch */
 
-/* What the head gives is one more expression meanwhile: `p := x` with
- * `x = input.y + 1` becomes `p := input.y + 1`. The body has room for it. */
+/* Runs copy propagation with the head's value as a temporary last expression,
+ * for which the body has room: `p := x` with `x = input.y + 1` becomes `p :=
+ * input.y + 1`. */
 static void
-tidy_with_head(struct search *s, struct partial_case *one)
+propagate_with_head(struct search *s, struct partial_case *one)
 {
 	struct ast_term **given = one->head.value != NULL ? &one->head.value :
 							    &one->head.key;
 
 	*given = partial_plug_term(s->p, *given);
-	partial_add(&one->body, partial_holds(s->p, NULL, *given));
-	partial_tidy(s->p, &one->body, &s->fixed, &s->given);
+	partial_add(&one->body, partial_term_expr(s->p, NULL, *given));
+	partial_propagate_copies(s->p, &one->body, &s->fixed, &s->given);
 	one->body.n--;
 }
 
-/* `in` can be written with no third operand: its result stands before `=`. */
+/* Rewrites `in` with an output operand as an equation, since the syntax has no
+ * such operand. */
 static bool
-mend_membership(struct ast_visitor *visitor, struct ast_expr *expr)
+rewrite_membership(struct ast_visitor *visitor, struct ast_expr *expr)
 {
 	struct partial *p = visitor->ctx;
 	struct ast_term *call;
@@ -247,7 +251,7 @@ finish(struct search *s)
 	VAR_SET_EACH(e, &s->fixed) {
 		struct ast_term *var;
 
-		if (partial_is_free(p, e->var) || partial_is_open(p, e->var))
+		if (partial_is_free(p, e->var) || partial_is_deferred(p, e->var))
 			continue;
 		var = partial_var(p, e->var);
 		partial_add(&one.body, partial_equation(p, NULL, var,
@@ -255,16 +259,16 @@ finish(struct search *s)
 	}
 	if (s->head != NULL) {
 		one.head = *s->head;
-		tidy_with_head(s, &one);
+		propagate_with_head(s, &one);
 	} else {
-		partial_tidy(p, &one.body, &s->fixed, &s->given);
+		partial_propagate_copies(p, &one.body, &s->fixed, &s->given);
 	}
-	ast_walk_body(&(struct ast_visitor){ .expr = mend_membership, .ctx = p },
+	ast_walk_body(&(struct ast_visitor){ .expr = rewrite_membership, .ctx = p },
 	    &one.body);
 	avec_push(p->arena, &s->cases, one);
 }
 
-/* -- all of them ------------------------------------------------------------------------ */
+/* The search loop */
 
 static void
 find_fixed(struct search *s, const struct ast_body *body)
@@ -274,7 +278,7 @@ find_fixed(struct search *s, const struct ast_body *body)
 
 	if (s->head != NULL) {
 		vars_of_list(p->arena, &s->fixed, 0, &s->head->args, 0);
-		partial_open(p, &s->fixed);
+		partial_defer(p, &s->fixed);
 		s->given = var_set_copy(p->arena, &s->fixed);
 		vars_of_list(p->arena, &s->fixed, 0, &s->head->ref->list, 1);
 		return;
@@ -283,7 +287,7 @@ find_fixed(struct search *s, const struct ast_body *body)
 		vars_of_expr(p->arena, &all, VARS_SKIP_CALL_HEAD,
 		    partial_plug(p, body->exprs[i]));
 	VAR_SET_EACH(e, &all) {
-		if (partial_is_open(p, e->var))
+		if (partial_is_deferred(p, e->var))
 			(void)var_set_add(p->arena, &s->fixed, e->var);
 	}
 	s->given = s->fixed;
@@ -298,17 +302,18 @@ partial_solve(struct partial *p, const struct ast_head *head,
 	size_t n_trail = p->trail.n;
 
 	find_fixed(&s, body);
-	choose_later(&s, body, false);
+	push_choice(&s, body, false);
 	while (s.choices.n > 0 && p->stopped == OK) {
 		struct choice choice = vec_pop(&s.choices);
-		bool goes_on = true;
+		bool alive = true;
 
 		partial_unbind(p, choice.n_trail);
 		p->kept.n = choice.n_kept;
 		s.goals = choice.goals;
-		while (goes_on && s.goals != NULL)
-			goes_on = partial_spend(p, PARTIAL_STEP_FUEL) && take(&s);
-		if (goes_on && partial_spend(p, PARTIAL_STEP_FUEL))
+		while (alive && s.goals != NULL)
+			alive = partial_spend(p, PARTIAL_STEP_FUEL) &&
+			    process_goal(&s);
+		if (alive && partial_spend(p, PARTIAL_STEP_FUEL))
 			finish(&s);
 	}
 	partial_unbind(p, n_trail);

@@ -1,14 +1,14 @@
-/* Making terms and expressions, and what variables stand for on the way that is gone.
+/* Term construction, variable bindings and substitution for partial evaluation.
  *
- * Nothing here changes a term that it is given: they are the policy's, or other ways
- * have them, too. */
+ * Input terms are never modified, because they belong to the policy or are
+ * shared between branches. */
 #include "rego/partial/internal.h"
 
 #include <assert.h>
 
 #include "rego/syntax/parse.h"
 
-/* -- making them ---------------------------------------------------------------- */
+/* Construction */
 
 struct ast_term *
 partial_constant(struct partial *p, struct value v)
@@ -79,7 +79,7 @@ partial_equation(struct partial *p, const struct ast_expr *at, struct ast_term *
 }
 
 struct ast_expr *
-partial_holds(struct partial *p, const struct ast_expr *at, struct ast_term *term)
+partial_term_expr(struct partial *p, const struct ast_expr *at, struct ast_term *term)
 {
 	struct ast_expr *expr = expr_at(p, EXPR_TERM, at);
 
@@ -109,24 +109,24 @@ partial_side(const struct ast_expr *expr, size_t i, struct partial_side *ret)
 }
 
 struct ast_expr *
-partial_instead(struct partial *p, const struct partial_side *side,
+partial_replace_side(struct partial *p, const struct partial_side *side,
     struct ast_term *term)
 {
-	const struct ast_expr *was = side->expr;
+	const struct ast_expr *original = side->expr;
 	struct ast_expr *expr;
 
 	if (side->other == NULL)
-		return partial_holds(p, was, term);
-	expr = was->call.items[1] == side->term ?
-	    partial_equation(p, was, term, side->other) :
-	    partial_equation(p, was, side->other, term);
-	expr->call.items[0] = was->call.items[0]; /* errors have its place */
+		return partial_term_expr(p, original, term);
+	expr = original->call.items[1] == side->term ?
+	    partial_equation(p, original, term, side->other) :
+	    partial_equation(p, original, side->other, term);
+	expr->call.items[0] = original->call.items[0]; /* Errors use the operator's location. */
 	return expr;
 }
 
-/* -- looking at them ------------------------------------------------------------ */
+/* Inspection */
 
-/* Recursion is as deep as terms are. */
+/* Term nesting bounds the recursion. */
 static bool
 is_made_of(const struct ast_term *term, bool vars)
 {
@@ -218,10 +218,10 @@ partial_member(struct partial *p, const struct ast_term *term, size_t i)
 	    partial_constant(p, value_int((int64_t)i)), item };
 }
 
-/* -- variables ------------------------------------------------------------------ */
+/* Bindings */
 
 static struct ast_term *
-term_of(const struct var_set *vars, struct str var)
+lookup_binding(const struct var_set *vars, struct str var)
 {
 	const struct var_entry *e = var_set_get(vars, var);
 
@@ -231,13 +231,13 @@ term_of(const struct var_set *vars, struct str var)
 bool
 partial_is_free(const struct partial *p, struct str var)
 {
-	return !var_is_root(var) && term_of(&p->vars, var) == NULL;
+	return !var_is_root(var) && lookup_binding(&p->vars, var) == NULL;
 }
 
 bool
-partial_is_open(const struct partial *p, struct str var)
+partial_is_deferred(const struct partial *p, struct str var)
 {
-	const struct ast_term *term = term_of(&p->vars, var);
+	const struct ast_term *term = lookup_binding(&p->vars, var);
 
 	return term != NULL && term->kind == TERM_VAR && str_eq(term->var, var);
 }
@@ -267,7 +267,7 @@ partial_bind(struct partial *p, struct str var, struct ast_term *term)
 }
 
 void
-partial_open(struct partial *p, const struct var_set *vars)
+partial_defer(struct partial *p, const struct var_set *vars)
 {
 	VAR_SET_EACH(e, vars) {
 		if (partial_is_free(p, e->var))
@@ -282,25 +282,26 @@ partial_unbind(struct partial *p, size_t n)
 		p->vars.entries[vec_pop(&p->trail)].data = NULL;
 }
 
-/* -- putting terms in the place of variables ------------------------------------ */
+/* Substitution */
 
-struct filling {
+struct substitution {
 	struct partial *p;
-	const struct var_set *terms; /* `data` is one, or NULL */
+	const struct var_set *terms; /* Each entry's `data` is a term or NULL. */
 };
 
-/* An operator has no variables, though one may have the name of a builtin. */
+/* Skips the operator, since a variable may have the name of a builtin. */
 static void
-fill_operands(struct ast_visitor *visitor, const struct ast_list *call)
+subst_operands(struct ast_visitor *visitor, const struct ast_list *call)
 {
 	ast_walk_list(visitor, &(struct ast_list){ call->items + 1, call->n - 1 });
 }
 
-/* Keys may have become the same: then the last one counts, as in an evaluation. */
+/* Substitutes in an object. If keys become equal, the last one wins, as in
+ * evaluation. */
 static void
-fill_object(struct ast_visitor *visitor, struct ast_term *term)
+subst_object(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct partial *p = ((const struct filling *)visitor->ctx)->p;
+	struct partial *p = ((const struct substitution *)visitor->ctx)->p;
 	struct ast_pair *pairs = term->object.pairs;
 	size_t all = term->object.n;
 	bool constant = true;
@@ -324,55 +325,57 @@ fill_object(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 static bool
-fill_term(struct ast_visitor *visitor, struct ast_term *term)
+subst_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	const struct filling *f = visitor->ctx;
-	const struct ast_term *by;
+	const struct substitution *f = visitor->ctx;
+	const struct ast_term *replacement;
 
 	if (term->kind == TERM_CALL)
-		fill_operands(visitor, &term->list);
+		subst_operands(visitor, &term->list);
 	else if (term->kind == TERM_OBJECT)
-		fill_object(visitor, term);
+		subst_object(visitor, term);
 	else if (term->kind != TERM_VAR)
 		return false;
-	by = term->kind == TERM_VAR ? term_of(f->terms, term->var) : NULL;
-	if (by != NULL && by->kind == TERM_VAR)
-		term->var = by->var;
-	else if (by != NULL && partial_spend(f->p, 1))
-		*term = *ast_copy_term(f->p->arena, by);
+	replacement = term->kind == TERM_VAR ?
+	    lookup_binding(f->terms, term->var) :
+	    NULL;
+	if (replacement != NULL && replacement->kind == TERM_VAR)
+		term->var = replacement->var;
+	else if (replacement != NULL && partial_spend(f->p, 1))
+		*term = *ast_copy_term(f->p->arena, replacement);
 	return true;
 }
 
 static bool
-fill_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+subst_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
 	if (expr->kind != EXPR_CALL)
 		return false;
-	fill_operands(visitor, &expr->call);
+	subst_operands(visitor, &expr->call);
 	ast_walk_withs(visitor, expr);
 	return true;
 }
 
 static bool
-fill_with(struct ast_visitor *visitor, struct ast_with *with)
+subst_with(struct ast_visitor *visitor, struct ast_with *with)
 {
 	ast_walk_term(visitor, with->value);
 	return true;
 }
 
 static struct ast_visitor
-filler(struct filling *f)
+subst_visitor(struct substitution *f)
 {
-	return (struct ast_visitor){ .term = fill_term, .expr = fill_expr,
-		.with = fill_with, .ctx = f, .no_constants = true };
+	return (struct ast_visitor){ .term = subst_term, .expr = subst_expr,
+		.with = subst_with, .ctx = f, .no_constants = true };
 }
 
 static struct ast_body
-filled_body(struct partial *p, const struct var_set *terms,
+substituted_body(struct partial *p, const struct var_set *terms,
     const struct ast_body *body)
 {
-	struct filling f = { p, terms };
-	struct ast_visitor visitor = filler(&f);
+	struct substitution f = { p, terms };
+	struct ast_visitor visitor = subst_visitor(&f);
 	struct ast_body copy = ast_copy_body(p->arena, body);
 
 	ast_walk_body(&visitor, &copy);
@@ -380,11 +383,11 @@ filled_body(struct partial *p, const struct var_set *terms,
 }
 
 static struct ast_term *
-filled_term(struct partial *p, const struct var_set *terms,
+substituted_term(struct partial *p, const struct var_set *terms,
     const struct ast_term *term)
 {
-	struct filling f = { p, terms };
-	struct ast_visitor visitor = filler(&f);
+	struct substitution f = { p, terms };
+	struct ast_visitor visitor = subst_visitor(&f);
 	struct ast_term *copy;
 
 	if (term == NULL)
@@ -395,14 +398,14 @@ filled_term(struct partial *p, const struct var_set *terms,
 }
 
 static struct ast_list
-filled_list(struct partial *p, const struct var_set *terms,
+substituted_list(struct partial *p, const struct var_set *terms,
     const struct ast_list *list, size_t from)
 {
 	struct ast_list copy = { arena_memdup(p->arena, list->items,
 	    list->n * sizeof(*list->items)), list->n };
 
 	for (size_t i = from; i < list->n; i++)
-		copy.items[i] = filled_term(p, terms, list->items[i]);
+		copy.items[i] = substituted_term(p, terms, list->items[i]);
 	return copy;
 }
 
@@ -411,18 +414,20 @@ partial_plug(struct partial *p, const struct ast_expr *expr)
 {
 	struct ast_expr *read_only = (struct ast_expr *)expr;
 
-	return filled_body(p, &p->vars, &(struct ast_body){ &read_only, 1 }).exprs[0];
+	return substituted_body(p, &p->vars,
+	    &(struct ast_body){ &read_only, 1 })
+	    .exprs[0];
 }
 
 struct ast_term *
 partial_plug_term(struct partial *p, const struct ast_term *term)
 {
-	return filled_term(p, &p->vars, term);
+	return substituted_term(p, &p->vars, term);
 }
 
-/* Gives each of them that is to have one a new variable as `data`. */
+/* Stores a fresh variable in the `data` of each variable that must be renamed. */
 static void
-name_anew(struct partial *p, struct var_set *vars, bool only_free)
+assign_fresh_names(struct partial *p, struct var_set *vars, bool only_free)
 {
 	VAR_SET_EACH(e, vars) {
 		e->data = NULL;
@@ -440,8 +445,8 @@ partial_fresh_body(struct partial *p, const struct ast_body *body)
 	struct var_set names = { 0 };
 
 	vars_of_body(p->arena, &names, VARS_SKIP_CALL_HEAD, body);
-	name_anew(p, &names, true);
-	return filled_body(p, &names, body);
+	assign_fresh_names(p, &names, true);
+	return substituted_body(p, &names, body);
 }
 
 struct ast_rule *
@@ -452,17 +457,17 @@ partial_fresh_rule(struct partial *p, const struct ast_rule *rule)
 	struct ast_term ref = *head->ref;
 	struct var_set names = { 0 };
 
-	/* Those of the head are all in one of these two. */
+	/* All head variables occur in the arguments or the body. */
 	vars_of_list(p->arena, &names, 0, &head->args, 0);
 	vars_of_body(p->arena, &names, VARS_SKIP_CALL_HEAD, &rule->body);
-	name_anew(p, &names, false);
-	ref.list = filled_list(p, &names, &ref.list, 1);
+	assign_fresh_names(p, &names, false);
+	ref.list = substituted_list(p, &names, &ref.list, 1);
 	head->ref = arena_memdup(p->arena, &ref, sizeof(ref));
-	head->args = filled_list(p, &names, &head->args, 0);
-	head->key = filled_term(p, &names, head->key);
-	head->value = filled_term(p, &names, head->value);
-	copy->path = filled_list(p, &names, &rule->path, 1);
-	copy->body = filled_body(p, &names, &rule->body);
+	head->args = substituted_list(p, &names, &head->args, 0);
+	head->key = substituted_term(p, &names, head->key);
+	head->value = substituted_term(p, &names, head->value);
+	copy->path = substituted_list(p, &names, &rule->path, 1);
+	copy->body = substituted_body(p, &names, &rule->body);
 	copy->else_rule = NULL;
 	return copy;
 }

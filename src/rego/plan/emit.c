@@ -1,4 +1,5 @@
-/* Emitting statements: blocks, locals, constants, variables. */
+/* IR builder: emits statements and manages the blocks, locals, constants and
+ * variable bindings of the function being planned. */
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -57,7 +58,7 @@ block_begin(struct planner *p)
 }
 
 static void
-note_often(struct planner *p, const struct ir_block *block)
+mark_hot_funcs(struct planner *p, const struct ir_block *block)
 {
 	for (uint32_t i = 0; i < block->n; i++) {
 		const struct ir_stmt *stmt = &block->stmts[i];
@@ -78,7 +79,7 @@ block_end(struct planner *p)
 	open->block->stmts = arena_memdup(p->arena, open->stmts.items,
 	    open->stmts.n * sizeof(*open->stmts.items));
 	if (p->plan->compiled->options.tests && p->func->kind != IR_QUERY)
-		note_often(p, open->block);
+		mark_hot_funcs(p, open->block);
 	open->stmts.n = 0;
 	p->nest--;
 }
@@ -233,9 +234,9 @@ var_bind(struct planner *p, struct str name, ir_operand operand)
 ir_operand
 var_unbound(struct planner *p, struct str name)
 {
-	ir_operand nothing = new_constant(p, VALUE_NIL);
+	ir_operand placeholder = new_constant(p, VALUE_NIL);
 
 	emit_fail(p);
-	var_bind(p, name, nothing);
-	return nothing;
+	var_bind(p, name, placeholder);
+	return placeholder;
 }

@@ -1,4 +1,4 @@
-/* Expressions. */
+/* Lowers expressions to IR: calls, negation and `every`. */
 #include <assert.h>
 
 #include "rego/plan/internal.h"
@@ -14,9 +14,9 @@ plan_expr_term(struct planner *p, const struct ast_term *term)
 		emit_fail(p);
 }
 
-/* -- calls ---------------------------------------------------------------- */
+/* Calls */
 
-/* A call's operator: one of the two is set. */
+/* A resolved operator. Either `func` or `builtin` is set. */
 struct operator {
 	const struct ir_func *func;
 	const struct builtin *builtin;
@@ -57,7 +57,7 @@ is_void(const struct operator* operator)
 	    NULL &&(operator->builtin->flags & BUILTIN_VOID) != 0;
 }
 
-/* The call itself; `args` are its operands without the output. */
+/* Emits a call. `args` excludes the output operand. */
 static ir_operand
 plan_operator(struct planner *p, const struct operator* operator,
     struct ast_term * const * args, size_t n)
@@ -89,7 +89,8 @@ plan_operator(struct planner *p, const struct operator* operator,
 	return target;
 }
 
-/* walk: each of its results is matched with the output. */
+/* Iterates over the results of a relation such as `walk`, matching each against
+ * the output. */
 static void
 plan_relation(struct planner *p, ir_operand results,
     const struct ast_term *output)
@@ -158,10 +159,10 @@ plan_call_term(struct planner *p, const struct ast_term *call)
 	    call->list.n - 1);
 }
 
-/* -- closures ------------------------------------------------------------- */
+/* Negation and `every` */
 
-/* Emits a `not` and opens its block; what is emitted until not_end decides:
- * where that can be reached, the `not` fails. */
+/* Emits a `not` and opens its block. The `not` fails if execution reaches the
+ * matching not_end(). */
 static struct scope
 not_begin(struct planner *p)
 {
@@ -180,8 +181,8 @@ not_end(struct planner *p, struct scope scope)
 	scope_end(p, scope);
 }
 
-/* every k, v in d { body } = d is a collection, and
- * not (some k, v in d and not body). */
+/* Lowers `every k, v in d { body }` to: d is a collection, and not (some k, v
+ * in d and not body). */
 static void
 plan_every(struct planner *p, const struct ast_every *every)
 {
@@ -207,7 +208,7 @@ plan_every(struct planner *p, const struct ast_every *every)
 	not_end(p, outer);
 }
 
-/* The same in a loop that tells of its turns. */
+/* Lowers `every` to a loop that emits trace events for each iteration. */
 static void
 plan_traced_every(struct planner *p, const struct ast_expr *expr)
 {
@@ -231,7 +232,7 @@ plan_traced_every(struct planner *p, const struct ast_expr *expr)
 	scope_end(p, scope);
 }
 
-/* The expression without its `with` and its `not`. */
+/* Lowers an expression, ignoring its `with` modifiers and its negation. */
 static void
 plan_plain(struct planner *p, const struct ast_expr *expr)
 {
@@ -257,11 +258,11 @@ plan_plain(struct planner *p, const struct ast_expr *expr)
 		trace_body_exit(p, &expr->body, false);
 		not_end(p, scope);
 		break;
-	case EXPR_SOME: /* only declares */
+	case EXPR_SOME: /* A declaration emits no code. */
 		break;
-	case EXPR_AND: /* the compiler has made a NOT_BODY of it */
+	case EXPR_AND: /* The compiler has rewritten these as EXPR_NOT_BODY. */
 	case EXPR_OR:
-		planner_fail(p, "and, or in a compiled body");
+		planner_fail(p, "internal error: `and` or `or` in a compiled body");
 		break;
 	}
 }

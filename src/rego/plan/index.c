@@ -1,37 +1,35 @@
-/* Which rules OPA's index finds: those whose conditions on input, base
- * documents and arguments hold. Only explanations ask; the evaluator itself
- * tries all rules.
+/* Emulates OPA's rule indexing for traces: extracts each rule's conditions on
+ * the input, base documents and arguments, so that a trace names the same rules
+ * as OPA's. Untraced evaluation uses bytecode/index.c instead.
  *
- * What OPA's index reads of a body is read here, so that explanations name the
- * same rules. It passes over what is behind `and` and `or`, and over variables
- * that stand for each element of a literal, and does not look up keys in
- * collections of data. */
+ * Like OPA's indexer, it ignores the operands of `and` and `or` and variables
+ * that iterate over a literal, and does not look up keys in data collections. */
 #include "rego/plan/internal.h"
 
 enum { INDEX_PATH_MAX = 64 };
 
-/* What stands in the body for a constant. */
-struct known {
+/* A variable that is bound to a constant. */
+struct constant_var {
 	struct str var;
 	struct value value;
 };
 
-/* What stands for each element of a collection. */
+/* A variable that iterates over a collection. */
 struct element {
 	struct str var;
-	struct ir_index_ref ref; /* of the collection */
+	struct ir_index_ref ref; /* The collection. */
 };
 
 struct indexer {
 	struct planner *p;
 	const struct ast_rule *rule;
-	VEC(struct known) known;
+	VEC(struct constant_var) known;
 	VEC(struct element) elements;
 	VEC(struct ir_index_condition) conditions;
 };
 
 static const struct value *
-find_known(const struct indexer *ix, struct str var)
+find_constant(const struct indexer *ix, struct str var)
 {
 	for (size_t i = ix->known.n; i > 0; i--)
 		if (str_eq(ix->known.items[i - 1].var, var))
@@ -39,7 +37,7 @@ find_known(const struct indexer *ix, struct str var)
 	return NULL;
 }
 
-/* -- refs ----------------------------------------------------------------- */
+/* Refs */
 
 static bool
 same_ref(const struct ir_index_ref *a, const struct ir_index_ref *b)
@@ -52,7 +50,7 @@ same_ref(const struct ir_index_ref *a, const struct ir_index_ref *b)
 	return true;
 }
 
-/* What a variable was set to before, or the argument that it is. */
+/* Resolves a variable to the document that it was assigned, or to an argument. */
 static bool
 find_var(const struct indexer *ix, struct str var, struct ir_index_ref *ret)
 {
@@ -76,7 +74,7 @@ find_var(const struct indexer *ix, struct str var, struct ir_index_ref *ret)
 	return false;
 }
 
-/* Is it a base document, none of whose parts is made by rules? */
+/* Returns true if the ref is a base document with no rules at or below it. */
 static bool
 is_base(struct planner *p, const struct ir_index_ref *ref)
 {
@@ -92,7 +90,7 @@ is_base(struct planner *p, const struct ir_index_ref *ref)
 	return false;
 }
 
-/* The first `n` parts of a ref into input or base documents. */
+/* Converts the first `n` parts of a ref into the input or a base document. */
 static bool
 find_path(const struct indexer *ix, const struct ast_term *term, size_t n,
     struct ir_index_ref *ret)
@@ -113,7 +111,7 @@ find_path(const struct indexer *ix, const struct ast_term *term, size_t n,
 	for (size_t i = 1; i < n; i++) {
 		const struct ast_term *part = term->list.items[i];
 		const struct value *known = part->kind == TERM_VAR ?
-		    find_known(ix, part->var) : NULL;
+		    find_constant(ix, part->var) : NULL;
 
 		if (part->kind != TERM_SCALAR &&
 		    (known == NULL || value_is_collection(*known)))
@@ -134,9 +132,9 @@ find_document(const struct indexer *ix, const struct ast_term *term,
 	return term->kind == TERM_REF && find_path(ix, term, term->list.n, ret);
 }
 
-/* -- conditions ----------------------------------------------------------- */
+/* Conditions */
 
-/* One that says more takes the place of "is defined". */
+/* Adds a condition. A more specific one replaces an "is defined" condition. */
 static void
 add(struct indexer *ix, struct ir_index_condition condition)
 {
@@ -158,8 +156,8 @@ add(struct indexer *ix, struct ir_index_condition condition)
 	avec_push(ix->p->arena, &ix->conditions, condition);
 }
 
-/* An array's elements are constants or may be anything, which is undefined
- * here. */
+/* Converts an array of scalars and variables to a pattern, with VALUE_UNDEF as
+ * wildcard. */
 static bool
 array_pattern(const struct indexer *ix, const struct ast_term *term,
     struct value *ret)
@@ -179,7 +177,8 @@ array_pattern(const struct indexer *ix, const struct ast_term *term,
 	return true;
 }
 
-/* What a document must equal, or the variable that it is called from here. */
+/* Adds the condition that a document equals a constant, or records the variable
+ * bound to it. */
 static bool
 add_equal(struct indexer *ix, struct ir_index_ref ref,
     const struct ast_term *term)
@@ -201,11 +200,11 @@ add_equal(struct indexer *ix, struct ir_index_ref ref,
 }
 
 static void
-note_known(struct indexer *ix, struct str var, const struct ast_term *term)
+record_constant(struct indexer *ix, struct str var, const struct ast_term *term)
 {
-	struct known known = { .var = var };
+	struct constant_var known = { .var = var };
 	const struct value *other = term->kind == TERM_VAR ?
-	    find_known(ix, term->var) : NULL;
+	    find_constant(ix, term->var) : NULL;
 
 	if (other != NULL)
 		known.value = *other;
@@ -224,9 +223,9 @@ find_element(const struct indexer *ix, const struct ast_term *term)
 	return NULL;
 }
 
-/* `x := input.list[_]`, or `y := x` of one that is noted. */
+/* Records `x := input.list[_]`, or `y := x` for such an x. */
 static void
-note_element(struct indexer *ix, struct str var, const struct ast_term *term)
+record_element(struct indexer *ix, struct str var, const struct ast_term *term)
 {
 	const struct ir_index_ref *other = find_element(ix, term);
 	struct element element = { .var = var };
@@ -247,8 +246,8 @@ try_variable(struct indexer *ix, const struct ast_term *a,
 	const struct ir_index_ref *collection;
 	struct ir_index_ref ref;
 
-	note_known(ix, a->var, b);
-	note_element(ix, a->var, b);
+	record_constant(ix, a->var, b);
+	record_element(ix, a->var, b);
 	if (find_var(ix, a->var, &ref))
 		return add_equal(ix, ref, b);
 	collection = find_element(ix, a);
@@ -270,7 +269,7 @@ try_equal(struct indexer *ix, const struct ast_term *a,
 		return try_variable(ix, a, b);
 	if (a->kind != TERM_REF || !find_document(ix, a, &ref))
 		return false;
-	known = b->kind == TERM_VAR ? find_known(ix, b->var) : NULL;
+	known = b->kind == TERM_VAR ? find_constant(ix, b->var) : NULL;
 	if (known == NULL)
 		return add_equal(ix, ref, b);
 	add(ix, (struct ir_index_condition){ .ref = ref,
@@ -278,14 +277,14 @@ try_equal(struct indexer *ix, const struct ast_term *a,
 	return true;
 }
 
-/* `input.list[_] == "x"`: the collection has it. */
+/* Adds a membership condition for `input.list[_] == "x"`. */
 static bool
 try_element(struct indexer *ix, const struct ast_term *a,
     const struct ast_term *b)
 {
 	struct ir_index_condition condition = { .test = IR_INDEX_MEMBER };
 	const struct value *known = b->kind == TERM_VAR ?
-	    find_known(ix, b->var) : NULL;
+	    find_constant(ix, b->var) : NULL;
 
 	if (a->kind != TERM_REF || a->list.n < 2 ||
 	    a->list.items[a->list.n - 1]->kind == TERM_SCALAR ||
@@ -303,15 +302,15 @@ try_element(struct indexer *ix, const struct ast_term *a,
 	return true;
 }
 
-/* -- builtins ------------------------------------------------------------- */
+/* Builtins */
 
-/* The constant that the operand is, if it is one. */
+/* Resolves an operand to a constant. Returns false if it is not one. */
 static bool
 operand_constant(const struct indexer *ix, const struct ast_term *term,
     struct value *ret)
 {
 	const struct value *known = term->kind == TERM_VAR ?
-	    find_known(ix, term->var) : NULL;
+	    find_constant(ix, term->var) : NULL;
 
 	if (known != NULL)
 		*ret = *known;
@@ -319,7 +318,7 @@ operand_constant(const struct indexer *ix, const struct ast_term *term,
 	    (term->kind != TERM_VAR && term_constant(ix->p, term, ret));
 }
 
-/* One of these, each a condition of its own. */
+/* Adds one alternative condition per member of the collection. */
 static void
 add_each(struct indexer *ix, struct ir_index_ref ref, enum ir_index_test test,
     struct value collection)
@@ -374,8 +373,6 @@ add_affix(struct indexer *ix, const struct ast_term *text,
 	add_each(ix, condition.ref, test, v);
 }
 
-/* The next part of a string that is cut at delimiters, but not where one is
- * escaped; false behind the last. */
 bool
 index_next_part(struct str text, struct str delimiters, size_t *at,
     struct str *ret)
@@ -397,7 +394,7 @@ index_next_part(struct str text, struct str delimiters, size_t *at,
 	return true;
 }
 
-/* Does a part of a glob stand for itself? */
+/* Returns true if a glob segment has no unescaped wildcards. */
 static bool
 is_plain(struct str part)
 {
@@ -414,7 +411,7 @@ is_plain(struct str part)
 	return true;
 }
 
-/* Only globs of plain parts and `*`. */
+/* Adds a glob.match condition if each segment is a literal or `*`. */
 static void
 add_glob(struct indexer *ix, const struct ast_list *call)
 {
@@ -482,7 +479,8 @@ add_expr(struct indexer *ix, const struct ast_expr *expr)
 	if (expr->kind == EXPR_TERM && expr->term->kind == TERM_REF &&
 	    find_document(ix, expr->term, &ref))
 		add(ix, (struct ir_index_condition){ .ref = ref });
-	/* With one operand more the result is asked for, false too. */
+	/* A call with an output operand is not a condition, since its result
+	 * may be false. */
 	if (expr->kind != EXPR_CALL ||
 	    !term_dotted(ix->p, expr->call.items[0], &name))
 		return;
@@ -492,9 +490,9 @@ add_expr(struct indexer *ix, const struct ast_expr *expr)
 		add_glob(ix, &expr->call);
 }
 
-/* -- rules ---------------------------------------------------------------- */
+/* Rules */
 
-/* A rule that prints runs wherever it can. */
+/* Returns true if the body calls print(). Such a rule is never skipped. */
 static bool
 prints(struct planner *p, const struct ast_body *body)
 {
@@ -508,7 +506,7 @@ prints(struct planner *p, const struct ast_body *body)
 	return false;
 }
 
-/* The shortest of these texts on the document, or SIZE_MAX. */
+/* Returns the length of the shortest prefix or suffix on the document, or SIZE_MAX. */
 static size_t
 shortest(const struct indexer *ix, const struct ir_index_ref *ref,
     enum ir_index_test test)
@@ -524,10 +522,10 @@ shortest(const struct indexer *ix, const struct ir_index_ref *ref,
 	return len;
 }
 
-/* Is it left out beside the other conditions on its document? Something more
- * exact is there, or the other end of a text, whose shortest is longer. */
+/* Returns true if the condition is dropped in favor of another on the same
+ * document: a more specific one, or a longer affix at the other end. */
 static bool
-is_weak(const struct indexer *ix, const struct ir_index_condition *condition)
+is_redundant(const struct indexer *ix, const struct ir_index_condition *condition)
 {
 	const struct ir_index_ref *ref = &condition->ref;
 	bool suffix = condition->test == IR_INDEX_SUFFIX;
@@ -547,16 +545,16 @@ is_weak(const struct indexer *ix, const struct ir_index_condition *condition)
 	return other != SIZE_MAX && (suffix ? own <= other : own < other);
 }
 
-/* The conditions that count, each with the first on its document. */
+/* Stores the remaining conditions, each linked to the first one on its document. */
 static void
-put_conditions(const struct indexer *ix, struct ir_index_rule *rule)
+store_conditions(const struct indexer *ix, struct ir_index_rule *rule)
 {
 	struct ir_index_condition *list = arena_array(ix->p->arena,
 	    ix->conditions.n, sizeof(*list));
 	uint32_t n = 0;
 
 	for (size_t i = 0; i < ix->conditions.n; i++) {
-		if (is_weak(ix, &ix->conditions.items[i]))
+		if (is_redundant(ix, &ix->conditions.items[i]))
 			continue;
 		list[n] = ix->conditions.items[i];
 		list[n].document = 0;
@@ -568,7 +566,8 @@ put_conditions(const struct indexer *ix, struct ir_index_rule *rule)
 	rule->n_conditions = n;
 }
 
-/* `p[x] := y` without `if` is a member of an object to OPA: there may be more. */
+/* Returns true for `p[x] := y` without `if`, which OPA treats as one member of
+ * an object. */
 static bool
 is_member(const struct ast_rule *rule)
 {
@@ -576,7 +575,7 @@ is_member(const struct ast_rule *rule)
 	    rule->head.ref->list.n == 2;
 }
 
-/* `rule` is `first`, or one of its elses. */
+/* Indexes `rule`, which is `first` or one of its `else` branches. */
 static void
 index_rule(struct planner *p, const struct ast_rule *first,
     const struct ast_rule *rule, uint32_t group, struct ir_index_rule *ret)
@@ -586,7 +585,7 @@ index_rule(struct planner *p, const struct ast_rule *first,
 	for (size_t i = 0; i < rule->body.n && !prints(p, &rule->body); i++)
 		add_expr(&ix, rule->body.exprs[i]);
 	*ret = (struct ir_index_rule){ .rule = rule, .group = group };
-	put_conditions(&ix, ret);
+	store_conditions(&ix, ret);
 	ret->constant = rule->head.value != NULL && !is_member(first) &&
 	    term_constant(p, rule->head.value, &ret->value);
 }

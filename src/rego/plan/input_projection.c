@@ -1,95 +1,97 @@
-/* Which parts of the input a query can read: where its paths flow.
+/* Input projection (projection pushdown) by flow-insensitive, interprocedural
+ * data-flow analysis of the IR.
  *
- * First all functions that the query may reach are read, once each, and make a graph:
- * what a statement writes, an argument and a result are holders, and an edge leads to one
- * that gets the same value, a member of it, or any of its members. Then the paths of the
- * input go along the edges, and make a tree on their way.
+ * The first phase visits each reachable function once and builds a flow graph.
+ * Statement targets, arguments and results are nodes, and an edge passes on a
+ * value, one of its members, or any member. The second phase propagates input
+ * paths along the edges and collects them in a tree.
  *
- * A statement that is not known here to need less needs all of its operands: these
- * escape, and a path that comes there is wanted as a whole. So is one that meets a limit.
- * Callers of a function are not told apart, which can only make the tree larger. */
+ * The operands of a statement without a specific rule here escape, and a path
+ * that escapes or hits a limit is needed as a whole. The analysis is
+ * context-insensitive, which can only make the tree larger. */
 #include "rego/plan/input_projection.h"
 
 #include <assert.h>
 
 enum {
 	PATH_DEPTH_MAX = 32,
-	PATHS_MAX = 20000, /* in all */
-	HELD_MAX = 32, /* paths that one holder passes on */
+	PATHS_MAX = 20000, /* Paths in total. */
+	HELD_MAX = 32, /* Paths that one node propagates. */
 };
 _Static_assert((int)PATHS_MAX <= (int)VALUE_PARTS_MAX,
-    "all paths may be members of one");
+    "all paths must fit into one object projection");
 
 struct path {
 	struct str key;
-	struct path *members, *next; /* those with a key, as a list */
-	struct path *any; /* every member or element, or NULL */
+	struct path *members, *next; /* A linked list of the keyed members. */
+	struct path *any; /* Stands for every member or element; may be NULL. */
 	unsigned depth;
-	uint8_t slot; /* known when its parts are made */
+	uint8_t slot; /* Assigned when the projection is built. */
 	bool whole;
 };
 
-enum way { SAME, MEMBER, ANY };
+enum edge_kind { SAME, MEMBER, ANY };
 
 struct edge {
-	enum way way;
-	struct str key; /* of MEMBER */
-	struct holder *to; /* NULL = nobody: it only has to be there */
+	enum edge_kind way;
+	struct str key; /* Only for MEMBER. */
+	struct flow_node *to; /* NULL if the value only has to exist. */
 	struct edge *next;
 };
 
-struct holder {
+struct flow_node {
 	struct edge *edges;
 	VEC(struct path *) held;
 	bool escapes;
 };
 
-/* A path on its way. */
-struct arrival {
-	struct holder *at;
+/* A worklist entry: a path that has reached a node. */
+struct work_item {
+	struct flow_node *at;
 	struct path *path;
 };
 
 struct local {
-	struct holder all; /* whatever is written to it anywhere */
-	/* What was written last, and in which block, at which depth. */
-	struct holder *last;
+	struct flow_node all; /* Receives every write to the local. */
+	/* The most recent write, with its block and nesting depth. */
+	struct flow_node *last;
 	size_t block;
 	unsigned depth;
 };
 
 struct search {
-	struct arena *arena; /* of the search */
+	struct arena *arena; /* Working memory. */
 	const struct ir_program *program;
-	/* By function, NULL until it is reached: its result, then its arguments. */
-	struct holder **ends;
-	bool *documents; /* by node of the rule tree: all rules there were reached */
+	/* Per function, NULL until it is reached: the nodes of its result and
+	 * its arguments. */
+	struct flow_node **ends;
+	bool *documents; /* Per rule tree node: all its rules were reached. */
 	VEC(const struct ir_func *) unread;
-	VEC(struct arrival) arrivals;
-	struct map paths; /* by the one above and the key */
+	VEC(struct work_item) arrivals;
+	struct map paths; /* Keyed by parent path and key. */
 	size_t n_paths;
 	struct path input;
-	/* Of the function that is being read: */
+	/* State of the current function. */
 	const struct ir_func *func;
-	struct holder *result;
+	struct flow_node *result;
 	struct local *locals;
-	VEC(size_t) open; /* blocks, by their numbers */
+	VEC(size_t) open; /* The numbers of the open blocks. */
 	size_t n_blocks;
 };
 
-/* -- paths ------------------------------------------------------------------ */
+/* Paths */
 
-/* A path one step further; `key` counts for MEMBER. Below what is wanted as a whole
- * nothing is told apart. */
+/* Extends a path by one step; `key` is used for MEMBER. A path that is needed
+ * as a whole is not extended. */
 static struct path *
-path_below(struct search *s, struct path *path, enum way way, struct str key)
+path_below(struct search *s, struct path *path, enum edge_kind kind, struct str key)
 {
 	struct path *below = path->any;
 	struct str name = { 0 };
 
-	if (way == SAME || path->whole)
+	if (kind == SAME || path->whole)
 		return path;
-	if (way == MEMBER) {
+	if (kind == MEMBER) {
 		char *bytes = arena_alloc(s->arena, sizeof(path) + key.len);
 
 		memcpy(bytes, &path, sizeof(path));
@@ -107,16 +109,16 @@ path_below(struct search *s, struct path *path, enum way way, struct str key)
 	s->n_paths++;
 	below = arena_alloc(s->arena, sizeof(*below));
 	*below = (struct path){ .key = key, .depth = path->depth + 1 };
-	if (way == ANY)
+	if (kind == ANY)
 		return path->any = below;
 	map_put(&s->paths, name, below);
 	below->next = path->members;
 	return path->members = below;
 }
 
-/* Lets a path come to a holder, and go on from there. */
+/* Adds a path to a node and queues it for the node's successors. */
 static void
-arrive(struct search *s, struct holder *at, struct path *path)
+propagate(struct search *s, struct flow_node *at, struct path *path)
 {
 	if (path->whole || (at->edges == NULL && !at->escapes))
 		return;
@@ -129,7 +131,7 @@ arrive(struct search *s, struct holder *at, struct path *path)
 	}
 	avec_push(s->arena, &at->held, path);
 	for (const struct edge *e = at->edges; e != NULL; e = e->next) {
-		struct arrival next = { e->to,
+		struct work_item next = { e->to,
 			path_below(s, path, e->way, e->key) };
 
 		if (next.at != NULL)
@@ -137,7 +139,8 @@ arrive(struct search *s, struct holder *at, struct path *path)
 	}
 }
 
-/* What is wanted of `from` is wanted of `to`. Recursion ends at PATH_DEPTH_MAX. */
+/* Adds everything that is needed of `from` to `to`. PATH_DEPTH_MAX bounds the
+ * recursion. */
 static void
 path_merge(struct search *s, struct path *to, const struct path *from)
 {
@@ -149,7 +152,7 @@ path_merge(struct search *s, struct path *to, const struct path *from)
 		path_merge(s, path_below(s, to, ANY, from->key), from->any);
 }
 
-/* The same of recursion. */
+/* Converts a path tree to a projection. PATH_DEPTH_MAX bounds the recursion. */
 static const struct value_parts *
 path_parts(struct search *s, struct path *path, struct arena *arena)
 {
@@ -175,30 +178,30 @@ path_parts(struct search *s, struct path *path, struct arena *arena)
 	    path->any != NULL ? &others : NULL);
 }
 
-/* -- holders ---------------------------------------------------------------- */
+/* Flow graph */
 
-/* `from` is NULL for a constant. */
+/* Adds an edge. `from` is NULL for a constant. */
 static void
-add_edge(struct search *s, struct holder *from, enum way way, struct str key,
-    struct holder *to)
+add_edge(struct search *s, struct flow_node *from, enum edge_kind kind,
+    struct str key, struct flow_node *to)
 {
 	struct edge *edge;
 
 	if (from == NULL)
 		return;
 	edge = arena_alloc(s->arena, sizeof(*edge));
-	*edge = (struct edge){ way, key, to, from->edges };
+	*edge = (struct edge){ kind, key, to, from->edges };
 	from->edges = edge;
 }
 
 static void
-add_same(struct search *s, struct holder *from, struct holder *to)
+add_same(struct search *s, struct flow_node *from, struct flow_node *to)
 {
 	add_edge(s, from, SAME, (struct str){ 0 }, to);
 }
 
-/* Was it written in a block that has not ended? Then that has happened on every way to
- * here. */
+/* Returns true if the last write is in a block that is still open, and so
+ * dominates this point. */
 static bool
 is_open(const struct search *s, const struct local *local)
 {
@@ -206,8 +209,8 @@ is_open(const struct search *s, const struct local *local)
 	    s->open.items[local->depth] == local->block;
 }
 
-static struct holder *
-holder_read(struct search *s, ir_operand operand)
+static struct flow_node *
+node_for_read(struct search *s, ir_operand operand)
 {
 	struct local *local;
 
@@ -218,11 +221,11 @@ holder_read(struct search *s, ir_operand operand)
 	return is_open(s, local) ? local->last : &local->all;
 }
 
-/* Locals are used again for other things, so each writing has its own holder; but not
- * one in a block below another, which may be seen behind that block, or in its next
- * turn. */
-static struct holder *
-holder_written(struct search *s, int32_t target)
+/* Returns the node for a write. Locals are reused, so each write gets its own
+ * node. A write in a nested block shares the outer node, because it may be
+ * visible after that block or in its next iteration. */
+static struct flow_node *
+node_for_write(struct search *s, int32_t target)
 {
 	struct local *local;
 
@@ -241,17 +244,18 @@ static void
 escape(struct search *s, ir_operand operand)
 {
 	if (!ir_is_constant(operand))
-		holder_read(s, operand)->escapes = true;
+		node_for_read(s, operand)->escapes = true;
 }
 
-/* -- functions -------------------------------------------------------------- */
+/* Functions */
 
-/* Its result, then its arguments. Either way to evaluate a partial rule may stand for the
- * other one. */
-static struct holder *
+/* Marks a function reachable, and returns the nodes of its result and
+ * arguments. The keyed and the whole form of a partial rule can substitute for
+ * each other. */
+static struct flow_node *
 reach(struct search *s, const struct ir_func *func)
 {
-	struct holder **ends = &s->ends[func->id];
+	struct flow_node **ends = &s->ends[func->id];
 
 	if (*ends != NULL)
 		return *ends;
@@ -264,7 +268,7 @@ reach(struct search *s, const struct ir_func *func)
 	return *ends;
 }
 
-/* A cursor may come to any rule below its node. */
+/* Marks all rules below a node reachable, since a cursor may visit any of them. */
 static void
 reach_document(struct search *s, int32_t node)
 {
@@ -282,11 +286,11 @@ reach_document(struct search *s, int32_t node)
 	}
 }
 
-/* -- statements ------------------------------------------------------------- */
+/* Statements */
 
-/* The way that a key leads, which is needed itself. */
-static enum way
-way_of(struct search *s, ir_operand key, struct str *ret)
+/* Returns the edge kind for a lookup by `key`. The key itself escapes. */
+static enum edge_kind
+edge_kind_for_key(struct search *s, ir_operand key, struct str *ret)
 {
 	*ret = (struct str){ 0 };
 	escape(s, key);
@@ -300,55 +304,57 @@ way_of(struct search *s, ir_operand key, struct str *ret)
 static void
 read_input(struct search *s, const struct ir_stmt *stmt)
 {
-	struct arrival first = { .path = &s->input };
+	struct work_item first = { .path = &s->input };
 
 	for (unsigned i = 0; i < stmt->n_args; i++) {
 		struct str key;
-		enum way way = way_of(s, stmt->args[i], &key);
+		enum edge_kind kind = edge_kind_for_key(s, stmt->args[i], &key);
 
-		first.path = path_below(s, first.path, way, key);
+		first.path = path_below(s, first.path, kind, key);
 	}
-	first.at = holder_written(s, stmt->target);
+	first.at = node_for_write(s, stmt->target);
 	avec_push(s->arena, &s->arrivals, first);
 }
 
-/* Returns the holder of the target. */
-static struct holder *
-read_dot(struct search *s, ir_operand source, ir_operand by, int32_t target)
+/* Adds the edge for a member lookup, and returns the target's node. */
+static struct flow_node *
+read_dot(struct search *s, ir_operand source, ir_operand key_operand,
+    int32_t target)
 {
-	struct holder *from = holder_read(s, source), *to;
+	struct flow_node *from = node_for_read(s, source), *to;
 	struct str key;
-	enum way way = way_of(s, by, &key);
+	enum edge_kind kind = edge_kind_for_key(s, key_operand, &key);
 
-	to = holder_written(s, target);
-	add_edge(s, from, way, key, to);
+	to = node_for_write(s, target);
+	add_edge(s, from, kind, key, to);
 	return to;
 }
 
 static void
 read_call(struct search *s, const struct ir_stmt *stmt)
 {
-	struct holder *ends = reach(s, stmt->func);
+	struct flow_node *ends = reach(s, stmt->func);
 
 	assert(stmt->n_args == stmt->func->n_args);
 	for (unsigned i = 0; i < stmt->n_args; i++) {
 		if (stmt->func->kind == IR_FUNCTION)
-			add_same(s, holder_read(s, stmt->args[i]),
+			add_same(s, node_for_read(s, stmt->args[i]),
 			    &ends[1 + i]);
 		else
 			escape(s, stmt->args[i]);
 	}
-	add_same(s, &ends[0], holder_written(s, stmt->target));
+	add_same(s, &ends[0], node_for_write(s, stmt->target));
 }
 
-/* False for those that need all of their operands. */
+/* Handles builtins that read only part of their operands. Returns false for all
+ * others. */
 static bool
 read_builtin(struct search *s, const struct ir_stmt *stmt)
 {
 	static const struct {
 		const char *name;
-		enum way way; /* as far as it looks into its operand */
-	} modest[] = { { "count", ANY }, { "is_array", SAME },
+		enum edge_kind way; /* How deep it reads its operand. */
+	} shallow_builtins[] = { { "count", ANY }, { "is_array", SAME },
 		{ "is_boolean", SAME }, { "is_null", SAME },
 		{ "is_number", SAME }, { "is_object", SAME },
 		{ "is_set", SAME }, { "is_string", SAME },
@@ -358,24 +364,24 @@ read_builtin(struct search *s, const struct ir_stmt *stmt)
 
 	if (strcmp(name, "object.get") == 0 && ir_is_constant(args[1]) &&
 	    s->func->constants[~args[1]].tag == VALUE_STRING) {
-		struct holder *otherwise = holder_read(s, args[2]);
+		struct flow_node *otherwise = node_for_read(s, args[2]);
 
 		add_same(s, otherwise,
 		    read_dot(s, args[0], args[1], stmt->target));
 		return true;
 	}
-	for (size_t i = 0; i < ARRAY_LEN(modest); i++) {
-		if (strcmp(name, modest[i].name) != 0)
+	for (size_t i = 0; i < ARRAY_LEN(shallow_builtins); i++) {
+		if (strcmp(name, shallow_builtins[i].name) != 0)
 			continue;
-		add_edge(s, holder_read(s, args[0]), modest[i].way,
+		add_edge(s, node_for_read(s, args[0]), shallow_builtins[i].way,
 		    (struct str){ 0 }, NULL);
-		holder_written(s, stmt->target);
+		node_for_write(s, stmt->target);
 		return true;
 	}
 	return false;
 }
 
-/* What replaces a function or a builtin may read more than that. */
+/* Handles a `with`. A mock may read more than the function that it replaces. */
 static void
 read_with(struct search *s, const struct ir_with *with)
 {
@@ -387,8 +393,8 @@ read_with(struct search *s, const struct ir_with *with)
 	}
 }
 
-/* By its fields. Cursors are not of the input, and what is being built has only what
- * has escaped. */
+/* Lets all operands of a statement escape. Cursors never point into the input,
+ * and builders hold only escaped values. */
 static void
 read_other(struct search *s, const struct ir_stmt *stmt)
 {
@@ -405,14 +411,14 @@ read_other(struct search *s, const struct ir_stmt *stmt)
 	if (ir_has_field(stmt, 't') && stmt->block == NULL &&
 	    (stmt->op != IR_CALL_BUILTIN ||
 		(stmt->builtin->flags & BUILTIN_VOID) == 0))
-		holder_written(s, stmt->target);
+		node_for_write(s, stmt->target);
 }
 
-/* Without its block. */
+/* Handles a statement, but not its block. */
 static void
 read_stmt(struct search *s, const struct ir_stmt *stmt)
 {
-	struct holder *from;
+	struct flow_node *from;
 
 	switch ((enum ir_op)stmt->op) {
 	case IR_INPUT:
@@ -422,15 +428,15 @@ read_stmt(struct search *s, const struct ir_stmt *stmt)
 		read_dot(s, stmt->a, stmt->b, stmt->target);
 		break;
 	case IR_ASSIGN:
-		from = holder_read(s, stmt->a);
-		add_same(s, from, holder_written(s, stmt->target));
+		from = node_for_read(s, stmt->a);
+		add_same(s, from, node_for_write(s, stmt->target));
 		break;
-	case IR_ASSIGN_ONCE: /* compares the two */
+	case IR_ASSIGN_ONCE: /* Compares both values. */
 		escape(s, stmt->target);
 		escape(s, stmt->a);
 		break;
 	case IR_RETURN:
-		add_same(s, holder_read(s, stmt->a), s->result);
+		add_same(s, node_for_read(s, stmt->a), s->result);
 		break;
 	case IR_CALL:
 		read_call(s, stmt);
@@ -441,7 +447,7 @@ read_stmt(struct search *s, const struct ir_stmt *stmt)
 		break;
 	case IR_IS_ARRAY_OF:
 	case IR_IS_OBJECT_OF:
-		add_edge(s, holder_read(s, stmt->a), ANY, (struct str){ 0 },
+		add_edge(s, node_for_read(s, stmt->a), ANY, (struct str){ 0 },
 		    NULL);
 		break;
 	case IR_SCAN:
@@ -450,7 +456,7 @@ read_stmt(struct search *s, const struct ir_stmt *stmt)
 	case IR_IS_UNDEFINED:
 	case IR_IS_COLLECTION:
 		break;
-	case IR_TRACE: /* shows what it likes */
+	case IR_TRACE: /* A trace may show any value. */
 		s->input.whole = true;
 		break;
 	default:
@@ -459,20 +465,20 @@ read_stmt(struct search *s, const struct ir_stmt *stmt)
 	}
 }
 
-/* The block of a statement, or of the function. Recursion ends at IR_NEST_MAX, since
- * nothing is read behind a mark for tracing. */
+/* Handles the block of a statement or a function. IR_NEST_MAX bounds the
+ * recursion, since the walk stops at the first trace statement. */
 static void
 read_block(struct search *s, const struct ir_block *block,
-    const struct ir_stmt *of)
+    const struct ir_stmt *owner)
 {
-	bool scan = of != NULL && of->op == IR_SCAN;
-	struct holder *source = scan ? holder_read(s, of->a) : NULL;
+	bool scan = owner != NULL && owner->op == IR_SCAN;
+	struct flow_node *source = scan ? node_for_read(s, owner->a) : NULL;
 
 	avec_push(s->arena, &s->open, s->n_blocks++);
 	if (scan) {
-		holder_written(s, of->target);
+		node_for_write(s, owner->target);
 		add_edge(s, source, ANY, (struct str){ 0 },
-		    holder_written(s, of->b));
+		    node_for_write(s, owner->b));
 	}
 	for (uint32_t i = 0; i < block->n && !s->input.whole; i++) {
 		read_stmt(s, &block->stmts[i]);
@@ -483,14 +489,14 @@ read_block(struct search *s, const struct ir_block *block,
 }
 
 static void
-read_func(struct search *s, const struct ir_func *func, struct holder *ends)
+read_func(struct search *s, const struct ir_func *func, struct flow_node *ends)
 {
 	s->func = func;
 	s->result = &ends[0];
 	s->locals = arena_zalloc(s->arena, func->n_locals * sizeof(*s->locals));
-	avec_push(s->arena, &s->open, s->n_blocks++); /* around its body */
+	avec_push(s->arena, &s->open, s->n_blocks++); /* The scope of the arguments. */
 	for (uint32_t i = 0; i < func->n_args; i++)
-		add_same(s, &ends[1 + i], holder_written(s, (int32_t)i));
+		add_same(s, &ends[1 + i], node_for_write(s, (int32_t)i));
 	read_block(s, func->body, NULL);
 	s->open.n--;
 }
@@ -500,21 +506,21 @@ wanted_find(const struct ir_program *program, const struct ir_func *query,
     struct arena *arena)
 {
 	struct search s = { .arena = arena_new(), .program = program };
-	struct holder answer = { .escapes = true };
+	struct flow_node result = { .escapes = true };
 	const struct value_parts *parts;
 
 	s.ends = arena_zalloc(s.arena, program->n_funcs * sizeof(*s.ends));
 	s.documents = arena_zalloc(s.arena, program->n_nodes * sizeof(bool));
-	read_func(&s, query, &answer);
+	read_func(&s, query, &result);
 	while (s.unread.n > 0 && !s.input.whole) {
 		const struct ir_func *func = vec_pop(&s.unread);
 
 		read_func(&s, func, s.ends[func->id]);
 	}
 	while (s.arrivals.n > 0 && !s.input.whole) {
-		struct arrival next = vec_pop(&s.arrivals);
+		struct work_item next = vec_pop(&s.arrivals);
 
-		arrive(&s, next.at, next.path);
+		propagate(&s, next.at, next.path);
 	}
 	parts = path_parts(&s, &s.input, arena);
 	map_fini(&s.paths);

@@ -1,10 +1,10 @@
-/* Which parts of the input a query can read. */
+/* Input projection: static analysis of which parts of the input a query can read. */
 #pragma once
 
 #include "rego/plan/ir.h"
 #include "value/projection.h"
 
-/* With an input that has these parts, the query has the results and the errors that it
- * has with all of it. NULL = all; else in `arena`, and borrows nothing. */
+/* Returns the parts of the input that determine the query's results and errors,
+ * or NULL for the whole input. The result lives in `arena` and borrows nothing. */
 const struct value_parts *wanted_find(const struct ir_program *program,
     const struct ir_func *query, struct arena *arena);

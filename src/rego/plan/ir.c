@@ -1,4 +1,4 @@
-/* The IR's tables. */
+/* IR statement metadata, and lookups in the rule tree and the input slots. */
 #include "rego/plan/ir.h"
 
 #include <assert.h>

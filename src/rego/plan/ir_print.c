@@ -1,30 +1,29 @@
-/* The IR as text: a line for each statement, blocks indented, and beside it,
- * where asked for, the source that the statement comes from.
+/* Prints the IR as text, with one line per statement and indented blocks. The
+ * source of each statement is shown on request:
  *
- *	rule data.shop.allow args=0 locals=3
- *	  block
- *	    input -> L1            # shop.rego:5  input.user == "ada"
- *	    dot L1 "user" -> L2
- *	    equal L2 "ada"
- *	    return true
- *	  ...
+ *   rule data.shop.allow args=0 locals=3
+ *     block
+ *       input -> L1            # shop.rego:5  input.user == "ada"
+ *       dot L1 "user" -> L2
+ *       equal L2 "ada"
+ *       return true
  *
- * L1 is a local, and what is no local is a constant. A source line stands
- * beside the first of the statements that come from it. */
+ * L1 is a local, and all other operands are constants. A source line appears
+ * beside the first statement that it produced. */
 #include "rego/plan/ir.h"
 
 #include <ctype.h>
 
 enum {
-	PRINT_COLUMN = 48, /* where the source begins */
-	PRINT_SOURCE_MAX = 60, /* bytes of it that are shown */
+	PRINT_COLUMN = 48, /* The column of the source text. */
+	PRINT_SOURCE_MAX = 60, /* Bytes of source that are shown. */
 };
 
 struct printer {
 	const struct ir_func *func;
 	struct buf *out;
-	bool source; /* show it */
-	const struct ast_loc *shown; /* beside the last line that has some */
+	bool source; /* Show source lines. */
+	const struct ast_loc *shown; /* The last source line printed. */
 };
 
 static void
@@ -139,7 +138,7 @@ ir_print_source(const struct ast_loc *loc, size_t column,
 	for (size_t i = 0; i < text.len; i++)
 		if (text.p[i] == '\n' || text.p[i] == '\r')
 			text.len = i;
-	text.len = utf8_invalid_at(text); /* a rune that was cut */
+	text.len = utf8_invalid_at(text); /* Drop a truncated UTF-8 sequence. */
 	while (out->len < column)
 		buf_add_byte(out, ' ');
 	buf_printf(out, " # %s:%u  " STR_FMT,
@@ -147,7 +146,7 @@ ir_print_source(const struct ast_loc *loc, size_t column,
 }
 
 static void
-print_words(struct printer *p, const struct ir_stmt *stmt)
+print_op_and_fields(struct printer *p, const struct ir_stmt *stmt)
 {
 	const char *name = ir_op_name(stmt->op);
 
@@ -171,7 +170,7 @@ void
 ir_print_stmt(const struct ir_func *func, const struct ir_stmt *stmt,
     struct buf *out)
 {
-	print_words(&(struct printer){ .func = func, .out = out }, stmt);
+	print_op_and_fields(&(struct printer){ .func = func, .out = out }, stmt);
 }
 
 static void print_block(struct printer *p, const struct ir_block *block,
@@ -184,8 +183,8 @@ print_stmt(struct printer *p, const struct ir_stmt *stmt, unsigned depth)
 
 	for (unsigned i = 0; i < depth; i++)
 		buf_add_c(p->out, "  ");
-	print_words(p, stmt);
-	/* What stands in a block says where it is from. */
+	print_op_and_fields(p, stmt);
+	/* The statements inside a block show their own source. */
 	if (p->source && stmt->op != IR_BLOCK)
 		ir_print_source(stmt->loc, begin + PRINT_COLUMN, &p->shown,
 		    p->out);
@@ -194,7 +193,7 @@ print_stmt(struct printer *p, const struct ir_stmt *stmt, unsigned depth)
 		print_block(p, stmt->block, depth + 1);
 }
 
-/* Recursion ends at IR_NEST_MAX, which the planner keeps. */
+/* IR_NEST_MAX bounds the recursion. */
 static void
 print_block(struct printer *p, const struct ir_block *block, unsigned depth)
 {

@@ -1,18 +1,18 @@
-/* Joins: scans that look for elements which equal something outside of them.
+/* Plans hash joins for scans that compare their elements with outer values.
  *
- * Grouping is such a scan inside of another loop: for each key, all rows are
- * tried. So that each row is tried once instead, the evaluator makes an index
- * of the collection when the same scan begins for the second time, and then
- * gives a turn only to elements that may get past the first comparisons.
+ * Grouping is a nested-loop join: for each key, all rows are tried. To avoid
+ * that, the VM builds a hash index of the collection when the same scan starts
+ * for the second time, and then visits only the elements that can pass the
+ * leading comparisons.
  *
- * What is read here is the chain of statements that the scan's block begins
- * with, as long as these only read and compare. To run them too often or too
- * seldom changes nothing but time: so an index never changes a result, its
- * order, or an error. The block itself stays as it is, and compares again.
+ * This file analyzes the chain of statements at the start of a scan's block
+ * that only read and compare. Running those more or less often affects only the
+ * time, so an index never changes results, their order or errors. The block
+ * itself is unchanged and repeats the comparisons.
  *
- * A wide chain has other statements, too, which may end in an error. They stand before
- * its first key, in a scan that nothing leaves early: so the scan that came before the
- * index has run them for each element, with the same operands, and none did. */
+ * A wide chain also has statements that can raise errors. They must precede the
+ * first key, in a scan without early exit. The first, unindexed scan has then
+ * run them for every element with the same operands, without an error. */
 #include "rego/plan/internal.h"
 
 enum { CHAIN_MAX = 64 };
@@ -20,19 +20,20 @@ enum { CHAIN_MAX = 64 };
 struct chain {
 	struct ir_stmt common[CHAIN_MAX + 1], own[CHAIN_MAX + 1];
 	uint32_t n_common, n_own;
-	/* Locals that differ from element to element. */
+	/* Locals that vary per element. */
 	int32_t locals[2 * CHAIN_MAX + 2];
 	uint32_t n_locals;
 	ir_operand keys[IR_JOIN_MAX];
 	struct ir_join join;
 	bool may_widen;
-	int32_t outer; /* the last local of what stands around the scan's block */
-	/* The first one that blocks in the chain use for a while: it loses what a common
-	 * statement behind them has put there. */
+	int32_t outer; /* The last local allocated outside the scan's block. */
+	/* The first local that nested blocks of the chain use temporarily. They
+	 * would overwrite a value that a later loop-invariant statement stored
+	 * there. */
 	int32_t borrowed;
 };
 
-/* Statements that tell nobody, and whose errors can be excused. */
+/* Returns true for statements without side effects, whose errors can be suppressed. */
 static bool
 only_reads(const struct ir_stmt *stmt)
 {
@@ -59,7 +60,7 @@ only_reads(const struct ir_stmt *stmt)
 	}
 }
 
-/* Those that a wide chain may have besides. */
+/* Returns true for the additional statements that a wide chain may contain. */
 static bool
 changes_only_locals(const struct ir_stmt *stmt)
 {
@@ -82,8 +83,8 @@ changes_only_locals(const struct ir_stmt *stmt)
 	}
 }
 
-/* Can a block that is `depth` inside of a scan's end the scan? Recursion ends at
- * IR_NEST_MAX. */
+/* Returns true if a block at `depth` inside a scan can exit the scan.
+ * IR_NEST_MAX bounds the recursion. */
 static bool
 leaves_scan(const struct ir_block *block, uint32_t depth)
 {
@@ -98,8 +99,8 @@ leaves_scan(const struct ir_block *block, uint32_t depth)
 	return false;
 }
 
-/* Is there a comparison that may be a key, in the block or in the scans that it ends with?
- * Most have none, which is seen sooner than by following them. */
+/* Returns true if the block or its trailing scans compare two locals. This is a
+ * quick filter, since most scans have no possible key. */
 static bool
 compares_locals(const struct ir_block *block)
 {
@@ -116,7 +117,7 @@ compares_locals(const struct ir_block *block)
 }
 
 static bool
-is_own(const struct chain *c, ir_operand operand)
+is_per_element(const struct chain *c, ir_operand operand)
 {
 	for (uint32_t i = 0; i < c->n_locals; i++)
 		if (c->locals[i] == operand)
@@ -125,24 +126,25 @@ is_own(const struct chain *c, ir_operand operand)
 }
 
 static bool
-reads_own(const struct chain *c, const struct ir_stmt *stmt)
+reads_per_element(const struct chain *c, const struct ir_stmt *stmt)
 {
-	if ((ir_has_field(stmt, 'a') && is_own(c, stmt->a)) ||
-	    (ir_has_field(stmt, 'b') && is_own(c, stmt->b)))
+	if ((ir_has_field(stmt, 'a') && is_per_element(c, stmt->a)) ||
+	    (ir_has_field(stmt, 'b') && is_per_element(c, stmt->b)))
 		return true;
 	for (unsigned i = 0; i < stmt->n_args; i++)
-		if (is_own(c, stmt->args[i]))
+		if (is_per_element(c, stmt->args[i]))
 			return true;
 	return false;
 }
 
-/* What stands outside decides the keys, too. */
+/* Records an outer operand that the keys depend on. Returns false if that is
+ * not possible. */
 static bool
-fix(struct chain *c, ir_operand operand)
+add_fixed_operand(struct chain *c, ir_operand operand)
 {
 	struct ir_join *join = &c->join;
 
-	if (ir_is_constant(operand) || is_own(c, operand))
+	if (ir_is_constant(operand) || is_per_element(c, operand))
 		return true;
 	if (operand >= c->borrowed)
 		return false;
@@ -156,37 +158,37 @@ fix(struct chain *c, ir_operand operand)
 }
 
 static bool
-fix_all(struct chain *c, const struct ir_stmt *stmt)
+add_fixed_operands(struct chain *c, const struct ir_stmt *stmt)
 {
-	if ((ir_has_field(stmt, 'a') && !fix(c, stmt->a)) ||
-	    (ir_has_field(stmt, 'b') && !fix(c, stmt->b)))
+	if ((ir_has_field(stmt, 'a') && !add_fixed_operand(c, stmt->a)) ||
+	    (ir_has_field(stmt, 'b') && !add_fixed_operand(c, stmt->b)))
 		return false;
 	for (unsigned i = 0; i < stmt->n_args; i++)
-		if (!fix(c, stmt->args[i]))
+		if (!add_fixed_operand(c, stmt->args[i]))
 			return false;
 	return true;
 }
 
-/* Does it compare something of the element with something outside? Then that
- * is a key. */
+/* Adds a join key if the statement compares a per-element value with an outer one. */
 static bool
 add_key(struct chain *c, const struct ir_stmt *stmt)
 {
 	struct ir_join *join = &c->join;
-	bool own = is_own(c, stmt->a);
+	bool own = is_per_element(c, stmt->a);
 	ir_operand wanted = own ? stmt->b : stmt->a;
 
 	if (stmt->op != IR_EQUAL || ir_is_constant(wanted) ||
-	    is_own(c, wanted) || join->n_wanted == IR_JOIN_MAX)
+	    is_per_element(c, wanted) || join->n_wanted == IR_JOIN_MAX)
 		return false;
 	c->keys[join->n_wanted] = own ? stmt->a : stmt->b;
 	join->wanted[join->n_wanted++] = wanted;
 	return true;
 }
 
-/* Notes what it writes as the element's; false where that is more than its own. */
+/* Marks the statement's targets as per-element. Returns false if it writes an
+ * outer local. */
 static bool
-own_targets(struct chain *c, const struct ir_stmt *stmt)
+mark_targets_per_element(struct chain *c, const struct ir_stmt *stmt)
 {
 	if (c->n_locals + 2 > ARRAY_LEN(c->locals) ||
 	    (ir_has_field(stmt, 't') && stmt->target <= c->outer))
@@ -198,21 +200,23 @@ own_targets(struct chain *c, const struct ir_stmt *stmt)
 	return true;
 }
 
-/* Of a statement of a wide chain, with all that is in it; `*ret_first` is lowered to
- * the first local that is new there. Recursion ends at IR_NEST_MAX. */
+/* Adds the operands of a wide-chain statement and of its block. Lowers
+ * `*ret_first` to the first local that the block allocates. IR_NEST_MAX bounds
+ * the recursion. */
 static bool
-fix_inside(struct chain *c, const struct ir_stmt *stmt, int32_t *ret_first)
+add_fixed_recursive(struct chain *c, const struct ir_stmt *stmt, int32_t *ret_first)
 {
 	bool can = (only_reads(stmt) || changes_only_locals(stmt) ||
-	    stmt->op == IR_BREAK) && fix_all(c, stmt) && own_targets(c, stmt);
+		       stmt->op == IR_BREAK) &&
+	    add_fixed_operands(c, stmt) && mark_targets_per_element(c, stmt);
 	uint32_t n_locals = c->n_locals;
 
 	for (uint32_t i = 0; can && stmt->block != NULL && i < stmt->block->n; i++) {
 		const struct ir_stmt *inner = &stmt->block->stmts[i];
 
-		if (ir_has_field(inner, 't') && !is_own(c, inner->target))
+		if (ir_has_field(inner, 't') && !is_per_element(c, inner->target))
 			*ret_first = MIN(*ret_first, inner->target);
-		can = fix_inside(c, inner, ret_first);
+		can = add_fixed_recursive(c, inner, ret_first);
 	}
 	c->n_locals = n_locals;
 	return can;
@@ -224,7 +228,7 @@ widen(struct chain *c, const struct ir_stmt *stmt)
 	int32_t first = c->borrowed;
 
 	if (!c->may_widen || c->join.n_wanted > 0 || !changes_only_locals(stmt) ||
-	    !fix_inside(c, stmt, &first))
+	    !add_fixed_recursive(c, stmt, &first))
 		return false;
 	c->borrowed = first;
 	c->join.wide = true;
@@ -232,7 +236,7 @@ widen(struct chain *c, const struct ir_stmt *stmt)
 	return true;
 }
 
-/* One more statement; false where the chain ends before it. */
+/* Adds a statement to the chain. Returns false if the chain ends before it. */
 static bool
 add(struct chain *c, const struct ir_stmt *stmt)
 {
@@ -242,26 +246,26 @@ add(struct chain *c, const struct ir_stmt *stmt)
 		return widen(c, stmt);
 	if (stmt->op == IR_CALL_BUILTIN)
 		c->join.calls = true;
-	if (!reads_own(c, stmt)) {
+	if (!reads_per_element(c, stmt)) {
 		if (stmt->op != IR_SCAN)
 			c->common[c->n_common++] = *stmt;
 		return stmt->op != IR_SCAN;
 	}
 	if (add_key(c, stmt))
 		return true;
-	if (!fix_all(c, stmt) || !own_targets(c, stmt))
+	if (!add_fixed_operands(c, stmt) || !mark_targets_per_element(c, stmt))
 		return false;
 	c->own[c->n_own++] = *stmt;
 	return true;
 }
 
-/* Follows the chain for `most` statements at most; returns how many there are up to
- * the last comparison, behind which nothing helps. */
+/* Follows the chain for at most `max` statements. Returns its length up to the
+ * last comparison, since later statements do not filter. */
 static uint32_t
-follow(struct chain *c, const struct ir_stmt *scan, uint32_t most)
+follow(struct chain *c, const struct ir_stmt *scan, uint32_t max)
 {
 	const struct ir_block *block = scan->block;
-	uint32_t n = 0, helpful = 0;
+	uint32_t n = 0, useful_len = 0;
 
 	c->n_common = c->n_own = 0;
 	c->locals[0] = scan->target;
@@ -270,26 +274,26 @@ follow(struct chain *c, const struct ir_stmt *scan, uint32_t most)
 	c->outer = MAX(scan->target, scan->b);
 	c->borrowed = INT32_MAX;
 	c->join = (struct ir_join){ 0 };
-	IGNORE_RESULT(fix(c, scan->a));
-	for (uint32_t i = 0; i < block->n && n < most; i++) {
+	IGNORE_RESULT(add_fixed_operand(c, scan->a));
+	for (uint32_t i = 0; i < block->n && n < max; i++) {
 		const struct ir_stmt *stmt = &block->stmts[i];
 
-		/* What stands behind a scan is done whatever it finds. */
+		/* Statements after a nested scan run regardless of its elements. */
 		if ((stmt->op == IR_SCAN && i + 1 < block->n) || !add(c, stmt))
 			break;
 		n++;
-		if (stmt->op == IR_EQUAL && reads_own(c, stmt))
-			helpful = n;
+		if (stmt->op == IR_EQUAL && reads_per_element(c, stmt))
+			useful_len = n;
 		if (stmt->op == IR_SCAN) {
 			block = stmt->block;
 			i = UINT32_MAX;
 		}
 	}
-	return helpful;
+	return useful_len;
 }
 
-/* The element's statements from `from` on: those behind a scan are its block.
- * Recursion is as deep as the chain is long. */
+/* Builds the block of per-element statements from `from` on, nesting those
+ * after a scan inside it. The chain's length bounds the recursion. */
 static struct ir_block *
 keys_block(struct planner *p, const struct chain *c, uint32_t from)
 {
@@ -323,30 +327,31 @@ common_block(struct planner *p, struct chain *c)
 	return block;
 }
 
-/* `before` is the statement before the scan, or NULL. */
+/* Plans the join of a scan, or returns NULL. `before` is the preceding
+ * statement, or NULL. */
 static const struct ir_join *
-join_of(struct planner *p, const struct ir_stmt *scan,
+plan_scan_join(struct planner *p, const struct ir_stmt *scan,
     const struct ir_stmt *before)
 {
 	bool of_data = p->func->kind != IR_QUERY && before != NULL &&
 	    before->op == IR_DATA && before->target == scan->a;
 	struct chain chain;
 	struct ir_join *join;
-	uint32_t helpful, wide;
+	uint32_t useful_len, wide;
 
 	chain.may_widen = false;
-	helpful = follow(&chain, scan, UINT32_MAX);
-	/* One without a key does little, unless it is made once for all. */
-	if (chain.join.n_wanted == 0 && (helpful == 0 || !of_data) &&
+	useful_len = follow(&chain, scan, UINT32_MAX);
+	/* A join without keys helps only if it is persistent, so try a wide chain. */
+	if (chain.join.n_wanted == 0 && (useful_len == 0 || !of_data) &&
 	    compares_locals(scan->block) && !leaves_scan(scan->block, 0)) {
 		chain.may_widen = true;
 		wide = follow(&chain, scan, UINT32_MAX);
 		chain.may_widen = chain.join.n_wanted > 0;
-		helpful = chain.may_widen ? wide : helpful;
+		useful_len = chain.may_widen ? wide : useful_len;
 	}
-	if (helpful == 0)
+	if (useful_len == 0)
 		return NULL;
-	IGNORE_RESULT(follow(&chain, scan, helpful));
+	IGNORE_RESULT(follow(&chain, scan, useful_len));
 	join = arena_memdup(p->arena, &chain.join, sizeof(chain.join));
 	join->lasts = of_data && join->n_fixed == 1 && !join->wide;
 	join->keys = keys_block(p, &chain, 0);
@@ -355,7 +360,6 @@ join_of(struct planner *p, const struct ir_stmt *scan,
 	return join;
 }
 
-/* Recursion ends at IR_NEST_MAX, or IR_TRACE_NEST_MAX. */
 void
 plan_joins(struct planner *p, struct ir_block *block)
 {
@@ -366,7 +370,7 @@ plan_joins(struct planner *p, struct ir_block *block)
 			plan_joins(p, stmt->block);
 		if (stmt->op != IR_SCAN)
 			continue;
-		stmt->join = join_of(p, stmt, i > 0 ? stmt - 1 : NULL);
+		stmt->join = plan_scan_join(p, stmt, i > 0 ? stmt - 1 : NULL);
 		if (stmt->join != NULL && i > 0 && stmt[-1].op == IR_CALL_BUILTIN &&
 		    stmt[-1].target == stmt->a)
 			stmt[-1].is_joined = builtin_is_steady(stmt[-1].builtin);

@@ -1,4 +1,5 @@
-/* The plan of a policy: its rule tree and its functions; queries on it. */
+/* Entry points of the planner: flattens the rule tree, creates the functions of
+ * a policy, and plans queries. */
 #include "rego/plan/plan.h"
 
 #include <assert.h>
@@ -7,9 +8,9 @@
 #include "rego/plan/internal.h"
 #include "rego/syntax/print.h"
 
-/* -- the tree ------------------------------------------------------------- */
+/* Rule tree */
 
-/* The children that are nodes of their own in the plan. */
+/* Returns the number of children that become separate nodes in the plan. */
 static size_t
 n_children(const struct rule_node *node)
 {
@@ -26,8 +27,8 @@ count_nodes(const struct rule_node *node)
 	return n;
 }
 
-/* Numbers a node and those below it, in preorder, from `*next`. Recursion is
- * as deep as the longest path of a rule. */
+/* Numbers a subtree in preorder, starting at `*next`. The longest rule path
+ * bounds the recursion. */
 static void
 number_nodes(struct plan *plan, struct ir_node *nodes,
     const struct rule_node *from, int32_t parent, int32_t *next)
@@ -53,13 +54,13 @@ number_nodes(struct plan *plan, struct ir_node *nodes,
 	node->end = *next;
 }
 
-/* -- functions ------------------------------------------------------------ */
+/* Functions */
 
 static void
-print_part(struct value key, size_t behind, struct buf *out)
+print_part(struct value key, size_t n_before, struct buf *out)
 {
 	if (key.tag == VALUE_STRING && print_is_name(value_str(key))) {
-		if (behind > 0)
+		if (n_before > 0)
 			buf_add_byte(out, '.');
 		buf_add_str(out, value_str(key));
 		return;
@@ -70,21 +71,21 @@ print_part(struct value key, size_t behind, struct buf *out)
 }
 
 void
-plan_print_path(const struct ast_list *ref, size_t behind, struct buf *out)
+plan_print_path(const struct ast_list *ref, size_t n_before, struct buf *out)
 {
 	for (size_t i = 0; i < ref->n; i++) {
 		const struct ast_term *part = ref->items[i];
 
 		if (i == 0 && part->kind == TERM_VAR)
-			print_part(value_string(part->var), behind, out);
+			print_part(value_string(part->var), n_before, out);
 		else if (part->kind == TERM_SCALAR)
-			print_part(part->scalar, behind + i, out);
+			print_part(part->scalar, n_before + i, out);
 		else
 			return;
 	}
 }
 
-/* Recursion is as deep as the longest path of a rule. */
+/* Appends a node's path. The longest rule path bounds the recursion. */
 static void
 print_path(const struct rule_node *node, struct buf *out)
 {
@@ -96,15 +97,15 @@ print_path(const struct rule_node *node, struct buf *out)
 	print_part(node->key, 1, out);
 }
 
-/* The path of the node that was the parent last: most have that of the one before. */
-struct naming {
+/* Caches the path of the last parent, which consecutive nodes usually share. */
+struct path_cache {
 	const struct rule_node *parent;
 	struct buf path;
 };
 
-/* "data.a.b", as OPA prints refs. */
+/* Returns a node's path in OPA's format, such as "data.a.b". */
 static const char *
-node_name(struct plan *plan, const struct rule_node *node, struct naming *last)
+node_name(struct plan *plan, const struct rule_node *node, struct path_cache *last)
 {
 	const char *copy;
 	size_t len;
@@ -131,16 +132,17 @@ func_new(struct plan *plan, int32_t id, enum ir_func_kind kind)
 	if (kind == IR_FUNCTION)
 		func->n_args = node_n_args(node);
 	func->loc = &node->rules[0]->head.loc;
-	/* Until a call of it is planned, or a loop in the test. */
+	/* The function is cold until a call of it, or a loop in the test, is
+	 * planned. */
 	func->seldom = plan->compiled->options.tests && (kind == IR_KEYED ||
 	    (node->key.tag == VALUE_STRING && cases_is_test(value_str(node->key))));
 	return func;
 }
 
-/* The functions of a node; returns how many. */
+/* Creates the functions of a node and returns their number. */
 static size_t
-funcs_of_node(struct plan *plan, int32_t id, struct ir_func **funcs,
-    struct names *names, struct naming *naming)
+create_node_funcs(struct plan *plan, int32_t id, struct ir_func **funcs,
+    struct names *names, struct path_cache *cache)
 {
 	const struct rule_node *node = plan->tree[id];
 
@@ -148,7 +150,7 @@ funcs_of_node(struct plan *plan, int32_t id, struct ir_func **funcs,
 		return 0;
 	funcs[0] = func_new(plan, id, node_kind(node));
 	if (!plan->compiled->options.only_check)
-		funcs[0]->name = node_name(plan, node, naming);
+		funcs[0]->name = node_name(plan, node, cache);
 	if (funcs[0]->kind != IR_PARTIAL)
 		return 1;
 	funcs[1] = func_new(plan, id, IR_KEYED);
@@ -160,7 +162,7 @@ funcs_of_node(struct plan *plan, int32_t id, struct ir_func **funcs,
 }
 
 static void
-foresee(const struct plan *plan, const struct ir_func *func)
+prefetch_rules(const struct plan *plan, const struct ir_func *func)
 {
 	enum { RULES_MAX = 8 };
 	const struct rule_node *node = plan->tree[func->node];
@@ -169,30 +171,30 @@ foresee(const struct plan *plan, const struct ir_func *func)
 		ast_foresee(node->rules[i]);
 }
 
-/* A policy that is only checked is planned all the same, since that can fail: but
- * each function is forgotten at once. */
+/* Plans all functions. Planning can fail, so it also runs with `only_check`,
+ * but then discards each function immediately. */
 static enum err
 plan_funcs(struct plan *plan, struct rego_errors *errors)
 {
-	struct arena *passing = plan->compiled->options.only_check ? arena_new() :
+	struct arena *temp = plan->compiled->options.only_check ? arena_new() :
 								     NULL;
 	struct planner planner;
 	bool failed;
 
-	planner_init(&planner, plan, passing != NULL ? passing : plan->arena,
+	planner_init(&planner, plan, temp != NULL ? temp : plan->arena,
 	    errors);
 	for (size_t i = 0; i < plan->program.n_funcs && !planner.failed; i++) {
 		struct ir_func *func = plan->program.funcs[i], copy = *func;
 
 		if (i + 1 < plan->program.n_funcs)
-			foresee(plan, plan->program.funcs[i + 1]);
-		plan_rules(&planner, passing != NULL ? &copy : func);
-		if (passing != NULL)
-			arena_reset(passing);
+			prefetch_rules(plan, plan->program.funcs[i + 1]);
+		plan_rules(&planner, temp != NULL ? &copy : func);
+		if (temp != NULL)
+			arena_reset(temp);
 	}
 	failed = planner.failed;
 	planner_fini(&planner);
-	arena_free(passing);
+	arena_free(temp);
 	return failed ? ERR_SYNTAX : OK;
 }
 
@@ -205,7 +207,7 @@ plan_init(struct plan *ret, const struct compiled *compiled,
 	size_t n = count_nodes(compiled->root), n_funcs = 0;
 	struct ir_node *nodes = arena_zalloc(arena, n * sizeof(*nodes));
 	struct names names = { 0 };
-	struct naming naming = { 0 };
+	struct path_cache cache = { 0 };
 	struct ir_func **funcs;
 	int32_t next = 0;
 
@@ -213,14 +215,14 @@ plan_init(struct plan *ret, const struct compiled *compiled,
 	number_nodes(&plan, nodes, compiled->root, -1, &next);
 	funcs = arena_array(arena, 2 * n, sizeof(*funcs));
 	for (size_t i = 0; i < n; i++) {
-		size_t more = funcs_of_node(&plan, (int32_t)i, funcs + n_funcs,
-		    &names, &naming);
+		size_t more = create_node_funcs(&plan, (int32_t)i, funcs + n_funcs,
+		    &names, &cache);
 
 		nodes[i].func = more > 0 ? funcs[n_funcs] : NULL;
 		for (; more > 0; more--, n_funcs++)
 			funcs[n_funcs]->id = (uint32_t)n_funcs;
 	}
-	buf_fini(&naming.path);
+	buf_fini(&cache.path);
 	plan.names = value_set_from(names.list.items, names.list.n);
 	plan.program = (struct ir_program){ nodes, n, funcs, n_funcs, n_funcs,
 		value_object_from(NULL, 0) };
@@ -228,7 +230,7 @@ plan_init(struct plan *ret, const struct compiled *compiled,
 	return plan_funcs(ret, errors);
 }
 
-/* -- queries -------------------------------------------------------------- */
+/* Queries */
 
 static void
 emit_row(struct planner *p, const struct compiled_query *query)

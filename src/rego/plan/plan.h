@@ -1,8 +1,9 @@
-/* The planner: compiled modules in, IR out.
+/* The planner: lowers compiled modules to IR.
  *
- * All of a policy is planned once, one function for each path of the rule
- * tree that has rules (for partial rules a second one that makes what stands
- * under one key); a query is one more function on top of it. */
+ * A policy is planned once, with one function per rule tree node that has
+ * rules. A partial rule gets a second function that evaluates a single key. A
+ * query is one more function that calls those. A finished plan is immutable, so
+ * threads may plan queries against it concurrently. */
 #pragma once
 
 #include "rego/compile/compile.h"
@@ -12,26 +13,26 @@ struct plan {
 	struct arena *arena;
 	const struct compiled *compiled;
 	struct ir_program program;
-	const struct rule_node **tree; /* of each node of the program */
-	/* The set of names behind a variable in the refs of heads. Who asks for
-	 * one gives the one in here: calls are remembered by identity. */
+	const struct rule_node **tree; /* The source node of each program node. */
+	/* The interned names that follow a variable in head refs. Calls pass
+	 * these instances, because memoization compares arguments by identity. */
 	struct value names;
 };
 
-/* Plans a policy. `ret` borrows `compiled`, and lives in its arena.
- * ERR_SYNTAX with `errors` filled where a rule is larger than the IR's limits,
- * or uses a name of the compiler's own that the compiler does not check. */
+/* Plans a policy. `ret` borrows `compiled` and allocates in its arena. Returns
+ * ERR_SYNTAX and appends to `errors` if a rule exceeds the IR's limits or
+ * misuses a compiler-internal name. */
 MUST_CHECK enum err plan_init(struct plan *ret, const struct compiled *compiled,
     struct rego_errors *errors);
 
-/* Plans a query against a planned policy: its rows hold the values of its
- * expressions, then of its variables. `plan` must outlive the result, which
- * lives in `arena`. */
+/* Plans a query in `arena`. Its result rows hold the expression values followed
+ * by the variable values. `plan` must outlive the result. Fails like
+ * plan_init(). */
 MUST_CHECK enum err plan_query(const struct plan *plan, struct arena *arena,
     const struct compiled_query *query, struct ir_func **ret,
     struct rego_errors *errors);
 
-/* Appends the parts of a ref up to its first variable, as OPA prints refs:
- * a.b["c d"][1]. The head counts as a name; `behind` parts stand before it. */
-void plan_print_path(const struct ast_list *ref, size_t behind,
+/* Appends a ref up to its first variable, in OPA's format: a.b["c d"][1]. The
+ * head is printed as a name. `n_before` is the number of parts already printed. */
+void plan_print_path(const struct ast_list *ref, size_t n_before,
     struct buf *out);

@@ -1,15 +1,15 @@
-/* Refs. What the path of a ref into data says at planning time decides how it
- * is evaluated: a rule is called; a path that no rule is on reads the base
- * document; a variable before that is known moves a cursor at run time. */
+/* Lowers refs to IR. The constant prefix of a `data` ref selects the strategy:
+ * call a rule, read a base document, or move a cursor through the rule tree at
+ * run time. */
 #include <assert.h>
 
 #include "rego/plan/internal.h"
 #include "rego/syntax/visit.h"
 
-/* Follows the constant keys of a ref from `data` down the rule tree, up to a
- * node with a function or to where the tree ends. `*ret_used` parts of the
- * ref were used; the node is the last one that exists. `*ret_key` says
- * whether the next part is a constant (which no node has). */
+/* Follows the constant keys of a `data` ref down the rule tree, until a
+ * function or the end of the tree, and returns the last node. `ret_used`
+ * receives the number of parts used. `ret_key` is set if the next part is a
+ * constant that no node has. */
 static int32_t
 walk(struct planner *p, const struct ast_term *ref, size_t *ret_used,
     bool *ret_key)
@@ -59,7 +59,8 @@ ref_func(struct planner *p, const struct ast_term *ref)
 	return node < 0 ? NULL : p->plan->program.nodes[node].func;
 }
 
-/* The parts of a ref from `i` on, in the value of an operand. */
+/* Emits the lookups and loops for the parts of a ref from `i` on, starting at
+ * an operand. */
 static ir_operand
 plan_parts(struct planner *p, const struct ast_term *ref, size_t i,
     ir_operand at, enum ir_op dot)
@@ -82,14 +83,15 @@ plan_parts(struct planner *p, const struct ast_term *ref, size_t i,
 		stmt->b = member;
 		open_block(p);
 		plan_match(p, key, part);
-		/* A world may show a base document's member in another way
-		 * than the document that it is a member of. */
+		/* Look the key up again, because under `with` a member read by its own
+		 * path can differ from the member of the merged parent. */
 		at = dot == IR_DATA_DOT ? emit_to(p, dot, at, key) : member;
 	}
 	return at;
 }
 
-/* A ref into a document: constant keys at its begin are one step. */
+/* Lowers a ref into the input or base documents. Its leading constant keys
+ * become one statement. */
 static ir_operand
 plan_path(struct planner *p, const struct ast_term *ref, enum ir_op document,
     enum ir_op dot)
@@ -118,7 +120,8 @@ new_pair(struct planner *p)
 	return first;
 }
 
-/* The parts of a ref from `i` on, from a node of the rule tree. */
+/* Lowers the parts of a ref from `i` on to cursor statements, starting at a
+ * rule tree node. */
 static ir_operand
 plan_cursor(struct planner *p, const struct ast_term *ref, size_t i,
     int32_t node)
@@ -151,10 +154,10 @@ plan_cursor(struct planner *p, const struct ast_term *ref, size_t i,
 	return emit_to(p, IR_DOC_VALUE, at, 0);
 }
 
-/* The name that a ref has as its part `i`, as calls pass it: null where that is
- * none, false where no rule's head has it. */
+/* Returns the name argument of a keyed call for part `i`: null if the part is
+ * not a constant string, or false if no rule head has it. */
 static struct value
-name_asked(struct planner *p, const struct ast_term *ref, size_t i)
+keyed_name_arg(struct planner *p, const struct ast_term *ref, size_t i)
 {
 	struct value name;
 
@@ -165,7 +168,7 @@ name_asked(struct planner *p, const struct ast_term *ref, size_t i)
 	return value_defined(name) ? name : value_bool(false);
 }
 
-/* A ref into a partial rule whose first key is known. */
+/* Lowers a ref into a partial rule whose first key is known. */
 static ir_operand
 plan_keyed(struct planner *p, const struct ast_term *ref, size_t i,
     const struct ir_func *func)
@@ -176,7 +179,7 @@ plan_keyed(struct planner *p, const struct ast_term *ref, size_t i,
 	struct ir_stmt *stmt = emit(p, IR_CALL);
 
 	for (size_t k = 1; k < func->n_args; k++)
-		args[k] = new_constant(p, name_asked(p, ref, i + k));
+		args[k] = new_constant(p, keyed_name_arg(p, ref, i + k));
 	stmt->func = func;
 	stmt->target = target;
 	emit_args(p, stmt, args, func->n_args);
@@ -198,7 +201,7 @@ plan_ref_data(struct planner *p, const struct ast_term *ref)
 	    !term_has_unseen(p, ref->list.items[used]))
 		return plan_keyed(p, ref, used, func->keyed);
 	if (func != NULL && func->kind == IR_FUNCTION) {
-		/* A function that is not called has no value. */
+		/* A function has no value unless it is called. */
 		emit_fail(p);
 		return new_constant(p, VALUE_NIL);
 	}

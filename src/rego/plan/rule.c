@@ -1,14 +1,14 @@
-/* Rules: one function for all rules of one path.
+/* Lowers rules to IR, with one function for all rules of a path.
  *
- * A complete rule or function runs each body in a block of its own, and gives
- * its result to the one local that is returned; a different result is a
- * conflict. A partial rule adds to a set or an object. Rules with variables
- * in their refs make an object of objects, together with the rules below. */
+ * A complete rule or function runs each body in its own block and assigns one
+ * result local; different results are a conflict. A partial rule adds to a set
+ * or an object. Rules with variables in their refs build a nested object
+ * together with the rules below them. */
 #include <assert.h>
 
 #include "rego/plan/internal.h"
 
-/* -- what stands at a node ------------------------------------------------ */
+/* Rule tree nodes */
 
 static size_t
 node_depth(const struct rule_node *node)
@@ -20,7 +20,7 @@ node_depth(const struct rule_node *node)
 	return depth;
 }
 
-/* Where in the head's ref the parts begin that are below a node at `depth`. */
+/* Returns the index of the first head ref part below a node at `depth`. */
 static size_t
 tail_start(const struct ast_rule *rule, size_t depth)
 {
@@ -65,10 +65,10 @@ node_n_args(const struct rule_node *node)
 	return (unsigned)node->rules[0]->head.args.n;
 }
 
-/* The name in the rule's head `i` parts behind the first one below a node at
- * `depth`, or undefined. */
+/* Returns the constant name `i` parts after the first key below a node at
+ * `depth`, or VALUE_UNDEF. */
 static struct value
-name_behind(const struct ast_rule *rule, size_t depth, size_t i)
+name_after_key(const struct ast_rule *rule, size_t depth, size_t i)
 {
 	const struct ast_term *part;
 
@@ -80,7 +80,7 @@ name_behind(const struct ast_rule *rule, size_t depth, size_t i)
 	    VALUE_UNDEF;
 }
 
-/* Recursion is as deep as the longest path of a rule. */
+/* The longest rule path bounds the recursion. */
 static unsigned
 names_below(struct arena *arena, const struct rule_node *node, size_t depth,
     struct names *names)
@@ -89,7 +89,7 @@ names_below(struct arena *arena, const struct rule_node *node, size_t depth,
 
 	for (size_t i = 0; i < node->n_rules; i++) {
 		for (unsigned k = 1; k <= IR_NAMES_MAX; k++) {
-			struct value name = name_behind(node->rules[i], depth,
+			struct value name = name_after_key(node->rules[i], depth,
 			    k);
 
 			if (!value_defined(name))
@@ -113,10 +113,10 @@ node_names(struct arena *arena, const struct rule_node *node,
 	    0;
 }
 
-/* -- complete rules and functions ----------------------------------------- */
+/* Complete rules and functions */
 
-/* The one constant that all rules of the node have as their value: then the
- * first that succeeds is the last that need be tried. */
+/* Returns true if all rules of the node have the same constant value, which
+ * allows an early exit after the first solution. */
 static bool
 common_value(struct planner *p, const struct rule_node *node, struct value *ret)
 {
@@ -141,7 +141,7 @@ common_value(struct planner *p, const struct rule_node *node, struct value *ret)
 	return value_defined(common);
 }
 
-/* Arguments and body; what follows stands where the body has succeeded. */
+/* Emits the argument patterns and the body. Later statements run once per solution. */
 static void
 plan_rule_body(struct planner *p, const struct ast_rule *rule)
 {
@@ -153,8 +153,9 @@ plan_rule_body(struct planner *p, const struct ast_rule *rule)
 	plan_body(p, &rule->body);
 }
 
-/* `only` are the blocks around where the rule is the only one that has a value:
- * without loops in it, it then has one only. */
+/* Emits the assignment of a rule's result. If this is the only rule, `only` is
+ * the nesting depth of its block; still being at that depth means that there is
+ * no loop, so the result is returned directly. */
 static void
 assign_result(struct planner *p, const struct ast_rule *rule, int32_t target,
     bool early, unsigned only)
@@ -170,29 +171,30 @@ assign_result(struct planner *p, const struct ast_rule *rule, int32_t target,
 		emit_a(p, IR_ASSIGN_ONCE, result)->target = target;
 }
 
-/* A rule with its elses: each runs only if those before made nothing. */
+/* Emits a rule with its `else` branches. Each runs only if the earlier ones are
+ * undefined. */
 static void
 plan_chain(struct planner *p, const struct ast_rule *rule, int32_t result,
     bool early, bool only)
 {
-	int32_t made = new_local(p);
+	int32_t chain_result = new_local(p);
 	struct ir_stmt *stmt;
 
-	emit(p, IR_RESET)->target = made;
+	emit(p, IR_RESET)->target = chain_result;
 	for (const struct ast_rule *r = rule; r != NULL; r = r->else_rule) {
 		struct scope scope = scope_begin(p);
 
 		emit(p, IR_BLOCK);
 		open_block(p);
 		if (r != rule)
-			emit_a(p, IR_IS_UNDEFINED, made);
+			emit_a(p, IR_IS_UNDEFINED, chain_result);
 		plan_rule_body(p, r);
-		assign_result(p, r, made, early, only ? scope.nest + 1 : 0);
+		assign_result(p, r, chain_result, early, only ? scope.nest + 1 : 0);
 		scope_end(p, scope);
 	}
 	p->loc = &rule->loc;
-	emit_a(p, IR_IS_DEFINED, made);
-	stmt = emit_a(p, IR_ASSIGN_ONCE, made);
+	emit_a(p, IR_IS_DEFINED, chain_result);
+	stmt = emit_a(p, IR_ASSIGN_ONCE, chain_result);
 	stmt->target = result;
 	stmt->passes_on = true;
 }
@@ -248,12 +250,12 @@ plan_complete(struct planner *p, const struct rule_node *node)
 	emit_a(p, IR_RETURN, result);
 }
 
-/* -- partial rules -------------------------------------------------------- */
+/* Partial rules */
 
 enum partial { PARTIAL_SET, PARTIAL_OBJECT, PARTIAL_TREE };
 
-/* What is made. A tree can say which of several rules caused a conflict; a
- * single rule needs none for that. */
+/* Chooses the builder. Only a tree records which of several rules caused a
+ * conflict, and a single rule does not need that. */
 static enum partial
 partial_kind(const struct rule_node *node, size_t depth)
 {
@@ -287,9 +289,9 @@ plan_tree_insert(struct planner *p, const struct ast_rule *rule, size_t depth,
 	emit_args(p, stmt, path, n);
 }
 
-/* What is asked for binds the first variables of the head, so that the body
- * runs for nothing else; and p[x].a does not run the rules of p[x].b, which
- * may need it. */
+/* Binds the head's key to the requested one, so that the body runs only for
+ * that key. It also keeps p[x].a from running the rules of p[x].b, which may
+ * depend on it. */
 static void
 plan_key(struct planner *p, const struct ast_rule *rule, size_t depth)
 {
@@ -302,7 +304,7 @@ plan_key(struct planner *p, const struct ast_rule *rule, size_t depth)
 	trace_head_begin(p, rule);
 	plan_match(p, 0, key);
 	for (unsigned i = 1; i < p->func->n_args; i++) {
-		struct value name = name_behind(rule, depth, i);
+		struct value name = name_after_key(rule, depth, i);
 
 		if (value_defined(name))
 			emit_a(p, IR_IS_NAME, (ir_operand)i)->b =

@@ -1,13 +1,13 @@
-/* Where an expression stands, and which parts of its text are variables, so
- * that a traceback can show what they stand for. */
+/* Source maps: locates the variables in an expression's text, so that a
+ * traceback can show their values. */
 #include "rego/plan/internal.h"
 #include "rego/syntax/visit.h"
 
-struct places {
+struct map_builder {
 	struct planner *p;
 	const struct ast_loc *loc;
-	const struct ast_every *every; /* whose variables are... */
-	int32_t key, member; /* ...these, or NULL */
+	const struct ast_every *every; /* The expression if it is an `every`, or NULL. */
+	int32_t key, member; /* The locals of the `every` variables. */
 	VEC(struct ir_span) spans;
 };
 
@@ -19,7 +19,7 @@ is_var(const struct ast_term *term, struct str name)
 }
 
 static bool
-operand_of(const struct places *s, struct str var, ir_operand *ret)
+find_operand(const struct map_builder *s, struct str var, ir_operand *ret)
 {
 	if (s->every != NULL && is_var(s->every->key, var))
 		*ret = s->key;
@@ -30,10 +30,11 @@ operand_of(const struct places *s, struct str var, ir_operand *ret)
 	return true;
 }
 
-/* Where the term's text stands in that of the expression. A term that was
- * taken from elsewhere is not there. */
+/* Locates a term within the expression's text. Returns false for a term that
+ * comes from elsewhere. */
 static bool
-span_of(const struct places *s, const struct ast_loc *term, struct ir_span *ret)
+find_span(const struct map_builder *s, const struct ast_loc *term,
+    struct ir_span *ret)
 {
 	const struct ast_loc *loc = s->loc;
 	size_t start = term->offset - loc->offset;
@@ -49,13 +50,13 @@ span_of(const struct places *s, const struct ast_loc *term, struct ir_span *ret)
 }
 
 static void
-add_var(struct places *s, const struct ast_term *term, bool is_output)
+add_var(struct map_builder *s, const struct ast_term *term, bool is_output)
 {
 	struct ir_span span = { .is_output = is_output };
 	size_t i = s->spans.n;
 
-	if (!span_of(s, term->loc, &span) ||
-	    (!operand_of(s, term->var, &span.operand) && !is_output))
+	if (!find_span(s, term->loc, &span) ||
+	    (!find_operand(s, term->var, &span.operand) && !is_output))
 		return;
 	avec_push(s->p->arena, &s->spans, span);
 	for (; i > 0 && s->spans.items[i - 1].start > span.start; i--)
@@ -63,9 +64,10 @@ add_var(struct places *s, const struct ast_term *term, bool is_output)
 	s->spans.items[i] = span;
 }
 
-/* As deep as terms nest. Comprehensions are queries of their own. */
+/* Adds the variables of a term, except in comprehensions, which are separate
+ * queries. Term nesting bounds the recursion. */
 static void
-add_term(struct places *s, const struct ast_term *term)
+add_term(struct map_builder *s, const struct ast_term *term)
 {
 	switch (term->kind) {
 	case TERM_VAR:
@@ -76,7 +78,7 @@ add_term(struct places *s, const struct ast_term *term)
 		for (size_t i = 0; i < term->list.n; i++)
 			add_term(s, term->list.items[i]);
 		break;
-	case TERM_REF: /* `x.y` stays as it is, whatever x is; `x[_]` not */
+	case TERM_REF: /* The head is substituted in `x[_]`, but not in `x.y`. */
 	case TERM_CALL:
 		for (size_t i = term->kind == TERM_CALL || term_is_ground(term);
 		     i < term->list.n; i++)
@@ -94,7 +96,7 @@ add_term(struct places *s, const struct ast_term *term)
 }
 
 static void
-add_call(struct places *s, const struct ast_list *call)
+add_call(struct map_builder *s, const struct ast_list *call)
 {
 	const struct ast_term *last = call->items[call->n - 1];
 	ir_operand known;
@@ -103,13 +105,13 @@ add_call(struct places *s, const struct ast_list *call)
 		add_term(s, call->items[i]);
 	if (call->n > 1 && last->kind == TERM_VAR && s->loc->file != NULL &&
 	    s->loc->file[0] != '\0' && ref_func(s->p, call->items[0]) != NULL &&
-	    !operand_of(s, last->var, &known))
+	    !find_operand(s, last->var, &known))
 		add_var(s, last, true);
 }
 
-/* As deep as `every` nests. */
+/* The nesting of `every` bounds the recursion. */
 static void
-add_expr(struct places *s, const struct ast_expr *expr)
+add_expr(struct map_builder *s, const struct ast_expr *expr)
 {
 	switch (expr->kind) {
 	case EXPR_TERM:
@@ -134,7 +136,7 @@ struct ir_place
 place_of_expr(struct planner *p, const struct ast_expr *expr, int32_t key,
     int32_t member)
 {
-	struct places s = { .p = p, .loc = expr->loc, .key = key,
+	struct map_builder s = { .p = p, .loc = expr->loc, .key = key,
 		.member = member };
 
 	if (expr->kind == EXPR_EVERY)
@@ -147,7 +149,7 @@ place_of_expr(struct planner *p, const struct ast_expr *expr, int32_t key,
 struct ir_place
 place_of_term(struct planner *p, const struct ast_term *term)
 {
-	struct places s = { .p = p, .loc = term->loc };
+	struct map_builder s = { .p = p, .loc = term->loc };
 
 	add_term(&s, term);
 	return (struct ir_place){ term->loc, s.spans.items,

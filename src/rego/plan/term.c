@@ -1,4 +1,5 @@
-/* Terms: constants, variables, literals, comprehensions. */
+/* Lowers terms to IR, with constant folding: variables, collection literals and
+ * comprehensions. */
 #include <assert.h>
 
 #include "rego/plan/internal.h"
@@ -142,24 +143,24 @@ plan_var(struct planner *p, const struct ast_term *term)
 	return var_unbound(p, term->var);
 }
 
-/* Of equal elements of a set, 2 and 2.0, the first one stays; OPA sorts them as
- * terms: scalars, then what is computed. */
+/* Moves scalars before computed elements. A set keeps the first of equal
+ * elements such as 2 and 2.0, and OPA orders them this way. */
 static void
 scalars_first(const struct ast_term *set, ir_operand *args)
 {
 	size_t n = set->list.n, at = 0;
 	ir_operand *sorted = mem_calloc(n, sizeof(*sorted));
 
-	for (int turn = 0; turn < 2; turn++)
+	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; i < n; i++)
 			if ((set->list.items[i]->kind == TERM_SCALAR) ==
-			    (turn == 0))
+			    (pass == 0))
 				sorted[at++] = args[i];
 	memcpy(args, sorted, n * sizeof(*args));
 	mem_free(sorted);
 }
 
-/* A literal with something in it that is not constant. */
+/* Lowers a collection literal with non-constant elements. */
 static ir_operand
 plan_literal(struct planner *p, const struct ast_term *term)
 {
@@ -252,9 +253,9 @@ plan_term(struct planner *p, const struct ast_term *term)
 		return plan_comprehension(p, term);
 	case TERM_CALL:
 		return plan_call_term(p, term);
-	case TERM_TEMPLATE: /* the compiler has made a call of it */
+	case TERM_TEMPLATE: /* The compiler has rewritten it as a call. */
 		break;
 	}
-	planner_fail(p, "template string without a call");
+	planner_fail(p, "internal error: template string in a compiled body");
 	return 0;
 }

@@ -1,5 +1,4 @@
-/* Statements that tell what an evaluation does, and what OPA's rule index
- * would leave out: for explanations only, decisions are the same without. */
+/* Instruments the IR with trace statements. They do not affect results. */
 #include "rego/plan/internal.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
@@ -10,10 +9,10 @@ is_traced(const struct planner *p)
 	return p->plan->compiled->options.trace;
 }
 
-/* -- texts ---------------------------------------------------------------- */
+/* Event text */
 
 static struct str
-shown(struct planner *p, struct str var)
+display_name(struct planner *p, struct str var)
 {
 	struct str name = renamed_var(p->plan->compiled->renamed, var);
 
@@ -26,11 +25,11 @@ static bool
 rename_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	if (term->kind == TERM_VAR)
-		term->var = shown(visitor->ctx, term->var);
+		term->var = display_name(visitor->ctx, term->var);
 	return false;
 }
 
-/* Calls as they are compiled: gt(x, 1), but x = 1. */
+/* Formats calls in prefix form, such as gt(x, 1), except for `x = 1`. */
 static bool
 rename_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
@@ -60,7 +59,7 @@ rename_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	return true;
 }
 
-/* The copy of a body with the user's names. */
+/* Formats a copy of a body with source variable names. Modifies the copy. */
 static struct str
 copy_text(struct planner *p, struct ast_body copy)
 {
@@ -82,8 +81,8 @@ body_text(struct planner *p, const struct ast_body *body)
 	return copy_text(p, ast_copy_body(p->arena, body));
 }
 
-/* An `every` is shown as it was written, without a key that was added; within
- * others, and in bodies, opa leaves that in. */
+/* Formats an expression. Like OPA, it omits the generated key of a top-level
+ * `every`, but not of a nested one. */
 static struct str
 expr_text(struct planner *p, const struct ast_expr *expr)
 {
@@ -94,12 +93,12 @@ expr_text(struct planner *p, const struct ast_expr *expr)
 
 	if (expr->kind == EXPR_EVERY && every->key != NULL &&
 	    every->key->kind == TERM_VAR &&
-	    str_starts_with(shown(p, every->key->var), STR("__local")))
+	    str_starts_with(display_name(p, every->key->var), STR("__local")))
 		every->key = NULL;
 	return copy_text(p, copy);
 }
 
-/* -- marks ---------------------------------------------------------------- */
+/* Trace statements */
 
 static struct ir_mark *
 mark_new(struct planner *p, enum ir_mark_kind kind)
@@ -113,7 +112,7 @@ mark_new(struct planner *p, enum ir_mark_kind kind)
 	return mark;
 }
 
-/* Adds the statement, with the variables that are known now. */
+/* Emits a trace statement whose operands are the currently bound variables. */
 static struct ir_stmt *
 emit_mark(struct planner *p, struct ir_mark *mark)
 {
@@ -124,7 +123,7 @@ emit_mark(struct planner *p, struct ir_mark *mark)
 	ir_operand *operands = arena_array(p->arena, n, sizeof(*operands));
 
 	for (size_t i = 0; i < n; i++) {
-		names[i] = shown(p, p->bound.items[i].name);
+		names[i] = display_name(p, p->bound.items[i].name);
 		raw[i] = p->bound.items[i].name;
 		operands[i] = p->bound.items[i].operand;
 	}
@@ -172,9 +171,9 @@ trace_expr_next(struct planner *p, const struct ast_expr *expr)
 	open_mark(p, mark);
 }
 
-/* That of a negation is made for a moment. */
+/* Copies a body, because that of a negation is temporary. */
 static const struct ast_body *
-kept_body(struct planner *p, const struct ast_body *body)
+copy_body(struct planner *p, const struct ast_body *body)
 {
 	struct ast_body *copy = arena_memdup(p->arena, body, sizeof(*body));
 
@@ -193,7 +192,7 @@ trace_body_begin(struct planner *p, const struct ast_body *body)
 	mark = mark_new(p, IR_MARK_ENTER);
 	mark->text = body_text(p, body);
 	mark->node = TRACE_NODE_BODY;
-	mark->body = kept_body(p, body);
+	mark->body = copy_body(p, body);
 	if (body->n > 0)
 		mark->loc = body->exprs[0]->loc;
 	open_mark(p, mark);
@@ -209,14 +208,14 @@ trace_body_exit(struct planner *p, const struct ast_body *body, bool early)
 	mark = mark_new(p, IR_MARK_EXIT);
 	mark->text = body_text(p, body);
 	mark->node = TRACE_NODE_BODY;
-	mark->body = kept_body(p, body);
+	mark->body = copy_body(p, body);
 	mark->early = early;
 	if (body->n > 0)
 		mark->loc = body->exprs[0]->loc;
 	open_mark(p, mark);
 }
 
-/* The rule's path up to its first variable. */
+/* Formats a rule's path up to its first variable. */
 static struct str
 rule_text(struct planner *p, const struct ast_rule *rule)
 {
@@ -310,11 +309,11 @@ trace_every(struct planner *p, const struct ast_expr *expr, ir_operand domain,
 	print_term(every->domain, &text);
 	buf_add_byte(&text, '[');
 	if (every->key != NULL && every->key->kind == TERM_VAR)
-		buf_add_str(&text, shown(p, every->key->var));
+		buf_add_str(&text, display_name(p, every->key->var));
 	else
 		buf_add_byte(&text, '_');
 	buf_add_c(&text, "] = ");
-	buf_add_str(&text, shown(p, every->value->kind == TERM_VAR ?
+	buf_add_str(&text, display_name(p, every->value->kind == TERM_VAR ?
 	    every->value->var : STR("_")));
 	mark->generator = str_from(arena_strndup(p->arena, text.data,
 	    text.len), text.len);

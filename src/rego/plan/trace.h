@@ -1,63 +1,63 @@
-/* What an evaluation does, step by step, in the terms of OPA's topdown: for
- * explanations, profiles and coverage.
+/* Trace events in the form of OPA's topdown tracer, for explanations, profiling
+ * and coverage.
  *
- * Only policies and queries compiled with `trace` tell: their plans have
- * statements for it (IR_TRACE). All others run as if there were none. */
+ * Only policies and queries compiled with `trace` emit events, because only
+ * their IR contains IR_TRACE statements. Others pay nothing for tracing. */
 #pragma once
 
 #include "rego/syntax/ast.h"
 #include "value/value.h"
 
 enum trace_op {
-	TRACE_ENTER, /* a query, rule or body begins */
-	TRACE_EXIT, /* it has a solution */
-	TRACE_EVAL, /* an expression is tried */
-	TRACE_REDO, /* more solutions are looked for */
-	TRACE_FAIL, /* there was none */
-	TRACE_NOTE, /* trace() was called */
-	TRACE_INDEX, /* which rules may hold is known */
-	TRACE_SAVE, /* partial evaluation keeps an expression */
-	/* No events, but where some belong: OPA goes on with what asks for a
-	 * rule inside of it, so what a rule does after its result comes when
-	 * the expression that asked for it is done. */
-	TRACE_HOLD, /* what follows comes later */
+	TRACE_ENTER, /* A query, a rule or a body starts. */
+	TRACE_EXIT, /* It has a solution. */
+	TRACE_EVAL, /* An expression is evaluated. */
+	TRACE_REDO, /* The search for more solutions resumes. */
+	TRACE_FAIL, /* There was no solution. */
+	TRACE_NOTE, /* trace() was called. */
+	TRACE_INDEX, /* The rule index selected the candidate rules. */
+	TRACE_SAVE, /* Partial evaluation saved an expression. */
+	/* The remaining values are ordering markers, not events. OPA continues
+	 * the caller inside a rule's solution, so the events after a rule's
+	 * result belong after the calling expression. */
+	TRACE_HOLD, /* Defers the following events. */
 	TRACE_HOLD_END,
-	TRACE_VALUE, /* of a partial rule: what it has made */
-	TRACE_APART, /* a rule that no expression asked for: up to a release */
-	TRACE_RELEASE, /* the expression evaluated last is done */
-	TRACE_RELEASE_EARLY, /* nothing more of it is asked for */
+	TRACE_VALUE, /* Carries the value of a partial rule. */
+	TRACE_APART, /* Starts a rule that no expression refers to, until the next release. */
+	TRACE_RELEASE, /* The most recent expression is finished. */
+	TRACE_RELEASE_EARLY, /* The expression is finished by an early exit. */
 };
 
 enum trace_node { TRACE_NODE_BODY, TRACE_NODE_RULE, TRACE_NODE_EXPR };
 
 struct trace_var {
-	struct str name; /* the user's where there is one */
-	struct str raw; /* as in the compiled expression */
+	struct str name; /* The source name, if there is one. */
+	struct str raw; /* The name in the compiled expression. */
 	struct value value;
 };
 
 struct trace_event {
 	enum trace_op op;
 	enum trace_node node;
-	uint64_t query, parent; /* numbers of the query and the one around it */
-	struct str text; /* the node, as OPA writes it */
+	uint64_t query, parent; /* The IDs of the query and its parent. */
+	struct str text; /* The node, formatted as OPA does. */
 	const struct ast_loc *loc;
-	unsigned index; /* of an expression, in its body as compiled */
-	const struct ast_expr *expr; /* of an expression, else NULL */
-	const struct ast_body *body; /* where an expression stands, or NULL */
-	const struct ast_rule *rule; /* of a rule, else NULL */
-	struct value value; /* where events are held, or with TRACE_VALUE */
-	const char *message; /* "early", "(matched 1 rule)", the note; "" = none */
-	const struct trace_var *vars; /* bound now; of this call only */
+	unsigned index; /* The expression's index in the compiled body. */
+	const struct ast_expr *expr; /* NULL unless the node is an expression. */
+	const struct ast_body *body; /* The expression's body, or NULL. */
+	const struct ast_rule *rule; /* NULL unless the node is a rule. */
+	struct value value; /* For TRACE_HOLD and TRACE_VALUE. */
+	const char *message; /* "early", "(matched 1 rule)", a note, or "". */
+	const struct trace_var *vars; /* Valid only during the callback. */
 	size_t n_vars;
 };
 
 struct rego_trace {
-	/* Everything it is given lives as long as policy, query and arena of
-	 * the evaluation, but for `vars`. */
+	/* Called for each event. Except for `vars`, the event's data lives as
+	 * long as the policy, the query and the evaluation's arena. */
 	void (*event)(void *ctx, const struct trace_event *event);
 	void *ctx;
-	bool vars; /* the variables are wanted */
-	bool no_index; /* try all rules */
-	bool no_early_exit; /* and all their solutions */
+	bool vars; /* Includes variable values in events. */
+	bool no_index; /* Disables rule indexing. */
+	bool no_early_exit; /* Disables early exit. */
 };

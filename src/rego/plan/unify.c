@@ -1,5 +1,5 @@
-/* Unification, decided at planning time: of each pair one side is known, and
- * the other is a pattern whose variables it binds. */
+/* Compiles unification to pattern matching: in each pair of terms, one side is
+ * known and the other is a pattern whose variables it binds. */
 #include <assert.h>
 
 #include "rego/plan/internal.h"
@@ -52,12 +52,12 @@ plan_match(struct planner *p, ir_operand value, const struct ast_term *pattern)
 	emit_a(p, IR_EQUAL, value)->b = other;
 }
 
-/* Pairs that are still to be unified. */
+/* A pair of terms that remains to be unified. */
 struct pair {
 	const struct ast_term *a, *b;
 };
 struct work {
-	VEC(struct pair) pairs; /* in the planner's scratch */
+	VEC(struct pair) pairs; /* In the planner's scratch arena. */
 };
 
 static bool
@@ -67,9 +67,9 @@ is_open_pattern(struct planner *p, const struct ast_term *term)
 	    term_needs_vars(p, term);
 }
 
-/* The value that an object term has for `key`, or NULL. Keys with variables
- * are equal where they are written the same: the type checker lets no others
- * get here. */
+/* Returns the value term for `key` in an object term, or NULL. Keys with
+ * variables are compared syntactically, since the type checker rejects all
+ * other cases. */
 static const struct ast_term *
 object_find(struct planner *p, const struct ast_term *object,
     const struct ast_term *key)
@@ -87,7 +87,8 @@ object_find(struct planner *p, const struct ast_term *object,
 	return NULL;
 }
 
-/* Two patterns of one kind: their parts instead. Fails where they differ. */
+/* Replaces two patterns with the pairs of their members. Emits a failure if
+ * their shapes differ. */
 static void
 split(struct planner *p, struct work *work, struct pair pair)
 {
@@ -120,7 +121,7 @@ split(struct planner *p, struct work *work, struct pair pair)
 	}
 }
 
-/* Unifies a pair of which one side is known; false where none is. */
+/* Unifies a pair with a known side. Returns false if neither side is known. */
 static bool
 unify_known(struct planner *p, struct pair pair)
 {
@@ -128,8 +129,8 @@ unify_known(struct planner *p, struct pair pair)
 
 	if (!a && !b)
 		return false;
-	/* Refs go first, the left one before the right one, and then what binds
-	 * variables while it is evaluated. */
+	/* Evaluate refs first, left before right, and then terms that bind
+	 * variables. */
 	if (a && b && pair.a->kind != TERM_REF &&
 	    (pair.b->kind == TERM_REF ||
 		(term_has_unseen(p, pair.b) && !term_has_unseen(p, pair.a))))
@@ -141,7 +142,7 @@ unify_known(struct planner *p, struct pair pair)
 	return true;
 }
 
-/* One step: a pair with a known side, or else two patterns. */
+/* Processes the first pair that has a known side or consists of two patterns. */
 static bool
 step(struct planner *p, struct work *work)
 {
@@ -162,8 +163,8 @@ step(struct planner *p, struct work *work)
 	return false;
 }
 
-/* Nothing is known of any pair, as in `[x, 1] = [2, x[0]]`, whose ref the
- * compiler takes out and puts first. It fails, and its variables are done. */
+/* Handles a pair with no known side, as in `[x, 1] = [2, x[0]]`, whose ref the
+ * compiler hoists. Emits a failure and binds the variables. */
 static void
 step_unknown(struct planner *p, struct work *work)
 {

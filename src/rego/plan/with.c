@@ -1,18 +1,16 @@
-/* `with`: a world for one expression.
+/* Lowers `with` modifiers to a scope around one expression:
  *
- *	with input.a as x {
- *		the expression
- *		restore {
- *			the rest of the body
- *		}
- *	}
+ *   with input.a as x {
+ *       the expression
+ *       restore { the rest of the body }
+ *   }
  *
- * The values are computed before, in the world around it. */
+ * The replacement values are computed first, in the outer scope. */
 #include <assert.h>
 
 #include "rego/plan/internal.h"
 
-/* What is a function's replacement: another function, or a value. */
+/* Resolves the replacement of a function: a function, a builtin or a value. */
 static void
 plan_mock(struct planner *p, const struct ast_term *value,
     struct ir_with_target *target)
@@ -34,8 +32,8 @@ plan_mock(struct planner *p, const struct ast_term *value,
 	target->value = plan_term(p, value);
 }
 
-/* A path of names behind `input` or `data`; false where it has other parts:
- * as in OPA, only who evaluates it is told. */
+/* Stores the string keys of a target below `input` or `data`. Returns false if
+ * it has other parts, which is a run-time error, as in OPA. */
 static bool
 plan_path(struct planner *p, const struct ast_term *ref,
     struct ir_with_target *target)

@@ -1,41 +1,42 @@
-/* The fast evaluator: runs byte code, which code/code.h explains.
+/* The bytecode interpreter: a threaded dispatch loop (computed goto) for the
+ * code that bytecode/bytecode.h describes.
  *
- * What is small and plain is done here at once. Whatever is not, fails in a way
- * that has to be told, or may be large enough to be paid for, is left to the
- * functions that the plain evaluator has for it: so both say the same. */
+ * It handles small operands inline. Anything that is unusual, raises an error
+ * or costs fuel goes through the same functions as the IR interpreter, so both
+ * give the same results. */
 #include "rego/bytecode/index.h"
 #include "rego/vm/small.h"
 
-/* The state of a loop, behind the locals. */
+/* The state of a loop, stored after the locals. */
 struct loop {
 	struct value source;
 	struct scan scan;
 	uint32_t i;
 };
 _Static_assert(sizeof(struct loop) <= CODE_LOOP_LOCALS * sizeof(struct value),
-    "a loop has room for its state");
+    "the loop state must fit in its locals");
 
 _Static_assert(sizeof(struct index_lists) <=
 	CODE_LISTS_LOCALS * sizeof(struct value),
-    "lists have room");
+    "the candidate lists must fit in their locals");
 
-/* Who called a rule, below its locals. */
+/* The caller's saved state, stored below the callee's locals. */
 struct caller {
 	const struct code_instr *in;
 	const struct ir_func *func;
 	struct value *locals;
-	const struct value *constants; /* of its code */
+	const struct value *constants; /* Of the caller's bytecode. */
 };
 _Static_assert(sizeof(struct caller) <= CODE_CALL_LOCALS * sizeof(struct value),
-    "a caller has room");
+    "the caller's state must fit in its locals");
 
-/* -- what is small and plain ------------------------------------------------ */
+/* Fast paths */
 
 static inline bool
 is_equal(struct value a, struct value b)
 {
 	if (a.tag == VALUE_STRING && b.tag == VALUE_STRING)
-		return a.len == b.len && is_same_text(a.text, b.text, a.len);
+		return a.len == b.len && text_eq(a.text, b.text, a.len);
 	return compare(a, b) == 0;
 }
 
@@ -71,14 +72,14 @@ find_extreme_of(const struct frame *frame, const struct code_instr *in,
 
 		if (!is_small_scalar(v))
 			return false;
-		if (is_extreme(v, best, in->how))
+		if (is_extreme(v, best, in->mode))
 			best = v;
 	}
 	*ret = best;
 	return true;
 }
 
-/* is_text() of a string that has `size` bytes, or up to twice as many. */
+/* Compares a value with a string key of `size` to 2 * `size` bytes. */
 static ALWAYS_INLINE bool
 is_key(const struct value *v, const struct value *key, size_t size)
 {
@@ -105,15 +106,15 @@ member_search(struct value v, struct value key, uint8_t *place)
 	return key.tag == VALUE_STRING ? VALUE_UNDEF : value_get(v, key);
 }
 
-/* -- documents -------------------------------------------------------------- */
+/* Documents */
 
-/* Follows a path, and remembers where it leads if it has a slot. */
+/* Reads a path, and memoizes the result if the path has a slot. */
 static struct value
 read_path(struct vm *vm, const struct frame *frame, const struct code_instr *in)
 {
 	const struct ir_stmt *stmt = in->stmt;
 	bool input = stmt->op == IR_INPUT;
-	struct value v = input ? vm->world->input : vm->world->data;
+	struct value v = input ? vm->scope->input : vm->scope->data;
 
 	for (unsigned i = 0; i < stmt->n_args; i++) {
 		struct value key = frame_get(frame, stmt->args[i]);
@@ -122,17 +123,17 @@ read_path(struct vm *vm, const struct frame *frame, const struct code_instr *in)
 			    doc_base_dot(vm, v, key);
 	}
 	if (in->n != CODE_NO_SLOT)
-		world_remember(vm, (uint32_t)in->n, v);
+		memo_put(vm, (uint32_t)in->n, v);
 	return v;
 }
 
-/* The same of the input, where each key stands where it stood the last time; else NULL. */
+/* Reads an input path through the inline caches. Returns NULL on a cache miss. */
 static ALWAYS_INLINE const struct value *
 find_input(const struct vm *vm, const struct code_instr *in,
     const struct value *constants)
 {
 	const ir_operand *key = in->stmt->args, *end = key + in->stmt->n_args;
-	const struct value *v = &vm->world->input;
+	const struct value *v = &vm->scope->input;
 	const uint8_t *place = &vm->places[in->a];
 
 	for (; v != NULL && key < end; key++, place++)
@@ -147,7 +148,7 @@ read_document(struct vm *vm, const struct frame *frame,
 {
 	const struct value *known = in->n == CODE_NO_SLOT ?
 	    NULL :
-	    world_known(vm->world, (uint32_t)in->n);
+	    memo_get(vm->scope, (uint32_t)in->n);
 
 	return known != NULL ? *known : read_path(vm, frame, in);
 }
@@ -161,40 +162,42 @@ vm_document(struct vm *vm, const struct ir_func *func,
 	return read_document(vm, &frame, in);
 }
 
-/* -- rules ------------------------------------------------------------------ */
+/* Rules */
 
 static void
-vm_sift(struct vm *vm, const struct ir_func *func, struct index_lists *lists)
+intersect_indexes(struct vm *vm, const struct ir_func *func, struct index_lists *lists)
 {
 	const struct code_index *index = func->code->index;
-	uint32_t steps = index->n_sieves * (1 + index->n / VM_SIFT_FREE);
-	struct value values[SIEVES_MAX];
+	uint32_t steps = index->n_secondary * (1 + index->n / VM_INTERSECT_FREE);
+	struct value values[INDEX_SECONDARY_MAX];
 
-	if (!sieve_pays(lists))
+	if (!multi_index_is_worthwhile(lists))
 		return;
-	for (uint32_t i = 0; i < index->n_sieves; i++)
+	for (uint32_t i = 0; i < index->n_secondary; i++)
 		values[i] = vm_document(vm, func, &(struct code_instr){
-		    .a = (int32_t)(CODE_PLACES / 2 + i * IR_PATH_MAX),
+		    .a = (int32_t)(CODE_KEY_CACHE_SIZE / 2 + i * IR_PATH_MAX),
 		    .n = CODE_NO_SLOT,
-		    .stmt = index->sieves[i].path });
-	sieve_sift(index, values, lists);
-	vm->slice -= MIN(steps, vm->slice - 1); /* the next step sees to the limits */
+		    .stmt = index->secondary[i].path });
+	multi_index_intersect(index, values, lists);
+	vm->slice -= MIN(steps, vm->slice - 1); /* The next step checks the limits. */
 }
 
-/* May the function run in the caller's own frame? All others are called by C. */
+/* Returns true if the function can run in the current dispatch loop instead of
+ * through a C call. */
 static inline bool
 can_enter(const struct vm *vm, const struct ir_func *func)
 {
 	return func->code != NULL &&
-	    vm->world->shadows == NULL &&
-	    vm->depth + CODE_SPLICE_DEPTH < vm->depth_limit &&
-	    func->code->spliced->n_locals + CODE_CALL_LOCALS <=
+	    vm->scope->shadows == NULL &&
+	    vm->depth + CODE_INLINE_DEPTH < vm->depth_limit &&
+	    func->code->inlined->n_locals + CODE_CALL_LOCALS <=
 	    (size_t)(vm->stack_end - vm->stack_at);
 }
 
-/* -- loops ------------------------------------------------------------------ */
+/* Loops */
 
-/* False = VM_HALT. The loop is over where `i` is behind the last element. */
+/* Starts a loop, which is over when `i` passes the last element. Returns false
+ * to halt. */
 static bool
 begin_loop(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
     struct value source, struct loop *loop)
@@ -215,10 +218,10 @@ begin_loop(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 	return true;
 }
 
-/* The key only where it is wanted. */
+/* Loads the current element. The key may be left out unless `with_key` is set. */
 static inline void
 set_element(struct value *key, struct value *val, const struct loop *loop,
-    bool wanted)
+    bool with_key)
 {
 	const struct value *source = &loop->source;
 	uint32_t i = loop->i;
@@ -229,11 +232,11 @@ set_element(struct value *key, struct value *val, const struct loop *loop,
 		return;
 	}
 	*val = source->items[i];
-	if (wanted)
+	if (with_key)
 		*key = source->tag == VALUE_ARRAY ? value_int(i) : *val;
 }
 
-/* -- literals --------------------------------------------------------------- */
+/* Literals */
 
 static ALWAYS_INLINE bool
 make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *locals,
@@ -241,7 +244,7 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 {
 	const ir_operand *args = stmt->args;
 	uint32_t n = stmt->n_args;
-	struct value *items = build_room(vm, n);
+	struct value *items = build_alloc_items(vm, n);
 	uint64_t bulk = n;
 
 	if (items == NULL)
@@ -251,17 +254,17 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 
 		if (object) {
 			from = &constants[args[i]];
-			bulk += build_bulk(from);
+			bulk += build_item_size(from);
 			items[i++] = *from;
 		}
 		from = (ir_is_constant(args[i]) ? constants : locals) + args[i];
-		bulk += build_bulk(from);
+		bulk += build_item_size(from);
 		items[i] = *from;
 	}
 	return build_sorted(vm, object, items, n, bulk, ret);
 }
 
-/* -- the loop --------------------------------------------------------------- */
+/* Dispatch loop */
 
 #define AT(x) \
 	((const struct value *)((const char *)((x) < 0 ? constants : locals) + \
@@ -286,19 +289,19 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 			FAIL; \
 		NEXT; \
 	} while (0)
-/* The target has its value, or there is none. */
+/* Continues if the target is defined and passes a fused test. */
 #define DONE \
 	NEXT_IF(value_defined(*to) && (!in->test || to->tag != VALUE_FALSE))
-/* The result is true or false. */
-#define SAY(holds) \
+/* Stores a boolean result, or fails on false if the test is fused. */
+#define SET_BOOL(holds) \
 	do { \
 		if (holds) { \
-			put(TO(in->target), value_bool(true)); \
+			value_store(TO(in->target), value_bool(true)); \
 			NEXT; \
 		} \
 		if (in->test) \
 			FAIL; \
-		put(TO(in->target), value_bool(false)); \
+		value_store(TO(in->target), value_bool(false)); \
 		NEXT; \
 	} while (0)
 #define SKIP \
@@ -313,7 +316,7 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 			NEXT; \
 		} \
 	} while (0)
-/* The key stands where it stood the last time, mostly. */
+/* Reads an input field from its slot or through the inline cache. */
 #define FIELD(size) \
 	do { \
 		FROM_SLOT; \
@@ -331,7 +334,7 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 	} while (0)
 
 int /* tidy: dispatch loop */
-vm_fast(struct vm *vm, struct frame *frame, const struct code *code)
+vm_exec_bytecode(struct vm *vm, struct frame *frame, const struct code *code)
 {
 	static const void *const labels[] = {
 #define X(name, text) [CODE_##name] = &&do_##name,
@@ -342,12 +345,12 @@ vm_fast(struct vm *vm, struct frame *frame, const struct code *code)
 	const struct code_instr *in = code->instrs;
 	const struct value *constants = code->constants, *a, *b;
 	struct value *locals = frame->locals, *to;
-	const struct value *slots = vm->world->slots;
-	const struct value_pair *fields = vm->world->input.pairs;
+	const struct value *slots = vm->scope->slots;
+	const struct value_pair *fields = vm->scope->input.pairs;
 	const uint32_t n_fields =
-	    vm->world->input.tag == VALUE_OBJECT ? vm->world->input.len : 0;
+	    vm->scope->input.tag == VALUE_OBJECT ? vm->scope->input.len : 0;
 	uint8_t *places = vm->places;
-	unsigned depth = 0; /* of functions that were entered here */
+	unsigned depth = 0; /* Calls entered within this loop. */
 	const struct ir_func *func;
 	struct caller *caller;
 	const struct code_index *index;
@@ -356,7 +359,7 @@ vm_fast(struct vm *vm, struct frame *frame, const struct code *code)
 	double above, below;
 	int64_t x, y;
 	uint32_t next;
-	int how;
+	int status;
 
 	GO;
 do_JUMP:
@@ -370,14 +373,14 @@ do_RETURN:
 	a = AT(in->a);
 	if (!value_defined(*a))
 		FAIL;
-give: /* the value at `a` */
+give: /* Returns the value at `a`. */
 	if (depth == 0) {
 		frame->result = *a;
 		return VM_RETURN;
 	}
-leave: /* with the value at `a` */
+leave: /* Returns to the caller with the value at `a`. */
 	if (frame->func->n_args == 0)
-		world_remember(vm, frame->func->id, *a);
+		memo_put(vm, frame->func->id, *a);
 	caller = (struct caller *)(locals - CODE_CALL_LOCALS);
 	vm->stack_at = (struct value *)caller;
 	vm->depth--;
@@ -394,20 +397,20 @@ do_GIVE:
 	*TO(in->target) = *AT(in->a);
 	FAIL;
 do_PLAIN:
-	how = vm_exec_one(vm, frame, in->stmt);
-	if (how == VM_NEXT && in->op == CODE_PLAIN)
+	status = vm_exec_one(vm, frame, in->stmt);
+	if (status == VM_NEXT && in->op == CODE_PLAIN)
 		SKIP;
-	if (how == VM_NEXT)
+	if (status == VM_NEXT)
 		NEXT;
-	if (how == VM_RETURN && depth > 0) {
+	if (status == VM_RETURN && depth > 0) {
 		a = &frame->result;
 		goto leave;
 	}
-	if (how == VM_HALT || how == VM_RETURN)
-		return how;
-	if (how == 0)
+	if (status == VM_HALT || status == VM_RETURN)
+		return status;
+	if (status == 0)
 		FAIL;
-	in += how;
+	in += status;
 	GO;
 
 do_ROW:
@@ -418,7 +421,7 @@ do_SCAN:
 	CHECK(begin_loop(vm, frame, in->stmt, *AT(in->a), loop));
 	if (loop->i >= loop->source.len)
 		FAIL;
-	set_element(TO(in->target), TO(in->b), loop, in->how);
+	set_element(TO(in->target), TO(in->b), loop, in->mode);
 	NEXT;
 do_TURN:
 	CHECK(vm_steps(vm, in->count));
@@ -427,14 +430,14 @@ do_TURN:
 					       loop->i + 1;
 	if (loop->i >= loop->source.len)
 		NEXT;
-	set_element(TO(in->target), TO(in->b), loop, in->how);
+	set_element(TO(in->target), TO(in->b), loop, in->mode);
 	FAIL;
 
 do_CHOOSE:
 	index = frame->func->code->index;
-	a = in->how ? AT(in->a) : &slots[in->count];
+	a = in->mode ? AT(in->a) : &slots[in->count];
 	row = index_choose(index,
-	    in->how || value_defined(*a) ? *a : read_document(vm, frame, in),
+	    in->mode || value_defined(*a) ? *a : read_document(vm, frame, in),
 	    (struct index_lists *)TO(in->b));
 	if (row != NULL) {
 		CHECK(vm_step(vm));
@@ -443,8 +446,8 @@ do_CHOOSE:
 			goto give;
 		locals[row->target] = *a;
 	}
-	if (index->n_sieves > 0)
-		vm_sift(vm, frame->func, (struct index_lists *)TO(in->b));
+	if (index->n_secondary > 0)
+		intersect_indexes(vm, frame->func, (struct index_lists *)TO(in->b));
 do_OTHER:
 	CHECK(vm_step(vm));
 	index = frame->func->code->index;
@@ -460,7 +463,7 @@ do_FIELD_8:
 	FIELD(8);
 search_field:
 	to = TO(in->target);
-	*to = member_search(vm->world->input, *CONSTANT(in->a), &places[in->n]);
+	*to = member_search(vm->scope->input, *CONSTANT(in->a), &places[in->n]);
 	DONE;
 do_INPUT:
 	FROM_SLOT;
@@ -490,13 +493,13 @@ do_RULE:
 		CHECK(vm_rule(vm, func, to));
 		DONE;
 	}
-	a = vm_known(vm, func);
+	a = vm_cached_rule(vm, func);
 	if (a != NULL) {
 		*to = *a;
 		DONE;
 	}
 enter:
-	code = vm->quiet ? func->code->spliced : func->code;
+	code = vm->quiet ? func->code->inlined : func->code;
 	CHECK(vm_steps(vm, code->steps));
 	caller = (struct caller *)vm->stack_at;
 	*caller = (struct caller){ in, frame->func, locals, constants };
@@ -514,7 +517,7 @@ enter:
 	GO;
 do_CALL:
 	func = in->stmt->func;
-	if (vm->quiet && can_enter(vm, func) && func->code->brief)
+	if (vm->quiet && can_enter(vm, func) && func->code->is_short)
 		goto enter;
 	to = TO(in->target);
 	CHECK(vm_call(vm, frame, in->stmt, to));
@@ -526,52 +529,52 @@ do_BUILTIN:
 
 do_BOUND:
 	if (packed_align(packed_load(TO(in->a)), packed_load(CONSTANT(in->b)), &x, &y))
-		NEXT_IF(is_in_order(in->how, x, y));
+		NEXT_IF(is_in_order(in->mode, x, y));
 do_COMPARE:
 	a = AT(in->a);
 	b = AT(in->b);
 	if (packed_align(packed_load(a), packed_load(b), &x, &y))
-		SAY(is_in_order(in->how, x, y));
+		SET_BOOL(is_in_order(in->mode, x, y));
 	if (!is_small_scalar(*a) || !is_small_scalar(*b))
 		goto do_BUILTIN;
-	SAY(is_in_order(in->how, value_cmp(*a, *b), 0));
+	SET_BOOL(is_in_order(in->mode, value_cmp(*a, *b), 0));
 do_ARITH:
 	a = AT(in->a);
 	b = AT(in->b);
 	if (a->tag == VALUE_INT && b->tag == VALUE_INT &&
-	    find_sum((enum value_arith)in->how, a->i, b->i, &x))
-		put(TO(in->target), value_int(x));
+	    checked_int_arith((enum value_arith)in->mode, a->i, b->i, &x))
+		value_store(TO(in->target), value_int(x));
 	else if (!is_small_number(*a) || !is_small_number(*b) ||
-	    value_arith(vm->arena, (enum value_arith)in->how, *a, *b,
+	    value_arith(vm->arena, (enum value_arith)in->mode, *a, *b,
 		TO(in->target), NULL) != OK)
 		goto do_BUILTIN;
 	NEXT;
 do_ROUND:
 	a = AT(in->a);
 	if (!is_small_number(*a) ||
-	    value_round(vm->arena, (enum value_rounding)in->how, *a,
+	    value_round(vm->arena, (enum value_rounding)in->mode, *a,
 		TO(in->target), NULL) != OK)
 		goto do_BUILTIN;
 	NEXT;
 do_EXTREME:
 	to = TO(in->target);
-	if (!find_extreme(*AT(in->a), in->how, to))
+	if (!find_extreme(*AT(in->a), in->mode, to))
 		goto do_BUILTIN;
 	DONE;
 do_COUNT:
 	a = AT(in->a);
 	if (!value_is_collection(*a))
 		goto do_BUILTIN;
-	put(TO(in->target), value_int(a->len));
+	value_store(TO(in->target), value_int(a->len));
 	NEXT;
 do_MEMBER:
 	a = AT(in->a);
 	b = AT(in->b);
-	if (!is_among_few(a, b))
+	if (!can_search_inline(a, b))
 		goto do_BUILTIN;
-	SAY(is_member(a, b));
+	SET_BOOL(is_member(a, b));
 do_TYPE:
-	SAY(is_of_type(AT(in->a), in->how));
+	SET_BOOL(is_of_type(AT(in->a), in->mode));
 do_GET:
 	a = AT(in->a);
 	b = AT(in->b);
@@ -586,15 +589,15 @@ do_GET:
 do_AFFIX:
 	a = AT(in->a);
 	b = AT(in->b);
-	if (!are_small_texts(a, b))
+	if (!are_short_strings(a, b))
 		goto do_BUILTIN;
-	SAY(has_affix(a, b, in->how));
+	SET_BOOL(has_affix(a, b, in->mode));
 
 do_EITHER:
 	a = AT(in->a);
 	b = AT(in->b);
 	if (packed_align(packed_load(a), packed_load(b), &x, &y)) {
-		*TO(in->target) = *((in->how ? y >= x : y <= x) ? b : a);
+		*TO(in->target) = *((in->mode ? y >= x : y <= x) ? b : a);
 		SKIP;
 	}
 do_EXTREME_OF:
@@ -612,27 +615,27 @@ do_NEAR_COMPARE:
 	for (; next < in->stmt->n_args; next++)
 		below *= packed_factor(packed_load(OPERAND(in->stmt->args[next])));
 	if (in->op == CODE_NEAR_ROUND) {
-		if (!approx_round(in->how, above / below, &x))
+		if (!approx_round(in->mode, above / below, &x))
 			NEXT;
-		put(TO(in->target), value_int(x));
+		value_store(TO(in->target), value_int(x));
 		SKIP;
 	}
 	if (!approx_differ(above, below))
 		NEXT;
-	x = (in->how & (above < below ? CODE_LESS : CODE_MORE)) != 0;
+	x = (in->mode & (above < below ? CODE_LESS : CODE_MORE)) != 0;
 	if (!x && in->test)
 		FAIL;
-	put(TO(in->target), value_bool(x));
+	value_store(TO(in->target), value_bool(x));
 	SKIP;
 
 do_EQUAL:
 	a = AT(in->a);
 	b = AT(in->b);
 	if (a->tag >= VALUE_ARRAY)
-		CHECK(vm_compare(vm, *a, *b));
+		CHECK(vm_charge_compare(vm, *a, *b));
 	NEXT_IF(is_equal(*a, *b));
 do_IS_TEXT:
-	NEXT_IF(is_text(TO(in->a), CONSTANT(in->b)));
+	NEXT_IF(is_string_eq(TO(in->a), CONSTANT(in->b)));
 do_NOT_FALSE:
 	NEXT_IF(AT(in->a)->tag != VALUE_FALSE);
 do_IS_DEFINED:

@@ -1,28 +1,28 @@
-/* Calls: rules, functions, builtins, and what `with` puts in their place. */
+/* Calls of rules, functions, builtins and their `with` mocks, with stack frames
+ * and memoization. */
 #include <assert.h>
 
 #include "rego/vm/internal.h"
 
-/* Results of functions, by identity of their arguments: the same numbers, the
- * same strings and collections in memory. That never takes two values for
- * equal that are not, and costs nothing for large ones. A slot is simply
- * overwritten by the next call that falls on it. */
+/* Function results are memoized in a direct-mapped cache, keyed by the identity
+ * of the arguments. Identity never confuses different values and is cheap for
+ * large ones. A colliding call overwrites the entry. */
 enum { CALLS_ARGS_MAX = 4, CALLS_FIRST = 32, CALLS_MAX = 4096 };
 
 struct call_entry {
-	const struct ir_func *func; /* NULL = free */
-	const struct world *world;
+	const struct ir_func *func; /* NULL if the entry is free. */
+	const struct with_scope *scope;
 	struct value result;
 	struct value args[CALLS_ARGS_MAX];
 };
 
 struct call_memo {
 	struct call_entry *entries;
-	size_t n; /* a power of two */
+	size_t n; /* A power of two. */
 	size_t stored;
 };
 
-/* -- frames --------------------------------------------------------------- */
+/* Frames */
 
 static bool
 grow_stack(struct vm *vm, uint32_t n)
@@ -31,7 +31,7 @@ grow_stack(struct vm *vm, uint32_t n)
 	size_t bytes = locals * sizeof(struct value);
 	struct stack_chunk *chunk;
 
-	if (!vm_room(vm, vm->chunk_bytes + bytes))
+	if (!vm_reserve(vm, vm->chunk_bytes + bytes))
 		return false;
 	chunk = mem_alloc(sizeof(*chunk) + bytes);
 	chunk->below = vm->chunks;
@@ -43,7 +43,7 @@ grow_stack(struct vm *vm, uint32_t n)
 	return true;
 }
 
-/* Drops the chunks that were added since the stack looked like this. */
+/* Frees the chunks added since the given stack state, and restores it. */
 static void
 shrink_stack(struct vm *vm, struct stack_chunk *chunks, struct value *at,
     struct value *end)
@@ -91,18 +91,18 @@ frame_reset(struct frame *frame, const struct value *args)
 }
 
 static int
-enter_plainly(struct vm *vm, struct frame *frame, const struct value *args)
+enter_ir(struct vm *vm, struct frame *frame, const struct value *args)
 {
 	const struct ir_func *func = frame->func;
-	int how;
+	int status;
 
 	frame_reset(frame, args);
 	if (func->index != NULL)
 		trace_index(vm, frame, args);
-	how = vm_exec(vm, frame, func->body);
+	status = vm_exec(vm, frame, func->body);
 	if (frame->held)
 		trace_leave(vm);
-	return how;
+	return status;
 }
 
 bool
@@ -111,7 +111,7 @@ vm_enter(struct vm *vm, const struct ir_func *func,
 {
 	struct stack_chunk *chunks = vm->chunks;
 	struct value *at = vm->stack_at, *end = vm->stack_end;
-	const struct code *code = vm->fast && vm->world->mocks == NULL ?
+	const struct code *code = vm->fast && vm->scope->mocks == NULL ?
 	    func->code :
 	    NULL;
 	struct frame frame = {
@@ -119,11 +119,11 @@ vm_enter(struct vm *vm, const struct ir_func *func,
 		.func = func,
 	};
 	uint32_t n_locals;
-	int how;
+	int status;
 
 	vm->depth++;
-	if (code != NULL && vm_may_splice(vm))
-		code = code->spliced;
+	if (code != NULL && vm_may_inline(vm))
+		code = code->inlined;
 	n_locals = code != NULL ? code->n_locals : func->n_locals;
 	if (!check_depth(vm, func) ||
 	    !vm_steps(vm, code != NULL ? code->steps : 1))
@@ -135,21 +135,21 @@ vm_enter(struct vm *vm, const struct ir_func *func,
 	if (code != NULL) {
 		for (uint32_t i = 0; i < func->n_args; i++)
 			frame.locals[i] = args[i];
-		how = vm_fast(vm, &frame, code);
+		status = vm_exec_bytecode(vm, &frame, code);
 	} else {
-		how = enter_plainly(vm, &frame, args);
+		status = enter_ir(vm, &frame, args);
 	}
-	if (how == VM_HALT && vm->conflict == &frame)
+	if (status == VM_HALT && vm->conflict == &frame)
 		conflicts_list(vm, &frame);
 	shrink_stack(vm, chunks, at, end);
 	vm->depth--;
-	*ret = how == VM_RETURN ? frame.result : VALUE_UNDEF;
-	return how != VM_HALT;
+	*ret = status == VM_RETURN ? frame.result : VALUE_UNDEF;
+	return status != VM_HALT;
 }
 
-/* -- rules ---------------------------------------------------------------- */
+/* Rules */
 
-/* The base document that replaced a rule's path. */
+/* Returns the value with which `with` replaced a rule. */
 static struct value
 replaced(struct vm *vm, const struct ir_func *func)
 {
@@ -161,11 +161,11 @@ vm_rule(struct vm *vm, const struct ir_func *func, struct value *ret)
 {
 	const struct value *known;
 
-	if (vm->world->shadows != NULL && world_shadows(vm, func->node)) {
+	if (vm->scope->shadows != NULL && with_scope_overrides(vm, func->node)) {
 		*ret = replaced(vm, func);
 		return true;
 	}
-	known = vm_known(vm, func);
+	known = vm_cached_rule(vm, func);
 	if (known != NULL) {
 		if (func->index != NULL && vm->eval->trace != NULL)
 			trace_index(vm, &(struct frame){ .func = func }, NULL);
@@ -174,19 +174,19 @@ vm_rule(struct vm *vm, const struct ir_func *func, struct value *ret)
 	}
 	if (!vm_enter(vm, func, NULL, ret))
 		return false;
-	world_remember(vm, func->id, *ret);
+	memo_put(vm, func->id, *ret);
 	if (func->index != NULL && func->kind == IR_PARTIAL)
 		trace_value(vm, func, *ret);
 	return true;
 }
 
-/* -- functions ------------------------------------------------------------ */
+/* Functions */
 
 static size_t
-calls_slot(const struct call_memo *calls, const struct world *world,
+calls_slot(const struct call_memo *calls, const struct with_scope *scope,
     const struct ir_func *func, const struct value *args)
 {
-	uint64_t hash = func->id ^ ((uint64_t)(uintptr_t)world << 7);
+	uint64_t hash = func->id ^ ((uint64_t)(uintptr_t)scope << 7);
 
 	for (uint32_t i = 0; i < func->n_args; i++)
 		hash = (hash ^ (uint64_t)args[i].i ^ args[i].tag) *
@@ -209,27 +209,27 @@ calls_entry(struct vm *vm, const struct ir_func *func, const struct value *args)
 		for (size_t i = 0; i < calls->n; i++)
 			calls->entries[i].func = NULL;
 	}
-	return &calls->entries[calls_slot(calls, vm->world, func, args)];
+	return &calls->entries[calls_slot(calls, vm->scope, func, args)];
 }
 
 static bool
-calls_hit(const struct call_entry *entry, const struct world *world,
+calls_hit(const struct call_entry *entry, const struct with_scope *scope,
     const struct ir_func *func, const struct value *args)
 {
-	if (entry->func != func || entry->world != world)
+	if (entry->func != func || entry->scope != scope)
 		return false;
 	for (uint32_t i = 0; i < func->n_args; i++)
-		if (!is_same(entry->args[i], args[i]))
+		if (!value_is_identical(entry->args[i], args[i]))
 			return false;
 	return true;
 }
 
-/* Is all of a partial rule there already, or its path replaced? */
+/* Returns true if the whole partial rule is memoized or replaced. */
 static bool
 is_known(struct vm *vm, const struct ir_func *func)
 {
-	return (vm->world->shadows != NULL && world_shadows(vm, func->node)) ||
-	    vm_known(vm, func) != NULL;
+	return (vm->scope->shadows != NULL && with_scope_overrides(vm, func->node)) ||
+	    vm_cached_rule(vm, func) != NULL;
 }
 
 bool
@@ -247,16 +247,16 @@ vm_call_function(struct vm *vm, const struct ir_func *func,
 	if (func->n_args > CALLS_ARGS_MAX)
 		return vm_enter(vm, func, args, ret);
 	entry = calls_entry(vm, func, args);
-	if (calls_hit(entry, vm->world, func, args)) {
+	if (calls_hit(entry, vm->scope, func, args)) {
 		*ret = entry->result;
 		return true;
 	}
 	if (!vm_enter(vm, func, args, ret))
 		return false;
-	/* The table may have grown in between. */
+	/* The call may have grown the table. */
 	entry = calls_entry(vm, func, args);
 	entry->func = func;
-	entry->world = vm->world;
+	entry->scope = vm->scope;
 	entry->result = *ret;
 	for (uint32_t i = 0; i < func->n_args; i++)
 		entry->args[i] = args[i];
@@ -265,7 +265,7 @@ vm_call_function(struct vm *vm, const struct ir_func *func,
 }
 
 bool
-vm_keyed(struct vm *vm, const struct ir_func *func, struct value key,
+vm_rule_at_key(struct vm *vm, const struct ir_func *func, struct value key,
     struct value *ret)
 {
 	struct value args[1 + IR_NAMES_MAX] = { key };
@@ -275,7 +275,7 @@ vm_keyed(struct vm *vm, const struct ir_func *func, struct value key,
 	return vm_call_function(vm, func->keyed, args, ret);
 }
 
-/* -- builtins ------------------------------------------------------------- */
+/* Builtins */
 
 static enum rego_code
 builtin_code(enum builtin_status status)
@@ -295,9 +295,9 @@ builtin_error(struct vm *vm, const struct builtin *builtin,
 	    vm->ctx.diag.text);
 }
 
-/* Who reads long texts pays for them: here, once for all builtins. */
+/* Charges fuel for long string and number operands, on behalf of all builtins. */
 static bool
-pay_for_texts(struct vm *vm, const struct builtin *builtin,
+charge_long_operands(struct vm *vm, const struct builtin *builtin,
     const struct value *args)
 {
 	uint64_t steps = 0;
@@ -317,32 +317,32 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 	enum builtin_status status;
 
 	if (nondet && nondet_find(vm, builtin, args, ret)) {
-		nondet_note(vm, builtin, args, *ret);
+		nondet_record(vm, builtin, args, *ret);
 		return true;
 	}
 	*ret = VALUE_UNDEF;
-	if (!pay_for_texts(vm, builtin, args))
+	if (!charge_long_operands(vm, builtin, args))
 		return false;
 	if (builtin->flags & BUILTIN_HOST)
-		ctx->data = world_own_data(vm);
+		ctx->data = with_scope_data(vm);
 	ctx->own = builtin->own;
 	status = builtin->fn == NULL ? BUILTIN_ABSENT :
 				       builtin->fn(ctx, args, ret);
-	/* Who could not pay need not say so: the evaluation ends. */
+	/* A builtin that ran out of fuel need not report it. */
 	if (vm->failure != OK)
 		return false;
 	if (arena_over(vm->arena))
 		return vm_refuel(vm);
-	if (status > BUILTIN_UNDEFINED && join_excuses(vm)) {
+	if (status > BUILTIN_UNDEFINED && join_suppress_error(vm)) {
 		*ret = VALUE_UNDEF;
 		return true;
 	}
 	switch (status) {
 	case BUILTIN_OK:
-		if (!vm_fits(vm, *ret))
+		if (!vm_check_value(vm, *ret))
 			return false;
 		if (nondet)
-			nondet_note(vm, builtin, args, *ret);
+			nondet_record(vm, builtin, args, *ret);
 		return true;
 	case BUILTIN_UNDEFINED:
 		*ret = VALUE_UNDEF;
@@ -355,7 +355,7 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 			rego_error_add(vm->eval->builtin_errors,
 			    builtin_code(status), loc, "%s: %s", builtin->name,
 			    vm->ctx.diag.text);
-			stack_note(vm, vm->eval->builtin_errors);
+			traceback_attach(vm, vm->eval->builtin_errors);
 		}
 		*ret = VALUE_UNDEF;
 		return true;
@@ -368,16 +368,16 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 	return true;
 }
 
-/* -- replacements --------------------------------------------------------- */
+/* Mocks */
 
-/* A call of something that the world replaces. Inside of a replacement
- * nothing is replaced, so that it may call what it stands for. */
+/* Calls the replacement of a function. Mocks are disabled inside it, so that it
+ * can call the original. */
 static bool
 call_mock(struct vm *vm, const struct mock *mock, const struct value *args,
     const struct ast_loc *loc, struct value *ret)
 {
 	const struct ir_with_target *target = mock->target;
-	struct world *world = vm->world;
+	struct with_scope *scope = vm->scope;
 	bool ok;
 
 	if (target->by_builtin != NULL)
@@ -386,9 +386,9 @@ call_mock(struct vm *vm, const struct mock *mock, const struct value *args,
 		*ret = mock->value;
 		return true;
 	}
-	vm->world = world_bare(vm, world);
+	vm->scope = with_scope_without_mocks(vm, scope);
 	ok = vm_call_function(vm, target->by_func, args, ret);
-	vm->world = world;
+	vm->scope = scope;
 	return ok;
 }
 
@@ -400,8 +400,8 @@ call_with(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
 
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		args[i] = frame_get(frame, stmt->args[i]);
-	if (vm->world->mocks != NULL) {
-		mock = world_mock(vm->world, stmt->func, NULL);
+	if (vm->scope->mocks != NULL) {
+		mock = with_scope_find_mock(vm->scope, stmt->func, NULL);
 		if (mock != NULL)
 			return call_mock(vm, mock, args, stmt->loc, ret);
 	}
@@ -418,7 +418,7 @@ call_with_many(struct vm *vm, const struct frame *frame,
 	return call_with(vm, frame, stmt, args, ret);
 }
 
-/* Calls nest deeply, so each takes little of the C stack. */
+/* Calls nest deeply, so the common case keeps its C stack frame small. */
 bool
 vm_call(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
     struct value *ret)
@@ -440,8 +440,8 @@ vm_call_builtin(struct vm *vm, const struct frame *frame,
 	assert(stmt->n_args <= BUILTIN_ARGS_MAX);
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		args[i] = frame_get(frame, stmt->args[i]);
-	if (vm->world->mocks != NULL) {
-		mock = world_mock(vm->world, NULL, stmt->builtin);
+	if (vm->scope->mocks != NULL) {
+		mock = with_scope_find_mock(vm->scope, NULL, stmt->builtin);
 		if (mock != NULL)
 			return call_mock(vm, mock, args, stmt->loc, ret);
 	}

@@ -1,8 +1,9 @@
-/* Collections under construction: append only, sorted once at the end.
+/* Builders for arrays, sets, objects and nested objects. They append, and sort
+ * once at the end.
  *
- * Sets and objects are also sorted whenever their room is used up, so that
- * repeated elements take no memory: the room grows only if more than half of
- * it is in use after that. */
+ * Sets and objects are also sorted and deduplicated whenever they are full, so
+ * duplicates use no memory. They grow only if at least half of the capacity is
+ * still used after that. */
 #include <assert.h>
 #include <stdlib.h>
 
@@ -12,27 +13,27 @@ enum build_kind { BUILD_ARRAY, BUILD_SET, BUILD_OBJECT, BUILD_TREE };
 
 enum { BUILD_FIRST = 8 };
 
-/* A value, or a member of a set, at a path of a tree. */
+/* A value or a set member at a path of a nested object. */
 struct entry {
 	const struct value *path;
 	uint32_t n_path;
 	bool member;
-	uint64_t order; /* of insertion */
-	uint64_t last; /* when the same was said for the last time */
+	uint64_t order; /* The sequence number of the first insertion. */
+	uint64_t last; /* The sequence number of the last duplicate. */
 	struct value v;
 	const struct ast_loc *loc;
 };
 
-/* What was said at a path, by its hash: of traced policies, whose errors tell
- * what was being evaluated when the second value came. */
-struct said {
-	struct value_pair *slots; /* free where the key is undefined */
-	uint32_t n, cap; /* cap: a power of two */
+/* A hash table of inserted keys. Traced policies use it to detect a conflict at
+ * insertion, so that the traceback shows its cause. */
+struct seen_keys {
+	struct value_pair *slots; /* An undefined key marks a free slot. */
+	uint32_t n, cap; /* `cap` is a power of two. */
 };
 
 struct builder {
 	enum build_kind kind;
-	struct said said;
+	struct seen_keys seen;
 	uint32_t n, cap;
 	uint64_t inserted;
 	union {
@@ -51,7 +52,7 @@ static const size_t item_sizes[] = {
 };
 
 static struct builder *
-builder_of(struct value v)
+get_builder(struct value v)
 {
 	assert(v.tag == VM_BUILDER_TAG);
 	return (struct builder *)(void *)v.text;
@@ -103,9 +104,9 @@ path_cmp(const struct entry *x, const struct entry *y)
 	return x->n_path < y->n_path ? -1 : x->n_path > y->n_path;
 }
 
-/* Is it said at the same place: by equal values, or as the same member? */
+/* Orders entries by path, kind and value. */
 static int
-entry_cmp_said(const struct entry *x, const struct entry *y)
+entry_cmp_content(const struct entry *x, const struct entry *y)
 {
 	int order = path_cmp(x, y);
 
@@ -118,14 +119,14 @@ static int
 entry_cmp(const void *a, const void *b)
 {
 	const struct entry *x = a, *y = b;
-	int order = entry_cmp_said(x, y);
+	int order = entry_cmp_content(x, y);
 
 	if (order != 0)
 		return order;
 	return x->order < y->order ? -1 : x->order > y->order;
 }
 
-/* Sorts, and drops entries that say the same as an earlier one. */
+/* Sorts the entries and drops duplicates. */
 static void
 compact_tree(struct builder *builder)
 {
@@ -135,7 +136,7 @@ compact_tree(struct builder *builder)
 	if (builder->n > 0)
 		qsort(entries, builder->n, sizeof(*entries), entry_cmp);
 	for (uint32_t i = 0; i < builder->n; i++) {
-		if (n == 0 || entry_cmp_said(&entries[n - 1], &entries[i]) != 0)
+		if (n == 0 || entry_cmp_content(&entries[n - 1], &entries[i]) != 0)
 			entries[n++] = entries[i];
 		else
 			entries[n - 1].last = MAX(entries[n - 1].last,
@@ -168,7 +169,7 @@ compact(struct vm *vm, struct builder *builder, const struct ast_loc *loc)
 	return true;
 }
 
-/* Makes room for one more. */
+/* Makes room for one more element. */
 static bool
 reserve(struct vm *vm, struct builder *builder, const struct ast_loc *loc)
 {
@@ -185,7 +186,7 @@ reserve(struct vm *vm, struct builder *builder, const struct ast_loc *loc)
 	if (builder->cap > UINT32_MAX / 2)
 		return vm_fail_limit(vm, "a collection has too many elements");
 	cap = builder->cap == 0 ? BUILD_FIRST : builder->cap * 2;
-	if (!vm_room(vm, cap * size))
+	if (!vm_reserve(vm, cap * size))
 		return false;
 	room = arena_array(vm->arena, cap, size);
 	if (builder->n > 0)
@@ -196,61 +197,62 @@ reserve(struct vm *vm, struct builder *builder, const struct ast_loc *loc)
 }
 
 static struct value_pair *
-said_slot(const struct said *said, struct value key)
+seen_slot(const struct seen_keys *seen, struct value key)
 {
-	uint32_t at = (uint32_t)value_hash(key) & (said->cap - 1);
+	uint32_t at = (uint32_t)value_hash(key) & (seen->cap - 1);
 
-	while (value_defined(said->slots[at].key) &&
-	    !value_eq(said->slots[at].key, key))
-		at = (at + 1) & (said->cap - 1);
-	return &said->slots[at];
+	while (value_defined(seen->slots[at].key) &&
+	    !value_eq(seen->slots[at].key, key))
+		at = (at + 1) & (seen->cap - 1);
+	return &seen->slots[at];
 }
 
 static bool
-said_grow(struct vm *vm, struct said *said)
+seen_grow(struct vm *vm, struct seen_keys *seen)
 {
-	struct said old = *said;
+	struct seen_keys old = *seen;
 
 	if (old.n < old.cap / 2)
 		return true;
-	said->cap = old.cap == 0 ? BUILD_FIRST : old.cap * 2;
-	if (said->cap < old.cap ||
-	    !vm_room(vm, said->cap * sizeof(*said->slots)))
+	seen->cap = old.cap == 0 ? BUILD_FIRST : old.cap * 2;
+	if (seen->cap < old.cap ||
+	    !vm_reserve(vm, seen->cap * sizeof(*seen->slots)))
 		return false;
-	said->slots = arena_zalloc(vm->arena, said->cap * sizeof(*said->slots));
+	seen->slots = arena_zalloc(vm->arena, seen->cap * sizeof(*seen->slots));
 	for (uint32_t i = 0; i < old.cap; i++)
 		if (value_defined(old.slots[i].key))
-			*said_slot(said, old.slots[i].key) = old.slots[i];
+			*seen_slot(seen, old.slots[i].key) = old.slots[i];
 	return true;
 }
 
-/* Refuses another value of a key at once; what is not traced finds it when all
- * is there. */
+/* Reports a conflicting value for a key immediately when tracing. Otherwise the
+ * conflict is found while sorting. */
 static bool
-say_once(struct vm *vm, struct said *said, struct value key, struct value v,
-    const struct ast_loc *loc)
+check_unique(struct vm *vm, struct seen_keys *seen, struct value key,
+    struct value v, const struct ast_loc *loc)
 {
 	struct value_pair *slot;
 
 	if (vm->traced == NULL)
 		return true;
-	if (!said_grow(vm, said))
+	if (!seen_grow(vm, seen))
 		return false;
-	slot = said_slot(said, key);
+	slot = seen_slot(seen, key);
 	if (value_defined(slot->key))
 		return value_eq(slot->val, v) || conflict(vm, loc);
 	*slot = (struct value_pair){ key, v };
-	said->n++;
+	seen->n++;
 	return true;
 }
 
-/* The same for a member of a set: no other value may stand there. */
+/* Reports a conflict when tracing if a value other than a set is at the path of
+ * a set member. */
 static bool
-say_member(struct vm *vm, const struct said *said, struct value key,
+check_set_member(struct vm *vm, const struct seen_keys *seen, struct value key,
     const struct ast_loc *loc)
 {
-	struct value v = said->cap == 0 ? VALUE_UNDEF :
-	    said_slot(said, key)->val;
+	struct value v = seen->cap == 0 ? VALUE_UNDEF :
+	    seen_slot(seen, key)->val;
 
 	return !value_defined(v) || v.tag == VALUE_SET || conflict(vm, loc);
 }
@@ -258,7 +260,7 @@ say_member(struct vm *vm, const struct said *said, struct value key,
 bool
 build_append(struct vm *vm, struct value at, struct value v)
 {
-	struct builder *builder = builder_of(at);
+	struct builder *builder = get_builder(at);
 
 	if (!reserve(vm, builder, NULL))
 		return false;
@@ -270,10 +272,10 @@ bool
 build_insert(struct vm *vm, struct value at, struct value key, struct value v,
     const struct ast_loc *loc)
 {
-	struct builder *builder = builder_of(at);
+	struct builder *builder = get_builder(at);
 
 	if (!reserve(vm, builder, loc) ||
-	    !say_once(vm, &builder->said, key, v, loc))
+	    !check_unique(vm, &builder->seen, key, v, loc))
 		return false;
 	builder->pairs[builder->n++] = (struct value_pair){ key, v };
 	return true;
@@ -283,20 +285,20 @@ bool
 build_insert_path(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt)
 {
-	struct builder *builder = builder_of(frame->locals[stmt->target]);
+	struct builder *builder = get_builder(frame->locals[stmt->target]);
 	struct value *path, key;
 
 	if (!reserve(vm, builder, stmt->loc) ||
-	    !vm_room(vm, stmt->n_args * sizeof(*path)))
+	    !vm_reserve(vm, stmt->n_args * sizeof(*path)))
 		return false;
 	path = arena_array(vm->arena, stmt->n_args, sizeof(*path));
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		path[i] = frame_get(frame, stmt->args[i]);
 	key = value_array(path, stmt->n_args);
 	if (stmt->op == IR_INSERT_PATH ?
-		!say_once(vm, &builder->said, key, frame_get(frame, stmt->a),
+		!check_unique(vm, &builder->seen, key, frame_get(frame, stmt->a),
 		    stmt->loc) :
-		!say_member(vm, &builder->said, key, stmt->loc))
+		!check_set_member(vm, &builder->seen, key, stmt->loc))
 		return false;
 	builder->entries[builder->n++] = (struct entry){
 		.path = path,
@@ -319,7 +321,7 @@ entries_agree(const struct entry *a, const struct entry *b)
 	return a->member == b->member && (a->member || value_eq(a->v, b->v));
 }
 
-/* Of entries at one path, the earliest that contradicts the first; or NULL. */
+/* Returns the earliest entry at a path that conflicts with the first one, or NULL. */
 static const struct entry *
 tree_conflict(const struct entry *entries, uint32_t n)
 {
@@ -335,7 +337,7 @@ tree_conflict(const struct entry *entries, uint32_t n)
 	return found;
 }
 
-/* An entry at the time when it was said, first or last. */
+/* The first or the last insertion of an entry. */
 struct event {
 	uint64_t order;
 	const struct entry *entry;
@@ -349,10 +351,10 @@ event_cmp(const void *a, const void *b)
 	return x->order < y->order ? -1 : x->order > y->order;
 }
 
-/* What was said of one place, in its order; `*ret_items` is room for all that
- * the set can have. */
+/* Returns the insertions at one path in order, or NULL to halt. `ret_items`
+ * receives room for all members of the set. */
 static struct event *
-events_of(struct vm *vm, const struct entry *entries, uint32_t n,
+sorted_insertions(struct vm *vm, const struct entry *entries, uint32_t n,
     uint32_t *ret_n, struct value **ret_items)
 {
 	struct event *events;
@@ -360,7 +362,7 @@ events_of(struct vm *vm, const struct entry *entries, uint32_t n,
 
 	for (uint32_t i = 0; i < n; i++)
 		n_items += entries[i].member ? 1 : entries[i].v.len;
-	if (!vm_room(vm, 2 * n * sizeof(*events) +
+	if (!vm_reserve(vm, 2 * n * sizeof(*events) +
 	    2 * n_items * sizeof(**ret_items)))
 		return NULL;
 	events = arena_array(vm->arena, 2 * (size_t)n, sizeof(*events));
@@ -378,15 +380,15 @@ events_of(struct vm *vm, const struct entry *entries, uint32_t n,
 	return events;
 }
 
-/* One rule gives a set, another adds members to it. The set of the first rule
- * stays as it is; a set that comes later must be what has become of it. */
+/* Merges a set value with members that other rules add. The first set is
+ * copied, and a later set must equal the merged result so far. */
 static bool
 tree_extended_set(struct vm *vm, const struct entry *entries, uint32_t n,
     struct value *ret)
 {
 	struct value *items;
 	uint32_t n_events, n_items = 0;
-	const struct event *events = events_of(vm, entries, n, &n_events,
+	const struct event *events = sorted_insertions(vm, entries, n, &n_events,
 	    &items);
 
 	if (events == NULL)
@@ -411,10 +413,10 @@ tree_extended_set(struct vm *vm, const struct entry *entries, uint32_t n,
 			return conflict(vm, entry->loc);
 	}
 	*ret = value_set_from(items, n_items);
-	return vm_fits(vm, *ret);
+	return vm_check_value(vm, *ret);
 }
 
-/* The value of entries that all end at the same path. */
+/* Computes the value of entries that all end at the same path. */
 static bool
 tree_leaf(struct vm *vm, const struct entry *entries, uint32_t n,
     struct value *ret)
@@ -422,7 +424,7 @@ tree_leaf(struct vm *vm, const struct entry *entries, uint32_t n,
 	const struct entry *other;
 	struct value *items;
 
-	/* Members stand behind whole values. */
+	/* Set members sort after whole values. */
 	if (!entries[0].member && entries[n - 1].member)
 		return tree_extended_set(vm, entries, n, ret);
 	other = tree_conflict(entries, n);
@@ -432,18 +434,18 @@ tree_leaf(struct vm *vm, const struct entry *entries, uint32_t n,
 		*ret = entries[0].v;
 		return true;
 	}
-	if (!vm_room(vm, n * sizeof(*items)))
+	if (!vm_reserve(vm, n * sizeof(*items)))
 		return false;
 	items = arena_array(vm->arena, n, sizeof(*items));
 	for (uint32_t i = 0; i < n; i++)
 		items[i] = entries[i].v;
 	*ret = value_set_from(items, n);
-	return vm_fits(vm, *ret);
+	return vm_check_value(vm, *ret);
 }
 
-/* The value of entries whose paths agree in their first `depth` keys: those
- * that end there come first. A value may repeat the object that longer paths
- * have made before it; otherwise the two are a conflict. */
+/* Computes the value of entries that share their first `depth` keys; those that
+ * end there sort first. A value may repeat the object that longer paths built
+ * before it, but anything else is a conflict. */
 static bool
 tree_value(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
     struct value *ret)
@@ -469,7 +471,7 @@ tree_value(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
 	return value_eq(leaf, *ret) || conflict(vm, entries[0].loc);
 }
 
-/* Recursion is as deep as the longest path of a rule. */
+/* The longest rule path bounds the recursion. */
 static bool
 tree_object(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
     struct value *ret)
@@ -477,7 +479,7 @@ tree_object(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
 	struct value_pair *pairs;
 	uint32_t n_pairs = 0, end;
 
-	if (!vm_room(vm, n * sizeof(*pairs)))
+	if (!vm_reserve(vm, n * sizeof(*pairs)))
 		return false;
 	pairs = arena_array(vm->arena, n, sizeof(*pairs));
 	for (uint32_t i = 0; i < n; i = end) {
@@ -492,27 +494,27 @@ tree_object(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
 			return false;
 	}
 	*ret = value_object_from(pairs, n_pairs);
-	return vm_fits(vm, *ret);
+	return vm_check_value(vm, *ret);
 }
 
 bool
 build_finish(struct vm *vm, struct value at, const struct ast_loc *loc,
     struct value *ret)
 {
-	struct builder *builder = builder_of(at);
+	struct builder *builder = get_builder(at);
 
 	switch (builder->kind) {
 	case BUILD_ARRAY:
 		*ret = value_array(builder->items, builder->n);
-		return vm_fits(vm, *ret);
+		return vm_check_value(vm, *ret);
 	case BUILD_SET:
 		*ret = value_set_from(builder->items, builder->n);
-		return vm_fits(vm, *ret);
+		return vm_check_value(vm, *ret);
 	case BUILD_OBJECT:
 		if (value_object_from_once(builder->pairs, builder->n, ret) !=
 		    OK)
 			return conflict(vm, loc);
-		return vm_fits(vm, *ret);
+		return vm_check_value(vm, *ret);
 	case BUILD_TREE:
 		compact_tree(builder);
 		if (builder->n > 0)
@@ -525,10 +527,10 @@ build_finish(struct vm *vm, struct value at, const struct ast_loc *loc,
 }
 
 bool
-build_whole(struct vm *vm, const struct frame *frame,
+build_literal(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt, struct value *ret)
 {
-	struct value *items = build_room(vm, stmt->n_args);
+	struct value *items = build_alloc_items(vm, stmt->n_args);
 
 	if (items == NULL)
 		return false;
@@ -541,7 +543,7 @@ build_whole(struct vm *vm, const struct frame *frame,
 	else
 		*ret = value_object_from((struct value_pair *)items,
 		    stmt->n_args / 2);
-	return vm_fits(vm, *ret);
+	return vm_check_value(vm, *ret);
 }
 
 bool
@@ -551,5 +553,5 @@ build_nested(struct vm *vm, bool object, const struct value *items,
 	*ret = object ?
 	    value_object_sorted((const struct value_pair *)items, n / 2) :
 	    value_array(items, n);
-	return vm_fits(vm, *ret);
+	return vm_check_value(vm, *ret);
 }

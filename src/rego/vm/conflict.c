@@ -1,22 +1,22 @@
-/* Which values are in conflict: said only once there is an error, so that it
- * costs nothing before. */
+/* Lists the conflicting values in a conflict error. The function is rerun after
+ * the error, so normal evaluation pays nothing. */
 #include "base/ascii.h"
 #include "rego/vm/internal.h"
 
 enum {
-	CONFLICTS_MAX = 10, /* values that an error lists */
-	CONFLICT_BULK_MAX = 1 << 20, /* values that are written out */
-	CONFLICT_TEXT_MAX = 80, /* characters of one of them */
+	CONFLICTS_MAX = 10, /* Values listed in an error. */
+	CONFLICT_BULK_MAX = 1 << 20, /* The largest value that is printed. */
+	CONFLICT_TEXT_MAX = 80, /* Characters per value. */
 };
 
-struct conflicting {
+struct conflict_value {
 	const struct ast_loc *loc;
 	struct value v;
 };
 
-/* The first value, then one of each rule that contradicts it. */
+/* The first value, followed by one value from each rule that conflicts with it. */
 struct conflicts {
-	struct conflicting items[CONFLICTS_MAX];
+	struct conflict_value items[CONFLICTS_MAX];
 	size_t n;
 	bool more;
 };
@@ -38,7 +38,7 @@ conflicts_add(struct conflicts *conflicts, const struct ast_loc *loc,
 		conflicts->more = true;
 		return;
 	}
-	conflicts->items[conflicts->n++] = (struct conflicting){ loc, v };
+	conflicts->items[conflicts->n++] = (struct conflict_value){ loc, v };
 }
 
 static int
@@ -55,23 +55,23 @@ loc_cmp(const struct ast_loc *a, const struct ast_loc *b)
 	return a->col < b->col ? -1 : a->col > b->col;
 }
 
-/* By place; values of one place stay in their order. */
+/* Sorts by source location, stably. */
 static void
 sort(struct conflicts *conflicts)
 {
-	struct conflicting *items = conflicts->items;
+	struct conflict_value *items = conflicts->items;
 
 	for (size_t i = 1; i < conflicts->n; i++)
 		for (size_t j = i;
 		    j > 0 && loc_cmp(items[j - 1].loc, items[j].loc) > 0; j--) {
-			struct conflicting swap = items[j];
+			struct conflict_value swap = items[j];
 
 			items[j] = items[j - 1];
 			items[j - 1] = swap;
 		}
 }
 
-/* The value on one line, cut where it is long. */
+/* Appends a value on one line, truncated if it is long. */
 static void
 format_value(struct value v, struct buf *out)
 {
@@ -131,12 +131,12 @@ conflicts_list(struct vm *vm, struct frame *frame)
 
 	vm->failure = OK;
 	vm->conflict = NULL;
-	vm->ctx.print = NULL; /* all of it was printed already */
+	vm->ctx.print = NULL; /* The first run has already printed. */
 	frame->conflicts = &conflicts;
 	frame_reset(frame, NULL);
 	IGNORE_RESULT(vm_exec(vm, frame, frame->func->body));
 	vm->failure = ERR_EVAL;
-	errors->list.n = n_errors; /* what else went wrong is not the cause */
+	errors->list.n = n_errors; /* Errors from the rerun are not the cause. */
 	if (conflicts.n < 2)
 		return;
 	sort(&conflicts);

@@ -1,16 +1,17 @@
-/* Documents: base documents and the rules that stand among them.
+/* The `data` document: a cursor over base documents and virtual documents
+ * (rules).
  *
- * A rule hides the base document of its own path. Elsewhere both are seen:
- * members of a base document first, then those that only rules make; a full
- * extent is both merged, and where they clash the base document wins. A cursor
- * on a rule has not evaluated it yet. */
+ * A rule hides the base document at its path. Elsewhere both are visible:
+ * iteration yields the base document's members first, and the full extent
+ * merges both, with the base document taking precedence. A rule under a cursor
+ * is evaluated lazily. */
 #include "rego/vm/internal.h"
 
-enum { INDEX_DIGITS_MAX = 18 }; /* of an array's index as text */
+enum { INDEX_DIGITS_MAX = 18 }; /* Digits of an array index in a string. */
 
-/* An index as a storage path spells it: "1", "01", "+1". */
+/* Parses an array index as a storage path allows it: "1", "01" or "+1". */
 static bool
-index_of_text(struct str text, int64_t *ret)
+parse_array_index(struct str text, int64_t *ret)
 {
 	int64_t index = 0;
 	size_t i = 0;
@@ -43,7 +44,7 @@ doc_base_get(struct value base, struct value key)
 		return value_get(base,
 		    value_string(value_number_text(key, scratch)));
 	if (base.tag == VALUE_ARRAY && key.tag == VALUE_STRING &&
-	    index_of_text(value_str(key), &index))
+	    parse_array_index(value_str(key), &index))
 		return value_get(base, value_int(index));
 	return found;
 }
@@ -53,7 +54,7 @@ doc_base_dot(const struct vm *vm, struct value base, struct value key)
 {
 	struct value found = doc_base_get(base, key);
 
-	return vm->world->merges == NULL ? found : world_unmerge(vm, found);
+	return vm->scope->merges == NULL ? found : with_scope_unmerge(vm, found);
 }
 
 struct cursor
@@ -63,19 +64,19 @@ doc_at(struct vm *vm, int32_t node)
 	struct cursor at;
 
 	if (nodes[node].parent < 0)
-		at.base = vm->world->data;
-	else /* the tree is as deep as the longest path of a rule */
+		at.base = vm->scope->data;
+	else /* The longest rule path bounds the recursion. */
 		at.base = doc_base_dot(vm, doc_at(vm, nodes[node].parent).base,
 		    nodes[node].key);
-	/* Rules below `data` itself are looked at one by one. */
-	at.node = node != 0 && vm->world->shadows != NULL &&
-		world_shadows(vm, node) ?
+	/* At the root, replacement is checked per child. */
+	at.node = node != 0 && vm->scope->shadows != NULL &&
+		with_scope_overrides(vm, node) ?
 	    IR_NODE_NONE :
 	    node;
 	return at;
 }
 
-/* The rule that stands where the cursor does, or NULL. */
+/* Returns the rule under the cursor, or NULL. */
 static const struct ir_func *
 rule_at(const struct vm *vm, struct cursor at)
 {
@@ -94,8 +95,7 @@ doc_force(struct vm *vm, struct cursor *at)
 	return func->kind == IR_FUNCTION || vm_rule(vm, func, &at->base);
 }
 
-/* A member of the value of a rule: of a partial one, only what is asked for is
- * evaluated. */
+/* Looks up a key in a rule's value. For a partial rule, only that key is evaluated. */
 static bool
 rule_dot(struct vm *vm, const struct ir_func *func, struct value key,
     struct cursor *ret)
@@ -103,7 +103,7 @@ rule_dot(struct vm *vm, const struct ir_func *func, struct value key,
 	struct value v = VALUE_UNDEF;
 
 	if (func->kind == IR_PARTIAL) {
-		if (!vm_keyed(vm, func, key, &v))
+		if (!vm_rule_at_key(vm, func, key, &v))
 			return false;
 	} else if (func->kind != IR_FUNCTION && !vm_rule(vm, func, &v)) {
 		return false;
@@ -129,8 +129,8 @@ doc_dot(struct vm *vm, struct cursor at, struct value key, struct cursor *ret)
 	}
 	if (at.node >= 0)
 		next.node = ir_node_child(vm->program, at.node, key);
-	if (next.node >= 0 && vm->world->shadows != NULL &&
-	    world_shadows(vm, next.node))
+	if (next.node >= 0 && vm->scope->shadows != NULL &&
+	    with_scope_overrides(vm, next.node))
 		next.node = IR_NODE_NONE;
 	if (rule_at(vm, next) == NULL)
 		next.base = doc_base_dot(vm, at.base, key);
@@ -138,8 +138,8 @@ doc_dot(struct vm *vm, struct cursor at, struct value key, struct cursor *ret)
 	return true;
 }
 
-/* What the rules below a node make, as an object. Recursion is as deep as the
- * longest path of a rule. */
+/* Evaluates the rules below a node into an object. The longest rule path bounds
+ * the recursion. */
 static bool
 rules_extent(struct vm *vm, int32_t node, struct value *ret)
 {
@@ -148,7 +148,7 @@ rules_extent(struct vm *vm, int32_t node, struct value *ret)
 	struct value_pair *pairs;
 	size_t n = 0;
 
-	if (!vm_room(vm, at->n_children * sizeof(*pairs)))
+	if (!vm_reserve(vm, at->n_children * sizeof(*pairs)))
 		return false;
 	pairs = arena_array(vm->arena, at->n_children, sizeof(*pairs));
 	for (uint32_t i = 0; i < at->n_children; i++) {
@@ -162,8 +162,8 @@ rules_extent(struct vm *vm, int32_t node, struct value *ret)
 			if (!rules_extent(vm, id, &v))
 				return false;
 		} else if ((traced || child->func->kind != IR_FUNCTION) &&
-		    (vm->world->shadows == NULL || !world_shadows(vm, id))) {
-			if (traced ? !trace_rule_apart(vm, child->func, &v) :
+		    (vm->scope->shadows == NULL || !with_scope_overrides(vm, id))) {
+			if (traced ? !trace_rule_in_extent(vm, child->func, &v) :
 				     !vm_rule(vm, child->func, &v))
 				return false;
 		}
@@ -171,7 +171,7 @@ rules_extent(struct vm *vm, int32_t node, struct value *ret)
 			pairs[n++] = (struct value_pair){ child->key, v };
 	}
 	*ret = value_object_from(pairs, n);
-	return vm_fits(vm, *ret);
+	return vm_check_value(vm, *ret);
 }
 
 struct value
@@ -181,7 +181,7 @@ doc_visible(struct vm *vm, struct cursor at)
 	struct value_pair *pairs;
 	size_t n = 0;
 
-	if (at.node != 0 || world_shadows(vm, 0) || base.tag != VALUE_OBJECT ||
+	if (at.node != 0 || with_scope_overrides(vm, 0) || base.tag != VALUE_OBJECT ||
 	    value_object_get_c(base, "system") == NULL)
 		return base;
 	pairs = arena_array(vm->arena, base.len, sizeof(*pairs));

@@ -1,4 +1,4 @@
-/* What an evaluation is given. */
+/* The parameters of an evaluation: input, data, limits, caches and instrumentation. */
 #pragma once
 
 #include <stdatomic.h>
@@ -8,72 +8,80 @@
 #include "rego/syntax/error.h"
 #include "value/value.h"
 
-/* Limits of one evaluation. 0 means the default. */
+/* The limits of one evaluation. 0 selects the default. */
 struct rego_limits {
-	uint64_t fuel; /* steps: IR statements executed, loop turns */
-	size_t memory; /* bytes of the evaluation's arena */
-	unsigned depth; /* nested rule and function calls */
+	uint64_t fuel; /* Steps: statements and loop iterations. */
+	size_t memory; /* Bytes in the evaluation's arena. */
+	unsigned depth; /* Nested rule and function calls. */
 };
 enum { REGO_DEPTH_DEFAULT = 10000 };
 #define REGO_FUEL_DEFAULT UINT64_C(2000000000)
 #define REGO_MEMORY_DEFAULT ((size_t)1 << 30)
 
-/* What evaluations of one policy with the same data, one after the other, keep for each
- * other: the results of rules that read no input and call nothing that may answer
- * otherwise another time. Only the first that needs one spends steps and memory on it. */
+/* A cache for consecutive evaluations of one policy with the same data. It
+ * holds the results of deterministic rules that read no input, so only the
+ * first evaluation pays for them. It is not thread-safe. */
 struct rego_batch;
-void rego_batch_free(struct rego_batch *batch); /* NULL is fine */
 
-/* The same, computed beforehand within fixed limits, and immutable: threads share it. */
+/* Frees a batch cache. Accepts NULL. */
+void rego_batch_free(struct rego_batch *batch);
+
+/* The results of input-independent rules, precomputed within fixed limits. It
+ * is immutable, so threads may share it. */
 struct rego_steady;
-void rego_steady_free(struct rego_steady *steady); /* NULL is fine */
+
+/* Frees precomputed results. Accepts NULL. */
+void rego_steady_free(struct rego_steady *steady);
 
 enum rego_op {
 	REGO_OP_BUILTIN_CALL,
-	REGO_OP_RESOLVE, /* a path of the input or of base documents is read */
+	REGO_OP_RESOLVE, /* A read of an input or base document path. */
 	REGO_OP__COUNT
 };
 
-/* Who measures an evaluation brings the clock: the engine has none. */
+/* Instrumentation hooks. The caller provides the clock, since the engine has none. */
 struct rego_meter {
 	int64_t (*now_ns)(void);
 	void (*took)(struct rego_meter *meter, enum rego_op op, int64_t ns);
-	/* Rules that were asked for by name: whose value was there, and others. */
+	/* Rule references that hit and missed the memo cache. */
 	uint64_t rules_known, rules_new;
 };
 
-/* One evaluation's inputs. Zeroed = no input, empty data, defaults. */
+/* The parameters of one evaluation. Zero values select no input, empty data and
+ * the default limits. */
 struct rego_eval {
-	struct value input; /* VALUE_UNDEF = no input */
-	/* NULL, or rego_query_n_slots(): what the reader of `input` has written, who was given
-	 * rego_query_reads() of the same query. All others are undefined. */
+	struct value input; /* VALUE_UNDEF if there is no input. */
+	/* NULL, or the rego_query_n_slots() slots that the input decoder filled
+	 * for this query's input projection. Slots that it did not fill must be
+	 * undefined. */
 	const struct value *slots;
-	struct value data; /* base documents: an object, or VALUE_UNDEF */
-	int64_t now_ns; /* what time.now_ns() says */
+	struct value data; /* The base documents: an object or VALUE_UNDEF. */
+	int64_t now_ns; /* The result of time.now_ns(). */
 	uint64_t seed;
-	bool strict_errors; /* builtin errors end the evaluation */
-	bool plain; /* without byte code: to compare what it says */
+	bool strict_errors; /* Builtin errors end the evaluation. */
+	bool plain; /* Uses only the IR interpreter, as a reference. */
 	struct rego_limits limits;
-	const atomic_bool *cancel; /* NULL, or set by another thread to stop */
-	/* NULL, or where errors of builtins go that do not end it. */
+	const atomic_bool *cancel; /* Another thread sets it to cancel; may be NULL. */
+	/* Receives non-fatal builtin errors; may be NULL. */
 	struct rego_errors *builtin_errors;
-	struct buf *print; /* where print() writes, or NULL */
-	/* The non-determinism cache, {builtin: {[operand, ...]: result}}: calls
-	 * of such builtins (the time, random numbers, UUIDs) have the results
-	 * that stand in `nondet` (UNDEF = none); *nondet_used (unless NULL) says
-	 * which they had, and lives in the evaluation's arena. The second given
-	 * as the first to another evaluation makes that repeat this one. */
+	struct buf *print; /* Receives print() output; may be NULL. */
+	/* The non-deterministic builtin cache, as {builtin: {[operand, ...]:
+	 * result}}. Calls of builtins for time, random numbers and UUIDs take
+	 * their results from `nondet`, which may be VALUE_UNDEF. Unless it is
+	 * NULL, `nondet_used` receives the results that were used, in the
+	 * evaluation's arena. Passing those as `nondet` replays the evaluation. */
 	struct value nondet;
 	struct value *nondet_used;
-	const struct rego_host *host; /* NULL = its builtins are errors */
-	const struct rego_trace *trace; /* NULL, or whom it is told */
-	struct rego_meter *meter; /* NULL, or with `plain`: byte code tells nothing */
-	uint64_t *fuel_used; /* NULL, or the steps made are added to it */
-	/* NULL, or the batch it belongs to, which results borrow from. Whoever gives
-	 * one has the same `data` and `strict_errors` each time, and neither `trace`
-	 * nor `builtin_errors`: they would not see what was done before. */
+	const struct rego_host *host; /* If NULL, host builtins are errors. */
+	const struct rego_trace *trace; /* Receives trace events; may be NULL. */
+	struct rego_meter *meter; /* May be NULL. It requires `plain`. */
+	uint64_t *fuel_used; /* Incremented by the fuel used; may be NULL. */
+	/* An optional batch cache, from which results borrow. All its
+	 * evaluations must have the same `data` and `strict_errors`. They must
+	 * not use `trace` or `builtin_errors`, which would miss cached work. */
 	struct rego_batch *batch;
-	/* NULL, or of the same policy; results borrow from it. It is left aside where `data`
-	 * is another value, and where errors of builtins are told. */
+	/* Optional precomputed results for the same policy, from which results
+	 * borrow. They are ignored if `data` differs or builtin errors are
+	 * reported. */
 	const struct rego_steady *steady;
 };

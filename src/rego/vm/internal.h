@@ -1,10 +1,13 @@
-/* What the files of the evaluator share.
+/* Internal interface of the VM. A struct vm belongs to one evaluation on one
+ * thread, and values live in that evaluation's arena.
  *
- * How a block ends is a number: 0 = it ended or failed, and what follows it
- * goes on; n > 0 = a break: the block around it is left too, with n - 1;
- * VM_RETURN = the function has its result; VM_HALT = an error was recorded.
+ * Running a block yields a status:
+ *   0          it ended or failed, and execution continues after it
+ *   n > 0      a break: the enclosing block ends with status n - 1
+ *   VM_RETURN  the function has its result
+ *   VM_HALT    an error was recorded
  *
- * Functions that may end the evaluation return bool: false = VM_HALT. */
+ * Functions that can end the evaluation return false instead of VM_HALT. */
 #pragma once
 
 #include "rego/bytecode/bytecode.h"
@@ -13,24 +16,24 @@
 
 enum {
 	VM_HALT = -1,
-	VM_NEXT = -2, /* of a statement: what follows it goes on */
-	VM_RETURN = 1 << 20, /* more than any break */
+	VM_NEXT = -2, /* A statement succeeded. */
+	VM_RETURN = 1 << 20, /* Greater than any break. */
 
-	VM_SLICE = 1024, /* steps between two looks at the limits */
-	VM_C_STACK_MAX = 3 << 20, /* bytes of C stack below vm_run */
-	VM_STACK_FIRST = 256, /* locals that need no allocation */
-	VM_STACK_CHUNK = 16384, /* locals of a further chunk, at least */
-	VM_MEMO_PAGE = 64, /* remembered rules that are allocated at once */
-	VM_FEW_KEYS = 24, /* of an object: looked at one by one */
-	VM_NESTED_MAX = JSON_DEPTH_MAX + 200, /* collections in collections */
-	VM_SHARED_MAX = 4, /* the memory limit, with nothing shared */
-	VM_BULK_FREE = 4096, /* values that one step pays for */
-	VM_TEXT_FREE = 256, /* bytes of text, likewise */
-	VM_DIGITS_FREE = 64, /* of a number, likewise */
-	VM_SIFT_FREE = 1024, /* blocks in a sieve, likewise */
-	VM_JOIN_MIN = 16, /* elements for which an index pays */
+	VM_SLICE = 1024, /* Steps between checks of the limits. */
+	VM_C_STACK_MAX = 3 << 20, /* Bytes of C stack below vm_run(). */
+	VM_STACK_FIRST = 256, /* Locals that need no allocation. */
+	VM_STACK_CHUNK = 16384, /* Minimum locals in a stack chunk. */
+	VM_MEMO_PAGE = 64, /* Memo slots per page. */
+	VM_FEW_KEYS = 24, /* Objects up to this size are searched linearly. */
+	VM_NESTED_MAX = JSON_DEPTH_MAX + 200, /* Maximum nesting of a value. */
+	VM_SHARED_MAX = 4, /* A value's unshared size, as a multiple of the memory limit. */
+	VM_BULK_FREE = 4096, /* Values per unit of fuel. */
+	VM_TEXT_FREE = 256, /* Bytes of text per unit of fuel. */
+	VM_DIGITS_FREE = 64, /* Digits of a number that cost no fuel. */
+	VM_INTERSECT_FREE = 1024, /* Bitmap bits per unit of fuel. */
+	VM_JOIN_MIN = 16, /* Elements from which a hash join pays off. */
 
-	/* A local that is being built; never seen outside of the evaluator. */
+	/* The tag of a collection builder. It never leaves the VM. */
 	VM_BUILDER_TAG = 128,
 };
 
@@ -40,39 +43,39 @@ struct mock {
 	struct value value;
 };
 
-/* A replaced document that `data` has merged with the stored one: merged it is
- * seen from above only. */
+/* A replacement that is merged with the stored document. The merged form is
+ * visible only through a parent path. */
 struct merge {
 	const struct merge *next;
 	const struct value_pair *merged;
 	struct value by;
 };
 
-/* What rules and paths came to in one world. */
+/* Memoized results of rules and paths in one scope. */
 struct memo_page {
-	uint64_t known; /* a bit for each */
+	uint64_t known; /* One bit per value. */
 	struct value values[VM_MEMO_PAGE];
 };
 
-/* A part of data that is replaced, rules included. */
+/* A path of `data` that `with` replaces, including its rules. */
 struct shadow {
 	const struct shadow *next;
 	const struct ir_with_target *target;
 };
 
-/* What an expression sees: `with` makes a new one for its expression. What
- * was computed in one world is remembered for that world only. */
-struct world {
-	struct world *parent;
-	struct world *bare; /* this one without mocks, made when needed */
+/* The input, data and mocks that an expression sees. Each `with` creates a new
+ * scope, and memoized results are valid only within their scope. */
+struct with_scope {
+	struct with_scope *parent;
+	struct with_scope *bare; /* This scope without mocks; created on demand. */
 	struct value input;
-	const struct value *slots; /* of it, or vm_no_slots */
-	struct value data; /* what replaces it merged over what is stored */
-	struct value replaced; /* what replaces data, or undefined */
-	const struct merge *merges; /* where the two are really merged */
-	const struct mock *mocks; /* the newest first */
-	const struct shadow *shadows; /* what is replaced in data */
-	struct memo_page **memo; /* by slot, made when needed */
+	const struct value *slots; /* The input's slots, or vm_no_slots. */
+	struct value data; /* The replacements merged over the stored data. */
+	struct value replaced; /* The replacements alone, or VALUE_UNDEF. */
+	const struct merge *merges; /* The objects that mix both. */
+	const struct mock *mocks; /* Newest first. */
+	const struct shadow *shadows; /* The replaced paths of `data`. */
+	struct memo_page **memo; /* Indexed by slot; created on demand. */
 };
 
 struct stack_chunk {
@@ -81,69 +84,70 @@ struct stack_chunk {
 	struct value locals[];
 };
 
-/* A query of a traced policy that is being evaluated. */
+/* A query on the stack of a traced evaluation. */
 struct traced_query {
-	struct traced_query *up; /* the one that asks */
+	struct traced_query *up; /* The parent query. */
 	uint64_t number;
 	const struct frame *frame;
-	const struct ir_place *at; /* its expression; NULL = before the first */
-	bool early; /* it has a solution, and one is enough */
-	const struct ast_rule *rule; /* whose body it is, or NULL */
+	const struct ir_place *at; /* The current expression, or NULL. */
+	bool early; /* It has a solution and exits early. */
+	const struct ast_rule *rule; /* The rule that it belongs to, or NULL. */
 };
 
-/* A scan that its join may shorten. */
+/* The state of a scan that may use a hash join. */
 struct scan {
-	const struct join_entry *entries; /* NULL = each element has its turn */
-	uint32_t next; /* the entry to look at */
-	uint64_t hash; /* of the keys that are wanted */
+	const struct join_entry *entries; /* NULL visits every element. */
+	uint32_t next; /* The next entry to examine. */
+	uint64_t hash; /* The hash of the probe keys. */
 };
 
 struct index_lists;
 struct joins;
-struct join_notes;
+struct join_build;
 
 struct vm {
-	/* What begins as nothing stands first, to be zeroed in one piece. */
-	enum err failure; /* set together with VM_HALT */
+	/* The fields that start as zero come first, so that they can be cleared
+	 * together. */
+	enum err failure; /* Set together with VM_HALT. */
 	unsigned depth;
-	struct value value; /* the first of the first row */
+	struct value value; /* The first value of the first row. */
 	struct stack_chunk *chunks;
 	size_t chunk_bytes;
 	struct call_memo *calls;
-	struct joins *joins; /* indexes of collections */
-	struct join_notes *notes; /* set while one is made */
-	const struct frame *conflict; /* whose results contradict each other */
-	struct nondet *nondet; /* see nondet.c */
-	struct traced_query *traced; /* the innermost */
-	struct world outermost;
+	struct joins *joins; /* Hash join indexes. */
+	struct join_build *notes; /* Set while a join index is built. */
+	const struct frame *conflict; /* The frame with conflicting results. */
+	struct nondet *nondet; /* Recorded non-deterministic results. */
+	struct traced_query *traced; /* The innermost query. */
+	struct with_scope outermost;
 
 	const struct ir_program *program;
 	const struct rego_eval *eval;
 	struct arena *arena;
 	struct rego_errors *errors;
-	struct vm_rows *rows; /* NULL = only `value` is wanted */
-	struct value stored; /* data, whatever `with` replaces */
-	struct world *world;
+	struct vm_rows *rows; /* NULL if only `value` is needed. */
+	struct value stored; /* The data without `with` replacements. */
+	struct with_scope *scope;
 
-	uint32_t slice; /* steps until the next look at the limits */
-	uint64_t fuel; /* steps after that */
-	uint64_t bulk_limit; /* of one value, by value_bulk() */
-	bool fast; /* run byte code where there is some */
-	bool quiet; /* nobody sees how often what prints nothing is evaluated */
+	uint32_t slice; /* Steps until the next check of the limits. */
+	uint64_t fuel; /* Steps left after this slice. */
+	uint64_t bulk_limit; /* The maximum total size of one value. */
+	bool fast; /* Runs bytecode if it is available. */
+	bool quiet; /* Repeated evaluation is unobservable. */
 	unsigned depth_limit;
-	const char *c_stack; /* where vm_run stood */
+	const char *c_stack; /* The C stack position of vm_run(). */
 	struct value *stack_at, *stack_end;
-	uint8_t *places; /* of keys: see code_instr */
+	uint8_t *places; /* Inline caches of key positions. */
 
-	/* What policies without byte code tell, where they are traced. */
+	/* State of tracing. */
 	uint64_t n_queries, query, query_parent;
 	struct traced_expr *expr;
 	const struct ast_loc *expr_loc;
-	struct traced_call **traced_calls; /* by hash */
+	struct traced_call **traced_calls; /* A hash table. */
 
-	struct value conflicting; /* the result that was too much */
-	struct memo_page *first_memo, first_page; /* of small policies */
-	struct builtin_ctx ctx; /* see vm_ctx() */
+	struct value conflicting; /* The result that caused the conflict. */
+	struct memo_page *first_memo, first_page; /* Inline memo storage for small policies. */
+	struct builtin_ctx ctx; /* Initialized by vm_ctx(). */
 };
 
 struct conflicts;
@@ -152,12 +156,13 @@ struct frame {
 	struct value *locals;
 	const struct value *constants;
 	const struct ir_func *func;
-	struct value result; /* after VM_RETURN */
-	struct conflicts *conflicts; /* set while they are listed */
-	const bool *matched; /* traced: by number of the rule; NULL = all */
+	struct value result; /* Valid after VM_RETURN. */
+	struct conflicts *conflicts; /* Set while conflicts are listed. */
+	const bool *matched; /* When tracing, the candidate rules; NULL selects all. */
 	bool early, held, is_test;
 };
 
+/* Returns the value of an operand. */
 static inline struct value
 frame_get(const struct frame *frame, ir_operand operand)
 {
@@ -165,9 +170,10 @@ frame_get(const struct frame *frame, ir_operand operand)
 					 frame->locals[operand];
 }
 
-/* In one piece, as it will be read: a processor waits for two halves to arrive. */
+/* Stores a value with one 16-byte write. Two halves would stall store
+ * forwarding on the next read. */
 static inline void
-put(struct value *to, struct value v)
+value_store(struct value *to, struct value v)
 {
 	uint64_t __attribute__((vector_size(16))) whole;
 	uint64_t head;
@@ -177,17 +183,17 @@ put(struct value *to, struct value v)
 	memcpy(to, &whole, sizeof(whole));
 }
 
-/* The same value in memory, which costs nothing to see for large ones. */
+/* Returns true if two values are bitwise identical. This is constant-time. */
 static inline bool
-is_same(struct value a, struct value b)
+value_is_identical(struct value a, struct value b)
 {
 	return memcmp(&a, &b, sizeof(a)) == 0;
 }
 
-/* memcmp() == 0 of short texts, without a call, and with few branches: the last step
- * may see again what those before have seen. */
+/* Compares `n` bytes inline with few branches. The last read may overlap the
+ * one before it. */
 static inline bool
-is_same_text(const char *a, const char *b, uint32_t n)
+text_eq(const char *a, const char *b, uint32_t n)
 {
 	uint64_t x, y, last_x, last_y;
 	uint32_t v, w, last_v, last_w;
@@ -215,23 +221,26 @@ is_same_text(const char *a, const char *b, uint32_t n)
 	    0;
 }
 
-/* Is it the same as a string? Of those the first half is the tag and the length. */
+/* Returns true if `v` equals the string `text`. The first word holds the tag
+ * and the length. */
 static inline bool
-is_text(const struct value *v, const struct value *text)
+is_string_eq(const struct value *v, const struct value *text)
 {
 	uint64_t x, y;
 
 	memcpy(&x, v, sizeof(x));
 	memcpy(&y, text, sizeof(y));
-	return x == y && is_same_text(v->text, text->text, text->len);
+	return x == y && text_eq(v->text, text->text, text->len);
 }
 
+/* Returns true if `key` is a string and equals the pair's key. */
 static inline bool
 has_key(const struct value_pair *pair, const struct value *key)
 {
-	return key->tag == VALUE_STRING && is_text(&pair->key, key);
+	return key->tag == VALUE_STRING && is_string_eq(&pair->key, key);
 }
 
+/* Returns true for a number that costs no fuel to compute with. */
 static inline bool
 is_small_number(struct value v)
 {
@@ -239,19 +248,20 @@ is_small_number(struct value v)
 	    (v.tag == VALUE_NUM && v.len <= VM_DIGITS_FREE);
 }
 
-/* value_get() where it has to search, and then notes the place. */
+/* Looks up a key like value_get(), and updates the inline cache `place`. */
 struct value member_search(struct value v, struct value key, uint8_t *place);
 
-/* What an object has under a string, if that is its key in this place; else NULL. */
+/* Returns the value at position `place` of an object if its key is the string
+ * `key`, or else NULL. */
 static inline const struct value *
 member_at(const struct value *v, const struct value *key, uint32_t place)
 {
 	return v->tag == VALUE_OBJECT && place < v->len &&
-	    is_text(&v->pairs[place].key, key) ? &v->pairs[place].val : NULL;
+	    is_string_eq(&v->pairs[place].key, key) ? &v->pairs[place].val : NULL;
 }
 
-/* value_get(), quick for what most refs ask for: objects that have the same few keys
- * every time. `*place` is where the key stood the last time. */
+/* Looks up a key like value_get(). The inline cache `place` holds the key's
+ * last position, since most objects have the same keys each time. */
 static inline struct value
 member(const struct value *v, const struct value *key, uint8_t *place)
 {
@@ -261,14 +271,16 @@ member(const struct value *v, const struct value *key, uint8_t *place)
 	return found != NULL ? *found : member_search(*v, *key, place);
 }
 
-/* -- vm.c ------------------------------------------------------------------ */
+/* vm.c */
 
+/* Returns the effective fuel limit. */
 static inline uint64_t
 vm_fuel_limit(const struct rego_eval *eval)
 {
 	return eval->limits.fuel != 0 ? eval->limits.fuel : REGO_FUEL_DEFAULT;
 }
 
+/* Returns true if another thread has requested cancellation. */
 static inline bool
 vm_is_cancelled(const struct rego_eval *eval)
 {
@@ -276,40 +288,40 @@ vm_is_cancelled(const struct rego_eval *eval)
 	    atomic_load_explicit(eval->cancel, memory_order_relaxed);
 }
 
-/* Records an error; always false. */
+/* Records an evaluation error and returns false. */
 bool vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc,
     const char *fmt, ...) PRINTF_LIKE(4, 5);
-/* The same for a limit. */
+/* Records an ERR_LIMIT error and returns false. */
 bool vm_fail_limit(struct vm *vm, const char *fmt, ...) PRINTF_LIKE(2, 3);
-/* Looks at fuel, memory and cancellation, and begins a new slice. */
+/* Checks fuel, memory and cancellation, and starts a new slice. */
 bool vm_refuel(struct vm *vm);
-/* May `bytes` be allocated? Records the error where not. */
-bool vm_room(struct vm *vm, size_t bytes);
-/* May the evaluation have this value? It may share its parts, but what it would
- * be without is bounded, and so is its nesting: all who walk it rely on that. */
-bool vm_fits(struct vm *vm, struct value v);
-/* May it leave the evaluation, to where nothing is shared? */
-bool vm_whole(struct vm *vm, struct value v);
-/* Pays for a comparison, which may walk both. */
-bool vm_compare(struct vm *vm, struct value a, struct value b);
+/* Checks that `bytes` more fit in the memory budget. Records an error if not. */
+bool vm_reserve(struct vm *vm, size_t bytes);
+/* Checks a new value's nesting depth and its size without sharing. All code
+ * that traverses values relies on these bounds. */
+bool vm_check_value(struct vm *vm, struct value v);
+/* Checks that a result fits in the memory limit once it is copied without sharing. */
+bool vm_check_result(struct vm *vm, struct value v);
+/* Charges fuel for comparing two values. */
+bool vm_charge_compare(struct vm *vm, struct value a, struct value b);
 
-/* An evaluation that does this instead of running a query; errors as of vm_run(). */
+/* Runs `job` in a new evaluation instead of a query. Fails like vm_run(). */
 MUST_CHECK enum err vm_run_job(const struct ir_program *program,
     const struct rego_eval *eval, struct arena *arena, struct rego_errors *errors,
     bool (*job)(struct vm *vm, void *arg), void *arg);
 
-/* What builtins get. Many evaluations call none: until the first does, only `spend` and
- * `print` of it are set, and its arena is NULL. */
+/* Initializes and returns the builtin context. Many evaluations call no
+ * builtin, so until then only `spend` and `print` are set, and `arena` is NULL. */
 struct builtin_ctx *vm_ctx(struct vm *vm);
 
-/* One step of work. */
+/* Charges one step of fuel. */
 static inline bool
 vm_step(struct vm *vm)
 {
 	return --vm->slice != 0 || vm_refuel(vm);
 }
 
-/* As many as a slice has, at most. */
+/* Charges `n` steps of fuel, at most the rest of the slice. */
 static inline bool
 vm_steps(struct vm *vm, uint32_t n)
 {
@@ -319,285 +331,315 @@ vm_steps(struct vm *vm, uint32_t n)
 	return true;
 }
 
-/* -- fast.c ---------------------------------------------------------------- */
+/* bytecode_interp.c */
 
-/* Runs a byte code of the frame's function: VM_RETURN, VM_HALT, or 0 where it
- * has no result. */
-int vm_fast(struct vm *vm, struct frame *frame, const struct code *code);
-/* May the function that was counted last have rules spliced in? */
+/* Runs bytecode in a frame. Returns VM_RETURN, VM_HALT, or 0 if the result is
+ * undefined. */
+int vm_exec_bytecode(struct vm *vm, struct frame *frame, const struct code *code);
+/* Returns true if the function just entered may use its inlined code. */
 static inline bool
-vm_may_splice(const struct vm *vm)
+vm_may_inline(const struct vm *vm)
 {
-	return vm->quiet && vm->world->shadows == NULL &&
-	    vm->depth + CODE_SPLICE_DEPTH <= vm->depth_limit;
+	return vm->quiet && vm->scope->shadows == NULL &&
+	    vm->depth + CODE_INLINE_DEPTH <= vm->depth_limit;
 }
 
-/* -- exec.c ---------------------------------------------------------------- */
+/* ir_interp.c */
 
+/* Runs an IR block and returns its status. */
 int vm_exec(struct vm *vm, struct frame *frame, const struct ir_block *block);
-/* One statement: VM_NEXT, or how its block is left. */
+/* Runs one statement. Returns VM_NEXT, or the status with which its block ends. */
 int vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt);
-/* IR_RESULT */
+/* Runs IR_RESULT: adds a result row. */
 bool vm_add_row(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt);
 
-/* Locals of a scan's block for its i-th element. */
+/* Loads element `i` of `source` into the locals of a scan. */
 void scan_element(struct frame *frame, const struct ir_stmt *stmt,
     struct value source, uint32_t i);
 
-/* -- join.c ---------------------------------------------------------------- */
+/* hash_join.c */
 
-/* None yet; they live in the arena. */
+/* Creates an empty index cache in `arena`. */
 struct joins *joins_new(struct arena *arena);
-/* Begins a scan that has a join. */
+/* Starts a scan that has a join plan, building its index on second use. Leaves
+ * `scan->entries` NULL if every element must be visited. */
 bool join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
     struct value source, struct scan *scan);
-/* As vm_run_builtin(), of a call that `is_joined`. */
+/* Calls a builtin whose result a join scans. Recent results are reused, so that
+ * their index stays valid. */
 bool join_source(struct vm *vm, const struct ir_stmt *call, const struct value *args,
     struct value *ret);
-/* Makes the index of a scan of the function whose join lasts, for the batch. */
+/* Builds the index of a persistent join in the batch cache. The statement
+ * before `scan` must read the collection. */
 bool join_prepare(struct vm *vm, const struct ir_func *func,
     const struct ir_stmt *scan);
-/* The next element that is worth a turn; UINT32_MAX behind the last. */
+/* Returns the index of the next candidate element, or UINT32_MAX. */
 uint32_t join_next(struct scan *scan);
-/* IR_KEYS */
+/* Runs IR_KEYS: adds the current element to the index being built. */
 bool join_keys(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt);
-/* A builtin has failed: is that of no matter, since all is done once more
- * without an index? */
-bool join_excuses(struct vm *vm);
+/* Returns true if a builtin error occurred while preparing a join. It is then
+ * ignored, because the scan repeats without an index. */
+bool join_suppress_error(struct vm *vm);
 
-/* -- trace.c --------------------------------------------------------------- */
+/* trace.c */
 
+/* Runs an IR_TRACE statement and returns the status of its block. */
 int vm_trace(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt);
-/* Tells what a partial rule has made. */
+/* Emits the value of a partial rule. */
 void trace_value(struct vm *vm, const struct ir_func *func, struct value value);
-/* As vm_rule(), of a rule that belongs to a document which is asked for: there
- * functions have no value. */
-bool trace_rule_apart(struct vm *vm, const struct ir_func *func,
+/* Evaluates a traced rule as part of an enclosing document. A function leaves
+ * `*ret` unchanged. */
+bool trace_rule_in_extent(struct vm *vm, const struct ir_func *func,
     struct value *ret);
-/* Calls a traced function. */
+/* Calls a traced function, memoizing equal arguments as OPA does. */
 bool trace_call(struct vm *vm, const struct ir_func *func,
     const struct value *args, struct value *ret);
-/* Which rules of a traced function may hold. */
+/* Selects the candidate rules of a traced function and emits the Index event. */
 void trace_index(struct vm *vm, struct frame *frame, const struct value *args);
-/* The function is left whose result was told. */
+/* Ends the deferred events of a function that produced a result. */
 void trace_leave(struct vm *vm);
 
-/* -- stack.c --------------------------------------------------------------- */
+/* traceback.c */
 
-/* Gives the error added last the queries that are being evaluated. */
-void stack_note(const struct vm *vm, struct rego_errors *errors);
+/* Attaches the current query stack to the most recent error. Does nothing
+ * without tracing. */
+void traceback_attach(const struct vm *vm, struct rego_errors *errors);
 
-/* -- call.c ---------------------------------------------------------------- */
+/* call.c */
 
-/* The locals of a frame as they are at the begin of its function; NULL = its
- * arguments are there. */
+/* Clears a frame's locals and copies in `args`. NULL keeps the current arguments. */
 void frame_reset(struct frame *frame, const struct value *args);
-/* Runs a function in a frame of its own. */
+/* Runs a function in a new frame. `*ret` may be undefined. */
 bool vm_enter(struct vm *vm, const struct ir_func *func,
     const struct value *args, struct value *ret);
-/* A rule without arguments: *ret may be undefined. */
+/* Evaluates a rule without arguments, with memoization. `*ret` may be undefined. */
 bool vm_rule(struct vm *vm, const struct ir_func *func, struct value *ret);
-/* What a partial rule has under one key: a set or an object with that, or with
- * more, or undefined. */
-bool vm_keyed(struct vm *vm, const struct ir_func *func, struct value key,
+/* Evaluates a partial rule for one key. The result contains that key if it is
+ * defined, and may contain others. */
+bool vm_rule_at_key(struct vm *vm, const struct ir_func *func, struct value key,
     struct value *ret);
-/* A function whose operands are known, and a builtin, which nothing replaces: *ret may
- * be undefined. */
+/* Calls a function with memoization, ignoring mocks. `*ret` may be undefined. */
 bool vm_call_function(struct vm *vm, const struct ir_func *func,
     const struct value *args, struct value *ret);
+
+/* Calls a builtin, ignoring mocks. `*ret` is undefined after a non-fatal error. */
 bool vm_run_builtin(struct vm *vm, const struct builtin *builtin,
     const struct value *args, const struct ast_loc *loc, struct value *ret);
-/* IR_CALL and IR_CALL_BUILTIN: *ret may be undefined. */
+/* Runs IR_CALL, honoring mocks. `*ret` may be undefined. */
 bool vm_call(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt, struct value *ret);
+
+/* Runs IR_CALL_BUILTIN, honoring mocks. `*ret` may be undefined. */
 bool vm_call_builtin(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt, struct value *ret);
 
-/* -- nondet.c ------------------------------------------------------------- */
+/* nondet_cache.c */
 
-/* What the caller knows that a nondeterministic builtin answers; false where it
- * does not. */
+/* Looks up a non-deterministic call in the caller's cache. Returns false on a miss. */
 bool nondet_find(struct vm *vm, const struct builtin *builtin,
     const struct value *args, struct value *ret);
-/* Such an answer, for the caller. */
-void nondet_note(struct vm *vm, const struct builtin *builtin,
+/* Records the result of a non-deterministic call if the caller requested that. */
+void nondet_record(struct vm *vm, const struct builtin *builtin,
     const struct value *args, struct value result);
-/* All of them, where the caller wants them. */
+/* Stores the recorded results in `*eval->nondet_used`. */
 void nondet_export(struct vm *vm);
 
-/* -- conflict.c ------------------------------------------------------------ */
+/* conflict.c */
 
-/* After a conflict in a frame's function, of which `vm->conflict` tells: runs
- * it again to name all of the values in the error. */
+/* Reruns the function of `vm->conflict` to add all conflicting values to the error. */
 void conflicts_list(struct vm *vm, struct frame *frame);
+
+/* Records a result during that rerun. */
 void conflicts_add(struct conflicts *conflicts, const struct ast_loc *loc,
     struct value v);
 
-/* -- world.c --------------------------------------------------------------- */
+/* with_scope.c */
 
-extern const struct value vm_no_slots[VALUE_SLOTS]; /* all are undefined */
+extern const struct value vm_no_slots[VALUE_SLOTS]; /* All undefined. */
 
-struct world *world_new(struct vm *vm, struct world *parent);
-/* The current world with the replacements of a `with` in it. */
-struct world *world_with(struct vm *vm, const struct frame *frame,
+/* Creates a child scope with an empty memo cache. */
+struct with_scope *with_scope_new(struct vm *vm, struct with_scope *parent);
+/* Returns a child of the current scope with the replacements of a `with` applied. */
+struct with_scope *with_scope_enter(struct vm *vm, const struct frame *frame,
     const struct ir_with *with);
-/* Stored data with what this world replaces in its place, as a path at or below
- * it finds it. */
-struct value world_own_data(struct vm *vm);
-/* A world without its mocks. */
-struct world *world_bare(struct vm *vm, struct world *world);
-/* What stands for a document of this world when it is read by its own path. */
-struct value world_unmerge(const struct vm *vm, struct value v);
-bool world_shadows(const struct vm *vm, int32_t node);
-const struct mock *world_mock(const struct world *world,
+/* Returns the stored data with this scope's replacements substituted, not merged. */
+struct value with_scope_data(struct vm *vm);
+/* Returns the scope without its mocks. */
+struct with_scope *with_scope_without_mocks(struct vm *vm, struct with_scope *scope);
+/* Returns the replacement alone if `v` is a merged document, or else `v`. */
+struct value with_scope_unmerge(const struct vm *vm, struct value v);
+
+/* Returns true if the current scope replaces the rule tree node or an ancestor. */
+bool with_scope_overrides(const struct vm *vm, int32_t node);
+
+/* Returns the newest mock of a function or a builtin, or NULL. */
+const struct mock *with_scope_find_mock(const struct with_scope *scope,
     const struct ir_func *func, const struct builtin *builtin);
-/* What the world remembers in a slot: that of a rule is its id, those of paths
- * stand behind them. NULL = nothing yet. */
+/* Returns the memoized value in a slot, or NULL. A rule's slot is its ID, and
+ * path slots follow. */
 static inline const struct value *
-world_known(const struct world *world, uint32_t slot)
+memo_get(const struct with_scope *scope, uint32_t slot)
 {
-	const struct memo_page *page = world->memo == NULL ?
+	const struct memo_page *page = scope->memo == NULL ?
 	    NULL :
-	    world->memo[slot / VM_MEMO_PAGE];
+	    scope->memo[slot / VM_MEMO_PAGE];
 
 	return page != NULL && (page->known >> slot % VM_MEMO_PAGE & 1) != 0 ?
 	    &page->values[slot % VM_MEMO_PAGE] :
 	    NULL;
 }
-struct memo_page *world_page(struct vm *vm, uint32_t slot);
+/* Returns the current scope's memo page for a slot, creating it if needed. */
+struct memo_page *memo_page_get(struct vm *vm, uint32_t slot);
+
+/* Memoizes a value in the current scope. */
 static inline void
-world_remember(struct vm *vm, uint32_t slot, struct value v)
+memo_put(struct vm *vm, uint32_t slot, struct value v)
 {
-	const struct world *world = vm->world;
-	struct memo_page *page = world->memo == NULL ?
+	const struct with_scope *scope = vm->scope;
+	struct memo_page *page = scope->memo == NULL ?
 	    NULL :
-	    world->memo[slot / VM_MEMO_PAGE];
+	    scope->memo[slot / VM_MEMO_PAGE];
 
 	if (page == NULL)
-		page = world_page(vm, slot);
+		page = memo_page_get(vm, slot);
 	page->known |= UINT64_C(1) << slot % VM_MEMO_PAGE;
 	page->values[slot % VM_MEMO_PAGE] = v;
 }
 
-/* -- batch.c --------------------------------------------------------------- */
+/* batch.c */
 
-/* The memory of an evaluation that begins: what is kept is known. All that is kept
- * takes so many bytes at most. */
+/* Returns the memo pages for a new evaluation, holding only the cached results.
+ * `memory` limits the cache size in bytes. */
 struct memo_page **batch_begin(struct rego_batch *batch, size_t memory);
-/* Keeps what the evaluation has found out for the next ones. */
+/* Copies the evaluation's input-independent results into the cache. */
 void batch_end(struct rego_batch *batch);
-/* Those that all evaluations share. */
+/* Returns the hash join indexes that the batch shares. */
 struct joins *batch_joins(const struct rego_batch *batch);
+
+/* Returns the arena that holds the cache. */
 struct arena *batch_arena(const struct rego_batch *batch);
-/* Would it keep the result of the rule, and has none yet? */
-bool batch_wants(const struct rego_batch *batch, uint32_t rule);
-/* The one that it has, or NULL. */
-const struct value *batch_kept(const struct rego_batch *batch, uint32_t rule);
-/* It is to keep none. */
-void batch_forgo(struct rego_batch *batch, uint32_t rule);
+/* Returns true if the rule is cacheable and not yet cached. */
+bool batch_needs_rule(const struct rego_batch *batch, uint32_t rule);
+/* Returns the cached result of a rule, or NULL. */
+const struct value *batch_get_rule(const struct rego_batch *batch, uint32_t rule);
+/* Excludes a rule from caching. */
+void batch_exclude_rule(struct rego_batch *batch, uint32_t rule);
 
-/* -- steady.c -------------------------------------------------------------- */
+/* precompute.c */
 
-/* Of an evaluation that was given one: its batch, where that holds in this world. */
-const struct rego_batch *steady_batch(const struct vm *vm);
+/* Returns the evaluation's precomputed results, which must be set, or NULL if
+ * they are invalid in the current scope. */
+const struct rego_batch *precomputed_batch(const struct vm *vm);
 
-/* What a rule has come to, in this world or beforehand; NULL = nothing yet. */
+/* Returns the memoized or precomputed value of a rule, or NULL. */
 static inline const struct value *
-vm_known(const struct vm *vm, const struct ir_func *rule)
+vm_cached_rule(const struct vm *vm, const struct ir_func *rule)
 {
-	const struct value *known = world_known(vm->world, rule->id);
+	const struct value *known = memo_get(vm->scope, rule->id);
 	const struct rego_batch *steady =
-	    known == NULL && vm->eval->steady != NULL ? steady_batch(vm) : NULL;
+	    known == NULL && vm->eval->steady != NULL ? precomputed_batch(vm) : NULL;
 
-	return steady != NULL ? batch_kept(steady, rule->id) : known;
+	return steady != NULL ? batch_get_rule(steady, rule->id) : known;
 }
 
-/* -- meter.c --------------------------------------------------------------- */
+/* instrumentation.c */
 
-/* As vm_exec_one(), of an evaluation that has a meter. */
+/* Runs one statement like vm_exec_one(), and reports it to the meter. */
 int meter_exec_one(struct vm *vm, struct frame *frame,
     const struct ir_stmt *stmt);
 
-/* -- doc.c ----------------------------------------------------------------- */
+/* data_document.c */
 
-/* A place in data: a base document (or undefined), and the node of the rule
- * tree there (or IR_NODE_NONE, IR_NODE_VALUE). */
+/* A position in `data`: a base document, which may be undefined, and a rule
+ * tree node, IR_NODE_NONE or IR_NODE_VALUE. */
 struct cursor {
 	struct value base;
 	int32_t node;
 };
 
-/* A member of a base document, whose keys are a path's: a number finds the key
- * of its text, and the text of a number an element of an array. */
+/* Looks up a key in a base document by storage path rules: a number also
+ * matches its text as an object key, and a numeric string indexes an array. */
 struct value doc_base_get(struct value base, struct value key);
-/* The same in this world. */
+/* Looks up a key like doc_base_get(), honoring the current scope's replacements. */
 struct value doc_base_dot(const struct vm *vm, struct value base,
     struct value key);
+
+/* Returns a cursor on a rule tree node. */
 struct cursor doc_at(struct vm *vm, int32_t node);
-/* Evaluates the rule that the cursor is on, if it is on one. */
+/* Evaluates the rule under the cursor, if there is one. */
 bool doc_force(struct vm *vm, struct cursor *at);
-/* *ret is undefined without a node where there is nothing. */
+/* Moves a cursor to a member. If it does not exist, cursor_is_nothing() holds
+ * for `*ret`. */
 bool doc_dot(struct vm *vm, struct cursor at, struct value key,
     struct cursor *ret);
-/* The cursor's base document, without what iteration does not see:
- * data.system. */
+/* Returns the cursor's base document without data.system, which iteration skips. */
 struct value doc_visible(struct vm *vm, struct cursor at);
-/* Base document and rules together; *ret may be undefined. */
+/* Evaluates the full extent under a cursor: the base document merged with the
+ * rules. `*ret` may be undefined. */
 bool doc_extent(struct vm *vm, struct cursor at, struct value *ret);
 
+/* Returns true if no document exists at the cursor. */
 static inline bool
 cursor_is_nothing(struct cursor at)
 {
 	return at.node < 0 && !value_defined(at.base);
 }
 
-/* -- build.c --------------------------------------------------------------- */
+/* collection_builder.c */
 
+/* Creates a builder for an IR_BEGIN_* statement. */
 bool build_begin(struct vm *vm, enum ir_op op, struct value *ret);
+
+/* Adds a value to an array or set builder. */
 bool build_append(struct vm *vm, struct value builder, struct value v);
+
+/* Adds a pair to an object builder. A conflict is reported at `loc`. */
 bool build_insert(struct vm *vm, struct value builder, struct value key,
     struct value v, const struct ast_loc *loc);
-/* IR_INSERT_PATH and IR_INSERT_SET. */
+/* Runs IR_INSERT_PATH or IR_INSERT_SET. */
 bool build_insert_path(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt);
+
+/* Converts a builder to a value. A conflict is reported at `loc`. */
 bool build_finish(struct vm *vm, struct value builder,
     const struct ast_loc *loc, struct value *ret);
-/* IR_MAKE_ARRAY, IR_MAKE_SET, IR_MAKE_OBJECT. */
-bool build_whole(struct vm *vm, const struct frame *frame,
+/* Runs IR_MAKE_ARRAY, IR_MAKE_SET or IR_MAKE_OBJECT. */
+bool build_literal(struct vm *vm, const struct frame *frame,
     const struct ir_stmt *stmt, struct value *ret);
-/* Room for so many values; NULL = VM_HALT. */
+/* Allocates `n` values. Returns NULL to halt. */
 static inline struct value *
-build_room(struct vm *vm, uint32_t n)
+build_alloc_items(struct vm *vm, uint32_t n)
 {
 	size_t size = n * sizeof(struct value);
 	struct value *items = arena_take(vm->arena, size);
 
-	return items != NULL || !vm_room(vm, size) ? items :
+	return items != NULL || !vm_reserve(vm, size) ? items :
 						     arena_alloc(vm->arena, size);
 }
 
-/* What an item adds to the bulk of a flat collection, besides one; of a collection too
- * much for that. */
+/* Returns the size that an item adds to a flat collection beyond one unit. A
+ * nested collection yields VALUE_FLAT_MAX. */
 static inline uint32_t
-build_bulk(const struct value *item)
+build_item_size(const struct value *item)
 {
 	return item->tag < VALUE_ARRAY ? item->len / sizeof(*item) : VALUE_FLAT_MAX;
 }
 
-/* An array of `n` items, or an object: key, value, key..., whose keys are in order and
- * differ. Borrows them. */
+/* Creates an array of `n` items, or an object from alternating sorted, distinct
+ * keys and values. Borrows `items`. */
 bool build_nested(struct vm *vm, bool object, const struct value *items,
     uint32_t n, struct value *ret);
-/* The same, at once where it is flat. `bulk`: n, and what each item adds. */
+/* Creates a collection like build_nested(), with a fast path for flat ones.
+ * `bulk` is `n` plus build_item_size() of each item. */
 static inline bool
 build_sorted(struct vm *vm, bool object, const struct value *items, uint32_t n,
     uint64_t bulk, struct value *ret)
 {
 	if (bulk >= VALUE_FLAT_MAX)
 		return build_nested(vm, object, items, n, ret);
-	put(ret, value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items,
+	value_store(ret, value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items,
 	    n >> object, (unsigned)bulk));
 	return true;
 }

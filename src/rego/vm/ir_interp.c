@@ -1,15 +1,15 @@
-/* The statements. One function runs a block; it calls itself for the blocks
- * inside, as deep as the planner lets blocks nest. */
+/* The IR interpreter: a tree-walking reference evaluator. It recurses into
+ * nested blocks, whose depth the planner limits. */
 #include <assert.h>
 
 #include "rego/vm/internal.h"
 
-/* One element of a scan: what its block says to the scan's own block. */
-#define LOOP_TURN(how) \
+/* Propagates the status of one loop iteration, and charges a step. */
+#define CHECK_ITERATION(status) \
 	do { \
-		if ((how) != 0) \
-			return (how) > 0 && (how) < VM_RETURN ? (how)-1 : \
-								(how); \
+		if ((status) != 0) \
+			return (status) > 0 && (status) < VM_RETURN ? (status)-1 : \
+								(status); \
 		if (!vm_step(vm)) \
 			return VM_HALT; \
 	} while (0)
@@ -30,14 +30,15 @@ scan_element(struct frame *frame, const struct ir_stmt *stmt,
 	*member = source.items[i];
 }
 
-/* VM_NEXT when all elements were seen, else how the block was left. */
+/* Runs a scan. Returns VM_NEXT after the last element, or the status of an
+ * early exit. */
 static int
 exec_scan(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
 	struct value source = frame_get(frame, stmt->a);
 	struct scan scan = { 0 };
 	uint32_t i = 0;
-	int how;
+	int status;
 
 	if (!value_is_collection(source))
 		return VM_NEXT;
@@ -49,8 +50,8 @@ exec_scan(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	}
 	while (i < source.len) {
 		scan_element(frame, stmt, source, i);
-		how = vm_exec(vm, frame, stmt->block);
-		LOOP_TURN(how);
+		status = vm_exec(vm, frame, stmt->block);
+		CHECK_ITERATION(status);
 		i = scan.entries != NULL ? join_next(&scan) : i + 1;
 	}
 	return VM_NEXT;
@@ -72,7 +73,7 @@ set_cursor(struct frame *frame, ir_operand pair, struct cursor at)
 	frame->locals[pair + 1] = value_int(at.node);
 }
 
-/* The i-th key of a base document, or of a value that a rule made. */
+/* Returns key `i` of a collection. */
 static struct value
 base_key(struct value base, uint32_t i)
 {
@@ -104,7 +105,7 @@ exec_doc_key(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 	return vm_exec(vm, frame, stmt->block);
 }
 
-/* Keys of the base document first, then those that only rules have. */
+/* Iterates over the keys of the base document, then those that only rules define. */
 static int
 exec_doc_scan(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
@@ -112,15 +113,15 @@ exec_doc_scan(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	const struct ir_node *node;
 	struct value base;
 	uint32_t n_base;
-	int how;
+	int status;
 
 	if (!doc_force(vm, &at))
 		return VM_HALT;
 	base = doc_visible(vm, at);
 	n_base = value_is_collection(base) ? base.len : 0;
 	for (uint32_t i = 0; i < n_base; i++) {
-		how = exec_doc_key(vm, frame, stmt, at, base_key(base, i));
-		LOOP_TURN(how);
+		status = exec_doc_key(vm, frame, stmt, at, base_key(base, i));
+		CHECK_ITERATION(status);
 	}
 	if (at.node < 0)
 		return VM_NEXT;
@@ -130,8 +131,8 @@ exec_doc_scan(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 
 		if (value_defined(value_get(base, key)))
 			continue;
-		how = exec_doc_key(vm, frame, stmt, at, key);
-		LOOP_TURN(how);
+		status = exec_doc_key(vm, frame, stmt, at, key);
+		CHECK_ITERATION(status);
 	}
 	return VM_NEXT;
 }
@@ -139,39 +140,40 @@ exec_doc_scan(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 static int
 exec_with(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
-	struct world *outer = vm->world;
-	int how;
+	struct with_scope *outer = vm->scope;
+	int status;
 
 	if (stmt->with->bad_path &&
 	    !vm_fail(vm, REGO_EVAL_CONFLICT, stmt->loc, "bad document path"))
 		return VM_HALT;
-	vm->world = world_with(vm, frame, stmt->with);
-	how = vm_exec(vm, frame, stmt->block);
-	vm->world = outer;
-	return how;
+	vm->scope = with_scope_enter(vm, frame, stmt->with);
+	status = vm_exec(vm, frame, stmt->block);
+	vm->scope = outer;
+	return status;
 }
 
 static int
 exec_restore(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
-	struct world *inner = vm->world;
-	int how;
+	struct with_scope *inner = vm->scope;
+	int status;
 
 	assert(inner->parent != NULL);
-	vm->world = inner->parent;
-	how = vm_exec(vm, frame, stmt->block);
-	vm->world = inner;
-	return how;
+	vm->scope = inner->parent;
+	status = vm_exec(vm, frame, stmt->block);
+	vm->scope = inner;
+	return status;
 }
 
-/* Of a query whose rows nobody wants: may the values leave, too? */
+/* Keeps only the first value of a query, but checks the size of all values in
+ * the row. */
 static bool
 keep_value(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 {
 	if (!value_defined(vm->value) && stmt->n_args > 0)
 		vm->value = frame_get(frame, stmt->args[0]);
 	for (unsigned i = 0; i < stmt->n_args; i++)
-		if (!vm_whole(vm, frame_get(frame, stmt->args[i])))
+		if (!vm_check_result(vm, frame_get(frame, stmt->args[i])))
 			return false;
 	return true;
 }
@@ -183,14 +185,14 @@ vm_add_row(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 
 	if (vm->rows == NULL)
 		return keep_value(vm, frame, stmt);
-	if (!vm_room(vm,
+	if (!vm_reserve(vm,
 		stmt->n_args * sizeof(*values) +
 		    vm->rows->list.n * sizeof(struct vm_row)))
 		return false;
 	values = arena_array(vm->arena, stmt->n_args, sizeof(*values));
 	for (unsigned i = 0; i < stmt->n_args; i++) {
 		values[i] = frame_get(frame, stmt->args[i]);
-		if (!vm_whole(vm, values[i]))
+		if (!vm_check_result(vm, values[i]))
 			return false;
 	}
 	avec_push(vm->arena, &vm->rows->list,
@@ -233,12 +235,12 @@ assign_once(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		if (!value_defined(v)) \
 			FAIL; \
 	} while (0)
-/* What a block inside says to this one. */
-#define INSIDE(how) \
+/* Propagates the status of a nested block. */
+#define PROPAGATE_STATUS(status) \
 	do { \
-		if ((how) != 0) \
-			return (how) > 0 && (how) < VM_RETURN ? (how)-1 : \
-								(how); \
+		if ((status) != 0) \
+			return (status) > 0 && (status) < VM_RETURN ? (status)-1 : \
+								(status); \
 	} while (0)
 
 int /* tidy: dispatch loop */
@@ -247,40 +249,40 @@ vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	struct value *locals = frame->locals;
 	struct value v = VALUE_UNDEF;
 	struct cursor at;
-	int how;
+	int status;
 
 	switch ((enum ir_op)stmt->op) {
 	case IR_BLOCK:
-		how = vm_exec(vm, frame, stmt->block);
-		INSIDE(how);
+		status = vm_exec(vm, frame, stmt->block);
+		PROPAGATE_STATUS(status);
 		break;
 	case IR_BREAK:
 		return (int)stmt->n;
 	case IR_NOT:
-		how = vm_exec(vm, frame, stmt->block);
-		if (how == 1)
+		status = vm_exec(vm, frame, stmt->block);
+		if (status == 1)
 			FAIL;
-		INSIDE(how);
+		PROPAGATE_STATUS(status);
 		break;
 	case IR_SCAN:
-		how = exec_scan(vm, frame, stmt);
-		return how;
+		status = exec_scan(vm, frame, stmt);
+		return status;
 	case IR_KEYS:
 		CHECK(join_keys(vm, frame, stmt));
 		break;
 	case IR_WITH:
-		how = exec_with(vm, frame, stmt);
-		INSIDE(how);
+		status = exec_with(vm, frame, stmt);
+		PROPAGATE_STATUS(status);
 		break;
 	case IR_RESTORE:
-		how = exec_restore(vm, frame, stmt);
-		INSIDE(how);
+		status = exec_restore(vm, frame, stmt);
+		PROPAGATE_STATUS(status);
 		break;
 	case IR_TRACE:
-		how = vm_trace(vm, frame, stmt);
-		if (how == 1 && stmt->mark->kind == IR_MARK_EVERY)
+		status = vm_trace(vm, frame, stmt);
+		if (status == 1 && stmt->mark->kind == IR_MARK_EVERY)
 			FAIL;
-		INSIDE(how);
+		PROPAGATE_STATUS(status);
 		break;
 	case IR_RETURN:
 		v = GET(stmt->a);
@@ -303,14 +305,14 @@ vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 		locals[stmt->target] = v;
 		break;
 	case IR_INPUT:
-		v = vm->world->input;
+		v = vm->scope->input;
 		for (unsigned k = 0; k < stmt->n_args; k++)
 			v = value_get(v, GET(stmt->args[k]));
 		DEFINED(v);
 		locals[stmt->target] = v;
 		break;
 	case IR_DATA:
-		v = vm->world->data;
+		v = vm->scope->data;
 		for (unsigned k = 0; k < stmt->n_args; k++)
 			v = doc_base_dot(vm, v, GET(stmt->args[k]));
 		DEFINED(v);
@@ -337,15 +339,15 @@ vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 		set_cursor(frame, stmt->target, at);
 		break;
 	case IR_DOC_SCAN:
-		how = exec_doc_scan(vm, frame, stmt);
-		return how;
+		status = exec_doc_scan(vm, frame, stmt);
+		return status;
 	case IR_DOC_VALUE:
 		CHECK(doc_extent(vm, get_cursor(frame, stmt->a), &v));
 		DEFINED(v);
 		locals[stmt->target] = v;
 		break;
 	case IR_EQUAL:
-		CHECK(vm_compare(vm, GET(stmt->a), GET(stmt->b)));
+		CHECK(vm_charge_compare(vm, GET(stmt->a), GET(stmt->b)));
 		if (!value_eq(GET(stmt->a), GET(stmt->b)))
 			FAIL;
 		break;
@@ -391,7 +393,7 @@ vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	case IR_MAKE_ARRAY:
 	case IR_MAKE_SET:
 	case IR_MAKE_OBJECT:
-		CHECK(build_whole(vm, frame, stmt, &locals[stmt->target]));
+		CHECK(build_literal(vm, frame, stmt, &locals[stmt->target]));
 		break;
 	case IR_BEGIN_ARRAY:
 	case IR_BEGIN_SET:
@@ -423,14 +425,14 @@ int
 vm_exec(struct vm *vm, struct frame *frame, const struct ir_block *block)
 {
 	for (uint32_t i = 0; i < block->n; i++) {
-		int how;
+		int status;
 
 		CHECK(vm_step(vm));
-		how = vm->eval->meter == NULL ?
+		status = vm->eval->meter == NULL ?
 		    vm_exec_one(vm, frame, &block->stmts[i]) :
 		    meter_exec_one(vm, frame, &block->stmts[i]);
-		if (how != VM_NEXT)
-			return how;
+		if (status != VM_NEXT)
+			return status;
 	}
 	return 0;
 }

@@ -1,59 +1,59 @@
-/* Indexes of collections, for scans that look for equal elements: see
- * plan/join.c. One is made when the same scan of the same collection begins for
- * the second time in an evaluation, or in a batch where the collection is the data's.
- * Those of the data may also have been made beforehand: see steady.c.
+/* Hash join execution, for the scans that plan/join.c selects. An index is
+ * built when the same scan starts on the same collection for the second time in
+ * an evaluation, or in a batch for base documents. Those may also be
+ * precomputed (precompute.c).
  *
- * An index has hashes only. Where two keys share one, an element has a turn too
- * many, whose comparison then fails as it would have without an index. */
+ * An index stores only hashes. A collision causes an extra iteration, whose
+ * comparison fails as it would without the index. */
 #include "rego/bytecode/index.h"
 #include "rego/vm/internal.h"
 
 enum { JOINS_FIRST = 16, JOINS_MAX = 4096, JOIN_AHEAD = 32, JOIN_SOURCES = 4 };
 
-/* An element that has keys of this hash. Entries with the same low bits are a
- * list, by element, and stand together; entry 0 is the end of all. */
+/* An element and the hash of its keys. The entries of a bucket are contiguous
+ * and linked in element order. Entry 0 terminates all lists. */
 struct join_entry {
 	uint64_t hash;
 	uint32_t element, next;
 };
 
-/* What is known of a scan of a collection: same statement, same memory. */
-struct index {
-	const struct ir_join *join; /* NULL = free */
+/* The index of one scan over one collection, identified by address. */
+struct join_index {
+	const struct ir_join *join; /* NULL if the slot is free. */
 	struct value fixed[IR_JOIN_MAX];
-	const struct world *world; /* of a wide join, else NULL */
-	bool useless; /* a builtin fails, or there is no room */
-	struct join_entry *entries; /* NULL = not made yet */
-	const uint32_t *lists; /* the first entry of each */
-	uint32_t mask; /* lists, less one */
+	const struct with_scope *scope; /* Set only for a wide join. */
+	bool unusable; /* A builtin failed, or memory ran out. */
+	struct join_entry *entries; /* NULL until the index is built. */
+	const uint32_t *lists; /* The first entry of each bucket. */
+	uint32_t mask; /* The number of buckets minus one. */
 };
 
-/* What a builtin gave to a scan. The same operands get the same memory again, so that it
- * is the same collection. */
+/* A cached builtin result. Identical operands get the same collection again, so
+ * its index can be reused. */
 struct source {
 	const struct ir_stmt *call;
 	struct value args[BUILTIN_ARGS_MAX], result;
 };
 
-/* By hash, in the arena. When there are too many all are forgotten: most will
- * then be of collections that are not there any more. */
+/* A hash table of indexes. It is cleared when it is full, since most of the
+ * collections are no longer in use by then. */
 struct joins {
-	struct arena *arena; /* of all that belongs to them */
-	struct index *slots;
-	uint32_t n, cap; /* cap: a power of two */
+	struct arena *arena; /* Holds the table and the indexes. */
+	struct join_index *slots;
+	uint32_t n, cap; /* `cap` is a power of two. */
 	struct source sources[JOIN_SOURCES];
-	uint32_t n_sources; /* that there were; the oldest makes room */
+	uint32_t n_sources; /* The total added; the oldest is overwritten. */
 };
 
-struct join_notes {
-	struct arena *arena; /* of the entries */
+struct join_build {
+	struct arena *arena; /* Holds the entries. */
 	VEC(struct join_entry) entries;
 	uint32_t element;
 	bool failed;
 };
 
 bool
-join_excuses(struct vm *vm)
+join_suppress_error(struct vm *vm)
 {
 	if (vm->notes == NULL)
 		return false;
@@ -61,10 +61,10 @@ join_excuses(struct vm *vm)
 	return true;
 }
 
-/* -- finding an index ------------------------------------------------------ */
+/* Index lookup */
 
-static struct index *
-find_slot(const struct joins *joins, const struct index *wanted)
+static struct join_index *
+find_slot(const struct joins *joins, const struct join_index *wanted)
 {
 	const struct ir_join *join = wanted->join;
 	uint64_t hash = (uint64_t)(uintptr_t)join;
@@ -72,16 +72,16 @@ find_slot(const struct joins *joins, const struct index *wanted)
 	for (uint32_t i = 0; i < join->n_fixed; i++)
 		hash = index_mix(hash, (uint64_t)wanted->fixed[i].i);
 	for (;; hash++) {
-		struct index *slot = &joins->slots[hash & (joins->cap - 1)];
+		struct join_index *slot = &joins->slots[hash & (joins->cap - 1)];
 		uint32_t same = 0;
 
 		if (slot->join == NULL)
 			return slot;
 		while (slot->join == join && same < join->n_fixed &&
-		    is_same(slot->fixed[same], wanted->fixed[same]))
+		    value_is_identical(slot->fixed[same], wanted->fixed[same]))
 			same++;
 		if (slot->join == join && same == join->n_fixed &&
-		    slot->world == wanted->world)
+		    slot->scope == wanted->scope)
 			return slot;
 	}
 }
@@ -95,12 +95,12 @@ joins_new(struct arena *arena)
 	return joins;
 }
 
-/* Where the index of this scan is, or will be. */
+/* Returns the table that holds the index of this join. */
 static struct joins *
 joins_for(struct vm *vm, const struct ir_join *join)
 {
 	if (vm->eval->batch != NULL && join->lasts &&
-	    vm->world->shadows == NULL)
+	    vm->scope->shadows == NULL)
 		return batch_joins(vm->eval->batch);
 	if (vm->joins == NULL)
 		vm->joins = joins_new(vm->arena);
@@ -130,42 +130,46 @@ grow(struct joins *joins)
 	}
 }
 
-/* The index of this scan; NULL where it begins for the first time. */
-static struct index *
+/* Returns the index slot of a scan. On first use, it only creates the slot and
+ * returns NULL. */
+static struct join_index *
 find_index(const struct vm *vm, struct joins *joins, const struct frame *frame,
     const struct ir_join *join)
 {
-	struct index wanted, *slot; /* most of it is not needed */
+	struct join_index wanted, *slot; /* Only the key fields are initialized. */
 
 	wanted.join = join;
-	wanted.world = join->wide ? vm->world : NULL;
+	wanted.scope = join->wide ? vm->scope : NULL;
 	for (uint32_t i = 0; i < join->n_fixed; i++)
 		wanted.fixed[i] = frame_get(frame, join->fixed[i]);
 	grow(joins);
 	slot = find_slot(joins, &wanted);
 	if (slot->join != NULL)
 		return slot;
-	*slot = (struct index){ .join = join, .world = wanted.world };
+	*slot = (struct join_index){ .join = join, .scope = wanted.scope };
 	memcpy(slot->fixed, wanted.fixed, join->n_fixed * sizeof(*slot->fixed));
 	joins->n++;
 	return NULL;
 }
 
-/* The same where it was made beforehand, else NULL. */
-static struct index *
-find_steady(const struct vm *vm, struct value source, const struct ir_join *join)
+/* Returns the precomputed index of a scan, or NULL. */
+static struct join_index *
+find_precomputed(const struct vm *vm, struct value source,
+    const struct ir_join *join)
 {
 	const struct rego_batch *batch = join->lasts && vm->eval->steady != NULL ?
-	    steady_batch(vm) : NULL;
-	struct index *slot = batch == NULL || batch_joins(batch)->n == 0 ? NULL :
-	    find_slot(batch_joins(batch), &(struct index){ join, { source } });
+	    precomputed_batch(vm) : NULL;
+	struct join_index *slot = batch == NULL || batch_joins(batch)->n == 0 ?
+	    NULL :
+	    find_slot(batch_joins(batch),
+		&(struct join_index){ join, { source } });
 
 	return slot != NULL && slot->entries != NULL ? slot : NULL;
 }
 
-/* -- making one ------------------------------------------------------------ */
+/* Build phase */
 
-/* Long keys are paid for, as builtins that read them are. */
+/* Hashes the keys, charging fuel for long ones as builtins do. */
 static bool
 hash_keys(struct vm *vm, const struct frame *frame, const ir_operand *keys,
     uint32_t n, uint64_t *ret)
@@ -189,7 +193,7 @@ hash_keys(struct vm *vm, const struct frame *frame, const ir_operand *keys,
 bool
 join_keys(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 {
-	struct join_notes *notes = vm->notes;
+	struct join_build *notes = vm->notes;
 	struct join_entry entry = { .element = notes->element };
 
 	if (notes->failed)
@@ -207,32 +211,32 @@ join_keys(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 	return true;
 }
 
-/* Sorts the entries into lists, from the last to the first, so that a list has its
- * elements in order. */
+/* Sorts the entries into buckets with a counting sort. It fills backwards to
+ * keep each bucket in element order. */
 static void
-make_lists(struct index *index, struct join_notes *notes)
+sort_into_buckets(struct join_index *index, struct join_build *notes)
 {
-	struct join_entry *entries = notes->entries.items, *noted;
+	struct join_entry *entries = notes->entries.items, *unsorted;
 	uint32_t n = (uint32_t)notes->entries.n, mask = 0, *lists, *ends;
 
 	while (mask < n - 1)
 		mask = 2 * mask + 1;
 	lists = arena_zalloc(notes->arena, (mask + 1) * sizeof(*lists));
 	ends = mem_calloc(mask + 1, sizeof(*ends));
-	noted = memcpy(mem_alloc(n * sizeof(*noted)), entries,
-	    n * sizeof(*noted));
+	unsorted = memcpy(mem_alloc(n * sizeof(*unsorted)), entries,
+	    n * sizeof(*unsorted));
 	for (uint32_t i = 1; i < n; i++)
-		ends[noted[i].hash & mask]++;
+		ends[unsorted[i].hash & mask]++;
 	for (uint32_t i = 0, end = 1; i <= mask; i++)
 		ends[i] = end += ends[i];
 	for (uint32_t i = n; i-- > 1;) {
-		uint32_t list = noted[i].hash & mask, at = --ends[list];
+		uint32_t list = unsorted[i].hash & mask, at = --ends[list];
 
-		entries[at] = noted[i];
+		entries[at] = unsorted[i];
 		entries[at].next = lists[list];
 		lists[list] = at;
 	}
-	mem_free(noted);
+	mem_free(unsorted);
 	mem_free(ends);
 	index->entries = entries;
 	index->lists = lists;
@@ -240,32 +244,31 @@ make_lists(struct index *index, struct join_notes *notes)
 }
 
 static bool
-make_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    struct value source, struct arena *arena, struct index *index)
+build_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
+    struct value source, struct arena *arena, struct join_index *index)
 {
-	struct join_notes notes = { .arena = arena }, *outer = vm->notes;
-	int how = 0;
+	struct join_build notes = { .arena = arena }, *outer = vm->notes;
+	int status = 0;
 
 	avec_push(arena, &notes.entries, ((struct join_entry){ 0 }));
 	vm->notes = &notes;
-	vm->ctx.print = NULL; /* the first scan has printed it */
-	for (uint32_t i = 0; i < source.len && how != VM_HALT && !notes.failed;
+	vm->ctx.print = NULL; /* The first scan has already printed. */
+	for (uint32_t i = 0; i < source.len && status != VM_HALT && !notes.failed;
 	     i++) {
 		notes.element = i;
 		scan_element(frame, stmt, source, i);
-		how = vm_exec(vm, frame, index->join->keys);
+		status = vm_exec(vm, frame, index->join->keys);
 	}
 	vm->notes = outer;
 	vm->ctx.print = outer == NULL ? vm->eval->print : NULL;
-	if (how == VM_HALT)
+	if (status == VM_HALT)
 		return false;
-	index->useless = notes.failed;
+	index->unusable = notes.failed;
 	if (!notes.failed)
-		make_lists(index, &notes);
+		sort_into_buckets(index, &notes);
 	return true;
 }
 
-/* The statement before the scan reads its collection. */
 bool
 join_prepare(struct vm *vm, const struct ir_func *func,
     const struct ir_stmt *scan)
@@ -275,46 +278,46 @@ join_prepare(struct vm *vm, const struct ir_func *func,
 		.locals = arena_zalloc(vm->arena,
 		    func->n_locals * sizeof(struct value)) };
 	const struct value *source = &frame.locals[scan->a];
-	struct index *index;
+	struct join_index *index;
 
 	if (vm_exec_one(vm, &frame, scan - 1) != VM_NEXT ||
 	    !value_is_collection(*source) || source->len < VM_JOIN_MIN)
 		return vm->failure == OK;
-	/* The first time that only notes it. */
+	/* The first lookup only creates the slot. */
 	IGNORE_RESULT(find_index(vm, joins, &frame, scan->join));
 	index = find_index(vm, joins, &frame, scan->join);
 	return index == NULL ||
-	    make_index(vm, &frame, scan, *source, joins->arena, index);
+	    build_index(vm, &frame, scan, *source, joins->arena, index);
 }
 
-/* -- using it -------------------------------------------------------------- */
+/* Probe phase */
 
-/* Runs what is common to all elements: `*ret_holds` is false where it fails, so
- * that no element needs a turn. `*ret_known` is false where a builtin did: then
- * each has one, and the error is as it would be. */
+/* Runs the loop-invariant statements. Clears `*ret_holds` if they fail, so no
+ * element matches. Clears `*ret_known` if a builtin raised an error, so the
+ * full scan must reproduce it. */
 static bool
 run_common(struct vm *vm, struct frame *frame, const struct ir_join *join,
     bool *ret_known, bool *ret_holds)
 {
-	struct join_notes notes = { 0 }, *outer = vm->notes;
-	int how;
+	struct join_build notes = { 0 }, *outer = vm->notes;
+	int status;
 
 	*ret_known = *ret_holds = true;
 	if (join->common == NULL)
 		return true;
 	vm->notes = &notes;
-	how = vm_exec(vm, frame, join->common);
+	status = vm_exec(vm, frame, join->common);
 	vm->notes = outer;
 	*ret_known = !notes.failed;
-	*ret_holds = how == 1;
-	return how != VM_HALT;
+	*ret_holds = status == 1;
+	return status != VM_HALT;
 }
 
-/* The elements of a list are anywhere in memory. Here the first ones are asked for
- * together, with their first and last keys; in their turns each would wait for
- * its own, line after line. A call of it gcc would drop, as one that does nothing. */
+/* Prefetches the first and last keys of the first candidates, so that their
+ * cache misses overlap. It must be inlined, because GCC removes a call that has
+ * no side effects. */
 static ALWAYS_INLINE void
-fetch_ahead(const struct scan *scan, struct value source)
+prefetch_candidates(const struct scan *scan, struct value source)
 {
 	const struct join_entry *entry = &scan->entries[scan->next];
 
@@ -332,23 +335,25 @@ fetch_ahead(const struct scan *scan, struct value source)
 	}
 }
 
-/* The keys of a wide one may make other indexes, which move this one, and use the locals
- * of what is common. NULL = VM_HALT. */
-static struct index *
-make_wanted(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    struct value source, struct index *index)
+/* Builds an index and stores it. The keys of a wide join may build other
+ * indexes, which moves this one, and may overwrite the loop-invariant locals.
+ * Returns NULL to halt. */
+static struct join_index *
+build_and_store_index(struct vm *vm, struct frame *frame,
+    const struct ir_stmt *stmt, struct value source, struct join_index *index)
 {
 	struct joins *joins = joins_for(vm, stmt->join);
-	struct index made = *index;
+	struct join_index built = *index;
 	bool known, holds;
 
-	if (!make_index(vm, frame, stmt, source, joins->arena, &made) ||
-	    (made.join->wide && !run_common(vm, frame, made.join, &known, &holds)))
+	if (!build_index(vm, frame, stmt, source, joins->arena, &built) ||
+	    (built.join->wide &&
+		!run_common(vm, frame, built.join, &known, &holds)))
 		return NULL;
 	grow(joins);
-	index = find_slot(joins, &made);
+	index = find_slot(joins, &built);
 	joins->n += index->join == NULL;
-	*index = made;
+	*index = built;
 	return index;
 }
 
@@ -358,12 +363,13 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 {
 	static const struct join_entry end = { 0 };
 	const struct ir_join *join = stmt->join;
-	struct index *index;
+	struct join_index *index;
 	bool known, holds;
 
-	/* In such worlds documents and builtins are not what they seem. */
-	if (vm->world->merges != NULL ||
-	    (join->calls && vm->world->mocks != NULL))
+	/* In these scopes, documents or builtins do not depend on their
+	 * operands alone. */
+	if (vm->scope->merges != NULL ||
+	    (join->calls && vm->scope->mocks != NULL))
 		return true;
 	if (!run_common(vm, frame, join, &known, &holds))
 		return false;
@@ -373,22 +379,22 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		scan->entries = &end;
 		return true;
 	}
-	index = find_steady(vm, source, join);
+	index = find_precomputed(vm, source, join);
 	if (index == NULL)
 		index = find_index(vm, joins_for(vm, join), frame, join);
-	if (index == NULL || index->useless)
+	if (index == NULL || index->unusable)
 		return true;
 	if (index->entries == NULL)
-		index = make_wanted(vm, frame, stmt, source, index);
+		index = build_and_store_index(vm, frame, stmt, source, index);
 	if (index == NULL)
 		return false;
-	if (index->useless)
+	if (index->unusable)
 		return true;
 	if (!hash_keys(vm, frame, join->wanted, join->n_wanted, &scan->hash))
 		return false;
 	scan->entries = index->entries;
 	scan->next = index->lists[scan->hash & index->mask];
-	fetch_ahead(scan, source);
+	prefetch_candidates(scan, source);
 	return true;
 }
 
@@ -426,7 +432,7 @@ join_next(struct scan *scan)
 
 	while (scan->next != 0) {
 		entry = &scan->entries[scan->next];
-		/* An element can have the same keys several times. */
+		/* An element can have the same keys repeatedly. */
 		if (element != UINT32_MAX && entry->element != element)
 			break;
 		if (entry->hash == scan->hash)

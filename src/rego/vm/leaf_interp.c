@@ -1,52 +1,53 @@
-/* Runs straight rules, which code/straight.h explains.
+/* The interpreter for leaf rules, which bytecode/leaf.h describes.
  *
- * Each instruction is a function that returns the one to go on at. It has a quick way for
- * the commonest operands, the same that compiled rules have; all others go to slowly(),
- * which is what the instruction means. */
+ * Each instruction is a function that returns the next instruction. It has a
+ * fast path for common operands, and leaves all others to slow_path(), which
+ * defines its semantics. */
 #include "rego/vm/leaf_interp.h"
 
 #include "rego/vm/small.h"
 
-/* Of an input without slots all paths are followed first, though the rule may end before it
- * needs them. More would take longer than an evaluation takes to set up. */
+/* Without slots, all input paths are read up front, even if the rule ends
+ * early. With more paths than this, setting up the VM is faster. */
 enum { PATHS_MAX = 16 };
 
-static const struct straight_instr giving_up = { .op = STRAIGHT_GIVE_UP };
+static const struct leaf_instr bail_out = { .op = LEAF_GIVE_UP };
 
 static inline const struct value *
-get(const struct straight_run *r, struct straight_operand operand)
+get(const struct leaf_run *r, struct leaf_operand operand)
 {
 	return (const struct value *)(const void *)(r->bases[operand.base] + operand.at);
 }
 
 static inline struct value *
-target_of(struct straight_run *r, const struct straight_instr *in)
+get_target(struct leaf_run *r, const struct leaf_instr *in)
 {
 	return (struct value *)(void *)((char *)r->locals + in->target);
 }
 
-static inline const struct straight_instr *
-next_if(const struct straight_run *r, const struct straight_instr *in, bool holds)
+static inline const struct leaf_instr *
+next_if(const struct leaf_run *r, const struct leaf_instr *in, bool holds)
 {
 	return holds ? in + 1 : r->instrs + in->fail;
 }
 
-/* -- the slow ways --------------------------------------------------------- */
+/* Slow paths */
 
-/* Of a result, which has to be no larger than its operands may be. */
-static const struct straight_instr *
-next_if_small(const struct straight_instr *in, enum err e, struct value v)
+/* Continues if the result is a small number, and bails out otherwise. */
+static const struct leaf_instr *
+next_if_small(const struct leaf_instr *in, enum err e, struct value v)
 {
-	return e == OK && is_small_number(v) ? in + 1 : &giving_up;
+	return e == OK && is_small_number(v) ? in + 1 : &bail_out;
 }
 
-/* Puts the operands behind each other, each behind its key if there are some. Returns their
- * bulk as build_bulk() counts it, or more where one is undefined. */
+/* Copies the operands to `items`, interleaved with their keys for an object.
+ * Returns their size as build_item_size() counts it, or more if one is
+ * undefined. */
 static ALWAYS_INLINE uint64_t
-gather(const struct straight_run *r, const struct straight_instr *in, bool object,
+gather(const struct leaf_run *r, const struct leaf_instr *in, bool object,
     struct value *items)
 {
-	const struct straight_operand *arg = in->args, *end = arg + in->n_args;
+	const struct leaf_operand *arg = in->args, *end = arg + in->n_args;
 	const struct value *key = in->keys;
 	uint64_t bulk = in->bulk;
 
@@ -61,10 +62,10 @@ gather(const struct straight_run *r, const struct straight_instr *in, bool objec
 	return bulk;
 }
 
-static const struct straight_instr *
-make_slowly(struct straight_run *r, const struct straight_instr *in)
+static const struct leaf_instr *
+build_slow_path(struct leaf_run *r, const struct leaf_instr *in)
 {
-	bool object = in->op == STRAIGHT_OBJECT;
+	bool object = in->op == LEAF_OBJECT;
 	struct value *items = arena_array(r->arena, (size_t)in->n_args << object,
 	    sizeof(*items));
 	struct value v;
@@ -72,77 +73,78 @@ make_slowly(struct straight_run *r, const struct straight_instr *in)
 	gather(r, in, object, items);
 	v = object ? value_object_sorted((const void *)items, in->n_args) :
 		     value_array(items, in->n_args);
-	*target_of(r, in) = v;
-	return value_bulk(v) <= STRAIGHT_BULK_MAX && value_depth(v) <= VM_NESTED_MAX ?
-	    in + 1 : &giving_up;
+	*get_target(r, in) = v;
+	return value_bulk(v) <= LEAF_BULK_MAX && value_depth(v) <= VM_NESTED_MAX ?
+	    in + 1 : &bail_out;
 }
 
-/* Of operands that have values. */
-static const struct straight_instr *
-compute(struct straight_run *r, const struct straight_instr *in, struct value a,
+/* Runs an instruction whose operands are defined. */
+static const struct leaf_instr *
+compute(struct leaf_run *r, const struct leaf_instr *in, struct value a,
     struct value b)
 {
-	struct value *to = target_of(r, in);
+	struct value *to = get_target(r, in);
 	enum err e;
 
-	switch ((enum straight_op)in->op) {
-	case STRAIGHT_ABOVE:
-	case STRAIGHT_BELOW:
-	case STRAIGHT_COMPARE:
+	switch ((enum leaf_op)in->op) {
+	case LEAF_ABOVE:
+	case LEAF_BELOW:
+	case LEAF_COMPARE:
 		if (!is_small_scalar(a) || !is_small_scalar(b))
 			break;
-		return next_if(r, in, is_in_order(in->how, value_cmp(a, b), 0));
-	case STRAIGHT_EITHER:
+		return next_if(r, in, is_in_order(in->mode, value_cmp(a, b), 0));
+	case LEAF_EITHER:
 		if (!is_small_scalar(a) || !is_small_scalar(b))
 			break;
-		*to = is_extreme(b, a, in->how) ? b : a;
+		*to = is_extreme(b, a, in->mode) ? b : a;
 		return in + 1;
-	case STRAIGHT_MEMBER:
-		if (!is_among_few(&a, &b))
+	case LEAF_MEMBER:
+		if (!can_search_inline(&a, &b))
 			break;
 		return next_if(r, in, is_member(&a, &b));
-	case STRAIGHT_ARITH:
+	case LEAF_ARITH:
 		if (!is_small_number(a) || !is_small_number(b))
 			break;
-		e = value_arith(r->arena, (enum value_arith)in->how, a, b, to, NULL);
+		e = value_arith(r->arena, (enum value_arith)in->mode, a, b, to, NULL);
 		return next_if_small(in, e, *to);
-	case STRAIGHT_ROUND:
+	case LEAF_ROUND:
 		if (!is_small_number(a))
 			break;
-		e = value_round(r->arena, (enum value_rounding)in->how, a, to, NULL);
+		e = value_round(r->arena, (enum value_rounding)in->mode, a, to, NULL);
 		return next_if_small(in, e, *to);
-	case STRAIGHT_ARRAY:
-	case STRAIGHT_OBJECT:
-		return make_slowly(r, in);
+	case LEAF_ARRAY:
+	case LEAF_OBJECT:
+		return build_slow_path(r, in);
 	default:
 		break;
 	}
-	return &giving_up;
+	return &bail_out;
 }
 
-static __attribute__((noinline)) const struct straight_instr *
-slowly(struct straight_run *r, const struct straight_instr *in)
+static __attribute__((noinline)) const struct leaf_instr *
+slow_path(struct leaf_run *r, const struct leaf_instr *in)
 {
-	struct straight_operand pair[2];
+	struct leaf_operand pair[2];
 	unsigned n;
-	const struct straight_operand *reads = straight_reads(in, pair, &n);
+	const struct leaf_operand *reads = leaf_reads(in, pair, &n);
 
 	for (unsigned i = 0; i < n; i++) {
 		const struct value *v = get(r, reads[i]);
 
 		if (!value_defined(*v))
-			return value_is_missing(*v) ? next_if(r, in, false) : &giving_up;
+			return value_is_missing(*v) ? next_if(r, in, false) :
+						      &bail_out;
 	}
 	if (reads != pair)
 		return compute(r, in, VALUE_UNDEF, VALUE_UNDEF);
 	return compute(r, in, *get(r, in->a), *get(r, reads[n - 1]));
 }
 
-/* -- the instructions ------------------------------------------------------ */
+/* Instructions */
 
 #define INSTRUCTION(name) \
-	static ALWAYS_INLINE const struct straight_instr *run_##name( \
-	    struct straight_run *r, const struct straight_instr *in)
+	static ALWAYS_INLINE const struct leaf_instr *run_##name( \
+	    struct leaf_run *r, const struct leaf_instr *in)
 
 INSTRUCTION(jump)
 {
@@ -151,13 +153,13 @@ INSTRUCTION(jump)
 
 INSTRUCTION(move)
 {
-	*target_of(r, in) = *get(r, in->a);
+	*get_target(r, in) = *get(r, in->a);
 	return next_if(r, in, false);
 }
 
 INSTRUCTION(has)
 {
-	return value_defined(*get(r, in->a)) ? in + 1 : slowly(r, in);
+	return value_defined(*get(r, in->a)) ? in + 1 : slow_path(r, in);
 }
 
 INSTRUCTION(lacks)
@@ -169,7 +171,8 @@ INSTRUCTION(holds)
 {
 	const struct value *a = get(r, in->a);
 
-	return value_defined(*a) ? next_if(r, in, a->tag != VALUE_FALSE) : slowly(r, in);
+	return value_defined(*a) ? next_if(r, in, a->tag != VALUE_FALSE) :
+				   slow_path(r, in);
 }
 
 INSTRUCTION(above)
@@ -177,7 +180,7 @@ INSTRUCTION(above)
 	const struct value *a = get(r, in->a);
 
 	if (!packed_is_fixed_point(packed_load(a)))
-		return slowly(r, in);
+		return slow_path(r, in);
 	return next_if(r, in, a->i >= in->least[a->extent]);
 }
 
@@ -186,7 +189,7 @@ INSTRUCTION(below)
 	const struct value *a = get(r, in->a);
 
 	if (!packed_is_fixed_point(packed_load(a)))
-		return slowly(r, in);
+		return slow_path(r, in);
 	return next_if(r, in, a->i < in->least[a->extent]);
 }
 
@@ -196,8 +199,8 @@ INSTRUCTION(compare)
 	int64_t x, y;
 
 	if (!packed_align(packed_load(a), packed_load(b), &x, &y))
-		return slowly(r, in);
-	return next_if(r, in, is_in_order(in->how, x, y));
+		return slow_path(r, in);
+	return next_if(r, in, is_in_order(in->mode, x, y));
 }
 
 INSTRUCTION(text)
@@ -206,25 +209,26 @@ INSTRUCTION(text)
 	const struct value *end = text + in->n_args;
 
 	do {
-		if (is_text(a, text))
+		if (is_string_eq(a, text))
 			return in + 1;
 	} while (++text < end);
-	return value_defined(*a) ? next_if(r, in, false) : slowly(r, in);
+	return value_defined(*a) ? next_if(r, in, false) : slow_path(r, in);
 }
 
 INSTRUCTION(other_text)
 {
 	const struct value *a = get(r, in->a);
 
-	return value_defined(*a) ? next_if(r, in, !is_text(a, in->keys)) : slowly(r, in);
+	return value_defined(*a) ? next_if(r, in, !is_string_eq(a, in->keys)) :
+				   slow_path(r, in);
 }
 
 INSTRUCTION(member)
 {
 	const struct value *a = get(r, in->a), *b = get(r, in->b);
 
-	if (a->tag != VALUE_STRING || !is_among_few(a, b))
-		return slowly(r, in);
+	if (a->tag != VALUE_STRING || !can_search_inline(a, b))
+		return slow_path(r, in);
 	return next_if(r, in, is_member(a, b));
 }
 
@@ -232,16 +236,17 @@ INSTRUCTION(affix)
 {
 	const struct value *a = get(r, in->a), *b = get(r, in->b);
 
-	if (!are_small_texts(a, b))
-		return slowly(r, in);
-	return next_if(r, in, has_affix(a, b, in->how));
+	if (!are_short_strings(a, b))
+		return slow_path(r, in);
+	return next_if(r, in, has_affix(a, b, in->mode));
 }
 
 INSTRUCTION(type)
 {
 	const struct value *a = get(r, in->a);
 
-	return value_defined(*a) ? next_if(r, in, is_of_type(a, in->how)) : slowly(r, in);
+	return value_defined(*a) ? next_if(r, in, is_of_type(a, in->mode)) :
+				   slow_path(r, in);
 }
 
 INSTRUCTION(arith)
@@ -250,15 +255,15 @@ INSTRUCTION(arith)
 	int64_t x;
 
 	if (a->tag != VALUE_INT || b->tag != VALUE_INT ||
-	    !find_sum((enum value_arith)in->how, a->i, b->i, &x))
-		return slowly(r, in);
-	put(target_of(r, in), value_int(x));
+	    !checked_int_arith((enum value_arith)in->mode, a->i, b->i, &x))
+		return slow_path(r, in);
+	value_store(get_target(r, in), value_int(x));
 	return in + 1;
 }
 
 INSTRUCTION(round)
 {
-	return slowly(r, in);
+	return slow_path(r, in);
 }
 
 INSTRUCTION(count)
@@ -266,8 +271,8 @@ INSTRUCTION(count)
 	const struct value *a = get(r, in->a);
 
 	if (!value_is_collection(*a))
-		return slowly(r, in);
-	put(target_of(r, in), value_int(a->len));
+		return slow_path(r, in);
+	value_store(get_target(r, in), value_int(a->len));
 	return in + 1;
 }
 
@@ -276,14 +281,15 @@ INSTRUCTION(either)
 	const struct value *a = get(r, in->a), *b = get(r, in->b);
 
 	if (a->tag != VALUE_INT || b->tag != VALUE_INT)
-		return slowly(r, in);
-	put(target_of(r, in), value_int(int_min_max(in->how, a->i, b->i)));
+		return slow_path(r, in);
+	value_store(get_target(r, in),
+	    value_int(int_min_max(in->mode, a->i, b->i)));
 	return in + 1;
 }
 
-/* Of the operands from one to before another. */
+/* Multiplies the operands from `from` to `to` - 1. */
 static ALWAYS_INLINE double
-product(const struct straight_run *r, const struct straight_instr *in, size_t from,
+product(const struct leaf_run *r, const struct leaf_instr *in, size_t from,
     size_t to)
 {
 	double x = 1;
@@ -293,15 +299,15 @@ product(const struct straight_run *r, const struct straight_instr *in, size_t fr
 	return x;
 }
 
-/* What is undefined is no factor, so the exact way sees it. */
+/* An undefined factor becomes NaN, which selects the exact path. */
 INSTRUCTION(near_round)
 {
 	int64_t x;
 
-	if (!approx_round(in->how, product(r, in, 0, in->n_above) /
+	if (!approx_round(in->mode, product(r, in, 0, in->n_above) /
 	    product(r, in, in->n_above, in->n_args), &x))
 		return next_if(r, in, false);
-	put(target_of(r, in), value_int(x));
+	value_store(get_target(r, in), value_int(x));
 	return in + 1;
 }
 
@@ -312,22 +318,23 @@ INSTRUCTION(near_compare)
 
 	if (!approx_differ(above, below))
 		return next_if(r, in, false);
-	put(target_of(r, in),
-	    value_bool((in->how & (above < below ? CODE_LESS : CODE_MORE)) != 0));
+	value_store(get_target(r, in),
+	    value_bool((in->mode & (above < below ? CODE_LESS : CODE_MORE)) != 0));
 	return in + 1;
 }
 
-static ALWAYS_INLINE const struct straight_instr *
-make(struct straight_run *r, const struct straight_instr *in, bool object)
+static ALWAYS_INLINE const struct leaf_instr *
+make(struct leaf_run *r, const struct leaf_instr *in, bool object)
 {
 	struct value *items = arena_alloc(r->arena,
 	    ((size_t)in->n_args << object) * sizeof(*items));
 	uint64_t bulk = gather(r, in, object, items);
 
 	if (bulk >= VALUE_FLAT_MAX)
-		return slowly(r, in);
-	put(target_of(r, in), value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items,
-	    in->n_args, (unsigned)bulk));
+		return slow_path(r, in);
+	value_store(get_target(r, in),
+	    value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items, in->n_args,
+		(unsigned)bulk));
 	return in + 1;
 }
 
@@ -341,14 +348,14 @@ INSTRUCTION(object)
 	return make(r, in, true);
 }
 
-/* -- rules ----------------------------------------------------------------- */
+/* Entry points */
 
 bool
-straight_run_from(struct straight_run *r, const struct straight_instr *in,
+leaf_run_from(struct leaf_run *r, const struct leaf_instr *in,
     struct value *ret)
 {
 	static const void *const labels[] = {
-#define X(NAME, name, reads, text) [STRAIGHT_##NAME] = &&do_##name,
+#define X(NAME, name, reads, text) [LEAF_##NAME] = &&do_##name,
 #include "rego/bytecode/leaf.def"
 #undef X
 	};
@@ -365,10 +372,10 @@ straight_run_from(struct straight_run *r, const struct straight_instr *in,
 do_return:
 	a = get(r, in->a);
 	if (!value_defined(*a)) {
-		in = slowly(r, in);
+		in = slow_path(r, in);
 		goto *labels[in->op];
 	}
-	if (!value_is_flat(*a) && value_bulk(*a) > STRAIGHT_BULK_MAX)
+	if (!value_is_flat(*a) && value_bulk(*a) > LEAF_BULK_MAX)
 		return false;
 	*ret = *a;
 	return true;
@@ -380,23 +387,25 @@ do_give_up:
 }
 
 bool
-straight_run_without_slots(const struct straight *straight, struct value input,
+leaf_run_without_slots(const struct leaf *leaf, struct value input,
     struct arena *arena, struct value *ret)
 {
-	const struct ir_input *paths = straight->program->inputs.items;
-	uint8_t *places = arena_hints(arena, ARENA_HINTS_EVAL) + CODE_PLACES - PATHS_MAX;
+	const struct ir_input *paths = leaf->program->inputs.items;
+	uint8_t *key_cache = arena_hints(arena, ARENA_HINTS_EVAL) +
+	    CODE_KEY_CACHE_SIZE - PATHS_MAX;
 	struct value slots[VALUE_SLOTS];
 
-	if (straight->n_slots > PATHS_MAX)
+	if (leaf->n_slots > PATHS_MAX)
 		return false;
 	slots[VALUE_NO_SLOT] = input;
-	for (size_t i = 0; i < straight->n_slots; i++) {
-		size_t slot = straight->slots[i];
+	for (size_t i = 0; i < leaf->n_slots; i++) {
+		size_t slot = leaf->slots[i];
 		const struct ir_input *path = &paths[slot - 1];
 
-		slots[slot] = member(&slots[path->parent], &path->key, &places[i]);
+		slots[slot] = member(&slots[path->parent], &path->key,
+		    &key_cache[i]);
 		if (!value_defined(slots[slot]))
 			slots[slot] = VALUE_MISSING;
 	}
-	return straight_run(straight, slots, arena, ret);
+	return leaf_run(leaf, slots, arena, ret);
 }

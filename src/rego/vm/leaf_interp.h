@@ -1,64 +1,69 @@
-/* How a query is answered by a straight rule (code/straight.h). It stands here, since to
- * call a function more would take a tenth of the time. */
+/* The fast path that evaluates a leaf rule (bytecode/leaf.h) without the VM. It
+ * is inline, because one more call would add 10% to the time. */
 #pragma once
 
 #include "rego/bytecode/leaf.h"
 #include "rego/vm/internal.h"
 
-/* Bytes that are more than any straight rule takes; no value that it has is too much for such
- * a limit either. */
-enum { STRAIGHT_MEMORY = 1 << 20 };
+/* An upper bound on the bytes that a leaf rule allocates, and on the size of
+ * its values. */
+enum { LEAF_MEMORY = 1 << 20 };
 
-struct straight_run {
-	const char *bases[STRAIGHT_BASES];
-	const struct straight_instr *instrs;
+/* Runs a leaf rule on filled slots, allocating in `arena`. Returns false if it
+ * bails out. */
+struct leaf_run {
+	const char *bases[LEAF_BASES];
+	const struct leaf_instr *instrs;
 	struct arena *arena;
-	struct value locals[STRAIGHT_LOCALS];
+	struct value locals[LEAF_LOCALS];
 };
 
-/* Both are false where the rule gives up. */
-bool straight_run_from(struct straight_run *r, const struct straight_instr *in,
+/* Runs a leaf rule from instruction `in`. Returns false if it bails out. */
+bool leaf_run_from(struct leaf_run *r, const struct leaf_instr *in,
     struct value *ret);
-bool straight_run_without_slots(const struct straight *straight, struct value input,
+
+/* Fills the input slots from `input` and runs a leaf rule. Returns false if it
+ * bails out. */
+bool leaf_run_without_slots(const struct leaf *leaf, struct value input,
     struct arena *arena, struct value *ret);
 
 static ALWAYS_INLINE bool
-straight_run(const struct straight *straight, const struct value *slots,
+leaf_run(const struct leaf *leaf, const struct value *slots,
     struct arena *arena, struct value *ret)
 {
-	struct straight_run r;
+	struct leaf_run r;
 
-	r.bases[STRAIGHT_CONSTANT] = (const char *)straight->constants;
-	r.bases[STRAIGHT_SLOT] = (const char *)slots;
-	r.bases[STRAIGHT_LOCAL] = (const char *)r.locals;
-	r.instrs = straight->instrs;
+	r.bases[LEAF_CONSTANT] = (const char *)leaf->constants;
+	r.bases[LEAF_SLOT] = (const char *)slots;
+	r.bases[LEAF_LOCAL] = (const char *)r.locals;
+	r.instrs = leaf->instrs;
 	r.arena = arena;
-	return straight_run_from(&r, r.instrs, ret);
+	return leaf_run_from(&r, r.instrs, ret);
 }
 
-/* Would an evaluation have no limit in its way, and nothing else to tell? Limits that are 0
- * become the largest numbers here. */
+/* Returns true if no limit or option requires the VM. Subtracting 1 turns a
+ * limit of 0, the default, into the maximum. */
 static inline bool
-straight_may_run(const struct rego_eval *eval, const struct arena *arena)
+leaf_is_allowed(const struct rego_eval *eval, const struct arena *arena)
 {
 	return LIKELY(!eval->plain) && LIKELY(eval->nondet_used == NULL) &&
-	    LIKELY(eval->limits.depth - 1 >= CODE_SPLICE_DEPTH) &&
-	    LIKELY(eval->limits.memory - 1 >= arena->bytes + STRAIGHT_MEMORY) &&
+	    LIKELY(eval->limits.depth - 1 >= CODE_INLINE_DEPTH) &&
+	    LIKELY(eval->limits.memory - 1 >= arena->bytes + LEAF_MEMORY) &&
 	    LIKELY(!vm_is_cancelled(eval));
 }
 
-/* The value of the rule, as vm_run_value() has it of a query for that. False where that has
- * to be asked instead. */
+/* Evaluates a leaf rule with the result of vm_run_value(). Returns false if the
+ * caller must use that function instead. */
 static ALWAYS_INLINE bool
-straight_answer(const struct straight *straight, const struct rego_eval *eval,
+leaf_eval(const struct leaf *leaf, const struct rego_eval *eval,
     struct arena *arena, struct value *ret)
 {
-	if (!straight_may_run(eval, arena) ||
+	if (!leaf_is_allowed(eval, arena) ||
 	    !(LIKELY(eval->slots != NULL) ?
-		    straight_run(straight, eval->slots, arena, ret) :
-		    straight_run_without_slots(straight, eval->input, arena, ret)))
+		    leaf_run(leaf, eval->slots, arena, ret) :
+		    leaf_run_without_slots(leaf, eval->input, arena, ret)))
 		return false;
-	if (eval->fuel_used != NULL) /* as of any that ends within its first slice */
+	if (eval->fuel_used != NULL) /* Charge one slice, as the VM would. */
 		*eval->fuel_used += MIN(vm_fuel_limit(eval), (uint64_t)VM_SLICE);
 	return true;
 }

@@ -1,4 +1,5 @@
-/* Evaluations that are measured: what a statement took, told to the caller's meter. */
+/* Instrumentation: times builtin calls and document reads, and counts rule
+ * cache hits. */
 #include "rego/vm/internal.h"
 
 static int
@@ -7,10 +8,10 @@ exec_timed(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 {
 	struct rego_meter *meter = vm->eval->meter;
 	int64_t since = meter->now_ns();
-	int how = vm_exec_one(vm, frame, stmt);
+	int status = vm_exec_one(vm, frame, stmt);
 
 	meter->took(meter, op, meter->now_ns() - since);
-	return how;
+	return status;
 }
 
 static void
@@ -18,7 +19,7 @@ count_rule(struct vm *vm, const struct ir_func *func)
 {
 	const struct ir_func *rule = func->kind == IR_KEYED ? func->whole : func;
 
-	if (vm_known(vm, rule) != NULL)
+	if (vm_cached_rule(vm, rule) != NULL)
 		vm->eval->meter->rules_known++;
 	else
 		vm->eval->meter->rules_new++;

@@ -1,13 +1,13 @@
-/* What builtins answered that may answer otherwise another time: taken from an
- * evaluation, and given to a later one that shall repeat it. */
+/* The non-deterministic builtin cache: records the results of such builtins,
+ * and replays them in a later evaluation. */
 #include "rego/vm/internal.h"
 
 struct nondet_result {
 	const struct nondet_result *before;
-	struct value_pair pair; /* the operands, an array, and the result */
+	struct value_pair pair; /* The operand array and the result. */
 };
 
-/* One builtin's. */
+/* The recorded results of one builtin. */
 struct nondet {
 	struct nondet *next;
 	const struct builtin *builtin;
@@ -44,37 +44,37 @@ nondet_find(struct vm *vm, const struct builtin *builtin,
 }
 
 void
-nondet_note(struct vm *vm, const struct builtin *builtin,
+nondet_record(struct vm *vm, const struct builtin *builtin,
     const struct value *args, struct value result)
 {
 	struct nondet_result *one;
-	struct nondet *of = vm->nondet;
+	struct nondet *record = vm->nondet;
 
 	if (vm->eval->nondet_used == NULL)
 		return;
-	while (of != NULL && of->builtin != builtin)
-		of = of->next;
-	if (of == NULL) {
-		of = arena_zalloc(vm->arena, sizeof(*of));
-		of->builtin = builtin;
-		of->next = vm->nondet;
-		vm->nondet = of;
+	while (record != NULL && record->builtin != builtin)
+		record = record->next;
+	if (record == NULL) {
+		record = arena_zalloc(vm->arena, sizeof(*record));
+		record->builtin = builtin;
+		record->next = vm->nondet;
+		vm->nondet = record;
 	}
 	one = arena_alloc(vm->arena, sizeof(*one));
-	*one = (struct nondet_result){ of->last,
+	*one = (struct nondet_result){ record->last,
 		{ operands(vm, builtin, args), result } };
-	of->last = one;
-	of->n++;
+	record->last = one;
+	record->n++;
 }
 
 static struct value
-results_of(struct vm *vm, const struct nondet *of)
+results_to_object(struct vm *vm, const struct nondet *record)
 {
-	struct value_pair *pairs = arena_array(vm->arena, of->n,
+	struct value_pair *pairs = arena_array(vm->arena, record->n,
 	    sizeof(*pairs));
 	size_t n = 0;
 
-	for (const struct nondet_result *at = of->last; at != NULL;
+	for (const struct nondet_result *at = record->last; at != NULL;
 	    at = at->before)
 		pairs[n++] = at->pair;
 	return value_object_from(pairs, n);
@@ -86,13 +86,16 @@ nondet_export(struct vm *vm)
 	struct value_pair *names;
 	size_t n = 0;
 
-	for (const struct nondet *of = vm->nondet; of != NULL; of = of->next)
+	for (const struct nondet *record = vm->nondet; record != NULL;
+	     record = record->next)
 		n++;
 	names = arena_array(vm->arena, n, sizeof(*names));
 	n = 0;
-	for (const struct nondet *of = vm->nondet; of != NULL; of = of->next)
+	for (const struct nondet *record = vm->nondet; record != NULL;
+	     record = record->next)
 		names[n++] = (struct value_pair){
-			value_string_c(of->builtin->name), results_of(vm, of)
+			value_string_c(record->builtin->name),
+			results_to_object(vm, record)
 		};
 	*vm->eval->nondet_used = value_object_from(names, n);
 }

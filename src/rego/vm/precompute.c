@@ -1,14 +1,15 @@
-/* What is computed once for all evaluations with the same data: the rules that read no
- * input, and the indexes by which scans of the data find equal elements.
+/* Precomputes the input-independent rules and the hash join indexes of the
+ * data, once for all evaluations with that data.
  *
- * It is a batch that has seen all of these, and does not change any more: so threads share
- * it, and what an evaluation spends does not depend on those before it. What fails, or is
- * too much, is not kept; evaluations come to it as they would without. */
+ * The result is a batch cache that no longer changes. Threads can share it, and
+ * the cost of an evaluation does not depend on earlier ones. Anything that
+ * fails or exceeds the limits is left for evaluations to compute. */
 #include "rego/vm/internal.h"
 
 enum {
-	STEADY_FUEL = 40000000, /* steps for all; half of them for one */
-	STEADY_KEPT = 32 << 20, /* bytes, and twice as many for the work on one */
+	PRECOMPUTE_FUEL = 40000000, /* Total steps; one item may use half. */
+	/* Cache size; one item may use twice as much temporarily. */
+	PRECOMPUTE_BYTES = 32 << 20,
 };
 
 struct rego_steady {
@@ -16,44 +17,44 @@ struct rego_steady {
 	struct value data;
 };
 
-struct maker {
+struct precomputer {
 	const struct ir_program *program;
 	struct rego_eval eval;
 	struct arena *scratch;
-	uint64_t used; /* steps */
-	/* What is being done: */
+	uint64_t used; /* Steps used so far. */
+	/* The current item. */
 	const struct ir_func *func;
-	const struct ir_stmt *scan; /* of it; NULL = its value */
+	const struct ir_stmt *scan; /* A scan in `func`, or NULL for its value. */
 };
 
 static bool
 compute(struct vm *vm, void *arg)
 {
-	const struct maker *m = arg;
+	const struct precomputer *m = arg;
 	struct value ignored;
 
-	arena_set_budget(batch_arena(m->eval.batch), STEADY_KEPT);
+	arena_set_budget(batch_arena(m->eval.batch), PRECOMPUTE_BYTES);
 	return m->scan != NULL ? join_prepare(vm, m->func, m->scan) :
 				 vm_rule(vm, m->func, &ignored);
 }
 
 static void
-attempt(struct maker *m, const struct ir_stmt *scan)
+attempt(struct precomputer *m, const struct ir_stmt *scan)
 {
 	struct rego_errors errors = { .arena = m->scratch };
 
-	if (m->used >= STEADY_FUEL)
+	if (m->used >= PRECOMPUTE_FUEL)
 		return;
 	m->scan = scan;
-	m->eval.limits.fuel = MIN(STEADY_FUEL - m->used, STEADY_FUEL / 2);
+	m->eval.limits.fuel = MIN(PRECOMPUTE_FUEL - m->used, PRECOMPUTE_FUEL / 2);
 	IGNORE_RESULT(vm_run_job(m->program, &m->eval, m->scratch, &errors, compute,
 	    m));
 	arena_reset(m->scratch);
 }
 
-/* Recursion ends at IR_NEST_MAX. */
+/* IR_NEST_MAX bounds the recursion. */
 static void
-index_scans(struct maker *m, const struct ir_block *block)
+index_scans(struct precomputer *m, const struct ir_block *block)
 {
 	for (uint32_t i = 0; i < block->n; i++) {
 		const struct ir_stmt *stmt = &block->stmts[i];
@@ -66,21 +67,21 @@ index_scans(struct maker *m, const struct ir_block *block)
 }
 
 struct rego_steady *
-steady_new(const struct ir_program *program, struct value data)
+precomputed_new(const struct ir_program *program, struct value data)
 {
 	struct rego_batch *batch = batch_new(program);
-	struct rego_steady *steady = arena_alloc(batch_arena(batch),
-	    sizeof(*steady));
-	struct maker m = { .program = program, .scratch = arena_new() };
+	struct rego_steady *precomputed = arena_alloc(batch_arena(batch),
+	    sizeof(*precomputed));
+	struct precomputer m = { .program = program, .scratch = arena_new() };
 
-	*steady = (struct rego_steady){ batch, data };
+	*precomputed = (struct rego_steady){ batch, data };
 	m.eval = (struct rego_eval){ .data = data, .batch = batch,
-		.limits.memory = 2 * (size_t)STEADY_KEPT, .fuel_used = &m.used };
+		.limits.memory = 2 * (size_t)PRECOMPUTE_BYTES, .fuel_used = &m.used };
 	for (uint32_t i = 0; i < program->n_funcs; i++) {
 		const struct code *code = program->funcs[i]->code;
 
-		if (code == NULL || code_is_brief(code))
-			batch_forgo(batch, i);
+		if (code == NULL || code_is_short(code))
+			batch_exclude_rule(batch, i);
 	}
 	for (uint32_t i = 0; i < program->n_funcs; i++) {
 		m.func = program->funcs[i];
@@ -89,28 +90,28 @@ steady_new(const struct ir_program *program, struct value data)
 	}
 	for (uint32_t i = 0; i < program->n_funcs; i++) {
 		m.func = program->funcs[i];
-		if (batch_wants(batch, i))
+		if (batch_needs_rule(batch, i))
 			attempt(&m, NULL);
 	}
 	arena_free(m.scratch);
-	return steady;
+	return precomputed;
 }
 
 void
-rego_steady_free(struct rego_steady *steady)
+rego_steady_free(struct rego_steady *precomputed)
 {
-	if (steady != NULL)
-		rego_batch_free(steady->batch);
+	if (precomputed != NULL)
+		rego_batch_free(precomputed->batch);
 }
 
 const struct rego_batch *
-steady_batch(const struct vm *vm)
+precomputed_batch(const struct vm *vm)
 {
 	const struct rego_eval *eval = vm->eval;
 
 	return vm->fast && vm->quiet && !eval->strict_errors &&
-		vm->world->shadows == NULL && vm->world->mocks == NULL &&
-		is_same(eval->steady->data, eval->data) ?
+		vm->scope->shadows == NULL && vm->scope->mocks == NULL &&
+		value_is_identical(eval->steady->data, eval->data) ?
 	    eval->steady->batch :
 	    NULL;
 }

@@ -1,10 +1,10 @@
-/* What instructions do at once, since their operands are small and plain: both the byte code
- * (fast.c) and straight rules (straight.c) have these ways. */
+/* Inline operations on small operands, shared by the bytecode and leaf interpreters. */
 #pragma once
 
 #include "rego/bytecode/packed_value.h"
 #include "rego/vm/internal.h"
 
+/* Returns true for a scalar that costs no fuel to read. */
 static inline bool
 is_small_scalar(struct value v)
 {
@@ -15,6 +15,7 @@ _Static_assert((int)VM_TEXT_FREE == PACKED_SMALL &&
 	VALUE_FLAT_MAX == PACKED_SMALL - 1,
     "the fast paths must use the limits of the VM");
 
+/* Compares like value_cmp(), with a fast path for integers. */
 static inline int
 compare(struct value a, struct value b)
 {
@@ -23,22 +24,23 @@ compare(struct value a, struct value b)
 	return value_cmp(a, b);
 }
 
-/* `how`: enum code_order. */
+/* Returns true if the order of `x` and `y` is in `mode`, a mask of enum code_order. */
 static inline bool
-is_in_order(unsigned how, int64_t x, int64_t y)
+is_in_order(unsigned mode, int64_t x, int64_t y)
 {
-	return (how >> ((x >= y) + (x > y)) & 1) != 0;
+	return (mode >> ((x >= y) + (x > y)) & 1) != 0;
 }
 
+/* Adds, subtracts or multiplies. Returns false on overflow or for another operator. */
 static inline bool
-find_sum(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
+checked_int_arith(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
 {
 	return op == VALUE_ADD ? !__builtin_add_overflow(a, b, ret) :
 	    op == VALUE_SUB    ? !__builtin_sub_overflow(a, b, ret) :
 				 op == VALUE_MUL && !__builtin_mul_overflow(a, b, ret);
 }
 
-/* Is it what a search for the least or the greatest keeps, instead of `best`? */
+/* Returns true if `v` replaces `best` in a search for the minimum or maximum. */
 static inline bool
 is_extreme(struct value v, struct value best, bool greatest)
 {
@@ -47,41 +49,43 @@ is_extreme(struct value v, struct value best, bool greatest)
 	return greatest ? order >= 0 : order <= 0;
 }
 
-/* May is_member() be asked? */
+/* Returns true if the operands are small enough for is_member(). */
 static inline bool
-is_among_few(const struct value *v, const struct value *in)
+can_search_inline(const struct value *v, const struct value *in)
 {
 	return is_small_scalar(*v) && packed_is_short_list(packed_load(in));
 }
 
+/* Returns true if a small array or set contains the scalar. */
 static inline bool
 is_member(const struct value *v, const struct value *in)
 {
 	for (uint32_t i = 0; i < in->len; i++)
-		if (v->tag == VALUE_STRING ? is_text(&in->items[i], v) :
+		if (v->tag == VALUE_STRING ? is_string_eq(&in->items[i], v) :
 					     compare(in->items[i], *v) == 0)
 			return true;
 	return false;
 }
 
-/* May has_affix() be asked? */
+/* Returns true if both operands are short strings, as has_affix() requires. */
 static inline bool
-are_small_texts(const struct value *a, const struct value *b)
+are_short_strings(const struct value *a, const struct value *b)
 {
 	return packed_is_short_string(packed_load(a)) && packed_is_short_string(packed_load(b));
 }
 
+/* Returns true if `affix` is a prefix of `v`, or a suffix if `last` is set. */
 static inline bool
 has_affix(const struct value *v, const struct value *affix, bool last)
 {
 	return affix->len <= v->len &&
-	    is_same_text(v->text + (last ? v->len - affix->len : 0), affix->text,
+	    text_eq(v->text + (last ? v->len - affix->len : 0), affix->text,
 		affix->len);
 }
 
-/* `how`: CODE_TYPES(). */
+/* Returns true if the value's tag is in `mode`, a range from CODE_TYPES(). */
 static inline bool
-is_of_type(const struct value *v, unsigned how)
+is_of_type(const struct value *v, unsigned mode)
 {
-	return v->tag >= how >> 4 && v->tag <= (how & 15);
+	return v->tag >= mode >> 4 && v->tag <= (mode & 15);
 }

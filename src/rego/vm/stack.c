@@ -1,11 +1,12 @@
-/* Tracebacks: what was being evaluated when an evaluation failed. */
+/* Tracebacks: attaches the stack of queries, with variable values, to an
+ * evaluation error. */
 #include "base/ascii.h"
 #include "rego/compile/vars.h"
 #include "rego/vm/internal.h"
 
-enum { STACK_TEXT_MAX = 80 }; /* characters of an expression, and of a value */
+enum { STACK_TEXT_MAX = 80 }; /* Characters per expression and per value. */
 
-/* The text on one line, cut where it is long. */
+/* Collapses white space and truncates the text. */
 static struct str
 one_line(struct arena *arena, struct str text)
 {
@@ -42,8 +43,8 @@ one_line(struct arena *arena, struct str text)
 	return line;
 }
 
-/* Is the head's value known before the body is evaluated? Only then OPA has it
- * in the caller's expression. */
+/* Returns true if the head's value depends only on the arguments. Only then
+ * does OPA show it in the caller's expression. */
 static bool
 is_known_early(const struct ast_rule *rule, struct arena *arena)
 {
@@ -56,7 +57,7 @@ is_known_early(const struct ast_rule *rule, struct arena *arena)
 	return var_set_within(&vars, &args);
 }
 
-/* The value of a span, as text; false where there is none to be shown. */
+/* Appends the value of a variable. Returns false if it has none or is too long. */
 static bool
 add_span(const struct vm *vm, const struct traced_query *query,
     const struct ir_span *span, struct buf *out)
@@ -75,7 +76,7 @@ add_span(const struct vm *vm, const struct traced_query *query,
 		return false;
 	if (!value_defined(v) || v.tag == VM_BUILDER_TAG)
 		return false;
-	if (value_bulk(v) > STACK_TEXT_MAX) /* its text is longer */
+	if (value_bulk(v) > STACK_TEXT_MAX) /* Its text would be too long. */
 		return false;
 	value_to_rego(v, out);
 	if (out->len - before <= STACK_TEXT_MAX)
@@ -85,7 +86,7 @@ add_span(const struct vm *vm, const struct traced_query *query,
 }
 
 static struct str
-text_of(const struct vm *vm, const struct traced_query *query,
+format_expr(const struct vm *vm, const struct traced_query *query,
     struct arena *arena)
 {
 	const struct ir_place *at = query->at;
@@ -98,7 +99,7 @@ text_of(const struct vm *vm, const struct traced_query *query,
 		size_t len = out.len;
 
 		if (span->start < done)
-			continue; /* inside of what is shown */
+			continue; /* The span is inside one that was substituted. */
 		buf_add(&out, text.p + done, span->start - done);
 		if (add_span(vm, query, span, &out))
 			done = span->end;
@@ -112,7 +113,7 @@ text_of(const struct vm *vm, const struct traced_query *query,
 }
 
 void
-stack_note(const struct vm *vm, struct rego_errors *errors)
+traceback_attach(const struct vm *vm, struct rego_errors *errors)
 {
 	const struct traced_query *query;
 	struct rego_error *error;
@@ -135,6 +136,6 @@ stack_note(const struct vm *vm, struct rego_errors *errors)
 		frames->loc.file = arena_strdup(errors->arena,
 		    query->at->loc->file);
 		frames->loc.text = (struct str){ 0 };
-		frames->text = text_of(vm, query, errors->arena);
+		frames->text = format_expr(vm, query, errors->arena);
 	}
 }

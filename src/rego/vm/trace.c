@@ -1,27 +1,27 @@
-/* Telling what is done: the statements IR_TRACE, see rego/plan/trace.h.
+/* Runs IR_TRACE statements and emits the trace events of rego/plan/trace.h.
  *
- * The order of events is that of OPA's topdown, which goes on with the
- * caller inside of a rule's solution; here the rule returns first, so what it
- * does after its result is held until the caller's expression is done. */
+ * Events follow the order of OPA's topdown evaluator, which continues the
+ * caller inside a rule's solution. Here the rule returns first, so its events
+ * after the result are deferred until the calling expression is finished. */
 #include <assert.h>
 
 #include "rego/vm/internal.h"
 
-/* The expression that is evaluated now. */
+/* The expression being evaluated. */
 struct traced_expr {
 	const struct ast_expr *expr;
 	bool passed;
 };
 
 static void
-tell(struct vm *vm, struct trace_event event)
+emit_event(struct vm *vm, struct trace_event event)
 {
 	if (vm->eval->trace != NULL)
 		vm->eval->trace->event(vm->eval->trace->ctx, &event);
 }
 
 static struct trace_event
-event_of(const struct vm *vm, enum trace_op op, const struct ir_mark *mark)
+new_event(const struct vm *vm, enum trace_op op, const struct ir_mark *mark)
 {
 	return (struct trace_event){
 		.op = op,
@@ -38,12 +38,12 @@ event_of(const struct vm *vm, enum trace_op op, const struct ir_mark *mark)
 	};
 }
 
-/* With the variables that have values. */
+/* Emits the event of a trace statement, with the defined variables. */
 static void
-tell_mark(struct vm *vm, const struct frame *frame, enum trace_op op,
+emit_mark_event(struct vm *vm, const struct frame *frame, enum trace_op op,
     const struct ir_stmt *stmt, const char *message)
 {
-	struct trace_event event = event_of(vm, op, stmt->mark);
+	struct trace_event event = new_event(vm, op, stmt->mark);
 	struct trace_var vars[IR_TRACE_VARS_MAX];
 	bool with_vars = vm->eval->trace != NULL && vm->eval->trace->vars;
 
@@ -59,13 +59,13 @@ tell_mark(struct vm *vm, const struct frame *frame, enum trace_op op,
 				stmt->mark->vars[i], stmt->mark->raw[i], v };
 	}
 	event.vars = vars;
-	tell(vm, event);
+	emit_event(vm, event);
 }
 
 static void
-tell_order(struct vm *vm, enum trace_op op)
+emit_marker(struct vm *vm, enum trace_op op)
 {
-	tell(vm, (struct trace_event){ .op = op, .message = "" });
+	emit_event(vm, (struct trace_event){ .op = op, .message = "" });
 }
 
 static bool
@@ -80,9 +80,10 @@ no_early_exit(const struct vm *vm)
 	return vm->eval->trace != NULL && vm->eval->trace->no_early_exit;
 }
 
-/* -- the index ------------------------------------------------------------ */
+/* OPA's rule index */
 
-/* False where it is not known: a function may be looked at without a call. */
+/* Reads an indexed document. Returns false for an argument if the function is
+ * not being called. */
 static bool
 index_value(struct vm *vm, const struct ir_index_ref *ref,
     const struct value *args, struct value *ret)
@@ -94,7 +95,7 @@ index_value(struct vm *vm, const struct ir_index_ref *ref,
 			*ret = args[ref->arg];
 		return args != NULL;
 	}
-	v = ref->data ? vm->world->data : vm->world->input;
+	v = ref->data ? vm->scope->data : vm->scope->input;
 	for (uint32_t i = 0; i < ref->n && value_defined(v); i++)
 		v = ref->data ? doc_base_dot(vm, v, ref->path[i]) :
 				value_get(v, ref->path[i]);
@@ -103,16 +104,17 @@ index_value(struct vm *vm, const struct ir_index_ref *ref,
 }
 
 static bool
-is_at_end(struct value text, struct value affix, bool prefix)
+has_prefix_or_suffix(struct value text, struct value affix, bool prefix)
 {
 	return text.tag == VALUE_STRING &&
 	    (prefix ? str_starts_with : str_ends_with)(value_str(text),
 		value_str(affix));
 }
 
-/* Elements that are undefined, or hold others, may be anything. */
+/* Matches a value against a pattern, in which undefined and collection elements
+ * are wildcards. */
 static bool
-fits_pattern(struct value v, struct value pattern)
+matches_pattern(struct value v, struct value pattern)
 {
 	if (pattern.tag != VALUE_ARRAY)
 		return value_is_collection(pattern) || value_eq(v, pattern);
@@ -127,14 +129,14 @@ fits_pattern(struct value v, struct value pattern)
 }
 
 static bool
-fits_glob(struct value v, const struct ir_index_condition *condition)
+matches_glob(struct value v, const struct ir_index_condition *condition)
 {
 	struct value pattern = condition->value;
 	struct str part;
 	uint32_t i = 0;
 
 	if (v.tag != VALUE_STRING)
-		return fits_pattern(v, pattern);
+		return matches_pattern(v, pattern);
 	for (size_t at = 0; index_next_part(value_str(v), condition->text, &at,
 	    &part); i++)
 		if (i == pattern.len || (value_defined(pattern.items[i]) &&
@@ -152,16 +154,16 @@ condition_holds(const struct ir_index_condition *condition, struct value v)
 	case IR_INDEX_DEFINED:
 		return true;
 	case IR_INDEX_EQUAL:
-		return fits_pattern(v, condition->value);
+		return matches_pattern(v, condition->value);
 	case IR_INDEX_GLOB:
-		return fits_glob(v, condition);
+		return matches_glob(v, condition);
 	case IR_INDEX_MEMBER:
 	case IR_INDEX_PREFIX:
 	case IR_INDEX_SUFFIX:
 		break;
 	}
 	found = condition->test != IR_INDEX_MEMBER &&
-	    is_at_end(v, condition->value, prefix);
+	    has_prefix_or_suffix(v, condition->value, prefix);
 	for (uint32_t i = 0; value_is_collection(v) && !found && i < v.len;
 	     i++) {
 		struct value item = v.tag == VALUE_OBJECT ? v.pairs[i].val :
@@ -169,12 +171,13 @@ condition_holds(const struct ir_index_condition *condition, struct value v)
 
 		found = condition->test == IR_INDEX_MEMBER ?
 		    value_eq(item, condition->value) :
-		    is_at_end(item, condition->value, prefix);
+		    has_prefix_or_suffix(item, condition->value, prefix);
 	}
 	return found;
 }
 
-/* All conditions on one document are alternatives. */
+/* Returns true if the rule is a candidate. The conditions on one document are
+ * alternatives. */
 static bool
 index_holds(struct vm *vm, const struct ir_index_rule *rule,
     const struct value *args)
@@ -197,7 +200,7 @@ index_holds(struct vm *vm, const struct ir_index_rule *rule,
 	return true;
 }
 
-/* Is the function called to see if it holds, or for its value? */
+/* Returns true if the function is called as a condition, without an output operand. */
 static bool
 is_test(const struct vm *vm, const struct ir_func *func)
 {
@@ -241,24 +244,24 @@ trace_index(struct vm *vm, struct frame *frame, const struct value *args)
 	    n_groups, n_groups == 1 ? "" : "s",
 	    frame->early || (n_groups == 0 && !no_early_exit(vm)) ?
 	    ", early exit" : "");
-	tell(vm, event);
+	emit_event(vm, event);
 }
 
 void
 trace_value(struct vm *vm, const struct ir_func *func, struct value value)
 {
-	tell(vm, (struct trace_event){ .op = TRACE_VALUE, .message = "",
+	emit_event(vm, (struct trace_event){ .op = TRACE_VALUE, .message = "",
 		.text = str_from_c(func->name), .value = value });
 }
 
 void
 trace_leave(struct vm *vm)
 {
-	tell_order(vm, TRACE_HOLD_END);
+	emit_marker(vm, TRACE_HOLD_END);
 }
 
 bool
-trace_rule_apart(struct vm *vm, const struct ir_func *func, struct value *ret)
+trace_rule_in_extent(struct vm *vm, const struct ir_func *func, struct value *ret)
 {
 	bool ok;
 
@@ -266,23 +269,23 @@ trace_rule_apart(struct vm *vm, const struct ir_func *func, struct value *ret)
 		trace_index(vm, &(struct frame){ .func = func }, NULL);
 		return true;
 	}
-	tell_order(vm, TRACE_APART);
+	emit_marker(vm, TRACE_APART);
 	ok = vm_rule(vm, func, ret);
-	tell_order(vm, TRACE_RELEASE);
+	emit_marker(vm, TRACE_RELEASE);
 	return ok;
 }
 
-/* -- functions ------------------------------------------------------------ */
+/* Functions */
 
-enum { TRACED_CALLS = 16384 }; /* slots of their table */
+enum { TRACED_CALLS = 16384 }; /* Hash table buckets. */
 
-/* A call of a traced function. Other calls are remembered as long as there is room,
- * and by where their arguments are; here it is told what was done, so that it
- * must be what OPA does: equal calls are one, if they had a result. */
+/* A memoized call of a traced function. Unlike the bounded cache in call.c, it
+ * must match OPA's behavior: calls with equal arguments run once if they have a
+ * result. */
 struct traced_call {
 	struct traced_call *next;
 	const struct ir_func *func;
-	const struct world *world;
+	const struct with_scope *scope;
 	uint64_t hash;
 	struct value result;
 	struct value args[];
@@ -314,7 +317,7 @@ trace_call(struct vm *vm, const struct ir_func *func, const struct value *args,
 		if (!vm_step(vm))
 			return false;
 		if (call->hash != hash || call->func != func ||
-		    call->world != vm->world || !traced_equal(call, args))
+		    call->scope != vm->scope || !traced_equal(call, args))
 			continue;
 		trace_index(vm, &(struct frame){ .func = func }, args);
 		*ret = call->result;
@@ -326,14 +329,14 @@ trace_call(struct vm *vm, const struct ir_func *func, const struct value *args,
 		return true;
 	call = arena_alloc(vm->arena,
 	    sizeof(*call) + func->n_args * sizeof(call->args[0]));
-	*call = (struct traced_call){ *slot, func, vm->world, hash, *ret };
+	*call = (struct traced_call){ *slot, func, vm->scope, hash, *ret };
 	for (uint32_t i = 0; i < func->n_args; i++)
 		call->args[i] = args[i];
 	*slot = call;
 	return true;
 }
 
-/* -- statements ----------------------------------------------------------- */
+/* Statements */
 
 static int
 trace_enter(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
@@ -343,7 +346,7 @@ trace_enter(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	const struct ast_loc *loc = vm->expr_loc;
 	struct traced_query own = { .up = vm->traced, .frame = frame,
 		.rule = mark->of };
-	int how;
+	int status;
 
 	if (mark->node == TRACE_NODE_RULE && frame->matched != NULL &&
 	    mark->rule != (uint32_t)IR_INDEX_NONE &&
@@ -352,13 +355,13 @@ trace_enter(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	vm->query_parent = query;
 	vm->query = own.number = vm->n_queries++;
 	vm->traced = &own;
-	tell_mark(vm, frame, TRACE_ENTER, stmt, "");
-	how = vm_exec(vm, frame, stmt->block);
+	emit_mark_event(vm, frame, TRACE_ENTER, stmt, "");
+	status = vm_exec(vm, frame, stmt->block);
 	vm->traced = own.up;
 	vm->query = query;
 	vm->query_parent = parent;
 	vm->expr_loc = loc;
-	return how;
+	return status;
 }
 
 static int
@@ -367,23 +370,23 @@ trace_expr(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	struct traced_expr *outer = vm->expr, own = { stmt->mark->expr, false };
 	const struct ast_loc *loc = vm->expr_loc;
 	const struct ir_place *before = vm->traced->at;
-	int how;
+	int status;
 
 	vm->expr = &own;
 	vm->expr_loc = stmt->mark->loc;
 	vm->traced->at = &stmt->mark->place;
-	tell_mark(vm, frame, TRACE_EVAL, stmt, "");
-	how = vm_exec(vm, frame, stmt->block);
+	emit_mark_event(vm, frame, TRACE_EVAL, stmt, "");
+	status = vm_exec(vm, frame, stmt->block);
 	vm->traced->at = before;
-	if (how == VM_HALT)
-		return how;
-	tell_order(vm, how == VM_RETURN || (how != 0 && vm->traced->early) ?
+	if (status == VM_HALT)
+		return status;
+	emit_marker(vm, status == VM_RETURN || (status != 0 && vm->traced->early) ?
 		TRACE_RELEASE_EARLY : TRACE_RELEASE);
 	if (!own.passed)
-		tell_mark(vm, frame, TRACE_FAIL, stmt, "");
+		emit_mark_event(vm, frame, TRACE_FAIL, stmt, "");
 	vm->expr = outer;
 	vm->expr_loc = loc;
-	return how;
+	return status;
 }
 
 static int
@@ -391,32 +394,32 @@ trace_next(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
 	struct traced_expr *own = vm->expr;
 	const struct ast_loc *loc = vm->expr_loc;
-	int how;
+	int status;
 
 	own->passed = true;
-	how = vm_exec(vm, frame, stmt->block);
-	if (how == VM_HALT)
-		return how;
+	status = vm_exec(vm, frame, stmt->block);
+	if (status == VM_HALT)
+		return status;
 	vm->expr = own;
 	vm->expr_loc = loc;
 	if (!stmt->mark->silent)
-		tell_mark(vm, frame, TRACE_REDO, stmt, "");
-	return how;
+		emit_mark_event(vm, frame, TRACE_REDO, stmt, "");
+	return status;
 }
 
-/* Told only where the head does not fit. */
+/* Runs a head match, which emits an event only if it fails. */
 static int
 trace_head(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
 	struct traced_expr *outer = vm->expr, own = { 0 };
-	int how;
+	int status;
 
 	vm->expr = &own;
-	how = vm_exec(vm, frame, stmt->block);
-	if (how != VM_HALT && !own.passed)
-		tell_mark(vm, frame, TRACE_FAIL, stmt, "");
+	status = vm_exec(vm, frame, stmt->block);
+	if (status != VM_HALT && !own.passed)
+		emit_mark_event(vm, frame, TRACE_FAIL, stmt, "");
 	vm->expr = outer;
-	return how;
+	return status;
 }
 
 static int
@@ -424,32 +427,32 @@ trace_exit(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
 	const struct ir_mark *mark = stmt->mark;
 	bool early = mark->early || (mark->holds && frame->early);
-	int how;
+	int status;
 
 	vm->traced->early |= early;
-	tell_mark(vm, frame, TRACE_EXIT, stmt, early ? "early" : "");
-	how = vm_exec(vm, frame, stmt->block);
-	if (how == VM_HALT)
-		return how;
+	emit_mark_event(vm, frame, TRACE_EXIT, stmt, early ? "early" : "");
+	status = vm_exec(vm, frame, stmt->block);
+	if (status == VM_HALT)
+		return status;
 	if (mark->holds && !frame->held) {
-		tell(vm, (struct trace_event){ .op = TRACE_HOLD,
+		emit_event(vm, (struct trace_event){ .op = TRACE_HOLD,
 			.parent = vm->query_parent,
 			.text = mark->text, .message = "",
 			.value = frame_get(frame, stmt->a) });
 		frame->held = true;
 	}
 	if (!frame->is_test || frame_get(frame, stmt->a).tag != VALUE_FALSE)
-		tell_mark(vm, frame, TRACE_REDO, stmt, "");
-	if (how == 0 && mark->holds && early && !mark->is_default) {
+		emit_mark_event(vm, frame, TRACE_REDO, stmt, "");
+	if (status == 0 && mark->holds && early && !mark->is_default) {
 		frame->result = frame_get(frame, stmt->a);
 		return VM_RETURN;
 	}
-	return how;
+	return status;
 }
 
 static void
-every_turn(struct frame *frame, const struct ir_stmt *stmt, struct value domain,
-    uint32_t i)
+load_every_element(struct frame *frame, const struct ir_stmt *stmt,
+    struct value domain, uint32_t i)
 {
 	struct value *locals = frame->locals;
 
@@ -472,45 +475,45 @@ trace_every_stmt(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 		.at = &stmt->mark->domain };
 	struct trace_event event;
 	bool all = true;
-	int how = 1;
+	int status = 1;
 
 	if (!value_is_collection(domain)) {
-		/* As of the expression, which opa tells once more. */
-		tell_mark(vm, frame, TRACE_FAIL, stmt, "");
+		/* OPA reports the failure of the expression twice. */
+		emit_mark_event(vm, frame, TRACE_FAIL, stmt, "");
 		return 1;
 	}
 	vm->query_parent = query;
 	vm->query = own.number = vm->n_queries++;
 	own.up->at = &stmt->mark->place;
-	tell_mark(vm, frame, TRACE_ENTER, stmt, "");
-	event = event_of(vm, TRACE_EVAL, stmt->mark);
+	emit_mark_event(vm, frame, TRACE_ENTER, stmt, "");
+	event = new_event(vm, TRACE_EVAL, stmt->mark);
 	event.text = stmt->mark->generator;
 	event.expr = NULL;
 	event.index = 0;
-	tell(vm, event);
+	emit_event(vm, event);
 	for (uint32_t i = 0; i < domain.len; i++) {
-		every_turn(frame, stmt, domain, i);
+		load_every_element(frame, stmt, domain, i);
 		if (all) {
 			vm->traced = &own;
-			how = vm_exec(vm, frame, stmt->block);
+			status = vm_exec(vm, frame, stmt->block);
 			vm->traced = own.up;
-			if (how == VM_HALT)
-				return how;
-			all = how == 1;
-			tell_mark(vm, frame, TRACE_REDO, stmt, "");
+			if (status == VM_HALT)
+				return status;
+			all = status == 1;
+			emit_mark_event(vm, frame, TRACE_REDO, stmt, "");
 		}
 		event.op = TRACE_REDO;
-		tell(vm, event);
+		emit_event(vm, event);
 		if (!vm_step(vm))
 			return VM_HALT;
 	}
-	tell_order(vm, TRACE_RELEASE);
+	emit_marker(vm, TRACE_RELEASE);
 	if (all) {
-		tell_order(vm, TRACE_HOLD);
-		tell_mark(vm, frame, TRACE_EXIT, stmt, "");
-		tell_order(vm, TRACE_HOLD_END);
+		emit_marker(vm, TRACE_HOLD);
+		emit_mark_event(vm, frame, TRACE_EXIT, stmt, "");
+		emit_marker(vm, TRACE_HOLD_END);
 	} else {
-		tell_mark(vm, frame, TRACE_FAIL, stmt, "");
+		emit_mark_event(vm, frame, TRACE_FAIL, stmt, "");
 	}
 	vm->query = query;
 	vm->query_parent = parent;
@@ -538,11 +541,11 @@ vm_trace(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 		return trace_every_stmt(vm, frame, stmt);
 	case IR_MARK_NOTE:
 		text = frame_get(frame, stmt->a);
-		event = event_of(vm, TRACE_NOTE, stmt->mark);
+		event = new_event(vm, TRACE_NOTE, stmt->mark);
 		if (text.tag == VALUE_STRING)
 			event.message = arena_strndup(vm->arena,
 			    value_str(text).p, value_str(text).len);
-		tell(vm, event);
+		emit_event(vm, event);
 		break;
 	}
 	return 0;

@@ -1,4 +1,5 @@
-/* One evaluation: its limits, its errors, its frames. */
+/* Evaluation setup and teardown, and the enforcement of resource limits: fuel,
+ * memory, value size and cancellation. */
 #include "rego/vm/vm.h"
 
 #include <assert.h>
@@ -21,7 +22,7 @@ vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc,
 	vsnprintf(text, DIAG_TEXT_MAX, fmt, ap);
 	va_end(ap);
 	rego_error_add(vm->errors, code, loc, "%s", text);
-	stack_note(vm, vm->errors);
+	traceback_attach(vm, vm->errors);
 	return false;
 }
 
@@ -84,12 +85,12 @@ vm_refuel(struct vm *vm)
 }
 
 bool
-vm_room(struct vm *vm, size_t bytes)
+vm_reserve(struct vm *vm, size_t bytes)
 {
 	return arena_room(vm->arena, bytes) || fail_memory(vm);
 }
 
-/* The builtins' way to spend fuel. */
+/* Charges fuel on behalf of a builtin. */
 static bool
 spend(struct builtin_ctx *ctx, uint64_t n)
 {
@@ -110,7 +111,7 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 }
 
 bool
-vm_fits(struct vm *vm, struct value v)
+vm_check_value(struct vm *vm, struct value v)
 {
 	uint64_t bulk;
 
@@ -123,31 +124,31 @@ vm_fits(struct vm *vm, struct value v)
 	if (bulk <= VM_BULK_FREE)
 		return true;
 	if (bulk > vm->bulk_limit)
-		return vm_fail_limit(vm, "evaluation stopped: a value that "
-		    "stands for more than %llu others",
+		return vm_fail_limit(vm, "evaluation stopped: a value has more "
+		    "than %llu elements in total",
 		    (unsigned long long)vm->bulk_limit);
 	return v.tag == VALUE_ARRAY ||
-	    spend(&vm->ctx, bulk / VM_BULK_FREE); /* was compared */
+	    spend(&vm->ctx, bulk / VM_BULK_FREE); /* Sorting compared the elements. */
 }
 
 inline bool
-vm_whole(struct vm *vm, struct value v)
+vm_check_result(struct vm *vm, struct value v)
 {
-	uint64_t most = vm->bulk_limit / VM_SHARED_MAX;
+	uint64_t max_size = vm->bulk_limit / VM_SHARED_MAX;
 
-	return (value_is_flat(v) && most > VALUE_FLAT_MAX) ||
-	    value_bulk(v) <= most || fail_memory(vm);
+	return (value_is_flat(v) && max_size > VALUE_FLAT_MAX) ||
+	    value_bulk(v) <= max_size || fail_memory(vm);
 }
 
 bool
-vm_compare(struct vm *vm, struct value a, struct value b)
+vm_charge_compare(struct vm *vm, struct value a, struct value b)
 {
 	return a.tag != b.tag || a.tag < VALUE_ARRAY || a.items == b.items ||
 	    spend(&vm->ctx, MIN(value_bulk(a), value_bulk(b)) / VM_BULK_FREE);
 }
 
-/* The fields one by one: zeroing all of the diag would cost as much as a
- * small evaluation. */
+/* Sets the fields individually, because zeroing the whole diag would cost as
+ * much as a small evaluation. */
 struct builtin_ctx *
 vm_ctx(struct vm *vm)
 {
@@ -168,16 +169,18 @@ vm_ctx(struct vm *vm)
 	return ctx;
 }
 
-/* In three pieces: of one long memset() compilers make a loop that begins slowly. */
+/* Clears the zero-initialized fields in three parts, because compilers turn one
+ * long memset() into a loop with a slow start. */
 static inline void
 zero(struct vm *vm)
 {
-	enum { SIZE = offsetof(struct vm, program), PIECE = 64 };
+	enum { SIZE = offsetof(struct vm, program), CHUNK = 64 };
 
-	_Static_assert(SIZE > 2 * PIECE && SIZE <= 3 * PIECE, "it has three");
-	memset(vm, 0, PIECE);
-	memset((char *)vm + PIECE, 0, PIECE);
-	memset((char *)vm + 2 * PIECE, 0, SIZE - 2 * PIECE);
+	_Static_assert(SIZE > 2 * CHUNK && SIZE <= 3 * CHUNK, "the zeroed "
+	    "fields must span three chunks");
+	memset(vm, 0, CHUNK);
+	memset((char *)vm + CHUNK, 0, CHUNK);
+	memset((char *)vm + 2 * CHUNK, 0, SIZE - 2 * CHUNK);
 }
 
 static ALWAYS_INLINE void
@@ -206,10 +209,10 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	vm->stored = vm->outermost.data = *data;
 	vm->outermost.input = eval->input;
 	vm->outermost.slots = eval->slots != NULL ? eval->slots : vm_no_slots;
-	vm->world = &vm->outermost;
-	/* All that evaluations leave behind: where keys stood. */
-	_Static_assert(CODE_PLACES + IR_PATH_MAX <= ARENA_HINT_BYTES,
-	    "places of keys are hints of the arena");
+	vm->scope = &vm->outermost;
+	/* The inline caches are the only state that survives an evaluation. */
+	_Static_assert(CODE_KEY_CACHE_SIZE + IR_PATH_MAX <= ARENA_HINT_BYTES,
+	    "the inline caches must fit in the arena's hints");
 	vm->places = arena_hints(arena, ARENA_HINTS_EVAL);
 	if (eval->batch != NULL) {
 		vm->outermost.memo = batch_begin(eval->batch, memory);
@@ -244,27 +247,27 @@ vm_end(struct vm *vm)
 	return vm->failure;
 }
 
-/* As vm_enter(), of a rule whose frame fits, where nothing else has begun. */
+/* Runs the outermost rule like vm_enter(). Its locals must fit in the initial stack. */
 static ALWAYS_INLINE bool
 enter_first(struct vm *vm, const struct ir_func *rule)
 {
-	const struct code *code = rule->code->spliced;
+	const struct code *code = rule->code->inlined;
 	struct frame frame = { vm->stack_at, rule->constants, rule };
-	int how;
+	int status;
 
 	vm->depth = 1;
 	if (!vm_refuel(vm))
 		return false;
 	vm->stack_at += code->n_locals;
-	how = vm_fast(vm, &frame, code);
-	if (how == VM_RETURN) /* else it may be that of a rule which it called */
+	status = vm_exec_bytecode(vm, &frame, code);
+	if (status == VM_RETURN) /* Otherwise the result may be a callee's. */
 		vm->value = frame.result;
-	if (how == VM_HALT && vm->conflict == &frame)
+	if (status == VM_HALT && vm->conflict == &frame)
 		conflicts_list(vm, &frame);
-	return how != VM_HALT;
+	return status != VM_HALT;
 }
 
-/* Runs the query; `vm` has its limits, `rows` and `errors`. */
+/* Runs the query. `vm` must have its limits, `rows` and `errors` set. */
 static ALWAYS_INLINE enum err
 run(struct vm *vm, const struct ir_func *query)
 {
@@ -284,14 +287,14 @@ run(struct vm *vm, const struct ir_func *query)
 		vm->traced_calls = NULL;
 		IGNORE_RESULT(!vm_enter(vm, query, NULL, &ignored));
 	} else if (vm->eval->steady != NULL &&
-	    (known = vm_known(vm, rule)) != NULL) {
+	    (known = vm_cached_rule(vm, rule)) != NULL) {
 		vm->value = *known;
-		IGNORE_RESULT(!vm_whole(vm, vm->value));
-	} else if (vm->quiet && vm->depth_limit > CODE_SPLICE_DEPTH &&
-		rule->code->spliced->n_locals <= VM_STACK_FIRST ?
+		IGNORE_RESULT(!vm_check_result(vm, vm->value));
+	} else if (vm->quiet && vm->depth_limit > CODE_INLINE_DEPTH &&
+		rule->code->inlined->n_locals <= VM_STACK_FIRST ?
 	    enter_first(vm, rule) :
 	    vm_enter(vm, rule, NULL, &vm->value)) {
-		IGNORE_RESULT(!vm_whole(vm, vm->value));
+		IGNORE_RESULT(!vm_check_result(vm, vm->value));
 	}
 	return vm_end(vm);
 }

@@ -1,38 +1,40 @@
-/* The evaluators: of a planned policy the fast one (fast.c) runs the byte code,
- * the plain one (exec.c) all that has none, statement by statement.
+/* The Rego virtual machine. The bytecode interpreter runs functions that have
+ * bytecode, and the IR interpreter runs all others.
  *
- * The plain one is the oracle that the other is tested against, so it prefers
- * the plain way. What both never do: recurse without a limit, loop without
- * spending fuel, allocate without looking at the budget. */
+ * The IR interpreter is the test oracle for the bytecode interpreter, so it
+ * favors simplicity. Both keep three invariants: recursion is bounded, every
+ * loop consumes fuel, and every allocation is checked against the budget.
+ * Evaluations may run concurrently on one program, each with its own arena. */
 #pragma once
 
 #include "rego/plan/ir.h"
 #include "rego/vm/eval.h"
 
-/* A row of results: the operands of the query's IR_RESULT. */
+/* A result row: the operands of the query's IR_RESULT. */
 struct vm_row {
 	const struct value *values;
 	size_t n;
 };
 
 struct vm_rows {
-	VEC(struct vm_row) list; /* in the arena */
+	VEC(struct vm_row) list; /* In the arena. */
 };
 
-/* Evaluations of the program, which outlives it. */
+/* Creates a batch cache for a program, which must outlive it. */
 struct rego_batch *batch_new(const struct ir_program *program);
-/* The data does, too. */
-struct rego_steady *steady_new(const struct ir_program *program,
+/* Precomputes the input-independent rules. The program and the data must
+ * outlive the result. */
+struct rego_steady *precomputed_new(const struct ir_program *program,
     struct value data);
 
-/* Runs `query`, which was planned against `program`. Everything is allocated
- * in `arena`, whose budget is set from the limits. ERR_EVAL, ERR_LIMIT or
- * ERR_CANCELLED, with one error added. */
+/* Runs `query`, which was planned against `program`. Allocates in `arena` and
+ * sets its budget from the limits. Returns ERR_EVAL, ERR_LIMIT or ERR_CANCELLED
+ * and appends one error on failure. */
 MUST_CHECK enum err vm_run(const struct ir_program *program,
     const struct ir_func *query, const struct rego_eval *eval,
     struct arena *arena, struct vm_rows *ret, struct rego_errors *errors);
-/* The same of a query of which only one value is wanted: the first of its first
- * row, undefined where it has none. */
+/* Runs a query like vm_run(), but returns only the first value of its first
+ * row, or VALUE_UNDEF. */
 MUST_CHECK enum err vm_run_value(const struct ir_program *program,
     const struct ir_func *query, const struct rego_eval *eval,
     struct arena *arena, struct value *ret, struct rego_errors *errors);

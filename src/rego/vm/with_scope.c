@@ -1,28 +1,29 @@
-/* Worlds: what `with` replaces, and what is remembered in between. */
+/* Scopes for the `with` keyword: replacement of the input, data and functions,
+ * and the memo cache of each scope. */
 #include <assert.h>
 
 #include "rego/vm/internal.h"
 
 const struct value vm_no_slots[VALUE_SLOTS];
 
-struct world *
-world_new(struct vm *vm, struct world *parent)
+struct with_scope *
+with_scope_new(struct vm *vm, struct with_scope *parent)
 {
-	struct world *world = arena_zalloc(vm->arena, sizeof(*world));
+	struct with_scope *scope = arena_zalloc(vm->arena, sizeof(*scope));
 
-	world->parent = parent;
-	world->input = parent->input;
-	world->slots = parent->slots;
-	world->data = parent->data;
-	world->replaced = parent->replaced;
-	world->merges = parent->merges;
-	world->mocks = parent->mocks;
-	world->shadows = parent->shadows;
-	return world;
+	scope->parent = parent;
+	scope->input = parent->input;
+	scope->slots = parent->slots;
+	scope->data = parent->data;
+	scope->replaced = parent->replaced;
+	scope->merges = parent->merges;
+	scope->mocks = parent->mocks;
+	scope->shadows = parent->shadows;
+	return scope;
 }
 
-/* `v` with the value at a path replaced: what is no object on the way gives
- * way to one. The path's length is bounded by the parser. */
+/* Returns `v` with the value at a path replaced. Non-objects along the path
+ * become objects. The parser bounds the path's length. */
 static struct value
 patch(struct vm *vm, struct value v, const struct value *path, uint32_t n,
     struct value by)
@@ -47,76 +48,76 @@ follow(struct value v, const struct ir_with_target *target)
 }
 
 struct value
-world_own_data(struct vm *vm)
+with_scope_data(struct vm *vm)
 {
-	const struct shadow *shadow = vm->world->shadows;
+	const struct shadow *shadow = vm->scope->shadows;
 	struct value data = vm->stored;
 
 	for (; shadow != NULL; shadow = shadow->next)
 		data = patch(vm, data, shadow->target->path,
 		    shadow->target->n_path,
-		    follow(vm->world->replaced, shadow->target));
+		    follow(vm->scope->replaced, shadow->target));
 	return data;
 }
 
-/* OPA keeps what replaces data apart from what is stored, and reads both: a
- * path at or below a replaced one finds the replacement only, a path above it
- * finds the two merged. */
+/* Merges the replacements with the stored data as OPA does: a path at or below
+ * a replaced one sees only the replacement, and a path above it sees both
+ * merged. */
 static void
-merge_data(struct vm *vm, struct world *world)
+merge_data(struct vm *vm, struct with_scope *scope)
 {
-	world->data = value_merge(vm->arena, world->replaced, vm->stored);
-	world->merges = NULL;
-	for (const struct shadow *shadow = world->shadows; shadow != NULL;
+	scope->data = value_merge(vm->arena, scope->replaced, vm->stored);
+	scope->merges = NULL;
+	for (const struct shadow *shadow = scope->shadows; shadow != NULL;
 	    shadow = shadow->next) {
-		struct value by = follow(world->replaced, shadow->target);
-		struct value merged = follow(world->data, shadow->target);
+		struct value by = follow(scope->replaced, shadow->target);
+		struct value merged = follow(scope->data, shadow->target);
 		struct merge *merge;
 
 		if (by.tag != VALUE_OBJECT || merged.pairs == by.pairs)
 			continue;
 		if (shadow->target->n_path == 0) {
-			world->data = by;
-			world->merges = NULL;
+			scope->data = by;
+			scope->merges = NULL;
 			return;
 		}
 		merge = arena_alloc(vm->arena, sizeof(*merge));
-		merge->next = world->merges;
+		merge->next = scope->merges;
 		merge->merged = merged.pairs;
 		merge->by = by;
-		world->merges = merge;
+		scope->merges = merge;
 	}
 }
 
 static void
-replace_data(struct vm *vm, struct world *world,
+replace_data(struct vm *vm, struct with_scope *scope,
     const struct ir_with_target *target, struct value by)
 {
 	struct shadow *shadow = arena_alloc(vm->arena, sizeof(*shadow));
 
-	world->replaced = patch(vm, world->replaced, target->path,
+	scope->replaced = patch(vm, scope->replaced, target->path,
 	    target->n_path, by);
-	shadow->next = world->shadows;
+	shadow->next = scope->shadows;
 	shadow->target = target;
-	world->shadows = shadow;
+	scope->shadows = shadow;
 }
 
 static void
-replace_call(struct vm *vm, struct world *world,
+replace_call(struct vm *vm, struct with_scope *scope,
     const struct ir_with_target *target, struct value by)
 {
 	struct mock *mock = arena_alloc(vm->arena, sizeof(*mock));
 
-	mock->next = world->mocks;
+	mock->next = scope->mocks;
 	mock->target = target;
 	mock->value = by;
-	world->mocks = mock;
+	scope->mocks = mock;
 }
 
-struct world *
-world_with(struct vm *vm, const struct frame *frame, const struct ir_with *with)
+struct with_scope *
+with_scope_enter(struct vm *vm, const struct frame *frame, const struct ir_with *with)
 {
-	struct world *world = world_new(vm, vm->world);
+	struct with_scope *scope = with_scope_new(vm, vm->scope);
 	bool data = false;
 
 	for (uint32_t i = 0; i < with->n; i++) {
@@ -127,28 +128,28 @@ world_with(struct vm *vm, const struct frame *frame, const struct ir_with *with)
 			by = frame_get(frame, target->value);
 		switch (target->kind) {
 		case IR_WITH_INPUT:
-			world->input = patch(vm, world->input, target->path,
+			scope->input = patch(vm, scope->input, target->path,
 			    target->n_path, by);
-			world->slots = vm_no_slots;
+			scope->slots = vm_no_slots;
 			break;
 		case IR_WITH_DATA:
-			replace_data(vm, world, target, by);
+			replace_data(vm, scope, target, by);
 			data = true;
 			break;
 		case IR_WITH_MOCK:
-			replace_call(vm, world, target, by);
+			replace_call(vm, scope, target, by);
 			break;
 		}
 	}
 	if (data)
-		merge_data(vm, world);
-	return world;
+		merge_data(vm, scope);
+	return scope;
 }
 
 struct value
-world_unmerge(const struct vm *vm, struct value v)
+with_scope_unmerge(const struct vm *vm, struct value v)
 {
-	const struct merge *merge = vm->world->merges;
+	const struct merge *merge = vm->scope->merges;
 
 	if (v.tag != VALUE_OBJECT)
 		return v;
@@ -158,22 +159,22 @@ world_unmerge(const struct vm *vm, struct value v)
 	return v;
 }
 
-struct world *
-world_bare(struct vm *vm, struct world *world)
+struct with_scope *
+with_scope_without_mocks(struct vm *vm, struct with_scope *scope)
 {
-	if (world->mocks == NULL)
-		return world;
-	if (world->bare == NULL) {
-		world->bare = world_new(vm, world);
-		world->bare->mocks = NULL;
+	if (scope->mocks == NULL)
+		return scope;
+	if (scope->bare == NULL) {
+		scope->bare = with_scope_new(vm, scope);
+		scope->bare->mocks = NULL;
 	}
-	return world->bare;
+	return scope->bare;
 }
 
 bool
-world_shadows(const struct vm *vm, int32_t node)
+with_scope_overrides(const struct vm *vm, int32_t node)
 {
-	const struct shadow *shadow = vm->world->shadows;
+	const struct shadow *shadow = vm->scope->shadows;
 
 	for (; shadow != NULL; shadow = shadow->next) {
 		int32_t from = shadow->target->node;
@@ -186,10 +187,10 @@ world_shadows(const struct vm *vm, int32_t node)
 }
 
 const struct mock *
-world_mock(const struct world *world, const struct ir_func *func,
+with_scope_find_mock(const struct with_scope *scope, const struct ir_func *func,
     const struct builtin *builtin)
 {
-	for (const struct mock *mock = world->mocks; mock != NULL;
+	for (const struct mock *mock = scope->mocks; mock != NULL;
 	    mock = mock->next)
 		if (mock->target->func == func &&
 		    mock->target->builtin == builtin)
@@ -197,17 +198,16 @@ world_mock(const struct world *world, const struct ir_func *func,
 	return NULL;
 }
 
-/* The page of a slot, which nothing is known of yet if it is new. */
 struct memo_page *
-world_page(struct vm *vm, uint32_t slot)
+memo_page_get(struct vm *vm, uint32_t slot)
 {
-	struct world *world = vm->world;
+	struct with_scope *scope = vm->scope;
 	size_t n_pages = vm->program->n_slots / VM_MEMO_PAGE + 1;
 	struct memo_page **page;
 
-	if (world->memo == NULL)
-		world->memo = arena_zalloc(vm->arena, n_pages * sizeof(*page));
-	page = &world->memo[slot / VM_MEMO_PAGE];
+	if (scope->memo == NULL)
+		scope->memo = arena_zalloc(vm->arena, n_pages * sizeof(*page));
+	page = &scope->memo[slot / VM_MEMO_PAGE];
 	if (*page == NULL) {
 		*page = arena_alloc(vm->arena, sizeof(**page));
 		(*page)->known = 0;

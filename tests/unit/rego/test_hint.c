@@ -1,5 +1,4 @@
-/* Hints: each shows for the mistake that it is about, and for nothing that only
- * looks like it. */
+/* Tests that each error hint appears for its mistake and not for similar errors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,9 +9,9 @@
 #include "rego/hint.h"
 #include "rego/rego.h"
 
-/* The hints of all errors of a module, compiled and evaluated strictly. */
+/* Compiles and strictly evaluates a module, and appends the hints of its errors. */
 static void
-hints_of(const char *text, enum rego_version version, struct buf *out)
+collect_hints(const char *text, enum rego_version version, struct buf *out)
 {
 	const struct rego_source source = { "p.rego", str_from_c(text),
 		version };
@@ -41,15 +40,15 @@ hints_of(const char *text, enum rego_version version, struct buf *out)
 }
 
 static const struct {
-	const char *hint; /* a part of it */
-	const char *shows, *silent; /* modules behind `package p` */
+	const char *hint; /* A substring of the hint. */
+	const char *shows, *silent; /* Modules, without `package p`. */
 	enum rego_version version;
 } cases[] = {
 	{ "write `if` before the body", "allow { input.a }",
 	    "allow if { inpt.a }", REGO_V1 },
 	{ "write `NAME contains x`", "deny[x] { x := 1 }",
 	    "deny[x] := 2 if x := 1", REGO_V1 },
-	{ "put several into `NAME if { ... }`", "allow if input.a\n\tinput.b",
+	{ "group conditions in `NAME if { ... }`", "allow if input.a\n\tinput.b",
 	    "deny[x] { x := 1 }", REGO_V1 },
 	{ "write `NAME if ...`", "allow input.a == 1",
 	    "allow if input.a == ", REGO_V1 },
@@ -58,23 +57,23 @@ static const struct {
 	{ "`import rego.v1`", "allow if input.a", "allow { input.a } }",
 	    REGO_V0 },
 	{ "`import rego.v1`", "s contains 1", "contains = 1 { x }", REGO_V0 },
-	{ "this began as a set", "x := {\"a\", \"b\": 1}",
+	{ "this literal starts as a set", "x := {\"a\", \"b\": 1}",
 	    "x := [\"a\", \"b\": 1]", REGO_V1 },
-	{ "this began as an object", "x := {\"a\": 1, \"b\"}",
+	{ "this literal starts as an object", "x := {\"a\": 1, \"b\"}",
 	    "x := {\"a\": 1, \"b\": }", REGO_V1 },
-	{ "to compare write `x == ...`", "allow if { x := 1; x := input.a }",
+	{ "to compare, write `x == ...`", "allow if { x := 1; x := input.a }",
 	    "allow if { x := 1; x == input.a; y }", REGO_V1 },
-	{ "to compare write `==`", "allow if input.a := 1",
+	{ "to compare, write `==`", "allow if input.a := 1",
 	    "allow if input.a = y", REGO_V1 },
 	{ "did you mean `input`?", "allow if inptu.a == 1",
 	    "allow if output.a == 1", REGO_V1 },
-	{ "`_` stands for anything", "allow if _ == 1",
+	{ "`_` is a wildcard", "allow if _ == 1",
 	    "allow if { input[_] == 1; x }", REGO_V1 },
-	{ "nothing gives who a value", "allow if who == 1",
+	{ "who is never bound", "allow if who == 1",
 	    "allow if { some who; who = 1; w }", REGO_V1 },
 	{ "the empty set is `set()`", "x := {} | {input.a}",
 	    "x := 1 | {input.a}", REGO_V1 },
-	{ "a rule has one value", "x := 1\nx := input.a",
+	{ "a rule can have only one value", "x := 1\nx := input.a",
 	    "x contains 1\nx contains input.a", REGO_V1 },
 	{ "one value for the same arguments",
 	    "f(x) := 1\nf(x) := 2\ny := f(input.a)",
@@ -94,7 +93,7 @@ each_hint_shows_for_its_mistake_only(void **state)
 
 			buf_printf(&text, "package p\n%s\n",
 			    silent ? cases[i].silent : cases[i].shows);
-			hints_of(buf_cstr(&text), cases[i].version, &hints);
+			collect_hints(buf_cstr(&text), cases[i].version, &hints);
 			if ((strstr(buf_cstr(&hints), cases[i].hint) == NULL) !=
 			    silent)
 				fail_msg("%s\nhints: %s", buf_cstr(&text),
@@ -105,7 +104,7 @@ each_hint_shows_for_its_mistake_only(void **state)
 	}
 }
 
-/* Type errors, in OPA's words. */
+/* The error texts are OPA's. */
 static void
 type_errors_have_hints(void **state)
 {
@@ -148,10 +147,10 @@ type_errors_have_hints(void **state)
 }
 
 static void
-a_star_stands_for_anything(void **state)
+glob_star_matches_any_text(void **state)
 {
 	static const struct {
-		const char *pattern, *text, *first; /* NULL = no match */
+		const char *pattern, *text, *first; /* NULL if it does not match. */
 	} matches[] = {
 		{ "var * is unsafe", "var x is unsafe", "x" },
 		{ "var * is unsafe", "var x is unsafe (hint)", NULL },
@@ -183,7 +182,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_hint_shows_for_its_mistake_only),
 		cmocka_unit_test(type_errors_have_hints),
-		cmocka_unit_test(a_star_stands_for_anything),
+		cmocka_unit_test(glob_star_matches_any_text),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

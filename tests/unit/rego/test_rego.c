@@ -1,4 +1,4 @@
-/* The engine through its front door: modules, a query, an answer. */
+/* Tests the Rego engine through its public API: compile, prepare and evaluate. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,9 +10,9 @@
 #include "rego/rego.h"
 
 struct setup {
-	const char *module; /* v1; NULL = none */
+	const char *module; /* Rego v1; may be NULL. */
 	const char *query;
-	const char *input, *data; /* JSON, NULL = none */
+	const char *input, *data; /* JSON; may be NULL. */
 	bool strict;
 };
 
@@ -63,7 +63,7 @@ json(struct arena *arena, const char *text)
 	return v;
 }
 
-/* The rows' values and bindings, or the error. */
+/* Appends the values and bindings of each result, or the error. */
 static void
 run(const struct setup *setup, struct buf *out)
 {
@@ -108,10 +108,10 @@ assert_run(struct setup setup, const char *want)
 	buf_fini(&out);
 }
 
-/* -- results -------------------------------------------------------------- */
+/* Results */
 
 static void
-a_query_gives_its_values_and_bindings(void **state)
+query_returns_values_and_bindings(void **state)
 {
 	UNUSED(state);
 	assert_run((struct setup){ .query = "x := 1; y := x + 1" },
@@ -125,7 +125,7 @@ a_query_gives_its_values_and_bindings(void **state)
 }
 
 static void
-rules_cover_the_base_document_of_their_path(void **state)
+rule_hides_base_document_at_its_path(void **state)
 {
 	const char *module = "package a.b\np := 1\nq contains 2\nf(x) := x\n";
 	const char *data = "{\"a\":{\"b\":{\"p\":7,\"z\":8},\"c\":9}}";
@@ -135,7 +135,7 @@ rules_cover_the_base_document_of_their_path(void **state)
 	    "1 {}");
 	assert_run((struct setup){ module, "data.a.b.z", NULL, data, false },
 	    "8 {}");
-	/* A full extent is a merge, in which the base document wins. */
+	/* The full extent is a merge in which the base document wins. */
 	assert_run((struct setup){ module, "data.a", NULL, data, false },
 	    "{\"b\": {\"p\": 7, \"q\": {2}, \"z\": 8}, \"c\": 9} {}");
 	assert_run((struct setup){ module, "data.a[x].z", NULL, data, false },
@@ -146,7 +146,7 @@ rules_cover_the_base_document_of_their_path(void **state)
 }
 
 static void
-rules_with_variables_in_their_refs_make_objects(void **state)
+ref_head_rules_build_nested_objects(void **state)
 {
 	const char *module = "package t\n"
 			     "p.q[x].r := y if some x, y in [3, 4]\n"
@@ -161,9 +161,9 @@ rules_with_variables_in_their_refs_make_objects(void **state)
 	    "4 {}");
 }
 
-/* The rules under one key may need each other, as long as their names differ. */
+/* Rules under one key may depend on each other if their names differ. */
 static void
-rules_behind_a_variable_do_not_run_for_each_other(void **state)
+keyed_lookup_skips_sibling_rules(void **state)
 {
 	const char *module = "package t\n"
 			     "p[x].a if { some x in [1, 2]; p[x].b }\n"
@@ -185,7 +185,7 @@ rules_behind_a_variable_do_not_run_for_each_other(void **state)
 }
 
 static void
-else_and_default_come_after_what_is_undefined(void **state)
+else_and_default_apply_when_undefined(void **state)
 {
 	const char *module = "package t\n"
 			     "default d := 0\n"
@@ -222,7 +222,7 @@ patterns_bind_on_either_side(void **state)
 	    "");
 }
 
-/* -- with ----------------------------------------------------------------- */
+/* The `with` keyword */
 
 static const char mocks[] = "package t\n"
 			    "f(x) := x + 1\n"
@@ -232,8 +232,6 @@ static const char mocks[] = "package t\n"
 			    "both := {\"one\": one, \"in\": input.a}\n"
 			    "r := count([1, 2])\n";
 
-/* The compiler takes refs out of arrays and puts them first, and lets sets have
- * variables where they are operands of refs. */
 static void
 long_chains_and_bodies_in_any_order_are_evaluated(void **state)
 {
@@ -253,7 +251,7 @@ long_chains_and_bodies_in_any_order_are_evaluated(void **state)
 }
 
 static void
-rules_may_build_upon_many_others(void **state)
+deep_rule_chains_are_evaluated(void **state)
 {
 	struct buf text = { 0 };
 
@@ -269,8 +267,10 @@ rules_may_build_upon_many_others(void **state)
 	buf_fini(&text);
 }
 
+/* The compiler hoists refs out of arrays, and allows variables in sets that are
+ * ref operands. */
 static void
-what_can_never_be_bound_is_undefined(void **state)
+unbindable_variable_is_undefined(void **state)
 {
 	const char *module = "package t\n"
 			     "r contains x if { some x in [[1, 2], {1, 2}] }\n"
@@ -299,7 +299,7 @@ with_replaces_for_one_expression(void **state)
 }
 
 static void
-with_replaces_only_what_has_names_above_it(void **state)
+with_target_with_non_string_key_fails(void **state)
 {
 	static const char *const paths[] = { "input[1]", "input.a[{1}].b",
 		"data.x[true]", "data.x[input.y]" };
@@ -317,9 +317,9 @@ with_replaces_only_what_has_names_above_it(void **state)
 	}
 }
 
-/* OPA's way: from above, replaced and stored documents are merged. */
+/* This matches OPA's behavior. */
 static void
-a_replaced_document_is_merged_when_seen_from_above(void **state)
+replaced_document_is_merged_in_parent(void **state)
 {
 	const char *data = "{\"a\":{\"b\":{\"x\":1}}}";
 
@@ -336,7 +336,7 @@ a_replaced_document_is_merged_when_seen_from_above(void **state)
 }
 
 static void
-a_replacement_may_call_what_it_replaces(void **state)
+mock_can_call_original_function(void **state)
 {
 	UNUSED(state);
 	assert_run((struct setup){ .module = mocks,
@@ -351,7 +351,7 @@ a_replacement_may_call_what_it_replaces(void **state)
 	    "");
 }
 
-/* A set of one rule is extended by another, and stays what it was elsewhere. */
+/* Extending a set must not modify the constant that other keys share. */
 static void
 members_are_added_to_the_set_of_another_rule(void **state)
 {
@@ -374,19 +374,19 @@ members_are_added_to_the_set_of_another_rule(void **state)
 	    "test.rego:5: eval_conflict_error: object keys must be unique");
 }
 
-/* -- errors --------------------------------------------------------------- */
+/* Errors */
 
 static void
-calls_that_ask_others_are_errors_where_nobody_may(void **state)
+network_builtins_fail_to_compile_offline(void **state)
 {
 	static const struct {
 		const char *rule, *error;
 	} cases[] = {
 		{ "p := 1\nq := net.lookup_ip_addr(input.t)\n",
-		    "t.rego:3: rego_type_error: nobody is there: "
+		    "t.rego:3: rego_type_error: network is disabled: "
 		    "net.lookup_ip_addr" },
 		{ "p := [x | x := http.send({})]\n",
-		    "t.rego:2: rego_type_error: nobody is there: http.send" },
+		    "t.rego:2: rego_type_error: network is disabled: http.send" },
 		{ "f(_) := 1\np if net.lookup_ip_addr(\"t\") with "
 		  "net.lookup_ip_addr as f\n",
 		    "" },
@@ -397,7 +397,7 @@ calls_that_ask_others_are_errors_where_nobody_may(void **state)
 		const char *rule = cases[i / 2].rule;
 		bool offline = i % 2 == 1;
 		const struct rego_options options = {
-			.offline = offline ? "nobody is there" : NULL
+			.offline = offline ? "network is disabled" : NULL
 		};
 		struct rego_errors errors = { .arena = arena_new() };
 		const struct rego_source source = { "t.rego",
@@ -417,24 +417,24 @@ calls_that_ask_others_are_errors_where_nobody_may(void **state)
 }
 
 static void
-conflicts_are_errors_with_their_place(void **state)
+conflicts_report_their_locations(void **state)
 {
 	UNUSED(state);
 	assert_run((struct setup){ .module = "package t\np := 1\np := 2\n",
 		       .query = "data.t.p" },
 	    "test.rego:3: eval_conflict_error: rule data.t.p produced "
-	    "conflicting values:\n  1 at test.rego:2\n  2 at test.rego:3"
-	    "\n\thint: a rule has one value: let its conditions exclude "
-	    "each other, use `else`, or collect the values with "
-	    "`contains`");
+	    "conflicting values:\n  1 at test.rego:2\n  2 at "
+	    "test.rego:3\n\thint: a rule can have only one value: make its "
+	    "conditions mutually exclusive, use `else`, or collect the "
+	    "values with `contains`");
 	assert_run((struct setup){
 		       .module = "package t\nf(x) := 1\nf(x) := x\n",
 		       .query = "data.t.f(2)" },
 	    "test.rego:3: eval_conflict_error: function data.t.f produced "
-	    "conflicting values for the same inputs:\n"
-	    "  1 at test.rego:2\n  2 at test.rego:3\n\thint: a function has one "
-	    "value for the same arguments: let its conditions exclude each "
-	    "other, or use `else`");
+	    "conflicting values for the same inputs:\n  1 at test.rego:2\n  "
+	    "2 at test.rego:3\n\thint: a function can have only one value "
+	    "for the same arguments: make its conditions mutually exclusive, "
+	    "or use `else`");
 	assert_run((struct setup){ .module = "package t\n"
 					     "p[x] := y if {\n"
 					     "\tx := 1\n"
@@ -445,7 +445,7 @@ conflicts_are_errors_with_their_place(void **state)
 }
 
 static void
-only_the_key_that_is_asked_for_is_evaluated(void **state)
+only_requested_key_is_evaluated(void **state)
 {
 	const char *module = "package t\n"
 			     "p[x] := y if {\n"
@@ -475,11 +475,12 @@ builtin_errors_are_undefined_unless_strict(void **state)
 	    "test.rego:2: eval_builtin_error: div: divide by zero");
 }
 
-/* -- limits and threads --------------------------------------------------- */
+/* Limits and threads */
 
-/* With or without strict errors: undefined, a `not` would let it pass. */
+/* The error is fatal even without strict errors, because `not` would turn an
+ * undefined result into true. */
 static void
-who_may_ask_nobody_ends_when_it_does(void **state)
+network_builtin_without_host_is_fatal(void **state)
 {
 	static const char *const calls[][2] = {
 		{ "not http.send({\"method\": \"get\", \"url\": \"x\"})",
@@ -510,7 +511,7 @@ who_may_ask_nobody_ends_when_it_does(void **state)
 }
 
 static void
-a_long_evaluation_ends_by_fuel(void **state)
+fuel_limit_stops_long_evaluation(void **state)
 {
 	struct rego_policy *policy = compile("package t\n"
 	    "xs := numbers.range(1, 1000)\n"
@@ -530,8 +531,7 @@ a_long_evaluation_ends_by_fuel(void **state)
 	arena_free(arena);
 }
 
-/* Wherever in a builtin the steps end, nothing comes after it: not the error behind
- * it either. */
+/* Wherever the fuel runs out, no further error may follow the limit error. */
 static void
 fuel_may_end_at_any_step_of_a_builtin(void **state)
 {
@@ -560,7 +560,8 @@ fuel_may_end_at_any_step_of_a_builtin(void **state)
 	arena_free(arena);
 }
 
-/* A module of a head, n times a part, and a tail; also where it is only checked. */
+/* Asserts that a module of `head`, `n` copies of `part` and `tail` is rejected,
+ * with and without `only_check`. */
 static void
 assert_refused(const char *head, const char *part, int n, const char *tail,
     const char *want)
@@ -588,7 +589,7 @@ assert_refused(const char *head, const char *part, int n, const char *tail,
 }
 
 static void
-what_is_too_large_is_refused_at_once(void **state)
+oversized_modules_are_rejected(void **state)
 {
 	UNUSED(state);
 	assert_refused("package a", ".a", 100000, "\np := 1\n",
@@ -641,7 +642,7 @@ threads_share_a_policy(void **state)
 	pthread_t threads[4];
 
 	UNUSED(state);
-	rego_policy_unref(policy); /* the query keeps it */
+	rego_policy_unref(policy); /* The query keeps a reference. */
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++) {
 		shared[i] = (struct shared){ query, 0 };
 		assert_int_equal(pthread_create(&threads[i], NULL,
@@ -655,10 +656,10 @@ threads_share_a_policy(void **state)
 	rego_query_free(query);
 }
 
-/* -- the rest of the front door ------------------------------------------- */
+/* Other API functions */
 
 static void
-rules_are_listed_with_their_places(void **state)
+rules_are_listed_with_locations(void **state)
 {
 	struct rego_policy *policy = compile("package a.b\n"
 	    "test_x if true\nq[1] := 2\np[x] := 3 if x := 4\n");
@@ -681,7 +682,7 @@ rules_are_listed_with_their_places(void **state)
 }
 
 static void
-a_base_document_on_the_path_of_a_rule_is_found(void **state)
+base_document_at_rule_path_is_a_conflict(void **state)
 {
 	const struct rego_source source = { "test.rego",
 		STR("package a.b\nq := 1\np := 2\n"), REGO_V1 };
@@ -784,9 +785,9 @@ terms_are_parsed_as_values(void **state)
 	arena_free(arena);
 }
 
-/* Evaluates with a time and a seed, and what another one used of chance. */
+/* Evaluates with a time, a seed and a non-deterministic builtin cache. */
 static struct value
-chance(struct arena *arena, const struct rego_query *query, int64_t now,
+eval_with_nondet(struct arena *arena, const struct rego_query *query, int64_t now,
     struct value nondet, struct value *ret_used)
 {
 	struct rego_errors errors = { .arena = arena };
@@ -799,7 +800,7 @@ chance(struct arena *arena, const struct rego_query *query, int64_t now,
 }
 
 static void
-what_chance_said_can_be_kept_and_given_again(void **state)
+nondet_cache_replays_results(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rego_policy *policy = compile("package t\n"
@@ -811,10 +812,10 @@ what_chance_said_can_be_kept_and_given_again(void **state)
 	struct buf out = { 0 };
 
 	UNUSED(state);
-	first = chance(arena, query, 1, VALUE_UNDEF, &used);
-	second = chance(arena, query, 2, VALUE_UNDEF, NULL);
+	first = eval_with_nondet(arena, query, 1, VALUE_UNDEF, &used);
+	second = eval_with_nondet(arena, query, 2, VALUE_UNDEF, NULL);
 	assert_false(value_eq(first, second));
-	second = chance(arena, query, 2, used, &again);
+	second = eval_with_nondet(arena, query, 2, used, &again);
 	assert_true(value_eq(first, second));
 	assert_true(value_eq(used, again));
 	value_to_rego(*value_object_get_c(used, "time.now_ns"), &out);
@@ -829,7 +830,7 @@ what_chance_said_can_be_kept_and_given_again(void **state)
 }
 
 static void
-what_uses_no_chance_keeps_nothing(void **state)
+deterministic_query_leaves_nondet_cache_empty(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rego_policy *policy = compile(NULL);
@@ -837,7 +838,8 @@ what_uses_no_chance_keeps_nothing(void **state)
 	struct value used = VALUE_UNDEF;
 
 	UNUSED(state);
-	IGNORE_RESULT(!value_defined(chance(arena, query, 1, VALUE_UNDEF, &used)));
+	IGNORE_RESULT(!value_defined(eval_with_nondet(arena, query, 1,
+	    VALUE_UNDEF, &used)));
 	assert_int_equal(used.tag, VALUE_OBJECT);
 	assert_int_equal(used.len, 0);
 	rego_query_free(query);
@@ -846,7 +848,7 @@ what_uses_no_chance_keeps_nothing(void **state)
 }
 
 static void
-answer(struct rego_query *query, struct buf *out)
+print_and_evaluate(struct rego_query *query, struct buf *out)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -862,7 +864,7 @@ answer(struct rego_query *query, struct buf *out)
 }
 
 static void
-a_rule_is_asked_for_as_by_its_path(void **state)
+prepare_rule_matches_prepare_by_path(void **state)
 {
 	struct rego_policy *policy = compile("package t[\"a-b\"]\n"
 	    "a := 1\nb if false\nc := 1\nc := 2\nd contains 1\ne[x] := 1 if x := 2\n"
@@ -875,8 +877,10 @@ a_rule_is_asked_for_as_by_its_path(void **state)
 		struct rego_query *query;
 
 		assert_int_equal(rego_prepare_rule(policy, i, &query, &errors), OK);
-		answer(query, &got);
-		answer(prepare(policy, rego_policy_rule(policy, i).path), &want);
+		print_and_evaluate(query, &got);
+		print_and_evaluate(prepare(policy,
+				       rego_policy_rule(policy, i).path),
+		    &want);
 		assert_string_equal(buf_cstr(&got), buf_cstr(&want));
 		buf_fini(&got);
 		buf_fini(&want);
@@ -885,9 +889,9 @@ a_rule_is_asked_for_as_by_its_path(void **state)
 	rego_policy_unref(policy);
 }
 
-/* They differ where the guess does not look. */
+/* The names differ only in bytes that the search hint hash skips. */
 static void
-rules_whose_names_have_one_hash_are_found(void **state)
+rules_with_colliding_hashes_are_found(void **state)
 {
 	struct buf module = { 0 };
 
@@ -907,43 +911,43 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_query_gives_its_values_and_bindings),
-		cmocka_unit_test(rules_cover_the_base_document_of_their_path),
+		cmocka_unit_test(query_returns_values_and_bindings),
+		cmocka_unit_test(rule_hides_base_document_at_its_path),
 		cmocka_unit_test(
-		    rules_with_variables_in_their_refs_make_objects),
-		cmocka_unit_test(else_and_default_come_after_what_is_undefined),
+		    ref_head_rules_build_nested_objects),
+		cmocka_unit_test(else_and_default_apply_when_undefined),
 		cmocka_unit_test(
-		    rules_behind_a_variable_do_not_run_for_each_other),
+		    keyed_lookup_skips_sibling_rules),
 		cmocka_unit_test(patterns_bind_on_either_side),
 		cmocka_unit_test(
 		    long_chains_and_bodies_in_any_order_are_evaluated),
-		cmocka_unit_test(rules_may_build_upon_many_others),
-		cmocka_unit_test(what_can_never_be_bound_is_undefined),
+		cmocka_unit_test(deep_rule_chains_are_evaluated),
+		cmocka_unit_test(unbindable_variable_is_undefined),
 		cmocka_unit_test(with_replaces_for_one_expression),
-		cmocka_unit_test(with_replaces_only_what_has_names_above_it),
+		cmocka_unit_test(with_target_with_non_string_key_fails),
 		cmocka_unit_test(
-		    a_replaced_document_is_merged_when_seen_from_above),
-		cmocka_unit_test(a_replacement_may_call_what_it_replaces),
+		    replaced_document_is_merged_in_parent),
+		cmocka_unit_test(mock_can_call_original_function),
 		cmocka_unit_test(members_are_added_to_the_set_of_another_rule),
 		cmocka_unit_test(
-		    calls_that_ask_others_are_errors_where_nobody_may),
-		cmocka_unit_test(conflicts_are_errors_with_their_place),
-		cmocka_unit_test(only_the_key_that_is_asked_for_is_evaluated),
+		    network_builtins_fail_to_compile_offline),
+		cmocka_unit_test(conflicts_report_their_locations),
+		cmocka_unit_test(only_requested_key_is_evaluated),
 		cmocka_unit_test(builtin_errors_are_undefined_unless_strict),
-		cmocka_unit_test(who_may_ask_nobody_ends_when_it_does),
-		cmocka_unit_test(a_long_evaluation_ends_by_fuel),
+		cmocka_unit_test(network_builtin_without_host_is_fatal),
+		cmocka_unit_test(fuel_limit_stops_long_evaluation),
 		cmocka_unit_test(fuel_may_end_at_any_step_of_a_builtin),
-		cmocka_unit_test(what_is_too_large_is_refused_at_once),
+		cmocka_unit_test(oversized_modules_are_rejected),
 		cmocka_unit_test(threads_share_a_policy),
-		cmocka_unit_test(rules_are_listed_with_their_places),
+		cmocka_unit_test(rules_are_listed_with_locations),
 		cmocka_unit_test(
-		    a_base_document_on_the_path_of_a_rule_is_found),
-		cmocka_unit_test(a_rule_is_asked_for_as_by_its_path),
-		cmocka_unit_test(rules_whose_names_have_one_hash_are_found),
+		    base_document_at_rule_path_is_a_conflict),
+		cmocka_unit_test(prepare_rule_matches_prepare_by_path),
+		cmocka_unit_test(rules_with_colliding_hashes_are_found),
 		cmocka_unit_test(a_plan_prints_as_text),
 		cmocka_unit_test(terms_are_parsed_as_values),
-		cmocka_unit_test(what_chance_said_can_be_kept_and_given_again),
-		cmocka_unit_test(what_uses_no_chance_keeps_nothing),
+		cmocka_unit_test(nondet_cache_replays_results),
+		cmocka_unit_test(deterministic_query_leaves_nondet_cache_empty),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

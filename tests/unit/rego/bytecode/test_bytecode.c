@@ -1,5 +1,5 @@
-/* The byte code beside the plain evaluator, and as text. Many more policies are
- * compared by tests/rego/plain_agrees. */
+/* Compares the bytecode interpreter with the IR interpreter, and tests the
+ * disassembler. The differential tests in tests/rego cover many more policies. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include "rego/rego.h"
 
-/* NULL where it does not compile. */
+/* Prepares a query. Returns NULL if the module does not compile. */
 static struct rego_query *
 prepare(const char *module, const char *query)
 {
@@ -27,7 +27,7 @@ prepare(const char *module, const char *query)
 	return prepared;
 }
 
-/* The value or the errors as text. */
+/* Appends the value or the errors as text. */
 static void
 evaluate(const struct rego_query *query, struct rego_eval eval, struct buf *out)
 {
@@ -47,33 +47,33 @@ evaluate(const struct rego_query *query, struct rego_eval eval, struct buf *out)
 static const struct {
 	const char *rules, *value;
 } values[] = {
-	/* A `with` inside of a `not` is left by a break through both. */
+	/* A break leaves both a `with` and the `not` around it. */
 	{ "p if not q with input as 1\nq if input == 1\n",
 	    "undefined" },
 	{ "p if not q with input as 2\nq if input == 1\n", "true" },
 	{ "p := [x | some x in [1, 2, 3]; not q(x) with input as 2]\n"
 	  "q(x) if x == input\n",
 	    "[1, 3]" },
-	/* What a rule that it called returns from a `with`, or from a scan of
-	 * rules, is not the value of one that has none. */
+	/* A callee's return from a `with` or a rule scan must not become the
+	 * value of an undefined caller. */
 	{ "p if { q; input.admin }\nq if input == 1 with input as 1\n",
 	    "undefined" },
 	{ "p if not q\nq if data.t.r[_]\nr.a := true\n", "undefined" },
 	{ "p if { f(1); input.admin }\nf(x) if input == x with input as 1\n",
 	    "undefined" },
-	/* Loops within loops, of which the inner ones are empty. */
+	/* Nested loops with empty inner loops. */
 	{ "p := [[x, y] | some x in [[], [1], [2, 3]]; some y in x]\n",
 	    "[[[1], 1], [[2, 3], 2], [[2, 3], 3]]" },
 	{ "p if every x in [[1], [2, 3]] { some y in x; y > 1 }\n",
 	    "undefined" },
-	/* A builtin that is replaced, in a function that was called. */
+	/* A mocked builtin inside a called function. */
 	{ "p := [f(1), x] if x := f(1) with ceil as 7\nf(n) := ceil(n)\n",
 	    "[1, 7]" },
-	/* What is undefined is remembered, too. */
+	/* An undefined result is memoized too. */
 	{ "p := [q, q]\nq := object.get({}, \"a\", 0) if not input.a.b\n"
 	  "q := 1 if input.a.b\n",
 	    "[0, 0]" },
-	/* Keys that are equal, though not the same. */
+	/* Keys that are equal but not identical. */
 	{ "p := {1: x, 1.0: y} if { x := count([1]); y := count([]) }\n",
 	    "{1: 0}" },
 	{ "p := x if { x := 2 > 1; x }\n", "true" },
@@ -86,12 +86,12 @@ static const struct {
 	  "f(x) := [is_null(x), is_boolean(x), is_number(x), "
 	  "is_string(x), is_array(x), is_object(x), is_set(x)]\n",
 	    NULL },
-	/* Patterns that are compiled before, or cannot be. */
+	/* Valid and invalid precompiled patterns. */
 	{ "p := [regex.match(\"^a+$\", x) | some x in [\"aa\", \"b\"]]\n",
 	    "[true, false]" },
 	{ "p := regex.replace(\"aXbX\", \"X\", \"-\")\n", "\"a-b-\"" },
 	{ "p if regex.match(\"(\", \"a\")\n", "undefined" },
-	/* The least of operands, which need no array, and of others. */
+	/* min and max, with and without the fast path. */
 	{ "p if { x := 0 > 1; min([x, true]) }\n", "undefined" },
 	{ "p := [min([x, 3]), max([x, [4]]), max([x, y[0]])] if {\n"
 	  "\tx := count([1, 2])\n\ty := [[5], x]\n}\n",
@@ -99,7 +99,7 @@ static const struct {
 };
 
 static void
-both_evaluators_say_the_same(void **state)
+both_interpreters_agree(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(values); i++) {
@@ -121,12 +121,12 @@ both_evaluators_say_the_same(void **state)
 }
 
 static void
-a_conflict_names_the_values_in_both(void **state)
+both_interpreters_list_conflicting_values(void **state)
 {
 	static const char *const cases[] = {
 		"p := 1 if input.a\n"
 		"p := 2 if input.a\n",
-		/* In a function that its caller's loop runs. */
+		/* The function runs in its caller's dispatch loop. */
 		"p := [f(5, 0), f(6, 7)]\n"
 		"f(x, y) := 1 if { x > 5; y > 6 }\n"
 		"f(x, y) := 2 if x > y - 6\n",
@@ -155,8 +155,8 @@ a_conflict_names_the_values_in_both(void **state)
 	}
 }
 
-/* A condition on one of two documents, as a body may begin with it; or one that
- * compares with an integer. */
+/* Appends a random leading condition on one of two documents. With `integer`,
+ * it is a range comparison with an integer. */
 static void
 add_condition(struct rng *rng, const char *const *documents, bool integer,
     struct buf *out)
@@ -237,7 +237,7 @@ prepare_many_rules(struct rng *rng)
 }
 
 static void
-of_many_rules_all_are_found_that_hold(void **state)
+rule_index_finds_all_matching_rules(void **state)
 {
 	static const char *const inputs[] = { "{\"x\":1,\"y\":{\"z\":\"ab\"}}",
 		"{\"x\":\"abc\",\"y\":{\"z\":2.5}}", "{\"x\":\"b.c\"}",
@@ -254,7 +254,7 @@ of_many_rules_all_are_found_that_hold(void **state)
 	for (int i = 0; i < 500; i++) {
 		struct rego_query *query = prepare_many_rules(&rng);
 
-		compared += query != NULL; /* types may contradict each other */
+		compared += query != NULL; /* Some policies have type errors. */
 		for (size_t k = 0; query != NULL && k < ARRAY_LEN(inputs);
 		     k++) {
 			struct rego_eval eval = { .strict_errors = i % 3 == 0 };
@@ -291,7 +291,7 @@ has_code(const struct rego_query *query, const char *text)
 	return has;
 }
 
-/* Both evaluators, with and without strict errors. */
+/* Asserts that both interpreters agree, with and without strict errors. */
 static void
 assert_same(const struct rego_query *query, struct rego_eval eval)
 {
@@ -310,7 +310,7 @@ assert_same(const struct rego_query *query, struct rego_eval eval)
 }
 
 static void
-of_many_rules_those_begin_whose_keys_are_there(void **state)
+key_index_selects_rules_by_present_keys(void **state)
 {
 	static const char *const inputs[] = { "{\"user\":1,\"f\":{\"k7\":true}}",
 		"{\"f\":{\"k7\":true}}", "{\"user\":1,\"f\":[1]}", "3",
@@ -346,9 +346,9 @@ of_many_rules_those_begin_whose_keys_are_there(void **state)
 	arena_free(arena);
 }
 
-/* All that a turn does is paid for, be it much. */
+/* Each loop iteration is charged for all of its statements. */
 static void
-the_turns_of_a_loop_are_paid_for(void **state)
+loop_iterations_consume_fuel(void **state)
 {
 	struct rego_query *query =
 	    prepare("package t\n"
@@ -371,7 +371,7 @@ the_turns_of_a_loop_are_paid_for(void **state)
 }
 
 static void
-doubles_say_what_exact_numbers_do(void **state)
+float_fast_path_matches_exact_arithmetic(void **state)
 {
 	static const char *const numbers[] = { "0", "1", "3", "-2", "7", "0.1",
 		"0.3", "0.5", "2.5", "-0.7", "1.0", "0.333333333333333333",
@@ -426,7 +426,7 @@ doubles_say_what_exact_numbers_do(void **state)
 	"d := 1 / input.y\n"
 
 static void
-spliced_rules_are_rules_still(void **state)
+inlined_rules_honor_with_and_depth_limit(void **state)
 {
 	static const char *const queries[] = { "data.t.p", "data.t",
 		"data.t.p with data.t.c as 7", "data.t.p with input.x as true",
@@ -441,7 +441,7 @@ spliced_rules_are_rules_still(void **state)
 		assert_true(has_code(query, " give "));
 		for (unsigned k = 0; k < 3 * 8; k++) {
 			pair.val = k % 3 == 2 ? VALUE_NIL : value_int(k % 3);
-			/* A query that names a rule is no call of byte code's. */
+			/* Bytecode does not count a direct rule query as a call. */
 			eval.limits.depth = i == 0 ? 0 : k / 3;
 			assert_same(query, eval);
 		}
@@ -450,20 +450,21 @@ spliced_rules_are_rules_still(void **state)
 }
 
 static void
-an_error_of_a_short_rule_is_told_once(void **state)
+error_in_inlinable_rule_is_reported_once(void **state)
 {
 	struct rego_query *query = prepare("package t\n"
 	    "p if q\np if q > 1\nq := 1 / count(input)\n", "data.t.p");
 	struct arena *arena = arena_new();
-	struct rego_errors errors = { .arena = arena }, told = { .arena = arena };
+	struct rego_errors errors = { .arena = arena },
+			   reported = { .arena = arena };
 	struct value v;
 
 	UNUSED(state);
 	assert_true(has_code(query, " give "));
 	assert_int_equal(rego_eval_value(query, &(struct rego_eval){
-	    .input = value_array(NULL, 0), .builtin_errors = &told }, arena, &v,
+	    .input = value_array(NULL, 0), .builtin_errors = &reported }, arena, &v,
 	    &errors), OK);
-	assert_int_equal(told.list.n, 1);
+	assert_int_equal(reported.list.n, 1);
 	rego_query_free(query);
 	arena_free(arena);
 }
@@ -489,14 +490,14 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(both_evaluators_say_the_same),
-		cmocka_unit_test(a_conflict_names_the_values_in_both),
-		cmocka_unit_test(of_many_rules_all_are_found_that_hold),
-		cmocka_unit_test(of_many_rules_those_begin_whose_keys_are_there),
-		cmocka_unit_test(the_turns_of_a_loop_are_paid_for),
-		cmocka_unit_test(doubles_say_what_exact_numbers_do),
-		cmocka_unit_test(spliced_rules_are_rules_still),
-		cmocka_unit_test(an_error_of_a_short_rule_is_told_once),
+		cmocka_unit_test(both_interpreters_agree),
+		cmocka_unit_test(both_interpreters_list_conflicting_values),
+		cmocka_unit_test(rule_index_finds_all_matching_rules),
+		cmocka_unit_test(key_index_selects_rules_by_present_keys),
+		cmocka_unit_test(loop_iterations_consume_fuel),
+		cmocka_unit_test(float_fast_path_matches_exact_arithmetic),
+		cmocka_unit_test(inlined_rules_honor_with_and_depth_limit),
+		cmocka_unit_test(error_in_inlinable_rule_is_reported_once),
 		cmocka_unit_test(code_prints_as_text),
 	};
 

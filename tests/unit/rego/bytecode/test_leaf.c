@@ -1,5 +1,5 @@
-/* Straight rules: which are, and when they leave an evaluation to the byte code. That they
- * say what the plain evaluator does is for tests/rego/plain_agrees. */
+/* Tests which rules compile to leaf rules, and when those bail out to the
+ * bytecode. The differential tests in tests/rego check their results. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 
 enum { SOME_MEMORY = 4 << 20, LITTLE_MEMORY = 64 << 10 };
 
-struct trial {
+struct fixture {
 	struct arena *arena;
 	struct rego_query *query;
 	struct rego_eval eval;
@@ -18,10 +18,10 @@ struct trial {
 	struct buf out;
 };
 
-static struct trial *
-trial_new(const char *rules)
+static struct fixture *
+fixture_new(const char *rules)
 {
-	struct trial *t = mem_zalloc(sizeof(*t));
+	struct fixture *t = mem_zalloc(sizeof(*t));
 	struct rego_errors errors = { .arena = t->arena = arena_new() };
 	struct rego_source source = { "test.rego",
 		str_from_c(arena_printf(t->arena, "package t\n%s\n", rules)), REGO_V1 };
@@ -34,7 +34,7 @@ trial_new(const char *rules)
 }
 
 static void
-trial_free(struct trial *t)
+fixture_free(struct fixture *t)
 {
 	rego_query_free(t->query);
 	arena_free(t->arena);
@@ -43,16 +43,16 @@ trial_free(struct trial *t)
 }
 
 static void
-read_input(struct trial *t, const char *json)
+read_input(struct fixture *t, const char *json)
 {
 	t->eval.slots = t->slots;
 	assert_int_equal(value_parts_from_json(t->arena, str_from_c(json), NULL,
 	    rego_query_reads(t->query, t->arena), &t->eval.input, t->slots, NULL), OK);
 }
 
-/* The value or the errors as text. */
+/* Returns the value or the errors as text. */
 static const char *
-evaluate(struct trial *t)
+evaluate(struct fixture *t)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -67,22 +67,22 @@ evaluate(struct trial *t)
 	return buf_cstr(&t->out);
 }
 
-/* What follows the line `straight` in the listing; NULL where there is none. */
+/* Returns the leaf code in the disassembly, or NULL if there is none. */
 static const char *
-listing(struct trial *t)
+listing(struct fixture *t)
 {
 	const char *found;
 
 	buf_clear(&t->out);
 	rego_query_print_code(t->query, &t->out);
-	found = strstr(buf_cstr(&t->out), "\nstraight\n");
-	return found != NULL ? found + strlen("\nstraight\n") : NULL;
+	found = strstr(buf_cstr(&t->out), "\nleaf\n");
+	return found != NULL ? found + strlen("\nleaf\n") : NULL;
 }
 
 static void
 slots_and_constants_are_operands(void **state)
 {
-	struct trial *t = trial_new("default p := false\n"
+	struct fixture *t = fixture_new("default p := false\n"
 	    "p if { input.user.role in {\"a\", \"b\"}; not busy }\n"
 	    "busy if 0.5 <= input.load\n");
 	const char *want = "   0 text         -> 4   input[\"user\"][\"role\"] {\"a\", \"b\"}\n"
@@ -94,11 +94,11 @@ slots_and_constants_are_operands(void **state)
 
 	UNUSED(state);
 	assert_memory_equal(listing(t), want, strlen(want));
-	trial_free(t);
+	fixture_free(t);
 }
 
 static void
-loops_calls_and_data_are_not_straight(void **state)
+loops_calls_and_data_are_not_leaf(void **state)
 {
 	static const char *const rules[] = { "p if input.a[_] == 1", "p := upper(input.a)",
 		"p if data.a == input.a", "p if input.a with input as {}", "p := input",
@@ -106,17 +106,18 @@ loops_calls_and_data_are_not_straight(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
-		struct trial *t = trial_new(rules[i]);
+		struct fixture *t = fixture_new(rules[i]);
 
 		assert_null(listing(t));
-		trial_free(t);
+		fixture_free(t);
 	}
 }
 
 static void
-errors_are_those_of_the_byte_code(void **state)
+errors_bail_out_to_bytecode(void **state)
 {
-	struct trial *t = trial_new("p := input.a / input.b\np := 1 if input.one");
+	struct fixture *t =
+	    fixture_new("p := input.a / input.b\np := 1 if input.one");
 
 	UNUSED(state);
 	assert_non_null(listing(t));
@@ -128,37 +129,40 @@ errors_are_those_of_the_byte_code(void **state)
 	assert_string_equal(evaluate(t), "1");
 	read_input(t, "{\"a\": 4, \"b\": 2, \"one\": true}");
 	assert_non_null(strstr(evaluate(t), "eval_conflict_error"));
-	trial_free(t);
+	fixture_free(t);
 }
 
-/* The user is wanted as a whole, so its reader says nothing of the name. */
+/* The whole user object is projected, so the decoder leaves the slot of its
+ * name unfilled. */
 static void
-a_slot_that_says_nothing_is_not_a_missing_member(void **state)
+unfilled_slot_is_not_a_missing_member(void **state)
 {
-	struct trial *t = trial_new("default p := 0\np := input.user if input.user.name == \"a\"");
+	struct fixture *t = fixture_new(
+	    "default p := 0\np := input.user if input.user.name == \"a\"");
 
 	UNUSED(state);
 	assert_non_null(listing(t));
 	read_input(t, "{\"user\": {\"name\": \"a\"}}");
 	assert_string_equal(evaluate(t), "{\"name\": \"a\"}");
-	trial_free(t);
+	fixture_free(t);
 }
 
 static void
 slots_are_not_read_where_the_input_is_replaced(void **state)
 {
-	struct trial *t = trial_new("p := [q, x, q] if x := q with input.a as 2\nq := input.a");
+	struct fixture *t = fixture_new(
+	    "p := [q, x, q] if x := q with input.a as 2\nq := input.a");
 
 	UNUSED(state);
 	read_input(t, "{\"a\": 1}");
 	assert_string_equal(evaluate(t), "[1, 2, 1]");
-	trial_free(t);
+	fixture_free(t);
 }
 
 static void
 limits_hold_as_for_any_rule(void **state)
 {
-	struct trial *t = trial_new("p := [input.a, q]\nq := input.a");
+	struct fixture *t = fixture_new("p := [input.a, q]\nq := input.a");
 	struct value *zeros = arena_alloc(t->arena, SOME_MEMORY);
 	struct value_pair pair = { value_string_c("a"), value_int(1) };
 	atomic_bool cancel = true;
@@ -186,24 +190,24 @@ limits_hold_as_for_any_rule(void **state)
 		t->eval.input = value_object_sorted(&pair, 1);
 		assert_non_null(strstr(evaluate(t), "bytes of memory"));
 	}
-	trial_free(t);
+	fixture_free(t);
 }
 
 static void
-paths_behind_the_last_slot_are_read_too(void **state)
+paths_without_a_slot_are_read(void **state)
 {
 	struct buf rules = { 0 };
-	struct trial *t;
+	struct fixture *t;
 
 	UNUSED(state);
 	for (int i = 0; i < 2 * VALUE_SLOTS; i++)
 		buf_printf(&rules, "a%d := input.k%d\n", i, i);
 	buf_add_c(&rules, "p := [input.k1, input.last.one]");
-	t = trial_new(buf_cstr(&rules));
+	t = fixture_new(buf_cstr(&rules));
 	assert_int_equal(rego_query_n_slots(t->query), VALUE_SLOTS);
 	read_input(t, "{\"k1\": 1, \"last\": {\"one\": 2}}");
 	assert_string_equal(evaluate(t), "[1, 2]");
-	trial_free(t);
+	fixture_free(t);
 	buf_fini(&rules);
 }
 
@@ -212,12 +216,12 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(slots_and_constants_are_operands),
-		cmocka_unit_test(loops_calls_and_data_are_not_straight),
-		cmocka_unit_test(errors_are_those_of_the_byte_code),
-		cmocka_unit_test(a_slot_that_says_nothing_is_not_a_missing_member),
+		cmocka_unit_test(loops_calls_and_data_are_not_leaf),
+		cmocka_unit_test(errors_bail_out_to_bytecode),
+		cmocka_unit_test(unfilled_slot_is_not_a_missing_member),
 		cmocka_unit_test(slots_are_not_read_where_the_input_is_replaced),
 		cmocka_unit_test(limits_hold_as_for_any_rule),
-		cmocka_unit_test(paths_behind_the_last_slot_are_read_too),
+		cmocka_unit_test(paths_without_a_slot_are_read),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

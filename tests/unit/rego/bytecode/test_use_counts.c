@@ -1,5 +1,5 @@
-/* Which parts of the input a query reads; and that with these it says what it says with
- * all. */
+/* Tests input projection: which parts of the input a query reads, and that
+ * those parts give the same result as the whole input. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -10,7 +10,7 @@
 
 enum { POLICIES = 1500, INPUTS = 12, RULES = 4, INPUT_DEPTH = 4 };
 
-/* NULL where it does not compile. */
+/* Prepares a query. Returns NULL if the rules do not compile. */
 static struct rego_query *
 prepare(struct arena *arena, const char *rules, bool trace)
 {
@@ -29,7 +29,8 @@ prepare(struct arena *arena, const char *rules, bool trace)
 	return query;
 }
 
-/* All of a value is nothing, its parts stand in braces, and `*` for the others. */
+/* Formats a projection: nothing for a whole value, braces around parts, and `*`
+ * for all other members. */
 static void
 show(const struct value_parts *parts, struct buf *out)
 {
@@ -63,7 +64,7 @@ expect(const char *rules, bool trace, const char *expected)
 }
 
 static void
-paths_are_followed_as_far_as_they_go(void **state)
+projection_contains_exactly_the_read_paths(void **state)
 {
 	static const char *const cases[][2] = {
 		{ "q := 1", "{}" },
@@ -98,9 +99,9 @@ paths_are_followed_as_far_as_they_go(void **state)
 	expect("q := input.a", true, "");
 }
 
-/* To the search, its result comes back to it for ever. */
+/* In the analysis, the function's result flows back into its argument without end. */
 static void
-paths_that_multiply_end_as_wholes(void **state)
+cyclic_flow_widens_to_whole_value(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rego_query *query = prepare(arena,
@@ -114,10 +115,10 @@ paths_that_multiply_end_as_wholes(void **state)
 	arena_free(arena);
 }
 
-/* -- by chance -------------------------------------------------------------- */
+/* Random policies */
 
-/* `@` is a value of the input, `?` a condition, `#` a rule before this one, `$` a new
- * variable and `%` the last one again. */
+/* Templates: `@` is an input value, `?` a condition, `#` an earlier rule, `$` a
+ * new variable and `%` the latest variable. */
 static const char *const values[] = { "input.a", "input.b", "input.a.b",
 	"input.c[0]", "%", "%.a", "%.b.c", "%[_]", "%[1]", "input[_]",
 	"%[input.c]", "f(@)", "g(@).a", "#", "#.a", "#[_].b",
@@ -132,7 +133,7 @@ static const char *const heads[] = { " := @ if { $ := @; ?; ? }", " := % if { $ 
 	" if { $ := @; ?; ? }", " contains @ if { $ := @; ? }",
 	"[k] := %.a if { some k, $ in @ }", " := %.b if { $ := @; ? } else := input.c" };
 
-struct writing {
+struct generator {
 	struct rng rng;
 	struct buf text;
 	unsigned rule, var, depth;
@@ -141,7 +142,7 @@ struct writing {
 #define PICK(w, list) (list)[rng_below(&(w)->rng, ARRAY_LEN(list))]
 
 static void
-write_pattern(struct writing *w, const char *pattern)
+write_pattern(struct generator *w, const char *pattern)
 {
 	unsigned declared = 0;
 
@@ -171,7 +172,7 @@ write_pattern(struct writing *w, const char *pattern)
 }
 
 static void
-write_input(struct writing *w, unsigned depth)
+write_input(struct generator *w, unsigned depth)
 {
 	static const char *const scalars[] = { "1", "1", "0", "\"a\"", "false",
 		"null" };
@@ -194,16 +195,17 @@ write_input(struct writing *w, unsigned depth)
 	buf_add_byte(&w->text, kind == 1 ? ']' : '}');
 }
 
-/* All that it says of the text, in the arena. */
+/* Evaluates the query on JSON text, and returns the value or the errors as text
+ * in the arena. */
 static const char *
-answer(struct arena *arena, const struct rego_query *query, struct str text,
+evaluate(struct arena *arena, const struct rego_query *query, struct str text,
     const struct value_parts *parts, bool strict)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct value slots[VALUE_SLOTS] = { 0 }, v = VALUE_UNDEF;
 	struct rego_eval eval = { .slots = slots, .strict_errors = strict };
 	struct buf out = { 0 };
-	const char *said;
+	const char *result;
 
 	assert_int_equal(value_parts_from_json(arena, text, NULL, parts,
 	    &eval.input, slots, NULL), OK);
@@ -211,13 +213,13 @@ answer(struct arena *arena, const struct rego_query *query, struct str text,
 		rego_errors_format(&errors, &out);
 	else if (value_defined(v))
 		value_to_rego(v, &out);
-	said = arena_strdup(arena, buf_cstr(&out));
+	result = arena_strdup(arena, buf_cstr(&out));
 	buf_fini(&out);
-	return said;
+	return result;
 }
 
 static const char *
-write_policy(struct writing *w, struct arena *arena)
+write_policy(struct generator *w, struct arena *arena)
 {
 	buf_clear(&w->text);
 	buf_add_c(&w->text, "f(x) := x.b\ng(x) := x if x.c\nr0 := input.b\n");
@@ -232,10 +234,10 @@ write_policy(struct writing *w, struct arena *arena)
 }
 
 static void
-the_parts_are_enough(void **state)
+projected_input_gives_same_result(void **state)
 {
 	struct arena *arena = arena_new();
-	struct writing w = { 0 };
+	struct generator w = { 0 };
 	int answers = 0;
 
 	UNUSED(state);
@@ -252,8 +254,9 @@ the_parts_are_enough(void **state)
 
 			buf_clear(&w.text);
 			write_input(&w, 0);
-			all = answer(arena, query, buf_str(&w.text), NULL, k % 2);
-			some = answer(arena, query, buf_str(&w.text), parts, k % 2);
+			all = evaluate(arena, query, buf_str(&w.text), NULL, k % 2);
+			some = evaluate(arena, query, buf_str(&w.text), parts,
+			    k % 2);
 			if (strcmp(all, some) != 0)
 				fail_msg("%s\n%s\n%s, not %s", rules,
 				    buf_cstr(&w.text), some, all);
@@ -270,9 +273,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(paths_are_followed_as_far_as_they_go),
-		cmocka_unit_test(paths_that_multiply_end_as_wholes),
-		cmocka_unit_test(the_parts_are_enough),
+		cmocka_unit_test(projection_contains_exactly_the_read_paths),
+		cmocka_unit_test(cyclic_flow_widens_to_whole_value),
+		cmocka_unit_test(projected_input_gives_same_result),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* Annotations: which blocks are read, to what they belong, and what is said
- * of those that cannot be read. */
+/* Tests the parsing of METADATA annotations: their fields, their scopes and
+ * their errors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@ parsed(struct arena *arena, const char *text, struct rego_errors *errors)
 	return module;
 }
 
-/* The annotations of the module's last rule as JSON, a line each. */
+/* Returns the annotations of the module's last rule as JSON, one per line. */
 static const char *
 last_rule(struct arena *arena, const char *text)
 {
@@ -45,7 +45,7 @@ last_rule(struct arena *arena, const char *text)
 }
 
 static void
-a_rule_has_its_own_and_its_documents(void **state)
+rule_has_rule_and_document_annotations(void **state)
 {
 	struct arena *arena = arena_new();
 
@@ -98,8 +98,8 @@ every_field_is_read(void **state)
 	arena_free(arena);
 }
 
-/* As in data: what stands there itself comes before what is merged, and of that
- * the first. */
+/* As in YAML data, explicit keys override merged ones, and earlier merges
+ * override later ones. */
 static void
 mappings_are_merged(void **state)
 {
@@ -159,7 +159,7 @@ static const struct {
 };
 
 static void
-mistakes_have_a_place_and_a_cause(void **state)
+errors_have_location_and_message(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
@@ -175,9 +175,9 @@ mistakes_have_a_place_and_a_cause(void **state)
 	}
 }
 
-/* A block whose aliases would stand for 4^20 texts. */
+/* The aliases would expand to about 4^20 strings (a billion laughs attack). */
 static void
-aliases_do_not_multiply(void **state)
+excessive_aliasing_is_rejected(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors;
@@ -198,7 +198,7 @@ aliases_do_not_multiply(void **state)
 }
 
 static void
-the_tree_has_sets_and_keys_in_order(void **state)
+ast_sets_are_sorted(void **state)
 {
 	struct arena *arena = arena_new();
 	const struct show_options options = { .no_comments = true };
@@ -222,7 +222,7 @@ the_tree_has_sets_and_keys_in_order(void **state)
 }
 
 static void
-a_nul_in_a_block_is_no_mistake_of_yaml(void **state)
+nul_byte_is_not_reported_as_yaml_error(void **state)
 {
 	const struct str text = STR("# METADATA\n# title: a\0b\npackage t\n");
 	struct rego_errors errors = { .arena = arena_new() };
@@ -240,13 +240,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_rule_has_its_own_and_its_documents),
+		cmocka_unit_test(rule_has_rule_and_document_annotations),
 		cmocka_unit_test(every_field_is_read),
 		cmocka_unit_test(mappings_are_merged),
-		cmocka_unit_test(mistakes_have_a_place_and_a_cause),
-		cmocka_unit_test(a_nul_in_a_block_is_no_mistake_of_yaml),
-		cmocka_unit_test(aliases_do_not_multiply),
-		cmocka_unit_test(the_tree_has_sets_and_keys_in_order),
+		cmocka_unit_test(errors_have_location_and_message),
+		cmocka_unit_test(nul_byte_is_not_reported_as_yaml_error),
+		cmocka_unit_test(excessive_aliasing_is_rejected),
+		cmocka_unit_test(ast_sets_are_sorted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,3 +1,5 @@
+/* Tests the Rego compiler: rewrites, errors, safety reordering, the rule tree
+ * and queries. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -11,12 +13,12 @@
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 
-/* A module and what becomes of it: its rules, or errors as
- * "row:col: code: text", a line each. */
+/* A module and its expected output: the compiled rules, or one "row:col: code:
+ * text" line per error. */
 struct example {
-	const char *module; /* behind "package t\n" */
+	const char *module; /* Follows "package t\n". */
 	const char *want;
-	const char *options; /* letters: 0 = v0, s = strict, p = print */
+	const char *options; /* Letters: 0 for v0, s for strict, p for print. */
 };
 
 static void
@@ -81,7 +83,7 @@ static const struct example rewrites[] = {
 };
 
 static void
-modules_become_what_the_planner_needs(void **state)
+modules_are_rewritten_to_normal_form(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rewrites); i++)
@@ -95,17 +97,16 @@ static const struct example mistakes[] = {
 };
 
 static void
-mistakes_are_told_as_opa_tells_them(void **state)
+compile_errors_match_opa(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++)
 		check(&mistakes[i]);
 }
 
-/* The first round places d, which lets e follow at once; b has to wait for the second,
- * and so a for the third. */
+/* The first pass places d and then e. The second places b, and the third a. */
 static void
-bodies_are_ordered_round_by_round(void **state)
+bodies_are_reordered_pass_by_pass(void **state)
 {
 	UNUSED(state);
 	check(&(struct example){
@@ -113,9 +114,9 @@ bodies_are_ordered_round_by_round(void **state)
 	    "p = true if { d = 1; e = d; b = d; c = b; a = b; f = a }\n", "" });
 }
 
-/* Each round places one expression: to go through them all took seconds. */
+/* Each pass places one expression, so rescanning the body would be quadratic. */
 static void
-a_long_body_that_stands_backwards_is_ordered_at_once(void **state)
+reversed_long_body_is_reordered_quickly(void **state)
 {
 	enum { N = 9800 };
 	struct arena *arena = arena_new();
@@ -148,9 +149,9 @@ a_long_body_that_stands_backwards_is_ordered_at_once(void **state)
 	arena_free(arena);
 }
 
-/* The first expression is tried again behind each of the others. */
+/* The first expression is retried after each of the others. */
 static void
-to_wait_for_many_variables_takes_little_memory(void **state)
+many_retries_use_little_memory(void **state)
 {
 	enum { N = 2000, KB_MAX = 100 << 10 };
 	struct arena *arena = arena_new();
@@ -169,7 +170,7 @@ to_wait_for_many_variables_takes_little_memory(void **state)
 	assert_int_equal(getrusage(RUSAGE_SELF, &before), 0);
 	assert_non_null(compile_text(arena, buf_cstr(&text), "", &errors));
 	assert_int_equal(getrusage(RUSAGE_SELF, &after), 0);
-#ifndef HAS_ADDRESS_SANITIZER /* which keeps what is freed */
+#ifndef HAS_ADDRESS_SANITIZER /* It quarantines freed memory. */
 	assert_in_range(after.ru_maxrss - before.ru_maxrss, 0, KB_MAX);
 #endif
 	buf_fini(&text);
@@ -192,9 +193,9 @@ errors_stop_at_the_limit(void **state)
 	arena_free(arena);
 }
 
-/* A library of another version has one in each rule. */
+/* A module in another Rego version has an error in every rule. */
 static void
-all_errors_of_syntax_are_told(void **state)
+all_syntax_errors_are_reported(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena, .limit = 3 };
@@ -216,7 +217,7 @@ all_errors_of_syntax_are_told(void **state)
 }
 
 static struct ast_term *
-ref_of(struct arena *arena, const char *text)
+parse_ref(struct arena *arena, const char *text)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct ast_term *term;
@@ -239,14 +240,14 @@ the_rule_tree_is_ordered_and_found_by_ref(void **state)
 
 	UNUSED(state);
 	assert_non_null(compiled);
-	node = compiled_find(compiled, ref_of(arena, "data.t.u"));
+	node = compiled_find(compiled, parse_ref(arena, "data.t.u"));
 	assert_non_null(node);
 	assert_int_equal(node->n_children, 3);
 	assert_int_equal(node->children[0]->n_rules, 2);
 	assert_true(str_eq(value_str(node->children[0]->key), STR("a")));
 	assert_true(str_eq(value_str(node->children[2]->key), STR("z")));
-	assert_null(compiled_find(compiled, ref_of(arena, "data.t.q")));
-	node = compiled_walk(compiled, ref_of(arena, "data.t.u.m[1].y"), &used);
+	assert_null(compiled_find(compiled, parse_ref(arena, "data.t.q")));
+	node = compiled_walk(compiled, parse_ref(arena, "data.t.u.m[1].y"), &used);
 	assert_int_equal(used, 4);
 	assert_int_equal(node->n_rules, 1);
 	assert_int_equal(node->rules[0]->path.n, 6);
@@ -254,7 +255,7 @@ the_rule_tree_is_ordered_and_found_by_ref(void **state)
 }
 
 static void
-modules_know_each_other(void **state)
+rules_resolve_across_modules(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -277,10 +278,10 @@ modules_know_each_other(void **state)
 	arena_free(arena);
 }
 
-/* -- queries -------------------------------------------------------------- */
+/* Queries */
 
 static void
-query_gives(const char *text, const char *want)
+assert_query(const char *text, const char *want)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -309,30 +310,30 @@ query_gives(const char *text, const char *want)
 }
 
 static void
-queries_catch_the_values_of_their_expressions(void **state)
+queries_capture_expression_values(void **state)
 {
 	UNUSED(state);
-	query_gives("data.t.p", "data.t.p = _ [$term1]");
-	query_gives("1 + 2", "plus(1, 2, _) [$term1]");
-	query_gives("x := data.t.f(1); y = x",
+	assert_query("data.t.p", "data.t.p = _ [$term1]");
+	assert_query("1 + 2", "plus(1, 2, _) [$term1]");
+	assert_query("x := data.t.f(1); y = x",
 	    "data.t.f(1, __localq1__); __localq0__ = __localq1__; "
 	    "y = __localq0__ x=__localq0__ y=y [] []");
 }
 
 static void
-queries_have_errors_too(void **state)
+invalid_queries_report_errors(void **state)
 {
 	UNUSED(state);
-	query_gives("x > 1",
+	assert_query("x > 1",
 	    "1:1: rego_unsafe_var_error: var x is unsafe\n"
 	    "1:1: rego_unsafe_var_error: var _ is unsafe\n");
-	query_gives("data.t.g(1)",
+	assert_query("data.t.g(1)",
 	    "1:1: rego_type_error: undefined function data.t.g\n");
 }
 
-/* At each size, since small sets are searched in another way than large ones. */
+/* Checks every size, since small and large sets use different lookups. */
 static void
-sets_of_variables_keep_their_order_and_copies_their_own(void **state)
+var_sets_keep_order_and_copy_independently(void **state)
 {
 	struct arena *arena = arena_new();
 	struct var_set set = { 0 };
@@ -361,18 +362,18 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(modules_become_what_the_planner_needs),
-		cmocka_unit_test(mistakes_are_told_as_opa_tells_them),
-		cmocka_unit_test(bodies_are_ordered_round_by_round),
-		cmocka_unit_test(a_long_body_that_stands_backwards_is_ordered_at_once),
-		cmocka_unit_test(to_wait_for_many_variables_takes_little_memory),
+		cmocka_unit_test(modules_are_rewritten_to_normal_form),
+		cmocka_unit_test(compile_errors_match_opa),
+		cmocka_unit_test(bodies_are_reordered_pass_by_pass),
+		cmocka_unit_test(reversed_long_body_is_reordered_quickly),
+		cmocka_unit_test(many_retries_use_little_memory),
 		cmocka_unit_test(errors_stop_at_the_limit),
-		cmocka_unit_test(all_errors_of_syntax_are_told),
+		cmocka_unit_test(all_syntax_errors_are_reported),
 		cmocka_unit_test(the_rule_tree_is_ordered_and_found_by_ref),
-		cmocka_unit_test(modules_know_each_other),
-		cmocka_unit_test(queries_catch_the_values_of_their_expressions),
-		cmocka_unit_test(queries_have_errors_too),
-		cmocka_unit_test(sets_of_variables_keep_their_order_and_copies_their_own),
+		cmocka_unit_test(rules_resolve_across_modules),
+		cmocka_unit_test(queries_capture_expression_values),
+		cmocka_unit_test(invalid_queries_report_errors),
+		cmocka_unit_test(var_sets_keep_order_and_copy_independently),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

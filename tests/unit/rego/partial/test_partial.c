@@ -1,4 +1,4 @@
-/* What is left of policies when a part of what they read is known. */
+/* Tests partial evaluation: residual queries, support modules and rule optimization. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,8 +12,8 @@
 struct fixture {
 	struct arena *arena;
 	struct value data,
-	    input; /* without an input that is unknown, else data.late */
-	const char *roots; /* JSON */
+	    input; /* The unknown is `input` if that is undefined, or else data.late. */
+	const char *roots; /* JSON. */
 	const char *entry;
 	unsigned level;
 	struct tool_unknowns how;
@@ -69,7 +69,7 @@ optimize(struct fixture *f, struct rego_source *source)
 	return tool_optimize(f->arena, source, 1, &how, &f->errors, &f->diag);
 }
 
-/* The rules of a module of package t become `want`. */
+/* Asserts that optimization rewrites the rules of package t to `want`. */
 static void
 assert_rules(struct fixture *f, const char *rules, const char *want)
 {
@@ -84,7 +84,7 @@ assert_rules(struct fixture *f, const char *rules, const char *want)
 }
 
 static void
-what_depends_on_data_only_becomes_a_value(void **state)
+data_only_expressions_are_folded(void **state)
 {
 	struct fixture *f = *state;
 
@@ -97,15 +97,15 @@ what_depends_on_data_only_becomes_a_value(void **state)
 }
 
 static void
-what_may_change_stays(void **state)
+varying_expressions_are_kept(void **state)
 {
 	static const char *const rules[] = {
 		"p := time.now_ns()", "p if input.x",
-		"p if data.late.x", /* not in the data: it may come */
+		"p if data.late.x", /* Missing data may be loaded later. */
 		"a := data.l\np if a == 1 with data.l as 1",
 		"p if count([1]) == 3 with count as 3", "default p := 1",
 		"p := 1 if data.l == 2 else := 2",
-		"p contains 1 if data.l == 7", /* else it would be undefined */
+		"p contains 1 if data.l == 7", /* Removing it would make p undefined. */
 	};
 	struct fixture *f = *state;
 
@@ -117,7 +117,7 @@ what_may_change_stays(void **state)
 }
 
 static void
-more_bodies_than_allowed_are_not_made(void **state)
+rule_is_kept_above_body_limit(void **state)
 {
 	struct fixture *f = *state;
 	struct buf list = { 0 };
@@ -129,7 +129,7 @@ more_bodies_than_allowed_are_not_made(void **state)
 	buf_fini(&list);
 	assert_rules(f, "p if data.l[_] == input.x",
 	    "p if data.l[_] == input.x");
-	/* Those on the way do not count. */
+	/* Intermediate branches do not count. */
 	assert_rules(f, "p if { some x in data.l; x < 1; x == input.x }",
 	    "p if 0 = input.x");
 }
@@ -140,7 +140,7 @@ an_edit_that_does_not_compile_is_left_out(void **state)
 	struct fixture *f = *state;
 
 	f->data = json(f, "{\"s\": \"text\", \"n\": 1}");
-	/* A text is no number, which the checker sees now. */
+	/* With the string substituted, the rule would fail type checking. */
 	assert_rules(f, "p := input.x + data.s\n\nq := input.x + data.n",
 	    "p := input.x + data.s\n\nq := plus(input.x, 1)");
 }
@@ -164,9 +164,9 @@ an_entry_point_is_needed(void **state)
 	assert_int_equal(optimize(f, &source), OK);
 }
 
-/* What is left of a query over the module, whose package is t. */
+/* Partially evaluates a query against the rules of package t. */
 static enum err
-find_rest(struct fixture *f, const char *rules, const char *query,
+partial_eval(struct fixture *f, const char *rules, const char *query,
     struct tool_rest *ret)
 {
 	static const struct rego_options options = { .partial_query = true };
@@ -191,17 +191,18 @@ find_rest(struct fixture *f, const char *rules, const char *query,
 	return e;
 }
 
-/* In `want` the variables that were made are _a, _b... as they come, queries are parted by
- * ` | `, and modules have a rule a line. */
+/* Asserts the residual of a query. In `want`, generated variables are _a, _b,
+ * ... in order, queries are separated by ` | `, and modules have one rule per
+ * line. */
 static void
-assert_rest(struct fixture *f, const char *rules, const char *query,
+assert_residual(struct fixture *f, const char *rules, const char *query,
     const char *want)
 {
 	struct tool_rest rest;
 	struct buf all = { 0 }, out = { 0 };
-	struct var_set made = { 0 };
+	struct var_set generated = { 0 };
 
-	assert_int_equal(find_rest(f, rules, query, &rest), OK);
+	assert_int_equal(partial_eval(f, rules, query, &rest), OK);
 	for (size_t i = 0; i < rest.queries.list.n; i++)
 		buf_printf(&all, "%s" STR_FMT, i > 0 ? " | " : "",
 		    STR_ARG(rest.queries.list.items[i].text.len > 0 ?
@@ -211,9 +212,11 @@ assert_rest(struct fixture *f, const char *rules, const char *query,
 	for (const char *at = buf_cstr(&all); *at != '\0'; at++) {
 		if (strncmp(at, "__local", 7) == 0) {
 			struct str name = str_from(at, (size_t)(strstr(at + 2, "__") - at));
-			const struct var_entry *e = var_set_add(f->arena, &made, name);
+			const struct var_entry *e = var_set_add(f->arena,
+			    &generated, name);
 
-			buf_printf(&out, "_%c", (char)('a' + (e - made.entries)));
+			buf_printf(&out, "_%c",
+			    (char)('a' + (e - generated.entries)));
 			at += name.len + 1;
 		} else if (*at != '\n' || (at[1] != '\n' && at[1] != '\0')) {
 			buf_add_byte(&out, *at);
@@ -225,165 +228,179 @@ assert_rest(struct fixture *f, const char *rules, const char *query,
 }
 
 static void
-a_query_is_left_as_conditions_on_the_unknown(void **state)
+residual_is_conditions_on_unknowns(void **state)
 {
 	struct fixture *f = *state;
 	const char *rules = "default p := false\n"
 			    "p if input.u == data.l[_]\np if input.admin";
 
 	f->data = json(f, "{\"l\": [1, 2]}");
-	assert_rest(f, rules, "data.t.p == true",
+	assert_residual(f, rules, "data.t.p == true",
 	    "input.u = 1 | input.u = 2 | input.admin");
-	assert_rest(f, rules, "1 < 2", "true");
-	assert_rest(f, rules, "data.l[_] > 2", "");
-	assert_rest(f, "f(x) := x + 1", "y = data.t.f(input.x)", "y = input.x + 1");
-	assert_rest(f, "", "input.a = \"\\u0001\\u0007\\\\x\\udb40\\udc01\"",
+	assert_residual(f, rules, "1 < 2", "true");
+	assert_residual(f, rules, "data.l[_] > 2", "");
+	assert_residual(f, "f(x) := x + 1", "y = data.t.f(input.x)",
+	    "y = input.x + 1");
+	assert_residual(f, "", "input.a = \"\\u0001\\u0007\\\\x\\udb40\\udc01\"",
 	    "input.a = \"\\u0001\\u0007\\\\x\xf3\xa0\x80\x81\"");
-	assert_rest(f, "", "x := data.l[0]; y := input.y", "y = input.y\nx = 1");
+	assert_residual(f, "", "x := data.l[0]; y := input.y",
+	    "y = input.y\nx = 1");
 }
 
 static void
-what_a_with_replaces_is_known_outside_of_it(void **state)
+with_target_is_known_outside_its_scope(void **state)
 {
 	struct fixture *f = *state;
 	const char *rules = "p if input.u == 1\nq if p with input.u as 2\n"
 			    "r if { data.late.x; p }\ns if { data.late.x; q }";
 
 	f->input = json(f, "{\"u\": 1}");
-	assert_rest(f, rules, "data.t.r", "data.late.x");
-	assert_rest(f, rules, "data.t.s", "");
-	/* Nor does one count that the query does not come to. */
-	assert_rest(f, "default p := 0\np := input.u if data.late.x\n"
+	assert_residual(f, rules, "data.t.r", "data.late.x");
+	assert_residual(f, rules, "data.t.s", "");
+	/* A `with` that the query cannot reach has no effect either. */
+	assert_residual(f, "default p := 0\np := input.u if data.late.x\n"
 	    "test_p if p with input as {}", "data.t.p",
 	    "data.partial.t.p\npackage partial.t\ndefault p := 0\np := 1 if data.late.x");
 	f->input = VALUE_UNDEF;
-	assert_rest(f, rules, "data.t.q",
+	assert_residual(f, rules, "data.t.q",
 	    "data.partial.t.p with input.u as 2\npackage partial.t\np if input.u = 1");
 	f->data = json(f, "{\"n\": 1}");
-	assert_rest(f, "p if input.a == data.n", "data.t.p with data.n as 2",
+	assert_residual(f, "p if input.a == data.n", "data.t.p with data.n as 2",
 	    "data.partial.t.p with data.n as 2\npackage partial.t\np if input.a = data.n");
 }
 
 static void
-a_term_does_not_go_where_it_says_something_else(void **state)
+copy_propagation_preserves_meaning(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_rest(f, "p if { a := input.a; a > 0\n"
+	assert_residual(f, "p if { a := input.a; a > 0\n"
 	    "[1 | a == 2 with input.a as 2] }", "data.t.p",
 	    "_a = input.a\n_a > 0\n[1 | _a = 2 with input.a as 2]");
-	assert_rest(f, "p if { object = input.a; object.get(object, \"k\", 0) }",
+	assert_residual(f,
+	    "p if { object = input.a; object.get(object, \"k\", 0) }",
 	    "data.t.p", "object.get(input.a, \"k\", 0)");
-	assert_rest(f, "p if { x := input.l[i]; x < i + 1 }", "data.t.p",
+	assert_residual(f, "p if { x := input.l[i]; x < i + 1 }", "data.t.p",
 	    "_a = input.l[_b]\n_a < _b + 1");
 	f->data = json(f, "{\"low\": -5}");
-	assert_rest(f, "p if { low := data.low; input.n > 0; low < input.t }",
+	assert_residual(f, "p if { low := data.low; input.n > 0; low < input.t }",
 	    "data.t.p", "input.n > 0\n(-5) < input.t");
 	assert_rules(f, "p if { low := data.low; input.n > 0; low < input.t }",
 	    "p if {\n\tinput.n > 0;\n\t-5 < input.t\n}");
 }
 
 static void
-known_data_is_written_out_where_an_unknown_chooses(void **state)
+known_data_is_enumerated_for_unknown_key(void **state)
 {
 	struct fixture *f = *state;
 
 	f->data = json(f, "{\"l\": {\"a\": 1, \"b\": 2}, \"z\": [1, 1.0, 1]}");
-	assert_rest(f, "p if data.l[input.k] > 1", "data.t.p", "input.k = \"b\"");
-	assert_rest(f, "p if { some x in data.z; input.a = json.marshal(x) }",
+	assert_residual(f, "p if data.l[input.k] > 1", "data.t.p",
+	    "input.k = \"b\"");
+	assert_residual(f, "p if { some x in data.z; input.a = json.marshal(x) }",
 	    "data.t.p", "input.a = \"1\" | input.a = \"1.0\"");
-	assert_rest(f, "", "x = [1 | data.l[input.k]; not data.none]",
+	assert_residual(f, "", "x = [1 | data.l[input.k]; not data.none]",
 	    "x = [1 | _a = input.k; {\"a\": 1, \"b\": 2}[_a]; "
 	    "not data.partial.__nothing__]");
 }
 
 static void
-collections_are_taken_apart(void **state)
+collections_are_decomposed(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_rest(f, "", "[input.a, 2] = [1, x]", "input.a = 1\nx = 2");
-	assert_rest(f, "", "[input.a, 2] = [1, 3]", "");
-	assert_rest(f, "p if { k := \"a\"; o := {\"a\": input.a, k: 1}; o.a == 2 }",
+	assert_residual(f, "", "[input.a, 2] = [1, x]", "input.a = 1\nx = 2");
+	assert_residual(f, "", "[input.a, 2] = [1, 3]", "");
+	assert_residual(f,
+	    "p if { k := \"a\"; o := {\"a\": input.a, k: 1}; o.a == 2 }",
 	    "data.t.p", "");
-	assert_rest(f, "p := {\"a\": input.a, \"b\": 1}", "data.t.p.a > 1", "input.a > 1");
-	assert_rest(f, "p := [input.a, 2]", "data.t.p[i] = 1", "input.a = 1\ni = 0");
+	assert_residual(f, "p := {\"a\": input.a, \"b\": 1}", "data.t.p.a > 1",
+	    "input.a > 1");
+	assert_residual(f, "p := [input.a, 2]", "data.t.p[i] = 1",
+	    "input.a = 1\ni = 0");
 }
 
 static void
-rules_of_all_kinds_are_taken_in(void **state)
+all_rule_kinds_are_inlined(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_rest(f, "p := 1 if input.a\np := 2 if input.b", "x = data.t.p",
+	assert_residual(f, "p := 1 if input.a\np := 2 if input.b", "x = data.t.p",
 	    "input.a\nx = 1 | input.b\nx = 2");
-	assert_rest(f, "default p := 0\np := 1 if input.a\np := 2 if input.b",
+	assert_residual(f, "default p := 0\np := 1 if input.a\np := 2 if input.b",
 	    "data.t.p = 2", "input.b");
-	assert_rest(f, "p[k] := 1 if input[k]\np.a := 1 if input.b", "data.t.p.a",
-	    "input.a | input.b");
-	assert_rest(f, "p[k].s contains input.v if k := input.k", "data.t.p.a.s[3]",
-	    "\"a\" = input.k\n3 = input.v");
-	assert_rest(f, "a if input.a\nb if input.b\nf(_) := 1", "data.t[x]",
+	assert_residual(f, "p[k] := 1 if input[k]\np.a := 1 if input.b",
+	    "data.t.p.a", "input.a | input.b");
+	assert_residual(f, "p[k].s contains input.v if k := input.k",
+	    "data.t.p.a.s[3]", "\"a\" = input.k\n3 = input.v");
+	assert_residual(f, "a if input.a\nb if input.b\nf(_) := 1", "data.t[x]",
 	    "input.a\nx = \"a\" | input.b\nx = \"b\"");
 }
 
 static void
-what_is_denied_is_left_as_its_opposite(void **state)
+negation_is_distributed(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_rest(f, "default p := false\np if input.a = 1\np if input.b",
+	assert_residual(f, "default p := false\np if input.a = 1\np if input.b",
 	    "not data.t.p", "not input.a = 1\nnot input.b");
-	assert_rest(f, "p if { input.a = 1; not input.b = 2 }", "not data.t.p",
+	assert_residual(f, "p if { input.a = 1; not input.b = 2 }", "not data.t.p",
 	    "not input.a = 1 | input.b = 2");
-	assert_rest(f, "", "not input.a = data.none", "true");
-	/* This one is true without an a, and its condition denied is not. */
-	assert_rest(f, "p if startswith(input.a, \"x\")", "not data.t.p",
+	assert_residual(f, "", "not input.a = data.none", "true");
+	/* Without input.a, `not p` holds but the negated condition does not. */
+	assert_residual(f, "p if startswith(input.a, \"x\")", "not data.t.p",
 	    "not data.partial.t.p\npackage partial.t\np if startswith(input.a, \"x\")");
-	assert_rest(f, "import future.keywords.not\n"
+	assert_residual(f, "import future.keywords.not\n"
 	    "p if { a := input.a; not { input.l[_] > a } }", "data.t.p",
 	    "_a = input.a\nnot data.partial.__not0__(_a)\n"
 	    "package partial\n__not0__(_b) if input.l[_] > _b");
-	assert_rest(f, "import future.keywords.or\nimport future.keywords.and\n"
+	assert_residual(f, "import future.keywords.or\nimport future.keywords.and\n"
 	    "p if input.a > 1 or input.b and input.c", "data.t.p",
 	    "input.a > 1 | input.b\ninput.c");
 }
 
 static void
-every_has_a_body_for_each_that_is_known(void **state)
+every_is_unrolled_over_known_domain(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_rest(f, "p if every k, v in {\"a\": 1, \"b\": 2} { input[k] > v }",
+	assert_residual(f,
+	    "p if every k, v in {\"a\": 1, \"b\": 2} { input[k] > v }",
 	    "data.t.p", "input.a > 1\ninput.b > 2");
-	assert_rest(f, "p if every v in [] { input.a > v }", "data.t.p", "true");
-	assert_rest(f, "p if every v in [1, 2] { v > 1; input.a }", "data.t.p", "");
+	assert_residual(f, "p if every v in [] { input.a > v }", "data.t.p",
+	    "true");
+	assert_residual(f, "p if every v in [1, 2] { v > 1; input.a }",
+	    "data.t.p", "");
 	f->data = json(f, "{\"n\": 1}");
-	assert_rest(f, "p if every v in data.n { input.a > v }", "data.t.p", "");
+	assert_residual(f, "p if every v in data.n { input.a > v }", "data.t.p",
+	    "");
 }
 
 static void
-what_needs_all_of_a_rule_names_it(void **state)
+whole_rule_use_generates_support_module(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_rest(f, "default p := true\np if input.a = 1", "data.t.p",
+	assert_residual(f, "default p := true\np if input.a = 1", "data.t.p",
 	    "data.partial.t.p\npackage partial.t\ndefault p := true\np if input.a = 1");
-	/* A set that nothing can be in is empty. */
-	assert_rest(f, "s contains 1 if { 1 > 2; input.a }", "count(data.t.s) > input.n",
+	/* A set without members is empty, not undefined. */
+	assert_residual(f, "s contains 1 if { 1 > 2; input.a }",
+	    "count(data.t.s) > input.n",
 	    "count(data.partial.t.s) > input.n\npackage partial.t\n"
 	    "s contains _a if _a = data.partial.__nothing__");
 	f->data = json(f, "{\"n\": 5}");
-	assert_rest(f, "p := 1 if input.a else := 2 if data.n < 0 else := data.n",
+	assert_residual(f,
+	    "p := 1 if input.a else := 2 if data.n < 0 else := data.n",
 	    "data.t.p > 1",
 	    "data.partial.t.p > 1\npackage partial.t\np := 1 if input.a\nelse := 5");
-	assert_rest(f, "p[k] if some k in input.l\np.a if input.a", "not data.t.p.a",
+	assert_residual(f, "p[k] if some k in input.l\np.a if input.a",
+	    "not data.t.p.a",
 	    "not data.partial.t.p.a\npackage partial.t\n"
 	    "p[_a] if _a = input.l[_b]\np[\"a\"] if input.a");
 }
 
 static void
-documents_stay_named_where_that_is_asked_for(void **state)
+inlining_can_be_disabled(void **state)
 {
 	static const char *const n = "data.n";
 	struct fixture *f = *state;
@@ -391,20 +408,22 @@ documents_stay_named_where_that_is_asked_for(void **state)
 
 	f->data = json(f, "{\"n\": 5}");
 	f->how.shallow = true;
-	assert_rest(f, rules, "data.t.p",
+	assert_residual(f, rules, "data.t.p",
 	    "data.partial.t.p\npackage partial.t\np if input.a > 5");
 	f->how = (struct tool_unknowns){ .whole = &n, .n_whole = 1 };
-	assert_rest(f, rules, "data.t.p", "input.a > data.n");
+	assert_residual(f, rules, "data.t.p", "input.a > data.n");
 }
 
 static void
-known_input_comes_along_where_it_cannot_be_put_in(void **state)
+known_input_is_attached_if_not_substitutable(void **state)
 {
 	struct fixture *f = *state;
 
 	f->input = json(f, "{\"u\": 1}");
-	assert_rest(f, "default p := 0\np := 1 if { data.late.x; not input.u }\n"
-	    "q if p with input.u as false", "data.t.p; data.t.q",
+	assert_residual(f,
+	    "default p := 0\np := 1 if { data.late.x; not input.u }\n"
+	    "q if p with input.u as false",
+	    "data.t.p; data.t.q",
 	    "data.partial.t.p with input as {\"u\": 1}\n"
 	    "data.partial.t.p with input as {\"u\": 1} with input.u as false\n"
 	    "package partial.t\ndefault p := 0\n"
@@ -412,20 +431,22 @@ known_input_comes_along_where_it_cannot_be_put_in(void **state)
 }
 
 static void
-what_the_type_checker_would_refuse_is_not_left(void **state)
+residual_passes_type_checking(void **state)
 {
 	struct fixture *f = *state;
 
 	f->data = json(f, "{\"n\": 7}");
-	assert_rest(f, "p if input.a\np if startswith(input.b, data.n)", "data.t.p",
-	    "input.a");
-	assert_rest(f, "p if not startswith(input.b, data.n)", "data.t.p", "_a = input.b");
-	assert_rest(f, "p if { n := data.n; [1 | startswith(input.b, n)] }", "data.t.p",
+	assert_residual(f, "p if input.a\np if startswith(input.b, data.n)",
+	    "data.t.p", "input.a");
+	assert_residual(f, "p if not startswith(input.b, data.n)", "data.t.p",
+	    "_a = input.b");
+	assert_residual(f, "p if { n := data.n; [1 | startswith(input.b, n)] }",
+	    "data.t.p",
 	    "[1 | _a = input.b; startswith(_a, object.get({\"\": 7}, \"\", null))]");
 }
 
 static void
-no_rule_hides_a_builtin_of_a_body_that_is_taken_in(void **state)
+rules_do_not_shadow_inlined_builtins(void **state)
 {
 	static const struct rego_options options;
 	struct fixture *f = *state;
@@ -438,26 +459,26 @@ no_rule_hides_a_builtin_of_a_body_that_is_taken_in(void **state)
 	assert_int_equal(tool_optimize(f->arena, sources, 2, &how, &f->errors, &f->diag),
 	    OK);
 	assert_string_equal(sources[0].text.p, own);
-	assert_rest(f, "default max := 0\nmax := input.a", "data.t.max > 1",
+	assert_residual(f, "default max := 0\nmax := input.a", "data.t.max > 1",
 	    "data.partial.t.max > 1\npackage partial\n"
 	    "default t[\"max\"] := 0\nt[\"max\"] := input.a");
 }
 
 static void
-an_error_of_what_is_known_is_the_answer(void **state)
+error_in_known_expression_is_returned(void **state)
 {
 	struct fixture *f = *state;
 	struct tool_rest rest;
 
-	assert_int_equal(find_rest(f, "p := x if some x in [1, 2]",
+	assert_int_equal(partial_eval(f, "p := x if some x in [1, 2]",
 	    "input.a = data.t.p", &rest), ERR_EVAL);
 	assert_int_equal(f->errors.list.items[0].code, REGO_EVAL_CONFLICT);
 }
 
-/* In `format`, # is the number of a line, and + that of the next. */
+/* Repeats `format` n times, with # as the line number and + as the next one. */
 static const char *
 lines(struct fixture *f, const char *before, const char *format, int n,
-    const char *behind)
+    const char *after)
 {
 	struct buf text = { 0 };
 	const char *ret;
@@ -469,35 +490,41 @@ lines(struct fixture *f, const char *before, const char *format, int n,
 				buf_printf(&text, "%d", i + (*at == '+'));
 			else
 				buf_add_byte(&text, *at);
-	buf_add_c(&text, behind);
+	buf_add_c(&text, after);
 	ret = arena_strdup(f->arena, buf_cstr(&text));
 	buf_fini(&text);
 	return ret;
 }
 
 static void
-what_doubles_with_each_line_has_bounds(void **state)
+exponential_growth_is_bounded(void **state)
 {
 	struct fixture *f = *state;
 	struct tool_rest rest;
 
-	assert_int_equal(find_rest(f, lines(f, "p if {\nx0 := input.a\n",
+	assert_int_equal(partial_eval(f, lines(f, "p if {\nx0 := input.a\n",
 	    "x+ := input.b[x#][x#]\n", 40, "x40 }"), "data.t.p", &rest), OK);
 	assert_in_range(rest.queries.list.items[0].text.len, 1000, 10000);
-	assert_int_equal(find_rest(f, lines(f, "", "p# if { p+; p+ }\n", 40,
+	assert_int_equal(partial_eval(f, lines(f, "", "p# if { p+; p+ }\n", 40,
 	    "p40 if input.a"), "data.t.p0", &rest), OK);
 	assert_int_equal(rest.modules.list.n, 1);
-	assert_int_equal(find_rest(f, "p if { some n in numbers.range(0, 10000)\n"
-	    "input.a = n }", "data.t.p", &rest), OK);
+	assert_int_equal(partial_eval(f,
+			     "p if { some n in numbers.range(0, 10000)\n"
+			     "input.a = n }",
+			     "data.t.p", &rest),
+	    OK);
 	assert_true(rest.crowded);
-	assert_int_equal(find_rest(f, lines(f, "p if {\nx0 := input.a\n",
+	assert_int_equal(partial_eval(f, lines(f, "p if {\nx0 := input.a\n",
 	    "x+ := [x#, x#]\n", 40, "x40 = input.b }"), "data.t.p", &rest), OK);
-	assert_int_equal(find_rest(f, lines(f, "x0 := [1]\n", "x+ := [x#, x#]\n", 30, ""),
-	    "input.a = data.t.x30", &rest), ERR_LIMIT);
+	assert_int_equal(partial_eval(f,
+			     lines(f, "x0 := [1]\n", "x+ := [x#, x#]\n", 30,
+				 ""),
+			     "input.a = data.t.x30", &rest),
+	    ERR_LIMIT);
 }
 
 static void
-at_the_second_level_rules_take_in_what_cannot_conflict(void **state)
+level_2_inlines_conflict_free_rules(void **state)
 {
 	struct fixture *f = *state;
 
@@ -514,27 +541,27 @@ main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
-		T(what_depends_on_data_only_becomes_a_value),
-		T(what_may_change_stays),
-		T(more_bodies_than_allowed_are_not_made),
+		T(data_only_expressions_are_folded),
+		T(varying_expressions_are_kept),
+		T(rule_is_kept_above_body_limit),
 		T(an_edit_that_does_not_compile_is_left_out),
 		T(an_entry_point_is_needed),
-		T(a_query_is_left_as_conditions_on_the_unknown),
-		T(what_a_with_replaces_is_known_outside_of_it),
-		T(a_term_does_not_go_where_it_says_something_else),
-		T(known_data_is_written_out_where_an_unknown_chooses),
-		T(collections_are_taken_apart),
-		T(rules_of_all_kinds_are_taken_in),
-		T(what_is_denied_is_left_as_its_opposite),
-		T(every_has_a_body_for_each_that_is_known),
-		T(what_needs_all_of_a_rule_names_it),
-		T(documents_stay_named_where_that_is_asked_for),
-		T(known_input_comes_along_where_it_cannot_be_put_in),
-		T(what_the_type_checker_would_refuse_is_not_left),
-		T(no_rule_hides_a_builtin_of_a_body_that_is_taken_in),
-		T(an_error_of_what_is_known_is_the_answer),
-		T(what_doubles_with_each_line_has_bounds),
-		T(at_the_second_level_rules_take_in_what_cannot_conflict),
+		T(residual_is_conditions_on_unknowns),
+		T(with_target_is_known_outside_its_scope),
+		T(copy_propagation_preserves_meaning),
+		T(known_data_is_enumerated_for_unknown_key),
+		T(collections_are_decomposed),
+		T(all_rule_kinds_are_inlined),
+		T(negation_is_distributed),
+		T(every_is_unrolled_over_known_domain),
+		T(whole_rule_use_generates_support_module),
+		T(inlining_can_be_disabled),
+		T(known_input_is_attached_if_not_substitutable),
+		T(residual_passes_type_checking),
+		T(rules_do_not_shadow_inlined_builtins),
+		T(error_in_known_expression_is_returned),
+		T(exponential_growth_is_bounded),
+		T(level_2_inlines_conflict_free_rules),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* Tables of rules by chance: what the index chooses, and what it answers by itself,
- * against the plain evaluator, which tries each rule. */
+/* Differential test of rule indexing: evaluates random rule tables with the
+ * index and with the IR interpreter, which tries every rule. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -9,9 +9,9 @@
 #include "rego/bytecode/index.h"
 #include "rego/rego.h"
 
-enum { TABLES = 500, CROWDS = 60, RULES_MAX = 24, INPUTS = 60 };
+enum { TABLES = 500, MULTI_KEY_POLICIES = 60, RULES_MAX = 24, INPUTS = 60 };
 
-/* `@` is the document, `#` a number, `$` a text without its quotes. */
+/* Condition templates: `@` is the document, `#` a number and `$` an unquoted string. */
 static const char *const texts[] = { "@ == \"$\"", "\"$\" = @",
 	"startswith(@, \"$\")", "endswith(@, \"$\")", "@ in {\"$\", \"$\"}",
 	"glob.match(\"$*\", [\"/\"], @)", "glob.match(\"$*\", [], @)",
@@ -27,16 +27,16 @@ static const char *const numbers[] = { "@ == #", "@ >= #; @ < #",
 
 #define PICK(rng, list) (list)[rng_below(rng, ARRAY_LEN(list))]
 
-struct writing {
+struct generator {
 	struct rng rng;
 	struct buf text;
 	const char *document;
-	int near; /* numbers are not far from it */
-	unsigned odd; /* one in so many is no small integer; 0 = none */
+	int near; /* The next number is close to this. */
+	unsigned odd; /* One in this many numbers is not a small integer; 0 disables them. */
 };
 
 static void
-write_number(struct writing *w)
+write_number(struct generator *w)
 {
 	static const char *const ends[] = { ".0", ".5", "e0", "000000",
 		"e400", "0000000000000000000001" };
@@ -48,7 +48,7 @@ write_number(struct writing *w)
 }
 
 static void
-write_pattern(struct writing *w, const char *pattern)
+write_pattern(struct generator *w, const char *pattern)
 {
 	static const char *const pieces[] = { "a", "b", "c", "d", "/", ".", "\\n",
 		"eleven byte", "more than a row has room for" };
@@ -65,9 +65,9 @@ write_pattern(struct writing *w, const char *pattern)
 	}
 }
 
-/* Of the module that was written. */
+/* Prepares a query for the generated module. */
 static struct rego_query *
-prepare(const struct writing *w, struct arena *arena)
+prepare(const struct generator *w, struct arena *arena)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct rego_source source = { "p.rego", .version = REGO_V1 };
@@ -83,7 +83,7 @@ prepare(const struct writing *w, struct arena *arena)
 }
 
 static struct rego_query *
-draw_table(struct writing *w, struct arena *arena, bool of_texts)
+draw_table(struct generator *w, struct arena *arena, bool of_texts)
 {
 	bool function = rng_below(&w->rng, 3) == 0;
 	bool constant = rng_below(&w->rng, 3) == 0;
@@ -106,7 +106,7 @@ draw_table(struct writing *w, struct arena *arena, bool of_texts)
 }
 
 static const char *
-answer(struct arena *arena, const struct rego_query *query,
+evaluate(struct arena *arena, const struct rego_query *query,
     const struct rego_eval *eval)
 {
 	struct rego_errors errors = { .arena = arena };
@@ -120,14 +120,14 @@ answer(struct arena *arena, const struct rego_query *query,
 }
 
 static void
-tables_answer_as_their_rules_do(void **state)
+indexed_rules_match_ir_interpreter(void **state)
 {
 	static const char *const inputs[] = { "{\"x\": #, \"other\": true}",
 		"{\"x\": #}", "{\"x\": [#]}", "{}", "{\"x\": \"$\"}",
 		"{\"x\": \"$\", \"other\": true}", "{\"x\": \"$$\"}",
 		"{\"x\": null}" };
 	struct arena *arena = arena_new();
-	struct writing w = { 0 };
+	struct generator w = { 0 };
 	int answers = 0;
 
 	UNUSED(state);
@@ -147,9 +147,9 @@ tables_answer_as_their_rules_do(void **state)
 			    (unsigned)i % 2 * 4 + rng_below(&w.rng, 2 + i % 2)]);
 			assert_int_equal(value_from_json(arena, buf_str(&w.text),
 			    NULL, &eval.input, NULL), OK);
-			chosen = answer(arena, query, &eval);
+			chosen = evaluate(arena, query, &eval);
 			eval.plain = true;
-			tried = answer(arena, query, &eval);
+			tried = evaluate(arena, query, &eval);
 			if (strcmp(chosen, tried) != 0)
 				fail_msg("%s%s: %s, not %s", rules,
 				    buf_cstr(&w.text), chosen, tried);
@@ -162,28 +162,29 @@ tables_answer_as_their_rules_do(void **state)
 	arena_free(arena);
 }
 
-/* Rules that ask about some of these documents, each for one of a few values. */
-static const char *const asked[] = { "input.a", "input.b.c", "input.d", "data.e", "input.f" };
+/* Documents that the rules of a multi-key policy compare with a few values. */
+static const char *const documents[] = { "input.a", "input.b.c", "input.d",
+	"data.e", "input.f" };
 static const char *const first_tests[] = { "@ == #", "@ in {#, #}", "@ > #; @ <= #", "@ < #" };
 static const char *const last_tests[] = { "startswith(@, \"$\")", "endswith(@, \"$\")",
 	"@ == \"$\"" };
 
 static void
-write_crowd(struct writing *w)
+write_multi_key_policy(struct generator *w)
 {
-	uint64_t n = SIEVE_BLOCKS_MIN + rng_below(&w->rng, 400);
+	uint64_t n = MULTI_INDEX_BLOCKS_MIN + rng_below(&w->rng, 400);
 	uint64_t values = 2 + rng_below(&w->rng, 12), often = 1 + rng_below(&w->rng, 8);
 
 	buf_clear(&w->text);
 	buf_add_c(&w->text, "package p\nq := sum(r) + count(r)\n");
 	for (uint64_t i = 0; i < n; i++) {
 		buf_printf(&w->text, "r contains %d if { ", (int)(i * i));
-		for (size_t k = 0; k < ARRAY_LEN(asked); k++) {
-			w->document = asked[k];
+		for (size_t k = 0; k < ARRAY_LEN(documents); k++) {
+			w->document = documents[k];
 			w->near = (int)rng_below(&w->rng, values);
 			if (rng_below(&w->rng, often + 1) == 0)
 				continue;
-			write_pattern(w, k + 1 < ARRAY_LEN(asked) ?
+			write_pattern(w, k + 1 < ARRAY_LEN(documents) ?
 			    first_tests[rng_below(&w->rng, 1 + k)] : PICK(&w->rng, last_tests));
 			buf_add_c(&w->text, "; ");
 		}
@@ -192,7 +193,7 @@ write_crowd(struct writing *w)
 }
 
 static struct value
-draw_value(struct writing *w, const char *pattern, struct arena *arena)
+draw_value(struct generator *w, const char *pattern, struct arena *arena)
 {
 	struct value v;
 
@@ -204,46 +205,47 @@ draw_value(struct writing *w, const char *pattern, struct arena *arena)
 }
 
 static void
-sieves_leave_all_rules_that_hold(void **state)
+multi_key_index_keeps_all_matching_rules(void **state)
 {
 	static const char *const inputs[] = {
 		"{\"d\": #, \"a\": #, \"b\": {\"c\": #}, \"f\": \"$$\"}",
 		"{\"a\": #, \"b\": {\"c\": #}, \"d\": #, \"f\": \"$\"}",
 		"{\"a\": #, \"d\": #}", "{\"b\": {\"c\": #}, \"a\": [#], \"d\": #, \"f\": #}" };
 	struct arena *arena = arena_new();
-	struct writing w = { 0 };
+	struct generator w = { 0 };
 	int answers = 0;
 
 	UNUSED(state);
 	rng_seed(&w.rng, 1);
-	for (int i = 0; i < CROWDS; i++, arena_reset(arena)) {
+	for (int i = 0; i < MULTI_KEY_POLICIES; i++, arena_reset(arena)) {
 		struct rego_query *query;
 
-		write_crowd(&w);
+		write_multi_key_policy(&w);
 		query = prepare(&w, arena);
 		for (int k = 0; k < INPUTS; k++) {
 			struct rego_eval eval = { .strict_errors = k % 2,
 				.input = draw_value(&w, PICK(&w.rng, inputs), arena),
 				.data = draw_value(&w, "{\"e\": #}", arena) };
-			const char *chosen = answer(arena, query, &eval);
+			const char *chosen = evaluate(arena, query, &eval);
 
 			eval.plain = true;
-			assert_string_equal(chosen, answer(arena, query, &eval));
+			assert_string_equal(chosen, evaluate(arena, query, &eval));
 			answers += strcmp(chosen, "0") != 0;
 		}
 		rego_query_free(query);
 	}
-	assert_in_range(answers, CROWDS * INPUTS / 4, CROWDS * INPUTS);
+	assert_in_range(answers, MULTI_KEY_POLICIES * INPUTS / 4,
+	    MULTI_KEY_POLICIES * INPUTS);
 	buf_fini(&w.text);
 	arena_free(arena);
 }
 
-/* By any one of its documents there are 400 to try, and each takes a step. */
+/* Each single document leaves 400 candidates, which would exceed the fuel. */
 static void
-of_a_crowd_few_rules_begin(void **state)
+multi_key_index_runs_few_rules(void **state)
 {
 	struct arena *arena = arena_new();
-	struct writing w = { 0 };
+	struct generator w = { 0 };
 	struct rego_eval eval = { .limits = { .fuel = 40 } };
 	struct rego_query *query;
 
@@ -254,7 +256,7 @@ of_a_crowd_few_rules_begin(void **state)
 		    i, i / 400, i / 20 % 20, i % 20);
 	query = prepare(&w, arena);
 	eval.input = draw_value(&w, "{\"a\": 19, \"b\": 19, \"c\": 17}", arena);
-	assert_string_equal(answer(arena, query, &eval), "7997");
+	assert_string_equal(evaluate(arena, query, &eval), "7997");
 	rego_query_free(query);
 	buf_fini(&w.text);
 	arena_free(arena);
@@ -264,9 +266,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(tables_answer_as_their_rules_do),
-		cmocka_unit_test(sieves_leave_all_rules_that_hold),
-		cmocka_unit_test(of_a_crowd_few_rules_begin),
+		cmocka_unit_test(indexed_rules_match_ir_interpreter),
+		cmocka_unit_test(multi_key_index_keeps_all_matching_rules),
+		cmocka_unit_test(multi_key_index_runs_few_rules),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

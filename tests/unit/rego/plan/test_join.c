@@ -1,6 +1,5 @@
-/* Grouping and joining: as many steps as there are rows, not their square; and
- * what comes out is what comes out of a policy that is traced, which tries all
- * rows. */
+/* Tests hash joins: grouping and joining take linear fuel, and give the same
+ * results as a traced policy, which tries all rows. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +9,7 @@
 
 #include "rego/rego.h"
 
-/* `n` rows, each key eight times, and a list of two tags. */
+/* Returns `n` rows with two tags each. Each key occurs eight times. */
 static struct value
 rows_new(struct arena *arena, uint32_t n)
 {
@@ -34,18 +33,18 @@ rows_new(struct arena *arena, uint32_t n)
 	return value_array(rows, n);
 }
 
-enum way { USUAL, TRACED, STEADY };
+enum eval_mode { DEFAULT_MODE, TRACED, PRECOMPUTED };
 
-/* The value of `data.t.p`, or the first error, and the steps that it took. */
+/* Appends the value of `data.t.p` or the first error, and returns the fuel used. */
 static uint64_t
-steps_of(const char *rules, uint32_t n, enum way way, bool strict,
+measure_fuel(const char *rules, uint32_t n, enum eval_mode mode, bool strict,
     struct buf *out)
 {
 	struct arena *arena = arena_new();
 	const struct rego_source source = { "t.rego",
 		str_from_c(arena_printf(arena, "package t\n%s\n", rules)),
 		REGO_V1 };
-	const struct rego_options options = { .trace = way == TRACED };
+	const struct rego_options options = { .trace = mode == TRACED };
 	struct rego_errors errors = { .arena = arena };
 	struct rego_policy *policy = NULL;
 	struct rego_query *query = NULL;
@@ -62,7 +61,7 @@ steps_of(const char *rules, uint32_t n, enum way way, bool strict,
 	assert_int_equal(rego_prepare(policy, STR("data.t.p"), &options, &query,
 			     &errors),
 	    OK);
-	if (way == STEADY)
+	if (mode == PRECOMPUTED)
 		eval.steady = steady = rego_steady_new(policy, eval.data);
 	if (rego_eval_value(query, &eval, arena, &v, &errors) == OK)
 		value_to_rego(v, out);
@@ -76,7 +75,7 @@ steps_of(const char *rules, uint32_t n, enum way way, bool strict,
 }
 
 static const char *const linear[] = {
-	/* Grouping, in all places where it may stand. */
+	/* Grouping, in each position where it can occur. */
 	"p := {k: vs | k := data.rows[_].k; vs := [v | some j; "
 	"data.rows[j].k == k; v := data.rows[j].v]}",
 	"p[k] := vs if { k := data.rows[_].k; vs := {v | some row in rows; "
@@ -90,7 +89,7 @@ static const char *const linear[] = {
 	"others := {i: row | some i, row in data.rows}",
 	"p := [a.v | a := data.rows[_]; not missing(a.k)]\n"
 	"missing(k) if { some row in data.rows; row.k == k; row.v == 4 }",
-	/* Keys that are further down, several, computed, or in an array. */
+	/* Nested, multiple, computed and array keys. */
 	"p := [v | k := data.rows[_].k; data.rows[v].t[_] == k]",
 	"p := [b.v | a := data.rows[_]; b := data.rows[_]; b.t[1] == a.t[1]; "
 	"b.t[0] == a.t[0]]",
@@ -98,7 +97,7 @@ static const char *const linear[] = {
 	"upper(a.k)]",
 	"p := [b.v | a := data.rows[_]; b := data.rows[_]; [b.k, b.v] == "
 	"[a.k, a.v]]",
-	/* More than reading stands before the key, or makes it. */
+	/* Wide joins: statements other than reads precede or compute the key. */
 	"p := [b.v | a := data.rows[_]; b := data.rows[_]; not b.gone; b.k == a.k]",
 	"p := [b.v | k := data.rows[_].k; b := data.rows[_]; live(b); b.k == k]\n"
 	"live(row) if row.v % 2 == 0",
@@ -106,25 +105,26 @@ static const char *const linear[] = {
 	"owner(row) := [b.k | b := data.rows[_]; b.v == row.v][0]",
 	"p := [n | k := data.rows[_].k; b := data.rows[_]; n := {t | t := b.t[_]}; "
 	"every t in b.t { t != 3 }; not gone[b.v]; b.k == k]\ngone contains 4",
-	/* A builtin makes the rows. */
+	/* A builtin produces the rows. */
 	"p := [path | k := data.rows[_].k; walk(data.rows, [path, b]); b.k == k]",
 	"p := [b.v | k := data.rows[_].k; b := array.reverse(data.rows)[_]; b.k == k]",
 };
 
 static void
-grouping_and_joining_take_steps_for_each_row_once(void **state)
+grouping_and_joining_use_linear_fuel(void **state)
 {
 	enum { FEW = 200, MANY = 8 * FEW };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(linear); i++) {
 		struct buf out = { 0 }, all = { 0 };
-		uint64_t few = steps_of(linear[i], FEW, USUAL, true, &out);
+		uint64_t few = measure_fuel(linear[i], FEW, DEFAULT_MODE, true,
+		    &out);
 		uint64_t many;
 
-		IGNORE_RESULT(steps_of(linear[i], FEW, TRACED, true, &all));
+		IGNORE_RESULT(measure_fuel(linear[i], FEW, TRACED, true, &all));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
-		many = steps_of(linear[i], MANY, USUAL, true, &out);
+		many = measure_fuel(linear[i], MANY, DEFAULT_MODE, true, &out);
 		if (many > 10 * few)
 			fail_msg("%llu steps, then %llu: %s",
 			    (unsigned long long)few, (unsigned long long)many,
@@ -134,21 +134,21 @@ grouping_and_joining_take_steps_for_each_row_once(void **state)
 	}
 }
 
-/* Modules whose result an index could change. */
-static const char *const same[] = {
-	/* Numbers are equal however they are written, and stay as they are. */
+/* Modules whose result a faulty index would change. */
+static const char *const edge_cases[] = {
+	/* Numbers are equal regardless of notation, and keep their notation. */
 	"xs := [{\"k\": 1, \"v\": 1.0}, {\"k\": 1.0, \"v\": 1}]\n"
 	"p := [[k, x.k] | k := all[_].v; x := all[_]; x.k == k]\n"
 	"all := array.concat(xs, [{\"k\": i, \"v\": 2} | "
 	"some i in numbers.range(1, 20)])",
-	/* An element has one turn, however often it has the key. */
+	/* An element is visited once, even if it has the key repeatedly. */
 	"all := [[i % 3, i % 3, 1] | some i in numbers.range(1, 20)]\n"
 	"p := [[k, i] | some k in [0, 1, 2, 1]; some i; 1 == count([1 | "
 	"all[i][_] == k]); all[i][_] == k]",
-	/* What ends the turns of one element goes on with the next. */
+	/* An early exit for one element does not affect the next. */
 	"p := [k | some k in [\"k0\", \"k1\", \"k7\"]; every row in data.rows "
 	"{ not same(row, k) }]\nsame(row, k) if { row.k == k; row.v > 9 }",
-	/* Errors come from rows that match, and from these only. */
+	/* Only matching rows raise errors. */
 	"p := [v | some k in [\"k1\", \"k2\"]; row := data.rows[_]; "
 	"row.k == k; v := to_number(row.k)]",
 	"p := [v | some k in [1, 2]; row := data.rows[_]; "
@@ -157,7 +157,7 @@ static const char *const same[] = {
 	"row.k == k; v := to_number(row.k)]",
 	"p := [v | some k in [1, 2]; row := data.rows[_]; row.x == "
 	"to_number(row.k); row.v == k; v := row.v]",
-	/* So they do of rules that stand before the key: whatever the first scan did. */
+	/* Rules before the key raise the same errors as in the first scan. */
 	"f(row) := x if { some x in [1, 2]; row.v == 30 }\n"
 	"p := [b.v | some k in [\"k0\", \"k1\"]; b := data.rows[_]; not f(b); b.k == k]",
 	"f(row) := x if { some x in [1, 2]; row.v == 30 }\n"
@@ -170,41 +170,44 @@ static const char *const same[] = {
 	"f(k) := [b.v | b := data.rows[_]; not b.v == input; b.k == k]\n"
 	"p := [x | some n in [1, 2, 9]; some k in [\"k0\", \"k1\"]; "
 	"x := [f(k), f(\"k1\"), f(\"k0\")] with input as n]",
-	/* Other worlds have other documents, and other builtins. */
+	/* `with` replaces documents and builtins. */
 	"f(k) := [v | some v; data.rows[v].k == k]\n"
 	"p := [f(\"k1\"), f(\"k1\"), [x | x := f(\"k1\") with data.rows as "
 	"array.concat(data.rows, data.rows)]]",
 	"f(k) := [v | some v; upper(data.rows[v].k) == k]\n"
 	"p := [f(\"K1\"), f(\"K1\"), x, f(\"k1\")] if {\n"
 	"x := f(\"k1\") with upper as lower }",
-	/* The input is another one each time. */
+	/* The input differs each time. */
 	"p := [vs | some k in [\"k1\", \"k2\", \"k1\"]; vs := found with "
 	"input.k as k]\nfound := [v | some v; data.rows[v].k == input.k]",
 };
 
 static void
-what_comes_out_is_what_all_rows_give(void **state)
+join_results_match_full_scan(void **state)
 {
 	UNUSED(state);
-	for (size_t i = 0; i < 2 * ARRAY_LEN(same); i++) {
+	for (size_t i = 0; i < 2 * ARRAY_LEN(edge_cases); i++) {
 		struct buf out = { 0 }, all = { 0 };
 
-		IGNORE_RESULT(steps_of(same[i / 2], 40, USUAL, i % 2 != 0, &out));
-		IGNORE_RESULT(steps_of(same[i / 2], 40, TRACED, i % 2 != 0, &all));
+		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, DEFAULT_MODE,
+		    i % 2 != 0, &out));
+		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, TRACED,
+		    i % 2 != 0, &all));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		buf_clear(&out);
-		IGNORE_RESULT(steps_of(same[i / 2], 40, STEADY, i % 2 != 0, &out));
+		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, PRECOMPUTED,
+		    i % 2 != 0, &out));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		buf_fini(&out);
 		buf_fini(&all);
 	}
 }
 
-/* `key` stands for what an input says. */
+/* `key` simulates a value that depends on the input. */
 #define KEY "key := \"k7\" if not input\n"
 
 static void
-what_depends_on_the_data_alone_takes_no_steps(void **state)
+precomputed_rules_use_no_fuel(void **state)
 {
 	static const struct {
 		const char *rules;
@@ -216,7 +219,7 @@ what_depends_on_the_data_alone_takes_no_steps(void **state)
 		      "p := [last[key], count(last)]", true },
 		{ KEY "total := sum([r.v | some r in data.rows])\n"
 		      "p := [total, x, key] if x := total with input as 1", true },
-		/* Beside one that is too much, and one that contradicts itself. */
+		/* One rule exceeds the limits and another has a conflict. */
 		{ KEY "b := count([1 | x := data.rows[_]; y := data.rows[_]; y.v < 0])\n"
 		      "c := r.v if some r in data.rows\n"
 		      "d := count([1 | data.rows[_]])\np := [d, key]", true },
@@ -234,9 +237,11 @@ what_depends_on_the_data_alone_takes_no_steps(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf out = { 0 }, all = { 0 };
-		uint64_t steps = steps_of(cases[i].rules, ROWS, STEADY, false, &out);
+		uint64_t steps = measure_fuel(cases[i].rules, ROWS, PRECOMPUTED,
+		    false, &out);
 
-		assert_true(steps_of(cases[i].rules, ROWS, USUAL, false, &all) > ROWS);
+		assert_true(measure_fuel(cases[i].rules, ROWS, DEFAULT_MODE,
+				false, &all) > ROWS);
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		if ((steps < ROWS / 2) != cases[i].steady)
 			fail_msg("%llu steps: %s", (unsigned long long)steps,
@@ -251,9 +256,9 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    grouping_and_joining_take_steps_for_each_row_once),
-		cmocka_unit_test(what_comes_out_is_what_all_rows_give),
-		cmocka_unit_test(what_depends_on_the_data_alone_takes_no_steps),
+		    grouping_and_joining_use_linear_fuel),
+		cmocka_unit_test(join_results_match_full_scan),
+		cmocka_unit_test(precomputed_rules_use_no_fuel),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

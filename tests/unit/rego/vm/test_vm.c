@@ -1,5 +1,4 @@
-/* The evaluator on IR that was written by hand: its statements, and each of
- * its limits. */
+/* Tests the VM on hand-written IR: its statements and each resource limit. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,19 +9,19 @@
 
 #include "rego/vm/vm.h"
 
-/* -- a program by hand ---------------------------------------------------- */
+/* Hand-written programs */
 
 #define BLOCK(...) \
 	(&(struct ir_block){ (struct ir_stmt[]){ __VA_ARGS__ }, \
 	    ARRAY_LEN(((struct ir_stmt[]){ __VA_ARGS__ })) })
-#define C(i) (~(i)) /* the i-th constant */
+#define C(i) (~(i)) /* The operand of constant i. */
 #define ARGS(...) \
 	.args = (ir_operand[]){ __VA_ARGS__ }, \
 	.n_args = ARRAY_LEN(((ir_operand[]){ __VA_ARGS__ }))
 
 static struct value many_items[2000];
 
-/* An array of 2,000 numbers. */
+/* Returns an array of 2,000 numbers. */
 static struct value
 many(void)
 {
@@ -34,7 +33,7 @@ many(void)
 static struct value constants[4];
 
 static struct ir_func
-func_of(enum ir_func_kind kind, struct ir_block *body)
+new_func(enum ir_func_kind kind, struct ir_block *body)
 {
 	constants[0] = value_int(1);
 	constants[1] = value_int(2);
@@ -59,7 +58,7 @@ run_with(const struct ir_program *program, struct ir_block *body,
     const struct rego_eval *eval)
 {
 	static const struct rego_eval none;
-	struct ir_func func = func_of(IR_QUERY, body);
+	struct ir_func func = new_func(IR_QUERY, body);
 	struct ir_program plain = { .nodes = &root, .n_nodes = 1 };
 	struct run run = { .arena = arena_new() };
 
@@ -96,7 +95,7 @@ assert_fails(struct run run, enum err e, const char *text)
 	arena_free(run.arena);
 }
 
-/* -- statements ----------------------------------------------------------- */
+/* Statements */
 
 static void
 a_failing_statement_skips_the_rest_of_its_block_only(void **state)
@@ -148,7 +147,7 @@ a_break_out_of_a_loop_inside_of_a_not_makes_it_fail(void **state)
 }
 
 static void
-what_was_built_is_sorted_and_without_repetition(void **state)
+built_set_is_sorted_and_deduplicated(void **state)
 {
 	UNUSED(state);
 	assert_rows(BLOCK({ .op = IR_BEGIN_SET, .target = 0 },
@@ -219,7 +218,7 @@ a_second_result_is_a_conflict_that_names_the_rule(void **state)
 }
 
 static void
-a_world_ends_with_its_expression(void **state)
+with_scope_ends_after_its_expression(void **state)
 {
 	const struct value path[] = { value_string_c("a") };
 	const struct ir_with_target target = { .kind = IR_WITH_INPUT,
@@ -237,9 +236,9 @@ a_world_ends_with_its_expression(void **state)
 	    "[{\"a\": 1}]; [2]");
 }
 
-/* -- limits --------------------------------------------------------------- */
+/* Limits */
 
-/* Four nested loops over 2,000 elements: 1.6e13 turns. */
+/* Returns four nested loops over 2,000 elements: 1.6e13 iterations. */
 static struct ir_block *
 endless(struct ir_stmt inner)
 {
@@ -257,7 +256,7 @@ endless(struct ir_stmt inner)
 }
 
 static void
-fuel_ends_a_long_loop(void **state)
+fuel_limit_stops_long_loop(void **state)
 {
 	struct rego_eval eval = { .limits = { .fuel = 100000 } };
 	struct ir_stmt nothing = { .op = IR_RESET, .target = 0 };
@@ -268,7 +267,7 @@ fuel_ends_a_long_loop(void **state)
 }
 
 static void
-memory_ends_what_grows(void **state)
+memory_limit_stops_growing_array(void **state)
 {
 	struct rego_eval eval = { .limits = { .memory = 1 << 20 } };
 	struct ir_stmt grow = { .op = IR_APPEND, .a = 8, .target = 0 };
@@ -296,7 +295,7 @@ repeated_members_take_no_memory(void **state)
 }
 
 static void
-depth_ends_a_recursion(void **state)
+depth_limit_stops_recursion(void **state)
 {
 	struct rego_eval eval = { .limits = { .depth = 50 } };
 	static struct ir_func f;
@@ -306,7 +305,7 @@ depth_ends_a_recursion(void **state)
 	    BLOCK({ .op = IR_CALL, .func = &f, .target = 1, ARGS(C(0)) });
 
 	UNUSED(state);
-	f = func_of(IR_FUNCTION,
+	f = new_func(IR_FUNCTION,
 	    BLOCK({ .op = IR_MAKE_ARRAY, .target = 1, ARGS(0) },
 		{ .op = IR_CALL, .func = &f, .target = 2, ARGS(1) }));
 	f.n_args = 1;
@@ -325,7 +324,7 @@ depth_without_a_limit_does_not_overrun_the_stack(void **state)
 	    BLOCK({ .op = IR_CALL, .func = &f, .target = 1, ARGS(C(0)) });
 
 	UNUSED(state);
-	f = func_of(IR_FUNCTION,
+	f = new_func(IR_FUNCTION,
 	    BLOCK({ .op = IR_MAKE_ARRAY, .target = 1, ARGS(C(0)) },
 		{ .op = IR_CALL, .func = &f, .target = 2, ARGS(1) }));
 	f.n_args = 1;
@@ -359,12 +358,12 @@ another_thread_cancels(void **state)
 	assert_fails(run, ERR_CANCELLED, "cancelled query execution");
 }
 
-/* -- the printer ---------------------------------------------------------- */
+/* The IR printer */
 
 static void
 a_function_prints_as_text(void **state)
 {
-	struct ir_func f = func_of(IR_COMPLETE,
+	struct ir_func f = new_func(IR_COMPLETE,
 	    BLOCK({ .op = IR_SCAN, .a = C(3), .target = 0, .b = 1,
 		.block = BLOCK({ .op = IR_DOT, .a = 1, .b = C(0),
 		    .target = 2 },
@@ -396,18 +395,18 @@ main(void)
 		cmocka_unit_test(
 		    a_break_out_of_a_loop_inside_of_a_not_makes_it_fail),
 		cmocka_unit_test(
-		    what_was_built_is_sorted_and_without_repetition),
+		    built_set_is_sorted_and_deduplicated),
 		cmocka_unit_test(a_tree_holds_objects_of_objects),
 		cmocka_unit_test(
 		    a_value_and_a_longer_path_in_a_tree_are_a_conflict),
 		cmocka_unit_test(a_second_value_for_one_key_is_a_conflict),
 		cmocka_unit_test(
 		    a_second_result_is_a_conflict_that_names_the_rule),
-		cmocka_unit_test(a_world_ends_with_its_expression),
-		cmocka_unit_test(fuel_ends_a_long_loop),
-		cmocka_unit_test(memory_ends_what_grows),
+		cmocka_unit_test(with_scope_ends_after_its_expression),
+		cmocka_unit_test(fuel_limit_stops_long_loop),
+		cmocka_unit_test(memory_limit_stops_growing_array),
 		cmocka_unit_test(repeated_members_take_no_memory),
-		cmocka_unit_test(depth_ends_a_recursion),
+		cmocka_unit_test(depth_limit_stops_recursion),
 		cmocka_unit_test(
 		    depth_without_a_limit_does_not_overrun_the_stack),
 		cmocka_unit_test(another_thread_cancels),
