@@ -68,75 +68,75 @@ src_rego_librego_la_SOURCES = \
 	src/rego/builtin/yaml.c \
 	src/rego/bytecode/bytecode.h \
 	src/rego/bytecode/codegen.c \
-	src/rego/bytecode/conditions.c \
-	src/rego/bytecode/conditions.h \
+	src/rego/bytecode/index_conditions.c \
+	src/rego/bytecode/index_conditions.h \
 	src/rego/bytecode/const_regex.c \
 	src/rego/bytecode/const_regex.h \
 	src/rego/bytecode/float_fastpath.c \
-	src/rego/bytecode/index.c \
-	src/rego/bytecode/index.h \
+	src/rego/bytecode/rule_index.c \
+	src/rego/bytecode/rule_index.h \
 	src/rego/bytecode/inline.c \
 	src/rego/bytecode/intrinsics.c \
-	src/rego/bytecode/leaf.c \
-	src/rego/bytecode/leaf.def \
-	src/rego/bytecode/leaf.h \
+	src/rego/bytecode/leaf_rule.c \
+	src/rego/bytecode/leaf_opcode.def \
+	src/rego/bytecode/leaf_rule.h \
 	src/rego/bytecode/leaf_opt.c \
 	src/rego/bytecode/multi_index.c \
 	src/rego/bytecode/opcode.def \
 	src/rego/bytecode/packed_value.h \
 	src/rego/bytecode/peephole.c \
 	src/rego/bytecode/peephole.h \
-	src/rego/bytecode/print.c \
+	src/rego/bytecode/disassemble.c \
 	src/rego/bytecode/use_counts.c \
 	src/rego/compile/annotations.c \
 	src/rego/compile/annotations.h \
-	src/rego/compile/build.c \
-	src/rego/compile/calls.c \
+	src/rego/compile/ast_helpers.c \
+	src/rego/compile/call_checks.c \
 	src/rego/compile/capabilities.c \
 	src/rego/compile/capabilities.h \
-	src/rego/compile/cases.c \
-	src/rego/compile/cases.h \
+	src/rego/compile/test_rules.c \
+	src/rego/compile/test_rules.h \
 	src/rego/compile/compile.c \
 	src/rego/compile/compile.h \
-	src/rego/compile/compiler.h \
-	src/rego/compile/conflicts.c \
-	src/rego/compile/exprs.c \
-	src/rego/compile/graph.c \
-	src/rego/compile/graph.h \
-	src/rego/compile/guess.h \
-	src/rego/compile/locals.c \
-	src/rego/compile/logic.c \
-	src/rego/compile/narrow.c \
-	src/rego/compile/narrow.h \
-	src/rego/compile/normalise.c \
+	src/rego/compile/internal.h \
+	src/rego/compile/rule_conflicts.c \
+	src/rego/compile/flatten_exprs.c \
+	src/rego/compile/dependency_graph.c \
+	src/rego/compile/dependency_graph.h \
+	src/rego/compile/search_hints.h \
+	src/rego/compile/rename_locals.c \
+	src/rego/compile/desugar_and_or.c \
+	src/rego/compile/value_set_analysis.c \
+	src/rego/compile/value_set_analysis.h \
+	src/rego/compile/normalize.c \
 	src/rego/compile/options.h \
-	src/rego/compile/origin.c \
-	src/rego/compile/outputs.c \
+	src/rego/compile/variable_origin.c \
+	src/rego/compile/output_vars.c \
 	src/rego/compile/query.c \
-	src/rego/compile/recursion.c \
-	src/rego/compile/resolve.c \
-	src/rego/compile/safety.c \
-	src/rego/compile/templates.c \
-	src/rego/compile/tree.c \
-	src/rego/compile/typing.c \
-	src/rego/compile/typing.h \
-	src/rego/compile/typing_body.c \
-	src/rego/compile/typing_env.c \
-	src/rego/compile/typing_refs.c \
-	src/rego/compile/typing_schema.c \
-	src/rego/compile/typing_unify.c \
-	src/rego/compile/unify.c \
-	src/rego/compile/unify.h \
-	src/rego/compile/vars.c \
-	src/rego/compile/vars.h \
-	src/rego/compile/with.c \
+	src/rego/compile/recursion_check.c \
+	src/rego/compile/resolve_refs.c \
+	src/rego/compile/safety_check.c \
+	src/rego/compile/template_strings.c \
+	src/rego/compile/rule_tree.c \
+	src/rego/compile/typecheck.c \
+	src/rego/compile/typecheck.h \
+	src/rego/compile/typecheck_body.c \
+	src/rego/compile/typecheck_env.c \
+	src/rego/compile/typecheck_refs.c \
+	src/rego/compile/typecheck_schema.c \
+	src/rego/compile/typecheck_unify.c \
+	src/rego/compile/unify_safety.c \
+	src/rego/compile/unify_safety.h \
+	src/rego/compile/var_set.c \
+	src/rego/compile/var_set.h \
+	src/rego/compile/with_modifiers.c \
 	src/rego/explain/body.c \
 	src/rego/explain/explain.c \
 	src/rego/explain/explain.h \
 	src/rego/explain/internal.h \
-	src/rego/explain/show.c \
+	src/rego/explain/output.c \
 	src/rego/explain/subquery.c \
-	src/rego/explain/term.c \
+	src/rego/explain/operands.c \
 	src/rego/format/check.c \
 	src/rego/format/collection.c \
 	src/rego/format/expr.c \
@@ -160,9 +160,9 @@ src_rego_librego_la_SOURCES = \
 	src/rego/graphql/schema.c \
 	src/rego/graphql/shape.c \
 	src/rego/graphql/value.c \
-	src/rego/hint.c \
-	src/rego/hint.def \
-	src/rego/hint.h \
+	src/rego/error_hints.c \
+	src/rego/error_hints.def \
+	src/rego/error_hints.h \
 	src/rego/host/cache.c \
 	src/rego/host/cache.h \
 	src/rego/host/host.c \
@@ -192,16 +192,16 @@ src_rego_librego_la_SOURCES = \
 	src/rego/partial/eval_known.c \
 	src/rego/partial/inline.c \
 	src/rego/partial/internal.h \
-	src/rego/partial/known.c \
-	src/rego/partial/logic.c \
+	src/rego/partial/unknowns.c \
+	src/rego/partial/negation_every.c \
 	src/rego/partial/partial.h \
-	src/rego/partial/query.c \
-	src/rego/partial/rules.c \
+	src/rego/partial/residual_query.c \
+	src/rego/partial/optimize_rules.c \
 	src/rego/partial/solve.c \
-	src/rego/partial/terms.c \
-	src/rego/plan/emit.c \
+	src/rego/partial/substitution.c \
+	src/rego/plan/ir_builder.c \
 	src/rego/plan/expr.c \
-	src/rego/plan/index.c \
+	src/rego/plan/trace_index.c \
 	src/rego/plan/input_projection.c \
 	src/rego/plan/input_projection.h \
 	src/rego/plan/internal.h \
@@ -209,7 +209,7 @@ src_rego_librego_la_SOURCES = \
 	src/rego/plan/ir.def \
 	src/rego/plan/ir.h \
 	src/rego/plan/ir_print.c \
-	src/rego/plan/join.c \
+	src/rego/plan/hash_join.c \
 	src/rego/plan/plan.c \
 	src/rego/plan/plan.h \
 	src/rego/plan/ref.c \
@@ -335,23 +335,23 @@ src_rego_librego_la_SOURCES = \
 	src/rego/types/text.c \
 	src/rego/types/types.c \
 	src/rego/types/types.h \
-	src/rego/vm/batch.c \
+	src/rego/vm/batch_cache.c \
 	src/rego/vm/bytecode_interp.c \
 	src/rego/vm/call.c \
 	src/rego/vm/collection_builder.c \
-	src/rego/vm/conflict.c \
-	src/rego/vm/doc.c \
+	src/rego/vm/conflict_error.c \
+	src/rego/vm/data_document.c \
 	src/rego/vm/eval.h \
 	src/rego/vm/internal.h \
 	src/rego/vm/ir_interp.c \
-	src/rego/vm/join.c \
+	src/rego/vm/hash_join.c \
 	src/rego/vm/leaf_interp.c \
 	src/rego/vm/leaf_interp.h \
-	src/rego/vm/meter.c \
-	src/rego/vm/nondet.c \
+	src/rego/vm/instrumentation.c \
+	src/rego/vm/nondet_cache.c \
 	src/rego/vm/precompute.c \
-	src/rego/vm/small.h \
-	src/rego/vm/stack.c \
+	src/rego/vm/fast_paths.h \
+	src/rego/vm/traceback.c \
 	src/rego/vm/trace.c \
 	src/rego/vm/vm.c \
 	src/rego/vm/vm.h \

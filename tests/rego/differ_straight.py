@@ -1,4 +1,4 @@
-"""Small policies without loops and calls, which src/rego/bytecode/leaf.h is for, with inputs
+"""Small policies without loops and calls, which src/rego/bytecode/leaf_rule.h is for, with inputs
 that have what they expect, or nothing there, or anything else. Numbers are few, and near to
 each other, so that bounds are met exactly."""
 

@@ -4,7 +4,7 @@
  * which gets no other part of the input. */
 #pragma once
 
-#include "rego/compile/vars.h"
+#include "rego/compile/var_set.h"
 #include "rego/tool.h"
 
 enum { REST_UNKNOWNS_MAX = 64 };

@@ -22,10 +22,10 @@
  * - The input decoder fills slots for the paths that are read
  *   (value/projection.h). Without slots, key lookups use inline caches.
  * - Long input paths and data paths that are read repeatedly are memoized.
- * - Rule indexing skips rules that cannot match (index.h).
+ * - Rule indexing skips rules that cannot match (rule_index.h).
  * - Rules and short functions run in the caller's dispatch loop. Short
  *   functions are then not memoized.
- * - Rules without loops or calls run without setting up the VM (leaf.h).
+ * - Rules without loops or calls run without setting up the VM (leaf_rule.h).
  * - Constant regular expressions are precompiled.
  * - Fuel is charged per call and per loop iteration.
  *

@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "rego/bytecode/peephole.h"
-#include "rego/bytecode/index.h"
+#include "rego/bytecode/rule_index.h"
 #include "rego/bytecode/const_regex.h"
 #include "value/projection.h"
 

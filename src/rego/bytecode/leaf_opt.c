@@ -6,7 +6,7 @@
  * 3. A test that a slot is defined is removed if its next reader would fail to
  *    the same target.
  * 4. Jump threading and removal of unreachable code. */
-#include "rego/bytecode/leaf.h"
+#include "rego/bytecode/leaf_rule.h"
 
 enum { AHEAD_MAX = 8 }; /* Instructions that pass 3 looks ahead. */
 
@@ -23,7 +23,7 @@ leaf_reads(const struct leaf_instr *in, struct leaf_operand pair[2],
 	enum reads { NOTHING, A, AB, ARGS };
 	static const uint8_t reads[] = {
 #define X(NAME, name, reads, text) reads,
-#include "rego/bytecode/leaf.def"
+#include "rego/bytecode/leaf_opcode.def"
 #undef X
 	};
 

@@ -8,7 +8,7 @@
  * blocks. */
 #include <stdlib.h>
 
-#include "rego/bytecode/index.h"
+#include "rego/bytecode/rule_index.h"
 
 enum { WORD = 64 }; /* Bits. */
 

@@ -5,7 +5,7 @@
  * branches, the default rule and the epilogue have a known outcome. */
 #include "rego/bytecode/peephole.h"
 
-#include "rego/bytecode/index.h"
+#include "rego/bytecode/rule_index.h"
 
 enum {
 	SWEEPS_MAX = 4, /* Two are typical. */

@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "rego/compile/compiler.h"
+#include "rego/compile/internal.h"
 #include "rego/syntax/print.h"
 
 /* Annotation index */

@@ -1,7 +1,7 @@
 /* The compiler driver: runs the stages (passes) in order and collects their errors. */
 #include <assert.h>
 
-#include "rego/compile/compiler.h"
+#include "rego/compile/internal.h"
 
 #define LIMIT_TEXT "error limit reached"
 

@@ -21,7 +21,7 @@
 #include "rego/syntax/error.h"
 #include "rego/builtin/builtin.h"
 #include "rego/compile/capabilities.h"
-#include "rego/compile/guess.h"
+#include "rego/compile/search_hints.h"
 #include "rego/compile/options.h"
 #include "rego/syntax/ast.h"
 

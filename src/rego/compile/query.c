@@ -1,6 +1,6 @@
 /* Compiles ad hoc queries by running the stages on a single body, against
  * compiled modules. */
-#include "rego/compile/compiler.h"
+#include "rego/compile/internal.h"
 
 /* Detects iteration: a variable in a ref, or a call of a relation. */
 static bool

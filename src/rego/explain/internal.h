@@ -2,7 +2,7 @@
  * explanation's arena and used by one thread. */
 #pragma once
 
-#include "rego/compile/vars.h"
+#include "rego/compile/var_set.h"
 #include "rego/vm/vm.h"
 #include "rego/explain/explain.h"
 

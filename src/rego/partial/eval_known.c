@@ -166,7 +166,8 @@ drop_duplicates(struct partial *p, struct vm_rows *rows, size_t n_outputs)
 
 		if (!partial_spend(p, value_bulk(row)))
 			break;
-		(void)var_set_add(p->subquery_arena, &seen, str_from_c(print_term_kept(p->subquery_arena,
+		(void)var_set_add(p->subquery_arena, &seen,
+		    str_from_c(print_term_kept(p->subquery_arena,
 		    &(struct ast_term){ .kind = TERM_SCALAR, .scalar = row })));
 		if (seen.n > n)
 			rows->list.items[n++] = rows->list.items[i];

@@ -2,7 +2,7 @@
  * thread, and new AST nodes live in its arena. */
 #pragma once
 
-#include "rego/compile/vars.h"
+#include "rego/compile/var_set.h"
 #include "rego/partial/partial.h"
 #include "rego/plan/plan.h"
 #include "rego/vm/vm.h"
@@ -106,7 +106,7 @@ bool partial_is_preserved(const struct partial *p, const struct ast_list *ref);
  * are available. */
 bool partial_is_virtual(const struct partial *p, const struct ast_list *ref);
 
-/* terms.c */
+/* substitution.c */
 
 /* Creates a constant term. */
 struct ast_term *partial_constant(struct partial *p, struct value v);

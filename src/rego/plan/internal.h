@@ -9,7 +9,7 @@
  * functions here therefore return no errors. */
 #pragma once
 
-#include "rego/compile/vars.h"
+#include "rego/compile/var_set.h"
 #include "rego/plan/plan.h"
 
 /* A block under construction. Its statements move to the arena when it ends. */
@@ -52,7 +52,7 @@ struct scope {
 	uint32_t n_locals;
 };
 
-/* emit.c */
+/* ir_builder.c */
 
 /* Initializes a planner that allocates IR in `arena` and reports to `errors`. */
 void planner_init(struct planner *p, const struct plan *plan,
@@ -166,7 +166,7 @@ void with_open(struct planner *p, const struct ast_expr *expr);
 /* Opens a block that restores the outer scope for the rest of the body. */
 void with_restore(struct planner *p);
 
-/* join.c */
+/* hash_join.c */
 
 /* Attaches hash join plans to the scans in a block. The IR nesting limits bound
  * the recursion. */

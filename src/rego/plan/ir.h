@@ -28,7 +28,7 @@
 #pragma once
 
 #include "rego/builtin/builtin.h"
-#include "rego/compile/guess.h"
+#include "rego/compile/search_hints.h"
 #include "rego/syntax/ast.h"
 #include "rego/plan/trace.h"
 #include "value/value.h"
@@ -97,7 +97,7 @@ enum { IR_JOIN_MAX = 8 }; /* Bounds both the keys and the fixed operands. */
 
 /* The hash join plan for a scan that compares its elements with outer values,
  * as in `some j; rows[j].k == k`. It holds the side-effect-free leading
- * statements of the scan's block, regrouped as join.c describes. */
+ * statements of the scan's block, regrouped as hash_join.c describes. */
 struct ir_join {
 	/* The loop-invariant statements, or NULL. The block ends with a break
 	 * if none of them fails. */

@@ -4,7 +4,7 @@
 
 #include <assert.h>
 
-#include "rego/compile/cases.h"
+#include "rego/compile/test_rules.h"
 #include "rego/plan/internal.h"
 #include "rego/syntax/print.h"
 

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "rego/compile/compile.h"
-#include "rego/compile/vars.h"
+#include "rego/compile/var_set.h"
 #include "rego/syntax/order.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"

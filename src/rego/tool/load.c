@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 
 #include "base/ascii.h"
-#include "rego/compile/vars.h"
+#include "rego/compile/var_set.h"
 #include "value/yaml/yaml.h"
 
 /* What all files of one path share. */

@@ -2,7 +2,7 @@
 #include "rego/tool/test_runner.h"
 
 #include "rego/regex/regex.h"
-#include "rego/compile/cases.h"
+#include "rego/compile/test_rules.h"
 
 enum err
 test_compile(const struct rego_source *sources, size_t n,

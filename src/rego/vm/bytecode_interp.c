@@ -4,8 +4,8 @@
  * It handles small operands inline. Anything that is unusual, raises an error
  * or costs fuel goes through the same functions as the IR interpreter, so both
  * give the same results. */
-#include "rego/bytecode/index.h"
-#include "rego/vm/small.h"
+#include "rego/bytecode/rule_index.h"
+#include "rego/vm/fast_paths.h"
 
 /* The state of a loop, stored after the locals. */
 struct loop {

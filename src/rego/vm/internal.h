@@ -446,7 +446,7 @@ void nondet_record(struct vm *vm, const struct builtin *builtin,
 /* Stores the recorded results in `*eval->nondet_used`. */
 void nondet_export(struct vm *vm);
 
-/* conflict.c */
+/* conflict_error.c */
 
 /* Reruns the function of `vm->conflict` to add all conflicting values to the error. */
 void conflicts_list(struct vm *vm, struct frame *frame);
@@ -508,7 +508,7 @@ memo_put(struct vm *vm, uint32_t slot, struct value v)
 	page->values[slot % VM_MEMO_PAGE] = v;
 }
 
-/* batch.c */
+/* batch_cache.c */
 
 /* Returns the memo pages for a new evaluation, holding only the cached results.
  * `memory` limits the cache size in bytes. */

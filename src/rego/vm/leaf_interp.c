@@ -1,11 +1,11 @@
-/* The interpreter for leaf rules, which bytecode/leaf.h describes.
+/* The interpreter for leaf rules, which bytecode/leaf_rule.h describes.
  *
  * Each instruction is a function that returns the next instruction. It has a
  * fast path for common operands, and leaves all others to slow_path(), which
  * defines its semantics. */
 #include "rego/vm/leaf_interp.h"
 
-#include "rego/vm/small.h"
+#include "rego/vm/fast_paths.h"
 
 /* Without slots, all input paths are read up front, even if the rule ends
  * early. With more paths than this, setting up the VM is faster. */
@@ -356,7 +356,7 @@ leaf_run_from(struct leaf_run *r, const struct leaf_instr *in,
 {
 	static const void *const labels[] = {
 #define X(NAME, name, reads, text) [LEAF_##NAME] = &&do_##name,
-#include "rego/bytecode/leaf.def"
+#include "rego/bytecode/leaf_opcode.def"
 #undef X
 	};
 	const struct value *a;
@@ -367,7 +367,7 @@ leaf_run_from(struct leaf_run *r, const struct leaf_instr *in,
 	in = run_##name(r, in); \
 	goto *labels[in->op];
 #define ENDS(NAME, name, reads, text)
-#include "rego/bytecode/leaf.def"
+#include "rego/bytecode/leaf_opcode.def"
 #undef X
 do_return:
 	a = get(r, in->a);

@@ -1,8 +1,8 @@
-/* The fast path that evaluates a leaf rule (bytecode/leaf.h) without the VM. It
+/* The fast path that evaluates a leaf rule (bytecode/leaf_rule.h) without the VM. It
  * is inline, because one more call would add 10% to the time. */
 #pragma once
 
-#include "rego/bytecode/leaf.h"
+#include "rego/bytecode/leaf_rule.h"
 #include "rego/vm/internal.h"
 
 /* An upper bound on the bytes that a leaf rule allocates, and on the size of

@@ -1,18 +1,18 @@
 rego_tests = \
 	tests/unit/rego/builtin/test_builtin \
 	tests/unit/rego/bytecode/test_bytecode \
-	tests/unit/rego/bytecode/test_leaf \
-	tests/unit/rego/bytecode/test_use_counts \
+	tests/unit/rego/bytecode/test_leaf_rule \
+	tests/unit/rego/plan/test_input_projection \
 	tests/unit/rego/compile/test_annotations \
 	tests/unit/rego/compile/test_compile \
 	tests/unit/rego/format/test_format \
 	tests/unit/rego/host/test_http_send \
 	tests/unit/rego/partial/test_partial \
-	tests/unit/rego/plan/test_index \
-	tests/unit/rego/plan/test_join \
+	tests/unit/rego/bytecode/test_rule_index \
+	tests/unit/rego/plan/test_hash_join \
 	tests/unit/rego/regex/test_regex \
 	tests/unit/rego/syntax/test_parse \
-	tests/unit/rego/test_hint \
+	tests/unit/rego/test_error_hints \
 	tests/unit/rego/test_rego \
 	tests/unit/rego/tool/test_capabilities \
 	tests/unit/rego/tool/test_tool \
@@ -33,18 +33,18 @@ EXTRA_DIST += \
 
 tests_unit_rego_builtin_test_builtin_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_bytecode_test_bytecode_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_bytecode_test_leaf_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_bytecode_test_use_counts_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_bytecode_test_leaf_rule_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_plan_test_input_projection_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_compile_test_annotations_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_compile_test_compile_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_format_test_format_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_host_test_http_send_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_partial_test_partial_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_plan_test_index_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_plan_test_join_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_bytecode_test_rule_index_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_plan_test_hash_join_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_regex_test_regex_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_syntax_test_parse_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_test_hint_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_test_error_hints_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_test_rego_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_tool_test_capabilities_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_tool_test_tool_LDADD = $(REGO_LIBS) $(TEST_LIBS)

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "rego/compile/compile.h"
-#include "rego/compile/vars.h"
+#include "rego/compile/var_set.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 

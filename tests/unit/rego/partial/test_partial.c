@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "rego/compile/vars.h"
+#include "rego/compile/var_set.h"
 #include "rego/tool.h"
 
 struct fixture {
