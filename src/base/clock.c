@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "base/macros.h"
-#include "base/tz.h"
+#include "base/timezone.h"
 
 static int64_t
 clock_read(clockid_t id)

@@ -62,7 +62,7 @@ jws_alg_find(struct str name)
 	return NULL;
 }
 
-/* -- base64url -- */
+/* -- base64url ------------------------------------------------------------- */
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
     "abcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -110,7 +110,7 @@ jws_decode(struct str text, struct buf *out)
 	return ERR_SYNTAX;
 }
 
-/* -- Keys -- */
+/* -- Keys ------------------------------------------------------------------ */
 
 /* Rejects encrypted keys instead of prompting for a password. */
 static int
@@ -306,7 +306,7 @@ to_der(EVP_PKEY *key, bool lax, struct str raw, struct buf *out)
 	return true;
 }
 
-/* -- Signing and verification -- */
+/* -- Signing and verification ---------------------------------------------- */
 
 static void
 hmac(const struct jws_alg *alg, struct str key, struct str input,

@@ -46,7 +46,7 @@ mem_alloc(size_t size)
 	return p;
 }
 
-/* -- Huge pages -- */
+/* -- Huge pages ------------------------------------------------------------ */
 
 /* Huge blocks bypass malloc, where small allocations between them would
  * fragment the heap. A few are cached, because periodic policy evaluation

@@ -5,7 +5,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/arena.h \
 	src/base/ascii.h \
 	src/base/base.h \
-	src/base/bytes.h \
+	src/base/big_endian.h \
 	src/base/clock.c \
 	src/base/clock.h \
 	src/base/deprecated.c \
@@ -16,39 +16,39 @@ src_base_libbase_la_SOURCES = \
 	src/base/err.h \
 	src/base/file.c \
 	src/base/file.h \
-	src/base/hash.c \
-	src/base/hash.h \
+	src/base/sha256.c \
+	src/base/sha256.h \
 	src/base/jws.c \
 	src/base/jws.h \
-	src/base/libcurl.c \
-	src/base/libcurl.h \
-	src/base/limit.def \
-	src/base/limit.h \
+	src/base/libcurl_init.c \
+	src/base/libcurl_init.h \
+	src/base/resource_limits.def \
+	src/base/resource_limits.h \
 	src/base/log.c \
 	src/base/log.h \
 	src/base/macros.h \
-	src/base/map.c \
-	src/base/map.h \
+	src/base/hash_map.c \
+	src/base/hash_map.h \
 	src/base/mem.c \
 	src/base/mem.h \
-	src/base/name.c \
-	src/base/name.def \
-	src/base/name.h \
-	src/base/proto.c \
-	src/base/proto.h \
+	src/base/name_validation.c \
+	src/base/name_kinds.def \
+	src/base/name_validation.h \
+	src/base/protobuf.c \
+	src/base/protobuf.h \
 	src/base/rng.c \
 	src/base/rng.h \
 	src/base/str.c \
 	src/base/str.h \
-	src/base/suggest.c \
-	src/base/suggest.h \
+	src/base/typo_suggest.c \
+	src/base/typo_suggest.h \
 	src/base/telemetry.c \
 	src/base/telemetry.def \
 	src/base/telemetry.h \
 	src/base/text_diff.c \
 	src/base/text_diff.h \
-	src/base/tz.c \
-	src/base/tz.h \
+	src/base/timezone.c \
+	src/base/timezone.h \
 	src/base/utf8.c \
 	src/base/utf8.h \
 	src/base/vec.c \

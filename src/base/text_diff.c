@@ -98,7 +98,7 @@ append(struct differ *d, struct edits *edits, const struct edits *more)
 		avec_push(d->arena, edits, more->items[i]);
 }
 
-/* -- Merging edits -- */
+/* -- Merging edits --------------------------------------------------------- */
 
 static void
 remove_at(struct edits *edits, size_t i)
@@ -229,7 +229,7 @@ merge_edits(struct differ *d, const struct edits *edits)
 	return out;
 }
 
-/* -- Comparison -- */
+/* -- Comparison ------------------------------------------------------------ */
 
 static struct edits compare(struct differ *d, struct runes a, struct runes b);
 
@@ -463,7 +463,7 @@ compare(struct differ *d, struct runes a, struct runes b)
 	return merge_edits(d, &edits);
 }
 
-/* -- Character diff -- */
+/* -- Character diff -------------------------------------------------------- */
 
 static struct runes
 decode_runes(struct arena *arena, struct str text)
@@ -508,7 +508,7 @@ diff_colours(struct str before, struct str after, struct buf *out)
 	arena_free(d.arena);
 }
 
-/* -- Unified diff -- */
+/* -- Unified diff ---------------------------------------------------------- */
 
 struct output_line {
 	char sign; /* ' ', '-' or '+' */

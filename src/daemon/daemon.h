@@ -68,7 +68,7 @@ struct config_program {
 	const char *const *words; /* sub-commands, ends with NULL; or NULL */
 	const struct config_key *keys;
 	const struct config_section *sections; /* or NULL */
-	bool limits; /* the manual lists those of base/limit.def */
+	bool limits; /* the manual lists those of base/resource_limits.def */
 	enum deprecated_kind aliases; /* The old names of its keys. */
 };
 

@@ -86,7 +86,7 @@ add_limits(struct buf *out)
 		const char *unit, *what, *why;
 	} limits[] = {
 #define LIMIT(ident, value, unit, what, why) { value, unit, what, why },
-#include "base/limit.def"
+#include "base/resource_limits.def"
 #undef LIMIT
 	};
 

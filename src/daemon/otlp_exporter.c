@@ -12,7 +12,7 @@
 
 #include <stdio.h>
 
-#include "base/proto.h"
+#include "base/protobuf.h"
 #include "net/http/client.h"
 #include "net/http/gzip.h"
 #include "net/net.h"

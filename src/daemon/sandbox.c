@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 
 enum {
 	IDLE_MS = 1500, /* from one look at what it computed to the next: */
@@ -65,7 +65,7 @@ limit_memory(void)
 		return;
 	if (fscanf(file, "%lu", &pages) == 1 && LIMITS_MEMORY) {
 		limit.rlim_cur = (rlim_t)pages * (rlim_t)sysconf(_SC_PAGESIZE) +
-		    LIMIT_VET_BYTES;
+		    LIMIT_SANDBOX_BYTES;
 		IGNORE_RESULT(setrlimit(RLIMIT_AS, &limit));
 	}
 	fclose(file);

@@ -1,7 +1,7 @@
 /* Internal interfaces of the scaling guards, the settings and the circuit breaker. */
 #pragma once
 
-#include "base/suggest.h"
+#include "base/typo_suggest.h"
 #include "decision/decision.h"
 
 #define S_TO_NS(s) ((s)*NS_PER_S)

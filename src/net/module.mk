@@ -12,8 +12,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/client.h \
 	src/net/http/client_quota.c \
 	src/net/http/client_quota.h \
-	src/net/http/connection.c \
-	src/net/http/connection.h \
+	src/net/http/connection_tracker.c \
+	src/net/http/connection_tracker.h \
 	src/net/http/egress_allowlist.c \
 	src/net/http/egress_allowlist.h \
 	src/net/http/gzip.c \
@@ -26,10 +26,10 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/origin_check.h \
 	src/net/http/response.c \
 	src/net/http/server.c \
-	src/net/http/stream.c \
-	src/net/http/stream.h \
-	src/net/http/tls.c \
-	src/net/http/tls.h \
+	src/net/http/response_stream.c \
+	src/net/http/response_stream.h \
+	src/net/http/server_tls.c \
+	src/net/http/server_tls.h \
 	src/net/io/address.c \
 	src/net/io/address.h \
 	src/net/io/conn_limit.c \
@@ -38,8 +38,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/io/frame.h \
 	src/net/io/internal.h \
 	src/net/io/listener.c \
-	src/net/io/stream.c \
-	src/net/io/stream.h \
+	src/net/io/framed_stream.c \
+	src/net/io/framed_stream.h \
 	src/net/io/wakeup.c \
 	src/net/io/wakeup.h \
 	src/net/io/worker_pool.c \
@@ -50,7 +50,7 @@ src_net_libnet_la_SOURCES = \
 	src/net/pki/front_proxy.c \
 	src/net/pki/identity.c \
 	src/net/pki/internal.h \
-	src/net/pki/issue.c \
+	src/net/pki/certificate_authority.c \
 	src/net/pki/pem.c \
 	src/net/pki/pki.h \
 	src/net/pki/tls_session.c \

@@ -25,5 +25,5 @@
 #include "net/io/address.h"
 #include "net/sp/client.h"
 #include "net/sp/secure_session.h"
-#include "net/io/stream.h"
+#include "net/io/framed_stream.h"
 #include "net/io/worker_pool.h"

@@ -1,5 +1,5 @@
 /* Number arithmetic, with arbitrary-precision integers through GMP. Fractions
- * and inexact division are handled in float.c.
+ * and inexact division are handled in big_float.c.
  *
  * The size of a result is estimated from the operands before GMP runs, so no
  * expression can allocate more than VALUE_DIGITS_MAX digits. */

@@ -2,7 +2,7 @@
  * merge sort or radix sort and searched with binary search. */
 #include <assert.h>
 
-#include "value/extent.h"
+#include "value/collection_size.h"
 
 enum {
 	INSERTION_MAX = 16, /* longest run for insertion sort */
@@ -14,7 +14,7 @@ enum {
 	DEDUP_PROBES = 8, /* probes per element */
 };
 
-/* -- Cached depth (11 bits) and size (13 bits), in `flags` and `extent` -- */
+/* -- Cached depth (11 bits) and size (13 bits), in `flags` and `extent` ---- */
 
 /* Depths up to DEPTH_EXACT are exact. Larger ones are rounded up to a step. */
 enum {
@@ -185,7 +185,7 @@ value_object_sorted(const struct value_pair *pairs, size_t n)
 	    n == 0 ? NULL : &pairs[0].key, 2 * n);
 }
 
-/* -- Stable sorting of values (sets) and pairs (objects) -- */
+/* -- Stable sorting of values (sets) and pairs (objects) ------------------- */
 
 /* In all sort functions, an element is `w` values and the first is its key. */
 static void
@@ -531,7 +531,7 @@ value_object_from_once(struct value_pair *pairs, size_t n, struct value *ret)
 	return OK;
 }
 
-/* -- Lookup -- */
+/* -- Lookup ---------------------------------------------------------------- */
 
 const struct value *
 value_object_get(struct value object, struct value key)
@@ -617,7 +617,7 @@ value_path_c(struct value v, const char *const *keys)
 	return v;
 }
 
-/* -- Derived collections -- */
+/* -- Derived collections --------------------------------------------------- */
 
 struct value
 value_nest(struct arena *arena, struct str path, struct value v)

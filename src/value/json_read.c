@@ -5,7 +5,7 @@
  * result. Only a string with invalid UTF-8, which expands to U+FFFD, needs
  * separate memory. Elements wait on an explicit stack until their container
  * closes. Keys are predicted from earlier objects, which avoids scanning and
- * sorting them; see json_shape.h.
+ * sorting them; see json_shape_cache.h.
  *
  * With a projection, unwanted values go to json_skip(). If that gives up, the
  * whole text is parsed again without the projection, so that all errors come
@@ -17,8 +17,8 @@
 #include <stdio.h>
 
 #include "base/ascii.h"
-#include "value/extent.h"
-#include "value/json_shape.h"
+#include "value/collection_size.h"
+#include "value/json_shape_cache.h"
 #include "value/json_skip.h"
 #include "value/number.h"
 #include "value/projection.h"
@@ -116,7 +116,7 @@ fail_memory(struct reader *r, const char *p)
 	return fail(r, p, ERR_LIMIT, "the value needs too much memory");
 }
 
-/* -- Strings -- */
+/* -- Strings --------------------------------------------------------------- */
 
 static bool
 read_hex4(const char *p, const char *end, uint32_t *ret)
@@ -236,7 +236,7 @@ read_string(struct reader *r, char *begin, struct value *ret)
 	return p + 1;
 }
 
-/* -- Other scalars -- */
+/* -- Other scalars --------------------------------------------------------- */
 
 /* Parses a number that can be stored inline, as most can. Returns NULL for any
  * other. */
@@ -363,7 +363,7 @@ read_plain(char *p, struct cursor *at)
 	return LIKELY((*end | 0x20) != 'e') ? end : NULL;
 }
 
-/* -- Stack -- */
+/* -- Stack ----------------------------------------------------------------- */
 
 static inline struct level *
 level_parent(struct level *level)
@@ -400,7 +400,7 @@ make_room(struct reader *r, struct cursor *at)
 		at->top = grow(r, at->top);
 }
 
-/* -- Keys -- */
+/* -- Keys ------------------------------------------------------------------ */
 
 static inline uint64_t
 projection_stamp(const struct value_parts *parts)
@@ -579,7 +579,7 @@ sort_pairs(struct reader *r, struct value_pair *to,
 	return n;
 }
 
-/* -- Collections -- */
+/* -- Collections ----------------------------------------------------------- */
 
 /* Returns the projection for the next value. */
 static ALWAYS_INLINE const struct value_parts *
@@ -760,7 +760,7 @@ read_projected(struct reader *r, char *p)
 	return read_collection(r, p, true);
 }
 
-/* -- Documents -- */
+/* -- Documents ------------------------------------------------------------- */
 
 /* Parses the document. Returns NULL on error or if json_skip() gave up. */
 static char *

@@ -3,11 +3,11 @@ src_value_libvalue_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS)
 src_value_libvalue_la_SOURCES = \
 	src/value/arith.c \
 	src/value/collection.c \
-	src/value/extent.h \
-	src/value/float.c \
+	src/value/collection_size.h \
+	src/value/big_float.c \
 	src/value/json_read.c \
 	src/value/json_scan.h \
-	src/value/json_shape.h \
+	src/value/json_shape_cache.h \
 	src/value/json_skip.c \
 	src/value/json_skip.h \
 	src/value/json_write.c \
@@ -18,17 +18,17 @@ src_value_libvalue_la_SOURCES = \
 	src/value/msgpack_write.c \
 	src/value/number.c \
 	src/value/number.h \
-	src/value/order.c \
+	src/value/compare.c \
 	src/value/projection.c \
 	src/value/projection.h \
-	src/value/real.c \
+	src/value/soft_float.c \
 	src/value/rego_write.c \
-	src/value/stack.h \
+	src/value/parser_stack.h \
 	src/value/value.h \
 	src/value/yaml/internal.h \
 	src/value/yaml/node.c \
 	src/value/yaml/node.h \
-	src/value/yaml/read.c \
+	src/value/yaml/event_reader.c \
 	src/value/yaml/scalar.c \
 	src/value/yaml/yaml.c \
 	src/value/yaml/yaml.h

@@ -115,7 +115,7 @@ value_number_text(struct value v, char scratch[VALUE_NUMBER_TEXT])
 			    str_from(scratch, number_format(v, scratch));
 }
 
-/* -- Normalized decimals -- */
+/* -- Normalized decimals --------------------------------------------------- */
 
 static int64_t
 parse_exponent(const char *p, const char *end)
@@ -307,7 +307,7 @@ value_number_hash(struct value v)
 	return hash_bytes(&hash, sizeof(hash));
 }
 
-/* -- Parsing -- */
+/* -- Parsing --------------------------------------------------------------- */
 
 const char *
 number_scan(struct str text, size_t *ret_len)
@@ -464,7 +464,7 @@ value_number_parse(struct arena *arena, struct str text, struct value *ret,
 	return OK;
 }
 
-/* -- Conversions -- */
+/* -- Conversions ----------------------------------------------------------- */
 
 bool
 value_is_integral(struct value v)

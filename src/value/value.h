@@ -142,7 +142,7 @@ value_str(struct value v)
 /* Returns the type as Rego's type_name() does, or "undefined". */
 const char *value_type_name(struct value v);
 
-/* -- Comparison -- */
+/* -- Comparison ------------------------------------------------------------ */
 
 /* Compares in OPA's total order, like strcmp(). Numbers compare exactly by value. */
 int value_cmp(struct value a, struct value b);
@@ -169,7 +169,7 @@ value_key_cmp(struct value a, struct value b)
  * equal hashes. */
 uint64_t value_hash(struct value v);
 
-/* -- Collections -- */
+/* -- Collections ----------------------------------------------------------- */
 
 /* Returns the collection `v` with its cached depth and size lowered to bounds
  * known to the caller. */
@@ -258,7 +258,7 @@ struct value value_copy(struct arena *arena, struct value v);
  * become their JSON text. */
 struct value value_to_json_value(struct arena *arena, struct value v);
 
-/* -- Numbers -- */
+/* -- Numbers --------------------------------------------------------------- */
 
 enum value_arith { VALUE_ADD, VALUE_SUB, VALUE_MUL, VALUE_DIV, VALUE_REM };
 
@@ -310,7 +310,7 @@ double value_to_double(struct value v);
 /* Returns a number's text as OPA prints it. The result may point into `scratch`. */
 struct str value_number_text(struct value v, char scratch[VALUE_NUMBER_TEXT]);
 
-/* -- Serialization -- */
+/* -- Serialization --------------------------------------------------------- */
 
 struct json_limits {
 	size_t bytes; /* input size */

@@ -8,7 +8,7 @@
 #include <assert.h>
 
 #include "net/sp/server.h"
-#include "net/io/stream.h"
+#include "net/io/framed_stream.h"
 #include "net/sp/subscriber.h"
 #include "net/io/worker_pool.h"
 

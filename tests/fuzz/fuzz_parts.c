@@ -2,7 +2,7 @@
  * those of the readers of all, and so are these parts. */
 #include <assert.h>
 
-#include "unit/value/parts_of.h"
+#include "unit/value/reference_projection.h"
 
 enum { TREES = 5, SLOTS = 4 };
 
@@ -44,7 +44,7 @@ read_parts(struct arena *arena, struct str bytes, bool json,
 	else
 		IGNORE_RESULT(value_parts_from_msgpack(arena, bytes,
 		    limited ? &few : NULL, parts, &v, slots, diag));
-	assert(diag->code != OK || slots_are_of(slots, v, parts, false));
+	assert(diag->code != OK || slots_match(slots, v, parts, false));
 	return v;
 }
 
@@ -65,7 +65,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			const struct value_parts *parts = trees[i % TREES];
 			struct value v = read_parts(arena, bytes, json, parts,
 			    &some);
-			struct value wanted = parts_of(arena, whole, parts);
+			struct value wanted = apply_projection(arena, whole, parts);
 
 			assert(all.code == some.code);
 			assert(all.row == some.row && all.col == some.col);

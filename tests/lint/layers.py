@@ -100,7 +100,7 @@ LIBRARY_OWNERS = {
 
 
 def locate(path):
-    """Returns (subsystem, folder): ("net", "http") for src/net/http/tls.c."""
+    """Returns (subsystem, folder): ("net", "http") for src/net/http/server_tls.c."""
     parts = path.split("/")
     return parts[1], parts[2] if len(parts) > 3 else "."
 

@@ -28,7 +28,7 @@ def said(topic):
     ("metrics", "base/telemetry.def", r'^X\(\w+,\s*"(\w+)"'),
     ("errors", "base/err.def", r"^X\((\w+),"),
     ("errors", "cli/core/exit.def", r"^X\(\w+, (\d+),"),
-    ("limits", "base/limit.def", r"^LIMIT\(\w+, (\d+),"),
+    ("limits", "base/resource_limits.def", r"^LIMIT\(\w+, (\d+),"),
     ("manifest", "opa/bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
     ("target", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(TARGET, "(\w+)"'),
     ("circuit", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(CIRCUIT, "(\w+)"'),

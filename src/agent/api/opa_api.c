@@ -8,7 +8,7 @@
 
 #include "agent/ingest/push_api.h"
 #include "agent/state/bundle_cache.h"
-#include "base/limit.h"
+#include "base/resource_limits.h"
 
 enum {
 	REST_THREADS = 2,

@@ -2,7 +2,7 @@
  * the help and the manual page are made of. */
 #include "agent/internal.h"
 #include "agent/actuator/kubernetes_client.h"
-#include "base/name.h"
+#include "base/name_validation.h"
 #include "regent/circuit.h"
 #include "metrics/collect/collect.h"
 

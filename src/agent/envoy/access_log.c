@@ -18,7 +18,7 @@
  * rejected, which is no failure, or an open circuit would keep itself open. */
 #include "agent/envoy/access_log.h"
 #include "agent/envoy/ext_authz.h"
-#include "base/proto.h"
+#include "base/protobuf.h"
 
 /* ResponseFlags: a bit for each field. */
 #define FLAG(field) (UINT64_C(1) << (field))

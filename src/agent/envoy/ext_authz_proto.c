@@ -17,7 +17,7 @@
 #include <math.h>
 
 #include "agent/envoy/ext_authz.h"
-#include "base/proto.h"
+#include "base/protobuf.h"
 
 enum {
 	CODE_PERMISSION_DENIED = 7, /* google.rpc.Code */

@@ -18,7 +18,7 @@
  *	Resource { string version = 1; Any resource = 2; string name = 3; Duration ttl = 6; }
  *	Runtime { string name = 1; Struct layer = 2; } */
 #include "agent/envoy/rtds.h"
-#include "base/proto.h"
+#include "base/protobuf.h"
 
 #define TYPE "type.googleapis.com/envoy.service."
 #define FILE_LAYER "regent" /* the layer's name, where a file says it */

@@ -6,7 +6,7 @@
  * dropped, because an agent reports only what it knows. */
 #include "agent/ingest/push_api.h"
 
-#include "base/name.h"
+#include "base/name_validation.h"
 
 #define INTAKE_OUTCOME(FIELD) \
 	FIELD(circuit, STR, OPTIONAL, "called through this circuit") \

@@ -18,7 +18,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "base/name.h"
+#include "base/name_validation.h"
 #include "regent/version.h"
 #include "metrics/window/window.h"
 #include "api/wire/wire.h"

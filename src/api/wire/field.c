@@ -1,7 +1,7 @@
 /* Fields of objects: read by name and type, checked against a table. */
 #include "api/wire/wire.h"
 
-#include "base/name.h"
+#include "base/name_validation.h"
 
 static const char *const type_names[] = {
 	[WIRE_FIELD_STR] = "text",

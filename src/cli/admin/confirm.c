@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "cli/rego/input_schemas.h"
 
 /* Result of the controller's dry run. */
@@ -80,7 +80,7 @@ is_interactive(const struct careful_options *confirm)
 static bool
 compile_exceeds_limit(const struct bundle *bundle)
 {
-	const struct itimerval limit = { .it_value.tv_sec = LIMIT_VET_S };
+	const struct itimerval limit = { .it_value.tv_sec = LIMIT_COMPILE_CPU_S };
 	const struct rego_options opts = { .print = true, .host = true,
 		.only_check = true };
 	struct rego_policy *policy;

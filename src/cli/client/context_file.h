@@ -14,7 +14,7 @@
 #pragma once
 
 #include "base/base.h"
-#include "base/name.h"
+#include "base/name_validation.h"
 
 enum {
 	CONTEXTS_MAX = 256,

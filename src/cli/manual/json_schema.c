@@ -5,7 +5,7 @@
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
 
-/* NAME_ID of base/name.def. */
+/* NAME_ID of base/name_kinds.def. */
 #define IS_NAME "\"pattern\": \"^[-A-Za-z0-9_.]{1,63}$\""
 #define MAP_OF "\"type\": \"object\", \"additionalProperties\": "
 

@@ -185,7 +185,7 @@ static const struct entry metrics[] = {
 static const struct entry limits[] = {
 #define LIMIT(ident, value, unit, what, why) \
 	{ #value, unit, "", what ". " why "." },
-#include "base/limit.def"
+#include "base/resource_limits.def"
 #undef LIMIT
 };
 

@@ -1,8 +1,8 @@
 /* How the hooks of actuators went, as their agents report it: soft state, for
  * people who ask this controller. It is kept as JSON, since nothing here reads
  * it, and forgotten when it is not told again. */
-#include "base/limit.h"
-#include "base/name.h"
+#include "base/resource_limits.h"
+#include "base/name_validation.h"
 #include "controller/agents/server.h"
 
 enum {
@@ -89,7 +89,7 @@ hooks_take(struct feed *feed, const struct wire_report *report, int64_t now_ns)
 		value_to_json(list.items[i], JSON_COMPACT, &json);
 		if (list.items[i].tag == VALUE_OBJECT &&
 		    json.len <= HOOKED_BYTES_MAX &&
-		    feed->told_bytes + json.len <= LIMIT_TOLD_BYTES)
+		    feed->told_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES)
 			take_hook(feed, report, list.items[i], &json, now_ns);
 		buf_fini(&json);
 	}

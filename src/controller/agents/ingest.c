@@ -4,8 +4,8 @@
  * reports that come meanwhile wait in order. */
 #include <stdio.h>
 
-#include "base/limit.h"
-#include "base/name.h"
+#include "base/resource_limits.h"
+#include "base/name_validation.h"
 #include "controller/agents/server.h"
 
 enum { EXPIRE_S = 10 };
@@ -194,7 +194,7 @@ put_off(struct feed *feed, const struct speaker *who, struct str bytes)
 {
 	struct late *late;
 
-	if (feed->late_bytes + sizeof(*late) + bytes.len > LIMIT_LATE_BYTES)
+	if (feed->late_bytes + sizeof(*late) + bytes.len > LIMIT_REPORT_BACKLOG_BYTES)
 		return false;
 	late = mem_alloc(sizeof(*late) + bytes.len);
 	*late = (struct late){ .who = *who, .len = bytes.len };

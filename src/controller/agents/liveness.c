@@ -4,7 +4,7 @@
  * Two processes with one id, of a machine that was copied, are known by their
  * reports: each names its start, and those of two starts come by turns. A restart
  * goes from one to the next and never back. */
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "controller/agents/server.h"
 
 enum {

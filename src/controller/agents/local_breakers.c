@@ -2,7 +2,7 @@
  * state, for people who ask this controller. Of each agent the newest list is
  * kept as JSON, since nothing here reads it, and forgotten when it is not told
  * again. */
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "controller/agents/server.h"
 
 enum {
@@ -57,7 +57,7 @@ owns_take(struct feed *feed, const struct wire_report *report, int64_t now_ns)
 	value_to_json(list, JSON_COMPACT, &json);
 	if (list.len != 0 && json.len <= OWNS_BYTES_MAX &&
 	    feed->owned.n < SIGNAL_AGENTS_MAX &&
-	    feed->told_bytes + json.len <= LIMIT_TOLD_BYTES) {
+	    feed->told_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES) {
 		owned = mem_zalloc(sizeof(*owned));
 		owned->agent = mem_memdup0(agent.p, agent.len);
 		owned->json = mem_memdup0(json.data, json.len);

@@ -5,7 +5,7 @@
  * before it, the tick names the newest, and whoever misses something asks. */
 #include <stdio.h>
 
-#include "base/name.h"
+#include "base/name_validation.h"
 #include "controller/agents/server.h"
 
 bool

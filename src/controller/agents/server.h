@@ -3,7 +3,7 @@
 
 #include <pthread.h>
 
-#include "base/name.h"
+#include "base/name_validation.h"
 #include "controller/internal.h"
 #include "decision/pipeline/pipeline.h"
 

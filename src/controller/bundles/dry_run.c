@@ -11,7 +11,7 @@
 #include <math.h>
 #include <unistd.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "daemon/sandbox.h"
 #include "controller/agents/server.h"
 #include "decision/pipeline/pipeline.h"
@@ -350,7 +350,7 @@ trial_once(struct trying *t, struct buf *said, struct diag *diag)
 
 	fleet_lock(c);
 	e = apart_begin(&apart, try_all, t, t->trial->ms,
-	    TRIAL_CPU_S + LIMIT_VET_S, diag);
+	    TRIAL_CPU_S + LIMIT_COMPILE_CPU_S, diag);
 	fleet_unlock(c);
 	return e == OK ? apart_end(&apart, said) : APART_BROKEN;
 }

@@ -10,7 +10,7 @@
  * All of it costs a process of its own (apart.h). Each controller compiles again
  * what has passed, between two ticks, so compiling has less time than the tests.
  * Beside that there is a limit of time as it passes. */
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "daemon/sandbox.h"
 #include "controller/bundles/validate.h"
 #include "decision/sim/sim.h"
@@ -323,7 +323,7 @@ vet_once(struct vetted *v)
 	struct diag diag = { 0 };
 	enum apart_end end;
 
-	if (apart_begin(&apart, vet_apart, v, vet->all_ms, LIMIT_VET_S,
+	if (apart_begin(&apart, vet_apart, v, vet->all_ms, LIMIT_COMPILE_CPU_S,
 	    &diag) != OK) {
 		vet_refuse(vet, diag.code, "%s", diag.text);
 		return true;
@@ -331,14 +331,14 @@ vet_once(struct vetted *v)
 	end = apart_end(&apart, &said);
 	if (end == APART_COMPUTED)
 		vet_refuse(vet, ERR_LIMIT, "the bundle takes longer than %d s "
-		    "to compile, or %d s to test", LIMIT_VET_S, VET_TESTS_S);
+		    "to compile, or %d s to test", LIMIT_COMPILE_CPU_S, VET_TESTS_S);
 	else if (end == APART_LATE)
 		vet_refuse(vet, ERR_LIMIT, "the bundle was not compiled and "
 		    "tested after %d s: this controller has too much to do, "
 		    "so push it again", VET_ALL_S);
 	else if (end == APART_BROKEN)
 		vet_refuse(vet, ERR_LIMIT, "the bundle needs more than %d MiB "
-		    "to compile and to test", LIMIT_VET_BYTES >> 20);
+		    "to compile and to test", LIMIT_SANDBOX_BYTES >> 20);
 	else if (end == APART_DONE)
 		vet_take(vet, buf_str(&said));
 	buf_fini(&said);

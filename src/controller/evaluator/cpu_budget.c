@@ -1,7 +1,7 @@
 /* A region's share of the time: see share.h. */
 #include "controller/evaluator/cpu_budget.h"
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 
 enum {
 	SHARE_REST = 4, /* times what it took */
@@ -53,7 +53,7 @@ share_spend(struct share *share, struct str key, int64_t took_ns,
 {
 	share->spent_ns += took_ns;
 	share->n++;
-	if (share->spent_ns <= LIMIT_DECIDE_MS * NS_PER_MS +
+	if (share->spent_ns <= LIMIT_REGION_CPU_MS * NS_PER_MS +
 	    share->n * SHARE_OBJECT_US * NS_PER_US)
 		return false;
 	share->rests = true;

@@ -1,7 +1,7 @@
 /* How long a region's policy may compute, so that other regions are decided in
  * time: a tick decides all of them, one after the other.
  *
- * Who takes longer than LIMIT_DECIDE_MS stops there, rests four times as long as
+ * Who takes longer than LIMIT_REGION_CPU_MS stops there, rests four times as long as
  * that took, and goes on behind the object that was last. What stands of the
  * others stays until then. */
 #pragma once

@@ -1,6 +1,6 @@
 /* A tick's worker: reads one view of the state, and decides each object of it by the
  * windows of now. */
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/analysis.h"
 #include "controller/evaluator/status_cache.h"
@@ -226,7 +226,7 @@ decide_in_turn(struct walk *walk, struct region *region, struct value row,
 	region->told_slow = true;
 	log_warn("region %s: its policy computes for longer than %d ms in a "
 	    "tick: its objects are decided in turns, so that other regions do "
-	    "not wait", region->name, LIMIT_DECIDE_MS);
+	    "not wait", region->name, LIMIT_REGION_CPU_MS);
 }
 
 static void

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/name.h"
+#include "base/name_validation.h"
 #include "api/wire/wire.h"
 
 enum { KEY_MAX = 4 * (NAME_ID_BYTES + 1) };

@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "controller/internal.h"
 #include "regent/version.h"
 
@@ -48,7 +48,7 @@ static const struct net_stream_config admin_stream = {
 	.send_max = 2 * WIRE_ADMIN_MAX,
 	.frame_timeout_ms = 30000,
 	.idle_timeout_ms = ADMIN_IDLE_MS,
-	.connect_timeout_ms = LIMIT_FIRST_WORD_MS,
+	.connect_timeout_ms = LIMIT_FIRST_REQUEST_MS,
 	.write_timeout_ms = 30000,
 	.gathers = true,
 };
@@ -185,7 +185,7 @@ session_place(struct session *session)
 		if (is_own && (own == NULL || goes_before(s, own)))
 			own = s;
 	}
-	if (n_own >= ADMIN_SESSIONS_MAX * LIMIT_PERSON_SHARE / 100)
+	if (n_own >= ADMIN_SESSIONS_MAX * LIMIT_CLIENT_SHARE / 100)
 		oldest = own;
 	if (n >= ADMIN_SESSIONS_MAX)
 		log_warn_ratelimited(&session->admin->crowd,

@@ -11,7 +11,7 @@
 
 #include <stdio.h>
 
-#include "base/proto.h"
+#include "base/protobuf.h"
 #include "controller/server/external_metrics.h"
 
 #define METRIC "desired"

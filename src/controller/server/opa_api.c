@@ -16,7 +16,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "controller/server/opa_api_write.h"
 #include "decision/pipeline/pipeline.h"
 

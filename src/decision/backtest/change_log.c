@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "base/proto.h"
+#include "base/protobuf.h"
 
 enum { BLOCK_BYTES = 1 << 20, KINDS = 3 };
 

@@ -12,7 +12,7 @@
 
 #include <math.h>
 
-#include "base/proto.h"
+#include "base/protobuf.h"
 #include "metrics/collect/receiver.h"
 #include "metrics/collect/decompress.h"
 

@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "base/proto.h"
+#include "base/protobuf.h"
 #include "metrics/collect/otlp.h"
 #include "api/wire/wire.h"
 

@@ -4,7 +4,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "base/name.h"
+#include "base/name_validation.h"
 #include "metrics/collect/internal.h"
 
 enum { NUMBER_MAX = 63 }; /* bytes */

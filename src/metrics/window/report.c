@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <math.h>
 
-#include "base/name.h"
+#include "base/name_validation.h"
 #include "metrics/window/window.h"
 
 /* The counters of a bucket, in the message and in the sums. */

@@ -6,7 +6,7 @@
  *    for agents whose clocks are off, and where a limit is reached).
  * 3. No agent can take the room of keys that are watched, nor all the room of
  *    the others; nor more memory than its share, however many keys it names. */
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "metrics/window/internal.h"
 
 #include <assert.h>

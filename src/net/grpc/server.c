@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "net/grpc/session.h"
 #include "net/net.h"
 
@@ -58,7 +58,7 @@ struct grpc_server {
 	char bytes[READ_BYTES];
 };
 
-/* -- Teardown -- */
+/* -- Teardown -------------------------------------------------------------- */
 
 static void
 server_release(struct grpc_server *server)
@@ -106,7 +106,7 @@ conn_close(struct conn *conn)
 	uv_close((uv_handle_t *)&conn->poll, conn_closed);
 }
 
-/* -- Writing -- */
+/* -- Writing --------------------------------------------------------------- */
 
 /* Refills the output buffer if it is empty. Returns true if there is output. */
 static bool
@@ -181,7 +181,7 @@ conn_wake(void *data)
 		conn_wait(conn, UV_READABLE | UV_WRITABLE);
 }
 
-/* -- Reading -- */
+/* -- Reading --------------------------------------------------------------- */
 
 /* Accounts for incomplete messages. Above the server's limit, closes the
  * connection that buffers the most. */
@@ -275,7 +275,7 @@ conn_ready(uv_poll_t *poll, int status, int events)
 		conn_write(conn);
 }
 
-/* -- Accepting -- */
+/* -- Accepting ------------------------------------------------------------- */
 
 /* conn_poll() closes the connection if its certificate becomes invalid. */
 static void
@@ -398,7 +398,7 @@ server_ready(uv_poll_t *poll, int status, int events)
 		close(fd);
 }
 
-/* -- Timeouts -- */
+/* -- Timeouts -------------------------------------------------------------- */
 
 /* Checks deadlines and the certificate. Returns false if the connection must close. */
 static bool
@@ -408,7 +408,7 @@ conn_poll(struct conn *conn, int64_t now_ns)
 	    pki_session_peer(conn->tls);
 
 	if (!grpc_session_has_begun(conn->session) &&
-	    now_ns - conn->since_ns > LIMIT_FIRST_WORD_MS * NS_PER_MS)
+	    now_ns - conn->since_ns > LIMIT_FIRST_REQUEST_MS * NS_PER_MS)
 		return false;
 	if (conn->out_at < conn->out.len &&
 	    now_ns - conn->wrote_ns > LIMIT_WRITE_MS * NS_PER_MS)
@@ -443,7 +443,7 @@ server_poll(uv_timer_t *timer)
 	}
 }
 
-/* -- Server lifecycle -- */
+/* -- Server lifecycle ------------------------------------------------------ */
 
 enum err
 grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,

@@ -17,8 +17,8 @@
 #include <nghttp2/nghttp2.h>
 #include <stdio.h>
 
-#include "base/limit.h"
-#include "base/proto.h"
+#include "base/resource_limits.h"
+#include "base/protobuf.h"
 
 enum {
 	PREFIX = 5, /* message header size */
@@ -93,7 +93,7 @@ call_from_base(struct grpc_call *base)
 	return (struct call *)base;
 }
 
-/* -- Responses -- */
+/* -- Responses ------------------------------------------------------------- */
 
 static nghttp2_nv
 header(const char *name, const char *value)
@@ -206,7 +206,7 @@ call_send(struct call *call, struct str message)
 		(char)(len >> 8), (char)len };
 
 	assert(!call->ended && len <= INT32_MAX);
-	if (session->unread + PREFIX + len > LIMIT_ANSWER_BYTES)
+	if (session->unread + PREFIX + len > LIMIT_UNREAD_BYTES)
 		return ERR_LIMIT;
 	if (session->unread == 0)
 		session->progress_ns = clock_mono_ns();
@@ -314,7 +314,7 @@ call_cancel(struct call *call, enum grpc_status status, const char *text)
 	call_end(call, status, text);
 }
 
-/* -- Requests -- */
+/* -- Requests -------------------------------------------------------------- */
 
 static struct str
 get_header(const struct call *call, enum header which)
@@ -434,7 +434,7 @@ call_begin(struct call *call)
 		call->base.deadline_ns = clock_mono_ns() + timeout_ns;
 }
 
-/* -- Messages -- */
+/* -- Messages -------------------------------------------------------------- */
 
 /* Extracts the next complete message from `in`. Ends the call if the message is
  * too long. */
@@ -549,7 +549,7 @@ call_half_close(struct call *call)
 		call_cancel(call, GRPC_OK, "");
 }
 
-/* -- nghttp2 callbacks -- */
+/* -- nghttp2 callbacks ----------------------------------------------------- */
 
 static int
 on_begin(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
@@ -690,7 +690,7 @@ on_close(nghttp2_session *h2, int32_t stream, uint32_t code, void *data)
 	return 0;
 }
 
-/* -- Sessions -- */
+/* -- Sessions -------------------------------------------------------------- */
 
 static nghttp2_session *
 h2_new(struct grpc_session *session)

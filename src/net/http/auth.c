@@ -21,7 +21,7 @@ enum { LISTEN_BACKLOG = 128 };
 
 #define BEARER "Bearer " /* Authorization scheme */
 
-/* -- Listening -- */
+/* -- Listening ------------------------------------------------------------- */
 
 static enum err
 listen_on(const struct http_door *listener, int fd, const struct sockaddr *address,
@@ -130,7 +130,7 @@ http_door_poll(struct http_door *listener)
 		listener->config.tell(&diag);
 }
 
-/* -- Authentication -- */
+/* -- Authentication -------------------------------------------------------- */
 
 enum http_role
 door_token_role(const struct http_door *listener, struct str authorization,

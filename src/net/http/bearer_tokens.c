@@ -31,7 +31,7 @@ static const struct {
 	{ "caller", HTTP_CALLER },
 };
 
-/* -- Parsing -- */
+/* -- Parsing --------------------------------------------------------------- */
 
 static bool
 is_blank(char c)
@@ -163,7 +163,7 @@ tokens_renew(struct tokens *tokens, bool *ret_changed, struct diag *diag)
 	return OK;
 }
 
-/* -- Lookup -- */
+/* -- Lookup ---------------------------------------------------------------- */
 
 enum http_role
 tokens_role(const struct tokens *tokens, struct str secret, unsigned *ret_line)

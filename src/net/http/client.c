@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "net/http/client.h"
-#include "base/libcurl.h"
+#include "base/libcurl_init.h"
 #include "net/http/origin_check.h"
 
 enum {
@@ -52,7 +52,7 @@ struct watch {
 	curl_socket_t fd;
 };
 
-/* -- Client teardown -- */
+/* -- Client teardown ------------------------------------------------------- */
 
 /* Frees the client after its last handle has closed. */
 static void
@@ -79,7 +79,7 @@ watch_closed(uv_handle_t *handle)
 	client_closed(client);
 }
 
-/* -- Call completion -- */
+/* -- Call completion ------------------------------------------------------- */
 
 /* Removes the call from the client and from libcurl. */
 static void
@@ -182,7 +182,7 @@ client_deliver(struct http_client *client)
 	client->delivering = false;
 }
 
-/* -- Event loop integration -- */
+/* -- Event loop integration ------------------------------------------------ */
 
 static void
 client_act(struct http_client *client, curl_socket_t fd, int flags)
@@ -274,7 +274,7 @@ on_timer(CURLM *multi, long ms, void *owner)
 	return uv_timer_start(&client->timer, timer_expired, (uint64_t)ms, 0);
 }
 
-/* -- Responses -- */
+/* -- Responses ------------------------------------------------------------- */
 
 static size_t
 on_body(char *p, size_t size, size_t n, void *owner)
@@ -385,7 +385,7 @@ http_url_is_local(const char *url)
 	return local;
 }
 
-/* -- Egress allowlist -- */
+/* -- Egress allowlist ------------------------------------------------------ */
 
 static void
 write_address(const struct sockaddr *to, char ret[INET6_ADDRSTRLEN])
@@ -447,7 +447,7 @@ http_url_reach(const char *url, const struct reach *allowlist, struct diag *diag
 	return e;
 }
 
-/* -- Requests -- */
+/* -- Requests -------------------------------------------------------------- */
 
 /* Sets a known option, which can only fail for lack of memory. */
 #define SET(call, option, value) \
@@ -629,7 +629,7 @@ http_call(struct http_client *client, const struct http_ask *options,
 	return OK;
 }
 
-/* -- Client lifecycle -- */
+/* -- Client lifecycle ------------------------------------------------------ */
 
 #define SET_MULTI(client, option, value) \
 	MUST(curl_multi_setopt((client)->multi, option, value) == CURLM_OK)

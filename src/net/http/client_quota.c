@@ -4,7 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "base/log.h"
 
 enum {
@@ -59,7 +59,7 @@ quota_acquire(struct client_quota *quota, const struct http_who *principal)
 {
 	char name[PKI_URI_MAX];
 	unsigned client_max = get_client_name(principal, name) ?
-	    MAX(quota->max * LIMIT_PERSON_SHARE / 100, 1u) : quota->max;
+	    MAX(quota->max * LIMIT_CLIENT_SHARE / 100, 1u) : quota->max;
 	struct quota_holder *holder = map_get(&quota->holders, str_from_c(name));
 
 	if (quota->n >= quota->max ||

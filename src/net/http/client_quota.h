@@ -1,7 +1,7 @@
 /* Per-client quota for long-lived requests (server-sent events, gRPC streams).
  *
  * One certificate, token, user or remote host may use at most
- * LIMIT_PERSON_SHARE percent of the slots, so that it cannot starve other
+ * LIMIT_CLIENT_SHARE percent of the slots, so that it cannot starve other
  * clients. Anonymous local clients cannot be distinguished from each other, so
  * only the total limit applies to them. */
 #pragma once

@@ -13,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/http/tls.h"
+#include "net/http/server_tls.h"
 #include "net/net.h"
 
 enum {

@@ -3,7 +3,7 @@
  *
  * The loop runs libmicrohttpd when its epoll descriptor is readable, on a timer
  * for timeouts, and again when a run leaves work behind. libmicrohttpd's own
- * timeout restarts with every byte, so connection.c enforces the real
+ * timeout restarts with every byte, so connection_tracker.c enforces the real
  * deadlines. handshake_throttle.c paces TLS handshakes, and auth.c determines
  * the role that each route checks. */
 #include <arpa/inet.h>
@@ -14,13 +14,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "net/http/http.h"
 #include "net/http/handshake_throttle.h"
-#include "net/http/stream.h"
-#include "net/http/tls.h"
+#include "net/http/response_stream.h"
+#include "net/http/server_tls.h"
 #include "net/http/bearer_tokens.h"
-#include "net/http/connection.h"
+#include "net/http/connection_tracker.h"
 #include "net/net.h"
 
 enum {
@@ -105,7 +105,7 @@ method_matches(const struct http_route *route, const char *method)
 	    strcmp(route->method, MHD_HTTP_METHOD_GET) == 0);
 }
 
-/* -- Authorization -- */
+/* -- Authorization --------------------------------------------------------- */
 
 static struct str
 get_header(struct MHD_Connection *connection, const char *name)
@@ -280,7 +280,7 @@ http_connection(void *arg, struct MHD_Connection *connection, void **context,
 	}
 }
 
-/* -- Responses -- */
+/* -- Responses ------------------------------------------------------------- */
 
 static void
 response_fini(struct http_answer *response)
@@ -436,7 +436,7 @@ http_header(const struct http_request *request, const char *name)
 	return value.p == NULL ? "" : value.p;
 }
 
-/* -- Deferred responses -- */
+/* -- Deferred responses ---------------------------------------------------- */
 
 struct http_later *
 http_later(const struct http_request *request)
@@ -520,7 +520,7 @@ http_stream(const struct http_request *request, struct http_answer *response)
 		http_fail(response, MHD_HTTP_SERVICE_UNAVAILABLE,
 		    "event stream quota exceeded: at most %d in total, and "
 		    "%d%% of them per client",
-		    HTTP_STREAMS_MAX, LIMIT_PERSON_SHARE);
+		    HTTP_STREAMS_MAX, LIMIT_CLIENT_SHARE);
 		response->retry_after_s = HTTP_STREAMS_RETRY_S;
 	}
 	return pending->stream;
@@ -670,7 +670,7 @@ http_completed(void *arg, struct MHD_Connection *connection, void **state,
 	*state = NULL;
 }
 
-/* -- Event loop -- */
+/* -- Event loop ------------------------------------------------------------ */
 
 /* Runs libmicrohttpd once. Its descriptor is edge-triggered, so leftover work
  * schedules another run after the loop's other events. */
@@ -707,14 +707,14 @@ http_poll(uv_timer_t *timer)
 
 	visitors_poll(&server->conns);
 	http_door_poll(&server->listener);
-	http_run(server, LIMIT_TURN_MS);
+	http_run(server, LIMIT_LOOP_SLICE_MS);
 }
 
 static void
 http_soon(uv_idle_t *soon)
 {
 	IGNORE_RESULT(uv_idle_stop(soon));
-	http_run(soon->data, LIMIT_TURN_MS);
+	http_run(soon->data, LIMIT_LOOP_SLICE_MS);
 }
 
 /* Schedules a run. Running immediately could invoke handlers that modify the
@@ -734,7 +734,7 @@ http_readable(uv_poll_t *poll, int status, int events)
 {
 	UNUSED(status);
 	UNUSED(events);
-	http_run(poll->data, LIMIT_TURN_MS);
+	http_run(poll->data, LIMIT_LOOP_SLICE_MS);
 }
 
 static enum err

@@ -3,7 +3,7 @@
 
 #include <sys/resource.h>
 
-#include "net/io/stream.h"
+#include "net/io/framed_stream.h"
 
 struct place_host { /* Connection count of one source host. */
 	char *name;

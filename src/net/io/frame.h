@@ -1,7 +1,7 @@
 /* Reference-counted outgoing frames with a length prefix. Private to net/io. */
 #pragma once
 
-#include "net/io/stream.h"
+#include "net/io/framed_stream.h"
 
 extern const struct net_framing net_frames; /* ours */
 

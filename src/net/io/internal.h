@@ -1,8 +1,8 @@
-/* Stream and listener state shared by stream.c and listener.c. Private to net/io. */
+/* Stream and listener state shared by framed_stream.c and listener.c. Private to net/io. */
 #pragma once
 
 #include "net/io/conn_limit.h"
-#include "net/io/stream.h"
+#include "net/io/framed_stream.h"
 
 union net_handle {
 	uv_handle_t handle;

@@ -24,7 +24,7 @@
 
 #include "net/pki/internal.h"
 
-/* -- Join tokens -- */
+/* -- Join tokens ----------------------------------------------------------- */
 
 static EVP_PKEY *
 token_key(const unsigned char secret[PKI_SECRET_SIZE])
@@ -139,7 +139,7 @@ pki_proof_check(struct str proof, const char *region, const char *agent,
 	    "the join token does not match");
 }
 
-/* -- Certificate signing requests -- */
+/* -- Certificate signing requests ------------------------------------------ */
 
 enum err
 pki_request_key(struct str text, char ret[SHA256_HEX_SIZE], struct diag *diag)
@@ -177,7 +177,7 @@ add_request(EVP_PKEY *key, struct buf *out)
 	X509_REQ_free(request);
 }
 
-/* -- The agent's directory -- */
+/* -- The agent's directory ------------------------------------------------- */
 
 static MUST_CHECK enum err
 read_key(const char *folder, EVP_PKEY **ret, struct diag *diag)
@@ -322,7 +322,7 @@ pki_answered(const char *folder, const char *region, const char *agent,
 	return e;
 }
 
-/* -- Inspecting the current certificate -- */
+/* -- Inspecting the current certificate ------------------------------------ */
 
 static STACK_OF(X509) * own_certs(const struct pki *pki)
 {

@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 #include "base/base.h"
-#include "base/name.h"
+#include "base/name_validation.h"
 
 enum {
 	PKI_CLUSTER_BYTES = 255, /* longest cluster name */
@@ -55,7 +55,7 @@ MUST_CHECK enum err pki_identity_parse(struct str uri,
 void pki_identity_write(const struct pki_identity *identity,
     char out[PKI_URI_MAX]);
 
-/* -- Credentials -- */
+/* -- Credentials ----------------------------------------------------------- */
 
 struct pki;
 
@@ -96,7 +96,7 @@ struct pki_pem {
 };
 struct pki_pem pki_pem(const struct pki *pki);
 
-/* -- Signed messages -- */
+/* -- Signed messages ------------------------------------------------------- */
 
 /* Returns the program's certificate chain as DER, for pki_peer_new(). Valid as
  * long as pki_pem(). */
@@ -128,7 +128,7 @@ MUST_CHECK enum err pki_peer_verify(const struct pki_peer *peer,
     const char *purpose, struct str message, struct str signature,
     struct diag *diag);
 
-/* -- Front proxies -- */
+/* -- Front proxies --------------------------------------------------------- */
 
 /* A trusted proxy with its own CA that authenticates and authorizes its users,
  * such as the Kubernetes API server. */
@@ -143,7 +143,7 @@ void pki_proxy_free(struct pki_proxy *proxy); /* Accepts NULL. */
 MUST_CHECK enum err pki_proxy_check(const struct pki_proxy *proxy,
     struct str chain, struct diag *diag);
 
-/* -- TLS sessions -- */
+/* -- TLS sessions ---------------------------------------------------------- */
 
 /* One side of a mutual TLS 1.3 connection. It works on buffers and never
  * blocks; the caller does the socket I/O. */
@@ -176,7 +176,7 @@ const struct pki_peer *pki_session_peer(const struct pki_session *session);
 MUST_CHECK enum err pki_session_check(struct pki_session *session,
     struct diag *diag);
 
-/* -- Certificate authority -- */
+/* -- Certificate authority ------------------------------------------------- */
 
 /* Creates a root CA as ca.pem and ca-key.pem in `folder`. Returns ERR_EXISTS if
  * there is one. */
@@ -190,7 +190,7 @@ MUST_CHECK enum err pki_issue(const char *authority, const char *name,
     const char *const hosts[], size_t n_hosts, int64_t valid_ns,
     const char *folder, struct diag *diag);
 
-/* -- Agent enrollment -- */
+/* -- Agent enrollment ------------------------------------------------------ */
 
 /* Creates an intermediate CA for agents as issuer.pem and issuer-key.pem in a
  * member's `folder`. A NULL `region` covers all regions. Returns

@@ -28,7 +28,7 @@ pki_store_of(STACK_OF(X509) * certs)
 	return store;
 }
 
-/* -- Certificates -- */
+/* -- Certificates ---------------------------------------------------------- */
 
 enum err
 pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag)
@@ -165,7 +165,7 @@ pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) * others,
 	return e;
 }
 
-/* -- Peers -- */
+/* -- Peers ----------------------------------------------------------------- */
 
 struct pki_peer *
 pki_peer_of(X509 *cert, STACK_OF(X509) * others,
@@ -275,7 +275,7 @@ pki_peer_check(const struct pki *pki, const struct pki_peer *peer,
 	    &from, &until, diag);
 }
 
-/* -- Signatures -- */
+/* -- Signatures ------------------------------------------------------------ */
 
 /* The purpose is signed with its NUL, so that it cannot run into the message. */
 void

@@ -17,8 +17,8 @@
 
 #include <assert.h>
 
-#include "base/limit.h"
-#include "net/io/stream.h"
+#include "base/resource_limits.h"
+#include "net/io/framed_stream.h"
 
 enum {
 	ROUTE_MAX = 32, /* bytes that lead an answer back: 8 hops */
@@ -155,8 +155,8 @@ wait_for_turn(struct client *client)
 static bool
 may_ask(const struct client *client)
 {
-	return client->n_questions < LIMIT_QUESTIONS &&
-	    net_stream_queued(client->stream) < LIMIT_ANSWER_BYTES;
+	return client->n_questions < LIMIT_CONNECTION_REQUESTS &&
+	    net_stream_queued(client->stream) < LIMIT_UNREAD_BYTES;
 }
 
 /* Leaves who may not ask now to wait for that, not for a turn. */
@@ -170,7 +170,7 @@ hold(struct client *client)
 	client->held = !may_ask(client);
 	if (client->held)
 		return true;
-	if (server->n_questions < LIMIT_QUESTIONS_ALL)
+	if (server->n_questions < LIMIT_PORT_REQUESTS)
 		return false;
 	queue_add(&server->crowd, client);
 	return true;
@@ -186,7 +186,7 @@ go_on(struct server *server, struct client *client)
 		client->held = false;
 		wait_for_turn(client);
 	}
-	if (other != NULL && server->n_questions < LIMIT_QUESTIONS_ALL) {
+	if (other != NULL && server->n_questions < LIMIT_PORT_REQUESTS) {
 		queue_leave(other);
 		wait_for_turn(other);
 	}
@@ -215,7 +215,7 @@ take_turns(struct server *server)
 	int64_t begin_ns = clock_mono_ns(), spent_ns = server->spent_ns;
 
 	while (server->waiting.first != NULL && !server->closing &&
-	    server->spent_ns < LIMIT_TURN_MS * NS_PER_MS) {
+	    server->spent_ns < LIMIT_LOOP_SLICE_MS * NS_PER_MS) {
 		struct client *client = server->waiting.first;
 
 		queue_leave(client);
@@ -272,7 +272,7 @@ client_whole(struct net_stream *stream, void *data)
 		return;
 	}
 	if (server->waiting.first == NULL &&
-	    server->spent_ns < LIMIT_TURN_MS * NS_PER_MS && !hold(client))
+	    server->spent_ns < LIMIT_LOOP_SLICE_MS * NS_PER_MS && !hold(client))
 		return;
 	net_stream_pause(stream);
 	if (!client->held)
@@ -441,9 +441,9 @@ server_listen(struct server *server, const char *url, struct pki *pki,
 			.pki = pki,
 			.tls_12 = true, /* as nng speaks it */
 			.frame_max = BUS_MESSAGE_MAX + ROUTE_MAX,
-			.send_max = LIMIT_ANSWER_BYTES + 2 * BUS_MESSAGE_MAX,
+			.send_max = LIMIT_UNREAD_BYTES + 2 * BUS_MESSAGE_MAX,
 			.frame_timeout_ms = LIMIT_MESSAGE_MS,
-			.connect_timeout_ms = LIMIT_FIRST_WORD_MS,
+			.connect_timeout_ms = LIMIT_FIRST_REQUEST_MS,
 			.write_timeout_ms = LIMIT_WRITE_MS,
 			.only_hears = server->kind == BUS_PUB,
 		},
@@ -516,7 +516,7 @@ server_publish(struct server *server, struct str region, struct str bytes)
 		    !is_for(client, region))
 			continue;
 		if (net_stream_queued(client->stream) + client->news_bytes +
-		    size > LIMIT_ANSWER_BYTES) {
+		    size > LIMIT_UNREAD_BYTES) {
 			server->stats.dropped++;
 			continue;
 		}

@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #include "net/sp/server.h"
-#include "net/io/stream.h"
+#include "net/io/framed_stream.h"
 #include "net/io/worker_pool.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* Sending a request of http.send: an inner header of this folder. */
 #pragma once
 
-#include "base/libcurl.h"
+#include "base/libcurl_init.h"
 #include "rego/host/request.h"
 
 /* Connections that may be used again: one thread's at a time. */

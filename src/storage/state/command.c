@@ -14,7 +14,7 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -627,7 +627,7 @@ static size_t
 args_max(enum state_command_kind kind)
 {
 	if (kind == STATE_REGISTER_AGENT)
-		return LIMIT_ENROLMENT_BYTES; /* anybody may say that */
+		return LIMIT_ENROLLMENT_BYTES; /* anybody may say that */
 	return kind == STATE_DECIDE ? STATE_COMMAND_MAX : STATE_ARGS_MAX;
 }
 

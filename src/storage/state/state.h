@@ -32,7 +32,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/name.h"
+#include "base/name_validation.h"
 #include "regent/version.h"
 #include "api/row/row.h"
 #include "storage/kv/store.h"

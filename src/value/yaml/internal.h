@@ -4,7 +4,7 @@
 
 #include <yaml.h>
 
-#include "value/stack.h"
+#include "value/parser_stack.h"
 
 #define YAML_CORE "tag:yaml.org,2002:"
 
@@ -12,28 +12,28 @@ struct yaml_node;
 struct yaml_reader;
 
 /* The result of building a scalar or a collection. */
-union yaml_made {
+union yaml_result {
 	struct value value;
 	struct yaml_node *node;
 };
 
 /* Callbacks that build the node at the current event. `collection` reads its
  * children with yaml_next() and yaml_read() up to the end event. */
-struct yaml_maker {
-	enum err (*scalar)(struct yaml_reader *r, union yaml_made *ret);
+struct yaml_builder {
+	enum err (*scalar)(struct yaml_reader *r, union yaml_result *ret);
 	enum err (*collection)(struct yaml_reader *r, bool mapping,
-	    union yaml_made *ret);
+	    union yaml_result *ret);
 };
 
 struct yaml_reader {
 	/* Set by the caller. */
-	const struct yaml_maker *maker;
+	const struct yaml_builder *builder;
 	struct arena *arena;
 	struct arena *nodes; /* holds nodes, for the node builder */
 	struct diag *diag;
 	const char *file; /* file name for diagnostics, or NULL */
-	bool go; /* follow the behavior and messages of Go's yaml.v3 */
-	bool whole; /* also validate the text after the first document */
+	bool go_compat; /* follow the behavior and messages of Go's yaml.v3 */
+	bool validate_rest; /* also validate the text after the first document */
 	/* Internal state. */
 	yaml_parser_t parser;
 	yaml_event_t event; /* current event */
@@ -47,19 +47,19 @@ struct yaml_reader {
 /* Reads the first document, or leaves `*ret` unchanged if there is none.
  * Returns ERR_SYNTAX or ERR_LIMIT. */
 MUST_CHECK enum err yaml_read_text(struct yaml_reader *r, struct str text,
-    union yaml_made *ret);
+    union yaml_result *ret);
 
 /* Advances to the next event, or returns ERR_SYNTAX. */
 MUST_CHECK enum err yaml_next(struct yaml_reader *r);
 /* Builds the node that starts at the current event, resolving anchors and aliases. */
-MUST_CHECK enum err yaml_read(struct yaml_reader *r, union yaml_made *ret);
+MUST_CHECK enum err yaml_read(struct yaml_reader *r, union yaml_result *ret);
 /* Returns true if the current event is the merge key `<<`. */
 bool yaml_is_merge(const struct yaml_reader *r);
 /* Records an error at the current event and returns `e`. */
 MUST_CHECK enum err yaml_fail(struct yaml_reader *r, enum err e,
     const char *message);
 
-/* -- Scalar resolution -- */
+/* -- Scalar resolution ----------------------------------------------------- */
 
 struct yaml_scalar {
 	struct str text; /* unquoted text, valid until the next event */

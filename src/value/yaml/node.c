@@ -13,7 +13,7 @@
 /* Merging is quadratic in the number of keys. */
 enum { YAML_MERGED_PAIRS_MAX = 1000 };
 
-/* -- Nodes -- */
+/* -- Nodes ----------------------------------------------------------------- */
 
 static struct yaml_node *
 node_new(struct yaml_reader *r, enum yaml_kind kind, const char *tag)
@@ -27,7 +27,7 @@ node_new(struct yaml_reader *r, enum yaml_kind kind, const char *tag)
 }
 
 static enum err
-build_scalar(struct yaml_reader *r, union yaml_made *ret)
+build_scalar(struct yaml_reader *r, union yaml_result *ret)
 {
 	struct yaml_node *node;
 	struct yaml_scalar scalar;
@@ -110,7 +110,7 @@ build_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
 	yaml_event_type_t end = mapping ? YAML_MAPPING_END_EVENT :
 					  YAML_SEQUENCE_END_EVENT;
 	struct nodes merges = { 0 };
-	union yaml_made item;
+	union yaml_result item;
 	enum err e;
 
 	for (;;) {
@@ -139,7 +139,7 @@ build_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
 }
 
 static enum err
-build_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
+build_collection(struct yaml_reader *r, bool mapping, union yaml_result *ret)
 {
 	struct yaml_node *node = node_new(r, mapping ? YAML_KIND_MAPPING :
 	    YAML_KIND_SEQUENCE, collection_tag(r, mapping));
@@ -156,11 +156,11 @@ enum err
 yaml_node_read(struct arena *arena, struct arena *scratch, struct str text,
     struct yaml_node **ret, const char **ret_error)
 {
-	static const struct yaml_maker nodes = { build_scalar, build_collection };
+	static const struct yaml_builder nodes = { build_scalar, build_collection };
 	struct diag diag = { 0 };
-	struct yaml_reader r = { .maker = &nodes, .arena = arena,
-		.nodes = scratch, .diag = &diag, .go = true };
-	union yaml_made result = { .node = NULL };
+	struct yaml_reader r = { .builder = &nodes, .arena = arena,
+		.nodes = scratch, .diag = &diag, .go_compat = true };
+	union yaml_result result = { .node = NULL };
 	enum err e = yaml_read_text(&r, text, &result);
 
 	if (e == OK)
@@ -198,7 +198,7 @@ yaml_row(struct str text, const struct str path[], size_t n)
 	return row;
 }
 
-/* -- Conversion to values -- */
+/* -- Conversion to values -------------------------------------------------- */
 
 /* Returns true for a small mapping with distinct keys. Pairwise comparison is
  * faster than a hash map at that size. */

@@ -61,7 +61,7 @@ skip_digits(struct str s, size_t i)
 	return i;
 }
 
-/* -- Core schema -- */
+/* -- Core schema ----------------------------------------------------------- */
 
 /* Parses 0x1f or 0o17. The value must fit in 63 bits. */
 static bool
@@ -158,7 +158,7 @@ core_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 	return plain ? core_plain(r, ret) : OK;
 }
 
-/* -- Numbers in Go mode -- */
+/* -- Numbers in Go mode ---------------------------------------------------- */
 
 /* Parses an optionally signed 64-bit integer: 12, 0x1f, 0b11, 0o17 or 017. */
 static bool
@@ -278,7 +278,7 @@ yaml_key_text(const struct yaml_scalar *scalar, struct buf *out)
 		buf_printf(out, "%.*f", MAX(n - exp, 0), (double)f);
 }
 
-/* -- Other scalars in Go mode -- */
+/* -- Other scalars in Go mode ---------------------------------------------- */
 
 /* Parses a date with an optional time and converts it to RFC 3339, as Go does. */
 static bool
@@ -465,5 +465,5 @@ yaml_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 		    r->event.data.scalar.length) };
 	if (ret->text.len > UINT32_MAX || !arena_room(r->arena, ret->text.len))
 		return yaml_fail(r, ERR_LIMIT, "a string is too long");
-	return r->go ? go_scalar(r, ret) : core_scalar(r, ret);
+	return r->go_compat ? go_scalar(r, ret) : core_scalar(r, ret);
 }

@@ -7,7 +7,7 @@
 
 #include "value/yaml/internal.h"
 
-/* -- Scalars -- */
+/* -- Scalars --------------------------------------------------------------- */
 
 static struct value
 text_value(struct yaml_reader *r, const struct yaml_scalar *scalar)
@@ -25,7 +25,7 @@ is_text(const struct yaml_scalar *scalar)
 }
 
 static enum err
-build_scalar(struct yaml_reader *r, union yaml_made *ret)
+build_scalar(struct yaml_reader *r, union yaml_result *ret)
 {
 	struct yaml_scalar scalar;
 	enum err e = yaml_scalar(r, &scalar);
@@ -42,7 +42,7 @@ build_scalar(struct yaml_reader *r, union yaml_made *ret)
 	return OK;
 }
 
-/* -- Collections -- */
+/* -- Collections ----------------------------------------------------------- */
 
 static MUST_CHECK enum err
 pop_items(struct yaml_reader *r, size_t base, void *ret_items)
@@ -55,7 +55,7 @@ static MUST_CHECK enum err
 build_sequence(struct yaml_reader *r, struct value *ret)
 {
 	size_t base = r->stack.n, n;
-	union yaml_made item;
+	union yaml_result item;
 	struct value *items;
 	enum err e;
 
@@ -86,15 +86,15 @@ key_value(struct yaml_reader *r, const struct yaml_scalar *scalar,
 
 	if (value_is_collection(scalar->value))
 		return yaml_fail(r, ERR_SYNTAX, "a key must be a scalar");
-	if (r->go && scalar->value.tag == VALUE_NULL)
+	if (r->go_compat && scalar->value.tag == VALUE_NULL)
 		return yaml_fail(r, ERR_SYNTAX, "a key must not be null");
-	if (!r->go && !value_defined(scalar->value))
+	if (!r->go_compat && !value_defined(scalar->value))
 		return yaml_fail(r, ERR_SYNTAX,
 		    "infinity and NaN are no JSON numbers");
 	*ret = scalar->value;
 	if (ret->tag == VALUE_STRING)
 		return OK;
-	if (r->go)
+	if (r->go_compat)
 		yaml_key_text(scalar, &text);
 	else
 		value_to_json(scalar->value, JSON_COMPACT, &text);
@@ -108,7 +108,7 @@ static MUST_CHECK enum err
 build_key(struct yaml_reader *r, struct value *ret)
 {
 	struct yaml_scalar scalar = { .tag = "!!int" };
-	union yaml_made result;
+	union yaml_result result;
 	enum err e;
 
 	if (r->event.type == YAML_MAPPING_START_EVENT ||
@@ -189,7 +189,7 @@ build_pair(struct yaml_reader *r, struct merges *merges)
 {
 	bool merged = yaml_is_merge(r);
 	struct value key = VALUE_UNDEF;
-	union yaml_made result;
+	union yaml_result result;
 	enum err e = merged ? OK : build_key(r, &key);
 
 	if (e == OK)
@@ -228,7 +228,7 @@ build_mapping(struct yaml_reader *r, struct value *ret)
 	e = pop_items(r, base, &pairs);
 	if (e != OK)
 		return e;
-	if (r->go)
+	if (r->go_compat)
 		return merge(r, &merges, pairs, n, ret);
 	if (value_object_from_once(pairs, n, ret) != OK)
 		return yaml_fail(r, ERR_SYNTAX,
@@ -240,14 +240,14 @@ build_mapping(struct yaml_reader *r, struct value *ret)
 static MUST_CHECK enum err
 check_tag(struct yaml_reader *r, const yaml_char_t *tag, const char *allowed)
 {
-	if (r->go || tag == NULL || strcmp((const char *)tag, "!") == 0 ||
+	if (r->go_compat || tag == NULL || strcmp((const char *)tag, "!") == 0 ||
 	    strcmp((const char *)tag, allowed) == 0)
 		return OK;
 	return yaml_fail(r, ERR_SYNTAX, "this tag is not supported");
 }
 
 static enum err
-build_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
+build_collection(struct yaml_reader *r, bool mapping, union yaml_result *ret)
 {
 	enum err e = mapping ?
 	    check_tag(r, r->event.data.mapping_start.tag, YAML_CORE "map") :
@@ -259,18 +259,18 @@ build_collection(struct yaml_reader *r, bool mapping, union yaml_made *ret)
 			 build_sequence(r, &ret->value);
 }
 
-/* -- Documents -- */
+/* -- Documents ------------------------------------------------------------- */
 
-static const struct yaml_maker values = { build_scalar, build_collection };
+static const struct yaml_builder values = { build_scalar, build_collection };
 
 static MUST_CHECK enum err
 read_value(struct yaml_reader *r, struct str text, struct value *ret)
 {
-	union yaml_made result = { .value = VALUE_NIL };
+	union yaml_result result = { .value = VALUE_NIL };
 	enum err e;
 
-	r->maker = &values;
-	r->whole = true;
+	r->builder = &values;
+	r->validate_rest = true;
 	e = yaml_read_text(r, text, &result);
 	if (e == OK)
 		*ret = result.value;
@@ -290,7 +290,7 @@ enum err
 yaml_to_data(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag)
 {
-	struct yaml_reader r = { .arena = arena, .diag = diag, .go = true };
+	struct yaml_reader r = { .arena = arena, .diag = diag, .go_compat = true };
 
 	return read_value(&r, text, ret);
 }

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "base/proto.h"
+#include "base/protobuf.h"
 #include "daemon/otlp_exporter.h"
 #include "net/http/http.h"
 

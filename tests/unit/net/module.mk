@@ -9,20 +9,20 @@ net_tests = \
 	tests/unit/net/http/test_server \
 	tests/unit/net/io/test_address \
 	tests/unit/net/io/test_conn_limit \
-	tests/unit/net/io/test_secure \
-	tests/unit/net/io/test_stream \
+	tests/unit/net/io/test_framed_stream_tls \
+	tests/unit/net/io/test_framed_stream \
 	tests/unit/net/io/test_worker_pool \
 	tests/unit/net/pki/test_enrollment \
 	tests/unit/net/pki/test_front_proxy \
 	tests/unit/net/pki/test_identity \
-	tests/unit/net/pki/test_nng \
+	tests/unit/net/pki/test_nng_tls \
 	tests/unit/net/pki/test_pki \
 	tests/unit/net/sp/test_client \
 	tests/unit/net/sp/test_secure_session
 check_PROGRAMS += $(net_tests)
 TESTS += $(net_tests)
 EXTRA_DIST += \
-	tests/unit/net/grpc/client.h \
+	tests/unit/net/grpc/memory_client.h \
 	tests/unit/net/pki/fixture.h
 
 tests_unit_net_grpc_test_server_LDADD = $(NET_LIBS) $(TEST_LIBS)
@@ -37,13 +37,13 @@ tests_unit_net_http_test_gzip_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_http_test_server_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_io_test_address_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_io_test_conn_limit_LDADD = $(NET_LIBS) $(TEST_LIBS)
-tests_unit_net_io_test_secure_LDADD = $(NET_LIBS) $(TEST_LIBS)
-tests_unit_net_io_test_stream_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_io_test_framed_stream_tls_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_io_test_framed_stream_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_io_test_worker_pool_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_pki_test_enrollment_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_pki_test_front_proxy_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_pki_test_identity_LDADD = $(NET_LIBS) $(TEST_LIBS)
-tests_unit_net_pki_test_nng_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_pki_test_nng_tls_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_pki_test_pki_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_sp_test_client_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_sp_test_secure_session_LDADD = $(NET_LIBS) $(TEST_LIBS)

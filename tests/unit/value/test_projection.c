@@ -6,13 +6,13 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "draw.h"
-#include "parts_of.h"
+#include "random_json.h"
+#include "reference_projection.h"
 
 enum { TEXTS = 6000, TREES = 20, NAMES = 5, TREE_DEPTH = 3 };
 
 struct fixture {
-	struct drawing d;
+	struct json_generator d;
 	struct arena *tree_arena, *arena;
 	const struct value_parts *trees[TREES];
 	uint8_t last_slot; /* last slot assigned in the tree being generated */
@@ -48,7 +48,7 @@ setup(void **state)
 {
 	struct fixture *f = mem_zalloc(sizeof(*f));
 
-	f->d = (struct drawing){ .arena = arena_new(), .names = NAMES };
+	f->d = (struct json_generator){ .arena = arena_new(), .names = NAMES };
 	f->tree_arena = arena_new();
 	f->arena = arena_new();
 	rng_seed(&f->d.rng, 1);
@@ -98,7 +98,7 @@ result_contains_exactly_the_projection(void **state)
 	struct buf packed = { 0 };
 
 	for (int i = 0; i < TEXTS; i++) {
-		struct value whole = draw_text(&f->d), v;
+		struct value whole = random_text(&f->d), v;
 
 		buf_clear(&packed);
 		value_to_msgpack(whole, &packed);
@@ -106,7 +106,7 @@ result_contains_exactly_the_projection(void **state)
 			const struct value_parts *parts = k == 3 ?
 			    NULL :
 			    f->trees[(i + k / 2) % TREES];
-			struct value wanted = parts_of(f->d.arena, whole,
+			struct value wanted = apply_projection(f->d.arena, whole,
 			    parts);
 
 			arena_reset(f->arena);
@@ -115,13 +115,13 @@ result_contains_exactly_the_projection(void **state)
 					     &v, f->slots, NULL),
 			    OK);
 			expect_same(v, wanted);
-			assert_true(slots_are_of(f->slots, v, parts, true));
+			assert_true(slots_match(f->slots, v, parts, true));
 			assert_int_equal(value_parts_from_msgpack(f->arena,
 					     buf_str(&packed), NULL, parts, &v,
 					     f->slots, NULL),
 			    OK);
 			expect_same(v, wanted);
-			assert_true(slots_are_of(f->slots, v, parts, true));
+			assert_true(slots_match(f->slots, v, parts, true));
 		}
 	}
 	buf_fini(&packed);
@@ -158,7 +158,7 @@ errors_match_full_decoder(void **state)
 		struct value v[2] = { 0 }, w[2] = { 0 };
 
 		buf_clear(&packed);
-		value_to_msgpack(draw_text(&f->d), &packed);
+		value_to_msgpack(random_text(&f->d), &packed);
 		corrupt(&f->d.rng, &f->d.text, true);
 		corrupt(&f->d.rng, &packed, false);
 		arena_reset(f->arena);
@@ -172,8 +172,8 @@ errors_match_full_decoder(void **state)
 		    &pack, parts, &w[1], NULL, &some[1]));
 		for (int k = 0; k < 2; k++) {
 			expect_same_diag(&all[k], &some[k]);
-			assert_true(value_eq(parts_of(f->arena, v[k], parts),
-			    parts_of(f->arena, w[k], parts)));
+			assert_true(value_eq(apply_projection(f->arena, v[k], parts),
+			    apply_projection(f->arena, w[k], parts)));
 		}
 	}
 	assert_in_range(rejected, TEXTS, 4 * TEXTS - TEXTS / 10);

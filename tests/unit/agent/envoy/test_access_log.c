@@ -1,6 +1,6 @@
 /* What becomes of the entries of a proxy's access log. */
 #include "agent/envoy/access_log.h"
-#include "base/proto.h"
+#include "base/protobuf.h"
 #include "unit/agent/fixture.h"
 
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* What a proxy is answered: by the circuit, in Envoy's messages and over HTTP. */
 #include "agent/envoy/ext_authz.h"
-#include "base/proto.h"
+#include "base/protobuf.h"
 #include "unit/agent/fixture.h"
 
 #include <stdlib.h>

@@ -147,7 +147,7 @@ fields_that_do_not_fit_are_named(void **state)
 	    "message bye: field \"epoch\" is not a whole number from 0");
 	refused(WIRE_BYE, "{\"agent\":\"a\\u0000b\",\"epoch\":1}",
 	    "message bye: field \"agent\" is not a name: letters, digits, "
-	    "'-', '_' and '.'");
+	    "'-', '_' and '.' only");
 }
 
 static void

@@ -2,7 +2,7 @@
  * hooks went and what they opened for themselves. */
 #include "unit/controller/common.h"
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "controller/agents/server.h"
 
 #define S(n) ((int64_t)(n)*NS_PER_S)

@@ -1,11 +1,11 @@
 /* How long a region's policy may compute, while others wait. */
 #include "unit/controller/common.h"
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "controller/evaluator/cpu_budget.h"
 
 #define BEGIN_NS (100 * NS_PER_S)
-#define LONG_NS (LIMIT_DECIDE_MS * 2 * NS_PER_MS)
+#define LONG_NS (LIMIT_REGION_CPU_MS * 2 * NS_PER_MS)
 
 static const char keys[] = "abcdefghij"; /* of ten objects */
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/base.h"
-#include "base/proto.h"
+#include "base/protobuf.h"
 
 static inline void
 put_number(struct buf *out, unsigned field, uint64_t n)

@@ -5,7 +5,7 @@
 #include <math.h>
 #include <zlib.h>
 
-#include "base/proto.h"
+#include "base/protobuf.h"
 #include "metrics/collect/otlp.h"
 #include "metrics/collect/receiver.h"
 

@@ -1,6 +1,6 @@
 /* Tests the gRPC server over real sockets. The client runs on a thread with
  * blocking sockets. */
-#include "client.h"
+#include "memory_client.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -221,7 +221,7 @@ client_main(void *arg)
 	fd = dial(scenario);
 	ssl = scenario->is_tls ? tls_handshake(scenario, ctx, fd) : NULL;
 	client_init(&scenario->client);
-	call = client_ask(&scenario->client, "/t.T/Echo", STR("hello"),
+	call = client_unary_call(&scenario->client, "/t.T/Echo", STR("hello"),
 	    scenario->headers);
 	if (scenario->floods)
 		scenario->was_closed = flood_key_updates(scenario, ssl, fd);
@@ -433,7 +433,7 @@ send_does_not_free_its_own_call(void **state)
 	    NGHTTP2_FLAG_NONE, &wide, 1), 0);
 	assert_int_equal(nghttp2_session_set_local_window_size(scenario.client.h2,
 	    NGHTTP2_FLAG_NONE, 0, 4 << 20), 0);
-	IGNORE_RESULT(client_ask(&scenario.client, "/t.T/Keep", STR("hello"),
+	IGNORE_RESULT(client_unary_call(&scenario.client, "/t.T/Keep", STR("hello"),
 	    NULL));
 	client_write(&scenario.client, &out);
 	assert_int_equal(write(fd, out.data, out.len), out.len);

@@ -1,7 +1,7 @@
 /* Tests gRPC sessions against an in-memory client, without sockets. */
-#include "client.h"
+#include "memory_client.h"
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "net/grpc/session.h"
 
 struct fixture {
@@ -120,7 +120,7 @@ pump(struct fixture *f)
 		buf_clear(&bytes);
 		grpc_session_write(f->session, &bytes);
 		more |= bytes.len != 0;
-		if (!f->client.is_deaf)
+		if (!f->client.stalled)
 			client_read(&f->client, buf_str(&bytes));
 	}
 	buf_fini(&bytes);
@@ -131,11 +131,11 @@ unary_call_completes_immediately_or_later(void **state)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
-	struct client_call *now = client_ask(client, "/t.T/Echo", STR("hello"),
+	struct client_call *now = client_unary_call(client, "/t.T/Echo", STR("hello"),
 	    NULL);
-	struct client_call *later = client_ask(client, "/t.T/Keep",
+	struct client_call *later = client_unary_call(client, "/t.T/Keep",
 	    STR("wait"), NULL);
-	struct client_call *empty = client_ask(client, "/t.T/Echo", STR(""),
+	struct client_call *empty = client_unary_call(client, "/t.T/Echo", STR(""),
 	    NULL);
 
 	pump(f);
@@ -163,8 +163,8 @@ bidirectional_stream_delivers_all_messages(void **state)
 	pump(f);
 	assert_string_equal(buf_cstr(&f->log), "take:a ");
 	assert_int_equal(grpc_session_partial(f->session), 6);
-	buf_add_c(&call->said, "c");
-	client_say(client, call, STR("d"));
+	buf_add_c(&call->request, "c");
+	client_send(client, call, STR("d"));
 	pump(f);
 	assert_string_equal(buf_cstr(&f->log), "take:a take:bc take:d ");
 	assert_int_equal(grpc_session_partial(f->session), 0);
@@ -175,7 +175,7 @@ bidirectional_stream_delivers_all_messages(void **state)
 	pump(f);
 	assert_string_equal(buf_cstr(&f->log),
 	    "take:a take:bc take:d last ");
-	assert_int_equal(call->heard.len, 12);
+	assert_int_equal(call->response.len, 12);
 	assert_false(call->closed);
 	grpc_end(f->open_call, GRPC_OK, "%s", "");
 	pump(f);
@@ -216,14 +216,14 @@ call_quota_is_enforced(void **state)
 	struct client_call *kept, *more;
 
 	f->calls.max = 1;
-	kept = client_ask(client, "/t.T/Keep", STR("a"), NULL);
-	more = client_ask(client, "/t.T/Echo", STR("b"), NULL);
+	kept = client_unary_call(client, "/t.T/Keep", STR("a"), NULL);
+	more = client_unary_call(client, "/t.T/Echo", STR("b"), NULL);
 	pump(f);
 	client_expect(more, GRPC_RESOURCE_EXHAUSTED, "too many concurrent", NULL);
 	grpc_answer(f->open_call, STR("c"));
 	pump(f);
 	client_expect(kept, GRPC_OK, "", "c");
-	more = client_ask(client, "/t.T/Echo", STR("d"), NULL);
+	more = client_unary_call(client, "/t.T/Echo", STR("d"), NULL);
 	pump(f);
 	client_expect(more, GRPC_OK, "", "d");
 }
@@ -308,7 +308,7 @@ long_messages_pass_in_both_directions(void **state)
 		struct client_call *call;
 
 		memset(text, 'x', sizes[i]);
-		call = client_ask(&f->client, "/t.T/Echo",
+		call = client_unary_call(&f->client, "/t.T/Echo",
 		    str_from_c(text), NULL);
 		pump(f);
 		client_expect(call, GRPC_OK, "", text);
@@ -323,7 +323,7 @@ expired_call_gets_deadline_exceeded(void **state)
 		{ 0 } };
 	struct fixture *f = *state;
 	struct client *client = &f->client;
-	struct client_call *late = client_ask(client, "/t.T/Keep", STR("a"),
+	struct client_call *late = client_unary_call(client, "/t.T/Keep", STR("a"),
 	    in_time);
 	struct client_call *slow = client_call_raw(client, "/t.T/Echo",
 	    STR("\0\0\0"), true, NULL);
@@ -349,14 +349,14 @@ static void
 unread_output_is_limited(void **state)
 {
 	struct fixture *f = *state;
-	char *text = mem_zalloc(LIMIT_ANSWER_BYTES / 4);
-	struct str message = str_from(text, LIMIT_ANSWER_BYTES / 4);
+	char *text = mem_zalloc(LIMIT_UNREAD_BYTES / 4);
+	struct str message = str_from(text, LIMIT_UNREAD_BYTES / 4);
 	unsigned n = 0;
 
 	client_call_raw(&f->client, "/t.T/Talk", STR("\0\0\0\0\1a"), true,
 	    NULL);
 	pump(f);
-	f->client.is_deaf = true;
+	f->client.stalled = true;
 	while (grpc_send(f->open_call, message) == OK) {
 		pump(f);
 		assert_true(++n < 10);
@@ -380,15 +380,15 @@ throttled_call_gets_backpressure(void **state)
 
 	pump(f);
 	grpc_hold(f->open_call);
-	client_say(client, call, text);
+	client_send(client, call, text);
 	pump(f);
-	assert_true(call->said.len > 1 << 20);
-	other = client_ask(client, "/t.T/Echo", STR("hello"), NULL);
+	assert_true(call->request.len > 1 << 20);
+	other = client_unary_call(client, "/t.T/Echo", STR("hello"), NULL);
 	pump(f);
 	client_expect(other, GRPC_OK, "", "hello");
 	assert_true(grpc_session_poll(f->session, clock_mono_ns()));
 	pump(f);
-	assert_int_equal(call->said.len, 0);
+	assert_int_equal(call->request.len, 0);
 	assert_int_equal(grpc_session_partial(f->session), 0);
 	mem_free((char *)text.p);
 }
@@ -397,14 +397,14 @@ static void
 stop_cancels_calls_and_sends_goaway(void **state)
 {
 	struct fixture *f = *state;
-	struct client_call *call = client_ask(&f->client, "/t.T/Keep",
+	struct client_call *call = client_unary_call(&f->client, "/t.T/Keep",
 	    STR("a"), NULL);
 
 	pump(f);
 	grpc_session_stop(f->session);
 	pump(f);
 	client_expect(call, GRPC_UNAVAILABLE, "stopping", NULL);
-	assert_true(f->client.gone_away);
+	assert_true(f->client.got_goaway);
 	assert_string_equal(buf_cstr(&f->log), "take:a gone ");
 }
 
@@ -429,7 +429,7 @@ incomplete_headers_time_out(void **state)
 	struct buf bytes = { 0 };
 
 	pump(f);
-	IGNORE_RESULT(client_ask(&f->client, "/t.T/Echo", STR("hello"), NULL));
+	IGNORE_RESULT(client_unary_call(&f->client, "/t.T/Echo", STR("hello"), NULL));
 	client_write(&f->client, &bytes);
 	bytes.data[FLAGS] &= (char)~NGHTTP2_FLAG_END_HEADERS;
 	assert_true(grpc_session_read(f->session, bytes.data, FRAME_HEAD +

@@ -191,7 +191,7 @@ server_port(const struct fixture *f)
 	return http_server_port(f->server);
 }
 
-/* -- Scripted server -- */
+/* -- Scripted server ------------------------------------------------------- */
 
 struct raw_server {
 	pthread_t thread;
@@ -265,7 +265,7 @@ request_raw(struct fixture *f, struct raw_server *raw,
 	raw_stop(raw);
 }
 
-/* -- Tests -- */
+/* -- Tests ----------------------------------------------------------------- */
 
 static void
 get_returns_status_and_body(void **state)

@@ -7,10 +7,10 @@
 #include <cmocka.h>
 #include <stdio.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "net/http/client_quota.h"
 
-enum { ALL = 8, SHARE = ALL * LIMIT_PERSON_SHARE / 100 };
+enum { ALL = 8, SHARE = ALL * LIMIT_CLIENT_SHARE / 100 };
 
 static unsigned n_warnings;
 static char last_warning[200];

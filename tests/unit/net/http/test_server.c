@@ -17,7 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "net/http/http.h"
 
 enum {
@@ -85,7 +85,7 @@ serve_large(void *owner, const struct http_request *request,
 	memset(response->body.data, 'a', response->body.len);
 }
 
-/* -- Streaming: a timer sends the chunks -- */
+/* -- Streaming: a timer sends the chunks ----------------------------------- */
 
 static struct streamer {
 	struct http_stream *stream;
@@ -158,7 +158,7 @@ count_request_slowly(void *owner, const struct http_request *request,
     struct http_answer *response)
 {
 	count_request(owner, request, response);
-	uv_sleep(LIMIT_TURN_MS + 1);
+	uv_sleep(LIMIT_LOOP_SLICE_MS + 1);
 }
 
 /* Completes a deferred response inside the handler, which is a bug. */

@@ -164,7 +164,7 @@ regional_issuer_rejects_other_regions(void **state)
 	end(made, &e);
 }
 
-/* -- Compromised issuer -- */
+/* -- Compromised issuer ---------------------------------------------------- */
 
 static void *
 read_pem(struct made *made, const char *file, bool is_key)

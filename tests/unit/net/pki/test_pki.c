@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* -- Credentials -- */
+/* -- Credentials ----------------------------------------------------------- */
 
 static void
 issued_credentials_load_with_identity(void **state)
@@ -188,7 +188,7 @@ reload_waits_for_stable_valid_files(void **state)
 	pki_close(pki);
 }
 
-/* -- Signatures -- */
+/* -- Signatures ------------------------------------------------------------ */
 
 static void
 a_signature_is_for_one_sender_purpose_and_message(void **state)
@@ -337,7 +337,7 @@ ca_rotation_keeps_peers_trusted(void **state)
 	assert_false(trust_each_other(made, "one", "three"));
 }
 
-/* -- TLS sessions -- */
+/* -- TLS sessions ---------------------------------------------------------- */
 
 struct side {
 	struct pki_session *session;

@@ -104,7 +104,7 @@ receive_request(struct fixture *w, struct str bytes, struct buf *plain,
 	return seal_asked(w->server, bytes, number, plain, &w->diag);
 }
 
-/* -- Sessions -- */
+/* -- Sessions -------------------------------------------------------------- */
 
 static void
 session_authenticates_and_round_trips(void **state)
@@ -204,7 +204,7 @@ tampered_message_is_rejected(void **state)
 	buf_fini(&bytes);
 }
 
-/* -- Handshake -- */
+/* -- Handshake ------------------------------------------------------------- */
 
 static bool
 accepts_hello(void *arg, struct str hello)
@@ -315,7 +315,7 @@ identity_misbinding_is_detected(void **state)
 	buf_fini(&welcome);
 }
 
-/* -- Publications -- */
+/* -- Publications ---------------------------------------------------------- */
 
 static bool
 accepts_publication(void *arg, struct str bytes)

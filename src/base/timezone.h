@@ -49,7 +49,7 @@ void tz_version(char out[TZ_VERSION_MAX]);
 /* Returns the offset in effect at `unix_seconds`. */
 struct tz_offset tz_at(const struct tz *tz, int64_t unix_seconds);
 
-/* -- Proleptic Gregorian calendar -- */
+/* -- Proleptic Gregorian calendar ------------------------------------------ */
 
 /* Returns the days since 1970-01-01. `month` is 1 to 12; `day` may be out of range. */
 int64_t days_from_date(int64_t year, unsigned month, int64_t day);

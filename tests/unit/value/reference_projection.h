@@ -5,7 +5,7 @@
 #include "value/projection.h"
 
 static inline struct value
-parts_of(struct arena *arena, struct value v, const struct value_parts *parts)
+apply_projection(struct arena *arena, struct value v, const struct value_parts *parts)
 {
 	struct value_pair *pairs;
 	struct value *items;
@@ -16,7 +16,7 @@ parts_of(struct arena *arena, struct value v, const struct value_parts *parts)
 	if (v.tag == VALUE_ARRAY) {
 		items = arena_array(arena, v.len, sizeof(*items));
 		for (; parts->others && n < v.len; n++)
-			items[n] = parts_of(arena, v.items[n],
+			items[n] = apply_projection(arena, v.items[n],
 			    parts->members[parts->n].parts);
 		return value_array(items, n);
 	}
@@ -30,7 +30,7 @@ parts_of(struct arena *arena, struct value v, const struct value_parts *parts)
 			k++;
 		if (k < parts->n || parts->others)
 			pairs[n++] = (struct value_pair){ key,
-				parts_of(arena, v.pairs[i].val,
+				apply_projection(arena, v.pairs[i].val,
 				    parts->members[k].parts) };
 	}
 	return value_object_sorted(pairs, n);
@@ -39,7 +39,7 @@ parts_of(struct arena *arena, struct value v, const struct value_parts *parts)
 /* Returns true if each slot matches `v`. A slot may be unknown only where the
  * decoder cannot locate the member. */
 static inline bool
-slots_are_of(const struct value *slots, struct value v, const struct value_parts *parts,
+slots_match(const struct value *slots, struct value v, const struct value_parts *parts,
     bool known)
 {
 	for (uint32_t i = 0; parts != NULL && i < parts->n; i++) {
@@ -55,7 +55,7 @@ slots_are_of(const struct value *slots, struct value v, const struct value_parts
 			!value_eq(slot, want) :
 			must_be_known)
 			return false;
-		if (!slots_are_of(slots, want, member->parts, must_be_known))
+		if (!slots_match(slots, want, member->parts, must_be_known))
 			return false;
 	}
 	return true;

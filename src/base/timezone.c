@@ -4,7 +4,7 @@
  * TZ rule ("CET-1CEST,M3.5.0,M10.5.0/3") for all later times. Every count is
  * checked against the file size before use, so a corrupt file only causes an
  * error. */
-#include "base/tz.h"
+#include "base/timezone.h"
 
 #include <assert.h>
 #include <stdatomic.h>
@@ -40,7 +40,7 @@ struct tz {
 	struct tz_change dst_start, dst_end;
 };
 
-/* -- Calendar -- */
+/* -- Calendar -------------------------------------------------------------- */
 
 bool
 is_leap_year(int64_t year)
@@ -79,7 +79,7 @@ date_from_days(int64_t days)
 	return date;
 }
 
-/* -- POSIX TZ rule -- */
+/* -- POSIX TZ rule --------------------------------------------------------- */
 
 struct scan {
 	const char *p, *end;
@@ -241,7 +241,7 @@ rule_at(const struct tz *tz, int64_t t)
 	return t >= end && t < start ? &tz->std : &tz->dst;
 }
 
-/* -- TZif file -- */
+/* -- TZif file ------------------------------------------------------------- */
 
 /* A read cursor. Reading past the end sets `short_read`. */
 struct bytes {
@@ -527,7 +527,7 @@ tz_at(const struct tz *tz, int64_t unix_seconds)
 	return offset;
 }
 
-/* -- Zone cache -- */
+/* -- Zone cache ------------------------------------------------------------ */
 
 struct cached_zone {
 	const struct cached_zone *next;

@@ -13,7 +13,7 @@
 /* An anchored node, with its expanded size and height. */
 struct anchor {
 	bool complete; /* false while the node is being read */
-	union yaml_made made;
+	union yaml_result result;
 	size_t nodes;
 	unsigned height;
 };
@@ -23,7 +23,7 @@ yaml_fail(struct yaml_reader *r, enum err e, const char *message)
 {
 	yaml_mark_t at = r->event.start_mark;
 
-	if (r->go)
+	if (r->go_compat)
 		return err_set(r->diag, e, "yaml: %s", message);
 	return err_at(r->diag, e, r->file, (unsigned)at.line + 1,
 	    (unsigned)at.column + 1, "%s", message);
@@ -63,7 +63,7 @@ yaml_next(struct yaml_reader *r)
 	r->has_event = yaml_parser_parse(&r->parser, &r->event);
 	if (r->has_event)
 		return OK;
-	if (r->go)
+	if (r->go_compat)
 		return fail_as_go(r);
 	return err_at(r->diag, ERR_SYNTAX, r->file,
 	    (unsigned)p->problem_mark.line + 1,
@@ -94,19 +94,19 @@ yaml_is_merge(const struct yaml_reader *r)
 {
 	const char *tag = (const char *)r->event.data.scalar.tag;
 
-	return r->go && r->event.type == YAML_SCALAR_EVENT &&
+	return r->go_compat && r->event.type == YAML_SCALAR_EVENT &&
 	    (tag == NULL ? r->event.data.scalar.style ==
 		YAML_PLAIN_SCALAR_STYLE : strcmp(tag, YAML_CORE "merge") == 0) &&
 	    strcmp((const char *)r->event.data.scalar.value, "<<") == 0;
 }
 
 static MUST_CHECK enum err
-read_alias(struct yaml_reader *r, union yaml_made *ret)
+read_alias(struct yaml_reader *r, union yaml_result *ret)
 {
 	const struct anchor *anchor;
 	const char *name;
 
-	if (!r->go)
+	if (!r->go_compat)
 		return yaml_fail(r, ERR_SYNTAX, "aliases are not supported");
 	name = (const char *)r->event.data.alias.anchor;
 	anchor = map_get(&r->anchors, str_from_c(name));
@@ -124,31 +124,31 @@ read_alias(struct yaml_reader *r, union yaml_made *ret)
 	if (r->n_aliased > YAML_ALIASED_MAX)
 		return yaml_fail(r, ERR_SYNTAX,
 		    "document contains excessive aliasing"); /* as in Go */
-	*ret = anchor->made;
+	*ret = anchor->result;
 	return OK;
 }
 
 static MUST_CHECK enum err
-read_content(struct yaml_reader *r, union yaml_made *ret)
+read_content(struct yaml_reader *r, union yaml_result *ret)
 {
 	bool mapping = r->event.type == YAML_MAPPING_START_EVENT;
 	enum err e;
 
 	if (r->event.type == YAML_SCALAR_EVENT)
-		return r->maker->scalar(r, ret);
+		return r->builder->scalar(r, ret);
 	if (!mapping && r->event.type != YAML_SEQUENCE_START_EVENT)
 		return yaml_fail(r, ERR_SYNTAX, "expected a value");
 	if (r->depth >= YAML_DEPTH_MAX)
 		return fail_depth(r);
 	r->depth++;
 	r->deepest = MAX(r->deepest, r->depth);
-	e = r->maker->collection(r, mapping, ret);
+	e = r->builder->collection(r, mapping, ret);
 	r->depth--;
 	return e;
 }
 
 enum err
-yaml_read(struct yaml_reader *r, union yaml_made *ret)
+yaml_read(struct yaml_reader *r, union yaml_result *ret)
 {
 	const char *name = anchor_name(r);
 	size_t before = r->n_nodes++;
@@ -158,7 +158,7 @@ yaml_read(struct yaml_reader *r, union yaml_made *ret)
 
 	if (r->event.type == YAML_ALIAS_EVENT)
 		return read_alias(r, ret);
-	if (name == NULL || !r->go)
+	if (name == NULL || !r->go_compat)
 		return read_content(r, ret);
 	anchor = arena_zalloc(r->arena, sizeof(*anchor));
 	name = arena_strdup(r->arena, name);
@@ -175,7 +175,7 @@ yaml_read(struct yaml_reader *r, union yaml_made *ret)
 
 /* Reads the stream and builds at most one document. */
 static MUST_CHECK enum err
-read_stream(struct yaml_reader *r, union yaml_made *ret)
+read_stream(struct yaml_reader *r, union yaml_result *ret)
 {
 	enum err e = yaml_next(r);
 
@@ -187,20 +187,20 @@ read_stream(struct yaml_reader *r, union yaml_made *ret)
 			e = yaml_read(r, ret);
 		if (e == OK)
 			e = yaml_next(r); /* document end */
-		if (e == OK && r->whole)
+		if (e == OK && r->validate_rest)
 			e = yaml_next(r);
 	}
-	if (e == OK && !r->go && r->event.type != YAML_STREAM_END_EVENT)
+	if (e == OK && !r->go_compat && r->event.type != YAML_STREAM_END_EVENT)
 		return yaml_fail(r, ERR_SYNTAX, "a second document");
-	while (e == OK && r->whole && r->event.type != YAML_STREAM_END_EVENT)
+	while (e == OK && r->validate_rest && r->event.type != YAML_STREAM_END_EVENT)
 		e = yaml_next(r);
 	return e;
 }
 
 enum err
-yaml_read_text(struct yaml_reader *r, struct str text, union yaml_made *ret)
+yaml_read_text(struct yaml_reader *r, struct str text, union yaml_result *ret)
 {
-	union yaml_made made = *ret;
+	union yaml_result result = *ret;
 	enum err e;
 
 	if (text.len > YAML_BYTES_MAX)
@@ -210,13 +210,13 @@ yaml_read_text(struct yaml_reader *r, struct str text, union yaml_made *ret)
 		abort();
 	yaml_parser_set_input_string(&r->parser,
 	    (const unsigned char *)(text.len == 0 ? "" : text.p), text.len);
-	e = read_stream(r, &made);
+	e = read_stream(r, &result);
 	if (r->has_event)
 		yaml_event_delete(&r->event);
 	yaml_parser_delete(&r->parser);
 	vec_fini(&r->stack);
 	map_fini(&r->anchors);
 	if (e == OK)
-		*ret = made;
+		*ret = result;
 	return e;
 }

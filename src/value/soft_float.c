@@ -1,5 +1,5 @@
 /* Software floating point with a 64-bit mantissa, rounded to nearest even. This
- * is the fast path for float.c and gives the same results as MPFR, which
+ * is the fast path for big_float.c and gives the same results as MPFR, which
  * handles extreme exponents and long inputs.
  *
  * Results stay in binary form and are formatted on demand, because most are

@@ -3,9 +3,9 @@
 
 #include "value/value.h"
 
-enum { DRAW_DEPTH = 5, DRAW_MANY = 50 };
+enum { RANDOM_DEPTH = 5, RANDOM_MANY = 50 };
 
-struct drawing {
+struct json_generator {
 	struct rng rng;
 	struct arena *arena; /* holds the values */
 	struct buf text;
@@ -14,7 +14,7 @@ struct drawing {
 };
 
 static inline void
-draw_space(struct drawing *d)
+random_space(struct json_generator *d)
 {
 	static const char *const spaces[] = { "", "", " ", " ", "\n  ", "\t\r" };
 
@@ -23,7 +23,7 @@ draw_space(struct drawing *d)
 }
 
 static inline struct value
-draw_string(struct drawing *d)
+random_string(struct json_generator *d)
 {
 	static const char *const odd[][2] = { { "", "" }, { "\\u006b0", "k0" },
 		{ "\\\"\\\\\\/\\n", "\"\\/\n" }, { "\xc3\xa4", "\xc3\xa4" },
@@ -40,7 +40,7 @@ draw_string(struct drawing *d)
 }
 
 static inline struct value
-draw_number(struct drawing *d)
+random_number(struct json_generator *d)
 {
 	static const char *const ends[] = { "", "", "", ".5", ".000", ".123456789012",
 		"e2", ".25E-3", "00", "e+1000" };
@@ -58,25 +58,25 @@ draw_number(struct drawing *d)
 	return v;
 }
 
-static struct value draw_value(struct drawing *d, unsigned depth);
+static struct value random_value(struct json_generator *d, unsigned depth);
 
 static inline struct value
-draw_collection(struct drawing *d, unsigned depth, bool object)
+random_collection(struct json_generator *d, unsigned depth, bool object)
 {
-	size_t n = rng_below(&d->rng, rng_below(&d->rng, 40) == 0 ? DRAW_MANY : 5);
+	size_t n = rng_below(&d->rng, rng_below(&d->rng, 40) == 0 ? RANDOM_MANY : 5);
 	struct value *items = arena_array(d->arena, 2 * n, sizeof(*items));
 
 	buf_add_byte(&d->text, object ? '{' : '[');
-	draw_space(d);
+	random_space(d);
 	for (size_t i = 0, at = 0; i < n; i++) {
 		buf_add_c(&d->text, i > 0 ? "," : "");
 		if (object) {
-			draw_space(d);
-			items[at++] = draw_string(d);
-			draw_space(d);
+			random_space(d);
+			items[at++] = random_string(d);
+			random_space(d);
 			buf_add_byte(&d->text, ':');
 		}
-		items[at++] = draw_value(d, depth + 1);
+		items[at++] = random_value(d, depth + 1);
 	}
 	buf_add_byte(&d->text, object ? '}' : ']');
 	return object ? value_object_from((void *)items, n) :
@@ -85,30 +85,30 @@ draw_collection(struct drawing *d, unsigned depth, bool object)
 
 /* Generates a value and appends its JSON text. */
 static struct value
-draw_value(struct drawing *d, unsigned depth)
+random_value(struct json_generator *d, unsigned depth)
 {
-	uint64_t kind = rng_below(&d->rng, depth < DRAW_DEPTH ? 10 : 6);
+	uint64_t kind = rng_below(&d->rng, depth < RANDOM_DEPTH ? 10 : 6);
 	struct value v = { .tag = (uint8_t)(VALUE_NULL + rng_below(&d->rng, 3)) };
 
-	draw_space(d);
+	random_space(d);
 	if (kind >= 6 || (depth == 0 && kind > 0))
-		v = draw_collection(d, depth, kind != 6);
+		v = random_collection(d, depth, kind != 6);
 	else if (kind >= 3)
-		v = draw_number(d);
+		v = random_number(d);
 	else if (kind >= 1)
-		v = draw_string(d);
+		v = random_string(d);
 	else
 		value_to_rego(v, &d->text);
-	draw_space(d);
+	random_space(d);
 	return v;
 }
 
 /* Generates the next document, replacing the previous one. */
 static inline struct value
-draw_text(struct drawing *d)
+random_text(struct json_generator *d)
 {
 	arena_reset(d->arena);
 	buf_clear(&d->text);
 	d->spaces = rng_below(&d->rng, 4) == 0;
-	return draw_value(d, 0);
+	return random_value(d, 0);
 }

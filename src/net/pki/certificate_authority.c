@@ -156,7 +156,7 @@ create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert,
 	return OK;
 }
 
-/* -- Files -- */
+/* -- Files ----------------------------------------------------------------- */
 
 bool
 pki_exists_in(const char *folder, const char *name)
@@ -414,7 +414,7 @@ pki_issue(const char *authority_folder, const char *name,
 	return e;
 }
 
-/* -- Agent issuers -- */
+/* -- Agent issuers --------------------------------------------------------- */
 
 enum err
 pki_issuer_new(const char *authority_folder, const char *region,

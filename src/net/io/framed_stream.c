@@ -10,7 +10,7 @@
  * first byte arrives. A handshake costs the server a millisecond or two but can
  * be replayed for free, so listeners have a time budget and queue the
  * handshakes that exceed it. */
-#include "net/io/stream.h"
+#include "net/io/framed_stream.h"
 
 #include <arpa/inet.h>
 #include <assert.h>
@@ -22,7 +22,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "net/io/internal.h"
 #include "net/io/frame.h"
 
@@ -82,7 +82,7 @@ net_stream_shut(struct net_stream *stream, enum err reason, const char *text)
 	uv_close((uv_handle_t *)&stream->timer, on_closed);
 }
 
-/* -- Timeouts -- */
+/* -- Timeouts -------------------------------------------------------------- */
 
 static bool
 has_expired(uint64_t now, uint64_t since, unsigned timeout_ms)
@@ -183,7 +183,7 @@ timer_start(struct net_stream *stream, uint64_t first_ms)
 		uv_timer_start(&stream->timer, on_poll, first_ms, 0);
 }
 
-/* -- Output -- */
+/* -- Output ---------------------------------------------------------------- */
 
 static void
 out_free(struct write_request *out)
@@ -304,7 +304,7 @@ write_packets(struct net_stream *stream, struct net_packet *const packets[],
 	return start_write(stream, out, bufs, n);
 }
 
-/* -- Input -- */
+/* -- Input ----------------------------------------------------------------- */
 
 /* Consumes the peer's protocol header, if the framing has one. Returns false
  * until it is complete and valid. */
@@ -651,7 +651,7 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
 	return OK;
 }
 
-/* -- Public interface -- */
+/* -- Public interface ------------------------------------------------------ */
 
 enum err
 net_stream_send_packets(struct net_stream *stream,

@@ -5,8 +5,8 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "draw.h"
-#include "value/json_shape.h"
+#include "random_json.h"
+#include "value/json_shape_cache.h"
 
 enum { TEXTS = 4000 };
 
@@ -46,7 +46,7 @@ static void
 result_is_independent_of_cache_state(void **state)
 {
 	static const unsigned names[] = { 2, 6, 1000 };
-	struct drawing d = { .arena = arena_new() };
+	struct json_generator d = { .arena = arena_new() };
 	struct arena *used = arena_new();
 
 	UNUSED(state);
@@ -56,7 +56,7 @@ result_is_independent_of_cache_state(void **state)
 		struct value v;
 
 		d.names = names[i / TEXTS];
-		v = draw_text(&d);
+		v = random_text(&d);
 		expect_same(read_text(fresh, buf_str(&d.text)), v);
 		for (int again = 0; again < 2; again++) {
 			expect_same(read_text(used, buf_str(&d.text)), v);

@@ -4,11 +4,11 @@
  * A stream has two owners: the handler until http_stream_end(), and
  * libmicrohttpd until the connection closes. The last one to release it frees
  * it. */
-#include "net/http/stream.h"
+#include "net/http/response_stream.h"
 
 #include <microhttpd.h>
 
-#include "net/http/connection.h"
+#include "net/http/connection_tracker.h"
 
 struct http_stream {
 	struct streams *streams; /* NULL once libmicrohttpd has released it */
@@ -84,7 +84,7 @@ stream_new(struct streams *streams, struct MHD_Connection *connection,
 	return stream;
 }
 
-/* -- libmicrohttpd callbacks -- */
+/* -- libmicrohttpd callbacks ----------------------------------------------- */
 
 static ssize_t
 stream_read(void *arg, uint64_t position, char *to, size_t max)
@@ -133,7 +133,7 @@ stream_response(struct http_stream *stream, struct str first)
 	    stream_read, stream, stream_on_close);
 }
 
-/* -- Handler interface -- */
+/* -- Handler interface ----------------------------------------------------- */
 
 /* Appends data, compacting first so that a slightly lagging reader does not
  * grow the buffer. */

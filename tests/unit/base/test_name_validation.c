@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/base.h"
-#include "base/name.h"
+#include "base/name_validation.h"
 
 static void
 each_kind_has_its_character_set(void **state)

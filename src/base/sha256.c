@@ -4,7 +4,7 @@
  * allocates for every digest, which makes short digests about 50% slower. Every
  * command computes several of them. */
 #define OPENSSL_SUPPRESS_DEPRECATED
-#include "base/hash.h"
+#include "base/sha256.h"
 
 #include <openssl/sha.h>
 

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/base.h"
-#include "base/proto.h"
+#include "base/protobuf.h"
 
 static void
 fields_are_read_with_wire_type(void **state)

@@ -41,7 +41,7 @@ float_set(mpfr_t x, struct value v)
 		mem_free(text);
 }
 
-/* -- Shortest decimal representation -- */
+/* -- Shortest decimal representation --------------------------------------- */
 
 /* A `struct digits` is 0.d1d2... * 10^exp, without trailing zeros. */
 enum {
@@ -157,7 +157,7 @@ digits_shortest(const mpfr_t x)
 	return digits;
 }
 
-/* -- Formatting -- */
+/* -- Formatting ------------------------------------------------------------ */
 
 static void
 write_exp_form(const struct digits *digits, struct buf *out)
@@ -332,7 +332,7 @@ float_round_slow(struct arena *arena, enum value_rounding op, struct value v,
 	return e;
 }
 
-/* -- Fast path with MPFR fallback -- */
+/* -- Fast path with MPFR fallback ------------------------------------------ */
 
 static bool
 sum_fast(const struct value *numbers, size_t n, struct value *ret)

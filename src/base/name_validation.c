@@ -1,12 +1,12 @@
 /* Checks the length and character set of names. */
-#include "base/name.h"
+#include "base/name_validation.h"
 
 static const struct {
 	size_t bytes;
-	const char *others, *description;
+	const char *extra_chars, *description;
 } kinds[] = {
 #define NAME(ident, bytes, extra_chars, description) { bytes, extra_chars, description },
-#include "base/name.def"
+#include "base/name_kinds.def"
 #undef NAME
 };
 
@@ -31,7 +31,7 @@ find_invalid(enum name_kind kind, struct str name)
 {
 	size_t i = 0;
 
-	while (i < name.len && is_allowed(kinds[kind].others, name.p[i]))
+	while (i < name.len && is_allowed(kinds[kind].extra_chars, name.p[i]))
 		i++;
 	return i;
 }

@@ -1,5 +1,5 @@
 /* Runs curl_global_init() exactly once, through pthread_once(). */
-#include "base/libcurl.h"
+#include "base/libcurl_init.h"
 
 #include <pthread.h>
 

@@ -2,17 +2,17 @@
  * whole request or response, so a slow client (Slowloris) cannot extend it.
  * When slots run low, the longest-idle connection is evicted before new ones
  * are refused. */
-#include "net/http/connection.h"
+#include "net/http/connection_tracker.h"
 
 #include <microhttpd.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
 
-#include "base/limit.h"
+#include "base/resource_limits.h"
 #include "net/http/http.h"
 #include "net/http/handshake_throttle.h"
-#include "net/http/tls.h"
+#include "net/http/server_tls.h"
 #include "net/net.h"
 
 enum { READ_MS = 1000 }; /* a response unread for this long counts as idle */
@@ -53,7 +53,7 @@ conn_is_expired(const struct visitor *conn, int64_t now_ns)
 {
 	int64_t ms = conn->state == VISIT_WRITING ? LIMIT_WRITE_MS :
 	    conn->had_request			     ? HTTP_IDLE_S * 1000 :
-						       LIMIT_FIRST_WORD_MS;
+						       LIMIT_FIRST_REQUEST_MS;
 
 	return conn->state != VISIT_ANSWERING &&
 	    now_ns - conn->since_ns > ms * NS_PER_MS;

@@ -12,13 +12,13 @@
 #include "base/str.h"
 
 enum name_kind {
-#define NAME(ident, bytes, others, description) NAME_##ident,
-#include "base/name.def"
+#define NAME(ident, bytes, extra_chars, description) NAME_##ident,
+#include "base/name_kinds.def"
 #undef NAME
 };
 enum {
-#define NAME(ident, bytes, others, description) NAME_##ident##_BYTES = bytes,
-#include "base/name.def"
+#define NAME(ident, bytes, extra_chars, description) NAME_##ident##_BYTES = bytes,
+#include "base/name_kinds.def"
 #undef NAME
 };
 

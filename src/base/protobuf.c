@@ -1,6 +1,6 @@
 /* Protocol Buffers wire format: varints, fixed-width integers and
  * length-delimited fields. */
-#include "base/proto.h"
+#include "base/protobuf.h"
 
 static bool
 proto_fail(struct proto *proto)

@@ -3,7 +3,7 @@
  *
  * SipHash-1-3 (Aumasson and Bernstein, 2012) with a random key prevents
  * attackers from choosing colliding keys. */
-#include "base/map.h"
+#include "base/hash_map.h"
 
 #include <assert.h>
 #include <pthread.h>

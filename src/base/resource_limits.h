@@ -4,6 +4,6 @@
 
 enum {
 #define LIMIT(ident, value, unit, what, why) LIMIT_##ident = value,
-#include "base/limit.def"
+#include "base/resource_limits.def"
 #undef LIMIT
 };

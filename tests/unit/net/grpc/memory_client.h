@@ -17,9 +17,9 @@ enum { CLIENT_CALLS_MAX = 64 };
 
 struct client_call {
 	int32_t stream;
-	struct buf said; /* request bytes still to send */
-	bool goes_on; /* the request stream stays open */
-	struct buf heard; /* response body */
+	struct buf request; /* request bytes still to send */
+	bool keep_open; /* the request stream stays open */
+	struct buf response; /* response body */
 	int status; /* -1 until received */
 	struct buf text;
 	bool closed;
@@ -30,8 +30,8 @@ struct client {
 	nghttp2_session *h2;
 	struct client_call calls[CLIENT_CALLS_MAX];
 	size_t n_calls;
-	bool gone_away; /* GOAWAY was received */
-	bool is_deaf; /* simulates a client that does not read */
+	bool got_goaway; /* GOAWAY was received */
+	bool stalled; /* simulates a client that does not read */
 };
 
 static inline struct client_call *
@@ -49,13 +49,13 @@ client_on_header(nghttp2_session *h2, const nghttp2_frame *frame,
     uint8_t flags, void *data)
 {
 	struct client_call *call = client_find(data, frame->hd.stream_id);
-	struct str said = str_from((const char *)name, name_len);
+	struct str key = str_from((const char *)name, name_len);
 
 	UNUSED(h2);
 	UNUSED(flags);
-	if (str_eq_c(said, "grpc-status"))
+	if (str_eq_c(key, "grpc-status"))
 		call->status = atoi((const char *)value);
-	if (str_eq_c(said, "grpc-message"))
+	if (str_eq_c(key, "grpc-message"))
 		buf_add(&call->text, value, len);
 	return 0;
 }
@@ -66,7 +66,7 @@ client_on_data(nghttp2_session *h2, uint8_t flags, int32_t stream,
 {
 	UNUSED(h2);
 	UNUSED(flags);
-	buf_add(&client_find(data, stream)->heard, bytes, len);
+	buf_add(&client_find(data, stream)->response, bytes, len);
 	return 0;
 }
 
@@ -76,7 +76,7 @@ client_on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	struct client *client = data;
 
 	UNUSED(h2);
-	client->gone_away |= frame->hd.type == NGHTTP2_GOAWAY;
+	client->got_goaway |= frame->hd.type == NGHTTP2_GOAWAY;
 	return 0;
 }
 
@@ -120,31 +120,31 @@ client_fini(struct client *client)
 {
 	nghttp2_session_del(client->h2);
 	for (size_t i = 0; i < client->n_calls; i++) {
-		buf_fini(&client->calls[i].said);
-		buf_fini(&client->calls[i].heard);
+		buf_fini(&client->calls[i].request);
+		buf_fini(&client->calls[i].response);
 		buf_fini(&client->calls[i].text);
 	}
 }
 
 static inline ssize_t
-client_read_said(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
+client_read_request(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
     uint32_t *flags, nghttp2_data_source *source, void *data)
 {
 	struct client_call *call = source->ptr;
-	size_t n = MIN(size, call->said.len);
+	size_t n = MIN(size, call->request.len);
 
 	UNUSED(h2);
 	UNUSED(stream);
 	UNUSED(data);
-	if (n == 0 && call->goes_on)
+	if (n == 0 && call->keep_open)
 		return NGHTTP2_ERR_DEFERRED;
 	if (n != 0) {
-		memcpy(to, call->said.data, n);
-		memmove(call->said.data, call->said.data + n,
-		    call->said.len - n);
-		call->said.len -= n;
+		memcpy(to, call->request.data, n);
+		memmove(call->request.data, call->request.data + n,
+		    call->request.len - n);
+		call->request.len -= n;
 	}
-	if (call->said.len == 0 && !call->goes_on)
+	if (call->request.len == 0 && !call->keep_open)
 		*flags |= NGHTTP2_DATA_FLAG_EOF;
 	return (ssize_t)n;
 }
@@ -162,16 +162,16 @@ client_frame(struct buf *out, struct str message)
 
 /* Sends another message on an open call. */
 static inline void
-client_say(struct client *client, struct client_call *call, struct str message)
+client_send(struct client *client, struct client_call *call, struct str message)
 {
-	client_frame(&call->said, message);
+	client_frame(&call->request, message);
 	IGNORE_RESULT(nghttp2_session_resume_data(client->h2, call->stream));
 }
 
 static inline void
 client_end(struct client *client, struct client_call *call)
 {
-	call->goes_on = false;
+	call->keep_open = false;
 	IGNORE_RESULT(nghttp2_session_resume_data(client->h2, call->stream));
 }
 
@@ -183,7 +183,7 @@ struct client_header {
 /* Starts a call that sends `bytes` without message framing. */
 static inline struct client_call *
 client_call_raw(struct client *client, const char *path, struct str bytes,
-    bool goes_on, const struct client_header *more)
+    bool keep_open, const struct client_header *more)
 {
 	struct client_header all[16] = { { ":method", "POST" },
 		{ ":scheme", "http" }, { ":path", path },
@@ -191,7 +191,7 @@ client_call_raw(struct client *client, const char *path, struct str bytes,
 		{ "content-type", "application/grpc" }, { "te", "trailers" } };
 	struct client_call *call = &client->calls[client->n_calls++];
 	const nghttp2_data_provider provider = { .source.ptr = call,
-		.read_callback = client_read_said };
+		.read_callback = client_read_request };
 	nghttp2_nv headers[16];
 	size_t n = 6, i;
 
@@ -205,8 +205,8 @@ client_call_raw(struct client *client, const char *path, struct str bytes,
 		headers[i] = (nghttp2_nv){ (uint8_t *)all[i].name,
 			(uint8_t *)all[i].value, strlen(all[i].name),
 			strlen(all[i].value), NGHTTP2_NV_FLAG_NONE };
-	*call = (struct client_call){ .status = -1, .goes_on = goes_on };
-	buf_add_str(&call->said, bytes);
+	*call = (struct client_call){ .status = -1, .keep_open = keep_open };
+	buf_add_str(&call->request, bytes);
 	call->stream = nghttp2_submit_request(client->h2, NULL, headers, n,
 	    &provider, NULL);
 	assert_true(call->stream > 0);
@@ -214,7 +214,7 @@ client_call_raw(struct client *client, const char *path, struct str bytes,
 }
 
 static inline struct client_call *
-client_ask(struct client *client, const char *path, struct str message,
+client_unary_call(struct client *client, const char *path, struct str message,
     const struct client_header *more)
 {
 	struct buf bytes = { 0 };
@@ -251,17 +251,17 @@ client_expect(const struct client_call *call, enum grpc_status status,
     const char *text, const char *message)
 {
 	struct buf wanted = { 0 };
-	struct buf said = { 0 };
+	struct buf actual = { 0 };
 
 	if (message != NULL)
 		client_frame(&wanted, str_from_c(message));
-	buf_add_str(&said, buf_str(&call->text));
-	if (strstr(buf_cstr(&said), text) == NULL)
-		fail_msg("'%s' does not contain '%s'", buf_cstr(&said), text);
+	buf_add_str(&actual, buf_str(&call->text));
+	if (strstr(buf_cstr(&actual), text) == NULL)
+		fail_msg("'%s' does not contain '%s'", buf_cstr(&actual), text);
 	assert_int_equal(call->status, status);
-	assert_int_equal(call->heard.len, wanted.len);
+	assert_int_equal(call->response.len, wanted.len);
 	if (wanted.len != 0)
-		assert_memory_equal(call->heard.data, wanted.data, wanted.len);
+		assert_memory_equal(call->response.data, wanted.data, wanted.len);
 	buf_fini(&wanted);
-	buf_fini(&said);
+	buf_fini(&actual);
 }

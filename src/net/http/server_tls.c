@@ -3,7 +3,7 @@
  * GnuTLS only checks that the client holds its certificate's key. net/pki
  * verifies the chain, so trust is decided in one place and reloaded credentials
  * apply immediately. */
-#include "net/http/tls.h"
+#include "net/http/server_tls.h"
 
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>

@@ -1,6 +1,6 @@
 /* "Did you mean" suggestions for typos: picks the candidate with the smallest
  * edit distance. */
-#include "base/suggest.h"
+#include "base/typo_suggest.h"
 
 enum { SHOWN_MAX = 40 }; /* bytes of the unknown name shown in the message */
 
