@@ -317,7 +317,7 @@ void scale_decide(struct arena *arena, const struct scale_input *input,
  *
  * A target is anomalous while its size is far from its size at the same hour of
  * recent days. The baseline is a compact string stored with the target
- * (baseline.c). An anomaly is reported, and never changes a decision. */
+ * (hourly_baseline.c). An anomaly is reported, and never changes a decision. */
 
 enum {
 	USUAL_DAYS = 7, /* Days that the baseline covers. */

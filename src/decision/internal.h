@@ -93,7 +93,7 @@ void probe_begin(struct machine *m, const char *reason);
 /* Advances an open circuit, or a half-open circuit that is probing. */
 void probe_tick(struct machine *m);
 
-/* The possible responses to an "open" verdict (throttle.c). */
+/* The possible responses to an "open" verdict (load_shedding.c). */
 enum throttle_way {
 	THROTTLE_WAIT, /* The most recent calls already succeed again. */
 	THROTTLE_OPEN, /* Most calls get no response, so little is lost. */

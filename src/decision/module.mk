@@ -6,17 +6,17 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/backtest.h \
 	src/decision/backtest/change_log.c \
 	src/decision/backtest/change_log.h \
-	src/decision/backtest/test_circuit.c \
-	src/decision/backtest/test_target.c \
-	src/decision/backtest/test_target.h \
+	src/decision/backtest/pipeline_builtin_circuit.c \
+	src/decision/backtest/pipeline_builtin.c \
+	src/decision/backtest/pipeline_builtin.h \
 	src/decision/breaker/half_open.c \
 	src/decision/breaker/probe_assignment.c \
 	src/decision/breaker/quorum.c \
 	src/decision/breaker/state_machine.c \
-	src/decision/breaker/throttle.c \
+	src/decision/breaker/load_shedding.c \
 	src/decision/decision.h \
 	src/decision/internal.h \
-	src/decision/memory/codec.c \
+	src/decision/memory/state_codec.c \
 	src/decision/pipeline/anomaly.c \
 	src/decision/pipeline/circuit.c \
 	src/decision/pipeline/circuit_explain.c \
@@ -28,37 +28,37 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/pipeline.h \
 	src/decision/pipeline/policy.c \
 	src/decision/pipeline/policy_result.c \
-	src/decision/pipeline/recording.c \
+	src/decision/pipeline/record_replay.c \
 	src/decision/pipeline/rollout_rules.c \
 	src/decision/pipeline/scale_in_freeze.c \
 	src/decision/pipeline/shadow.c \
-	src/decision/pipeline/subscriptions.c \
+	src/decision/pipeline/metric_subscriptions.c \
 	src/decision/pipeline/target.c \
 	src/decision/pipeline/tick.c \
-	src/decision/scaling/baseline.c \
+	src/decision/scaling/hourly_baseline.c \
 	src/decision/scaling/evidence_guards.c \
 	src/decision/scaling/guard.def \
 	src/decision/scaling/limit_guards.c \
 	src/decision/scaling/readiness_guards.c \
-	src/decision/scaling/scale.c \
+	src/decision/scaling/guard_chain.c \
 	src/decision/settings/layers.c \
-	src/decision/settings/lists.c \
+	src/decision/settings/list_settings.c \
 	src/decision/settings/settings.c \
 	src/decision/settings/settings.def \
 	src/decision/sim/baseline_breakers.c \
 	src/decision/sim/breaker.c \
 	src/decision/sim/hpa.c \
 	src/decision/sim/internal.h \
-	src/decision/sim/object.c \
-	src/decision/sim/report.c \
+	src/decision/sim/object_state.c \
+	src/decision/sim/agent_reports.c \
 	src/decision/sim/result.c \
-	src/decision/sim/run.c \
+	src/decision/sim/event_loop.c \
 	src/decision/sim/scaler.c \
 	src/decision/sim/scenario.c \
 	src/decision/sim/scenario.def \
-	src/decision/sim/service.c \
+	src/decision/sim/service_model.c \
 	src/decision/sim/sim.h \
-	src/decision/sim/test_builtin.c
+	src/decision/sim/simulate_builtin.c
 
 pipeline_schemadir = $(pkgdatadir)/schema
 dist_pipeline_schema_DATA = \

@@ -7,7 +7,7 @@
  * half-open.
  *
  * Successful probes do not prove that the dependency can take full load. The
- * circuit therefore stays half-open, either under a rate limit (throttle.c) or,
+ * circuit therefore stays half-open, either under a rate limit (load_shedding.c) or,
  * if `ramp_s` is set, in steps of that duration. Each step is a generation of
  * permits for a share of the earlier traffic. Its calls are evaluated like
  * probes, and a step without calls succeeds. */

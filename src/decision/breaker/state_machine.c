@@ -1,5 +1,5 @@
 /* The circuit breaker state machine: closed, open and half-open. half_open.c
- * and throttle.c implement the half-open stages.
+ * and load_shedding.c implement the half-open stages.
  *
  *   from              condition                      to
  *   CLOSED            most calls get no response     OPEN

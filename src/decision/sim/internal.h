@@ -32,7 +32,7 @@ struct loop {
 	struct value circuit; /* The circuit's latest row, or undefined. */
 };
 
-/* The simulated service (service.c) */
+/* The simulated service (service_model.c) */
 
 struct service;
 
@@ -101,7 +101,7 @@ struct loop_scaler {
 
 extern const struct loop_scaler scaler_hpa, scaler_regent;
 
-/* A simulated target or circuit (object.c) */
+/* A simulated target or circuit (object_state.c) */
 
 struct kept {
 	struct loop *loop;
@@ -134,7 +134,7 @@ bool kept_commit(struct kept *sim_object, struct value decided);
 void kept_tell(const struct kept *sim_object, int64_t at_s, const char *object,
     struct value previous, struct value current);
 
-/* Simulated agent reports (report.c) */
+/* Simulated agent reports (agent_reports.c) */
 
 struct reporter;
 

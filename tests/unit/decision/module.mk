@@ -1,6 +1,6 @@
 decision_tests = \
 	tests/unit/decision/backtest/test_change_log \
-	tests/unit/decision/backtest/test_test_target \
+	tests/unit/decision/backtest/test_pipeline_builtin \
 	tests/unit/decision/breaker/test_probe_assignment \
 	tests/unit/decision/breaker/test_state_machine \
 	tests/unit/decision/breaker/test_throttle \
@@ -26,7 +26,7 @@ decision_tests = \
 	tests/unit/decision/sim/test_scaler \
 	tests/unit/decision/sim/test_scenario \
 	tests/unit/decision/sim/test_service \
-	tests/unit/decision/sim/test_test_builtin \
+	tests/unit/decision/sim/test_simulate_builtin \
 	tests/unit/decision/test_between \
 	tests/unit/decision/test_evidence \
 	tests/unit/decision/test_history
@@ -41,7 +41,7 @@ EXTRA_DIST += \
 	tests/unit/decision/sim/fixture.h
 
 tests_unit_decision_backtest_test_change_log_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_backtest_test_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_backtest_test_pipeline_builtin_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_probe_assignment_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_state_machine_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_throttle_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -67,7 +67,7 @@ tests_unit_decision_sim_test_run_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_scaler_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_scenario_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_service_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_sim_test_test_builtin_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_sim_test_simulate_builtin_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_test_between_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_test_evidence_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_test_history_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

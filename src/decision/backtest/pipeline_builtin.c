@@ -1,7 +1,7 @@
 /* The `regent.pipeline` builtin, which lets Rego tests run a policy through the
  * scaling guards. The test supplies the inputs; everything after that is
  * production code. */
-#include "decision/backtest/test_target.h"
+#include "decision/backtest/pipeline_builtin.h"
 
 enum {
 	SERIES_FUEL = 1000, /* Fuel charged per tick, besides the policy's own. */

@@ -5,7 +5,7 @@
  * on its own calls. Without it, a single agent made all calls. */
 #include <math.h>
 
-#include "decision/backtest/test_target.h"
+#include "decision/backtest/pipeline_builtin.h"
 
 /* The context of one tick. */
 struct circuit_tick {
