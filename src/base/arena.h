@@ -26,7 +26,6 @@ enum {
 /* Hints are small caches, such as key positions, that survive arena_reset() and
  * speed up the next job on the same arena. They are only guesses, so every use
  * must verify them. */
-/* Returns the hint area of this kind, allocating it on first use. */
 enum arena_hints {
 	ARENA_HINTS_JSON, /* used by the JSON parser */
 	ARENA_HINTS_EVAL, /* used by the policy evaluator */
@@ -146,6 +145,8 @@ char *arena_printf(struct arena *arena, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* Allocates a hint area of ARENA_HINT_BYTES zeroed bytes. The JSON area extends
  * to ARENA_JSON_HINT_BYTES, and that remainder is uninitialized. */
 uint8_t *arena_hints_first(struct arena *arena, enum arena_hints kind);
+
+/* Returns the hint area of this kind, allocating it on first use. */
 static inline uint8_t *
 arena_hints(struct arena *arena, enum arena_hints kind)
 {

@@ -95,6 +95,9 @@ json_same_plain(const char *a, const char *b, uint32_t bits)
 
 #ifdef __SSE2__
 
+/* Each function without the `_plain` suffix returns what its `_plain` variant
+ * above does. */
+
 /* Returns a bitmask of the equal bytes among the next 16. */
 static inline uint32_t
 json_same_bytes(const char *a, const char *b)

@@ -201,20 +201,20 @@ static bool
 walk_array(struct msgpack_reader *r, uint32_t n,
     const struct value_parts *parts, struct value *ret)
 {
-	uint32_t kept = ret != NULL && parts->others ? n : 0;
+	uint32_t n_selected = ret != NULL && parts->others ? n : 0;
 	struct value *items = NULL;
 
 	if (!enter(r, n) ||
-	    (kept > 0 && (items = try_alloc(r, n, sizeof(*items))) == NULL))
+	    (n_selected > 0 && (items = try_alloc(r, n, sizeof(*items))) == NULL))
 		return false;
 	for (uint32_t i = 0; i < n; i++)
-		if (!(kept > 0 ?
+		if (!(n_selected > 0 ?
 			    walk(r, parts->members[parts->n].parts, &items[i]) :
 			    skip_value(r)))
 			return false;
 	r->depth--;
 	if (ret != NULL)
-		*ret = value_array(items, kept);
+		*ret = value_array(items, n_selected);
 	return true;
 }
 
@@ -224,7 +224,7 @@ walk_map(struct msgpack_reader *r, uint32_t n, const struct value_parts *parts,
 {
 	struct value_pair *pairs = NULL;
 	struct keys keys;
-	size_t kept = 0;
+	size_t n_selected = 0;
 
 	if (!enter(r, 2 * (uint64_t)n) ||
 	    (ret != NULL &&
@@ -247,13 +247,13 @@ walk_map(struct msgpack_reader *r, uint32_t n, const struct value_parts *parts,
 			continue;
 		}
 		key.p = arena_memdup(r->arena, key.p, key.len);
-		pairs[kept].key = value_string(key);
-		if (!walk(r, parts->members[part].parts, &pairs[kept++].val))
+		pairs[n_selected].key = value_string(key);
+		if (!walk(r, parts->members[part].parts, &pairs[n_selected++].val))
 			return false;
 	}
 	r->depth--;
 	if (ret != NULL)
-		*ret = value_object_from(pairs, kept);
+		*ret = value_object_from(pairs, n_selected);
 	return true;
 }
 

@@ -90,10 +90,11 @@ bool pki_is_due(const struct pki *pki, int64_t wall_ns);
 bool pki_has_host(const struct pki *pki, struct str host);
 
 /* PEM texts for libraries that do their own TLS. */
-/* Returns the current texts, valid until the next reload that changes them. */
 struct pki_pem {
 	const char *ca, *cert, *key;
 };
+
+/* Returns the current texts, valid until the next reload that changes them. */
 struct pki_pem pki_pem(const struct pki *pki);
 
 /* -- Signed messages ------------------------------------------------------- */
