@@ -1,12 +1,11 @@
-# Availability before cost in business hours, cost before availability outside
-# of them: the number that the signals ask for (target tracking), but in
-# business hours never fewer than there are, and never fewer than a floor.
+# Schedule-aware scaling: target tracking that, during business hours, never scales in
+# and keeps a minimum size.
 #
-# The hours are data.thresholds.business_hours, with "min" as the floor; where
-# operators keep a calendar, its holidays are no business days, and its busy
-# days are, at all hours:
+# The hours are data.thresholds.business_hours, where "min" is the minimum. In the
+# optional document data.external.calendar, holidays are not business days, and busy
+# days count as business hours all day:
 #
-#	{"holidays": ["2025-12-25"], "busy": ["2025-11-28"]}
+#   {"holidays": ["2025-12-25"], "busy": ["2025-11-28"]}
 package business_hours
 
 import data.lib.thresholds
@@ -27,22 +26,22 @@ open if {
 	not holiday
 }
 
-wanted := max([n | some n in tracking.proposals])
+tracked := max([n | some n in tracking.proposals])
 
 floor := object.get(hours, "min", 0)
 
-desired_replicas := max([wanted, input.current_replicas, floor]) if {
+desired_replicas := max([tracked, input.current_replicas, floor]) if {
 	open
-} else := wanted
+} else := tracked
 
-reasons := tracking.reasons | kept
+reasons := tracking.reasons | limits
 
-kept contains "business hours: nothing is given back" if {
+limits contains "business hours: scale-in is blocked" if {
 	open
-	wanted < input.current_replicas
+	tracked < input.current_replicas
 }
 
-kept contains sprintf("business hours: at least %v", [floor]) if {
+limits contains sprintf("business hours: at least %v", [floor]) if {
 	open
-	wanted < floor
+	tracked < floor
 }

@@ -24,24 +24,24 @@ friday := "2025-03-14T12:00:00Z"
 
 evening := "2025-03-14T20:00:00Z"
 
-test_in_business_hours_nothing_is_given_back if desired(friday, 8, 45) == 8
+test_business_hours_block_scale_in if desired(friday, 8, 45) == 8
 
-test_in_business_hours_more_is_more if desired(friday, 8, 120) == 12
+test_business_hours_allow_scale_out if desired(friday, 8, 120) == 12
 
-test_in_business_hours_there_is_a_floor if desired(friday, 1, 5) == 3
+test_business_hours_keep_the_minimum if desired(friday, 1, 5) == 3
 
-test_in_the_evening_cost_counts if desired(evening, 8, 45) == 5
+test_evening_allows_scale_in if desired(evening, 8, 45) == 5
 
-test_in_the_evening_more_is_more_too if desired(evening, 8, 120) == 12
+test_evening_allows_scale_out if desired(evening, 8, 120) == 12
 
-test_holidays_are_no_business_days if desired("2025-05-01T12:00:00Z", 8, 45) == 5
+test_holiday_allows_scale_in if desired("2025-05-01T12:00:00Z", 8, 45) == 5
 
 test_busy_days_are_business_days_at_all_hours if desired("2025-11-29T22:30:00Z", 8, 45) == 8
 
-# Just before midnight in UTC it is the 29th already in Berlin.
-test_days_are_those_of_the_zone if desired("2025-11-28T23:30:00Z", 8, 45) == 8
+# At 23:30 UTC it is already the 29th in Berlin.
+test_calendar_uses_the_configured_time_zone if desired("2025-11-28T23:30:00Z", 8, 45) == 8
 
-test_without_a_calendar_the_hours_hold if {
+test_hours_apply_without_a_calendar if {
 	n := business_hours.desired_replicas with input as at(friday, 8, 45)
 		with data.tracked as {"*": {"request_rate": 10}}
 		with data.thresholds as office
@@ -49,7 +49,7 @@ test_without_a_calendar_the_hours_hold if {
 	n == 8
 }
 
-test_without_hours_cost_counts if {
+test_scales_in_without_configured_hours if {
 	n := business_hours.desired_replicas with input as at(friday, 8, 45)
 		with data.tracked as {"*": {"request_rate": 10}}
 		with data.thresholds as {}
@@ -57,17 +57,17 @@ test_without_hours_cost_counts if {
 	n == 5
 }
 
-test_without_signals_there_is_no_answer if {
+test_undefined_without_metrics if {
 	not business_hours.desired_replicas with input as {"deployment": "web", "current_replicas": 8, "metrics": {}, "time": friday}
 		with data.tracked as {"*": {"request_rate": 10}}
 		with data.thresholds as office
 		with data.external as {}
 }
 
-test_it_says_so if {
+test_reason_names_business_hours if {
 	reasons := business_hours.reasons with input as at(friday, 8, 45)
 		with data.tracked as {"*": {"request_rate": 10}}
 		with data.thresholds as office
 		with data.external as {}
-	"business hours: nothing is given back" in reasons
+	"business hours: scale-in is blocked" in reasons
 }

@@ -1,6 +1,6 @@
-# Whether calls to a service may go on. `open` is asked while the circuit is
-# closed and says whether to open it; `allow` is asked for a single request
-# while it is open, with the metrics as they were when it opened.
+# Opens a circuit on a high error rate or slow-call rate. `open` is evaluated while the
+# circuit is closed. `allow` is evaluated per request while it is open, with the metrics
+# from the time it opened.
 package circuit_breaker
 
 import data.lib.thresholds
@@ -15,7 +15,7 @@ failing if too_many_errors
 
 failing if too_slow
 
-# Undefined where there is no error rate: no evidence, no change.
+# Undefined without an error rate, so that missing metrics change nothing.
 open if {
 	failing
 } else := false if {
@@ -26,7 +26,7 @@ default allow := false
 
 allow if not failing
 
-# People who mend the service may call it.
+# Administrators may call the service in order to repair it.
 allow if input.request.metadata.role == "admin"
 
 deny if not allow

@@ -16,17 +16,17 @@ test_ten_percent_of_errors_open_it if {
 	circuit_breaker.open with input.metrics as {"error_rate": 0.1} with data.thresholds as {}
 }
 
-test_slow_answers_open_it if {
+test_slow_calls_open_the_circuit if {
 	circuit_breaker.open with input.metrics as {"error_rate": 0, "slow_rate": 0.5} with data.thresholds as {}
 }
 
-test_without_an_error_rate_there_is_no_answer if {
-	not has_answer({})
-	not has_answer({"request_rate": 3})
-	has_answer({"error_rate": 0})
+test_undefined_without_an_error_rate if {
+	not is_defined({})
+	not is_defined({"request_rate": 3})
+	is_defined({"error_rate": 0})
 }
 
-has_answer(metrics) if is_boolean(circuit_breaker.open) with input.metrics as metrics with data.thresholds as {}
+is_defined(metrics) if is_boolean(circuit_breaker.open) with input.metrics as metrics with data.thresholds as {}
 
 test_calls_are_allowed_while_it_works if {
 	circuit_breaker.allow with input as call({"error_rate": 0.01}, "user") with data.thresholds as {}
@@ -40,7 +40,7 @@ test_users_are_denied_when_it_fails if {
 		with data.thresholds as {}
 }
 
-test_slowness_is_a_reason_of_its_own if {
+test_slow_calls_have_their_own_reason if {
 	circuit_breaker.reason == "too_slow" with input as call({"error_rate": 0, "slow_rate": 0.9}, "user")
 		with data.thresholds as {}
 }

@@ -1,18 +1,17 @@
-# A circuit that knows whom its service depends on: data.depends says which
-# services each one requires, and which it uses but can do without.
+# A dependency-aware circuit. data.depends lists the services that each service
+# requires, and those that it uses optionally:
 #
-#	{"checkout": {"requires": ["payments"], "uses": ["reviews"]}}
+#   {"checkout": {"requires": ["payments"], "uses": ["reviews"]}}
 #
-# Operators say which services are degraded (data.external.services.degraded).
-# Where one that is required, directly or not, is among them, failures are its
-# failures: the circuit opens at half of the threshold, since calls that cannot
-# succeed only keep it down. Where one that is merely used is, the threshold is
-# doubled: that one's own circuit deals with it, and the rest still works.
+# Operators list degraded services in data.external.services.degraded. If a direct or
+# transitive requirement is degraded, the circuit opens at half the threshold, because
+# calls that cannot succeed delay its recovery. If only an optional dependency is
+# degraded, the threshold doubles, because that service's own circuit handles it.
 package dependencies
 
 import data.lib.thresholds
 
-# Who requires nothing may have no row, and is in the graph all the same.
+# A service without requirements may have no entry, but is still a node of the graph.
 names := {name | some name, _ in data.depends} | {name | some row in data.depends; some name in row.requires}
 
 edges[name] := object.get(data.depends, [name, "requires"], []) if some name in names
@@ -23,7 +22,7 @@ degraded contains name if some name in data.external.services.degraded
 
 blocking := required & degraded
 
-spared contains name if {
+degraded_optional contains name if {
 	some name in data.depends[input.service].uses
 	name in degraded
 }
@@ -31,7 +30,7 @@ spared contains name if {
 factor := 0.5 if {
 	count(blocking) > 0
 } else := 2 if {
-	count(spared) > 0
+	count(degraded_optional) > 0
 } else := 1
 
 limit(threshold) := min([1, threshold * factor])
@@ -40,15 +39,15 @@ failing if input.metrics.error_rate >= limit(thresholds.settings.circuit_error_r
 
 failing if input.metrics.slow_rate >= limit(thresholds.settings.circuit_slow_rate)
 
-# Undefined where there is no error rate: no evidence, no change.
+# Undefined without an error rate, so that missing metrics change nothing.
 open if {
 	failing
 } else := false if {
 	is_number(input.metrics.error_rate)
 }
 
-# For the applications, by way of their agents: who retries calls that cannot
-# succeed makes it worse.
+# Client settings, delivered through the agents. Retries make things worse while a
+# requirement is degraded.
 settings := {"retries": 0, "degraded": sort(blocking)} if {
 	count(blocking) > 0
 } else := {"retries": 2, "degraded": []}

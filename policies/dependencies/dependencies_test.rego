@@ -5,7 +5,7 @@ import data.dependencies
 services := {
 	"checkout": {"requires": ["payments"], "uses": ["reviews"]},
 	"payments": {"requires": ["ledger"]},
-	"ledger": {"requires": ["checkout"]}, # a circle, which ends
+	"ledger": {"requires": ["checkout"]}, # The cycle must not cause an endless loop.
 }
 
 opens(metrics, degraded) if {
@@ -22,38 +22,38 @@ stays_closed(metrics, degraded) if {
 		with data.external as {"services": {"degraded": degraded}}
 }
 
-test_if_all_is_well_the_thresholds_hold if {
+test_default_thresholds_apply_without_degraded_dependencies if {
 	opens({"error_rate": 0.1}, [])
 	stays_closed({"error_rate": 0.09}, [])
 	opens({"error_rate": 0, "slow_rate": 0.5}, ["search"])
 }
 
-test_it_opens_earlier_where_what_it_requires_is_degraded if {
+test_degraded_requirement_lowers_the_threshold if {
 	opens({"error_rate": 0.05}, ["payments"])
 	stays_closed({"error_rate": 0.04}, ["payments"])
 }
 
-test_what_is_required_by_others_counts_too if opens({"error_rate": 0.05}, ["ledger"])
+test_transitive_requirement_counts if opens({"error_rate": 0.05}, ["ledger"])
 
-test_what_has_no_row_counts_too if {
+test_requirement_without_an_entry_counts if {
 	dependencies.open with input as {"service": "shop", "metrics": {"error_rate": 0.05}}
 		with data.depends as {"shop": {"requires": ["stock"]}}
 		with data.thresholds as {}
 		with data.external as {"services": {"degraded": ["stock"]}}
 }
 
-test_it_opens_later_where_what_it_can_do_without_is_degraded if {
+test_degraded_optional_dependency_raises_the_threshold if {
 	stays_closed({"error_rate": 0.19}, ["reviews"])
 	opens({"error_rate": 0.2}, ["reviews"])
 }
 
-test_what_is_required_goes_first if opens({"error_rate": 0.05}, ["reviews", "payments"])
+test_requirement_takes_precedence if opens({"error_rate": 0.05}, ["reviews", "payments"])
 
-test_its_own_name_is_no_dependency if stays_closed({"error_rate": 0.09}, ["checkout"])
+test_service_is_not_its_own_dependency if stays_closed({"error_rate": 0.09}, ["checkout"])
 
 test_degraded_alone_opens_nothing if stays_closed({"error_rate": 0}, ["payments"])
 
-test_without_an_error_rate_there_is_no_answer if {
+test_undefined_without_an_error_rate if {
 	not opens({}, ["payments"])
 	not stays_closed({}, ["payments"])
 }
@@ -69,7 +69,7 @@ test_without_documents_the_thresholds_hold if {
 		with data.external as {}
 }
 
-test_nobody_retries_what_cannot_succeed if {
+test_degraded_requirement_disables_retries if {
 	s := dependencies.settings with input as {"service": "checkout"}
 		with data.depends as services
 		with data.external as {"services": {"degraded": ["payments"]}}

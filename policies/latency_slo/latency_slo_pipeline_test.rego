@@ -1,5 +1,4 @@
-# What the guards make of a budget that burns, tick after tick: see
-# scaling_pipeline_test.rego.
+# Tests the burn rate policy together with the guards. Requires `regent test`.
 package latency_slo_pipeline_test
 
 start := time.parse_rfc3339_ns("2025-03-15T14:30:00Z")
@@ -11,13 +10,13 @@ burning := {
 	"window": {"short": {"seconds": 60, "metrics": {"slow_rate": 0.5, "error_rate": 0}}},
 }
 
-# One tick every ten seconds.
+# Returns `n` ticks, ten seconds apart.
 ticks(n) := [{"time": start + (i * 10000000000), "input": burning} | some i in numbers.range(0, n - 1)]
 
-run(n) := answers if {
-	answers := regent.pipeline(web, ticks(n)) with data.slo as {} with data.regent as {}
+run(n) := results if {
+	results := regent.pipeline(web, ticks(n)) with data.slo as {} with data.regent as {}
 }
 
 test_a_burn_adds_half_once_a_minute if {
-	[6, 6, 6, 6, 6, 6, 9, 9, 9, 9, 9, 9, 14] == [answer.desired | some answer in run(13)]
+	[6, 6, 6, 6, 6, 6, 9, 9, 9, 9, 9, 9, 14] == [result.desired | some result in run(13)]
 }

@@ -32,7 +32,7 @@ test_a_slow_burn_needs_both_of_its_windows if {
 	desired(object.union(both(0.01), {"slow_rate_6h": 0.07}), both(0)) == 4
 }
 
-# As request(), half a minute past two, with these sizes at these minutes.
+# Returns the desired replicas at 14:00:30, after the given [time, size] history.
 later(long, short, sizes) := n if {
 	past := [{"time": sprintf("2025-03-15T%s:00Z", [at]), "desired_replicas": size} | some [at, size] in sizes]
 	known := {
@@ -44,12 +44,12 @@ later(long, short, sizes) := n if {
 		with data.slo as objectives
 }
 
-test_a_step_shows_before_the_next_one if {
+test_waits_for_the_short_window_between_steps if {
 	later(both(0.15), both(0.15), [["13:50", 3], ["14:00", 4]]) == 4
 	later(both(0.15), both(0.15), [["13:50", 3], ["13:59", 4]]) == 6
 }
 
-test_what_was_given_back_is_no_step if {
+test_scale_in_does_not_delay_scale_out if {
 	later(both(0.15), both(0.15), [["13:50", 5], ["14:00", 4]]) == 6
 }
 
@@ -59,16 +59,16 @@ test_a_slow_burn_adds_one_in_half_an_hour if {
 	later(hours, both(0), [["13:30", 4]]) == 5
 }
 
-test_where_nobody_waits_one_is_given_back if desired(both(0.001), both(0.001)) == 3
+test_low_burn_removes_one if desired(both(0.001), both(0.001)) == 3
 
-test_between_the_two_nothing_changes if desired(both(0.01), both(0.001)) == 4
+test_moderate_burn_changes_nothing if desired(both(0.01), both(0.001)) == 4
 
-test_quick_failures_are_no_success if {
+test_fast_failures_block_scale_in if {
 	desired({"slow_rate": 0, "error_rate": 0.2}, both(0)) == 4
 	desired(both(0), {"slow_rate": 0, "error_rate": 0.2}) == 4
 }
 
-test_a_spent_budget_gives_nothing_back if {
+test_spent_budget_blocks_scale_in if {
 	desired(object.union(both(0), {"slow_rate_30d": 0.011}), both(0)) == 4
 	desired(object.union(both(0), {"slow_rate_30d": 0.002}), both(0)) == 3
 }
@@ -78,7 +78,7 @@ test_without_objectives_the_default_counts if {
 	n == 6
 }
 
-test_an_objective_that_is_none_changes_nothing if {
+test_invalid_objective_changes_nothing if {
 	every objective in ["0.99", 1, 99, null] {
 		n := latency_slo.desired_replicas with input as request(both(0.001), both(0.001))
 			with data.slo as {"*": {"objective": objective}}
@@ -92,14 +92,14 @@ test_targets_have_objectives_of_their_own if {
 	n == 4
 }
 
-test_without_calls_there_is_no_answer if {
+test_undefined_without_call_metrics if {
 	not desired({"cpu_avg": 0.1}, {})
 	not latency_slo.desired_replicas with input as {"deployment": "web", "metrics": both(0)} with data.slo as objectives
 }
 
-test_a_target_that_nobody_calls_gives_one_back if desired({"request_rate": 0}, {"request_rate": 0}) == 3
+test_idle_target_removes_one if desired({"request_rate": 0}, {"request_rate": 0}) == 3
 
-test_it_says_so if {
+test_reason_gives_the_burn_rate if {
 	reasons := latency_slo.reasons with input as request(both(0.2), both(0.2)) with data.slo as objectives
-	"the budget burns 20 times too fast" in reasons
+	"the error budget burns 20 times too fast" in reasons
 }

@@ -1,19 +1,19 @@
-# The thresholds that all policies share: the built-in ones, overridden by what
-# a region's bundle puts under data.thresholds. Regions differ by data only.
+# Thresholds that all policies share. A region overrides the defaults in
+# data.thresholds, so regions differ only in their data.
 package lib.thresholds
 
 defaults := {
-	# Above these, a target needs more replicas.
+	# Above either of these, a target scales out.
 	"latency_ms": 1000,
 	"error_rate": 0.05,
-	# Below all of these, it may do with fewer. They are far enough from the
-	# ones above, so that a target does not swing between the two.
+	# Below all of these, a target may scale in. The gap to the upper thresholds
+	# prevents flapping.
 	"low_latency_ms": 400,
 	"low_error_rate": 0.01,
 	"low_cpu": 0.3,
 	"min_replicas": 1,
 	"max_replicas": 10,
-	# From these on, a circuit opens.
+	# At or above either of these, a circuit opens.
 	"circuit_error_rate": 0.1,
 	"circuit_slow_rate": 0.5,
 }
@@ -22,8 +22,8 @@ settings := object.union(defaults, data.thresholds) if {
 	is_object(data.thresholds)
 } else := defaults
 
-# Business hours are optional: {"zone": "Europe/Berlin", "from": 8, "to": 18},
-# from Monday to Friday.
+# True from Monday to Friday within the optional setting business_hours, such as
+# {"zone": "Europe/Berlin", "from": 8, "to": 18}.
 business_hours(now) if {
 	hours := settings.business_hours
 	ns := time.parse_rfc3339_ns(now)

@@ -14,11 +14,11 @@ test_data_overrides_single_thresholds if {
 	settings.error_rate == thresholds.defaults.error_rate
 }
 
-test_data_that_is_no_object_is_ignored if {
+test_non_object_data_is_ignored if {
 	thresholds.settings == thresholds.defaults with data.thresholds as 7
 }
 
-# In Berlin it is 08:30 and 17:59 then.
+# These are 08:30 and 17:59 in Berlin.
 test_business_hours_include_working_days if {
 	thresholds.business_hours("2025-03-14T07:30:00Z") with data.thresholds as office
 	thresholds.business_hours("2025-03-14T16:59:59Z") with data.thresholds as office
@@ -42,14 +42,14 @@ test_there_are_no_business_hours_unless_given if {
 	not thresholds.business_hours("2025-03-14T12:00:00Z") with data.thresholds as {}
 }
 
-# -- the data of the bundle in which this stands: a push runs these tests, too ---
+# The remaining tests validate this bundle's own data, and run when it is pushed.
 
-own := data.thresholds if {
+configured := data.thresholds if {
 	is_object(data.thresholds)
 } else := {}
 
-# A name with a letter too many would be passed over, and a number in quotes is
-# more than any other number.
+# A misspelled name would be ignored, and in Rego a string compares greater than every
+# number.
 known(name, value) if {
 	name in object.keys(thresholds.defaults)
 	is_number(value)
@@ -61,14 +61,14 @@ known("business_hours", hours) if {
 }
 
 all_known if {
-	every name, value in own {
+	every name, value in configured {
 		known(name, value)
 	}
 }
 
 test_every_threshold_of_this_bundle_is_known if all_known
 
-test_a_threshold_that_would_say_nothing_is_found if {
+test_invalid_threshold_is_detected if {
 	not all_known with data.thresholds as {"latency": 500}
 	not all_known with data.thresholds as {"latency_ms": "500"}
 	not all_known with data.thresholds as {"business_hours": {"zone": "Europe/Berln", "from": 8, "to": 18}}

@@ -1,21 +1,21 @@
-# Workers of a queue: as many as take what comes in, and what waits within a
-# time. What one worker does stands in data.queues, for all deployments ("*"),
-# for one by name, or both:
+# Scales queue workers to handle the arrival rate and drain the backlog in a given time.
 #
-#	{"*": {"drain_s": 120}, "mailer": {"rate": 5, "age_s": 600}}
+# data.queues describes one worker, for all deployments ("*") and by name:
 #
-# The depth is input.metrics.queue_depth, of a target's query or of its gauges.
-# Without it there is no proposal: what is not known is no empty queue. Workers
-# that are busy are never taken away, however little waits: queue_busy says how
-# many messages are being worked on, or else the workers' processors tell.
+#   {"*": {"drain_s": 120}, "mailer": {"rate": 5, "age_s": 600}}
+#
+# input.metrics.queue_depth comes from a Prometheus query or a gauge. Without it there
+# is no proposal, because an unknown depth is not an empty queue. Busy workers are never
+# removed. They are counted by queue_busy (messages in progress), or else estimated from
+# CPU utilization.
 package queue_depth
 
 defaults := {
-	"rate": 1, # messages a second by one worker
-	"drain_s": 60, # in which what waits should be done
-	"age_s": 300, # older messages ask for more workers
-	"low": 0.8, # nothing is taken away above this share of the workers
-	"idle_cpu": 0.1, # processor load of workers that have nothing to do
+	"rate": 1, # Messages per second per worker.
+	"drain_s": 60, # Time in which to drain the backlog.
+	"age_s": 300, # Older messages add workers.
+	"low": 0.8, # No scale-in above this share of the workers.
+	"idle_cpu": 0.1, # CPU utilization of an idle worker.
 }
 
 queues := data.queues if {
@@ -24,46 +24,45 @@ queues := data.queues if {
 
 all := object.union(defaults, object.get(queues, "*", {}))
 
-want := object.union(all, object.get(queues, input.deployment, {}))
+config := object.union(all, object.get(queues, input.deployment, {}))
 
 now := input.current_replicas
 
-# What is below zero is not known: many who export a gauge say -1 then.
+# Negative values are dropped, because many exporters use -1 for "unknown".
 metrics := {name: value | some name, value in input.metrics; is_number(value); value >= 0}
 
-# What comes in each second. Workers that keep up do just that much; those that
-# do not do less, and the rest waits and is counted there.
+# Messages arriving per second. The processing rate is a substitute, because any
+# shortfall shows up in the depth.
 arrivals := metrics.queue_in_rate if {
 	is_number(metrics.queue_in_rate)
 } else := object.get(metrics, "request_rate", 0)
 
-needed := ceil((arrivals + (metrics.queue_depth / want.drain_s)) / want.rate)
+needed := ceil((arrivals + (metrics.queue_depth / config.drain_s)) / config.rate)
 
-# A few less would be right within the error of the figures, and are kept.
+# Keeps the current count if `n` is only slightly lower.
 steady(n) := now if {
 	n <= now
-	n >= now * want.low
+	n >= now * config.low
 } else := n
 
-# How many are in the middle of something. One message each, for nobody knows
-# which worker has several.
+# The number of busy workers, assuming one message per worker.
 busy := now if {
-	input.metrics.queue_busy < 0 # nobody knows
+	input.metrics.queue_busy < 0 # Unknown.
 } else := min([now, ceil(metrics.queue_busy)]) if {
 	is_number(metrics.queue_busy)
 } else := now if {
-	# More is done than messages come: they take long, and any worker may
-	# have one.
-	metrics.cpu_avg > want.idle_cpu
-	now * metrics.cpu_avg > 2 * (arrivals / want.rate)
+	# CPU use exceeds what the message rate explains. Messages are long-running, and
+	# any worker may be processing one.
+	metrics.cpu_avg > config.idle_cpu
+	now * metrics.cpu_avg > 2 * (arrivals / config.rate)
 } else := ceil(now * metrics.cpu_avg) if {
-	metrics.cpu_avg > want.idle_cpu
+	metrics.cpu_avg > config.idle_cpu
 } else := 0
 
 proposals["depth"] := max([steady(needed), busy]) if is_number(now)
 
-# Old messages say that the figures are too good: one more, up to twice what the
-# depth asks for. More would not help where one message cannot be done at all.
+# Old messages mean that the estimates are optimistic, so add one worker, up to twice
+# what the depth requires. The cap protects against a poison message.
 proposals["age"] := now + 1 if {
 	old
 	now < 2 * max([1, needed])
@@ -71,10 +70,10 @@ proposals["age"] := now + 1 if {
 	old
 }
 
-old if metrics.queue_age_s > want.age_s
+old if metrics.queue_age_s > config.age_s
 
-reasons contains sprintf("%v wait, %v come in each second", [metrics.queue_depth, arrivals])
+reasons contains sprintf("%v messages queued, %v arriving per second", [round(metrics.queue_depth), round(arrivals * 10) / 10])
 
 reasons contains sprintf("%v workers are busy", [busy]) if busy > needed
 
-reasons contains sprintf("the oldest waits for %v s", [metrics.queue_age_s]) if old
+reasons contains sprintf("the oldest message is %v s old", [round(metrics.queue_age_s)]) if old

@@ -10,14 +10,14 @@ proposals(metrics) := p if {
 	p := queue_depth.proposals with input as request("resizer", metrics) with data.queues as queues
 }
 
-test_what_waits_is_done_in_time if proposals({"queue_depth": 200}) == {"depth": 10}
+test_backlog_is_drained_in_time if proposals({"queue_depth": 200}) == {"depth": 10}
 
-test_what_comes_in_is_added if {
+test_arrival_rate_adds_workers if {
 	proposals({"queue_depth": 100, "queue_in_rate": 6}) == {"depth": 8}
 	proposals({"queue_depth": 100, "request_rate": 6}) == {"depth": 8}
 }
 
-test_arrivals_come_before_what_is_done if {
+test_arrival_rate_takes_precedence_over_processing_rate if {
 	proposals({"queue_depth": 0, "queue_in_rate": 10, "request_rate": 100}) == {"depth": 5}
 }
 
@@ -25,11 +25,11 @@ test_workers_that_keep_up_are_kept if proposals({"queue_depth": 0, "request_rate
 
 test_a_little_less_changes_nothing if proposals({"queue_depth": 70}) == {"depth": 4}
 
-test_much_less_gives_workers_back if proposals({"queue_depth": 25}) == {"depth": 2}
+test_small_backlog_removes_workers if proposals({"queue_depth": 25}) == {"depth": 2}
 
-test_an_empty_queue_needs_nobody if proposals({"queue_depth": 0, "request_rate": 0}) == {"depth": 0}
+test_empty_queue_needs_no_workers if proposals({"queue_depth": 0, "request_rate": 0}) == {"depth": 0}
 
-test_nobody_works_yet if {
+test_scales_from_zero if {
 	p := queue_depth.proposals with input as {
 		"deployment": "resizer",
 		"current_replicas": 0,
@@ -39,34 +39,34 @@ test_nobody_works_yet if {
 	p == {"depth": 1}
 }
 
-test_busy_workers_are_never_too_many if {
+test_busy_workers_are_kept if {
 	proposals({"queue_depth": 0, "queue_busy": 3}) == {"depth": 3}
 	proposals({"queue_depth": 0, "queue_busy": 40}) == {"depth": 4}
 	proposals({"queue_depth": 0, "queue_busy": -1}) == {"depth": 4}
 	proposals({"queue_depth": 200, "queue_busy": 4}) == {"depth": 10}
 }
 
-# Without that gauge their processors tell: what ends accounts for the load, or
-# it is of messages that take long.
-test_processors_at_work_are_busy_workers if {
+# Without queue_busy, CPU use that the message rate does not explain indicates
+# long-running messages.
+test_cpu_use_indicates_busy_workers if {
 	proposals({"queue_depth": 0, "cpu_avg": 0.5}) == {"depth": 4}
 	proposals({"queue_depth": 0, "cpu_avg": 0.05}) == {"depth": 0}
 	proposals({"queue_depth": 0, "request_rate": 2, "cpu_avg": 0.4}) == {"depth": 2}
 }
 
-test_an_unknown_depth_is_no_empty_queue if {
+test_unknown_depth_gives_no_proposal if {
 	proposals({"queue_depth": -1, "request_rate": 0}) == {}
 	proposals({"request_rate": 0}) == {}
 	proposals({}) == {}
 }
 
-test_old_messages_ask_for_one_more if {
+test_old_messages_add_one if {
 	proposals({"queue_depth": 70, "queue_age_s": 301}) == {"depth": 4, "age": 5}
 	proposals({"queue_depth": 70, "queue_age_s": 300}) == {"depth": 4}
 }
 
-# One that cannot be done is old for ever.
-test_a_message_that_nobody_can_do_needs_no_more_and_more if {
+# A poison message stays old forever.
+test_poison_message_does_not_scale_out_forever if {
 	proposals({"queue_depth": 1, "queue_age_s": 9000}) == {"depth": 1, "age": 4}
 	proposals({"queue_age_s": 9000}) == {"age": 4}
 }
@@ -76,10 +76,10 @@ test_queues_differ_by_data if {
 	p == {"depth": 10}
 }
 
-test_it_says_so if {
+test_reasons_give_depth_and_age if {
 	reasons := queue_depth.reasons with input as request("resizer", {"queue_depth": 9, "queue_in_rate": 2, "queue_age_s": 400})
 		with data.queues as queues
-	reasons == {"9 wait, 2 come in each second", "the oldest waits for 400 s"}
+	reasons == {"9 messages queued, 2 arriving per second", "the oldest message is 400 s old"}
 }
 
 test_without_data_the_defaults_decide if {

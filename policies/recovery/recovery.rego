@@ -1,9 +1,8 @@
-# Recovery in steps. The machine lets probes through, and then growing shares of
-# the calls; whom it turns away meanwhile is asked here, and passes by what the
-# call is worth: the longer the circuit is half open, the more of them.
+# Priority-based recovery. While the circuit is half-open, requests that the breaker
+# would reject are admitted by priority, and more priorities are admitted over time.
 #
-# The steps stand in data.steps; a request says its `metadata.priority`, where 0
-# is the most important. While the circuit is open nobody passes.
+# data.steps lists the steps. A request gives its `metadata.priority`, where 0 is the
+# most important. No request is admitted while the circuit is open.
 package recovery
 
 import data.circuit_breaker

@@ -1,6 +1,5 @@
-# Recovery in steps: probes, then 5, 25 and 50 % of the calls, then all; calls
-# that fail on the way open the circuit again. For `regent test`: see
-# circuit_breaker/circuit_breaker_pipeline_test.rego.
+# Tests the recovery ramp: probes, then 5%, 25% and 50% of the calls, then all. Failures
+# during the ramp reopen the circuit. Requires `regent test`.
 package recovery_pipeline_test
 
 import data.lib.thresholds
@@ -11,61 +10,61 @@ payments := {"kind": "circuit", "entry": "recovery", "settings": {"jitter": 0, "
 
 failing := {"input": {"metrics": {"error_rate": 0.5}}}
 
-# What is let through goes well.
-mending := {"input": {"metrics": {"error_rate": 0}}, "probes": {"ok": 5}}
+# All admitted calls succeed.
+recovering := {"input": {"metrics": {"error_rate": 0}}, "probes": {"ok": 5}}
 
 repeat(n, item) := [item | some _ in numbers.range(1, n)]
 
-run(items) := answers if {
+run(items) := results if {
 	timed := [object.union({"time": start + (i * 1000000000)}, item) | some i, item in items]
-	answers := regent.pipeline(payments, timed) with data.thresholds as thresholds.defaults with data.regent as {}
+	results := regent.pipeline(payments, timed) with data.thresholds as thresholds.defaults with data.regent as {}
 }
 
-# The states and shares as they follow each other, without repetitions.
-phase(answer) := sprintf("half_open %d %%", [answer.share]) if {
-	answer.share
-} else := answer.state
+# Names a tick's state and admitted share.
+phase(result) := sprintf("half_open %d %%", [result.share]) if {
+	result.share
+} else := result.state
 
-phases(answers) := [phase(answer) |
-	some i, answer in answers
-	not same_as_before(answers, i)
+phases(results) := [phase(result) |
+	some i, result in results
+	not same_as_before(results, i)
 ]
 
-same_as_before(answers, i) if phase(answers[i]) == phase(answers[i - 1])
+same_as_before(results, i) if phase(results[i]) == phase(results[i - 1])
 
-test_it_comes_back_in_steps if {
-	answers := run(array.concat([failing], repeat(30, mending)))
-	phases(answers) == [
+test_ramp_admits_growing_shares if {
+	results := run(array.concat([failing], repeat(30, recovering)))
+	phases(results) == [
 		"open", "half_open", "half_open 5 %", "half_open 25 %", "half_open 50 %",
 		"closed",
 	]
 }
 
-# Each step lasts five seconds and lets more through than the one before.
+# Each step lasts five seconds.
 test_each_step_lets_more_through if {
-	answers := run(array.concat([failing], repeat(30, mending)))
-	[10, 10, 41, 83] == [answers[i].permits | some i in [5, 6, 11, 16]]
+	results := run(array.concat([failing], repeat(30, recovering)))
+	[10, 10, 41, 83] == [results[i].permits | some i in [5, 6, 11, 16]]
 }
 
-test_calls_that_fail_on_the_way_open_it_for_longer if {
+test_failure_during_the_ramp_reopens_for_longer if {
 	relapse := {"input": {}, "probes": {"failed": 5}}
-	answers := run(array.concat(array.concat([failing], repeat(12, mending)), [relapse]))
-	answers[12].share == 25
-	answers[13].state == "open"
-	answers[13].opens == 2
-	answers[13].open_until == "2025-03-15T14:30:23Z"
+	results := run(array.concat(array.concat([failing], repeat(12, recovering)), [relapse]))
+	results[12].share == 25
+	results[13].state == "open"
+	results[13].opens == 2
+	results[13].open_until == "2025-03-15T14:30:23Z"
 }
 
-# Nobody calls on the way up: the steps pass by themselves.
+# A step without calls ends when its time is up.
 test_an_idle_step_passes if {
 	idle := {"input": {"window": {"samples": 0}}}
-	answers := run(array.concat(array.concat([failing], repeat(6, mending)), repeat(20, idle)))
-	answers[6].share == 5
-	answers[count(answers) - 1].state == "closed"
+	results := run(array.concat(array.concat([failing], repeat(6, recovering)), repeat(20, idle)))
+	results[6].share == 5
+	results[count(results) - 1].state == "closed"
 }
 
 test_without_evidence_it_never_opens if {
-	every answer in run(repeat(30, {"input": {"window": {"samples": 3}}})) {
-		answer.state == "closed"
+	every result in run(repeat(30, {"input": {"window": {"samples": 3}}})) {
+		result.state == "closed"
 	}
 }

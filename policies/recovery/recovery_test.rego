@@ -13,20 +13,20 @@ passes(state, seconds, metadata) if {
 	recovery.allow with input as call(state, seconds, metadata) with data.steps as null
 }
 
-test_nobody_passes_while_it_is_open if not passes("open", 30, {"priority": 0})
+test_open_circuit_admits_nothing if not passes("open", 30, {"priority": 0})
 
-test_what_matters_most_passes_first if {
+test_highest_priority_is_admitted_first if {
 	not passes("half_open", 4, {"priority": 0})
 	passes("half_open", 5, {"priority": 0})
 	not passes("half_open", 5, {"priority": 1})
 }
 
-test_others_follow if {
+test_lower_priority_is_admitted_later if {
 	passes("half_open", 10, {"priority": 1})
 	not passes("half_open", 59, {"priority": 2})
 }
 
-test_who_says_no_priority_waits if {
+test_request_without_priority_is_rejected if {
 	not passes("half_open", 59, {})
 	not passes("half_open", 59, {"priority": null})
 }
@@ -41,7 +41,7 @@ test_it_opens_as_any_circuit_does if {
 	not recovery.open with input as {"metrics": {}} with data.thresholds as {}
 }
 
-test_it_says_why if {
+test_reason_depends_on_the_state if {
 	recovery.reason == "recovering" with input as call("half_open", 1, {}) with data.thresholds as {}
 	recovery.reason == "error_rate_too_high" with input as call("open", 1, {}) with data.thresholds as {}
 }

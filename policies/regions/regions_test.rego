@@ -1,5 +1,5 @@
-# The regions' data under the policies, all loaded together as
-# data.regions.<region>; not a part of any region's bundle.
+# Tests the policies with each region's data, loaded as data.regions.REGION. This file
+# is not part of any bundle.
 package regions_test
 
 import data.circuit_breaker

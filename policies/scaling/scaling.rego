@@ -1,11 +1,11 @@
-# How many replicas a target should have: one more when it is slow or fails,
-# one less when it is calm or nobody calls, never outside of the region's limits.
-# With no metrics there is no opinion, and the number stays as it is.
+# Step scaling on latency and errors: one more replica if the target is slow or failing,
+# and one fewer if it is lightly loaded or idle, within the region's limits. Without
+# metrics the result is undefined, and the size does not change.
 package scaling
 
 import data.lib.thresholds
 
-# What is below zero is not known: many who export a gauge say -1 then.
+# Negative values are dropped, because many exporters use -1 for "unknown".
 metrics := {name: value | some name, value in input.metrics; is_number(value); value >= 0}
 
 limits := thresholds.settings
@@ -18,38 +18,38 @@ overloaded if high_latency
 
 overloaded if high_errors
 
-# All signals must say so. The processor's load is optional: a target that does
-# not report it is judged by the others.
-calm if {
+# Every metric must be low. CPU utilization is optional.
+low_load if {
 	metrics.p99_latency_ms < limits.low_latency_ms
 	metrics.error_rate < limits.low_error_rate
 	not busy
 }
 
-# Agents report, and say that nobody calls: there is no latency to be low.
-calm if {
+# An idle target has no latency, but its agents report a request rate of 0.
+low_load if {
 	metrics.request_rate == 0
 	not metrics.p99_latency_ms
 	not metrics.error_rate
 	not denied
-	not waited_for
+	not has_backlog
 	not busy
 }
 
-# Who works on messages is called by nobody (policies/queue_depth decides better).
-waited_for if metrics.queue_depth > 0
+# A queue worker receives no calls, so a backlog means that it is not idle.
+# policies/queue_depth handles queues properly.
+has_backlog if metrics.queue_depth > 0
 
 denied if metrics.rejected_rate > 0
 
 busy if metrics.cpu_avg >= limits.low_cpu
 
-# During business hours availability comes before cost: nothing is taken away.
+# Scale-in is blocked during business hours.
 may_scale_in if not thresholds.business_hours(input.time)
 
 proposed := input.current_replicas + 1 if {
 	overloaded
 } else := input.current_replicas - 1 if {
-	calm
+	low_load
 	may_scale_in
 } else := input.current_replicas if {
 	metrics.p99_latency_ms
@@ -60,19 +60,21 @@ proposed := input.current_replicas + 1 if {
 
 desired_replicas := max([limits.min_replicas, min([limits.max_replicas, proposed])])
 
-reasons contains sprintf("p99 latency %v ms is above %v ms", [metrics.p99_latency_ms, limits.latency_ms]) if high_latency
+reasons contains sprintf("p99 latency %v ms is above %v ms", [ceil(metrics.p99_latency_ms), limits.latency_ms]) if high_latency
 
-reasons contains sprintf("error rate %v is above %v", [metrics.error_rate, limits.error_rate]) if high_errors
+reasons contains sprintf("error rate %v%% is above %v%%", [percent(metrics.error_rate), percent(limits.error_rate)]) if high_errors
+
+percent(ratio) := round(ratio * 1000) / 10
 
 reasons contains "latency, errors and load are low" if {
-	calm
+	low_load
 	metrics.p99_latency_ms
 	may_scale_in
 	proposed < input.current_replicas
 }
 
-reasons contains "nobody calls" if {
-	calm
+reasons contains "the target receives no calls" if {
+	low_load
 	not metrics.p99_latency_ms
 }
 

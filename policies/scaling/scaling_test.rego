@@ -2,7 +2,7 @@ package scaling_test
 
 import data.scaling
 
-# A target that has nothing to complain about; `metrics` changes that.
+# Returns the input of a target with moderate load, overridden by `metrics`.
 request(replicas, metrics) := {
 	"region": "eu",
 	"namespace": "production",
@@ -16,7 +16,7 @@ desired(replicas, metrics) := n if {
 	n := scaling.desired_replicas with input as request(replicas, metrics) with data.thresholds as {}
 }
 
-calm := {"p99_latency_ms": 100, "error_rate": 0, "cpu_avg": 0.1}
+low_load := {"p99_latency_ms": 100, "error_rate": 0, "cpu_avg": 0.1}
 
 test_a_quiet_target_keeps_its_replicas if desired(3, {}) == 3
 
@@ -28,18 +28,18 @@ test_both_add_one_only if desired(3, {"p99_latency_ms": 1200, "error_rate": 0.06
 
 test_the_threshold_itself_is_not_high if desired(3, {"p99_latency_ms": 1000, "error_rate": 0.05}) == 3
 
-test_ten_is_the_most if desired(10, {"p99_latency_ms": 1200}) == 10
+test_does_not_exceed_max_replicas if desired(10, {"p99_latency_ms": 1200}) == 10
 
 test_more_than_ten_come_down_to_ten if desired(14, {}) == 10
 
-test_a_calm_target_gives_one_back if desired(3, calm) == 2
+test_low_load_removes_one if desired(3, low_load) == 2
 
-test_one_is_the_least if desired(1, calm) == 1
+test_does_not_go_below_min_replicas if desired(1, low_load) == 1
 
 test_one_signal_that_is_not_low_keeps_the_replicas if {
-	desired(3, object.union(calm, {"p99_latency_ms": 500})) == 3
-	desired(3, object.union(calm, {"error_rate": 0.02})) == 3
-	desired(3, object.union(calm, {"cpu_avg": 0.3})) == 3
+	desired(3, object.union(low_load, {"p99_latency_ms": 500})) == 3
+	desired(3, object.union(low_load, {"error_rate": 0.02})) == 3
+	desired(3, object.union(low_load, {"cpu_avg": 0.3})) == 3
 }
 
 test_a_target_without_cpu_load_can_be_calm if {
@@ -51,14 +51,14 @@ test_a_target_without_cpu_load_can_be_calm if {
 		with data.thresholds as {}
 }
 
-test_without_metrics_there_is_no_answer if {
+test_undefined_without_metrics if {
 	not scaling.desired_replicas with input as {"current_replicas": 3} with data.thresholds as {}
 	not scaling.desired_replicas with input as {"current_replicas": 3, "metrics": {"error_rate": 0}}
 		with data.thresholds as {}
 }
 
-# Agents say so; what is missing says nothing.
-test_a_target_that_nobody_calls_gives_one_back if {
+# Agents must report a rate of 0; an absent metric is not evidence.
+test_idle_target_removes_one if {
 	2 == scaling.desired_replicas with input as {
 		"current_replicas": 3,
 		"metrics": {"request_rate": 0, "cpu_avg": 0.1},
@@ -78,21 +78,27 @@ test_errors_alone_are_enough_to_add if {
 		with data.thresholds as {}
 }
 
-test_business_hours_take_nothing_away if {
+test_business_hours_block_scale_in if {
 	office := {"business_hours": {"zone": "Europe/Berlin", "from": 8, "to": 18}}
-	friday := object.union(request(3, calm), {"time": "2025-03-14T12:00:00Z"})
+	friday := object.union(request(3, low_load), {"time": "2025-03-14T12:00:00Z"})
 	3 == scaling.desired_replicas with input as friday with data.thresholds as office
-	2 == scaling.desired_replicas with input as request(3, calm) with data.thresholds as office
+	2 == scaling.desired_replicas with input as request(3, low_load) with data.thresholds as office
 }
 
 test_reasons_name_signal_and_threshold if {
 	{"p99 latency 1200 ms is above 1000 ms"} == scaling.reasons with input as request(3, {"p99_latency_ms": 1200})
 		with data.thresholds as {}
-	{"error rate 0.06 is above 0.05"} == scaling.reasons with input as request(3, {"error_rate": 0.06})
+	{"error rate 6% is above 5%"} == scaling.reasons with input as request(3, {"error_rate": 0.06})
 		with data.thresholds as {}
-	{"latency, errors and load are low"} == scaling.reasons with input as request(3, calm)
+	{"latency, errors and load are low"} == scaling.reasons with input as request(3, low_load)
 		with data.thresholds as {}
 	set() == scaling.reasons with input as request(3, {}) with data.thresholds as {}
+}
+
+test_reasons_round_their_numbers if {
+	metrics := {"p99_latency_ms": 1234.56789012345, "error_rate": 1 / 3}
+	reasons := scaling.reasons with input as request(3, metrics) with data.thresholds as {}
+	reasons == {"p99 latency 1235 ms is above 1000 ms", "error rate 33.3% is above 5%"}
 }
 
 test_reasons_name_the_limit if {
@@ -100,7 +106,7 @@ test_reasons_name_the_limit if {
 	"limited to 10 replicas" in reasons
 }
 
-test_a_full_queue_is_no_calm if {
+test_backlog_blocks_scale_in if {
 	every depth, replicas in {0: 2, 9: 3} {
 		worker := {"current_replicas": 3, "metrics": {"request_rate": 0, "queue_depth": depth}, "time": "2025-03-15T14:30:00Z"}
 		replicas == scaling.desired_replicas with input as worker with data.thresholds as {}

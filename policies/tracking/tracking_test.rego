@@ -19,14 +19,14 @@ test_each_signal_proposes_for_itself if {
 	proposals(4, {"request_rate": 80, "cpu_avg": 0.3}) == {"request_rate": 8, "cpu": 3}
 }
 
-test_what_is_absent_proposes_nothing if proposals(4, {"request_rate": 40}) == {"request_rate": 4}
+test_absent_metric_gives_no_proposal if proposals(4, {"request_rate": 40}) == {"request_rate": 4}
 
-# A circuit that keeps a crowd out does not keep the target small.
+# A circuit that rejects calls must not keep the target small.
 test_calls_that_were_denied_count if {
 	proposals(4, {"request_rate": 20, "rejected_rate": 0.75}) == {"request_rate": 8}
 }
 
-test_where_all_are_denied_nobody_knows_how_many if proposals(4, {"request_rate": 0, "rejected_rate": 1}) == {}
+test_no_proposal_if_all_calls_are_rejected if proposals(4, {"request_rate": 0, "rejected_rate": 1}) == {}
 
 test_near_the_target_nothing_changes if {
 	every rate in [37, 40, 48] {
@@ -38,11 +38,11 @@ test_above_the_high_bound_it_grows_to_the_target if proposals(4, {"request_rate"
 
 test_below_the_low_bound_it_shrinks_with_room_to_spare if proposals(4, {"request_rate": 18}) == {"request_rate": 2}
 
-test_a_slow_target_keeps_what_it_has if {
+test_slow_target_keeps_its_replicas if {
 	proposals(4, {"request_rate": 10, "p99_latency_ms": 3000}) == {"request_rate": 2, "latency": 4}
 }
 
-test_it_says_so if {
+test_reason_gives_the_latency if {
 	some reason in tracking.reasons with input as request(4, {"p99_latency_ms": 3000}) with data.tracked as targets
 	reason == "p99 latency 3000 ms is above 1000 ms"
 }
@@ -53,7 +53,7 @@ test_other_targets_have_the_common_values if {
 	p == {"cpu": 4}
 }
 
-test_without_data_there_is_no_opinion if {
+test_no_proposal_without_configuration if {
 	p := tracking.proposals with input as request(2, {"request_rate": 80, "cpu_avg": 0.9}) with data.tracked as {}
 	p == {}
 }

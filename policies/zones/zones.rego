@@ -1,26 +1,27 @@
-# A service in several zones, one of which may fail. data.zoned says what the
-# whole service needs, and each zone's share of the calls:
+# Zone failover for a multi-zone service. data.zoned gives the total replicas and each
+# zone's share of the calls:
 #
-#	{"payments": {"replicas": 12, "shares": {"a": 0.5, "b": 0.3, "c": 0.2}}}
+#   {"payments": {"replicas": 12, "shares": {"a": 0.5, "b": 0.3, "c": 0.2}}}
 #
-# Each zone has a circuit (SERVICE-ZONE, with `service` and `zone`) that opens
-# by the shared thresholds, and the service may have one without a zone, which
-# one lost zone must not open. Each zone has a target that depends on the other
-# zones' circuits (the labels `service` and `zone`, `depends_on`): what remains
-# grows to carry what is lost before it comes.
+# Each zone has a circuit named SERVICE-ZONE, with `service` and `zone`, that opens at
+# the shared thresholds. An optional circuit without a zone does not open for the loss
+# of one zone. Each zone's target has the labels `service` and `zone`, and the other
+# zones' circuits in `depends_on`. When a zone fails, the others scale out before its
+# traffic arrives.
 package zones
 
 import data.lib.thresholds
 import data.tracking
 
-# A target's `service` would make the calls of all zones its own; labels do not.
+# A label is preferred, because a target's `service` would give it the calls of all
+# zones.
 name_of_service := object.get(input, ["labels", "service"], object.get(input, "service", ""))
 
 service := data.zoned[name_of_service]
 
-# -- circuits -----------------------------------------------------------------
+# Circuits
 
-# The most that one zone can make fail by itself.
+# The highest failure rate that the loss of one zone can cause.
 lost_by_one := 0 if {
 	input.zone
 } else := max([share | some share in service.shares]) if {
@@ -33,7 +34,7 @@ failing if input.metrics.error_rate >= limit(thresholds.settings.circuit_error_r
 
 failing if input.metrics.slow_rate >= limit(thresholds.settings.circuit_slow_rate)
 
-# Undefined where there is no error rate: no evidence, no change.
+# Undefined without an error rate, so that missing metrics change nothing.
 open if {
 	failing
 } else := false if {
@@ -51,7 +52,7 @@ reason := "zone_failing" if {
 	not allow
 }
 
-# -- scaling ------------------------------------------------------------------
+# Scaling
 
 lost contains zone if {
 	some zone, _ in service.shares
@@ -60,7 +61,8 @@ lost contains zone if {
 
 remaining := 1 - sum([service.shares[zone] | some zone in lost])
 
-# Of the whole, and not of what there is: asked again, it answers the same.
+# The proposal derives from the total, not the current size, so repeating it does not
+# compound.
 proposals["zones"] := ceil((service.replicas * service.shares[input.labels.zone]) / remaining) if {
 	count(lost) > 0
 	remaining > 0
@@ -68,6 +70,6 @@ proposals["zones"] := ceil((service.replicas * service.shares[input.labels.zone]
 
 proposals[name] := n if some name, n in tracking.proposals
 
-reasons contains sprintf("zone %v is lost", [zone]) if some zone in lost
+reasons contains sprintf("zone %v is unavailable", [zone]) if some zone in lost
 
 reasons contains text if some text in tracking.reasons

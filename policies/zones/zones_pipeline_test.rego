@@ -1,6 +1,5 @@
-# One zone fails: its circuit opens, those of the other zones and of the whole
-# service do not; and it closes again by itself. For `regent test`: see
-# circuit_breaker/circuit_breaker_pipeline_test.rego.
+# Tests that a failed zone opens only its own circuit, which later closes again.
+# Requires `regent test`.
 package zones_pipeline_test
 
 import data.lib.thresholds
@@ -18,18 +17,18 @@ base := {
 
 of_zone(zone) := object.union(base, {"zone": zone})
 
-run(circuit, items) := answers if {
+run(circuit, items) := results if {
 	timed := [object.union({"time": start + (i * 1000000000)}, item) | some i, item in items]
-	answers := regent.pipeline(circuit, timed) with data.thresholds as thresholds.defaults
+	results := regent.pipeline(circuit, timed) with data.thresholds as thresholds.defaults
 		with data.regent as {}
 		with data.zoned as zoned
 }
 
-states(answers) := [answer.state | some answer in answers]
+states(results) := [result.state | some result in results]
 
 repeat(n, item) := [item | some _ in numbers.range(1, n)]
 
-# All calls of zone a fail, which are half of the service's.
+# All calls in zone a fail, which is half of the service's calls.
 zone_a := {"input": {"metrics": {"error_rate": 1}}}
 
 others := {"input": {"metrics": {"error_rate": 0}}}
@@ -40,7 +39,7 @@ test_the_zone_that_fails_opens if {
 	["open"] == states(run(of_zone("a"), [zone_a]))
 }
 
-test_the_others_stay if {
+test_other_zones_stay_closed if {
 	every state in states(run(of_zone("b"), repeat(30, others))) {
 		state == "closed"
 	}
@@ -53,30 +52,30 @@ test_a_lost_zone_does_not_open_the_service if {
 	["open"] == states(run(base, [{"input": {"metrics": {"error_rate": 0.6}}}]))
 }
 
-# Agents of the zone vote; the sick one of five does not decide.
-test_one_agent_is_not_the_zone if {
+# The zone's agents vote, and one failing agent of five is no quorum.
+test_one_failing_agent_does_not_open_the_zone if {
 	sick := {"input": {}, "agents": {name: {"requests": 50, "errors": errors} |
 		some name, errors in {"a1": 50, "a2": 0, "a3": 0, "a4": 0, "a5": 0}
 	}}
-	every answer in run(of_zone("a"), repeat(30, sick)) {
-		answer.state == "closed"
-		answer.held == "quorum"
+	every result in run(of_zone("a"), repeat(30, sick)) {
+		result.state == "closed"
+		result.held == "quorum"
 	}
 }
 
-test_it_is_tried_again_and_closes if {
+test_probes_close_the_zone if {
 	probed := {"input": {}, "probes": {"ok": 5}}
-	answers := run(of_zone("a"), array.concat(repeat(6, zone_a), [probed, others]))
-	["half_open", "closed", "closed"] == array.slice(states(answers), 5, 8)
+	results := run(of_zone("a"), array.concat(repeat(6, zone_a), [probed, others]))
+	["half_open", "closed", "closed"] == array.slice(states(results), 5, 8)
 }
 
-test_a_zone_that_says_nothing_keeps_its_state if {
+test_zone_without_reports_keeps_its_state if {
 	silent := {"input": {"window": {"samples": 0, "coverage": 0}}}
 	every state in states(run(of_zone("a"), repeat(30, silent))) {
 		state == "closed"
 	}
-	answers := run(of_zone("a"), array.concat([zone_a], repeat(60, silent)))
-	every state in array.slice(states(answers), 5, 61) {
+	results := run(of_zone("a"), array.concat([zone_a], repeat(60, silent)))
+	every state in array.slice(states(results), 5, 61) {
 		state == "half_open"
 	}
 }

@@ -7,8 +7,8 @@ zoned := {
 	"single": {"replicas": 4, "shares": {"a": 1}},
 }
 
-opens(circuit) := answer if {
-	answer := zones.open with input as circuit with data.zoned as zoned with data.thresholds as {}
+opens(circuit) := result if {
+	result := zones.open with input as circuit with data.zoned as zoned with data.thresholds as {}
 }
 
 test_a_zones_circuit_opens_by_the_thresholds if {
@@ -33,11 +33,11 @@ test_with_one_zone_or_none_the_thresholds_hold if {
 	opens({"service": "other", "metrics": {"error_rate": 0.09}}) == false
 }
 
-has_answer(metrics) if opens({"service": "payments", "zone": "a", "metrics": metrics}) in {true, false}
+is_defined(metrics) if opens({"service": "payments", "zone": "a", "metrics": metrics}) in {true, false}
 
-test_without_an_error_rate_there_is_no_answer if {
-	not has_answer({})
-	has_answer({"error_rate": 0})
+test_undefined_without_an_error_rate if {
+	not is_defined({})
+	is_defined({"error_rate": 0})
 }
 
 target(zone, states, metrics) := {
@@ -54,26 +54,26 @@ proposals(zone, states, metrics) := p if {
 		with data.tracked as {"*": {"request_rate": 10}}
 }
 
-test_what_remains_carries_what_is_lost if {
+test_remaining_zones_take_over_the_lost_share if {
 	proposals("b", {"a": "open", "c": "closed"}, {}) == {"zones": 6}
 	proposals("b", {"a": "open", "c": "half_open"}, {}) == {"zones": 12}
 	proposals("a", {"b": "open", "c": "closed"}, {}) == {"zones": 8}
 }
 
-test_with_all_zones_there_is_only_the_load if {
+test_only_load_proposes_while_all_zones_are_healthy if {
 	proposals("b", {"a": "closed", "c": "closed"}, {"request_rate": 40}) == {"request_rate": 4}
 	proposals("b", {}, {}) == {}
 }
 
-test_the_load_proposes_beside_it if {
+test_load_and_failover_both_propose if {
 	proposals("b", {"a": "open"}, {"request_rate": 90}) == {"zones": 6, "request_rate": 9}
 }
 
-test_with_no_zone_left_nobody_is_to_carry_it if {
+test_no_proposal_if_all_zones_are_lost if {
 	proposals("b", {"a": "open", "b": "open", "c": "open"}, {}) == {}
 }
 
-test_it_says_which_zone_is_lost if {
+test_reason_names_the_lost_zone if {
 	reasons := zones.reasons with input as target("b", {"a": "open"}, {}) with data.zoned as zoned
-	reasons == {"zone a is lost"}
+	reasons == {"zone a is unavailable"}
 }
