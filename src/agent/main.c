@@ -8,14 +8,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "agent/internal.h"
-#include "regent/version.h"
+#include "agent/agent.h"
+#include "agent/sync/sync.h"
 
 enum { STATUS_OK = 0, STATUS_FAILED = 1, STATUS_USAGE = 2 };
-enum {
-	CLOSING_ROUNDS = 4, /* of the loop: what is closed is freed */
-	EXIT_S = 1, /* for exit() to come to its end */
-};
+enum { EXIT_TIMEOUT_S = 1 };
 
 static void
 leave(int number)
@@ -35,52 +32,16 @@ complain(const struct diag *diag, int status)
 	return status;
 }
 
-static void
-stop(void *data)
-{
-	agent_stop(data);
-}
-
-static void
-tell(const struct agent *agent)
-{
-	const struct agent_config *config = agent->config;
-
-	log_info("regent-agent " REGENT_VERSION ", %s in region %s, %zu "
-	    "controllers, http %s%s%s", config->id, config->region,
-	    agent->n_urls, config->http_address,
-	    config->socket[0] == '\0' ? "" : ", socket ", config->socket);
-}
-
-/* A program of the operator may still run: the process does not wait for it, so
- * the loop is not run to its end but only as long as closing takes. */
 static int
 run(const struct agent_config *config)
 {
-	static struct agent agent; /* one, until the process ends */
 	struct diag diag = { 0 };
-	unsigned rounds = CLOSING_ROUNDS;
-	enum err e;
 
-	MUST(uv_loop_init(&agent.loop) == 0);
-	e = agent_open(&agent, config, &diag);
-	if (e != OK) {
-		agent_close(&agent);
+	if (agent_run(config, &diag) != OK)
 		return complain(&diag, STATUS_FAILED);
-	}
-	agent.signals = daemon_signals_new(&agent.loop, stop, &agent);
-	tell(&agent);
-	net_loop_prompt();
-	daemon_notify("READY=1");
-	IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_DEFAULT));
-	agent_close(&agent);
-	daemon_signals_free(agent.signals);
-	while (rounds-- > 0)
-		IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_NOWAIT));
-	log_info("stopped");
-	/* A thread that nng lost (net/sp/client.c) must not hold up the end. */
+	/* A thread that nng leaked (see net/sp/client.c) must not block exit(). */
 	IGNORE_RESULT(signal(SIGALRM, leave));
-	IGNORE_RESULT(alarm(EXIT_S));
+	IGNORE_RESULT(alarm(EXIT_TIMEOUT_S));
 	return STATUS_OK;
 }
 
@@ -113,7 +74,7 @@ main(int argc, char **argv)
 	IGNORE_RESULT(log_format_parse(config.log_format, &format));
 	mem_settle();
 	log_init("regent-agent", format, config.verbose ? LOG_DEBUG : LOG_INFO);
-	status = enrol_first(arena, &config, &diag) == OK ?
+	status = agent_enroll(arena, &config, &diag) == OK ?
 	    run(&config) :
 	    complain(&diag, STATUS_FAILED);
 out:

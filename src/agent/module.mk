@@ -1,51 +1,84 @@
 noinst_LTLIBRARIES += src/agent/libagent.la
 src_agent_libagent_la_SOURCES = \
+	src/agent/actuator/actuator.c \
+	src/agent/actuator/actuator.h \
+	src/agent/actuator/backend.c \
 	src/agent/actuator/drift.c \
 	src/agent/actuator/drift.h \
 	src/agent/actuator/exec_hook.c \
 	src/agent/actuator/exec_hook.h \
+	src/agent/actuator/internal.h \
+	src/agent/actuator/journal.c \
 	src/agent/actuator/kubernetes_client.c \
 	src/agent/actuator/kubernetes_client.h \
 	src/agent/actuator/kubernetes_scale.c \
 	src/agent/actuator/kubernetes_scale.h \
+	src/agent/actuator/observer.c \
 	src/agent/actuator/reconciler.c \
 	src/agent/agent.c \
+	src/agent/agent.h \
+	src/agent/api/api.c \
+	src/agent/api/api.h \
+	src/agent/api/internal.h \
 	src/agent/api/opa_api.c \
-	src/agent/api/opa_api.h \
 	src/agent/api/request_policy.c \
 	src/agent/api/response.c \
+	src/agent/api/response.h \
 	src/agent/breaker/admission.c \
+	src/agent/breaker/breakers.c \
+	src/agent/breaker/breakers.h \
 	src/agent/breaker/inflight.c \
+	src/agent/breaker/internal.h \
 	src/agent/breaker/local_breaker.c \
 	src/agent/breaker/local_policy.c \
 	src/agent/breaker/mode.c \
 	src/agent/breaker/shm_publisher.c \
 	src/agent/config/config.c \
+	src/agent/config/config.h \
 	src/agent/envoy/access_log.c \
 	src/agent/envoy/access_log.h \
+	src/agent/envoy/envoy.c \
+	src/agent/envoy/envoy.h \
 	src/agent/envoy/ext_authz.c \
 	src/agent/envoy/ext_authz.h \
 	src/agent/envoy/ext_authz_policy.c \
 	src/agent/envoy/ext_authz_proto.c \
+	src/agent/envoy/internal.h \
 	src/agent/envoy/rtds.c \
 	src/agent/envoy/rtds.h \
 	src/agent/ingest/collectors.c \
+	src/agent/ingest/ingest.c \
+	src/agent/ingest/ingest.h \
+	src/agent/ingest/internal.h \
 	src/agent/ingest/push_api.c \
 	src/agent/ingest/push_api.h \
-	src/agent/internal.h \
+	src/agent/runtime/runtime.c \
+	src/agent/runtime/runtime.h \
 	src/agent/server/grpc.c \
 	src/agent/server/http.c \
+	src/agent/server/internal.h \
+	src/agent/server/listeners.c \
+	src/agent/server/listeners.h \
+	src/agent/state/agent_state.c \
+	src/agent/state/agent_state.h \
 	src/agent/state/buckets.c \
 	src/agent/state/buckets.h \
 	src/agent/state/bundle_cache.c \
 	src/agent/state/bundle_cache.h \
 	src/agent/state/connectivity.c \
+	src/agent/state/connectivity.h \
 	src/agent/state/state_cache.c \
 	src/agent/state/state_cache.h \
+	src/agent/state/state_file.c \
+	src/agent/state/state_file.h \
 	src/agent/sync/enrollment.c \
+	src/agent/sync/internal.h \
 	src/agent/sync/reporter.c \
 	src/agent/sync/rpc_client.c \
-	src/agent/sync/subscription.c
+	src/agent/sync/rpc_client.h \
+	src/agent/sync/subscription.c \
+	src/agent/sync/sync.c \
+	src/agent/sync/sync.h
 
 sbin_PROGRAMS += regent-agent
 regent_agent_SOURCES = src/agent/main.c

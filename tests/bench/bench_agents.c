@@ -12,33 +12,25 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "agent/internal.h"
+#include "agent/agent.h"
 
 enum {
 	COUNT_MAX = 5000,
-	LOOK_MS = 500, /* how often each says where it is */
 	ASK_US = 20000, /* and how often these are asked */
 	STACK = 512 << 10, /* of an agent's thread */
 };
 
 struct one {
-	struct agent agent;
 	struct agent_config config;
-	struct arena *arena; /* of one look */
-	struct net_timer *timer;
 	atomic_ullong revision; /* that it is caught up to; 0 = it is not */
 };
 
 static void
-look(void *data)
+on_progress(void *arg, uint64_t revision)
 {
-	struct one *one = data;
-	struct value status = feed_status(&one->agent, one->arena);
-	bool in_sync = wire_get(status, "in_sync").tag == VALUE_TRUE;
+	struct one *one = arg;
 
-	atomic_store(&one->revision,
-	    in_sync ? copy_revision(one->agent.copy) : 0);
-	arena_reset(one->arena);
+	atomic_store(&one->revision, revision);
 }
 
 static void *
@@ -47,16 +39,11 @@ run(void *data)
 	struct one *one = data;
 	struct diag diag = { 0 };
 
-	MUST(uv_loop_init(&one->agent.loop) == 0);
-	if (agent_open(&one->agent, &one->config, &diag) != OK) {
+	if (agent_run_embedded(&one->config, on_progress, one, &diag) != OK) {
 		fprintf(stderr, "bench_agents: %s: %s\n", one->config.id,
 		    diag.text);
 		_exit(1);
 	}
-	one->arena = arena_new();
-	one->timer = net_timer_new(&one->agent.loop, look, one);
-	net_timer_start(one->timer, LOOK_MS, LOOK_MS);
-	IGNORE_RESULT(uv_run(&one->agent.loop, UV_RUN_DEFAULT));
 	return NULL;
 }
 

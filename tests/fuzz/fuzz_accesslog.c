@@ -15,14 +15,14 @@ must(bool holds)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct accesslog_entry entry;
+	struct access_log_entry entry;
 	const struct outcome *outcome = &entry.outcome;
 
-	if (!accesslog_read(str_from((const char *)data, size), &entry))
+	if (!access_log_decode_entry(str_from((const char *)data, size), &entry))
 		return 0;
 	must(outcome->error + outcome->rejected + outcome->neutral <= 1);
 	must(outcome->duration_ms == -1 || (outcome->duration_ms >= 0 &&
 	    outcome->duration_ms <= OUTCOME_DURATION_MAX_MS));
-	must(entry.asked.len <= size && entry.tag.len <= size);
+	must(entry.checked_circuit.len <= size && entry.tag.len <= size);
 	return 0;
 }

@@ -25,13 +25,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct str name, error;
 	struct value input;
 
-	if (runtime_read(message, &name, &error))
+	if (rtds_decode_request(message, &name, &error))
 		must(name.len <= size && error.len <= MAX(size, 32));
-	if (envoy_read(message, &request, &diag) != OK)
+	if (ext_authz_decode_request(message, &request, &diag) != OK)
 		must(diag.text[0] != '\0');
 	diag = (struct diag){ 0 };
-	if (opa_envoy_input(arena, envoy_attributes(arena, message), &input,
-	    &diag) != OK) {
+	if (opa_envoy_input(arena, ext_authz_decode_attributes(arena, message),
+		&input, &diag) != OK) {
 		must(diag.text[0] != '\0');
 	} else {
 		value_to_json(input, JSON_COMPACT, &out);
@@ -41,7 +41,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	/* As an answer it is what a policy made of the request. */
 	if (value_from_json(arena, message, NULL, &input, NULL) == OK &&
 	    opa_envoy_answer(arena, input, &ruling, &diag) == OK) {
-		envoy_write(&ruling, &out);
+		ext_authz_encode_response(&ruling, &out);
 		must(out.len != 0);
 	}
 	buf_fini(&out);

@@ -22,48 +22,67 @@ must(bool holds)
 
 /* The reader of the other side must take what was counted. */
 static void
-check_buckets(struct agent *agent, struct arena *arena)
+check_buckets(struct buckets *buckets, struct arena *arena)
 {
 	struct signal_report report;
 	struct diag diag = { 0 };
 	struct value fields = wire_object(arena, (struct wire_field[]){
 	    { "agent", value_string_c("a1") }, { "epoch", value_int(1) },
 	    { "seq", value_int(1) },
-	    { "buckets", outcomes_close(agent->outcomes, arena, 11) },
+	    { "buckets", buckets_flush(buckets, arena, 11) },
 	    { NULL, VALUE_UNDEF } });
 
 	must(signal_report_parse(arena, fields, &report, &diag) == OK);
 }
 
+static void
+post_body(struct agent_ingest *ingest, const struct agent_state *state,
+    struct str body)
+{
+	struct arena *arena = arena_new();
+	struct diag diag = { 0 };
+	struct value v;
+
+	must(value_from_json(arena, str_from_c(rows), NULL, &v, &diag) == OK);
+	must(state_cache_apply_catch_up(agent_state_cache(state), STR("c0ffee"),
+		 1, 2, true, v, &diag) == STATE_CACHE_APPLIED);
+	if (push_api_handle_outcomes(ingest, arena, body, 10 * NS_PER_S, &v,
+		&diag) == OK)
+		check_buckets(agent_state_buckets(state), arena);
+	if (push_api_handle_signals(ingest, arena, body, 10 * NS_PER_S, &v,
+		&diag) == OK)
+		check_buckets(agent_state_buckets(state), arena);
+	arena_free(arena);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const struct agent_config config = { .id = "a1",
-		.region = "eu", .directory = "", .on_loss = "hold" };
-	struct agent agent = { .config = &config, .synced = true };
-	struct str body = str_from((const char *)data, size);
-	struct arena *arena = arena_new();
-	struct value v;
+	static const struct agent_config config = { .id = "a1", .region = "eu",
+		.directory = "", .on_loss = "hold", .silence_ms = 600000 };
+	uv_loop_t loop;
+	struct agent_runtime runtime = { &loop, &config, metrics_new() };
+	struct agent_state *state;
+	struct breakers *breakers;
+	struct actuator *actuator;
+	struct agent_ingest *ingest;
 	struct diag diag = { 0 };
 
-	agent.outcomes = outcomes_new();
-	agent.metrics = metrics_new();
-	must(copy_open("", "eu", &agent.copy, &diag) == OK);
-	must(value_from_json(arena, str_from_c(rows), NULL, &v, &diag) == OK);
-	must(copy_catch_up(agent.copy, STR("c0ffee"), 1, 2, true, v, &diag) ==
-	    COPY_TAKEN);
-	if (intake_outcomes(&agent, arena, body, 10 * NS_PER_S, &v, &diag) ==
-	    OK)
-		check_buckets(&agent, arena);
-	/* Replicas are the actuator's, which is not here. */
-	if (str_find(body, STR("replicas"), 0) < 0 &&
-	    str_find(body, STR("\\u"), 0) < 0 &&
-	    intake_signals(&agent, arena, body, 10 * NS_PER_S, &v, &diag) == OK)
-		check_buckets(&agent, arena);
-	gate_free(&agent);
-	copy_close(agent.copy);
-	outcomes_free(agent.outcomes);
-	metrics_free(agent.metrics);
-	arena_free(arena);
+	must(uv_loop_init(&loop) == 0);
+	must(agent_state_open(&runtime, &state, &diag) == OK);
+	must(breakers_open(&runtime, state, &breakers, &diag) == OK);
+	must(actuator_open(&runtime, state, &actuator, &diag) == OK);
+	must(agent_ingest_open(&runtime, state, breakers, actuator, &ingest,
+	    &diag) == OK);
+	agent_state_mark_synced(state);
+	post_body(ingest, state, str_from((const char *)data, size));
+
+	agent_ingest_close(ingest);
+	actuator_close(actuator);
+	breakers_close(breakers);
+	agent_state_close(state);
+	metrics_free(runtime.metrics);
+	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
+	must(uv_loop_close(&loop) == 0);
 	return 0;
 }

@@ -23,18 +23,18 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct buf path = { 0 }, patch = { 0 };
 	struct diag why = { 0 };
 	struct workload workload;
-	enum workload_next next = WORKLOAD_ASK;
+	enum workload_step next = WORKLOAD_CONTINUE;
 	unsigned n = 0;
 
 	if (size < 2)
 		return 0;
 	must(workload_init(&workload, data[0] % (WORKLOAD_OBSERVE + 1),
 	    STR("eu/shop/deployment/web"), 3, &why) == OK);
-	for (; next == WORKLOAD_ASK; n++) {
+	for (; next == WORKLOAD_CONTINUE; n++) {
 		buf_clear(&path);
 		buf_clear(&patch);
-		must(workload_ask(&workload, &path, &patch) != NULL);
-		next = workload_take(&workload,
+		must(workload_next_request(&workload, &path, &patch) != NULL);
+		next = workload_handle_response(&workload,
 		    statuses[(data[1] >> (2 * n)) % ARRAY_LEN(statuses)],
 		    str_from((const char *)data + 2, size - 2), &why);
 		must(n < REQUESTS_MAX);

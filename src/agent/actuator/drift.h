@@ -12,26 +12,26 @@
 #include "base/base.h"
 
 enum {
-	LEVEL_AWAY_S = 15, /* longer than a replica that is exchanged is gone */
-	LEVEL_RETRY_FIRST_MS = 1000,
-	LEVEL_RETRY_DOUBLINGS = 6, /* then a minute */
-	LEVEL_RETRY_LAST_MS = 60000,
+	DRIFT_GRACE_S = 15, /* longer than a replica that is exchanged is gone */
+	DRIFT_BACKOFF_MIN_MS = 1000,
+	DRIFT_BACKOFF_DOUBLINGS = 6, /* then a minute */
+	DRIFT_BACKOFF_MAX_MS = 60000,
 };
 
-struct level { /* since the hook ran last */
-	uint64_t nearest; /* to the number, so far */
+struct drift { /* since the hook ran last */
+	uint64_t min_distance; /* to the number, so far */
 	int64_t since_ns; /* it has been so near, or there, without a break */
-	bool settled; /* it was there */
-	unsigned again; /* runs that were due for this number */
+	bool converged; /* it was there */
+	unsigned corrections; /* runs that were due for this number */
 };
 
 /* The hook ended well, or `settled`: somebody else's did long ago. */
-void level_begin(struct level *level, bool settled, int64_t now_ns);
+void drift_reset(struct drift *level, bool settled, int64_t now_ns);
 /* So many are there. True where it is there for the first time. */
-bool level_see(struct level *level, uint64_t observed, uint64_t wanted,
+bool drift_observe(struct drift *level, uint64_t observed, uint64_t wanted,
     int64_t progress_s, int64_t now_ns);
 /* Must the hook run again? */
-bool level_is_lost(const struct level *level, int64_t progress_s,
+bool drift_needs_correction(const struct drift *level, int64_t progress_s,
     int64_t now_ns);
 /* The time to wait after so many runs in vain. */
-int64_t level_retry_ms(unsigned runs);
+int64_t drift_backoff_ms(unsigned runs);

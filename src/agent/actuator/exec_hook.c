@@ -9,6 +9,7 @@
  * must not hold the run open. The callback comes after all handles are
  * closed, so that the owner may free everything in it. */
 #include "agent/actuator/exec_hook.h"
+#include "agent/actuator/actuator.h"
 
 #include <assert.h>
 #include <fcntl.h>
@@ -20,7 +21,6 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "agent/ingest/push_api.h"
 
 enum {
 	HOOK_LINGER_MS = 200,
@@ -268,7 +268,7 @@ hook_result_text(const struct hook_result *result, char text[HOOK_TEXT_MAX])
 }
 
 enum err
-hook_counted(struct arena *arena, struct str output, struct wire_counted *ret,
+hook_parse_counts(struct arena *arena, struct str output, struct wire_counted *ret,
     struct diag *diag)
 {
 	static const struct wire_spec fields[] = { WIRE_COUNTED(WIRE_SPEC) };
@@ -284,10 +284,10 @@ hook_counted(struct arena *arena, struct str output, struct wire_counted *ret,
 	if (e != OK)
 		return e;
 	wire_counted_read(v, &printed);
-	if (printed.replicas > INTAKE_REPLICAS_MAX || (printed.ready !=
-	    ACTUATOR_UNSAID && printed.ready > INTAKE_REPLICAS_MAX))
+	if (printed.replicas > ACTUATOR_REPLICAS_MAX || (printed.ready !=
+	    ACTUATOR_READY_UNKNOWN && printed.ready > ACTUATOR_REPLICAS_MAX))
 		return err_set(diag, ERR_INVAL, "a number is above %d",
-		    INTAKE_REPLICAS_MAX);
+		    ACTUATOR_REPLICAS_MAX);
 	*ret = printed;
 	return OK;
 }

@@ -31,7 +31,7 @@ enum { HOOK_TEXT_MAX = 128 };
 const char *hook_result_text(const struct hook_result *result,
     char text[HOOK_TEXT_MAX]);
 /* What an observer printed. */
-MUST_CHECK enum err hook_counted(struct arena *arena, struct str output,
+MUST_CHECK enum err hook_parse_counts(struct arena *arena, struct str output,
     struct wire_counted *ret, struct diag *diag);
 
 /* Called once, on the loop. The result's bytes live until it returns. */

@@ -9,7 +9,7 @@
 
 #include "net/http/http.h"
 
-struct kube {
+struct kube_client {
 	struct http_client *client;
 	struct buf url; /* without a path */
 	const char *token_file, *ca_file; /* the latter NULL = the system's */
@@ -17,7 +17,7 @@ struct kube {
 };
 
 struct asked { /* one run */
-	struct kube *kube;
+	struct kube_client *kube;
 	struct asked *prev, *next;
 	struct kube_run run;
 	char *key;
@@ -64,7 +64,7 @@ static void on_reply(void *owner, const struct http_reply *reply);
 static enum err
 asked_send(struct asked *asked, struct diag *diag)
 {
-	const struct kube *kube = asked->kube;
+	const struct kube_client *kube = asked->kube;
 	struct buf url = { 0 }, patch = { 0 }, token = { 0 };
 	int64_t left_ms = (asked->end_ns - clock_mono_ns()) / NS_PER_MS;
 	struct http_ask ask = {
@@ -80,7 +80,7 @@ asked_send(struct asked *asked, struct diag *diag)
 	    http_bearer(kube->token_file, &token, diag);
 
 	buf_add_str(&url, buf_str(&kube->url));
-	ask.method = workload_ask(&asked->workload, &url, &patch);
+	ask.method = workload_next_request(&asked->workload, &url, &patch);
 	ask.url = buf_cstr(&url);
 	ask.body = buf_str(&patch);
 	ask.headers = headers;
@@ -102,7 +102,7 @@ static void
 on_reply(void *owner, const struct http_reply *reply)
 {
 	struct asked *asked = owner;
-	enum workload_next next = WORKLOAD_FAILED;
+	enum workload_step next = WORKLOAD_FAILED;
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX];
 	struct diag why = { 0 };
 
@@ -115,16 +115,17 @@ on_reply(void *owner, const struct http_reply *reply)
 		IGNORE_RESULT(err_set(&why, reply->e, "the API server at %s: %s",
 		    buf_cstr(&asked->kube->url), reply->text));
 	else
-		next = workload_take(&asked->workload, reply->status,
+		next = workload_handle_response(&asked->workload, reply->status,
 		    reply->body, &why);
-	if (next == WORKLOAD_ASK && asked_send(asked, &why) == OK)
+	if (next == WORKLOAD_CONTINUE && asked_send(asked, &why) == OK)
 		return;
 	diag_format(&why, text, sizeof(text));
 	asked_end(asked, next == WORKLOAD_DONE ? OK : ERR_DENIED, text);
 }
 
 enum err
-kube_start(struct kube *kube, const struct kube_run *run, struct diag *diag)
+kube_client_start(struct kube_client *kube, const struct kube_run *run,
+    struct diag *diag)
 {
 	struct asked *asked = mem_zalloc(sizeof(*asked));
 	enum err e;
@@ -168,14 +169,14 @@ on_tried(void *owner, const struct hook_result *result)
 }
 
 void
-kube_try(struct kube *kube, const char *key)
+kube_client_check_access(struct kube_client *kube, const char *key)
 {
-	struct kube_run run = { .job = WORKLOAD_TRY, .key = key,
+	struct kube_run run = { .job = WORKLOAD_DRY_RUN, .key = key,
 		.timeout_ms = HTTP_TIMEOUT_MS, .fn = on_tried,
 		.owner = mem_memdup0(key, strlen(key)) };
 	struct diag diag = { 0 };
 
-	if (kube_start(kube, &run, &diag) == OK)
+	if (kube_client_start(kube, &run, &diag) == OK)
 		return;
 	log_refused(key, diag.text);
 	mem_free(run.owner);
@@ -184,7 +185,8 @@ kube_try(struct kube *kube, const char *key)
 /* -- the server ------------------------------------------------------------ */
 
 static enum err
-find_url(const struct kube_config *config, struct buf *url, struct diag *diag)
+find_url(const struct kube_client_config *config, struct buf *url,
+    struct diag *diag)
 {
 	const char *host = getenv("KUBERNETES_SERVICE_HOST");
 	const char *port = getenv("KUBERNETES_SERVICE_PORT");
@@ -209,11 +211,11 @@ find_url(const struct kube_config *config, struct buf *url, struct diag *diag)
 }
 
 enum err
-kube_open(uv_loop_t *loop, const struct kube_config *config, struct kube **ret,
-    struct diag *diag)
+kube_client_open(uv_loop_t *loop, const struct kube_client_config *config,
+    struct kube_client **ret, struct diag *diag)
 {
 	struct buf url = { 0 };
-	struct kube *kube;
+	struct kube_client *kube;
 	enum err e = find_url(config, &url, diag);
 
 	if (e != OK) {
@@ -230,7 +232,7 @@ kube_open(uv_loop_t *loop, const struct kube_config *config, struct kube **ret,
 }
 
 void
-kube_close(struct kube *kube)
+kube_client_close(struct kube_client *kube)
 {
 	if (kube == NULL)
 		return;

@@ -7,20 +7,19 @@
 #include "agent/actuator/exec_hook.h"
 #include "agent/actuator/kubernetes_scale.h"
 
-#define KUBE_FILES "/var/run/secrets/kubernetes.io/serviceaccount/"
+struct kube_client;
 
-struct kube;
-
-struct kube_config { /* borrowed */
+struct kube_client_config { /* borrowed */
 	const char *url; /* "" = as a pod is told by its environment */
 	const char *token_file, *ca_file; /* "" = none; the system's authorities */
 };
 
 /* ERR_INVAL: there is no such server, or the token would travel in the clear. */
-MUST_CHECK enum err kube_open(uv_loop_t *loop, const struct kube_config *config,
-    struct kube **ret, struct diag *diag);
+MUST_CHECK enum err kube_client_open(uv_loop_t *loop,
+    const struct kube_client_config *config, struct kube_client **ret,
+    struct diag *diag);
 /* Runs end with ERR_CANCELLED. NULL is fine. */
-void kube_close(struct kube *kube);
+void kube_client_close(struct kube_client *kube);
 
 struct kube_run {
 	enum workload_job job;
@@ -36,8 +35,8 @@ struct kube_run {
 };
 /* ERR_INVAL: the key names no workload, or there is no token. No callback comes
  * then. */
-MUST_CHECK enum err kube_start(struct kube *kube, const struct kube_run *run,
-    struct diag *diag);
+MUST_CHECK enum err kube_client_start(struct kube_client *kube,
+    const struct kube_run *run, struct diag *diag);
 /* Says in the log whether the target could be set, and if not, which rule of a role
  * is missing. */
-void kube_try(struct kube *kube, const char *key);
+void kube_client_check_access(struct kube_client *kube, const char *key);

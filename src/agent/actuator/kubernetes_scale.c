@@ -93,7 +93,7 @@ write_patch(const struct workload *workload, struct buf *out)
 }
 
 const char *
-workload_ask(const struct workload *workload, struct buf *path,
+workload_next_request(const struct workload *workload, struct buf *path,
     struct buf *patch)
 {
 	buf_printf(path, "/apis/apps/v1/namespaces/" STR_FMT "/%s/" STR_FMT
@@ -102,7 +102,7 @@ workload_ask(const struct workload *workload, struct buf *path,
 	if (!workload->patching)
 		return "GET";
 	buf_add_c(path, "?fieldManager=regent-agent");
-	if (workload->job == WORKLOAD_TRY)
+	if (workload->job == WORKLOAD_DRY_RUN)
 		buf_add_c(path, "&dryRun=All");
 	write_patch(workload, patch);
 	return "PATCH";
@@ -200,7 +200,7 @@ explain(const struct workload *workload, unsigned status, struct str body,
 		    subresource(workload), verb);
 	if (failure.message.len != 0)
 		buf_printf(&text, ": " STR_FMT, (int)MIN(failure.message.len,
-		    (size_t)WORKLOAD_SAID_MAX), failure.message.p);
+		    (size_t)WORKLOAD_MESSAGE_MAX), failure.message.p);
 	IGNORE_RESULT(err_set(why, ERR_DENIED, "%s", buf_cstr(&text)));
 	buf_fini(&text);
 	arena_free(arena);
@@ -213,17 +213,17 @@ is_passing(unsigned status)
 	return status == 409 || status == 422 || status >= 500;
 }
 
-enum workload_next
-workload_take(struct workload *workload, unsigned status, struct str body,
-    struct diag *why)
+enum workload_step
+workload_handle_response(struct workload *workload, unsigned status,
+    struct str body, struct diag *why)
 {
 	struct diag diag = { 0 };
 
 	if (status != 200) {
-		if (is_passing(status) && !workload->again) {
-			workload->again = true;
+		if (is_passing(status) && !workload->retried) {
+			workload->retried = true;
 			workload->patching = false;
-			return WORKLOAD_ASK;
+			return WORKLOAD_CONTINUE;
 		}
 		explain(workload, status, body, why);
 		return WORKLOAD_FAILED;
@@ -240,5 +240,5 @@ workload_take(struct workload *workload, unsigned status, struct str body,
 	    WORKLOAD_SET && workload->replicas == workload->desired))
 		return WORKLOAD_DONE;
 	workload->patching = true;
-	return WORKLOAD_ASK;
+	return WORKLOAD_CONTINUE;
 }

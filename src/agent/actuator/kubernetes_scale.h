@@ -14,12 +14,12 @@
 enum {
 	WORKLOAD_REPLY_MAX = 2 << 20, /* bytes; etcd takes objects of 1.5 MiB */
 	WORKLOAD_DEPTH_MAX = 100, /* of an answer's JSON */
-	WORKLOAD_SAID_MAX = 500, /* bytes kept of what the server explains */
+	WORKLOAD_MESSAGE_MAX = 500, /* bytes kept of what the server explains */
 };
 
 enum workload_job {
 	WORKLOAD_SET, /* to `desired` */
-	WORKLOAD_TRY, /* may it be set? Changes nothing */
+	WORKLOAD_DRY_RUN, /* may it be set? Changes nothing */
 	WORKLOAD_OBSERVE,
 };
 
@@ -29,7 +29,7 @@ struct workload { /* one job */
 	struct str namespace, name; /* of the key */
 	const char *resource; /* "deployments" */
 	bool patching; /* the size was read: */
-	bool again; /* it is the second time */
+	bool retried; /* it is the second time */
 	uint64_t replicas, ready; /* as the last answer had them */
 };
 
@@ -40,12 +40,12 @@ MUST_CHECK enum err workload_init(struct workload *workload,
 
 /* What is asked next: appends the path with its query, and the JSON patch, if it is
  * one. Returns the method. */
-const char *workload_ask(const struct workload *workload, struct buf *path,
+const char *workload_next_request(const struct workload *workload, struct buf *path,
     struct buf *patch);
 
-enum workload_next { WORKLOAD_ASK, WORKLOAD_DONE, WORKLOAD_FAILED };
+enum workload_step { WORKLOAD_CONTINUE, WORKLOAD_DONE, WORKLOAD_FAILED };
 
 /* Takes the answer with this status. For WORKLOAD_FAILED `why` says what went wrong,
  * and names the rule that a role lacks. */
-enum workload_next workload_take(struct workload *workload, unsigned status,
-    struct str body, struct diag *why);
+enum workload_step workload_handle_response(struct workload *workload,
+    unsigned status, struct str body, struct diag *why);

@@ -4,10 +4,8 @@
  * What is served follows the policy when the next one asks. It is the active bundle's
  * and the operators' documents, so that whoever would write is refused as where a bundle
  * owns all of data. */
-#include "agent/api/opa_api.h"
+#include "agent/api/internal.h"
 
-#include "agent/ingest/push_api.h"
-#include "agent/state/bundle_cache.h"
 #include "base/resource_limits.h"
 
 enum {
@@ -15,18 +13,18 @@ enum {
 	REST_MEMORY_MAX = 64 << 20, /* bytes of one evaluation */
 };
 
-struct rest {
+struct opa_service {
 	struct opa *opa;
 	struct opa_server *server;
 	struct ledger *ledger; /* NULL = decisions are not logged */
-	const struct compiled *served; /* NULL = none yet */
+	const struct compiled_bundle *served; /* NULL = none yet */
 };
 
 /* What is released is so by any thread. */
 static void
 release_policy(void *compiled)
 {
-	compiled_unref(compiled);
+	compiled_bundle_unref(compiled);
 }
 
 static void
@@ -37,12 +35,12 @@ release_arena(void *arena)
 
 /* Before there is a policy nothing is defined, and the API's health says why. */
 static struct opa_parts
-nothing(const struct agent *agent)
+nothing(const struct agent_api *api)
 {
 	const struct bundle none = { .revision = "" };
 	struct arena *arena = arena_new();
-	struct opa_parts parts = opa_bundle_parts(arena, agent->config->region,
-	    &none);
+	struct opa_parts parts = opa_bundle_parts(arena,
+	    api->runtime->config->region, &none);
 
 	parts.waits = true;
 	parts.release = release_arena;
@@ -51,84 +49,86 @@ nothing(const struct agent *agent)
 }
 
 static void
-renew(struct agent *agent)
+renew(struct agent_api *api)
 {
-	struct compiled *now = policy_now(agent);
-	struct opa_parts parts = now == NULL ? nothing(agent) : now->rest;
+	struct compiled_bundle *now = bundle_cache_current(api->bundles);
+	struct opa_parts parts = now == NULL ? nothing(api) : now->opa_parts;
 	struct rego_errors errors = { .arena = arena_new() };
 
 	if (now != NULL) {
 		parts.release = release_policy;
-		parts.owner = compiled_ref(now);
+		parts.owner = compiled_bundle_ref(now);
 	}
-	MUST(opa_load(agent->rest->opa, &parts, &errors) == OK);
+	MUST(opa_load(api->opa_service->opa, &parts, &errors) == OK);
 	arena_free(errors.arena);
-	agent->rest->served = now;
+	api->opa_service->served = now;
 }
 
 static void
 count(void *owner, const struct http_answer *answer)
 {
-	answer_count(owner, answer);
+	struct agent_api *api = owner;
+
+	agent_response_count(api->runtime->metrics, answer);
 }
 
 static struct opa *
-opa_now(struct agent *agent)
+opa_now(struct agent_api *api)
 {
-	if (agent->rest->served != policy_now(agent))
-		renew(agent);
-	return agent->rest->opa;
+	if (api->opa_service->served != bundle_cache_current(api->bundles))
+		renew(api);
+	return api->opa_service->opa;
 }
 
 struct opa *
-rest_logged(struct agent *agent)
+agent_opa_decision_logger(struct agent_api *api)
 {
-	return agent->rest == NULL || agent->rest->ledger == NULL ? NULL : opa_now(agent);
+	return api->opa_service == NULL || api->opa_service->ledger == NULL ?
+	    NULL :
+	    opa_now(api);
 }
 
 void
-rest_serve(void *owner, const struct http_request *request,
+agent_opa_handle_request(struct agent_api *api, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct agent *agent = owner;
-
-	opa_serve(agent->rest->server, opa_now(agent), STR(""), request, answer);
+	opa_serve(api->opa_service->server, opa_now(api), STR(""), request, answer);
 }
 
 enum err
-rest_open(struct agent *agent, struct diag *diag)
+agent_opa_open(struct agent_api *api, struct diag *diag)
 {
 	struct opa_config config = { .version = REGO_V1,
 		.limits = { .fuel = PIPELINE_FUEL, .memory = REST_MEMORY_MAX },
 		.body_max = HTTP_BODY_MAX,
 		.query_max = LIMIT_QUERY_BYTES,
 		.decision_ids = true,
-		.authorizes = agent->config->authorization,
+		.authorizes = api->runtime->config->authorization,
 		.identifies = true,
-		.log = { .id = agent->config->id,
-		    .region = agent->config->region } };
-	struct ledger_config log = agent->config->log;
-	struct rest *rest = mem_zalloc(sizeof(*rest));
+		.log = { .id = api->runtime->config->id,
+		    .region = api->runtime->config->region } };
+	struct ledger_config log = api->runtime->config->log;
+	struct opa_service *rest = mem_zalloc(sizeof(*rest));
 	enum err e;
 
-	agent->rest = rest;
-	log.directory = agent->config->directory;
-	log.metrics = agent->metrics;
-	e = ledger_new(&agent->loop, &log, &rest->ledger, diag);
+	api->opa_service = rest;
+	log.directory = api->runtime->config->directory;
+	log.metrics = api->runtime->metrics;
+	e = ledger_new(api->runtime->loop, &log, &rest->ledger, diag);
 	if (e != OK)
 		return e;
 	config.log.ledger = rest->ledger;
 	rest->opa = opa_new(&config);
-	rest->server = opa_server_new(&agent->loop, REST_THREADS,
-	    &(struct opa_owner){ .count = count, .owner = agent });
-	renew(agent);
+	rest->server = opa_server_new(api->runtime->loop, REST_THREADS,
+	    &(struct opa_owner){ .count = count, .owner = api });
+	renew(api);
 	return OK;
 }
 
 void
-rest_close(struct agent *agent)
+agent_opa_close(struct agent_api *api)
 {
-	struct rest *rest = agent->rest;
+	struct opa_service *rest = api->opa_service;
 
 	if (rest == NULL)
 		return;
@@ -136,5 +136,5 @@ rest_close(struct agent *agent)
 	opa_free(rest->opa);
 	ledger_free(rest->ledger);
 	mem_free(rest);
-	agent->rest = NULL;
+	api->opa_service = NULL;
 }

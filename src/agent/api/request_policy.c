@@ -11,24 +11,23 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-#include "agent/ingest/push_api.h"
-#include "agent/ingest/push_api.h"
-#include "agent/state/bundle_cache.h"
+#include "agent/api/internal.h"
 
 enum {
+	ASK_REQUEST_MAX = 64 << 10, /* Bytes of the request body. */
 	ASK_DEPTH_MAX = 32, /* of the request's JSON */
 	ASK_QUEUE_MAX = 64, /* requests that wait for the worker */
 	ASK_REASON_MAX = 480, /* bytes of the policy's reason */
 };
 
 struct ask { /* one request */
-	struct asker *asker;
+	struct check_queue *asker;
 	struct http_later *later; /* NULL: it was answered */
 	struct ask *next; /* in the order of deadlines */
 	struct arena *arena;
-	struct compiled *policy;
+	struct compiled_bundle *policy;
 	struct value input;
-	struct gate_answer gate; /* the machine's */
+	struct admission_result gate; /* the machine's */
 	int64_t now_ns, deadline_ns; /* wall; monotonic */
 	atomic_bool cancel;
 	/* The policy's. */
@@ -37,8 +36,8 @@ struct ask { /* one request */
 	struct str reason;
 };
 
-struct asker {
-	struct agent *agent;
+struct check_queue {
+	struct agent_api *api;
 	struct net_pool *pool;
 	struct ask *first, **last; /* that wait */
 	int fd; /* of the kernel's timer */
@@ -51,10 +50,10 @@ struct asker {
 static enum err
 ask_query(struct ask *ask, enum policy_query query, struct value *ret)
 {
-	const struct policy_ask question = { ask->input, ask->now_ns,
+	const struct policy_eval_options question = { ask->input, ask->now_ns,
 		&ask->cancel };
 
-	return compiled_ask(ask->policy, query, &question, ask->arena, ret,
+	return compiled_bundle_eval(ask->policy, query, &question, ask->arena, ret,
 	    NULL);
 }
 
@@ -84,9 +83,9 @@ ask_run(void *data)
 static void
 ask_answer(struct ask *ask, const char *result)
 {
-	struct agent *agent = ask->asker->agent;
+	struct agent_api *api = ask->asker->api;
 	struct arena *arena = ask->asker->arena;
-	struct gate_answer gate = ask->gate;
+	struct admission_result gate = ask->gate;
 	struct http_answer answer;
 
 	if (result == NULL) {
@@ -98,9 +97,10 @@ ask_answer(struct ask *ask, const char *result)
 			gate.retry_after_ms = 0;
 		result = gate.allow ? "allow" : "deny";
 	}
-	metric_add(agent->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
+	metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
 	http_answer_init(&answer);
-	answer_gate(agent, arena, &gate, &answer);
+	agent_response_write_admission(api->runtime->metrics, api->breakers,
+	    arena, &gate, &answer);
 	http_later_end(ask->later, &answer);
 	ask->later = NULL;
 	arena_reset(arena);
@@ -109,13 +109,13 @@ ask_answer(struct ask *ask, const char *result)
 static void
 ask_free(struct ask *ask)
 {
-	compiled_unref(ask->policy);
+	compiled_bundle_unref(ask->policy);
 	arena_free(ask->arena);
 	mem_free(ask);
 }
 
 static void
-asker_set_timer(struct asker *asker)
+asker_set_timer(struct check_queue *asker)
 {
 	struct itimerspec when = { 0 };
 
@@ -127,7 +127,7 @@ asker_set_timer(struct asker *asker)
 }
 
 static void
-asker_unlink(struct asker *asker, struct ask *ask)
+asker_unlink(struct check_queue *asker, struct ask *ask)
 {
 	struct ask **at = &asker->first;
 
@@ -143,7 +143,7 @@ static void
 ask_done(void *data)
 {
 	struct ask *ask = data;
-	struct asker *asker = ask->asker;
+	struct check_queue *asker = ask->asker;
 
 	if (ask->later != NULL) {
 		asker_unlink(asker, ask);
@@ -156,7 +156,7 @@ ask_done(void *data)
 static void
 asker_rings(uv_poll_t *poll, int status, int events)
 {
-	struct asker *asker = poll->data;
+	struct check_queue *asker = poll->data;
 	int64_t now = clock_mono_ns();
 	uint64_t rings;
 
@@ -192,12 +192,12 @@ time_text(struct arena *arena, int64_t ns)
 
 /* What the policy saw when the circuit opened, and the request. */
 static struct value
-ask_input(const struct agent *agent, struct arena *arena, struct str key,
+ask_input(const struct agent_api *api, struct arena *arena, struct str key,
     const struct row_circuit *row, struct value request, int64_t now_ns)
 {
 	const struct row_circuit_spec *spec = &row->spec;
-	struct local_look own = local_look(agent, key);
-	const char *zone = agent_zone(agent);
+	struct local_breaker_state own = local_breaker_get(api->breakers, key);
+	const char *zone = agent_zone(api->runtime->config);
 	struct str parts[4] = { { 0 } }, rest = key;
 	struct row_input frozen;
 	struct value circuit;
@@ -213,7 +213,7 @@ ask_input(const struct agent *agent, struct arena *arena, struct str key,
 		    rest.len - MIN(len + 1, rest.len));
 	}
 	if (own.state == ROW_CLOSED)
-		own = (struct local_look){ .frozen = row->frozen,
+		own = (struct local_breaker_state){ .frozen = row->frozen,
 			.since_ns = row->since, .opens = row->opens,
 			.state = row->state };
 	row_input_read(own.frozen, &frozen);
@@ -223,7 +223,7 @@ ask_input(const struct agent *agent, struct arena *arena, struct str key,
 	    { "opens", wire_u64(arena, own.opens) },
 	    { NULL, VALUE_UNDEF } });
 	return value_copy(arena, wire_object(arena, (struct wire_field[]){
-	    { "region", value_string_c(agent->config->region) },
+	    { "region", value_string_c(api->runtime->config->region) },
 	    { "namespace", value_string(parts[1]) },
 	    { "name", value_string(parts[3]) },
 	    { "service", value_string(spec->service.len != 0 ?
@@ -241,16 +241,16 @@ ask_input(const struct agent *agent, struct arena *arena, struct str key,
 
 /* Hands it to the worker; false when that has too much to do. */
 static bool
-ask_start(struct agent *agent, struct arena *arena,
-    const struct http_request *request, const struct gate_answer *gate,
+ask_start(struct agent_api *api, struct arena *arena,
+    const struct http_request *request, const struct admission_result *gate,
     struct value input, int64_t now_ns)
 {
-	struct asker *asker = agent->asker;
+	struct check_queue *asker = api->checks;
 	struct ask *ask = mem_zalloc(sizeof(*ask));
 
 	ask->asker = asker;
 	ask->arena = arena;
-	ask->policy = compiled_ref(policy_now(agent));
+	ask->policy = compiled_bundle_ref(bundle_cache_current(api->bundles));
 	ask->input = input;
 	ask->gate = *gate;
 	ask->gate.key = str_from(arena_strndup(arena, gate->key.p,
@@ -258,12 +258,12 @@ ask_start(struct agent *agent, struct arena *arena,
 	ask->gate.settings = value_copy(arena, gate->settings);
 	ask->now_ns = now_ns;
 	ask->deadline_ns = clock_mono_ns() +
-	    (int64_t)agent->config->ask_us * NS_PER_US;
+	    (int64_t)api->runtime->config->ask_us * NS_PER_US;
 	if (net_pool_submit(asker->pool, ask_run, ask_done, ask) != OK) {
-		compiled_unref(ask->policy);
+		compiled_bundle_unref(ask->policy);
 		mem_free(ask);
-		metric_add(agent->metrics, METRIC_REQUEST_CHECKS, "busy", NULL,
-		    1);
+		metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, "busy",
+		    NULL, 1);
 		return false;
 	}
 	ask->later = http_later(request);
@@ -276,10 +276,10 @@ ask_start(struct agent *agent, struct arena *arena,
 
 /* Is there anything that a policy may say? */
 static bool
-may_ask(const struct agent *agent, const struct gate_answer *gate,
+may_ask(const struct agent_api *api, const struct admission_result *gate,
     const struct row_circuit *row)
 {
-	return !gate->allow && policy_now(agent) != NULL &&
+	return !gate->allow && bundle_cache_current(api->bundles) != NULL &&
 	    row->mode == ROW_AUTO;
 }
 
@@ -309,12 +309,12 @@ read_question(struct arena *arena, struct str body, struct question *ret,
 }
 
 bool
-ask_check(struct agent *agent, struct str name,
+request_policy_handle_check(struct agent_api *api, struct str name,
     const struct http_request *request, struct http_answer *answer)
 {
 	struct arena *arena = arena_new();
 	int64_t now_ns = clock_wall_ns();
-	struct gate_answer gate;
+	struct admission_result gate;
 	struct question question;
 	const struct row_circuit *row;
 	struct diag diag = { 0 };
@@ -324,18 +324,21 @@ ask_check(struct agent *agent, struct str name,
 	if (read_question(arena, request->body, &question, &diag) != OK) {
 		diag_format(&diag, text, sizeof(text));
 		http_fail(answer, 400, "%s", text);
-	} else if (!gate_check(agent, intake_instance(arena, name,
-	    question.instance), question.key, now_ns, &gate)) {
+	} else if (!admission_check(api->breakers,
+		       state_cache_instance_name(arena, name,
+			   question.instance),
+		       question.key, now_ns, &gate)) {
 		http_fail(answer, 404, "there is no circuit " STR_FMT ", or "
 		    "more than one ends so", STR_ARG(name));
 	} else {
 		gate.counted = question.counted;
-		row = copy_circuit(agent->copy, gate.key);
-		later = may_ask(agent, &gate, row) && ask_start(agent, arena,
-		    request, &gate, ask_input(agent, arena, gate.key, row,
+		row = state_cache_circuit(api->cache, gate.key);
+		later = may_ask(api, &gate, row) && ask_start(api, arena,
+		    request, &gate, ask_input(api, arena, gate.key, row,
 		    question.request, now_ns), now_ns);
 		if (!later)
-			answer_gate(agent, arena, &gate, answer);
+			agent_response_write_admission(api->runtime->metrics,
+			    api->breakers, arena, &gate, answer);
 	}
 	if (!later)
 		arena_free(arena);
@@ -345,30 +348,30 @@ ask_check(struct agent *agent, struct str name,
 /* -- all of them ---------------------------------------------------------- */
 
 enum err
-ask_open(struct agent *agent, struct diag *diag)
+request_policy_open(struct agent_api *api, struct diag *diag)
 {
-	struct asker *asker = mem_zalloc(sizeof(*asker));
+	struct check_queue *asker = mem_zalloc(sizeof(*asker));
 
-	asker->agent = agent;
+	asker->api = api;
 	asker->last = &asker->first;
 	asker->fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
 	if (asker->fd < 0) {
 		mem_free(asker);
 		return err_errno(diag, "timerfd");
 	}
-	MUST(uv_poll_init(&agent->loop, &asker->poll, asker->fd) == 0);
+	MUST(uv_poll_init(api->runtime->loop, &asker->poll, asker->fd) == 0);
 	asker->poll.data = asker;
 	MUST(uv_poll_start(&asker->poll, UV_READABLE, asker_rings) == 0);
-	asker->pool = net_pool_new(&agent->loop, 1, ASK_QUEUE_MAX);
+	asker->pool = net_pool_new(api->runtime->loop, 1, ASK_QUEUE_MAX);
 	asker->arena = arena_new();
-	agent->asker = asker;
+	api->checks = asker;
 	return OK;
 }
 
 static void
 asker_closed(uv_handle_t *handle)
 {
-	struct asker *asker = handle->data;
+	struct check_queue *asker = handle->data;
 
 	close(asker->fd);
 	arena_free(asker->arena);
@@ -376,9 +379,9 @@ asker_closed(uv_handle_t *handle)
 }
 
 void
-ask_close(struct agent *agent)
+request_policy_close(struct agent_api *api)
 {
-	struct asker *asker = agent->asker;
+	struct check_queue *asker = api->checks;
 	struct ask *ask;
 
 	if (asker == NULL)
@@ -387,5 +390,5 @@ ask_close(struct agent *agent)
 		atomic_store(&ask->cancel, true);
 	net_pool_close(asker->pool); /* those who wait get their answers */
 	uv_close((uv_handle_t *)&asker->poll, asker_closed);
-	agent->asker = NULL;
+	api->checks = NULL;
 }

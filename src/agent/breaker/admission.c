@@ -28,7 +28,7 @@
  *     than the row, or the own breaker, gives this agent; a lent one is one.
  *  2. A generation that was there before this start gets none at all: nobody
  *     knows what the agent handed out before it was restarted. */
-#include "agent/internal.h"
+#include "agent/breaker/internal.h"
 
 enum {
 	GATE_PERMITS_MAX = 64, /* of one agent at a time */
@@ -67,19 +67,19 @@ gate_begin(struct gate *gate, uint64_t generation, int64_t now_ns)
 }
 
 static struct gate *
-gate_of(struct agent *agent, struct str key, uint64_t generation,
+gate_of(struct breakers *breakers, struct str key, uint64_t generation,
     int64_t now_ns)
 {
-	struct gate *gate = map_get(&agent->gates, key);
+	struct gate *gate = map_get(&breakers->permit_pools, key);
 
 	if (gate == NULL) {
 		gate = mem_zalloc(sizeof(*gate));
 		gate->key = mem_memdup0(key.p, key.len);
 		/* The first calls of many agents are not all turned away. */
-		gate->turn = agent->epoch + circuit_seed(key);
+		gate->turn = breakers->runtime->epoch + circuit_seed(key);
 		gate_begin(gate, generation, now_ns);
-		IGNORE_RESULT(map_put(&agent->gates, str_from(gate->key, key.len),
-		    gate));
+		IGNORE_RESULT(map_put(&breakers->permit_pools,
+		    str_from(gate->key, key.len), gate));
 	}
 	if (gate->generation != generation)
 		gate_begin(gate, generation, now_ns);
@@ -115,17 +115,17 @@ share_of(const struct row_circuit *row)
 }
 
 static struct source
-source_of(const struct agent *agent, struct str key,
+source_of(const struct breakers *breakers, struct str key,
     const struct row_circuit *row)
 {
-	struct local_look local = local_look(agent, key);
+	struct local_breaker_state local = local_breaker_get(breakers, key);
 	struct source source = { .share = share_of(row),
 		.generation = row->generation, .probe_ns = probe_ns(row) };
-	uint64_t permits = wire_u64_or(row->permits.agents, agent->config->id,
-	    0);
+	uint64_t permits = wire_u64_or(row->permits.agents,
+	    breakers->runtime->config->id, 0);
 
 	/* An open circuit may have probes as well. */
-	source.limits = !word_in_shadow(row) && (row->state ==
+	source.limits = !mode_is_shadow(row) && (row->state ==
 	    ROW_HALF_OPEN || (permits != 0 && row->state == ROW_OPEN));
 
 	if (local.state == ROW_HALF_OPEN) {
@@ -142,83 +142,85 @@ source_of(const struct agent *agent, struct str key,
 /* Whose permits and share it is, of an instance: while the service's own circuit
  * limits calls there is one gate for all of them. */
 static struct str
-owner_of(const struct agent *agent, struct str key)
+owner_of(const struct breakers *breakers, struct str key)
 {
 	ptrdiff_t at = str_find(key, STR("@"), 0);
 	struct str owner;
 
 	if (at < 0)
 		return key;
-	if (local_look(agent, key).state != ROW_CLOSED)
+	if (local_breaker_get(breakers, key).state != ROW_CLOSED)
 		return str_from(key.p, (size_t)at);
-	owner = copy_circuit(agent->copy, key)->owner;
+	owner = state_cache_circuit(breakers->cache, key)->owner;
 	return owner.len == 0 ? key : owner;
 }
 
 /* Forgets the gates that `all` or a change of state made useless. */
 static void
-gates_drop(struct agent *agent, bool all)
+gates_drop(struct breakers *breakers, bool all)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&agent->gates, &i)) != NULL) {
+	while ((e = map_next(&breakers->permit_pools, &i)) != NULL) {
 		struct gate *gate = e->data;
 
-		if (!all && source_of(agent, e->key, copy_circuit(agent->copy,
-		    e->key)).limits)
+		if (!all &&
+		    source_of(breakers, e->key,
+			state_cache_circuit(breakers->cache, e->key))
+			.limits)
 			continue;
-		IGNORE_RESULT(map_delete(&agent->gates, e->key));
+		IGNORE_RESULT(map_delete(&breakers->permit_pools, e->key));
 		mem_free(gate->key);
 		mem_free(gate);
 	}
 }
 
 void
-gate_poll(struct agent *agent)
+admission_poll(struct breakers *breakers)
 {
-	gates_drop(agent, false);
+	gates_drop(breakers, false);
 }
 
 void
-gate_free(struct agent *agent)
+admission_fini(struct breakers *breakers)
 {
-	gates_drop(agent, true);
-	map_fini(&agent->gates);
+	gates_drop(breakers, true);
+	map_fini(&breakers->permit_pools);
 }
 
 void
-gate_synced(struct agent *agent)
+admission_on_synced(struct breakers *breakers)
 {
 	const struct row_circuit *row;
 	struct str key;
 	size_t i = 0;
 
-	if (agent->synced)
+	if (agent_state_is_synced(breakers->state))
 		return;
-	agent->synced = true;
-	while (copy_next_circuit(agent->copy, &i, &key, &row))
+	agent_state_mark_synced(breakers->state);
+	while (state_cache_next_circuit(breakers->cache, &i, &key, &row))
 		if (row->state == ROW_HALF_OPEN)
-			gate_of(agent, key, row->generation, clock_wall_ns())
+			gate_of(breakers, key, row->generation, clock_wall_ns())
 			    ->spent = true;
 }
 
 /* -- permits -------------------------------------------------------------- */
 
 uint32_t
-gate_permits(const struct agent *agent, struct str key,
+admission_permits(const struct breakers *breakers, struct str key,
     const struct row_circuit *row)
 {
-	struct source source = source_of(agent, key, row);
+	struct source source = source_of(breakers, key, row);
 
 	return source.limits && source.share == 0 ? source.permits : 0;
 }
 
 uint64_t
-gate_share(const struct agent *agent, struct str key,
+admission_share(const struct breakers *breakers, struct str key,
     const struct row_circuit *row)
 {
-	struct source source = source_of(agent, key, row);
+	struct source source = source_of(breakers, key, row);
 
 	return source.limits ? source.share : 0;
 }
@@ -243,20 +245,23 @@ gate_expire(struct gate *gate, int64_t now_ns)
 
 /* Permits that nobody has. */
 static uint32_t
-gate_free_permits(const struct agent *agent, const struct gate *gate,
+gate_free_permits(const struct breakers *breakers, const struct gate *gate,
     const struct source *source)
 {
 	return source->share == 0 &&
-	    (source->local || (agent->synced && !gate->spent)) &&
-	    gate->used < source->permits ? source->permits - gate->used : 0;
+		(source->local ||
+		    (agent_state_is_synced(breakers->state) && !gate->spent)) &&
+		gate->used < source->permits ?
+	    source->permits - gate->used :
+	    0;
 }
 
 /* The permit that is out longest, if its call would have been reported by now. */
 static int64_t *
-gate_lend(const struct agent *agent, struct str key, struct gate *gate,
+gate_lend(const struct breakers *breakers, struct str key, struct gate *gate,
     const struct source *source, int64_t now_ns)
 {
-	int64_t patience_ns = MAX(flight_worst_ns(agent, key) * 3 / 2,
+	int64_t patience_ns = MAX(inflight_max_duration_ns(breakers, key) * 3 / 2,
 	    GATE_PATIENCE_MS * NS_PER_MS);
 	int64_t *oldest = NULL;
 
@@ -274,19 +279,19 @@ gate_lend(const struct agent *agent, struct str key, struct gate *gate,
 }
 
 static bool
-take_permit(struct agent *agent, struct str key, const struct row_circuit *row,
-    int64_t now_ns)
+take_permit(struct breakers *breakers, struct str key,
+    const struct row_circuit *row, int64_t now_ns)
 {
-	struct source source = source_of(agent, key, row);
-	struct gate *gate = gate_of(agent, owner_of(agent, key),
+	struct source source = source_of(breakers, key, row);
+	struct gate *gate = gate_of(breakers, owner_of(breakers, key),
 	    source.generation, now_ns);
 	int64_t *place = gate_expire(gate, now_ns);
 
-	if (place != NULL && gate_free_permits(agent, gate, &source) != 0)
+	if (place != NULL && gate_free_permits(breakers, gate, &source) != 0)
 		gate->used++;
-	else if (place == NULL || agent->recall == NULL ||
-	    !agent->recall(agent, key))
-		place = gate_lend(agent, key, gate, &source, now_ns);
+	else if (place == NULL || breakers->reclaim_permit == NULL ||
+	    !breakers->reclaim_permit(breakers, key))
+		place = gate_lend(breakers, key, gate, &source, now_ns);
 	if (place == NULL)
 		return false;
 	gate->asked = true;
@@ -295,28 +300,31 @@ take_permit(struct agent *agent, struct str key, const struct row_circuit *row,
 }
 
 uint32_t
-gate_reserve(struct agent *agent, struct str key, uint32_t n, int64_t now_ns)
+admission_reserve(struct breakers *breakers, struct str key, uint32_t n,
+    int64_t now_ns)
 {
-	struct source source = source_of(agent, key,
-	    copy_circuit(agent->copy, key));
+	struct source source = source_of(breakers, key,
+	    state_cache_circuit(breakers->cache, key));
 	struct gate *gate;
 
 	if (!source.limits)
 		return 0;
-	gate = gate_of(agent, owner_of(agent, key), source.generation, now_ns);
+	gate = gate_of(breakers, owner_of(breakers, key), source.generation,
+	    now_ns);
 	IGNORE_RESULT(gate_expire(gate, now_ns));
-	n = MIN(n, gate_free_permits(agent, gate, &source));
+	n = MIN(n, gate_free_permits(breakers, gate, &source));
 	gate->used += n;
 	return n;
 }
 
 void
-gate_start(struct agent *agent, struct str key, uint64_t generation, uint32_t n,
-    int64_t now_ns)
+admission_start_reserved(struct breakers *breakers, struct str key,
+    uint64_t generation, uint32_t n, int64_t now_ns)
 {
-	struct gate *gate = map_get(&agent->gates, owner_of(agent, key));
-	struct source source = source_of(agent, key,
-	    copy_circuit(agent->copy, key));
+	struct gate *gate = map_get(&breakers->permit_pools,
+	    owner_of(breakers, key));
+	struct source source = source_of(breakers, key,
+	    state_cache_circuit(breakers->cache, key));
 	int64_t *place;
 
 	if (gate == NULL || gate->generation != generation)
@@ -332,7 +340,7 @@ gate_start(struct agent *agent, struct str key, uint64_t generation, uint32_t n,
 /* Tells what is new of the probes' outcomes. Where more calls ended than there
  * are probes, as many of these failed as of all, rounded up. */
 static void
-gate_tell(struct agent *agent, struct str key, struct gate *gate,
+gate_tell(struct breakers *breakers, struct str key, struct gate *gate,
     const struct source *source, int64_t now_s)
 {
 	uint64_t ended = (uint64_t)MAX(gate->ended, 0);
@@ -355,10 +363,10 @@ gate_tell(struct agent *agent, struct str key, struct gate *gate,
 	gate->told_ok += ok;
 	gate->told_failed += bad;
 	if (source->local)
-		local_probes(agent, key, gate->generation, ok, bad);
+		local_breaker_add_probes(breakers, key, gate->generation, ok, bad);
 	else
-		outcomes_probes(agent->outcomes, key, gate->generation, ok, bad,
-		    now_s);
+		buckets_add_probes(breakers->buckets, key, gate->generation, ok,
+		    bad, now_s);
 }
 
 /* Calls of the gate's word ended: they settle permits that are out. */
@@ -380,11 +388,11 @@ gate_end(struct gate *gate, uint32_t count, bool failed, int64_t now_ns)
 }
 
 uint32_t
-gate_settle(struct agent *agent, struct str key, uint64_t generation,
+admission_settle(struct breakers *breakers, struct str key, uint64_t generation,
     uint32_t count, bool failed, int64_t now_ns, bool *ret_stale)
 {
-	const struct row_circuit *row = copy_circuit(agent->copy, key);
-	struct source source = source_of(agent, key, row);
+	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
+	struct source source = source_of(breakers, key, row);
 	struct gate *gate;
 	uint32_t settled;
 
@@ -392,11 +400,11 @@ gate_settle(struct agent *agent, struct str key, uint64_t generation,
 	    generation != source.generation;
 	if (generation != source.generation || !source.limits)
 		return 0;
-	key = owner_of(agent, key);
-	gate = gate_of(agent, key, generation, now_ns);
+	key = owner_of(breakers, key);
+	gate = gate_of(breakers, key, generation, now_ns);
 	settled = gate_end(gate, count, failed, now_ns);
 	if (source.local)
-		gate_tell(agent, key, gate, &source, now_ns / NS_PER_S);
+		gate_tell(breakers, key, gate, &source, now_ns / NS_PER_S);
 	return source.local ? 0 : settled;
 }
 
@@ -418,55 +426,56 @@ was_out(const struct gate *gate, const struct source *source, int64_t began_ns,
 
 /* Nobody asks, and calls go on: they are the probes. */
 static void
-gate_watch(struct agent *agent, struct gate *gate, const struct source *source,
-    uint32_t count)
+gate_watch(struct breakers *breakers, struct gate *gate,
+    const struct source *source, uint32_t count)
 {
-	uint32_t n = MIN(count, gate_free_permits(agent, gate, source));
+	uint32_t n = MIN(count, gate_free_permits(breakers, gate, source));
 
 	gate->used += n;
 	gate->settled += n;
 }
 
 uint32_t
-gate_settle_unsaid(struct agent *agent, struct str key, uint32_t count,
+admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t count,
     bool failed, int64_t began_ns, int64_t now_ns, uint64_t *ret_generation)
 {
-	struct source source = source_of(agent, key,
-	    copy_circuit(agent->copy, key));
+	struct source source = source_of(breakers, key,
+	    state_cache_circuit(breakers->cache, key));
 	struct gate *gate;
 	bool stale;
 
 	if (!source.limits)
 		return 0;
-	gate = gate_of(agent, owner_of(agent, key), source.generation, now_ns);
+	gate = gate_of(breakers, owner_of(breakers, key), source.generation,
+	    now_ns);
 	if (!was_out(gate, &source, began_ns + GATE_SLACK_MS * NS_PER_MS,
 	    now_ns)) {
 		if (gate->asked || gate->since_ns >= began_ns)
 			return 0;
-		gate_watch(agent, gate, &source, count);
+		gate_watch(breakers, gate, &source, count);
 	}
 	*ret_generation = source.generation;
-	return gate_settle(agent, key, source.generation, count, failed, now_ns,
-	    &stale);
+	return admission_settle(breakers, key, source.generation, count, failed,
+	    now_ns, &stale);
 }
 
 uint64_t
-gate_count(struct agent *agent, struct str key, uint64_t ended, uint64_t failed,
-    int64_t now_ns)
+admission_settle_counts(struct breakers *breakers, struct str key,
+    uint64_t ended, uint64_t failed, int64_t now_ns)
 {
-	const struct row_circuit *row = copy_circuit(agent->copy, key);
+	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
 	uint64_t generation = 0;
 	int64_t began_ns = now_ns;
 	uint32_t n = (uint32_t)MIN(ended, SIGNAL_COUNT_MAX);
 	struct gate *gate;
 
-	gate = map_get(&agent->gates, owner_of(agent, key));
+	gate = map_get(&breakers->permit_pools, owner_of(breakers, key));
 	/* Who asks makes no others. */
 	if (gate == NULL || !gate->asked)
 		began_ns -= GATE_COUNTED_MS * NS_PER_MS;
-	IGNORE_RESULT(gate_settle_unsaid(agent, key, n, false, began_ns, now_ns,
-	    &generation));
-	gate = map_get(&agent->gates, owner_of(agent, key));
+	IGNORE_RESULT(admission_settle_inferred(breakers, key, n, false,
+	    began_ns, now_ns, &generation));
+	gate = map_get(&breakers->permit_pools, owner_of(breakers, key));
 	if (gate != NULL && gate->generation == row->generation &&
 	    (generation != 0 || gate->ended != 0))
 		gate->failed += (int64_t)MIN(failed, SIGNAL_COUNT_MAX);
@@ -474,10 +483,11 @@ gate_count(struct agent *agent, struct str key, uint64_t ended, uint64_t failed,
 }
 
 uint32_t
-gate_return(struct agent *agent, struct str key, uint64_t generation,
+admission_release(struct breakers *breakers, struct str key, uint64_t generation,
     uint32_t n, int64_t now_ns)
 {
-	struct gate *gate = map_get(&agent->gates, owner_of(agent, key));
+	struct gate *gate = map_get(&breakers->permit_pools,
+	    owner_of(breakers, key));
 	uint32_t given = 0;
 	size_t i;
 
@@ -494,18 +504,18 @@ gate_return(struct agent *agent, struct str key, uint64_t generation,
 }
 
 void
-gates_tell(struct agent *agent, int64_t now_s)
+admission_report_probes(struct breakers *breakers, int64_t now_s)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&agent->gates, &i)) != NULL) {
+	while ((e = map_next(&breakers->permit_pools, &i)) != NULL) {
 		struct gate *gate = e->data;
-		struct source source = source_of(agent, e->key,
-		    copy_circuit(agent->copy, e->key));
+		struct source source = source_of(breakers, e->key,
+		    state_cache_circuit(breakers->cache, e->key));
 
 		if (source.limits && source.generation == gate->generation)
-			gate_tell(agent, e->key, gate, &source, now_s);
+			gate_tell(breakers, e->key, gate, &source, now_s);
 	}
 }
 
@@ -520,7 +530,7 @@ ms_until(int64_t until_ns, int64_t now_ns)
 }
 
 static void
-answer_open(struct gate_answer *answer, const char *reason, int64_t until_ns,
+answer_open(struct admission_result *answer, const char *reason, int64_t until_ns,
     int64_t now_ns)
 {
 	answer->allow = false;
@@ -530,8 +540,8 @@ answer_open(struct gate_answer *answer, const char *reason, int64_t until_ns,
 
 /* Its own breaker is not closed. */
 static void
-answer_local(struct gate_answer *answer, const struct local_look *local,
-    int64_t now_ns)
+answer_local(struct admission_result *answer,
+    const struct local_breaker_state *local, int64_t now_ns)
 {
 	answer->allow = false;
 	answer->state = local->state;
@@ -556,24 +566,24 @@ settings_of(const struct row_circuit *row)
 	    row->settings : VALUE_UNDEF;
 }
 
-struct gate_answer
-gate_look(const struct agent *agent, struct str key,
+struct admission_result
+admission_peek(const struct breakers *breakers, struct str key,
     const struct row_circuit *row, int64_t now_ns)
 {
-	enum breaker_mode mode = word_mode(agent, row, now_ns);
-	struct gate_answer answer = { .key = key,
+	enum breaker_mode mode = mode_effective(breakers, row, now_ns);
+	struct admission_result answer = { .key = key,
 		.state = breaker_effective(mode, row->state),
 		.allow = true, .reason = "",
 		.generation = row->generation,
 		.settings = settings_of(row) };
-	struct local_look local = local_look(agent, key);
+	struct local_breaker_state local = local_breaker_get(breakers, key);
 
 	if (mode == BREAKER_HELD_CLOSED) {
 		answer.reason = "forced closed";
 	} else if (mode == BREAKER_HELD_OPEN) {
 		answer_open(&answer, "forced open", row->hold.until, now_ns);
 	} else if (row->state != ROW_CLOSED) {
-		if (word_is_over(agent, row, now_ns)) {
+		if (mode_is_expired(breakers, row, now_ns)) {
 			answer.state = ROW_CLOSED;
 			answer.reason = "no controller, and its time is over";
 		} else if (mode == BREAKER_SHADOW) {
@@ -604,39 +614,70 @@ gate_look(const struct agent *agent, struct str key,
 
 /* Is this call one of those that pass? */
 static bool
-is_let(struct agent *agent, const struct gate_answer *answer,
+is_let(struct breakers *breakers, const struct admission_result *answer,
     const struct row_circuit *row, struct str caller, int64_t now_ns)
 {
-	struct source source = source_of(agent, answer->key, row);
+	struct source source = source_of(breakers, answer->key, row);
 	struct gate *gate;
 
 	if (!source.limits)
 		return false;
 	if (source.share == 0)
-		return take_permit(agent, answer->key, row, now_ns);
-	gate = gate_of(agent, owner_of(agent, answer->key), source.generation,
+		return take_permit(breakers, answer->key, row, now_ns);
+	gate = gate_of(breakers, owner_of(breakers, answer->key), source.generation,
 	    now_ns);
 	return (caller.len != 0 ? circuit_place_of(circuit_seed(answer->key),
 	    caller) : circuit_place_at(gate->turn++)) < source.share;
 }
 
 bool
-gate_check(struct agent *agent, struct str name, struct str caller,
-    int64_t now_ns, struct gate_answer *ret)
+admission_check(struct breakers *breakers, struct str name, struct str caller,
+    int64_t now_ns, struct admission_result *ret)
 {
 	struct str key;
-	const struct row_circuit *row = copy_find_circuit(agent->copy, name,
-	    &key);
-	struct gate_answer answer;
+	const struct row_circuit *row =
+	    state_cache_find_circuit(breakers->cache, name, &key);
+	struct admission_result answer;
 
 	if (!row->known)
 		return false;
-	answer = gate_look(agent, key, row, now_ns);
-	if (answer.limited && is_let(agent, &answer, row, caller, now_ns)) {
+	answer = admission_peek(breakers, key, row, now_ns);
+	if (answer.limited && is_let(breakers, &answer, row, caller, now_ns)) {
 		answer.allow = true;
 		answer.retry_after_ms = 0;
 		answer.reason = answer.share != 0 ? "" : CIRCUIT_PROBE_REASON;
 	}
 	*ret = answer;
 	return true;
+}
+
+/* What is let through is under way, and what is not is demand all the same; but
+ * not of those who only look. */
+static void
+count_call(struct breakers *breakers, const struct admission_result *gate)
+{
+	const struct outcome denial = { .rejected = true, .duration_ms = -1,
+		.count = 1, .generation = gate->generation };
+
+	if (gate->counted)
+		return;
+	if (gate->limited && gate->share == 0)
+		inflight_mark_probing(breakers, gate->key, gate->generation);
+	if (gate->allow)
+		inflight_begin(breakers, gate->key, INFLIGHT_API, gate->generation,
+		    circuit_tick(clock_mono_ns()), 1);
+	else if (inflight_callers_report(breakers, gate->key) &&
+	    !buckets_add_outcome(breakers->buckets, gate->key, &denial,
+		clock_wall_ns() / NS_PER_S))
+		metric_add(breakers->runtime->metrics, METRIC_OUTCOMES_DROPPED,
+		    NULL, NULL, 1);
+}
+
+void
+admission_record(struct breakers *breakers, struct arena *arena,
+    const struct admission_result *gate)
+{
+	count_call(breakers, gate);
+	metric_add(breakers->runtime->metrics, METRIC_CHECKS, arena_strndup(arena,
+	    gate->key.p, gate->key.len), gate->allow ? "allow" : "deny", 1);
 }

@@ -17,7 +17,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "agent/state/bundle_cache.h"
+#include "agent/breaker/internal.h"
 
 enum {
 	CELLS_MAX = 2048, /* ticks and words, of one circuit and way */
@@ -92,24 +92,24 @@ cell_of(struct flight *flight, uint64_t generation, unsigned tick)
 
 /* Made where it is missing; NULL where there is no room. */
 static struct flight *
-flight_of(struct agent *agent, struct str key, enum flight_way way)
+flight_of(struct breakers *breakers, struct str key, enum inflight_source way)
 {
-	struct flight *flight = map_get(&agent->flights[way], key);
+	struct flight *flight = map_get(&breakers->trackers[way], key);
 
-	if (flight != NULL || agent->flights[way].n >= OUTCOME_KEYS_MAX)
+	if (flight != NULL || breakers->trackers[way].n >= BUCKETS_KEYS_MAX)
 		return flight;
 	flight = mem_zalloc(sizeof(*flight));
 	flight->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(&agent->flights[way], str_from(flight->key, key.len),
-	    flight));
+	IGNORE_RESULT(map_put(&breakers->trackers[way],
+	    str_from(flight->key, key.len), flight));
 	return flight;
 }
 
 void
-flight_began(struct agent *agent, struct str key, enum flight_way way,
+inflight_begin(struct breakers *breakers, struct str key, enum inflight_source way,
     uint64_t generation, unsigned tick, uint32_t n)
 {
-	struct flight *flight = flight_of(agent, key, way);
+	struct flight *flight = flight_of(breakers, key, way);
 	struct cell *cell = flight == NULL ? NULL :
 	    cell_of(flight, generation, tick);
 
@@ -118,9 +118,10 @@ flight_began(struct agent *agent, struct str key, enum flight_way way,
 }
 
 void
-flight_probes(struct agent *agent, struct str key, uint64_t generation)
+inflight_mark_probing(struct breakers *breakers, struct str key,
+    uint64_t generation)
 {
-	struct flight *flight = flight_of(agent, key, FLIGHT_ASKED);
+	struct flight *flight = flight_of(breakers, key, INFLIGHT_API);
 
 	if (flight == NULL || flight->probes == generation)
 		return;
@@ -149,12 +150,12 @@ remember_longest(struct flight *flight, int64_t took_ns)
 }
 
 uint32_t
-flight_ended(struct agent *agent, struct str key, uint64_t generation,
+inflight_end(struct breakers *breakers, struct str key, uint64_t generation,
     unsigned tick, uint32_t n, bool well, int64_t now_ns)
 {
 	/* Its beginning may lie in a word that was looked at before: it comes,
 	 * for the very first calls, too. */
-	struct flight *flight = flight_of(agent, key, FLIGHT_TOLD);
+	struct flight *flight = flight_of(breakers, key, INFLIGHT_SHM);
 	struct cell *cell;
 	uint32_t late;
 
@@ -177,10 +178,11 @@ cell_open(const struct cell *cell, uint64_t generation)
 }
 
 uint32_t
-flight_answered(struct agent *agent, struct str key, uint64_t *generation,
-    uint32_t n, bool well, int64_t took_ns, int64_t now_ns)
+inflight_end_by_duration(struct breakers *breakers, struct str key,
+    uint64_t *generation, uint32_t n, bool well, int64_t took_ns,
+    int64_t now_ns)
 {
-	struct flight *flight = map_get(&agent->flights[FLIGHT_ASKED], key);
+	struct flight *flight = map_get(&breakers->trackers[INFLIGHT_API], key);
 	int64_t age = MAX(took_ns, 0) / (CIRCUIT_TICK_MS * NS_PER_MS);
 	uint64_t wanted = *generation;
 	uint32_t late = 0;
@@ -210,9 +212,9 @@ flight_answered(struct agent *agent, struct str key, uint64_t *generation,
 }
 
 bool
-flight_is_heard(const struct agent *agent, struct str key)
+inflight_callers_report(const struct breakers *breakers, struct str key)
 {
-	const struct flight *flight = map_get(&agent->flights[FLIGHT_ASKED],
+	const struct flight *flight = map_get(&breakers->trackers[INFLIGHT_API],
 	    key);
 
 	return flight != NULL && flight->heard &&
@@ -220,9 +222,9 @@ flight_is_heard(const struct agent *agent, struct str key)
 }
 
 int64_t
-flight_worst_ns(const struct agent *agent, struct str key)
+inflight_max_duration_ns(const struct breakers *breakers, struct str key)
 {
-	const struct flight *flight = map_get(&agent->flights[FLIGHT_ASKED],
+	const struct flight *flight = map_get(&breakers->trackers[INFLIGHT_API],
 	    key);
 
 	return flight == NULL ? 0 : MAX(flight->worst_ns[0],
@@ -232,12 +234,12 @@ flight_worst_ns(const struct agent *agent, struct str key)
 /* -- what hangs ----------------------------------------------------------- */
 
 static int64_t
-slow_ns_of(const struct agent *agent, struct str key)
+slow_ns_of(const struct breakers *breakers, struct str key)
 {
 	int64_t longest = 0;
 
-	for (size_t way = 0; way < FLIGHT__WAYS; way++) {
-		const struct flight *flight = map_get(&agent->flights[way],
+	for (size_t way = 0; way < INFLIGHT_SOURCE__COUNT; way++) {
+		const struct flight *flight = map_get(&breakers->trackers[way],
 		    key);
 
 		if (flight == NULL)
@@ -251,10 +253,10 @@ slow_ns_of(const struct agent *agent, struct str key)
 }
 
 int64_t
-flight_slow_ns(const struct agent *agent, struct str key)
+inflight_slow_ns(const struct breakers *breakers, struct str key)
 {
-	const struct flight *told = map_get(&agent->flights[FLIGHT_TOLD], key);
-	const struct flight *asked = map_get(&agent->flights[FLIGHT_ASKED],
+	const struct flight *told = map_get(&breakers->trackers[INFLIGHT_SHM], key);
+	const struct flight *asked = map_get(&breakers->trackers[INFLIGHT_API],
 	    key);
 	int64_t ms = told != NULL ? told->slow_ms : asked != NULL ?
 	    asked->slow_ms : 0;
@@ -312,12 +314,12 @@ cell_judge(struct flight *flight, struct cell *cell)
 }
 
 static void
-flight_judge(struct agent *agent, struct flight *flight, enum flight_way way,
-    int64_t now_ns, int64_t now_s)
+flight_judge(struct breakers *breakers, struct flight *flight,
+    enum inflight_source way, int64_t now_ns, int64_t now_s)
 {
 	struct str key = str_from_c(flight->key);
-	int64_t slow_ns = slow_ns_of(agent, key);
-	bool told = way == FLIGHT_TOLD;
+	int64_t slow_ns = slow_ns_of(breakers, key);
+	bool told = way == INFLIGHT_SHM;
 	size_t i, n = 0;
 
 	for (i = 0; i < flight->cells.n; i++) {
@@ -330,12 +332,13 @@ flight_judge(struct agent *agent, struct flight *flight, enum flight_way way,
 		    CIRCUIT_TICK_MS * NS_PER_MS > slow_ns)) {
 			late = cell_judge(flight, cell);
 			if (late != 0)
-				outcomes_late(agent->outcomes, key,
+				buckets_add_hung(breakers->buckets, key,
 				    cell->generation, late, told, now_s);
 		}
 		if (over && cell->began > cell->ended &&
 		    (told || cell->late != 0))
-			outcomes_lost(agent->outcomes, key, cell->generation,
+			buckets_add_abandoned(breakers->buckets, key,
+			    cell->generation,
 			    told ? cell->began - cell->ended : cell->late,
 			    now_s);
 		if (!over && (!cell->judged || cell->began > cell->ended))
@@ -345,10 +348,11 @@ flight_judge(struct agent *agent, struct flight *flight, enum flight_way way,
 }
 
 static void
-flight_settings(const struct agent *agent, struct flight *flight,
+flight_settings(const struct breakers *breakers, struct flight *flight,
     const struct row_circuit *row)
 {
-	const struct compiled *policy = policy_now(agent);
+	const struct compiled_bundle *policy =
+	    bundle_cache_current(breakers->bundles);
 	struct breaker_settings settings;
 
 	pipeline_breaker_settings(policy == NULL ? NULL : policy->policy,
@@ -357,22 +361,22 @@ flight_settings(const struct agent *agent, struct flight *flight,
 }
 
 void
-flight_poll(struct agent *agent, int64_t now_ns, int64_t now_s)
+inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 {
-	for (enum flight_way way = 0; way < FLIGHT__WAYS; way++) {
+	for (enum inflight_source way = 0; way < INFLIGHT_SOURCE__COUNT; way++) {
 		struct map_entry *e;
 		size_t i = 0;
 
-		while ((e = map_next(&agent->flights[way], &i)) != NULL) {
+		while ((e = map_next(&breakers->trackers[way], &i)) != NULL) {
 			struct flight *flight = e->data;
 			const struct row_circuit *row =
-			    copy_circuit(agent->copy, e->key);
+			    state_cache_circuit(breakers->cache, e->key);
 
 			if (flight->cells.n != 0)
 				flight->used_s = now_ns / NS_PER_S;
 			if (!row->known || flight->used_s +
 			    FLIGHT_IDLE_S < now_ns / NS_PER_S) {
-				IGNORE_RESULT(map_delete(&agent->flights[way],
+				IGNORE_RESULT(map_delete(&breakers->trackers[way],
 				    e->key));
 				flight_free(flight);
 				continue;
@@ -385,22 +389,22 @@ flight_poll(struct agent *agent, int64_t now_ns, int64_t now_s)
 				flight->worst_ns[0] = 0;
 				flight->longest_since_s = now_ns / NS_PER_S;
 			}
-			flight_settings(agent, flight, row);
-			flight_judge(agent, flight, way, now_ns, now_s);
+			flight_settings(breakers, flight, row);
+			flight_judge(breakers, flight, way, now_ns, now_s);
 		}
 	}
 }
 
 void
-flight_close(struct agent *agent)
+inflight_fini(struct breakers *breakers)
 {
-	for (size_t way = 0; way < FLIGHT__WAYS; way++) {
+	for (size_t way = 0; way < INFLIGHT_SOURCE__COUNT; way++) {
 		struct map_entry *e;
 		size_t i = 0;
 
-		while ((e = map_next(&agent->flights[way], &i)) != NULL)
+		while ((e = map_next(&breakers->trackers[way], &i)) != NULL)
 			flight_free(e->data);
-		map_fini(&agent->flights[way]);
-		agent->flights[way] = (struct map){ 0 };
+		map_fini(&breakers->trackers[way]);
+		breakers->trackers[way] = (struct map){ 0 };
 	}
 }

@@ -26,7 +26,7 @@
  * What an operator holds, and an open or half open circuit of the fleet whose
  * time still runs, come first. When a controller is back, what it says counts,
  * and nothing of this stays but the window. */
-#include "agent/state/bundle_cache.h"
+#include "agent/breaker/internal.h"
 
 enum {
 	LOCAL_LEVEL_MAX = 16, /* doublings of the open time */
@@ -79,36 +79,37 @@ is_for_agents(const struct row_circuit *row)
 }
 
 static bool
-judges_all(const struct agent *agent)
+judges_all(const struct breakers *breakers)
 {
-	return strcmp(agent->config->on_loss, "local") == 0;
+	return strcmp(breakers->runtime->config->on_loss, "local") == 0;
 }
 
 /* Is it a circuit that this agent may have to judge? */
 static bool
-is_of_interest(const struct agent *agent, struct str key)
+is_of_interest(const struct breakers *breakers, struct str key)
 {
 	return str_find(key, STR("/circuit/"), 0) >= 0 &&
-	    (judges_all(agent) || is_for_agents(copy_circuit(agent->copy,
-	    key)));
+	    (judges_all(breakers) ||
+		is_for_agents(state_cache_circuit(breakers->cache, key)));
 }
 
 static struct local *
-local_of(struct agent *agent, struct str key)
+local_of(struct breakers *breakers, struct str key)
 {
-	struct local *local = map_get(&agent->locals, key);
+	struct local *local = map_get(&breakers->local_breakers, key);
 
-	if (local != NULL || agent->locals.n >= OUTCOME_KEYS_MAX)
+	if (local != NULL || breakers->local_breakers.n >= BUCKETS_KEYS_MAX)
 		return local;
 	local = mem_zalloc(sizeof(*local));
 	local->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(&agent->locals, str_from(local->key, key.len), local));
+	IGNORE_RESULT(map_put(&breakers->local_breakers,
+	    str_from(local->key, key.len), local));
 	return local;
 }
 
 /* The buckets of its circuits; silence counts where there were calls. */
 static struct value
-buckets_of_interest(struct agent *agent, struct arena *arena,
+buckets_of_interest(struct breakers *breakers, struct arena *arena,
     struct value buckets)
 {
 	struct value *list = arena_array(arena, buckets.len, sizeof(*list));
@@ -119,10 +120,10 @@ buckets_of_interest(struct agent *agent, struct arena *arena,
 		struct local *local;
 
 		wire_bucket_read(buckets.items[i], &bucket);
-		if (!is_of_interest(agent, bucket.key))
+		if (!is_of_interest(breakers, bucket.key))
 			continue;
-		local = bucket.requests != 0 ? local_of(agent, bucket.key) :
-		    map_get(&agent->locals, bucket.key);
+		local = bucket.requests != 0 ? local_of(breakers, bucket.key) :
+		    map_get(&breakers->local_breakers, bucket.key);
 		if (local == NULL)
 			continue;
 		if (bucket.requests != 0)
@@ -133,15 +134,16 @@ buckets_of_interest(struct agent *agent, struct arena *arena,
 }
 
 void
-local_take(struct agent *agent, struct value buckets, int64_t now_ns)
+local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
+    int64_t now_ns)
 {
 	struct arena *arena = arena_new();
 	struct value fields = wire_object(arena, (struct wire_field[]){
-	    { "agent", value_string_c(agent->config->id) },
-	    { "region", value_string_c(agent->config->region) },
-	    { "epoch", wire_u64(arena, agent->epoch) },
-	    { "seq", wire_u64(arena, agent->local_seq++) },
-	    { "buckets", buckets_of_interest(agent, arena, buckets) },
+	    { "agent", value_string_c(breakers->runtime->config->id) },
+	    { "region", value_string_c(breakers->runtime->config->region) },
+	    { "epoch", wire_u64(arena, breakers->runtime->epoch) },
+	    { "seq", wire_u64(arena, breakers->local_report_seq++) },
+	    { "buckets", buckets_of_interest(breakers, arena, buckets) },
 	    { NULL, VALUE_UNDEF } });
 	struct signal_report report;
 	struct diag diag = { 0 };
@@ -149,14 +151,15 @@ local_take(struct agent *agent, struct value buckets, int64_t now_ns)
 	if (signal_report_parse(arena, fields, &report, &diag) != OK)
 		log_error("its own buckets: %s", diag.text);
 	else if (report.n_buckets != 0)
-		IGNORE_RESULT(fleet_add(agent->fleet, &report, now_ns / NS_PER_S));
+		IGNORE_RESULT(fleet_add(breakers->local_windows, &report,
+		    now_ns / NS_PER_S));
 	arena_free(arena);
 }
 
 /* -- each second ---------------------------------------------------------- */
 
 static void
-go_open(struct agent *agent, struct local *local, int64_t now_ns,
+go_open(struct breakers *breakers, struct local *local, int64_t now_ns,
     const char *why)
 {
 	local->state = ROW_OPEN;
@@ -165,7 +168,8 @@ go_open(struct agent *agent, struct local *local, int64_t now_ns,
 	local->until_ns = now_ns + breaker_open_ns(&local->settings,
 	    str_from_c(local->key), local->opens, local->level);
 	local->level = MIN(local->level + 1, (unsigned)LOCAL_LEVEL_MAX);
-	metric_add(agent->metrics, METRIC_LOCAL_OPENS, local->key, NULL, 1);
+	metric_add(breakers->runtime->metrics, METRIC_LOCAL_OPENS, local->key,
+	    NULL, 1);
 	local->asked = 0;
 	log_warn("%s: opened by this agent alone for %lld ms: %s", local->key,
 	    (long long)((local->until_ns - now_ns) / NS_PER_MS), why);
@@ -202,7 +206,7 @@ local_permits(const struct local *local)
 
 /* All permits end as outcomes, sooner or later: so does this. */
 static void
-probes_judge(struct agent *agent, struct local *local, int64_t now_ns)
+probes_judge(struct breakers *breakers, struct local *local, int64_t now_ns)
 {
 	const struct breaker_settings *s = &local->settings;
 	uint64_t permits = local_permits(local);
@@ -213,7 +217,7 @@ probes_judge(struct agent *agent, struct local *local, int64_t now_ns)
 	/* Too many, even if all that are still out go well. */
 	if (local->probes_failed * 100 >
 	    (uint64_t)s->probe_failures * MAX(permits, total))
-		go_open(agent, local, now_ns, "its probes fail");
+		go_open(breakers, local, now_ns, "its probes fail");
 	else if (local->probes_ok >= needed || total >= permits)
 		go_closed(local, now_ns);
 }
@@ -257,30 +261,30 @@ freeze(struct local *local, const struct pipeline_own *own)
 
 /* Where the policy cannot say. */
 static void
-thresholds_judge(struct agent *agent, struct local *local,
+thresholds_judge(struct breakers *breakers, struct local *local,
     const struct pipeline_own *own, const char *why, int64_t now_ns)
 {
 	say_who(local, BY_THRESHOLDS, why);
 	if (own->requests >= (uint64_t)local->settings.local_volume &&
 	    are_many_bad(local, own)) {
 		freeze(local, own);
-		go_open(agent, local, now_ns, "its calls fail");
+		go_open(breakers, local, now_ns, "its calls fail");
 	}
 }
 
 /* Few calls prove little: of those many must be bad, whatever the policy
  * demands. */
 static void
-local_verdict(struct agent *agent, struct str key, uint64_t stamp,
+local_verdict(struct breakers *breakers, struct str key, uint64_t stamp,
     const struct pipeline_own *own, int64_t now_ns)
 {
-	struct local *local = map_get(&agent->locals, key);
+	struct local *local = map_get(&breakers->local_breakers, key);
 
 	if (local == NULL || local->asked != stamp)
 		return; /* it is forgotten, held, or decided by others */
 	local->asked = 0;
 	if (own->answer == DECIDE_FAILED) {
-		thresholds_judge(agent, local, own, own->text, now_ns);
+		thresholds_judge(breakers, local, own, own->text, now_ns);
 		return;
 	}
 	say_who(local, BY_POLICY, own->answer == DECIDE_UNDEFINED ?
@@ -289,38 +293,39 @@ local_verdict(struct agent *agent, struct str key, uint64_t stamp,
 	    (uint64_t)local->settings.min_volume ||
 	    are_many_bad(local, own))) {
 		freeze(local, own);
-		go_open(agent, local, now_ns,
+		go_open(breakers, local, now_ns,
 		    "so says the policy of its calls");
 	}
 }
 
 static void
-closed_judge(struct agent *agent, struct local *local,
+closed_judge(struct breakers *breakers, struct local *local,
     const struct row_circuit *row, int64_t now_ns)
 {
 	const struct breaker_settings *s = &local->settings;
-	const char *zone = agent_zone(agent), *why;
+	const char *zone = agent_zone(breakers->runtime->config), *why;
 	struct pipeline_own own = { .breaker = { .since_ns = local->since_ns,
 		.opens = local->opens } };
 
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
 		own.zone = str_from_c(zone);
-	judge_read(agent, str_from_c(local->key), row->spec.raw, s, &own);
-	if (!judge_can_ask(agent, &why)) {
+	local_policy_prepare(breakers, str_from_c(local->key), row->spec.raw, s,
+	    &own);
+	if (!local_policy_is_available(breakers, &why)) {
 		if (own.requests != 0)
-			metric_add(agent->metrics, METRIC_LOCAL_VERDICTS,
-			    "no_policy", NULL, 1);
-		thresholds_judge(agent, local, &own, why, now_ns);
+			metric_add(breakers->runtime->metrics,
+			    METRIC_LOCAL_VERDICTS, "no_policy", NULL, 1);
+		thresholds_judge(breakers, local, &own, why, now_ns);
 	} else if (own.requests != 0 &&
 	    own.requests >= (uint64_t)MIN(s->local_volume, s->min_volume)) {
-		local->asked = ++agent->local_asked;
-		judge_ask(agent, &own, local->asked);
+		local->asked = ++breakers->last_query_id;
+		local_policy_enqueue(breakers, &own, local->asked);
 	}
 }
 
 /* `may_ask`: it is not this second that waits for the last one's answers. */
 static void
-local_judge(struct agent *agent, struct local *local,
+local_judge(struct breakers *breakers, struct local *local,
     const struct row_circuit *row, bool may_ask, int64_t now_ns)
 {
 	/* A clock that was set back makes nothing longer. */
@@ -334,7 +339,7 @@ local_judge(struct agent *agent, struct local *local,
 			go_half_open(local, now_ns);
 		return;
 	case ROW_HALF_OPEN:
-		probes_judge(agent, local, now_ns);
+		probes_judge(breakers, local, now_ns);
 		return;
 	case ROW_CLOSED:
 		break;
@@ -345,25 +350,26 @@ local_judge(struct agent *agent, struct local *local,
 		local->eased_ns = now_ns;
 	}
 	if (may_ask)
-		closed_judge(agent, local, row, now_ns);
+		closed_judge(breakers, local, row, now_ns);
 }
 
 /* -- each second ---------------------------------------------------------- */
 
 /* Is this agent left to itself? */
 static bool
-is_alone(const struct agent *agent)
+is_alone(const struct breakers *breakers)
 {
-	return judges_all(agent) && contact_is_lost(agent);
+	return judges_all(breakers) &&
+	    connectivity_is_disconnected(breakers->connectivity);
 }
 
 /* An operator's word, and a state of the fleet whose time runs, come first. */
 static bool
-is_ours_to_judge(const struct agent *agent, const struct row_circuit *row,
+is_ours_to_judge(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns)
 {
-	return row->mode == ROW_AUTO && !word_in_shadow(row) &&
-	    (row->state == ROW_CLOSED || now_ns > word_until_ns(agent, row));
+	return row->mode == ROW_AUTO && !mode_is_shadow(row) &&
+	    (row->state == ROW_CLOSED || now_ns > mode_expiry_ns(breakers, row));
 }
 
 static void
@@ -377,65 +383,67 @@ local_forget(struct local *local)
 
 /* The windows that its circuits need. */
 static void
-locals_watch(struct agent *agent, int64_t now_ns)
+locals_watch(struct breakers *breakers, int64_t now_ns)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	fleet_listen(agent->fleet, now_ns / NS_PER_S);
-	fleet_watch_begin(agent->fleet);
-	while ((e = map_next(&agent->locals, &i)) != NULL) {
+	fleet_listen(breakers->local_windows, now_ns / NS_PER_S);
+	fleet_watch_begin(breakers->local_windows);
+	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		const struct local *local = e->data;
 		const struct signal_watch watch = { .key = e->key,
 			.windows_s = { (unsigned)local->settings.window_s },
 			.n_windows = local->settings.window_s != 0 };
 
-		fleet_watch(agent->fleet, &watch);
+		fleet_watch(breakers->local_windows, &watch);
 	}
-	fleet_watch_end(agent->fleet);
-	fleet_expire(agent->fleet, now_ns / NS_PER_S);
+	fleet_watch_end(breakers->local_windows);
+	fleet_expire(breakers->local_windows, now_ns / NS_PER_S);
 }
 
 static void
-local_tick_one(struct agent *agent, struct local *local,
+local_tick_one(struct breakers *breakers, struct local *local,
     const struct row_circuit *row, bool may_ask, int64_t now_ns)
 {
-	const struct compiled *policy = policy_now(agent);
+	const struct compiled_bundle *policy =
+	    bundle_cache_current(breakers->bundles);
 
 	local->always = is_for_agents(row);
-	local->ours = (local->always || is_alone(agent)) &&
-	    is_ours_to_judge(agent, row, now_ns);
+	local->ours = (local->always || is_alone(breakers)) &&
+	    is_ours_to_judge(breakers, row, now_ns);
 	pipeline_breaker_settings(policy == NULL ? NULL : policy->policy,
 	    str_from_c(local->key), row->spec.raw, &local->settings);
 	if (local->ours)
-		local_judge(agent, local, row, may_ask, now_ns);
+		local_judge(breakers, local, row, may_ask, now_ns);
 	else
 		local_forget(local);
 }
 
 void
-local_tick(struct agent *agent, int64_t now_ns)
+local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 {
-	bool may_ask = judge_begin(agent, now_ns);
+	bool may_ask = local_policy_begin(breakers, now_ns);
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&agent->locals, &i)) != NULL) {
+	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		struct local *local = e->data;
-		const struct row_circuit *row = copy_circuit(agent->copy,
+		const struct row_circuit *row = state_cache_circuit(breakers->cache,
 		    e->key);
 
 		if (!row->known || (local->state == ROW_CLOSED &&
 		    local->used_s + LOCAL_IDLE_S < now_ns / NS_PER_S)) {
-			IGNORE_RESULT(map_delete(&agent->locals, e->key));
+			IGNORE_RESULT(map_delete(&breakers->local_breakers,
+			    e->key));
 			local_free(local);
 			continue;
 		}
-		local_tick_one(agent, local, row, may_ask, now_ns);
+		local_tick_one(breakers, local, row, may_ask, now_ns);
 	}
 	if (may_ask)
-		judge_end(agent);
-	locals_watch(agent, now_ns);
+		local_policy_submit(breakers);
+	locals_watch(breakers, now_ns);
 }
 
 static struct value
@@ -456,28 +464,30 @@ status_value(struct arena *arena, const struct local *local)
 }
 
 struct value
-local_status(const struct agent *agent, struct arena *arena, struct str key)
+local_breaker_status(const struct breakers *breakers, struct arena *arena,
+    struct str key)
 {
-	const struct local none = { 0 }, *local = map_get(&agent->locals, key);
+	const struct local none = { 0 },
+			   *local = map_get(&breakers->local_breakers, key);
 	bool decides = local != NULL ?
 	    local->ours :
-	    is_for_agents(copy_circuit(agent->copy, key));
+	    is_for_agents(state_cache_circuit(breakers->cache, key));
 
 	return !decides ? VALUE_UNDEF : status_value(arena, local != NULL ?
 	    local : &none);
 }
 
 struct value
-local_told(struct agent *agent, struct arena *arena)
+local_breaker_report(struct breakers *breakers, struct arena *arena)
 {
 	struct value *list = arena_array(arena, LOCAL_TOLD_MAX, sizeof(*list));
-	bool before = agent->local_told;
+	bool before = breakers->local_reported;
 	struct map_entry *e;
 	uint32_t n = 0;
 	size_t i = 0;
 
 	while (n < LOCAL_TOLD_MAX &&
-	    (e = map_next(&agent->locals, &i)) != NULL) {
+	    (e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		const struct local *local = e->data;
 
 		if (local->ours && local->state != ROW_CLOSED)
@@ -485,21 +495,21 @@ local_told(struct agent *agent, struct arena *arena)
 			    status_value(arena, local), value_string_c("key"),
 			    value_string_c(arena_strdup(arena, local->key)));
 	}
-	agent->local_told = n != 0;
+	breakers->local_reported = n != 0;
 	return n == 0 && !before ? VALUE_UNDEF : value_array(list, n);
 }
 
-struct local_look
-local_look(const struct agent *agent, struct str key)
+struct local_breaker_state
+local_breaker_get(const struct breakers *breakers, struct str key)
 {
 	ptrdiff_t at = str_find(key, STR("@"), 0);
-	const struct local *local = map_get(&agent->locals,
+	const struct local *local = map_get(&breakers->local_breakers,
 	    at < 0 ? key : str_from(key.p, (size_t)at));
 
 	if (local == NULL || local->state == ROW_CLOSED ||
-	    !(local->always || is_alone(agent)))
-		return (struct local_look){ .state = ROW_CLOSED };
-	return (struct local_look){ .state = local->state,
+	    !(local->always || is_alone(breakers)))
+		return (struct local_breaker_state){ .state = ROW_CLOSED };
+	return (struct local_breaker_state){ .state = local->state,
 		.until_ns = local->until_ns,
 		.by_policy = local->by == BY_POLICY,
 		.since_ns = local->changed_ns, .opens = local->opens,
@@ -510,10 +520,10 @@ local_look(const struct agent *agent, struct str key)
 }
 
 void
-local_probes(struct agent *agent, struct str key, uint64_t generation,
-    uint64_t ok, uint64_t failed)
+local_breaker_add_probes(struct breakers *breakers, struct str key,
+    uint64_t generation, uint64_t ok, uint64_t failed)
 {
-	struct local *local = map_get(&agent->locals, key);
+	struct local *local = map_get(&breakers->local_breakers, key);
 
 	if (local == NULL || local->state != ROW_HALF_OPEN ||
 	    local->generation != generation)
@@ -523,23 +533,23 @@ local_probes(struct agent *agent, struct str key, uint64_t generation,
 }
 
 void
-local_open(struct agent *agent)
+local_breaker_init(struct breakers *breakers)
 {
-	agent->fleet = fleet_new();
-	judge_open(agent, local_verdict);
+	breakers->local_windows = fleet_new();
+	local_policy_init(breakers, local_verdict);
 }
 
 void
-local_close(struct agent *agent)
+local_breaker_fini(struct breakers *breakers)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	judge_close(agent);
-	while ((e = map_next(&agent->locals, &i)) != NULL)
+	local_policy_fini(breakers);
+	while ((e = map_next(&breakers->local_breakers, &i)) != NULL)
 		local_free(e->data);
-	map_fini(&agent->locals);
-	agent->locals = (struct map){ 0 };
-	fleet_free(agent->fleet);
-	agent->fleet = NULL;
+	map_fini(&breakers->local_breakers);
+	breakers->local_breakers = (struct map){ 0 };
+	fleet_free(breakers->local_windows);
+	breakers->local_windows = NULL;
 }

@@ -7,7 +7,7 @@
  * breaker (local.c) with the number of their question: the circuit may be
  * another one by then. */
 
-#include "agent/state/bundle_cache.h"
+#include "agent/breaker/internal.h"
 
 enum { JUDGE_QUEUE = 2 };
 #define JUDGE_FUEL UINT64_C(1000000) /* steps of one evaluation */
@@ -18,16 +18,16 @@ struct question {
 };
 
 struct round {
-	struct agent *agent;
+	struct breakers *breakers;
 	struct arena *arena; /* the worker's while it runs */
-	struct compiled *policy; /* NULL = none */
+	struct compiled_bundle *policy; /* NULL = none */
 	struct pipeline_tick tick;
 	atomic_bool cancel;
 	VEC(struct question) questions;
 };
 
-struct judge {
-	judge_fn *fn; /* gets the answers */
+struct local_policy {
+	local_verdict_fn *fn; /* gets the answers */
 	struct net_pool *pool;
 	struct round *now; /* that is being made, or runs */
 	bool running;
@@ -36,16 +36,16 @@ struct judge {
 static void
 round_free(struct round *round)
 {
-	compiled_unref(round->policy);
+	compiled_bundle_unref(round->policy);
 	arena_free(round->arena);
 	mem_free(round);
 }
 
 bool
-judge_begin(struct agent *agent, int64_t now_ns)
+local_policy_begin(struct breakers *breakers, int64_t now_ns)
 {
 	struct pipeline_active active = { .policy = NULL };
-	struct judge *judge = agent->judge;
+	struct local_policy *judge = breakers->local_policy;
 	struct round *round;
 
 	if (judge->running) {
@@ -53,12 +53,14 @@ judge_begin(struct agent *agent, int64_t now_ns)
 		return false;
 	}
 	round = mem_zalloc(sizeof(*round));
-	round->agent = agent;
+	round->breakers = breakers;
 	round->arena = arena_new();
-	round->policy = compiled_ref(policy_now(agent));
+	round->policy =
+	    compiled_bundle_ref(bundle_cache_current(breakers->bundles));
 	if (round->policy != NULL)
 		active.policy = round->policy->policy;
-	round->tick = pipeline_tick_of(agent->fleet, now_ns, NS_PER_S, &active);
+	round->tick = pipeline_tick_of(breakers->local_windows, now_ns,
+	    NS_PER_S, &active);
 	round->tick.cancel = &round->cancel;
 	round->tick.fuel = JUDGE_FUEL;
 	judge->now = round;
@@ -66,10 +68,10 @@ judge_begin(struct agent *agent, int64_t now_ns)
 }
 
 void
-judge_read(struct agent *agent, struct str key, struct value spec,
+local_policy_prepare(struct breakers *breakers, struct str key, struct value spec,
     const struct breaker_settings *settings, struct pipeline_own *own)
 {
-	struct round *round = agent->judge->now;
+	struct round *round = breakers->local_policy->now;
 	struct arena *arena = round->arena;
 
 	own->key = str_from(arena_strndup(arena, key.p, key.len), key.len);
@@ -78,9 +80,10 @@ judge_read(struct agent *agent, struct str key, struct value spec,
 }
 
 bool
-judge_can_ask(const struct agent *agent, const char **ret_why)
+local_policy_is_available(const struct breakers *breakers, const char **ret_why)
 {
-	const struct pipeline_policy *policy = agent->judge->now->tick.active.policy;
+	const struct pipeline_policy *policy =
+	    breakers->local_policy->now->tick.active.policy;
 
 	*ret_why = policy == NULL ? "no bundle is here" :
 	    "the bundle has no rule for circuits";
@@ -88,9 +91,10 @@ judge_can_ask(const struct agent *agent, const char **ret_why)
 }
 
 void
-judge_ask(struct agent *agent, const struct pipeline_own *own, uint64_t stamp)
+local_policy_enqueue(struct breakers *breakers, const struct pipeline_own *own,
+    uint64_t stamp)
 {
-	struct round *round = agent->judge->now;
+	struct round *round = breakers->local_policy->now;
 	struct question question = { stamp, *own };
 
 	/* The fleet goes on meanwhile, and the zone's name is the agent's. */
@@ -124,25 +128,25 @@ static void
 round_done(void *data)
 {
 	struct round *round = data;
-	struct agent *agent = round->agent;
+	struct breakers *breakers = round->breakers;
 
-	agent->judge->running = false;
-	agent->judge->now = NULL;
+	breakers->local_policy->running = false;
+	breakers->local_policy->now = NULL;
 	for (size_t i = 0; i < round->questions.n; i++) {
 		const struct question *question = &round->questions.items[i];
 
-		metric_add(agent->metrics, METRIC_LOCAL_VERDICTS,
+		metric_add(breakers->runtime->metrics, METRIC_LOCAL_VERDICTS,
 		    result_of(&question->own), NULL, 1);
-		agent->judge->fn(agent, question->own.key, question->stamp,
-		    &question->own, round->tick.tick_ns);
+		breakers->local_policy->fn(breakers, question->own.key,
+		    question->stamp, &question->own, round->tick.tick_ns);
 	}
 	round_free(round);
 }
 
 void
-judge_end(struct agent *agent)
+local_policy_submit(struct breakers *breakers)
 {
-	struct judge *judge = agent->judge;
+	struct local_policy *judge = breakers->local_policy;
 	struct round *round = judge->now;
 
 	if (round->questions.n == 0) {
@@ -158,17 +162,18 @@ judge_end(struct agent *agent)
 /* -- start and end -------------------------------------------------------- */
 
 void
-judge_open(struct agent *agent, judge_fn *fn)
+local_policy_init(struct breakers *breakers, local_verdict_fn *fn)
 {
-	agent->judge = mem_zalloc(sizeof(*agent->judge));
-	agent->judge->fn = fn;
-	agent->judge->pool = net_pool_new(&agent->loop, 1, JUDGE_QUEUE);
+	breakers->local_policy = mem_zalloc(sizeof(*breakers->local_policy));
+	breakers->local_policy->fn = fn;
+	breakers->local_policy->pool = net_pool_new(breakers->runtime->loop, 1,
+	    JUDGE_QUEUE);
 }
 
 void
-judge_close(struct agent *agent)
+local_policy_fini(struct breakers *breakers)
 {
-	struct judge *judge = agent->judge;
+	struct local_policy *judge = breakers->local_policy;
 
 	if (judge == NULL)
 		return;
@@ -176,5 +181,5 @@ judge_close(struct agent *agent)
 		atomic_store(&judge->now->cancel, true);
 	net_pool_close(judge->pool); /* its answers come before it returns */
 	mem_free(judge);
-	agent->judge = NULL;
+	breakers->local_policy = NULL;
 }

@@ -12,10 +12,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "agent/internal.h"
+#include "agent/breaker/internal.h"
 #include "regent/circuit.h"
 
 enum {
+	RINGS_MAX = 16, /* Users whose applications report through a ring. */
+	DRAIN_INTERVAL_MS = 50,
 	RING_IDLE_S = 600, /* a ring that did not use a circuit for so long */
 	SOCKET_PATH_MAX = 512,
 };
@@ -27,7 +29,7 @@ struct use {
 };
 
 struct ring {
-	struct agent *agent;
+	struct breakers *breakers;
 	unsigned uid;
 	struct circuit_ring *ring; /* NULL: it was damaged */
 	struct use uses[CIRCUIT_SLOTS_MAX];
@@ -36,9 +38,9 @@ struct ring {
 	uint64_t accepted, stale, dropped;
 };
 
-struct shared {
+struct shm_publisher {
 	struct circuit_table *table;
-	struct ring *rings[AGENT_RINGS_MAX];
+	struct ring *rings[RINGS_MAX];
 	size_t n_rings;
 	struct net_timer *timer;
 	/* The stamp of which permits were set aside at once, + 1. */
@@ -62,8 +64,8 @@ ring_notice(struct ring *ring, const struct circuit_place *place)
 		use->seen = 0;
 	}
 	if (taken > use->seen) {
-		gate_start(ring->agent, place->name, place->generation,
-		    taken - use->seen, ring->now_ns);
+		admission_start_reserved(ring->breakers, place->name,
+		    place->generation, taken - use->seen, ring->now_ns);
 		use->seen = taken;
 	}
 	return given > taken ? given - taken : 0;
@@ -71,7 +73,7 @@ ring_notice(struct ring *ring, const struct circuit_place *place)
 
 /* Takes one back from a ring other than `except`. */
 static bool
-recall(struct shared *shared, const struct circuit_place *place,
+recall(struct shm_publisher *shared, const struct circuit_place *place,
     const struct ring *except)
 {
 	size_t i;
@@ -87,33 +89,33 @@ recall(struct shared *shared, const struct circuit_place *place,
 }
 
 static bool
-shared_recall(struct agent *agent, struct str key)
+shared_recall(struct breakers *breakers, struct str key)
 {
 	struct circuit_place place;
 
-	return circuit_table_find(agent->shared->table, key, &place) &&
-	    recall(agent->shared, &place, NULL);
+	return circuit_table_find(breakers->shm->table, key, &place) &&
+	    recall(breakers->shm, &place, NULL);
 }
 
 /* One for a ring that turned calls away and has none. */
 static void
 ring_offer(struct ring *ring, const struct circuit_place *place)
 {
-	struct agent *agent = ring->agent;
+	struct breakers *breakers = ring->breakers;
 
 	if (ring_notice(ring, place) != 0)
 		return;
-	if (gate_reserve(agent, place->name, 1, ring->now_ns) != 0 ||
-	    recall(agent->shared, place, ring))
+	if (admission_reserve(breakers, place->name, 1, ring->now_ns) != 0 ||
+	    recall(breakers->shm, place, ring))
 		circuit_ring_give(ring->ring, place->slot, place->stamp, 1);
 }
 
 /* All there are, evenly, to the rings that may have calls to make. */
 static void
-offer_all(struct agent *agent, const struct circuit_place *place,
+offer_all(struct breakers *breakers, const struct circuit_place *place,
     int64_t now_ns)
 {
-	struct shared *shared = agent->shared;
+	struct shm_publisher *shared = breakers->shm;
 	bool any = true;
 	size_t i;
 
@@ -128,7 +130,8 @@ offer_all(struct agent *agent, const struct circuit_place *place,
 
 			if (ring->ring == NULL || use->last_s == 0 ||
 			    use->last_s + RING_IDLE_S < now_ns / NS_PER_S ||
-			    gate_reserve(agent, place->name, 1, now_ns) == 0)
+			    admission_reserve(breakers, place->name, 1,
+				now_ns) == 0)
 				continue;
 			circuit_ring_give(ring->ring, place->slot, place->stamp,
 			    1);
@@ -161,18 +164,18 @@ static const unsigned mode_numbers[] = {
 };
 
 static bool
-tell_circuit(struct agent *agent, struct str key, const struct row_circuit *row,
-    int64_t now_ns)
+tell_circuit(struct breakers *breakers, struct str key,
+    const struct row_circuit *row, int64_t now_ns)
 {
-	struct gate_answer gate = gate_look(agent, key, row, now_ns);
+	struct admission_result gate = admission_peek(breakers, key, row, now_ns);
 	struct circuit_entry entry = {
 		.state = state_numbers[gate.state],
 		.mode = mode_numbers[row->mode],
 		.generation = gate.generation,
-		.permits = gate.limited ? gate_permits(agent, key, row) : 0,
-		.share = gate.limited ? gate_share(agent, key, row) : 0,
-		.until_ns = to_mono(MAX(word_until_ns(agent, row),
-		    local_look(agent, key).until_ns), now_ns),
+		.permits = gate.limited ? admission_permits(breakers, key, row) : 0,
+		.share = gate.limited ? admission_share(breakers, key, row) : 0,
+		.until_ns = to_mono(MAX(mode_expiry_ns(breakers, row),
+		    local_breaker_get(breakers, key).until_ns), now_ns),
 		.retry_ns = gate.retry_after_ms == 0 ? 0 : to_mono(now_ns +
 		    gate.retry_after_ms * NS_PER_MS, now_ns),
 	};
@@ -183,16 +186,16 @@ tell_circuit(struct agent *agent, struct str key, const struct row_circuit *row,
 	if (value_defined(gate.settings))
 		value_to_json(gate.settings, JSON_COMPACT, &text);
 	entry.settings = buf_str(&text);
-	told = circuit_table_put(agent->shared->table, key, &entry);
+	told = circuit_table_put(breakers->shm->table, key, &entry);
 	buf_fini(&text);
 	if (told && entry.permits != 0 &&
-	    circuit_table_find(agent->shared->table, key, &place))
-		offer_all(agent, &place, now_ns);
+	    circuit_table_find(breakers->shm->table, key, &place))
+		offer_all(breakers, &place, now_ns);
 	return told;
 }
 
 static void
-rings_mend(struct shared *shared, const char *dir)
+rings_mend(struct shm_publisher *shared, const char *dir)
 {
 	struct diag diag = { 0 };
 	size_t i;
@@ -207,7 +210,7 @@ rings_mend(struct shared *shared, const char *dir)
 
 /* Applications that begin now find nothing where a table was removed. */
 static void
-table_mend(struct shared *shared)
+table_mend(struct shm_publisher *shared)
 {
 	struct diag diag = { 0 };
 	bool mended = circuit_table_mend(shared->table, &diag);
@@ -222,32 +225,26 @@ table_mend(struct shared *shared)
 	shared->told_damage = !mended && diag.code != OK;
 }
 
-/* An agent that knows nothing yet leaves what the one before it told: that lapses
- * by itself, and must neither be confirmed nor taken away. */
-static bool
-knows_circuits(const struct agent *agent)
-{
-	return agent->synced || copy_revision(agent->copy) != 0;
-}
-
 void
-shared_renew(struct agent *agent)
+shm_publisher_refresh(struct breakers *breakers)
 {
-	struct shared *shared = agent->shared;
+	struct shm_publisher *shared = breakers->shm;
 	int64_t now_ns = clock_wall_ns();
 	bool full = false;
 	const struct row_circuit *row;
 	struct str key;
 	size_t i = 0;
 
-	if (shared == NULL || !knows_circuits(agent))
+	/* An agent without any state leaves its predecessor's table alone. Those
+	 * entries expire by themselves and must be neither confirmed nor removed. */
+	if (shared == NULL || !agent_state_is_ready(breakers->state))
 		return;
 	table_mend(shared);
-	rings_mend(shared, agent->config->circuit_dir);
+	rings_mend(shared, breakers->runtime->config->circuit_dir);
 	circuit_table_beat(shared->table, clock_mono_ns());
 	circuit_table_begin(shared->table);
-	while (copy_next_circuit(agent->copy, &i, &key, &row))
-		full |= !tell_circuit(agent, key, row, now_ns);
+	while (state_cache_next_circuit(breakers->cache, &i, &key, &row))
+		full |= !tell_circuit(breakers, key, row, now_ns);
 	circuit_table_end(shared->table);
 	if (full && !shared->told_full)
 		log_warn("there are more circuits than the %d that "
@@ -264,7 +261,7 @@ static bool
 find_word(const struct ring *ring, const struct circuit_record *record,
     struct circuit_place *place, bool *ret_stale)
 {
-	const struct circuit_table *table = ring->agent->shared->table;
+	const struct circuit_table *table = ring->breakers->shm->table;
 
 	if (!circuit_table_at(table, record->slot, place))
 		return false;
@@ -283,10 +280,10 @@ end_probe(struct ring *ring, const struct circuit_record *record,
 	/* It was taken before it was reported: see that first. */
 	IGNORE_RESULT(ring_notice(ring, place));
 	if (record->rejected || record->health || record->neutral)
-		IGNORE_RESULT(gate_return(ring->agent, place->name,
+		IGNORE_RESULT(admission_release(ring->breakers, place->name,
 		    place->generation, record->count, ring->now_ns));
 	else
-		IGNORE_RESULT(gate_settle(ring->agent, place->name,
+		IGNORE_RESULT(admission_settle(ring->breakers, place->name,
 		    place->generation, record->count, record->failed,
 		    ring->now_ns, &stale));
 }
@@ -296,29 +293,30 @@ static void
 on_end(struct ring *ring, const struct circuit_record *record,
     const struct circuit_place *place, struct outcome *outcome)
 {
-	struct agent *agent = ring->agent;
+	struct breakers *breakers = ring->breakers;
 	int64_t mono_ns = clock_mono_ns();
 	bool stale,
 	    judged = !record->rejected && !record->health && !record->neutral;
 
-	outcome->late = flight_ended(agent, place->name, place->generation,
+	outcome->late = inflight_end(breakers, place->name, place->generation,
 	    record->tick, record->count, judged && !record->failed, mono_ns);
 	outcome->slow |= judged && outcome->duration_ms * NS_PER_MS >=
-	    (double)flight_slow_ns(agent, place->name);
+	    (double)inflight_slow_ns(breakers, place->name);
 	if (outcome->stale)
 		return;
 	if (record->probe)
 		end_probe(ring, record, place);
 	else if (judged)
-		IGNORE_RESULT(gate_settle(agent, place->name, place->generation,
-		    record->count, record->failed, ring->now_ns, &stale));
+		IGNORE_RESULT(admission_settle(breakers, place->name,
+		    place->generation, record->count, record->failed,
+		    ring->now_ns, &stale));
 }
 
 static void
 on_record(void *owner, const struct circuit_record *record)
 {
 	struct ring *ring = owner;
-	struct agent *agent = ring->agent;
+	struct breakers *breakers = ring->breakers;
 	struct circuit_place place;
 	struct outcome outcome = { .error = record->failed,
 		.slow = record->slow, .rejected = record->rejected ||
@@ -335,17 +333,17 @@ on_record(void *owner, const struct circuit_record *record)
 	outcome.generation = place.generation;
 	ring->uses[place.slot].last_s = ring->now_ns / NS_PER_S;
 	if (record->began) {
-		flight_began(agent, place.name, FLIGHT_TOLD, place.generation,
+		inflight_begin(breakers, place.name, INFLIGHT_SHM, place.generation,
 		    record->tick, record->count);
-		outcomes_let(agent->outcomes, place.name, place.generation,
-		    record->count, ring->now_ns / NS_PER_S);
+		buckets_add_admitted(breakers->buckets, place.name,
+		    place.generation, record->count, ring->now_ns / NS_PER_S);
 		return;
 	}
 	if (!record->denied)
 		on_end(ring, record, &place, &outcome);
 	else if (!outcome.stale)
 		ring_offer(ring, &place);
-	if (!outcomes_add(agent->outcomes, place.name, &outcome,
+	if (!buckets_add_outcome(breakers->buckets, place.name, &outcome,
 	    ring->now_ns / NS_PER_S))
 		ring->dropped += record->count;
 	else if (outcome.stale)
@@ -362,8 +360,8 @@ notice_all(struct ring *ring)
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&ring->agent->gates, &i)) != NULL)
-		if (circuit_table_find(ring->agent->shared->table, e->key,
+	while ((e = map_next(&ring->breakers->permit_pools, &i)) != NULL)
+		if (circuit_table_find(ring->breakers->shm->table, e->key,
 		    &place))
 			IGNORE_RESULT(ring_notice(ring, &place));
 }
@@ -371,7 +369,7 @@ notice_all(struct ring *ring)
 static void
 ring_drain(struct ring *ring, int64_t now_ns)
 {
-	struct metrics *metrics = ring->agent->metrics;
+	struct metrics *metrics = ring->breakers->runtime->metrics;
 	uint64_t lost;
 	bool whole;
 
@@ -397,23 +395,23 @@ ring_drain(struct ring *ring, int64_t now_ns)
 }
 
 void
-shared_drain(struct agent *agent)
+shm_publisher_drain(struct breakers *breakers)
 {
 	int64_t now_ns = clock_wall_ns();
 	size_t i;
 
-	for (i = 0; agent->shared != NULL && i < agent->shared->n_rings; i++)
-		ring_drain(agent->shared->rings[i], now_ns);
+	for (i = 0; breakers->shm != NULL && i < breakers->shm->n_rings; i++)
+		ring_drain(breakers->shm->rings[i], now_ns);
 }
 
 static void
 shared_poll(void *data)
 {
-	struct agent *agent = data;
+	struct breakers *breakers = data;
 
-	if (knows_circuits(agent))
-		circuit_table_beat(agent->shared->table, clock_mono_ns());
-	shared_drain(agent);
+	if (agent_state_is_ready(breakers->state))
+		circuit_table_beat(breakers->shm->table, clock_mono_ns());
+	shm_publisher_drain(breakers);
 }
 
 /* -- start and end -------------------------------------------------------- */
@@ -441,9 +439,9 @@ find_user(const char *text, unsigned *ret_uid, struct diag *diag)
 }
 
 static enum err
-add_ring(struct agent *agent, unsigned uid, struct diag *diag)
+add_ring(struct breakers *breakers, unsigned uid, struct diag *diag)
 {
-	struct shared *shared = agent->shared;
+	struct shm_publisher *shared = breakers->shm;
 	struct ring *ring;
 	size_t i;
 	enum err e;
@@ -451,13 +449,13 @@ add_ring(struct agent *agent, unsigned uid, struct diag *diag)
 	for (i = 0; i < shared->n_rings; i++)
 		if (shared->rings[i]->uid == uid)
 			return OK;
-	if (shared->n_rings == AGENT_RINGS_MAX)
+	if (shared->n_rings == RINGS_MAX)
 		return err_set(diag, ERR_LIMIT, "circuit-users: more than %d",
-		    AGENT_RINGS_MAX - 1);
+		    RINGS_MAX - 1);
 	ring = mem_zalloc(sizeof(*ring));
-	ring->agent = agent;
+	ring->breakers = breakers;
 	ring->uid = uid;
-	e = circuit_ring_open(agent->config->circuit_dir, uid,
+	e = circuit_ring_open(breakers->runtime->config->circuit_dir, uid,
 	    circuit_table_lanes(shared->table), &ring->ring, diag);
 	if (e == OK)
 		shared->rings[shared->n_rings++] = ring;
@@ -485,23 +483,24 @@ socket_path(const char *socket, char path[SOCKET_PATH_MAX], struct diag *diag)
 }
 
 static enum err
-open_all(struct agent *agent, struct diag *diag)
+open_all(struct breakers *breakers, struct diag *diag)
 {
-	const struct config_texts *users = &agent->config->circuit_users;
+	const struct config_texts *users =
+	    &breakers->runtime->config->circuit_users;
 	char socket[SOCKET_PATH_MAX];
 	unsigned uid;
 	size_t i;
-	enum err e = socket_path(agent->config->socket, socket, diag);
+	enum err e = socket_path(breakers->runtime->config->socket, socket, diag);
 
 	if (e == OK)
-		e = circuit_table_open(agent->config->circuit_dir, socket,
-		    &agent->shared->table, diag);
+		e = circuit_table_open(breakers->runtime->config->circuit_dir,
+		    socket, &breakers->shm->table, diag);
 	if (e == OK)
-		e = add_ring(agent, geteuid(), diag);
+		e = add_ring(breakers, geteuid(), diag);
 	for (i = 0; i < users->n && e == OK; i++) {
 		e = find_user(users->items[i], &uid, diag);
 		if (e == OK)
-			e = add_ring(agent, uid, diag);
+			e = add_ring(breakers, uid, diag);
 	}
 	return e;
 }
@@ -509,21 +508,21 @@ open_all(struct agent *agent, struct diag *diag)
 /* A directory that nobody named need not work: several agents on one machine,
  * or one without rights there, do without. */
 enum err
-shared_open(struct agent *agent, struct diag *diag)
+shm_publisher_open(struct breakers *breakers, struct diag *diag)
 {
-	const char *dir = agent->config->circuit_dir;
+	const char *dir = breakers->runtime->config->circuit_dir;
 	struct diag why = { 0 };
 	enum err e;
 
 	if (dir == NULL || dir[0] == '\0')
 		return OK;
-	agent->shared = mem_zalloc(sizeof(*agent->shared));
-	agent->recall = shared_recall;
-	e = open_all(agent, &why);
+	breakers->shm = mem_zalloc(sizeof(*breakers->shm));
+	breakers->reclaim_permit = shared_recall;
+	e = open_all(breakers, &why);
 	if (e != OK) {
-		shared_close(agent);
+		shm_publisher_close(breakers);
 		if (strcmp(dir, REGENT_CIRCUIT_DIR) != 0 ||
-		    agent->config->circuit_users.n != 0) {
+		    breakers->runtime->config->circuit_users.n != 0) {
 			*diag = why;
 			return e;
 		}
@@ -531,16 +530,17 @@ shared_open(struct agent *agent, struct diag *diag)
 		    "(shm-dir): %s", why.text);
 		return OK;
 	}
-	agent->shared->timer = net_timer_new(&agent->loop, shared_poll, agent);
-	net_timer_start(agent->shared->timer, 0, AGENT_DRAIN_MS);
-	shared_renew(agent); /* offline start: what is on disk counts */
+	breakers->shm->timer = net_timer_new(breakers->runtime->loop,
+	    shared_poll, breakers);
+	net_timer_start(breakers->shm->timer, 0, DRAIN_INTERVAL_MS);
+	shm_publisher_refresh(breakers); /* offline start: what is on disk counts */
 	return OK;
 }
 
 void
-shared_close(struct agent *agent)
+shm_publisher_close(struct breakers *breakers)
 {
-	struct shared *shared = agent->shared;
+	struct shm_publisher *shared = breakers->shm;
 	size_t i;
 
 	if (shared == NULL)
@@ -552,6 +552,6 @@ shared_close(struct agent *agent)
 	}
 	circuit_table_close(shared->table);
 	mem_free(shared);
-	agent->shared = NULL;
-	agent->recall = NULL;
+	breakers->shm = NULL;
+	breakers->reclaim_permit = NULL;
 }

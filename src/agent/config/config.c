@@ -1,10 +1,11 @@
 /* regent-agent's configuration: one table, which the file, the command line,
  * the help and the manual page are made of. */
-#include "agent/internal.h"
-#include "agent/actuator/kubernetes_client.h"
+#include "agent/config/config.h"
 #include "base/name_validation.h"
 #include "regent/circuit.h"
 #include "metrics/collect/collect.h"
+
+#define KUBE_FILES "/var/run/secrets/kubernetes.io/serviceaccount/"
 
 #define KEY(name, type, field, fallback, min, max, unit, help) \
 	{ name, CONFIG_##type, offsetof(struct agent_config, field), \
@@ -319,9 +320,9 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 }
 
 struct str
-agent_cluster_circuit(const struct agent *agent, struct str cluster)
+agent_cluster_circuit(const struct agent_config *config, struct str cluster)
 {
-	const struct config_texts *clusters = &agent->config->envoy_clusters;
+	const struct config_texts *clusters = &config->envoy_clusters;
 	struct str name, circuit;
 
 	for (size_t i = 0; i < clusters->n; i++)
@@ -332,10 +333,10 @@ agent_cluster_circuit(const struct agent *agent, struct str cluster)
 }
 
 const char *
-agent_zone(const struct agent *agent)
+agent_zone(const struct agent_config *config)
 {
 	static const char name[] = "zone=";
-	const struct config_texts *labels = &agent->config->labels;
+	const struct config_texts *labels = &config->labels;
 
 	for (size_t i = 0; i < labels->n; i++)
 		if (strncmp(labels->items[i], name, strlen(name)) == 0 &&

@@ -16,8 +16,7 @@
  * A circuit judges the service behind the proxy: what the proxy answered itself says
  * nothing of it, unless it could not reach the service. What it turned away is told as
  * rejected, which is no failure, or an open circuit would keep itself open. */
-#include "agent/envoy/access_log.h"
-#include "agent/envoy/ext_authz.h"
+#include "agent/envoy/internal.h"
 #include "base/protobuf.h"
 
 /* ResponseFlags: a bit for each field. */
@@ -78,7 +77,7 @@ read_flags(struct str message, uint64_t *ret)
 /* What a filter noted in a google.protobuf.Struct: authz.c's answer, if it has both its
  * circuit and its generation. */
 static bool
-read_noted(struct str message, struct accesslog_entry *ret)
+read_noted(struct str message, struct access_log_entry *ret)
 {
 	struct proto in = proto_from(message), value;
 	struct proto_field f, v;
@@ -99,14 +98,14 @@ read_noted(struct str message, struct accesslog_entry *ret)
 	}
 	if (circuit.len != 0 && generation >= 0 &&
 	    generation < (double)INT64_MAX) {
-		ret->asked = circuit;
+		ret->checked_circuit = circuit;
 		ret->generation = (uint64_t)generation;
 	}
 	return !in.broken;
 }
 
 static bool
-read_metadata(struct str message, struct accesslog_entry *ret)
+read_metadata(struct str message, struct access_log_entry *ret)
 {
 	struct proto in = proto_from(message);
 	struct str filter, noted;
@@ -121,7 +120,7 @@ read_metadata(struct str message, struct accesslog_entry *ret)
 }
 
 static bool
-read_common(struct str message, struct accesslog_entry *ret,
+read_common(struct str message, struct access_log_entry *ret,
     struct ending *ending)
 {
 	struct proto in = proto_from(message);
@@ -145,7 +144,7 @@ read_common(struct str message, struct accesslog_entry *ret,
 		else if (f.tag == PROTO_BYTES(23))
 			good = read_duration(f.bytes, &ending->all_ms);
 		else if (f.tag == PROTO_NUMBER(26))
-			ret->over = f.n == 0;
+			ret->complete = f.n == 0;
 		if (f.tag != PROTO_BYTES(22))
 			continue;
 		good = proto_pair(f.bytes, &name, &value);
@@ -156,7 +155,7 @@ read_common(struct str message, struct accesslog_entry *ret,
 }
 
 static bool
-read_request(struct str message, struct accesslog_entry *ret)
+read_request(struct str message, struct access_log_entry *ret)
 {
 	struct proto in = proto_from(message);
 	struct proto_field f;
@@ -218,7 +217,7 @@ duration_of(const struct ending *ending)
 }
 
 static struct outcome
-judge(const struct accesslog_entry *entry, const struct ending *ending)
+judge(const struct access_log_entry *entry, const struct ending *ending)
 {
 	struct outcome outcome = { .count = 1,
 		.duration_ms = duration_of(ending) };
@@ -240,9 +239,9 @@ judge(const struct accesslog_entry *entry, const struct ending *ending)
 }
 
 bool
-accesslog_read(struct str message, struct accesslog_entry *ret)
+access_log_decode_entry(struct str message, struct access_log_entry *ret)
 {
-	struct accesslog_entry entry = { .over = true };
+	struct access_log_entry entry = { .complete = true };
 	struct ending ending = { .asked_ms = -1, .heard_ms = -1,
 		.answered_ms = -1, .all_ms = -1 };
 	struct proto in = proto_from(message);
@@ -269,45 +268,45 @@ accesslog_read(struct str message, struct accesslog_entry *ret)
 /* What the agent was asked before counts; else what the proxy's configuration says, as
  * when it asks; else the service's own name. */
 static struct str
-circuit_of(const struct agent *agent, const struct accesslog_entry *entry)
+circuit_of(const struct envoy *envoy, const struct access_log_entry *entry)
 {
-	struct str name = entry->asked;
+	struct str name = entry->checked_circuit;
 
 	if (name.len == 0)
 		name = entry->tag;
 	if (name.len == 0)
-		name = authz_route(agent, entry->host, entry->path);
-	return name.len != 0 ? name : agent_cluster_circuit(agent,
+		name = ext_authz_match_route(envoy, entry->host, entry->path);
+	return name.len != 0 ? name : agent_cluster_circuit(envoy->runtime->config,
 	    entry->cluster);
 }
 
 /* False: it is none of ours. */
 static bool
-entry_said(struct agent *agent, const struct accesslog_entry *entry,
-    struct intake_said *ret)
+entry_said(struct envoy *envoy, const struct access_log_entry *entry,
+    struct reported_outcome *ret)
 {
-	struct str name = circuit_of(agent, entry), key;
+	struct str name = circuit_of(envoy, entry), key;
 
 	/* What an agent denied it has counted then. */
-	if (!entry->over || name.len == 0 || entry->denied ||
-	    !copy_find_circuit(agent->copy, name, &key)->known)
+	if (!entry->complete || name.len == 0 || entry->denied ||
+	    !state_cache_find_circuit(envoy->cache, name, &key)->known)
 		return false;
-	*ret = (struct intake_said){ .object = ROW_CIRCUIT, .name = name,
+	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT, .name = name,
 		.outcome = entry->outcome,
-		.has_generation = entry->asked.len != 0,
+		.has_generation = entry->checked_circuit.len != 0,
 		.generation = entry->generation };
 	return true;
 }
 
 /* The message is read whole before any of it counts. */
 static enum err
-take_entries(struct agent *agent, struct str entries, struct arena *arena,
+take_entries(struct envoy *envoy, struct str entries, struct arena *arena,
     struct diag *diag)
 {
 	struct proto in = proto_from(entries);
-	VEC(struct intake_said) all = { 0 };
-	struct accesslog_entry entry;
-	struct intake_said said;
+	VEC(struct reported_outcome) all = { 0 };
+	struct access_log_entry entry;
+	struct reported_outcome said;
 	struct proto_field f;
 	size_t n = 0;
 	enum err e;
@@ -315,13 +314,13 @@ take_entries(struct agent *agent, struct str entries, struct arena *arena,
 	while (proto_next(&in, &f)) {
 		if (f.tag != PROTO_BYTES(1))
 			continue;
-		if (++n > ACCESSLOG_ENTRIES_MAX)
+		if (++n > ACCESS_LOG_ENTRIES_MAX)
 			return err_set(diag, ERR_LIMIT, "more than %d entries "
-			    "in one message", ACCESSLOG_ENTRIES_MAX);
-		if (!accesslog_read(f.bytes, &entry))
+			    "in one message", ACCESS_LOG_ENTRIES_MAX);
+		if (!access_log_decode_entry(f.bytes, &entry))
 			return err_set(diag, ERR_SYNTAX, "an entry of the "
 			    "access log is none");
-		if (entry_said(agent, &entry, &said))
+		if (entry_said(envoy, &entry, &said))
 			avec_push(arena, &all, said);
 	}
 	if (in.broken)
@@ -329,15 +328,17 @@ take_entries(struct agent *agent, struct str entries, struct arena *arena,
 		    "not whole");
 	if (all.n == 0)
 		return OK;
-	e = intake_take(agent, arena, all.items, all.n, clock_wall_ns(), diag);
+	e = push_api_add_outcomes(envoy->ingest, arena, all.items, all.n,
+	    clock_wall_ns(), diag);
 	if (e == ERR_BUSY) /* a log is not sent again */
-		metric_add(agent->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
-		    (double)all.n);
+		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES_DROPPED,
+		    NULL, NULL, (double)all.n);
 	return e;
 }
 
 void
-accesslog_take(struct grpc_call *call, struct str message)
+access_log_handle_message(struct envoy *envoy, struct grpc_call *call,
+    struct str message)
 {
 	struct proto in = proto_from(message);
 	struct arena *arena = arena_new();
@@ -351,7 +352,7 @@ accesslog_take(struct grpc_call *call, struct str message)
 			entries = f.bytes;
 	e = in.broken ? err_set(&diag, ERR_SYNTAX,
 	    "no StreamAccessLogsMessage") :
-	    take_entries(call->owner, entries, arena, &diag);
+	    take_entries(envoy, entries, arena, &diag);
 	if (e == ERR_BUSY)
 		grpc_hold(call);
 	else if (e != OK)

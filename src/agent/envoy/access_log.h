@@ -1,28 +1,30 @@
-/* How calls ended, as a proxy saw them: Envoy's access log service. So outcomes come
- * from services and callers that know nothing of circuits. */
+/* Envoy's gRPC access log service (ALS) as a source of call outcomes, for services and
+ * callers that do not report any themselves. */
 #pragma once
 
-#include "agent/ingest/push_api.h"
+#include "agent/envoy/envoy.h"
+#include "net/grpc/grpc.h"
 
-enum {
-	ACCESSLOG_ENTRIES_MAX = 10000, /* of one message */
-};
+enum { ACCESS_LOG_ENTRIES_MAX = 10000 }; /* Entries per message. */
 
-/* One HTTP request of the log. */
-struct accesslog_entry {
-	/* The circuit and its generation, as this agent was asked of them before. */
-	struct str asked;
+/* One logged HTTP request. */
+struct access_log_entry {
+	/* The circuit and generation from the ext_authz check, if there was one. */
+	struct str checked_circuit;
 	uint64_t generation;
-	struct str tag; /* the circuit, as the proxy's configuration says */
-	struct str host, path; /* as the client sent them */
-	struct str cluster; /* that answered, or should have; or "" */
-	bool over; /* it has ended */
-	bool denied; /* by an authorization service, maybe this agent */
+	struct str tag; /* The custom tag "circuit". */
+	struct str host, path; /* As the client sent them. */
+	struct str cluster; /* The upstream cluster, or "". */
+	bool complete; /* False for an intermediate entry of a running request. */
+	bool denied; /* An authorization service denied the request. */
 	struct outcome outcome;
 };
 
-/* Reads an HTTPAccessLogEntry; false where it is none. */
-bool accesslog_read(struct str message, struct accesslog_entry *ret);
+/* Decodes and classifies an HTTPAccessLogEntry. `*ret` borrows from `message`. Returns
+ * false for malformed protobuf. */
+bool access_log_decode_entry(struct str message, struct access_log_entry *ret);
 
-/* A method of gRPC: AccessLogService/StreamAccessLogs. */
-void accesslog_take(struct grpc_call *call, struct str message);
+/* Handles one message of AccessLogService/StreamAccessLogs on the event loop thread.
+ * Ends the call if the message is invalid, and throttles it above the rate limit. */
+void access_log_handle_message(struct envoy *envoy, struct grpc_call *call,
+    struct str message);

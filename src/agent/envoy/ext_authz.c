@@ -11,17 +11,14 @@
  * ours. */
 #include <stdio.h>
 
-#include "agent/envoy/ext_authz.h"
+#include "agent/envoy/internal.h"
 
 #define PATH "/v1/authz"
 
 enum {
+	AUTHZ_UNKNOWN_MAX = 64, /* Unknown circuit names that are logged. */
 	DENIED = 503, /* by a circuit */
 	ANSWER_USUAL = 256, /* bytes */
-};
-
-struct authz {
-	struct map unknown; /* names that were logged */
 };
 
 /* -- which circuit -------------------------------------------------------- */
@@ -48,9 +45,9 @@ is_below(struct str path, struct str prefix)
 
 /* A route of this host goes before one of any, and then the longest. */
 struct str
-authz_route(const struct agent *agent, struct str at, struct str path)
+ext_authz_match_route(const struct envoy *envoy, struct str at, struct str path)
 {
-	const struct config_texts *routes = &agent->config->authz_routes;
+	const struct config_texts *routes = &envoy->runtime->config->authz_routes;
 	struct str name = name_of(at), found = STR("");
 	size_t best = 0;
 
@@ -76,9 +73,9 @@ authz_route(const struct agent *agent, struct str at, struct str path)
 
 /* Once for each name. */
 static void
-log_unknown(struct agent *agent, struct str name)
+log_unknown(struct envoy *envoy, struct str name)
 {
-	struct map *unknown = &agent->authz->unknown;
+	struct map *unknown = &envoy->unknown_circuits;
 	char *copy;
 
 	if (unknown->n == AUTHZ_UNKNOWN_MAX || map_has(unknown, name))
@@ -138,7 +135,7 @@ json_of(struct arena *arena, struct value v)
 /* The client hears which circuit it is, and when to come again; no more, since it may be
  * anybody. */
 static void
-deny(struct arena *arena, const struct gate_answer *gate,
+deny(struct arena *arena, const struct admission_result *gate,
     struct opa_ruling *ruling)
 {
 	struct str name = gate->key;
@@ -163,30 +160,31 @@ deny(struct arena *arena, const struct gate_answer *gate,
 }
 
 void
-authz_judge(struct agent *agent, struct arena *arena,
+ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
     const struct authz_request *request, struct opa_ruling *ruling)
 {
 	struct str name = request->circuit.len != 0 ? request->circuit :
-	    authz_route(agent, request->host, request->path);
+	    ext_authz_match_route(envoy, request->host, request->path);
 	struct value said = ruling->metadata, metadata;
-	struct gate_answer gate;
+	struct admission_result gate;
 
 	if (ruling->denied)
 		return; /* it takes no probe from others */
-	if (name.len == 0 || !gate_check(agent, name, request->key,
+	if (name.len == 0 || !admission_check(envoy->breakers, name, request->key,
 	    clock_wall_ns(), &gate)) {
-		metric_add(agent->metrics, METRIC_CHECKS, "", "unknown", 1);
+		metric_add(envoy->runtime->metrics, METRIC_CHECKS, "",
+		    "unknown", 1);
 		if (name.len != 0)
-			log_unknown(agent, name);
+			log_unknown(envoy, name);
 		return;
 	}
-	answer_count_gate(agent, arena, &gate);
+	admission_record(envoy->breakers, arena, &gate);
 	/* The access log brings circuit and generation back (accesslog.c). */
 	metadata = wire_object(arena, (struct wire_field[]){
 	    { "circuit", value_string(gate.key) },
 	    { "state", row_word_value(ROW_WORDS_state, (int)gate.state) },
 	    { "generation", wire_u64(arena, gate.generation) },
-	    { "revision", wire_u64(arena, copy_revision(agent->copy)) },
+	    { "revision", wire_u64(arena, state_cache_revision(envoy->cache)) },
 	    { NULL, VALUE_UNDEF } });
 	if (gate.allow)
 		add_settings(arena, gate.settings, ruling);
@@ -204,7 +202,7 @@ answer_call(struct grpc_call *call, const struct opa_ruling *ruling)
 	struct buf out = { 0 };
 
 	buf_reserve(&out, ANSWER_USUAL);
-	envoy_write(ruling, &out);
+	ext_authz_encode_response(ruling, &out);
 	grpc_answer(call, buf_str(&out));
 	buf_fini(&out);
 }
@@ -212,7 +210,7 @@ answer_call(struct grpc_call *call, const struct opa_ruling *ruling)
 /* Where the policy fails it is the proxy's own configuration that says what becomes of
  * the request, as where there is no agent. */
 static void
-call_decided(struct decision *d)
+call_decided(struct authz_eval *d)
 {
 	struct grpc_call *call = d->data;
 
@@ -220,15 +218,15 @@ call_decided(struct decision *d)
 		grpc_end(call, GRPC_INTERNAL, "%s", d->diag.text);
 		return;
 	}
-	authz_judge(d->agent, d->arena, &d->request, &d->ruling);
+	ext_authz_check_circuit(d->envoy, d->arena, &d->request, &d->ruling);
 	answer_call(call, &d->ruling);
 }
 
 void
-authz_check(struct grpc_call *call, struct str message)
+ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
+    struct str message)
 {
-	struct agent *agent = call->owner;
-	struct decision *d = decision_new(agent);
+	struct authz_eval *d = authz_eval_new(envoy);
 	struct diag diag = { 0 };
 	enum err e;
 
@@ -236,9 +234,9 @@ authz_check(struct grpc_call *call, struct str message)
 	    message.len);
 	d->done = call_decided;
 	d->data = call;
-	e = envoy_read(d->message, &d->request, &diag);
-	if (e == OK && decision_is_due(agent) && !decision_quickly(d)) {
-		e = decision_ask(d, &diag);
+	e = ext_authz_decode_request(d->message, &d->request, &diag);
+	if (e == OK && authz_eval_is_enabled(envoy) && !authz_eval_try_inline(d)) {
+		e = authz_eval_submit(d, &diag);
 		if (e == OK) {
 			call->data = d;
 			return;
@@ -250,19 +248,19 @@ authz_check(struct grpc_call *call, struct str message)
 		grpc_end(call, e == ERR_SYNTAX ? GRPC_INVALID_ARGUMENT :
 		    GRPC_UNAVAILABLE, "%s", diag.text);
 	}
-	decision_free(d);
+	authz_eval_free(d);
 }
 
 void
-authz_oversized(struct grpc_call *call)
+ext_authz_handle_oversized(struct grpc_call *call)
 {
 	answer_call(call, &(struct opa_ruling){ .denied = true, .status = 413 });
 }
 
 void
-authz_gone(struct grpc_call *call)
+ext_authz_handle_cancel(struct grpc_call *call)
 {
-	struct decision *d = call->data;
+	struct authz_eval *d = call->data;
 
 	atomic_store(&d->cancel, true);
 	d->data = NULL;
@@ -272,7 +270,7 @@ authz_gone(struct grpc_call *call)
 
 /* A policy may deny with a page that is a 200 for the client. */
 unsigned
-authz_status(const struct opa_ruling *ruling)
+ext_authz_http_status(const struct opa_ruling *ruling)
 {
 	if (!ruling->denied)
 		return 200;
@@ -282,24 +280,24 @@ authz_status(const struct opa_ruling *ruling)
 
 /* Of a request that passes Envoy takes those headers that its configuration names. */
 static void
-answer_http(struct decision *d, struct http_answer *answer)
+answer_http(struct authz_eval *d, struct http_answer *answer)
 {
 	const struct http_field end = { NULL, NULL };
 	struct opa_fields *headers = &d->ruling.lists[OPA_HEADERS];
 
-	authz_judge(d->agent, d->arena, &d->request, &d->ruling);
+	ext_authz_check_circuit(d->envoy, d->arena, &d->request, &d->ruling);
 	avec_push(d->arena, headers, end);
 	answer->fields = headers->items;
 	answer->content_type = NULL; /* it is among them */
-	answer->status = authz_status(&d->ruling);
+	answer->status = ext_authz_http_status(&d->ruling);
 	buf_add_str(&answer->body, d->ruling.body);
 	answer->arena = d->arena;
 	d->arena = NULL;
-	answer_count(d->agent, answer);
+	agent_response_count(d->envoy->runtime->metrics, answer);
 }
 
 static void
-http_decided(struct decision *d)
+http_decided(struct authz_eval *d)
 {
 	struct http_answer answer;
 
@@ -308,7 +306,7 @@ http_decided(struct decision *d)
 		answer_http(d, &answer);
 	} else {
 		http_fail(&answer, 503, "%s", d->diag.text);
-		answer_count(d->agent, &answer);
+		agent_response_count(d->envoy->runtime->metrics, &answer);
 	}
 	http_later_end(d->data, &answer);
 }
@@ -320,11 +318,10 @@ copy_of(struct arena *arena, const char *text)
 }
 
 void
-authz_serve(void *owner, const struct http_request *request,
+ext_authz_handle_http(struct envoy *envoy, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct agent *agent = owner;
-	struct decision *d = decision_new(agent);
+	struct authz_eval *d = authz_eval_new(envoy);
 	struct diag diag = { 0 };
 
 	d->request.circuit = copy_of(d->arena, http_header(request,
@@ -332,47 +329,21 @@ authz_serve(void *owner, const struct http_request *request,
 	d->request.host = copy_of(d->arena, http_header(request, "Host"));
 	d->request.path = copy_of(d->arena, http_target(request) +
 	    strlen(PATH));
-	if (decision_is_due(agent))
+	if (authz_eval_is_enabled(envoy))
 		d->attributes = opa_envoy_attributes(d->arena, request,
 		    d->request.path);
-	if (!decision_is_due(agent) ||
-	    (request->body.len <= OPA_QUICK_BODY && decision_quickly(d))) {
+	if (!authz_eval_is_enabled(envoy) ||
+	    (request->body.len <= OPA_QUICK_BODY && authz_eval_try_inline(d))) {
 		answer_http(d, answer);
-		decision_free(d);
+		authz_eval_free(d);
 		return;
 	}
 	d->done = http_decided;
-	if (decision_ask(d, &diag) == OK) {
+	if (authz_eval_submit(d, &diag) == OK) {
 		d->data = http_later(request);
 		return;
 	}
 	http_fail(answer, 503, "%s", diag.text);
-	answer_count(agent, answer);
-	decision_free(d);
-}
-
-/* -- all of it ------------------------------------------------------------ */
-
-void
-authz_open(struct agent *agent)
-{
-	agent->authz = mem_zalloc(sizeof(*agent->authz));
-}
-
-void
-authz_close(struct agent *agent)
-{
-	struct map_entry *e;
-
-	if (agent->authz == NULL)
-		return;
-	net_pool_close(agent->deciders);
-	agent->deciders = NULL;
-	arena_free(agent->spare_arena);
-	agent->spare_arena = NULL;
-	for (size_t i = 0; (e = map_next(&agent->authz->unknown, &i)) != NULL;)
-		mem_free(e->data);
-	map_fini(&agent->authz->unknown);
-	mem_free(agent->authz);
-	agent->authz = NULL;
+	agent_response_count(envoy->runtime->metrics, answer);
+	authz_eval_free(d);
 }

@@ -1,86 +1,51 @@
-/* May a request pass that a proxy has taken, and asks about before it calls a service?
+/* Envoy external authorization (envoy.service.auth.v3) over gRPC and HTTP: decides by
+ * policy and circuit whether a proxy may forward a request.
  *
- * decision.c asks the policy, where it has a say, and authz.c the circuit; envoy.c reads
- * and writes the messages of Envoy's ext_authz. */
+ * The encode and decode functions are thread-safe. Call the others on the event loop
+ * thread. */
 #pragma once
 
-#include "agent/internal.h"
-#include "agent/state/bundle_cache.h"
-#include "opa/server/opa.h"
-
-enum {
-	AUTHZ_UNKNOWN_MAX = 64, /* names that are logged, once each */
-};
+#include "agent/envoy/envoy.h"
+#include "net/grpc/grpc.h"
 
 struct authz_request {
-	struct str circuit; /* that the proxy names; "" = its route says which */
-	struct str key; /* of who calls, for a share that passes; or "" */
-	struct str host, path; /* as the client sent them, with port and query */
+	struct str circuit; /* Named by the proxy; "" selects authz-routes. */
+	struct str key; /* Identifies the caller for sticky sampling; may be "". */
+	struct str host, path; /* As the client sent them, with port and query. */
 };
 
-/* Asks the circuit, as a call that is made if it may. What the policy said before
- * (`ruling`; zeroed where it was not asked) counts beside that. */
-void authz_judge(struct agent *agent, struct arena *arena,
+/* Checks the request's circuit as for a real call, and updates `ruling` with data from
+ * `arena`. `ruling` holds the policy's decision, or is zeroed; a denial stays. */
+void ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
     const struct authz_request *request, struct opa_ruling *ruling);
 
-/* What says the ruling over HTTP, where proxies let pass what is answered by any 2xx. */
-unsigned authz_status(const struct opa_ruling *ruling);
+/* Returns the status that conveys a ruling over HTTP. A denial is never 2xx, which
+ * proxies treat as allowed, and never 5xx, which they treat as an agent failure. */
+unsigned ext_authz_http_status(const struct opa_ruling *ruling);
 
-/* -- decision.c: what the policy says of a single request ------------------ */
+/* Handles the gRPC method Authorization/Check, possibly asynchronously. */
+void ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
+    struct str message);
 
-struct decision {
-	struct agent *agent;
-	struct arena *arena; /* of all that is here; NULL = given away */
-	struct authz_request request; /* borrows from it */
-	struct str message; /* Envoy's; "" = there are attributes already */
-	struct value attributes;
-	/* Called on the loop, once; `e` is not OK where there is no ruling. */
-	void (*done)(struct decision *decision);
-	void *data; /* whose question it is; NULL = nobody waits any more */
-	atomic_bool cancel;
-	/* The policy's: */
-	struct compiled *policy;
-	struct opa *logged; /* whose log has it; NULL = none */
-	int64_t now_ns;
-	bool quick; /* it runs on the loop */
-	enum err e;
-	struct opa_ruling ruling;
-	struct diag diag;
-};
+/* Cancels the evaluation of a Check call that the proxy has abandoned. */
+void ext_authz_handle_cancel(struct grpc_call *call);
 
-/* Has it a say here at all (authz-decision)? */
-bool decision_is_due(const struct agent *agent);
-struct decision *decision_new(struct agent *agent);
-void decision_free(struct decision *decision);
-/* Decides here and now where that takes hardly more than to ask a worker. False: there is
- * no ruling, and decision_ask() is next. */
-bool decision_quickly(struct decision *decision);
-/* ERR_BUSY, ERR_NOTFOUND: there is no policy yet. Then it is still the caller's. */
-MUST_CHECK enum err decision_ask(struct decision *decision, struct diag *diag);
-
-/* The circuit of authz-routes for this host and path; "" = none. */
-struct str authz_route(const struct agent *agent, struct str at,
-    struct str path);
-
-void authz_open(struct agent *agent);
-void authz_close(struct agent *agent);
-
-/* A method of gRPC, Authorization/Check, and who asked it has left. */
-void authz_check(struct grpc_call *call, struct str message);
-void authz_gone(struct grpc_call *call);
 /* Denies a request whose CheckRequest exceeds GRPC_MESSAGE_MAX. */
-void authz_oversized(struct grpc_call *call);
+void ext_authz_handle_oversized(struct grpc_call *call);
 
-/* A handler of http: /v1/authz and what stands behind it is the client's path. */
-void authz_serve(void *agent, const struct http_request *request,
-    struct http_answer *answer);
+/* Handles /v1/authz, possibly asynchronously. The rest of the request target is the
+ * client's path. */
+void ext_authz_handle_http(struct envoy *envoy,
+    const struct http_request *request, struct http_answer *response);
 
-/* -- envoy.c: envoy.service.auth.v3 ---------------------------------------- */
+/* Decodes the routing fields of a CheckRequest. `*ret` borrows from `message`. Returns
+ * ERR_SYNTAX for malformed protobuf. */
+MUST_CHECK enum err ext_authz_decode_request(struct str message,
+    struct authz_request *ret, struct diag *diag);
 
-/* Reads a CheckRequest; ERR_SYNTAX where it is none. */
-MUST_CHECK enum err envoy_read(struct str message, struct authz_request *ret,
-    struct diag *diag);
-/* Its attributes as JSON, as policies know them. */
-struct value envoy_attributes(struct arena *arena, struct str message);
-/* Writes the CheckResponse. */
-void envoy_write(const struct opa_ruling *ruling, struct buf *out);
+/* Converts a CheckRequest's attributes to the JSON form that policies see. Skips
+ * malformed fields. The result borrows from `arena` and `message`. */
+struct value ext_authz_decode_attributes(struct arena *arena, struct str message);
+
+/* Appends the CheckResponse for `ruling` to `out`. */
+void ext_authz_encode_response(const struct opa_ruling *ruling, struct buf *out);

@@ -5,8 +5,7 @@
  * done on a worker, from the bytes that came to what is answered, or on the loop where it is
  * short: as for OPA's clients (opa.h). There is no deadline here, since the proxy has its
  * own, and an evaluation has limits. */
-#include "agent/envoy/ext_authz.h"
-#include "agent/api/opa_api.h"
+#include "agent/envoy/internal.h"
 
 enum {
 	DECISION_THREADS = 2,
@@ -15,35 +14,36 @@ enum {
 };
 
 bool
-decision_is_due(const struct agent *agent)
+authz_eval_is_enabled(const struct envoy *envoy)
 {
-	return agent->config->authz_decision != NULL &&
-	    agent->config->authz_decision[0] != '\0';
+	return envoy->runtime->config->authz_decision != NULL &&
+	    envoy->runtime->config->authz_decision[0] != '\0';
 }
 
-struct decision *
-decision_new(struct agent *agent)
+struct authz_eval *
+authz_eval_new(struct envoy *envoy)
 {
-	struct arena *arena = agent->spare_arena != NULL ? agent->spare_arena : arena_new();
-	struct decision *decision = mem_zalloc(sizeof(*decision));
+	struct arena *arena = envoy->spare_arena != NULL ? envoy->spare_arena :
+							   arena_new();
+	struct authz_eval *decision = mem_zalloc(sizeof(*decision));
 
-	agent->spare_arena = NULL;
-	decision->agent = agent;
+	envoy->spare_arena = NULL;
+	decision->envoy = envoy;
 	decision->arena = arena;
 	return decision;
 }
 
 void
-decision_free(struct decision *decision)
+authz_eval_free(struct authz_eval *decision)
 {
-	struct agent *agent = decision->agent;
+	struct envoy *envoy = decision->envoy;
 	struct arena *arena = decision->arena;
 
-	compiled_unref(decision->policy);
-	if (arena != NULL && agent->spare_arena == NULL &&
+	compiled_bundle_unref(decision->policy);
+	if (arena != NULL && envoy->spare_arena == NULL &&
 	    arena_bytes(arena) <= SPARE_BYTES_MAX) {
 		arena_reset(arena);
-		agent->spare_arena = arena;
+		envoy->spare_arena = arena;
 	} else {
 		arena_free(arena);
 	}
@@ -53,7 +53,7 @@ decision_free(struct decision *decision)
 /* Replaces an error that the client caused with a denial. Proxies usually fail open,
  * so reporting it as a failure of the agent would bypass the policy. */
 static void
-deny_request(struct decision *d, unsigned status)
+deny_request(struct authz_eval *d, unsigned status)
 {
 	d->ruling = (struct opa_ruling){ .denied = true, .status = status };
 	d->e = OK;
@@ -62,23 +62,24 @@ deny_request(struct decision *d, unsigned status)
 static void
 decision_run(void *data)
 {
-	struct decision *d = data;
+	struct authz_eval *d = data;
 	struct value input = VALUE_UNDEF, result = VALUE_UNDEF;
 	bool malformed;
 
 	if (d->message.len != 0)
-		d->attributes = envoy_attributes(d->arena, d->message);
+		d->attributes = ext_authz_decode_attributes(d->arena, d->message);
 	d->e = opa_envoy_input(d->arena, d->attributes, &input, &d->diag);
 	malformed = d->e != OK;
 	if (d->e == OK)
-		d->e = compiled_ask(d->policy, POLICY_AUTHZ, &(struct policy_ask){
-		    input, d->now_ns, &d->cancel, d->quick }, d->arena, &result,
-		    &d->diag);
+		d->e = compiled_bundle_eval(d->policy, POLICY_AUTHZ,
+		    &(struct policy_eval_options){
+			input, d->now_ns, &d->cancel, d->quick },
+		    d->arena, &result, &d->diag);
 	if (d->e == OK)
 		d->e = opa_envoy_answer(d->arena, result, &d->ruling, &d->diag);
-	if (d->logged != NULL)
-		opa_log_decision(d->logged, &(struct opa_decision){
-		    .path = str_from_c(d->agent->config->authz_decision),
+	if (d->logger != NULL)
+		opa_log_decision(d->logger, &(struct opa_decision){
+		    .path = str_from_c(d->envoy->runtime->config->authz_decision),
 		    .input = input, .result = result, .at_ns = d->now_ns,
 		    .error = d->e == OK ? NULL : d->diag.text });
 	/* A large request can exhaust the evaluation limits. The lower limits of an
@@ -90,26 +91,28 @@ decision_run(void *data)
 }
 
 static void
-decision_count(const struct decision *d)
+decision_count(const struct authz_eval *d)
 {
-	metric_add(d->agent->metrics, METRIC_REQUEST_CHECKS, d->e != OK ?
+	metric_add(d->envoy->runtime->metrics, METRIC_REQUEST_CHECKS, d->e != OK ?
 	    "failed" : d->ruling.denied ? "deny" : "allow", NULL, 1);
 }
 
 bool
-decision_quickly(struct decision *decision)
+authz_eval_try_inline(struct authz_eval *decision)
 {
-	struct agent *agent = decision->agent;
+	struct envoy *envoy = decision->envoy;
 
 	/* What is logged asks two more policies, and writes. */
-	if (decision->message.len > OPA_QUICK_BODY || policy_now(agent) == NULL ||
-	    rest_logged(agent) != NULL)
+	if (decision->message.len > OPA_QUICK_BODY ||
+	    bundle_cache_current(envoy->bundles) == NULL ||
+	    agent_opa_decision_logger(envoy->api) != NULL)
 		return false;
-	if (agent->authz_skips > 0) {
-		agent->authz_skips--;
+	if (envoy->inline_skips > 0) {
+		envoy->inline_skips--;
 		return false;
 	}
-	decision->policy = compiled_ref(policy_now(agent));
+	decision->policy =
+	    compiled_bundle_ref(bundle_cache_current(envoy->bundles));
 	decision->now_ns = clock_wall_ns();
 	decision->quick = true;
 	decision_run(decision);
@@ -117,42 +120,43 @@ decision_quickly(struct decision *decision)
 		decision_count(decision);
 		return true;
 	}
-	compiled_unref(decision->policy);
+	compiled_bundle_unref(decision->policy);
 	decision->policy = NULL;
 	decision->quick = false;
 	decision->ruling = (struct opa_ruling){ 0 };
 	decision->diag = (struct diag){ 0 };
-	agent->authz_skips = OPA_QUICK_SKIPS;
+	envoy->inline_skips = OPA_QUICK_SKIPS;
 	return false;
 }
 
 static void
 decision_done(void *data)
 {
-	struct decision *d = data;
+	struct authz_eval *d = data;
 
 	decision_count(d);
 	if (d->data != NULL)
 		d->done(d);
-	decision_free(d);
+	authz_eval_free(d);
 }
 
 enum err
-decision_ask(struct decision *decision, struct diag *diag)
+authz_eval_submit(struct authz_eval *decision, struct diag *diag)
 {
-	struct agent *agent = decision->agent;
+	struct envoy *envoy = decision->envoy;
 
-	decision->policy = compiled_ref(policy_now(agent));
+	decision->policy =
+	    compiled_bundle_ref(bundle_cache_current(envoy->bundles));
 	decision->now_ns = clock_wall_ns();
 	if (decision->policy == NULL)
 		return err_set(diag, ERR_NOTFOUND, "there is no policy yet");
-	decision->logged = rest_logged(agent);
-	if (agent->deciders == NULL)
-		agent->deciders = net_pool_new(&agent->loop, DECISION_THREADS,
-		    DECISION_QUEUE_MAX);
-	if (net_pool_submit(agent->deciders, decision_run, decision_done,
+	decision->logger = agent_opa_decision_logger(envoy->api);
+	if (envoy->authz_pool == NULL)
+		envoy->authz_pool = net_pool_new(envoy->runtime->loop,
+		    DECISION_THREADS, DECISION_QUEUE_MAX);
+	if (net_pool_submit(envoy->authz_pool, decision_run, decision_done,
 	    decision) == OK)
 		return OK;
-	metric_add(agent->metrics, METRIC_REQUEST_CHECKS, "busy", NULL, 1);
+	metric_add(envoy->runtime->metrics, METRIC_REQUEST_CHECKS, "busy", NULL, 1);
 	return err_set(diag, ERR_BUSY, "too many requests wait for the policy");
 }

@@ -74,7 +74,8 @@ read_attributes(struct str message, struct authz_request *ret)
 }
 
 enum err
-envoy_read(struct str message, struct authz_request *ret, struct diag *diag)
+ext_authz_decode_request(struct str message, struct authz_request *ret,
+    struct diag *diag)
 {
 	struct authz_request request = { { 0 } };
 	struct proto in = proto_from(message);
@@ -259,7 +260,7 @@ read_message(const struct field *fields, struct str message,
 }
 
 struct value
-envoy_attributes(struct arena *arena, struct str message)
+ext_authz_decode_attributes(struct arena *arena, struct str message)
 {
 	static const struct field check[] = {
 		{ 1, "attributes", MESSAGE, attributes }, { 0 },
@@ -359,7 +360,7 @@ write_struct(struct value object, unsigned depth, struct buf *out)
 }
 
 void
-envoy_write(const struct opa_ruling *ruling, struct buf *out)
+ext_authz_encode_response(const struct opa_ruling *ruling, struct buf *out)
 {
 	size_t status = proto_begin(out, 1), response;
 

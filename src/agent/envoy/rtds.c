@@ -17,7 +17,7 @@
  *		string type_url = 4, nonce = 5; }
  *	Resource { string version = 1; Any resource = 2; string name = 3; Duration ttl = 6; }
  *	Runtime { string name = 1; Struct layer = 2; } */
-#include "agent/envoy/rtds.h"
+#include "agent/envoy/internal.h"
 #include "base/protobuf.h"
 
 #define TYPE "type.googleapis.com/envoy.service."
@@ -34,7 +34,7 @@ struct watcher {
 	struct watcher *next, **link;
 };
 
-struct runtime {
+struct rtds {
 	struct watcher *watchers;
 	size_t n_watchers;
 	struct buf json, proto; /* the layer's pairs, in both ways */
@@ -45,7 +45,7 @@ struct runtime {
 /* -- the layer ------------------------------------------------------------ */
 
 static void
-put(struct runtime *runtime, const char *before, struct str cluster,
+put(struct rtds *rtds, const char *before, struct str cluster,
     const char *behind, unsigned n)
 {
 	struct buf name = { 0 };
@@ -54,25 +54,25 @@ put(struct runtime *runtime, const char *before, struct str cluster,
 	uint64_t bits;
 
 	buf_printf(&name, "%s" STR_FMT "%s", before, STR_ARG(cluster), behind);
-	if (runtime->json.len != 0)
-		buf_add_byte(&runtime->json, ',');
+	if (rtds->json.len != 0)
+		buf_add_byte(&rtds->json, ',');
 	value_to_json(value_string(buf_str(&name)), JSON_COMPACT,
-	    &runtime->json);
-	buf_printf(&runtime->json, ":%u", n);
-	pair = proto_begin(&runtime->proto, 1);
-	proto_add_bytes(&runtime->proto, 1, buf_str(&name));
-	value = proto_begin(&runtime->proto, 2);
+	    &rtds->json);
+	buf_printf(&rtds->json, ":%u", n);
+	pair = proto_begin(&rtds->proto, 1);
+	proto_add_bytes(&rtds->proto, 1, buf_str(&name));
+	value = proto_begin(&rtds->proto, 2);
 	memcpy(&bits, &number, sizeof(bits));
-	proto_add_number(&runtime->proto, PROTO_DOUBLE(2));
-	proto_add_fixed64(&runtime->proto, bits);
-	proto_end(&runtime->proto, value);
-	proto_end(&runtime->proto, pair);
+	proto_add_number(&rtds->proto, PROTO_DOUBLE(2));
+	proto_add_fixed64(&rtds->proto, bits);
+	proto_end(&rtds->proto, value);
+	proto_end(&rtds->proto, pair);
 	buf_fini(&name);
 }
 
 /* In percent. */
 static unsigned
-turned_away(const struct agent *agent, const struct gate_answer *gate,
+turned_away(const struct envoy *envoy, const struct admission_result *gate,
     const struct row_circuit *row)
 {
 	unsigned passing = 0;
@@ -82,47 +82,52 @@ turned_away(const struct agent *agent, const struct gate_answer *gate,
 	if (gate->share != 0)
 		passing = (unsigned)MAX(gate->share * 100 / CIRCUIT_ALL,
 		    UINT64_C(1));
-	else if (gate->limited && gate_permits(agent, gate->key, row) != 0)
-		passing = RUNTIME_PROBES_PERCENT;
+	else if (gate->limited &&
+	    admission_permits(envoy->breakers, gate->key, row) != 0)
+		passing = RTDS_PROBES_PERCENT;
 	return 100 - passing;
 }
 
 static void
-put_cluster(struct agent *agent, struct str cluster, struct str key,
+put_cluster(struct envoy *envoy, struct str cluster, struct str key,
     const struct row_circuit *row)
 {
-	struct gate_answer gate = gate_look(agent, key, row, clock_wall_ns());
-	unsigned away = turned_away(agent, &gate, row);
+	struct admission_result gate = admission_peek(envoy->breakers, key, row,
+	    clock_wall_ns());
+	unsigned away = turned_away(envoy, &gate, row);
 	struct settings_said said;
 
 	if (away != 0)
-		put(agent->runtime, "upstream.maintenance_mode.", cluster, "",
+		put(envoy->rtds, "upstream.maintenance_mode.", cluster, "",
 		    away);
 	settings_said_read(gate.settings, &said);
 	if (said.retries == 0)
-		put(agent->runtime, "circuit_breakers.", cluster,
+		put(envoy->rtds, "circuit_breakers.", cluster,
 		    ".default.max_retries", 0);
 }
 
 /* A cluster has the name of its circuit, if that is the only one, or is named in
  * envoy-clusters. */
 static void
-put_all(struct agent *agent)
+put_all(struct envoy *envoy)
 {
-	const struct config_texts *clusters = &agent->config->envoy_clusters;
+	const struct config_texts *clusters =
+	    &envoy->runtime->config->envoy_clusters;
 	struct str key, found, cluster, circuit;
 	const struct row_circuit *row;
 
 	for (size_t i = 0; i < clusters->n; i++) {
 		if (agent_cluster_read(clusters->items[i], &cluster, &circuit,
-		    NULL) != OK ||
-		    agent_cluster_circuit(agent, cluster).p != circuit.p)
+			NULL) != OK ||
+		    agent_cluster_circuit(envoy->runtime->config, cluster).p !=
+			circuit.p)
 			continue;
-		row = copy_find_circuit(agent->copy, circuit, &key);
+		row = state_cache_find_circuit(envoy->cache, circuit, &key);
 		if (row->known)
-			put_cluster(agent, cluster, key, row);
+			put_cluster(envoy, cluster, key, row);
 	}
-	for (size_t i = 0; copy_next_circuit(agent->copy, &i, &key, &row);) {
+	for (size_t i = 0;
+	     state_cache_next_circuit(envoy->cache, &i, &key, &row);) {
 		cluster = key;
 		for (size_t k = key.len; k > 0; k--)
 			if (key.p[k - 1] == '/') {
@@ -130,40 +135,42 @@ put_all(struct agent *agent)
 				break;
 			}
 		if (str_find(key, STR("@"), 0) < 0 &&
-		    agent_cluster_circuit(agent, cluster).p == cluster.p &&
-		    copy_find_circuit(agent->copy, cluster, &found)->known)
-			put_cluster(agent, cluster, key, row);
+		    agent_cluster_circuit(envoy->runtime->config, cluster).p ==
+			cluster.p &&
+		    state_cache_find_circuit(envoy->cache, cluster, &found)
+			->known)
+			put_cluster(envoy, cluster, key, row);
 	}
 }
 
 static bool
-has_file(const struct agent *agent)
+has_file(const struct envoy *envoy)
 {
-	const char *path = agent->config->envoy_runtime_file;
+	const char *path = envoy->runtime->config->envoy_runtime_file;
 
 	return path != NULL && path[0] != '\0';
 }
 
 /* Does anybody look at the layer? */
 static bool
-is_read(const struct agent *agent)
+is_read(const struct envoy *envoy)
 {
-	return has_file(agent) || agent->runtime->n_watchers != 0;
+	return has_file(envoy) || envoy->rtds->n_watchers != 0;
 }
 
 /* Did it change? */
 static bool
-layer_renew(struct agent *agent)
+layer_renew(struct envoy *envoy)
 {
-	struct runtime *runtime = agent->runtime;
-	struct buf before = runtime->json;
+	struct rtds *rtds = envoy->rtds;
+	struct buf before = rtds->json;
 	bool changed;
 
-	runtime->json = (struct buf){ 0 };
-	buf_clear(&runtime->proto);
-	put_all(agent);
-	changed = !str_eq(buf_str(&before), buf_str(&runtime->json));
-	runtime->version += changed;
+	rtds->json = (struct buf){ 0 };
+	buf_clear(&rtds->proto);
+	put_all(envoy);
+	changed = !str_eq(buf_str(&before), buf_str(&rtds->json));
+	rtds->version += changed;
 	buf_fini(&before);
 	return changed;
 }
@@ -182,7 +189,7 @@ begin_any(struct buf *out, unsigned field, const char *type, size_t *ret_inner)
 }
 
 static void
-put_resource(const struct runtime *runtime, struct str version, struct str name,
+put_resource(const struct rtds *rtds, struct str version, struct str name,
     struct buf *out)
 {
 	size_t any, inner, ttl, layer;
@@ -191,30 +198,30 @@ put_resource(const struct runtime *runtime, struct str version, struct str name,
 	any = begin_any(out, 2, TYPE "runtime.v3.Runtime", &inner);
 	proto_add_bytes(out, 1, name);
 	layer = proto_begin(out, 2);
-	buf_add_str(out, buf_str(&runtime->proto));
+	buf_add_str(out, buf_str(&rtds->proto));
 	proto_end(out, layer);
 	proto_end(out, inner);
 	proto_end(out, any);
 	proto_add_bytes(out, 3, name);
 	ttl = proto_begin(out, 6);
-	proto_put_number(out, 1, RUNTIME_TTL_S);
+	proto_put_number(out, 1, RTDS_TTL_S);
 	proto_end(out, ttl);
 }
 
 /* Envoy forgets it in the end unless it hears all of it again: the short heartbeat of
  * the protocol, without the resource, does not prolong it. */
 static void
-watcher_tell(const struct runtime *runtime, const struct watcher *watcher)
+watcher_tell(const struct rtds *rtds, const struct watcher *watcher)
 {
 	struct buf out = { 0 }, text = { 0 };
 	struct str version;
 	size_t any, inner;
 
-	buf_printf(&text, "%llu", (unsigned long long)runtime->version);
+	buf_printf(&text, "%llu", (unsigned long long)rtds->version);
 	version = buf_str(&text);
 	proto_add_bytes(&out, 1, version);
 	any = begin_any(&out, 2, TYPE "discovery.v3.Resource", &inner);
-	put_resource(runtime, version, watcher->name, &out);
+	put_resource(rtds, version, watcher->name, &out);
 	proto_end(&out, inner);
 	proto_end(&out, any);
 	proto_add_bytes(&out, 4, STR(TYPE "runtime.v3.Runtime"));
@@ -226,14 +233,14 @@ watcher_tell(const struct runtime *runtime, const struct watcher *watcher)
 }
 
 static void
-tell_all(const struct runtime *runtime)
+tell_all(const struct rtds *rtds)
 {
-	for (const struct watcher *w = runtime->watchers; w != NULL; w = w->next)
-		watcher_tell(runtime, w);
+	for (const struct watcher *w = rtds->watchers; w != NULL; w = w->next)
+		watcher_tell(rtds, w);
 }
 
 bool
-runtime_read(struct str message, struct str *ret_name, struct str *ret_error)
+rtds_decode_request(struct str message, struct str *ret_name, struct str *ret_error)
 {
 	struct proto in = proto_from(message), status;
 	struct proto_field f, text;
@@ -253,16 +260,15 @@ runtime_read(struct str message, struct str *ret_name, struct str *ret_error)
 }
 
 void
-runtime_take(struct grpc_call *call, struct str message)
+rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str message)
 {
-	struct agent *agent = call->owner;
-	struct runtime *runtime = agent->runtime;
+	struct rtds *rtds = envoy->rtds;
 	struct watcher *watcher = call->data;
 	struct str name, error;
 
-	if (!runtime_read(message, &name, &error) || (watcher == NULL &&
-	    (name.len == 0 || name.len > RUNTIME_NAME_MAX))) {
-		runtime_gone(call);
+	if (!rtds_decode_request(message, &name, &error) || (watcher == NULL &&
+	    (name.len == 0 || name.len > RTDS_NAME_MAX))) {
+		rtds_handle_cancel(envoy, call);
 		grpc_end(call, GRPC_INVALID_ARGUMENT, "a DiscoveryRequest with "
 		    "the name of a layer is due");
 		return;
@@ -275,27 +281,27 @@ runtime_take(struct grpc_call *call, struct str message)
 		watcher->refuses = error.len != 0;
 		return;
 	}
-	if (runtime->n_watchers == RUNTIME_WATCHERS_MAX) {
+	if (rtds->n_watchers == RTDS_WATCHERS_MAX) {
 		grpc_end(call, GRPC_RESOURCE_EXHAUSTED, "%d proxies are told "
-		    "already", RUNTIME_WATCHERS_MAX);
+		    "already", RTDS_WATCHERS_MAX);
 		return;
 	}
-	if (!is_read(agent))
-		IGNORE_RESULT(layer_renew(agent));
+	if (!is_read(envoy))
+		IGNORE_RESULT(layer_renew(envoy));
 	watcher = mem_zalloc(sizeof(*watcher));
 	*watcher = (struct watcher){ .call = call,
 		.name = str_from(mem_memdup0(name.p, name.len), name.len),
-		.next = runtime->watchers, .link = &runtime->watchers };
+		.next = rtds->watchers, .link = &rtds->watchers };
 	if (watcher->next != NULL)
 		watcher->next->link = &watcher->next;
-	runtime->watchers = watcher;
-	runtime->n_watchers++;
+	rtds->watchers = watcher;
+	rtds->n_watchers++;
 	call->data = watcher;
-	watcher_tell(runtime, watcher);
+	watcher_tell(rtds, watcher);
 }
 
 void
-runtime_gone(struct grpc_call *call)
+rtds_handle_cancel(struct envoy *envoy, struct grpc_call *call)
 {
 	struct watcher *watcher = call->data;
 
@@ -304,7 +310,7 @@ runtime_gone(struct grpc_call *call)
 	*watcher->link = watcher->next;
 	if (watcher->next != NULL)
 		watcher->next->link = watcher->link;
-	((struct agent *)call->owner)->runtime->n_watchers--;
+	envoy->rtds->n_watchers--;
 	mem_free((char *)watcher->name.p);
 	mem_free(watcher);
 	call->data = NULL;
@@ -314,71 +320,71 @@ runtime_gone(struct grpc_call *call)
 
 /* Envoy, which has a user of its own, sees a file only when it is renamed. */
 static void
-write_file(const struct agent *agent)
+write_file(const struct envoy *envoy)
 {
-	struct runtime *runtime = agent->runtime;
-	const char *path = agent->config->envoy_runtime_file;
+	struct rtds *rtds = envoy->rtds;
+	const char *path = envoy->runtime->config->envoy_runtime_file;
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
 	bool failed;
 
-	if (!has_file(agent))
+	if (!has_file(envoy))
 		return;
 	buf_printf(&text, "{\"version_info\":\"%llu\",\"resources\":[{\"@type\":"
 	    "\"" TYPE "runtime.v3.Runtime\",\"name\":\"" FILE_LAYER "\","
-	    "\"layer\":{", (unsigned long long)runtime->version);
-	buf_add_str(&text, buf_str(&runtime->json));
+	    "\"layer\":{", (unsigned long long)rtds->version);
+	buf_add_str(&text, buf_str(&rtds->json));
 	buf_add_c(&text, "}}]}\n");
 	failed = file_write_public(path, text.data, text.len, &diag) != OK;
-	if (failed && !runtime->unwritten)
+	if (failed && !rtds->unwritten)
 		log_error("envoy-runtime-file: %s: %s", path, diag.text);
-	runtime->unwritten = failed;
+	rtds->unwritten = failed;
 	buf_fini(&text);
 }
 
 /* -- all of it ------------------------------------------------------------ */
 
 void
-runtime_renew(struct agent *agent)
+rtds_refresh(struct envoy *envoy)
 {
-	if (agent->runtime == NULL || !is_read(agent) || !layer_renew(agent))
+	if (envoy->rtds == NULL || !is_read(envoy) || !layer_renew(envoy))
 		return;
-	tell_all(agent->runtime);
-	write_file(agent);
+	tell_all(envoy->rtds);
+	write_file(envoy);
 }
 
 void
-runtime_poll(struct agent *agent)
+rtds_poll(struct envoy *envoy)
 {
-	if (!is_read(agent))
+	if (!is_read(envoy))
 		return;
-	if (layer_renew(agent) || agent->runtime->unwritten)
-		write_file(agent);
-	tell_all(agent->runtime);
+	if (layer_renew(envoy) || envoy->rtds->unwritten)
+		write_file(envoy);
+	tell_all(envoy->rtds);
 }
 
 void
-runtime_open(struct agent *agent)
+rtds_open(struct envoy *envoy)
 {
-	agent->runtime = mem_zalloc(sizeof(*agent->runtime));
+	envoy->rtds = mem_zalloc(sizeof(*envoy->rtds));
 	/* Of the one before this, none is the same. */
-	agent->runtime->version = (uint64_t)clock_wall_ns();
-	IGNORE_RESULT(layer_renew(agent));
-	write_file(agent);
+	envoy->rtds->version = (uint64_t)clock_wall_ns();
+	IGNORE_RESULT(layer_renew(envoy));
+	write_file(envoy);
 }
 
 void
-runtime_close(struct agent *agent)
+rtds_close(struct envoy *envoy)
 {
-	struct runtime *runtime = agent->runtime;
+	struct rtds *rtds = envoy->rtds;
 
-	if (runtime == NULL)
+	if (rtds == NULL)
 		return;
-	buf_clear(&runtime->json);
-	runtime->version++;
-	write_file(agent);
-	buf_fini(&runtime->json);
-	buf_fini(&runtime->proto);
-	mem_free(runtime);
-	agent->runtime = NULL;
+	buf_clear(&rtds->json);
+	rtds->version++;
+	write_file(envoy);
+	buf_fini(&rtds->json);
+	buf_fini(&rtds->proto);
+	mem_free(rtds);
+	envoy->rtds = NULL;
 }

@@ -1,34 +1,31 @@
-/* Envoy's runtime: it turns an open circuit's requests away by itself, by its own
- * maintenance mode, and asks nobody. */
+/* Envoy's runtime discovery service (RTDS, part of xDS). It puts the cluster of an open
+ * circuit into maintenance mode, so that Envoy sheds the load without calling the agent
+ * for each request. Call on the event loop thread. */
 #pragma once
 
-#include "agent/internal.h"
+#include "agent/envoy/envoy.h"
+#include "net/grpc/grpc.h"
 
 enum {
-	RUNTIME_WATCHERS_MAX = 256, /* proxies at the same time */
-	RUNTIME_NAME_MAX = 256, /* bytes of a layer's name */
-	/* Without this agent all requests pass again so soon. It says all of it each
-	 * second (AGENT_POLL_MS). */
-	RUNTIME_TTL_S = 5,
-	/* Envoy cannot count permits: of the requests for a half-open circuit so many
-	 * pass as probes, where it has no share. */
-	RUNTIME_PROBES_PERCENT = 10,
+	RTDS_WATCHERS_MAX = 256, /* Concurrent proxies. */
+	RTDS_NAME_MAX = 256, /* Bytes of a layer name. */
+	/* Envoy drops the layer and fails open after this time. The agent resends it
+	 * every second. */
+	RTDS_TTL_S = 5,
+	/* Envoy cannot count permits, so this percentage of the requests passes as
+	 * probes when a half-open circuit has no share. */
+	RTDS_PROBES_PERCENT = 10,
 };
 
-/* With what is on disk; takes back what an agent before this one left in the file. */
-void runtime_open(struct agent *agent);
-/* Takes all back there: nobody else will. */
-void runtime_close(struct agent *agent);
-/* The copy changed. */
-void runtime_renew(struct agent *agent);
-/* Each second. */
-void runtime_poll(struct agent *agent);
-
-/* Reads a DiscoveryRequest. The first of a call names the layer; the others say that it
- * was taken, or why not. */
-bool runtime_read(struct str message, struct str *ret_name,
+/* Decodes a DiscoveryRequest into the layer name and, for a NACK, the error text. Both
+ * may be empty and borrow from `message`. Returns false for malformed protobuf. */
+bool rtds_decode_request(struct str message, struct str *ret_name,
     struct str *ret_error);
 
-/* A method of gRPC, RuntimeDiscoveryService/StreamRuntime, and who asked it has left. */
-void runtime_take(struct grpc_call *call, struct str message);
-void runtime_gone(struct grpc_call *call);
+/* Handles one message of RuntimeDiscoveryService/StreamRuntime. The first subscribes to
+ * a layer; later ones acknowledge or reject an update. */
+void rtds_handle_request(struct envoy *envoy, struct grpc_call *call,
+    struct str message);
+
+/* Removes the subscription of a call that has ended. */
+void rtds_handle_cancel(struct envoy *envoy, struct grpc_call *call);

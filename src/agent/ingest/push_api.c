@@ -4,7 +4,7 @@
  * field's name. What is well-formed is counted one by one: outcomes of an old
  * generation are stale, and names that the agent's state does not hold are
  * dropped, because an agent reports only what it knows. */
-#include "agent/ingest/push_api.h"
+#include "agent/ingest/internal.h"
 
 #include "base/name_validation.h"
 
@@ -22,8 +22,8 @@
 	FIELD(neutral, BOOL, OPTIONAL, "given up, or never made") \
 	FIELD(generation, U64, UNSAID, "the circuit's, of the check")
 WIRE_STRUCT(outcome_said, INTAKE_OUTCOME)
-const struct wire_spec intake_outcome_fields[] = { INTAKE_OUTCOME(WIRE_SPEC) };
-const size_t intake_outcome_n_fields = ARRAY_LEN(intake_outcome_fields);
+const struct wire_spec push_api_outcome_fields[] = { INTAKE_OUTCOME(WIRE_SPEC) };
+const size_t push_api_outcome_n_fields = ARRAY_LEN(push_api_outcome_fields);
 
 #define INTAKE_SIGNAL(FIELD) \
 	FIELD(target, STR, REQUIRED, "its key, or the end of one") \
@@ -33,14 +33,14 @@ const size_t intake_outcome_n_fields = ARRAY_LEN(intake_outcome_fields);
 	FIELD(ready, U64, UNSAID, "how many of these are ready") \
 	FIELD(gauges, MAP, OPTIONAL, "names to numbers")
 WIRE_STRUCT(signal_said, INTAKE_SIGNAL)
-const struct wire_spec intake_signal_fields[] = { INTAKE_SIGNAL(WIRE_SPEC) };
-const size_t intake_signal_n_fields = ARRAY_LEN(intake_signal_fields);
+const struct wire_spec push_api_signal_fields[] = { INTAKE_SIGNAL(WIRE_SPEC) };
+const size_t push_api_signal_n_fields = ARRAY_LEN(push_api_signal_fields);
 
 static enum err
 parse(struct arena *arena, struct str body, struct value *ret,
     struct diag *diag)
 {
-	const struct json_limits limits = { body.len, INTAKE_DEPTH_MAX };
+	const struct json_limits limits = { body.len, PUSH_API_DEPTH_MAX };
 
 	return value_from_json(arena, body, &limits, ret, diag);
 }
@@ -66,23 +66,23 @@ get_number(struct value v, const char *name, double max, double *ret,
 /* Is there room in this second for `n` more? Takes it. The last fifth is for those
  * who say little: it is not one process's that says much. */
 static enum err
-limit_take(struct intake_limit *limit, size_t n, int64_t now_ns,
+limit_take(struct rate_limiter *limit, size_t n, int64_t now_ns,
     struct diag *diag)
 {
 	int64_t second = now_ns / NS_PER_S;
 
 	if (limit->second != second)
-		*limit = (struct intake_limit){ .second = second };
-	if (limit->n + n > INTAKE_PER_S_MAX ||
-	    (n > INTAKE_FEW && limit->n + n > INTAKE_PER_S_MAX / 5 * 4))
+		*limit = (struct rate_limiter){ .second = second };
+	if (limit->n + n > PUSH_API_PER_S_MAX ||
+	    (n > PUSH_API_SMALL_BATCH && limit->n + n > PUSH_API_PER_S_MAX / 5 * 4))
 		return err_set(diag, ERR_BUSY, "more than %d in one second",
-		    INTAKE_PER_S_MAX);
+		    PUSH_API_PER_S_MAX);
 	limit->n += (unsigned)n;
 	return OK;
 }
 
 struct str
-intake_signal_key(struct arena *arena, struct str key,
+push_api_target_key(struct arena *arena, struct str key,
     const struct row_target *row)
 {
 	struct str service = row->spec.service;
@@ -95,13 +95,6 @@ intake_signal_key(struct arena *arena, struct str key,
 		return key;
 	return str_from_c(arena_printf(arena, "%.*s/service/" STR_FMT,
 	    (int)slash, key.p, STR_ARG(service)));
-}
-
-struct str
-intake_instance(struct arena *arena, struct str name, struct str instance)
-{
-	return instance.len == 0 ? name : str_from_c(arena_printf(arena,
-	    STR_FMT "@" STR_FMT, STR_ARG(name), STR_ARG(instance)));
 }
 
 /* -- outcomes ------------------------------------------------------------- */
@@ -128,13 +121,13 @@ parse_flags(const struct outcome_said *said, struct outcome *outcome,
 }
 
 static enum err
-parse_outcome(struct value v, struct intake_said *ret, struct diag *diag)
+parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 {
-	struct intake_said posted = { .has_generation = false };
+	struct reported_outcome posted = { .has_generation = false };
 	struct outcome_said said;
 	enum err e;
 
-	e = wire_check(v, intake_outcome_fields, intake_outcome_n_fields,
+	e = wire_check(v, push_api_outcome_fields, push_api_outcome_n_fields,
 	    "outcome", diag);
 	outcome_said_read(v, &said);
 	if (e == OK)
@@ -173,12 +166,12 @@ parse_outcome(struct value v, struct intake_said *ret, struct diag *diag)
 WIRE_STRUCT(body_said, BODY)
 
 static enum err
-parse_outcomes(struct arena *arena, struct str body, struct intake_said **ret,
+parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **ret,
     size_t *ret_n, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { BODY(WIRE_SPEC) };
 	struct body_said said;
-	struct intake_said *posted;
+	struct reported_outcome *posted;
 	struct diag inner = { 0 };
 	struct value root, list;
 	uint32_t i;
@@ -190,9 +183,9 @@ parse_outcomes(struct arena *arena, struct str body, struct intake_said **ret,
 		return e;
 	body_said_read(root, &said);
 	list = said.outcomes;
-	if (list.len > INTAKE_OUTCOMES_MAX)
+	if (list.len > PUSH_API_OUTCOMES_MAX)
 		return err_set(diag, ERR_LIMIT, "more than %d outcomes",
-		    INTAKE_OUTCOMES_MAX);
+		    PUSH_API_OUTCOMES_MAX);
 	posted = arena_array(arena, list.len, sizeof(*posted));
 	for (i = 0; i < list.len; i++) {
 		e = parse_outcome(list.items[i], &posted[i], &inner);
@@ -212,7 +205,7 @@ static const char too_much[] = "this agent reports for too many circuits and "
 struct tally {
 	uint64_t accepted, stale, dropped;
 	bool full;
-	struct value unknown[INTAKE_UNKNOWN_MAX];
+	struct value unknown[PUSH_API_UNKNOWN_MAX];
 	size_t n_unknown;
 };
 
@@ -220,7 +213,7 @@ static void
 tally_unknown(struct tally *tally, struct str name)
 {
 	tally->dropped++;
-	if (tally->n_unknown < INTAKE_UNKNOWN_MAX)
+	if (tally->n_unknown < PUSH_API_UNKNOWN_MAX)
 		tally->unknown[tally->n_unknown++] = value_string(name);
 }
 
@@ -228,23 +221,24 @@ tally_unknown(struct tally *tally, struct str name)
  * had no outcome: its permit is free at once. What the agent turned away itself
  * was counted then. */
 static void
-settle_neutral(struct agent *agent, struct str key,
-    const struct intake_said *posted, int64_t now_ns, struct outcome *outcome)
+settle_neutral(struct agent_ingest *ingest, struct str key,
+    const struct reported_outcome *posted, int64_t now_ns, struct outcome *outcome)
 {
 	uint64_t generation = posted->generation;
 
 	if (!posted->has_generation)
-		generation = copy_circuit(agent->copy, key)->generation;
+		generation = state_cache_circuit(ingest->cache, key)->generation;
 	if (posted->has_generation || outcome->neutral || outcome->health)
-		IGNORE_RESULT(gate_return(agent, key, generation, outcome->count,
-		    now_ns));
+		IGNORE_RESULT(admission_release(ingest->breakers, key,
+		    generation, outcome->count, now_ns));
 	outcome->neutral |= posted->has_generation && outcome->rejected;
 }
 
 /* What the outcome says of the circuit's probes, and of calls under way. */
 static void
-settle(struct agent *agent, struct str key, const struct intake_said *posted,
-    int64_t now_ns, struct outcome *outcome)
+settle(struct agent_ingest *ingest, struct str key,
+    const struct reported_outcome *posted, int64_t now_ns,
+    struct outcome *outcome)
 {
 	int64_t took_ns = outcome->duration_ms < 0 ? -1 :
 	    (int64_t)(outcome->duration_ms * NS_PER_MS);
@@ -253,26 +247,27 @@ settle(struct agent *agent, struct str key, const struct intake_said *posted,
 
 	outcome->generation = posted->generation;
 	if (!judged)
-		settle_neutral(agent, key, posted, now_ns, outcome);
+		settle_neutral(ingest, key, posted, now_ns, outcome);
 	else if (posted->has_generation)
-		IGNORE_RESULT(gate_settle(agent, key, posted->generation,
-		    outcome->count, outcome->error, now_ns,
+		IGNORE_RESULT(admission_settle(ingest->breakers, key,
+		    posted->generation, outcome->count, outcome->error, now_ns,
 		    &outcome->stale));
 	else
-		IGNORE_RESULT(gate_settle_unsaid(agent, key, outcome->count,
-		    outcome->error, now_ns - MAX(took_ns, 0), now_ns,
-		    &outcome->generation));
+		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key,
+		    outcome->count, outcome->error, now_ns - MAX(took_ns, 0),
+		    now_ns, &outcome->generation));
 	if (outcome->rejected && !outcome->neutral)
 		return; /* the caller's own denial */
-	outcome->late = flight_answered(agent, key, &outcome->generation,
-	    outcome->count, judged && !outcome->error, took_ns,
-	    clock_mono_ns());
-	outcome->slow |= judged && took_ns >= flight_slow_ns(agent, key);
+	outcome->late = inflight_end_by_duration(ingest->breakers, key,
+	    &outcome->generation, outcome->count, judged && !outcome->error,
+	    took_ns, clock_mono_ns());
+	outcome->slow |= judged &&
+	    took_ns >= inflight_slow_ns(ingest->breakers, key);
 }
 
 static void
-count_outcome(struct agent *agent, struct arena *arena,
-    const struct intake_said *posted, int64_t now_ns, struct tally *tally)
+count_outcome(struct agent_ingest *ingest, struct arena *arena,
+    const struct reported_outcome *posted, int64_t now_ns, struct tally *tally)
 {
 	struct outcome outcome = posted->outcome;
 	struct str key;
@@ -280,10 +275,13 @@ count_outcome(struct agent *agent, struct arena *arena,
 	bool known, taken;
 
 	if (posted->object == ROW_CIRCUIT) {
-		known = copy_find_circuit(agent->copy, intake_instance(arena,
-		    posted->name, posted->instance), &key)->known;
+		known = state_cache_find_circuit(ingest->cache,
+		    state_cache_instance_name(arena, posted->name,
+			posted->instance),
+		    &key)
+			    ->known;
 	} else {
-		target = copy_find_target(agent->copy, posted->name, &key);
+		target = state_cache_find_target(ingest->cache, posted->name, &key);
 		known = target->known;
 	}
 	if (!known) {
@@ -291,10 +289,11 @@ count_outcome(struct agent *agent, struct arena *arena,
 		return;
 	}
 	if (target == NULL)
-		settle(agent, key, posted, now_ns, &outcome);
+		settle(ingest, key, posted, now_ns, &outcome);
 	else
-		key = intake_signal_key(arena, key, target);
-	taken = outcomes_add(agent->outcomes, key, &outcome, now_ns / NS_PER_S);
+		key = push_api_target_key(arena, key, target);
+	taken = buckets_add_outcome(ingest->buckets, key, &outcome,
+	    now_ns / NS_PER_S);
 	tally->accepted += taken && !outcome.stale;
 	tally->stale += taken && outcome.stale;
 	tally->dropped += !taken;
@@ -302,45 +301,46 @@ count_outcome(struct agent *agent, struct arena *arena,
 }
 
 static enum err
-count_outcomes(struct agent *agent, struct arena *arena,
-    const struct intake_said *said, size_t n, int64_t now_ns,
+count_outcomes(struct agent_ingest *ingest, struct arena *arena,
+    const struct reported_outcome *said, size_t n, int64_t now_ns,
     struct tally *tally, struct diag *diag)
 {
-	enum err e = limit_take(&agent->limit, n, now_ns, diag);
+	enum err e = limit_take(&ingest->limiter, n, now_ns, diag);
 
 	if (e != OK)
 		return e;
 	for (size_t i = 0; i < n; i++)
-		count_outcome(agent, arena, &said[i], now_ns, tally);
-	metric_add(agent->metrics, METRIC_OUTCOMES, "accepted", NULL,
+		count_outcome(ingest, arena, &said[i], now_ns, tally);
+	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "accepted", NULL,
 	    (double)tally->accepted);
-	metric_add(agent->metrics, METRIC_OUTCOMES, "stale", NULL,
+	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "stale", NULL,
 	    (double)tally->stale);
-	metric_add(agent->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
+	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
 	    (double)tally->dropped);
 	return OK;
 }
 
 enum err
-intake_take(struct agent *agent, struct arena *arena,
-    const struct intake_said *said, size_t n, int64_t now_ns, struct diag *diag)
+push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena,
+    const struct reported_outcome *said, size_t n, int64_t now_ns,
+    struct diag *diag)
 {
 	struct tally tally = { 0 };
 
-	return count_outcomes(agent, arena, said, n, now_ns, &tally, diag);
+	return count_outcomes(ingest, arena, said, n, now_ns, &tally, diag);
 }
 
 enum err
-intake_outcomes(struct agent *agent, struct arena *arena, struct str body,
-    int64_t now_ns, struct value *ret, struct diag *diag)
+push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
+    struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
 {
 	struct tally *tally = arena_zalloc(arena, sizeof(*tally));
-	struct intake_said *posted;
+	struct reported_outcome *posted;
 	size_t n;
 	enum err e = parse_outcomes(arena, body, &posted, &n, diag);
 
 	if (e == OK)
-		e = count_outcomes(agent, arena, posted, n, now_ns, tally,
+		e = count_outcomes(ingest, arena, posted, n, now_ns, tally,
 		    diag);
 	if (e != OK)
 		return e;
@@ -402,8 +402,8 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 	enum err e = parse(arena, body, &root, diag);
 
 	if (e == OK)
-		e = wire_check(root, intake_signal_fields,
-		    intake_signal_n_fields, "signal", diag);
+		e = wire_check(root, push_api_signal_fields,
+		    push_api_signal_n_fields, "signal", diag);
 	signal_said_read(root, &said);
 	if (e == OK)
 		e = get_number(said.cpu, "cpu", SIGNAL_GAUGE_MAX, &g.cpu, diag);
@@ -418,11 +418,11 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 	g.has_replicas = said.replicas != UINT64_MAX;
 	g.replicas = g.has_replicas ? said.replicas : 0;
 	g.ready = said.ready;
-	if (g.replicas > INTAKE_REPLICAS_MAX)
+	if (g.replicas > ACTUATOR_REPLICAS_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "field \"replicas\" is not from 0 to %d",
-		    INTAKE_REPLICAS_MAX);
-	if (g.ready != ACTUATOR_UNSAID && (!g.has_replicas ||
+		    ACTUATOR_REPLICAS_MAX);
+	if (g.ready != ACTUATOR_READY_UNKNOWN && (!g.has_replicas ||
 	    g.ready > g.replicas))
 		return err_set(diag, ERR_INVAL, "field \"ready\" is not how "
 		    "many of \"replicas\" are ready");
@@ -459,12 +459,12 @@ struct uncounted { /* what a post said in vain */
 /* What does not count of it, `ret` says: replicas do only from the agent that
  * sets the target. False where nothing else was said, or nothing counts. */
 static bool
-count_signals(struct agent *agent, struct arena *arena,
+count_signals(struct agent_ingest *ingest, struct arena *arena,
     const struct gauges *gauges, int64_t now_ns, struct uncounted *ret)
 {
 	bool used = gauges->cpu >= 0 || gauges->memory >= 0, counted = true;
 	struct str key;
-	const struct row_target *row = copy_find_target(agent->copy,
+	const struct row_target *row = state_cache_find_target(ingest->cache,
 	    gauges->target, &key);
 
 	*ret = (struct uncounted){ .unknown = VALUE_UNDEF };
@@ -475,18 +475,19 @@ count_signals(struct agent *agent, struct arena *arena,
 	}
 	ret->unknown = unknown_names(arena, row, gauges);
 	if (gauges->has_replicas &&
-	    !actuator_seen(agent, key, gauges->replicas, gauges->ready)) {
+	    !actuator_record_replicas(ingest->actuator, key, gauges->replicas,
+		gauges->ready)) {
 		ret->why = "replicas are told by the agent that sets the "
 		    "target";
 		if (!used && gauges->n_named == 0)
 			return false;
 	}
-	key = intake_signal_key(arena, key, row);
+	key = push_api_target_key(arena, key, row);
 	if (gauges->n_named != 0)
-		counted = outcomes_named(agent->outcomes, key, gauges->named,
+		counted = buckets_set_gauges(ingest->buckets, key, gauges->named,
 		    gauges->n_named, now_ns / NS_PER_S);
 	if (counted && used)
-		counted = outcomes_gauge(agent->outcomes, key, gauges->cpu,
+		counted = buckets_set_utilization(ingest->buckets, key, gauges->cpu,
 		    gauges->memory, now_ns / NS_PER_S);
 	if (!counted)
 		ret->why = too_much;
@@ -494,8 +495,8 @@ count_signals(struct agent *agent, struct arena *arena,
 }
 
 enum err
-intake_signals(struct agent *agent, struct arena *arena, struct str body,
-    int64_t now_ns, struct value *ret, struct diag *diag)
+push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
+    struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
 {
 	struct gauges gauges;
 	struct uncounted vain;
@@ -503,11 +504,11 @@ intake_signals(struct agent *agent, struct arena *arena, struct str body,
 	enum err e = parse_signals(arena, body, &gauges, diag);
 
 	if (e == OK)
-		e = limit_take(&agent->limit, 1, now_ns, diag);
+		e = limit_take(&ingest->limiter, 1, now_ns, diag);
 	if (e != OK)
 		return e;
-	counted = count_signals(agent, arena, &gauges, now_ns, &vain);
-	metric_add(agent->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
+	counted = count_signals(ingest, arena, &gauges, now_ns, &vain);
+	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
 	    counted ? 0 : 1);
 	*ret = wire_object(arena, (struct wire_field[]){
 	    { "accepted", value_int(counted) },

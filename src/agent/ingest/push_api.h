@@ -1,50 +1,52 @@
-/* What applications post: checked as a whole before any of it counts. */
+/* Push API for application metrics: POST /v1/outcomes and POST /v1/signals. A request
+ * is validated completely before any of it is counted. Call on the event loop thread. */
 #pragma once
 
-#include "agent/internal.h"
+#include "agent/ingest/ingest.h"
 
 enum {
-	INTAKE_OUTCOMES_MAX = 10000, /* of one request */
-	INTAKE_PER_S_MAX = 50000, /* outcomes and signals in a second */
-	INTAKE_FEW = 10, /* of one request: the last to be refused */
-	INTAKE_REPLICAS_MAX = 100000,
-	INTAKE_DEPTH_MAX = 8, /* of the JSON */
-	INTAKE_UNKNOWN_MAX = 10, /* unknown names that an answer lists */
+	PUSH_API_OUTCOMES_MAX = 10000, /* Outcomes per request. */
+	PUSH_API_PER_S_MAX = 50000, /* Outcomes and signals per second. */
+	PUSH_API_SMALL_BATCH = 10, /* Requests up to this size are rejected last. */
+	PUSH_API_DEPTH_MAX = 8, /* JSON nesting depth. */
+	PUSH_API_UNKNOWN_MAX = 10, /* Unknown names listed in a response. */
 };
 
-/* The fields of one outcome and of a signal; schema/ says the same. */
-extern const struct wire_spec intake_outcome_fields[];
-extern const size_t intake_outcome_n_fields;
-extern const struct wire_spec intake_signal_fields[];
-extern const size_t intake_signal_n_fields;
+/* The fields of an outcome and of a signal. A test compares them with schema/. */
+extern const struct wire_spec push_api_outcome_fields[];
+extern const size_t push_api_outcome_n_fields;
+extern const struct wire_spec push_api_signal_fields[];
+extern const size_t push_api_signal_n_fields;
 
-/* The key of a target's signals: its own, or that of the service that its spec
- * names: REGION/NAMESPACE/service/SERVICE. */
-struct str intake_signal_key(struct arena *arena, struct str key,
-    const struct row_target *row);
-
-/* The name of a circuit's instance; "" = of the circuit itself. */
-struct str intake_instance(struct arena *arena, struct str name,
-    struct str instance);
-
-/* How calls ended, as somebody says. */
-struct intake_said {
-	enum row_object object; /* that it is about, and its name: */
-	struct str name, instance;
+/* An outcome as an application or a proxy reports it. */
+struct reported_outcome {
+	enum row_object object; /* Circuit or target. */
+	struct str name, instance; /* `name` is a key or a unique key suffix. */
 	struct outcome outcome;
 	bool has_generation;
-	uint64_t generation; /* that let them through, or denied them */
+	uint64_t generation; /* The generation that admitted or denied the calls. */
 };
 
-/* Counts it. ERR_BUSY: too much for one second, and nothing was counted. */
-MUST_CHECK enum err intake_take(struct agent *agent, struct arena *arena,
-    const struct intake_said *said, size_t n, int64_t now_ns,
+/* Returns the key under which a target's metrics are reported: `key` itself, or
+ * REGION/NAMESPACE/service/SERVICE in `arena` if the spec names a service. */
+struct str push_api_target_key(struct arena *arena, struct str key,
+    const struct row_target *row);
+
+/* Counts `n` outcomes. Returns ERR_BUSY and counts none if they would exceed the rate
+ * limit. `arena` is scratch space. */
+MUST_CHECK enum err push_api_add_outcomes(struct agent_ingest *ingest,
+    struct arena *arena, const struct reported_outcome *outcomes, size_t n,
+    int64_t now_ns, struct diag *diag);
+
+/* Counts the body of POST /v1/outcomes and builds the response in `arena`. Returns
+ * ERR_SYNTAX, ERR_INVAL or ERR_LIMIT for an invalid body, and ERR_BUSY above the rate
+ * limit. Nothing is counted after an error. */
+MUST_CHECK enum err push_api_handle_outcomes(struct agent_ingest *ingest,
+    struct arena *arena, struct str body, int64_t now_ns, struct value *ret,
     struct diag *diag);
 
-/* Take a body and give what the answer says, in `arena`. ERR_SYNTAX, ERR_INVAL,
- * ERR_LIMIT name the field; ERR_BUSY: too much for one second. Nothing was
- * counted then. */
-MUST_CHECK enum err intake_outcomes(struct agent *agent, struct arena *arena,
-    struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
-MUST_CHECK enum err intake_signals(struct agent *agent, struct arena *arena,
-    struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
+/* Records the body of POST /v1/signals and builds the response in `arena`. Fails like
+ * push_api_handle_outcomes(). */
+MUST_CHECK enum err push_api_handle_signals(struct agent_ingest *ingest,
+    struct arena *arena, struct str body, int64_t now_ns, struct value *ret,
+    struct diag *diag);

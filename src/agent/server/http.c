@@ -8,9 +8,10 @@
  * application knows whether a call without an answer is made. */
 #include <stdio.h>
 
+#include "agent/server/internal.h"
+#include "agent/api/response.h"
 #include "agent/envoy/ext_authz.h"
 #include "agent/ingest/push_api.h"
-#include "agent/api/opa_api.h"
 #include "metrics/collect/collect.h"
 
 /* -- circuits ------------------------------------------------------------- */
@@ -21,15 +22,17 @@ serve_check(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
 	static const char suffix[] = "/check";
+	struct agent_listeners *listeners = owner;
 	struct str name = str_from_c(request->rest);
 
 	if (!str_ends_with(name, str_from_c(suffix)))
 		http_fail(answer, 405, "only .../check takes POST");
-	else if (ask_check(owner, str_from(name.p, name.len - strlen(suffix)),
-	    request, answer))
+	else if (request_policy_handle_check(listeners->api,
+		     str_from(name.p, name.len - strlen(suffix)), request,
+		     answer))
 		return; /* answered, and counted, later */
 	if (answer->status != 200)
-		answer_count(owner, answer);
+		agent_response_count(listeners->runtime->metrics, answer);
 }
 
 static struct str
@@ -42,15 +45,16 @@ query_or_none(const struct http_request *request, const char *name)
 
 /* Nobody calls: there is nothing to take, and nothing to count. */
 static bool
-look_at(struct agent *agent, struct str name, struct gate_answer *ret)
+look_at(struct agent_listeners *listeners, struct str name,
+    struct admission_result *ret)
 {
 	struct str key;
-	const struct row_circuit *row = copy_find_circuit(agent->copy, name,
-	    &key);
+	const struct row_circuit *row =
+	    state_cache_find_circuit(listeners->cache, name, &key);
 
 	if (!row->known)
 		return false;
-	*ret = gate_look(agent, key, row, clock_wall_ns());
+	*ret = admission_peek(listeners->breakers, key, row, clock_wall_ns());
 	ret->counted = true;
 	return true;
 }
@@ -59,20 +63,22 @@ static void
 serve_circuit(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct agent *agent = owner;
+	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
-	struct str name = intake_instance(arena, str_from_c(request->rest),
-	    query_or_none(request, "instance"));
-	struct gate_answer gate;
+	struct str name = state_cache_instance_name(arena,
+	    str_from_c(request->rest), query_or_none(request, "instance"));
+	struct admission_result gate;
 
-	if (http_query(request, "look") != NULL ? look_at(agent, name, &gate) :
-	    gate_check(agent, name, query_or_none(request, "key"),
-	    clock_wall_ns(), &gate)) {
-		answer_gate(agent, arena, &gate, answer);
+	if (http_query(request, "look") != NULL ?
+		look_at(listeners, name, &gate) :
+		admission_check(listeners->breakers, name,
+		    query_or_none(request, "key"), clock_wall_ns(), &gate)) {
+		agent_response_write_admission(listeners->runtime->metrics,
+		    listeners->breakers, arena, &gate, answer);
 	} else {
 		http_fail(answer, 404, "there is no circuit %s, or more than "
 		    "one ends so", request->rest);
-		answer_count(agent, answer);
+		agent_response_count(listeners->runtime->metrics, answer);
 	}
 	arena_free(arena);
 }
@@ -81,7 +87,7 @@ static void
 serve_circuits(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct agent *agent = owner;
+	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
 	int64_t now_ns = clock_wall_ns();
 	VEC(struct value) list = { 0 };
@@ -90,25 +96,28 @@ serve_circuits(void *owner, const struct http_request *request,
 	size_t i = 0;
 
 	UNUSED(request);
-	while (copy_next_circuit(agent->copy, &i, &key, &row)) {
-		struct gate_answer gate = gate_look(agent, key, row, now_ns);
+	while (state_cache_next_circuit(listeners->cache, &i, &key, &row)) {
+		struct admission_result gate =
+		    admission_peek(listeners->breakers, key, row, now_ns);
 
-		avec_push(arena, &list, answer_gate_value(agent, arena, &gate));
+		avec_push(arena, &list,
+		    agent_response_admission_value(listeners->breakers, arena,
+			&gate));
 	}
-	answer_value(answer, wire_object(arena, (struct wire_field[]){
+	agent_response_write_json(answer, wire_object(arena, (struct wire_field[]){
 	    { "circuits", value_array(list.items, list.n) },
 	    { NULL, VALUE_UNDEF } }));
-	answer_count(agent, answer);
+	agent_response_count(listeners->runtime->metrics, answer);
 	arena_free(arena);
 }
 
 /* -- what applications say ------------------------------------------------ */
 
-typedef enum err intake_fn(struct agent *agent, struct arena *arena,
+typedef enum err intake_fn(struct agent_ingest *ingest, struct arena *arena,
     struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
 
 static void
-serve_intake(struct agent *agent, intake_fn *fn,
+serve_intake(struct agent_listeners *listeners, intake_fn *fn,
     const struct http_request *request, struct http_answer *answer)
 {
 	struct arena *arena = arena_new();
@@ -116,10 +125,10 @@ serve_intake(struct agent *agent, intake_fn *fn,
 	char text[512];
 	struct value result;
 
-	switch (fn(agent, arena, request->body, clock_wall_ns(), &result,
-	    &diag)) {
+	switch (fn(listeners->ingest, arena, request->body, clock_wall_ns(),
+	    &result, &diag)) {
 	case OK:
-		answer_value(answer, result);
+		agent_response_write_json(answer, result);
 		break;
 	case ERR_BUSY:
 		http_fail(answer, 429, "%s", diag.text);
@@ -128,10 +137,11 @@ serve_intake(struct agent *agent, intake_fn *fn,
 	default:
 		diag_format(&diag, text, sizeof(text));
 		http_fail(answer, 400, "%s", text);
-		metric_add(agent->metrics, METRIC_OUTCOMES, "refused", NULL, 1);
+		metric_add(listeners->runtime->metrics, METRIC_OUTCOMES,
+		    "refused", NULL, 1);
 		break;
 	}
-	answer_count(agent, answer);
+	agent_response_count(listeners->runtime->metrics, answer);
 	arena_free(arena);
 }
 
@@ -139,14 +149,14 @@ static void
 serve_outcomes(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	serve_intake(owner, intake_outcomes, request, answer);
+	serve_intake(owner, push_api_handle_outcomes, request, answer);
 }
 
 static void
 serve_signals(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	serve_intake(owner, intake_signals, request, answer);
+	serve_intake(owner, push_api_handle_signals, request, answer);
 }
 
 /* Prometheus drops what is answered by 400 or 429, and sends again what is by 503. */
@@ -164,7 +174,7 @@ static void
 serve_write(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct agent *agent = owner;
+	struct agent_listeners *listeners = owner;
 	struct diag diag = { 0 };
 
 	if (strstr(http_header(request, "Content-Type"), "write.v2") != NULL) {
@@ -172,28 +182,30 @@ serve_write(void *owner, const struct http_request *request,
 		    "protobuf_message at prometheus.WriteRequest");
 	} else {
 		answer->status = 204;
-		answer_sender(sources_write(agent->sources, request->body,
-		    &diag), &diag, answer);
+		answer_sender(
+		    sources_write(agent_ingest_collectors(listeners->ingest),
+			request->body, &diag),
+		    &diag, answer);
 	}
-	answer_count(agent, answer);
+	agent_response_count(listeners->runtime->metrics, answer);
 }
 
 static void
 serve_otlp(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct agent *agent = owner;
+	struct agent_listeners *listeners = owner;
 	const struct source_body body = { request->body,
 		http_header(request, "Content-Encoding"),
 		strstr(http_header(request, "Content-Type"), "json") != NULL };
 	struct diag diag = { 0 };
-	enum err e = sources_metrics(agent->sources, &body, &answer->body,
-	    &diag);
+	enum err e = sources_metrics(agent_ingest_collectors(listeners->ingest),
+	    &body, &answer->body, &diag);
 
 	if (e == OK && !body.is_json)
 		answer->content_type = "application/x-protobuf";
 	answer_sender(e, &diag, answer);
-	answer_count(agent, answer);
+	agent_response_count(listeners->runtime->metrics, answer);
 }
 
 /* -- operators ------------------------------------------------------------ */
@@ -202,18 +214,12 @@ static void
 serve_metrics(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct agent *agent = owner;
+	struct agent_listeners *listeners = owner;
 
 	UNUSED(request);
-	answer_count(agent, answer);
+	agent_response_count(listeners->runtime->metrics, answer);
 	answer->content_type = METRICS_CONTENT_TYPE;
-	metrics_render(agent->metrics, &answer->body);
-}
-
-bool
-serve_is_well(const struct agent *agent)
-{
-	return copy_revision(agent->copy) != 0 || agent->synced;
+	metrics_render(listeners->runtime->metrics, &answer->body);
 }
 
 /* With ?live any answer is good: a restart brings no state. */
@@ -221,30 +227,53 @@ static void
 serve_health(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct agent *agent = owner;
-	bool healthy = serve_is_well(agent);
+	struct agent_listeners *listeners = owner;
+	bool healthy = agent_state_is_ready(listeners->state);
 	bool strange = request->role == HTTP_ANYBODY;
 	struct arena *arena;
 
 	/* So OPA's clients ask whether there is a policy. */
 	if (opa_asks_health(request)) {
-		opa_serve_health(request, policy_now(agent) != NULL, answer);
-		answer_count(agent, answer);
+		opa_serve_health(request,
+		    bundle_cache_current(listeners->bundles) != NULL, answer);
+		agent_response_count(listeners->runtime->metrics, answer);
 		return;
 	}
 	arena = arena_new();
 	if (!healthy && http_query(request, "live") == NULL)
 		answer->status = 503;
-	answer_value(answer, wire_object(arena, (struct wire_field[]){
-	    { "healthy", value_bool(healthy) },
-	    /* Strangers hear no more. */
-	    { strange ? NULL : "agent", value_string_c(agent->config->id) },
-	    { "region", value_string_c(agent->config->region) },
-	    { "feed", feed_status(agent, arena) },
-	    { "policy", policy_status(agent, arena) },
-	    { NULL, VALUE_UNDEF } }));
-	answer_count(agent, answer);
+	agent_response_write_json(answer,
+	    wire_object(arena,
+		(struct wire_field[]){ { "healthy", value_bool(healthy) },
+		    /* Strangers hear no more. */
+		    { strange ? NULL : "agent",
+			value_string_c(listeners->runtime->config->id) },
+		    { "region",
+			value_string_c(listeners->runtime->config->region) },
+		    { "feed", agent_sync_status(listeners->sync, arena) },
+		    { "policy",
+			bundle_cache_status(listeners->bundles, arena) },
+		    { NULL, VALUE_UNDEF } }));
+	agent_response_count(listeners->runtime->metrics, answer);
 	arena_free(arena);
+}
+
+static void
+serve_ext_authz(void *owner, const struct http_request *request,
+    struct http_answer *answer)
+{
+	struct agent_listeners *listeners = owner;
+
+	ext_authz_handle_http(listeners->envoy, request, answer);
+}
+
+static void
+serve_opa(void *owner, const struct http_request *request,
+    struct http_answer *answer)
+{
+	struct agent_listeners *listeners = owner;
+
+	agent_opa_handle_request(listeners->api, request, answer);
 }
 
 #define AUTHZ_HELP \
@@ -266,9 +295,9 @@ static const struct http_route serve_routes[] = {
 	    "Prometheus' remote write 1.0, for `sources`." },
 	{ "POST", "/v1/metrics", HTTP_CALLER, serve_otlp,
 	    "OpenTelemetry's metrics (OTLP), for `sources`." },
-	{ "*", "/v1/authz", HTTP_CALLER, authz_serve, AUTHZ_HELP, true },
-	{ "*", "/v1/authz/*", HTTP_CALLER, authz_serve, AUTHZ_HELP, true },
-	OPA_ROUTES(HTTP_VIEWER, rest_serve),
+	{ "*", "/v1/authz", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
+	{ "*", "/v1/authz/*", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
+	OPA_ROUTES(HTTP_VIEWER, serve_opa),
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics, "OpenMetrics." },
 	{ "GET", "/health", HTTP_ANYBODY, serve_health,
 	    "200 as soon as there is a state to obey." },
@@ -287,58 +316,51 @@ role_of(void *owner, const struct pki_identity *who)
 }
 
 struct http_door_config
-serve_door(struct agent *agent, const char *address)
+agent_auth_config(struct agent_listeners *listeners, const char *address)
 {
 	return (struct http_door_config){
 		.address = address,
-		.insecure = agent->config->insecure,
-		.pki = agent->pki,
-		.tokens = agent->config->http_tokens,
+		.insecure = listeners->runtime->config->insecure,
+		.pki = listeners->runtime->pki,
+		.tokens = listeners->runtime->config->http_tokens,
 		.role = role_of,
-		.hosts = agent->config->http_hosts.items,
-		.n_hosts = agent->config->http_hosts.n,
+		.hosts = listeners->runtime->config->http_hosts.items,
+		.n_hosts = listeners->runtime->config->http_hosts.n,
 		.tell = daemon_tokens_tell,
 		.crowded = daemon_crowded_tell,
 		.unix_mode = SOCKET_MODE,
-		.owner = agent,
+		.owner = listeners,
 	};
 }
 
 static enum err
-serve_at(struct agent *agent, const char *address, struct http_server **ret,
-    struct diag *diag)
+serve_at(struct agent_listeners *listeners, const char *address,
+    struct http_server **ret, struct diag *diag)
 {
 	const struct http_config config = {
-		.door = serve_door(agent, address),
-		.metrics = agent->metrics,
+		.door = agent_auth_config(listeners, address),
+		.metrics = listeners->runtime->metrics,
 		.routes = serve_routes,
 		.n_routes = ARRAY_LEN(serve_routes),
 	};
 
-	return http_server_new(&agent->loop, &config, ret, diag);
+	return http_server_new(listeners->runtime->loop, &config, ret, diag);
 }
 
 enum err
-serve_open(struct agent *agent, struct diag *diag)
+agent_http_listen(struct agent_listeners *listeners, struct diag *diag)
 {
 	enum err e = OK;
 
-	if (agent->config->http_address[0] != '\0')
-		e = serve_at(agent, agent->config->http_address, &agent->http,
+	if (listeners->runtime->config->http_address[0] != '\0')
+		e = serve_at(listeners,
+		    listeners->runtime->config->http_address, &listeners->http,
 		    diag);
-	if (e == OK && agent->config->socket[0] != '\0') {
-		buf_printf(&agent->socket_url, "unix:%s",
-		    agent->config->socket);
-		e = serve_at(agent, buf_cstr(&agent->socket_url),
-		    &agent->http_local, diag);
+	if (e == OK && listeners->runtime->config->socket[0] != '\0') {
+		buf_printf(&listeners->unix_address, "unix:%s",
+		    listeners->runtime->config->socket);
+		e = serve_at(listeners, buf_cstr(&listeners->unix_address),
+		    &listeners->http_unix, diag);
 	}
 	return e;
-}
-
-void
-serve_close(struct agent *agent)
-{
-	http_server_free(agent->http);
-	http_server_free(agent->http_local);
-	agent->http = agent->http_local = NULL;
 }

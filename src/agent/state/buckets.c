@@ -37,14 +37,14 @@ struct series {
 	struct open open[2];
 };
 
-struct outcomes {
+struct buckets {
 	struct map series;
 };
 
-struct outcomes *
-outcomes_new(void)
+struct buckets *
+buckets_new(void)
 {
-	return mem_zalloc(sizeof(struct outcomes));
+	return mem_zalloc(sizeof(struct buckets));
 }
 
 static void
@@ -55,7 +55,7 @@ series_free(struct series *series)
 }
 
 void
-outcomes_free(struct outcomes *outcomes)
+buckets_free(struct buckets *outcomes)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -70,13 +70,13 @@ outcomes_free(struct outcomes *outcomes)
 
 /* The bucket of this second; NULL when there are too many keys. */
 static struct open *
-open_of(struct outcomes *outcomes, struct str key, int64_t now_s)
+open_of(struct buckets *outcomes, struct str key, int64_t now_s)
 {
 	struct series *series = map_get(&outcomes->series, key);
 	struct open *open;
 
 	if (series == NULL) {
-		if (outcomes->series.n >= OUTCOME_KEYS_MAX)
+		if (outcomes->series.n >= BUCKETS_KEYS_MAX)
 			return NULL;
 		series = mem_zalloc(sizeof(*series));
 		series->key = mem_memdup0(key.p, key.len);
@@ -156,7 +156,7 @@ add_outcome(struct open *open, const struct outcome *outcome)
 }
 
 void
-outcomes_let(struct outcomes *outcomes, struct str key, uint64_t generation,
+buckets_add_admitted(struct buckets *outcomes, struct str key, uint64_t generation,
     uint32_t n, int64_t now_s)
 {
 	struct open *open = open_of(outcomes, key, now_s);
@@ -168,7 +168,7 @@ outcomes_let(struct outcomes *outcomes, struct str key, uint64_t generation,
 }
 
 void
-outcomes_lost(struct outcomes *outcomes, struct str key, uint64_t generation,
+buckets_add_abandoned(struct buckets *outcomes, struct str key, uint64_t generation,
     uint32_t n, int64_t now_s)
 {
 	struct open *open = open_of(outcomes, key, now_s);
@@ -178,7 +178,7 @@ outcomes_lost(struct outcomes *outcomes, struct str key, uint64_t generation,
 }
 
 void
-outcomes_late(struct outcomes *outcomes, struct str key, uint64_t generation,
+buckets_add_hung(struct buckets *outcomes, struct str key, uint64_t generation,
     uint32_t n, bool told, int64_t now_s)
 {
 	struct open *open = open_of(outcomes, key, now_s);
@@ -193,7 +193,7 @@ outcomes_late(struct outcomes *outcomes, struct str key, uint64_t generation,
 }
 
 void
-outcomes_probes(struct outcomes *outcomes, struct str key, uint64_t generation,
+buckets_add_probes(struct buckets *outcomes, struct str key, uint64_t generation,
     uint64_t ok, uint64_t failed, int64_t now_s)
 {
 	struct open *open = open_of(outcomes, key, now_s);
@@ -208,8 +208,8 @@ outcomes_probes(struct outcomes *outcomes, struct str key, uint64_t generation,
 }
 
 void
-outcomes_counted(struct outcomes *outcomes, struct str key, uint64_t generation,
-    int64_t now_s)
+buckets_set_collector_generation(struct buckets *outcomes, struct str key,
+    uint64_t generation, int64_t now_s)
 {
 	struct open *open = open_of(outcomes, key, now_s);
 
@@ -230,11 +230,11 @@ has_room(const struct signal_sums *sums, uint64_t n)
 	uint64_t left = SIGNAL_COUNT_MAX - MIN(used, SIGNAL_COUNT_MAX);
 
 	return n <= left && (used + n <= SIGNAL_COUNT_MAX / 2 ||
-	    n <= MAX(left / OUTCOME_LEAST_SHARE, UINT64_C(1)));
+	    n <= MAX(left / BUCKETS_SHARE_DIVISOR, UINT64_C(1)));
 }
 
 bool
-outcomes_add(struct outcomes *outcomes, struct str key,
+buckets_add_outcome(struct buckets *outcomes, struct str key,
     const struct outcome *outcome, int64_t now_s)
 {
 	struct open *open = open_of(outcomes, key, now_s);
@@ -269,7 +269,7 @@ outcomes_add(struct outcomes *outcomes, struct str key,
 }
 
 bool
-outcomes_gauge(struct outcomes *outcomes, struct str key, double cpu,
+buckets_set_utilization(struct buckets *outcomes, struct str key, double cpu,
     double memory, int64_t now_s)
 {
 	struct open *open = open_of(outcomes, key, now_s);
@@ -307,7 +307,7 @@ gauge_put(struct open *open, const struct signal_gauge *gauge)
 }
 
 bool
-outcomes_named(struct outcomes *outcomes, struct str key,
+buckets_set_gauges(struct buckets *outcomes, struct str key,
     const struct signal_gauge *gauges, size_t n, int64_t now_s)
 {
 	struct open *open = open_of(outcomes, key, now_s);
@@ -339,7 +339,7 @@ sums_count(struct signal_sums *to, const struct signal_sums *sums)
 }
 
 bool
-outcomes_take(struct outcomes *outcomes, struct str key,
+buckets_add_sums(struct buckets *outcomes, struct str key,
     const struct signal_sums *sums, const struct hist_pair *latency,
     size_t n_latency, int64_t now_s)
 {
@@ -490,7 +490,7 @@ series_set_back(struct series *series, int64_t now_s)
 {
 	size_t k;
 
-	if (series->closed_s <= now_s + OUTCOME_BACK_S)
+	if (series->closed_s <= now_s + BUCKETS_CLOCK_STEP_S)
 		return;
 	series->closed_s = now_s;
 	for (k = 0; k < ARRAY_LEN(series->open); k++)
@@ -499,21 +499,21 @@ series_set_back(struct series *series, int64_t now_s)
 
 /* For how long it may be silent. */
 static int64_t
-idle_s(const struct outcomes *outcomes, const struct series *series)
+idle_s(const struct buckets *outcomes, const struct series *series)
 {
 	return str_find(str_from_c(series->key), STR("/circuit/"), 0) >= 0 ||
-	    outcomes->series.n > OUTCOME_CROWDED ?
-	    OUTCOME_IDLE_S : OUTCOME_TARGET_IDLE_S;
+	    outcomes->series.n > BUCKETS_MANY_KEYS ?
+	    BUCKETS_IDLE_S : BUCKETS_TARGET_IDLE_S;
 }
 
 bool
-outcomes_has(const struct outcomes *outcomes, struct str key)
+buckets_has_key(const struct buckets *outcomes, struct str key)
 {
 	return map_has(&outcomes->series, key);
 }
 
 struct value
-outcomes_close(struct outcomes *outcomes, struct arena *arena, int64_t now_s)
+buckets_flush(struct buckets *outcomes, struct arena *arena, int64_t now_s)
 {
 	struct value *buckets = arena_array(arena, outcomes->series.n * 2,
 	    sizeof(*buckets));

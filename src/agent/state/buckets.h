@@ -13,15 +13,15 @@
 
 enum {
 	/* That one agent reports for: 1,000 circuits and 500 targets have room. */
-	OUTCOME_KEYS_MAX = 2000,
+	BUCKETS_KEYS_MAX = 2000,
 	/* A key is forgotten after this silence. A target's stays longer: that
 	 * nobody calls is said each second, or it would never shrink. */
-	OUTCOME_IDLE_S = 600,
-	OUTCOME_TARGET_IDLE_S = 7 * 86400,
-	OUTCOME_CROWDED = 400, /* keys; with more all go after OUTCOME_IDLE_S */
-	OUTCOME_BACK_S = 3, /* the clock went back by more: it was set */
+	BUCKETS_IDLE_S = 600,
+	BUCKETS_TARGET_IDLE_S = 7 * 86400,
+	BUCKETS_MANY_KEYS = 400, /* keys; with more all go after OUTCOME_IDLE_S */
+	BUCKETS_CLOCK_STEP_S = 3, /* the clock went back by more: it was set */
 	OUTCOME_COUNT_MAX = 1000000, /* calls that one outcome may stand for */
-	OUTCOME_LEAST_SHARE = 50000, /* as many as come in a second */
+	BUCKETS_SHARE_DIVISOR = 50000, /* as many as come in a second */
 };
 #define OUTCOME_DURATION_MAX_MS 86400000.0
 
@@ -39,47 +39,47 @@ struct outcome {
 
 /* What was scraped from an endpoint has buckets of its own: the key is KEY, a new
  * line, and the endpoint (signal.h). */
-struct outcomes; /* all open buckets */
+struct buckets; /* all open buckets */
 
-struct outcomes *outcomes_new(void);
-void outcomes_free(struct outcomes *outcomes); /* NULL is fine */
+struct buckets *buckets_new(void);
+void buckets_free(struct buckets *outcomes); /* NULL is fine */
 
 /* Counts one outcome; false when OUTCOME_KEYS_MAX, or of this key in this second
  * SIGNAL_COUNT_MAX is reached; one that stands for many even before, so that
  * single calls of others are counted. */
-bool outcomes_add(struct outcomes *outcomes, struct str key,
+bool buckets_add_outcome(struct buckets *outcomes, struct str key,
     const struct outcome *outcome, int64_t now_s);
 /* Calls of a circuit that were let through. */
-void outcomes_let(struct outcomes *outcomes, struct str key,
+void buckets_add_admitted(struct buckets *outcomes, struct str key,
     uint64_t generation, uint32_t n, int64_t now_s);
 /* Calls that have not ended and count as slow from now on; `told` as above. */
-void outcomes_late(struct outcomes *outcomes, struct str key,
+void buckets_add_hung(struct buckets *outcomes, struct str key,
     uint64_t generation, uint32_t n, bool told, int64_t now_s);
 /* Calls of which nobody will say how they ended. */
-void outcomes_lost(struct outcomes *outcomes, struct str key,
+void buckets_add_abandoned(struct buckets *outcomes, struct str key,
     uint64_t generation, uint32_t n, int64_t now_s);
 /* How probes of a half-open circuit ended, of the newest generation; they are
  * counted as calls as well. */
-void outcomes_probes(struct outcomes *outcomes, struct str key,
+void buckets_add_probes(struct buckets *outcomes, struct str key,
     uint64_t generation, uint64_t ok, uint64_t failed, int64_t now_s);
 /* What sources count in this second was let through under this word. */
-void outcomes_counted(struct outcomes *outcomes, struct str key,
+void buckets_set_collector_generation(struct buckets *outcomes, struct str key,
     uint64_t generation, int64_t now_s);
 /* Counts sums and latencies of whatever source, whose gauges are sums over
  * their n; false as above. */
-bool outcomes_take(struct outcomes *outcomes, struct str key,
+bool buckets_add_sums(struct buckets *outcomes, struct str key,
     const struct signal_sums *sums, const struct hist_pair *latency,
     size_t n_latency, int64_t now_s);
 /* Gauges of a key: negative = not given. The last one of a second counts. */
-bool outcomes_gauge(struct outcomes *outcomes, struct str key, double cpu,
+bool buckets_set_utilization(struct buckets *outcomes, struct str key, double cpu,
     double memory, int64_t now_s);
 /* Gauges by name; the last one of a second counts. False as above, and where the
  * key has more than SIGNAL_GAUGES_MAX in a second. */
-bool outcomes_named(struct outcomes *outcomes, struct str key,
+bool buckets_set_gauges(struct buckets *outcomes, struct str key,
     const struct signal_gauge *gauges, size_t n, int64_t now_s);
 /* Was anything said of the key lately? */
-bool outcomes_has(const struct outcomes *outcomes, struct str key);
+bool buckets_has_key(const struct buckets *outcomes, struct str key);
 /* Closes what is older than `now_s` and returns it as an array of buckets as
  * in signal.h; an empty array when there is nothing to say. */
-struct value outcomes_close(struct outcomes *outcomes, struct arena *arena,
+struct value buckets_flush(struct buckets *outcomes, struct arena *arena,
     int64_t now_s);

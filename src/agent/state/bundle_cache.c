@@ -41,11 +41,13 @@ struct parts {
 	uint64_t external; /* bytes of the documents */
 };
 
-struct policy {
-	struct agent *agent;
-	policy_fetch_fn *fetch;
+struct bundle_cache {
+	const struct agent_runtime *runtime;
+	const struct state_cache *state_cache;
+	bundle_fetch_fn *fetch; /* NULL while there is no subscription. */
+	void *fetch_arg;
 	struct net_pool *pool; /* one thread: reads, checks, compiles */
-	struct compiled *now; /* the last good one, or NULL */
+	struct compiled_bundle *now; /* the last good one, or NULL */
 	char wanted[SHA256_HEX_SIZE]; /* id of the parts; "" = no bundle */
 	char tried[SHA256_HEX_SIZE]; /* what was of no use, or is `now` */
 	struct parts *parts; /* of the wanted ones, unless a job has them */
@@ -107,11 +109,11 @@ parts_add(struct parts *parts, struct str at, struct value row)
 
 /* What the copy says; NULL where there is no bundle. */
 static struct parts *
-parts_of(const struct agent *agent)
+parts_of(const struct bundle_cache *cache)
 {
 	struct parts *parts = mem_zalloc(sizeof(*parts));
-	struct value row = copy_get(agent->copy, "bundle",
-	    str_from_c(agent->config->region));
+	struct value row = state_cache_get(cache->state_cache, "bundle",
+	    str_from_c(cache->runtime->config->region));
 	struct buf text = { 0 };
 	struct str at;
 	size_t i;
@@ -122,7 +124,7 @@ parts_of(const struct agent *agent)
 		parts_free(parts);
 		return NULL;
 	}
-	for (i = 0; copy_next(agent->copy, "data", &i, &at, &row);)
+	for (i = 0; state_cache_next(cache->state_cache, "data", &i, &at, &row);)
 		parts_add(parts, at, row);
 	qsort(parts->files + 1, parts->n - 1, sizeof(*parts->files), by_place);
 	for (i = 0; i < parts->n; i++)
@@ -180,8 +182,8 @@ file_place(const char *directory, const struct file *file, struct buf *path)
 
 /* -- compiled bundles ----------------------------------------------------- */
 
-struct compiled *
-compiled_ref(struct compiled *compiled)
+struct compiled_bundle *
+compiled_bundle_ref(struct compiled_bundle *compiled)
 {
 	if (compiled != NULL)
 		atomic_fetch_add(&compiled->refs, 1);
@@ -189,7 +191,7 @@ compiled_ref(struct compiled *compiled)
 }
 
 void
-compiled_unref(struct compiled *compiled)
+compiled_bundle_unref(struct compiled_bundle *compiled)
 {
 	size_t i;
 
@@ -203,9 +205,9 @@ compiled_unref(struct compiled *compiled)
 }
 
 enum err
-compiled_ask(const struct compiled *compiled, enum policy_query query,
-    const struct policy_ask *ask, struct arena *arena, struct value *ret,
-    struct diag *diag)
+compiled_bundle_eval(const struct compiled_bundle *compiled,
+    enum policy_query query, const struct policy_eval_options *ask,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	const struct rego_eval eval = { .input = ask->input,
 		.data = pipeline_policy_data(compiled->policy),
@@ -251,7 +253,7 @@ decision_text(const char *path, struct buf *out)
 }
 
 static enum err
-prepare(struct compiled *compiled, const struct bundle *bundle,
+prepare(struct compiled_bundle *compiled, const struct bundle *bundle,
     const char *decision, struct rego_errors *errors, struct diag *diag)
 {
 	const struct rego_options options = { 0 };
@@ -303,9 +305,9 @@ see_external(struct arena *arena, const struct parts *parts,
 
 static enum err
 compile(const struct agent_config *config, const struct parts *parts,
-    struct compiled **ret, struct diag *diag)
+    struct compiled_bundle **ret, struct diag *diag)
 {
-	struct compiled *compiled = mem_zalloc(sizeof(*compiled));
+	struct compiled_bundle *compiled = mem_zalloc(sizeof(*compiled));
 	struct arena *arena = arena_new(); /* of the bundle */
 	struct rego_errors errors = { .arena = arena };
 	struct bundle bundle = { 0 };
@@ -325,15 +327,16 @@ compile(const struct agent_config *config, const struct parts *parts,
 		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&text)));
 	}
 	if (e == OK) {
-		compiled->rest = opa_bundle_parts(compiled->arena,
+		compiled->opa_parts = opa_bundle_parts(compiled->arena,
 		    config->region,
 		    &bundle);
-		compiled->rest.policy = pipeline_policy_rego(compiled->policy);
-		compiled->rest.steady = pipeline_policy_steady(compiled->policy);
-		compiled->rest.data = pipeline_policy_data(compiled->policy);
+		compiled->opa_parts.policy = pipeline_policy_rego(compiled->policy);
+		compiled->opa_parts.steady =
+		    pipeline_policy_steady(compiled->policy);
+		compiled->opa_parts.data = pipeline_policy_data(compiled->policy);
 		*ret = compiled;
 	} else {
-		compiled_unref(compiled);
+		compiled_bundle_unref(compiled);
 	}
 	buf_fini(&text);
 	arena_free(arena);
@@ -343,11 +346,11 @@ compile(const struct agent_config *config, const struct parts *parts,
 /* -- one bundle and its documents, on the worker --------------------------- */
 
 struct policy_job {
-	struct policy *policy;
+	struct bundle_cache *cache;
 	const char *directory;
 	struct parts *parts;
 	enum err e; /* ERR_NOTFOUND: some are missing */
-	struct compiled *compiled;
+	struct compiled_bundle *compiled;
 	struct diag diag;
 };
 
@@ -408,7 +411,7 @@ job_run(void *data)
 	if (job->e == OK && parts_missing(parts) != NULL)
 		job->e = ERR_NOTFOUND;
 	if (job->e == OK)
-		job->e = compile(job->policy->agent->config, parts,
+		job->e = compile(job->cache->runtime->config, parts,
 		    &job->compiled, &job->diag);
 	for (i = 0; job->e == OK && i < parts->n; i++)
 		file_keep(job->directory, &parts->files[i]);
@@ -442,90 +445,90 @@ remove_others(const char *directory, const struct parts *parts)
 		closedir(dir);
 }
 
-static void policy_next(struct policy *policy);
+static void policy_next(struct bundle_cache *cache);
 
 static void
-policy_told(struct policy *policy)
+policy_told(struct bundle_cache *cache)
 {
-	struct metrics *metrics = policy->agent->metrics;
-	bool none = policy->now == NULL;
+	struct metrics *metrics = cache->runtime->metrics;
+	bool none = cache->now == NULL;
 
 	metric_set(metrics, METRIC_POLICY_REFUSED, NULL, NULL,
-	    policy->why[0] != '\0');
+	    cache->why[0] != '\0');
 	metric_set(metrics, METRIC_EXTERNAL, NULL, NULL,
-	    none ? 0 : (double)policy->external);
+	    none ? 0 : (double)cache->external);
 }
 
 /* These were tried; `why` they are of no use, or "". */
 static void
-policy_tried(struct policy *policy, const char *id, const char *why)
+policy_tried(struct bundle_cache *cache, const char *id, const char *why)
 {
-	IGNORE_RESULT(snprintf(policy->tried, sizeof(policy->tried), "%s", id));
-	IGNORE_RESULT(snprintf(policy->why, sizeof(policy->why), "%s", why));
-	policy_told(policy);
+	IGNORE_RESULT(snprintf(cache->tried, sizeof(cache->tried), "%s", id));
+	IGNORE_RESULT(snprintf(cache->why, sizeof(cache->why), "%s", why));
+	policy_told(cache);
 }
 
 static void
 job_done(void *data)
 {
 	struct policy_job *job = data;
-	struct policy *policy = job->policy;
+	struct bundle_cache *cache = job->cache;
 	struct parts *parts = job->parts;
 	const char *sha256 = parts->files[0].sha256;
 
-	bool refused = policy->wanted[0] == '\0' ||
-	    strcmp(policy->wanted, policy->tried) == 0;
+	bool refused = cache->wanted[0] == '\0' ||
+	    strcmp(cache->wanted, cache->tried) == 0;
 
-	policy->busy = false;
+	cache->busy = false;
 	if (job->e == OK && refused) {
-		compiled_unref(job->compiled); /* since then: nobody is asked */
+		compiled_bundle_unref(job->compiled); /* since then: nobody is asked */
 	} else if (job->e == OK) {
-		compiled_unref(policy->now);
-		policy->now = job->compiled;
-		memcpy(policy->bundle, sha256, SHA256_HEX_SIZE);
-		policy->external = parts->external;
-		policy->documents = parts->n - 1;
-		policy_tried(policy, parts->id, "");
+		compiled_bundle_unref(cache->now);
+		cache->now = job->compiled;
+		memcpy(cache->bundle, sha256, SHA256_HEX_SIZE);
+		cache->external = parts->external;
+		cache->documents = parts->n - 1;
+		policy_tried(cache, parts->id, "");
 		log_info("policy %.12s is ready, with %zu documents", sha256,
 		    parts->n - 1);
 		remove_others(job->directory, parts);
 	} else if (job->e != ERR_NOTFOUND) {
-		policy_tried(policy, parts->id, job->diag.text);
+		policy_tried(cache, parts->id, job->diag.text);
 		log_warn("policy %.12s is of no use, the last good one "
 		    "stays: %s", sha256, job->diag.text);
-	} else if (strcmp(policy->wanted, parts->id) == 0) {
-		parts_free(policy->parts);
-		policy->parts = parts; /* to be gone on with */
+	} else if (strcmp(cache->wanted, parts->id) == 0) {
+		parts_free(cache->parts);
+		cache->parts = parts; /* to be gone on with */
 		parts = NULL;
 	}
-	parts_inherit(policy->parts, parts);
+	parts_inherit(cache->parts, parts);
 	parts_free(parts);
 	mem_free(job);
-	policy_next(policy);
+	policy_next(cache);
 }
 
 /* Takes what was fetched, or looks for what is kept. */
 static void
-job_start(struct policy *policy)
+job_start(struct bundle_cache *cache)
 {
 	struct policy_job *job = mem_zalloc(sizeof(*job));
 
-	job->policy = policy;
-	job->directory = policy->agent->config->directory;
-	job->parts = policy->parts;
-	policy->parts = NULL;
-	policy->busy = true;
-	MUST(net_pool_submit(policy->pool, job_run, job_done, job) == OK);
+	job->cache = cache;
+	job->directory = cache->runtime->config->directory;
+	job->parts = cache->parts;
+	cache->parts = NULL;
+	cache->busy = true;
+	MUST(net_pool_submit(cache->pool, job_run, job_done, job) == OK);
 }
 
 /* -- fetching ------------------------------------------------------------- */
 
 void
-policy_piece(struct agent *agent, const struct wire_message *message)
+bundle_cache_on_chunk(struct bundle_cache *cache,
+    const struct wire_message *message)
 {
-	struct policy *policy = agent->policy;
-	struct file *file = policy->busy || policy->parts == NULL ? NULL :
-	    parts_missing(policy->parts);
+	struct file *file = cache->busy || cache->parts == NULL ? NULL :
+	    parts_missing(cache->parts);
 	struct wire_fetched said;
 
 	wire_fetched_read(message->fields, &said);
@@ -543,118 +546,122 @@ policy_piece(struct agent *agent, const struct wire_message *message)
 		file->missing = false;
 		file->fetched = true;
 	}
-	policy_next(policy);
+	policy_next(cache);
 }
 
 /* What is to be done next, if anything. */
 static void
-policy_next(struct policy *policy)
+policy_next(struct bundle_cache *cache)
 {
 	const struct file *file;
 
-	if (policy->busy || policy->parts == NULL ||
-	    strcmp(policy->wanted, policy->tried) == 0)
+	if (cache->busy || cache->parts == NULL ||
+	    strcmp(cache->wanted, cache->tried) == 0)
 		return;
-	file = parts_missing(policy->parts);
-	if (file != NULL)
-		policy->fetch(policy->agent, file->sha256, file->bytes.len);
-	else
-		job_start(policy);
+	file = parts_missing(cache->parts);
+	if (file == NULL)
+		job_start(cache);
+	else if (cache->fetch != NULL)
+		cache->fetch(cache->fetch_arg, file->sha256, file->bytes.len);
 }
 
 static void
-policy_none(struct policy *policy, const char *id, const char *why)
+policy_none(struct bundle_cache *cache, const char *id, const char *why)
 {
-	compiled_unref(policy->now);
-	policy->now = NULL;
-	policy_tried(policy, id, why);
+	compiled_bundle_unref(cache->now);
+	cache->now = NULL;
+	policy_tried(cache, id, why);
 }
 
 void
-policy_renew(struct agent *agent)
+bundle_cache_refresh(struct bundle_cache *cache)
 {
-	struct policy *policy = agent->policy;
-	struct parts *parts = parts_of(agent);
+	struct parts *parts = parts_of(cache);
 	const char *id = parts == NULL ? "" : parts->id;
 	char why[POLICY_WHY_MAX];
 
-	if (strcmp(id, policy->wanted) == 0) {
+	if (strcmp(id, cache->wanted) == 0) {
 		parts_free(parts);
 		return;
 	}
-	IGNORE_RESULT(snprintf(policy->wanted, sizeof(policy->wanted), "%s", id));
-	parts_inherit(parts, policy->parts);
-	parts_free(policy->parts);
-	policy->parts = parts;
+	IGNORE_RESULT(snprintf(cache->wanted, sizeof(cache->wanted), "%s", id));
+	parts_inherit(parts, cache->parts);
+	parts_free(cache->parts);
+	cache->parts = parts;
 	if (parts == NULL) {
-		policy_none(policy, "", "");
+		policy_none(cache, "", "");
 	} else if (parts->external > POLICY_EXTERNAL_MAX) {
 		IGNORE_RESULT(snprintf(why, sizeof(why), "data.external has %llu "
 		    "bytes, more than %d: the policy is not asked",
 		    (unsigned long long)parts->external, POLICY_EXTERNAL_MAX));
 		log_warn("policy %.12s: %s", parts->files[0].sha256, why);
-		policy_none(policy, id, why);
+		policy_none(cache, id, why);
 	}
-	policy_next(policy);
+	policy_next(cache);
 }
 
 struct value
-policy_status(const struct agent *agent, struct arena *arena)
+bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 {
-	const struct policy *policy = agent->policy;
-	bool ready = policy->now != NULL;
+	bool ready = cache->now != NULL;
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "ready", value_bool(ready) },
-	    { "current", value_bool(ready && policy->why[0] == '\0' &&
-		strcmp(policy->wanted, policy->tried) == 0) },
-	    { "bundle", ready ? value_string_c(policy->bundle) :
+	    { "current", value_bool(ready && cache->why[0] == '\0' &&
+		strcmp(cache->wanted, cache->tried) == 0) },
+	    { "bundle", ready ? value_string_c(cache->bundle) :
 		VALUE_UNDEF },
-	    { "documents", ready ? value_int((int64_t)policy->documents) :
+	    { "documents", ready ? value_int((int64_t)cache->documents) :
 		VALUE_UNDEF },
-	    { "external_bytes", ready ? wire_u64(arena, policy->external) :
+	    { "external_bytes", ready ? wire_u64(arena, cache->external) :
 		VALUE_UNDEF },
-	    { "why", row_text(str_from_c(policy->why)) },
+	    { "why", row_text(str_from_c(cache->why)) },
 	    { NULL, VALUE_UNDEF } });
 }
 
 void
-policy_poll(struct agent *agent)
+bundle_cache_poll(struct bundle_cache *cache)
 {
-	policy_next(agent->policy);
+	policy_next(cache);
 }
 
-struct compiled *
-policy_now(const struct agent *agent)
+struct compiled_bundle *
+bundle_cache_current(const struct bundle_cache *cache)
 {
-	return agent->policy->now;
+	return cache->now;
+}
+
+struct bundle_cache *
+bundle_cache_new(const struct agent_runtime *runtime,
+    const struct state_cache *state_cache)
+{
+	struct bundle_cache *cache = mem_zalloc(sizeof(*cache));
+
+	cache->runtime = runtime;
+	cache->state_cache = state_cache;
+	cache->pool = net_pool_new(runtime->loop, 1, POLICY_QUEUE);
+	bundle_cache_refresh(cache);
+	return cache;
 }
 
 void
-policy_open(struct agent *agent, policy_fetch_fn *fetch)
+bundle_cache_set_fetcher(struct bundle_cache *cache, bundle_fetch_fn *fetch,
+    void *arg)
 {
-	struct policy *policy = mem_zalloc(sizeof(*policy));
-
-	agent->policy = policy;
-	policy->agent = agent;
-	policy->fetch = fetch;
-	policy->pool = net_pool_new(&agent->loop, 1, POLICY_QUEUE);
-	policy_renew(agent); /* offline start: what is on disk counts */
+	cache->fetch = fetch;
+	cache->fetch_arg = arg;
 }
 
 void
-policy_close(struct agent *agent)
+bundle_cache_free(struct bundle_cache *cache)
 {
-	struct policy *policy = agent->policy;
-
-	if (policy == NULL)
+	if (cache == NULL)
 		return;
-	policy->busy = true; /* nothing new is begun */
-	policy->wanted[0] = '\0';
-	parts_free(policy->parts);
-	policy->parts = NULL;
-	net_pool_close(policy->pool);
-	compiled_unref(policy->now);
-	mem_free(policy);
-	agent->policy = NULL;
+	cache->busy = true; /* nothing new is begun */
+	cache->wanted[0] = '\0';
+	parts_free(cache->parts);
+	cache->parts = NULL;
+	net_pool_close(cache->pool);
+	compiled_bundle_unref(cache->now);
+	mem_free(cache);
 }

@@ -11,7 +11,8 @@
  * somebody is back. */
 #include <stdio.h>
 
-#include "agent/internal.h"
+#include "agent/state/connectivity.h"
+#include "api/wire/wire.h"
 
 enum {
 	CONTACT_PROBE_S = 4, /* of silence, before it is looked into */
@@ -23,8 +24,8 @@ enum {
 	CONTACT_LOST = 2, /* times the configured silence: nobody is there */
 };
 
-struct contact {
-	struct agent *agent;
+struct connectivity {
+	const struct agent_runtime *runtime;
 	int64_t heard_ns, told_ns; /* monotonic; told: 0 = not told */
 	int64_t fresh_ns; /* monotonic: a leader was surely there */
 	int64_t leader_ms; /* as the controller said last; -1 = never */
@@ -41,24 +42,24 @@ struct contact {
 /* A connection that is closed as soon as it is open; it may outlive `contact`,
  * which is NULL then. */
 struct probe {
-	struct contact *contact;
+	struct connectivity *connectivity;
 	struct net_stream *stream;
 	size_t controller;
 	bool opened;
 };
 
 static void
-contact_learn(struct contact *contact, size_t controller, const char *why)
+contact_learn(struct connectivity *connectivity, size_t controller, const char *why)
 {
-	IGNORE_RESULT(snprintf(contact->why[controller], CONTACT_WHY_MAX, "%.*s",
-	    CONTACT_WHY_MAX - 1, why));
+	IGNORE_RESULT(snprintf(connectivity->why[controller], CONTACT_WHY_MAX,
+	    "%.*s", CONTACT_WHY_MAX - 1, why));
 }
 
 /* nng does not tell how TLS ended: these are the mistakes made most. */
 static const char *
-contact_silent(const struct contact *contact)
+contact_silent(const struct connectivity *connectivity)
 {
-	return contact->agent->pki == NULL ?
+	return connectivity->runtime->pki == NULL ?
 	    "it is there, and says nothing: does it ask for certificates "
 	    "(--pki-dir)?" :
 	    "it is there, and says nothing: has it a certificate of our "
@@ -89,15 +90,15 @@ probe_closed(struct net_stream *stream, enum err why, const struct diag *diag,
     void *data)
 {
 	struct probe *probe = data;
-	struct contact *contact = probe->contact;
+	struct connectivity *connectivity = probe->connectivity;
 
 	UNUSED(stream);
-	if (contact != NULL) {
-		contact->there[probe->controller] = probe->opened;
-		contact_learn(contact, probe->controller, probe->opened ?
-		    contact_silent(contact) : why == ERR_TIMEOUT ?
+	if (connectivity != NULL) {
+		connectivity->there[probe->controller] = probe->opened;
+		contact_learn(connectivity, probe->controller, probe->opened ?
+		    contact_silent(connectivity) : why == ERR_TIMEOUT ?
 		    "no answer" : diag->text);
-		contact->probe = NULL;
+		connectivity->probe = NULL;
 	}
 	mem_free(probe);
 }
@@ -112,48 +113,50 @@ plain_address(const char *url)
 }
 
 static void
-contact_probe(struct contact *contact)
+contact_probe(struct connectivity *connectivity)
 {
 	static const struct net_stream_ops ops = { .on_open = probe_opened,
 		.on_frame = probe_frame, .on_close = probe_closed };
 	static const struct net_stream_config config = {
 		.frame_max = CONTACT_FRAME_MAX, .send_max = CONTACT_FRAME_MAX,
 		.connect_timeout_ms = CONTACT_CONNECT_MS };
-	struct agent *agent = contact->agent;
-	size_t controller = contact->next;
+	size_t controller = connectivity->next;
 	struct net_address address;
 	struct diag diag = { 0 };
 
-	if (contact->probe != NULL)
+	if (connectivity->probe != NULL)
 		return;
-	contact->next = (controller + 1) % agent->n_urls;
+	connectivity->next = (controller + 1) % connectivity->runtime->n_urls;
 	/* Names are found by those who stay connected. */
-	if (net_address_parse(plain_address(agent->urls[controller].feed),
-	    &address, &diag) != OK) {
-		contact_learn(contact, controller, "no answer");
+	if (net_address_parse(plain_address(connectivity->runtime
+						->urls[controller]
+						.feed),
+		&address, &diag) != OK) {
+		contact_learn(connectivity, controller, "no answer");
 		return;
 	}
-	contact->probe = mem_zalloc(sizeof(*contact->probe));
-	contact->probe->contact = contact;
-	contact->probe->controller = controller;
-	if (net_connect(&agent->loop, &address, &config, &ops, contact->probe,
-	    &contact->probe->stream, &diag) != OK) {
-		contact_learn(contact, controller, diag.text);
-		mem_free(contact->probe);
-		contact->probe = NULL;
+	connectivity->probe = mem_zalloc(sizeof(*connectivity->probe));
+	connectivity->probe->connectivity = connectivity;
+	connectivity->probe->controller = controller;
+	if (net_connect(connectivity->runtime->loop, &address, &config, &ops,
+		connectivity->probe, &connectivity->probe->stream,
+		&diag) != OK) {
+		contact_learn(connectivity, controller, diag.text);
+		mem_free(connectivity->probe);
+		connectivity->probe = NULL;
 	}
 }
 
 static void
-contact_tell(struct contact *contact, int64_t silent_s)
+contact_tell(struct connectivity *connectivity, int64_t silent_s)
 {
-	const struct agent *agent = contact->agent;
 	struct buf text = { 0 };
 
-	for (size_t i = 0; i < agent->n_urls; i++)
+	for (size_t i = 0; i < connectivity->runtime->n_urls; i++)
 		buf_printf(&text, "%s%s (%s)", i == 0 ? "" : ", ",
-		    agent->urls[i].feed, contact->why[i][0] == '\0' ?
-		    "not tried yet" : contact->why[i]);
+		    connectivity->runtime->urls[i].feed,
+		    connectivity->why[i][0] == '\0' ? "not tried yet" :
+						      connectivity->why[i]);
 	log_error("no controller speaks to this agent since %lld s, and what it "
 	    "knows grows old: tried %s", (long long)silent_s, buf_cstr(&text));
 	buf_fini(&text);
@@ -162,161 +165,163 @@ contact_tell(struct contact *contact, int64_t silent_s)
 /* -- is a leader there? --------------------------------------------------- */
 
 static int64_t
-fresh_ms(const struct contact *contact)
+fresh_ms(const struct connectivity *connectivity)
 {
-	return (clock_mono_ns() - contact->fresh_ns) / NS_PER_MS;
+	return (clock_mono_ns() - connectivity->fresh_ns) / NS_PER_MS;
 }
 
 bool
-contact_is_fresh(const struct agent *agent)
+connectivity_has_leader(const struct connectivity *connectivity)
 {
-	return agent->contact->leader_ms >= 0 &&
-	    fresh_ms(agent->contact) < (int64_t)agent->config->silence_ms;
+	return connectivity->leader_ms >= 0 &&
+	    fresh_ms(connectivity) <
+	    (int64_t)connectivity->runtime->config->silence_ms;
 }
 
 /* Before it listens nobody is missed yet: what is on disk holds. */
 bool
-contact_is_lost(const struct agent *agent)
+connectivity_is_disconnected(const struct connectivity *connectivity)
 {
-	return agent->contact != NULL && fresh_ms(agent->contact) >
-	    CONTACT_LOST * (int64_t)agent->config->silence_ms;
+	return fresh_ms(connectivity) >
+	    CONTACT_LOST * (int64_t)connectivity->runtime->config->silence_ms;
 }
 
 int64_t
-contact_leader_ms(const struct agent *agent)
+connectivity_leader_ms(const struct connectivity *connectivity)
 {
-	return agent->contact->leader_ms;
+	return connectivity->leader_ms;
 }
 
 void
-contact_dialled(struct agent *agent)
+connectivity_on_dial(struct connectivity *connectivity)
 {
-	agent->contact->leader_ms = -1;
+	connectivity->leader_ms = -1;
 }
 
 bool
-contact_is_there(const struct agent *agent, size_t controller)
+connectivity_is_reachable(const struct connectivity *connectivity,
+    size_t controller)
 {
-	return agent->contact->there[controller];
+	return connectivity->there[controller];
 }
 
 /* -- whose is the id? ----------------------------------------------------- */
 
 void
-contact_met(struct agent *agent)
+connectivity_on_message(struct connectivity *connectivity)
 {
-	agent->contact->met = true;
+	connectivity->met = true;
 }
 
 void
-contact_take_id(struct agent *agent, bool taken, int64_t asked_ns)
+connectivity_on_id_lease(struct connectivity *connectivity, bool taken,
+    int64_t asked_ns)
 {
-	agent->contact->taken = taken;
-	agent->contact->sole_ns = taken ? 0 : asked_ns +
+	connectivity->taken = taken;
+	connectivity->sole_ns = taken ? 0 : asked_ns +
 	    WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
 }
 
 bool
-contact_id_is_taken(const struct agent *agent)
+connectivity_id_is_taken(const struct connectivity *connectivity)
 {
-	return agent->contact->taken;
+	return connectivity->taken;
 }
 
 int64_t
-contact_sole_until(const struct agent *agent)
+connectivity_id_lease_until(const struct connectivity *connectivity)
 {
-	const struct contact *contact = agent->contact;
-
-	return contact == NULL || clock_boot_ns() >= contact->sole_ns ? 0 :
-	    contact->sole_ns;
+	return clock_boot_ns() >= connectivity->sole_ns ? 0 :
+	    connectivity->sole_ns;
 }
 
 bool
-contact_is_sole(const struct agent *agent)
+connectivity_owns_id(const struct connectivity *connectivity)
 {
-	const struct contact *contact = agent->contact;
-
-	return contact == NULL || clock_boot_ns() < contact->sole_ns ||
-	    (!contact->taken && (!contact->met || contact_is_lost(agent)));
+	return clock_boot_ns() < connectivity->sole_ns ||
+	    (!connectivity->taken &&
+		(!connectivity->met ||
+		    connectivity_is_disconnected(connectivity)));
 }
 
 /* -- silence -------------------------------------------------------------- */
 
 void
-contact_heard(struct agent *agent, int64_t leader_ms)
+connectivity_on_heartbeat(struct connectivity *connectivity, int64_t leader_ms)
 {
-	struct contact *contact = agent->contact;
 	int64_t now_ns = clock_mono_ns();
 
-	if (contact->told_ns != 0)
+	if (connectivity->told_ns != 0)
 		log_info("a controller speaks to this agent again, after "
-		    "%lld s", (long long)((now_ns - contact->heard_ns) /
+		    "%lld s", (long long)((now_ns - connectivity->heard_ns) /
 		    NS_PER_S));
-	contact->told_ns = 0;
-	contact->heard_ns = now_ns;
-	contact->leader_ms = leader_ms;
+	connectivity->told_ns = 0;
+	connectivity->heard_ns = now_ns;
+	connectivity->leader_ms = leader_ms;
 	if (leader_ms >= 0)
-		contact->fresh_ns = MAX(contact->fresh_ns,
+		connectivity->fresh_ns = MAX(connectivity->fresh_ns,
 		    now_ns - MIN(leader_ms, INT32_MAX) * NS_PER_MS);
-	memset(contact->why, 0, sizeof(contact->why));
-	memset(contact->there, 0, sizeof(contact->there));
+	memset(connectivity->why, 0, sizeof(connectivity->why));
+	memset(connectivity->there, 0, sizeof(connectivity->there));
 }
 
 void
-contact_poll(struct agent *agent)
+connectivity_poll(struct connectivity *connectivity)
 {
-	struct contact *contact = agent->contact;
 	int64_t now_ns = clock_mono_ns();
-	int64_t silent_s = (now_ns - contact->heard_ns) / NS_PER_S;
+	int64_t silent_s = (now_ns - connectivity->heard_ns) / NS_PER_S;
 
 	if (silent_s >= CONTACT_PROBE_S)
-		contact_probe(contact);
-	if (silent_s < CONTACT_TELL_S || (contact->told_ns != 0 &&
-	    now_ns - contact->told_ns < CONTACT_AGAIN_S * NS_PER_S))
+		contact_probe(connectivity);
+	if (silent_s < CONTACT_TELL_S || (connectivity->told_ns != 0 &&
+	    now_ns - connectivity->told_ns < CONTACT_AGAIN_S * NS_PER_S))
 		return;
-	contact_tell(contact, silent_s);
-	contact->told_ns = now_ns;
+	contact_tell(connectivity, silent_s);
+	connectivity->told_ns = now_ns;
 }
 
 struct value
-contact_status(const struct agent *agent, struct arena *arena)
+connectivity_status(const struct connectivity *connectivity, struct arena *arena)
 {
-	const struct contact *contact = agent->contact;
-	struct value *rows = arena_array(arena, agent->n_urls, sizeof(*rows));
+	struct value *rows = arena_array(arena, connectivity->runtime->n_urls,
+	    sizeof(*rows));
 
-	if ((clock_mono_ns() - contact->heard_ns) / NS_PER_S < CONTACT_PROBE_S)
+	if ((clock_mono_ns() - connectivity->heard_ns) / NS_PER_S < CONTACT_PROBE_S)
 		return VALUE_UNDEF;
-	for (size_t i = 0; i < agent->n_urls; i++)
-		rows[i] = wire_object(arena, (struct wire_field[]){
-		    { "controller", value_string_c(agent->urls[i].feed) },
-		    { "why", value_string_c(arena_strdup(arena,
-			contact->why[i])) },
-		    { NULL, VALUE_UNDEF } });
-	return value_array(rows, (uint32_t)agent->n_urls);
+	for (size_t i = 0; i < connectivity->runtime->n_urls; i++)
+		rows[i] = wire_object(arena,
+		    (struct wire_field[]){
+			{ "controller",
+			    value_string_c(connectivity->runtime->urls[i]
+					       .feed) },
+			{ "why",
+			    value_string_c(arena_strdup(arena,
+				connectivity->why[i])) },
+			{ NULL, VALUE_UNDEF } });
+	return value_array(rows, (uint32_t)connectivity->runtime->n_urls);
+}
+
+struct connectivity *
+connectivity_new(const struct agent_runtime *runtime)
+{
+	struct connectivity *connectivity = mem_zalloc(sizeof(*connectivity));
+
+	connectivity->runtime = runtime;
+	connectivity->heard_ns = clock_mono_ns();
+	connectivity->leader_ms = -1;
+	/* The cached state stays valid while the agent looks for a controller. */
+	connectivity->fresh_ns = connectivity->heard_ns;
+	return connectivity;
 }
 
 void
-contact_open(struct agent *agent)
+connectivity_free(struct connectivity *connectivity)
 {
-	agent->contact = mem_zalloc(sizeof(*agent->contact));
-	agent->contact->agent = agent;
-	agent->contact->heard_ns = clock_mono_ns();
-	agent->contact->leader_ms = -1;
-	/* Gives them time to be found. */
-	agent->contact->fresh_ns = agent->contact->heard_ns;
-}
-
-void
-contact_close(struct agent *agent)
-{
-	struct contact *contact = agent->contact;
-
-	if (contact == NULL)
+	if (connectivity == NULL)
 		return;
-	if (contact->probe != NULL) {
-		contact->probe->contact = NULL;
-		net_stream_close(contact->probe->stream);
+	if (connectivity->probe != NULL) {
+		connectivity->probe->connectivity = NULL;
+		net_stream_close(connectivity->probe->stream);
 	}
-	mem_free(contact);
-	agent->contact = NULL;
+	mem_free(connectivity);
 }

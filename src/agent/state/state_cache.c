@@ -12,14 +12,10 @@
  * for. So nobody else in the agent knows of zones. */
 #include "agent/state/state_cache.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
-#include <sys/file.h>
 #include <unistd.h>
 
+#include "agent/state/state_file.h"
 #include "base/name_validation.h"
-#include "regent/version.h"
 #include "metrics/window/window.h"
 #include "api/wire/wire.h"
 
@@ -45,11 +41,11 @@ enum {
 	TOLD_MAX = 100, /* names that several rows have, in the log */
 };
 
-struct copy {
+struct state_cache {
 	char *path; /* NULL = nowhere */
 	int lock; /* keeps other agents out of the directory; -1 = none */
-	char cluster[COPY_CLUSTER_MAX + 1]; /* "" while empty */
-	char heir[COPY_CLUSTER_MAX + 1]; /* has its state now; "" = none */
+	char cluster[STATE_CACHE_CLUSTER_MAX + 1]; /* "" while empty */
+	char heir[STATE_CACHE_CLUSTER_MAX + 1]; /* has its state now; "" = none */
 	char *zone; /* NULL = none */
 	uint64_t timeline, revision;
 	struct map rows; /* "kind key" -> struct row */
@@ -76,52 +72,52 @@ row_free(struct row *row)
 }
 
 static void
-ends_forget(struct copy *copy)
+ends_forget(struct state_cache *cache)
 {
 	for (size_t k = 0; k < ENDED_KINDS; k++)
-		map_fini(&copy->ends[k]);
+		map_fini(&cache->ends[k]);
 }
 
 static void
-copy_clear(struct copy *copy)
+copy_clear(struct state_cache *cache)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	ends_forget(copy);
-	while ((e = map_next(&copy->rows, &i)) != NULL)
+	ends_forget(cache);
+	while ((e = map_next(&cache->rows, &i)) != NULL)
 		if (((const struct row *)e->data)->of == 0)
 			row_free(e->data);
-	map_fini(&copy->rows);
+	map_fini(&cache->rows);
 	/* Who asked for an instance will ask again. */
-	for (i = 0; i < copy->instances.n; i++)
-		IGNORE_RESULT(map_put(&copy->rows, str_from_c(
-		    copy->instances.items[i]->id),
-		    copy->instances.items[i]));
-	copy->gone = copy->instances.n != 0;
+	for (i = 0; i < cache->instances.n; i++)
+		IGNORE_RESULT(map_put(&cache->rows, str_from_c(
+		    cache->instances.items[i]->id),
+		    cache->instances.items[i]));
+	cache->gone = cache->instances.n != 0;
 }
 
 void
-copy_close(struct copy *copy)
+state_cache_close(struct state_cache *cache)
 {
 	struct map_entry *told;
 	size_t i = 0;
 
-	if (copy == NULL)
+	if (cache == NULL)
 		return;
-	copy_clear(copy);
-	while ((told = map_next(&copy->told, &i)) != NULL)
+	copy_clear(cache);
+	while ((told = map_next(&cache->told, &i)) != NULL)
 		mem_free(told->data);
-	map_fini(&copy->told);
-	for (i = 0; i < copy->instances.n; i++)
-		row_free(copy->instances.items[i]);
-	vec_fini(&copy->instances);
-	map_fini(&copy->rows);
-	if (copy->lock >= 0)
-		IGNORE_RESULT(close(copy->lock));
-	mem_free(copy->zone);
-	mem_free(copy->path);
-	mem_free(copy);
+	map_fini(&cache->told);
+	for (i = 0; i < cache->instances.n; i++)
+		row_free(cache->instances.items[i]);
+	vec_fini(&cache->instances);
+	map_fini(&cache->rows);
+	if (cache->lock >= 0)
+		IGNORE_RESULT(close(cache->lock));
+	mem_free(cache->zone);
+	mem_free(cache->path);
+	mem_free(cache);
 }
 
 /* -- rows ----------------------------------------------------------------- */
@@ -148,16 +144,16 @@ with_state(struct value row, struct value part, struct arena *arena)
 /* A circuit that is decided by zone, for an agent that has one: the state of its
  * zone stands in the row's place. A zone of which nothing is said is closed. */
 static struct value
-seen_from(const struct copy *copy, struct str kind, struct value row,
+seen_from(const struct state_cache *cache, struct str kind, struct value row,
     struct arena *arena)
 {
 	struct row_circuit circuit;
 
-	if (copy->zone == NULL || !str_eq_c(kind, "circuit"))
+	if (cache->zone == NULL || !str_eq_c(kind, "circuit"))
 		return row;
 	row_circuit_read(row, &circuit);
 	return circuit.spec.scope != ROW_ZONE ? row : with_state(row,
-	    value_get(circuit.zones, value_string_c(copy->zone)), arena);
+	    value_get(circuit.zones, value_string_c(cache->zone)), arena);
 }
 
 /* Whoever looks at the row sees this. */
@@ -202,9 +198,9 @@ instance_seen(struct value row, struct str key, struct str name,
 
 /* After its circuit's row changed. False: that has no instances any more. */
 static bool
-instance_renew(struct copy *copy, struct row *row)
+instance_renew(struct state_cache *cache, struct row *row)
 {
-	const struct row *all = map_get(&copy->rows,
+	const struct row *all = map_get(&cache->rows,
 	    str_from(row->id, row->of));
 	struct str key;
 
@@ -234,8 +230,8 @@ ended_kind(struct str kind)
 
 /* Applications that say only the name were answered until now. */
 static void
-tell_several(struct copy *copy, const struct row *row, const struct row *other,
-    struct str name)
+tell_several(struct state_cache *cache, const struct row *row,
+    const struct row *other, struct str name)
 {
 	struct buf told = { 0 };
 	char *own;
@@ -244,9 +240,9 @@ tell_several(struct copy *copy, const struct row *row, const struct row *other,
 		return;
 	buf_printf(&told, "%.*s " STR_FMT, (int)strcspn(row->id, " "), row->id,
 	    STR_ARG(name));
-	if (copy->told.n < TOLD_MAX && !map_has(&copy->told, buf_str(&told))) {
+	if (cache->told.n < TOLD_MAX && !map_has(&cache->told, buf_str(&told))) {
 		own = buf_take(&told);
-		IGNORE_RESULT(map_put(&copy->told, str_from_c(own), own));
+		IGNORE_RESULT(map_put(&cache->told, str_from_c(own), own));
 		log_info("%s has the name of %s: applications that say only "
 		    STR_FMT " reach neither, and must say more of the key",
 		    row->id, other->id, STR_ARG(name));
@@ -255,24 +251,24 @@ tell_several(struct copy *copy, const struct row *row, const struct row *other,
 }
 
 static void
-ends_add(struct copy *copy, const struct row *row)
+ends_add(struct state_cache *cache, const struct row *row)
 {
 	struct str rest = str_from_c(row->id);
 	size_t k = ended_kind(str_from(rest.p,
 	    (size_t)str_find(rest, STR(" "), 0)));
 	ptrdiff_t slash;
 
-	if (k == ENDED_KINDS || copy->gone)
+	if (k == ENDED_KINDS || cache->gone)
 		return;
 	while ((slash = str_find(rest, STR("/"), 0)) >= 0) {
-		struct map *ends = &copy->ends[k];
+		struct map *ends = &cache->ends[k];
 		const struct row *other;
 
 		rest = str_from(rest.p + slash + 1,
 		    rest.len - (size_t)slash - 1);
 		other = map_get(ends, rest);
 		if (other != NULL)
-			tell_several(copy, row, other, rest);
+			tell_several(cache, row, other, rest);
 		IGNORE_RESULT(map_put(ends, rest, (void *)(uintptr_t)(other != NULL ?
 		    &several : row)));
 	}
@@ -280,32 +276,33 @@ ends_add(struct copy *copy, const struct row *row)
 
 /* After rows went: which one of several is left, only all of them tell. */
 static void
-ends_renew(struct copy *copy)
+ends_renew(struct state_cache *cache)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	copy->gone = false;
-	while ((e = map_next(&copy->rows, &i)) != NULL)
+	cache->gone = false;
+	while ((e = map_next(&cache->rows, &i)) != NULL)
 		if (((const struct row *)e->data)->of == 0)
-			ends_add(copy, e->data);
+			ends_add(cache, e->data);
 }
 
 static void
-copy_delete(struct copy *copy, struct str id)
+copy_delete(struct state_cache *cache, struct str id)
 {
-	struct row *row = map_delete(&copy->rows, id);
+	struct row *row = map_delete(&cache->rows, id);
 
 	if (row == NULL)
 		return;
-	ends_forget(copy); /* their keys are in the rows */
-	copy->gone = true;
+	ends_forget(cache); /* their keys are in the rows */
+	cache->gone = true;
 	row_free(row);
 }
 
 /* A row that is there gets another value, and keeps its id, which maps borrow. */
 static void
-copy_put(struct copy *copy, struct str kind, struct str key, struct value value)
+copy_put(struct state_cache *cache, struct str kind, struct str key,
+    struct value value)
 {
 	struct arena *arena;
 	struct buf id = { 0 };
@@ -313,23 +310,23 @@ copy_put(struct copy *copy, struct str kind, struct str key, struct value value)
 
 	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(kind), STR_ARG(key));
 	if (value.tag == VALUE_NULL) {
-		copy_delete(copy, buf_str(&id));
+		copy_delete(cache, buf_str(&id));
 		buf_fini(&id);
 		return;
 	}
-	row = map_get(&copy->rows, buf_str(&id));
+	row = map_get(&cache->rows, buf_str(&id));
 	if (row == NULL) {
 		row = mem_zalloc(sizeof(*row));
 		row->id = buf_take(&id);
-		IGNORE_RESULT(map_put(&copy->rows, str_from_c(row->id), row));
-		ends_add(copy, row);
+		IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id), row));
+		ends_add(cache, row);
 	}
 	buf_fini(&id);
 	arena = arena_new();
 	arena_free(row->arena);
 	row->arena = arena;
 	row->value = value_copy(arena, value);
-	row_show(row, seen_from(copy, kind, row->value, arena));
+	row_show(row, seen_from(cache, kind, row->value, arena));
 }
 
 /* Of a row, what the agent could not do without. */
@@ -406,7 +403,7 @@ row_complaint(struct str kind, struct value row)
 }
 
 static bool
-is_new(const struct copy *copy, struct value item)
+is_new(const struct state_cache *cache, struct value item)
 {
 	struct wire_change change;
 	struct buf id = { 0 };
@@ -416,33 +413,33 @@ is_new(const struct copy *copy, struct value item)
 	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(change.kind),
 	    STR_ARG(change.key));
 	is = change.value.tag != VALUE_NULL &&
-	    !map_has(&copy->rows, buf_str(&id));
+	    !map_has(&cache->rows, buf_str(&id));
 	buf_fini(&id);
 	return is;
 }
 
 /* Would there be more rows than may be? Most changes are of rows that are there. */
 static bool
-are_too_many(const struct copy *copy, struct value changes, bool whole)
+are_too_many(const struct state_cache *cache, struct value changes, bool whole)
 {
-	size_t n = whole ? changes.len : copy->rows.n;
+	size_t n = whole ? changes.len : cache->rows.n;
 
 	for (uint32_t i = 0; !whole && i < changes.len &&
-	    changes.len + copy->rows.n > COPY_ROWS_MAX; i++)
-		n += is_new(copy, changes.items[i]);
-	return n > COPY_ROWS_MAX;
+	    changes.len + cache->rows.n > STATE_CACHE_ROWS_MAX; i++)
+		n += is_new(cache, changes.items[i]);
+	return n > STATE_CACHE_ROWS_MAX;
 }
 
 /* Everything is checked before anything is put. */
 static bool
-changes_make_sense(const struct copy *copy, struct value changes, bool whole,
-    struct diag *diag)
+changes_make_sense(const struct state_cache *cache, struct value changes,
+    bool whole, struct diag *diag)
 {
 	uint32_t i;
 
-	if (changes.tag != VALUE_ARRAY || are_too_many(copy, changes, whole)) {
+	if (changes.tag != VALUE_ARRAY || are_too_many(cache, changes, whole)) {
 		err_set(diag, ERR_LIMIT, "not a list of changes, or more than "
-		    "%d rows", COPY_ROWS_MAX);
+		    "%d rows", STATE_CACHE_ROWS_MAX);
 		return false;
 	}
 	for (i = 0; i < changes.len; i++) {
@@ -464,20 +461,20 @@ changes_make_sense(const struct copy *copy, struct value changes, bool whole,
 }
 
 static void
-instances_renew(struct copy *copy)
+instances_renew(struct state_cache *cache)
 {
-	for (size_t i = 0; i < copy->instances.n; i++) {
-		struct row *row = copy->instances.items[i];
+	for (size_t i = 0; i < cache->instances.n; i++) {
+		struct row *row = cache->instances.items[i];
 
-		if (instance_renew(copy, row))
+		if (instance_renew(cache, row))
 			continue;
-		copy->instances.items[i--] = vec_pop(&copy->instances);
-		copy_delete(copy, str_from_c(row->id));
+		cache->instances.items[i--] = vec_pop(&cache->instances);
+		copy_delete(cache, str_from_c(row->id));
 	}
 }
 
 static void
-copy_apply(struct copy *copy, struct value changes)
+copy_apply(struct state_cache *cache, struct value changes)
 {
 	uint32_t i;
 
@@ -485,98 +482,101 @@ copy_apply(struct copy *copy, struct value changes)
 		struct wire_change change;
 
 		wire_change_read(changes.items[i], &change);
-		copy_put(copy, change.kind, change.key, change.value);
+		copy_put(cache, change.kind, change.key, change.value);
 	}
-	instances_renew(copy);
-	if (copy->gone)
-		ends_renew(copy);
-	copy->dirty = true;
+	instances_renew(cache);
+	if (cache->gone)
+		ends_renew(cache);
+	cache->dirty = true;
 }
 
-enum copy_taken
-copy_publish(struct copy *copy, uint64_t timeline, uint64_t previous,
-    uint64_t revision, struct value changes, struct diag *diag)
+enum state_cache_result
+state_cache_apply_changes(struct state_cache *cache, uint64_t timeline,
+    uint64_t previous, uint64_t revision, struct value changes,
+    struct diag *diag)
 {
-	if (timeline < copy->timeline ||
-	    (timeline == copy->timeline && revision <= copy->revision))
-		return COPY_OLD;
+	if (timeline < cache->timeline ||
+	    (timeline == cache->timeline && revision <= cache->revision))
+		return STATE_CACHE_STALE;
 	/* Several changes may come as one, of which we had some: each is the whole
 	 * row, in their order. */
-	if (copy->cluster[0] == '\0' || timeline != copy->timeline ||
-	    previous > copy->revision)
-		return COPY_GAP;
-	if (!changes_make_sense(copy, changes, false, diag))
-		return COPY_REFUSED;
-	copy_apply(copy, changes);
-	copy->revision = revision;
-	return COPY_TAKEN;
+	if (cache->cluster[0] == '\0' || timeline != cache->timeline ||
+	    previous > cache->revision)
+		return STATE_CACHE_GAP;
+	if (!changes_make_sense(cache, changes, false, diag))
+		return STATE_CACHE_REJECTED;
+	copy_apply(cache, changes);
+	cache->revision = revision;
+	return STATE_CACHE_APPLIED;
 }
 
-enum copy_taken
-copy_catch_up(struct copy *copy, struct str cluster, uint64_t timeline,
-    uint64_t revision, bool whole, struct value changes, struct diag *diag)
+enum state_cache_result
+state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
+    uint64_t timeline, uint64_t revision, bool whole, struct value changes,
+    struct diag *diag)
 {
-	if (cluster.len == 0 || cluster.len > COPY_CLUSTER_MAX ||
-	    copy_is_foreign(copy, cluster)) {
+	if (cluster.len == 0 || cluster.len > STATE_CACHE_CLUSTER_MAX ||
+	    state_cache_is_foreign(cache, cluster)) {
 		err_set(diag, ERR_INVAL, "it is of another cluster");
-		return COPY_REFUSED;
+		return STATE_CACHE_REJECTED;
 	}
-	if (timeline < copy->timeline ||
-	    (timeline == copy->timeline && revision < copy->revision))
-		return COPY_OLD;
-	if ((timeline != copy->timeline || copy->cluster[0] == '\0') &&
+	if (timeline < cache->timeline ||
+	    (timeline == cache->timeline && revision < cache->revision))
+		return STATE_CACHE_STALE;
+	if ((timeline != cache->timeline || cache->cluster[0] == '\0') &&
 	    !whole) {
 		err_set(diag, ERR_INVAL,
 		    "a difference to a timeline that is not here");
-		return COPY_REFUSED;
+		return STATE_CACHE_REJECTED;
 	}
-	if (!changes_make_sense(copy, changes, whole, diag))
-		return COPY_REFUSED;
+	if (!changes_make_sense(cache, changes, whole, diag))
+		return STATE_CACHE_REJECTED;
 	if (whole)
-		copy_clear(copy);
-	copy_apply(copy, changes);
-	memcpy(copy->cluster, cluster.p, cluster.len);
-	copy->cluster[cluster.len] = '\0';
-	copy->timeline = timeline;
-	copy->revision = revision;
-	return COPY_TAKEN;
+		copy_clear(cache);
+	copy_apply(cache, changes);
+	memcpy(cache->cluster, cluster.p, cluster.len);
+	cache->cluster[cluster.len] = '\0';
+	cache->timeline = timeline;
+	cache->revision = revision;
+	return STATE_CACHE_APPLIED;
 }
 
 bool
-copy_is_foreign(const struct copy *copy, struct str cluster)
+state_cache_is_foreign(const struct state_cache *cache, struct str cluster)
 {
-	return copy->cluster[0] != '\0' && !str_eq_c(cluster, copy->cluster) &&
-	    (copy->heir[0] == '\0' || !str_eq_c(cluster, copy->heir));
+	return cache->cluster[0] != '\0' && !str_eq_c(cluster, cache->cluster) &&
+	    (cache->heir[0] == '\0' || !str_eq_c(cluster, cache->heir));
 }
 
 void
-copy_take_heir(struct copy *copy, struct str cluster, struct value was)
+state_cache_accept_successor(struct state_cache *cache, struct str cluster,
+    struct value was)
 {
 	bool heir = false;
 
 	for (uint32_t i = 0; was.tag == VALUE_ARRAY && i < was.len; i++)
 		heir |= was.items[i].tag == VALUE_STRING &&
-		    str_eq_c(value_str(was.items[i]), copy->cluster);
-	if (!heir || cluster.len > COPY_CLUSTER_MAX)
+		    str_eq_c(value_str(was.items[i]), cache->cluster);
+	if (!heir || cluster.len > STATE_CACHE_CLUSTER_MAX)
 		return;
-	memcpy(copy->heir, cluster.p, cluster.len);
-	copy->heir[cluster.len] = '\0';
+	memcpy(cache->heir, cluster.p, cluster.len);
+	cache->heir[cluster.len] = '\0';
 }
 
 void
-copy_set_zone(struct copy *copy, const char *zone)
+state_cache_set_zone(struct state_cache *cache, const char *zone)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	mem_free(copy->zone);
-	copy->zone = zone == NULL ? NULL : mem_memdup0(zone, strlen(zone));
-	while ((e = map_next(&copy->rows, &i)) != NULL) {
+	mem_free(cache->zone);
+	cache->zone = zone == NULL ? NULL : mem_memdup0(zone, strlen(zone));
+	while ((e = map_next(&cache->rows, &i)) != NULL) {
 		struct row *row = e->data;
 
 		if (row->of != 0)
 			continue;
-		row_show(row, seen_from(copy, str_from(e->key.p,
+		row_show(row, seen_from(cache, str_from(e->key.p,
 		    (size_t)str_find(e->key, STR(" "), 0)), row->value,
 		    row->arena));
 	}
@@ -585,19 +585,19 @@ copy_set_zone(struct copy *copy, const char *zone)
 /* -- reading -------------------------------------------------------------- */
 
 uint64_t
-copy_timeline(const struct copy *copy)
+state_cache_timeline(const struct state_cache *cache)
 {
-	return copy->timeline;
+	return cache->timeline;
 }
 
 uint64_t
-copy_revision(const struct copy *copy)
+state_cache_revision(const struct state_cache *cache)
 {
-	return copy->revision;
+	return cache->revision;
 }
 
 static const struct row *
-row_get(const struct copy *copy, const char *kind, struct str key)
+row_get(const struct state_cache *cache, const char *kind, struct str key)
 {
 	struct buf id = { 0 };
 	const struct row *row;
@@ -605,52 +605,52 @@ row_get(const struct copy *copy, const char *kind, struct str key)
 	buf_add_c(&id, kind);
 	buf_add_byte(&id, ' ');
 	buf_add_str(&id, key);
-	row = map_get(&copy->rows, buf_str(&id));
+	row = map_get(&cache->rows, buf_str(&id));
 	buf_fini(&id);
 	return row;
 }
 
 struct value
-copy_get(const struct copy *copy, const char *kind, struct str key)
+state_cache_get(const struct state_cache *cache, const char *kind, struct str key)
 {
-	const struct row *row = row_get(copy, kind, key);
+	const struct row *row = row_get(cache, kind, key);
 
 	return row == NULL ? VALUE_UNDEF : row->seen;
 }
 
 static const struct row_circuit *
-circuit_of(const struct copy *copy, const struct row *row)
+circuit_of(const struct state_cache *cache, const struct row *row)
 {
-	return row == NULL ? &copy->no_circuit : row->circuit;
+	return row == NULL ? &cache->no_circuit : row->circuit;
 }
 
 static const struct row_target *
-target_of(const struct copy *copy, const struct row *row)
+target_of(const struct state_cache *cache, const struct row *row)
 {
-	return row == NULL ? &copy->no_target : row->target;
+	return row == NULL ? &cache->no_target : row->target;
 }
 
 const struct row_circuit *
-copy_circuit(const struct copy *copy, struct str key)
+state_cache_circuit(const struct state_cache *cache, struct str key)
 {
-	return circuit_of(copy, row_get(copy, "circuit", key));
+	return circuit_of(cache, row_get(cache, "circuit", key));
 }
 
 const struct row_target *
-copy_target(const struct copy *copy, struct str key)
+state_cache_target(const struct state_cache *cache, struct str key)
 {
-	return target_of(copy, row_get(copy, "target", key));
+	return target_of(cache, row_get(cache, "target", key));
 }
 
 /* The next row of this kind, or NULL. */
 static const struct row *
-row_next(const struct copy *copy, const char *kind, size_t *i,
+row_next(const struct state_cache *cache, const char *kind, size_t *i,
     struct str *ret_key)
 {
 	size_t len = strlen(kind);
 	struct map_entry *e;
 
-	while ((e = map_next(&copy->rows, i)) != NULL) {
+	while ((e = map_next(&cache->rows, i)) != NULL) {
 		if (e->key.len <= len || e->key.p[len] != ' ' ||
 		    memcmp(e->key.p, kind, len) != 0)
 			continue;
@@ -661,46 +661,46 @@ row_next(const struct copy *copy, const char *kind, size_t *i,
 }
 
 bool
-copy_next(const struct copy *copy, const char *kind, size_t *i,
+state_cache_next(const struct state_cache *cache, const char *kind, size_t *i,
     struct str *ret_key, struct value *ret_row)
 {
-	const struct row *row = row_next(copy, kind, i, ret_key);
+	const struct row *row = row_next(cache, kind, i, ret_key);
 
 	*ret_row = row == NULL ? VALUE_UNDEF : row->seen;
 	return row != NULL;
 }
 
 bool
-copy_next_circuit(const struct copy *copy, size_t *i, struct str *ret_key,
-    const struct row_circuit **ret_row)
+state_cache_next_circuit(const struct state_cache *cache, size_t *i,
+    struct str *ret_key, const struct row_circuit **ret_row)
 {
-	const struct row *row = row_next(copy, "circuit", i, ret_key);
+	const struct row *row = row_next(cache, "circuit", i, ret_key);
 
-	*ret_row = circuit_of(copy, row);
+	*ret_row = circuit_of(cache, row);
 	return row != NULL;
 }
 
 bool
-copy_next_target(const struct copy *copy, size_t *i, struct str *ret_key,
-    const struct row_target **ret_row)
+state_cache_next_target(const struct state_cache *cache, size_t *i,
+    struct str *ret_key, const struct row_target **ret_row)
 {
-	const struct row *row = row_next(copy, "target", i, ret_key);
+	const struct row *row = row_next(cache, "target", i, ret_key);
 
-	*ret_row = target_of(copy, row);
+	*ret_row = target_of(cache, row);
 	return row != NULL;
 }
 
 /* The row with this key, or the only one whose key ends so. */
 static const struct row *
-row_find(const struct copy *copy, const char *kind, struct str name,
+row_find(const struct state_cache *cache, const char *kind, struct str name,
     struct str *ret_key)
 {
-	const struct row *row = row_get(copy, kind, name);
+	const struct row *row = row_get(cache, kind, name);
 
 	*ret_key = name;
 	if (row != NULL)
 		return row;
-	row = map_get(&copy->ends[ended_kind(str_from_c(kind))], name);
+	row = map_get(&cache->ends[ended_kind(str_from_c(kind))], name);
 	if (row == NULL || row == &several)
 		return NULL;
 	*ret_key = str_from_c(row->id + strlen(kind) + 1);
@@ -710,12 +710,12 @@ row_find(const struct copy *copy, const char *kind, struct str name,
 /* "NAME@INSTANCE", which may be new; or else the circuit NAME, which has no such
  * circuits, or too many. */
 static const struct row *
-instance_find(struct copy *copy, struct str name, ptrdiff_t at,
+instance_find(struct state_cache *cache, struct str name, ptrdiff_t at,
     struct str *ret_key)
 {
 	struct str instance = str_from(name.p + at + 1,
 	    name.len - (size_t)at - 1), key;
-	const struct row *all = row_find(copy, "circuit", str_from(name.p,
+	const struct row *all = row_find(cache, "circuit", str_from(name.p,
 	    (size_t)at), &key);
 	struct buf id = { 0 };
 	struct row *row;
@@ -725,15 +725,15 @@ instance_find(struct copy *copy, struct str name, ptrdiff_t at,
 		return all;
 	buf_printf(&id, "circuit " STR_FMT "@" STR_FMT, STR_ARG(key),
 	    STR_ARG(instance));
-	row = map_get(&copy->rows, buf_str(&id));
-	if (row == NULL && copy->instances.n < COPY_INSTANCES_MAX) {
+	row = map_get(&cache->rows, buf_str(&id));
+	if (row == NULL && cache->instances.n < STATE_CACHE_INSTANCES_MAX) {
 		row = mem_zalloc(sizeof(*row));
 		row->of = strlen("circuit ") + key.len;
 		row->id = buf_take(&id);
-		if (instance_renew(copy, row)) {
-			IGNORE_RESULT(map_put(&copy->rows, str_from_c(row->id),
+		if (instance_renew(cache, row)) {
+			IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id),
 			    row));
-			vec_push(&copy->instances, row);
+			vec_push(&cache->instances, row);
 		} else {
 			row_free(row);
 			row = NULL;
@@ -748,218 +748,149 @@ instance_find(struct copy *copy, struct str name, ptrdiff_t at,
 }
 
 void
-copy_instances_poll(struct copy *copy, bool (*used)(void *arg, struct str key),
-    void *arg)
+state_cache_expire_instances(struct state_cache *cache,
+    bool (*used)(void *arg, struct str key), void *arg)
 {
-	for (size_t i = 0; i < copy->instances.n; i++) {
-		struct row *row = copy->instances.items[i];
+	for (size_t i = 0; i < cache->instances.n; i++) {
+		struct row *row = cache->instances.items[i];
 
 		row->idle = used(arg, str_from_c(row->id +
 		    strlen("circuit "))) ? 0 : row->idle + 1;
-		if (row->idle <= COPY_INSTANCE_IDLE)
+		if (row->idle <= STATE_CACHE_INSTANCE_IDLE_S)
 			continue;
-		copy->instances.items[i--] = vec_pop(&copy->instances);
-		IGNORE_RESULT(map_delete(&copy->rows, str_from_c(row->id)));
+		cache->instances.items[i--] = vec_pop(&cache->instances);
+		IGNORE_RESULT(map_delete(&cache->rows, str_from_c(row->id)));
 		row_free(row);
 	}
 }
 
 const struct row_circuit *
-copy_find_circuit(struct copy *copy, struct str name, struct str *ret_key)
+state_cache_find_circuit(struct state_cache *cache, struct str name,
+    struct str *ret_key)
 {
 	ptrdiff_t at = str_find(name, STR("@"), 0);
 
-	return circuit_of(copy, at < 0 ? row_find(copy, "circuit", name,
-	    ret_key) : instance_find(copy, name, at, ret_key));
+	return circuit_of(cache, at < 0 ? row_find(cache, "circuit", name,
+	    ret_key) : instance_find(cache, name, at, ret_key));
 }
 
 const struct row_target *
-copy_find_target(struct copy *copy, struct str name, struct str *ret_key)
+state_cache_find_target(struct state_cache *cache, struct str name,
+    struct str *ret_key)
 {
-	return target_of(copy, row_find(copy, "target", name, ret_key));
+	return target_of(cache, row_find(cache, "target", name, ret_key));
+}
+
+struct str
+state_cache_instance_name(struct arena *arena, struct str name, struct str instance)
+{
+	return instance.len == 0 ? name : str_from_c(arena_printf(arena,
+	    STR_FMT "@" STR_FMT, STR_ARG(name), STR_ARG(instance)));
 }
 
 /* -- the disk ------------------------------------------------------------- */
 
-static struct value_pair
-pair(const char *name, struct value value)
-{
-	return (struct value_pair){ value_string_c(name), value };
-}
-
 static struct value
-copy_document(const struct copy *copy, struct arena *arena)
+snapshot_rows(const struct state_cache *cache, struct arena *arena)
 {
-	struct value *rows = arena_array(arena, copy->rows.n, sizeof(*rows));
-	struct value_pair *pairs = arena_array(arena, 4, sizeof(*pairs));
+	struct value *rows = arena_array(arena, cache->rows.n, sizeof(*rows));
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
-	while ((e = map_next(&copy->rows, &i)) != NULL) {
-		struct value_pair *row;
+	while ((e = map_next(&cache->rows, &i)) != NULL) {
+		const struct row *row = e->data;
 		size_t space = (size_t)str_find(e->key, STR(" "), 0);
 
-		if (((const struct row *)e->data)->of != 0)
+		if (row->of != 0)
 			continue;
-		row = arena_array(arena, 3, sizeof(*row));
-		row[0] = pair("kind",
-		    value_string(str_from(e->key.p, space)));
-		row[1] = pair("key", value_string(str_from(
-		    e->key.p + space + 1, e->key.len - space - 1)));
-		row[2] = pair("value", ((const struct row *)e->data)->value);
-		rows[n++] = value_object_from(row, 3);
+		rows[n++] = wire_object(arena, (struct wire_field[]){
+		    { "kind", value_string(str_from(row->id, space)) },
+		    { "key", value_string(str_from(row->id + space + 1,
+			e->key.len - space - 1)) },
+		    { "value", row->value },
+		    { NULL, VALUE_UNDEF } });
 	}
-	pairs[0] = pair("cluster", value_string_c(copy->cluster));
-	pairs[1] = pair("generation",
-	    value_number_from_u64(arena, copy->timeline));
-	pairs[2] = pair("revision",
-	    value_number_from_u64(arena, copy->revision));
-	pairs[3] = pair("rows", value_array(rows, n));
-	return value_object_from(pairs, 4);
-}
-
-enum { COPY_HEAD_MAX = 128 };
-
-static size_t
-copy_head(struct str body, char head[COPY_HEAD_MAX])
-{
-	char hex[SHA256_HEX_SIZE];
-
-	sha256_hex(body.p, body.len, hex);
-	return (size_t)snprintf(head, COPY_HEAD_MAX,
-	    "regent-agent state %d\n%s\n", REGENT_FORMAT_AGENT_STATE, hex);
+	return value_array(rows, n);
 }
 
 enum err
-copy_save(struct copy *copy, struct diag *diag)
+state_cache_save(struct state_cache *cache, struct diag *diag)
 {
-	struct buf body = { 0 }, file = { 0 };
-	char head[COPY_HEAD_MAX];
 	struct arena *arena;
 	enum err e;
 
-	if (!copy->dirty || copy->path == NULL)
+	if (!cache->dirty || cache->path == NULL)
 		return OK;
 	arena = arena_new();
-	value_to_msgpack(copy_document(copy, arena), &body);
-	buf_add(&file, head, copy_head(buf_str(&body), head));
-	buf_add_str(&file, buf_str(&body));
-	e = file_write_atomic(copy->path, file.data, file.len, diag);
+	e = state_file_write(cache->path, &(struct state_snapshot){
+	    str_from_c(cache->cluster), cache->timeline, cache->revision,
+	    snapshot_rows(cache, arena) }, diag);
 	if (e == OK)
-		copy->dirty = false;
-	buf_fini(&body);
-	buf_fini(&file);
+		cache->dirty = false;
 	arena_free(arena);
 	return e;
 }
 
-#define DOCUMENT(FIELD) \
-	FIELD(cluster, STR, REQUIRED, "its id, hexadecimal") \
-	FIELD##_AS(timeline, "generation", U64, REQUIRED, "of the state") \
-	FIELD(revision, U64, REQUIRED, "that is here") \
-	FIELD(rows, LIST, REQUIRED, "as changes are")
-WIRE_STRUCT(document, DOCUMENT)
-
-/* The file's document into an empty copy; false when it is damaged, or not of
- * this version. */
+/* Fills an empty cache from a snapshot. Returns false if the snapshot is invalid. */
 static bool
-copy_read(struct copy *copy, struct arena *arena, struct str file)
+restore_snapshot(struct state_cache *cache, const struct state_snapshot *snapshot)
 {
-	char head[COPY_HEAD_MAX];
-	size_t len = copy_head(str_from("", 0), head);
-	static const struct wire_spec fields[] = { DOCUMENT(WIRE_SPEC) };
-	struct document document;
-	struct value value;
-	struct str body;
-
-	if (file.len < len)
+	if (snapshot->cluster.len == 0 ||
+	    snapshot->cluster.len > STATE_CACHE_CLUSTER_MAX ||
+	    !changes_make_sense(cache, snapshot->rows, true, NULL))
 		return false;
-	body = str_from(file.p + len, file.len - len);
-	IGNORE_RESULT(copy_head(body, head));
-	if (memcmp(file.p, head, len) != 0 ||
-	    value_from_msgpack(arena, body, NULL, &value, NULL) != OK ||
-	    wire_check(value, fields, ARRAY_LEN(fields), "state", NULL) != OK)
-		return false;
-	document_read(value, &document);
-	if (document.cluster.len == 0 ||
-	    document.cluster.len > COPY_CLUSTER_MAX ||
-	    !changes_make_sense(copy, document.rows, true, NULL))
-		return false;
-	copy->timeline = document.timeline;
-	copy->revision = document.revision;
-	memcpy(copy->cluster, document.cluster.p, document.cluster.len);
-	copy_apply(copy, document.rows);
-	copy->dirty = false;
+	cache->timeline = snapshot->timeline;
+	cache->revision = snapshot->revision;
+	memcpy(cache->cluster, snapshot->cluster.p, snapshot->cluster.len);
+	copy_apply(cache, snapshot->rows);
+	cache->dirty = false;
 	return true;
 }
 
 static enum err
-copy_load(struct copy *copy, struct diag *diag)
+load_snapshot(struct state_cache *cache, struct diag *diag)
 {
 	struct arena *arena = arena_new();
-	struct buf file = { 0 };
-	enum err e = file_read(copy->path, COPY_BYTES_MAX, &file, diag);
+	struct state_snapshot snapshot;
+	enum err e = state_file_read(cache->path, STATE_CACHE_BYTES_MAX, arena,
+	    &snapshot, diag);
 
-	if (e == ERR_LIMIT ||
-	    (e == OK && !copy_read(copy, arena, buf_str(&file)))) {
-		copy->timeline = copy->revision = 0;
-		err_at(diag, ERR_CORRUPT, copy->path, 0, 0, "not the state of "
-		    "an agent of this version: starting without it");
+	if (e == ERR_LIMIT || e == ERR_CORRUPT ||
+	    (e == OK && !restore_snapshot(cache, &snapshot))) {
+		err_at(diag, ERR_CORRUPT, cache->path, 0, 0,
+		    "the file is corrupt or has an unsupported format version");
 		e = OK;
-	}
-	if (e == ERR_NOTFOUND) {
+	} else if (e == ERR_NOTFOUND) {
 		*diag = (struct diag){ 0 };
 		e = OK;
 	}
-	buf_fini(&file);
 	arena_free(arena);
 	return e;
 }
 
-/* Two agents would each remove what the other needs. The end of the process
- * frees it. */
-static enum err
-copy_lock(struct copy *copy, const char *dir, struct diag *diag)
-{
-	struct buf path = { 0 };
-	enum err e = OK;
-
-	buf_printf(&path, "%s/lock", dir);
-	copy->lock = open(buf_cstr(&path),
-	    O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-	if (copy->lock < 0)
-		e = err_errno(diag, buf_cstr(&path));
-	else if (flock(copy->lock, LOCK_EX | LOCK_NB) != 0)
-		e = errno != EWOULDBLOCK ? err_errno(diag, buf_cstr(&path)) :
-		    err_set(diag, ERR_BUSY, "%s: another agent has it: give "
-		    "each its own --data-dir", dir);
-	buf_fini(&path);
-	return e;
-}
-
 enum err
-copy_open(const char *dir, const char *region, struct copy **ret,
+state_cache_open(const char *dir, const char *region, struct state_cache **ret,
     struct diag *diag)
 {
-	struct copy *copy = mem_zalloc(sizeof(*copy));
+	struct state_cache *cache = mem_zalloc(sizeof(*cache));
 	struct buf path = { 0 };
 	enum err e = OK;
 
-	copy->lock = -1;
-	row_circuit_read(VALUE_UNDEF, &copy->no_circuit);
-	row_target_read(VALUE_UNDEF, &copy->no_target);
+	cache->lock = -1;
+	row_circuit_read(VALUE_UNDEF, &cache->no_circuit);
+	row_target_read(VALUE_UNDEF, &cache->no_target);
 	if (dir[0] != '\0') {
 		buf_printf(&path, "%s/state-%s", dir, region);
-		copy->path = buf_take(&path);
+		cache->path = buf_take(&path);
 		e = file_make_dirs(dir, diag);
 		if (e == OK)
-			e = copy_lock(copy, dir, diag);
+			e = state_file_lock(dir, &cache->lock, diag);
 		if (e == OK)
-			e = copy_load(copy, diag);
+			e = load_snapshot(cache, diag);
 	}
 	if (e == OK)
-		*ret = copy;
+		*ret = cache;
 	else
-		copy_close(copy);
+		state_cache_close(cache);
 	return e;
 }

@@ -9,7 +9,7 @@
  * proves. */
 #include <unistd.h>
 
-#include "agent/internal.h"
+#include "agent/sync/internal.h"
 
 enum {
 	ENROL_AGAIN_S = 2, /* after a try in vain, and twice as long each time */
@@ -130,7 +130,7 @@ enrol(const struct agent_config *config, struct arena *arena, const char *url,
 }
 
 enum err
-enrol_first(struct arena *arena, struct agent_config *config, struct diag *diag)
+agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag)
 {
 	const char *secret = strchr(config->enrol, '#');
 	const char *own = config->directory[0] == '\0' ? "" :
@@ -167,29 +167,30 @@ enrol_first(struct arena *arena, struct agent_config *config, struct diag *diag)
 /* -- the next ones ---------------------------------------------------------------- */
 
 bool
-enrol_is_due(struct agent *agent)
+certificate_renewal_is_due(struct agent_sync *sync)
 {
 	int64_t now_ns = clock_mono_ns(), left_ns, old_ns;
 
-	if (agent->pki == NULL || now_ns < agent->certify_ns)
+	if (sync->runtime->pki == NULL || now_ns < sync->next_renewal_check_ns)
 		return false;
-	left_ns = pki_until_ns(agent->pki) - clock_wall_ns();
-	old_ns = clock_wall_ns() - pki_from_ns(agent->pki);
-	agent->certify_ns = now_ns + MAX(CERTIFY_MIN_S * NS_PER_S,
+	left_ns = pki_until_ns(sync->runtime->pki) - clock_wall_ns();
+	old_ns = clock_wall_ns() - pki_from_ns(sync->runtime->pki);
+	sync->next_renewal_check_ns = now_ns + MAX(CERTIFY_MIN_S * NS_PER_S,
 	    MIN(left_ns / 8, CERTIFY_MAX_S * NS_PER_S));
 	return (left_ns < old_ns / 2 || old_ns > CERTIFY_OLD_S * NS_PER_S) &&
-	    pki_is_enrolled(agent->pki);
+	    pki_is_enrolled(sync->runtime->pki);
 }
 
 void
-enrol_take(struct agent *agent, const struct wire_certified *said)
+certificate_renewal_finish(struct agent_sync *sync,
+    const struct wire_certified *said)
 {
 	struct diag diag = { 0 };
 
 	if (!str_eq_c(said->code, "OK"))
 		log_warn("no new certificate: " STR_FMT, STR_ARG(said->text));
-	else if (pki_answered(agent->config->pki, agent->config->region,
-	    agent->config->id, NULL, said->certificate, said->authorities,
-	    &diag) != OK)
+	else if (pki_answered(sync->runtime->config->pki,
+		     sync->runtime->config->region, sync->runtime->config->id,
+		     NULL, said->certificate, said->authorities, &diag) != OK)
 		log_warn("no new certificate: %s", diag.text);
 }

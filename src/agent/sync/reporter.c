@@ -5,24 +5,25 @@
  * Without credentials reports are pushed, and what becomes of them is not known.
  * With them each is a question, in a session that proves whose it is, and waits
  * until it was answered. */
-#include "agent/internal.h"
+#include "agent/sync/internal.h"
 
 enum {
+	QUEUE_MAX = 60, /* Reports queued per controller. */
 	REPORT_BYTES_MAX = 512 << 10, /* of buckets in one report */
 	REPORT_IDLE_S = 3, /* an agent without calls says that it is there */
 };
 
 struct waiting { /* for one controller */
-	struct buf bytes[AGENT_REPORTS_MAX];
+	struct buf bytes[QUEUE_MAX];
 	size_t at, n;
 	uint64_t first; /* number of the oldest */
 	struct bus *push;
-	struct link *link; /* with credentials, instead */
+	struct rpc_client *link; /* with credentials, instead */
 	uint64_t asked; /* number of the one that is being told */
 	bool asking;
 };
 
-struct reports {
+struct reporter {
 	int64_t sent_ns; /* monotonic */
 	struct waiting waiting[AGENT_CONTROLLERS_MAX];
 	uint64_t seq;
@@ -31,20 +32,20 @@ struct reports {
 static void
 waiting_drop(struct waiting *waiting)
 {
-	waiting->at = (waiting->at + 1) % AGENT_REPORTS_MAX;
+	waiting->at = (waiting->at + 1) % QUEUE_MAX;
 	waiting->n--;
 	waiting->first++;
 }
 
 static void
-wait_for(struct reports *reports, size_t i, struct str bytes)
+wait_for(struct reporter *reports, size_t i, struct str bytes)
 {
 	struct waiting *waiting = &reports->waiting[i];
 	struct buf *slot;
 
-	if (waiting->n == AGENT_REPORTS_MAX)
+	if (waiting->n == QUEUE_MAX)
 		waiting_drop(waiting);
-	slot = &waiting->bytes[(waiting->at + waiting->n) % AGENT_REPORTS_MAX];
+	slot = &waiting->bytes[(waiting->at + waiting->n) % QUEUE_MAX];
 	buf_clear(slot);
 	buf_add_str(slot, bytes);
 	waiting->n++;
@@ -73,7 +74,7 @@ ask_waiting(struct waiting *waiting)
 	if (waiting->asking || waiting->n == 0)
 		return;
 	waiting->asked = waiting->first;
-	waiting->asking = link_ask(waiting->link,
+	waiting->asking = rpc_client_send(waiting->link,
 	    buf_str(&waiting->bytes[waiting->at]), on_heard, waiting) == OK;
 }
 
@@ -91,15 +92,15 @@ send_waiting(struct waiting *waiting)
 
 /* One report, to all. */
 static void
-report_send(struct agent *agent, struct arena *arena, struct value buckets,
+report_send(struct agent_sync *sync, struct arena *arena, struct value buckets,
     struct value observed, struct value hooks, struct value own, bool last)
 {
-	struct reports *reports = agent->reports;
-	const char *zone = agent_zone(agent);
+	struct reporter *reports = sync->reporter;
+	const char *zone = agent_zone(sync->runtime->config);
 	const struct wire_field *fields = WIRE_FIELDS(report,
-	    .agent = value_string_c(agent->config->id),
-	    .region = value_string_c(agent->config->region),
-	    .epoch = wire_u64(arena, agent->epoch),
+	    .agent = value_string_c(sync->runtime->config->id),
+	    .region = value_string_c(sync->runtime->config->region),
+	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .seq = wire_u64(arena, reports->seq++),
 	    .time = value_int(clock_wall_ns()), .zone = wire_text_c(zone),
 	    .buckets = buckets,
@@ -117,7 +118,7 @@ report_send(struct agent *agent, struct arena *arena, struct value buckets,
 	    &diag) != OK)
 		log_error("report: %s", diag.text);
 	/* One that only says "here" takes no room from those that wait. */
-	for (i = 0; bytes.len != 0 && i < agent->n_urls; i++)
+	for (i = 0; bytes.len != 0 && i < sync->runtime->n_urls; i++)
 		if (!empty || reports->waiting[i].n == 0)
 			wait_for(reports, i, buf_str(&bytes));
 	buf_fini(&bytes);
@@ -141,91 +142,92 @@ first_buckets(struct value buckets)
 }
 
 void
-reports_poll(struct agent *agent, bool last)
+agent_sync_report(struct agent_sync *sync, bool last)
 {
 	struct arena *arena = arena_new();
-	struct value buckets = outcomes_close(agent->outcomes, arena,
+	struct value buckets = buckets_flush(sync->buckets, arena,
 	    clock_wall_ns() / NS_PER_S + last);
-	struct value observed = actuator_observed(agent, arena);
-	struct value hooks = actuator_hooks(agent, arena);
-	struct value own = local_told(agent, arena);
+	struct value observed = actuator_observations(sync->actuator, arena);
+	struct value hooks = actuator_collect_results(sync->actuator, arena);
+	struct value own = local_breaker_report(sync->breakers, arena);
 	struct value none = value_array(NULL, 0);
 	size_t i;
 
-	local_take(agent, buckets, clock_wall_ns());
+	local_breaker_add_buckets(sync->breakers, buckets, clock_wall_ns());
 	if (hooks.len != 0) /* long, maybe: it goes alone */
-		report_send(agent, arena, none, none, hooks, VALUE_UNDEF,
+		report_send(sync, arena, none, none, hooks, VALUE_UNDEF,
 		    false);
 	/* The last one is sent in any case: it says goodbye to all. */
 	while (buckets.len != 0 || observed.len != 0 || value_defined(own) ||
 	    last) {
 		uint32_t n = first_buckets(buckets);
 
-		report_send(agent, arena, value_array(buckets.items, n),
+		report_send(sync, arena, value_array(buckets.items, n),
 		    observed, none, own, last && n == buckets.len);
 		own = VALUE_UNDEF;
 		last = last && n != buckets.len;
 		buckets = value_array(buckets.items + n, buckets.len - n);
 		observed = none;
 	}
-	if (clock_mono_ns() - agent->reports->sent_ns >=
+	if (clock_mono_ns() - sync->reporter->sent_ns >=
 	    REPORT_IDLE_S * NS_PER_S)
-		report_send(agent, arena, none, none, none, VALUE_UNDEF, false);
-	for (i = 0; i < agent->n_urls; i++)
-		send_waiting(&agent->reports->waiting[i]);
+		report_send(sync, arena, none, none, none, VALUE_UNDEF, false);
+	for (i = 0; i < sync->runtime->n_urls; i++)
+		send_waiting(&sync->reporter->waiting[i]);
 	arena_free(arena);
 }
 
 void
-reports_dial(struct agent *agent)
+reporter_dial(struct agent_sync *sync)
 {
 	struct diag diag = { 0 };
 
-	for (size_t i = 0; i < agent->n_urls; i++) {
-		const struct waiting *waiting = &agent->reports->waiting[i];
-		const char *url = agent->urls[i].report;
+	for (size_t i = 0; i < sync->runtime->n_urls; i++) {
+		const struct waiting *waiting = &sync->reporter->waiting[i];
+		const char *url = sync->runtime->urls[i].report;
 
-		if ((waiting->link != NULL ? link_dial(waiting->link, url,
+		if ((waiting->link != NULL ? rpc_client_dial(waiting->link, url,
 		    &diag) : bus_dial(waiting->push, url, &diag)) != OK)
 			log_warn("%s", diag.text);
 	}
 }
 
 enum err
-reports_open(struct agent *agent, struct diag *diag)
+reporter_open(struct agent_sync *sync, struct diag *diag)
 {
 	size_t i;
 	enum err e = OK;
 
-	agent->reports = mem_zalloc(sizeof(*agent->reports));
-	agent->reports->sent_ns = clock_mono_ns();
-	for (i = 0; i < agent->n_urls && e == OK; i++) {
-		struct waiting *waiting = &agent->reports->waiting[i];
+	sync->reporter = mem_zalloc(sizeof(*sync->reporter));
+	sync->reporter->sent_ns = clock_mono_ns();
+	for (i = 0; i < sync->runtime->n_urls && e == OK; i++) {
+		struct waiting *waiting = &sync->reporter->waiting[i];
 
-		e = agent->pki != NULL ? link_open(agent, &waiting->link,
-		    diag) : bus_open(&agent->loop, BUS_PUSH, NULL, NULL,
-		    &waiting->push, diag);
+		e = sync->runtime->pki != NULL ?
+		    rpc_client_open(sync->runtime, &waiting->link, diag) :
+		    bus_open(sync->runtime->loop, BUS_PUSH, NULL, NULL,
+			&waiting->push, diag);
 	}
 	if (e == OK)
-		reports_dial(agent);
+		reporter_dial(sync);
 	return e;
 }
 
 void
-reports_close(struct agent *agent)
+reporter_close(struct agent_sync *sync)
 {
 	size_t i, k;
 
-	if (agent->reports == NULL)
+	if (sync->reporter == NULL)
 		return;
 	for (i = 0; i < AGENT_CONTROLLERS_MAX; i++) {
-		struct waiting *waiting = &agent->reports->waiting[i];
+		struct waiting *waiting = &sync->reporter->waiting[i];
 
 		bus_close(waiting->push);
-		link_close(waiting->link);
-		for (k = 0; k < AGENT_REPORTS_MAX; k++)
+		rpc_client_close(waiting->link);
+		for (k = 0; k < QUEUE_MAX; k++)
 			buf_fini(&waiting->bytes[k]);
 	}
-	mem_free(agent->reports);
-	agent->reports = NULL;
+	mem_free(sync->reporter);
+	sync->reporter = NULL;
 }

@@ -5,7 +5,7 @@
  * this session. It ends when the controller does not know it any more, or is
  * another one; then it begins anew by itself. A question of the old session is
  * lost with it, and whoever asked is told. */
-#include "agent/internal.h"
+#include "agent/sync/rpc_client.h"
 
 enum {
 	LINK_AGAIN_S = 20, /* nobody proves to be a controller: dialled again */
@@ -13,14 +13,14 @@ enum {
 };
 
 struct asked {
-	struct link *link;
+	struct rpc_client *link;
 	uint64_t session, number; /* 0 = in the clear */
-	link_answer_fn *on_answer; /* NULL = free */
+	rpc_response_fn *on_answer; /* NULL = free */
 	void *arg;
 };
 
-struct link {
-	const struct agent *agent;
+struct rpc_client {
+	const struct agent_runtime *runtime;
 	const char *url;
 	struct bus *req;
 	struct seal *seal; /* NULL until the controller proved itself */
@@ -32,25 +32,26 @@ struct link {
 };
 
 enum err
-link_open(struct agent *agent, struct link **ret, struct diag *diag)
+rpc_client_open(const struct agent_runtime *runtime, struct rpc_client **ret,
+    struct diag *diag)
 {
-	struct link *link = mem_zalloc(sizeof(*link));
+	struct rpc_client *link = mem_zalloc(sizeof(*link));
 	enum err e;
 
-	link->agent = agent;
-	e = bus_open(&agent->loop, BUS_REQ, NULL, link, &link->req, diag);
+	link->runtime = runtime;
+	e = bus_open(runtime->loop, BUS_REQ, NULL, link, &link->req, diag);
 	if (e != OK) {
 		mem_free(link);
 		return e;
 	}
-	if (agent->pki != NULL)
-		bus_secure(link->req, agent->pki);
+	if (runtime->pki != NULL)
+		bus_secure(link->req, runtime->pki);
 	*ret = link;
 	return OK;
 }
 
 void
-link_close(struct link *link)
+rpc_client_close(struct rpc_client *link)
 {
 	if (link == NULL)
 		return;
@@ -63,7 +64,7 @@ link_close(struct link *link)
 /* -- greeting -------------------------------------------------------------- */
 
 static void
-link_end(struct link *link)
+link_end(struct rpc_client *link)
 {
 	seal_free(link->seal);
 	link->seal = NULL;
@@ -90,12 +91,12 @@ why_not(struct str answer)
 static void
 on_greeted(void *arg, struct str bytes)
 {
-	struct link *link = arg;
+	struct rpc_client *link = arg;
 	struct diag diag = { 0 };
 	enum err e = ERR_DENIED;
 
 	if (seal_kind_of(bytes) == SEAL_WELCOME)
-		e = seal_welcomed(link->greeting, link->agent->pki, bytes,
+		e = seal_welcomed(link->greeting, link->runtime->pki, bytes,
 		    &link->tuning, &diag);
 	else
 		err_set(&diag, e, "%s", why_not(bytes));
@@ -114,13 +115,13 @@ on_greeted(void *arg, struct str bytes)
 }
 
 static void
-link_greet(struct link *link)
+link_greet(struct rpc_client *link)
 {
 	struct buf hello = { 0 };
 
 	if (link->greeting != NULL)
 		return;
-	link->greeting = seal_new(link->agent->pki, &hello);
+	link->greeting = seal_new(link->runtime->pki, &hello);
 	if (bus_ask(link->req, buf_str(&hello), on_greeted, link) != OK) {
 		seal_free(link->greeting);
 		link->greeting = NULL;
@@ -129,7 +130,7 @@ link_greet(struct link *link)
 }
 
 enum err
-link_dial(struct link *link, const char *url, struct diag *diag)
+rpc_client_dial(struct rpc_client *link, const char *url, struct diag *diag)
 {
 	enum err e = bus_dial(link->req, url, diag);
 
@@ -139,7 +140,7 @@ link_dial(struct link *link, const char *url, struct diag *diag)
 	link->url = url;
 	link->told = false;
 	link_end(link);
-	if (e == OK && link->agent->pki != NULL)
+	if (e == OK && link->runtime->pki != NULL)
 		link_greet(link);
 	return e;
 }
@@ -148,7 +149,7 @@ link_dial(struct link *link, const char *url, struct diag *diag)
 
 /* What was said in the session, or false. */
 static bool
-link_answered(struct link *link, const struct asked *asked, struct str bytes,
+link_answered(struct rpc_client *link, const struct asked *asked, struct str bytes,
     struct buf *plain)
 {
 	struct diag diag = { 0 };
@@ -188,7 +189,7 @@ on_answer(void *arg, struct str bytes)
 /* Is there somebody who proved himself, and may still be asked? Whoever took the
  * port for a while may keep the connection for ever: it is given up then. */
 static bool
-link_is_up(struct link *link)
+link_is_up(struct rpc_client *link)
 {
 	struct diag diag = { 0 };
 
@@ -198,13 +199,13 @@ link_is_up(struct link *link)
 		link->again_ns = clock_mono_ns() + LINK_AGAIN_S * NS_PER_S;
 	else if (clock_mono_ns() < link->again_ns)
 		link_greet(link);
-	else if (link_dial(link, link->url, &diag) != OK)
+	else if (rpc_client_dial(link, link->url, &diag) != OK)
 		log_warn("%s", diag.text);
 	return link->seal != NULL;
 }
 
 enum err
-link_ask(struct link *link, struct str bytes, link_answer_fn *on_said,
+rpc_client_send(struct rpc_client *link, struct str bytes, rpc_response_fn *on_said,
     void *arg)
 {
 	struct asked *asked = link->asked;
@@ -215,11 +216,11 @@ link_ask(struct link *link, struct str bytes, link_answer_fn *on_said,
 	    asked->on_answer != NULL)
 		asked++;
 	if (asked == link->asked + ARRAY_LEN(link->asked) ||
-	    (link->agent->pki != NULL && !link_is_up(link)))
+	    (link->runtime->pki != NULL && !link_is_up(link)))
 		return ERR_BUSY;
 	*asked = (struct asked){ .link = link, .on_answer = on_said,
 		.arg = arg };
-	if (link->agent->pki != NULL) {
+	if (link->runtime->pki != NULL) {
 		asked->session = seal_id(link->seal);
 		asked->number = seal_ask(link->seal, bytes, &sealed);
 		bytes = buf_str(&sealed);
@@ -234,12 +235,12 @@ link_ask(struct link *link, struct str bytes, link_answer_fn *on_said,
 /* -- publications ---------------------------------------------------------- */
 
 bool
-link_heard(struct link *link, struct str publication, bool proved,
-    struct buf *plain)
+rpc_client_verify_publication(struct rpc_client *link, struct str publication,
+    bool proved, struct buf *plain)
 {
 	struct diag diag = { 0 };
 
-	if (link->agent->pki == NULL) {
+	if (link->runtime->pki == NULL) {
 		buf_add_str(plain, publication);
 		return true;
 	}

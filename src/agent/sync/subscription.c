@@ -14,8 +14,7 @@
  *
  * What is of another cluster, or of an older timeline than ours, is not
  * listened to at all, and does not count as contact. */
-#include "agent/internal.h"
-#include "agent/envoy/rtds.h"
+#include "agent/sync/internal.h"
 #include "regent/version.h"
 
 enum {
@@ -37,15 +36,15 @@ enum question { ASK_CATCH_UP, ASK_ENROL, ASK_ACK, ASK_BYE, ASK_FETCH,
 	ASK_LEASE, ASK_CERTIFY, ASK__COUNT };
 
 struct asking { /* of one question */
-	struct feed *feed;
-	void (*on_answer)(struct feed *feed, struct str bytes);
+	struct subscription *feed;
+	void (*on_answer)(struct subscription *feed, struct str bytes);
 	bool open;
 };
 
-struct feed {
-	struct agent *agent;
+struct subscription {
+	struct agent_sync *sync;
 	struct bus *sub;
-	struct link *link;
+	struct rpc_client *link;
 	enum feed_state state;
 	size_t controller; /* which of agent->urls */
 	int64_t dialled_ns, heard_ns; /* monotonic; heard: the last tick */
@@ -60,7 +59,8 @@ struct feed {
 	bool twin; /* a controller hears two of that id */
 	bool waits; /* the id is its last start's for some seconds */
 	int64_t twin_ns; /* monotonic: told last; 0 = not told */
-	void (*bye_heard)(struct agent *agent);
+	agent_sync_fn *bye_heard;
+	void *goodbye_arg;
 	int64_t acked_ns;
 	uint64_t acked; /* the revision */
 	/* Parts of a long answer, until the last one is there. */
@@ -73,10 +73,10 @@ struct feed {
 
 /* -- asking --------------------------------------------------------------- */
 
-static void feed_ask(struct feed *feed);
+static void feed_ask(struct subscription *feed);
 
 static void
-parts_forget(struct feed *feed)
+parts_forget(struct subscription *feed)
 {
 	arena_free(feed->parts_arena);
 	feed->parts_arena = NULL;
@@ -91,7 +91,7 @@ static void
 on_answer(void *arg, bool heard, struct str bytes)
 {
 	struct asking *asking = arg;
-	struct feed *feed = asking->feed;
+	struct subscription *feed = asking->feed;
 
 	asking->open = false;
 	if (heard)
@@ -101,9 +101,9 @@ on_answer(void *arg, bool heard, struct str bytes)
 }
 
 static void
-feed_send(struct feed *feed, enum question question, enum wire_type type,
+feed_send(struct subscription *feed, enum question question, enum wire_type type,
     const struct wire_field fields[],
-    void (*on_said)(struct feed *feed, struct str bytes))
+    void (*on_said)(struct subscription *feed, struct str bytes))
 {
 	struct asking *asking = &feed->asking[question];
 	struct buf bytes = { 0 };
@@ -117,13 +117,13 @@ feed_send(struct feed *feed, enum question question, enum wire_type type,
 	    OK)
 		log_error("question: %s", diag.text);
 	else
-		asking->open = link_ask(feed->link, buf_str(&bytes),
+		asking->open = rpc_client_send(feed->link, buf_str(&bytes),
 		    on_answer, asking) == OK;
 	buf_fini(&bytes);
 }
 
 static void
-feed_refuse(struct feed *feed, uint64_t revision, const struct diag *diag)
+feed_refuse(struct subscription *feed, uint64_t revision, const struct diag *diag)
 {
 	feed->refused = revision;
 	IGNORE_RESULT(snprintf(feed->why, sizeof(feed->why), "%s", diag->text));
@@ -133,39 +133,36 @@ feed_refuse(struct feed *feed, uint64_t revision, const struct diag *diag)
 }
 
 static void
-feed_ready(struct feed *feed)
+feed_ready(struct subscription *feed)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 
 	feed->state = FEED_READY;
-	metric_set(agent->metrics, METRIC_FEED_REVISION, NULL, NULL,
-	    (double)copy_revision(agent->copy));
-	gate_synced(agent);
+	metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
+	    (double)state_cache_revision(sync->cache));
+	admission_on_synced(sync->breakers);
 }
 
 /* The answer is whole: `parts` are its changes. */
 static void
-caught_up_whole(struct feed *feed, const struct wire_caught_up *said)
+caught_up_whole(struct subscription *feed, const struct wire_caught_up *said)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 	struct diag diag = { 0 };
 
-	switch (copy_catch_up(agent->copy, said->cluster, said->timeline,
-	    said->revision, said->whole,
+	switch (state_cache_apply_catch_up(sync->cache, said->cluster,
+	    said->timeline, said->revision, said->whole,
 	    value_array(feed->parts.items, feed->parts.n), &diag)) {
-	case COPY_TAKEN:
+	case STATE_CACHE_APPLIED:
 		feed->refused = 0;
 		feed_ready(feed);
-		actuator_renew(agent);
-		shared_renew(agent);
-		runtime_renew(agent);
-		policy_renew(agent);
+		sync->on_change(sync->on_change_arg);
 		break;
-	case COPY_OLD: /* a publication was quicker */
+	case STATE_CACHE_STALE: /* a publication was quicker */
 		feed_ready(feed);
 		break;
-	case COPY_GAP:
-	case COPY_REFUSED:
+	case STATE_CACHE_GAP:
+	case STATE_CACHE_REJECTED:
 		feed_refuse(feed, said->revision, &diag);
 		break;
 	}
@@ -180,7 +177,7 @@ reason_of(struct str text)
 
 /* One part of an answer: false when it is of no use. */
 static bool
-take_part(struct feed *feed, struct str bytes, struct wire_caught_up *said)
+take_part(struct subscription *feed, struct str bytes, struct wire_caught_up *said)
 {
 	struct wire_message message;
 	struct diag diag = { 0 };
@@ -202,12 +199,12 @@ take_part(struct feed *feed, struct str bytes, struct wire_caught_up *said)
 		    STR_ARG(reason_of(said->text)));
 		return false;
 	}
-	if (copy_is_foreign(feed->agent->copy, said->cluster))
+	if (state_cache_is_foreign(feed->sync->cache, said->cluster))
 		return false;
 	feed->parts_bytes += bytes.len;
-	if (feed->parts_bytes > COPY_BYTES_MAX) {
+	if (feed->parts_bytes > STATE_CACHE_BYTES_MAX) {
 		err_set(&diag, ERR_LIMIT, "the state has more than %d bytes",
-		    COPY_BYTES_MAX);
+		    STATE_CACHE_BYTES_MAX);
 		feed_refuse(feed, said->revision, &diag);
 		return false;
 	}
@@ -219,11 +216,11 @@ take_part(struct feed *feed, struct str bytes, struct wire_caught_up *said)
 }
 
 static void
-on_caught_up(struct feed *feed, struct str bytes)
+on_caught_up(struct subscription *feed, struct str bytes)
 {
 	struct wire_caught_up said = { .code = STR("") };
 
-	contact_met(feed->agent);
+	connectivity_on_message(feed->sync->connectivity);
 	if (!take_part(feed, bytes, &said)) {
 		/* At the next tick: from the start, or where many join at once
 		 * with what is here. */
@@ -237,15 +234,15 @@ on_caught_up(struct feed *feed, struct str bytes)
 }
 
 static void
-feed_ask(struct feed *feed)
+feed_ask(struct subscription *feed)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(catch_up,
-	    .agent = value_string_c(agent->config->id),
-	    .region = value_string_c(agent->config->region),
-	    .timeline = wire_u64(arena, copy_timeline(agent->copy)),
-	    .revision = wire_u64(arena, copy_revision(agent->copy)),
+	    .agent = value_string_c(sync->runtime->config->id),
+	    .region = value_string_c(sync->runtime->config->region),
+	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
+	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
 	    .place = feed->place);
 
 	feed->state = FEED_SYNCING;
@@ -256,7 +253,7 @@ feed_ask(struct feed *feed)
 /* -- enrolling and acknowledging ------------------------------------------ */
 
 static void
-on_enrolled(struct feed *feed, struct str bytes)
+on_enrolled(struct subscription *feed, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
@@ -275,9 +272,9 @@ on_enrolled(struct feed *feed, struct str bytes)
 }
 
 static struct value
-labels_value(const struct agent *agent, struct arena *arena)
+labels_value(const struct agent_sync *sync, struct arena *arena)
 {
-	const struct config_texts *labels = &agent->config->labels;
+	const struct config_texts *labels = &sync->runtime->config->labels;
 	struct value_pair *pairs = arena_array(arena, labels->n,
 	    sizeof(*pairs));
 
@@ -294,18 +291,18 @@ labels_value(const struct agent *agent, struct arena *arena)
 }
 
 static void
-feed_enrol(struct feed *feed)
+feed_enrol(struct subscription *feed)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 	struct arena *arena = arena_new();
 	const struct value any = value_string_c("*");
 	const struct wire_field *fields = WIRE_FIELDS(enrol,
-	    .agent = value_string_c(agent->config->id),
-	    .region = value_string_c(agent->config->region),
-	    .epoch = wire_u64(arena, agent->epoch),
+	    .agent = value_string_c(sync->runtime->config->id),
+	    .region = value_string_c(sync->runtime->config->region),
+	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .program = value_string_c("regent-agent " REGENT_VERSION),
-	    .labels = labels_value(agent, arena),
-	    .actuates = actuator_can(agent) ? value_array(&any, 1) :
+	    .labels = labels_value(sync, arena),
+	    .actuates = actuator_can_scale(sync->actuator) ? value_array(&any, 1) :
 		VALUE_UNDEF);
 
 	feed->enrolled_ns = clock_mono_ns();
@@ -314,7 +311,7 @@ feed_enrol(struct feed *feed)
 }
 
 static void
-take_twin(struct feed *feed, bool twin)
+take_twin(struct subscription *feed, bool twin)
 {
 	int64_t now_ns = clock_mono_ns();
 
@@ -324,12 +321,14 @@ take_twin(struct feed *feed, bool twin)
 		return;
 	feed->twin_ns = now_ns;
 	log_error("another agent has the id %s, too: give each its own --id%s",
-	    feed->agent->config->id, !contact_id_is_taken(feed->agent) ? "" :
-	    "; that one sets the targets, this one does not");
+	    feed->sync->runtime->config->id,
+	    !connectivity_id_is_taken(feed->sync->connectivity) ?
+		"" :
+		"; that one sets the targets, this one does not");
 }
 
 static void
-on_acked(struct feed *feed, struct str bytes)
+on_acked(struct subscription *feed, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
@@ -349,23 +348,23 @@ on_acked(struct feed *feed, struct str bytes)
 }
 
 static void
-on_bye(struct feed *feed, struct str bytes)
+on_bye(struct subscription *feed, struct str bytes)
 {
 
 	UNUSED(bytes);
-	feed->bye_heard(feed->agent);
+	feed->bye_heard(feed->goodbye_arg);
 }
 
 static void
-feed_ack(struct feed *feed)
+feed_ack(struct subscription *feed)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(ack,
-	    .agent = value_string_c(agent->config->id),
-	    .region = value_string_c(agent->config->region),
-	    .timeline = wire_u64(arena, copy_timeline(agent->copy)),
-	    .revision = wire_u64(arena, copy_revision(agent->copy)),
+	    .agent = value_string_c(sync->runtime->config->id),
+	    .region = value_string_c(sync->runtime->config->region),
+	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
+	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
 	    .refused = feed->refused == 0 ? VALUE_UNDEF :
 		wire_u64(arena, feed->refused),
 	    .why = feed->refused == 0 ? VALUE_UNDEF :
@@ -373,20 +372,21 @@ feed_ack(struct feed *feed)
 
 	feed_send(feed, ASK_ACK, WIRE_ACK, fields, on_acked);
 	feed->acked_ns = clock_mono_ns();
-	feed->acked = copy_revision(agent->copy);
+	feed->acked = state_cache_revision(sync->cache);
 	arena_free(arena);
 }
 
 void
-feed_bye(struct agent *agent, void (*heard)(struct agent *agent))
+agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *heard, void *arg)
 {
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(bye,
-	    .agent = value_string_c(agent->config->id),
-	    .epoch = wire_u64(arena, agent->epoch));
+	    .agent = value_string_c(sync->runtime->config->id),
+	    .epoch = wire_u64(arena, sync->runtime->epoch));
 
-	agent->feed->bye_heard = heard;
-	feed_send(agent->feed, ASK_BYE, WIRE_BYE, fields, on_bye);
+	sync->subscription->bye_heard = heard;
+	sync->subscription->goodbye_arg = arg;
+	feed_send(sync->subscription, ASK_BYE, WIRE_BYE, fields, on_bye);
 	arena_free(arena);
 }
 
@@ -395,9 +395,9 @@ feed_bye(struct agent *agent, void (*heard)(struct agent *agent))
 /* The leader said whose the id is. It cannot know at once that the start before
  * has ended, if that did not say goodbye. */
 static void
-take_id(struct feed *feed, bool taken, bool waits)
+take_id(struct subscription *feed, bool taken, bool waits)
 {
-	contact_take_id(feed->agent, taken, feed->leasing_ns);
+	connectivity_on_id_lease(feed->sync->connectivity, taken, feed->leasing_ns);
 	if (waits && !feed->waits)
 		log_info("this agent was started again: it sets targets when the "
 		    "lease of its last start has run out, in some seconds");
@@ -408,17 +408,17 @@ take_id(struct feed *feed, bool taken, bool waits)
 
 /* What waited for it goes on. */
 static void
-sole_renew(struct feed *feed)
+sole_renew(struct subscription *feed)
 {
-	bool sole = contact_is_sole(feed->agent);
+	bool sole = connectivity_owns_id(feed->sync->connectivity);
 
 	if (sole && !feed->sole)
-		actuator_renew(feed->agent);
+		actuator_refresh(feed->sync->actuator);
 	feed->sole = sole;
 }
 
 static void
-on_leased(struct feed *feed, struct str bytes)
+on_leased(struct subscription *feed, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
@@ -433,7 +433,8 @@ on_leased(struct feed *feed, struct str bytes)
 		wire_leased_read(message.fields, &said);
 	if (str_eq_c(said.code, "OK")) {
 		take_id(feed, said.taken, said.waits);
-		actuator_leased(feed->agent, said.leases, feed->leasing_ns);
+		actuator_confirm_leases(feed->sync->actuator, said.leases,
+		    feed->leasing_ns);
 		sole_renew(feed);
 	}
 	arena_free(arena);
@@ -442,17 +443,19 @@ on_leased(struct feed *feed, struct str bytes)
 /* Who has a hook asks each second: so it keeps its id and what it holds, and is
  * known to be there for what nobody holds. */
 static void
-feed_lease(struct feed *feed)
+feed_lease(struct subscription *feed)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(lease,
-	    .agent = value_string_c(agent->config->id),
-	    .timeline = wire_u64(arena, copy_timeline(agent->copy)),
-	    .hook_ms = wire_u64(arena, agent->config->hook_ms),
-	    .leases = actuator_leases(agent, arena),
-	    .epoch = wire_u64(arena, agent->epoch),
-	    .sole = value_bool(contact_sole_until(agent) != 0));
+	    .agent = value_string_c(sync->runtime->config->id),
+	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
+	    .hook_ms = wire_u64(arena, sync->runtime->config->hook_ms),
+	    .leases = actuator_lease_claims(sync->actuator, arena),
+	    .epoch = wire_u64(arena, sync->runtime->epoch),
+	    .sole =
+		value_bool(connectivity_id_lease_until(sync->connectivity) !=
+		    0));
 
 	/* An answer counts from its own question's time. */
 	if (!feed->asking[ASK_LEASE].open)
@@ -464,7 +467,7 @@ feed_lease(struct feed *feed)
 /* -- the certificate ------------------------------------------------------- */
 
 static void
-on_certified(struct feed *feed, struct str bytes)
+on_certified(struct subscription *feed, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
@@ -473,15 +476,15 @@ on_certified(struct feed *feed, struct str bytes)
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) ==
 	    OK && message.type == WIRE_CERTIFIED) {
 		wire_certified_read(message.fields, &said);
-		enrol_take(feed->agent, &said);
+		certificate_renewal_finish(feed->sync, &said);
 	}
 	arena_free(arena);
 }
 
 static void
-feed_certify(struct feed *feed)
+feed_certify(struct subscription *feed)
 {
-	const struct agent_config *config = feed->agent->config;
+	const struct agent_config *config = feed->sync->runtime->config;
 	struct buf request = { 0 };
 	struct diag diag = { 0 };
 
@@ -498,7 +501,7 @@ feed_certify(struct feed *feed)
 /* -- bundles --------------------------------------------------------------- */
 
 static void
-on_fetched(struct feed *feed, struct str bytes)
+on_fetched(struct subscription *feed, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
@@ -506,24 +509,23 @@ on_fetched(struct feed *feed, struct str bytes)
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message,
 	    &diag) == OK && message.type == WIRE_FETCHED)
-		policy_piece(feed->agent, &message);
+		bundle_cache_on_chunk(feed->sync->bundles, &message);
 	else
 		log_warn("a piece that makes no sense: %s", diag.text);
 	arena_free(arena);
 }
 
 void
-feed_fetch(struct agent *agent, const char *sha256, uint64_t offset)
+subscription_fetch_chunk(void *arg, const char *sha256, uint64_t offset)
 {
+	struct agent_sync *sync = arg;
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(fetch,
-	    .agent = value_string_c(agent->config->id),
+	    .agent = value_string_c(sync->runtime->config->id),
 	    .sha256 = value_string_c(sha256),
 	    .offset = wire_u64(arena, offset));
 
-	if (agent->feed != NULL)
-		feed_send(agent->feed, ASK_FETCH, WIRE_FETCH, fields,
-		    on_fetched);
+	feed_send(sync->subscription, ASK_FETCH, WIRE_FETCH, fields, on_fetched);
 	arena_free(arena);
 }
 
@@ -531,11 +533,11 @@ feed_fetch(struct agent *agent, const char *sha256, uint64_t offset)
 
 /* Somebody has this revision: is it news? */
 static void
-take_revision(struct feed *feed, uint64_t timeline, uint64_t revision)
+take_revision(struct subscription *feed, uint64_t timeline, uint64_t revision)
 {
-	const struct copy *copy = feed->agent->copy;
-	bool newer = timeline > copy_timeline(copy) ||
-	    revision > copy_revision(copy);
+	const struct state_cache *copy = feed->sync->cache;
+	bool newer = timeline > state_cache_timeline(copy) ||
+	    revision > state_cache_revision(copy);
 
 	if (!newer && feed->state != FEED_READY)
 		feed_ready(feed);
@@ -546,29 +548,26 @@ take_revision(struct feed *feed, uint64_t timeline, uint64_t revision)
 
 /* What was published of our own stream. */
 static void
-take_changes(struct feed *feed, const struct wire_publish *said)
+take_changes(struct subscription *feed, const struct wire_publish *said)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 	struct diag diag = { 0 };
 
-	switch (copy_publish(agent->copy, said->timeline, said->previous,
-	    said->revision, said->changes, &diag)) {
-	case COPY_TAKEN:
+	switch (state_cache_apply_changes(sync->cache, said->timeline,
+	    said->previous, said->revision, said->changes, &diag)) {
+	case STATE_CACHE_APPLIED:
 		feed->refused = 0;
-		metric_set(agent->metrics, METRIC_FEED_REVISION, NULL, NULL,
+		metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
 		    (double)said->revision);
-		actuator_renew(agent);
-		shared_renew(agent);
-		runtime_renew(agent);
-		policy_renew(agent);
+		sync->on_change(sync->on_change_arg);
 		break;
-	case COPY_OLD:
+	case STATE_CACHE_STALE:
 		break;
-	case COPY_GAP:
-		metric_add(agent->metrics, METRIC_FEED_GAPS, NULL, NULL, 1);
+	case STATE_CACHE_GAP:
+		metric_add(sync->runtime->metrics, METRIC_FEED_GAPS, NULL, NULL, 1);
 		take_revision(feed, said->timeline, said->revision);
 		break;
-	case COPY_REFUSED:
+	case STATE_CACHE_REJECTED:
 		feed_refuse(feed, said->revision, &diag);
 		break;
 	}
@@ -576,24 +575,24 @@ take_changes(struct feed *feed, const struct wire_publish *said)
 
 /* Is it worth listening to? */
 static bool
-is_heard(struct feed *feed, const struct wire_tick *said)
+is_heard(struct subscription *feed, const struct wire_tick *said)
 {
-	if (!str_eq_c(said->region, feed->agent->config->region) &&
+	if (!str_eq_c(said->region, feed->sync->runtime->config->region) &&
 	    !str_eq_c(said->region, "*"))
 		return false;
-	if (said->timeline < copy_timeline(feed->agent->copy))
+	if (said->timeline < state_cache_timeline(feed->sync->cache))
 		return false;
-	if (!copy_is_foreign(feed->agent->copy, said->cluster))
+	if (!state_cache_is_foreign(feed->sync->cache, said->cluster))
 		return true;
-	copy_take_heir(feed->agent->copy, said->cluster, said->was);
-	if (!copy_is_foreign(feed->agent->copy, said->cluster))
+	state_cache_accept_successor(feed->sync->cache, said->cluster, said->was);
+	if (!state_cache_is_foreign(feed->sync->cache, said->cluster))
 		return true;
 	if (said->member == 0)
 		return false; /* a tick also says whose state it continues */
 	if (!feed->told_foreign)
 		log_error("the controller is of cluster " STR_FMT ", the "
 		    "state here of another: empty %s to follow it",
-		    STR_ARG(said->cluster), feed->agent->config->directory);
+		    STR_ARG(said->cluster), feed->sync->runtime->config->directory);
 	feed->told_foreign = true;
 	return false;
 }
@@ -602,13 +601,13 @@ is_heard(struct feed *feed, const struct wire_tick *said)
  * the controller heard a leader tells whether to stay. A region without a stream
  * of its own follows that of "*". */
 static void
-take_newest(struct feed *feed, const struct wire_tick *said)
+take_newest(struct subscription *feed, const struct wire_tick *said)
 {
-	const char *region = feed->agent->config->region;
+	const char *region = feed->sync->runtime->config->region;
 
 	feed->heard_ns = clock_mono_ns();
-	contact_heard(feed->agent, said->leader_ms);
-	if (contact_is_fresh(feed->agent))
+	connectivity_on_heartbeat(feed->sync->connectivity, said->leader_ms);
+	if (connectivity_has_leader(feed->sync->connectivity))
 		feed->moves = 0;
 	feed->own = str_eq_c(said->region, region) ||
 	    value_defined(wire_get(said->streams, region));
@@ -617,7 +616,7 @@ take_newest(struct feed *feed, const struct wire_tick *said)
 }
 
 static void
-take_message(struct feed *feed, const struct wire_message *message)
+take_message(struct subscription *feed, const struct wire_message *message)
 {
 	struct wire_tick said; /* a publication says as much, but for the member */
 	struct wire_publish published;
@@ -625,7 +624,7 @@ take_message(struct feed *feed, const struct wire_message *message)
 	wire_tick_read(message->fields, &said);
 	if (!is_heard(feed, &said))
 		return;
-	contact_met(feed->agent);
+	connectivity_on_message(feed->sync->connectivity);
 	wire_publish_read(message->fields, &published);
 	if (message->type == WIRE_TICK)
 		take_newest(feed, &said);
@@ -647,14 +646,15 @@ is_member(const struct bus *sub)
 static void
 on_feed(void *owner, struct str bytes, uint64_t reply)
 {
-	struct feed *feed = owner;
+	struct subscription *feed = owner;
 	struct arena *arena = arena_new();
 	struct wire_message message;
 	struct buf said = { 0 };
 	struct diag diag = { 0 };
 
 	UNUSED(reply);
-	if (!link_heard(feed->link, bytes, is_member(feed->sub), &said))
+	if (!rpc_client_verify_publication(feed->link, bytes,
+		is_member(feed->sub), &said))
 		; /* for others, or by nobody that is known */
 	else if (wire_decode(arena, buf_str(&said), WIRE_CHANNEL_FEED,
 	    &message, &diag) == OK)
@@ -668,33 +668,33 @@ on_feed(void *owner, struct str bytes, uint64_t reply)
 /* -- which controller ----------------------------------------------------- */
 
 void
-feed_redial(struct agent *agent)
+subscription_redial(struct agent_sync *sync)
 {
-	struct feed *feed = agent->feed;
-	const struct controller_urls *urls = &agent->urls[feed->controller];
+	struct subscription *feed = sync->subscription;
+	const struct controller_urls *urls = &sync->runtime->urls[feed->controller];
 	struct diag diag = { 0 };
 
 	if (bus_dial(feed->sub, urls->feed, &diag) != OK)
 		log_warn("%s", diag.text);
-	if (link_dial(feed->link, urls->ask, &diag) != OK)
+	if (rpc_client_dial(feed->link, urls->request, &diag) != OK)
 		log_warn("%s", diag.text);
 }
 
 static void
-feed_dial(struct feed *feed)
+feed_dial(struct subscription *feed)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 
-	feed_redial(agent);
+	subscription_redial(sync);
 	feed->dialled_ns = feed->heard_ns = clock_mono_ns();
-	contact_dialled(agent);
+	connectivity_on_dial(sync->connectivity);
 	feed->enrolled = feed->told_foreign = false;
 	feed->refused = 0;
 	feed->state = FEED_SYNCING;
 }
 
 uint64_t
-feed_patience(uint64_t rounds, bool there)
+subscription_timeout_factor(uint64_t rounds, bool there)
 {
 	return there ? (uint64_t)FEED_PATIENCE_MAX
 		<< MIN(rounds, (uint64_t)FEED_ROUNDS_MAX) :
@@ -705,98 +705,104 @@ feed_patience(uint64_t rounds, bool there)
  * move at once. The only controller is left where somebody could hold the connection
  * who is not the controller. */
 static int64_t
-feed_patience_ns(const struct feed *feed)
+feed_patience_ns(const struct subscription *feed)
 {
-	const struct agent *agent = feed->agent;
-	uint64_t mixed = rng_mix(agent->epoch + feed->moves);
-	uint64_t times = feed_patience(feed->moves / agent->n_urls,
-	    contact_is_there(agent, feed->controller));
+	const struct agent_sync *sync = feed->sync;
+	uint64_t mixed = rng_mix(sync->runtime->epoch + feed->moves);
+	uint64_t times = subscription_timeout_factor(feed->moves /
+		sync->runtime->n_urls,
+	    connectivity_is_reachable(sync->connectivity, feed->controller));
 
-	if (agent->n_urls == 1)
-		return agent->pki == NULL ? INT64_MAX :
+	if (sync->runtime->n_urls == 1)
+		return sync->runtime->pki == NULL ? INT64_MAX :
 					    FEED_ALONE_S * NS_PER_S *
 			MIN(1 + (int64_t)feed->moves, FEED_ALONE_MAX);
-	return (int64_t)(MAX(agent->config->silence_ms * times,
+	return (int64_t)(MAX(sync->runtime->config->silence_ms * times,
 	    (uint64_t)FEED_MOVE_MS) + mixed % FEED_JITTER_MS) * NS_PER_MS;
 }
 
 static void
-feed_move(struct feed *feed)
+feed_move(struct subscription *feed)
 {
-	struct agent *agent = feed->agent;
+	struct agent_sync *sync = feed->sync;
 
-	feed->controller = (feed->controller + 1) % agent->n_urls;
+	feed->controller = (feed->controller + 1) % sync->runtime->n_urls;
 	feed->moves++;
-	metric_add(agent->metrics, METRIC_FEED_MOVES, NULL, NULL, 1);
-	if (agent->n_urls > 1)
+	metric_add(sync->runtime->metrics, METRIC_FEED_MOVES, NULL, NULL, 1);
+	if (sync->runtime->n_urls > 1)
 		log_info("moving to controller %s",
-		    agent->urls[feed->controller].feed);
+		    sync->runtime->urls[feed->controller].feed);
 	feed_dial(feed);
 }
 
 void
-feed_poll(struct agent *agent)
+agent_sync_poll(struct agent_sync *sync)
 {
-	struct feed *feed = agent->feed;
+	struct subscription *feed = sync->subscription;
 	int64_t now = clock_mono_ns();
 
-	contact_poll(agent);
+	connectivity_poll(sync->connectivity);
 	sole_renew(feed);
-	if (!contact_is_fresh(agent) &&
+	if (!connectivity_has_leader(sync->connectivity) &&
 	    now - feed->dialled_ns > feed_patience_ns(feed)) {
 		feed_move(feed);
 		return;
 	}
 	/* Again and again: who is gone for long is forgotten. */
 	if (!feed->enrolled || now - feed->enrolled_ns > NS_PER_S *
-	    (int64_t)(FEED_ENROL_S + agent->epoch % FEED_ENROL_S))
+	    (int64_t)(FEED_ENROL_S + sync->runtime->epoch % FEED_ENROL_S))
 		feed_enrol(feed);
-	else if (actuator_can(agent))
+	else if (actuator_can_scale(sync->actuator))
 		feed_lease(feed);
-	if (enrol_is_due(agent))
+	if (certificate_renewal_is_due(sync))
 		feed_certify(feed);
-	if (feed->acked != copy_revision(agent->copy) ||
+	if (feed->acked != state_cache_revision(sync->cache) ||
 	    now - feed->acked_ns > FEED_ACK_S * NS_PER_S)
 		feed_ack(feed);
 }
 
-struct value
-feed_status(const struct agent *agent, struct arena *arena)
+bool
+agent_sync_is_current(const struct agent_sync *sync)
 {
-	const struct feed *feed = agent->feed;
+	return sync->subscription->state == FEED_READY;
+}
+
+struct value
+agent_sync_status(const struct agent_sync *sync, struct arena *arena)
+{
+	const struct subscription *feed = sync->subscription;
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "controller", value_string_c(
-		agent->urls[feed->controller].feed) },
-	    { "fresh", value_bool(contact_is_fresh(agent)) },
+		sync->runtime->urls[feed->controller].feed) },
+	    { "fresh", value_bool(connectivity_has_leader(sync->connectivity)) },
 	    { "in_sync", value_bool(feed->state == FEED_READY) },
 	    { "enrolled", value_bool(feed->enrolled) },
 	    { "silent_ms", value_int((clock_mono_ns() - feed->heard_ns) /
 		NS_PER_MS) },
-	    { "leader_ms", value_int(contact_leader_ms(agent)) },
-	    { "generation", wire_u64(arena, copy_timeline(agent->copy)) },
-	    { "revision", wire_u64(arena, copy_revision(agent->copy)) },
-	    { "twin", feed->twin || (contact_id_is_taken(agent) &&
+	    { "leader_ms", value_int(connectivity_leader_ms(sync->connectivity)) },
+	    { "generation", wire_u64(arena, state_cache_timeline(sync->cache)) },
+	    { "revision", wire_u64(arena, state_cache_revision(sync->cache)) },
+	    { "twin", feed->twin || (connectivity_id_is_taken(sync->connectivity) &&
 		!feed->waits) ? value_bool(true) : VALUE_UNDEF },
-	    { "tried", contact_status(agent, arena) },
+	    { "tried", connectivity_status(sync->connectivity, arena) },
 	    { NULL, VALUE_UNDEF } });
 }
 
 enum err
-feed_open(struct agent *agent, struct diag *diag)
+subscription_open(struct agent_sync *sync, struct diag *diag)
 {
-	struct feed *feed = mem_zalloc(sizeof(*feed));
+	struct subscription *feed = mem_zalloc(sizeof(*feed));
 	enum err e;
 
-	agent->feed = feed;
-	feed->agent = agent;
-	contact_open(agent);
-	feed->controller = (size_t)(agent->epoch % agent->n_urls);
-	e = bus_open(&agent->loop, BUS_SUB, on_feed, feed, &feed->sub, diag);
-	if (e == OK && agent->pki != NULL)
-		bus_secure(feed->sub, agent->pki);
+	sync->subscription = feed;
+	feed->sync = sync;
+	feed->controller = (size_t)(sync->runtime->epoch % sync->runtime->n_urls);
+	e = bus_open(sync->runtime->loop, BUS_SUB, on_feed, feed, &feed->sub, diag);
+	if (e == OK && sync->runtime->pki != NULL)
+		bus_secure(feed->sub, sync->runtime->pki);
 	if (e == OK)
-		e = link_open(agent, &feed->link, diag);
+		e = rpc_client_open(sync->runtime, &feed->link, diag);
 	if (e != OK)
 		return e;
 	feed_dial(feed);
@@ -804,16 +810,15 @@ feed_open(struct agent *agent, struct diag *diag)
 }
 
 void
-feed_close(struct agent *agent)
+subscription_close(struct agent_sync *sync)
 {
-	struct feed *feed = agent->feed;
+	struct subscription *feed = sync->subscription;
 
 	if (feed == NULL)
 		return;
-	contact_close(agent);
 	bus_close(feed->sub);
-	link_close(feed->link);
+	rpc_client_close(feed->link);
 	parts_forget(feed);
 	mem_free(feed);
-	agent->feed = NULL;
+	sync->subscription = NULL;
 }

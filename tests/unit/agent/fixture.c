@@ -260,7 +260,7 @@ world_step(uv_timer_t *timer)
 			fake_tick(&world->fakes[i]);
 	if ((world->until != NULL && world->until(world)) ||
 	    clock_mono_ns() > world->deadline_ns)
-		uv_stop(&world->agent.loop);
+		uv_stop(&world->loop);
 }
 
 void
@@ -268,7 +268,7 @@ world_run(struct world *world, bool (*until)(struct world *world))
 {
 	world->until = until;
 	world->deadline_ns = clock_mono_ns() + WORLD_WAIT_MS * NS_PER_MS;
-	uv_run(&world->agent.loop, UV_RUN_DEFAULT);
+	uv_run(&world->loop, UV_RUN_DEFAULT);
 	assert_true(until(world));
 }
 
@@ -277,13 +277,13 @@ world_pause(struct world *world, unsigned ms)
 {
 	world->until = NULL;
 	world->deadline_ns = clock_mono_ns() + ms * NS_PER_MS;
-	uv_run(&world->agent.loop, UV_RUN_DEFAULT);
+	uv_run(&world->loop, UV_RUN_DEFAULT);
 }
 
 bool
 world_caught_up(struct world *world)
 {
-	return copy_revision(world->agent.copy) == world->revision;
+	return state_cache_revision(world->cache) == world->revision;
 }
 
 bool
@@ -295,7 +295,7 @@ world_acked(struct world *world)
 bool
 world_has_policy(struct world *world)
 {
-	return policy_now(&world->agent) != NULL;
+	return bundle_cache_current(world->bundles) != NULL;
 }
 
 const char *
@@ -344,7 +344,7 @@ fake_open(struct fake *fake, enum bus_kind kind, bus_message_fn *fn,
 	struct diag diag = { 0 };
 	struct bus *bus;
 
-	if (bus_open(&fake->world->agent.loop, kind, fn, fake, &bus,
+	if (bus_open(&fake->world->loop, kind, fn, fake, &bus,
 	    &diag) != OK || bus_listen(bus, url, false, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return bus;
@@ -382,7 +382,7 @@ world_start(struct world *world, size_t n_fakes)
 		.grace_ms = 300, .ask_us = 20000000 };
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* as daemons do */
-	assert_int_equal(uv_loop_init(&world->agent.loop), 0);
+	assert_int_equal(uv_loop_init(&world->loop), 0);
 	urls = arena_array(world->arena, WORLD_FAKES_MAX, sizeof(*urls));
 	urls[0] = "ipc:///tmp/regent-none-a,ipc:///tmp/regent-none-b,"
 	    "ipc:///tmp/regent-none-c";
@@ -397,9 +397,76 @@ world_start(struct world *world, size_t n_fakes)
 	}
 	world->config.controllers = (struct config_texts){ urls,
 		MAX(n_fakes, (size_t)1) };
-	assert_int_equal(uv_timer_init(&world->agent.loop, &world->step), 0);
+	assert_int_equal(uv_timer_init(&world->loop, &world->step), 0);
 	world->step.data = world;
 	uv_timer_start(&world->step, world_step, WORLD_STEP_MS, WORLD_STEP_MS);
+}
+
+static void
+on_state_changed(void *arg)
+{
+	struct world *world = arg;
+
+	actuator_refresh(world->actuator);
+	shm_publisher_refresh(world->breakers);
+	envoy_refresh(world->envoy);
+	bundle_cache_refresh(world->bundles);
+}
+
+/* Polls the components in the same order as the daemon. */
+static void
+on_poll(void *arg)
+{
+	struct world *world = arg;
+
+	agent_sync_poll(world->sync);
+	agent_state_poll(world->state);
+	breakers_poll(world->breakers);
+	envoy_poll(world->envoy);
+	breakers_flush(world->breakers);
+	agent_sync_report(world->sync, false);
+	local_breaker_tick(world->breakers, clock_wall_ns());
+	agent_state_save(world->state);
+}
+
+enum err
+world_try_open(struct world *world, struct diag *diag)
+{
+	enum err e = agent_runtime_open(&world->loop, &world->config,
+	    &world->runtime, diag);
+	const struct agent_runtime *runtime = world->runtime;
+
+	if (e == OK)
+		e = agent_state_open(runtime, &world->state, diag);
+	if (e == OK)
+		e = breakers_open(runtime, world->state, &world->breakers, diag);
+	if (e == OK)
+		e = actuator_open(runtime, world->state, &world->actuator, diag);
+	if (e == OK)
+		e = agent_ingest_open(runtime, world->state, world->breakers,
+		    world->actuator, &world->ingest, diag);
+	if (e == OK)
+		e = agent_api_open(runtime, world->state, world->breakers,
+		    &world->api, diag);
+	if (e != OK)
+		return e;
+	world->envoy = envoy_new(runtime, world->state, world->breakers,
+	    world->ingest, world->api);
+	e = agent_sync_open(runtime, world->state, world->breakers,
+	    world->actuator, on_state_changed, world, &world->sync, diag);
+	if (e == OK)
+		e = agent_listeners_open(runtime, world->state, world->breakers,
+		    world->ingest, world->api, world->envoy, world->sync,
+		    &world->listeners, diag);
+	if (e != OK)
+		return e;
+	world->cache = agent_state_cache(world->state);
+	world->bundles = agent_state_bundles(world->state);
+	world->connectivity = agent_state_connectivity(world->state);
+	world->buckets = agent_state_buckets(world->state);
+	world->poll_timer = net_timer_new(&world->loop, on_poll, world);
+	net_timer_start(world->poll_timer, 0, 1000);
+	return OK;
 }
 
 void
@@ -407,8 +474,33 @@ world_open(struct world *world)
 {
 	struct diag diag = { 0 };
 
-	if (agent_open(&world->agent, &world->config, &diag) != OK)
+	if (world_try_open(world, &diag) != OK)
 		fail_msg("%s", diag.text);
+}
+
+static void
+close_components(struct world *world)
+{
+	net_timer_free(world->poll_timer);
+	agent_listeners_close(world->listeners);
+	agent_sync_close(world->sync);
+	envoy_free(world->envoy);
+	agent_api_close(world->api);
+	agent_ingest_close(world->ingest);
+	actuator_close(world->actuator);
+	breakers_close(world->breakers);
+	agent_state_close(world->state);
+	agent_runtime_close(world->runtime);
+	world->poll_timer = NULL;
+	world->listeners = NULL;
+	world->sync = NULL;
+	world->envoy = NULL;
+	world->api = NULL;
+	world->ingest = NULL;
+	world->actuator = NULL;
+	world->breakers = NULL;
+	world->state = NULL;
+	world->runtime = NULL;
 }
 
 static void
@@ -417,7 +509,7 @@ world_quiet(struct world *world)
 	int i;
 
 	for (i = 0; i < 3; i++) {
-		IGNORE_RESULT(uv_run(&world->agent.loop, UV_RUN_NOWAIT));
+		IGNORE_RESULT(uv_run(&world->loop, UV_RUN_NOWAIT));
 		usleep(20000);
 	}
 }
@@ -428,9 +520,9 @@ world_put(struct world *world, uint64_t revision, const char *changes)
 	struct diag diag = { 0 };
 
 	world->revision = revision;
-	if (copy_catch_up(world->agent.copy, str_from_c(world->cluster),
+	if (state_cache_apply_catch_up(world->cache, str_from_c(world->cluster),
 	    world->generation, revision, true, world_json(world, changes),
-	    &diag) != COPY_TAKEN)
+	    &diag) != STATE_CACHE_APPLIED)
 		fail_msg("%s", diag.text);
 }
 
@@ -439,7 +531,7 @@ world_close(struct world *world)
 {
 	uv_timer_stop(&world->step);
 	world_quiet(world); /* or nng may hang, as bus.c says */
-	agent_close(&world->agent);
+	close_components(world);
 	uv_timer_start(&world->step, world_step, WORLD_STEP_MS, WORLD_STEP_MS);
 	world_pause(world, 1); /* handles are freed by the loop */
 }
@@ -457,8 +549,8 @@ world_end(struct world *world)
 		bus_close(world->fakes[i].pull);
 	}
 	uv_close((uv_handle_t *)&world->step, NULL);
-	uv_run(&world->agent.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&world->agent.loop), 0);
+	uv_run(&world->loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&world->loop), 0);
 	if (world->config.directory[0] != '\0')
 		assert_int_equal(file_remove_tree(world->config.directory,
 		    &diag), OK);

@@ -10,7 +10,9 @@
 
 #include <cmocka.h>
 
+#include "agent/breaker/internal.h"
 #include "agent/ingest/push_api.h"
+#include "agent/server/listeners.h"
 
 enum {
 	WORLD_FAKES_MAX = 3,
@@ -32,7 +34,24 @@ struct fake { /* one controller */
 };
 
 struct world {
-	struct agent agent;
+	uv_loop_t loop;
+	/* The components under test. They are NULL until world_open(). */
+	struct agent_runtime *runtime;
+	struct agent_state *state;
+	struct breakers *breakers;
+	struct actuator *actuator;
+	struct agent_ingest *ingest;
+	struct agent_api *api;
+	struct envoy *envoy;
+	struct agent_sync *sync;
+	struct agent_listeners *listeners;
+	struct net_timer *poll_timer;
+	/* Shortcuts to the parts of `state`. */
+	struct state_cache *cache;
+	struct bundle_cache *bundles;
+	struct connectivity *connectivity;
+	struct buckets *buckets;
+
 	struct agent_config config;
 	struct fake fakes[WORLD_FAKES_MAX];
 	size_t n_fakes;
@@ -64,6 +83,8 @@ struct world {
 void world_start(struct world *world, size_t n_fakes);
 /* Opens the agent; the config may be changed before. */
 void world_open(struct world *world);
+/* Works like world_open(), but returns an error instead of failing the test. */
+enum err world_try_open(struct world *world, struct diag *diag);
 /* Closes the agent only. */
 void world_close(struct world *world);
 void world_end(struct world *world);

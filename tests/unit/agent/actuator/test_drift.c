@@ -10,27 +10,28 @@
 
 enum { PROGRESS_S = 120 };
 
-static struct level level;
+static struct drift level;
 
 /* Six are wanted. */
 static bool
 see(uint64_t observed, int64_t at_s)
 {
-	IGNORE_RESULT(level_see(&level, observed, 6, PROGRESS_S, at_s * NS_PER_S));
-	return level_is_lost(&level, PROGRESS_S, at_s * NS_PER_S);
+	IGNORE_RESULT(drift_observe(&level, observed, 6, PROGRESS_S,
+	    at_s * NS_PER_S));
+	return drift_needs_correction(&level, PROGRESS_S, at_s * NS_PER_S);
 }
 
 static void
 begin(bool settled, int64_t at_s)
 {
-	level_begin(&level, settled, at_s * NS_PER_S);
+	drift_reset(&level, settled, at_s * NS_PER_S);
 }
 
 static void
 who_is_on_the_way_has_time_for_each_step(void **state)
 {
 	UNUSED(state);
-	level = (struct level){ 0 };
+	level = (struct drift){ 0 };
 	begin(false, 0);
 	assert_false(see(2, 5));
 	assert_false(see(2, 124));
@@ -44,7 +45,7 @@ static void
 who_was_there_and_moved_away_is_put_back_soon(void **state)
 {
 	UNUSED(state);
-	level = (struct level){ 0 };
+	level = (struct drift){ 0 };
 	begin(false, 0);
 	assert_false(see(6, 5));
 	assert_false(see(5, 300)); /* one is exchanged */
@@ -64,7 +65,7 @@ runs_that_help_nobody_come_later_and_later(void **state)
 	int64_t now = 0, waits[10];
 
 	UNUSED(state);
-	level = (struct level){ 0 };
+	level = (struct drift){ 0 };
 	for (unsigned i = 0; i < ARRAY_LEN(waits); i++) {
 		int64_t from = now;
 
@@ -72,7 +73,7 @@ runs_that_help_nobody_come_later_and_later(void **state)
 		while (!see(2, now))
 			now++;
 		waits[i] = now - from;
-		level.again++;
+		level.corrections++;
 	}
 	assert_int_equal(waits[0], 15);
 	assert_int_equal(waits[1], 16);

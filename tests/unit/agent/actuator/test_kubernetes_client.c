@@ -18,7 +18,7 @@
 struct world {
 	uv_loop_t loop;
 	struct http_server *server;
-	struct kube *kube;
+	struct kube_client *kube;
 	char token[32], url[64];
 	unsigned read, patched, ended;
 	enum err e; /* of the last run: */
@@ -59,7 +59,7 @@ begin(struct world *world)
 	struct http_config config = { .door.address = "127.0.0.1:0",
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
 		.door.owner = world };
-	struct kube_config said = { .url = world->url,
+	struct kube_client_config said = { .url = world->url,
 		.token_file = world->token, .ca_file = "" };
 	struct diag diag = { 0 };
 	int fd;
@@ -74,14 +74,14 @@ begin(struct world *world)
 	    &world->server, &diag), OK);
 	IGNORE_RESULT(snprintf(world->url, sizeof(world->url),
 	    "http://127.0.0.1:%u/", http_server_port(world->server)));
-	assert_int_equal(kube_open(&world->loop, &said, &world->kube, &diag),
+	assert_int_equal(kube_client_open(&world->loop, &said, &world->kube, &diag),
 	    OK);
 }
 
 static void
 end(struct world *world)
 {
-	kube_close(world->kube);
+	kube_client_close(world->kube);
 	http_server_free(world->server);
 	while (uv_run(&world->loop, UV_RUN_DEFAULT) != 0)
 		; /* runs that ended just now have stopped it */
@@ -111,7 +111,7 @@ start(struct world *world, enum workload_job job, int64_t until_ns)
 		.owner = world };
 	struct diag diag = { 0 };
 
-	return kube_start(world->kube, &run, &diag);
+	return kube_client_start(world->kube, &run, &diag);
 }
 
 static void
@@ -178,7 +178,7 @@ runs_end_with_the_server(void **state)
 	begin(&world);
 	assert_int_equal(start(&world, WORKLOAD_SET, 0), OK);
 	assert_int_equal(start(&world, WORKLOAD_OBSERVE, 0), OK);
-	kube_try(world.kube, KEY);
+	kube_client_check_access(world.kube, KEY);
 	end(&world);
 	assert_int_equal(world.ended, 2);
 	assert_int_equal(world.e, ERR_CANCELLED);
@@ -187,16 +187,16 @@ runs_end_with_the_server(void **state)
 static void
 a_token_does_not_travel_in_the_clear(void **state)
 {
-	struct kube_config said = { .url = "http://10.0.0.1:8001",
+	struct kube_client_config said = { .url = "http://10.0.0.1:8001",
 		.token_file = "", .ca_file = "" };
 	struct diag diag = { 0 };
-	struct kube *kube;
+	struct kube_client *kube;
 
 	UNUSED(state);
-	assert_int_equal(kube_open(NULL, &said, &kube, &diag), ERR_INVAL);
+	assert_int_equal(kube_client_open(NULL, &said, &kube, &diag), ERR_INVAL);
 	said.url = "";
 	IGNORE_RESULT(unsetenv("KUBERNETES_SERVICE_HOST"));
-	assert_int_equal(kube_open(NULL, &said, &kube, &diag), ERR_INVAL);
+	assert_int_equal(kube_client_open(NULL, &said, &kube, &diag), ERR_INVAL);
 }
 
 int

@@ -29,7 +29,7 @@ asks(const struct workload *workload, const char *expected)
 {
 	struct buf text = { 0 }, path = { 0 }, patch = { 0 };
 
-	buf_add_c(&text, workload_ask(workload, &path, &patch));
+	buf_add_c(&text, workload_next_request(workload, &path, &patch));
 	buf_printf(&text, " %s", buf_cstr(&path));
 	if (patch.len != 0)
 		buf_printf(&text, " %s", buf_cstr(&patch));
@@ -41,12 +41,13 @@ asks(const struct workload *workload, const char *expected)
 
 static void
 answers(struct workload *workload, unsigned status, const char *body,
-    enum workload_next next)
+    enum workload_step next)
 {
 	struct diag why = { 0 };
 
-	assert_int_equal(workload_take(workload, status, str_from_c(body),
-	    &why), next);
+	assert_int_equal(workload_handle_response(workload, status,
+			     str_from_c(body), &why),
+	    next);
 	assert_int_equal(why.text[0] != '\0', next == WORKLOAD_FAILED);
 }
 
@@ -56,8 +57,9 @@ fails(struct workload *workload, unsigned status, const char *body,
 {
 	struct diag why = { 0 };
 
-	assert_int_equal(workload_take(workload, status, str_from_c(body),
-	    &why), WORKLOAD_FAILED);
+	assert_int_equal(workload_handle_response(workload, status,
+			     str_from_c(body), &why),
+	    WORKLOAD_FAILED);
 	assert_string_equal(why.text, expected);
 }
 
@@ -69,7 +71,7 @@ a_size_is_patched_if_it_is_what_was_read(void **state)
 	UNUSED(state);
 	asks(&workload, "GET " SCALE);
 	answers(&workload, 200, "{\"kind\":\"Scale\",\"spec\":{\"replicas\":8},"
-	    "\"status\":{\"replicas\":7}}", WORKLOAD_ASK);
+	    "\"status\":{\"replicas\":7}}", WORKLOAD_CONTINUE);
 	asks(&workload, PATCH " [{\"op\":\"test\",\"path\":\"/spec/replicas\","
 	    "\"value\":8},{\"op\":\"add\",\"path\":\"/spec/replicas\","
 	    "\"value\":5}]");
@@ -82,7 +84,7 @@ a_size_of_none_is_left_out_by_the_server(void **state)
 	struct workload workload = begin(WORKLOAD_SET, 5);
 
 	UNUSED(state);
-	answers(&workload, 200, "{\"spec\":{}}", WORKLOAD_ASK);
+	answers(&workload, 200, "{\"spec\":{}}", WORKLOAD_CONTINUE);
 	asks(&workload, PATCH " [{\"op\":\"test\",\"path\":\"/spec/replicas\","
 	    "\"value\":null},{\"op\":\"add\",\"path\":\"/spec/replicas\","
 	    "\"value\":5}]");
@@ -107,11 +109,11 @@ what_may_pass_is_read_again_once(void **state)
 		struct workload workload = begin(WORKLOAD_SET, 5);
 
 		answers(&workload, 200, "{\"spec\":{\"replicas\":8}}",
-		    WORKLOAD_ASK);
-		answers(&workload, passing[i], "", WORKLOAD_ASK);
+		    WORKLOAD_CONTINUE);
+		answers(&workload, passing[i], "", WORKLOAD_CONTINUE);
 		asks(&workload, "GET " SCALE);
 		answers(&workload, 200, "{\"spec\":{\"replicas\":9}}",
-		    WORKLOAD_ASK);
+		    WORKLOAD_CONTINUE);
 		answers(&workload, passing[i], "", WORKLOAD_FAILED);
 	}
 }
@@ -119,10 +121,10 @@ what_may_pass_is_read_again_once(void **state)
 static void
 a_missing_rule_is_named(void **state)
 {
-	struct workload workload = begin(WORKLOAD_TRY, 0);
+	struct workload workload = begin(WORKLOAD_DRY_RUN, 0);
 
 	UNUSED(state);
-	answers(&workload, 200, "{\"spec\":{\"replicas\":8}}", WORKLOAD_ASK);
+	answers(&workload, 200, "{\"spec\":{\"replicas\":8}}", WORKLOAD_CONTINUE);
 	asks(&workload, PATCH "&dryRun=All [{\"op\":\"test\",\"path\":"
 	    "\"/spec/replicas\",\"value\":8},{\"op\":\"add\",\"path\":"
 	    "\"/spec/replicas\",\"value\":8}]");

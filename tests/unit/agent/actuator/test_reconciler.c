@@ -41,7 +41,7 @@ decide(struct world *world, uint64_t revision, uint64_t desired,
 	    "\"desired\":%d,\"revision\":%d,\"reason\":\"busy\","
 	    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}%s}}}]", (int)desired,
 	    (int)revision, spec));
-	actuator_renew(&world->agent);
+	actuator_refresh(world->actuator);
 }
 
 /* What the hook got so far, a document a line. */
@@ -103,7 +103,7 @@ the_hook_gets_the_decision(void **state)
 	assert_false(value_defined(wire_get(items[0], "previous")));
 	/* Nothing was observed, and desired is not taken for that. */
 	assert_false(value_defined(wire_get(items[0], "observed")));
-	assert_int_equal(actuator_observed(&world.agent, world.arena).len, 0);
+	assert_int_equal(actuator_observations(world.actuator, world.arena).len, 0);
 	decide(&world, 6, 9, "");
 	wait_runs(&world, 2, items);
 	assert_int_equal(wire_u64_or(items[1], "previous", 0), 7);
@@ -194,14 +194,14 @@ a_failing_hook_waits_longer_and_newer_ones_do_not(void **state)
 	decide(&world, 4, 7, "");
 	wait_runs(&world, 1, items);
 	for (i = 0; i < 10; i++) /* other news do not shorten the wait */
-		actuator_renew(&world.agent);
+		actuator_refresh(world.actuator);
 	world_pause(&world, 300);
 	assert_int_equal(runs(&world, items), 1);
 	wait_runs(&world, 2, items); /* after a second */
 	decide(&world, 5, 8, "");
 	wait_runs(&world, 3, items); /* at once */
 	assert_int_equal(wire_u64_or(items[2], "desired", 0), 8);
-	assert_int_equal((int)metric_value(world.agent.metrics,
+	assert_int_equal((int)metric_value(world.runtime->metrics,
 	    METRIC_HOOK_RUNS, KEY, "exit"), 3);
 	world_end(&world);
 }
@@ -218,7 +218,7 @@ only_targets_that_name_this_agent_and_enforce_are_set(void **state)
 	world_put(&world, 5, "[{\"kind\":\"target\",\"key\":\"" KEY "\","
 	    "\"value\":{\"desired\":3,\"revision\":5,\"spec\":{"
 	    "\"actuator\":{\"agent\":\"a2\"}}}}]");
-	actuator_renew(&world.agent);
+	actuator_refresh(world.actuator);
 	world_pause(&world, 300);
 	assert_int_equal(runs(&world, items), 0);
 	world_end(&world);
@@ -236,14 +236,14 @@ lease(struct world *world, uint64_t revision, uint64_t desired,
 	    "\"labels\":{\"role\":\"x\"}}},\"lease\":{\"agent\":\"%s\","
 	    "\"token\":%d,\"since\":1,\"hold_ms\":10000}%s}}]",
 	    (int)desired, (int)revision, agent, (int)token, more));
-	actuator_renew(&world->agent);
+	actuator_refresh(world->actuator);
 }
 
 /* The leader says yes to what was asked so long ago. */
 static void
 confirm(struct world *world, uint64_t token, int64_t ago_ms)
 {
-	actuator_leased(&world->agent, world_json(world, arena_printf(
+	actuator_confirm_leases(world->actuator, world_json(world, arena_printf(
 	    world->arena, "[{\"key\":\"" KEY "\",\"token\":%d}]",
 	    (int)token)), clock_boot_ns() - ago_ms * NS_PER_MS);
 }
@@ -251,7 +251,7 @@ confirm(struct world *world, uint64_t token, int64_t ago_ms)
 static uint64_t
 told_done(struct world *world)
 {
-	struct value list = actuator_leases(&world->agent, world->arena);
+	struct value list = actuator_lease_claims(world->actuator, world->arena);
 
 	assert_int_equal(list.len, 1);
 	return wire_u64_or(list.items[0], "revision", 99);
@@ -280,7 +280,7 @@ nothing_is_begun_without_a_lease_that_holds(void **state)
 	confirm(&world, 20, 0);
 	world_pause(&world, 300);
 	assert_int_equal(runs(&world, items), 1);
-	assert_int_equal(actuator_leases(&world.agent, world.arena).len, 0);
+	assert_int_equal(actuator_lease_claims(world.actuator, world.arena).len, 0);
 	/* And with a newer one nothing by the older one's word. */
 	lease(&world, 5, 8, "a1", 22, "");
 	confirm(&world, 20, 0);
@@ -396,7 +396,7 @@ a_lease_that_goes_and_comes_under_a_slow_hook_waits_for_its_end(void **state)
 static bool
 was_observed(struct world *world)
 {
-	return actuator_observed(&world->agent, world->arena).len == 1;
+	return actuator_observations(world->actuator, world->arena).len == 1;
 }
 
 static void
@@ -412,7 +412,7 @@ the_observer_is_believed_and_nothing_else(void **state)
 	decide(&world, 4, 7, "");
 	wait_runs(&world, 1, items);
 	world_run(&world, was_observed);
-	seen = actuator_observed(&world.agent, world.arena).items[0];
+	seen = actuator_observations(world.actuator, world.arena).items[0];
 	assert_true(str_eq_c(wire_str_or(seen, "key", STR("")), KEY));
 	assert_int_equal(wire_u64_or(seen, "replicas", 0), 5);
 	assert_int_equal(wire_u64_or(seen, "revision", 0), 4);
@@ -438,7 +438,7 @@ an_observer_that_says_absurd_numbers_is_not_believed(void **state)
 	world_open(&world);
 	decide(&world, 4, 7, "");
 	world_run(&world, was_observed);
-	seen = actuator_observed(&world.agent, world.arena).items[0];
+	seen = actuator_observations(world.actuator, world.arena).items[0];
 	assert_int_equal(wire_u64_or(seen, "replicas", 0), 3);
 	world_end(&world);
 }
@@ -468,13 +468,14 @@ an_old_observation_is_not_reported_as_new(void **state)
 	UNUSED(state);
 	begin(&world, "true");
 	decide(&world, 4, 7, ",\"mode\":\"observe\"");
-	assert_true(actuator_seen(&world.agent, STR(KEY), 6, ACTUATOR_UNSAID));
+	assert_true(actuator_record_replicas(world.actuator, STR(KEY), 6,
+	    ACTUATOR_READY_UNKNOWN));
 	assert_true(was_observed(&world));
 	world.config.observe = shell(&world, observe_argv, "echo nonsense");
 	world_pause(&world, 2600);
 	assert_false(was_observed(&world));
-	assert_false(actuator_seen(&world.agent, STR("eu/x/y/z"), 6,
-	    ACTUATOR_UNSAID));
+	assert_false(actuator_record_replicas(world.actuator, STR("eu/x/y/z"), 6,
+	    ACTUATOR_READY_UNKNOWN));
 	world_end(&world);
 }
 
@@ -552,7 +553,7 @@ it_is_put_back_after_a_restart_too(void **state)
 static bool
 is_told_lost(struct world *world)
 {
-	struct value list = actuator_leases(&world->agent, world->arena);
+	struct value list = actuator_lease_claims(world->actuator, world->arena);
 
 	return list.len == 1 && wire_bool_or(list.items[0], "lost", false);
 }
@@ -596,7 +597,7 @@ an_operator_who_asks_for_what_stands_is_obeyed_once(void **state)
 	for (int revision = 5; revision < 8; revision++) {
 		world_put(&world, (uint64_t)revision,
 		    arena_printf(world.arena, asked, revision));
-		actuator_renew(&world.agent);
+		actuator_refresh(world.actuator);
 		wait_runs(&world, 2, items);
 	}
 	assert_int_equal(wire_u64_or(items[1], "revision", 0), 5);
@@ -615,10 +616,10 @@ how_a_hook_ended_is_told(void **state)
 	decide(&world, 4, 7, "");
 	wait_runs(&world, 1, items);
 	world_pause(&world, 200);
-	while ((failed = metric_value(world.agent.metrics, METRIC_HOOK_RUNS,
+	while ((failed = metric_value(world.runtime->metrics, METRIC_HOOK_RUNS,
 	    KEY, "exit")) < 1)
 		world_pause(&world, 50);
-	hooks = actuator_hooks(&world.agent, world.arena);
+	hooks = actuator_collect_results(world.actuator, world.arena);
 	assert_int_equal(hooks.len, 1);
 	assert_true(str_eq_c(wire_str_or(hooks.items[0], "result", STR("")),
 	    "exit"));
@@ -627,14 +628,17 @@ how_a_hook_ended_is_told(void **state)
 	assert_true(str_starts_with(wire_str_or(hooks.items[0], "errors",
 	    STR("")), STR("no such ")));
 	/* It was told. */
-	assert_int_equal(actuator_hooks(&world.agent, world.arena).len, 0);
+	assert_int_equal(actuator_collect_results(world.actuator, world.arena)
+			     .len,
+	    0);
 	world_end(&world);
 }
 
 static struct value
 told_of(struct world *world)
 {
-	struct value hooks = actuator_hooks(&world->agent, world->arena);
+	struct value hooks = actuator_collect_results(world->actuator,
+	    world->arena);
 
 	assert_int_equal(hooks.len, 1);
 	return hooks.items[0];
@@ -671,7 +675,7 @@ has_ended(struct world *world)
 	double n = 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
-		n += MAX(metric_value(world->agent.metrics, METRIC_HOOK_RUNS,
+		n += MAX(metric_value(world->runtime->metrics, METRIC_HOOK_RUNS,
 		    KEY, results[i]), 0);
 	return n >= 1;
 }

@@ -41,7 +41,7 @@ ask(struct scene *scene, const char *method, const char *path, const char *body)
 	struct diag diag = { 0 };
 
 	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s",
-	    http_server_port(scene->world.agent.http), path));
+	    agent_listeners_http_port(scene->world.listeners), path));
 	scene->status = 0;
 	assert_int_equal(http_call(scene->client, &what, NULL, &diag), OK);
 	world_run(&scene->world, answered);
@@ -56,7 +56,7 @@ begin(struct scene *scene, const char *rows)
 	world->revision = 5;
 	world->rows = rows;
 	world_open(world);
-	scene->client = http_client_new(&world->agent.loop);
+	scene->client = http_client_new(&world->loop);
 }
 
 static void

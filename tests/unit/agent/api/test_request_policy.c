@@ -65,7 +65,7 @@ begin(struct scene *scene, const char *policy, const char *circuit)
 	world->rows = rows_of(scene, scene->sha256, circuit);
 	world_open(world);
 	world_run(world, world_has_policy);
-	scene->client = http_client_new(&world->agent.loop);
+	scene->client = http_client_new(&world->loop);
 }
 
 static void
@@ -101,7 +101,7 @@ post(struct scene *scene, const char *name, const char *body)
 	struct diag diag = { 0 };
 
 	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u/v1/circuits/"
-	    "%s/check", http_server_port(scene->world.agent.http), name));
+	    "%s/check", agent_listeners_http_port(scene->world.listeners), name));
 	scene->status = 0;
 	assert_int_equal(http_call(scene->client, &ask, NULL, &diag), OK);
 	world_run(&scene->world, answered);
@@ -117,7 +117,7 @@ post(struct scene *scene, const char *name, const char *body)
 static double
 checks(const struct scene *scene, const char *result)
 {
-	return metric_value(scene->world.agent.metrics, METRIC_REQUEST_CHECKS,
+	return metric_value(scene->world.runtime->metrics, METRIC_REQUEST_CHECKS,
 	    result, NULL);
 }
 
@@ -185,7 +185,7 @@ a_policy_without_an_end_leaves_the_circuits_answer(void **state)
 static bool
 own_is_open(struct world *world)
 {
-	return local_look(&world->agent, STR(KEY)).state == ROW_OPEN;
+	return local_breaker_get(world->breakers, STR(KEY)).state == ROW_OPEN;
 }
 
 /* By what opened it, and not by the nothing that the fleet's row has. */
@@ -207,9 +207,13 @@ an_agents_own_circuit_is_asked_about_with_what_opened_it(void **state)
 	    "{\"state\":\"closed\",\"mode\":\"auto\",\"generation\":0,"
 	    "\"spec\":{\"service\":\"pay\",\"scope\":\"agent\","
 	    "\"open_ms\":3600000,\"max_open_ms\":3600000}}");
-	local_take(&world->agent, world_json(world, arena_printf(world->arena,
-	    "[{\"key\":\"" KEY "\",\"start\":%lld,\"requests\":200,"
-	    "\"errors\":100}]", (long long)now_s - 1)), now_s * NS_PER_S);
+	local_breaker_add_buckets(world->breakers,
+	    world_json(world,
+		arena_printf(world->arena,
+		    "[{\"key\":\"" KEY "\",\"start\":%lld,\"requests\":200,"
+		    "\"errors\":100}]",
+		    (long long)now_s - 1)),
+	    now_s * NS_PER_S);
 	world_run(world, own_is_open); /* at a tick of the agent's */
 	post(&scene, "payments", "{\"request\":{}}");
 	assert_says(&scene, "\"allow\":false");
@@ -270,7 +274,7 @@ the_bundle_is_kept_for_a_start_without_controllers(void **state)
 	scene.world.fakes[0].mute = true;
 	scene.world.rows = "[]";
 	world_open(&scene.world);
-	scene.client = http_client_new(&scene.world.agent.loop);
+	scene.client = http_client_new(&scene.world.loop);
 	world_run(&scene.world, world_has_policy);
 	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
 	assert_says(&scene, "\"allow\":true");
@@ -297,14 +301,14 @@ data_row(struct scene *scene, const char *path, const char *text)
 static bool
 sees_a_document(struct world *world)
 {
-	return metric_value(world->agent.metrics, METRIC_EXTERNAL, NULL, NULL) >
+	return metric_value(world->runtime->metrics, METRIC_EXTERNAL, NULL, NULL) >
 	    0;
 }
 
 static bool
 is_refused(struct world *world)
 {
-	return metric_value(world->agent.metrics, METRIC_POLICY_REFUSED,
+	return metric_value(world->runtime->metrics, METRIC_POLICY_REFUSED,
 	    NULL, NULL) == 1;
 }
 
@@ -371,7 +375,7 @@ documents_are_kept_for_a_start_without_controllers(void **state)
 	scene.world.fakes[0].mute = true;
 	scene.world.rows = "[]";
 	world_open(&scene.world);
-	scene.client = http_client_new(&scene.world.agent.loop);
+	scene.client = http_client_new(&scene.world.loop);
 	world_run(&scene.world, sees_a_document);
 	post(&scene, "payments", "{\"request\":{\"role\":\"batch\"}}");
 	assert_says(&scene, "\"allow\":true");
@@ -397,7 +401,7 @@ with_too_large_documents_the_circuits_answer_stands(void **state)
 	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
 	assert_says(&scene, "\"allow\":false");
 	assert_says(&scene, "the circuit is open");
-	status = policy_status(&scene.world.agent, arena);
+	status = bundle_cache_status(scene.world.bundles, arena);
 	assert_false(wire_bool_or(status, "ready", true));
 	assert_true(str_find(wire_str_or(status, "why", STR("")),
 	    STR("more than 16777216"), 0) >= 0);

@@ -21,17 +21,17 @@ begin(struct world *world, const char *fields)
 	world_start(world, 0);
 	world_open(world);
 	world_put(world, 1, "[]");
-	gate_synced(&world->agent);
+	admission_on_synced(world->breakers);
 	world_put(world, 2, row(world, fields));
 }
 
-static struct gate_answer
+static struct admission_result
 check(struct world *world, int64_t now_ns)
 {
-	struct gate_answer answer;
+	struct admission_result answer;
 
-	assert_true(gate_check(&world->agent, STR("payments"), STR(""), now_ns,
-	    &answer));
+	assert_true(admission_check(world->breakers, STR("payments"), STR(""),
+	    now_ns, &answer));
 	return answer;
 }
 
@@ -39,7 +39,7 @@ static uint32_t
 settle(struct world *world, uint64_t generation, uint32_t count, int64_t now_ns)
 {
 	bool stale;
-	uint32_t n = gate_settle(&world->agent, STR(KEY), generation, count,
+	uint32_t n = admission_settle(world->breakers, STR(KEY), generation, count,
 	    false, now_ns, &stale);
 
 	assert_false(stale);
@@ -50,17 +50,18 @@ static void
 a_circuit_is_found_by_its_key_or_the_end_of_one(void **state)
 {
 	struct world world;
-	struct gate_answer answer;
+	struct admission_result answer;
 
 	UNUSED(state);
 	begin(&world, "\"since\":0");
-	assert_true(gate_check(&world.agent, STR(KEY), STR(""), 0, &answer));
+	assert_true(admission_check(world.breakers, STR(KEY), STR(""), 0, &answer));
 	assert_true(answer.allow);
-	assert_true(gate_check(&world.agent, STR("circuit/payments"), STR(""), 0,
-	    &answer));
+	assert_true(admission_check(world.breakers, STR("circuit/payments"),
+	    STR(""), 0, &answer));
 	assert_true(str_eq_c(answer.key, KEY));
-	assert_false(gate_check(&world.agent, STR("ayments"), STR(""), 0, &answer));
-	assert_false(gate_check(&world.agent, STR(""), STR(""), 0, &answer));
+	assert_false(admission_check(world.breakers, STR("ayments"), STR(""), 0,
+	    &answer));
+	assert_false(admission_check(world.breakers, STR(""), STR(""), 0, &answer));
 	world_end(&world);
 }
 
@@ -68,7 +69,7 @@ static void
 an_open_circuit_says_when_to_come_again(void **state)
 {
 	struct world world;
-	struct gate_answer answer;
+	struct admission_result answer;
 
 	UNUSED(state);
 	begin(&world, "\"state\":\"open\",\"open_until\":5000000000");
@@ -174,7 +175,7 @@ outcomes_of_an_old_generation_are_stale(void **state)
 
 	UNUSED(state);
 	begin(&world, half_open);
-	assert_int_equal(gate_settle(&world.agent, STR(KEY), 2, 1, false,
+	assert_int_equal(admission_settle(world.breakers, STR(KEY), 2, 1, false,
 	    S(10), &stale), 0);
 	assert_true(stale);
 	world_end(&world);
@@ -208,7 +209,7 @@ a_restarted_agent_gets_no_permits_of_a_generation_before_it(void **state)
 	world_open(&world);
 	world_put(&world, 2, row(&world, half_open));
 	assert_false(check(&world, S(10)).allow); /* not in sync yet */
-	gate_synced(&world.agent);
+	admission_on_synced(world.breakers);
 	assert_false(check(&world, S(10)).allow);
 	world_put(&world, 3, row(&world, "\"state\":\"half_open\","
 	    "\"permits\":{\"agents\":{\"a1\":1}},\"generation\":4"));
@@ -283,9 +284,9 @@ who_calls_for_long_keeps_its_probe_as_long(void **state)
 
 	UNUSED(state);
 	begin(&world, patient);
-	flight_began(&world.agent, STR(KEY), FLIGHT_ASKED, 2, 0, 1);
-	IGNORE_RESULT(flight_answered(&world.agent, STR(KEY), &generation, 1, false,
-	    S(8), S(9)));
+	inflight_begin(world.breakers, STR(KEY), INFLIGHT_API, 2, 0, 1);
+	IGNORE_RESULT(inflight_end_by_duration(world.breakers, STR(KEY),
+	    &generation, 1, false, S(8), S(9)));
 	assert_true(check(&world, S(10)).allow);
 	assert_false(check(&world, S(21)).allow);
 	assert_true(check(&world, S(23)).allow);
@@ -301,12 +302,12 @@ gates_of_circuits_that_are_not_half_open_are_forgotten(void **state)
 	UNUSED(state);
 	begin(&world, half_open);
 	assert_true(check(&world, S(10)).allow);
-	assert_int_equal(world.agent.gates.n, 1);
-	gate_poll(&world.agent);
-	assert_int_equal(world.agent.gates.n, 1);
+	assert_int_equal(world.breakers->permit_pools.n, 1);
+	admission_poll(world.breakers);
+	assert_int_equal(world.breakers->permit_pools.n, 1);
 	world_put(&world, 3, row(&world, "\"since\":0"));
-	gate_poll(&world.agent);
-	assert_int_equal(world.agent.gates.n, 0);
+	admission_poll(world.breakers);
+	assert_int_equal(world.breakers->permit_pools.n, 0);
 	world_end(&world);
 }
 
@@ -390,11 +391,11 @@ a_share_of_the_calls_is_let_through_evenly(void **state)
 static bool
 is_let(struct world *world, unsigned caller)
 {
-	struct gate_answer answer;
+	struct admission_result answer;
 	char name[16];
 
 	IGNORE_RESULT(snprintf(name, sizeof(name), "user-%u", caller));
-	assert_true(gate_check(&world->agent, STR(KEY), str_from_c(name),
+	assert_true(admission_check(world->breakers, STR(KEY), str_from_c(name),
 	    S(100), &answer));
 	return answer.allow;
 }
@@ -403,19 +404,19 @@ is_let(struct world *world, unsigned caller)
 static void
 a_look_tells_whether_anybody_is_denied(void **state)
 {
-	struct gate_answer answer;
+	struct admission_result answer;
 	struct world world;
 
 	UNUSED(state);
 	begin(&world, "\"since\":0");
 	share(&world, 3, "99");
-	answer = gate_look(&world.agent, STR(KEY),
-	    copy_circuit(world.agent.copy, STR(KEY)), S(100));
+	answer = admission_peek(world.breakers, STR(KEY),
+	    state_cache_circuit(world.cache, STR(KEY)), S(100));
 	assert_false(answer.allow);
 	assert_string_equal(answer.reason, CIRCUIT_SHARE_REASON);
 	share(&world, 4, "100");
-	answer = gate_look(&world.agent, STR(KEY),
-	    copy_circuit(world.agent.copy, STR(KEY)), S(100));
+	answer = admission_peek(world.breakers, STR(KEY),
+	    state_cache_circuit(world.cache, STR(KEY)), S(100));
 	assert_true(answer.allow);
 	assert_string_equal(answer.reason, "");
 	assert_int_equal(answer.state, ROW_HALF_OPEN);
@@ -455,8 +456,8 @@ told(struct world *world, uint64_t ok, uint64_t failed)
 {
 	struct value buckets;
 
-	gates_tell(&world->agent, 20);
-	buckets = outcomes_close(world->agent.outcomes, world->arena, 21);
+	admission_report_probes(world->breakers, 20);
+	buckets = buckets_flush(world->buckets, world->arena, 21);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(wire_u64_or(buckets.items[0], "probes_ok", 0), ok);
 	assert_int_equal(wire_u64_or(buckets.items[0], "probes_failed", 0),
@@ -480,8 +481,8 @@ it_does_not_matter_which_outcomes_come_first(void **state)
 			for (int k = 0; k < 2; k++) {
 				bool failed = k != failed_first;
 
-				IGNORE_RESULT(gate_settle(&world.agent, STR(KEY), 3,
-				    failed ? 12 : 8, failed, S(20),
+				IGNORE_RESULT(admission_settle(world.breakers,
+				    STR(KEY), 3, failed ? 12 : 8, failed, S(20),
 				    &stale));
 			}
 		}
@@ -500,9 +501,15 @@ counted_calls_settle_the_permits_that_are_out(void **state)
 	begin(&world, half_open);
 	assert_true(check(&world, S(20)).allow);
 	assert_true(check(&world, S(20)).allow);
-	assert_int_equal(gate_count(&world.agent, STR(KEY), 1, 0, S(20)), 3);
-	assert_int_equal(gate_count(&world.agent, STR(KEY), 0, 1, S(20)), 3);
-	assert_int_equal(gate_count(&world.agent, STR(KEY), 1, 0, S(20)), 3);
+	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 1, 0,
+			     S(20)),
+	    3);
+	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 0, 1,
+			     S(20)),
+	    3);
+	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 1, 0,
+			     S(20)),
+	    3);
 	told(&world, 1, 1);
 	world_end(&world);
 }
@@ -515,8 +522,12 @@ where_nobody_asks_the_calls_that_go_on_are_the_probes(void **state)
 	UNUSED(state);
 	begin(&world, half_open);
 	/* Some may have begun before it was half open. */
-	assert_int_equal(gate_count(&world.agent, STR(KEY), 50, 50, S(18)), 0);
-	assert_int_equal(gate_count(&world.agent, STR(KEY), 50, 0, S(20)), 3);
+	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 50,
+			     50, S(18)),
+	    0);
+	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 50,
+			     0, S(20)),
+	    3);
 	told(&world, 3, 0);
 	assert_false(check(&world, S(20)).allow); /* all three are used up */
 	world_end(&world);
@@ -532,10 +543,16 @@ a_call_that_was_not_made_gives_its_permit_back(void **state)
 	for (int i = 0; i < 3; i++)
 		assert_true(check(&world, S(20)).allow);
 	assert_false(check(&world, S(20)).allow);
-	assert_int_equal(gate_return(&world.agent, STR(KEY), 2, 1, S(20)), 0);
-	assert_int_equal(gate_return(&world.agent, STR(KEY), 3, 1, S(20)), 1);
+	assert_int_equal(admission_release(world.breakers, STR(KEY), 2, 1,
+			     S(20)),
+	    0);
+	assert_int_equal(admission_release(world.breakers, STR(KEY), 3, 1,
+			     S(20)),
+	    1);
 	assert_true(check(&world, S(20)).allow);
-	assert_int_equal(gate_return(&world.agent, STR(KEY), 3, 9, S(20)), 3);
+	assert_int_equal(admission_release(world.breakers, STR(KEY), 3, 9,
+			     S(20)),
+	    3);
 	world_end(&world);
 }
 

@@ -32,8 +32,8 @@ close_second(struct world *world, int64_t now_s)
 	struct signal_report report;
 	struct second ret = { 0 };
 
-	flight_poll(&world->agent, S(now_s + 1), now_s);
-	buckets = outcomes_close(world->agent.outcomes, world->arena,
+	inflight_poll(world->breakers, S(now_s + 1), now_s);
+	buckets = buckets_flush(world->buckets, world->arena,
 	    now_s + 1);
 	fields = wire_object(world->arena, (struct wire_field[]){
 	    { "agent", value_string_c("a") }, { "epoch", value_int(1) },
@@ -61,13 +61,13 @@ calls(struct world *world, int64_t now_s, uint32_t n, uint32_t ended)
 	const struct outcome outcome = { .count = ended, .told = true,
 		.generation = 3, .duration_ms = 20 };
 
-	flight_began(&world->agent, STR(KEY), FLIGHT_TOLD, 3, tick, n);
-	outcomes_let(world->agent.outcomes, STR(KEY), 3, n, now_s);
+	inflight_begin(world->breakers, STR(KEY), INFLIGHT_SHM, 3, tick, n);
+	buckets_add_admitted(world->buckets, STR(KEY), 3, n, now_s);
 	if (ended == 0)
 		return;
-	assert_int_equal(flight_ended(&world->agent, STR(KEY), 3, tick, ended,
+	assert_int_equal(inflight_end(world->breakers, STR(KEY), 3, tick, ended,
 	    true, S(now_s)), 0);
-	assert_true(outcomes_add(world->agent.outcomes, STR(KEY), &outcome,
+	assert_true(buckets_add_outcome(world->buckets, STR(KEY), &outcome,
 	    now_s));
 }
 
@@ -99,10 +99,10 @@ calls_that_hang_are_slow_once_and_while_they_do(void **state)
 	}
 	assert_in_range(slow, 60, 80); /* but for the last two seconds */
 	/* At last one second's calls fail: they were counted already. */
-	failed.late = flight_ended(&world.agent, STR(KEY), 3,
+	failed.late = inflight_end(world.breakers, STR(KEY), 3,
 	    circuit_tick(S(BEGIN_S + 10)), 10, false, S(s));
 	assert_int_equal(failed.late, 10);
-	assert_true(outcomes_add(world.agent.outcomes, STR(KEY), &failed, s));
+	assert_true(buckets_add_outcome(world.buckets, STR(KEY), &failed, s));
 	calls(&world, s, 20, 20);
 	second = close_second(&world, s);
 	assert_int_equal(second.errors, 10);
@@ -147,9 +147,9 @@ the_end_may_be_heard_before_the_beginning(void **state)
 
 	UNUSED(state);
 	begin(&world, "\"settings\":{\"slow_ms\":1000}");
-	assert_int_equal(flight_ended(&world.agent, STR(KEY), 3, tick, 30,
+	assert_int_equal(inflight_end(world.breakers, STR(KEY), 3, tick, 30,
 	    true, S(BEGIN_S)), 0);
-	flight_began(&world.agent, STR(KEY), FLIGHT_TOLD, 3, tick, 30);
+	inflight_begin(world.breakers, STR(KEY), INFLIGHT_SHM, 3, tick, 30);
 	assert_int_equal(close_second(&world, BEGIN_S).slow, 0);
 	for (int64_t s = BEGIN_S + 1; s < BEGIN_S + 13; s++) {
 		calls(&world, s, 10, 0);
@@ -214,7 +214,7 @@ long_calls_are_not_slow_where_they_are_usual(void **state)
 
 		calls(&world, s, 10, 0);
 		if (s >= BEGIN_S + 8)
-			assert_int_equal(flight_ended(&world.agent, STR(KEY),
+			assert_int_equal(inflight_end(world.breakers, STR(KEY),
 			    3, tick, 10, true, S(s)), 0);
 		slow += close_second(&world, s).slow;
 	}
@@ -234,11 +234,11 @@ calls_that_were_asked_for_are_found_again(void **state)
 	UNUSED(state);
 	begin(&world, "\"settings\":{\"slow_ms\":3000}");
 	for (; s < BEGIN_S + 20; s++) {
-		flight_began(&world.agent, STR(KEY), FLIGHT_ASKED, 3,
+		inflight_begin(world.breakers, STR(KEY), INFLIGHT_API, 3,
 		    circuit_tick(S(s)), 5);
 		generation = 0;
 		if (s < BEGIN_S + 10)
-			assert_int_equal(flight_answered(&world.agent,
+			assert_int_equal(inflight_end_by_duration(world.breakers,
 			    STR(KEY), &generation, 5, true, NS_PER_S / 10,
 			    S(s)), 0);
 		assert_int_equal(generation, s < BEGIN_S + 10 ? 3 : 0);
@@ -247,10 +247,12 @@ calls_that_were_asked_for_are_found_again(void **state)
 	}
 	assert_in_range(slow, 25, 40);
 	/* Those of eight seconds ago, and not the newest. */
-	assert_int_equal(flight_answered(&world.agent, STR(KEY), &generation,
-	    5, false, S(8), S(s)), 5);
-	assert_int_equal(flight_answered(&world.agent, STR(KEY), &generation,
-	    5, false, S(1), S(s)), 0);
+	assert_int_equal(inflight_end_by_duration(world.breakers, STR(KEY),
+			     &generation, 5, false, S(8), S(s)),
+	    5);
+	assert_int_equal(inflight_end_by_duration(world.breakers, STR(KEY),
+			     &generation, 5, false, S(1), S(s)),
+	    0);
 	world_end(&world);
 }
 
@@ -259,10 +261,10 @@ static uint64_t
 asked(struct world *world, int64_t s, uint64_t generation, uint32_t n,
     uint32_t well)
 {
-	flight_began(&world->agent, STR(KEY), FLIGHT_ASKED, generation,
+	inflight_begin(world->breakers, STR(KEY), INFLIGHT_API, generation,
 	    circuit_tick(S(s)), n);
 	if (well != 0)
-		assert_int_equal(flight_answered(&world->agent, STR(KEY),
+		assert_int_equal(inflight_end_by_duration(world->breakers, STR(KEY),
 		    &generation, well, true, NS_PER_S / 10, S(s)), 0);
 	return close_second(world, s).slow;
 }
@@ -282,7 +284,7 @@ who_looks_since_it_opened_does_not_hang(void **state)
 		begin(&world, "\"settings\":{\"slow_ms\":3000}");
 		for (; s < BEGIN_S + 10; s++)
 			slow += asked(&world, s, 3, 5, 5);
-		flight_probes(&world.agent, STR(KEY), 4);
+		inflight_mark_probing(world.breakers, STR(KEY), 4);
 		for (; s < BEGIN_S + 13; s++)
 			slow += asked(&world, s, 4, 50, 3 * well);
 		for (; s < BEGIN_S + 40; s++)

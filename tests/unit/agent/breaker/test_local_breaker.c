@@ -24,19 +24,22 @@ begin(struct world *world, const char *on_loss, const char *mode)
 static void
 second(struct world *world, int64_t at_s, int requests, int errors)
 {
-	local_take(&world->agent, world_json(world, arena_printf(world->arena,
-	    "[{\"key\":\"" KEY "\",\"start\":%lld,\"requests\":%d,"
-	    "\"errors\":%d}]", (long long)at_s, requests, errors)),
+	local_breaker_add_buckets(world->breakers,
+	    world_json(world,
+		arena_printf(world->arena,
+		    "[{\"key\":\"" KEY "\",\"start\":%lld,\"requests\":%d,"
+		    "\"errors\":%d}]",
+		    (long long)at_s, requests, errors)),
 	    (at_s + 1) * NS_PER_S);
-	local_tick(&world->agent, (at_s + 1) * NS_PER_S);
+	local_breaker_tick(world->breakers, (at_s + 1) * NS_PER_S);
 }
 
-static struct gate_answer
+static struct admission_result
 look(struct world *world, int64_t at_s)
 {
-	struct gate_answer answer;
+	struct admission_result answer;
 
-	assert_true(gate_check(&world->agent, STR("payments"), STR(""),
+	assert_true(admission_check(world->breakers, STR("payments"), STR(""),
 	    at_s * NS_PER_S, &answer));
 	return answer;
 }
@@ -45,7 +48,7 @@ static void
 an_agent_that_is_alone_opens_for_its_own_failures(void **state)
 {
 	struct world world;
-	struct gate_answer answer;
+	struct admission_result answer;
 
 	UNUSED(state);
 	begin(&world, "local", "auto");
@@ -56,7 +59,7 @@ an_agent_that_is_alone_opens_for_its_own_failures(void **state)
 	assert_false(answer.allow);
 	assert_int_equal(answer.state, ROW_OPEN);
 	assert_int_equal(answer.retry_after_ms, 4000);
-	assert_true(metric_value(world.agent.metrics, METRIC_LOCAL_OPENS, KEY,
+	assert_true(metric_value(world.runtime->metrics, METRIC_LOCAL_OPENS, KEY,
 	    NULL) == 1);
 	world_end(&world);
 }
@@ -67,7 +70,7 @@ settle(struct world *world, uint64_t generation, bool failed, int64_t at_s)
 {
 	bool stale;
 
-	assert_int_equal(gate_settle(&world->agent, STR(KEY), generation, 1,
+	assert_int_equal(admission_settle(world->breakers, STR(KEY), generation, 1,
 	    failed, at_s * NS_PER_S, &stale), 0); /* none of the fleet's */
 	assert_false(stale);
 }
@@ -76,14 +79,14 @@ static void
 it_is_tried_again_with_few_probes_and_opens_for_longer(void **state)
 {
 	struct world world;
-	struct gate_answer answer;
+	struct admission_result answer;
 	int i, allowed = 0;
 
 	UNUSED(state);
 	begin(&world, "local", "auto");
 	second(&world, NOW_S, 30, 30);
 	assert_false(look(&world, NOW_S + 1).allow);
-	local_tick(&world.agent, (NOW_S + 6) * NS_PER_S);
+	local_breaker_tick(world.breakers, (NOW_S + 6) * NS_PER_S);
 	for (i = 0; i < 100; i++) {
 		answer = look(&world, NOW_S + 6);
 		allowed += answer.allow;
@@ -93,7 +96,7 @@ it_is_tried_again_with_few_probes_and_opens_for_longer(void **state)
 	settle(&world, answer.generation, false, NOW_S + 6);
 	settle(&world, answer.generation, true, NOW_S + 6);
 	/* One of three is more than probe_failures. */
-	local_tick(&world.agent, (NOW_S + 7) * NS_PER_S);
+	local_breaker_tick(world.breakers, (NOW_S + 7) * NS_PER_S);
 	answer = look(&world, NOW_S + 7);
 	assert_false(answer.allow);
 	assert_int_equal(answer.state, ROW_OPEN);
@@ -105,7 +108,7 @@ static void
 probes_that_go_well_close_it(void **state)
 {
 	struct world world;
-	struct gate_answer answer = { 0 };
+	struct admission_result answer = { 0 };
 	uint64_t first;
 	bool stale;
 	int i;
@@ -113,12 +116,12 @@ probes_that_go_well_close_it(void **state)
 	UNUSED(state);
 	begin(&world, "local", "auto");
 	second(&world, NOW_S, 30, 30);
-	local_tick(&world.agent, (NOW_S + 6) * NS_PER_S);
+	local_breaker_tick(world.breakers, (NOW_S + 6) * NS_PER_S);
 	for (i = 0; i < 3; i++)
 		answer = look(&world, NOW_S + 6);
 	first = answer.generation;
 	/* Three applications were killed: their permits come back. */
-	local_tick(&world.agent, (NOW_S + 60) * NS_PER_S);
+	local_breaker_tick(world.breakers, (NOW_S + 60) * NS_PER_S);
 	for (i = 0; i < 3; i++)
 		assert_true(look(&world, NOW_S + 60).allow);
 	for (i = 0; i < 3; i++)
@@ -130,7 +133,7 @@ probes_that_go_well_close_it(void **state)
 	assert_int_equal(answer.state, ROW_CLOSED);
 	assert_int_equal(answer.generation, 3);
 	/* A late answer of a probe is none of a closed circuit's. */
-	assert_int_equal(gate_settle(&world.agent, STR(KEY), first, 1, true,
+	assert_int_equal(admission_settle(world.breakers, STR(KEY), first, 1, true,
 	    (NOW_S + 62) * NS_PER_S, &stale), 0);
 	assert_true(stale);
 	world_end(&world);
@@ -180,7 +183,7 @@ a_controller_that_is_there_decides(void **state)
 	second(&world, NOW_S, 100, 100);
 	assert_false(look(&world, NOW_S + 1).allow);
 	world.config.silence_ms = 600000; /* as if one were heard */
-	local_tick(&world.agent, (NOW_S + 2) * NS_PER_S);
+	local_breaker_tick(world.breakers, (NOW_S + 2) * NS_PER_S);
 	assert_true(look(&world, NOW_S + 2).allow);
 	world_end(&world);
 }
@@ -189,7 +192,7 @@ static void
 a_state_of_the_fleet_whose_time_runs_comes_first(void **state)
 {
 	struct world world;
-	struct gate_answer answer;
+	struct admission_result answer;
 
 	UNUSED(state);
 	begin(&world, "local", "auto");
@@ -204,7 +207,7 @@ a_state_of_the_fleet_whose_time_runs_comes_first(void **state)
 	assert_int_equal(answer.generation, 4);
 	assert_false(answer.allow); /* this agent was given no permits */
 	/* Then this agent goes by what it sees: the same window. */
-	local_tick(&world.agent, (NOW_S + 3) * NS_PER_S);
+	local_breaker_tick(world.breakers, (NOW_S + 3) * NS_PER_S);
 	assert_int_equal(look(&world, NOW_S + 3).state, ROW_OPEN);
 	world_end(&world);
 }

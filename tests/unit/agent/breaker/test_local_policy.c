@@ -38,7 +38,7 @@ begin(struct scene *scene, const char *policy)
 	    "\"settings\":{\"jitter\":0}}");
 	world_open(world);
 	world_run(world, world_has_policy);
-	net_timer_stop(world->agent.timer);
+	net_timer_stop(world->poll_timer);
 }
 
 /* A second with such calls, and what the agent makes of it. */
@@ -47,12 +47,15 @@ second(struct scene *scene, int requests, int errors)
 {
 	struct world *world = &scene->world;
 
-	local_take(&world->agent, world_json(world, arena_printf(world->arena,
-	    "[{\"key\":\"" KEY "\",\"start\":%lld,\"requests\":%d,"
-	    "\"errors\":%d}]", (long long)scene->now_s, requests, errors)),
+	local_breaker_add_buckets(world->breakers,
+	    world_json(world,
+		arena_printf(world->arena,
+		    "[{\"key\":\"" KEY "\",\"start\":%lld,\"requests\":%d,"
+		    "\"errors\":%d}]",
+		    (long long)scene->now_s, requests, errors)),
 	    (scene->now_s + 1) * NS_PER_S);
 	scene->now_s++;
-	local_tick(&world->agent, scene->now_s * NS_PER_S);
+	local_breaker_tick(world->breakers, scene->now_s * NS_PER_S);
 }
 
 static bool
@@ -63,7 +66,7 @@ is_judged(struct world *world)
 	double n = 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
-		n += metric_value(world->agent.metrics, METRIC_LOCAL_VERDICTS,
+		n += metric_value(world->runtime->metrics, METRIC_LOCAL_VERDICTS,
 		    results[i], NULL);
 	return n > 0;
 }
@@ -74,8 +77,9 @@ status(struct scene *scene)
 	struct buf text = { 0 };
 	const char *copy;
 
-	value_to_json(local_status(&scene->world.agent, scene->world.arena,
-	    STR(KEY)), JSON_COMPACT, &text);
+	value_to_json(local_breaker_status(scene->world.breakers,
+			  scene->world.arena, STR(KEY)),
+	    JSON_COMPACT, &text);
 	copy = arena_strdup(scene->world.arena, buf_cstr(&text));
 	buf_fini(&text);
 	return copy;
@@ -103,7 +107,7 @@ static const struct {
 	{ RATE("0.05"), 30, 15, "open", "policy", "", "open" },
 	/* No opinion is none. */
 	{ RULES "open if input.metrics.error_rate > 0.9\n", 200, 160, "closed",
-	    "policy", "no opinion", "undefined" },
+	    "policy", "no result", "undefined" },
 	{ RULES "allow if input.metrics.error_rate < 0.7\n"
 	    "deny if not allow\n", 200, 160, "open", "policy", "", "open" },
 	/* What cannot answer leaves it to the thresholds. */
@@ -149,7 +153,7 @@ the_policy_judges_an_agents_own_calls(void **state)
 		    strstr(got, arena_printf(scene.world.arena,
 		    "\"state\":\"%s\"", judgements[i].state)) == NULL)
 			fail_msg("%zu: %s", i, got);
-		if (metric_value(scene.world.agent.metrics,
+		if (metric_value(scene.world.runtime->metrics,
 		    METRIC_LOCAL_VERDICTS, judgements[i].result, NULL) != 1)
 			fail_msg("%zu: not %s", i, judgements[i].result);
 		world_end(&scene.world);
@@ -172,7 +176,7 @@ it_is_asked_with_enough_calls_only_and_while_closed(void **state)
 	assert_non_null(strstr(status(&scene), "\"state\":\"open\""));
 	second(&scene, 100, 100);
 	world_pause(&scene.world, 50);
-	assert_true(metric_value(scene.world.agent.metrics,
+	assert_true(metric_value(scene.world.runtime->metrics,
 	    METRIC_LOCAL_VERDICTS, "open", NULL) == 1);
 	world_end(&scene.world);
 }
@@ -181,7 +185,7 @@ static void
 what_opened_it_opens_it_no_more_once_it_is_closed(void **state)
 {
 	struct scene scene;
-	struct gate_answer answer;
+	struct admission_result answer;
 	bool stale;
 	int i;
 
@@ -192,10 +196,10 @@ what_opened_it_opens_it_no_more_once_it_is_closed(void **state)
 	for (i = 0; i < 6; i++)
 		second(&scene, 0, 0);
 	for (i = 0; i < 3; i++) {
-		assert_true(gate_check(&scene.world.agent, STR("payments"),
+		assert_true(admission_check(scene.world.breakers, STR("payments"),
 		    STR(""), scene.now_s * NS_PER_S, &answer));
 		assert_true(answer.allow);
-		assert_int_equal(gate_settle(&scene.world.agent, STR(KEY),
+		assert_int_equal(admission_settle(scene.world.breakers, STR(KEY),
 		    answer.generation, 1, false, scene.now_s * NS_PER_S,
 		    &stale), 0);
 	}
@@ -221,7 +225,7 @@ an_answer_that_comes_after_an_operators_word_is_dropped(void **state)
 	    rows_of(world, "00", "forced_closed", "{\"scope\":\"agent\"}"));
 	second(&scene, 200, 200);
 	world_run(world, is_judged);
-	assert_true(metric_value(world->agent.metrics, METRIC_LOCAL_OPENS,
+	assert_true(metric_value(world->runtime->metrics, METRIC_LOCAL_OPENS,
 	    KEY, NULL) == 0);
 	world_end(world);
 }

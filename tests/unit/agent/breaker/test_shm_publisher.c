@@ -26,7 +26,7 @@ put(struct rig *rig, uint64_t revision, const char *fields)
 	world_put(&rig->world, revision, arena_printf(rig->world.arena,
 	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{\"mode\":"
 	    "\"auto\",\"state\":\"closed\",\"generation\":3,%s}}]", fields));
-	shared_renew(&rig->world.agent);
+	shm_publisher_refresh(rig->world.breakers);
 }
 
 static const char *
@@ -45,7 +45,7 @@ begin(struct rig *rig)
 	world->config.circuit_dir = circuit_dir(world);
 	world_open(world);
 	world_put(world, 1, "[]");
-	gate_synced(&world->agent);
+	admission_on_synced(world->breakers);
 	put(rig, 2, "\"since\":0");
 	assert_int_equal(regent_circuit_open(world->config.circuit_dir,
 	    "payments", &rig->circuit), 0);
@@ -77,9 +77,9 @@ report(struct rig *rig, const struct regent_circuit_answer *answer,
 static bool
 http_allows(struct rig *rig)
 {
-	struct gate_answer answer;
+	struct admission_result answer;
 
-	assert_true(gate_check(&rig->world.agent, STR("payments"), STR(""),
+	assert_true(admission_check(rig->world.breakers, STR("payments"), STR(""),
 	    clock_wall_ns(), &answer));
 	return answer.allow;
 }
@@ -90,8 +90,8 @@ close_buckets(struct rig *rig)
 {
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 
-	gates_tell(&rig->world.agent, now_s);
-	return outcomes_close(rig->world.agent.outcomes, rig->world.arena,
+	admission_report_probes(rig->world.breakers, now_s);
+	return buckets_flush(rig->world.buckets, rig->world.arena,
 	    now_s + 1);
 }
 
@@ -136,7 +136,7 @@ applications_see_what_the_gate_answers(void **state)
 	put(&rig, 5, "\"state\":\"open\",\"mode\":\"forced_closed\"");
 	assert_true(check(&rig).allow);
 	world_put(&rig.world, 6, "[]");
-	shared_renew(&rig.world.agent);
+	shm_publisher_refresh(rig.world.breakers);
 	assert_int_equal(check(&rig).state, REGENT_CIRCUIT_UNKNOWN);
 	end(&rig);
 }
@@ -159,7 +159,7 @@ an_agent_that_knows_nothing_takes_nothing_away(void **state)
 	world_open(&rig.world);
 	world_pause(&rig.world, 1500);
 	assert_false(check(&rig).allow);
-	gate_synced(&rig.world.agent);
+	admission_on_synced(rig.world.breakers);
 	put(&rig, 4, "\"since\":0");
 	assert_true(check(&rig).allow);
 	rig.world.config.directory = arena_strndup(rig.world.arena,
@@ -184,8 +184,8 @@ what_applications_report_is_counted(void **state)
 	report(&rig, &answer, REGENT_CALL_FAILED | REGENT_CALL_SLOW);
 	report(&rig, &answer, REGENT_CALL_REJECTED);
 	report(&rig, &answer, REGENT_CALL_HEALTH);
-	shared_drain(&rig.world.agent);
-	assert_true(metric_value(rig.world.agent.metrics, METRIC_OUTCOMES,
+	shm_publisher_drain(rig.world.breakers);
+	assert_true(metric_value(rig.world.runtime->metrics, METRIC_OUTCOMES,
 	    "accepted", NULL) == 5);
 	assert_int_equal(sum(close_buckets(&rig), "requests"), 3);
 	end(&rig);
@@ -194,7 +194,7 @@ what_applications_report_is_counted(void **state)
 	report(&rig, &answer, REGENT_CALL_FAILED);
 	put(&rig, 3, "\"state\":\"open\"");
 	assert_false(check(&rig).allow);
-	shared_drain(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
 	assert_int_equal(sum(close_buckets(&rig), "rejected"), 1);
 	end(&rig);
 }
@@ -214,7 +214,7 @@ latencies_arrive_in_their_bucket(void **state)
 	for (us = 1.5; us < 1e9; us *= 1.7)
 		assert_true(regent_circuit_report(rig.circuit, &answer, 0,
 		    (int64_t)(us * 1000)));
-	shared_drain(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
 	buckets = close_buckets(&rig);
 	assert_int_equal(buckets.len, 1);
 	pairs = wire_get(buckets.items[0], "hist");
@@ -238,8 +238,8 @@ reports_of_an_old_generation_are_stale(void **state)
 	answer = check(&rig);
 	put(&rig, 3, "\"generation\":9");
 	report(&rig, &answer, REGENT_CALL_FAILED);
-	shared_drain(&rig.world.agent);
-	assert_true(metric_value(rig.world.agent.metrics, METRIC_OUTCOMES,
+	shm_publisher_drain(rig.world.breakers);
+	assert_true(metric_value(rig.world.runtime->metrics, METRIC_OUTCOMES,
 	    "stale", NULL) == 1);
 	assert_int_equal(sum(close_buckets(&rig), "requests"), 0);
 	end(&rig);
@@ -256,9 +256,9 @@ a_truncated_ring_is_made_again(void **state)
 	begin(&rig);
 	assert_int_equal(truncate(arena_printf(rig.world.arena,
 	    "%s/ring.%u", rig.world.config.circuit_dir, geteuid()), 0), 0);
-	shared_drain(&rig.world.agent);
-	shared_drain(&rig.world.agent);
-	shared_renew(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
+	shm_publisher_drain(rig.world.breakers);
+	shm_publisher_refresh(rig.world.breakers);
 	/* The application finds it within a second or so. Until then it would
 	 * touch what is not there, as it deserves. */
 	regent_circuit_close(rig.circuit);
@@ -267,7 +267,7 @@ a_truncated_ring_is_made_again(void **state)
 	answer = check(&rig);
 	for (i = 0; i < 10; i++)
 		report(&rig, &answer, REGENT_CALL_OK);
-	shared_drain(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
 	assert_int_equal(sum(close_buckets(&rig), "requests"), 10);
 	end(&rig);
 }
@@ -284,15 +284,15 @@ files_that_were_removed_are_made_again(void **state)
 	    "%s/ring.%u", rig.world.config.circuit_dir, geteuid())), 0);
 	assert_int_equal(unlink(arena_printf(rig.world.arena, "%s/table",
 	    rig.world.config.circuit_dir)), 0);
-	shared_drain(&rig.world.agent);
-	shared_renew(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
+	shm_publisher_refresh(rig.world.breakers);
 	regent_circuit_close(rig.circuit);
 	assert_int_equal(regent_circuit_open(rig.world.config.circuit_dir,
 	    "payments", &rig.circuit), 0);
 	answer = check(&rig);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_CLOSED);
 	report(&rig, &answer, REGENT_CALL_OK);
-	shared_drain(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
 	assert_int_equal(sum(close_buckets(&rig), "requests"), 1);
 	end(&rig);
 }
@@ -306,7 +306,7 @@ use(struct rig *rig)
 	struct regent_circuit_answer answer = check(rig);
 
 	report(rig, &answer, REGENT_CALL_OK);
-	shared_drain(&rig->world.agent);
+	shm_publisher_drain(rig->world.breakers);
 }
 
 static unsigned
@@ -345,7 +345,7 @@ a_ring_in_use_has_the_agents_permits_at_once(void **state)
 	put(&rig, 3, HALF_OPEN);
 	assert_int_equal(all_probes(&rig), 3);
 	assert_false(http_allows(&rig));
-	shared_drain(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
 	assert_int_equal(all_probes(&rig), 0);
 	end(&rig);
 }
@@ -363,7 +363,7 @@ a_ring_that_was_idle_gets_permits_when_it_wants_them(void **state)
 		struct regent_circuit_answer answer;
 
 		allowed += probes(&rig, 2, &answer);
-		shared_drain(&rig.world.agent);
+		shm_publisher_drain(rig.world.breakers);
 	}
 	assert_int_equal(allowed, 3);
 	assert_false(http_allows(&rig));
@@ -402,7 +402,7 @@ the_outcomes_of_probes_are_told_apart(void **state)
 	report(&rig, &answer, REGENT_CALL_OK);
 	assert_int_equal(probes(&rig, 1, &answer), 1);
 	report(&rig, &answer, REGENT_CALL_FAILED);
-	shared_drain(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
 	buckets = close_buckets(&rig);
 	assert_int_equal(sum(buckets, "probe_generation"), 4);
 	assert_int_equal(sum(buckets, "probes_ok"), 1);
@@ -423,7 +423,7 @@ a_probe_that_was_not_made_comes_back(void **state)
 	put(&rig, 3, HALF_OPEN);
 	assert_int_equal(probes(&rig, 1, &answer), 1);
 	report(&rig, &answer, REGENT_CALL_REJECTED);
-	shared_drain(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
 	assert_true(http_allows(&rig));
 	assert_int_equal(all_probes(&rig), 2);
 	assert_false(http_allows(&rig));
@@ -442,9 +442,9 @@ a_probe_that_is_never_reported_comes_back(void **state)
 	use(&rig);
 	put(&rig, 3, HALF_OPEN_FOR("1000"));
 	assert_in_range(all_probes(&rig), 3, 10);
-	shared_drain(&rig.world.agent);
+	shm_publisher_drain(rig.world.breakers);
 	while (all_probes(&rig) == 0 && clock_mono_ns() < end_ns) {
-		shared_drain(&rig.world.agent);
+		shm_publisher_drain(rig.world.breakers);
 		usleep(20000);
 	}
 	assert_true(clock_mono_ns() < end_ns);
@@ -467,7 +467,7 @@ users_get_a_ring_of_their_own(void **state)
 	world.config.circuit_users = (struct config_texts){
 	    (const char **)(uintptr_t)users, 2 };
 	if (geteuid() != 0) {
-		assert_int_equal(agent_open(&world.agent, &world.config, &diag),
+		assert_int_equal(world_try_open(&world, &diag),
 		    ERR_DENIED);
 	} else {
 		world_open(&world);
@@ -491,7 +491,7 @@ a_user_that_is_not_there_is_named(void **state)
 	world.config.circuit_dir = circuit_dir(&world);
 	world.config.circuit_users = (struct config_texts){
 	    (const char **)(uintptr_t)users, 1 };
-	assert_int_equal(agent_open(&world.agent, &world.config, &diag),
+	assert_int_equal(world_try_open(&world, &diag),
 	    ERR_NOTFOUND);
 	assert_non_null(strstr(diag.text, "no-such-user"));
 	world_end(&world);

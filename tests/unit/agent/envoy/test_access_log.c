@@ -85,10 +85,10 @@ put_flag(struct buf *out, unsigned flag)
 	proto_end(out, flags);
 }
 
-static struct accesslog_entry
+static struct access_log_entry
 read_told(struct buf *out, const struct told *told)
 {
-	struct accesslog_entry entry;
+	struct access_log_entry entry;
 	size_t part = proto_begin(out, 1), code;
 
 	put_duration(out, 7, told->began_ms);
@@ -115,7 +115,7 @@ read_told(struct buf *out, const struct told *told)
 	if (told->grpc_status != NULL)
 		put_pair(out, 5, "grpc-status", told->grpc_status);
 	proto_end(out, part);
-	assert_true(accesslog_read(buf_str(out), &entry));
+	assert_true(access_log_decode_entry(buf_str(out), &entry));
 	return entry;
 }
 
@@ -172,8 +172,8 @@ the_service_is_timed_and_not_its_client(void **state)
 	told.ended_ms = 0;
 	assert_true(read_told(&out, &told).outcome.duration_ms == 9000);
 	out.len--;
-	assert_false(accesslog_read(buf_str(&out),
-	    &(struct accesslog_entry){ 0 }));
+	assert_false(access_log_decode_entry(buf_str(&out),
+	    &(struct access_log_entry){ 0 }));
 	buf_fini(&out);
 }
 
@@ -183,7 +183,7 @@ envoys_entries_are_read(void **state)
 {
 	static const char *const names[] = { "asked", "denied" };
 	const char *top = getenv("srcdir");
-	struct accesslog_entry entry;
+	struct access_log_entry entry;
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
@@ -193,10 +193,11 @@ envoys_entries_are_read(void **state)
 		    top == NULL ? "." : top, names[i]);
 		assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &message,
 		    NULL), OK);
-		assert_true(accesslog_read(buf_str(&message), &entry));
-		assert_true(str_eq_c(entry.asked, "eu/shop/circuit/payments"));
+		assert_true(access_log_decode_entry(buf_str(&message), &entry));
+		assert_true(str_eq_c(entry.checked_circuit,
+		    "eu/shop/circuit/payments"));
 		assert_true(str_eq_c(entry.path, "/pay"));
-		assert_true(entry.over);
+		assert_true(entry.complete);
 		assert_true(entry.denied == (i == 1));
 		assert_true(entry.outcome.rejected == (i == 1));
 		assert_false(entry.outcome.error || entry.outcome.neutral);
@@ -218,18 +219,18 @@ count(struct world *world, const char *key, const char *as,
     const struct told *told)
 {
 	struct buf entry = { 0 }, message = { 0 };
-	struct grpc_call call = { .owner = &world->agent };
+	struct grpc_call call = { 0 };
 	struct value buckets;
 	static int64_t second; /* is closed in each round */
 	size_t logs;
 	uint64_t n = 0;
 
-	IGNORE_RESULT(read_told(&entry, told).over);
+	IGNORE_RESULT(read_told(&entry, told).complete);
 	logs = proto_begin(&message, 2);
 	proto_add_bytes(&message, 1, buf_str(&entry));
 	proto_end(&message, logs);
-	accesslog_take(&call, buf_str(&message));
-	buckets = outcomes_close(world->agent.outcomes, world->arena,
+	access_log_handle_message(world->envoy, &call, buf_str(&message));
+	buckets = buckets_flush(world->buckets, world->arena,
 	    clock_wall_ns() / NS_PER_S + ++second);
 	for (uint32_t i = 0; i < buckets.len; i++)
 		if (str_eq_c(value_str(wire_get(buckets.items[i], "key")), key))

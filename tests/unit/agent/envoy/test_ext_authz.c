@@ -20,7 +20,7 @@ begin(struct world *world)
 		(const char **)routes, ARRAY_LEN(routes) };
 	world_open(world);
 	world_put(world, 1, "[]");
-	gate_synced(&world->agent);
+	admission_on_synced(world->breakers);
 }
 
 static struct opa_ruling
@@ -31,7 +31,7 @@ judge(struct world *world, const char *circuit, const char *host,
 		.host = str_from_c(host), .path = str_from_c(path) };
 	struct opa_ruling answer = { 0 };
 
-	authz_judge(&world->agent, world->arena, &request, &answer);
+	ext_authz_check_circuit(world->envoy, world->arena, &request, &answer);
 	return answer;
 }
 
@@ -181,11 +181,13 @@ envoys_messages_are_read_and_written(void **state)
 	    top == NULL ? "." : top);
 	assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &message, NULL),
 	    OK);
-	assert_int_equal(envoy_read(buf_str(&message), &request, NULL), OK);
+	assert_int_equal(ext_authz_decode_request(buf_str(&message), &request,
+			     NULL),
+	    OK);
 	assert_true(str_eq_c(request.circuit, "payments"));
 	assert_true(str_eq_c(request.path, "/a/x?q=1"));
 	assert_true(str_eq_c(request.host, "127.0.0.1:25001"));
-	attributes = envoy_attributes(arena, buf_str(&message));
+	attributes = ext_authz_decode_attributes(arena, buf_str(&message));
 	value_to_json(attributes, JSON_COMPACT, &out);
 	assert_non_null(strstr(buf_cstr(&out), "\"contextExtensions\":{"
 	    "\"circuit\":\"payments\"},\"destination\":{\"address\":{"
@@ -194,16 +196,17 @@ envoys_messages_are_read_and_written(void **state)
 	    "\"http\":{\"headers\":{\":authority\":"));
 	buf_clear(&out);
 	message.len--;
-	assert_int_equal(envoy_read(buf_str(&message), &request, NULL),
+	assert_int_equal(ext_authz_decode_request(buf_str(&message), &request,
+			     NULL),
 	    ERR_SYNTAX);
 	avec_push(arena, &answer.lists[OPA_HEADERS], retry);
-	envoy_write(&answer, &out);
+	ext_authz_encode_response(&answer, &out);
 	assert_true(str_eq(buf_str(&out), STR("\x0a\x02\x08\x07\x12\x1d"
 	    "\x0a\x03\x08\xf7\x03\x12\x12\x0a\x10\x0a\x0bretry-after\x12\x01"
 	    "7\x1a\x02no")));
 	buf_clear(&out);
 	answer = (struct opa_ruling){ 0 };
-	envoy_write(&answer, &out);
+	ext_authz_encode_response(&answer, &out);
 	assert_true(str_eq(buf_str(&out), STR("\x0a\0\x1a\0")));
 	buf_fini(&path);
 	buf_fini(&message);
@@ -224,7 +227,7 @@ whom_the_policy_denied_the_circuit_does_not_see(void **state)
 	world_put(&world, 2, "[" ROW("payments", "\"state\":\"half_open\","
 	    "\"permits\":{\"agents\":{\"a1\":1},\"total\":1,\"probe_ms\":60000}")
 	    "]");
-	authz_judge(&world.agent, world.arena, &request, &ruling);
+	ext_authz_check_circuit(world.envoy, world.arena, &request, &ruling);
 	assert_int_equal(ruling.status, 401);
 	assert_false(judge(&world, "payments", "", "/").denied);
 	assert_true(judge(&world, "payments", "", "/").denied);
@@ -243,9 +246,10 @@ over_http_no_denial_looks_like_a_yes(void **state)
 		const struct opa_ruling ruling = { .denied = true,
 			.status = rows[i][0] };
 
-		assert_int_equal(authz_status(&ruling), rows[i][1]);
+		assert_int_equal(ext_authz_http_status(&ruling), rows[i][1]);
 	}
-	assert_int_equal(authz_status(&(struct opa_ruling){ .status = 403 }),
+	assert_int_equal(ext_authz_http_status(&(struct opa_ruling){
+			     .status = 403 }),
 	    200);
 }
 

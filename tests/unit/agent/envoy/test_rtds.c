@@ -66,7 +66,7 @@ only_what_is_turned_away_is_told(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		world_put(&world, i + 1, arena_printf(world.arena, "[%s]",
 		    rows[i].row));
-		runtime_renew(&world.agent);
+		envoy_refresh(world.envoy);
 		expect(&world, rows[i].layer);
 	}
 	/* Nobody else takes it back. */
@@ -85,7 +85,7 @@ a_cluster_has_its_circuits_name_or_is_named(void **state)
 	world_put(&world, 1, "[" ROW("shop/circuit/payments", OPEN) ","
 	    ROW("bank/circuit/payments", OPEN) "," ROW("shop/circuit/cart",
 	    "\"state\":\"closed\"") "]");
-	runtime_renew(&world.agent);
+	envoy_refresh(world.envoy);
 	expect(&world, "\"upstream.maintenance_mode.out|80||pay\":100");
 	world_end(&world);
 }

@@ -44,7 +44,7 @@ say(struct world *world, const char *packet)
 	struct sockaddr_in address = { .sin_family = AF_INET,
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK),
 		.sin_port = htons((uint16_t)sources_statsd_port(
-		    world->agent.sources)) };
+		    agent_ingest_collectors(world->ingest))) };
 	int fd = socket(AF_INET, SOCK_DGRAM, 0);
 
 	assert_int_equal(sendto(fd, packet, strlen(packet), 0,
@@ -90,9 +90,9 @@ a_packet_becomes_a_report(void **state)
 	world_run(&world, everything_came);
 	assert_int_equal(reported(&world, "eu/shop/service/shop", "requests"),
 	    10);
-	assert_true(metric_value(world.agent.metrics, METRIC_SOURCE_SAMPLES,
+	assert_true(metric_value(world.runtime->metrics, METRIC_SOURCE_SAMPLES,
 	    "statsd", "unknown") == 1);
-	assert_int_equal(value_path_c(actuator_observed(&world.agent,
+	assert_int_equal(value_path_c(actuator_observations(world.actuator,
 	    world.arena).items[0], (const char *const[]){ "replicas",
 	    NULL }).i, 3);
 	world_end(&world);

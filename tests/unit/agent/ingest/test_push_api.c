@@ -1,5 +1,6 @@
 /* What applications post: all or nothing, and errors that name the field. */
 #include "unit/agent/fixture.h"
+#include "agent/ingest/internal.h"
 
 #include <stdlib.h>
 
@@ -29,7 +30,7 @@ post(struct world *world, const char *body)
 	struct value answer;
 	struct diag diag = { 0 };
 
-	if (intake_outcomes(&world->agent, world->arena, str_from_c(body),
+	if (push_api_handle_outcomes(world->ingest, world->arena, str_from_c(body),
 	    100 * NS_PER_S, &answer, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return answer;
@@ -38,8 +39,8 @@ post(struct world *world, const char *body)
 static struct value
 closed(struct world *world)
 {
-	gates_tell(&world->agent, 100);
-	return outcomes_close(world->agent.outcomes, world->arena, 101);
+	admission_report_probes(world->breakers, 100);
+	return buckets_flush(world->buckets, world->arena, 101);
 }
 
 static void
@@ -119,9 +120,9 @@ outcomes_of_an_old_generation_do_not_count(void **state)
 static void
 probe(struct world *world)
 {
-	struct gate_answer gate;
+	struct admission_result gate;
 
-	assert_true(gate_check(&world->agent, STR(KEY), STR(""),
+	assert_true(admission_check(world->breakers, STR(KEY), STR(""),
 	    99900 * NS_PER_MS, &gate));
 	assert_true(gate.allow);
 }
@@ -138,7 +139,7 @@ probes_are_known_without_their_generation(void **state)
 
 	UNUSED(state);
 	begin(&world);
-	gate_synced(&world.agent);
+	admission_on_synced(world.breakers);
 	world_put(&world, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
 	    "\"value\":{\"state\":\"half_open\",\"mode\":\"auto\","
 	    "\"generation\":4,\"permits\":{\"agents\":{\"a1\":9}}}}]");
@@ -206,7 +207,7 @@ bad_bodies_are_refused_with_the_field_and_change_nothing(void **state)
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
 		struct value answer;
-		enum err e = intake_outcomes(&world.agent, world.arena,
+		enum err e = push_api_handle_outcomes(world.ingest, world.arena,
 		    str_from_c(bad[i].body), 100 * NS_PER_S, &answer, &diag);
 
 		if (e == OK || strstr(diag.text, bad[i].says) == NULL)
@@ -239,37 +240,39 @@ gauges_are_checked_and_counted(void **state)
 	UNUSED(state);
 	begin(&world);
 	for (i = 0; i < ARRAY_LEN(bad); i++)
-		assert_int_not_equal(intake_signals(&world.agent, world.arena,
-		    str_from_c(bad[i]), 100 * NS_PER_S, &answer, &diag), OK);
-	assert_int_equal(intake_signals(&world.agent, world.arena,
+		assert_int_not_equal(push_api_handle_signals(world.ingest,
+					 world.arena, str_from_c(bad[i]),
+					 100 * NS_PER_S, &answer, &diag),
+		    OK);
+	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
 	    STR("{\"target\":\"" TARGET "\",\"cpu\":0.5}"), 100 * NS_PER_S,
 	    &answer, &diag), OK);
 	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
 	bucket = closed(&world).items[0];
 	assert_true(value_to_double(wire_get(bucket, "cpu")) == 0.5);
 	assert_false(value_defined(wire_get(bucket, "memory")));
-	assert_int_equal(intake_signals(&world.agent, world.arena,
+	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
 	    STR("{\"target\":\"" TARGET "\",\"gauges\":{\"depth\":7,"
 	    "\"age\":-1.5}}"), 101 * NS_PER_S, &answer, &diag), OK);
 	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
-	bucket = wire_get(outcomes_close(world.agent.outcomes, world.arena,
+	bucket = wire_get(buckets_flush(world.buckets, world.arena,
 	    102).items[0], "gauges");
 	assert_int_equal(bucket.len, 2);
 	assert_true(value_to_double(wire_get(bucket, "age")) == -1.5);
 	/* This agent does not set the target: its count is not believed. */
-	assert_int_equal(intake_signals(&world.agent, world.arena,
+	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
 	    STR("{\"target\":\"" TARGET "\",\"replicas\":5}"), 100 * NS_PER_S,
 	    &answer, &diag), OK);
 	assert_int_equal(wire_u64_or(answer, "dropped", 0), 1);
 	assert_true(value_defined(wire_get(answer, "why")));
 	/* What else it says is. */
-	assert_int_equal(intake_signals(&world.agent, world.arena,
+	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
 	    STR("{\"target\":\"" TARGET "\",\"replicas\":5,\"cpu\":0.25}"),
 	    102 * NS_PER_S, &answer, &diag), OK);
 	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
 	assert_true(value_defined(wire_get(answer, "why")));
 	bucket =
-	    outcomes_close(world.agent.outcomes, world.arena, 103).items[0];
+	    buckets_flush(world.buckets, world.arena, 103).items[0];
 	assert_true(value_to_double(wire_get(bucket, "cpu")) == 0.25);
 	world_end(&world);
 }
@@ -283,14 +286,14 @@ gauges_that_the_target_does_not_name_are_told(void **state)
 
 	UNUSED(state);
 	begin(&world);
-	assert_int_equal(intake_signals(&world.agent, world.arena,
+	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
 	    STR("{\"target\":\"mailer\",\"gauges\":{\"depth\":7,"
 	    "\"queue_depth\":7}}"), 100 * NS_PER_S, &answer, &diag), OK);
 	unknown = wire_get(answer, "unknown");
 	assert_int_equal(unknown.len, 1);
 	assert_true(str_eq_c(value_str(unknown.items[0]), "queue_depth"));
 	/* Others may name those of a service. */
-	assert_int_equal(intake_signals(&world.agent, world.arena,
+	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
 	    STR("{\"target\":\"checkout\",\"gauges\":{\"depth\":7}}"),
 	    100 * NS_PER_S, &answer, &diag), OK);
 	assert_false(value_defined(wire_get(answer, "unknown")));
@@ -307,12 +310,13 @@ too_much_in_a_second_is_turned_away(void **state)
 
 	UNUSED(state);
 	begin(&world);
-	world.agent.limit = (struct intake_limit){ 100, INTAKE_PER_S_MAX - 1 };
-	assert_int_equal(intake_outcomes(&world.agent, world.arena, body,
+	world.ingest->limiter = (struct rate_limiter){ 100,
+		PUSH_API_PER_S_MAX - 1 };
+	assert_int_equal(push_api_handle_outcomes(world.ingest, world.arena, body,
 	    100 * NS_PER_S, &answer, &diag), OK);
-	assert_int_equal(intake_outcomes(&world.agent, world.arena, body,
+	assert_int_equal(push_api_handle_outcomes(world.ingest, world.arena, body,
 	    100 * NS_PER_S, &answer, &diag), ERR_BUSY);
-	assert_int_equal(intake_outcomes(&world.agent, world.arena, body,
+	assert_int_equal(push_api_handle_outcomes(world.ingest, world.arena, body,
 	    101 * NS_PER_S, &answer, &diag), OK);
 	world_end(&world);
 }
@@ -370,12 +374,12 @@ the_schemas_say_what_the_code_does(void **state)
 	UNUSED(state);
 	begin(&world);
 	v = schema(&world, "outcomes.json");
-	assert_same_fields(value_path_c(v, outcome), intake_outcome_fields,
-	    intake_outcome_n_fields);
-	assert_int_equal(value_path_c(v, max).i, INTAKE_OUTCOMES_MAX);
+	assert_same_fields(value_path_c(v, outcome), push_api_outcome_fields,
+	    push_api_outcome_n_fields);
+	assert_int_equal(value_path_c(v, max).i, PUSH_API_OUTCOMES_MAX);
 	v = schema(&world, "signals.json");
-	assert_same_fields(wire_get(v, "properties"), intake_signal_fields,
-	    intake_signal_n_fields);
+	assert_same_fields(wire_get(v, "properties"), push_api_signal_fields,
+	    push_api_signal_n_fields);
 	world_end(&world);
 }
 

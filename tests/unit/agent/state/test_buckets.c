@@ -23,44 +23,44 @@ number(struct value bucket, const char *name)
 }
 
 static void
-add(struct outcomes *outcomes, struct outcome outcome, int64_t now_s)
+add(struct buckets *outcomes, struct outcome outcome, int64_t now_s)
 {
 	if (outcome.count == 0)
 		outcome.count = 1;
-	assert_true(outcomes_add(outcomes, KEY, &outcome, now_s));
+	assert_true(buckets_add_outcome(outcomes, KEY, &outcome, now_s));
 }
 
 static void
 a_bucket_is_closed_once_when_its_second_is_over(void **state)
 {
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 
 	UNUSED(state);
 	add(outcomes, (struct outcome){ .duration_ms = 4 }, 100);
-	assert_int_equal(outcomes_close(outcomes, arena, 100).len, 0);
+	assert_int_equal(buckets_flush(outcomes, arena, 100).len, 0);
 	add(outcomes, (struct outcome){ .duration_ms = 4, .error = true,
 	    .slow = true }, 100);
 	add(outcomes, (struct outcome){ .duration_ms = 4 }, 101);
-	buckets = outcomes_close(outcomes, arena, 101);
+	buckets = buckets_flush(outcomes, arena, 101);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(number(buckets.items[0], "start"), 100);
 	assert_int_equal(number(buckets.items[0], "requests"), 2);
 	assert_int_equal(number(buckets.items[0], "errors"), 1);
 	assert_int_equal(number(buckets.items[0], "slow"), 1);
 	assert_int_equal(value_object_get_c(buckets.items[0], "hist")->len, 2);
-	buckets = outcomes_close(outcomes, arena, 102);
+	buckets = buckets_flush(outcomes, arena, 102);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(number(buckets.items[0], "requests"), 1);
 	arena_free(arena);
-	outcomes_free(outcomes);
+	buckets_free(outcomes);
 }
 
 static void
 rejections_and_health_checks_are_no_requests(void **state)
 {
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct arena *arena = arena_new();
 	struct value bucket;
 
@@ -69,41 +69,41 @@ rejections_and_health_checks_are_no_requests(void **state)
 	    .error = true, .count = 5 }, 100);
 	add(outcomes, (struct outcome){ .duration_ms = 9, .health = true,
 	    .error = true }, 100);
-	bucket = outcomes_close(outcomes, arena, 101).items[0];
+	bucket = buckets_flush(outcomes, arena, 101).items[0];
 	assert_int_equal(number(bucket, "requests"), 0);
 	assert_int_equal(number(bucket, "errors"), 0);
 	assert_int_equal(number(bucket, "rejected"), 5);
 	assert_int_equal(number(bucket, "health"), 1);
 	assert_null(value_object_get_c(bucket, "hist"));
 	arena_free(arena);
-	outcomes_free(outcomes);
+	buckets_free(outcomes);
 }
 
 static void
 probes_are_counted_for_the_newest_generation(void **state)
 {
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct arena *arena = arena_new();
 	struct value bucket;
 
 	UNUSED(state);
-	outcomes_probes(outcomes, KEY, 7, 5, 0, 100);
-	outcomes_probes(outcomes, KEY, 8, 0, 1, 100);
-	outcomes_probes(outcomes, KEY, 8, 1, 0, 100);
-	outcomes_probes(outcomes, KEY, 7, 0, 3, 100);
-	bucket = outcomes_close(outcomes, arena, 101).items[0];
+	buckets_add_probes(outcomes, KEY, 7, 5, 0, 100);
+	buckets_add_probes(outcomes, KEY, 8, 0, 1, 100);
+	buckets_add_probes(outcomes, KEY, 8, 1, 0, 100);
+	buckets_add_probes(outcomes, KEY, 7, 0, 3, 100);
+	bucket = buckets_flush(outcomes, arena, 101).items[0];
 	assert_int_equal(number(bucket, "probe_generation"), 8);
 	assert_int_equal(number(bucket, "probes_ok"), 1);
 	assert_int_equal(number(bucket, "probes_failed"), 1);
 	arena_free(arena);
-	outcomes_free(outcomes);
+	buckets_free(outcomes);
 }
 
 /* [generation, let, denied, good, failed, late, answered, ended] */
 static const char *
-words(struct arena *arena, struct outcomes *outcomes, int64_t now_s)
+words(struct arena *arena, struct buckets *outcomes, int64_t now_s)
 {
-	struct value bucket = outcomes_close(outcomes, arena, now_s).items[0];
+	struct value bucket = buckets_flush(outcomes, arena, now_s).items[0];
 	const struct value *v = value_object_get_c(bucket, "flows");
 	struct buf text = { 0 };
 	const char *kept;
@@ -118,11 +118,11 @@ words(struct arena *arena, struct outcomes *outcomes, int64_t now_s)
 static void
 what_became_of_calls_is_told_by_their_word(void **state)
 {
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct arena *arena = arena_new();
 
 	UNUSED(state);
-	outcomes_let(outcomes, KEY, 3, 10, 100);
+	buckets_add_admitted(outcomes, KEY, 3, 10, 100);
 	add(outcomes, (struct outcome){ .told = true, .generation = 3,
 	    .count = 4, .duration_ms = 1 }, 100);
 	add(outcomes, (struct outcome){ .told = true, .generation = 3,
@@ -134,14 +134,14 @@ what_became_of_calls_is_told_by_their_word(void **state)
 	assert_string_equal(words(arena, outcomes, 101),
 	    "[[3,10,7,4,0,0,4,5],[2,0,0,0,1,0,0,1]]");
 	/* It hangs, and fails in the end: bad once. */
-	outcomes_late(outcomes, KEY, 3, 3, true, 101);
+	buckets_add_hung(outcomes, KEY, 3, 3, true, 101);
 	add(outcomes, (struct outcome){ .told = true, .generation = 3,
 	    .late = 3, .count = 3, .error = true, .duration_ms = 1 }, 101);
 	assert_string_equal(words(arena, outcomes, 102),
 	    "[[3,0,0,0,0,3,0,3]]");
 	/* Of five words the newest three, and the others together. */
 	for (uint64_t i = 5; i > 0; i--)
-		outcomes_let(outcomes, KEY, i, (uint32_t)i, 102);
+		buckets_add_admitted(outcomes, KEY, i, (uint32_t)i, 102);
 	assert_string_equal(words(arena, outcomes, 103),
 	    "[[5,5,0,0,0,0,0,0],[4,4,0,0,0,0,0,0],[3,3,0,0,0,0,0,0],"
 	    "[0,3,0,0,0,0,0,0]]");
@@ -149,13 +149,13 @@ what_became_of_calls_is_told_by_their_word(void **state)
 	add(outcomes, (struct outcome){ .duration_ms = 1 }, 103);
 	assert_string_equal(words(arena, outcomes, 104), "");
 	arena_free(arena);
-	outcomes_free(outcomes);
+	buckets_free(outcomes);
 }
 
 static void
 silence_is_reported_and_ends(void **state)
 {
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 	int64_t now;
@@ -163,14 +163,14 @@ silence_is_reported_and_ends(void **state)
 	UNUSED(state);
 	add(outcomes, (struct outcome){ .duration_ms = 1 }, 100);
 	for (now = 101; now < 700; now++) {
-		buckets = outcomes_close(outcomes, arena, now);
+		buckets = buckets_flush(outcomes, arena, now);
 		assert_int_equal(buckets.len, 1);
 		assert_int_equal(number(buckets.items[0], "start"), now - 1);
 	}
-	IGNORE_RESULT(outcomes_close(outcomes, arena, 701).len);
-	assert_int_equal(outcomes_close(outcomes, arena, 702).len, 0);
+	IGNORE_RESULT(buckets_flush(outcomes, arena, 701).len);
+	assert_int_equal(buckets_flush(outcomes, arena, 702).len, 0);
 	arena_free(arena);
-	outcomes_free(outcomes);
+	buckets_free(outcomes);
 }
 
 /* A target that nobody calls shrinks only as long as somebody says so. */
@@ -178,76 +178,77 @@ static void
 of_targets_silence_is_reported_for_days(void **state)
 {
 	const struct outcome outcome = { .duration_ms = 4, .count = 1 };
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 	char name[40];
 
 	UNUSED(state);
-	assert_true(outcomes_add(outcomes, STR("eu/shop/deployment/web"),
+	assert_true(buckets_add_outcome(outcomes, STR("eu/shop/deployment/web"),
 	    &outcome, 100));
 	for (int64_t s = 101; s < 5 * 86400; s += 7200)
-		buckets = outcomes_close(outcomes, arena, s);
+		buckets = buckets_flush(outcomes, arena, s);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(number(buckets.items[0], "requests"), 0);
 	/* Not where there are more names than anybody watches. */
-	for (int i = 0; i < OUTCOME_CROWDED; i++) {
+	for (int i = 0; i < BUCKETS_MANY_KEYS; i++) {
 		snprintf(name, sizeof(name), "eu/shop/deployment/n%d", i);
-		assert_true(outcomes_add(outcomes, str_from_c(name), &outcome,
-		    5 * 86400));
+		assert_true(buckets_add_outcome(outcomes, str_from_c(name),
+		    &outcome, 5 * 86400));
 	}
-	outcomes_close(outcomes, arena, 5 * 86400 + OUTCOME_IDLE_S);
-	assert_int_equal(outcomes_close(outcomes, arena, 5 * 86400 +
-	    OUTCOME_IDLE_S).len, 0);
-	buckets = outcomes_close(outcomes, arena, 5 * 86400 +
-	    OUTCOME_IDLE_S + 1);
-	assert_int_equal(buckets.len, OUTCOME_CROWDED);
+	buckets_flush(outcomes, arena, 5 * 86400 + BUCKETS_IDLE_S);
+	assert_int_equal(buckets_flush(outcomes, arena, 5 * 86400 +
+	    BUCKETS_IDLE_S).len, 0);
+	buckets = buckets_flush(outcomes, arena, 5 * 86400 +
+	    BUCKETS_IDLE_S + 1);
+	assert_int_equal(buckets.len, BUCKETS_MANY_KEYS);
 	arena_free(arena);
-	outcomes_free(outcomes);
+	buckets_free(outcomes);
 }
 
 static void
 a_clock_that_is_set_back_stops_nothing(void **state)
 {
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 
 	UNUSED(state);
 	add(outcomes, (struct outcome){ .duration_ms = 1 }, 5000);
 	add(outcomes, (struct outcome){ .duration_ms = 1 }, 1000);
-	IGNORE_RESULT(outcomes_close(outcomes, arena, 1001).len);
+	IGNORE_RESULT(buckets_flush(outcomes, arena, 1001).len);
 	add(outcomes, (struct outcome){ .duration_ms = 1 }, 1001);
-	buckets = outcomes_close(outcomes, arena, 1002);
+	buckets = buckets_flush(outcomes, arena, 1002);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(number(buckets.items[0], "start"), 1001);
 	assert_int_equal(number(buckets.items[0], "requests"), 1);
 	arena_free(arena);
-	outcomes_free(outcomes);
+	buckets_free(outcomes);
 }
 
 static void
 there_is_a_most_of_keys(void **state)
 {
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct outcome outcome = { .duration_ms = 1, .count = 1 };
 	char key[32];
 	int i, taken = 0;
 
 	UNUSED(state);
-	for (i = 0; i < OUTCOME_KEYS_MAX + 10; i++) {
+	for (i = 0; i < BUCKETS_KEYS_MAX + 10; i++) {
 		IGNORE_RESULT(snprintf(key, sizeof(key), "key-%d", i));
-		taken += outcomes_add(outcomes, str_from_c(key), &outcome, 1);
+		taken += buckets_add_outcome(outcomes, str_from_c(key),
+		    &outcome, 1);
 	}
-	assert_int_equal(taken, OUTCOME_KEYS_MAX);
-	outcomes_free(outcomes);
+	assert_int_equal(taken, BUCKETS_KEYS_MAX);
+	buckets_free(outcomes);
 }
 
 /* One process says that it made thousands of millions of calls. */
 static void
 there_is_a_most_of_calls_in_a_second_but_not_for_one(void **state)
 {
-	struct outcomes *outcomes = outcomes_new();
+	struct buckets *outcomes = buckets_new();
 	struct outcome outcome = { .duration_ms = 1,
 		.count = OUTCOME_COUNT_MAX };
 	uint64_t taken = 0;
@@ -255,15 +256,15 @@ there_is_a_most_of_calls_in_a_second_but_not_for_one(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < 2000; i++)
-		taken += outcomes_add(outcomes, KEY, &outcome, 1);
+		taken += buckets_add_outcome(outcomes, KEY, &outcome, 1);
 	assert_int_equal(taken * OUTCOME_COUNT_MAX, SIGNAL_COUNT_MAX / 2);
 	/* Whatever it tries, single calls of others are counted. */
-	for (i = 0; i < OUTCOME_LEAST_SHARE; i++) {
+	for (i = 0; i < BUCKETS_SHARE_DIVISOR; i++) {
 		outcome.count = i % 2 == 0 ? 1 : 10000;
-		taken = outcomes_add(outcomes, KEY, &outcome, 1);
+		taken = buckets_add_outcome(outcomes, KEY, &outcome, 1);
 		assert_true(taken || outcome.count != 1);
 	}
-	outcomes_free(outcomes);
+	buckets_free(outcomes);
 }
 
 /* Whatever the seconds, timers and jumps: what goes in comes out, once. */
@@ -274,7 +275,7 @@ every_outcome_comes_out_once(void **state)
 
 	UNUSED(state);
 	for (seed = 1; seed <= 50; seed++) {
-		struct outcomes *outcomes = outcomes_new();
+		struct buckets *outcomes = buckets_new();
 		struct arena *arena = arena_new();
 		struct rng rng;
 		int64_t now = 1000;
@@ -295,12 +296,12 @@ every_outcome_comes_out_once(void **state)
 				in++;
 				continue;
 			}
-			buckets = outcomes_close(outcomes, arena, now);
+			buckets = buckets_flush(outcomes, arena, now);
 			for (k = 0; k < buckets.len; k++)
 				out += number(buckets.items[k], "requests");
 		}
 		for (i = 0; i < 200; i++) {
-			struct value buckets = outcomes_close(outcomes, arena,
+			struct value buckets = buckets_flush(outcomes, arena,
 			    now + i);
 
 			for (k = 0; k < buckets.len; k++)
@@ -308,7 +309,7 @@ every_outcome_comes_out_once(void **state)
 		}
 		assert_int_equal(in, out);
 		arena_free(arena);
-		outcomes_free(outcomes);
+		buckets_free(outcomes);
 	}
 }
 

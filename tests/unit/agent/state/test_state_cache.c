@@ -10,7 +10,7 @@
 struct kept {
 	struct arena *arena;
 	char *dir;
-	struct copy *copy;
+	struct state_cache *copy;
 };
 
 static struct value
@@ -28,8 +28,8 @@ reopen(struct kept *kept)
 {
 	struct diag diag = { 0 };
 
-	copy_close(kept->copy);
-	assert_int_equal(copy_open(kept->dir, "eu", &kept->copy, &diag), OK);
+	state_cache_close(kept->copy);
+	assert_int_equal(state_cache_open(kept->dir, "eu", &kept->copy, &diag), OK);
 	return diag.code;
 }
 
@@ -42,15 +42,16 @@ begin(struct kept *kept)
 	kept->dir = arena_strdup(kept->arena, "/tmp/regent-copy-XXXXXX");
 	assert_non_null(mkdtemp(kept->dir));
 	assert_int_equal(reopen(kept), OK);
-	assert_int_equal(copy_catch_up(kept->copy, STR("c0ffee"), 2, 9, true,
-	    json(kept, ROWS), &diag), COPY_TAKEN);
-	assert_int_equal(copy_save(kept->copy, &diag), OK);
+	assert_int_equal(state_cache_apply_catch_up(kept->copy, STR("c0ffee"),
+			     2, 9, true, json(kept, ROWS), &diag),
+	    STATE_CACHE_APPLIED);
+	assert_int_equal(state_cache_save(kept->copy, &diag), OK);
 }
 
 static void
 end(struct kept *kept)
 {
-	copy_close(kept->copy);
+	state_cache_close(kept->copy);
 	assert_int_equal(file_remove_tree(kept->dir, NULL), OK);
 	arena_free(kept->arena);
 }
@@ -59,12 +60,12 @@ static void
 two_agents_never_share_a_directory(void **state)
 {
 	struct kept kept;
-	struct copy *other = NULL;
+	struct state_cache *other = NULL;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
 	begin(&kept);
-	assert_int_equal(copy_open(kept.dir, "us", &other, &diag), ERR_BUSY);
+	assert_int_equal(state_cache_open(kept.dir, "us", &other, &diag), ERR_BUSY);
 	assert_non_null(strstr(diag.text, kept.dir));
 	assert_non_null(strstr(diag.text, "--data-dir"));
 	assert_int_equal(reopen(&kept), OK); /* the end of one frees it */
@@ -80,11 +81,11 @@ what_was_saved_is_there_again(void **state)
 	UNUSED(state);
 	begin(&kept);
 	assert_int_equal(reopen(&kept), OK);
-	assert_int_equal(copy_timeline(kept.copy), 2);
-	assert_int_equal(copy_revision(kept.copy), 9);
-	assert_false(copy_is_foreign(kept.copy, STR("c0ffee")));
-	assert_true(copy_is_foreign(kept.copy, STR("decaf")));
-	row = copy_get(kept.copy, "circuit", STR("eu/a/circuit/b"));
+	assert_int_equal(state_cache_timeline(kept.copy), 2);
+	assert_int_equal(state_cache_revision(kept.copy), 9);
+	assert_false(state_cache_is_foreign(kept.copy, STR("c0ffee")));
+	assert_true(state_cache_is_foreign(kept.copy, STR("decaf")));
+	row = state_cache_get(kept.copy, "circuit", STR("eu/a/circuit/b"));
 	assert_true(value_eq(row,
 	    wire_get(json(&kept, ROWS).items[0], "value")));
 	end(&kept);
@@ -101,15 +102,16 @@ a_cluster_that_has_its_state_is_followed(void **state)
 	begin(&kept);
 	changes = value_array(NULL, 0);
 	was = json(&kept, "[\"bead\"]");
-	copy_take_heir(kept.copy, STR("decaf"), was);
-	assert_true(copy_is_foreign(kept.copy, STR("decaf")));
+	state_cache_accept_successor(kept.copy, STR("decaf"), was);
+	assert_true(state_cache_is_foreign(kept.copy, STR("decaf")));
 	was = json(&kept, "[\"bead\", \"c0ffee\"]");
-	copy_take_heir(kept.copy, STR("decaf"), was);
-	assert_false(copy_is_foreign(kept.copy, STR("decaf")));
-	assert_int_equal(copy_catch_up(kept.copy, STR("decaf"), 3, 1, true,
-	    changes, &diag), COPY_TAKEN);
-	assert_false(copy_is_foreign(kept.copy, STR("decaf")));
-	assert_true(copy_is_foreign(kept.copy, STR("c0ffee")));
+	state_cache_accept_successor(kept.copy, STR("decaf"), was);
+	assert_false(state_cache_is_foreign(kept.copy, STR("decaf")));
+	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("decaf"), 3,
+			     1, true, changes, &diag),
+	    STATE_CACHE_APPLIED);
+	assert_false(state_cache_is_foreign(kept.copy, STR("decaf")));
+	assert_true(state_cache_is_foreign(kept.copy, STR("c0ffee")));
 	end(&kept);
 }
 
@@ -136,8 +138,8 @@ a_damaged_file_is_as_good_as_none(void **state)
 		assert_int_equal(file_write_atomic(path, bad.data, bad.len,
 		    NULL), OK);
 		assert_int_equal(reopen(&kept), ERR_CORRUPT);
-		assert_int_equal(copy_revision(kept.copy), 0);
-		assert_false(value_defined(copy_get(kept.copy, "circuit",
+		assert_int_equal(state_cache_revision(kept.copy), 0);
+		assert_false(value_defined(state_cache_get(kept.copy, "circuit",
 		    STR("eu/a/circuit/b"))));
 	}
 	buf_fini(&good);
@@ -163,14 +165,16 @@ what_is_refused_changes_nothing(void **state)
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
 
-		assert_int_equal(copy_publish(kept.copy, 2, 9, 10,
-		    json(&kept, bad[i]), &diag), COPY_REFUSED);
+		assert_int_equal(state_cache_apply_changes(kept.copy, 2, 9, 10,
+		    json(&kept, bad[i]), &diag), STATE_CACHE_REJECTED);
 		assert_int_not_equal(diag.code, OK);
-		assert_int_equal(copy_catch_up(kept.copy, STR("c0ffee"), 2, 10,
-		    true, json(&kept, bad[i]), &diag), COPY_REFUSED);
+		assert_int_equal(state_cache_apply_catch_up(kept.copy,
+				     STR("c0ffee"), 2, 10, true,
+				     json(&kept, bad[i]), &diag),
+		    STATE_CACHE_REJECTED);
 	}
-	assert_int_equal(copy_revision(kept.copy), 9);
-	assert_true(value_defined(copy_get(kept.copy, "circuit",
+	assert_int_equal(state_cache_revision(kept.copy), 9);
+	assert_true(value_defined(state_cache_get(kept.copy, "circuit",
 	    STR("eu/a/circuit/b"))));
 	end(&kept);
 }
@@ -184,27 +188,31 @@ only_what_continues_is_taken(void **state)
 	UNUSED(state);
 	begin(&kept);
 	none = json(&kept, "[]");
-	assert_int_equal(copy_publish(kept.copy, 2, 8, 9, none, NULL),
-	    COPY_OLD);
-	assert_int_equal(copy_publish(kept.copy, 1, 9, 12, none, NULL),
-	    COPY_OLD);
-	assert_int_equal(copy_publish(kept.copy, 2, 10, 12, none, NULL),
-	    COPY_GAP);
-	assert_int_equal(copy_publish(kept.copy, 3, 9, 10, none, NULL),
-	    COPY_GAP);
-	assert_int_equal(copy_publish(kept.copy, 2, 9, 12, none, NULL),
-	    COPY_TAKEN);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 8, 9, none, NULL),
+	    STATE_CACHE_STALE);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 1, 9, 12, none, NULL),
+	    STATE_CACHE_STALE);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 10, 12, none,
+			     NULL),
+	    STATE_CACHE_GAP);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 3, 9, 10, none, NULL),
+	    STATE_CACHE_GAP);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 9, 12, none, NULL),
+	    STATE_CACHE_APPLIED);
 	/* Several changes as one, of which the first are here. */
-	assert_int_equal(copy_publish(kept.copy, 2, 10, 14, none, NULL),
-	    COPY_TAKEN);
-	assert_int_equal(copy_catch_up(kept.copy, STR("c0ffee"), 2, 13, true,
-			     none, NULL),
-	    COPY_OLD);
-	assert_int_equal(copy_catch_up(kept.copy, STR("c0ffee"), 3, 11, false,
-	    none, NULL), COPY_REFUSED);
-	assert_int_equal(copy_catch_up(kept.copy, STR("decaf"), 3, 11, true,
-	    none, NULL), COPY_REFUSED);
-	assert_int_equal(copy_revision(kept.copy), 14);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 10, 14, none,
+			     NULL),
+	    STATE_CACHE_APPLIED);
+	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2,
+			     13, true, none, NULL),
+	    STATE_CACHE_STALE);
+	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 3,
+			     11, false, none, NULL),
+	    STATE_CACHE_REJECTED);
+	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("decaf"), 3,
+			     11, true, none, NULL),
+	    STATE_CACHE_REJECTED);
+	assert_int_equal(state_cache_revision(kept.copy), 14);
 	end(&kept);
 }
 
@@ -219,8 +227,8 @@ state_seen(struct kept *kept, const char *zone, uint64_t *ret_generation,
 {
 	struct value row, permits;
 
-	copy_set_zone(kept->copy, zone);
-	row = copy_get(kept->copy, "circuit", STR("eu/a/circuit/b"));
+	state_cache_set_zone(kept->copy, zone);
+	row = state_cache_get(kept->copy, "circuit", STR("eu/a/circuit/b"));
 	permits = wire_get(row, "permits");
 	*ret_generation = wire_u64_or(row, "generation", 99);
 	*ret_permits = permits.tag == VALUE_OBJECT ? permits.len : 99;
@@ -237,8 +245,8 @@ an_agent_sees_the_state_of_its_zone(void **state)
 
 	UNUSED(state);
 	begin(&kept);
-	assert_int_equal(copy_publish(kept.copy, 2, 9, 10, json(&kept,
-	    arena_printf(kept.arena, BY_ZONE, "zone")), NULL), COPY_TAKEN);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 9, 10, json(&kept,
+	    arena_printf(kept.arena, BY_ZONE, "zone")), NULL), STATE_CACHE_APPLIED);
 	assert_string_equal(state_seen(&kept, "n", &generation, &permits),
 	    "open");
 	assert_int_equal(generation, 5);
@@ -253,14 +261,17 @@ an_agent_sees_the_state_of_its_zone(void **state)
 	assert_int_equal(generation, 3);
 	assert_int_equal(permits, 1);
 	/* What is on disk is of all zones. */
-	copy_set_zone(kept.copy, "m");
-	assert_int_equal(copy_save(kept.copy, NULL), OK);
+	state_cache_set_zone(kept.copy, "m");
+	assert_int_equal(state_cache_save(kept.copy, NULL), OK);
 	assert_int_equal(reopen(&kept), OK);
 	assert_string_equal(state_seen(&kept, "n", &generation, &permits),
 	    "open");
 	/* Others are for the whole fleet. */
-	assert_int_equal(copy_publish(kept.copy, 2, 10, 11, json(&kept,
-	    arena_printf(kept.arena, BY_ZONE, "fleet")), NULL), COPY_TAKEN);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 10, 11,
+			     json(&kept,
+				 arena_printf(kept.arena, BY_ZONE, "fleet")),
+			     NULL),
+	    STATE_CACHE_APPLIED);
 	assert_string_equal(state_seen(&kept, "n", &generation, &permits),
 	    "closed");
 	end(&kept);
@@ -275,7 +286,8 @@ key_found(struct kept *kept, const char *name)
 {
 	struct str key;
 
-	return !copy_find_circuit(kept->copy, str_from_c(name), &key)->known ?
+	return !state_cache_find_circuit(kept->copy, str_from_c(name), &key)
+		    ->known ?
 	    "" :
 	    arena_strndup(kept->arena, key.p, key.len);
 }
@@ -293,15 +305,21 @@ a_row_is_found_by_the_end_of_its_key_where_no_other_ends_so(void **state)
 	    "eu/a/circuit/b");
 	assert_string_equal(key_found(&kept, "it/b"), "");
 	assert_string_equal(key_found(&kept, ""), "");
-	assert_int_equal(copy_publish(kept.copy, 2, 9, 10, json(&kept, "["
-	    CIRCUIT("eu/b/circuit/b") "," CIRCUIT("eu/a/circuit/b") "]"),
-	    NULL), COPY_TAKEN);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 9, 10,
+			     json(&kept,
+				 "[" CIRCUIT("eu/b/circuit/b") "," CIRCUIT(
+				     "eu/a/circuit/b") "]"),
+			     NULL),
+	    STATE_CACHE_APPLIED);
 	assert_string_equal(key_found(&kept, "b"), "");
 	assert_string_equal(key_found(&kept, "a/circuit/b"), "eu/a/circuit/b");
 	/* One goes and one comes, at once. */
-	assert_int_equal(copy_publish(kept.copy, 2, 10, 11, json(&kept, "["
-	    GONE("eu/a/circuit/b") "," CIRCUIT("eu/a/circuit/c") "]"), NULL),
-	    COPY_TAKEN);
+	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 10, 11,
+			     json(&kept,
+				 "[" GONE("eu/a/circuit/b") "," CIRCUIT(
+				     "eu/a/circuit/c") "]"),
+			     NULL),
+	    STATE_CACHE_APPLIED);
 	assert_string_equal(key_found(&kept, "b"), "eu/b/circuit/b");
 	assert_string_equal(key_found(&kept, "c"), "eu/a/circuit/c");
 	assert_string_equal(key_found(&kept, "a/circuit/b"), "");
@@ -319,8 +337,9 @@ told_by(struct kept *kept, uint64_t revision, const char *changes)
 
 	assert_non_null(log);
 	assert_true(dup2(fileno(log), STDERR_FILENO) >= 0);
-	assert_int_equal(copy_publish(kept->copy, 2, revision - 1, revision,
-	    json(kept, changes), NULL), COPY_TAKEN);
+	assert_int_equal(state_cache_apply_changes(kept->copy, 2, revision - 1,
+			     revision, json(kept, changes), NULL),
+	    STATE_CACHE_APPLIED);
 	assert_true(dup2(standard, STDERR_FILENO) >= 0);
 	IGNORE_RESULT(close(standard));
 	rewind(log);
@@ -371,20 +390,22 @@ targets(struct kept *kept, unsigned from, unsigned to)
 static void
 only_new_rows_may_be_too_many(void **state)
 {
-	const unsigned half = COPY_ROWS_MAX / 2 + 1;
+	const unsigned half = STATE_CACHE_ROWS_MAX / 2 + 1;
 	struct diag diag = { 0 };
 	struct kept kept;
 
 	UNUSED(state);
 	begin(&kept);
-	if (copy_catch_up(kept.copy, STR("c0ffee"), 2, 10, true,
-	    targets(&kept, 0, half), &diag) != COPY_TAKEN)
+	if (state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2, 10, true,
+	    targets(&kept, 0, half), &diag) != STATE_CACHE_APPLIED)
 		fail_msg("%s", diag.text);
-	assert_int_equal(copy_catch_up(kept.copy, STR("c0ffee"), 2, 11, false,
-	    targets(&kept, 0, half), &diag), COPY_TAKEN);
-	assert_int_equal(copy_catch_up(kept.copy, STR("c0ffee"), 2, 12, false,
-	    targets(&kept, half, 2 * half), &diag), COPY_REFUSED);
-	assert_int_equal(copy_revision(kept.copy), 11);
+	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2,
+			     11, false, targets(&kept, 0, half), &diag),
+	    STATE_CACHE_APPLIED);
+	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2,
+			     12, false, targets(&kept, half, 2 * half), &diag),
+	    STATE_CACHE_REJECTED);
+	assert_int_equal(state_cache_revision(kept.copy), 11);
 	end(&kept);
 }
 
@@ -410,14 +431,20 @@ an_instance_that_is_left_out_stays_so(void **state)
 		struct str key;
 
 		begin(&kept);
-		assert_int_equal(copy_catch_up(kept.copy, STR("c0ffee"), 2, 10,
-		    true, json(&kept, arena_printf(kept.arena,
-		    "[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\","
-		    "\"value\":{\"state\":\"half_open\",\"mode\":\"%s\","
-		    "\"generation\":3,\"permits\":{\"share\":100},\"instances\":{\"i-3\":"
-		    "{\"state\":\"open\"}},\"spec\":{\"each\":\"instance\"}"
-		    "}}]", cases[i].mode)), &diag), COPY_TAKEN);
-		row = copy_find_circuit(kept.copy, str_from_c(
+		assert_int_equal(
+		    state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2, 10,
+			true,
+			json(&kept,
+			    arena_printf(kept.arena,
+				"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\","
+				"\"value\":{\"state\":\"half_open\",\"mode\":\"%s\","
+				"\"generation\":3,\"permits\":{\"share\":100},\"instances\":{\"i-3\":"
+				"{\"state\":\"open\"}},\"spec\":{\"each\":\"instance\"}"
+				"}}]",
+				cases[i].mode)),
+			&diag),
+		    STATE_CACHE_APPLIED);
+		row = state_cache_find_circuit(kept.copy, str_from_c(
 		    cases[i].instance), &key);
 		assert_true(row->known);
 		assert_int_equal(row->state, cases[i].want);

@@ -1,5 +1,6 @@
 /* The feed over real sockets: what an agent knows, and whom it listens to. */
 #include "unit/agent/fixture.h"
+#include "agent/sync/internal.h"
 
 #define CLOSED_ROW \
 	"{\"state\":\"closed\",\"mode\":\"auto\",\"generation\":3," \
@@ -14,7 +15,7 @@ static const char *const open_row =
 static struct str
 state_of(struct world *world, const char *key)
 {
-	return wire_str_or(copy_get(world->agent.copy, "circuit",
+	return wire_str_or(state_cache_get(world->cache, "circuit",
 	    str_from_c(key)), "state", STR("none"));
 }
 
@@ -59,7 +60,7 @@ an_agent_catches_up_and_follows(void **state)
 static bool
 is_in_sync(struct world *world)
 {
-	return world->agent.synced;
+	return agent_state_is_synced(world->state);
 }
 
 static void
@@ -72,15 +73,15 @@ an_agent_of_an_empty_state_is_in_sync(void **state)
 	world.stream = "*";
 	world_open(&world);
 	world_run(&world, is_in_sync);
-	assert_int_equal(copy_timeline(world.agent.copy), 1);
-	assert_int_equal(copy_revision(world.agent.copy), 0);
+	assert_int_equal(state_cache_timeline(world.cache), 1);
+	assert_int_equal(state_cache_revision(world.cache), 0);
 	world_end(&world);
 }
 
 static bool
 gap_was_seen(struct world *world)
 {
-	return metric_value(world->agent.metrics, METRIC_FEED_GAPS, NULL,
+	return metric_value(world->runtime->metrics, METRIC_FEED_GAPS, NULL,
 	    NULL) > 0;
 }
 
@@ -135,7 +136,7 @@ a_long_answer_comes_in_parts(void **state)
 	world_run(&world, world_caught_up);
 	assert_int_equal(world.fakes[0].asked[WIRE_CATCH_UP], 3);
 	assert_state(&world, PAYMENTS, "closed");
-	assert_int_equal(wire_u64_or(copy_get(world.agent.copy, "target",
+	assert_int_equal(wire_u64_or(state_cache_get(world.cache, "target",
 	    STR("eu/a/deployment/b")), "desired", 0), 3);
 	world_end(&world);
 }
@@ -192,14 +193,14 @@ an_older_generation_is_not_listened_to(void **state)
 	world.revision = 50;
 	world_publish(&world, 5, 50, open_row);
 	world_pause(&world, 1500);
-	assert_int_equal(copy_revision(world.agent.copy), 5);
-	assert_false(contact_is_fresh(&world.agent));
+	assert_int_equal(state_cache_revision(world.cache), 5);
+	assert_false(connectivity_has_leader(world.connectivity));
 	/* A newer one replaces everything, even at a lower revision. */
 	world.generation = 5;
 	world.revision = 2;
 	world.rows = open_row;
 	world_run(&world, world_caught_up);
-	assert_int_equal(copy_timeline(world.agent.copy), 5);
+	assert_int_equal(state_cache_timeline(world.cache), 5);
 	assert_state(&world, PAYMENTS, "open");
 	world_end(&world);
 }
@@ -217,9 +218,9 @@ another_cluster_is_not_obeyed(void **state)
 	world.rows = open_row;
 	world_publish(&world, 5, 70, open_row);
 	world_pause(&world, 1500);
-	assert_int_equal(copy_revision(world.agent.copy), 5);
+	assert_int_equal(state_cache_revision(world.cache), 5);
 	assert_state(&world, PAYMENTS, "closed");
-	assert_false(contact_is_fresh(&world.agent));
+	assert_false(connectivity_has_leader(world.connectivity));
 	world_end(&world);
 }
 
@@ -229,12 +230,12 @@ static size_t
 controller_of(struct world *world)
 {
 	struct arena *arena = arena_new();
-	struct str url = wire_str_or(feed_status(&world->agent, arena),
+	struct str url = wire_str_or(agent_sync_status(world->sync, arena),
 	    "controller", STR(""));
 	size_t i;
 
 	for (i = 0; i < world->n_fakes; i++)
-		if (str_eq_c(url, world->agent.urls[i].feed))
+		if (str_eq_c(url, world->runtime->urls[i].feed))
 			break;
 	arena_free(arena);
 	return i;
@@ -246,7 +247,7 @@ static bool
 moved_and_fresh(struct world *world)
 {
 	return controller_of(world) != was_at &&
-	    contact_is_fresh(&world->agent) && world_caught_up(world);
+	    connectivity_has_leader(world->connectivity) && world_caught_up(world);
 }
 
 static void
@@ -259,7 +260,7 @@ an_agent_leaves_a_controller_that_hears_no_leader(void **state)
 	was_at = controller_of(&world);
 	world.fakes[was_at].leader_ms = 5000;
 	world_run(&world, moved_and_fresh);
-	assert_int_equal((int)metric_value(world.agent.metrics,
+	assert_int_equal((int)metric_value(world.runtime->metrics,
 	    METRIC_FEED_MOVES, NULL, NULL), 1);
 	/* What the other one knows is caught up with. */
 	world.revision = 6;
@@ -336,7 +337,7 @@ a_region_without_a_stream_follows_that_of_all(void **state)
 	    "{\"version\":2}}]";
 	world_open(&world);
 	world_run(&world, world_acked);
-	assert_int_equal(wire_u64_or(copy_get(world.agent.copy, "bundle",
+	assert_int_equal(wire_u64_or(state_cache_get(world.cache, "bundle",
 	    STR("eu")), "version", 0), 2);
 	world_end(&world);
 }
@@ -344,7 +345,7 @@ a_region_without_a_stream_follows_that_of_all(void **state)
 static bool
 knows_why(struct world *world)
 {
-	struct value tried = wire_get(feed_status(&world->agent, world->arena),
+	struct value tried = wire_get(agent_sync_status(world->sync, world->arena),
 	    "tried");
 
 	return tried.tag == VALUE_ARRAY && tried.len == 1 &&
@@ -354,7 +355,7 @@ knows_why(struct world *world)
 static bool
 tried_nobody(struct world *world)
 {
-	return !value_defined(wire_get(feed_status(&world->agent, world->arena),
+	return !value_defined(wire_get(agent_sync_status(world->sync, world->arena),
 	    "tried"));
 }
 
@@ -373,10 +374,18 @@ an_agent_says_whom_it_cannot_reach_and_why(void **state)
 	world_end(&world);
 }
 
+static bool acknowledged;
+
+static void
+on_goodbye_acknowledged(void *arg)
+{
+	*(bool *)arg = true;
+}
+
 static bool
 said_goodbye(struct world *world)
 {
-	return world->bye;
+	return world->bye && acknowledged;
 }
 
 static void
@@ -397,7 +406,7 @@ an_agent_starts_without_any_controller(void **state)
 	for (i = 0; i < world.n_fakes; i++)
 		world.fakes[i].mute = true;
 	world_open(&world);
-	assert_int_equal(copy_revision(world.agent.copy), 5);
+	assert_int_equal(state_cache_revision(world.cache), 5);
 	assert_state(&world, PAYMENTS, "closed");
 	world_end(&world);
 }
@@ -405,14 +414,14 @@ an_agent_starts_without_any_controller(void **state)
 static bool
 has_twin(struct world *world)
 {
-	return value_defined(wire_get(feed_status(&world->agent, world->arena),
+	return value_defined(wire_get(agent_sync_status(world->sync, world->arena),
 	    "twin"));
 }
 
 static bool
 must_wait(struct world *world)
 {
-	return contact_id_is_taken(&world->agent);
+	return connectivity_id_is_taken(world->connectivity);
 }
 
 /* Its own last start has the id for some seconds more. */
@@ -428,7 +437,7 @@ a_restart_is_no_second_agent(void **state)
 	world.id_taken = world.id_waits = true;
 	world_open(&world);
 	world_run(&world, must_wait);
-	assert_false(contact_is_sole(&world.agent));
+	assert_false(connectivity_owns_id(world.connectivity));
 	assert_false(has_twin(&world));
 	world.id_waits = false; /* that speaks: there are two */
 	world_run(&world, has_twin);
@@ -439,15 +448,12 @@ static void
 an_agent_that_stops_says_goodbye(void **state)
 {
 	struct world world;
-	int64_t began;
 
 	UNUSED(state);
 	begin(&world, 1);
 	world_run(&world, world_acked);
-	began = clock_mono_ns();
-	agent_stop(&world.agent);
+	agent_sync_goodbye(world.sync, on_goodbye_acknowledged, &acknowledged);
 	world_run(&world, said_goodbye);
-	assert_true(clock_mono_ns() - began < AGENT_STOP_MS * NS_PER_MS);
 	world_end(&world);
 }
 
@@ -476,14 +482,14 @@ closed_buckets_go_to_every_controller_once(void **state)
 	UNUSED(state);
 	begin(&world, 3);
 	for (i = 0; i < 7; i++)
-		assert_true(outcomes_add(world.agent.outcomes, STR(PAYMENTS),
+		assert_true(buckets_add_outcome(world.buckets, STR(PAYMENTS),
 		    &outcome, clock_wall_ns() / NS_PER_S));
 	world_run(&world, all_got_reports);
 	for (i = 0; i < world.n_reports; i++) {
 		struct value buckets = wire_get(world.reports[i], "buckets");
 
 		assert_int_equal(wire_u64_or(world.reports[i], "epoch", 0),
-		    world.agent.epoch);
+		    world.runtime->epoch);
 		assert_int_equal(wire_u64_or(world.reports[i], "seq", 99),
 		    seqs++);
 		for (k = 0; k < buckets.len; k++)
@@ -503,11 +509,11 @@ a_controller_that_was_away_gets_what_waited(void **state)
 
 	UNUSED(state);
 	begin(&world, 1);
-	url = arena_strdup(world.arena, world.agent.urls[0].report);
+	url = arena_strdup(world.arena, world.runtime->urls[0].report);
 	bus_close(world.fakes[0].pull);
 	world.fakes[0].pull = NULL;
 	world_pause(&world, 300);
-	assert_true(outcomes_add(world.agent.outcomes, STR(PAYMENTS), &outcome,
+	assert_true(buckets_add_outcome(world.buckets, STR(PAYMENTS), &outcome,
 	    clock_wall_ns() / NS_PER_S));
 	world_pause(&world, 3000);
 	assert_int_equal(world.n_reports, 0);
@@ -527,10 +533,10 @@ patience_grows_with_controllers_that_are_there(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(gone); i++) {
-		assert_int_equal(feed_patience(i, false), gone[i]);
-		assert_int_equal(feed_patience(i, true), there[i]);
+		assert_int_equal(subscription_timeout_factor(i, false), gone[i]);
+		assert_int_equal(subscription_timeout_factor(i, true), there[i]);
 	}
-	assert_int_equal(feed_patience(UINT64_MAX, true), 32);
+	assert_int_equal(subscription_timeout_factor(UINT64_MAX, true), 32);
 }
 
 int

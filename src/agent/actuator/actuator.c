@@ -1,0 +1,331 @@
+/* Tracks which targets are assigned to this agent, maintains their leases, and builds
+ * the actuator's part of the reports. */
+#include "agent/actuator/internal.h"
+
+enum {
+	TARGETS_MAX = WIRE_LEASES_MAX,
+	/* A run result is repeated at this interval for controllers that restarted. */
+	RESULT_REPEAT_S = 30,
+};
+
+static struct value
+token_value(const struct managed_target *target, struct arena *arena)
+{
+	return target->leased ? wire_u64(arena, target->token) : VALUE_UNDEF;
+}
+
+struct value
+actuator_collect_results(struct actuator *actuator, struct arena *arena)
+{
+	const struct map *sets = &actuator->targets;
+	struct value *list = arena_array(arena, sets->n, sizeof(*list));
+	int64_t now = clock_mono_ns();
+	struct map_entry *e;
+	size_t i = 0, n = 0;
+
+	while ((e = map_next(sets, &i)) != NULL) {
+		struct managed_target *target = e->data;
+
+		if (!target->assigned || target->last_run.result == NULL ||
+		    (target->last_run.reported_ns != 0 &&
+			now - target->last_run.reported_ns <
+			    RESULT_REPEAT_S * NS_PER_S))
+			continue;
+		target->last_run.reported_ns = now;
+		list[n++] = wire_object(arena, WIRE_FIELDS(hook,
+		    .key = value_string_c(target->key),
+		    .result = value_string_c(target->last_run.result),
+		    .status = value_int(target->last_run.status),
+		    .signal = target->last_run.signal == 0 ? VALUE_UNDEF :
+			value_int(target->last_run.signal),
+		    .failures = value_int(target->failures),
+		    .desired = wire_u64(arena, target->last_run.decision.desired),
+		    .revision = wire_u64(arena, target->last_run.decision.revision),
+		    .time = value_int(target->last_run.time_ns),
+		    .token = token_value(target, arena),
+		    .errors = value_string_c(arena_strdup(arena,
+			target->last_run.errors))));
+	}
+	return value_array(list, n);
+}
+
+static void
+on_observe_timer(void *data)
+{
+	struct actuator *actuator = data;
+	struct map_entry *e;
+	size_t i = 0;
+
+	while ((e = map_next(&actuator->targets, &i)) != NULL)
+		reconciler_observe(e->data);
+}
+
+bool
+actuator_record_replicas(struct actuator *actuator, struct str key,
+    uint64_t replicas, uint64_t ready)
+{
+	struct managed_target *target = map_get(&actuator->targets, key);
+
+	if (target == NULL || !target->assigned)
+		return false;
+	observer_record(target, replicas, ready, false);
+	reconciler_run(target);
+	return true;
+}
+
+struct value
+actuator_observations(const struct actuator *actuator, struct arena *arena)
+{
+	const struct map *sets = &actuator->targets;
+	struct value *list = arena_array(arena, sets->n, sizeof(*list));
+	struct map_entry *e;
+	size_t i = 0, n = 0;
+
+	while ((e = map_next(sets, &i)) != NULL) {
+		const struct managed_target *target = e->data;
+
+		if (!target->assigned || !observer_is_fresh(target))
+			continue;
+		list[n++] = wire_object(arena, WIRE_FIELDS(observed,
+		    .key = value_string_c(target->key),
+		    .replicas = wire_u64(arena, target->observed),
+		    .ready = target_ready_value(target, arena),
+		    .revision = wire_u64(arena, target->applied.revision),
+		    .time = value_int(target->observed_ns),
+		    .token = token_value(target, arena)));
+	}
+	return value_array(list, n);
+}
+
+static struct managed_target *
+set_of(struct actuator *actuator, struct str key)
+{
+	struct managed_target *target = map_get(&actuator->targets, key);
+
+	if (target != NULL)
+		return target;
+	if (actuator->targets.n >= TARGETS_MAX) {
+		if (!actuator->limit_logged)
+			log_error("more than %d targets name this agent: "
+			    STR_FMT " is not set", TARGETS_MAX,
+			    STR_ARG(key));
+		actuator->limit_logged = true;
+		return NULL;
+	}
+	target = reconciler_new_target(actuator, key);
+	IGNORE_RESULT(map_put(&actuator->targets,
+	    str_from(target->key, key.len), target));
+	return target;
+}
+
+/* Does the row name this agent as its actuator, or as the holder? */
+static bool
+is_ours(const struct actuator *actuator, const struct row_target *row)
+{
+	return str_eq_c(value_defined(row->spec.actuator.labels) ?
+		row->lease.agent :
+		row->spec.actuator.agent,
+	    actuator->runtime->config->id);
+}
+
+/* Drops the targets that name us no more; a run ends first, so that none begins
+ * beside it when the target comes back. */
+static void
+drop_unwanted(struct actuator *actuator)
+{
+	struct map_entry *e;
+	size_t i = 0;
+
+	while ((e = map_next(&actuator->targets, &i)) != NULL) {
+		struct managed_target *target = e->data;
+
+		if (target->assigned || target->scaling)
+			continue;
+		IGNORE_RESULT(map_delete(&actuator->targets, e->key));
+		reconciler_close_target(target);
+	}
+}
+
+/* Takes over what the row says of leases. Others may have set the target under
+ * other tokens. */
+static void
+set_lease(struct managed_target *target, const struct row_target *row)
+{
+	struct replica_decision done = {
+		.timeline = state_cache_timeline(target->actuator->cache),
+		.revision = row->done.revision,
+		.desired = row->done.desired,
+	};
+	uint64_t token;
+
+	target->leased = value_defined(row->spec.actuator.labels);
+	token = target->leased ? row->lease.token : row->fence;
+	target->hold_ms = row->lease.hold_ms;
+	if (token != target->token) {
+		target->token = token;
+		target->lease_until_ns = 0;
+		target->dirty = true;
+		target->applied_here = false;
+	}
+	target->applied_by_any = done;
+}
+
+bool
+actuator_can_scale(const struct actuator *actuator)
+{
+	return backend_has_scaler(actuator->runtime->config) ||
+	    backend_has_directory(actuator->runtime->config);
+}
+
+struct value
+actuator_lease_claims(struct actuator *actuator, struct arena *arena)
+{
+	const struct map *sets = &actuator->targets;
+	struct value *list = arena_array(arena, sets->n, sizeof(*list));
+	uint64_t timeline = state_cache_timeline(actuator->cache);
+	struct map_entry *e;
+	size_t i = 0, n = 0, held = 0;
+
+	while ((e = map_next(sets, &i)) != NULL) {
+		const struct managed_target *target = e->data;
+		bool now = target->applied.timeline == timeline;
+
+		if (!target->assigned || !target->leased)
+			continue;
+		held += clock_boot_ns() < target->lease_until_ns;
+		list[n++] = wire_object(arena,
+		    WIRE_FIELDS(claim, .key = value_string_c(target->key),
+			.token = wire_u64(arena, target->token),
+			.revision = wire_u64(arena,
+			    now ? target->applied.revision : 0),
+			.desired = wire_u64(arena, target->applied.desired),
+			.lost = now && !target->applied_here &&
+				reconciler_has_drifted(target) ?
+			    value_bool(true) :
+			    VALUE_UNDEF));
+	}
+	metric_set(actuator->runtime->metrics, METRIC_LEASES, NULL, NULL,
+	    (double)held);
+	return value_array(list, n);
+}
+
+void
+actuator_confirm_leases(struct actuator *actuator, struct value leases,
+    int64_t asked_ns)
+{
+	for (uint32_t i = 0; leases.tag == VALUE_ARRAY && i < leases.len; i++) {
+		struct wire_held held;
+		struct managed_target *target;
+
+		wire_held_read(leases.items[i], &held);
+		target = map_get(&actuator->targets, held.key);
+		if (target == NULL || !target->leased ||
+		    target->token != held.token)
+			continue;
+		target->lease_until_ns = MAX(target->lease_until_ns,
+		    asked_ns + WIRE_LEASE_GIVE_UP_MS * NS_PER_MS);
+		reconciler_run(target);
+	}
+}
+
+/* Of `target set`, which may ask for the number that stands. */
+static uint64_t
+asked_revision(const struct row_target *row)
+{
+	return row->hold.kind == ROW_AT_SIZE ? row->changed.revision : 0;
+}
+
+static bool
+is_unsaid(const struct row_target *row)
+{
+	/* 0 may be said, too. */
+	return !row->decided.known && !row->hold.known &&
+	    row->spec.replicas == UINT64_MAX;
+}
+
+void
+actuator_refresh(struct actuator *actuator)
+{
+	struct map_entry *e;
+	const struct row_target *row;
+	struct str key;
+	size_t i;
+
+	for (i = 0; (e = map_next(&actuator->targets, &i)) != NULL;)
+		((struct managed_target *)e->data)->assigned = false;
+	for (i = 0; state_cache_next_target(actuator->cache, &i, &key, &row);) {
+		struct managed_target *target = is_ours(actuator, row) ?
+		    set_of(actuator, key) : NULL;
+
+		if (target == NULL)
+			continue;
+		target->assigned = true;
+		target->enforce = row->spec.mode != ROW_OBSERVE;
+		target->size_unset = is_unsaid(row);
+		target->override_revision = asked_revision(row);
+		if (actuator->kube != NULL && target->enforce &&
+		    !target->access_checked) {
+			target->access_checked = true;
+			kube_client_check_access(actuator->kube, target->key);
+		}
+		if (target->size_unset && !target->observer_ran)
+			net_timer_start(actuator->observe_timer, 0,
+			    actuator->runtime->config->observe_ms);
+		target->latest = (struct replica_decision){
+			.timeline = state_cache_timeline(actuator->cache),
+			.revision = row->revision,
+			.desired = row->desired,
+		};
+		set_lease(target, row);
+		reconciler_run(target);
+	}
+	drop_unwanted(actuator);
+}
+
+enum err
+actuator_open(const struct agent_runtime *runtime,
+    const struct agent_state *state, struct actuator **ret, struct diag *diag)
+{
+	const struct agent_config *config = runtime->config;
+	const struct kube_client_config kube_config = {
+		.url = config->kubernetes_url,
+		.token_file = config->kubernetes_token,
+		.ca_file = config->kubernetes_ca,
+	};
+	struct kube_client *kube = NULL;
+	struct actuator *actuator;
+	enum err e = !config->kubernetes ? OK :
+	    kube_client_open(runtime->loop, &kube_config, &kube, diag);
+
+	if (e != OK)
+		return e;
+	actuator = mem_zalloc(sizeof(*actuator));
+	actuator->runtime = runtime;
+	actuator->cache = agent_state_cache(state);
+	actuator->bundles = agent_state_bundles(state);
+	actuator->connectivity = agent_state_connectivity(state);
+	actuator->kube = kube;
+	actuator->observe_timer =
+	    net_timer_new(runtime->loop, on_observe_timer, actuator);
+	net_timer_start(actuator->observe_timer, 0, config->observe_ms);
+	actuator_refresh(actuator);
+	*ret = actuator;
+	return OK;
+}
+
+void
+actuator_close(struct actuator *actuator)
+{
+	struct map_entry *e;
+	size_t i = 0;
+
+	if (actuator == NULL)
+		return;
+	net_timer_free(actuator->observe_timer);
+	while ((e = map_next(&actuator->targets, &i)) != NULL)
+		reconciler_close_target(e->data);
+	map_fini(&actuator->targets);
+	/* Canceling the Kubernetes requests frees the targets that wait for them. */
+	kube_client_close(actuator->kube);
+	mem_free(actuator);
+}

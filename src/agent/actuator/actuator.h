@@ -1,0 +1,77 @@
+/* The actuator applies scaling decisions to the targets assigned to this agent, and
+ * observes their replica counts.
+ *
+ * It scales a target by running scale-command (the hook), by writing a file, or
+ * through the Kubernetes API. At most one scale run and one observation per target are
+ * in progress at a time. Call all functions on the event loop thread.
+ *
+ * Invariants:
+ *  1. A decision never runs after a newer one, ordered by (timeline, revision).
+ *  2. An applied decision is not applied again, even after a restart. The journal
+ *     holds the last one, and whether another run has started since.
+ *  3. A decision for the replica count that was applied last needs no run, unless
+ *     another run has started in between.
+ *  4. A failed run is retried with exponential backoff. A newer decision does not
+ *     wait for the backoff.
+ *  5. For a target that selects its actuator by labels, no run starts without the
+ *     lease: the cached row names this agent, and the leader confirmed the fencing
+ *     token for a request sent less than WIRE_LEASE_GIVE_UP_MS ago, including time
+ *     in suspend. The child process checks the deadline again just before exec,
+ *     because the agent may have stalled. Under a new token the journal proves
+ *     nothing, and the row records what other holders applied. The lease on the agent
+ *     ID protects targets that name the agent in the same way.
+ *  6. A desired count is never reported as observed, and an old observation is never
+ *     reported as new.
+ *  7. A new target without an explicit size is not scaled in. The first decision
+ *     adopts the replicas that are running.
+ *  8. If the target drifts (drift.h), the agent that applied the decision applies it
+ *     again under the same token. Another lease holder first requests a new revision. */
+#pragma once
+
+#include "agent/state/agent_state.h"
+
+enum { ACTUATOR_REPLICAS_MAX = 100000 }; /* Largest plausible observed count. */
+
+/* The number of ready replicas was not reported. */
+#define ACTUATOR_READY_UNKNOWN UINT64_MAX
+
+struct actuator;
+
+/* Creates the actuator and starts reconciling the targets in the saved state. Borrows
+ * `runtime` and `state`. Returns ERR_INVAL for an invalid Kubernetes configuration. */
+MUST_CHECK enum err actuator_open(const struct agent_runtime *runtime,
+    const struct agent_state *state, struct actuator **ret, struct diag *diag);
+
+/* Frees the actuator and kills its observers. A running scale command is left to
+ * finish; if the process exits first, the next start repeats it. Accepts NULL. */
+void actuator_close(struct actuator *actuator);
+
+/* Reconciles all assigned targets. Call after each change of the state cache. */
+void actuator_refresh(struct actuator *actuator);
+
+/* Returns true if the configuration provides a way to scale targets. */
+bool actuator_can_scale(const struct actuator *actuator);
+
+/* Records a replica count that an application or collector reported. Returns false if
+ * the target is not assigned to this agent. */
+bool actuator_record_replicas(struct actuator *actuator, struct str key,
+    uint64_t replicas, uint64_t ready);
+
+/* Returns the fresh observations for a report. Borrows from `arena` and `actuator`. */
+struct value actuator_observations(const struct actuator *actuator,
+    struct arena *arena);
+
+/* Returns the run results that are due for a report, and marks them as reported.
+ * Borrows from `arena` and `actuator`. */
+struct value actuator_collect_results(struct actuator *actuator,
+    struct arena *arena);
+
+/* Returns a claim for each lease that the state cache assigns to this agent, with the
+ * last applied revision (0 if none in this timeline). Borrows from `arena` and
+ * `actuator`. */
+struct value actuator_lease_claims(struct actuator *actuator, struct arena *arena);
+
+/* Extends the leases that the leader confirmed for a request sent at `requested_ns`
+ * (clock_boot_ns), and starts the runs that waited for them. */
+void actuator_confirm_leases(struct actuator *actuator, struct value leases,
+    int64_t requested_ns);

@@ -1,0 +1,150 @@
+/* Dispatches a scale run or an observation to the configured back end: an external
+ * command, the Kubernetes API, or a JSON file in scale-directory. */
+#include "agent/actuator/internal.h"
+
+enum { REASON_MAX = 1000 }; /* Bytes of the decision's reason passed to a command. */
+
+bool
+backend_has_scaler(const struct agent_config *config)
+{
+	return config->kubernetes || config->on_scale.n != 0;
+}
+
+bool
+backend_has_observer(const struct agent_config *config)
+{
+	return config->kubernetes || config->observe.n != 0;
+}
+
+bool
+backend_has_directory(const struct agent_config *config)
+{
+	return config->scale_directory != NULL && config->scale_directory[0] != '\0';
+}
+
+struct value
+target_ready_value(const struct managed_target *target, struct arena *arena)
+{
+	return target->has_observed && target->ready != ACTUATOR_READY_UNKNOWN ?
+	    wire_u64(arena, target->ready) : VALUE_UNDEF;
+}
+
+static void
+hook_input(const struct managed_target *target, struct buf *out)
+{
+	struct actuator *actuator = target->actuator;
+	struct arena *arena = arena_new();
+	const struct row_target *row = state_cache_target(actuator->cache,
+	    str_from_c(target->key));
+	struct str reason = str_from(row->reason.p,
+	    MIN(row->reason.len, (size_t)REASON_MAX));
+	char time[RFC3339_MAX];
+
+	reason.len = utf8_invalid_at(reason); /* a rune may be cut */
+
+	clock_format_rfc3339(clock_wall_ns(), time);
+	value_to_json(wire_object(arena, WIRE_FIELDS(scale,
+	    .target = value_string_c(target->key),
+	    .desired = wire_u64(arena, target->latest.desired),
+	    .previous = target->applied.revision != 0 ?
+		wire_u64(arena, target->applied.desired) : VALUE_UNDEF,
+	    .observed = target->has_observed ?
+		wire_u64(arena, target->observed) : VALUE_UNDEF,
+	    .ready = target_ready_value(target, arena),
+	    .revision = wire_u64(arena, target->latest.revision),
+	    .timeline = wire_u64(arena, target->latest.timeline),
+	    .token = wire_u64(arena, target->token),
+	    .reason = row_text(reason),
+	    .time = value_string_c(time))), JSON_COMPACT, out);
+	buf_add_byte(out, '\n');
+	arena_free(arena);
+}
+
+/* DIRECTORY/REGION/NAMESPACE/KIND/NAME.json; false for a key that would leave
+ * the directory. */
+static bool
+file_path(const struct managed_target *target, struct buf *path)
+{
+	const char *directory = target->actuator->runtime->config->scale_directory;
+
+	buf_printf(path, "%s/%s.json", directory, target->key);
+	return strstr(buf_cstr(path) + strlen(directory), "/.") == NULL;
+}
+
+enum err
+backend_write_file(struct managed_target *target, struct diag *diag)
+{
+	struct buf path = { 0 }, text = { 0 };
+	char *slash;
+	enum err e = OK;
+
+	hook_input(target, &text);
+	if (file_path(target, &path)) {
+		slash = strrchr(buf_cstr(&path), '/');
+		*slash = '\0';
+		e = file_make_dirs(path.data, diag);
+		*slash = '/';
+	} else {
+		e = err_set(diag, ERR_INVAL, "its key is no name for a file");
+	}
+	if (e == OK)
+		e = file_write_atomic(path.data, text.data, text.len, diag);
+	buf_fini(&path);
+	buf_fini(&text);
+	return e;
+}
+
+/* How long the hook may take: as the target says, and while the lease holds, on
+ * which the leader counts. */
+static uint64_t
+hook_limit_ms(const struct managed_target *target)
+{
+	uint64_t ms = target->actuator->runtime->config->hook_ms;
+	uint64_t said_ms = state_cache_target(target->actuator->cache,
+	    str_from_c(target->key))
+			       ->spec.hook_ms;
+
+	if (said_ms != 0)
+		ms = MIN(ms, said_ms);
+	return target->leased ? MIN(ms, target->hold_ms - MIN(target->hold_ms,
+	    (uint64_t)WIRE_LEASE_GIVE_UP_MS)) : ms;
+}
+
+enum err
+backend_start(struct managed_target *target, bool sets, int64_t until_ns,
+    hook_fn *fn, struct hook **ret, struct diag *diag)
+{
+	const struct agent_config *said = target->actuator->runtime->config;
+	struct kube_client *kube = target->actuator->kube;
+	unsigned ms = (unsigned)(sets ? hook_limit_ms(target) : said->hook_ms);
+	struct hook_config config = {
+		.argv = (char *const *)(uintptr_t)(sets ? said->on_scale.items :
+		    said->observe.items),
+		.timeout_ms = ms,
+		.until_ns = until_ns,
+		.mute = sets,
+		.fn = fn,
+		.owner = target,
+	};
+	struct buf input = { 0 };
+	enum err e;
+
+	if (kube != NULL) {
+		struct kube_run run = {
+			.job = sets ? WORKLOAD_SET : WORKLOAD_OBSERVE,
+			.key = target->key,
+			.desired = target->latest.desired,
+			.until_ns = until_ns,
+			.timeout_ms = ms,
+			.fn = fn,
+			.owner = target,
+		};
+
+		return kube_client_start(kube, &run, diag);
+	}
+	hook_input(target, &input);
+	config.input = buf_str(&input);
+	e = hook_run(target->actuator->runtime->loop, &config, ret, diag);
+	buf_fini(&input);
+	return e;
+}

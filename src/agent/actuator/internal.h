@@ -1,0 +1,154 @@
+/* Per-target state shared by the files of the actuator component. */
+#pragma once
+
+#include "agent/actuator/actuator.h"
+#include "agent/actuator/drift.h"
+#include "agent/actuator/kubernetes_client.h"
+
+enum { STDERR_LOG_MAX = 3500 }; /* Bytes of a command's standard error to log. */
+
+struct replica_decision {
+	uint64_t timeline, revision, desired;
+};
+
+/* A target assigned to this agent. It outlives the actuator while a command runs. */
+struct managed_target {
+	struct actuator *actuator; /* Invalid once `closing` is set. */
+	char *key;
+	char *journal_path; /* NULL without a data directory. */
+	bool closing; /* Freed when its last command has ended. */
+
+	/* Copied from the target's row. */
+	bool assigned; /* The row names this agent. */
+	bool enforce; /* The target is not in observe mode. */
+	bool size_unset; /* No spec, override or decision has set its size. */
+	uint64_t override_revision; /* Revision of the last `target set`, or 0. */
+	struct replica_decision latest; /* The decision to apply. */
+	struct replica_decision applied_by_any; /* Last applied by any lease holder. */
+
+	bool leased; /* The target selects its actuator by labels. */
+	int64_t lease_until_ns; /* No run starts after this time (clock_boot_ns). */
+	uint64_t hold_ms; /* Duration of the lease. */
+	/* Fencing token for `applied` and `dirty`: the lease's token, or the row's
+	 * fence if the target names its actuator. */
+	uint64_t token;
+
+	struct replica_decision applied; /* Its revision is 0 if there is none. */
+	bool applied_here; /* This agent applied it, under `token`. */
+	bool dirty; /* The size may have been changed since `applied`. */
+	struct drift drift;
+
+	bool scaling; /* A scale run is in progress. */
+	struct replica_decision running; /* The decision of the newest run. */
+	uint64_t running_token; /* The token under which that run started. */
+	unsigned failures; /* Consecutive failed runs. */
+	bool backing_off; /* The retry timer is pending. */
+	struct net_timer *retry;
+	bool access_checked; /* A Kubernetes dry run has been requested. */
+
+	/* Result of the last scale run, for the controllers. */
+	struct {
+		const char *result; /* NULL if no run has ended. */
+		int status, signal;
+		struct replica_decision decision;
+		int64_t time_ns;
+		int64_t reported_ns; /* Monotonic; 0 if not reported yet. */
+		char *errors;
+	} last_run;
+
+	bool observing; /* An observation is in progress. */
+	bool overlapped; /* That observation overlaps a scale run. */
+	struct hook *observer; /* The running observe-command, or NULL. */
+	bool observer_ran; /* An observation has ended, with any result. */
+	int64_t failure_logged_ns; /* Monotonic; 0 while observations succeed. */
+	bool has_observed;
+	uint64_t observed, ready; /* `ready` may be ACTUATOR_READY_UNKNOWN. */
+	int64_t observed_ns, observed_mono_ns;
+};
+
+struct actuator {
+	const struct agent_runtime *runtime;
+	const struct state_cache *cache;
+	const struct bundle_cache *bundles;
+	const struct connectivity *connectivity;
+
+	struct map targets; /* Key to struct managed_target. */
+	struct kube_client *kube; /* NULL if commands scale and observe. */
+	struct net_timer *observe_timer;
+	bool limit_logged;
+};
+
+/* -- journal.c ------------------------------------------------------------ */
+
+/* Sets the target's journal path and restores its last applied decision. A missing or
+ * unreadable file is ignored, so the decision is applied once more. */
+void journal_load(struct managed_target *target, const char *directory);
+
+/* Writes the target's journal file atomically. A failure is only logged. */
+void journal_save(const struct managed_target *target);
+
+/* -- backend.c ------------------------------------------------------------ */
+
+/* Returns true if scale-command or Kubernetes is configured. */
+bool backend_has_scaler(const struct agent_config *config);
+
+/* Returns true if observe-command or Kubernetes is configured. */
+bool backend_has_observer(const struct agent_config *config);
+
+/* Returns true if scale-directory is configured. */
+bool backend_has_directory(const struct agent_config *config);
+
+/* Starts a scale run if `scale` is true, and an observation otherwise. Nothing is
+ * changed after `until_ns` (clock_boot_ns; 0 for no deadline). `on_done` receives the
+ * target as its owner, and is not called after an error. Kubernetes leaves `*ret`
+ * unchanged. */
+MUST_CHECK enum err backend_start(struct managed_target *target, bool scale,
+    int64_t until_ns, hook_fn *on_done, struct hook **ret, struct diag *diag);
+
+/* Writes the latest decision below scale-directory. Returns ERR_INVAL if the key would
+ * escape that directory. */
+MUST_CHECK enum err backend_write_file(struct managed_target *target,
+    struct diag *diag);
+
+/* Returns the observed number of ready replicas, or undefined if it is unknown. */
+struct value target_ready_value(const struct managed_target *target,
+    struct arena *arena);
+
+/* -- observer.c ----------------------------------------------------------- */
+
+/* Starts an observation, unless one is in progress or no observer is configured.
+ * `on_done` must pass its result to observer_handle_result(). */
+void observer_start(struct managed_target *target, hook_fn *on_done);
+
+/* Records the count that an observation returned, or logs why it failed. */
+void observer_handle_result(struct managed_target *target,
+    const struct hook_result *result);
+
+/* Records a replica count. Drift detection ignores a count that `overlapped` a scale
+ * run, because it does not show the effect of that run. */
+void observer_record(struct managed_target *target, uint64_t replicas,
+    uint64_t ready, bool overlapped);
+
+/* Returns true if the last observation is at most about two intervals old. */
+bool observer_is_fresh(const struct managed_target *target);
+
+/* Returns the target's progress_s setting, from the bundle and its spec. */
+int64_t target_progress_s(const struct managed_target *target);
+
+/* -- reconciler.c --------------------------------------------------------- */
+
+/* Creates a target and loads its journal. Copies `key`. */
+struct managed_target *reconciler_new_target(struct actuator *actuator,
+    struct str key);
+
+/* Kills the target's observer, and frees the target once no command is running. */
+void reconciler_close_target(struct managed_target *target);
+
+/* Starts a scale run if one is needed and allowed. */
+void reconciler_run(struct managed_target *target);
+
+/* Starts an observation, and reconciles the target when it ends. */
+void reconciler_observe(struct managed_target *target);
+
+/* Returns true if the latest decision was applied and the target has drifted since. */
+bool reconciler_has_drifted(const struct managed_target *target);

@@ -1,0 +1,113 @@
+/* Observation of replica counts: runs observe-command or reads the Kubernetes status,
+ * and feeds the counts to drift detection. */
+#include "agent/actuator/internal.h"
+
+enum {
+	/* An observation is fresh for this many intervals, plus the slack. */
+	OBSERVED_INTERVALS = 2,
+	OBSERVED_SLACK_MS = 2000,
+	FAILURE_LOG_INTERVAL_S = 60,
+};
+
+bool
+observer_is_fresh(const struct managed_target *target)
+{
+	int64_t ms = OBSERVED_SLACK_MS +
+	    OBSERVED_INTERVALS *
+		(int64_t)target->actuator->runtime->config->observe_ms;
+
+	return target->has_observed &&
+	    clock_mono_ns() - target->observed_mono_ns < ms * NS_PER_MS;
+}
+
+int64_t
+target_progress_s(const struct managed_target *target)
+{
+	const struct compiled_bundle *policy =
+	    bundle_cache_current(target->actuator->bundles);
+	const struct row_target *row = state_cache_target(target->actuator->cache,
+	    str_from_c(target->key));
+	struct scale_settings settings;
+
+	pipeline_scale_settings(policy == NULL ? NULL : policy->policy,
+	    str_from_c(target->key), row->spec.raw, &settings);
+	return settings.progress_s;
+}
+
+void
+observer_record(struct managed_target *target, uint64_t replicas,
+    uint64_t ready, bool overlapped)
+{
+	if (target->failure_logged_ns != 0)
+		log_info("%s: it is observed again", target->key);
+	target->failure_logged_ns = 0;
+	target->has_observed = true;
+	target->observed = replicas;
+	target->ready = ready == ACTUATOR_READY_UNKNOWN ? ready :
+							  MIN(ready, replicas);
+	target->observed_ns = clock_wall_ns();
+	target->observed_mono_ns = clock_mono_ns();
+	if (!overlapped && !target->scaling && target->applied.revision != 0 &&
+	    drift_observe(&target->drift, replicas, target->applied.desired,
+	    target_progress_s(target), target->observed_mono_ns))
+		journal_save(target);
+}
+
+/* It is tried every few seconds for each target, and what is in its way may stay there
+ * for hours: that is told when it begins, and then each minute. */
+static enum log_level
+failure_log_level(struct managed_target *target)
+{
+	int64_t now_ns = clock_mono_ns();
+
+	if (target->failure_logged_ns != 0 &&
+	    now_ns - target->failure_logged_ns < FAILURE_LOG_INTERVAL_S * NS_PER_S)
+		return LOG_DEBUG;
+	target->failure_logged_ns = now_ns;
+	return LOG_WARN;
+}
+
+void
+observer_handle_result(struct managed_target *target,
+    const struct hook_result *result)
+{
+	struct arena *arena = arena_new();
+	struct wire_counted counts;
+	char text[HOOK_TEXT_MAX];
+	struct diag diag = { 0 };
+
+	/* Kubernetes returns the count as soon as it is reachable, so keep waiting. */
+	target->observer_ran |= result->e == OK || target->actuator->kube == NULL;
+	if (result->e != OK)
+		log_line(failure_log_level(target),
+		    "cannot observe replicas: target=%s error=%s output=" STR_FMT,
+		    target->key, hook_result_text(result, text),
+		    (int)MIN(result->errors.len, (size_t)STDERR_LOG_MAX),
+		    result->errors.p);
+	else if (hook_parse_counts(arena, result->output, &counts, &diag) != OK)
+		log_line(failure_log_level(target),
+		    "observe-command must print {\"replicas\":N} or "
+		    "{\"replicas\":N,\"ready\":M}: target=%s error=%s",
+		    target->key, diag.text);
+	else
+		observer_record(target, counts.replicas, counts.ready,
+		    target->overlapped);
+	arena_free(arena);
+}
+
+void
+observer_start(struct managed_target *target, hook_fn *on_done)
+{
+	struct diag diag = { 0 };
+
+	if (!backend_has_observer(target->actuator->runtime->config) ||
+	    !target->assigned || target->observing)
+		return;
+	target->overlapped = target->scaling;
+	target->observing = backend_start(target, false, 0, on_done,
+	    &target->observer, &diag) == OK;
+	if (!target->observing)
+		log_line(failure_log_level(target),
+		    "cannot start the observer: target=%s error=%s", target->key,
+		    diag.text);
+}

@@ -1,0 +1,55 @@
+/* Construction and periodic work of the circuit breaker component. */
+#include "agent/breaker/internal.h"
+
+enum err
+breakers_open(const struct agent_runtime *runtime, struct agent_state *state,
+    struct breakers **ret, struct diag *diag)
+{
+	struct breakers *breakers = mem_zalloc(sizeof(*breakers));
+	enum err e;
+
+	breakers->runtime = runtime;
+	breakers->state = state;
+	breakers->cache = agent_state_cache(state);
+	breakers->bundles = agent_state_bundles(state);
+	breakers->connectivity = agent_state_connectivity(state);
+	breakers->buckets = agent_state_buckets(state);
+	local_breaker_init(breakers);
+	e = shm_publisher_open(breakers, diag);
+	if (e == OK)
+		*ret = breakers;
+	else
+		breakers_close(breakers);
+	return e;
+}
+
+void
+breakers_close(struct breakers *breakers)
+{
+	if (breakers == NULL)
+		return;
+	shm_publisher_close(breakers);
+	admission_fini(breakers);
+	inflight_fini(breakers);
+	local_breaker_fini(breakers);
+	mem_free(breakers);
+}
+
+void
+breakers_poll(struct breakers *breakers)
+{
+	admission_poll(breakers);
+	shm_publisher_refresh(breakers);
+}
+
+void
+breakers_flush(struct breakers *breakers)
+{
+	int64_t last_s;
+
+	shm_publisher_drain(breakers);
+	/* The next report covers the second that has just ended. */
+	last_s = clock_wall_ns() / NS_PER_S - 1;
+	admission_report_probes(breakers, last_s);
+	inflight_poll(breakers, clock_mono_ns(), last_s);
+}

@@ -1,0 +1,153 @@
+/* Circuit breaker enforcement in the agent: decides whether a call may proceed and
+ * accounts for its outcome.
+ *
+ * The controllers compute each circuit's state. This component applies that state to
+ * single calls (admission.c), detects calls that hang (inflight.c), runs a local
+ * breaker where no controller decides (local_breaker.c), and serves libregent through
+ * shared memory (shm_publisher.c).
+ *
+ * A generation numbers a circuit's states, so that an outcome can be matched with the
+ * state that admitted the call. A permit allows one probe of a half-open circuit.
+ *
+ * Call all functions on the event loop thread. `key` is a circuit's full key. `now_ns`
+ * is wall-clock time, except in the inflight functions, where it is monotonic. */
+#pragma once
+
+#include "agent/state/agent_state.h"
+#include "api/shm/shm.h"
+
+struct breakers;
+
+/* Creates the component and its shared-memory files, and publishes the saved state
+ * there. Borrows `runtime` and `state`. Fails if an explicitly configured shm-dir or
+ * user cannot be set up. */
+MUST_CHECK enum err breakers_open(const struct agent_runtime *runtime,
+    struct agent_state *state, struct breakers **ret, struct diag *diag);
+
+/* Cancels running policy evaluations and frees the component. Accepts NULL. */
+void breakers_close(struct breakers *breakers);
+
+/* Drops unused permit pools and refreshes shared memory. Call once per second. */
+void breakers_poll(struct breakers *breakers);
+
+/* Adds shared-memory outcomes, probe results and hung calls to the metric buckets.
+ * Call before each report. */
+void breakers_flush(struct breakers *breakers);
+
+/* -- Admission control ---------------------------------------------------- */
+
+struct admission_result {
+	struct str key;
+	enum row_state state;
+	bool allow;
+	bool limited; /* Only a share of the calls, or only probes, may pass. */
+	uint64_t share; /* Admitted fraction of CIRCUIT_ALL; 0 means probes only. */
+	const char *reason; /* "" if the result needs no explanation. */
+	uint64_t generation;
+	int64_t retry_after_ms; /* 0 if unknown. */
+	/* The policy's settings for callers, or undefined. Like `key`, they are
+	 * valid until the state cache changes. */
+	struct value settings;
+	bool counted; /* The call is accounted for elsewhere, or is not made. */
+};
+
+/* Decides whether one call may proceed, and acquires a permit if it needs one. `name`
+ * is a key or a unique key suffix. If a share of the calls passes, all calls with the
+ * same nonempty `caller` get the same result. Returns false for an unknown circuit. */
+bool admission_check(struct breakers *breakers, struct str name,
+    struct str caller, int64_t now_ns, struct admission_result *ret);
+
+/* Returns a circuit's status without side effects. A call that needs a permit is
+ * shown as denied. */
+struct admission_result admission_peek(const struct breakers *breakers,
+    struct str key, const struct row_circuit *row, int64_t now_ns);
+
+/* Accounts for a result that was sent to a caller: counts the check, and tracks an
+ * admitted call as in flight or a denied one as rejected. `arena` is scratch space. */
+void admission_record(struct breakers *breakers, struct arena *arena,
+    const struct admission_result *result);
+
+/* Records `count` outcomes of `generation` and returns how many of the controllers'
+ * permits they settle. Sets `*ret_stale` if the generation is no longer current. */
+uint32_t admission_settle(struct breakers *breakers, struct str key,
+    uint64_t generation, uint32_t count, bool failed, int64_t now_ns,
+    bool *ret_stale);
+
+/* Settles outcomes that carry no generation. They count as probes if a permit was
+ * outstanding at `began_ns`, or if no caller checks the circuit; only then is
+ * `*ret_generation` set. Returns the number of permits settled. */
+uint32_t admission_settle_inferred(struct breakers *breakers, struct str key,
+    uint32_t count, bool failed, int64_t began_ns, int64_t now_ns,
+    uint64_t *ret_generation);
+
+/* Settles a collector's counts of ended and failed calls, which may arrive separately.
+ * Returns the generation that admitted the calls, or 0 if it is unknown. */
+uint64_t admission_settle_counts(struct breakers *breakers, struct str key,
+    uint64_t ended, uint64_t failed, int64_t now_ns);
+
+/* Releases up to `n` permits whose calls were not made, and returns their number. */
+uint32_t admission_release(struct breakers *breakers, struct str key,
+    uint64_t generation, uint32_t n, int64_t now_ns);
+
+/* Returns this agent's number of permits for the circuit's current generation. */
+uint32_t admission_permits(const struct breakers *breakers, struct str key,
+    const struct row_circuit *row);
+
+/* Marks the state as synced. The first call also voids the permits of circuits that
+ * are already half-open, because an earlier process may have used them. */
+void admission_on_synced(struct breakers *breakers);
+
+/* -- In-flight calls ------------------------------------------------------ */
+
+/* Ends `n` calls that were admitted through the API, matching them by `duration_ns`
+ * (negative if unknown). If `*generation` is 0, any generation matches and the match
+ * is stored. Returns how many of the calls were already counted as hung. */
+uint32_t inflight_end_by_duration(struct breakers *breakers, struct str key,
+    uint64_t *generation, uint32_t n, bool succeeded, int64_t duration_ns,
+    int64_t now_ns);
+
+/* Returns the circuit's slow_ms setting in nanoseconds, or INT64_MAX if it is unset. */
+int64_t inflight_slow_ns(const struct breakers *breakers, struct str key);
+
+/* -- Local breakers ------------------------------------------------------- */
+
+/* The state of a local breaker. If it is closed, all other fields are zero. */
+struct local_breaker_state {
+	enum row_state state;
+	int64_t until_ns; /* End of the open time, or the probe deadline. */
+	uint64_t generation; /* Generation of the probes. */
+	uint32_t permits;
+	int64_t probe_ns; /* Lifetime of a permit. */
+	bool by_policy; /* The policy opened it, not the fallback thresholds. */
+	int64_t since_ns; /* Time of the last transition. */
+	uint64_t opens;
+	/* The {metrics, window, time} that opened it; valid until the next tick. */
+	struct value frozen;
+};
+
+/* Returns the local breaker's state. An instance uses the breaker of its service. */
+struct local_breaker_state local_breaker_get(const struct breakers *breakers,
+    struct str key);
+
+/* Adds flushed metric buckets to the windows of the local breakers. */
+void local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
+    int64_t now_ns);
+
+/* Advances all local breakers and starts their policy evaluations. Call once per
+ * second, after local_breaker_add_buckets(). */
+void local_breaker_tick(struct breakers *breakers, int64_t now_ns);
+
+/* Returns a local breaker's state and the origin of its last verdict, allocated in
+ * `arena`, or undefined if this agent does not decide the circuit. */
+struct value local_breaker_status(const struct breakers *breakers,
+    struct arena *arena, struct str key);
+
+/* Returns up to 32 local breakers that are not closed, for the next report. Returns
+ * undefined if there are none and the previous call found none either. */
+struct value local_breaker_report(struct breakers *breakers, struct arena *arena);
+
+/* -- Shared memory -------------------------------------------------------- */
+
+/* Publishes all circuits and recreates damaged files. Call after each change of the
+ * state cache. Does nothing if shared memory is disabled. */
+void shm_publisher_refresh(struct breakers *breakers);

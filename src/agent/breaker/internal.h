@@ -1,0 +1,165 @@
+/* Declarations shared by the files of the breaker component. The conventions in
+ * breakers.h apply. */
+#pragma once
+
+#include "agent/breaker/breakers.h"
+
+enum inflight_source {
+	INFLIGHT_SHM, /* libregent reports the start of each call. */
+	INFLIGHT_API, /* The agent admitted a call, which may never be made. */
+	INFLIGHT_SOURCE__COUNT
+};
+
+struct breakers {
+	const struct agent_runtime *runtime;
+	struct agent_state *state;
+	struct state_cache *cache;
+	const struct bundle_cache *bundles;
+	const struct connectivity *connectivity;
+	struct buckets *buckets;
+
+	struct map permit_pools; /* Circuit key to struct permit_pool. */
+	/* Circuit key to struct call_tracker. */
+	struct map trackers[INFLIGHT_SOURCE__COUNT];
+
+	struct map local_breakers; /* Circuit key to struct local_breaker. */
+	struct fleet *local_windows; /* Metric windows of this agent's own calls. */
+	struct local_policy *local_policy;
+	uint64_t local_report_seq, last_query_id;
+	bool local_reported; /* The last report listed a local breaker. */
+
+	struct shm_publisher *shm; /* NULL if shared memory is disabled. */
+	/* Reclaims a permit that is reserved for a ring but unused, and returns false
+	 * if there is none. NULL if shared memory is disabled. */
+	bool (*reclaim_permit)(struct breakers *breakers, struct str key);
+};
+
+/* -- mode.c --------------------------------------------------------------- */
+
+/* Returns true if the circuit is in shadow mode, where it denies no calls. */
+bool mode_is_shadow(const struct row_circuit *row);
+
+/* Returns when the cached state expires if no controller updates it, or INT64_MAX if
+ * it never does. */
+int64_t mode_expiry_ns(const struct breakers *breakers,
+    const struct row_circuit *row);
+
+/* Returns true if the agent is disconnected and the cached state has expired. */
+bool mode_is_expired(const struct breakers *breakers,
+    const struct row_circuit *row, int64_t now_ns);
+
+/* Returns the circuit's mode, ignoring an override that expired while disconnected. */
+enum breaker_mode mode_effective(const struct breakers *breakers,
+    const struct row_circuit *row, int64_t now_ns);
+
+/* -- inflight.c ----------------------------------------------------------- */
+
+/* Tracks `n` calls that were admitted in `tick`, as defined in api/shm/shm.h. */
+void inflight_begin(struct breakers *breakers, struct str key,
+    enum inflight_source source, uint64_t generation, unsigned tick, uint32_t n);
+
+/* Records that the calls of `generation` admitted through the API are probes. */
+void inflight_mark_probing(struct breakers *breakers, struct str key,
+    uint64_t generation);
+
+/* Ends `n` shared-memory calls that began in `tick`. Returns how many of them were
+ * already counted as hung. */
+uint32_t inflight_end(struct breakers *breakers, struct str key,
+    uint64_t generation, unsigned tick, uint32_t n, bool succeeded,
+    int64_t now_ns);
+
+/* Returns true if the circuit's API callers report outcomes for most of their checks,
+ * and false if they only poll its state. */
+bool inflight_callers_report(const struct breakers *breakers, struct str key);
+
+/* Returns the longest duration that API callers reported in the last five to ten
+ * minutes, or 0 if they reported none. */
+int64_t inflight_max_duration_ns(const struct breakers *breakers, struct str key);
+
+/* Counts hung calls as slow in the bucket of `now_s`. Call once per second. */
+void inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s);
+
+/* Frees all call trackers. */
+void inflight_fini(struct breakers *breakers);
+
+/* -- local_policy.c ------------------------------------------------------- */
+
+/* Receives the policy's verdict for query `query_id` of the tick at `now_ns`. */
+typedef void local_verdict_fn(struct breakers *breakers, struct str key,
+    uint64_t query_id, const struct pipeline_own *query, int64_t now_ns);
+
+/* Starts the worker thread and registers the receiver of its verdicts. */
+void local_policy_init(struct breakers *breakers, local_verdict_fn *on_verdict);
+
+/* Cancels the running batch, delivers its verdicts, and stops the worker. */
+void local_policy_fini(struct breakers *breakers);
+
+/* Starts a batch of queries. If the previous batch is still running, cancels it and
+ * returns false. */
+bool local_policy_begin(struct breakers *breakers, int64_t now_ns);
+
+/* Fills `query` with the circuit's input document and call counts. The caller has set
+ * its zone and breaker fields. The data lives as long as the batch. */
+void local_policy_prepare(struct breakers *breakers, struct str key,
+    struct value spec, const struct breaker_settings *settings,
+    struct pipeline_own *query);
+
+/* Returns true if the batch's policy has circuit rules. Otherwise `*ret_reason` is a
+ * static explanation. */
+bool local_policy_is_available(const struct breakers *breakers,
+    const char **ret_reason);
+
+/* Adds a prepared query to the batch. */
+void local_policy_enqueue(struct breakers *breakers,
+    const struct pipeline_own *query, uint64_t query_id);
+
+/* Submits the batch to the worker, or frees it if it is empty. */
+void local_policy_submit(struct breakers *breakers);
+
+/* -- local_breaker.c ------------------------------------------------------ */
+
+/* Creates the metric windows and the policy worker. */
+void local_breaker_init(struct breakers *breakers);
+
+/* Frees all local breakers and stops the policy worker. */
+void local_breaker_fini(struct breakers *breakers);
+
+/* Counts probe results if the breaker is still half-open in `generation`. */
+void local_breaker_add_probes(struct breakers *breakers, struct str key,
+    uint64_t generation, uint64_t ok, uint64_t failed);
+
+/* -- admission.c ---------------------------------------------------------- */
+
+/* Adds the new probe results of all circuits to the bucket of `now_s`. */
+void admission_report_probes(struct breakers *breakers, int64_t now_s);
+
+/* Returns the admitted fraction of CIRCUIT_ALL, or 0 if the circuit has no share. */
+uint64_t admission_share(const struct breakers *breakers, struct str key,
+    const struct row_circuit *row);
+
+/* Reserves up to `n` permits for a shared-memory ring and returns their number. */
+uint32_t admission_reserve(struct breakers *breakers, struct str key, uint32_t n,
+    int64_t now_ns);
+
+/* Starts the deadlines of `n` reserved permits that an application has acquired. */
+void admission_start_reserved(struct breakers *breakers, struct str key,
+    uint64_t generation, uint32_t n, int64_t now_ns);
+
+/* Frees the permit pools of circuits that no longer limit calls. */
+void admission_poll(struct breakers *breakers);
+
+/* Frees all permit pools. */
+void admission_fini(struct breakers *breakers);
+
+/* -- shm_publisher.c ------------------------------------------------------ */
+
+/* Creates the table and the rings, unless shm-dir is empty. A failure with the default
+ * directory and no extra users is only logged. */
+MUST_CHECK enum err shm_publisher_open(struct breakers *breakers,
+    struct diag *diag);
+
+/* Closes the table and the rings, if they are open. */
+void shm_publisher_close(struct breakers *breakers);
+
+/* Moves the records of all rings into the metric buckets. */
+void shm_publisher_drain(struct breakers *breakers);

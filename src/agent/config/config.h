@@ -1,0 +1,65 @@
+/* Configuration of regent-agent. The key table in config.c documents each field. */
+#pragma once
+
+#include "daemon/daemon.h"
+#include "daemon/otlp_exporter.h"
+#include "opa/decision_log/logger.h"
+
+struct agent_config {
+	const char *id;
+	const char *region;
+	const char *directory;
+	struct config_texts controllers; /* "FEED,ASK,REPORT": nng URLs */
+	const char *http_address;
+	const char *grpc_address; /* "" = none */
+	struct config_texts authz_routes; /* "HOST/PREFIX=CIRCUIT" */
+	const char *envoy_runtime_file; /* "" or NULL = none is written */
+	struct config_texts envoy_clusters; /* "CLUSTER=CIRCUIT" */
+	bool authorization; /* data.system.authz.allow judges the REST API */
+	const char *authz_decision; /* "" = policies have no say there */
+	const char *http_tokens; /* "" = none */
+	struct config_texts http_hosts;
+	const char *socket;
+	const char *circuit_dir; /* "" or NULL = no shared memory */
+	struct config_texts circuit_users; /* names or numbers */
+	struct config_texts on_scale, observe;
+	struct config_texts labels; /* NAME=VALUE */
+	const char *scale_directory; /* "" or NULL = none is written */
+	const char *kubernetes_url, *kubernetes_token, *kubernetes_ca;
+	const char *on_loss; /* "hold", "closed" or "local" */
+	const char *log_format;
+	const char *pki; /* "" or NULL = no credentials */
+	const char *enrol; /* "" = no token */
+	struct value sources; /* as in the file (metrics/collect/collect.h) */
+	struct ledger_config log; /* as written */
+	struct export_config otlp;
+	bool insecure, verbose;
+	bool kubernetes; /* sets and observes, in the place of programs */
+	uint64_t observe_ms, hook_ms, silence_ms, grace_ms, ask_us;
+};
+
+/* The key table and manual page of regent-agent, for config_load(). */
+extern const struct config_program agent_program;
+
+/* Validates what the key table cannot express, such as names and enumerated values.
+ * Returns ERR_INVAL or ERR_LIMIT with the name of the key. */
+MUST_CHECK enum err agent_config_check(const struct agent_config *config,
+    struct diag *diag);
+
+/* Parses an authz-routes entry, "HOST/PREFIX=CIRCUIT", in which HOST may be empty. The
+ * results borrow from `text`. Returns ERR_INVAL if it is malformed. */
+MUST_CHECK enum err agent_route_read(const char *text, struct str *ret_host,
+    struct str *ret_prefix, struct str *ret_circuit, struct diag *diag);
+
+/* Parses an envoy-clusters entry, "CLUSTER=CIRCUIT". The results borrow from `text`.
+ * Returns ERR_INVAL if it is malformed. */
+MUST_CHECK enum err agent_cluster_read(const char *text, struct str *ret_cluster,
+    struct str *ret_circuit, struct diag *diag);
+
+/* Returns the circuit that envoy-clusters assigns to an Envoy cluster, or `cluster`
+ * itself if it is not listed. */
+struct str agent_cluster_circuit(const struct agent_config *config,
+    struct str cluster);
+
+/* Returns the value of the agent's `zone` label, or NULL if it has none. */
+const char *agent_zone(const struct agent_config *config);

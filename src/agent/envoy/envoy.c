@@ -1,0 +1,52 @@
+/* Construction and shutdown of the Envoy integration component. */
+#include "agent/envoy/internal.h"
+
+struct envoy *
+envoy_new(const struct agent_runtime *runtime, const struct agent_state *state,
+    struct breakers *breakers, struct agent_ingest *ingest, struct agent_api *api)
+{
+	struct envoy *envoy = mem_zalloc(sizeof(*envoy));
+
+	envoy->runtime = runtime;
+	envoy->cache = agent_state_cache(state);
+	envoy->bundles = agent_state_bundles(state);
+	envoy->breakers = breakers;
+	envoy->ingest = ingest;
+	envoy->api = api;
+	rtds_open(envoy);
+	return envoy;
+}
+
+void
+envoy_stop(struct envoy *envoy)
+{
+	rtds_close(envoy);
+}
+
+void
+envoy_free(struct envoy *envoy)
+{
+	struct map_entry *e;
+
+	if (envoy == NULL)
+		return;
+	envoy_stop(envoy);
+	net_pool_close(envoy->authz_pool);
+	arena_free(envoy->spare_arena);
+	for (size_t i = 0; (e = map_next(&envoy->unknown_circuits, &i)) != NULL;)
+		mem_free(e->data);
+	map_fini(&envoy->unknown_circuits);
+	mem_free(envoy);
+}
+
+void
+envoy_refresh(struct envoy *envoy)
+{
+	rtds_refresh(envoy);
+}
+
+void
+envoy_poll(struct envoy *envoy)
+{
+	rtds_poll(envoy);
+}

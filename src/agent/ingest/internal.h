@@ -1,0 +1,25 @@
+/* State shared by the files of the ingest component. */
+#pragma once
+
+#include "agent/ingest/push_api.h"
+
+/* Fixed-window rate limiter for pushed outcomes and signals. */
+struct rate_limiter {
+	int64_t second;
+	unsigned n; /* Items accepted in that second. */
+};
+
+struct agent_ingest {
+	const struct agent_runtime *runtime;
+	struct state_cache *cache;
+	struct buckets *buckets;
+	struct breakers *breakers;
+	struct actuator *actuator;
+
+	struct rate_limiter limiter;
+	struct sources *collectors;
+};
+
+/* Starts the collectors and connects them to the metric buckets. */
+MUST_CHECK enum err collectors_open(struct agent_ingest *ingest,
+    struct diag *diag);

@@ -1,0 +1,36 @@
+/* Process-wide context that all agent components share: the event loop, the
+ * configuration, the metrics registry, the credentials and the controller addresses.
+ * It refers to no component, and its fields never change after construction. */
+#pragma once
+
+#include <uv.h>
+
+#include "agent/config/config.h"
+#include "net/net.h"
+
+enum { AGENT_CONTROLLERS_MAX = 9 };
+
+/* The nng URLs of one controller's publish, request and report sockets. */
+struct controller_urls {
+	char *feed, *request, *report;
+};
+
+struct agent_runtime {
+	uv_loop_t *loop;
+	const struct agent_config *config;
+	struct metrics *metrics;
+	struct pki *pki; /* NULL without credentials. */
+	struct controller_urls urls[AGENT_CONTROLLERS_MAX];
+	size_t n_urls;
+	uint64_t epoch; /* Random number that identifies this process start. */
+};
+
+/* Loads the credentials and parses the controller addresses. Borrows `loop` and
+ * `config`. Returns ERR_INVAL for a malformed address or another agent's certificate,
+ * and ERR_DENIED for a remote controller without credentials or `insecure`. */
+MUST_CHECK enum err agent_runtime_open(uv_loop_t *loop,
+    const struct agent_config *config, struct agent_runtime **ret,
+    struct diag *diag);
+
+/* Frees the runtime after all components have been closed. Accepts NULL. */
+void agent_runtime_close(struct agent_runtime *runtime);

@@ -1,0 +1,58 @@
+/* Starts and stops the agent's HTTP and gRPC listeners. */
+#include "agent/server/internal.h"
+
+enum err
+agent_listeners_open(const struct agent_runtime *runtime,
+    const struct agent_state *state, struct breakers *breakers,
+    struct agent_ingest *ingest, struct agent_api *api, struct envoy *envoy,
+    const struct agent_sync *sync, struct agent_listeners **ret,
+    struct diag *diag)
+{
+	struct agent_listeners *listeners = mem_zalloc(sizeof(*listeners));
+	enum err e;
+
+	listeners->runtime = runtime;
+	listeners->state = state;
+	listeners->cache = agent_state_cache(state);
+	listeners->bundles = agent_state_bundles(state);
+	listeners->breakers = breakers;
+	listeners->ingest = ingest;
+	listeners->api = api;
+	listeners->envoy = envoy;
+	listeners->sync = sync;
+	e = agent_http_listen(listeners, diag);
+	if (e == OK)
+		e = agent_grpc_listen(listeners, diag);
+	if (e == OK)
+		*ret = listeners;
+	else
+		agent_listeners_close(listeners);
+	return e;
+}
+
+void
+agent_listeners_close(struct agent_listeners *listeners)
+{
+	if (listeners == NULL)
+		return;
+	http_server_free(listeners->http);
+	http_server_free(listeners->http_unix);
+	grpc_server_free(listeners->grpc);
+	buf_fini(&listeners->unix_address);
+	mem_free(listeners);
+}
+
+void
+agent_listeners_reload_tls(struct agent_listeners *listeners)
+{
+	struct diag diag = { 0 };
+
+	if (http_server_renew(listeners->http, &diag) != OK)
+		log_error("cannot reload the HTTP certificate: error=%s", diag.text);
+}
+
+unsigned
+agent_listeners_http_port(const struct agent_listeners *listeners)
+{
+	return http_server_port(listeners->http);
+}

@@ -1,0 +1,131 @@
+/* Life cycle of the agent's local state: loading at start, periodic maintenance, and
+ * saving with rate-limited error logging. */
+#include "agent/state/agent_state.h"
+
+enum { SAVE_ERROR_LOG_INTERVAL_S = 60 };
+
+struct agent_state {
+	struct state_cache *cache;
+	struct bundle_cache *bundles;
+	struct connectivity *connectivity;
+	struct buckets *buckets;
+	bool synced;
+	int64_t save_error_logged_ns; /* Monotonic; 0 while saving succeeds. */
+};
+
+enum err
+agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
+    struct diag *diag)
+{
+	const struct agent_config *config = runtime->config;
+	struct diag load = { 0 };
+	struct state_cache *cache;
+	struct agent_state *state;
+	enum err e =
+	    state_cache_open(config->directory, config->region, &cache, &load);
+
+	if (e != OK) {
+		*diag = load;
+		return e;
+	}
+	state_cache_set_zone(cache, agent_zone(config));
+	if (load.code != OK)
+		log_warn("starting without saved state: path=%s error=%s",
+		    load.file, load.text);
+	else if (state_cache_revision(cache) != 0)
+		log_info("starting from saved state: revision=%llu",
+		    (unsigned long long)state_cache_revision(cache));
+	state = mem_zalloc(sizeof(*state));
+	state->cache = cache;
+	state->bundles = bundle_cache_new(runtime, cache);
+	state->connectivity = connectivity_new(runtime);
+	state->buckets = buckets_new();
+	*ret = state;
+	return OK;
+}
+
+void
+agent_state_close(struct agent_state *state)
+{
+	if (state == NULL)
+		return;
+	buckets_free(state->buckets);
+	connectivity_free(state->connectivity);
+	bundle_cache_free(state->bundles);
+	state_cache_close(state->cache);
+	mem_free(state);
+}
+
+struct state_cache *
+agent_state_cache(const struct agent_state *state)
+{
+	return state->cache;
+}
+
+struct bundle_cache *
+agent_state_bundles(const struct agent_state *state)
+{
+	return state->bundles;
+}
+
+struct connectivity *
+agent_state_connectivity(const struct agent_state *state)
+{
+	return state->connectivity;
+}
+
+struct buckets *
+agent_state_buckets(const struct agent_state *state)
+{
+	return state->buckets;
+}
+
+void
+agent_state_mark_synced(struct agent_state *state)
+{
+	state->synced = true;
+}
+
+bool
+agent_state_is_synced(const struct agent_state *state)
+{
+	return state->synced;
+}
+
+bool
+agent_state_is_ready(const struct agent_state *state)
+{
+	return state->synced || state_cache_revision(state->cache) != 0;
+}
+
+static bool
+has_recent_calls(void *buckets, struct str key)
+{
+	return buckets_has_key(buckets, key);
+}
+
+void
+agent_state_poll(struct agent_state *state)
+{
+	bundle_cache_poll(state->bundles);
+	state_cache_expire_instances(state->cache, has_recent_calls,
+	    state->buckets);
+}
+
+void
+agent_state_save(struct agent_state *state)
+{
+	int64_t now_ns = clock_mono_ns(), logged_ns = state->save_error_logged_ns;
+	struct diag diag = { 0 };
+
+	if (state_cache_save(state->cache, &diag) == OK) {
+		if (logged_ns != 0)
+			log_info("saving the state succeeds again");
+		state->save_error_logged_ns = 0;
+	} else if (logged_ns == 0 ||
+	    now_ns - logged_ns > SAVE_ERROR_LOG_INTERVAL_S * NS_PER_S) {
+		log_error("cannot save the state, so a restart would use an older "
+		    "one: path=%s error=%s", diag.file, diag.text);
+		state->save_error_logged_ns = now_ns;
+	}
+}

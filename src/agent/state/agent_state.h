@@ -1,0 +1,53 @@
+/* The agent's local state, which lets it answer requests without a controller.
+ *
+ * The component owns four objects, each with its own header:
+ * - the state cache, a replica of the region's circuits and targets;
+ * - the bundle cache, which holds the region's compiled policy;
+ * - the connectivity tracker, which detects the loss of all controllers;
+ * - the metric buckets that have not been reported yet.
+ *
+ * The first two persist in the data directory. A rejected update leaves the last
+ * known good version in place. Call all functions on the event loop thread. */
+#pragma once
+
+#include "agent/state/buckets.h"
+#include "agent/state/bundle_cache.h"
+#include "agent/state/connectivity.h"
+#include "agent/state/state_cache.h"
+
+struct agent_state;
+
+/* Loads the saved state and starts compiling the saved bundle. A corrupt state file
+ * is logged and ignored. Returns ERR_BUSY if another agent uses the data directory. */
+MUST_CHECK enum err agent_state_open(const struct agent_runtime *runtime,
+    struct agent_state **ret, struct diag *diag);
+
+/* Frees the state without saving it. Accepts NULL. */
+void agent_state_close(struct agent_state *state);
+
+/* Returns the state cache, which lives as long as `state`. */
+struct state_cache *agent_state_cache(const struct agent_state *state);
+
+/* Returns the bundle cache, which lives as long as `state`. */
+struct bundle_cache *agent_state_bundles(const struct agent_state *state);
+
+/* Returns the connectivity tracker, which lives as long as `state`. */
+struct connectivity *agent_state_connectivity(const struct agent_state *state);
+
+/* Returns the metric buckets, which live as long as `state`. */
+struct buckets *agent_state_buckets(const struct agent_state *state);
+
+/* Records that the state cache has caught up with a controller. */
+void agent_state_mark_synced(struct agent_state *state);
+
+/* Returns true if the state cache has caught up at least once since the start. */
+bool agent_state_is_synced(const struct agent_state *state);
+
+/* Returns true if there is a state to enforce, from disk or from a controller. */
+bool agent_state_is_ready(const struct agent_state *state);
+
+/* Retries bundle downloads and expires idle instances. Call once per second. */
+void agent_state_poll(struct agent_state *state);
+
+/* Writes the state cache to disk if it changed. Logs a failure once per minute. */
+void agent_state_save(struct agent_state *state);

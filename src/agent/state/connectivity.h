@@ -1,0 +1,65 @@
+/* Failure detector for the agent's connection to the controllers, and the lease that
+ * makes this process the only actuator with its agent ID. The subscription feeds it
+ * through the connectivity_on functions. Call on the event loop thread. */
+#pragma once
+
+#include "agent/runtime/runtime.h"
+
+struct connectivity;
+
+/* Creates the tracker. Its timeouts start now. Borrows `runtime`. */
+struct connectivity *connectivity_new(const struct agent_runtime *runtime);
+
+/* Frees the tracker and closes its diagnostic connection. Accepts NULL. */
+void connectivity_free(struct connectivity *connectivity);
+
+/* Returns true if the current controller was in contact with the leader within
+ * controller-timeout. */
+bool connectivity_has_leader(const struct connectivity *connectivity);
+
+/* Returns true if no controller was in contact with the leader for twice
+ * controller-timeout, which leaves time to fail over to another one. */
+bool connectivity_is_disconnected(const struct connectivity *connectivity);
+
+/* Returns true if this process may scale the targets that name its agent ID. The
+ * leader grants the ID to one process at a time. An agent that is disconnected, or
+ * has not reached a controller yet, continues unless it knows of a duplicate. */
+bool connectivity_owns_id(const struct connectivity *connectivity);
+
+/* Returns when the lease on the ID ends (clock_boot_ns), or 0 if none is held. */
+int64_t connectivity_id_lease_until(const struct connectivity *connectivity);
+
+/* Returns true if the leader last reported that another process holds the ID. */
+bool connectivity_id_is_taken(const struct connectivity *connectivity);
+
+/* Returns the age of the controller's last contact with the leader in milliseconds,
+ * as of its last heartbeat, or -1 if that is unknown. */
+int64_t connectivity_leader_ms(const struct connectivity *connectivity);
+
+/* Returns true if the controller with this index accepted a diagnostic connection
+ * since the last heartbeat. */
+bool connectivity_is_reachable(const struct connectivity *connectivity,
+    size_t controller);
+
+/* Records that the subscription has dialed a controller. */
+void connectivity_on_dial(struct connectivity *connectivity);
+
+/* Records that a controller has sent any message to this process. */
+void connectivity_on_message(struct connectivity *connectivity);
+
+/* Records a heartbeat from a controller that reached the leader `leader_ms` ago. */
+void connectivity_on_heartbeat(struct connectivity *connectivity,
+    int64_t leader_ms);
+
+/* Records the leader's response to a lease request that was sent at `requested_ns`
+ * (clock_boot_ns). `taken` means that another process holds the ID. */
+void connectivity_on_id_lease(struct connectivity *connectivity, bool taken,
+    int64_t requested_ns);
+
+/* Diagnoses and logs an outage. Call once per second. */
+void connectivity_poll(struct connectivity *connectivity);
+
+/* Returns each controller's last connection error for /health, allocated in `arena`,
+ * or undefined while heartbeats arrive. */
+struct value connectivity_status(const struct connectivity *connectivity,
+    struct arena *arena);

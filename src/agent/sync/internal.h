@@ -1,0 +1,65 @@
+/* Declarations shared by the files of the sync component. */
+#pragma once
+
+#include "agent/sync/rpc_client.h"
+#include "agent/sync/sync.h"
+
+struct agent_sync {
+	const struct agent_runtime *runtime;
+	struct state_cache *cache;
+	struct bundle_cache *bundles;
+	struct connectivity *connectivity;
+	struct buckets *buckets;
+	struct breakers *breakers;
+	struct actuator *actuator;
+	agent_sync_fn *on_change;
+	void *on_change_arg;
+
+	struct subscription *subscription;
+	struct reporter *reporter;
+	int64_t next_renewal_check_ns; /* Monotonic. */
+};
+
+/* -- enrollment.c --------------------------------------------------------- */
+
+/* Returns true if the certificate should be renewed now. Each check postpones the next
+ * one, which limits the rate of attempts. */
+bool certificate_renewal_is_due(struct agent_sync *sync);
+
+/* Stores the renewed certificate from a controller's response, or logs the failure. */
+void certificate_renewal_finish(struct agent_sync *sync,
+    const struct wire_certified *response);
+
+/* -- reporter.c ----------------------------------------------------------- */
+
+/* Opens and dials one report socket per controller. The caller must call
+ * reporter_close() even after a failure. */
+MUST_CHECK enum err reporter_open(struct agent_sync *sync, struct diag *diag);
+
+/* Closes the report sockets, if they are open. */
+void reporter_close(struct agent_sync *sync);
+
+/* Dials all report sockets again. Queued reports are kept. */
+void reporter_dial(struct agent_sync *sync);
+
+/* -- subscription.c ------------------------------------------------------- */
+
+/* Opens the sockets and dials a random controller. The caller must call
+ * subscription_close() even after a failure. */
+MUST_CHECK enum err subscription_open(struct agent_sync *sync, struct diag *diag);
+
+/* Closes the sockets, if they are open. */
+void subscription_close(struct agent_sync *sync);
+
+/* Dials the current controller again. */
+void subscription_redial(struct agent_sync *sync);
+
+/* Requests a chunk of a bundle or document. This is a bundle_fetch_fn whose argument is
+ * the sync component. */
+void subscription_fetch_chunk(void *arg, const char *sha256, uint64_t offset);
+
+/* Returns how many times controller-timeout to wait before the next failover, after
+ * trying all controllers `rounds` times. A `reachable` controller that is silent is
+ * probably overloaded and gets longer: each failover restarts the handshake, so in a
+ * thundering herd no agent would ever finish one. */
+uint64_t subscription_timeout_factor(uint64_t rounds, bool reachable);

@@ -1,0 +1,51 @@
+/* Synchronization with the controllers, the only component that talks to them.
+ *
+ * The subscription follows one controller at a time and applies its changes to the
+ * state cache in revision order. The reporter sends the metric buckets to every
+ * controller. Neither blocks: during an outage the agent keeps using its cached state.
+ * Call on the event loop thread. */
+#pragma once
+
+#include "agent/actuator/actuator.h"
+#include "agent/breaker/breakers.h"
+
+struct agent_sync;
+
+typedef void agent_sync_fn(void *arg);
+
+/* Opens the sockets, starts dialing, and registers as the bundle cache's fetcher.
+ * `on_change` runs after each change of the state cache. Borrows its dependencies.
+ * Fails only if a socket cannot be created. */
+MUST_CHECK enum err agent_sync_open(const struct agent_runtime *runtime,
+    const struct agent_state *state, struct breakers *breakers,
+    struct actuator *actuator, agent_sync_fn *on_change, void *arg,
+    struct agent_sync **ret, struct diag *diag);
+
+/* Closes the sockets and discards unsent reports. Accepts NULL. */
+void agent_sync_close(struct agent_sync *sync);
+
+/* Dials all sockets again, for example after a certificate rotation. */
+void agent_sync_reconnect(struct agent_sync *sync);
+
+/* Performs failover, registration, acknowledgment, and the renewal of leases and the
+ * certificate. Call once per second. */
+void agent_sync_poll(struct agent_sync *sync);
+
+/* Flushes the buckets of past seconds to the controllers and the local breakers. With
+ * `last`, also flushes the current second and marks the report as the final one. */
+void agent_sync_report(struct agent_sync *sync, bool last);
+
+/* Announces the shutdown to the controller. `on_ack` runs if it responds. */
+void agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg);
+
+/* Returns true if the state cache has caught up with the current controller. */
+bool agent_sync_is_current(const struct agent_sync *sync);
+
+/* Returns the "feed" object of /health, allocated in `arena`. */
+struct value agent_sync_status(const struct agent_sync *sync, struct arena *arena);
+
+/* Obtains the first certificate if there is a join token and no certificate yet. Runs
+ * before the agent starts, and blocks until a controller grants or denies the request.
+ * May point `config->pki` to the default directory, allocated in `arena`. */
+MUST_CHECK enum err agent_enroll(struct arena *arena, struct agent_config *config,
+    struct diag *diag);
