@@ -1,4 +1,4 @@
-"""What the shells offer for a word of a command line."""
+"""Shell completion for bash and zsh."""
 import os
 import shutil
 import subprocess
@@ -23,7 +23,7 @@ complete
 """
 
 
-def offered(shell, folder, *words):
+def completions(shell, folder, *words):
     script = {"bash": BASH, "zsh": ZSH}[shell]
     done = subprocess.run([shell, "-c", script, shell, "regent", *words],
                           capture_output=True, text=True, cwd=folder,
@@ -34,8 +34,8 @@ def offered(shell, folder, *words):
 
 @pytest.mark.parametrize("shell", [
     "bash", pytest.param("zsh", marks=pytest.mark.skipif(
-        shutil.which("zsh") is None, reason="no zsh here"))])
-def test_commands_options_values_and_files(shell, tmp_path):
+        shutil.which("zsh") is None, reason="zsh is not installed"))])
+def test_completes_commands_flags_values_and_files(shell, tmp_path):
     (tmp_path / "policy.rego").write_text("package a\n")
     for words, want in {
         ("ev",): {"eval"},
@@ -46,4 +46,4 @@ def test_commands_options_values_and_files(shell, tmp_path):
         ("test", "-f", "g"): {"gobench"},
         ("eval", "-d", "pol"): {"policy.rego"},
     }.items():
-        assert offered(shell, tmp_path, *words) == want, words
+        assert completions(shell, tmp_path, *words) == want, words

@@ -1,4 +1,4 @@
-"""regent exec and OPA's configuration, where it takes more than a recorded line."""
+"""regent exec with an OPA configuration: bundle services, decision logs and unsupported keys."""
 import http.server
 import json
 import os
@@ -71,24 +71,24 @@ def _service(folder):
     r"--set services.s.credentials.bearer.token=se\,cret",
     "--set services.s.credentials.bearer.token_path=token",
     "--set-file services.s.credentials.bearer.token=token"])
-def test_a_bundle_comes_from_its_service(folder, service, token):
+def test_bundle_is_downloaded_from_its_service(folder, service, token):
     assert results(run(folder, f"exec -c config.yaml {token} in", SERVICE=service)) == \
         [True, None, None]
 
 
 @pytest.mark.parametrize("more, cause", [
-    ("services.s.headers.X-Team=red", "bundles/authz: the answer has status 401"),
-    ("bundles.authz.resource=/other", "bundles/authz: the answer has status 404"),
+    ("services.s.headers.X-Team=red", "bundles/authz: download failed with HTTP status 401"),
+    ("bundles.authz.resource=/other", "bundles/authz: download failed with HTTP status 404"),
     ("bundles.authz.resource=empty", "bundle bundles/authz: "),
     ("services.s.url=http://127.0.0.1:1", "config error: bundles/authz: "),
     ("services.s.url=file:///etc", "config error: ")])
-def test_without_its_bundle_nothing_is_decided(folder, service, more, cause):
+def test_failed_download_produces_no_decisions(folder, service, more, cause):
     done = run(folder, "exec -c config.yaml --set services.s.credentials.bearer.token_path=token,"
                f"{more} in", SERVICE=service)
     assert done.returncode == 1 and cause in done.stderr and done.stdout == "", done
 
 
-def test_decisions_are_logged_as_the_policies_say(folder):
+def test_decision_log_applies_mask_and_drop_policies(folder):
     done = run(folder, f"exec --set bundles.a.resource=file://{folder}/bundle.tar.gz "
                "--set decision_logs.console=true,labels.job=ci --decision p/allow in")
     assert results(done) == [True, None, None]
@@ -100,14 +100,14 @@ def test_decisions_are_logged_as_the_policies_say(folder):
     assert second["error"] == "opa_undefined_error: p/allow decision was undefined"
 
 
-def test_empty_sections_say_nothing_and_files_are_urls(folder, tmp_path):
+def test_empty_sections_and_file_urls_are_accepted(folder, tmp_path):
     (tmp_path / "c.yaml").write_text("bundles:\nservices:\ndecision_logs:\n")
     assert results(run(folder, f"exec -c {tmp_path}/c.yaml --decision p/allow in --set "
                        f"bundles.a.resource=file://localhost{folder}/b%75n")) == \
         [True, None, None]
 
 
-def test_no_decision_of_many_is_lost(folder, tmp_path):
+def test_large_batch_logs_every_decision(folder, tmp_path):
     for i in range(60):
         (tmp_path / f"{i}.json").write_text(json.dumps({"x": 1, "y": "y" * 100000}))
     done = run(folder, f"exec -b bun --set decision_logs.console=true --decision p/allow {tmp_path}")
@@ -115,28 +115,28 @@ def test_no_decision_of_many_is_lost(folder, tmp_path):
 
 
 @pytest.mark.parametrize("words, cause", [
-    ("--set status.console=true", "status/console: not known here"),
-    ("--set discovery.resource=x", "discovery/resource: not known here"),
-    ("--set bundles.a.signing.keyid=k", "bundles/a/signing: not known here"),
+    ("--set status.console=true", "status/console: unsupported key"),
+    ("--set discovery.resource=x", "discovery/resource: unsupported key"),
+    ("--set bundles.a.signing.keyid=k", "bundles/a/signing: unsupported key"),
     ("--set bundles.a.service=s,services.s.credentials.oauth2.client_id=1",
-     "services/s/credentials/oauth2: not known here"),
+     "services/s/credentials/oauth2: unsupported key"),
     ("--set bundles.a.resource=x", "bundles/a/service: missing"),
     ("--set bundles.a.service=s", "services/s/url: missing"),
     ("--set bundles.a=1", "bundles/a: expected an object"),
     ("--set bundles.a.resource=true", "bundles/a/resource: expected a string"),
-    ("--set bundles.a.service=s --set-file services.s.headers.A=config.yaml", "not one line"),
-    ("--set decision_logs.service=s", "they go to no service"),
+    ("--set bundles.a.service=s --set-file services.s.headers.A=config.yaml", "single line"),
+    ("--set decision_logs.service=s", "cannot upload to a service"),
     ("--set labels.a=1", "labels/a: expected a string"),
-    ("--set services[0].url=x", "say services.NAME"),
-    ("--set " + "a." * 40 + "a=1", "not KEY=VALUE"),
+    ("--set services[0].url=x", "use services.NAME"),
+    ("--set " + "a." * 40 + "a=1", "expected KEY=VALUE"),
     ("--set-file default_decision=nosuch", "nosuch: "),
     ("-c nosuch.yaml", "nosuch.yaml: ")])
-def test_what_would_not_be_obeyed_is_refused(folder, words, cause):
+def test_unsupported_configuration_is_rejected(folder, words, cause):
     done = run(folder, f"exec -b bun {words} in")
     assert done.returncode == 1 and cause in done.stderr and done.stdout == "", done
 
 
 @pytest.mark.parametrize("words", ["--format proto", "--plan-addons unplanned_rules"])
-def test_no_other_plan_is_built_than_was_asked_for(folder, words):
+def test_unsupported_plan_flags_are_rejected(folder, words):
     done = run(folder, f"build -t plan -e p/allow -o plan.tar.gz {words} bun")
     assert done.returncode == 64 and words.split()[0] in done.stderr, done

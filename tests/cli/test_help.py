@@ -1,4 +1,4 @@
-"""Each command has an example, and it is one that the program takes."""
+"""Every command has a usage example that parses."""
 import os
 import re
 import shlex
@@ -14,8 +14,8 @@ def run(*words):
     return done.returncode, done.stdout + done.stderr
 
 
-def test_each_command_has_an_example_that_can_be_typed():
-    """With --help behind it all of a line is read, and nothing is done."""
+def test_each_command_has_a_valid_example():
+    """With --help appended, the whole command line is parsed but not run."""
     manual = run("help", "--man")[1].replace("\\-", "-").replace("\\(aq", "'")
     shown = run("help")[1].partition("\nTopics:\n")[0]
     commands = re.findall(r"^  ([a-z-]+(?: [a-z-]+)*) {2,}", shown, re.M)

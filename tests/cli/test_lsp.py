@@ -1,4 +1,4 @@
-"""regent lsp, as an editor speaks to it; and regent oracle, which is asked once."""
+"""End-to-end tests of regent lsp over JSON-RPC, and of regent oracle."""
 import contextlib
 import json
 import os
@@ -31,16 +31,16 @@ holiday[day] if day == 25
 
 
 class Editor:
-    """Has a folder open."""
+    """An LSP client with one open workspace."""
 
     def __init__(self, folder, **capabilities):
-        self.folder, self.n, self.told = folder, 0, {}
+        self.folder, self.n, self.diagnostics = folder, 0, {}
         # pylint: disable-next=consider-using-with
         self.process = subprocess.Popen([REGENT, "lsp"], cwd=folder, stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE)
-        self.can = self.ask("initialize", rootUri=folder.as_uri(),
+        self.server_capabilities = self.request("initialize", rootUri=folder.as_uri(),
                             capabilities={"general": capabilities})["capabilities"]
-        self.tell("initialized")
+        self.notify("initialized")
 
     def send(self, message):
         text = json.dumps({"jsonrpc": "2.0", **message}, ensure_ascii=False).encode()
@@ -55,17 +55,17 @@ class Editor:
             length = int(value)
         message = json.loads(self.process.stdout.read(length))
         if message.get("method") == "textDocument/publishDiagnostics":
-            self.told[message["params"]["uri"]] = message["params"]["diagnostics"]
+            self.diagnostics[message["params"]["uri"]] = message["params"]["diagnostics"]
         return message
 
-    def ask(self, method, **params):
+    def request(self, method, **params):
         self.n += 1
         self.send({"id": self.n, "method": method, "params": params})
-        while (answer := self.read()).get("id") != self.n:
+        while (response := self.read()).get("id") != self.n:
             pass
-        return answer["result"] if "result" in answer else answer["error"]
+        return response["result"] if "result" in response else response["error"]
 
-    def tell(self, method, **params):
+    def notify(self, method, **params):
         self.send({"method": method, "params": params})
 
     def document(self, name):
@@ -73,28 +73,28 @@ class Editor:
 
     def open(self, name, text=None):
         text = (self.folder / name).read_text(encoding="utf-8") if text is None else text
-        self.tell("textDocument/didOpen", textDocument={
+        self.notify("textDocument/didOpen", textDocument={
             **self.document(name), "languageId": "rego", "version": 1, "text": text})
 
     def change(self, name, text):
-        self.tell("textDocument/didChange", textDocument={**self.document(name), "version": 2},
+        self.notify("textDocument/didChange", textDocument={**self.document(name), "version": 2},
                   contentChanges=[{"text": text}])
 
     def errors(self, name):
-        """When they are told the next time."""
+        """Waits for the file's next diagnostics and returns their messages."""
         uri = self.document(name)["uri"]
-        self.told.pop(uri, None)
-        while uri not in self.told:
+        self.diagnostics.pop(uri, None)
+        while uri not in self.diagnostics:
             self.read()
-        return [error["message"] for error in self.told[uri]]
+        return [error["message"] for error in self.diagnostics[uri]]
 
     def at(self, method, name, line, character, **more):
-        return self.ask(f"textDocument/{method}", textDocument=self.document(name),
+        return self.request(f"textDocument/{method}", textDocument=self.document(name),
                         position={"line": line, "character": character}, **more)
 
     def end(self):
-        assert self.ask("shutdown") is None
-        self.tell("exit")
+        assert self.request("shutdown") is None
+        self.notify("exit")
         self.process.communicate(timeout=60)
         return self.process.returncode
 
@@ -118,34 +118,34 @@ def editing(folder, **capabilities):
         editor.process.communicate()
 
 
-def place(answer):
-    start = answer["range"]["start"]
-    return os.path.basename(answer["uri"]), start["line"], start["character"]
+def location(response):
+    start = response["range"]["start"]
+    return os.path.basename(response["uri"]), start["line"], start["character"]
 
 
-def test_errors_come_and_go_as_one_types(folder):
+def test_diagnostics_follow_edits(folder):
     with editing(folder) as editor:
         editor.open("shop.rego", SHOP.replace("first := 9", "frist := 9"))
         assert "first is unsafe" in editor.errors("shop.rego")[0]
         editor.change("shop.rego", SHOP + "x := ")
         assert "parse error" in " ".join(editor.errors("shop.rego")) or \
-            editor.told[editor.document("shop.rego")["uri"]][0]["code"] == "rego_parse_error"
+            editor.diagnostics[editor.document("shop.rego")["uri"]][0]["code"] == "rego_parse_error"
         editor.change("shop.rego", SHOP)
         assert editor.errors("shop.rego") == []
 
 
-def test_names_lead_to_their_definitions(folder):
+def test_definition_and_references_are_found(folder):
     with editing(folder) as editor:
         editor.open("shop.rego")
-        assert place(editor.at("definition", "shop.rego", 5, 17)) == ("shop.rego", 9, 0)
-        assert place(editor.at("definition", "shop.rego", 6, 8)) == ("times.rego", 2, 0)
-        assert place(editor.at("definition", "shop.rego", 13, 8)) == ("shop.rego", 12, 6)
+        assert location(editor.at("definition", "shop.rego", 5, 17)) == ("shop.rego", 9, 0)
+        assert location(editor.at("definition", "shop.rego", 6, 8)) == ("times.rego", 2, 0)
+        assert location(editor.at("definition", "shop.rego", 13, 8)) == ("shop.rego", 12, 6)
         assert editor.at("definition", "shop.rego", 13, 3) is None  # a builtin
         uses = editor.at("references", "shop.rego", 9, 2, context={"includeDeclaration": True})
-        assert [place(use)[1] for use in uses] == [5, 9, 13]
+        assert [location(use)[1] for use in uses] == [5, 9, 13]
 
 
-def test_what_a_name_stands_for_is_shown(folder):
+def test_hover_shows_the_definition(folder):
     with editing(folder) as editor:
         editor.open("shop.rego")
 
@@ -160,21 +160,21 @@ def test_what_a_name_stands_for_is_shown(folder):
 def test_names_are_completed(folder):
     with editing(folder) as editor:
         editor.open("shop.rego")
-        editor.change("shop.rego", SHOP + "\nz := t.")  # no module just now
+        editor.change("shop.rego", SHOP + "\nz := t.")  # the file does not parse at this point
 
-        def offered(line, character):
+        def completions(line, character):
             return {item["label"] for item in
                     editor.at("completion", "shop.rego", line, character)}
-        assert offered(16, 7) == {"holiday"}
+        assert completions(16, 7) == {"holiday"}
         editor.change("shop.rego", SHOP + "\nz := fi")
-        assert offered(16, 7) == {"first"}
+        assert completions(16, 7) == {"first"}
         editor.change("shop.rego", SHOP + "\nz := json.unm")
-        assert offered(16, 13) == {"unmarshal"}
+        assert completions(16, 13) == {"unmarshal"}
         editor.change("shop.rego", SHOP + "\nz := input.")
-        assert {"hour", "day", "hours"} <= offered(16, 11)
+        assert {"hour", "day", "hours"} <= completions(16, 11)
 
 
-def test_a_name_is_changed_wherever_it_is(folder):
+def test_rename_updates_all_references(folder):
     with editing(folder) as editor:
         editor.open("shop.rego")
         changed = editor.at("rename", "shop.rego", 6, 8, newName="closed")["changes"]
@@ -186,7 +186,7 @@ def test_a_name_is_changed_wherever_it_is(folder):
         for new in "if", "a b", "first", "x y":
             assert "code" in editor.at("rename", "shop.rego", 12, 6, newName=new)
         assert "code" in editor.at("rename", "shop.rego", 13, 3, newName="z")
-        # A variable would hide the rule, or the rule a builtin or an import.
+        # These names would shadow a rule, a built-in or an import.
         for new in "x", "count", "t", "input":
             assert "code" in editor.at("rename", "shop.rego", 9, 1, newName=new), new
         editor.open("lib/times.rego")
@@ -195,44 +195,44 @@ def test_a_name_is_changed_wherever_it_is(folder):
         assert "times.rego has this name, too" in error["message"]
 
 
-def test_texts_are_laid_out(folder):
+def test_formatting_returns_canonical_text(folder):
     with editing(folder) as editor:
         editor.open("shop.rego", "package a\nb:=1")
-        [edit] = editor.ask("textDocument/formatting", options={},
+        [edit] = editor.request("textDocument/formatting", options={},
                             textDocument=editor.document("shop.rego"))
         assert edit["newText"] == "package a\n\nb := 1\n"
         editor.change("shop.rego", edit["newText"])
-        assert editor.ask("textDocument/formatting", options={},
+        assert editor.request("textDocument/formatting", options={},
                           textDocument=editor.document("shop.rego")) == []
 
 
 @pytest.mark.parametrize("encoding, character", [("utf-16", 14), ("utf-8", 17)])
-def test_columns_are_counted_as_the_editor_does(folder, encoding, character):
+def test_positions_use_the_negotiated_encoding(folder, encoding, character):
     text = 'package a\n\nx := ["é😀", y]\n\ny := 1\n'
     with editing(folder, positionEncodings=[encoding]) as editor:
-        assert editor.can["positionEncoding"] == encoding
+        assert editor.server_capabilities["positionEncoding"] == encoding
         editor.open("shop.rego", text)
-        assert place(editor.at("definition", "shop.rego", 2, character))[1] == 4
+        assert location(editor.at("definition", "shop.rego", 2, character))[1] == 4
         assert editor.at("hover", "shop.rego", 2, character)["range"]["start"] == \
             {"line": 2, "character": character - 1}
 
 
-def test_what_is_no_message_ends_it():
+def test_malformed_message_terminates_the_server():
     for bad in b"hello\r\n\r\n", b"Content-Length: 99999999999\r\n\r\n", b"x" * 5000:
         done = subprocess.run([REGENT, "lsp"], input=bad, capture_output=True, timeout=60,
                               check=False)
         assert done.returncode == 1 and done.stdout == b"", bad
 
 
-def test_the_oracle_knows_where_a_name_is_defined(folder):
-    def ask(offset, *words, **options):
+def test_oracle_finds_the_definition(folder):
+    def request(offset, *words, **options):
         done = subprocess.run([REGENT, "oracle", "find-definition", "-b", ".", *words,
                                f"shop.rego:{offset}"], cwd=folder, capture_output=True,
                               text=True, timeout=60, check=False, **options)
         assert done.returncode == 0, done
         return json.loads(done.stdout)
-    assert ask(SHOP.index("first")) == {"result": {"file": "shop.rego", "row": 10, "col": 1}}
-    assert ask(hex(SHOP.index("holiday")))["result"]["row"] == 3
-    assert ask(0) == {"error": {"code": "oracle_no_match_found"}}
-    assert ask(SHOP.index("hour"))["error"]["code"] == "oracle_no_definition_found"
-    assert ask(16, "--stdin-buffer", input="package a\n\nb := c\n\nc := 1\n")["result"]["row"] == 5
+    assert request(SHOP.index("first")) == {"result": {"file": "shop.rego", "row": 10, "col": 1}}
+    assert request(hex(SHOP.index("holiday")))["result"]["row"] == 3
+    assert request(0) == {"error": {"code": "oracle_no_match_found"}}
+    assert request(SHOP.index("hour"))["error"]["code"] == "oracle_no_definition_found"
+    assert request(16, "--stdin-buffer", input="package a\n\nb := c\n\nc := 1\n")["result"]["row"] == 5

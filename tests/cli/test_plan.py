@@ -1,23 +1,25 @@
-"""Plans that `build -t plan` writes say what the policies do: plan.py runs them."""
+"""IR plans from `build -t plan` give the same results as the policies, according to the
+reference interpreter.
+"""
 import json
 import tarfile
 
 import pytest
-from plan import Machine
-from planned import INPUTS, NAMES, answers, build, run
+from ir_interpreter import Machine
+from plan_fixture import INPUTS, NAMES, answers, build, run
 
 
-def test_plans_answer_as_the_policies_do(tmp_path):
+def test_plan_results_match_eval(tmp_path):
     plan, data = build(tmp_path)
     for i, given in enumerate(INPUTS):
-        due = answers(tmp_path, given)
+        expected = answers(tmp_path, given)
         for name in NAMES:
             found = Machine(plan).run(f"p/{name}", data, given)
-            assert [found] == due[name] or (found is None and due[name] in ([], [None])), \
-                (name, i, found, due[name])
+            assert [found] == expected[name] or (found is None and expected[name] in ([], [None])), \
+                (name, i, found, expected[name])
 
 
-def test_data_that_an_engine_has_where_a_rule_stands_wins(tmp_path):
+def test_base_document_takes_precedence_over_rule(tmp_path):
     plan, _ = build(tmp_path)
     assert Machine(plan).run("p/deep", {"p": {"deep": {"er": {"r": 9}}}}) == \
         {"er": {"r": 9}, "s": [1]}
@@ -27,7 +29,7 @@ def test_data_that_an_engine_has_where_a_rule_stands_wins(tmp_path):
     't.a := {"x": 1}\n\nt[k].y := 2 if k := "a"',
     't.a contains 1\n\nt[k].y := 2 if k := "a"',
     't[k].y := 1 if k := "a"\n\nt[k].y := 2 if k := "a"'])
-def test_rules_that_contradict_each_other_in_a_tree_do_so_in_its_plan(tmp_path, rules):
+def test_conflicting_rules_conflict_in_the_plan(tmp_path, rules):
     (tmp_path / "q.rego").write_text(f"package q\n\n{rules}\n", encoding="utf-8")
     assert run(tmp_path, "build", "-t", "plan", "-e", "q/t", "q.rego").returncode == 0
     with tarfile.open(tmp_path / "bundle.tar.gz") as bundle:
@@ -36,7 +38,7 @@ def test_rules_that_contradict_each_other_in_a_tree_do_so_in_its_plan(tmp_path, 
         Machine(plan).run("q/t", {})
 
 
-def test_what_has_no_plan_is_told_with_its_place(tmp_path):
+def test_unsupported_construct_is_reported_with_its_location(tmp_path):
     folder = tmp_path
     (folder / "q.rego").write_text("package q\n\na if b with input[1] as 2\n\nb if input.x\n",
                                    encoding="utf-8")
@@ -45,7 +47,7 @@ def test_what_has_no_plan_is_told_with_its_place(tmp_path):
         done = run(folder, "build", "-t", "plan", "-e", f"q/{name}", "q.rego")
         assert done.returncode == 1 and text in done.stdout + done.stderr, done
     for words, text in ((["-t", "plan"], "at least one entrypoint"),
-                        (["-t", "wasm", "-e", "q/b"], "there is no wasm")):
+                        (["-t", "wasm", "-e", "q/b"], "wasm is not supported")):
         done = run(folder, "build", *words, "q.rego")
         assert done.returncode != 0 and text in done.stdout + done.stderr, done
 
@@ -55,7 +57,7 @@ def build_rules(folder, rules):
     return run(folder, "build", "-t", "plan", "-e", "q/p", "q.rego")
 
 
-def test_what_is_replaced_again_and_again_is_written_once(tmp_path):
+def test_nested_with_does_not_grow_the_plan_exponentially(tmp_path):
     rules = ["a := 1", "f(_) := 2", "r0 := a + f(0)", "p := [r1, r20]"] + [
         f"r{i} := y if {{ x := r{i - 1} with a as {i}; y := r{i - 1} with f as x }}"
         for i in range(1, 21)]
@@ -71,6 +73,6 @@ def test_what_is_replaced_again_and_again_is_written_once(tmp_path):
     (["p if input " + "with input.a as 1 " * 100000], "this `with`"),
     ([f"u.k{i} := {i}" for i in range(2000)] +
      ["p := [%s]" % ", ".join(["data.q.u[input.x]"] * 500)], "so much")], ids=["with", "names"])
-def test_what_would_be_huge_is_refused(tmp_path, rules, text):
+def test_oversized_plan_is_rejected(tmp_path, rules, text):
     done = build_rules(tmp_path, rules)
     assert done.returncode == 1 and f"a plan cannot say {text}" in done.stdout + done.stderr

@@ -100,7 +100,7 @@ def test_files_that_change_are_read_again(tmp_path):
         put("new", "x := 1")
         until_it_says(path, {"result": 1})
         put("new", "x := ")
-        while "of no use" not in (tmp_path / "log").read_text():
+        while "cannot reload files" not in (tmp_path / "log").read_text():
             time.sleep(0.05)
         until_it_says(path, {"result": 1})  # what there was stays
         put("new", "x := 2")

@@ -7,7 +7,7 @@ import peers
 import pytest
 
 sys.path.insert(0, os.path.join(peers.TOP, "tests", "cli"))
-import planned  # noqa: E402  pylint: disable=wrong-import-position
+import plan_fixture  # noqa: E402  pylint: disable=wrong-import-position
 
 SETS = ("names", "pairs", "everything")  # rego-cpp has their members in any order
 
@@ -32,10 +32,10 @@ def ask(regopy, folder, given, names):
     return found
 
 
-@pytest.mark.parametrize("given", planned.INPUTS)
+@pytest.mark.parametrize("given", plan_fixture.INPUTS)
 def test_rego_cpp_answers_by_a_plan_as_regent_does_by_the_policy(regopy, tmp_path, given):
-    planned.build(tmp_path)
-    found = ask(regopy, tmp_path, given, planned.NAMES)
+    plan_fixture.build(tmp_path)
+    found = ask(regopy, tmp_path, given, plan_fixture.NAMES)
     for name in SETS:
         found[name][0].sort()
-    assert found == planned.answers(tmp_path, given)
+    assert found == plan_fixture.answers(tmp_path, given)

@@ -504,10 +504,10 @@ def test_the_policy_opens_an_agents_own_circuit(fleet):
 
     def told():
         text = fleet.any().regent("explain", "circuit", circuit_key("c2")).out
-        return "agent c2-1 alone: open until " in text and text
+        return "local breaker on agent c2-1: open until " in text and text
 
     text = until(told, 30, "controllers know of it")
-    assert "each agent decides for itself" in text
+    assert "scope: agent" in text
     assert "decided by policy" in text and "c2-2" not in text
 
 

@@ -104,7 +104,7 @@ def test_what_was_pushed_decides_and_is_obeyed(fleet, tmp_path):
     assert "desired_replicas is " in why[0] and len(why) <= 20, why
     assert any(" holds and gives " in line for line in why[1:]), why
     text = fleet.leader().regent("explain", "target", key).out
-    assert "\nwhy:\n  " + why[0] + "\n" in text, text
+    assert "\nconditions:\n  " + why[0] + "\n" in text, text
 
 
 # -- the operator wins --------------------------------------------------------
@@ -390,7 +390,7 @@ def test_a_circuit_in_shadow_opens_and_denies_nothing(fleet, tmp_path):
     until(opened, 90, "it would open")
     assert circuit.row()["state"] == "closed"
     assert agent.circuit("pay")["allow"] is True
-    assert "in shadow" in fleet.leader().regent("explain", "circuit", circuit.key).out
+    assert "shadow mode" in fleet.leader().regent("explain", "circuit", circuit.key).out
 
 
 def test_that_denying_does_not_help_is_said_everywhere(fleet, tmp_path):

@@ -253,11 +253,11 @@ hidden := ["/input/password", "/input/card"]
 
 
 @pytest.mark.parametrize("words, cause", [
-    ("decision_logs.consol=true", "decision_logs/consol: not known here"),
+    ("decision_logs.consol=true", "decision_logs/consol: unsupported key"),
     ("decision_logs.console=5x", "expected a number"),
     ("decision_logs.service=x", "services/x/url: missing"),
-    ("decision_logs", "not KEY=VALUE"),
-    ("bundles.x.service=y", "bundles/x/service: not known here"),
+    ("decision_logs", "expected KEY=VALUE"),
+    ("bundles.x.service=y", "bundles/x/service: unsupported key"),
 ])
 def test_what_is_not_configured_here_is_refused(words, cause):
     answer = run_regent("run", "--server", "--set", words)

@@ -126,7 +126,7 @@ def test_the_history_of_a_target(fleet):
     shown = fleet.any().regent("history", "target", WEB)
     assert "REASON" in shown.out.splitlines()[0], shown
     end = fleet.any().regent("history", "target", WEB.rpartition("/")[2])
-    assert end.code == OK and "WAS" in end.out, end
+    assert end.code == OK and "BEFORE" in end.out, end
     shown = fleet.any().regent("history", "target", WEB, "-o", "csv")
     rows = list(csv.DictReader(io.StringIO(shown.out)))
     assert len(rows) >= 2 and all(row["was"] != row["is"] for row in rows)
@@ -164,7 +164,7 @@ def test_versions_of_a_bundle_differ_by_lines(fleet, tmp_path):
         "@@ -1,2 +1,3 @@", *(" " + line for line in RESTLESS.splitlines()),
         "+# more"], shown
     shown = fleet.any().regent("bundle", "diff", "1", "1", "--region", "eu")
-    assert shown.out == "" and "say the same" in shown.err, shown
+    assert shown.out == "" and "are identical" in shown.err, shown
 
 
 def test_another_policy_is_replayed(fleet, tmp_path):
@@ -194,7 +194,7 @@ def test_another_policy_is_replayed(fleet, tmp_path):
     shown = fleet.any().regent(*page)
     assert shown.out.count("<svg") == 1 and shown.out.endswith("</html>\n")
     shown = fleet.any().regent(*fails)
-    assert shown.code == 3 and "it holds" in shown.err, shown
+    assert shown.code == 3 and "condition is true" in shown.err, shown
     shown = fleet.any().regent("replay", "1", "--region", "eu", "--fail-if",
                                "reversal > 5")
     assert shown.code == 64 and "there is no reversal" in shown.err, shown
@@ -204,7 +204,7 @@ def test_another_policy_is_replayed(fleet, tmp_path):
     shown = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]),
                                "--region", "eu")
     assert "+desired_replicas := 9" in shown.out, shown
-    assert "1 of 1 targets would have had other" in shown.out, shown
+    assert "1 of 1 targets would have had different" in shown.out, shown
     shown = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]),
                                "--region", "eu", "--text")
     assert shown.out.endswith("+desired_replicas := 9\n"), shown
@@ -257,7 +257,7 @@ def test_a_target_that_is_far_from_its_last_days_is_marked(
     told = [line for line in fleet.regent("decisions").out.splitlines()
             if had in line]
     assert len(told) == 1 and "; unusual: " in told[0], told
-    assert f"unusual: {had}\n" in fleet.regent("explain", "target", WEB).out
+    assert f"anomaly: baseline is {had.removeprefix('it had ')}\n" in fleet.regent("explain", "target", WEB).out
     assert fleet.ask_json("target", "show", WEB)["status"]["unusual"] in had
     assert f'regent_target_unusual{{target="{WEB}"}} 1\n' in \
         http_get(fleet.any().http, "/metrics")[1]

@@ -100,7 +100,7 @@ def test_one_of_several_agents_sets_the_target(fleet):
     until(lambda: {a["agent"]: a for a in fleet.ask_json("agent", "list")}
           [holder(fleet, "l1")].get("leases") == 1, 20, "it is listed")
     text = fleet.regent("explain", "target", KEY.format("l1")).out
-    assert f"lease: of {holder(fleet, 'l1')}, token {token}" in text, text
+    assert f"lease: held by {holder(fleet, 'l1')}, token {token}" in text, text
 
 
 def load(fleet, region, sizes):

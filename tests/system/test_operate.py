@@ -381,7 +381,7 @@ def test_an_unknown_field_is_refused_with_the_nearest_one(
     ("- a\n- list\n", "fields"),
     ("min: [1\n", ""),
     ('{"min": 1', ""),
-    ("", "nothing in it"),
+    ("", "is empty"),
 ])
 def test_a_target_that_makes_no_sense_is_refused(dev, spec, cause):
     key = "b5/shop/deployment/web"
@@ -447,28 +447,28 @@ def test_status_says_whether_all_is_well_and_how_to_go_on(make_fleet, tmp_path):
 
     def said():
         return fleet.regent("status").out
-    until(lambda: "1 of 1 agents report" in said(), 30, said)
-    assert said().startswith("All is well") and "No region has" in said()
+    until(lambda: "1/1 agents reporting" in said(), 30, said)
+    assert said().startswith("Healthy") and "No bundle is active" in said()
     key = "eu/shop/circuit/pay"
     fleet.ask_json("circuit", "put", key, "-", stdin="service: pay\n")
     fleet.ask_json("bundle", "push", make_bundle(str(tmp_path)), "--region", "eu",
                    "--note", "the first")
     fleet.ask_json("circuit", "force", key, "open", "--note", "incident 42")
     assert f"= {key} forced_open" in said() and f"    regent circuit release {key}\n" in said()
-    until(lambda: said().startswith("All is well since 20"), 30, said)
+    until(lambda: said().startswith("Healthy since 20"), 30, said)
     assert "the first" in said()
     agent.kill()
-    until(lambda: "? 1 of 1 agents do not report\n    regent agent list" in said(), 60, said)
-    assert said().startswith("Not all is well")
+    until(lambda: "? 1 of 1 agents are not reporting\n    regent agent list" in said(), 60, said)
+    assert said().startswith("Degraded")
 
 
 def test_status_misses_a_member_at_once(make_fleet):
     fleet = make_fleet(3)
     gone, asked = fleet.followers()
-    until(lambda: "3 of 3 there" in asked.regent("status").out, 30, "all are there")
+    until(lambda: "3/3 members up" in asked.regent("status").out, 30, "all are there")
     gone.kill()
-    until(lambda: "2 of 3 there" in (out := asked.regent("status").out) and
-          out.startswith("Not all is well"), 30, lambda: asked.regent("status"))
+    until(lambda: "2/3 members up" in (out := asked.regent("status").out) and
+          out.startswith("Degraded"), 30, lambda: asked.regent("status"))
 
 
 def test_the_end_of_a_key_is_enough_where_no_other_ends_so(dev):
@@ -599,12 +599,12 @@ def test_files_say_which_objects_there_are(dev, tmp_path):
     write(str(tmp_path), "README.md", "of no interest")
     shown = apply("--dry-run", code=FAILED)
     assert "create target g1/shop/deployment/web\n" in shown
-    assert "  max: 10\n" in shown and "2 would change, 0 as" in shown
+    assert "  max: 10\n" in shown and "2 to change (dry run), 0 unchanged" in shown
     assert specs() == {}
-    assert "2 changed, 0 as the files say\n" in apply()
+    assert "2 changed, 0 unchanged\n" in apply()
     assert specs()["g1/shop/deployment/web"] == {
         "min": 2, "max": 10, "labels": {"applied-by": "shop"}}
-    assert apply("--dry-run") == apply().replace("changed", "would change")
+    assert apply("--dry-run") == apply().replace(" changed", " to change (dry run)")
 
     # One by hand is of nobody, and is left where it is.
     dev.ask_json("target", "put", "g1/shop/deployment/other", "-",
@@ -672,5 +672,5 @@ def test_what_somebody_says_meanwhile_is_not_overwritten(
                             str(tmp_path / "sock"))
         between.join()
     assert answer.code == code, answer
-    assert ("somebody else changed it" in answer.err) == (code == REFUSED)
+    assert ("modified concurrently" in answer.err) == (code == REFUSED)
     assert dev.ask_json("target", "show", key)["spec"]["max"] == there

@@ -178,7 +178,7 @@ def test_all_clusters_are_asked_and_none_hides_another(two):
     for name, c in clusters.items():
         c.ask_json("target", "put", f"eu/{name}/deployment/x", "-", stdin=SPEC)
     answer = regent("--context", "all", "target", "list")
-    assert answer.code == UNREACHABLE and "gone: no controller" in answer.err
+    assert answer.code == UNREACHABLE and "gone: cannot connect" in answer.err
     parts = re.split(r"==> (\w+) <==\n", answer.out)[1:]
     assert parts[::2] == ["a", "b", "gone"]
     assert "eu/a/deployment/x" in parts[1] and "eu/b/deployment/x" in parts[3]
@@ -190,7 +190,7 @@ def test_all_clusters_are_asked_and_none_hides_another(two):
     answer = regent("--context", "all", "status", "--json")
     assert [one["context"] for one in answer.json()] == ["a", "b"], answer
     answer = regent("--context", "all", "target", "pause", "eu/a/deployment/x")
-    assert answer.code == USAGE and "asks one cluster" in answer.err, answer
+    assert answer.code == USAGE and "does not support --context all" in answer.err, answer
 
 
 def test_a_bundle_goes_to_each_cluster_that_has_the_region(two, tmp_path):
@@ -208,7 +208,7 @@ def test_a_bundle_goes_to_each_cluster_that_has_the_region(two, tmp_path):
                  if row.get("active")] for c in clusters.values()]
 
     answer = push(1, "all", "--region", "eu")
-    assert answer.code == UNREACHABLE and "no cluster that answers has a " \
+    assert answer.code == UNREACHABLE and "no reachable cluster has " \
         "region eu" in answer.err, answer
     assert push(1, "a", "--region", "eu").code == OK
     # One cluster by two names is changed once.
@@ -216,7 +216,7 @@ def test_a_bundle_goes_to_each_cluster_that_has_the_region(two, tmp_path):
                   first.socket).code == OK
     answer = push(2, "all", "--region", "eu")
     assert answer.code == FAILED, answer
-    assert "done in a; not done in gone" in answer.err, answer
+    assert "applied in a; not applied in gone" in answer.err, answer
     assert versions() == [[2], []]
     assert regent("context", "delete", "gone").code == OK
     assert push(3, "b", "--region", "eu").code == OK
@@ -228,11 +228,11 @@ def test_a_bundle_goes_to_each_cluster_that_has_the_region(two, tmp_path):
     # Once more would take good ones away.
     answer = regent("bundle", "rollback", "--context", "all", "--region", "eu")
     assert answer.code == REFUSED, answer
-    assert "different bundles decide in a and b" in answer.err, answer
+    assert "a and b have different active bundles" in answer.err, answer
     assert versions() == [[2], [1]]
     answer = regent("bundle", "rollback", "--context", "all", "--region", "eu",
                     "--version", "1")
-    assert answer.code == USAGE and "mean one cluster" in answer.err, answer
+    assert answer.code == USAGE and "apply to one cluster" in answer.err, answer
 
 
 # -- who did it ----------------------------------------------------------------

@@ -38,7 +38,7 @@ def test_a_paused_target_is_shown_everywhere_and_ends_by_itself(fast):
 
     def explained():
         text = fast.regent("explain", "target", key).out
-        return "held: " in text and "pin 4 (paused by" in text
+        return "override: " in text and "pin 4 (paused by" in text
     until(explained, 20, "explain names the pin")
     assert fast.regent("target", "pause", key, "--for", "2s").code == OK
     until(lambda: "pin" not in fast.ask_json("target", "show", key), 30,
@@ -160,9 +160,9 @@ reasons contains "six are enough"
     assert decision["trace"][-1] == "final 6"
     assert said["rules"]["wanted"] == 6
     text = fast.regent("explain", "target", key).out
-    for part in ("held: ", "look", "six are enough", "wanted = 6",
-                 "policy said: 6", "  raw 6", "  final 6",
-                 '"namespace": "shop"', "the last one that changed"):
+    for part in ("override: ", "look", "six are enough", "wanted = 6",
+                 "policy result: 6", "  raw 6", "  final 6",
+                 '"namespace": "shop"', "last change:"):
         assert part in text, text
 
 
@@ -187,8 +187,8 @@ desired_replicas := 9 if input.metrics.request_rate > 5
         assert now["trace"][-1] == "final 4"
         assert "input.metrics.request_rate" in now["why"]["desired_replicas"]
         text = controller.regent("explain", "target", key).out
-        for part in ("now: 4 wanted", "metrics: none are known",
-                     "input now: {", "why now:\n"):
+        for part in ("now: 4 desired", "metrics: none",
+                     "current input: {", "current conditions:\n"):
             assert part in text, text
 
 

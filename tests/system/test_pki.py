@@ -50,7 +50,7 @@ def test_three_members_work_as_one(secure):
                         stdin=SPEC).code == OK
     secure.wait_equal()
     answer = secure.any().regent("cluster", "status")
-    assert answer.code == OK and "CERTIFICATE_UNTIL" in answer.out, answer
+    assert answer.code == OK and "CERT_EXPIRES" in answer.out, answer
 
 
 def test_everybody_says_when_a_certificate_ends(secure):

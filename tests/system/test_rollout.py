@@ -81,7 +81,7 @@ def test_a_version_that_would_do_quite_another_thing_comes_back(fleet):
     until(lambda: rollout(fleet)["course"] == "stopped", 60, "it stops")
     shown = fleet.any().regent("rollout", "status")
     assert "stopped at replay: it asks for 120 replicas" in shown.out, shown
-    assert f"{KEYS[0]}: {was} now, then 20" in shown.out, shown
+    assert f"{KEYS[0]}: current {was}, candidate 20" in shown.out, shown
     assert "stopped on its way" in fleet.any().regent("status").out
     answer = fleet.any().regent("rollout", "resume", "--region", "eu")
     assert answer.code == REFUSED and "--force" in answer.err, answer

@@ -75,7 +75,7 @@ def fleet(tmp_path_factory):
 
 def test_a_terminal_draws_the_same(fleet):
     shown = fleet.any().regent("plot", "target", WEB, "--since", "5m")
-    assert "decided: 2\n" in shown.out and "there: " in shown.out, shown
+    assert "desired: 2\n" in shown.out and "observed: " in shown.out, shown
     assert "\x1b" not in shown.out
     assert max(map(len, shown.out.splitlines())) == 80
     shown = fleet.any().regent("plot", "circuit", PAY, "-o", "svg")
@@ -244,22 +244,22 @@ def test_the_screen_shows_all_and_forces_a_circuit(fleet):
 
     screen = Screen(fleet.any())
     shown = screen.wait_for(PAY)
-    assert "of 3 there" in shown and "NOW/WANT/MAX" in shown
+    assert "/3 members up" in shown and "CUR/DES/MAX" in shown
     assert "\x1b[3" not in screen.wait_for("q quit")
     screen.type("/")
     screen.wait_for("find (")
     screen.type("circuit\n")
     screen.wait_for("find: circuit")
     screen.type("f")
-    screen.wait_for("open or closed?")
+    screen.wait_for("open or closed")
     screen.type("open\n")
-    screen.wait_for("for how long")
+    screen.wait_for("Duration")
     screen.type("\x1b")  # and nothing is forced
     screen.wait_for("q quit")
     assert mode() == "auto"
     for key, question, answers, then in (
-            ("f", "open or closed?", "open\n30m\ndrill\n", "forced_open"),
-            ("r", "why is it released?", "done\n", "auto")):
+            ("f", "open or closed", "open\n30m\ndrill\n", "forced_open"),
+            ("r", "removing the override", "done\n", "auto")):
         screen.type(key)
         screen.wait_for(question)
         screen.type(answers)

@@ -441,7 +441,7 @@ class Story:
         status, text = self.regent(
             "explain", "target", "eu/shop/deployment/frontend", text=True)
         self.check("a decision is explained",
-                   status == 0 and "policy said" in text
+                   status == 0 and "policy result" in text
                    and "desired_replicas = " in text, text)
         self.quote(text.split("\ninput:")[0])
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Runs the command lines of cases*.txt and compares what they print.
+"""Golden tests: runs the command lines in cases*.txt and compares their output.
 
-`commands.py --write` puts down what is printed now, to be read before it is
-committed. The program is $builddir/regent.
+`commands.py --write` records the current output; review it before committing. The program
+is $builddir/regent.
 """
 import glob
 import os
@@ -32,7 +32,7 @@ def run(command):
 
 
 def run_file(path, write):
-    """How many cases passed, and how many did not."""
+    """Returns the numbers of passed and failed cases."""
     with open(path, encoding="utf-8") as file:
         head, *cases = file.read().rstrip("\n").split("\n\n$ ")
     failed, written = 0, [head]

@@ -1,6 +1,6 @@
 cli_tests = \
 	tests/unit/cli/admin/test_manifests \
-	tests/unit/cli/backtest/test_fail_if \
+	tests/unit/cli/backtest/test_replay \
 	tests/unit/cli/client/test_connection \
 	tests/unit/cli/client/test_context_file \
 	tests/unit/cli/core/test_chart \
@@ -17,9 +17,9 @@ EXTRA_DIST += \
 tests_unit_cli_admin_test_manifests_SOURCES = tests/unit/cli/admin/test_manifests.c \
 	src/cli/admin/apply_diff.c src/cli/admin/manifests.c src/cli/core/escape.c
 tests_unit_cli_admin_test_manifests_LDADD = $(CLI_LIBS) $(TEST_LIBS)
-tests_unit_cli_backtest_test_fail_if_SOURCES = tests/unit/cli/backtest/test_fail_if.c \
+tests_unit_cli_backtest_test_replay_SOURCES = tests/unit/cli/backtest/test_replay.c \
 	src/cli/backtest/fail_if.c
-tests_unit_cli_backtest_test_fail_if_LDADD = $(CLI_LIBS) $(TEST_LIBS)
+tests_unit_cli_backtest_test_replay_LDADD = $(CLI_LIBS) $(TEST_LIBS)
 tests_unit_cli_client_test_connection_SOURCES = tests/unit/cli/client/test_connection.c \
 	src/cli/client/connection.c
 tests_unit_cli_client_test_connection_LDADD = $(CLI_LIBS) $(TEST_LIBS)

@@ -1,4 +1,4 @@
-/* Objects of files: what is wrong with them, and what of a cluster they change. */
+/* Tests manifest validation and the diff of manifests against a cluster. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,7 +30,7 @@ end(void **state)
 }
 
 static void
-take(const char *file, const char *text)
+add_file(const char *file, const char *text)
 {
 	objects_take(&objects, file, str_from_c(text));
 }
@@ -55,7 +55,7 @@ find(const char *targets, const char *circuits, bool prune)
 }
 
 static void
-field_is(const struct object_change *change, size_t i, const char *path,
+assert_field(const struct object_change *change, size_t i, const char *path,
     const char *was, const char *is)
 {
 	const struct change_field *field = &change->fields.items[i];
@@ -71,10 +71,10 @@ field_is(const struct object_change *change, size_t i, const char *path,
 /* -- Files ---------------------------------------------------------------- */
 
 static void
-all_errors_are_told_with_their_rows(void **state)
+all_errors_are_reported_with_line_numbers(void **state)
 {
 	UNUSED(state);
-	take("a.yaml",
+	add_file("a.yaml",
 	    "targets:\n"
 	    "  eu/shop/deployment/web:\n"
 	    "    min: one\n"
@@ -85,11 +85,11 @@ all_errors_are_told_with_their_rows(void **state)
 	    "    max: 2\n"
 	    "circuits:\n"
 	    "  eu/shop/circuit/pay: {service: pay, settings: {nope: 1}}\n");
-	take("b.json",
+	add_file("b.json",
 	    "{\"targets\":\n {\"eu/shop/deployment/web\":\n"
 	    "  {\"min\": 3, \"max\": 2}}}");
-	take("c.yaml", "target:\n  a: {}\n");
-	take("d.yaml", "targets: [\n");
+	add_file("c.yaml", "target:\n  a: {}\n");
+	add_file("d.yaml", "targets: [\n");
 	assert_string_equal(buf_cstr(&objects.errors),
 	    "a.yaml:6:1: \"eu/shop/circuit/web\": a target cannot be of kind "
 	    "circuit\n"
@@ -100,20 +100,20 @@ all_errors_are_told_with_their_rows(void **state)
 	    "mean \"min\"?\n"
 	    "a.yaml:10:1: eu/shop/circuit/pay: unknown setting of a circuit "
 	    "\"nope\"; did you mean \"open_ms\"?\n"
-	    "b.json:2:1: eu/shop/deployment/web stands in a.yaml, too\n"
+	    "b.json:2:1: eu/shop/deployment/web is already defined in a.yaml\n"
 	    "b.json:3:1: eu/shop/deployment/web: min (3) is above max (2)\n"
-	    "c.yaml:1:1: the file: unknown field \"target\"; targets: and "
-	    "circuits: stand here, with keys and specs below them\n"
+	    "c.yaml:1:1: manifest: unknown field \"target\"; expected targets "
+	    "or circuits, each a map of keys to specs\n"
 	    "d.yaml:2:1: while parsing a flow node: did not find expected node "
 	    "content\n");
 }
 
 static void
-an_empty_file_says_nothing(void **state)
+empty_file_has_no_objects(void **state)
 {
 	UNUSED(state);
-	take("a.yaml", "# nothing yet\n");
-	take("b.yaml", "targets:\n");
+	add_file("a.yaml", "# nothing yet\n");
+	add_file("b.yaml", "targets:\n");
 	assert_int_equal(objects.n_errors, 0);
 	assert_int_equal(objects.list.n, 0);
 }
@@ -121,10 +121,10 @@ an_empty_file_says_nothing(void **state)
 /* -- Changes -------------------------------------------------------------- */
 
 static void
-what_differs_is_told_field_by_field(void **state)
+diff_lists_each_changed_field(void **state)
 {
 	UNUSED(state);
-	take("a.yaml",
+	add_file("a.yaml",
 	    "targets:\n"
 	    "  eu/shop/deployment/web: {min: 1, max: 12, labels: {tier: a}}\n"
 	    "  eu/shop/deployment/new: {min: 1, max: 2}\n"
@@ -142,22 +142,22 @@ what_differs_is_told_field_by_field(void **state)
 	    "[]", false);
 	assert_int_equal(changes.n_same, 1);
 	assert_int_equal(changes.list.n, 3);
-	/* A target may name circuits: these come first. */
+	/* Circuits come first, because targets can refer to them. */
 	assert_int_equal(changes.list.items[0].kind, ROW_CIRCUIT);
 	assert_int_equal(changes.list.items[0].revision, 0);
-	field_is(&changes.list.items[0], 0, "service", NULL, "\"pay\"");
+	assert_field(&changes.list.items[0], 0, "service", NULL, "\"pay\"");
 	assert_int_equal(changes.list.items[2].revision, 7);
 	assert_int_equal(changes.list.items[2].fields.n, 4);
-	field_is(&changes.list.items[2], 0, "labels.tier", "\"b\"", "\"a\"");
-	field_is(&changes.list.items[2], 1, "labels.x", "\"y\"", NULL);
-	field_is(&changes.list.items[2], 2, "max", "10", "12");
-	field_is(&changes.list.items[2], 3, "service", "\"web\"", NULL);
+	assert_field(&changes.list.items[2], 0, "labels.tier", "\"b\"", "\"a\"");
+	assert_field(&changes.list.items[2], 1, "labels.x", "\"y\"", NULL);
+	assert_field(&changes.list.items[2], 2, "max", "10", "12");
+	assert_field(&changes.list.items[2], 3, "service", "\"web\"", NULL);
 }
 
 static void
-only_what_has_the_name_is_pruned(void **state)
+prune_deletes_only_owned_objects(void **state)
 {
-	static const char *const there =
+	static const char *const existing =
 	    "[{\"key\":\"eu/shop/deployment/a\",\"revision\":1,\"spec\":"
 	    "{\"min\":1,\"max\":2,\"labels\":{\"applied-by\":\"shop\"}}},"
 	    "{\"key\":\"eu/shop/deployment/b\",\"revision\":2,\"spec\":"
@@ -169,11 +169,11 @@ only_what_has_the_name_is_pruned(void **state)
 
 	UNUSED(state);
 	objects.owner = "shop";
-	take("a.yaml", "targets: {eu/shop/deployment/a: {min: 1, max: 2}}");
-	find(there, "[]", false);
+	add_file("a.yaml", "targets: {eu/shop/deployment/a: {min: 1, max: 2}}");
+	find(existing, "[]", false);
 	assert_int_equal(changes.list.n, 0);
 	assert_int_equal(changes.n_same, 1);
-	find(there, "[]", true);
+	find(existing, "[]", true);
 	assert_int_equal(changes.list.n, 1);
 	assert_int_equal(changes.list.items[0].revision, 2);
 	assert_false(value_defined(changes.list.items[0].is));
@@ -184,10 +184,10 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
-		TEST(all_errors_are_told_with_their_rows),
-		TEST(an_empty_file_says_nothing),
-		TEST(what_differs_is_told_field_by_field),
-		TEST(only_what_has_the_name_is_pruned),
+		TEST(all_errors_are_reported_with_line_numbers),
+		TEST(empty_file_has_no_objects),
+		TEST(diff_lists_each_changed_field),
+		TEST(prune_deletes_only_owned_objects),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

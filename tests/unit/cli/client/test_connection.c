@@ -1,4 +1,4 @@
-/* The way to a controller on another machine. */
+/* Tests connections to a remote controller with several addresses. */
 #include "unit/net/pki/fixture.h"
 
 #include <netdb.h>
@@ -11,7 +11,7 @@
 
 /* -- Fake resolver for a host with two addresses -------------------------- */
 
-static struct sockaddr_in places[2];
+static struct sockaddr_in addresses[2];
 static struct addrinfo found[2];
 
 int
@@ -24,8 +24,8 @@ getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
 	for (int i = 0; i < 2; i++)
 		found[i] = (struct addrinfo){ .ai_family = AF_INET,
 			.ai_socktype = SOCK_STREAM,
-			.ai_addr = (struct sockaddr *)&places[i],
-			.ai_addrlen = sizeof(places[i]),
+			.ai_addr = (struct sockaddr *)&addresses[i],
+			.ai_addrlen = sizeof(addresses[i]),
 			.ai_next = i == 0 ? &found[1] : NULL };
 	*ret = found;
 	return 0;
@@ -37,17 +37,17 @@ freeaddrinfo(struct addrinfo *list)
 	assert_ptr_equal(list, found);
 }
 
-/* A port of this machine; who does not listen there refuses. */
+/* Binds loopback address `i`. A socket that does not listen refuses connections. */
 static int
-place(int i, bool listens)
+bind_address(int i, bool listens)
 {
-	socklen_t len = sizeof(places[i]);
+	socklen_t len = sizeof(addresses[i]);
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-	places[i] = (struct sockaddr_in){ .sin_family = AF_INET,
+	addresses[i] = (struct sockaddr_in){ .sin_family = AF_INET,
 		.sin_addr = { htonl(INADDR_LOOPBACK) } };
-	assert_int_equal(bind(fd, (struct sockaddr *)&places[i], len), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&places[i], &len),
+	assert_int_equal(bind(fd, (struct sockaddr *)&addresses[i], len), 0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&addresses[i], &len),
 	    0);
 	assert_true(!listens || listen(fd, 8) == 0);
 	return fd;
@@ -56,11 +56,11 @@ place(int i, bool listens)
 /* -- Tests ---------------------------------------------------------------- */
 
 static void
-an_address_that_is_silent_leaves_time_for_the_next(void **state)
+unresponsive_address_leaves_time_for_the_next(void **state)
 {
 	struct link link = { .fd = -1 };
 	struct diag diag = { 0 };
-	int fds[2] = { place(0, true), place(1, false) };
+	int fds[2] = { bind_address(0, true), bind_address(1, false) };
 	struct pki *pki;
 
 	made_issue(*state, "ours", "operator/ann", MADE_YEAR, "ann");
@@ -78,7 +78,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-		    an_address_that_is_silent_leaves_time_for_the_next,
+		    unresponsive_address_leaves_time_for_the_next,
 		    made_setup, made_teardown),
 	};
 

@@ -1,4 +1,4 @@
-/* The file of contexts: what is read, written and refused. */
+/* Tests parsing and writing of the context file, and endpoint precedence. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +14,7 @@ static struct contexts contexts;
 static struct diag diag;
 
 static enum err
-reads(const char *text)
+parse(const char *text)
 {
 	diag = (struct diag){ 0 };
 	return contexts_parse(arena, str_from_c(text), "f.yaml", &contexts,
@@ -22,12 +22,12 @@ reads(const char *text)
 }
 
 static void
-a_file_names_controllers(void **state)
+valid_file_is_parsed(void **state)
 {
 	const struct context *c;
 
 	UNUSED(state);
-	assert_int_equal(reads("current: prod\n"
+	assert_int_equal(parse("current: prod\n"
 	    "contexts:\n"
 	    "  prod:\n"
 	    "    servers: [10.0.0.1:7415, '[::1]:7415']\n"
@@ -48,19 +48,20 @@ a_file_names_controllers(void **state)
 }
 
 static void
-an_empty_file_has_none(void **state)
+empty_file_has_no_contexts(void **state)
 {
 	UNUSED(state);
-	assert_int_equal(reads(""), OK);
+	assert_int_equal(parse(""), OK);
 	assert_int_equal(contexts.n, 0);
 	assert_null(contexts.current);
-	assert_int_equal(reads("# nothing yet\n"), OK);
+	assert_int_equal(parse("# nothing yet\n"), OK);
 	assert_int_equal(contexts.n, 0);
 }
 
-/* Names that YAML would take for something else, and paths with signs. */
+/* Uses names that YAML would parse as other types, and paths with special
+ * characters. */
 static void
-what_is_written_is_read_again(void **state)
+formatted_file_round_trips(void **state)
 {
 	static const char *const servers[] = { "a:1", "b" };
 	struct buf text = { 0 };
@@ -72,7 +73,7 @@ what_is_written_is_read_again(void **state)
 	contexts.items[1] = (struct context){ .name = "1.0",
 		.socket = "/run/x" };
 	contexts_format(&contexts, &text);
-	assert_int_equal(reads(buf_cstr(&text)), OK);
+	assert_int_equal(parse(buf_cstr(&text)), OK);
 	buf_fini(&text);
 	assert_int_equal(contexts.n, 2);
 	assert_string_equal(contexts.current, "null");
@@ -85,34 +86,36 @@ static void
 errors_name_file_and_field(void **state)
 {
 	static const struct {
-		const char *text, *says;
+		const char *text, *expected;
 	} cases[] = {
-		{ "contexts: [a]", "names are due" },
-		{ "contexts: {a: {}}", "a: either servers or a socket" },
-		{ "contexts: {a: {socket: /s, servers: [b]}}", "a: either" },
-		{ "contexts: {a: {server: b}}", "a: server: there are" },
-		{ "contexts: {a: {servers: b}}", "a: servers: a list" },
-		{ "contexts: {a: {servers: [1]}}", "a: servers: a text" },
-		{ "contexts: {a/b: {socket: /s}}", "context's name" },
-		{ "contexts: {all: {socket: /s}}", "all of them" },
-		{ "current: b", "current: there is no such context" },
-		{ "curent: b", "curent: there are contexts and current" },
-		{ "- a", "fields with values are due" },
+		{ "contexts: [a]", "expected a map of context" },
+		{ "contexts: {a: {}}", "a: exactly one of" },
+		{ "contexts: {a: {socket: /s, servers: [b]}}", "a: exactly one "
+		    "of" },
+		{ "contexts: {a: {server: b}}", "a: server: unknown field" },
+		{ "contexts: {a: {servers: b}}", "a: servers: expected a list" },
+		{ "contexts: {a: {servers: [1]}}", "a: servers: expected a "
+		    "non-empty" },
+		{ "contexts: {a/b: {socket: /s}}", "context name" },
+		{ "contexts: {all: {socket: /s}}", "is reserved" },
+		{ "current: b", "current: context not found" },
+		{ "curent: b", "curent: unknown field" },
+		{ "- a", "expected a map" },
 	};
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		assert_int_equal(reads(cases[i].text), ERR_INVAL);
-		if (strstr(diag.text, cases[i].says) == NULL)
+		assert_int_equal(parse(cases[i].text), ERR_INVAL);
+		if (strstr(diag.text, cases[i].expected) == NULL)
 			fail_msg("%s: %s", cases[i].text, diag.text);
 	}
 	assert_string_equal(diag.file, "f.yaml");
-	assert_int_not_equal(reads("a: [b"), OK);
+	assert_int_not_equal(parse("a: [b"), OK);
 }
 
-/* Options, environment, file, default: in this order. */
+/* The precedence is flags, environment, context file, default. */
 static void
-what_is_said_nearest_counts(void **state)
+flags_take_precedence_over_environment(void **state)
 {
 	static const char *const servers[] = { "a:1" };
 	const struct context nothing = { NULL };
@@ -136,7 +139,7 @@ what_is_said_nearest_counts(void **state)
 	assert_string_equal(where.socket, "/e");
 	setenv("REGENT_SERVER", "b:1,,c:2", 1);
 	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag),
-	    ERR_INVAL); /* and no certificate */
+	    ERR_INVAL); /* no certificate is set */
 	setenv("REGENT_PKI", "/q", 1);
 	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag), OK);
 	assert_int_equal(where.n_servers, 2);
@@ -151,9 +154,9 @@ what_is_said_nearest_counts(void **state)
 	    ERR_NOTFOUND);
 }
 
-/* As which of them counts, so does whether all are meant. */
+/* "all" follows the same precedence as a context name. */
 static void
-all_is_no_context_but_each(void **state)
+all_selects_every_context(void **state)
 {
 	const struct context nothing = { NULL };
 	const struct context all = { .name = CONTEXT_ALL };
@@ -198,12 +201,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_file_names_controllers),
-		cmocka_unit_test(an_empty_file_has_none),
-		cmocka_unit_test(what_is_written_is_read_again),
+		cmocka_unit_test(valid_file_is_parsed),
+		cmocka_unit_test(empty_file_has_no_contexts),
+		cmocka_unit_test(formatted_file_round_trips),
 		cmocka_unit_test(errors_name_file_and_field),
-		cmocka_unit_test(what_is_said_nearest_counts),
-		cmocka_unit_test(all_is_no_context_but_each),
+		cmocka_unit_test(flags_take_precedence_over_environment),
+		cmocka_unit_test(all_selects_every_context),
 	};
 
 	return cmocka_run_group_tests(tests, open_arena, free_arena);

@@ -1,4 +1,4 @@
-/* Charts, dot by dot. */
+/* Tests braille and SVG chart rendering. */
 #include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,10 +12,10 @@
 static struct buf out;
 
 static void
-shows(const struct chart *chart, bool colours, const char *text)
+assert_chart(const struct chart *chart, bool color, const char *text)
 {
 	buf_clear(&out);
-	chart_write(chart, colours, &out);
+	chart_write(chart, color, &out);
 	assert_string_equal(buf_cstr(&out), text);
 }
 
@@ -26,24 +26,24 @@ dots_rise_with_the_points(void **state)
 	const struct chart chart = { { { "a", points } }, 1, 8, NULL };
 
 	UNUSED(state);
-	shows(&chart, false, "a: 7 (0 to 7)\n⠀⠀⣠⣾\n⣠⣾⣿⣿\n");
+	assert_chart(&chart, false, "a: 7 (0 to 7)\n⠀⠀⣠⣾\n⣠⣾⣿⣿\n");
 }
 
 static void
-lines_have_one_scale_and_their_colours(void **state)
+lines_share_a_scale_and_have_colors(void **state)
 {
 	const double low[] = { 1, 1, 1, 1 }, high[] = { 7, 7, 7, 7 };
 	const struct chart chart = { { { "a", low }, { "b", high } }, 2, 4,
 		NULL };
 
 	UNUSED(state);
-	shows(&chart, true,
+	assert_chart(&chart, true,
 	    "a: 1\n\x1b[34m⠀⠀\n⣤⣤\n\x1b[0m"
 	    "b: 7\n\x1b[33m⣿⣿\n⣿⣿\n\x1b[0m");
 }
 
 static void
-what_is_not_known_is_a_gap(void **state)
+missing_points_are_gaps(void **state)
 {
 	static const char *const words[] = { "closed", "open", NULL };
 	const double points[] = { 0, NAN, 1, 1 }, none[] = { NAN, NAN };
@@ -51,12 +51,12 @@ what_is_not_known_is_a_gap(void **state)
 	const struct chart empty = { { { "b", none } }, 1, 2, NULL };
 
 	UNUSED(state);
-	shows(&chart, false, "a: open (closed to open)\n⠀⣿\n⡀⣿\n");
-	shows(&empty, false, "b: not known\n");
+	assert_chart(&chart, false, "a: open (closed to open)\n⠀⣿\n⡀⣿\n");
+	assert_chart(&empty, false, "b: no data\n");
 }
 
 static void
-a_picture_has_all_of_it_and_no_markup_of_others(void **state)
+svg_has_all_points_and_escapes_labels(void **state)
 {
 	const double points[] = { 0, NAN, 2, 1 };
 	const struct chart chart = { { { "<b>", points } }, 1, 4, NULL };
@@ -77,10 +77,10 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(dots_rise_with_the_points),
-		cmocka_unit_test(lines_have_one_scale_and_their_colours),
-		cmocka_unit_test(what_is_not_known_is_a_gap),
+		cmocka_unit_test(lines_share_a_scale_and_have_colors),
+		cmocka_unit_test(missing_points_are_gaps),
 		cmocka_unit_test(
-		    a_picture_has_all_of_it_and_no_markup_of_others),
+		    svg_has_all_points_and_escapes_labels),
 	};
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);
 

@@ -1,4 +1,4 @@
-/* Options: what is read, and what is refused. */
+/* Tests command-line flag parsing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,10 +14,10 @@ struct values {
 	struct option_list paths;
 	uint64_t count, version;
 	int64_t wait;
-	unsigned colour;
+	unsigned color;
 };
 
-static const char *const colours[] = { "red", "green", NULL };
+static const char *const colors[] = { "red", "green", NULL };
 
 #define AT(field) offsetof(struct values, field)
 static const struct option table[] = {
@@ -29,7 +29,7 @@ static const struct option table[] = {
 	{ "version", 0, OPTION_ORDINAL, AT(version), "N", "", NULL },
 	{ "wait", 0, OPTION_DURATION, AT(wait), "TIME", "", NULL },
 	{ "until", 0, OPTION_UNTIL, AT(wait), "TIME", "", NULL },
-	{ "colour", 'c', OPTION_CHOICE, AT(colour), "COLOUR", "", colours },
+	{ "color", 'c', OPTION_CHOICE, AT(color), "COLOR", "", colors },
 	{ 0 },
 };
 #undef AT
@@ -61,7 +61,7 @@ tear_down(void **state)
 	return 0;
 }
 
-/* Reads the words up to NULL. */
+/* Parses a NULL-terminated argument list. */
 static enum err
 read_words(struct fixture *f, const char *const *words)
 {
@@ -92,7 +92,7 @@ options_and_arguments_come_in_any_order(void **state)
 }
 
 static void
-values_may_stand_in_the_same_word(void **state)
+values_can_be_attached_to_flags(void **state)
 {
 	struct fixture *f = *state;
 
@@ -106,7 +106,7 @@ values_may_stand_in_the_same_word(void **state)
 }
 
 static void
-behind_two_dashes_all_are_arguments(void **state)
+double_dash_ends_flag_parsing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -116,7 +116,7 @@ behind_two_dashes_all_are_arguments(void **state)
 }
 
 static void
-a_flag_can_be_taken_back(void **state)
+boolean_flag_accepts_false(void **state)
 {
 	struct fixture *f = *state;
 
@@ -142,7 +142,7 @@ durations_are_sums_of_units(void **state)
 }
 
 static void
-a_time_of_the_day_is_the_next_one(void **state)
+time_of_day_means_next_occurrence(void **state)
 {
 	struct fixture *f = *state;
 	int64_t day = INT64_C(86400) * NS_PER_S, before = clock_wall_ns(), at;
@@ -162,21 +162,21 @@ a_time_of_the_day_is_the_next_one(void **state)
 }
 
 static void
-wrong_values_are_refused_with_their_option(void **state)
+invalid_value_error_names_the_flag(void **state)
 {
 	static const struct {
 		const char *words[3], *text;
 	} cases[] = {
-		{ { "--colour", "blue" },
-		    "--colour must be one of red, green, not blue" },
+		{ { "--color", "blue" },
+		    "--color must be one of red, green, not blue" },
 		{ { "--count", "-1" },
-		    "--count must be a whole number, not -1" },
+		    "--count must be a non-negative integer, not -1" },
 		{ { "--count=99999999999999999999" }, "--count must be a "
 		    "whole number, not 99999999999999999999" },
 		{ { "--count=18446744073709551615" }, "--count must be a "
 		    "whole number, not 18446744073709551615" },
-		{ { "--version", "0" }, "--version: the first is 1" },
-		{ { "--name" }, "--name needs a value" },
+		{ { "--version", "0" }, "--version must be at least 1" },
+		{ { "--name" }, "--name requires a value" },
 		{ { "--nam", "x" }, "unknown option --nam" },
 		{ { "-lx" }, "unknown option -x" },
 	};
@@ -189,7 +189,7 @@ wrong_values_are_refused_with_their_option(void **state)
 }
 
 static void
-help_is_known_to_every_table(void **state)
+help_flag_is_always_accepted(void **state)
 {
 	struct fixture *f = *state;
 
@@ -202,7 +202,7 @@ help_is_known_to_every_table(void **state)
 }
 
 static void
-options_may_lead_with_their_values(void **state)
+leading_flags_are_counted_with_values(void **state)
 {
 #define LEADING(...) \
 	options_leading(table, (const char *const[]){ __VA_ARGS__ }, \
@@ -224,14 +224,14 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(options_and_arguments_come_in_any_order),
-		cmocka_unit_test(values_may_stand_in_the_same_word),
-		cmocka_unit_test(behind_two_dashes_all_are_arguments),
-		cmocka_unit_test(a_flag_can_be_taken_back),
+		cmocka_unit_test(values_can_be_attached_to_flags),
+		cmocka_unit_test(double_dash_ends_flag_parsing),
+		cmocka_unit_test(boolean_flag_accepts_false),
 		cmocka_unit_test(durations_are_sums_of_units),
-		cmocka_unit_test(a_time_of_the_day_is_the_next_one),
-		cmocka_unit_test(wrong_values_are_refused_with_their_option),
-		cmocka_unit_test(help_is_known_to_every_table),
-		cmocka_unit_test(options_may_lead_with_their_values),
+		cmocka_unit_test(time_of_day_means_next_occurrence),
+		cmocka_unit_test(invalid_value_error_names_the_flag),
+		cmocka_unit_test(help_flag_is_always_accepted),
+		cmocka_unit_test(leading_flags_are_counted_with_values),
 	};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -1,4 +1,4 @@
-/* The lines of `regent top`. */
+/* Tests the row and status line formatting of `regent top`. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,7 +25,8 @@ json(const char *text)
 }
 
 static void
-shows(const char *object, size_t width, enum screen_tone tone, const char *line)
+assert_row(const char *object, size_t width, enum screen_tone tone,
+    const char *line)
 {
 	struct screen_object read;
 
@@ -36,7 +37,7 @@ shows(const char *object, size_t width, enum screen_tone tone, const char *line)
 }
 
 static void
-a_target_has_what_is_there_wanted_and_allowed(void **state)
+target_row_shows_observed_desired_and_max(void **state)
 {
 	static const char *const web =
 	    "{\"key\":\"eu/shop/deployment/web\","
@@ -44,27 +45,27 @@ a_target_has_what_is_there_wanted_and_allowed(void **state)
 	    "\"max\":9,\"decided\":[1797916647,4,6],\"reason\":\"p99 is high\"}";
 
 	UNUSED(state);
-	shows(web, 80, SCREEN_NOW,
+	assert_row(web, 80, SCREEN_NOW,
 	    "!eu/shop/deployment/web           4/6/9         "
 	    "+2 05:17  p99 is high");
-	shows(web, 30, SCREEN_NOW, "!..deployment/web 4/6/9");
+	assert_row(web, 30, SCREEN_NOW, "!..deployment/web 4/6/9");
 }
 
 static void
-a_circuit_has_its_errors_and_who_holds_it(void **state)
+circuit_row_shows_error_rate_and_override(void **state)
 {
 	UNUSED(state);
-	shows("{\"key\":\"eu/shop/circuit/pay\",\"circuit\":true,\"needs\":"
+	assert_row("{\"key\":\"eu/shop/circuit/pay\",\"circuit\":true,\"needs\":"
 	      "\"held\",\"state\":\"open\",\"signals\":{\"error_rate\":"
 	      "[0.5,0.12,null]},\"reason\":\"none\",\"held\":{\"by\":\"ann\","
 	      "\"note\":\"a bank holiday\",\"until\":1797916647}}",
 	    90, SCREEN_HELD,
-	    "=eu/shop/circuit/pay                  open 12%      "
-	    "          held until 05:17 by ann: a b");
+	    "=eu/shop/circuit/pay                  open 12%                "
+	    "override until 05:17 by ann:");
 }
 
 static void
-the_status_says_who_is_there(void **state)
+status_line_counts_members_agents_and_alerts(void **state)
 {
 	UNUSED(state);
 	buf_clear(&out);
@@ -74,17 +75,16 @@ the_status_says_who_is_there(void **state)
 		 "{\"level\":2}],\"more\":4}"),
 	    &out);
 	assert_string_equal(buf_cstr(&out),
-	    "controller 2 leads, 2 of 3 there; "
-	    "11 of 12 agents report; 5 to look at");
+	    "leader 2, 2/3 members up, 11/12 agents reporting, alerts: 5");
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_target_has_what_is_there_wanted_and_allowed),
-		cmocka_unit_test(a_circuit_has_its_errors_and_who_holds_it),
-		cmocka_unit_test(the_status_says_who_is_there),
+		cmocka_unit_test(target_row_shows_observed_desired_and_max),
+		cmocka_unit_test(circuit_row_shows_error_rate_and_override),
+		cmocka_unit_test(status_line_counts_members_agents_and_alerts),
 	};
 	int failed;
 

@@ -1,4 +1,4 @@
-"""What cannot be written: the program says so by its end, and no file is cut."""
+"""Write failures: the command exits with an error and never truncates a file."""
 import os
 import resource
 import signal
@@ -8,11 +8,11 @@ import pytest
 
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
                                       "regent"))
-LIMIT = 32  # bytes of a file
+LIMIT = 32  # maximum file size in bytes
 
 
 def limit_files():
-    """Writing behind the limit is an error, as it is on a full disk."""
+    """Makes writes beyond LIMIT fail, as on a full disk."""
     signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
     resource.setrlimit(resource.RLIMIT_FSIZE, (LIMIT, LIMIT))
 
@@ -25,7 +25,7 @@ def run(*words, **options):
 @pytest.mark.parametrize("words", [
     ["fmt", "-w"], ["refactor", "move", "-w", "-p", "data.a:data.longer"]],
     ids=["fmt", "refactor"])
-def test_a_file_that_cannot_grow_keeps_its_text(tmp_path, words):
+def test_failed_rewrite_keeps_the_old_contents(tmp_path, words):
     path = tmp_path / "long.rego"
     text = "package a\nb:=1\nc:=2\nd:=3\ne:=4\n"
     path.write_text(text, encoding="utf-8")
@@ -35,7 +35,7 @@ def test_a_file_that_cannot_grow_keeps_its_text(tmp_path, words):
     assert path.read_text(encoding="utf-8") == text
 
 
-def test_a_formatted_file_stays_the_same_file(tmp_path):
+def test_fmt_preserves_hard_links_and_mode(tmp_path):
     path, link = tmp_path / "a.rego", tmp_path / "link"
     path.write_text("package a\n\n\n\n\n\nb   :=   1\n", encoding="utf-8")
     path.chmod(0o640)
@@ -45,7 +45,7 @@ def test_a_formatted_file_stays_the_same_file(tmp_path):
     assert path.stat().st_mode & 0o777 == 0o640
 
 
-def test_output_that_nobody_reads_is_a_failure():
+def test_closed_stdout_exits_with_status_1():
     reader, writer = os.pipe()
     os.close(reader)
     done = run("version", stdout=writer, restore_signals=False)

@@ -1,16 +1,15 @@
-"""Recorded command lines: how they are read, run and compared.
+"""Golden tests against OPA: loads, runs and normalizes recorded command lines.
 
-cases/NAME.json is a table of command lines of one program or family:
+cases/NAME.json is a table of command lines for one command or family:
 
     {"files": {"a.rego": ["package a", ...], ...},
      "lines": [{"args": "eval -d a.rego data.a", ...}, ...]}
 
-The files are those that every line of the table finds in its folder; a line may
-have "files" of its own, and a "stdin". `record` adds what opa printed: "out",
-"err" (lists of lines) and "status". "regent" stands where we differ on purpose:
-{"why": ..., and those of "out", "err", "status" that differ}; "args" in it is
-what is asked of regent instead. "any_order" in a table says that opa itself does
-not print its lines in one order: its tests run side by side.
+Each line runs in a directory with the table's "files", and can add its own "files" and
+"stdin". `record` adds OPA's "out" and "err" (lists of lines) and "status". A "regent" entry
+documents an intentional difference: it has a "why" and replaces any of "args", "out", "err"
+and "status". "any_order" marks a table for which OPA's output order varies, because its
+tests run in parallel.
 """
 import json
 import os
@@ -23,7 +22,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 CASES = os.path.join(HERE, "cases")
 TIME_MAX_S = 120
 
-# Times and versions, and what depends on them.
+# Patterns for output that varies between runs, such as times and versions.
 VARIABLE = [
     (re.compile(r"\b(?:\d+h)?(?:\d+m)?\d+(?:\.\d+)?(?:ns|µs|ms|s)\b"), "(T)"),
     (re.compile(r'("duration": )\d+'), r"\1(T)"),
@@ -37,27 +36,26 @@ VARIABLE = [
 
 
 def tables():
-    """The names of the tables, and each."""
+    """Yields (name, table) for each file in cases/."""
     for name in sorted(os.listdir(CASES)):
         with open(os.path.join(CASES, name), encoding="utf-8") as file:
             yield name, json.load(file)
 
 
 def normal(text):
-    """Text as its lines, without what may differ between two runs."""
+    """Splits text into lines and masks the parts that vary between runs."""
     for pattern, by in VARIABLE:
         text = pattern.sub(by, text)
     lines = text.split("\n")
     if any("(T)" in line and "│" in line for line in lines):
-        # The width of a column follows from its times.
+        # Column widths depend on the measured times.
         lines = [re.sub(r"─+", "─", re.sub(r" +│", " │", re.sub(
             r"│ +", "│ ", line))) for line in lines]
     return lines
 
 
 def sorted_lines(lines):
-    """For what comes in any order: what the lines are, without the empty ones
-    and commas between them."""
+    """Returns the non-empty lines, sorted and without trailing commas."""
     return sorted(line.rstrip(",") for line in lines if line.strip())
 
 
@@ -71,8 +69,9 @@ def write_files(folder, files):
 
 
 def run(program, table, line, args):
-    """What the program makes of it: {"out", "err", "status"}, and "files" that
-    it wrote, where the line asks for them by "shows"."""
+    """Runs one command line. Returns "out", "err", "status" and the contents of each file that
+    the line lists in "shows".
+    """
     with tempfile.TemporaryDirectory() as folder:
         write_files(folder, {**table.get("files", {}),
                              **line.get("files", {})})

@@ -1,4 +1,4 @@
-"""regent run in a terminal: editing, history, completion and Ctrl-C."""
+"""The REPL on a pseudo-terminal: line editing, history, completion and Ctrl-C."""
 import os
 import pty
 import re
@@ -14,7 +14,7 @@ TIME_MAX_S = 60
 
 
 class Shell:
-    """The shell, and what its terminal shows."""
+    """A REPL process on a pseudo-terminal."""
 
     def __init__(self, folder, *args):
         self.pid, self.terminal = pty.fork()
@@ -25,7 +25,7 @@ class Shell:
         self.wait_for("\n> ")
 
     def wait_for(self, text):
-        """What is shown, up to the text."""
+        """Reads and returns the output up to and including `text`."""
         shown, end = "", time.monotonic() + TIME_MAX_S
         while text not in shown:
             ready, _, _ = select.select([self.terminal], [], [],
@@ -36,8 +36,9 @@ class Shell:
         return shown
 
     def wait_until(self, edits):
-        """Whether the editor has the terminal, which begins behind the
-        prompt."""
+        """Waits until the line editor has enabled (or disabled) raw mode, which happens after
+        the prompt is printed.
+        """
         while edits == bool(termios.tcgetattr(self.terminal)[3]
                             & termios.ICANON):
             time.sleep(0.001)
@@ -63,7 +64,7 @@ def folder(tmp_path):
 
 
 def answer(shown):
-    """The last line but the prompt."""
+    """Returns the last line before the prompt."""
     return re.split(r"\n", shown)[-2]
 
 
@@ -82,7 +83,7 @@ def test_lines_are_edited_recalled_and_completed(folder):
     assert shell.leave() == 0
 
 
-def test_ctrl_c_drops_the_line_or_ends_the_evaluation(folder):
+def test_ctrl_c_cancels_the_line_or_the_evaluation(folder):
     shell = Shell(folder)
     shell.type("kept := 7\r")
     shell.type("x := \x03")

@@ -1,8 +1,8 @@
-"""regent prints what opa printed, and ends with the same status."""
+"""Golden tests: regent's output and exit status match the recordings of OPA."""
 import os
 
 import pytest
-from lines import run, sorted_lines, tables
+from golden import run, sorted_lines, tables
 
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
                                       "regent"))
@@ -12,7 +12,7 @@ ALL = [(f"{os.path.splitext(name)[0]}-{i}: {line['args']}", table, line)
 
 
 def without_hints(lines):
-    """Ours say how to mend an error: a line more, in JSON a member more."""
+    """Removes Regent's error hints, which OPA does not print."""
     plain = []
     for line in lines:
         if line.startswith("\thint: "):
@@ -26,7 +26,7 @@ def without_hints(lines):
 
 @pytest.mark.parametrize("table,line", [pytest.param(*rest, id=name)
                                         for name, *rest in ALL])
-def test_regent_prints_what_opa_printed(table, line):
+def test_output_matches_opa(table, line):
     ours = line.get("regent", {})
     want = {key: ours.get(key, line[key])
             for key in ("out", "err", "status", *line.get("shows", []))}
@@ -45,5 +45,5 @@ def test_each_difference_has_a_reason():
         assert "regent" not in line or line["regent"]["why"], name
 
 
-def test_there_are_enough_of_them():
+def test_recordings_are_loaded():
     assert len(ALL) >= 800

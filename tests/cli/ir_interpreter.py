@@ -1,5 +1,8 @@
-"""Runs plans of `build -t plan`, as openpolicyagent.org/docs/ir has them: slowly, and as
-written. Values are JSON's, sets are Sets, and what is undefined is None; null is Null."""
+"""Reference interpreter for OPA's intermediate representation (IR), as produced by `build -t
+plan`. It follows openpolicyagent.org/docs/ir literally.
+
+Values are JSON values, except that sets are Set, null is Null and undefined is None.
+"""
 import json
 
 Null = type("Null", (), {"__repr__": lambda self: "null"})()
@@ -12,7 +15,7 @@ class Return(Exception):
 
 
 class Undefined(Exception):
-    """Leaves this block."""
+    """Raised when a statement is undefined, which exits the current block."""
 
 
 class Set(list):
@@ -20,7 +23,7 @@ class Set(list):
 
 
 def same(a, b):
-    """1 is no true, and {1} no [1]."""
+    """Compares by Rego's rules: 1 differs from true, and {1} from [1]."""
     return to_json(a) == to_json(b) and isinstance(a, Set) == isinstance(b, Set)
 
 
@@ -48,16 +51,16 @@ def from_json(value):
 
 
 def hashed(key):
-    """Arrays may be keys."""
+    """Returns a hashable form of a key, which may be an array."""
     return to_json(key) if isinstance(key, list) else key
 
 
 def copied(value):
-    """Values never change, but while they are made."""
+    """Returns a shallow copy, because collections are mutated while they are built."""
     return type(value)(value) if isinstance(value, (list, dict)) else value
 
 
-def look(source, key):
+def lookup(source, key):
     if isinstance(source, dict):
         return source.get(hashed(key)) if isinstance(key, (str, list)) else None
     if isinstance(source, Set):
@@ -88,7 +91,8 @@ class Machine:
     def __init__(self, plan):
         self.plan = plan
         self.funcs = {func["name"]: func for func in plan["funcs"]["funcs"]}
-        self.known, self.results = {}, []  # of rules, in this world
+        # `known` caches rule values in the current `with` scope
+        self.known, self.results = {}, []
 
     def text(self, number):
         return self.plan["static"]["strings"][number]["value"]
@@ -127,7 +131,7 @@ class Machine:
             pass
 
     def value(self, operand, locals_):
-        """Undefined operands make a statement undefined."""
+        """Returns an operand's value, or raises Undefined."""
         if isinstance(operand, int):
             value = locals_.get(operand)
         elif operand["type"] == "local":
@@ -140,8 +144,8 @@ class Machine:
         return value
 
     # pylint: disable=invalid-name,missing-function-docstring
-    def need(self, holds):
-        if not holds:
+    def require(self, condition):
+        if not condition:
             raise Undefined
 
     def BlockStmt(self, s, l):
@@ -149,7 +153,7 @@ class Machine:
 
     def ScanStmt(self, s, l):
         source = self.value(s["source"], l)
-        self.need(isinstance(source, (list, dict)) and source)
+        self.require(isinstance(source, (list, dict)) and source)
         pairs = source.items() if isinstance(source, dict) else \
             [(item, item) for item in source] if isinstance(source, Set) else enumerate(source)
         for l[s["key"]], l[s["value"]] in list(pairs):
@@ -161,7 +165,7 @@ class Machine:
         for i in range(len(path), 0, -1):
             around = before
             for part in path[:i - 1]:
-                around = look(around, self.text(part))
+                around = lookup(around, self.text(part))
             value = {**(around if isinstance(around, dict) else {}),
                      self.text(path[i - 1]): value}
         l[s["local"]], self.known = value, {}
@@ -175,32 +179,32 @@ class Machine:
         args = [l.get(arg["value"]) if i < documents else self.value(arg, l)
                 for i, arg in enumerate(s["args"])]
         l[s["result"]] = self.call(s["func"], args)
-        self.need(l[s["result"]] is not None)
+        self.require(l[s["result"]] is not None)
 
     def DotStmt(self, s, l):
-        l[s["target"]] = look(self.value(s["source"], l), self.value(s["key"], l))
-        self.need(l[s["target"]] is not None)
+        l[s["target"]] = lookup(self.value(s["source"], l), self.value(s["key"], l))
+        self.require(l[s["target"]] is not None)
 
     def EqualStmt(self, s, l):
-        self.need(same(self.value(s["a"], l), self.value(s["b"], l)))
+        self.require(same(self.value(s["a"], l), self.value(s["b"], l)))
 
     def NotEqualStmt(self, s, l):
-        self.need(not same(self.value(s["a"], l), self.value(s["b"], l)))
+        self.require(not same(self.value(s["a"], l), self.value(s["b"], l)))
 
     def IsDefinedStmt(self, s, l):
         self.value(s["source"], l)
 
     def IsUndefinedStmt(self, s, l):
-        self.need(l.get(s["source"]) is None)
+        self.require(l.get(s["source"]) is None)
 
     def IsArrayStmt(self, s, l):
-        self.need(type(self.value(s["source"], l)) is list)  # pylint: disable=C0123
+        self.require(type(self.value(s["source"], l)) is list)  # pylint: disable=C0123
 
     def IsObjectStmt(self, s, l):
-        self.need(isinstance(self.value(s["source"], l), dict))
+        self.require(isinstance(self.value(s["source"], l), dict))
 
     def IsSetStmt(self, s, l):
-        self.need(isinstance(self.value(s["source"], l), Set))
+        self.require(isinstance(self.value(s["source"], l), Set))
 
     def LenStmt(self, s, l):
         l[s["target"]] = len(self.value(s["source"], l))
@@ -239,7 +243,7 @@ class Machine:
 
     def SetAddStmt(self, s, l):
         value = self.value(s["value"], l)
-        if look(l[s["set"]], value) is None:
+        if lookup(l[s["set"]], value) is None:
             l[s["set"]].append(value)
 
     def ObjectInsertStmt(self, s, l):

@@ -1,4 +1,4 @@
-"""http.send to real servers: plain, with TLS, behind a Unix socket."""
+"""http.send against real servers: plain HTTP, TLS and Unix sockets."""
 import contextlib
 import gzip
 import http.server
@@ -17,7 +17,7 @@ REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Says what it was asked, or does what the path names."""
+    """Echoes the request as JSON, or runs the behavior that the path selects."""
     protocol_version = "HTTP/1.1"
 
     def log_message(self, *_):
@@ -28,8 +28,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def answer(self):
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        self.server.asked.append((self.command, self.path, dict(self.headers), body))
-        status, headers, said = 200, {}, json.dumps(
+        self.server.requests.append((self.command, self.path, dict(self.headers), body))
+        status, headers, response = 200, {}, json.dumps(
             {"method": self.command, "path": self.path, "body": body.decode(),
              "headers": {name.lower(): value for name, value in self.headers.items()}}).encode()
         name = self.path.split("?")[0].strip("/")
@@ -39,11 +39,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
             status, headers = 302, {"Location": f"http://localhost:{self.server.server_port}/there"}
         elif name == "round":
             status, headers = 302, {"Location": "/round"}
-        elif name == "flaky" and len(self.server.asked) < 3:
+        elif name == "flaky" and len(self.server.requests) < 3:
             self.close_connection = True
             return
         elif name == "slow":
-            self.server.go_on.wait(60)
+            self.server.release.wait(60)
         elif name == "fresh":
             headers = {"Cache-Control": "max-age=600"}
         elif name == "future":
@@ -52,21 +52,21 @@ class Handler(http.server.BaseHTTPRequestHandler):
         elif name == "tagged":
             headers = {"ETag": '"1"'}
             if self.headers.get("If-None-Match") == '"1"':
-                status, said = 304, b""
+                status, response = 304, b""
         elif name == "large":
-            said = b"x" * (65 << 20)
+            response = b"x" * (65 << 20)
         elif name == "packed":
-            headers, said = {"Content-Encoding": "gzip"}, gzip.compress(said)
+            headers, response = {"Content-Encoding": "gzip"}, gzip.compress(response)
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
         for header, value in headers.items():
             self.send_header(header, value)
         if status != 304:
-            self.send_header("Content-Length", str(len(said)))
+            self.send_header("Content-Length", str(len(response)))
         self.end_headers()
         if self.command != "HEAD":
-            with contextlib.suppress(OSError):  # it may have heard enough
-                self.wfile.write(said)
+            with contextlib.suppress(OSError):  # the client may have disconnected
+                self.wfile.write(response)
 
     do_GET = do_POST = do_HEAD = do_DELETE = answer
 
@@ -75,7 +75,7 @@ class Server(socketserver.ThreadingMixIn, http.server.HTTPServer):
     daemon_threads = True
 
     def handle_error(self, *_):
-        pass  # clients hang up
+        pass  # ignore client disconnects
 
 
 class Unix(Server):
@@ -89,7 +89,7 @@ class Unix(Server):
 @contextlib.contextmanager
 def serving(kind=Server, address=("127.0.0.1", 0), tls=None):
     server = kind(address, Handler)
-    server.asked, server.go_on = [], threading.Event()
+    server.requests, server.release = [], threading.Event()
     if tls is not None:
         server.socket = tls.wrap_socket(server.socket, server_side=True)
     thread = threading.Thread(target=server.serve_forever, args=(0.05,))
@@ -97,7 +97,7 @@ def serving(kind=Server, address=("127.0.0.1", 0), tls=None):
     try:
         yield server
     finally:
-        server.go_on.set()
+        server.release.set()
         server.shutdown()
         thread.join()
         server.server_close()
@@ -115,7 +115,7 @@ def regent(*words, **options):
 
 
 def send(server, path, more="", query="{}", command=("eval",), **options):
-    """What http.send says, as `query` has it."""
+    """Evaluates `query` with {} replaced by an http.send call, and returns the result."""
     url = path if "//" in path else f"http://127.0.0.1:{server.server_port}/{path}"
     call = f'http.send({{"method": "get", "url": "{url}", "raise_error": false{more}}})'
     done = regent(*command, "-f", "raw", query.replace("{}", call), **options)
@@ -124,11 +124,11 @@ def send(server, path, more="", query="{}", command=("eval",), **options):
 
 
 def test_a_request_is_sent_as_written(server):
-    said = send(server, "a%20b/../c?d=e#f", ', "method": "post", "body": {"x": "<"}, '
+    response = send(server, "a%20b/../c?d=e#f", ', "method": "post", "body": {"x": "<"}, '
                 '"headers": {"X-Mine": "1", "Content-Type": "text/x", "Empty": ""}')
-    body = said["body"]
-    assert (said["status_code"], said["status"]) == (200, "200 OK")
-    assert said["headers"]["content-type"] == ["application/json"]
+    body = response["body"]
+    assert (response["status_code"], response["status"]) == (200, "200 OK")
+    assert response["headers"]["content-type"] == ["application/json"]
     assert (body["method"], body["path"]) == ("POST", "/a%20b/../c?d=e")
     assert body["body"] == '{"x":"\\u003c"}'
     assert body["headers"]["x-mine"] == "1" and body["headers"]["empty"] == ""
@@ -136,13 +136,13 @@ def test_a_request_is_sent_as_written(server):
     assert "accept" not in body["headers"] and "expect" not in body["headers"]
 
 
-def test_a_packed_answer_is_unpacked(server):
-    said = send(server, "packed")
-    assert said["body"]["path"] == "/packed"
-    assert not {"content-encoding", "content-length"} & set(said["headers"])
+def test_gzip_response_is_decompressed(server):
+    response = send(server, "packed")
+    assert response["body"]["path"] == "/packed"
+    assert not {"content-encoding", "content-length"} & set(response["headers"])
 
 
-def test_redirects_are_followed_where_that_is_wanted(server):
+def test_redirects_are_followed_only_if_enabled(server):
     assert send(server, "to")["status_code"] == 302
     more = ', "method": "post", "raw_body": "z", "enable_redirect": true, ' \
         '"headers": {"Authorization": "secret"}'
@@ -150,11 +150,11 @@ def test_redirects_are_followed_where_that_is_wanted(server):
     assert (body["method"], body["path"], body["body"]) == ("GET", "/there?a=1", "")
     assert body["headers"]["authorization"] == "secret"
     assert "authorization" not in send(server, "away", more)["body"]["headers"]
-    said = send(server, "round", more)["error"]
-    assert said["code"] == "eval_http_send_network_error" and "redirects" in said["message"]
+    response = send(server, "round", more)["error"]
+    assert response["code"] == "eval_http_send_network_error" and "redirects" in response["message"]
 
 
-def test_what_goes_wrong_is_told(server):
+def test_failures_have_an_error_code_and_message(server):
     for path, more, code, text in [
             ("http://127.0.0.1:1/x", "", "network", 'GET "http://127.0.0.1:1/x": '),
             ("http://u:pass@127.0.0.1:1/x", "", "network", "u:***@"),
@@ -172,35 +172,35 @@ def test_what_goes_wrong_is_told(server):
         assert text in error["message"], error
 
 
-def test_what_the_network_breaks_is_tried_again(server):
+def test_network_errors_are_retried(server):
     assert send(server, "flaky", ', "max_retry_attempts": 5')["status_code"] == 200
-    assert len(server.asked) == 3
+    assert len(server.requests) == 3
 
 
-def test_what_is_far_away_is_no_fault(server):
+def test_huge_timeouts_and_dates_do_not_overflow(server):
     for more in ', "timeout": 9223372036854775807', ', "timeout": "2000000h"':
         assert send(server, "x", more)["status_code"] == 200
     assert send(server, "future", ', "cache": true')["status_code"] == 200
 
 
-def test_an_error_is_told_without_asking_again(server):
+def test_stack_trace_does_not_repeat_the_request(server):
     call = f'http.send({{"method": "post", "url": "http://127.0.0.1:{server.server_port}/x"}})'
     done = regent("eval", "--strict-builtin-errors", f'to_number({call}.status)')
     assert done.returncode == 2 and "stack_trace" in done.stdout, done
-    assert len(server.asked) == 1
+    assert len(server.requests) == 1
 
 
-def test_an_evaluation_that_waits_can_be_ended(server):
+def test_timeout_cancels_a_pending_request(server):
     call = f'http.send({{"method": "get", "url": "http://127.0.0.1:{server.server_port}/slow", ' \
         '"timeout": 0})'
     done = regent("eval", "--timeout", "200ms", call)
     assert done.returncode == 2 and "eval_cancel_error" in done.stdout, done
 
 
-def test_capabilities_say_who_may_be_asked(server, tmp_path):
-    able = json.loads(regent("capabilities", "--current").stdout)
-    able["allow_net"] = ["127.0.0.1"]
-    (tmp_path / "c.json").write_text(json.dumps(able), encoding="utf-8")
+def test_allow_net_restricts_hosts(server, tmp_path):
+    capabilities = json.loads(regent("capabilities", "--current").stdout)
+    capabilities["allow_net"] = ["127.0.0.1"]
+    (tmp_path / "c.json").write_text(json.dumps(capabilities), encoding="utf-8")
     command = ("eval", "--capabilities", str(tmp_path / "c.json"))
     more = ', "enable_redirect": true'
     assert send(server, "x", command=command)["status_code"] == 200
@@ -211,14 +211,14 @@ def test_capabilities_say_who_may_be_asked(server, tmp_path):
     assert "disallowed host: example" in done.stdout
 
 
-def test_names_have_addresses():
+def test_lookup_ip_addr_resolves_localhost():
     done = regent("eval", "-f", "raw", 'net.lookup_ip_addr("localhost")')
     assert set(json.loads(done.stdout)) & {"127.0.0.1", "::1"}, done
 
 
 @pytest.mark.parametrize("room", [0, 10])
-def test_answers_are_kept_between_evaluations(server, tmp_path, room):
-    """A server's evaluations are many. With so little room nothing is kept."""
+def test_responses_are_cached_between_evaluations(server, tmp_path, cache_bytes):
+    """The cache outlives an evaluation in a server, unless it is too small for an entry."""
     base = f"http://127.0.0.1:{server.server_port}"
     (tmp_path / "p.rego").write_text(f"""package p
 plain := http.send({{"method": "get", "url": "{base}/fresh"}}).status_code
@@ -229,8 +229,8 @@ forced := http.send({{"method": "get", "url": "{base}/x", "force_cache": true,
 """, encoding="utf-8")
     path = tmp_path / "s"
     with subprocess.Popen([REGENT, "run", "--server", "--addr", f"unix://{path}", "--set",
-                           f"caching.inter_query_builtin_cache.max_size_bytes={room}",
-                           str(tmp_path / "p.rego")], stderr=subprocess.DEVNULL) as own:
+                           f"caching.inter_query_builtin_cache.max_size_bytes={cache_bytes}",
+                           str(tmp_path / "p.rego")], stderr=subprocess.DEVNULL) as process:
         try:
             for _ in range(600):
                 if path.exists():
@@ -238,49 +238,49 @@ forced := http.send({{"method": "get", "url": "{base}/x", "force_cache": true,
                 time.sleep(0.1)
             for name, times, want in (("plain", 2, 200), ("kept", 1, 200),
                                       ("tagged", 2, "/tagged"), ("forced", 1, 200)):
-                del server.asked[:]
+                del server.requests[:]
                 for _ in range(2):
-                    said = send(server, "unix://localhost/v1/data/p/" + name + "?socket=" +
+                    response = send(server, "unix://localhost/v1/data/p/" + name + "?socket=" +
                                 str(path).replace("/", "%2F"))
-                    assert said["body"] == {"result": want}
-                assert len(server.asked) == (2 if room else times), name
-            said = send(server, "unix://localhost/v1/query?socket=" + str(path),
+                    assert response["body"] == {"result": want}
+                assert len(server.requests) == (2 if cache_bytes else times), name
+            response = send(server, "unix://localhost/v1/query?socket=" + str(path),
                         ', "method": "post", "body": {"query": "http.send({})"}')
-            assert said["status_code"] == 400
-            assert "unsafe built-in function calls" in said["raw_body"]
+            assert response["status_code"] == 400
+            assert "unsafe built-in function calls" in response["raw_body"]
         finally:
-            own.terminate()
+            process.terminate()
 
 
-def test_tests_of_policies_may_ask(server, tmp_path):
+def test_policy_tests_can_use_http_send(server, tmp_path):
     (tmp_path / "p_test.rego").write_text(f"""package p
 test_it if http.send({{"method": "get",
     "url": "http://127.0.0.1:{server.server_port}/x"}}).status_code == 200
 """, encoding="utf-8")
     done = regent("test", str(tmp_path))
-    assert done.returncode == 0 and len(server.asked) == 1, done
+    assert done.returncode == 0 and len(server.requests) == 1, done
 
 
-def test_partial_evaluation_tells_of_itself_and_asks_where_it_may(server):
-    asked = f'http.send({{"method": "get", "url": "http://127.0.0.1:{server.server_port}/x"}})'
+def test_partial_evaluation_sends_only_if_enabled(server):
+    requests = f'http.send({{"method": "get", "url": "http://127.0.0.1:{server.server_port}/x"}})'
     words = "eval", "-p", "--metrics", "--explain", "full"
-    told = json.loads(regent(*words, f"input.a = {asked}.status_code").stdout)
-    assert "Save" in {event["Op"] for event in told["explanation"]} and not server.asked
-    assert told["metrics"]["timer_rego_partial_eval_ns"] > 0
+    output = json.loads(regent(*words, f"input.a = {requests}.status_code").stdout)
+    assert "Save" in {event["Op"] for event in output["explanation"]} and not server.requests
+    assert output["metrics"]["timer_rego_partial_eval_ns"] > 0
     done = regent(*words, "-f", "source", "--nondeterminstic-builtins",
-                  f"input.a = {asked}.status_code")
+                  f"input.a = {requests}.status_code")
     assert done.stdout == "# Query 1\ninput.a = 200\n\n", done
     done = regent("eval", "-p", "--strict-builtin-errors", "input.a = 1 / 0")
     assert done.returncode == 2 and "divide by zero" in done.stdout, done
 
 
-def test_a_server_is_measured_as_it_is_asked(tmp_path):
+def test_bench_e2e_reports_server_timers(tmp_path):
     (tmp_path / "p.rego").write_text("package p\nx := input.y + 1\n", encoding="utf-8")
     (tmp_path / "i.json").write_text('{"y": 1}', encoding="utf-8")
     words = "bench", "--e2e", "-d", str(tmp_path / "p.rego"), "-f", "json"
     done = regent(*words, "-i", str(tmp_path / "i.json"), "data.p.x")
-    told = json.loads(done.stdout)
-    evaluated, handled = (told["Extra"][f"histogram_timer_{name}_ns_median"]
+    output = json.loads(done.stdout)
+    evaluated, handled = (output["Extra"][f"histogram_timer_{name}_ns_median"]
                           for name in ("rego_query_eval", "server_handler"))
     assert 0 < evaluated < handled, done
     for more in ["-i", str(tmp_path / "i.json"), "data.p.x == 2"], ["-p", "data.p.x == 2"]:
@@ -292,7 +292,7 @@ def test_a_server_is_measured_as_it_is_asked(tmp_path):
 
 @pytest.fixture(scope="module")
 def certificates(tmp_path_factory):
-    """Of an authority, "server.test" and a client; each with its key."""
+    """Creates a CA, a certificate for "server.test" and a client certificate."""
     folder = tmp_path_factory.mktemp("tls")
 
     def openssl(*words):
@@ -309,7 +309,7 @@ def certificates(tmp_path_factory):
     return folder
 
 
-def test_certificates_are_checked_and_shown(certificates):
+def test_mutual_tls_verifies_and_presents_certificates(certificates):
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificates / "server.pem", certificates / "server.key")
     tls.load_verify_locations(certificates / "ca.pem")
@@ -325,7 +325,7 @@ def test_certificates_are_checked_and_shown(certificates):
                            (ca + client, False), (ca + name, False),
                            (client + ', "tls_insecure_skip_verify": true', True),
                            (ca + client + ', "headers": {"host": "server.test"}', True)):
-            said = send(server, url, more)
-            assert ("body" in said) == good, (more, said)
+            response = send(server, url, more)
+            assert ("body" in response) == good, (more, response)
             if more == ca + client + name:
-                assert said["body"]["headers"]["host"] == f"127.0.0.1:{server.server_port}"
+                assert response["body"]["headers"]["host"] == f"127.0.0.1:{server.server_port}"

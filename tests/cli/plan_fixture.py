@@ -1,4 +1,6 @@
-"""A policy with all that a plan can say, its plan, and what `regent eval` says of it."""
+"""Test fixture: a policy that uses every IR statement, with helpers that build its plan and
+evaluate it with `regent eval`.
+"""
 import json
 import os
 import subprocess
@@ -152,7 +154,7 @@ def run(folder, *words):
 
 
 def build(folder):
-    """Leaves b.tar.gz, and in b its plan and data; these are returned, too."""
+    """Builds b.tar.gz, extracts it to b/, and returns the plan and the data."""
     (folder / "p").mkdir()
     (folder / "b").mkdir()
     (folder / "p" / "p.rego").write_text(POLICY, encoding="utf-8")
@@ -175,7 +177,7 @@ def build(folder):
 
 
 def answers(folder, given):
-    """By the names: a list of the value, which is empty where there is none."""
+    """Returns {name: [value]} from `regent eval`. The list is empty for an undefined rule."""
     (folder / "input.json").write_text(json.dumps(given), encoding="utf-8")
     words = ["-i", "input.json"] if given is not None else []
     return json.loads(run(folder, "eval", "-f", "raw", "-b", "b.tar.gz", *words, "{" + ",".join(

@@ -1,5 +1,6 @@
-"""regent test, where opa's figures or order are not ours: several tests at a time,
-and benchmarks."""
+"""regent test features that recordings of OPA cannot cover: parallelism, timeouts, benchmarks
+and --watch.
+"""
 import os
 import re
 import signal
@@ -7,7 +8,7 @@ import socket
 import subprocess
 
 import pytest
-from lines import normal
+from golden import normal
 
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
                                       "regent"))
@@ -43,7 +44,7 @@ def run(folder, *args):
                           capture_output=True, timeout=120)
 
 
-def test_links_in_folders_are_followed_and_files_read_once(folder):
+def test_symlinks_are_followed_and_files_loaded_once(folder):
     (folder / "all").mkdir()
     (folder / "all" / "link.rego").symlink_to("../bench.rego")
     assert "PASS: 1/3" in run(folder, "all", "all/link.rego").stdout
@@ -53,7 +54,7 @@ def test_links_in_folders_are_followed_and_files_read_once(folder):
 
 @pytest.mark.parametrize("options", [[], ["-v"], ["-f", "json"],
                                      ["--var-values"]])
-def test_the_outcome_is_the_same_however_many_run_at_a_time(folder, options):
+def test_output_does_not_depend_on_parallelism(folder, options):
     one = run(folder, "many.rego", "-p", "1", *options)
     assert one.returncode == 2
     for n in ("0", "2", "16"):
@@ -63,7 +64,7 @@ def test_the_outcome_is_the_same_however_many_run_at_a_time(folder, options):
 
 
 @pytest.mark.parametrize("n", ["1", "3"])
-def test_only_the_test_without_time_left_is_ended(folder, n):
+def test_timeout_cancels_only_the_slow_test(folder, n):
     done = run(folder, "slow.rego", "-v", "-p", n, "--timeout", "300ms",
                "--explain", "notes")
     assert "data.slow.test_slow: ERROR" in done.stdout
@@ -71,7 +72,7 @@ def test_only_the_test_without_time_left_is_ended(folder, n):
     assert "data.slow.test_quick: PASS" in done.stdout
 
 
-def test_a_benchmark_tells_of_what_passes(folder):
+def test_bench_measures_only_passing_tests(folder):
     done = run(folder, "bench.rego", "--bench", "-f", "gobench", "--count",
                "1")
     lines = done.stdout.split("\n")
@@ -93,7 +94,7 @@ def test_tests_run_again_when_a_file_changes(folder):
     (tests / "a_test.rego").write_text("package a\ntest_a if true\n")
 
     def outcome():
-        """What is written up to where it waits."""
+        """Returns the output up to the next "Watching for changes" line."""
         lines = []
         while not lines or lines[-1] != "Watching for changes ...\n":
             lines.append(process.stdout.readline())
@@ -114,7 +115,7 @@ def test_tests_run_again_when_a_file_changes(folder):
         assert process.wait(timeout=60) == 0
 
 
-def test_the_shell_reads_files_again_when_they_changed(folder):
+def test_repl_reloads_changed_files(folder):
     (folder / "shop.rego").write_text("package shop\nprice := 1\n")
     with subprocess.Popen([REGENT, "run", "-w", "shop.rego"], cwd=folder,
                           text=True, stdin=subprocess.PIPE,
@@ -132,11 +133,11 @@ def test_the_shell_reads_files_again_when_they_changed(folder):
         process.stdout.readline(), process.stdout.readline()
         assert answer()[1] == "1\n"
         (folder / "shop.rego").write_text("package shop\nprice := 2\n")
-        told, price = answer()
-        assert told.startswith("# reloaded files (took ") and price == "2\n"
+        notice, price = answer()
+        assert notice.startswith("# reloaded files (took ") and price == "2\n"
         (folder / "shop.rego").write_text("package shop\nprice := missing\n")
-        told, price = answer()
-        assert told.startswith("# reload error (took ")
+        notice, price = answer()
+        assert notice.startswith("# reload error (took ")
         process.stdin.close()
         rest = process.stdout.read()
         assert process.wait(timeout=60) == 0
@@ -144,7 +145,7 @@ def test_the_shell_reads_files_again_when_they_changed(folder):
 
 
 @pytest.mark.parametrize("parallel", ["0", "1"])
-def test_each_has_its_own_time_behind_errors_and_slow_ones(folder, parallel):
+def test_each_test_gets_its_own_timeout(folder, parallel):
     done = run(folder, "many.rego", "slow.rego", "bench.rego", "-p", parallel, "--timeout",
                "1s", "-r", "conflict|slow|quick|fast|test_1$")
     assert done.stdout.count("eval_cancel_error") == 1, done.stdout
@@ -155,13 +156,13 @@ def test_each_has_its_own_time_behind_errors_and_slow_ones(folder, parallel):
     assert "PASS: 2/4\nERROR: 2/4" in done.stdout, done.stdout
 
 
-@pytest.mark.skipif(os.cpu_count() < 2, reason="one processor")
-def test_one_that_waits_keeps_no_other_waiting(folder):
-    """Neither is answered before both have asked."""
+@pytest.mark.skipif(os.cpu_count() < 2, reason="needs at least two CPUs")
+def test_blocked_test_does_not_block_others(folder):
+    """The server responds only after both tests have connected."""
     with socket.create_server(("127.0.0.1", 0)) as server:
-        ask = f'{{"method": "get", "url": "http://127.0.0.1:{server.getsockname()[1]}"}}'
+        request = f'{{"method": "get", "url": "http://127.0.0.1:{server.getsockname()[1]}"}}'
         (folder / "wait.rego").write_text(
-            f"package wait\ntest_a if http.send({ask})\ntest_b if http.send({ask})\n")
+            f"package wait\ntest_a if http.send({request})\ntest_b if http.send({request})\n")
         process = subprocess.Popen([REGENT, "test", "wait.rego"], cwd=folder, text=True,
                                    stdout=subprocess.PIPE)
         server.settimeout(30)

@@ -1,4 +1,4 @@
-/* Another policy over the signals of then. */
+/* Tests backtests over recorded metrics, and --fail-if conditions on their totals. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -9,8 +9,8 @@
 
 #define KEY "eu/shop/deployment/web"
 #define CIRCUIT "eu/shop/circuit/pay"
-#define T0 INT64_C(1700000040) /* a whole minute */
-enum { LENGTH_S = 1200, THERE = 4 };
+#define T0 INT64_C(1700000040) /* aligned to a minute */
+enum { LENGTH_S = 1200, REPLICAS = 4 };
 
 static void
 report(struct fleet *fleet, int64_t s, uint64_t requests, double cpu)
@@ -18,18 +18,18 @@ report(struct fleet *fleet, int64_t s, uint64_t requests, double cpu)
 	const struct signal_bucket bucket = { .key = STR(KEY),
 		.start_s = s,
 		.sums = { .requests = requests, .cpu_sum = cpu, .cpu_n = 1 } };
-	const struct signal_report said = { .agent = STR("a"),
+	const struct signal_report message = { .agent = STR("a"),
 		.region = STR("eu"),
 		.epoch = 1,
 		.seq = (uint64_t)s,
 		.buckets = &bucket,
 		.n_buckets = 1 };
 
-	assert_int_equal(fleet_add(fleet, &said, s + 1), SIGNAL_TAKEN);
+	assert_int_equal(fleet_add(fleet, &message, s + 1), SIGNAL_TAKEN);
 	fleet_listen(fleet, s + 1);
 }
 
-/* Twice most calls fail, for two minutes. */
+/* Reports circuit metrics with two outages of two minutes each. */
 static void
 report_circuit(struct fleet *fleet, int64_t s)
 {
@@ -41,7 +41,7 @@ report_circuit(struct fleet *fleet, int64_t s)
 		const struct signal_bucket bucket = { .key = STR(CIRCUIT),
 			.start_s = s,
 			.sums = { .requests = 20, .errors = fails ? 15 : 0 } };
-		const struct signal_report said = {
+		const struct signal_report message = {
 			.agent = str_from_c(agents[i]),
 			.region = STR("eu"),
 			.epoch = 1,
@@ -50,11 +50,11 @@ report_circuit(struct fleet *fleet, int64_t s)
 			.n_buckets = 1
 		};
 
-		assert_int_equal(fleet_add(fleet, &said, s + 1), SIGNAL_TAKEN);
+		assert_int_equal(fleet_add(fleet, &message, s + 1), SIGNAL_TAKEN);
 	}
 }
 
-/* What a controller has on disk. */
+/* Writes the metric blocks that a controller would have on disk. */
 static void
 record(unsigned width_s, struct buf *ret)
 {
@@ -107,20 +107,21 @@ compile(struct arena *arena, const char *rules)
 	return policy;
 }
 
-static unsigned left = UINT_MAX; /* decisions for which there is time */
+static unsigned budget = UINT_MAX; /* decisions that fit in the time budget */
 
 static bool
-go_on(void)
+has_budget(void)
 {
-	return left != 0 && left-- != 0;
+	return budget != 0 && budget-- != 0;
 }
 
-/* Replays it all; halfway it was decided to have one more, and one fewer again. */
+/* Backtests `rules`. The recorded history scales out by one halfway through and
+ * back in a minute later. */
 static struct candidate *
 replay(struct arena *arena, unsigned width_s, const char *rules)
 {
 	const struct candidate_options options = { T0, T0 + LENGTH_S, width_s,
-		go_on };
+		has_budget };
 	struct pipeline_policy *policy = compile(arena, rules);
 	struct value targets = json(arena,
 	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"min\": 1, "
@@ -143,7 +144,7 @@ replay(struct arena *arena, unsigned width_s, const char *rules)
 		    "{\"kind\": \"target\", \"key\": \"" KEY
 		    "\", \"before\": %d,"
 		    " \"desired\": %d, \"proposed\": %d, \"tick\": %lld}",
-		    THERE + i, THERE + !i, THERE + !i,
+		    REPLICAS + i, REPLICAS + !i, REPLICAS + !i,
 		    (long long)((T0 + 600 + 60 * i) * NS_PER_S));
 
 		assert_int_equal(candidate_take(candidate, json(arena, row),
@@ -168,7 +169,7 @@ replay(struct arena *arena, unsigned width_s, const char *rules)
 }
 
 static void
-it_is_told_where_and_why_it_decides_otherwise(void **state)
+divergence_is_reported_with_time_and_reason(void **state)
 {
 	static const unsigned widths_s[] = { SIGNAL_TEN_S, SLOT_MINUTE_S };
 
@@ -186,12 +187,12 @@ it_is_told_where_and_why_it_decides_otherwise(void **state)
 		assert_int_equal(n, 1);
 		assert_int_equal(known.known_s, LENGTH_S);
 		assert_int_equal(known.to_s, T0 + LENGTH_S);
-		assert_int_equal(target->was.number, THERE);
+		assert_int_equal(target->was.number, REPLICAS);
 		assert_int_equal(target->would.number, 6);
 		assert_int_equal(target->was.figures.changes, 2);
 		assert_int_equal(target->was.figures.reversals, 1);
 		assert_int_equal(target->would.figures.changes, 1);
-		assert_int_equal(target->first.was, THERE);
+		assert_int_equal(target->first.was, REPLICAS);
 		assert_int_equal(target->first.would, 6);
 		assert_non_null(strstr(target->first.reason, "raw 6"));
 		assert_int_equal(target->others, 3);
@@ -206,9 +207,9 @@ it_is_told_where_and_why_it_decides_otherwise(void **state)
 	}
 }
 
-/* With twice as many, each is half as busy: it asks for no more. */
+/* Twice the replicas halve the load on each, so the candidate stops scaling out. */
 static void
-its_load_is_that_of_its_own_replicas(void **state)
+load_is_rescaled_to_candidate_replicas(void **state)
 {
 	struct arena *arena = arena_new();
 	struct candidate *candidate = replay(arena, SIGNAL_TEN_S,
@@ -217,13 +218,13 @@ its_load_is_that_of_its_own_replicas(void **state)
 
 	UNUSED(state);
 	assert_int_equal(candidate_targets(candidate, &n)->would.number,
-	    2 * THERE);
+	    2 * REPLICAS);
 	candidate_free(candidate);
 	arena_free(arena);
 }
 
 static void
-what_decides_the_same_does_not_differ(void **state)
+equal_results_are_not_a_divergence(void **state)
 {
 	struct arena *arena = arena_new();
 	struct candidate *candidate = replay(arena, SIGNAL_TEN_S,
@@ -237,25 +238,26 @@ what_decides_the_same_does_not_differ(void **state)
 
 	UNUSED(state);
 	target = candidate_targets(candidate, &n);
-	/* Until the guards let it take one away again. */
+	/* The results match until the guards delay the scale-in. */
 	assert_int_equal(target->first.tick_ns, (T0 + 660) * NS_PER_S);
-	assert_int_equal(target->would.number, THERE);
+	assert_int_equal(target->would.number, REPLICAS);
 	candidate_free(candidate);
 	arena_free(arena);
 }
 
-/* At each tick, and for its target and its circuit. */
+/* Each tick uses the budget three times: once itself, once for the target and
+ * once for the circuit. */
 static void
-what_was_decided_counts_where_time_is_over(void **state)
+exhausted_budget_keeps_completed_ticks(void **state)
 {
 	struct arena *arena = arena_new();
 	struct candidate *candidate;
 
 	UNUSED(state);
-	left = 3 * 5 + 2;
+	budget = 3 * 5 + 2;
 	candidate = replay(arena, SIGNAL_TEN_S,
 	    "package scaling\ndesired_replicas := 6\n");
-	left = UINT_MAX;
+	budget = UINT_MAX;
 	assert_int_equal(candidate_compared(candidate, arena).ticks, 5);
 	assert_int_equal(candidate_known(candidate).to_s,
 	    candidate_known(candidate).from_s + 5 * SIGNAL_TEN_S);
@@ -270,19 +272,19 @@ what_was_decided_counts_where_time_is_over(void **state)
 	"proposals[\"cpu\"] := input.current_replicas * input.metrics.cpu_avg / 0.5\n" \
 	"proposals[\"calls\"] := input.metrics.request_rate / 12\n"
 
-/* A target that a controller decides, tick after tick. */
+/* A target that the live pipeline evaluates tick by tick. */
 struct live {
 	struct arena *arena;
 	struct fleet *fleet;
 	struct pipeline_tick tick;
 	struct value row, spec;
 	uint32_t desired;
-	struct candidate *told; /* of all that history would have */
+	struct candidate *told; /* receives everything that the history would record */
 	struct buf slots;
 };
 
 static void
-tell(struct live *live, const char *row)
+add_history(struct live *live, const char *row)
 {
 	struct diag diag = { 0 };
 
@@ -298,7 +300,7 @@ commit(struct live *live, const struct pipeline_result *result)
 
 	row_proposed_decision_read(result->row, &made);
 	if (made.known && !made.quiet) {
-		tell(live,
+		add_history(live,
 		    arena_printf(live->arena,
 			"{\"kind\": \"target\", \"key\": \"" KEY
 			"\", \"before\": %u, \"desired\": %u, \"tick\": %lld}",
@@ -316,7 +318,7 @@ commit(struct live *live, const struct pipeline_result *result)
 		    .status = made.status, .memory = made.memory);
 }
 
-/* Ten seconds of a load that rises and falls, and the tick at their end. */
+/* Reports ten seconds of a rising and falling load, then runs one tick. */
 static void
 live_ten(struct live *live, int64_t begin_s)
 {
@@ -334,7 +336,7 @@ live_ten(struct live *live, int64_t begin_s)
 			     false, &live->slots),
 	    1);
 	live->tick.tick_ns = (begin_s + SIGNAL_TEN_S) * NS_PER_S;
-	tell(live,
+	add_history(live,
 	    arena_printf(live->arena,
 		"{\"minute\": {\"region\": \"eu\", \"tick\": %lld, "
 		"\"observed\": {\"" KEY "\": [%u, %u]}}}",
@@ -348,14 +350,14 @@ live_ten(struct live *live, int64_t begin_s)
 }
 
 static void
-the_policy_that_decided_comes_to_the_same(void **state)
+active_policy_reproduces_its_history(void **state)
 {
 	enum { HOUR_S = 3600 };
 	const struct candidate_options options = {
 		.from_s = T0, .to_s = T0 + HOUR_S, .period_s = SIGNAL_TEN_S
 	};
 	struct live live = {
-		.arena = arena_new(), .fleet = fleet_new(), .desired = THERE
+		.arena = arena_new(), .fleet = fleet_new(), .desired = REPLICAS
 	};
 	struct pipeline_policy *policy = compile(live.arena, BY_LOAD);
 	const struct candidate_target *target;
@@ -410,11 +412,11 @@ circuits_would_open_when_calls_fail(void **state)
 }
 
 static void
-conditions_are_of_the_totals(void **state)
+conditions_are_evaluated_over_totals(void **state)
 {
 	static const struct {
 		const char *text;
-		int holds; /* -1 = it is none */
+		int holds; /* -1 if the condition is invalid */
 	} cases[] = {
 		{ "reversals > 5", 0 },
 		{ "reversals>=5", 1 },
@@ -452,13 +454,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(it_is_told_where_and_why_it_decides_otherwise),
-		cmocka_unit_test(its_load_is_that_of_its_own_replicas),
-		cmocka_unit_test(what_decides_the_same_does_not_differ),
-		cmocka_unit_test(what_was_decided_counts_where_time_is_over),
-		cmocka_unit_test(the_policy_that_decided_comes_to_the_same),
+		cmocka_unit_test(divergence_is_reported_with_time_and_reason),
+		cmocka_unit_test(load_is_rescaled_to_candidate_replicas),
+		cmocka_unit_test(equal_results_are_not_a_divergence),
+		cmocka_unit_test(exhausted_budget_keeps_completed_ticks),
+		cmocka_unit_test(active_policy_reproduces_its_history),
 		cmocka_unit_test(circuits_would_open_when_calls_fail),
-		cmocka_unit_test(conditions_are_of_the_totals),
+		cmocka_unit_test(conditions_are_evaluated_over_totals),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

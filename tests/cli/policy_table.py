@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""How each policy of the library fares in the scenarios that come with it.
+"""Generates the table in policies/README.md that compares the library's policies across the
+bundled scenarios.
 
-	builddir=build/mine tests/cli/fares.py [--write]
+	builddir=build/mine tests/cli/policy_table.py [--write]
 
-Prints the table of policies/README.md; --write puts it there. A test compares them.
+--write updates the README. test_simulate.py checks that it is current.
 """
 import concurrent.futures
 import json
@@ -22,7 +23,7 @@ TABLE = re.compile(r"^\| scenario \|.*?\n\n", re.M | re.S)
 
 TRACKED = {"tracked": {"*": {"request_rate": 17.5, "cpu": 0.7, "latency_ms": 800}}}
 ALL_DAY = {"zone": "UTC", "from": 0, "to": 24}
-# Column: what decides targets, what decides circuits, and the data.
+# One column per bundle: scaling package, circuit package and data.
 BUNDLES = {
     "scaling": ("scaling", "circuit_breaker", {}),
     "tracking": ("tracking", "circuit_breaker", TRACKED),
@@ -36,8 +37,8 @@ BUNDLES = {
 }
 
 
-def fares(name):
-    """{scenario: figures} under a bundle of these policies."""
+def simulate(name):
+    """Simulates all scenarios with one bundle and returns {scenario: figures}."""
     scaling, circuit, data = BUNDLES[name]
     with tempfile.TemporaryDirectory() as folder:
         for part in {"lib", "tracking", "circuit_breaker", scaling, circuit}:
@@ -55,9 +56,9 @@ def fares(name):
 
 
 def table():
-    """Its lines: of each scenario the calls that went well, and the replica-hours."""
+    """Returns the Markdown table of success rates and replica-hours per scenario."""
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        columns = list(pool.map(fares, BUNDLES))
+        columns = list(pool.map(simulate, BUNDLES))
     lines = [["scenario", *(f"`{name}`" for name in BUNDLES)], ["---"] * (len(BUNDLES) + 1)]
     for scenario in columns[0]:
         cells = (column[scenario] for column in columns)
@@ -67,15 +68,15 @@ def table():
 
 
 def written():
-    """What the README says."""
+    """Returns the text of the README."""
     with open(README, encoding="utf-8") as file:
         return file.read()
 
 
 if __name__ == "__main__":
-    made = table()
-    print(made, end="")
+    generated = table()
+    print(generated, end="")
     if "--write" in sys.argv:
-        text = TABLE.sub(lambda _: made + "\n", written())
+        text = TABLE.sub(lambda _: generated + "\n", written())
         with open(README, "w", encoding="utf-8") as readme:
             readme.write(text)

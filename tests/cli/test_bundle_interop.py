@@ -1,5 +1,6 @@
-"""Bundles go both ways: opa reads what regent builds and signs, and regent what
-opa does. OPA names the program; without it there is nothing to ask."""
+"""Bundle interoperability: OPA reads bundles that regent builds and signs, and vice versa.
+$OPA names the binary; the tests are skipped without one.
+"""
 import os
 import shutil
 import subprocess
@@ -10,7 +11,7 @@ REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
                                       "regent"))
 OPA = os.environ.get("OPA") or shutil.which("opa")
 
-pytestmark = pytest.mark.skipif(OPA is None, reason="no opa here")
+pytestmark = pytest.mark.skipif(OPA is None, reason="opa is not installed")
 
 FILES = {
     "b/.manifest": '{"roots": ["shop", "prices"], "revision": "r1"}',
@@ -33,7 +34,7 @@ def run(folder, *command):
 
 
 def make_key(folder, alg, name):
-    """The names of a private and a public key."""
+    """Generates a key pair and returns the private and public key arguments."""
     if KEYS[alg] is None:
         return f"secret {name}", f"secret {name}"
     private, public = f"{name}.pem", f"{name}.pub"
@@ -54,12 +55,12 @@ def folder(tmp_path):
 @pytest.mark.parametrize("alg", KEYS)
 @pytest.mark.parametrize("writer,reader", [(REGENT, OPA), (OPA, REGENT)],
                          ids=["opa-reads-ours", "we-read-opa's"])
-def test_a_signed_archive_is_read_by_the_other(folder, alg, writer, reader):
+def test_signed_archive_verifies_in_the_other_tool(folder, alg, writer, reader):
     private, public = make_key(folder, alg, "key")
     _, other = make_key(folder, alg, "other")
-    made = run(folder, writer, "build", "-b", "b", "--signing-key", private,
+    built = run(folder, writer, "build", "-b", "b", "--signing-key", private,
                "--signing-alg", alg, "-o", "b.tar.gz")
-    assert made.returncode == 0, made.stdout + made.stderr
+    assert built.returncode == 0, built.stdout + built.stderr
     check = ["build", "-b", "b.tar.gz", "--signing-alg", alg, "-o", "c.tar.gz"]
     read = run(folder, reader, *check, "--verification-key", public)
     assert read.returncode == 0, read.stdout + read.stderr
@@ -74,11 +75,11 @@ def test_a_signed_archive_is_read_by_the_other(folder, alg, writer, reader):
 @pytest.mark.parametrize("alg", KEYS)
 @pytest.mark.parametrize("writer,reader", [(REGENT, OPA), (OPA, REGENT)],
                          ids=["opa-reads-ours", "we-read-opa's"])
-def test_a_signed_folder_is_read_by_the_other(folder, alg, writer, reader):
+def test_signed_directory_verifies_in_the_other_tool(folder, alg, writer, reader):
     private, public = make_key(folder, alg, "key")
-    made = run(folder, writer, "sign", "-b", "b", "--signing-key", private,
+    built = run(folder, writer, "sign", "-b", "b", "--signing-key", private,
                "--signing-alg", alg, "-o", "b")
-    assert made.returncode == 0, made.stdout + made.stderr
+    assert built.returncode == 0, built.stdout + built.stderr
     check = ["build", "-b", "b", "--signing-alg", alg, "--verification-key",
              public]
     read = run(folder, reader, *check)
@@ -89,7 +90,7 @@ def test_a_signed_folder_is_read_by_the_other(folder, alg, writer, reader):
     assert "digest mismatch" in changed.stdout
 
 
-def test_both_build_the_same_files(folder):
+def test_both_tools_build_identical_files(folder):
     for program, name in ((REGENT, "ours"), (OPA, "opa")):
         assert run(folder, program, "build", "-b", "b", "--signing-key", "x",
                    "--signing-alg", "HS256", "-o",
