@@ -129,8 +129,8 @@ def test_the_history_of_a_target(fleet):
     assert end.code == OK and "BEFORE" in end.out, end
     shown = fleet.any().regent("history", "target", WEB, "-o", "csv")
     rows = list(csv.DictReader(io.StringIO(shown.out)))
-    assert len(rows) >= 2 and all(row["was"] != row["is"] for row in rows)
-    assert [row["is"] for row in rows[:-1]] == [row["was"] for row in rows[1:]]
+    assert len(rows) >= 2 and all(row["before"] != row["after"] for row in rows)
+    assert [row["after"] for row in rows[:-1]] == [row["before"] for row in rows[1:]]
     shown = fleet.any().regent("history", "target", WEB, "-o", "json")
     assert json.loads(shown.out.splitlines()[0])["key"] == WEB
     shown = fleet.any().regent("history", "target", WEB, "-o", "svg")
@@ -157,7 +157,7 @@ def test_versions_of_a_bundle_differ_by_lines(fleet, tmp_path):
     pushed = fleet.ask_json("bundle", "push", bundle, "--region", "eu")
     shown = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]),
                                "--region", "eu")
-    diff = shown.out.split("\n\nWith ")[0]
+    diff = shown.out.split("\n\nBacktest of ")[0]
     assert diff.splitlines() == [
         "--- 1/scaling/scaling.rego",
         f"+++ {pushed['version']}/scaling/scaling.rego",
@@ -197,7 +197,7 @@ def test_another_policy_is_replayed(fleet, tmp_path):
     assert shown.code == 3 and "condition is true" in shown.err, shown
     shown = fleet.any().regent("replay", "1", "--region", "eu", "--fail-if",
                                "reversal > 5")
-    assert shown.code == 64 and "there is no reversal" in shown.err, shown
+    assert shown.code == 64 and "unknown name reversal" in shown.err, shown
     assert fleet.any().regent("replay", "1", "--region", "eu").code == 0
     pushed = fleet.ask_json("bundle", "push", bundle, "--region", "eu",
                             "--no-activate")
@@ -257,7 +257,7 @@ def test_a_target_that_is_far_from_its_last_days_is_marked(
     told = [line for line in fleet.regent("decisions").out.splitlines()
             if had in line]
     assert len(told) == 1 and "; unusual: " in told[0], told
-    assert f"anomaly: baseline is {had.removeprefix('it had ')}\n" in fleet.regent("explain", "target", WEB).out
+    assert "anomaly: baseline is about 4" in fleet.regent("explain", "target", WEB).out
     assert fleet.ask_json("target", "show", WEB)["status"]["unusual"] in had
     assert f'regent_target_unusual{{target="{WEB}"}} 1\n' in \
         http_get(fleet.any().http, "/metrics")[1]

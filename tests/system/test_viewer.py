@@ -247,9 +247,9 @@ def test_the_screen_shows_all_and_forces_a_circuit(fleet):
     assert "/3 members up" in shown and "CUR/DES/MAX" in shown
     assert "\x1b[3" not in screen.wait_for("q quit")
     screen.type("/")
-    screen.wait_for("find (")
+    screen.wait_for("Filter (")
     screen.type("circuit\n")
-    screen.wait_for("find: circuit")
+    screen.wait_for("filter: circuit")
     screen.type("f")
     screen.wait_for("open or closed")
     screen.type("open\n")
