@@ -6,6 +6,8 @@
  * back. So does a stop, as soon as the store is quiet, or after STOP_MS if it
  * never is: what was acknowledged is on the disk, and nothing else was
  * promised. */
+#include "controller/controller.h"
+
 #include <grp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,9 +15,29 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "controller/agents/enrollment.h"
+#include "controller/agents/gc.h"
+#include "controller/agents/lease_service.h"
+#include "controller/agents/registry.h"
+#include "controller/agents/server.h"
+#include "controller/bundles/poller.h"
+#include "controller/bundles/service.h"
+#include "controller/config/config.h"
+#include "controller/dashboard/dashboard.h"
+#include "controller/evaluator/evaluator.h"
+#include "controller/handlers/handlers.h"
+#include "controller/replica/peer_health.h"
+#include "controller/replica/replica.h"
+#include "controller/rollout/backtest.h"
+#include "controller/rpc/admin_server.h"
+#include "controller/rpc/rpc.h"
+#include "controller/runtime/credentials.h"
+#include "controller/runtime/runtime.h"
+#include "controller/server/opa_api.h"
+#include "controller/server/server.h"
+#include "controller/windows/prometheus.h"
+#include "controller/windows/windows.h"
 #include "opa/bundle/bundle.h"
-#include "controller/controller.h"
-#include "controller/internal.h"
 #include "regent/version.h"
 
 enum {
@@ -23,6 +45,39 @@ enum {
 	STATUS_FAILED = 1,
 	STATUS_USAGE = 2,
 	STATUS_REFUSED = 3, /* as long as nobody does anything about it */
+};
+
+enum {
+	STOP_MS = 4000
+}; /* from SIGTERM until the process exits at the latest */
+
+/* All components, in dependency order. No other file sees this struct. */
+struct controller {
+	uv_loop_t loop;
+	struct runtime rt;
+	struct credentials credentials;
+	struct replica *replica;
+	struct peer_health *peer_health;
+	struct rpc *rpc;
+	struct windows *windows;
+	struct prometheus *prometheus;
+	struct agent_registry *registry;
+	struct lease_service *leases;
+	struct enrollment *enrollment;
+	struct agent_server *agents;
+	struct bundle_service *bundles;
+	struct source_poller *poller;
+	struct backtester *backtester;
+	struct evaluator *evaluator;
+	struct handlers *handlers;
+	struct dashboard *dashboard;
+	struct ledger *ledger; /* NULL if the decision log is disabled */
+	struct opa_api *opa_api;
+	struct api_server *api;
+	struct export *exports; /* NULL if OTLP export is disabled */
+	struct admin_server *admin;
+	struct daemon_signals *signals;
+	struct net_timer *stop_timer;
 };
 
 static int
@@ -51,7 +106,7 @@ static enum err
 init_directory(const struct controller_config *config, struct diag *diag)
 {
 	struct pki *pki;
-	enum err e = credentials_read(config, &pki, diag);
+	enum err e = credentials_load(config, &pki, diag);
 
 	pki_close(pki);
 	if (e == OK)
@@ -80,7 +135,7 @@ static enum err
 word_join(const struct controller_config *config, struct diag *diag)
 {
 	struct pki *pki;
-	enum err e = credentials_read(config, &pki, diag);
+	enum err e = credentials_load(config, &pki, diag);
 
 	pki_close(pki);
 	if (e == OK)
@@ -170,7 +225,7 @@ end(void *data)
 	struct controller *c = data;
 
 	ledger_stop(c->ledger);
-	remove_temporary(c->config);
+	remove_temporary(c->rt.config);
 	log_info("stopped");
 	_exit(STATUS_OK);
 }
@@ -183,28 +238,31 @@ end_late(void *data)
 	_exit(STATUS_OK);
 }
 
-/* Another member leads, or nobody took over in time. */
+/* Stops all components, after leadership was transferred or the transfer timed
+ * out. */
 static void
 handed_over(void *data)
 {
 	struct controller *c = data;
 
-	c->stopping = true;
-	members_close(c);
-	ticker_close(c);
-	pulls_close(c);
-	replays_close(c);
-	leases_close(c);
-	queries_close(c);
-	http_client_free(c->http);
-	c->http = NULL;
+	c->rt.stopping = true;
+	peer_health_stop(c->peer_health);
+	evaluator_stop(c->evaluator);
+	source_poller_stop(c->poller);
+	backtester_stop(c->backtester);
+	lease_service_stop(c->leases);
+	prometheus_stop(c->prometheus);
+	http_client_free(c->rt.http);
+	c->rt.http = NULL;
 	export_free(c->exports);
-	admin_close(c);
-	slots_close(c);
-	feed_close(c);
-	methods_close(c);
-	web_close(c);
-	cluster_quiesce(c->cluster, end, c);
+	admin_server_close(c->admin);
+	windows_flush(c->windows);
+	agent_server_close(c->agents);
+	dashboard_close(c->dashboard);
+	api_server_close(c->api);
+	c->rt.url = NULL;
+	opa_api_close(c->opa_api);
+	cluster_quiesce(replica_cluster(c->replica), end, c);
 }
 
 static void
@@ -215,7 +273,7 @@ stop(void *data)
 	log_info("stopping");
 	c->stop_timer = net_timer_new(&c->loop, end_late, c);
 	net_timer_start(c->stop_timer, STOP_MS, 0);
-	cluster_hand_over(c->cluster, handed_over, c);
+	cluster_hand_over(replica_cluster(c->replica), handed_over, c);
 }
 
 /* -- starting ------------------------------------------------------------------- */
@@ -224,14 +282,14 @@ static void
 tell(const struct controller *c)
 {
 	log_info("regentd " REGENT_VERSION ", member %llu, in %s",
-	    (unsigned long long)c->config->id, c->config->directory);
+	    (unsigned long long)c->rt.config->id, c->rt.config->directory);
 	log_info("admin socket %s, agents at %s %s %s, http %s",
-	    c->config->admin_socket, c->config->feed_address,
-	    c->config->ask_address, c->config->report_address,
-	    c->config->http_address);
-	if (c->config->dev)
+	    c->rt.config->admin_socket, c->rt.config->feed_address,
+	    c->rt.config->ask_address, c->rt.config->report_address,
+	    c->rt.config->http_address);
+	if (c->rt.config->dev)
 		log_info("to talk to it: regent --socket %s status",
-		    c->config->admin_socket);
+		    c->rt.config->admin_socket);
 }
 
 static enum err
@@ -240,56 +298,113 @@ open_exports(struct controller *c, struct diag *diag)
 	struct buf instance = { 0 };
 	enum err e;
 
-	buf_printf(&instance, "%s/%llu", c->config->cluster_name,
-	    (unsigned long long)c->config->id);
-	e = export_new(&c->loop, &c->config->otlp,
+	buf_printf(&instance, "%s/%llu", c->rt.config->cluster_name,
+	    (unsigned long long)c->rt.config->id);
+	e = export_new(&c->loop, &c->rt.config->otlp,
 	    &(struct export_who){ .service = "regentd",
 	    .instance = buf_cstr(&instance) },
-	    c->metrics, &c->exports, diag);
+	    c->rt.metrics, &c->exports, diag);
 	buf_fini(&instance);
 	return e;
+}
+
+static void
+on_credentials_reloaded(void *data)
+{
+	struct controller *c = data;
+
+	if (c->agents != NULL)
+		agent_server_reload_credentials(c->agents);
+	if (c->api != NULL)
+		api_server_reload_credentials(c->api);
+}
+
+/* Starts the components that receive reports and requests from agents. */
+static enum err
+start_agent_services(struct controller *c, struct diag *diag)
+{
+	const struct runtime *rt = &c->rt;
+
+	c->windows = windows_new(rt, c->replica);
+	rpc_register_peer_message(c->rpc, WIRE_SLOTS, windows_serve_backfill,
+	    c->windows);
+	c->registry = agent_registry_new(rt);
+	c->leases = lease_service_start(rt, c->replica, c->rpc, c->registry);
+	c->enrollment = enrollment_new(rt, c->rpc);
+	agent_gc_start(rt, c->replica, c->registry);
+	return agent_server_open(rt, c->replica, c->rpc, c->windows,
+	    c->registry, c->leases, &c->agents, diag);
+}
+
+/* Starts the components that admit and evaluate policies. */
+static enum err
+start_policy_services(struct controller *c, struct diag *diag)
+{
+	const struct runtime *rt = &c->rt;
+	struct ledger_config log = rt->config->log;
+	struct tick_logger logger = { .get_pool = opa_api_log_pool,
+		.write = opa_api_log_decision };
+	enum err e;
+
+	log.directory = rt->config->directory;
+	log.metrics = rt->metrics;
+	e = ledger_new(rt->loop, &log, &c->ledger, diag);
+	if (e != OK)
+		return e;
+	c->opa_api = opa_api_new(rt, c->replica, c->rpc, c->ledger);
+	logger.log = c->ledger;
+	logger.data = c->opa_api;
+
+	c->prometheus = prometheus_new(rt, c->replica);
+	c->bundles = bundle_service_new(rt, c->replica, c->rpc, c->windows,
+	    c->prometheus);
+	c->poller = source_poller_start(c->bundles);
+	c->backtester = backtester_start(rt, c->replica, c->windows);
+	c->evaluator = evaluator_start(rt, c->replica, c->windows,
+	    c->prometheus, &logger);
+	return OK;
+}
+
+/* Starts the components that serve operators. The admin socket opens last, so a
+ * client that can connect finds everything ready. */
+static enum err
+start_operator_services(struct controller *c, struct diag *diag)
+{
+	const struct runtime *rt = &c->rt;
+	enum err e;
+
+	c->handlers = handlers_new(rt, c->replica, c->rpc, c->windows,
+	    c->prometheus, c->registry, c->leases, c->enrollment, c->bundles);
+	c->dashboard = dashboard_new(rt, c->replica, c->rpc,
+	    evaluator_status_cache(c->evaluator), c->registry);
+	e = api_server_open(rt, c->replica, c->rpc, c->dashboard, c->enrollment,
+	    c->opa_api, &c->api, diag);
+	if (e != OK)
+		return e;
+	c->rt.url = api_server_url(c->api);
+	e = open_exports(c, diag);
+	if (e != OK)
+		return e;
+	return admin_server_open(rt, c->replica, c->rpc, &c->admin, diag);
 }
 
 static enum err
 start(struct controller *c, struct diag *diag)
 {
-	enum err e;
+	enum err e = credentials_open(&c->credentials, &c->rt,
+	    on_credentials_reloaded, c, diag);
 
-	MUST(uv_loop_init(&c->loop) == 0);
-	c->started_ns = clock_wall_ns();
-	c->metrics = metrics_new();
-	metric_set(c->metrics, METRIC_INFO, "regentd", REGENT_VERSION, 1);
-	metric_set(c->metrics, METRIC_UP_SINCE, NULL, NULL,
-	    (double)c->started_ns / (double)NS_PER_S);
-	c->pool = net_pool_new(&c->loop, CONTROLLER_WORKERS,
-	    CONTROLLER_JOBS_MAX);
-	c->vetters = net_pool_new(&c->loop, 1, CONTROLLER_VETTED_MAX);
-	c->readers = net_pool_new(&c->loop, 1, CONTROLLER_CATCHING_MAX);
-	c->http = http_client_new(&c->loop);
-	e = credentials_open(c, diag);
 	if (e == OK)
-		e = replica_open(c, diag);
+		e = replica_open(&c->rt, &c->replica, diag);
+	if (e != OK)
+		return e;
+	c->peer_health = peer_health_start(&c->rt, c->replica);
+	c->rpc = rpc_new(&c->rt, c->replica);
+	e = start_agent_services(c, diag);
 	if (e == OK)
-		e = feed_open(c, diag);
+		e = start_policy_services(c, diag);
 	if (e == OK)
-		e = web_open(c, diag);
-	if (e == OK)
-		e = methods_open(c, diag);
-	if (e == OK)
-		e = ticker_open(c, diag);
-	if (e == OK)
-		pulls_open(c);
-	replays_open(c);
-	leases_open(c);
-	queries_open(c);
-	if (e == OK)
-		members_open(c);
-	forget_open(c);
-	if (e == OK)
-		e = open_exports(c, diag);
-	/* Last: who can connect finds everything ready. */
-	if (e == OK)
-		e = admin_open(c, diag);
+		e = start_operator_services(c, diag);
 	return e;
 }
 
@@ -300,7 +415,7 @@ run(const struct controller_config *config)
 	struct controller *c = &controller;
 	struct diag diag = { 0 };
 
-	c->config = config;
+	runtime_init(&c->rt, config, &c->loop);
 	if (start(c, &diag) != OK) {
 		/* Parts of libraft may be running: no orderly way back. */
 		fflush(stdout);

@@ -2,45 +2,62 @@ noinst_LTLIBRARIES += src/controller/libcontroller.la
 src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/actuation_status.c \
 	src/controller/agents/cert_issuer.c \
+	src/controller/agents/cert_issuer.h \
 	src/controller/agents/enrollment.c \
+	src/controller/agents/enrollment.h \
 	src/controller/agents/gc.c \
+	src/controller/agents/gc.h \
 	src/controller/agents/ingest.c \
 	src/controller/agents/lease_service.c \
+	src/controller/agents/lease_service.h \
 	src/controller/agents/lessor.c \
 	src/controller/agents/lessor.h \
 	src/controller/agents/liveness.c \
 	src/controller/agents/local_breakers.c \
 	src/controller/agents/publisher.c \
+	src/controller/agents/registry.c \
+	src/controller/agents/registry.h \
+	src/controller/agents/registry_internal.h \
 	src/controller/agents/server.c \
 	src/controller/agents/server.h \
+	src/controller/agents/server_internal.h \
 	src/controller/agents/session.c \
 	src/controller/bundles/documents.c \
 	src/controller/bundles/dry_run.c \
 	src/controller/bundles/dry_run.h \
+	src/controller/bundles/internal.h \
 	src/controller/bundles/poller.c \
+	src/controller/bundles/poller.h \
 	src/controller/bundles/push.c \
+	src/controller/bundles/service.c \
+	src/controller/bundles/service.h \
 	src/controller/bundles/validate.c \
 	src/controller/bundles/validate.h \
 	src/controller/config/config.c \
 	src/controller/config/config.h \
 	src/controller/controller.c \
 	src/controller/controller.h \
-	src/controller/credentials.c \
+	src/controller/dashboard/alerts.c \
 	src/controller/dashboard/annotations.c \
 	src/controller/dashboard/assets.c \
+	src/controller/dashboard/dashboard.c \
+	src/controller/dashboard/dashboard.h \
+	src/controller/dashboard/internal.h \
 	src/controller/dashboard/inventory.c \
 	src/controller/dashboard/overview.c \
-	src/controller/dashboard/overview.h \
+	src/controller/dashboard/response_cache.c \
 	src/controller/dashboard/routes.c \
 	src/controller/dashboard/routes.h \
 	src/controller/dashboard/sse.c \
+	src/controller/dashboard/timeseries.c \
 	src/controller/evaluator/checkpoint.c \
 	src/controller/evaluator/checkpoint.h \
 	src/controller/evaluator/cpu_budget.c \
 	src/controller/evaluator/cpu_budget.h \
 	src/controller/evaluator/evaluate.c \
+	src/controller/evaluator/evaluator.h \
+	src/controller/evaluator/internal.h \
 	src/controller/evaluator/loop.c \
-	src/controller/evaluator/loop.h \
 	src/controller/evaluator/metrics.c \
 	src/controller/evaluator/metrics.h \
 	src/controller/evaluator/propose.c \
@@ -48,50 +65,82 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/scheduler.h \
 	src/controller/evaluator/status_cache.c \
 	src/controller/evaluator/status_cache.h \
+	src/controller/handlers/agents.c \
 	src/controller/handlers/backup.c \
-	src/controller/handlers/commands.c \
+	src/controller/handlers/bundles.c \
+	src/controller/handlers/circuits.c \
+	src/controller/handlers/common.c \
+	src/controller/handlers/data.c \
 	src/controller/handlers/explain.c \
+	src/controller/handlers/handlers.c \
+	src/controller/handlers/handlers.h \
 	src/controller/handlers/history.c \
 	src/controller/handlers/history_proxy.c \
+	src/controller/handlers/internal.h \
 	src/controller/handlers/membership.c \
+	src/controller/handlers/regions.c \
+	src/controller/handlers/roles.c \
 	src/controller/handlers/rollout.c \
+	src/controller/handlers/signing_keys.c \
+	src/controller/handlers/status.c \
+	src/controller/handlers/targets.c \
 	src/controller/handlers/watch.c \
-	src/controller/internal.h \
 	src/controller/replica/blob_upload.c \
+	src/controller/replica/blob_upload.h \
+	src/controller/replica/eval_inputs.c \
+	src/controller/replica/eval_inputs.h \
 	src/controller/replica/history_writer.c \
 	src/controller/replica/history_writer.h \
 	src/controller/replica/peer_health.c \
+	src/controller/replica/peer_health.h \
 	src/controller/replica/replica.c \
-	src/controller/replica/snapshot.c \
+	src/controller/replica/replica.h \
 	src/controller/rollout/analysis.c \
 	src/controller/rollout/analysis.h \
 	src/controller/rollout/backtest.c \
+	src/controller/rollout/backtest.h \
 	src/controller/rollout/divergence.c \
 	src/controller/rollout/divergence.h \
 	src/controller/rpc/admin_server.c \
+	src/controller/rpc/admin_server.h \
 	src/controller/rpc/dispatch.c \
 	src/controller/rpc/forwarding.c \
 	src/controller/rpc/forwarding.h \
 	src/controller/rpc/http_bridge.c \
 	src/controller/rpc/http_bridge.h \
+	src/controller/rpc/internal.h \
 	src/controller/rpc/linearizable_read.c \
 	src/controller/rpc/rbac.c \
+	src/controller/rpc/rbac.h \
+	src/controller/rpc/rpc.h \
 	src/controller/rpc/typo_check.c \
+	src/controller/rpc/typo_check.h \
+	src/controller/runtime/credentials.c \
+	src/controller/runtime/credentials.h \
+	src/controller/runtime/runtime.c \
+	src/controller/runtime/runtime.h \
 	src/controller/server/external_metrics.c \
 	src/controller/server/external_metrics.h \
 	src/controller/server/grpc.c \
 	src/controller/server/http.c \
+	src/controller/server/internal.h \
 	src/controller/server/keda.c \
 	src/controller/server/keda.h \
 	src/controller/server/opa_api.c \
 	src/controller/server/opa_api.h \
 	src/controller/server/opa_api_write.c \
 	src/controller/server/opa_api_write.h \
+	src/controller/server/server.c \
+	src/controller/server/server.h \
 	src/controller/windows/backfill.c \
 	src/controller/windows/observed_replicas.c \
+	src/controller/windows/observed_replicas.h \
 	src/controller/windows/persist.c \
 	src/controller/windows/persist.h \
-	src/controller/windows/prometheus.c
+	src/controller/windows/prometheus.c \
+	src/controller/windows/prometheus.h \
+	src/controller/windows/windows.c \
+	src/controller/windows/windows.h
 
 # The page is one document, packed, in page.c.
 page_parts = src/controller/dashboard/ui/join src/controller/dashboard/ui/index.html \

@@ -61,7 +61,7 @@ check_PROGRAMS += tests/system/regentd-next
 EXTRA_DIST += tests/system/next.h
 tests_system_regentd_next_SOURCES = src/controller/main.c \
 	src/controller/rpc/admin_server.c \
-	src/controller/handlers/commands.c \
+	src/controller/handlers/status.c \
 	src/controller/controller.c \
 	src/controller/replica/replica.c \
 	src/storage/state/command.c

@@ -1,9 +1,9 @@
 /* How the hooks of actuators went, as their agents report it: soft state, for
  * people who ask this controller. It is kept as JSON, since nothing here reads
  * it, and forgotten when it is not told again. */
-#include "base/resource_limits.h"
 #include "base/name_validation.h"
-#include "controller/agents/server.h"
+#include "base/resource_limits.h"
+#include "controller/agents/registry_internal.h"
 
 enum {
 	HOOKED_MAX = 20000, /* targets */
@@ -20,9 +20,9 @@ struct hooked {
 };
 
 static void
-hooked_free(struct feed *feed, struct hooked *hooked)
+hooked_free(struct agent_registry *registry, struct hooked *hooked)
 {
-	feed->told_bytes -= hooked->bytes;
+	registry->json_bytes -= hooked->bytes;
 	mem_free(hooked->key);
 	mem_free(hooked->agent);
 	mem_free(hooked->json);
@@ -30,34 +30,34 @@ hooked_free(struct feed *feed, struct hooked *hooked)
 }
 
 static struct hooked *
-hooked_of(struct feed *feed, struct str key)
+hooked_of(struct agent_registry *registry, struct str key)
 {
-	struct hooked *hooked = map_get(&feed->hooked, key);
+	struct hooked *hooked = map_get(&registry->actuations, key);
 
-	if (hooked != NULL || feed->hooked.n >= HOOKED_MAX)
+	if (hooked != NULL || registry->actuations.n >= HOOKED_MAX)
 		return hooked;
 	hooked = mem_zalloc(sizeof(*hooked));
 	hooked->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(&feed->hooked, str_from(hooked->key, key.len),
-	    hooked));
+	IGNORE_RESULT(map_put(&registry->actuations,
+	    str_from(hooked->key, key.len), hooked));
 	return hooked;
 }
 
 static void
-hooked_set(struct feed *feed, struct hooked *hooked, struct str agent,
-    struct buf *json)
+hooked_set(struct agent_registry *registry, struct hooked *hooked,
+    struct str agent, struct buf *json)
 {
 	mem_free(hooked->agent);
 	mem_free(hooked->json);
 	hooked->agent = mem_memdup0(agent.p, agent.len);
 	hooked->json = mem_memdup0(buf_cstr(json), json->len);
-	feed->told_bytes += json->len - hooked->bytes;
+	registry->json_bytes += json->len - hooked->bytes;
 	hooked->bytes = json->len;
 }
 
 static void
-take_hook(struct feed *feed, const struct wire_report *report,
-    struct value item, struct buf *json, int64_t now_ns)
+take_hook(struct agent_registry *registry, const struct wire_report *report,
+    struct value item, struct buf *json, uint64_t revision, int64_t now_ns)
 {
 	struct hooked *hooked;
 	struct wire_hook hook;
@@ -65,20 +65,21 @@ take_hook(struct feed *feed, const struct wire_report *report,
 	wire_hook_read(item, &hook);
 	/* A token is a revision: a later one was never given. */
 	if (!name_is(NAME_TEXT, hook.key) || hook.key.len > SIGNAL_NAME_MAX ||
-	    !report_reaches(report, hook.key) ||
-	    hook.token > feed->c->applied_revision)
+	    !report_covers_key(report, hook.key) ||
+	    hook.token > revision)
 		return;
-	hooked = hooked_of(feed, hook.key);
+	hooked = hooked_of(registry, hook.key);
 	if (hooked == NULL || (hook.token != 0 && hook.token < hooked->token))
 		return;
 	hooked->failed = !str_eq_c(hook.result, "ok");
 	hooked->token = hook.token;
 	hooked->told_ns = now_ns;
-	hooked_set(feed, hooked, report->agent, json);
+	hooked_set(registry, hooked, report->agent, json);
 }
 
 void
-hooks_take(struct feed *feed, const struct wire_report *report, int64_t now_ns)
+actuation_status_update(struct agent_registry *registry,
+    const struct wire_report *report, uint64_t revision, int64_t now_ns)
 {
 	struct value list = report->hooks;
 	uint32_t i;
@@ -89,34 +90,35 @@ hooks_take(struct feed *feed, const struct wire_report *report, int64_t now_ns)
 		value_to_json(list.items[i], JSON_COMPACT, &json);
 		if (list.items[i].tag == VALUE_OBJECT &&
 		    json.len <= HOOKED_BYTES_MAX &&
-		    feed->told_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES)
-			take_hook(feed, report, list.items[i], &json, now_ns);
+		    registry->json_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES)
+			take_hook(registry, report, list.items[i], &json,
+			    revision, now_ns);
 		buf_fini(&json);
 	}
 }
 
 void
-hooks_expire(struct feed *feed, int64_t now_ns)
+actuation_status_expire(struct agent_registry *registry, int64_t now_ns)
 {
 	int64_t old = now_ns - HOOKED_GONE_S * NS_PER_S;
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&feed->hooked, &i)) != NULL) {
+	while ((e = map_next(&registry->actuations, &i)) != NULL) {
 		struct hooked *hooked = e->data;
 
 		if (hooked->told_ns >= old)
 			continue;
-		IGNORE_RESULT(map_delete(&feed->hooked, e->key));
-		hooked_free(feed, hooked);
+		IGNORE_RESULT(map_delete(&registry->actuations, e->key));
+		hooked_free(registry, hooked);
 	}
 }
 
 struct value
-hooks_of_target(struct controller *c, struct arena *arena, struct str key)
+actuation_status_get(const struct agent_registry *registry, struct arena *arena,
+    struct str key)
 {
-	const struct hooked *hooked = c->feed == NULL ? NULL :
-	    map_get(&c->feed->hooked, key);
+	const struct hooked *hooked = map_get(&registry->actuations, key);
 	struct value v = VALUE_UNDEF;
 
 	if (hooked == NULL || value_from_json(arena,
@@ -127,14 +129,14 @@ hooks_of_target(struct controller *c, struct arena *arena, struct str key)
 }
 
 uint64_t
-hooks_failed(struct controller *c, struct str agent)
+actuation_status_count_failed(const struct agent_registry *registry,
+    struct str agent)
 {
 	struct map_entry *e;
 	uint64_t n = 0;
 	size_t i = 0;
 
-	while (c->feed != NULL &&
-	    (e = map_next(&c->feed->hooked, &i)) != NULL) {
+	while ((e = map_next(&registry->actuations, &i)) != NULL) {
 		const struct hooked *hooked = e->data;
 
 		n += hooked->failed && str_eq_c(agent, hooked->agent);

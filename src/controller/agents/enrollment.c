@@ -7,14 +7,28 @@
  *
  * net/pki/enrollment.c says why nothing of this is secret, and what an issuer may do. Who has a
  * certificate gets its next one for the asking, over its session (feed.c). */
+#include "controller/agents/enrollment.h"
+
 #include <stdio.h>
 
-#include "controller/internal.h"
+#include "controller/agents/cert_issuer.h"
 
 enum {
 	ENROL_AT_ONCE = 32, /* strangers' requests that the leader is asked about */
 	ENROL_WAIT_MS = 10000,
 	ENROL_BODY_MAX = 4096, /* bytes of what a stranger says */
+};
+
+struct enrollment {
+	const struct runtime *rt;
+	struct rpc *rpc;
+	unsigned n_pending; /* requests that wait for the leader */
+};
+
+/* A token that is being committed. */
+struct token_proposal {
+	const struct runtime *rt;
+	struct request *request;
 };
 
 #define COMER(FIELD) \
@@ -29,7 +43,8 @@ WIRE_STRUCT(comer, COMER)
 static void
 token_made(enum err e, const struct state_result *result, void *data)
 {
-	struct request *request = data;
+	const struct token_proposal *proposal = data;
+	struct request *request = proposal->request;
 	unsigned char print[PKI_PRINT_SIZE];
 	char hex[2 * PKI_PRINT_SIZE + 1];
 
@@ -38,37 +53,42 @@ token_made(enum err e, const struct state_result *result, void *data)
 		    e != OK ? err_text(e) : result->text);
 		return;
 	}
-	if (request->c->url == NULL) {
+	if (proposal->rt->url == NULL) {
 		request_fail(request, ERR_CLOSED, "this controller stops: ask "
 		    "another one for a token");
 		return;
 	}
-	pki_authority_print(request->c->pki, print);
+	pki_authority_print(proposal->rt->pki, print);
 	hex_encode(print, sizeof(print), hex);
 	request_done(request, value_object_with(request->arena,
 	    value_object_with(request->arena, result->value,
-	    value_string_c("url"), value_string_c(request->c->url)),
+	    value_string_c("url"), value_string_c(proposal->rt->url)),
 	    value_string_c("authority"), value_string_c(hex)),
 	    result->revision);
 }
 
 void
-enrol_token(struct request *request)
+enrollment_create_token(const struct enrollment *enrollment,
+    struct request *request)
 {
-	struct controller *c = request->c;
+	const struct runtime *rt = enrollment->rt;
+	struct token_proposal *proposal = arena_alloc(request->arena,
+	    sizeof(*proposal));
 	const struct state_command command = { .kind = STATE_PUT_TOKEN,
 		.args = request->args, .principal = request->principal,
 		.client = request->client, .seq = request->seq };
 	struct diag diag = { 0 };
 
-	if (c->pki == NULL || !pki_issues(c->pki))
+	*proposal = (struct token_proposal){ rt, request };
+	if (rt->pki == NULL || !pki_issues(rt->pki))
 		request_fail(request, ERR_UNSUPPORTED, "this controller issues "
 		    "no certificates: `regent pki issuer` makes an issuer, for "
 		    "the folder of --pki-dir of each controller");
-	else if (c->url == NULL)
+	else if (rt->url == NULL)
 		request_fail(request, ERR_UNSUPPORTED, "this controller serves "
 		    "no HTTP (http-address), where agents enrol");
-	else if (replica_submit(c, &command, token_made, request, &diag) != OK)
+	else if (replica_submit(request->replica, &command, token_made,
+		     proposal, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
@@ -93,7 +113,7 @@ token_of(struct request *request, const struct comer *comer,
 {
 	struct state_view *view;
 	struct value row = VALUE_UNDEF;
-	enum err e = state_view_open(request->c->state, &view, diag);
+	enum err e = replica_open_view(request->replica, &view, diag);
 
 	if (e != OK)
 		return e;
@@ -105,7 +125,7 @@ token_of(struct request *request, const struct comer *comer,
 	    "there is no such token");
 }
 
-void
+static void
 enrol_take(struct request *request)
 {
 	struct arena *arena = request->arena;
@@ -138,8 +158,8 @@ enrol_take(struct request *request)
 		    .region = value_string(comer.region),
 		    .proof = value_string(token.proof),
 		    .used = value_string_c(arena_strdup(arena, used))));
-		e = replica_submit(request->c, &command, token_used, request,
-		    &diag);
+		e = replica_submit(request->replica, &command, token_used,
+		    request, &diag);
 	}
 	if (e != OK)
 		request_fail_diag(request, &diag);
@@ -148,7 +168,7 @@ enrol_take(struct request *request)
 /* -- strangers ------------------------------------------------------------------------- */
 
 struct stranger {
-	struct controller *c;
+	struct enrollment *enrollment;
 	struct http_later *later;
 	struct net_timer *timer; /* rings once the handler has returned */
 	const char *region, *agent;
@@ -185,11 +205,12 @@ judged(struct request *request, enum err code, const char *text,
 	UNUSED(revision);
 	UNUSED(more);
 	http_answer_init(&answer);
-	s->c->strangers--;
+	s->enrollment->n_pending--;
 	net_timer_free(s->timer);
 	if (code == OK) {
-		code = certify(s->c, request->arena, s->region, s->agent,
-		    s->request, &certificate, &authorities, &diag);
+		code = cert_issuer_sign(s->enrollment->rt, request->arena,
+		    s->region, s->agent, s->request, &certificate, &authorities,
+		    &diag);
 		text = diag.text;
 	}
 	if (code == OK)
@@ -244,40 +265,56 @@ ask_leader(void *data)
 }
 
 void
-enrol_serve(void *owner, const struct http_request *http,
+enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
     struct http_answer *answer)
 {
-	struct controller *c = owner;
 	struct request *request;
 	struct stranger *s;
 	struct diag diag = { 0 };
 	struct comer comer;
 
-	if (c->pki == NULL || !pki_issues(c->pki)) {
+	if (enrollment->rt->pki == NULL || !pki_issues(enrollment->rt->pki)) {
 		http_fail(answer, 501, "this controller issues no certificates");
 		return;
 	}
-	if (c->strangers >= ENROL_AT_ONCE) {
+	if (enrollment->n_pending >= ENROL_AT_ONCE) {
 		http_fail(answer, 503, "too many agents enrol");
 		answer->retry_after_s = 1;
 		return;
 	}
-	request = request_new(c);
+	request = request_new(enrollment->rpc);
 	if (read_stranger(request, http->body, &comer, &diag) != OK) {
 		http_fail(answer, 400, "%s", diag.text);
 		request_free(request);
 		return;
 	}
 	s = arena_alloc(request->arena, sizeof(*s));
-	*s = (struct stranger){ c, http_later(http),
-		net_timer_new(&c->loop, ask_leader, request),
+	*s = (struct stranger){ enrollment, http_later(http),
+		net_timer_new(enrollment->rt->loop, ask_leader, request),
 		arena_strndup(request->arena, comer.region.p, comer.region.len),
 		arena_strndup(request->arena, comer.agent.p, comer.agent.len),
 		comer.request };
-	c->strangers++;
+	enrollment->n_pending++;
 	request->owner = s;
-	request->answer = judged;
+	request->respond = judged;
 	request->principal = str_from_c(arena_printf(request->arena,
-	    "agent@%llu", (unsigned long long)c->config->id));
+	    "agent@%llu", (unsigned long long)enrollment->rt->config->id));
 	net_timer_start(s->timer, 0, 0);
+}
+
+static const struct rpc_command commands[] = {
+	{ "agent enrol", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    enrol_take, NULL },
+	{ NULL },
+};
+
+struct enrollment *
+enrollment_new(const struct runtime *rt, struct rpc *rpc)
+{
+	struct enrollment *enrollment = mem_zalloc(sizeof(*enrollment));
+
+	enrollment->rt = rt;
+	enrollment->rpc = rpc;
+	rpc_register(rpc, commands, enrollment);
+	return enrollment;
 }

@@ -4,7 +4,7 @@
  * An agent reports to every controller, so the leader hears each that runs; and it
  * enrols again from time to time, which the state remembers. Who did neither for
  * the time that is set goes. */
-#include "controller/agents/server.h"
+#include "controller/agents/gc.h"
 
 enum {
 	FORGET_POLL_MS = 10000,
@@ -18,7 +18,9 @@ struct gone { /* an agent that may be forgotten */
 };
 
 struct forgetter {
-	struct controller *c;
+	const struct runtime *rt;
+	struct replica *replica;
+	const struct agent_registry *registry;
 	struct net_timer *timer;
 	unsigned led; /* polls, since this member leads */
 	int64_t before; /* who enrolled last before this is gone */
@@ -40,7 +42,6 @@ forgotten(enum err e, const struct state_result *result, void *data)
 static void
 forget(struct forgetter *forgetter, const struct gone *who)
 {
-	struct controller *c = forgetter->c;
 	struct arena *arena = arena_new();
 	struct gone *gone = mem_zalloc(sizeof(*gone));
 	struct state_command command = { .kind = STATE_DELETE_AGENT,
@@ -51,11 +52,12 @@ forget(struct forgetter *forgetter, const struct gone *who)
 			.note = value_string_c(arena_printf(arena,
 			    "%s: gone for long",
 			    who->agent)))), /* as of people */
-		.principal = controller_self(c, arena) };
+		.principal = runtime_principal(forgetter->rt, arena) };
 	struct diag diag = { 0 };
 
 	gone->agent = mem_strdup(who->agent);
-	if (replica_submit(c, &command, forgotten, gone, &diag) != OK) {
+	if (replica_submit(forgetter->replica, &command, forgotten, gone,
+		&diag) != OK) {
 		mem_free(gone->agent);
 		mem_free(gone); /* at another poll */
 	}
@@ -98,7 +100,7 @@ scan_run(void *data)
 	struct state_view *view;
 	struct diag diag = { 0 };
 
-	if (state_view_open(forgetter->c->state, &view, &diag) == OK) {
+	if (replica_open_view(forgetter->replica, &view, &diag) == OK) {
 		while (scan_page(forgetter, view, &query, arena, &diag) == OK)
 			continue;
 		state_view_close(view);
@@ -110,15 +112,15 @@ static void
 scan_done(void *data)
 {
 	struct forgetter *forgetter = data;
-	const struct feed *feed = forgetter->c->feed;
 	unsigned n = 0;
 
 	forgetter->scanning = false;
 	for (size_t i = 0; i < forgetter->gone.n; i++) {
 		struct gone *gone = &forgetter->gone.items[i];
 
-		if (n < FORGET_AT_ONCE && !forgetter->c->stopping &&
-		    !map_has(&feed->heard, str_from_c(gone->agent))) {
+		if (n < FORGET_AT_ONCE && !forgetter->rt->stopping &&
+		    liveness_find(forgetter->registry,
+			str_from_c(gone->agent)) == NULL) {
 			forget(forgetter, gone);
 			n++;
 		}
@@ -131,43 +133,46 @@ static void
 forget_poll(void *data)
 {
 	struct forgetter *forgetter = data;
-	struct controller *c = forgetter->c;
 
 	net_timer_start(forgetter->timer, FORGET_POLL_MS, 0);
-	if (!cluster_is_leader(c->cluster) || c->stopping)
+	if (!cluster_is_leader(replica_cluster(forgetter->replica)) ||
+	    forgetter->rt->stopping)
 		forgetter->led = 0;
 	else if (forgetter->led < FORGET_LISTEN)
 		forgetter->led++;
 	else if (!forgetter->scanning) {
 		forgetter->before = clock_wall_ns() -
-		    NS_PER_S * (int64_t)c->config->forget_s;
-		forgetter->scanning = net_pool_submit(c->pool, scan_run,
-		    scan_done, forgetter) == OK;
+		    NS_PER_S * (int64_t)forgetter->rt->config->forget_s;
+		forgetter->scanning = net_pool_submit(forgetter->rt->pool,
+					  scan_run, scan_done, forgetter) == OK;
 	}
 }
 
 void
-forget_open(struct controller *c)
+agent_gc_start(const struct runtime *rt, struct replica *replica,
+    const struct agent_registry *registry)
 {
 	struct forgetter *forgetter;
 
-	if (c->config->forget_s == 0)
+	if (rt->config->forget_s == 0)
 		return;
 	forgetter = mem_zalloc(sizeof(*forgetter));
-	forgetter->c = c;
-	forgetter->timer = net_timer_new(&c->loop, forget_poll, forgetter);
+	forgetter->rt = rt;
+	forgetter->replica = replica;
+	forgetter->registry = registry;
+	forgetter->timer = net_timer_new(rt->loop, forget_poll, forgetter);
 	net_timer_start(forgetter->timer, FORGET_POLL_MS, 0);
 }
 
 bool
-forget_has(struct controller *c, struct str agent)
+agent_is_unregistered(const struct replica *replica, struct str agent)
 {
 	struct arena *arena;
 	struct state_view *view;
 	struct value row;
 	bool has;
 
-	if (state_view_open(c->state, &view, NULL) != OK)
+	if (replica_open_view(replica, &view, NULL) != OK)
 		return false;
 	arena = arena_new();
 	has = state_get(view, STATE_TABLE_AGENT, agent, arena, &row, NULL) ==

@@ -4,73 +4,21 @@
  * reports that come meanwhile wait in order. */
 #include <stdio.h>
 
-#include "base/resource_limits.h"
 #include "base/name_validation.h"
-#include "controller/agents/server.h"
+#include "base/resource_limits.h"
+#include "controller/agents/server_internal.h"
 
-enum { EXPIRE_S = 10 };
-
-/* An agent whose clock is off; soft, and the loop's own. */
-struct skewed {
-	char *agent;
-	int64_t skew_s;
+enum {
+	BACKLOG_POLL_MS =
+	    2, /* interval between attempts to drain the backlog */
+	BACKLOG_SLICE_MS = 5, /* time budget of one attempt */
 };
-
-/* -- clocks ------------------------------------------------------------------------ */
-
-static void
-tell_skew(struct feed *feed, struct str agent)
-{
-	struct skewed *skewed = map_get(&feed->skewed, agent);
-	int64_t now_s = fleet_skew(feed->fleet, agent);
-
-	if (now_s != 0 && skewed == NULL) {
-		skewed = mem_zalloc(sizeof(*skewed));
-		skewed->agent = mem_memdup0(agent.p, agent.len);
-		IGNORE_RESULT(map_put(&feed->skewed, str_from(skewed->agent,
-		    agent.len), skewed));
-		log_warn("agent " STR_FMT ": its clock is %lld s %s: its "
-		    "buckets are moved", STR_ARG(agent),
-		    (long long)(now_s < 0 ? -now_s : now_s),
-		    now_s < 0 ? "behind" : "ahead");
-	}
-	if (skewed == NULL)
-		return;
-	skewed->skew_s = now_s;
-	if (now_s != 0)
-		return;
-	log_info("agent " STR_FMT ": its clock is right again", STR_ARG(agent));
-	IGNORE_RESULT(map_delete(&feed->skewed, agent));
-	mem_free(skewed->agent);
-	mem_free(skewed);
-}
-
-/* Those that the windows forgot. */
-static void
-forget_skews(struct feed *feed)
-{
-	struct map_entry *e;
-	size_t i = 0;
-
-	while ((e = map_next(&feed->skewed, &i)) != NULL)
-		if (fleet_skew(feed->fleet, e->key) == 0)
-			tell_skew(feed, e->key);
-}
-
-int64_t
-reports_skew(struct controller *c, struct str agent)
-{
-	const struct skewed *skewed = c->feed == NULL ? NULL :
-	    map_get(&c->feed->skewed, agent);
-
-	return skewed == NULL ? 0 : skewed->skew_s;
-}
 
 /* -- reports ----------------------------------------------------------------------- */
 
 /* Two agents scrape one endpoint, as with one configuration for all. */
 static void
-tell_twice(struct feed *feed, const struct signal_report *report)
+tell_twice(struct agent_server *server, const struct signal_report *report)
 {
 	struct signal_twice twice;
 
@@ -78,7 +26,7 @@ tell_twice(struct feed *feed, const struct signal_report *report)
 		struct str key = report->buckets[i].key;
 
 		if (report->buckets[i].endpoint.len == 0 ||
-		    !fleet_twice(feed->fleet, key, &twice))
+		    !fleet_twice(windows_store(server->windows), key, &twice))
 			continue;
 		log_warn(STR_FMT ": %s is scraped by %s and %s: %s",
 		    STR_ARG(key), twice.endpoint, twice.agents[0],
@@ -92,35 +40,35 @@ tell_twice(struct feed *feed, const struct signal_report *report)
  * whoever waits for one may wait for a worker to let its own go, and that one for
  * the windows. False: not now. */
 static bool
-windows_take(struct feed *feed)
+windows_take(struct agent_server *server)
 {
-	if (state_view_open(feed->c->state, &feed->view, NULL) != OK)
+	if (replica_open_view(server->replica, &server->view, NULL) != OK)
 		return false;
-	if (fleet_trylock(feed->c))
+	if (windows_trylock(server->windows))
 		return true;
-	state_view_close(feed->view);
+	state_view_close(server->view);
 	return false;
 }
 
 static void
-windows_leave(struct feed *feed)
+windows_leave(struct agent_server *server)
 {
-	fleet_unlock(feed->c);
-	state_view_close(feed->view);
+	windows_unlock(server->windows);
+	state_view_close(server->view);
 }
 
 /* observed_holds_fn: as the state says, where this member has applied it. */
 static bool
 holds(void *arg, struct str key, struct str agent, uint64_t token)
 {
-	const struct feed *feed = arg;
+	const struct agent_server *server = arg;
 	struct arena *arena = arena_new();
 	struct value row = VALUE_UNDEF;
 	struct row_target target;
 	bool is;
 
-	if (state_get(feed->view, STATE_TABLE_TARGET, key, arena, &row, NULL) !=
-	    OK)
+	if (state_get(server->view, STATE_TABLE_TARGET, key, arena, &row,
+		NULL) != OK)
 		row = VALUE_UNDEF;
 	row_target_read(row, &target);
 	is = value_defined(target.spec.actuator.labels) ?
@@ -131,7 +79,8 @@ holds(void *arg, struct str key, struct str agent, uint64_t token)
 }
 
 static void
-take_report(struct feed *feed, const struct speaker *who, struct str bytes)
+take_report(struct agent_server *server, const struct agent_peer *who,
+    struct str bytes)
 {
 	static const char *const results[] = {
 		[SIGNAL_TAKEN] = "taken",
@@ -140,7 +89,6 @@ take_report(struct feed *feed, const struct speaker *who, struct str bytes)
 		[SIGNAL_UNBOUND] = "unbound",
 		[SIGNAL_FULL] = "full",
 	};
-	struct controller *c = feed->c;
 	struct arena *arena = arena_new();
 	struct signal_report report;
 	struct wire_message message;
@@ -151,18 +99,21 @@ take_report(struct feed *feed, const struct speaker *who, struct str bytes)
 
 	e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
 	if (e == OK)
-		e = speaker_check(who, message.fields, &diag);
+		e = agent_peer_check(who, message.fields, &diag);
 	if (e == OK)
 		e = signal_report_parse(arena, message.fields, &report, &diag);
 	if (e != OK) {
 		log_debug("report: %s", diag.text);
-		metric_add(c->metrics, METRIC_REPORTS, "refused", NULL, 1);
+		metric_add(server->rt->metrics, METRIC_REPORTS, "refused", NULL,
+		    1);
 		arena_free(arena);
 		return;
 	}
 	wire_report_read(message.fields, &said);
-	if (!heard_report(feed, report.agent, report.epoch, clock_mono_ns())) {
-		metric_add(c->metrics, METRIC_REPORTS, "too many", NULL, 1);
+	if (!liveness_admit_report(server->registry, report.agent, report.epoch,
+		clock_mono_ns())) {
+		metric_add(server->rt->metrics, METRIC_REPORTS, "too many",
+		    NULL, 1);
 		arena_free(arena);
 		return;
 	}
@@ -173,14 +124,18 @@ take_report(struct feed *feed, const struct speaker *who, struct str bytes)
 		arena_free(arena);
 		return;
 	}
-	taken = fleet_add(feed->fleet, &report, clock_wall_ns() / NS_PER_S);
-	tell_skew(feed, report.agent);
-	tell_twice(feed, &report);
-	observed_take(&feed->observed, report.agent, said.observed,
-	    clock_wall_ns(), holds, feed);
-	hooks_take(feed, &said, clock_mono_ns());
-	owns_take(feed, &said, clock_mono_ns());
-	metric_add(c->metrics, METRIC_REPORTS, results[taken], NULL, 1);
+	taken = fleet_add(windows_store(server->windows), &report,
+	    clock_wall_ns() / NS_PER_S);
+	clock_skew_set(server->registry, report.agent,
+	    fleet_skew(windows_store(server->windows), report.agent));
+	tell_twice(server, &report);
+	windows_update_observed(server->windows, report.agent, said.observed,
+	    clock_wall_ns(), holds, server);
+	actuation_status_update(server->registry, &said,
+	    replica_revision(server->replica), clock_mono_ns());
+	local_breakers_update(server->registry, &said, clock_mono_ns());
+	metric_add(server->rt->metrics, METRIC_REPORTS, results[taken], NULL,
+	    1);
 	arena_free(arena);
 }
 
@@ -190,35 +145,38 @@ take_report(struct feed *feed, const struct speaker *who, struct str bytes)
  * worker that writes slots where it is given no processor: the loop does not
  * wait for them, reports do. */
 static bool
-put_off(struct feed *feed, const struct speaker *who, struct str bytes)
+put_off(struct agent_server *server, const struct agent_peer *who,
+    struct str bytes)
 {
-	struct late *late;
+	struct queued_report *late;
 
-	if (feed->late_bytes + sizeof(*late) + bytes.len > LIMIT_REPORT_BACKLOG_BYTES)
+	if (server->backlog_bytes + sizeof(*late) + bytes.len >
+	    LIMIT_REPORT_BACKLOG_BYTES)
 		return false;
 	late = mem_alloc(sizeof(*late) + bytes.len);
-	*late = (struct late){ .who = *who, .len = bytes.len };
+	*late = (struct queued_report){ .who = *who, .len = bytes.len };
 	if (bytes.len != 0)
 		memcpy(late->bytes, bytes.p, bytes.len);
-	if (feed->late == NULL)
-		net_timer_start(feed->late_timer, LATE_POLL_MS, LATE_POLL_MS);
-	*feed->late_end = late;
-	feed->late_end = &late->next;
-	feed->late_bytes += sizeof(*late) + late->len;
+	if (server->backlog == NULL)
+		net_timer_start(server->backlog_timer, BACKLOG_POLL_MS,
+		    BACKLOG_POLL_MS);
+	*server->backlog_end = late;
+	server->backlog_end = &late->next;
+	server->backlog_bytes += sizeof(*late) + late->len;
 	return true;
 }
 
-static struct late *
-late_first(struct feed *feed)
+static struct queued_report *
+late_first(struct agent_server *server)
 {
-	struct late *late = feed->late;
+	struct queued_report *late = server->backlog;
 
 	if (late == NULL)
 		return NULL;
-	feed->late = late->next;
-	feed->late_bytes -= sizeof(*late) + late->len;
-	if (feed->late == NULL)
-		feed->late_end = &feed->late;
+	server->backlog = late->next;
+	server->backlog_bytes -= sizeof(*late) + late->len;
+	if (server->backlog == NULL)
+		server->backlog_end = &server->backlog;
 	return late;
 }
 
@@ -226,127 +184,74 @@ late_first(struct feed *feed)
 static void
 take_late(void *data)
 {
-	struct feed *feed = data;
-	int64_t until_ns = clock_mono_ns() + LATE_TURN_MS * NS_PER_MS;
-	struct late *late;
+	struct agent_server *server = data;
+	int64_t until_ns = clock_mono_ns() + BACKLOG_SLICE_MS * NS_PER_MS;
+	struct queued_report *late;
 
-	if (!windows_take(feed))
+	if (!windows_take(server))
 		return;
 	while (clock_mono_ns() < until_ns &&
-	    (late = late_first(feed)) != NULL) {
-		take_report(feed, &late->who, str_from(late->bytes, late->len));
+	    (late = late_first(server)) != NULL) {
+		take_report(server, &late->who,
+		    str_from(late->bytes, late->len));
 		mem_free(late);
 	}
-	windows_leave(feed);
-	if (feed->late == NULL)
-		net_timer_stop(feed->late_timer);
+	windows_leave(server);
+	if (server->backlog == NULL)
+		net_timer_stop(server->backlog_timer);
 }
 
 void
-reports_open(struct feed *feed)
+ingest_open(struct agent_server *server)
 {
-	feed->late_end = &feed->late;
-	feed->late_timer = net_timer_new(&feed->c->loop, take_late, feed);
+	server->backlog_end = &server->backlog;
+	server->backlog_timer = net_timer_new(server->rt->loop, take_late,
+	    server);
 }
 
 void
-reports_close(struct feed *feed)
+ingest_close(struct agent_server *server)
 {
-	struct late *late;
+	struct queued_report *late;
 
-	while ((late = late_first(feed)) != NULL)
+	while ((late = late_first(server)) != NULL)
 		mem_free(late);
-	net_timer_free(feed->late_timer);
-	feed->late_timer = NULL;
+	net_timer_free(server->backlog_timer);
+	server->backlog_timer = NULL;
 }
 
 /* Who can be answered says it again where there is no room. */
 void
-reports_take(void *owner, struct str bytes, uint64_t reply)
+ingest_handle_report(void *owner, struct str bytes, uint64_t reply)
 {
-	struct feed *feed = owner;
-	struct speaker who;
+	struct agent_server *server = owner;
+	struct agent_peer who;
 	struct str said;
 
-	if (!sessions_hear(feed, feed->pull, bytes, reply, &who, &said))
+	if (!agent_session_receive(server, server->pull, bytes, reply, &who,
+		&said))
 		return;
-	if (feed->late == NULL && windows_take(feed)) {
-		take_report(feed, &who, said);
-		windows_leave(feed);
-	} else if (!put_off(feed, &who, said)) {
-		metric_add(feed->c->metrics, METRIC_REPORTS, "dropped", NULL,
+	if (server->backlog == NULL && windows_take(server)) {
+		take_report(server, &who, said);
+		windows_leave(server);
+	} else if (!put_off(server, &who, said)) {
+		metric_add(server->rt->metrics, METRIC_REPORTS, "dropped", NULL,
 		    1);
 		if (reply != 0)
-			sessions_defer(feed->pull, &who);
+			agent_session_respond_busy(server->pull, &who);
 		return;
 	}
 	if (reply != 0)
-		sessions_answer(feed, feed->pull, &who, STR(""));
-}
-
-/* -- each second ------------------------------------------------------------------- */
-
-static void
-count_buckets(struct feed *feed, const struct signal_counts *counts)
-{
-	const struct {
-		const char *result;
-		uint64_t now, before;
-	} rows[] = {
-#define ROW(name) { #name, counts->name, feed->counts.name }
-		ROW(taken), ROW(repeated), ROW(late), ROW(ahead),
-		ROW(unbound), ROW(full),
-#undef ROW
-	};
-	size_t i;
-
-	for (i = 0; i < ARRAY_LEN(rows); i++)
-		if (rows[i].now != rows[i].before)
-			metric_add(feed->c->metrics, METRIC_BUCKETS,
-			    rows[i].result, NULL,
-			    (double)(rows[i].now - rows[i].before));
-	feed->counts = *counts;
+		agent_session_respond(server, server->pull, &who, STR(""));
 }
 
 void
-reports_poll(struct controller *c)
+ingest_poll(struct agent_server *server)
 {
-	struct feed *feed = c->feed;
-	int64_t now_s = clock_wall_ns() / NS_PER_S;
-	struct signal_counts counts;
-
-	if (!fleet_trylock(c))
-		return; /* at the next tick */
-	fleet_listen(feed->fleet, now_s);
-	if (now_s % EXPIRE_S == 0) {
-		fleet_expire(feed->fleet, now_s);
-		observed_expire(&feed->observed, now_s * NS_PER_S);
+	if (windows_trylock(server->windows)) {
+		clock_skew_expire(server->registry,
+		    windows_store(server->windows));
+		windows_unlock(server->windows);
 	}
-	counts = fleet_counts(feed->fleet, now_s);
-	forget_skews(feed);
-	fleet_unlock(c);
-	count_buckets(feed, &counts);
-	metric_set(c->metrics, METRIC_AGENTS, NULL, NULL,
-	    (double)counts.agents);
-	metric_set(c->metrics, METRIC_AGENTS_SKEWED, NULL, NULL,
-	    (double)counts.skewed);
-	metric_set(c->metrics, METRIC_UNKNOWN_KEYS, NULL, NULL,
-	    (double)counts.unknown);
-	metric_set(c->metrics, METRIC_KNOWN, NULL, NULL, counts.known_s);
-	slots_poll(c, now_s);
-}
-
-struct value
-reports_status(struct controller *c, struct arena *arena)
-{
-	const struct signal_counts *counts;
-
-	if (c->feed == NULL)
-		return VALUE_UNDEF;
-	counts = &c->feed->counts;
-	return wire_object(arena, (struct wire_field[]){
-	    { "agents", wire_u64(arena, counts->agents) },
-	    { "keys", wire_u64(arena, counts->keys) },
-	    { "known_s", wire_u64(arena, counts->known_s) },
-	    { NULL, VALUE_UNDEF } });
+	windows_poll(server->windows);
 }

@@ -10,20 +10,24 @@
  *
  * What is decided, and what always holds, stands in lessor.h. Here are clocks,
  * the state, the log and the answers. */
-#include "controller/agents/server.h"
+#include "controller/agents/lease_service.h"
+
 #include "controller/agents/lessor.h"
+#include "controller/replica/eval_inputs.h"
 
 enum { LEASES_POLL_MS = 500 };
 
-struct leases {
-	struct controller *c;
+struct lease_service {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct agent_registry *registry;
 	struct net_timer *timer;
 	struct lessor lessor;
 	bool scanning;
 };
 
 struct proposal { /* a command on its way */
-	struct leases *leases;
+	struct lease_service *leases;
 	uint64_t epoch;
 	char *key, *agent; /* agent NULL: it is about what was done */
 	uint64_t hold_ms;
@@ -32,10 +36,10 @@ struct proposal { /* a command on its way */
 static void
 target_gone(const char *key, void *data)
 {
-	struct leases *leases = data;
+	struct lease_service *leases = data;
 
-	metric_remove(leases->c->metrics, METRIC_UNHELD, key, NULL);
-	metric_forget(leases->c->metrics, METRIC_LEASE_GRANTS, key);
+	metric_remove(leases->rt->metrics, METRIC_UNHELD, key, NULL);
+	metric_forget(leases->rt->metrics, METRIC_LEASE_GRANTS, key);
 }
 
 /* -- proposing -------------------------------------------------------------- */
@@ -44,7 +48,7 @@ static void
 proposal_end(enum err e, const struct state_result *result, void *data)
 {
 	struct proposal *p = data;
-	struct leases *leases = p->leases;
+	struct lease_service *leases = p->leases;
 	struct leased *leased = lessor_target(&leases->lessor, p->epoch,
 	    str_from_c(p->key));
 	bool done = e == OK && result->code == OK;
@@ -60,8 +64,8 @@ proposal_end(enum err e, const struct state_result *result, void *data)
 	if (leased != NULL && p->agent != NULL && done) {
 		log_info("lease of %s: %s has it, token %llu", leased->key,
 		    leased->agent, (unsigned long long)leased->token);
-		metric_add(leases->c->metrics, METRIC_LEASE_GRANTS, leased->key,
-		    NULL, 1);
+		metric_add(leases->rt->metrics, METRIC_LEASE_GRANTS,
+		    leased->key, NULL, 1);
 	}
 	mem_free(p->key);
 	mem_free(p->agent);
@@ -70,7 +74,7 @@ proposal_end(enum err e, const struct state_result *result, void *data)
 
 /* `agent` NULL: something was done. */
 static bool
-propose(struct leases *leases, const struct leased *leased,
+propose(struct lease_service *leases, const struct leased *leased,
     enum state_command_kind kind, const struct wire_field fields[],
     const char *agent, uint64_t hold_ms)
 {
@@ -81,13 +85,13 @@ propose(struct leases *leases, const struct leased *leased,
 	struct diag diag = { 0 };
 	bool submitted;
 
-	command.principal = controller_self(leases->c, arena);
+	command.principal = runtime_principal(leases->rt, arena);
 	p->leases = leases;
 	p->epoch = leases->lessor.epoch;
 	p->key = mem_memdup0(leased->key, strlen(leased->key));
 	p->agent = agent == NULL ? NULL : mem_memdup0(agent, strlen(agent));
 	p->hold_ms = hold_ms;
-	submitted = replica_submit(leases->c, &command, proposal_end, p,
+	submitted = replica_submit(leases->replica, &command, proposal_end, p,
 	    &diag) == OK;
 	if (!submitted) {
 		log_info("lease of %s: %s", leased->key, diag.text);
@@ -102,7 +106,7 @@ propose(struct leases *leases, const struct leased *leased,
 /* The holder did what is newer than the row knows; or what another did holds no
  * more, and it would do it again, under a new number. */
 static void
-take_done(struct leases *leases, struct leased *leased,
+take_done(struct lease_service *leases, struct leased *leased,
     const struct wire_claim *claim)
 {
 	bool lost = claim->lost;
@@ -123,7 +127,7 @@ take_done(struct leases *leases, struct leased *leased,
 }
 
 static void
-grant(struct leases *leases, const struct lessor_grant *grant)
+grant(struct lease_service *leases, const struct lessor_grant *grant)
 {
 	struct arena *arena = arena_new();
 
@@ -142,14 +146,14 @@ grant(struct leases *leases, const struct lessor_grant *grant)
 
 /* The agent with its row as it is now. */
 static struct lessee *
-lessee_of(struct leases *leases, struct str agent)
+lessee_of(struct lease_service *leases, struct str agent)
 {
 	struct lessee *lessee = lessor_agent(&leases->lessor, agent);
 	struct value row = VALUE_UNDEF;
 	struct state_view *view;
 
 	if (lessee != NULL &&
-	    state_view_open(leases->c->state, &view, NULL) == OK) {
+	    replica_open_view(leases->replica, &view, NULL) == OK) {
 		if (state_get(view, STATE_TABLE_AGENT, agent, lessee->arena,
 		    &row, NULL) != OK)
 			row = VALUE_UNDEF;
@@ -160,10 +164,10 @@ lessee_of(struct leases *leases, struct str agent)
 }
 
 void
-leases_bye(struct controller *c, struct str agent, uint64_t epoch)
+lease_service_release_id(struct lease_service *leases, struct str agent,
+    uint64_t epoch)
 {
-	if (c->leases != NULL)
-		lessor_bye(&c->leases->lessor, agent, epoch);
+	lessor_bye(&leases->lessor, agent, epoch);
 }
 
 static void
@@ -179,7 +183,7 @@ static struct value
 confirm_all(struct request *request, const struct lessee *lessee,
     struct value list)
 {
-	struct leases *leases = request->c->leases;
+	struct lease_service *leases = request->service;
 	struct value *held = arena_array(request->arena, list.len,
 	    sizeof(*held));
 	size_t n = 0;
@@ -202,16 +206,16 @@ confirm_all(struct request *request, const struct lessee *lessee,
 	return value_array(held, n);
 }
 
-void
+static void
 leases_ask(struct request *request)
 {
-	struct leases *leases = request->c->leases;
+	struct lease_service *leases = request->service;
 	struct wire_lease said;
 	struct lessee *lessee;
 	bool current;
 
 	wire_lease_read(request->args, &said);
-	current = said.timeline == request->c->timeline;
+	current = said.timeline == replica_timeline(request->replica);
 	if (!lessor_is_sure(&leases->lessor, clock_mono_ns())) {
 		request_fail(request, ERR_NOTLEADER,
 		    "this controller only begins to lead, or goes on");
@@ -231,8 +235,9 @@ leases_ask(struct request *request)
 	case LESSOR_OURS:
 		break;
 	case LESSOR_TAKEN:
-		heard_twin(request->c->feed,
-		    heard_of(request->c->feed, said.agent, clock_mono_ns()));
+		liveness_mark_duplicate_id(leases->registry,
+		    liveness_touch(leases->registry, said.agent,
+			clock_mono_ns()));
 		answer_taken(request, false);
 		return;
 	case LESSOR_WAITS:
@@ -251,13 +256,13 @@ leases_ask(struct request *request)
 }
 
 uint64_t
-leases_of_agent(struct controller *c, struct str agent)
+lease_service_count(const struct lease_service *leases, struct str agent)
 {
 	struct map_entry *e;
 	uint64_t n = 0;
 
-	for (size_t i = 0; c->leases != NULL &&
-	    (e = map_next(&c->leases->lessor.targets, &i)) != NULL;) {
+	for (size_t i = 0;
+	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
 		const struct leased *leased = e->data;
 
 		n += str_eq_c(agent, leased->agent);
@@ -268,7 +273,7 @@ leases_of_agent(struct controller *c, struct str agent)
 /* -- reading the state, on a worker ------------------------------------------- */
 
 struct scan {
-	struct leases *leases;
+	struct lease_service *leases;
 	uint64_t number, epoch;
 	struct arena *arena;
 	VEC(struct row_target) targets; /* those with labels */
@@ -295,11 +300,11 @@ scan_run(void *data)
 {
 	struct scan *scan = data;
 	struct state_view *view;
-	enum err e = state_view_open(scan->leases->c->state, &view,
+	enum err e = replica_open_view(scan->leases->replica, &view,
 	    &scan->diag);
 
 	if (e == OK) {
-		e = ticks_each(view, STATE_TABLE_TARGET, scan_row, scan,
+		e = table_scan(view, STATE_TABLE_TARGET, scan_row, scan,
 		    &scan->diag);
 		state_view_close(view);
 	}
@@ -323,34 +328,36 @@ scan_done(void *data)
 }
 
 static void
-scan_start(struct leases *leases)
+scan_start(struct lease_service *leases)
 {
-	struct controller *c = leases->c;
 	struct lessor *lessor = &leases->lessor;
 	int64_t now_ns = clock_mono_ns();
 	struct scan *scan;
 
 	if (leases->scanning ||
-	    !lessor_scan_due(lessor, now_ns, c->applied_revision, c->timeline))
+	    !lessor_scan_due(lessor, now_ns, replica_revision(leases->replica),
+		replica_timeline(leases->replica)))
 		return;
 	scan = mem_zalloc(sizeof(*scan));
 	scan->leases = leases;
 	scan->number = lessor->scans + 1;
 	scan->epoch = lessor->epoch;
 	scan->arena = arena_new();
-	if (net_pool_submit(c->pool, scan_run, scan_done, scan) != OK) {
+	if (net_pool_submit(leases->rt->pool, scan_run, scan_done, scan) !=
+	    OK) {
 		arena_free(scan->arena);
 		mem_free(scan); /* too much to do: at the next poll */
 		return;
 	}
 	leases->scanning = true;
-	lessor_scan_begin(lessor, now_ns, c->applied_revision, c->timeline);
+	lessor_scan_begin(lessor, now_ns, replica_revision(leases->replica),
+	    replica_timeline(leases->replica));
 }
 
 /* -- twice a second ------------------------------------------------------------- */
 
 static void
-leases_grant(struct leases *leases)
+leases_grant(struct lease_service *leases)
 {
 	int64_t now_ns = clock_mono_ns();
 	struct lessor_grant grants[LESSOR_AT_ONCE];
@@ -361,8 +368,8 @@ leases_grant(struct leases *leases)
 	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
 		const struct leased *leased = e->data;
 
-		metric_set(leases->c->metrics, METRIC_UNHELD, leased->key, NULL,
-		    lessor_is_confirmed(leased, now_ns) ? 0 : 1);
+		metric_set(leases->rt->metrics, METRIC_UNHELD, leased->key,
+		    NULL, lessor_is_confirmed(leased, now_ns) ? 0 : 1);
 	}
 	for (size_t i = 0; i < n; i++)
 		grant(leases, &grants[i]);
@@ -371,35 +378,45 @@ leases_grant(struct leases *leases)
 static void
 leases_poll(void *data)
 {
-	struct leases *leases = data;
-	bool leads = cluster_is_leader(leases->c->cluster);
+	struct lease_service *leases = data;
+	bool leads = cluster_is_leader(replica_cluster(leases->replica));
 
-	if (leases->c->stopping)
+	if (leases->rt->stopping)
 		return;
 	lessor_poll(&leases->lessor,
-	    leads ? cluster_term(leases->c->cluster) : 0, clock_mono_ns(),
-	    clock_wall_ns());
+	    leads ? cluster_term(replica_cluster(leases->replica)) : 0,
+	    clock_mono_ns(), clock_wall_ns());
 	scan_start(leases);
 	if (leads && leases->lessor.scanned != 0)
 		leases_grant(leases);
 }
 
-void
-leases_open(struct controller *c)
+static const struct rpc_command commands[] = {
+	{ "agent lease", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    leases_ask, NULL },
+	{ NULL },
+};
+
+struct lease_service *
+lease_service_start(const struct runtime *rt, struct replica *replica,
+    struct rpc *rpc, struct agent_registry *registry)
 {
-	c->leases = mem_zalloc(sizeof(*c->leases));
-	c->leases->c = c;
-	lessor_init(&c->leases->lessor, (unsigned)c->config->election_ms,
-	    clock_mono_ns(), target_gone, c->leases);
-	c->leases->timer = net_timer_new(&c->loop, leases_poll, c->leases);
-	net_timer_start(c->leases->timer, LEASES_POLL_MS, LEASES_POLL_MS);
+	struct lease_service *leases = mem_zalloc(sizeof(*leases));
+
+	leases->rt = rt;
+	leases->replica = replica;
+	leases->registry = registry;
+	lessor_init(&leases->lessor, (unsigned)rt->config->election_ms,
+	    clock_mono_ns(), target_gone, leases);
+	rpc_register(rpc, commands, leases);
+	leases->timer = net_timer_new(rt->loop, leases_poll, leases);
+	net_timer_start(leases->timer, LEASES_POLL_MS, LEASES_POLL_MS);
+	return leases;
 }
 
 void
-leases_close(struct controller *c)
+lease_service_stop(struct lease_service *leases)
 {
-	if (c->leases == NULL || c->leases->timer == NULL)
-		return;
-	net_timer_free(c->leases->timer);
-	c->leases->timer = NULL;
+	net_timer_free(leases->timer);
+	leases->timer = NULL;
 }

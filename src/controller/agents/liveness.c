@@ -5,7 +5,7 @@
  * reports: each names its start, and those of two starts come by turns. A restart
  * goes from one to the next and never back. */
 #include "base/resource_limits.h"
-#include "controller/agents/server.h"
+#include "controller/agents/registry_internal.h"
 
 enum {
 	HEARD_TURNS = 4, /* between two starts: no late report explains them */
@@ -14,18 +14,19 @@ enum {
 	HEARD_TWIN_S = 30, /* without a turn there is one agent again */
 };
 
-struct heard *
-heard_of(struct feed *feed, struct str agent, int64_t now_ns)
+struct agent_liveness *
+liveness_touch(struct agent_registry *registry, struct str agent,
+    int64_t now_ns)
 {
-	struct heard *heard = map_get(&feed->heard, agent);
+	struct agent_liveness *heard = map_get(&registry->liveness, agent);
 
 	if (heard == NULL) {
-		if (feed->heard.n >= HEARD_MAX)
-			heard_expire(feed, now_ns);
+		if (registry->liveness.n >= LIVENESS_AGENTS_MAX)
+			liveness_expire(registry, now_ns);
 		heard = mem_zalloc(sizeof(*heard));
 		heard->agent = mem_memdup0(agent.p, agent.len);
-		IGNORE_RESULT(map_put(&feed->heard, str_from(heard->agent,
-		    agent.len), heard));
+		IGNORE_RESULT(map_put(&registry->liveness,
+		    str_from(heard->agent, agent.len), heard));
 	}
 	heard->last_ns = now_ns;
 	heard->left = false;
@@ -33,33 +34,34 @@ heard_of(struct feed *feed, struct str agent, int64_t now_ns)
 }
 
 static void
-heard_single(struct feed *feed, struct heard *heard)
+heard_single(struct agent_registry *registry, struct agent_liveness *heard)
 {
 	if (heard->twin_ns == 0)
 		return;
 	log_info("agent %s: one process has this id again", heard->agent);
-	metric_remove(feed->c->metrics, METRIC_TWINS, heard->agent, NULL);
+	metric_remove(registry->rt->metrics, METRIC_TWINS, heard->agent, NULL);
 	heard->twin_ns = 0;
 }
 
 /* Soft state must not grow for ever: it goes when it is old, or at random when
  * there is too much of it. */
 void
-heard_expire(struct feed *feed, int64_t now_ns)
+liveness_expire(struct agent_registry *registry, int64_t now_ns)
 {
-	int64_t old = now_ns - (int64_t)AGENT_GONE_MS * NS_PER_MS;
+	int64_t old = now_ns - (int64_t)LIVENESS_TTL_MS * NS_PER_MS;
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&feed->heard, &i)) != NULL) {
-		struct heard *heard = e->data;
+	while ((e = map_next(&registry->liveness, &i)) != NULL) {
+		struct agent_liveness *heard = e->data;
 
 		if (now_ns - heard->twin_ns > HEARD_TWIN_S * NS_PER_S)
-			heard_single(feed, heard);
-		if (heard->last_ns >= old && feed->heard.n < HEARD_MAX)
+			heard_single(registry, heard);
+		if (heard->last_ns >= old &&
+		    registry->liveness.n < LIVENESS_AGENTS_MAX)
 			continue;
-		heard_single(feed, heard);
-		IGNORE_RESULT(map_delete(&feed->heard, e->key));
+		heard_single(registry, heard);
+		IGNORE_RESULT(map_delete(&registry->liveness, e->key));
 		mem_free(heard->agent);
 		mem_free(heard);
 	}
@@ -67,7 +69,7 @@ heard_expire(struct feed *feed, int64_t now_ns)
 
 /* Those that waited for this controller come at once. */
 static bool
-take_place(struct heard *heard, int64_t now_ns)
+take_place(struct agent_liveness *heard, int64_t now_ns)
 {
 	const int64_t each_ns = NS_PER_S / LIMIT_REPORTS;
 
@@ -79,7 +81,8 @@ take_place(struct heard *heard, int64_t now_ns)
 }
 
 static void
-take_epoch(struct feed *feed, struct heard *heard, uint64_t epoch)
+take_epoch(struct agent_registry *registry, struct agent_liveness *heard,
+    uint64_t epoch)
 {
 	if (epoch == heard->epoch)
 		return;
@@ -89,40 +92,42 @@ take_epoch(struct feed *feed, struct heard *heard, uint64_t epoch)
 	heard->epoch = epoch;
 	heard->turned_ns = heard->last_ns;
 	if (heard->turns >= HEARD_TURNS)
-		heard_twin(feed, heard);
+		liveness_mark_duplicate_id(registry, heard);
 }
 
 bool
-heard_report(struct feed *feed, struct str agent, uint64_t epoch,
-    int64_t now_ns)
+liveness_admit_report(struct agent_registry *registry, struct str agent,
+    uint64_t epoch, int64_t now_ns)
 {
-	struct heard *heard = heard_of(feed, agent, now_ns);
+	struct agent_liveness *heard = liveness_touch(registry, agent, now_ns);
 
 	if (!take_place(heard, now_ns))
 		return false;
-	take_epoch(feed, heard, epoch);
+	take_epoch(registry, heard, epoch);
 	return true;
 }
 
 void
-heard_twin(struct feed *feed, struct heard *heard)
+liveness_mark_duplicate_id(struct agent_registry *registry,
+    struct agent_liveness *heard)
 {
 	if (heard->twin_ns == 0) {
 		log_warn("agent %s: two processes have this id: give each its "
 		    "own", heard->agent);
-		metric_set(feed->c->metrics, METRIC_TWINS, heard->agent, NULL,
-		    1);
+		metric_set(registry->rt->metrics, METRIC_TWINS, heard->agent,
+		    NULL, 1);
 	}
 	heard->twin_ns = heard->last_ns;
 }
 
 struct value
-feed_agent(struct controller *c, struct arena *arena, struct str agent)
+agent_registry_describe(const struct agent_registry *registry,
+    struct arena *arena, struct str agent)
 {
-	const struct heard *heard = c->feed == NULL ? NULL :
-	    map_get(&c->feed->heard, agent);
-	int64_t skew_s = reports_skew(c, agent);
-	uint64_t failed = hooks_failed(c, agent);
+	const struct agent_liveness *heard = map_get(&registry->liveness,
+	    agent);
+	int64_t skew_s = clock_skew_get(registry, agent);
+	uint64_t failed = actuation_status_count_failed(registry, agent);
 
 	if (heard == NULL && skew_s == 0 && failed == 0)
 		return VALUE_UNDEF;
@@ -141,4 +146,30 @@ feed_agent(struct controller *c, struct arena *arena, struct str agent)
 		wire_u64(arena, failed) },
 	    { "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) },
 	    { NULL, VALUE_UNDEF } });
+}
+
+void
+liveness_count(const struct agent_registry *registry, unsigned within_ms,
+    size_t *ret_known, size_t *ret_reporting)
+{
+	int64_t now = clock_mono_ns();
+	struct map_entry *entry;
+
+	*ret_known = *ret_reporting = 0;
+	for (size_t i = 0;
+	     (entry = map_next(&registry->liveness, &i)) != NULL;) {
+		const struct agent_liveness *heard = entry->data;
+
+		if (heard->left)
+			continue;
+		++*ret_known;
+		*ret_reporting += now - heard->last_ns <
+		    within_ms * NS_PER_MS;
+	}
+}
+
+const struct agent_liveness *
+liveness_find(const struct agent_registry *registry, struct str agent)
+{
+	return map_get(&registry->liveness, agent);
 }

@@ -3,7 +3,7 @@
  * kept as JSON, since nothing here reads it, and forgotten when it is not told
  * again. */
 #include "base/resource_limits.h"
-#include "controller/agents/server.h"
+#include "controller/agents/registry_internal.h"
 
 enum {
 	OWNS_BYTES_MAX = 64 << 10, /* of one agent's list */
@@ -25,18 +25,19 @@ owned_free(struct owned *owned)
 }
 
 static void
-owned_forget(struct feed *feed, struct str agent)
+owned_forget(struct agent_registry *registry, struct str agent)
 {
-	struct owned *owned = map_delete(&feed->owned, agent);
+	struct owned *owned = map_delete(&registry->breakers, agent);
 
 	if (owned == NULL)
 		return;
-	feed->told_bytes -= owned->bytes;
+	registry->json_bytes -= owned->bytes;
 	owned_free(owned);
 }
 
 void
-owns_take(struct feed *feed, const struct wire_report *report, int64_t now_ns)
+local_breakers_update(struct agent_registry *registry,
+    const struct wire_report *report, int64_t now_ns)
 {
 	struct value list = report->own;
 	struct str agent = report->agent;
@@ -50,50 +51,51 @@ owns_take(struct feed *feed, const struct wire_report *report, int64_t now_ns)
 		struct wire_own own;
 
 		wire_own_read(list.items[i], &own);
-		if (!report_reaches(report, own.key))
+		if (!report_covers_key(report, own.key))
 			return;
 	}
-	owned_forget(feed, agent);
+	owned_forget(registry, agent);
 	value_to_json(list, JSON_COMPACT, &json);
 	if (list.len != 0 && json.len <= OWNS_BYTES_MAX &&
-	    feed->owned.n < SIGNAL_AGENTS_MAX &&
-	    feed->told_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES) {
+	    registry->breakers.n < SIGNAL_AGENTS_MAX &&
+	    registry->json_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES) {
 		owned = mem_zalloc(sizeof(*owned));
 		owned->agent = mem_memdup0(agent.p, agent.len);
 		owned->json = mem_memdup0(json.data, json.len);
 		owned->told_ns = now_ns;
 		owned->bytes = json.len;
-		feed->told_bytes += json.len;
-		IGNORE_RESULT(map_put(&feed->owned, str_from(owned->agent,
-		    agent.len), owned));
+		registry->json_bytes += json.len;
+		IGNORE_RESULT(map_put(&registry->breakers,
+		    str_from(owned->agent, agent.len), owned));
 	}
 	buf_fini(&json);
 }
 
 void
-owns_expire(struct feed *feed, int64_t now_ns)
+local_breakers_expire(struct agent_registry *registry, int64_t now_ns)
 {
 	int64_t old = now_ns - OWNS_GONE_S * NS_PER_S;
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&feed->owned, &i)) != NULL) {
+	while ((e = map_next(&registry->breakers, &i)) != NULL) {
 		struct owned *owned = e->data;
 
 		if (owned->told_ns >= old)
 			continue;
-		owned_forget(feed, e->key);
+		owned_forget(registry, e->key);
 	}
 }
 
 struct value
-owns_of_circuit(struct controller *c, struct arena *arena, struct str key)
+local_breakers_get(const struct agent_registry *registry, struct arena *arena,
+    struct str key)
 {
 	VEC(struct value) found = { 0 };
 	struct map_entry *e;
 	size_t i = 0;
 
-	while (c->feed != NULL && (e = map_next(&c->feed->owned, &i)) != NULL) {
+	while ((e = map_next(&registry->breakers, &i)) != NULL) {
 		const struct owned *owned = e->data;
 		struct value list = VALUE_UNDEF;
 

@@ -3,23 +3,33 @@
  *
  * PUB drops silently, so each publication (publish.c) names the stream's revision
  * before it, the tick names the newest, and whoever misses something asks. */
+#include "controller/agents/server.h"
+
 #include <stdio.h>
 
 #include "base/name_validation.h"
-#include "controller/agents/server.h"
+#include "controller/agents/cert_issuer.h"
+#include "controller/agents/gc.h"
+#include "controller/agents/server_internal.h"
+
+enum {
+	HEARTBEAT_INTERVAL_MS = 1000,
+	PART_BYTES = 256 << 10, /* per response of a catch-up or download */
+	LEASE_WAIT_MS = 1500, /* for the leader to answer a lease request */
+};
 
 bool
-feed_knows_cluster(struct feed *feed)
+agent_server_has_cluster_id(struct agent_server *server)
 {
 	static const unsigned char none[CLUSTER_ID_SIZE];
 	struct cluster_status status;
 
-	if (feed->cluster_id[0] != '\0')
+	if (server->cluster_id[0] != '\0')
 		return true;
-	cluster_status(feed->c->cluster, &status);
+	cluster_status(replica_cluster(server->replica), &status);
 	if (memcmp(status.cluster_id, none, CLUSTER_ID_SIZE) == 0)
 		return false;
-	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, feed->cluster_id);
+	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, server->cluster_id);
 	return true;
 }
 
@@ -28,10 +38,9 @@ feed_knows_cluster(struct feed *feed)
 /* One message for all: an agent finds its region's stream in it, or else follows
  * that of "*". */
 static enum err
-tick(struct feed *feed, struct arena *arena, struct state_view *view,
+tick(struct agent_server *server, struct arena *arena, struct state_view *view,
     struct diag *diag)
 {
-	struct controller *c = feed->c;
 	struct value regions, was;
 	struct value_pair *pairs;
 	uint64_t revision = 0;
@@ -52,14 +61,15 @@ tick(struct feed *feed, struct arena *arena, struct state_view *view,
 		e = state_stream_revision(view, STR("*"), &revision, diag);
 	if (e != OK)
 		return e;
-	feed_publish(feed, STR("*"), WIRE_TICK,
-	    WIRE_FIELDS(tick, .cluster = value_string_c(feed->cluster_id),
-		.timeline = wire_u64(arena, c->timeline),
+	publisher_send(server, STR("*"), WIRE_TICK,
+	    WIRE_FIELDS(tick, .cluster = value_string_c(server->cluster_id),
+		.timeline = wire_u64(arena, replica_timeline(server->replica)),
 		.region = value_string(STR("*")),
 		.revision = wire_u64(arena, revision),
 		.streams = value_object_from(pairs, regions.len),
-		.member = wire_u64(arena, c->config->id),
-		.leader_ms = value_int(cluster_leader_contact_ms(c->cluster)),
+		.member = wire_u64(arena, server->rt->config->id),
+		.leader_ms = value_int(cluster_leader_contact_ms(
+		    replica_cluster(server->replica))),
 		.time = value_int(clock_wall_ns()),
 		.was = was.len == 0 ? VALUE_UNDEF : was));
 	return OK;
@@ -67,56 +77,53 @@ tick(struct feed *feed, struct arena *arena, struct state_view *view,
 
 /* Whoever showed a certificate to the old credentials comes back. */
 void
-feed_credentials(struct controller *c)
+agent_server_reload_credentials(struct agent_server *server)
 {
-	if (c->feed == NULL)
-		return;
-	sessions_close(c->feed);
-	bus_renew(c->feed->pub);
-	bus_renew(c->feed->rep);
-	bus_renew(c->feed->pull);
+	agent_sessions_close(server);
+	bus_renew(server->pub);
+	bus_renew(server->rep);
+	bus_renew(server->pull);
 }
 
 static void
 feed_poll(void *data)
 {
-	struct feed *feed = data;
-	struct controller *c = feed->c;
+	struct agent_server *server = data;
 	struct arena *arena = arena_new();
 	struct state_view *view;
 	struct diag diag = { 0 };
 	int64_t now_ns = clock_mono_ns();
 
-	sessions_expire(feed, now_ns);
-	heard_expire(feed, now_ns);
-	hooks_expire(feed, now_ns);
-	owns_expire(feed, now_ns);
-	if (state_view_open(c->state, &view, &diag) != OK) {
+	agent_sessions_expire(server, now_ns);
+	agent_registry_expire(server->registry, now_ns);
+	if (replica_open_view(server->replica, &view, &diag) != OK) {
 		arena_free(arena);
 		return;
 	}
-	if (feed_knows_cluster(feed) && tick(feed, arena, view, &diag) != OK)
+	if (agent_server_has_cluster_id(server) &&
+	    tick(server, arena, view, &diag) != OK)
 		log_error("tick: %s", diag.text);
 	state_view_close(view);
 	arena_free(arena);
-	reports_poll(c);
+	ingest_poll(server);
 }
 
 /* -- answering ------------------------------------------------------------------- */
 
 struct question {
-	struct feed *feed;
+	struct agent_server *server;
 	struct arena *arena;
 	struct wire_message message;
-	struct speaker who;
+	struct agent_peer who;
 };
 
 /* Sends the answer, and frees the question. */
 static void
 question_end(struct question *q, struct str bytes)
 {
-	if (q->feed->rep != NULL)
-		sessions_answer(q->feed, q->feed->rep, &q->who, bytes);
+	if (q->server->rep != NULL)
+		agent_session_respond(q->server, q->server->rep, &q->who,
+		    bytes);
 	arena_free(q->arena);
 }
 
@@ -136,14 +143,14 @@ question_answer(struct question *q, enum wire_type type,
 static void
 enrolled(struct question *q, enum err code, const char *text)
 {
-	struct controller *c = q->feed->c;
-
-	question_answer(q, WIRE_ENROLLED, WIRE_FIELDS(enrolled,
-	    .code = value_string_c(err_name(code)),
-	    .text = wire_text_c(text),
-	    .cluster = value_string_c(q->feed->cluster_id),
-	    .member = wire_u64(q->arena, c->config->id),
-	    .timeline = wire_u64(q->arena, c->timeline)), str_from("", 0));
+	question_answer(q, WIRE_ENROLLED,
+	    WIRE_FIELDS(enrolled, .code = value_string_c(err_name(code)),
+		.text = wire_text_c(text),
+		.cluster = value_string_c(q->server->cluster_id),
+		.member = wire_u64(q->arena, q->server->rt->config->id),
+		.timeline = wire_u64(q->arena,
+		    replica_timeline(q->server->replica))),
+	    str_from("", 0));
 }
 
 /* The leader has, or has not, written the agent's row. */
@@ -163,12 +170,13 @@ registered(struct request *request, enum err code, const char *text,
 static void
 answer_enrol(struct question *q)
 {
-	struct request *request = request_new(q->feed->c);
+	struct request *request = request_new(q->server->rpc);
 	struct wire_message message = { .type = WIRE_FORWARD };
 	struct wire_enrol said;
 
 	wire_enrol_read(q->message.fields, &said);
-	IGNORE_RESULT(heard_of(q->feed, said.agent, clock_mono_ns()));
+	IGNORE_RESULT(liveness_touch(q->server->registry, said.agent,
+	    clock_mono_ns()));
 	message.fields = wire_object(q->arena, WIRE_FIELDS(request,
 	    .cmd = value_string_c("agent register"),
 	    .args = wire_object(q->arena, ARGS_FIELDS(register_agent,
@@ -178,9 +186,9 @@ answer_enrol(struct question *q)
 		.labels = said.labels,
 		.actuates = said.actuates))));
 	request->owner = q;
-	request->answer = registered;
+	request->respond = registered;
 	request->principal = str_from_c(arena_printf(request->arena,
-	    "agent@%llu", (unsigned long long)q->feed->c->config->id));
+	    "agent@%llu", (unsigned long long)q->server->rt->config->id));
 	request_start(request, &message);
 }
 
@@ -202,7 +210,7 @@ caught_up(struct catching *catching, enum err e, const struct state_feed *feed,
 	if (wire_encode_fields(WIRE_CAUGHT_UP, WIRE_FIELDS(caught_up,
 	    .code = value_string_c(err_name(e)),
 	    .text = e == OK ? VALUE_UNDEF : value_string_c(diag->text),
-	    .cluster = value_string_c(q->feed->cluster_id),
+	    .cluster = value_string_c(q->server->cluster_id),
 	    .timeline = wire_u64(q->arena, feed->timeline),
 	    .region = value_string(catching->said.region),
 	    .revision = wire_u64(q->arena, feed->revision),
@@ -230,7 +238,8 @@ catch_up_read(void *data)
 		.changes = value_array(NULL, 0) };
 	struct state_view *view;
 	struct diag diag = { 0 };
-	enum err e = state_view_open(catching->q->feed->c->state, &view, &diag);
+	enum err e = replica_open_view(catching->q->server->replica, &view,
+	    &diag);
 
 	if (e == OK) {
 		e = state_feed(view, &query, catching->q->arena, &feed, &diag);
@@ -260,11 +269,12 @@ answer_catch_up(struct question *q)
 
 	catching->q = q;
 	wire_catch_up_read(q->message.fields, &catching->said);
-	IGNORE_RESULT(heard_of(q->feed, catching->said.agent, clock_mono_ns()));
-	if (!feed_knows_cluster(q->feed))
+	IGNORE_RESULT(liveness_touch(q->server->registry, catching->said.agent,
+	    clock_mono_ns()));
+	if (!agent_server_has_cluster_id(q->server))
 		e = err_set(&diag, ERR_NOLEADER, "this controller joins a "
 		    "cluster, and has nothing yet");
-	else if (net_pool_submit(q->feed->c->readers, catch_up_read,
+	else if (net_pool_submit(q->server->rt->catch_up_pool, catch_up_read,
 	    catch_up_done, catching) == OK)
 		return;
 	else
@@ -297,20 +307,21 @@ leased(struct request *request, enum err code, const char *text,
 static void
 answer_lease(struct question *q)
 {
-	struct request *request = request_new(q->feed->c);
+	struct request *request = request_new(q->server->rpc);
 	struct wire_message message = { .type = WIRE_FORWARD };
 	struct wire_lease said;
 
 	wire_lease_read(q->message.fields, &said);
-	IGNORE_RESULT(heard_of(q->feed, said.agent, clock_mono_ns()));
+	IGNORE_RESULT(liveness_touch(q->server->registry, said.agent,
+	    clock_mono_ns()));
 	message.fields = wire_object(q->arena, WIRE_FIELDS(request,
 	    .cmd = value_string_c("agent lease"),
 	    .args = q->message.fields,
 	    .timeout_ms = value_int(LEASE_WAIT_MS)));
 	request->owner = q;
-	request->answer = leased;
+	request->respond = leased;
 	request->principal = str_from_c(arena_printf(request->arena,
-	    "agent@%llu", (unsigned long long)q->feed->c->config->id));
+	    "agent@%llu", (unsigned long long)q->server->rt->config->id));
 	request_start(request, &message);
 }
 
@@ -324,7 +335,8 @@ check_reach(struct question *q, struct state_view *view, struct str sha256,
 		STATE_TABLE_DATA };
 	const struct str regions[] = { str_from_c(q->who.region), STR("*") };
 
-	if (q->who.session == 0 || sessions_fetches(q->feed, &q->who, sha256))
+	if (q->who.session == 0 ||
+	    agent_session_can_fetch(q->server, &q->who, sha256))
 		return OK;
 	for (size_t i = 0; i < 4; i++) {
 		const struct state_list_query query = {
@@ -341,7 +353,7 @@ check_reach(struct question *q, struct state_view *view, struct str sha256,
 			row_document_read(rows.items[k], &row);
 			if (!str_eq(row.sha256, sha256))
 				continue;
-			sessions_may_fetch(q->feed, &q->who, sha256);
+			agent_session_allow_fetch(q->server, &q->who, sha256);
 			return OK;
 		}
 	}
@@ -357,7 +369,7 @@ answer_fetch(struct question *q)
 	struct state_view *view;
 	struct buf piece = { 0 };
 	struct diag diag = { 0 };
-	enum err e = state_view_open(q->feed->c->state, &view, &diag);
+	enum err e = replica_open_view(q->server->replica, &view, &diag);
 
 	wire_fetch_read(q->message.fields, &said);
 	if (e == OK) {
@@ -387,7 +399,7 @@ answer_certify(struct question *q)
 
 	wire_certify_read(q->message.fields, &said);
 	e = q->who.session == 0 ? err_set(&diag, ERR_DENIED,
-	    "nobody knows who asks") : certify(q->feed->c, q->arena,
+	    "nobody knows who asks") : cert_issuer_sign(q->server->rt, q->arena,
 	    q->who.region, q->who.agent, said.request, &certificate,
 	    &authorities, &diag);
 	question_answer(q, WIRE_CERTIFIED, WIRE_FIELDS(certified,
@@ -409,10 +421,11 @@ static void
 answer_ack(struct question *q)
 {
 	struct wire_ack said;
-	struct heard *heard;
+	struct agent_liveness *heard;
 
 	wire_ack_read(q->message.fields, &said);
-	heard = heard_of(q->feed, said.agent, clock_mono_ns());
+	heard = liveness_touch(q->server->registry, said.agent,
+	    clock_mono_ns());
 	heard->revision = said.revision;
 	heard->refused = said.refused;
 	IGNORE_RESULT(snprintf(heard->why, sizeof(heard->why), STR_FMT,
@@ -421,7 +434,10 @@ answer_ack(struct question *q)
 		log_warn("agent " STR_FMT " refused revision %llu: %s",
 		    STR_ARG(said.agent), (unsigned long long)heard->refused,
 		    heard->why);
-	acked(q, forget_has(q->feed->c, said.agent) ? ERR_NOTFOUND : OK,
+	acked(q,
+	    agent_is_unregistered(q->server->replica, said.agent) ?
+		ERR_NOTFOUND :
+		OK,
 	    heard->twin_ns != 0);
 }
 
@@ -433,12 +449,14 @@ answer_bye(struct question *q)
 	wire_bye_read(q->message.fields, &said);
 	/* While a policy runs there is no waiting: a goodbye that is not heard
 	 * only means that the agent is expected for ten minutes more. */
-	if (fleet_trylock(q->feed->c)) {
-		fleet_goodbye(q->feed->fleet, said.agent, said.epoch);
-		fleet_unlock(q->feed->c);
+	if (windows_trylock(q->server->windows)) {
+		fleet_goodbye(windows_store(q->server->windows), said.agent,
+		    said.epoch);
+		windows_unlock(q->server->windows);
 	}
-	heard_of(q->feed, said.agent, clock_mono_ns())->left = true;
-	leases_bye(q->feed->c, said.agent, said.epoch);
+	liveness_touch(q->server->registry, said.agent, clock_mono_ns())->left =
+	    true;
+	lease_service_release_id(q->server->leases, said.agent, said.epoch);
 	acked(q, OK, false);
 }
 
@@ -468,21 +486,22 @@ has_name(const struct question *q, struct diag *diag)
 static void
 on_question(void *owner, struct str bytes, uint64_t reply)
 {
-	struct feed *feed = owner;
+	struct agent_server *server = owner;
 	struct arena *arena = arena_new();
 	struct question *q = arena_zalloc(arena, sizeof(*q));
 	struct diag diag = { 0 };
 	struct str said;
 	size_t i;
 
-	*q = (struct question){ .feed = feed, .arena = arena };
-	if (!sessions_hear(feed, feed->rep, bytes, reply, &q->who, &said)) {
+	*q = (struct question){ .server = server, .arena = arena };
+	if (!agent_session_receive(server, server->rep, bytes, reply, &q->who,
+		&said)) {
 		arena_free(arena);
 		return;
 	}
 	said = str_from(arena_memdup(arena, said.p, said.len), said.len);
 	if (wire_decode(arena, said, WIRE_CHANNEL_AGENT, &q->message,
-	    &diag) == OK && speaker_check(&q->who, q->message.fields,
+	    &diag) == OK && agent_peer_check(&q->who, q->message.fields,
 	    &diag) == OK && has_name(q, &diag)) {
 		for (i = 0; i < ARRAY_LEN(questions); i++) {
 			if (questions[i].type == q->message.type) {
@@ -502,62 +521,68 @@ on_question(void *owner, struct str bytes, uint64_t reply)
 /* -- opening ------------------------------------------------------------------------- */
 
 static enum err
-feed_listen(struct controller *c, enum bus_kind kind, bus_message_fn *fn,
+feed_listen(struct agent_server *server, enum bus_kind kind, bus_message_fn *fn,
     const char *address, struct bus **ret, struct diag *diag)
 {
-	enum err e = bus_open(&c->loop, kind, fn, c->feed, ret, diag);
+	enum err e = bus_open(server->rt->loop, kind, fn, server, ret, diag);
 
-	if (e == OK && c->pki != NULL)
-		bus_secure(*ret, c->pki);
+	if (e == OK && server->rt->pki != NULL)
+		bus_secure(*ret, server->rt->pki);
 	if (e == OK)
-		e = bus_listen(*ret, address, c->config->insecure, diag);
+		e = bus_listen(*ret, address, server->rt->config->insecure,
+		    diag);
 	return e;
 }
 
 enum err
-feed_open(struct controller *c, struct diag *diag)
+agent_server_open(const struct runtime *rt, struct replica *replica,
+    struct rpc *rpc, struct windows *windows, struct agent_registry *registry,
+    struct lease_service *leases, struct agent_server **ret, struct diag *diag)
 {
-	struct feed *feed = mem_zalloc(sizeof(*feed));
+	struct agent_server *server = mem_zalloc(sizeof(*server));
 	enum err e;
 
-	c->feed = feed;
-	feed->strangers.log = daemon_crowded_tell;
-	feed->c = c;
-	MUST(pthread_mutex_init(&feed->mutex, NULL) == 0);
-	feed->fleet = fleet_new();
-	sessions_open(feed);
-	reports_open(feed);
-	slots_open(c);
-	e = feed_listen(c, BUS_PUB, NULL, c->config->feed_address, &feed->pub,
-	    diag);
+	*server = (struct agent_server){ .rt = rt,
+		.replica = replica,
+		.rpc = rpc,
+		.windows = windows,
+		.registry = registry,
+		.leases = leases };
+	server->rejected_warning.log = daemon_crowded_tell;
+	agent_sessions_open(server);
+	ingest_open(server);
+	e = feed_listen(server, BUS_PUB, NULL, rt->config->feed_address,
+	    &server->pub, diag);
 	if (e == OK)
-		e = feed_listen(c, BUS_REP, on_question, c->config->ask_address,
-		    &feed->rep, diag);
+		e = feed_listen(server, BUS_REP, on_question,
+		    rt->config->ask_address, &server->rep, diag);
 	if (e == OK)
-		e = feed_listen(c, c->pki == NULL ? BUS_PULL : BUS_REP,
-		    reports_take, c->config->report_address, &feed->pull, diag);
+		e = feed_listen(server, rt->pki == NULL ? BUS_PULL : BUS_REP,
+		    ingest_handle_report, rt->config->report_address,
+		    &server->pull, diag);
 	if (e != OK)
 		return e;
-	feed->gather_timer = net_timer_new(&c->loop, feed_tell, feed);
-	feed->timer = net_timer_new(&c->loop, feed_poll, feed);
-	net_timer_start(feed->timer, FEED_POLL_MS, FEED_POLL_MS);
+	server->flush_timer = net_timer_new(rt->loop, publisher_flush, server);
+	server->timer = net_timer_new(rt->loop, feed_poll, server);
+	net_timer_start(server->timer, HEARTBEAT_INTERVAL_MS,
+	    HEARTBEAT_INTERVAL_MS);
+	replica_subscribe(replica,
+	    &(struct replica_subscriber){
+		.on_applied = publisher_on_applied, .data = server });
+	*ret = server;
 	return OK;
 }
 
 void
-feed_close(struct controller *c)
+agent_server_close(struct agent_server *server)
 {
-	struct feed *feed = c->feed;
-
-	if (feed == NULL)
-		return;
-	net_timer_free(feed->timer);
-	feed->timer = NULL;
-	publish_close(feed);
-	reports_close(feed);
-	sessions_close(feed);
-	bus_close(feed->pub);
-	bus_close(feed->rep);
-	bus_close(feed->pull);
-	feed->pub = feed->rep = feed->pull = NULL;
+	net_timer_free(server->timer);
+	server->timer = NULL;
+	publisher_close(server);
+	ingest_close(server);
+	agent_sessions_close(server);
+	bus_close(server->pub);
+	bus_close(server->rep);
+	bus_close(server->pull);
+	server->pub = server->rep = server->pull = NULL;
 }

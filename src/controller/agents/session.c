@@ -7,10 +7,10 @@
  * signs what it publishes. Without --pki-dir everybody is who he says. */
 #include <stdio.h>
 
-#include "controller/agents/server.h"
+#include "controller/agents/server_internal.h"
 
 enum {
-	SESSIONS_MAX = 2 * HEARD_MAX, /* each asks at one port, reports at one */
+	SESSIONS_MAX = 2 * LIVENESS_AGENTS_MAX, /* each asks at one port, reports at one */
 	SESSION_IDLE_S = 60,
 	SESSION_LIFE_S = 600, /* at least, and at most twice that: they do not
 			       * all come back at once */
@@ -31,41 +31,41 @@ key_of(const uint64_t *id)
 }
 
 static struct session *
-session_find(const struct feed *feed, uint64_t id)
+session_find(const struct agent_server *server, uint64_t id)
 {
-	return map_get(&feed->sessions, key_of(&id));
+	return map_get(&server->sessions, key_of(&id));
 }
 
 static void
-session_end(struct feed *feed, struct session *session)
+session_end(struct agent_server *server, struct session *session)
 {
-	IGNORE_RESULT(map_delete(&feed->sessions, key_of(&session->id)));
+	IGNORE_RESULT(map_delete(&server->sessions, key_of(&session->id)));
 	seal_free(session->seal);
 	mem_free(session);
 }
 
 void
-sessions_expire(struct feed *feed, int64_t now_ns)
+agent_sessions_expire(struct agent_server *server, int64_t now_ns)
 {
 	struct map_entry *e;
 
-	feed->hellos = 0;
-	for (size_t i = 0; (e = map_next(&feed->sessions, &i)) != NULL;) {
+	server->n_handshakes = 0;
+	for (size_t i = 0; (e = map_next(&server->sessions, &i)) != NULL;) {
 		struct session *session = e->data;
 
 		if (now_ns > session->until_ns ||
 		    now_ns - session->heard_ns > SESSION_IDLE_S * NS_PER_S)
-			session_end(feed, session);
+			session_end(server, session);
 	}
 }
 
 void
-sessions_close(struct feed *feed)
+agent_sessions_close(struct agent_server *server)
 {
 	struct map_entry *e;
 
-	for (size_t i = 0; (e = map_next(&feed->sessions, &i)) != NULL;)
-		session_end(feed, e->data);
+	for (size_t i = 0; (e = map_next(&server->sessions, &i)) != NULL;)
+		session_end(server, e->data);
 }
 
 static void
@@ -82,16 +82,16 @@ refuse(struct bus *bus, uint64_t reply, uint64_t id, enum seal_why why)
 
 /* What the agent may hear: its own region's stream, and that of all. */
 static struct seal_tuning
-tuning_of(const struct feed *feed, const struct pki_identity *agent)
+tuning_of(const struct agent_server *server, const struct pki_identity *agent)
 {
-	return (struct seal_tuning){ { seal_stream(feed->secret,
-	    str_from_c(agent->region)), seal_stream(feed->secret, STR("*")) },
-	    feed->published };
+	return (struct seal_tuning){ { seal_stream(server->secret,
+	    str_from_c(agent->region)), seal_stream(server->secret, STR("*")) },
+	    server->published };
 }
 
 /* A session that is over when the certificate is. */
 static void
-session_begin(struct feed *feed, struct seal *seal)
+session_begin(struct agent_server *server, struct seal *seal)
 {
 	struct session *session = mem_zalloc(sizeof(*session));
 	int64_t life_ns = (SESSION_LIFE_S + (int64_t)(rng_os_u64() %
@@ -102,11 +102,13 @@ session_begin(struct feed *feed, struct seal *seal)
 	session->heard_ns = clock_mono_ns();
 	session->until_ns = session->heard_ns +
 	    MIN(life_ns, seal_until_ns(seal) - clock_wall_ns());
-	IGNORE_RESULT(map_put(&feed->sessions, key_of(&session->id), session));
+	IGNORE_RESULT(map_put(&server->sessions, key_of(&session->id),
+	    session));
 }
 
 static void
-greet(struct feed *feed, struct bus *bus, struct str hello, uint64_t reply)
+greet(struct agent_server *server, struct bus *bus, struct str hello,
+    uint64_t reply)
 {
 	struct seal *seal = NULL;
 	struct seal_tuning tuning;
@@ -114,26 +116,26 @@ greet(struct feed *feed, struct bus *bus, struct str hello, uint64_t reply)
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (feed->hellos >= SESSION_HELLOS ||
-	    feed->sessions.n >= SESSIONS_MAX) {
+	if (server->n_handshakes >= SESSION_HELLOS ||
+	    server->sessions.n >= SESSIONS_MAX) {
 		refuse(bus, reply, 0, SEAL_BUSY);
 		return;
 	}
-	feed->hellos++;
-	e = seal_greeted(feed->c->pki, hello, &seal, &diag);
+	server->n_handshakes++;
+	e = seal_greeted(server->rt->pki, hello, &seal, &diag);
 	if (e != OK) {
-		feed->n_strangers++;
-		log_warn_ratelimited(&feed->strangers,
+		server->n_rejected++;
+		log_warn_ratelimited(&server->rejected_warning,
 		    "an agent was not let in, the %u. "
 		    "since this start: %s",
-		    feed->n_strangers, diag.text);
+		    server->n_rejected, diag.text);
 		refuse(bus, reply, 0,
 		    e == ERR_VERSION ? SEAL_VERSION : SEAL_STRANGER);
 		return;
 	}
-	tuning = tuning_of(feed, seal_peer(seal));
-	seal_welcome(seal, feed->c->pki, &tuning, &bytes);
-	session_begin(feed, seal);
+	tuning = tuning_of(server, seal_peer(seal));
+	seal_welcome(seal, server->rt->pki, &tuning, &bytes);
+	session_begin(server, seal);
 	bus_reply(bus, reply, buf_str(&bytes));
 	buf_fini(&bytes);
 }
@@ -141,31 +143,33 @@ greet(struct feed *feed, struct bus *bus, struct str hello, uint64_t reply)
 /* -- messages -------------------------------------------------------------- */
 
 bool
-sessions_hear(struct feed *feed, struct bus *bus, struct str bytes,
-    uint64_t reply, struct speaker *ret_who, struct str *ret_said)
+agent_session_receive(struct agent_server *server, struct bus *bus,
+    struct str bytes, uint64_t reply, struct agent_peer *ret_who,
+    struct str *ret_said)
 {
-	struct speaker who = { .reply = reply };
+	struct agent_peer who = { .reply = reply };
 	struct session *session;
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (feed->c->pki == NULL) {
+	if (server->rt->pki == NULL) {
 		*ret_who = who;
 		*ret_said = bytes;
 		return true;
 	}
 	if (seal_kind_of(bytes) == SEAL_HELLO) {
-		greet(feed, bus, bytes, reply);
+		greet(server, bus, bytes, reply);
 		return false;
 	}
 	who.session = seal_id_of(bytes);
-	session = session_find(feed, who.session);
+	session = session_find(server, who.session);
 	if (session == NULL) {
 		refuse(bus, reply, who.session, SEAL_UNKNOWN);
 		return false;
 	}
-	buf_clear(&feed->said);
-	e = seal_asked(session->seal, bytes, &who.number, &feed->said, &diag);
+	buf_clear(&server->plaintext);
+	e = seal_asked(session->seal, bytes, &who.number, &server->plaintext,
+	    &diag);
 	if (e != OK) {
 		log_debug("a message of agent %s: %s",
 		    seal_peer(session->seal)->name, diag.text);
@@ -178,13 +182,13 @@ sessions_hear(struct feed *feed, struct bus *bus, struct str bytes,
 	memcpy(who.region, seal_peer(session->seal)->region,
 	    sizeof(who.region));
 	*ret_who = who;
-	*ret_said = buf_str(&feed->said);
+	*ret_said = buf_str(&server->plaintext);
 	return true;
 }
 
 void
-sessions_answer(struct feed *feed, struct bus *bus, const struct speaker *who,
-    struct str bytes)
+agent_session_respond(struct agent_server *server, struct bus *bus,
+    const struct agent_peer *who, struct str bytes)
 {
 	const struct session *session;
 	struct buf sealed = { 0 };
@@ -193,7 +197,7 @@ sessions_answer(struct feed *feed, struct bus *bus, const struct speaker *who,
 		bus_reply(bus, who->reply, bytes);
 		return;
 	}
-	session = session_find(feed, who->session);
+	session = session_find(server, who->session);
 	if (session == NULL) { /* it ended while the leader was asked */
 		refuse(bus, who->reply, who->session, SEAL_UNKNOWN);
 		return;
@@ -204,19 +208,19 @@ sessions_answer(struct feed *feed, struct bus *bus, const struct speaker *who,
 }
 
 bool
-sessions_fetches(const struct feed *feed, const struct speaker *who,
-    struct str sha256)
+agent_session_can_fetch(const struct agent_server *server,
+    const struct agent_peer *who, struct str sha256)
 {
-	const struct session *session = session_find(feed, who->session);
+	const struct session *session = session_find(server, who->session);
 
 	return session != NULL && str_eq_c(sha256, session->fetches);
 }
 
 void
-sessions_may_fetch(struct feed *feed, const struct speaker *who,
-    struct str sha256)
+agent_session_allow_fetch(struct agent_server *server,
+    const struct agent_peer *who, struct str sha256)
 {
-	struct session *session = session_find(feed, who->session);
+	struct session *session = session_find(server, who->session);
 
 	if (session != NULL)
 		IGNORE_RESULT(snprintf(session->fetches, sizeof(session->fetches),
@@ -224,13 +228,14 @@ sessions_may_fetch(struct feed *feed, const struct speaker *who,
 }
 
 void
-sessions_defer(struct bus *bus, const struct speaker *who)
+agent_session_respond_busy(struct bus *bus, const struct agent_peer *who)
 {
 	refuse(bus, who->reply, who->session, SEAL_BUSY);
 }
 
 enum err
-speaker_check(const struct speaker *who, struct value fields, struct diag *diag)
+agent_peer_check(const struct agent_peer *who, struct value fields,
+    struct diag *diag)
 {
 	struct wire_claimed claimed;
 
@@ -248,24 +253,26 @@ speaker_check(const struct speaker *who, struct value fields, struct diag *diag)
 /* -- publications ---------------------------------------------------------- */
 
 void
-sessions_publish(struct feed *feed, struct str region, struct str bytes)
+agent_sessions_publish(struct agent_server *server, struct str region,
+    struct str bytes)
 {
 	struct str reached = str_eq_c(region, "*") ? STR("") : region;
 	struct seal_stream stream;
 	struct buf sealed = { 0 };
 
-	if (feed->c->pki == NULL) {
-		bus_publish(feed->pub, reached, bytes);
+	if (server->rt->pki == NULL) {
+		bus_publish(server->pub, reached, bytes);
 		return;
 	}
-	stream = seal_stream(feed->secret, region);
-	seal_publish(feed->c->pki, &stream, ++feed->published, bytes, &sealed);
-	bus_publish(feed->pub, reached, buf_str(&sealed));
+	stream = seal_stream(server->secret, region);
+	seal_publish(server->rt->pki, &stream, ++server->published, bytes,
+	    &sealed);
+	bus_publish(server->pub, reached, buf_str(&sealed));
 	buf_fini(&sealed);
 }
 
 void
-sessions_open(struct feed *feed)
+agent_sessions_open(struct agent_server *server)
 {
-	rng_os_bytes(feed->secret, sizeof(feed->secret));
+	rng_os_bytes(server->secret, sizeof(server->secret));
 }

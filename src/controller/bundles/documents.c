@@ -8,11 +8,14 @@
  * nothing then, and an answer that is undefined keeps what was decided. */
 #include <stdio.h>
 
+#include "controller/bundles/internal.h"
 #include "controller/bundles/validate.h"
+#include "controller/replica/blob_upload.h"
+#include "controller/rpc/typo_check.h"
 #include "rego/tool.h"
 
 struct put {
-	struct controller *c;
+	struct bundle_service *service;
 	struct arena *arena; /* its own */
 	struct document document;
 	document_done_fn *done;
@@ -215,7 +218,7 @@ put_run(void *data)
 
 	if (!put_read(put, &seen.value) || put->same)
 		return;
-	e = state_view_open(put->c->state, &seen.view, &diag);
+	e = replica_open_view(put->service->replica, &seen.view, &diag);
 	if (e == OK) {
 		seen.arena = arena_new();
 		e = vet_regions(&seen, &diag);
@@ -279,7 +282,8 @@ put_uploaded(enum err e, const struct state_result *result, void *data)
 	    .from = d->pull == 0 ? value_string_c(d->from) : VALUE_UNDEF,
 	    .pull = d->pull == 0 ? VALUE_UNDEF :
 		wire_u64(put->arena, d->pull)));
-	e = replica_submit(put->c, &command, put_committed, put, &diag);
+	e = replica_submit(put->service->replica, &command, put_committed, put,
+	    &diag);
 	if (e != OK)
 		put_end(put, e, diag.text, VALUE_UNDEF, 0);
 }
@@ -295,9 +299,10 @@ put_vetted(void *data)
 	else if (put->same)
 		put_end(put, OK, "", VALUE_UNDEF, 0);
 	else
-		upload_start(put->c, put->arena, put->document.principal,
-		    &(struct upload_bytes){ put->sha256, buf_str(&put->json),
-		    0 }, put_uploaded, put);
+		blob_upload_start(put->service->replica, put->arena,
+		    put->document.principal,
+		    &(struct blob_range){ put->sha256, buf_str(&put->json), 0 },
+		    put_uploaded, put);
 }
 
 static struct str
@@ -307,15 +312,18 @@ keep(struct arena *arena, struct str text)
 }
 
 enum err
-document_put(struct controller *c, const struct document *document,
+document_submit(struct bundle_service *service, const struct document *document,
     document_done_fn *done, void *data)
 {
 	struct arena *arena = arena_new();
 	struct put *put = mem_zalloc(sizeof(*put));
 	struct document *d = &put->document;
 
-	*put = (struct put){ .c = c, .arena = arena, .document = *document,
-		.done = done, .data = data };
+	*put = (struct put){ .service = service,
+		.arena = arena,
+		.document = *document,
+		.done = done,
+		.data = data };
 	vet_init(&put->vet);
 	d->region = keep(arena, document->region);
 	d->path = keep(arena, document->path);
@@ -329,7 +337,8 @@ document_put(struct controller *c, const struct document *document,
 	d->from = arena_strdup(arena, document->from);
 	if (document->sha256 != NULL)
 		d->sha256 = arena_strdup(arena, document->sha256);
-	if (net_pool_submit(c->vetters, put_run, put_vetted, put) == OK)
+	if (net_pool_submit(service->rt->background_pool, put_run, put_vetted,
+		put) == OK)
 		return OK;
 	vet_fini(&put->vet);
 	arena_free(arena);
@@ -338,6 +347,14 @@ document_put(struct controller *c, const struct document *document,
 }
 
 /* -- commands ----------------------------------------------------------------- */
+
+#define DOCUMENT_ARGS(FIELD) \
+	FIELD(path, STR, OPTIONAL, "document path below data.external") \
+	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
+	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region") \
+	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \
+	FIELD(from, STR, OPTIONAL, "origin of the content")
+RPC_ARGS(document_args, DOCUMENT_ARGS)
 
 static void
 put_answer(enum err code, const char *text, struct value result,
@@ -354,26 +371,26 @@ put_answer(enum err code, const char *text, struct value result,
 static struct str
 region_of(const struct request *request)
 {
-	return request->asked.region.p != NULL ? request->asked.region :
+	return request->routing.region.p != NULL ? request->routing.region :
 	    STR("*");
 }
 
 /* {region, path, note, from}, and the text as body. */
-void
+static void
 data_run_put(struct request *request)
 {
-	const struct asked *asked = &request->asked;
-	struct str from = asked->from.p != NULL ? asked->from :
+	const struct document_args args = get_document_args(request);
+	struct str from = args.from.p != NULL ? args.from :
 	    STR("(document)");
 	struct document document = {
 		.region = region_of(request),
-		.path = asked->path,
+		.path = args.path,
 		.principal = request->principal,
 		.client = request->client,
 		.seq = request->seq,
 		.text = request->body,
-		.note = wire_text(asked->note),
-		.if_revision = asked->if_revision,
+		.note = wire_text(args.note),
+		.if_revision = args.if_revision,
 		.from = arena_strndup(request->arena, from.p, from.len),
 	};
 	struct diag diag = { 0 };
@@ -383,26 +400,27 @@ data_run_put(struct request *request)
 	if (e == OK)
 		e = state_path_check(document.path, &diag);
 	if (e == OK)
-		e = names_check_region(request, document.region, &diag);
+		e = typo_check_region(request, document.region, &diag);
 	if (e != OK)
 		request_fail_diag(request, &diag);
-	else if (document_put(request->c, &document, put_answer, request) != OK)
+	else if (document_submit(request->service, &document, put_answer,
+		     request) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }
 
 /* {region, path}: the row, and what it holds. */
-void
+static void
 data_run_show(struct request *request)
 {
 	struct str region = region_of(request);
 	const char *key = arena_printf(request->arena, STR_FMT "/" STR_FMT,
-	    STR_ARG(region), STR_ARG(request->asked.path));
+	    STR_ARG(region), STR_ARG(get_document_args(request).path));
 	struct row_document document;
 	struct value row = VALUE_UNDEF, value;
 	struct buf json = { 0 };
 	struct state_view *view;
 	struct diag diag = { 0 };
-	enum err e = state_view_open(request->c->state, &view, &diag);
+	enum err e = replica_open_view(request->replica, &view, &diag);
 
 	if (e == OK) {
 		e = state_get(view, STATE_TABLE_DATA, str_from_c(key),
@@ -423,3 +441,11 @@ data_run_show(struct request *request)
 		    value_string_c("document"), value), 0);
 	buf_fini(&json);
 }
+
+const struct rpc_command document_commands[] = {
+	{ "data put", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    data_run_put, document_args_specs },
+	{ "data show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	    data_run_show, document_args_specs },
+	{ NULL },
+};

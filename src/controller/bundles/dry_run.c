@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "base/resource_limits.h"
+#include "controller/replica/eval_inputs.h"
 #include "daemon/sandbox.h"
-#include "controller/agents/server.h"
 #include "decision/pipeline/pipeline.h"
 
 enum {
@@ -116,7 +116,7 @@ ask_target(const struct trying *t, struct pipeline_tick *tick, struct value row,
     struct str key, struct arena *arena)
 {
 	struct pipeline_observed observed =
-	    observed_get(&t->trial->c->feed->observed, key);
+	    windows_get_observed(t->trial->windows, key);
 	struct pipeline_result result;
 
 	pipeline_target(tick, row, &observed, arena, &result);
@@ -177,7 +177,7 @@ try_row(const struct turn *turn, struct value row, const struct row_object_ref *
 	struct said said[2];
 	enum weight weight;
 
-	turn->tick->tick_ns = ticks_now(named->tick);
+	turn->tick->tick_ns = latest_tick_ns(named->tick);
 	for (size_t i = 0; i < ARRAY_LEN(said); i++) {
 		turn->tick->active.policy = turn->policies[i];
 		said[i] = ask(t, turn->tick, row, named->key, arena);
@@ -226,11 +226,12 @@ static void
 try_all(void *data, struct buf *out)
 {
 	const struct trying *t = data;
-	const struct controller *c = t->trial->c;
 	int64_t end_ns = clock_mono_ns() + t->trial->ms / 2 * NS_PER_MS;
 	struct found found = { .n = 0 };
-	struct pipeline_tick tick = pipeline_tick_of(c->feed->fleet,
-	    ticks_now(0), (int64_t)c->config->scale_ms * NS_PER_MS, NULL);
+	struct pipeline_tick tick =
+	    pipeline_tick_of(windows_store(t->trial->windows),
+		latest_tick_ns(0),
+		(int64_t)t->trial->rt->config->scale_ms * NS_PER_MS, NULL);
 
 	IGNORE_RESULT(nice(TRIAL_NICE));
 	tick.queried = t->trial->queried;
@@ -322,7 +323,7 @@ static enum err
 trial_read(struct trying *t, struct diag *diag)
 {
 	struct state_view *view;
-	enum err e = state_view_open(t->trial->c->state, &view, diag);
+	enum err e = replica_open_view(t->trial->replica, &view, diag);
 
 	if (e != OK)
 		return e;
@@ -330,10 +331,10 @@ trial_read(struct trying *t, struct diag *diag)
 	if (e == OK)
 		e = find_parts(t, view, diag);
 	if (e == OK)
-		e = ticks_rows(view, STATE_TABLE_TARGET, STR(""), t->arena,
+		e = table_read_all(view, STATE_TABLE_TARGET, STR(""), t->arena,
 		    &t->targets, diag);
 	if (e == OK)
-		e = ticks_rows(view, STATE_TABLE_CIRCUIT, STR(""), t->arena,
+		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), t->arena,
 		    &t->circuits, diag);
 	state_view_close(view);
 	return e;
@@ -344,14 +345,13 @@ trial_read(struct trying *t, struct diag *diag)
 static enum apart_end
 trial_once(struct trying *t, struct buf *said, struct diag *diag)
 {
-	struct controller *c = t->trial->c;
 	struct apart apart;
 	enum err e;
 
-	fleet_lock(c);
+	windows_lock(t->trial->windows);
 	e = apart_begin(&apart, try_all, t, t->trial->ms,
 	    TRIAL_CPU_S + LIMIT_COMPILE_CPU_S, diag);
-	fleet_unlock(c);
+	windows_unlock(t->trial->windows);
 	return e == OK ? apart_end(&apart, said) : APART_BROKEN;
 }
 

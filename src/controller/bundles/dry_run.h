@@ -1,11 +1,13 @@
 /* Bundles are tried on the live input before they decide: for push.c. */
 #pragma once
 
+#include "controller/windows/windows.h"
 #include "opa/bundle/bundle.h"
-#include "controller/internal.h"
 
 struct trial {
-	struct controller *c;
+	const struct runtime *rt;
+	const struct replica *replica;
+	struct windows *windows;
 	struct str region; /* whose bundle it is to be, or "*" */
 	const struct bundle *bundle;
 	const char *sha256; /* of its archive */

@@ -8,10 +8,12 @@
  * To compile a bundle and to run its tests takes long. So one that was taken is known
  * by its row, and one that was refused by this member: neither is judged again while
  * the URL has the same. */
+#include "controller/bundles/poller.h"
+
 #include <assert.h>
 #include <stdio.h>
 
-#include "controller/internal.h"
+#include "controller/rpc/rbac.h"
 
 enum {
 	PULL_POLL_MS = 1000,
@@ -48,7 +50,7 @@ struct judged {
 
 /* One document, by "region/path", or one bundle, by its region. */
 struct pull {
-	struct puller *puller;
+	struct source_poller *poller;
 	const struct pull_kind *kind;
 	char *key;
 	uint64_t revision; /* of the pull in its row */
@@ -62,8 +64,10 @@ struct pull {
 	struct row_pull row; /* of the poll in hand */
 };
 
-struct puller {
-	struct controller *c;
+struct source_poller {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct bundle_service *service;
 	struct net_timer *timer;
 	struct rng rng;
 	struct map pulls; /* key -> struct pull */
@@ -89,7 +93,7 @@ row_now(const struct pull *pull, struct arena *arena, struct row_document *ret)
 {
 	struct value row = VALUE_UNDEF;
 	struct state_view *view;
-	enum err e = state_view_open(pull->puller->c->state, &view, NULL);
+	enum err e = replica_open_view(pull->poller->replica, &view, NULL);
 
 	if (e != OK)
 		return false;
@@ -112,7 +116,6 @@ noted(enum err e, const struct state_result *result, void *data)
 static void
 pull_note(const struct pull *pull, const char *why)
 {
-	struct controller *c = pull->puller->c;
 	struct arena *arena = arena_new();
 	struct state_command command = { .kind = pull->kind->note };
 	struct diag diag = { 0 };
@@ -134,7 +137,8 @@ pull_note(const struct pull *pull, const char *why)
 	    .error = why == NULL ? VALUE_UNDEF : value_string_c(line)));
 	if (why != NULL)
 		log_warn("%s %s: %s", pull->kind->what, pull->key, line);
-	if (replica_submit(c, &command, noted, NULL, &diag) != OK)
+	if (replica_submit(pull->poller->replica, &command, noted, NULL,
+		&diag) != OK)
 		log_info("%s %s: not noted: %s", pull->kind->what, pull->key,
 		    diag.text);
 out:
@@ -144,16 +148,16 @@ out:
 static void
 pull_end(struct pull *pull, const char *why)
 {
-	struct controller *c = pull->puller->c;
-
 	pull->busy = false;
-	pull->puller->n_busy--;
-	metric_add(c->metrics, pull->kind->pulls, pull->key,
+	pull->poller->n_busy--;
+	metric_add(pull->poller->rt->metrics, pull->kind->pulls, pull->key,
 	    why == NULL ? "ok" : "failed", 1);
 	if (why == NULL)
-		metric_set(c->metrics, pull->kind->pulled_at, pull->key, NULL,
+		metric_set(pull->poller->rt->metrics, pull->kind->pulled_at,
+		    pull->key, NULL,
 		    (double)clock_wall_ns() / (double)NS_PER_S);
-	if (cluster_is_leader(c->cluster) && !c->stopping)
+	if (cluster_is_leader(replica_cluster(pull->poller->replica)) &&
+	    !pull->poller->rt->stopping)
 		pull_note(pull, why);
 }
 
@@ -170,35 +174,34 @@ pull_fail(struct pull *pull, const char *why)
 	pull->n_failed++;
 	if (later > every)
 		pull->next_ns = clock_wall_ns() + later - (int64_t)rng_below(
-		    &pull->puller->rng, (uint64_t)(later - every) / 2 + 1);
+		    &pull->poller->rng, (uint64_t)(later - every) / 2 + 1);
 	pull_end(pull, why);
 }
 
-static void pulls_put(struct puller *puller);
+static void pulls_put(struct source_poller *poller);
 
 static void
 pull_put_done(enum err code, const char *text, struct value result,
     uint64_t revision, void *data)
 {
 	struct pull *pull = data;
-	struct puller *puller = pull->puller;
+	struct source_poller *poller = pull->poller;
 
 	UNUSED(result);
 	UNUSED(revision);
-	puller->putting = false;
+	poller->putting = false;
 	pull_end(pull, code == OK ? NULL : text);
-	pulls_put(puller);
+	pulls_put(poller);
 }
 
 static void
 put_document(struct pull *pull, const struct row_document *row)
 {
-	struct controller *c = pull->puller->c;
 	struct arena *arena = arena_new();
 	struct document document = {
 		.region = row->region,
 		.path = row->path,
-		.principal = controller_self(c, arena),
+		.principal = runtime_principal(pull->poller->rt, arena),
 		.text = buf_str(&pull->body),
 		.note = VALUE_UNDEF,
 		.from = arena_strndup(arena, row->path.p, row->path.len),
@@ -206,7 +209,8 @@ put_document(struct pull *pull, const struct row_document *row)
 		.pull = pull->revision,
 	};
 
-	if (document_put(c, &document, pull_put_done, pull) != OK)
+	if (document_submit(pull->poller->service, &document, pull_put_done,
+		pull) != OK)
 		pull_put_done(ERR_BUSY, "too much to do", VALUE_UNDEF, 0, pull);
 	arena_free(arena);
 }
@@ -271,7 +275,6 @@ bundle_pushed(struct request *request, enum err code, const char *text,
 static void
 put_bundle(struct pull *pull, const struct row_document *row)
 {
-	struct controller *c = pull->puller->c;
 	struct judged *judged = &pull->judged;
 	char sha256[SHA256_HEX_SIZE];
 	struct request *request;
@@ -287,26 +290,27 @@ put_bundle(struct pull *pull, const struct row_document *row)
 	buf_clear(&judged->etag);
 	buf_add_str(&judged->etag, buf_str(&pull->etag));
 	if (same || str_eq_c(row->sha256, sha256)) {
-		pull->puller->putting = false;
+		pull->poller->putting = false;
 		bundle_same(pull);
 		return;
 	}
-	request = request_new(c);
-	request->answer = bundle_pushed;
+	request = request_new(pull->poller->service->rpc);
+	request->respond = bundle_pushed;
 	request->owner = pull;
-	request->principal = controller_self(c, request->arena);
-	request->pull = pull->revision;
+	request->principal = runtime_principal(pull->poller->rt,
+	    request->arena);
 	request->body = str_from(arena_memdup(request->arena, pull->body.data,
 	    pull->body.len), pull->body.len);
-	request->course.forwarded = true; /* nobody else tries it again */
-	request->course.deadline_ns = clock_mono_ns() +
+	request->forwarding.forwarded = true; /* nobody else tries it again */
+	request->forwarding.deadline_ns = clock_mono_ns() +
 	    PULL_PUSH_TIMEOUT_MS * NS_PER_MS;
-	asked_read(value_copy(request->arena, wire_object(request->arena,
+	request->args = value_copy(request->arena, wire_object(request->arena,
 	    (struct wire_field[]){
 		{ "region", value_string(row->region) },
 		{ "from", value_string(row->pull.url) },
-		{ NULL, VALUE_UNDEF } })), &request->asked);
-	push_run(request);
+		{ NULL, VALUE_UNDEF } }));
+	request_routing_read(request->args, &request->routing);
+	bundle_push(pull->poller->service, request, pull->revision);
 }
 
 /* -- whose turn it is ------------------------------------------------------------ */
@@ -319,7 +323,7 @@ pull_put(struct pull *pull)
 
 	pull->fetched = false;
 	if (row_now(pull, arena, &row)) {
-		pull->puller->putting = true;
+		pull->poller->putting = true;
 		pull->kind->put(pull, &row);
 	} else {
 		pull_end(pull, NULL); /* nobody wants it any more */
@@ -330,12 +334,12 @@ pull_put(struct pull *pull)
 }
 
 static void
-pulls_put(struct puller *puller)
+pulls_put(struct source_poller *poller)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; !puller->putting && (entry = map_next(
-	    &puller->pulls, &i)) != NULL;) {
+	for (size_t i = 0; !poller->putting && (entry = map_next(
+	    &poller->pulls, &i)) != NULL;) {
 		struct pull *pull = entry->data;
 
 		if (pull->fetched)
@@ -364,7 +368,7 @@ pull_reply(void *owner, const struct http_reply *reply)
 		buf_add_str(&pull->etag, reply->etag);
 		pull->n_failed = 0;
 		pull->fetched = true;
-		pulls_put(pull->puller);
+		pulls_put(pull->poller);
 	}
 }
 
@@ -378,7 +382,7 @@ pull_headers(const struct pull *pull, const char *url, struct arena *arena,
 	const struct judged *judged = &pull->judged;
 	const char *token = NULL;
 	size_t n = 0;
-	enum err e = pull_token(pull->puller->c->config, url, arena, &token,
+	enum err e = pull_token(pull->poller->rt->config, url, arena, &token,
 	    diag);
 
 	if (token != NULL)
@@ -395,7 +399,7 @@ static void
 pull_start(struct pull *pull, int64_t now_ns)
 {
 	const struct row_pull *row = &pull->row;
-	struct puller *puller = pull->puller;
+	struct source_poller *poller = pull->poller;
 	int64_t every = every_ns(pull);
 	struct arena *arena = arena_new();
 	const char *headers[3];
@@ -405,23 +409,23 @@ pull_start(struct pull *pull, int64_t now_ns)
 		.reply_max = pull->kind->reply_max,
 		.timeout_ms = pull->kind->timeout_ms,
 		.fn = pull_reply,
-		.reach = &puller->c->config->pull_reach,
+		.reach = &poller->rt->config->pull_reach,
 		.owner = pull,
 	};
 	struct diag diag = { 0 };
 
 	pull->busy = true;
-	puller->n_busy++;
+	poller->n_busy++;
 	/* The same grid for whoever leads next. */
 	pull->next_ns = now_ns - now_ns % every + every;
 	if (pull_headers(pull, ask.url, arena, headers, &diag) != OK ||
-	    http_call(puller->c->http, &ask, NULL, &diag) != OK)
+	    http_call(poller->rt->http, &ask, NULL, &diag) != OK)
 		pull_end(pull, diag.text);
 	arena_free(arena);
 }
 
 static struct pull *
-pull_of(struct puller *puller, const struct pull_kind *kind,
+pull_of(struct source_poller *poller, const struct pull_kind *kind,
     const struct row_document *row)
 {
 	uint64_t revision = row->pull.revision;
@@ -430,14 +434,14 @@ pull_of(struct puller *puller, const struct pull_kind *kind,
 
 	buf_printf(&key, STR_FMT "%s" STR_FMT, STR_ARG(row->region),
 	    row->path.len == 0 ? "" : "/", STR_ARG(row->path));
-	pull = map_get(&puller->pulls, buf_str(&key));
+	pull = map_get(&poller->pulls, buf_str(&key));
 	if (pull == NULL) {
 		pull = mem_zalloc(sizeof(*pull));
-		pull->puller = puller;
+		pull->poller = poller;
 		pull->kind = kind;
 		pull->key = mem_memdup0(key.data, key.len);
-		IGNORE_RESULT(map_put(&puller->pulls, str_from(pull->key, key.len),
-		    pull));
+		IGNORE_RESULT(map_put(&poller->pulls,
+		    str_from(pull->key, key.len), pull));
 	}
 	buf_fini(&key);
 	if (pull->revision != revision && !pull->busy) {
@@ -454,12 +458,12 @@ pull_of(struct puller *puller, const struct pull_kind *kind,
  * those behind them would never be asked. One that is further away than its
  * interval was put there by a clock that was ahead. */
 static struct pull *
-pull_due(struct puller *puller, int64_t now_ns)
+pull_due(struct source_poller *poller, int64_t now_ns)
 {
 	struct map_entry *entry;
 	struct pull *due = NULL;
 
-	for (size_t i = 0; (entry = map_next(&puller->pulls, &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&poller->pulls, &i)) != NULL;) {
 		struct pull *pull = entry->data;
 
 		if (pull->next_ns - now_ns >
@@ -474,20 +478,21 @@ pull_due(struct puller *puller, int64_t now_ns)
 
 /* Forgets what is not pulled any more; what is on its way ends first. */
 static void
-pulls_sweep(struct puller *puller)
+pulls_sweep(struct source_poller *poller)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&puller->pulls, &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&poller->pulls, &i)) != NULL;) {
 		struct pull *pull = entry->data;
 
 		if (pull->seen || pull->busy) {
 			pull->seen = false;
 			continue;
 		}
-		IGNORE_RESULT(map_delete(&puller->pulls, entry->key));
-		metric_forget(puller->c->metrics, pull->kind->pulls, pull->key);
-		metric_forget(puller->c->metrics, pull->kind->pulled_at,
+		IGNORE_RESULT(map_delete(&poller->pulls, entry->key));
+		metric_forget(poller->rt->metrics, pull->kind->pulls,
+		    pull->key);
+		metric_forget(poller->rt->metrics, pull->kind->pulled_at,
 		    pull->key);
 		judged_forget(&pull->judged);
 		mem_free(pull->key);
@@ -506,7 +511,8 @@ static const struct pull_kind kinds[] = {
 
 /* What is pulled, as the state has it now. */
 static enum err
-pulls_read(struct puller *puller, struct state_view *view, struct arena *arena)
+pulls_read(struct source_poller *poller, struct state_view *view,
+    struct arena *arena)
 {
 	struct row_document row;
 	struct value rows;
@@ -520,7 +526,7 @@ pulls_read(struct puller *puller, struct state_view *view, struct arena *arena)
 		for (uint32_t i = 0; i < rows.len; i++) {
 			row_document_read(rows.items[i], &row);
 			if (row.pull.known)
-				pull_of(puller, &kinds[k], &row)->row =
+				pull_of(poller, &kinds[k], &row)->row =
 				    row.pull;
 		}
 	}
@@ -528,32 +534,32 @@ pulls_read(struct puller *puller, struct state_view *view, struct arena *arena)
 }
 
 static void
-pulls_start(struct puller *puller, struct arena *arena)
+pulls_start(struct source_poller *poller, struct arena *arena)
 {
 	int64_t now_ns = clock_wall_ns();
 	struct state_view *view;
 	struct pull *pull;
-	enum err e = state_view_open(puller->c->state, &view, NULL);
+	enum err e = replica_open_view(poller->replica, &view, NULL);
 
 	if (e != OK)
 		return;
-	e = pulls_read(puller, view, arena);
+	e = pulls_read(poller, view, arena);
 	state_view_close(view);
 	if (e != OK)
 		return;
-	while (puller->n_busy < PULLS_MAX &&
-	    (pull = pull_due(puller, now_ns)) != NULL)
+	while (poller->n_busy < PULLS_MAX &&
+	    (pull = pull_due(poller, now_ns)) != NULL)
 		pull_start(pull, now_ns);
-	pulls_sweep(puller);
+	pulls_sweep(poller);
 }
 
 /* Another member leads, and takes what this one does not hear of. */
 static void
-pulls_forget(struct puller *puller)
+pulls_forget(struct source_poller *poller)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&puller->pulls, &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&poller->pulls, &i)) != NULL;) {
 		struct pull *pull = entry->data;
 
 		if (!pull->busy)
@@ -564,20 +570,21 @@ pulls_forget(struct puller *puller)
 static void
 pulls_poll(void *data)
 {
-	struct puller *puller = data;
+	struct source_poller *poller = data;
 	struct arena *arena;
 
-	if (!cluster_is_leader(puller->c->cluster))
-		pulls_forget(puller);
-	if (puller->c->stopping || !cluster_is_leader(puller->c->cluster))
+	if (!cluster_is_leader(replica_cluster(poller->replica)))
+		pulls_forget(poller);
+	if (poller->rt->stopping ||
+	    !cluster_is_leader(replica_cluster(poller->replica)))
 		return;
 	arena = arena_new();
-	pulls_start(puller, arena);
+	pulls_start(poller, arena);
 	arena_free(arena);
 }
 
 enum err
-pulls_failed(struct request *request, struct state_view *view,
+source_list_failures(struct request *request, struct state_view *view,
     struct value *ret, struct diag *diag)
 {
 	struct arena *arena = request->arena;
@@ -588,7 +595,7 @@ pulls_failed(struct request *request, struct state_view *view,
 
 	if (e != OK)
 		return e;
-	rows = people_seen(request, rows);
+	rows = rbac_filter_rows(request, rows);
 	items = arena_array(arena, rows.len, sizeof(*items));
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_document row;
@@ -605,21 +612,23 @@ pulls_failed(struct request *request, struct state_view *view,
 	return OK;
 }
 
-void
-pulls_open(struct controller *c)
+struct source_poller *
+source_poller_start(struct bundle_service *service)
 {
-	c->puller = mem_zalloc(sizeof(*c->puller));
-	c->puller->c = c;
-	rng_seed(&c->puller->rng, rng_os_u64());
-	c->puller->timer = net_timer_new(&c->loop, pulls_poll, c->puller);
-	net_timer_start(c->puller->timer, PULL_POLL_MS, PULL_POLL_MS);
+	struct source_poller *poller = mem_zalloc(sizeof(*poller));
+
+	poller->rt = service->rt;
+	poller->replica = service->replica;
+	poller->service = service;
+	rng_seed(&poller->rng, rng_os_u64());
+	poller->timer = net_timer_new(poller->rt->loop, pulls_poll, poller);
+	net_timer_start(poller->timer, PULL_POLL_MS, PULL_POLL_MS);
+	return poller;
 }
 
 void
-pulls_close(struct controller *c)
+source_poller_stop(struct source_poller *poller)
 {
-	if (c->puller == NULL || c->puller->timer == NULL)
-		return;
-	net_timer_free(c->puller->timer);
-	c->puller->timer = NULL;
+	net_timer_free(poller->timer);
+	poller->timer = NULL;
 }

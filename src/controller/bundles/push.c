@@ -9,7 +9,10 @@
 #include <stdio.h>
 
 #include "controller/bundles/dry_run.h"
+#include "controller/bundles/internal.h"
 #include "controller/bundles/validate.h"
+#include "controller/replica/blob_upload.h"
+#include "controller/rpc/typo_check.h"
 
 enum {
 	CHANGE_PERCENT = 50, /* a number that changes by more is told */
@@ -17,7 +20,10 @@ enum {
 };
 
 struct push {
+	struct bundle_service *service;
 	struct request *request;
+	struct push_args args;
+	uint64_t source_revision; /* of the polled source, or 0 */
 	struct str bytes; /* the archive */
 	char sha256[SHA256_HEX_SIZE];
 	struct vet vet;
@@ -59,11 +65,11 @@ push_external(struct push *push, struct arena *arena, struct value *ret,
 {
 	char digest[SHA256_HEX_SIZE];
 	struct state_view *view;
-	enum err e = state_view_open(push->request->c->state, &view, diag);
+	enum err e = replica_open_view(push->request->replica, &view, diag);
 
 	if (e != OK)
 		return e;
-	e = state_external(view, push->request->asked.region, arena, ret,
+	e = state_external(view, push->request->routing.region, arena, ret,
 	    digest, diag);
 	state_view_close(view);
 	return e;
@@ -75,10 +81,10 @@ push_keys(struct push *push, struct arena *arena, struct value *ret_own,
     struct value *ret_all, struct diag *diag)
 {
 	const struct state_list_query own = {
-		.region = push->request->asked.region };
+		.region = push->request->routing.region };
 	const struct state_list_query all = { .region = STR("*") };
 	struct state_view *view;
-	enum err e = state_view_open(push->request->c->state, &view, diag);
+	enum err e = replica_open_view(push->request->replica, &view, diag);
 
 	if (e != OK)
 		return e;
@@ -136,7 +142,7 @@ static void
 push_note(struct push *push, struct arena *arena, const struct bundle *bundle)
 {
 	struct request *request = push->request;
-	struct str region = request->asked.region;
+	struct str region = request->routing.region;
 	const struct {
 		bool decided;
 		enum state_table table;
@@ -150,17 +156,17 @@ push_note(struct push *push, struct arena *arena, const struct bundle *bundle)
 	struct state_view *view;
 
 	if (str_eq_c(region, "*") ||
-	    state_view_open(request->c->state, &view, NULL) != OK)
+	    replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	if (!request->asked.new_region &&
-	    !names_has_any(view, arena, region) &&
-	    names_has_any(view, arena, STR("")))
-		names_note(request, "region " STR_FMT " has no target, circuit or agent yet, "
+	if (!push->args.new_region &&
+	    !region_is_in_use(view, arena, region) &&
+	    region_is_in_use(view, arena, STR("")))
+		request_add_note(request, "region " STR_FMT " has no target, circuit or agent yet, "
 		    "but others have: is that its name?", STR_ARG(region));
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
-		if (!kinds[i].decided && names_has_row(view, arena,
+		if (!kinds[i].decided && region_has_row(view, arena,
 		    kinds[i].table, region))
-			names_note(request, "region "
+			request_add_note(request, "region "
 			    STR_FMT " has %s, and the bundle no %s: nothing "
 			    "decides them", STR_ARG(region), kinds[i].what,
 			    kinds[i].package);
@@ -194,13 +200,13 @@ read_rules(struct state_view *view, const struct row_active *active,
  * data.regent.release. Undefined where it has none, or where there is nothing by which
  * two versions could be compared. */
 static enum err
-find_rules(struct controller *c, struct str region, struct arena *arena,
-    struct value *ret, struct diag *diag)
+find_rules(const struct replica *replica, struct str region,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct value row = VALUE_UNDEF;
 	struct state_view *view;
 	struct row_active active;
-	enum err e = state_view_open(c->state, &view, diag);
+	enum err e = replica_open_view(replica, &view, diag);
 
 	if (e != OK)
 		return e;
@@ -208,7 +214,7 @@ find_rules(struct controller *c, struct str region, struct arena *arena,
 	e = state_get(view, STATE_TABLE_ACTIVE, region, arena, &row, diag);
 	row_active_read(row, &active);
 	if (e == OK && !str_eq_c(region, "*") &&
-	    names_has_object(view, arena, region))
+	    region_has_object(view, arena, region))
 		e = read_rules(view, &active, arena, ret, diag);
 	state_view_close(view);
 	return e == ERR_NOTFOUND ? OK : e;
@@ -221,8 +227,8 @@ push_find_rules(struct push *push)
 	struct request *request = push->request;
 	struct diag diag = { 0 };
 
-	if (find_rules(request->c, request->asked.region, request->arena,
-	    &push->release, &diag) != OK)
+	if (find_rules(request->replica, request->routing.region,
+		request->arena, &push->release, &diag) != OK)
 		vet_refuse_diag(&push->vet, &diag);
 	else if (push->in_steps && !value_defined(push->release))
 		push->release = value_object_from(NULL, 0);
@@ -233,15 +239,16 @@ static void
 push_try(struct push *push, const struct bundle *bundle)
 {
 	struct request *request = push->request;
-	const struct asked *asked = &request->asked;
 	const struct trial trial = {
-		.c = request->c,
-		.region = asked->region,
+		.rt = push->service->rt,
+		.replica = request->replica,
+		.windows = push->service->windows,
+		.region = request->routing.region,
 		.bundle = bundle,
 		.sha256 = push->sha256,
-		.percent = asked->change == UINT64_MAX ? CHANGE_PERCENT :
-		    (unsigned)MIN(asked->change, (uint64_t)INT32_MAX),
-		.ms = MIN((request_left_ms(request) + 1) / 2,
+		.percent = push->args.change == UINT64_MAX ? CHANGE_PERCENT :
+		    (unsigned)MIN(push->args.change, (uint64_t)INT32_MAX),
+		.ms = MIN((request_remaining_ms(request) + 1) / 2,
 		    (unsigned)TRIAL_MS_MAX),
 		.queried = push->queried,
 	};
@@ -259,7 +266,7 @@ push_check(void *data)
 	struct diag diag = { 0 };
 
 	/* Others, who still wait, are next. */
-	if (clock_mono_ns() > push->request->course.deadline_ns) {
+	if (clock_mono_ns() > push->request->forwarding.deadline_ns) {
 		vet_refuse(&push->vet, ERR_TIMEOUT, "nobody waits for it");
 		arena_free(arena);
 		return;
@@ -274,7 +281,7 @@ push_check(void *data)
 		if (push->vet.code == OK)
 			push_note(push, arena, &bundle);
 		if (push->vet.code == OK &&
-		    push->request->asked.activate.tag != VALUE_FALSE) {
+		    push->args.activate.tag != VALUE_FALSE) {
 			push_find_rules(push);
 			push_try(push, &bundle);
 		}
@@ -295,13 +302,13 @@ push_try_version(void *data)
 	struct bundle bundle;
 	struct value row;
 	uint64_t size;
-	enum err e = state_view_open(request->c->state, &view, NULL);
+	enum err e = replica_open_view(request->replica, &view, NULL);
 
 	if (e == OK) {
 		e = state_get(view, STATE_TABLE_VERSION, str_from_c(
 		    arena_printf(arena, STR_FMT "/%llu",
-		    STR_ARG(request->asked.region),
-		    (unsigned long long)request->asked.version)), arena, &row,
+		    STR_ARG(request->routing.region),
+		    (unsigned long long)push->args.version)), arena, &row,
 		    NULL);
 		row_version_read(e == OK ? row : VALUE_UNDEF, &version);
 		if (e == OK)
@@ -341,7 +348,7 @@ with_found(const struct push *push, struct value result)
 static bool
 push_waits(const struct push *push)
 {
-	if (!push->request->asked.careful || !value_defined(push->found))
+	if (!push->args.careful || !value_defined(push->found))
 		return false;
 	request_done(push->request, with_found(push,
 	    value_object_from(NULL, 0)), 0);
@@ -356,7 +363,7 @@ push_version_done(enum err e, const struct state_result *result, void *data)
 
 	row_result_read(e == OK ? result->value : VALUE_UNDEF, &done);
 	if (done.step.len != 0)
-		names_note(push->request, "version %llu goes out in steps: rollout "
+		request_add_note(push->request, "version %llu goes out in steps: rollout "
 		    "status says how it compares",
 		    (unsigned long long)done.version);
 	if (e != OK || result->code != OK)
@@ -372,7 +379,6 @@ push_uploaded(enum err e, const struct state_result *result, void *data)
 	struct push *push = data;
 	struct request *request = push->request;
 	struct arena *arena = request->arena;
-	const struct asked *asked = &request->asked;
 	struct state_command command = {
 		.kind = STATE_PUT_BUNDLE,
 		.principal = request->principal,
@@ -386,18 +392,18 @@ push_uploaded(enum err e, const struct state_result *result, void *data)
 		return;
 	}
 	command.args = wire_object(arena, ARGS_FIELDS(put_bundle,
-	    .region = value_string(asked->region),
+	    .region = value_string(request->routing.region),
 	    .sha256 = value_string_c(push->sha256),
 	    .size = wire_u64(arena, push->bytes.len),
 	    .files = push->files,
-	    .if_revision = asked->if_revision,
-	    .note = wire_text(asked->note),
-	    .from = wire_text(asked->from),
-	    .activate = value_bool(asked->activate.tag != VALUE_FALSE),
+	    .if_revision = push->args.if_revision,
+	    .note = wire_text(push->args.note),
+	    .from = wire_text(push->args.from),
+	    .activate = value_bool(push->args.activate.tag != VALUE_FALSE),
 	    .release = push->release,
-	    .pull = request->pull == 0 ? VALUE_UNDEF :
-		wire_u64(arena, request->pull)));
-	if (replica_submit(request->c, &command, push_version_done, push,
+	    .pull = push->source_revision == 0 ? VALUE_UNDEF :
+		wire_u64(arena, push->source_revision)));
+	if (replica_submit(request->replica, &command, push_version_done, push,
 	    &diag) != OK)
 		request_fail_diag(request, &diag);
 }
@@ -432,7 +438,7 @@ push_ends(struct push *push)
 	struct request *request = push->request;
 
 	if (push->vet.code == OK && value_defined(push->release) &&
-	    !replica_knows(request->c, STATE_ENTRY_ROLLOUT))
+	    !replica_members_support(request->replica, STATE_ENTRY_ROLLOUT))
 		vet_refuse(&push->vet, ERR_REFUSED, "a member has an older version, "
 		    "which lets no bundle go out in steps: install this one there "
 		    "first");
@@ -452,8 +458,8 @@ push_checked(void *data)
 
 	if (push_ends(push))
 		return;
-	upload_start(request->c, request->arena, request->principal,
-	    &(struct upload_bytes){ push->sha256, push->bytes, 0 },
+	blob_upload_start(request->replica, request->arena, request->principal,
+	    &(struct blob_range){ push->sha256, push->bytes, 0 },
 	    push_uploaded, push);
 }
 
@@ -462,85 +468,90 @@ push_activated(void *data)
 {
 	struct push *push = data;
 	struct request *request = push->request;
-	const struct asked *asked = &request->asked;
 	bool in_steps = value_defined(push->release);
 	struct state_command command = {
 		.kind = in_steps ? STATE_START_ROLLOUT : STATE_ACTIVATE,
 		.args = wire_object(request->arena, ARGS_FIELDS(start_rollout,
-		    .region = wire_text(asked->region),
-		    .version = wire_u64(request->arena, asked->version),
+		    .region = wire_text(request->routing.region),
+		    .version = wire_u64(request->arena, push->args.version),
 		    .release = push->release,
-		    .if_revision = asked->if_revision,
-		    .note = wire_text(asked->note))),
+		    .if_revision = push->args.if_revision,
+		    .note = wire_text(push->args.note))),
 		.principal = request->principal,
 		.client = request->client,
 		.seq = request->seq,
 	};
 	struct diag diag = { 0 };
 
-	if (!push_ends(push) && replica_submit(request->c, &command,
+	if (!push_ends(push) && replica_submit(request->replica, &command,
 	    push_version_done, push, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
 /* Has a worker begin. */
 static void
-push_start(struct request *request, bool in_steps, net_fn *run, net_fn *done)
+push_start(struct bundle_service *service, struct request *request,
+    bool in_steps, uint64_t source_revision, net_fn *run, net_fn *done)
 {
 	struct push *push = arena_zalloc(request->arena, sizeof(*push));
 	enum err e;
 
+	push->service = service;
 	push->request = request;
+	push->args = get_push_args(request);
+	push->source_revision = source_revision;
 	push->bytes = request->body;
 	push->found = push->release = VALUE_UNDEF;
 	push->in_steps = in_steps;
-	IGNORE_RESULT(queries_newest(request->c, request->arena, &push->queried));
+	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
+	    &push->queried));
 	vet_init(&push->vet);
 	request->data = push;
 	request->data_free = push_free;
-	e = net_pool_submit(request->c->vetters, run, done, push);
+	e = net_pool_submit(service->rt->background_pool, run, done, push);
 	if (e != OK)
 		request_fail(request, e, "%s", err_text(e));
 }
 
 /* {region, version, note, if_revision} */
 static void
-activate(struct request *request, bool in_steps)
+activate(struct bundle_service *service, struct request *request, bool in_steps)
 {
 	struct diag diag = { 0 };
-	enum err e = request_need(request->asked.region, "region", &diag);
+	enum err e = request_require(request->routing.region, "region", &diag);
 
-	if (e == OK && request->asked.version == 0)
+	if (e == OK && get_push_args(request).version == 0)
 		e = err_set(&diag, ERR_INVAL, "field \"version\" is missing");
 	if (e != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
-	note_pulled(request);
-	push_start(request, in_steps, push_try_version, push_activated);
+	bundle_note_source(request);
+	push_start(service, request, in_steps, 0, push_try_version,
+	    push_activated);
 }
 
-void
+static void
 push_activate(struct request *request)
 {
-	activate(request, false);
+	activate(request->service, request, false);
 }
 
 void
-push_in_steps(struct request *request)
+bundle_start_rollout(struct bundle_service *service, struct request *request)
 {
-	activate(request, true);
+	activate(service, request, true);
 }
 
 void
-note_pulled(struct request *request)
+bundle_note_source(struct request *request)
 {
-	struct str region = request->asked.region;
+	struct str region = request->routing.region;
 	struct row_document pull;
 	struct state_view *view;
 	struct value row = VALUE_UNDEF;
 
-	if (state_view_open(request->c->state, &view, NULL) != OK)
+	if (replica_open_view(request->replica, &view, NULL) != OK)
 		return;
 	if (state_get(view, STATE_TABLE_PULL, region, request->arena, &row,
 	    NULL) == OK) {
@@ -555,13 +566,14 @@ note_pulled(struct request *request)
 
 /* {region, activate, note, from}, and the archive as body. */
 void
-push_run(struct request *request)
+bundle_push(struct bundle_service *service, struct request *request,
+    uint64_t source_revision)
 {
 	struct diag diag = { 0 };
-	struct str region = request->asked.region;
+	struct str region = request->routing.region;
 	enum err e;
 
-	e = request_need(region, "region", &diag);
+	e = request_require(region, "region", &diag);
 	if (e == OK)
 		e = state_name_check(region, "region", true, &diag);
 	if (e == OK && request->body.len == 0)
@@ -570,12 +582,27 @@ push_run(struct request *request)
 		e = err_set(&diag, ERR_LIMIT, "larger than %d bytes",
 		    STATE_BUNDLE_MAX);
 	if (e == OK)
-		e = names_check_region(request, region, &diag);
+		e = typo_check_region(request, region, &diag);
 	if (e != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
-	if (request->pull == 0)
-		note_pulled(request);
-	push_start(request, false, push_check, push_checked);
+	if (source_revision == 0)
+		bundle_note_source(request);
+	push_start(service, request, false, source_revision, push_check,
+	    push_checked);
 }
+
+static void
+run_bundle_push(struct request *request)
+{
+	bundle_push(request->service, request, 0);
+}
+
+const struct rpc_command push_commands[] = {
+	{ "bundle push", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_bundle_push, push_args_specs },
+	{ "bundle activate", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    push_activate, push_args_specs },
+	{ NULL },
+};

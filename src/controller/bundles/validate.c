@@ -10,9 +10,10 @@
  * All of it costs a process of its own (apart.h). Each controller compiles again
  * what has passed, between two ticks, so compiling has less time than the tests.
  * Beside that there is a limit of time as it passes. */
+#include "controller/bundles/validate.h"
+
 #include "base/resource_limits.h"
 #include "daemon/sandbox.h"
-#include "controller/bundles/validate.h"
 #include "decision/sim/sim.h"
 #include "rego/tool.h"
 

@@ -1,8 +1,9 @@
 /* Bundles are vetted: for push.c and data.c. */
 #pragma once
 
+#include "base/base.h"
 #include "opa/bundle/bundle.h"
-#include "controller/internal.h"
+#include "value/value.h"
 
 struct vet {
 	enum err code; /* OK until something is refused */

@@ -1,7 +1,9 @@
 /* What people did lately, as marks of a time line: most of what goes wrong began with
  * one of them. */
-#include "controller/dashboard/overview.h"
+#include "controller/dashboard/internal.h"
 #include "controller/evaluator/status_cache.h"
+
+enum { ANNOTATIONS_MAX = 40 };
 
 #define MARKED(FIELD) \
 	FIELD(version, U64, OPTIONAL, "of a bundle") \
@@ -59,7 +61,7 @@ mark_value(struct arena *arena, const struct row_audit *row, size_t i)
 	    { "t", value_int(row->time / NS_PER_S) },
 	    { "kind", value_string_c(marks[i].kind) },
 	    { "key", object ? value_string(row->key) : VALUE_UNDEF },
-	    { "region", value_string(board_region(row->key)) },
+	    { "region", value_string(region_from_key(row->key)) },
 	    { "by", row_text(row->by) },
 	    { "text", row_text(row->note) },
 	    { "short", value_string_c(short_text(arena, row->key, marks[i].what,
@@ -68,20 +70,20 @@ mark_value(struct arena *arena, const struct row_audit *row, size_t i)
 }
 
 enum err
-marks_read(struct board_sight *sight, struct arena *arena, uint64_t first,
-    struct value *ret, uint64_t *ret_next, struct diag *diag)
+timeline_annotations_read(struct region_filter *sight, struct arena *arena,
+    uint64_t first, struct value *ret, uint64_t *ret_next, struct diag *diag)
 {
 	const struct state_list_query query = { .newest_first = true,
-		.limit = 3 * BOARD_MARKS_MAX };
+		.limit = 3 * ANNOTATIONS_MAX };
 	int64_t oldest_ns = clock_wall_ns() - SEEN_SPAN_S * NS_PER_S;
-	struct value rows, *list = arena_array(arena, BOARD_MARKS_MAX,
+	struct value rows, *list = arena_array(arena, ANNOTATIONS_MAX,
 	    sizeof(*list));
 	enum err e = state_list(sight->view, STATE_TABLE_AUDIT, &query, arena,
 	    &rows, diag);
 	size_t n = 0;
 
 	*ret_next = first;
-	for (uint32_t i = 0; e == OK && i < rows.len && n < BOARD_MARKS_MAX;
+	for (uint32_t i = 0; e == OK && i < rows.len && n < ANNOTATIONS_MAX;
 	    i++) {
 		struct row_audit row;
 		size_t k = 0;
@@ -94,7 +96,7 @@ marks_read(struct board_sight *sight, struct arena *arena, uint64_t first,
 		    state_command_name(marks[k].command)))
 			k++;
 		if (k < ARRAY_LEN(marks) &&
-		    board_sees(sight, board_region(row.key)))
+		    region_filter_allows(sight, region_from_key(row.key)))
 			list[n++] = mark_value(arena, &row, k);
 	}
 	*ret = value_array(list, n);

@@ -1,8 +1,8 @@
 /* The page for people, which every member serves at `/`: src/controller/dashboard/ui, as its
  * `join` made one document of it. It says nothing by itself, so everybody may have it; what
  * it then asks for takes a role. */
-#include "controller/internal.h"
 #include "controller/dashboard/ui.inc"
+#include "controller/dashboard/dashboard.h"
 
 static const struct http_field page_fields[] = {
 	{ "Content-Security-Policy", PAGE_POLICY },
@@ -14,7 +14,7 @@ static const struct http_field page_fields[] = {
 };
 
 void
-page_serve(void *owner, const struct http_request *request,
+dashboard_serve_page(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
 	UNUSED(owner);
@@ -35,7 +35,7 @@ page_serve(void *owner, const struct http_request *request,
 }
 
 void
-page_icon(void *owner, const struct http_request *request,
+dashboard_serve_icon(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
 	UNUSED(owner);

@@ -1,8 +1,17 @@
 /* What changes rarely, and is looked at now and then: bundles with their files, and
  * which agents there are. */
+#include "controller/dashboard/internal.h"
+#include "controller/rpc/rbac.h"
 #include "opa/bundle/bundle.h"
-#include "controller/dashboard/overview.h"
-#include "controller/agents/server.h"
+
+enum {
+	BUNDLE_TEXT_BYTES_MAX = 4 << 20,
+	AGENTS_LISTED_MAX = 50, /* unhealthy agents, and agent groups */
+};
+
+#define FILES_ARGS(FIELD) \
+	FIELD(version, U64, OPTIONAL, "bundle version")
+RPC_ARGS(files_args, FILES_ARGS)
 
 /* -- bundles ------------------------------------------------------------------- */
 
@@ -61,7 +70,7 @@ bundles_value(struct request *request, struct value active,
 
 		row_version_read(versions.items[i], &version);
 		if (str_eq(version.region, last) ||
-		    !people_see(request, versions.items[i]))
+		    !rbac_row_is_visible(request, versions.items[i]))
 			continue;
 		last = version.region;
 		for (uint32_t k = 0; k < active.len; k++) {
@@ -76,7 +85,7 @@ bundles_value(struct request *request, struct value active,
 	return all;
 }
 
-void
+static void
 shelf_bundles(struct request *request)
 {
 	const struct state_list_query query = { .limit = 0 };
@@ -143,7 +152,7 @@ files_read(void *data)
 	size_t all = 0;
 	uint64_t size;
 
-	files->e = state_view_open(request->c->state, &view, &files->diag);
+	files->e = replica_open_view(request->replica, &view, &files->diag);
 	if (files->e != OK)
 		return;
 	files->e = state_bundle_read(view, files->version.sha256, 0,
@@ -160,7 +169,7 @@ files_read(void *data)
 	/* Each line begins with two blanks for a level. */
 	all += value_bulk(bundle.data) * MAX(sizeof(struct value),
 	    2 * (size_t)value_depth(bundle.data));
-	if (all > SHELF_TEXT_MAX)
+	if (all > BUNDLE_TEXT_BYTES_MAX)
 		files->e = err_set(&files->diag, ERR_LIMIT,
 		    "its files are too long to be shown");
 	else
@@ -178,7 +187,7 @@ files_done(void *data)
 		request_fail_diag(files->request, &files->diag);
 }
 
-void
+static void
 shelf_files(struct request *request)
 {
 	struct files *files = arena_zalloc(request->arena, sizeof(*files));
@@ -189,17 +198,18 @@ shelf_files(struct request *request)
 
 	if (view == NULL)
 		return;
-	e = state_get(view, STATE_TABLE_VERSION, str_from_c(arena_printf(
-	    request->arena, STR_FMT "/%llu", STR_ARG(request->asked.region),
-	    (unsigned long long)request->asked.version)), request->arena, &row,
-	    &diag);
+	e = state_get(view, STATE_TABLE_VERSION,
+	    str_from_c(arena_printf(request->arena, STR_FMT "/%llu",
+		STR_ARG(request->routing.region),
+		(unsigned long long)get_files_args(request).version)),
+	    request->arena, &row, &diag);
 	state_view_close(view);
 	files->request = request;
 	row_version_read(row, &files->version);
 	if (e != OK)
 		request_fail_diag(request, &diag);
-	else if (net_pool_submit(request->c->pool, files_read, files_done,
-	    files) != OK)
+	else if (net_pool_submit(get_dashboard(request)->rt->pool, files_read,
+		     files_done, files) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }
 
@@ -219,7 +229,7 @@ agents_read(void *data)
 	const struct state_list_query query = { .limit = 0 };
 	struct state_view *view;
 
-	agents->e = state_view_open(agents->request->c->state, &view,
+	agents->e = replica_open_view(agents->request->replica, &view,
 	    &agents->diag);
 	if (agents->e != OK)
 		return;
@@ -230,16 +240,16 @@ agents_read(void *data)
 
 /* What is wrong with it, or NULL. */
 static const char *
-odd_text(struct controller *c, struct arena *arena, struct str agent)
+odd_text(struct dashboard *dashboard, struct arena *arena, struct str agent)
 {
-	const struct heard *heard = c->feed == NULL ? NULL :
-	    map_get(&c->feed->heard, agent);
-	int64_t skew_s = reports_skew(c, agent), silent_ms;
+	const struct agent_liveness *heard = liveness_find(dashboard->registry,
+	    agent);
+	int64_t skew_s = clock_skew_get(dashboard->registry, agent), silent_ms;
 
 	if (heard == NULL)
 		return "silent";
 	silent_ms = (clock_mono_ns() - heard->last_ns) / NS_PER_MS;
-	if (silent_ms > BOARD_REPORT_MS)
+	if (silent_ms > DASHBOARD_AGENT_TIMEOUT_MS)
 		return arena_printf(arena, "silent for %lld s",
 		    (long long)(silent_ms / 1000));
 	if (heard->twin_ns != 0)
@@ -277,7 +287,7 @@ agents_done(void *data)
 	struct agents *agents = data;
 	struct request *request = agents->request;
 	struct arena *arena = request->arena;
-	struct value odd[SHELF_ODD_MAX];
+	struct value odd[AGENTS_LISTED_MAX];
 	VEC(struct sort_of) sorts = { 0 };
 	size_t n_odd = 0, k;
 
@@ -294,13 +304,13 @@ agents_done(void *data)
 			if (str_eq(sorts.items[k].program, row.program) &&
 			    str_eq(sorts.items[k].region, row.region))
 				break;
-		if (k == sorts.n && k < SHELF_ODD_MAX)
+		if (k == sorts.n && k < AGENTS_LISTED_MAX)
 			avec_push(arena, &sorts, ((struct sort_of){
 			    row.program, row.region, 0 }));
 		if (k < sorts.n)
 			sorts.items[k].n++;
-		why = n_odd == SHELF_ODD_MAX ? NULL :
-		    odd_text(request->c, arena, row.agent);
+		why = n_odd == AGENTS_LISTED_MAX ? NULL :
+		    odd_text(get_dashboard(request), arena, row.agent);
 		if (why != NULL)
 			odd[n_odd++] = wire_object(arena, (struct wire_field[]){
 			    { "agent", value_string(row.agent) },
@@ -316,13 +326,23 @@ agents_done(void *data)
 	    { NULL, VALUE_UNDEF } }), 0);
 }
 
-void
+static void
 shelf_agents(struct request *request)
 {
 	struct agents *agents = arena_zalloc(request->arena, sizeof(*agents));
 
 	agents->request = request;
-	if (net_pool_submit(request->c->pool, agents_read, agents_done,
-	    agents) != OK)
+	if (net_pool_submit(get_dashboard(request)->rt->pool, agents_read,
+		agents_done, agents) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }
+
+const struct rpc_command inventory_commands[] = {
+	{ "board agents", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
+	    shelf_agents, NULL },
+	{ "board bundles", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
+	    shelf_bundles, NULL },
+	{ "board files", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	    shelf_files, files_args_specs },
+	{ NULL },
+};

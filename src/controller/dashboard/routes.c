@@ -23,30 +23,31 @@ static const struct http_field fields[] = {
 /* -- who ----------------------------------------------------------------------- */
 
 void
-viewer_of(const struct controller *c, const struct http_request *request,
+viewer_of(const struct dashboard *dashboard, const struct http_request *request,
     struct viewer *ret)
 {
 	struct http_who who;
-	struct person person;
+	struct rpc_principal person;
 
 	http_who(request, &who);
-	*ret = (struct viewer){ .known = person_of_http(c, &who, &person) };
-	ret->ruled = ret->known && !person.owner;
+	*ret = (struct viewer){ .known = principal_from_http(dashboard->rt,
+				    &who, &person) };
+	ret->rbac_enforced = ret->known && !person.owner;
 	ret->policies = ret->known || who.token >= HTTP_VIEWER ||
-	    (who.here && c->config->http_data);
+	    (who.here && dashboard->rt->config->http_data);
 	memcpy(ret->who, ret->known ? person.name : "viewer",
 	    ret->known ? sizeof(ret->who) : sizeof("viewer"));
 }
 
 struct request *
-viewer_request(struct controller *c, const struct viewer *viewer,
-    request_answer_fn *fn, void *owner)
+viewer_request(struct dashboard *dashboard, const struct viewer *viewer,
+    request_respond_fn *fn, void *owner)
 {
-	struct request *request = request_new(c);
+	struct request *request = request_new(dashboard->rpc);
 
-	request->answer = fn;
+	request->respond = fn;
 	request->owner = owner;
-	request->ruled = viewer->ruled;
+	request->rbac_enforced = viewer->rbac_enforced;
 	request->principal = str_from_c(arena_strdup(request->arena,
 	    viewer->who));
 	return request;
@@ -55,8 +56,9 @@ viewer_request(struct controller *c, const struct viewer *viewer,
 void
 viewer_ask(struct request *request, const char *command, struct value args)
 {
-	const struct wire_message message = ask_message(request->arena, command,
-	    args, VIEW_TIMEOUT_MS);
+	const struct wire_message message =
+	    request_build_message(request->arena, command, args,
+		VIEW_TIMEOUT_MS);
 
 	request_start(request, &message);
 }
@@ -82,7 +84,7 @@ static const struct path paths[] = {
 };
 
 struct view { /* a question, until it is answered */
-	struct controller *c;
+	struct dashboard *dashboard;
 	struct viewer viewer;
 	const struct path *path; /* NULL: an act */
 	const char *command;
@@ -120,7 +122,7 @@ view_end(struct view *view)
 	view->answer.fields = fields;
 	view->answer.pack = true;
 	net_timer_free(view->timer);
-	quota_release(&view->c->views, view->sitter);
+	quota_release(&view->dashboard->views, view->sitter);
 	http_later_end(view->later, &view->answer);
 	arena_free(view->arena);
 	mem_free(view);
@@ -208,7 +210,7 @@ static void
 view_ask(struct view *view, const char *command)
 {
 	view->command = command;
-	viewer_ask(viewer_request(view->c, &view->viewer, viewed, view),
+	viewer_ask(viewer_request(view->dashboard, &view->viewer, viewed, view),
 	    command, view->args);
 }
 
@@ -219,13 +221,16 @@ view_begin(void *data)
 	struct view *view = data;
 	const struct path *path = view->path;
 
-	view_ask(view, path != NULL && path->otherwise != NULL &&
-	    cluster_leader(view->c->cluster) == 0 ? path->otherwise :
-						    view->command);
+	view_ask(view,
+	    path != NULL && path->otherwise != NULL &&
+		    cluster_leader(replica_cluster(view->dashboard->replica)) ==
+			0 ?
+		path->otherwise :
+		view->command);
 }
 
 static void
-view_start(struct controller *c, const struct http_request *request,
+view_start(struct dashboard *dashboard, const struct http_request *request,
     const struct view *asked, struct http_answer *answer)
 {
 	struct quota_holder *sitter;
@@ -233,7 +238,7 @@ view_start(struct controller *c, const struct http_request *request,
 	struct view *view;
 
 	http_who(request, &who);
-	sitter = quota_acquire(&c->views, &who);
+	sitter = quota_acquire(&dashboard->views, &who);
 	if (sitter == NULL) {
 		arena_free(asked->arena);
 		http_fail(answer, 503, "too many questions at once");
@@ -242,11 +247,11 @@ view_start(struct controller *c, const struct http_request *request,
 	}
 	view = mem_alloc(sizeof(*view));
 	*view = *asked;
-	view->c = c;
+	view->dashboard = dashboard;
 	view->sitter = sitter;
 	view->later = http_later(request);
 	http_answer_init(&view->answer);
-	view->timer = net_timer_new(&c->loop, view_begin, view);
+	view->timer = net_timer_new(dashboard->rt->loop, view_begin, view);
 	net_timer_start(view->timer, 0, 0);
 }
 
@@ -328,17 +333,18 @@ path_of(const char *said)
 /* -- who am I? ----------------------------------------------------------------- */
 
 static struct value
-roles_of(struct controller *c, struct arena *arena, const struct viewer *viewer)
+roles_of(struct dashboard *dashboard, struct arena *arena,
+    const struct viewer *viewer)
 {
 	struct value roles = value_object_from(NULL, 0), names = VALUE_UNDEF;
 	struct state_view *view;
 	int role, least = STATE_NOTHING;
 
-	if (!viewer->ruled)
+	if (!viewer->rbac_enforced)
 		return value_object_with(arena, roles, value_string_c("*"),
 		    row_word_value(ROW_WORDS_role,
 		    viewer->known ? ROW_ADMIN : ROW_VIEWER));
-	if (state_view_open(c->state, &view, NULL) != OK)
+	if (replica_open_view(dashboard->replica, &view, NULL) != OK)
 		return roles;
 	if (state_may(view, str_from_c(viewer->who), STR("*"), &least, NULL) ==
 	    OK && least != STATE_NOTHING)
@@ -357,7 +363,7 @@ roles_of(struct controller *c, struct arena *arena, const struct viewer *viewer)
 }
 
 static void
-serve_me(struct controller *c, const struct viewer *viewer,
+serve_me(struct dashboard *dashboard, const struct viewer *viewer,
     struct http_answer *answer)
 {
 	struct arena *arena = arena_new();
@@ -366,25 +372,25 @@ serve_me(struct controller *c, const struct viewer *viewer,
 	    { "name", viewer->known ? value_string_c(viewer->who) :
 		VALUE_UNDEF },
 	    { "acts", value_bool(viewer->known) },
-	    { "roles", roles_of(c, arena, viewer) },
+	    { "roles", roles_of(dashboard, arena, viewer) },
 	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &answer->body);
 	buf_add_byte(&answer->body, '\n');
 	arena_free(arena);
 }
 
 void
-viewer_serve(void *owner, const struct http_request *request,
+dashboard_serve(struct dashboard *dashboard, const struct http_request *request,
     struct http_answer *answer)
 {
 	const struct path *path = path_of(request->rest);
 	struct view view = { .path = path };
 
 	answer->fields = fields;
-	viewer_of(owner, request, &view.viewer);
+	viewer_of(dashboard, request, &view.viewer);
 	if (strcmp(request->rest, "me") == 0) {
-		serve_me(owner, &view.viewer, answer);
+		serve_me(dashboard, &view.viewer, answer);
 	} else if (strcmp(request->rest, "events") == 0) {
-		news_serve(owner, request, answer);
+		news_serve(dashboard, request, answer);
 	} else if (path == NULL) {
 		http_fail(answer, 404, "no such path: %s", request->path);
 	} else if (path->policies && !view.viewer.policies) {
@@ -395,7 +401,7 @@ viewer_serve(void *owner, const struct http_request *request,
 		view.arena = arena_new();
 		view.command = path->command;
 		if (args_read(request, path, &view, answer))
-			view_start(owner, request, &view, answer);
+			view_start(dashboard, request, &view, answer);
 		else
 			arena_free(view.arena);
 	}
@@ -467,14 +473,14 @@ act_args(struct arena *arena, struct str body, struct value *ret,
 }
 
 void
-viewer_act(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+dashboard_serve_action(struct dashboard *dashboard,
+    const struct http_request *request, struct http_answer *answer)
 {
 	struct view view = { .path = NULL };
 	size_t i = 0;
 
 	answer->fields = fields;
-	viewer_of(owner, request, &view.viewer);
+	viewer_of(dashboard, request, &view.viewer);
 	while (i < ARRAY_LEN(acts) && strcmp(request->rest, acts[i].name) != 0)
 		i++;
 	if (i == ARRAY_LEN(acts)) {
@@ -490,7 +496,7 @@ viewer_act(void *owner, const struct http_request *request,
 		view.arena = arena_new();
 		view.command = acts[i].command;
 		if (act_args(view.arena, request->body, &view.args, answer))
-			view_start(owner, request, &view, answer);
+			view_start(dashboard, request, &view, answer);
 		else
 			arena_free(view.arena);
 	}

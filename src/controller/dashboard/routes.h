@@ -54,31 +54,25 @@
  * documents (rules of `explain`, a bundle's files) these see only with anonymous-data-api. */
 #pragma once
 
-#include "controller/internal.h"
+#include "controller/dashboard/internal.h"
+#include "controller/rpc/rbac.h"
 
 struct viewer {
-	char who[PERSON_MAX]; /* as the audit names people */
+	char who[PRINCIPAL_NAME_MAX]; /* as the audit names people */
 	bool known; /* a person, who may have roles */
-	bool ruled; /* by roles; else all regions are seen */
+	bool rbac_enforced; /* by roles; else all regions are seen */
 	bool policies; /* and what they say */
 };
-void viewer_of(const struct controller *c, const struct http_request *request,
-    struct viewer *ret);
+void viewer_of(const struct dashboard *dashboard,
+    const struct http_request *request, struct viewer *ret);
 /* A command of the viewer's, whose answer `fn` takes, with `owner`; started by
  * viewer_ask(). */
-struct request *viewer_request(struct controller *c,
-    const struct viewer *viewer, request_answer_fn *fn, void *owner);
+struct request *viewer_request(struct dashboard *dashboard,
+    const struct viewer *viewer, request_respond_fn *fn, void *owner);
 void viewer_ask(struct request *request, const char *command,
     struct value args);
 
-/* Handlers of http. */
-void viewer_serve(void *controller, const struct http_request *request,
-    struct http_answer *answer);
-void viewer_act(void *controller, const struct http_request *request,
-    struct http_answer *answer);
-
 /* -- news.c: events ------------------------------------------------------------ */
 
-void news_serve(struct controller *c, const struct http_request *request,
+void news_serve(struct dashboard *dashboard, const struct http_request *request,
     struct http_answer *answer);
-void news_close(struct controller *c); /* before HTTP */

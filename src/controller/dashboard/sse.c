@@ -3,7 +3,6 @@
  *
  * Who sees the same is one audience, for which it is asked once, so that sixteen pages
  * cost little more than one. */
-#include "controller/dashboard/overview.h"
 #include "controller/dashboard/routes.h"
 
 enum {
@@ -22,7 +21,7 @@ struct reader {
 };
 
 struct audience {
-	struct controller *c;
+	struct dashboard *dashboard;
 	struct viewer viewer;
 	bool asking;
 	struct buf now; /* the newest answer, behind its time and revision */
@@ -30,7 +29,7 @@ struct audience {
 	struct audience *next;
 };
 
-struct news {
+struct sse_hub {
 	struct reader *readers;
 	struct audience *audiences;
 	struct net_timer *timer; /* NULL while nobody is there */
@@ -51,7 +50,7 @@ reader_drop(struct reader **link)
 static bool
 has_new(const struct audience *audience)
 {
-	for (const struct reader *reader = audience->c->news->readers;
+	for (const struct reader *reader = audience->dashboard->sse->readers;
 	    reader != NULL; reader = reader->next)
 		if (reader->audience == audience && !reader->told)
 			return true;
@@ -63,7 +62,7 @@ enum ears { THE_NEW = 1, THE_OTHERS = 2 }; /* who knows nothing yet, and who doe
 static void
 tell(struct audience *audience, unsigned ears, const struct buf *event)
 {
-	struct reader **link = &audience->c->news->readers;
+	struct reader **link = &audience->dashboard->sse->readers;
 
 	while (*link != NULL) {
 		struct reader *reader = *link;
@@ -124,7 +123,7 @@ decision_value(struct arena *arena, const struct row_decision *row)
 }
 
 static void
-tell_changes(struct audience *audience, struct board_sight *sight,
+tell_changes(struct audience *audience, struct region_filter *sight,
     struct arena *arena)
 {
 	const struct state_decision_query query = { .oldest_first = true,
@@ -136,14 +135,14 @@ tell_changes(struct audience *audience, struct board_sight *sight,
 	if (state_status(sight->view, &status, NULL) != OK ||
 	    status.revision == audience->revision ||
 	    state_decisions(sight->view, &query, arena, &rows, NULL) != OK ||
-	    marks_read(sight, arena, audience->marked, &marks, &marked, NULL) !=
-	    OK)
+	    timeline_annotations_read(sight, arena, audience->marked, &marks,
+		&marked, NULL) != OK)
 		return;
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_decision row;
 
 		row_decision_read(rows.items[i], &row);
-		if (board_sees(sight, board_region(row.key)))
+		if (region_filter_allows(sight, region_from_key(row.key)))
 			event_tell(audience, "decision", row.revision,
 			    decision_value(arena, &row));
 	}
@@ -157,11 +156,12 @@ tell_changes(struct audience *audience, struct board_sight *sight,
 static void
 changes_poll(struct audience *audience)
 {
-	struct board_sight sight = { .who = audience->viewer.ruled ?
+	struct region_filter sight = { .who = audience->viewer.rbac_enforced ?
 		str_from_c(audience->viewer.who) : STR("") };
 	struct arena *arena = arena_new();
 
-	if (state_view_open(audience->c->state, &sight.view, NULL) == OK) {
+	if (replica_open_view(audience->dashboard->replica, &sight.view,
+		NULL) == OK) {
 		tell_changes(audience, &sight, arena);
 		state_view_close(sight.view);
 	}
@@ -204,7 +204,7 @@ now_tell(struct audience *audience, struct arena *arena, struct value result)
 static void
 audience_end(struct audience *audience)
 {
-	struct reader **link = &audience->c->news->readers;
+	struct reader **link = &audience->dashboard->sse->readers;
 
 	while (*link != NULL)
 		if ((*link)->audience == audience)
@@ -229,11 +229,13 @@ now_answered(struct request *request, enum err code, const char *text,
 	else if (code == ERR_DENIED)
 		audience_end(audience);
 	request_free(request);
-	if (code == OK || code == ERR_DENIED || alone || audience->c->stopping)
+	if (code == OK || code == ERR_DENIED || alone ||
+	    audience->dashboard->rt->stopping)
 		return;
 	audience->asking = true;
-	viewer_ask(viewer_request(audience->c, &audience->viewer, now_answered,
-	    audience), "board alone", value_object_from(NULL, 0));
+	viewer_ask(viewer_request(audience->dashboard, &audience->viewer,
+		       now_answered, audience),
+	    "board alone", value_object_from(NULL, 0));
 }
 
 /* -- each second --------------------------------------------------------------- */
@@ -242,7 +244,7 @@ now_answered(struct request *request, enum err code, const char *text,
 static bool
 audience_stays(struct audience *audience)
 {
-	struct reader **link = &audience->c->news->readers;
+	struct reader **link = &audience->dashboard->sse->readers;
 	int64_t now = clock_mono_ns();
 	bool any = false;
 
@@ -283,8 +285,8 @@ audience_free(struct audience **link)
 static void
 news_poll(void *data)
 {
-	struct controller *c = data;
-	struct audience **link = &c->news->audiences;
+	struct dashboard *dashboard = data;
+	struct audience **link = &dashboard->sse->audiences;
 
 	while (*link != NULL) {
 		struct audience *audience = *link;
@@ -294,48 +296,54 @@ news_poll(void *data)
 		} else if (audience_stays(audience)) {
 			changes_poll(audience);
 			audience->asking = true;
-			viewer_ask(viewer_request(c, &audience->viewer,
-			    now_answered, audience),
-			    cluster_leader(c->cluster) == 0 ? "board alone" :
-							      "board now",
+			viewer_ask(viewer_request(dashboard, &audience->viewer,
+				       now_answered, audience),
+			    cluster_leader(replica_cluster(dashboard
+							       ->replica)) ==
+				    0 ?
+				"board alone" :
+				"board now",
 			    value_object_from(NULL, 0));
 			link = &audience->next;
 		} else {
 			audience_free(link);
 		}
 	}
-	if (c->news->audiences == NULL) {
-		net_timer_free(c->news->timer);
-		c->news->timer = NULL;
+	if (dashboard->sse->audiences == NULL) {
+		net_timer_free(dashboard->sse->timer);
+		dashboard->sse->timer = NULL;
 	}
 }
 
 /* -- coming and going ---------------------------------------------------------- */
 
 static struct audience *
-audience_of(struct controller *c, const struct viewer *viewer)
+audience_of(struct dashboard *dashboard, const struct viewer *viewer)
 {
-	struct audience *audience = c->news->audiences;
-	struct board_sight sight = { .who = STR("") };
+	struct audience *audience = dashboard->sse->audiences;
+	struct region_filter sight = { .who = STR("") };
 	struct state_status status = { 0 };
 	struct arena *arena;
 	struct value marks;
 
-	while (audience != NULL && (audience->viewer.ruled != viewer->ruled ||
-	    (viewer->ruled && strcmp(audience->viewer.who, viewer->who) != 0)))
+	while (audience != NULL &&
+	    (audience->viewer.rbac_enforced != viewer->rbac_enforced ||
+		(viewer->rbac_enforced &&
+		    strcmp(audience->viewer.who, viewer->who) != 0)))
 		audience = audience->next;
 	if (audience != NULL)
 		return audience;
 	audience = mem_zalloc(sizeof(*audience));
-	audience->c = c;
+	audience->dashboard = dashboard;
 	audience->viewer = *viewer;
-	audience->next = c->news->audiences;
-	c->news->audiences = audience;
-	if (state_view_open(c->state, &sight.view, NULL) != OK)
+	audience->next = dashboard->sse->audiences;
+	dashboard->sse->audiences = audience;
+	if (replica_open_view(dashboard->replica, &sight.view, NULL) != OK)
 		return audience;
 	arena = arena_new();
 	if (state_status(sight.view, &status, NULL) == OK &&
-	    marks_read(&sight, arena, 0, &marks, &audience->marked, NULL) == OK)
+	    timeline_annotations_read(&sight, arena, 0, &marks,
+		&audience->marked, NULL) == OK)
 		audience->revision = status.revision;
 	arena_free(arena);
 	state_view_close(sight.view);
@@ -343,7 +351,7 @@ audience_of(struct controller *c, const struct viewer *viewer)
 }
 
 void
-news_serve(struct controller *c, const struct http_request *request,
+news_serve(struct dashboard *dashboard, const struct http_request *request,
     struct http_answer *answer)
 {
 	struct http_stream *stream = http_stream(request, answer);
@@ -352,42 +360,43 @@ news_serve(struct controller *c, const struct http_request *request,
 
 	if (stream == NULL)
 		return;
-	viewer_of(c, request, &viewer);
-	if (c->news == NULL)
-		c->news = mem_zalloc(sizeof(*c->news));
-	if (c->news->timer == NULL)
-		c->news->timer = net_timer_new(&c->loop, news_poll, c);
+	viewer_of(dashboard, request, &viewer);
+	if (dashboard->sse == NULL)
+		dashboard->sse = mem_zalloc(sizeof(*dashboard->sse));
+	if (dashboard->sse->timer == NULL)
+		dashboard->sse->timer = net_timer_new(dashboard->rt->loop,
+		    news_poll, dashboard);
 	/* Who comes hears at once how all stands. */
-	net_timer_start(c->news->timer, 0, NEWS_MS);
+	net_timer_start(dashboard->sse->timer, 0, NEWS_MS);
 	reader = mem_zalloc(sizeof(*reader));
 	reader->stream = stream;
-	reader->audience = audience_of(c, &viewer);
+	reader->audience = audience_of(dashboard, &viewer);
 	reader->since_ns = reader->heard_ns = clock_mono_ns();
-	reader->next = c->news->readers;
-	c->news->readers = reader;
+	reader->next = dashboard->sse->readers;
+	dashboard->sse->readers = reader;
 	answer->content_type = "text/event-stream";
 	buf_add_c(&answer->body, "retry: 2000\n\n");
 }
 
 void
-news_close(struct controller *c)
+dashboard_close(struct dashboard *dashboard)
 {
 	struct audience **link;
 
-	if (c->news == NULL)
+	if (dashboard->sse == NULL)
 		return;
-	net_timer_free(c->news->timer);
-	c->news->timer = NULL;
-	while (c->news->readers != NULL)
-		reader_drop(&c->news->readers);
+	net_timer_free(dashboard->sse->timer);
+	dashboard->sse->timer = NULL;
+	while (dashboard->sse->readers != NULL)
+		reader_drop(&dashboard->sse->readers);
 	/* Those for whom an answer is still due live until the process ends. */
-	for (link = &c->news->audiences; *link != NULL;)
+	for (link = &dashboard->sse->audiences; *link != NULL;)
 		if ((*link)->asking)
 			link = &(*link)->next;
 		else
 			audience_free(link);
-	if (c->news->audiences == NULL) {
-		mem_free(c->news);
-		c->news = NULL;
+	if (dashboard->sse->audiences == NULL) {
+		mem_free(dashboard->sse);
+		dashboard->sse = NULL;
 	}
 }

@@ -1,12 +1,13 @@
 /* A tick's worker: reads one view of the state, and decides each object of it by the
  * windows of now. */
 #include "base/resource_limits.h"
+#include "controller/bundles/validate.h"
+#include "controller/evaluator/cpu_budget.h"
+#include "controller/evaluator/internal.h"
+#include "controller/evaluator/status_cache.h"
+#include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/analysis.h"
-#include "controller/evaluator/status_cache.h"
-#include "controller/evaluator/cpu_budget.h"
-#include "controller/evaluator/loop.h"
-#include "controller/bundles/validate.h"
 
 /* The compiled policy of a region; the worker's own. */
 struct region {
@@ -15,7 +16,7 @@ struct region {
 	struct pipeline_policy *policy; /* the same, and ours */
 	char external[SHA256_HEX_SIZE]; /* digest of the documents it sees */
 	struct rollout rollout; /* the version that is on its way there */
-	struct past *past; /* keeps what its decisions name; or NULL */
+	struct history_writer *past; /* keeps what its decisions name; or NULL */
 	uint64_t job; /* number of the one that looked at it last */
 	int64_t spent_ns; /* by the job in hand, on its objects */
 	bool quiet; /* it does not decide: the log need not know */
@@ -35,8 +36,8 @@ region_load(struct region *region, struct state_view *view,
 	struct buf why = { 0 };
 	struct diag diag = { 0 };
 
-	if (ticks_policy(view, active, external, &region->policy, &errors,
-	    &diag) != OK) {
+	if (compile_active_bundle(view, active, external, &region->policy,
+		&errors, &diag) != OK) {
 		if (errors.list.n != 0)
 			rego_errors_format(&errors, &why);
 		else
@@ -84,7 +85,8 @@ region_renew(struct region *region, struct state_view *view)
 	} else if (active.activation != 0) {
 		region_load(region, view, &active, external);
 		if (region->past != NULL && digest[0] != '\0')
-			past_offer(region->past, digest, external);
+			history_writer_cache_documents(region->past, digest,
+			    external);
 	}
 	region->active = (struct pipeline_active){ .policy = region->policy,
 		.version = active.version, .activation = active.activation,
@@ -97,15 +99,15 @@ out:
 static struct region *
 region_of(const struct job *job, struct state_view *view, struct str name)
 {
-	struct ticker *ticker = job->ticker;
-	struct region *region = map_get(&ticker->regions, name);
+	struct evaluator *evaluator = job->evaluator;
+	struct region *region = map_get(&evaluator->regions, name);
 
 	if (region == NULL) {
 		region = mem_zalloc(sizeof(*region));
 		region->name = mem_memdup0(name.p, name.len);
-		region->past = ticker->c->past;
-		IGNORE_RESULT(map_put(&ticker->regions, str_from(region->name,
-		    name.len), region));
+		region->past = replica_history(evaluator->replica);
+		IGNORE_RESULT(map_put(&evaluator->regions,
+		    str_from(region->name, name.len), region));
 	}
 	if (region->job != job->number)
 		region_renew(region, view);
@@ -117,7 +119,7 @@ region_of(const struct job *job, struct state_view *view, struct str name)
 static void
 regions_sweep(const struct job *job)
 {
-	struct map *regions = &job->ticker->regions;
+	struct map *regions = &job->evaluator->regions;
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
@@ -153,7 +155,8 @@ package_of(const struct job *job, const struct pipeline_policy *policy)
 	    pipeline_policy_circuit(policy) : pipeline_policy_scaling(policy);
 	char *path;
 
-	if (strncmp(name, "data.", 5) != 0 || job->ticker->c->ledger == NULL)
+	if (strncmp(name, "data.", 5) != 0 ||
+	    job->evaluator->logger.log == NULL)
 		return STR("");
 	path = arena_strdup(job->arena, name + 5);
 	for (char *dot = path; (dot = strchr(dot, '.')) != NULL;)
@@ -169,7 +172,6 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 {
 	struct job *job = walk->job;
 	struct pipeline_tick *tick = &walk->tick;
-	struct controller *c = job->ticker->c;
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT :
 							    ROW_TARGET;
 	struct outcome outcome = { .key = key, .tape = VALUE_UNDEF };
@@ -178,23 +180,25 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	outcome.package = package_of(job, tick->active.policy);
 	/* The windows are locked for one object at a time; the loop does not
 	 * wait for them (feed.c). */
-	fleet_lock(c);
+	windows_lock(job->evaluator->windows);
 	if (job->kind == TICK_CIRCUITS) {
 		pipeline_circuit(tick, row, arena, &outcome.result);
 		outcome.summed = tick->tick_ns / NS_PER_S % SEEN_POINT_S == 0 &&
-		    fleet_sums(c->feed->fleet, key, SEEN_POINT_S,
-			tick->tick_ns / NS_PER_S, &outcome.sums);
+		    fleet_sums(windows_store(job->evaluator->windows), key,
+			SEEN_POINT_S, tick->tick_ns / NS_PER_S, &outcome.sums);
 	} else {
-		outcome.observed = observed_get(&c->feed->observed, key);
+		outcome.observed = windows_get_observed(job->evaluator->windows,
+		    key);
 		pipeline_target(tick, row, &outcome.observed, arena,
 		    &outcome.result);
 	}
 	rollout_take(rollout, kind, row, &outcome.result, tick, arena);
 	if (job->tapes && value_defined(outcome.result.row) &&
 	    !outcome.result.quiet)
-		outcome.tape = pipeline_tape(tick, c->feed->fleet, kind, row,
+		outcome.tape = pipeline_tape(tick,
+		    windows_store(job->evaluator->windows), kind, row,
 		    &outcome.observed, arena);
-	fleet_unlock(c);
+	windows_unlock(job->evaluator->windows);
 	outcome.tape = value_copy(job->arena, outcome.tape);
 	pipeline_keep(&outcome.result, job_logs(job, &outcome), job->arena);
 	avec_push(job->arena, &job->outcomes, outcome);
@@ -208,7 +212,7 @@ decide_in_turn(struct walk *walk, struct region *region, struct value row,
 {
 	struct job *job = walk->job;
 	struct share *share = &region->shares[job->kind];
-	bool alone = job->ticker->regions.n == 1;
+	bool alone = job->evaluator->regions.n == 1;
 	int64_t begin_ns, spent_ns;
 
 	if (!alone && !share_allows(share, job->number, key, clock_mono_ns())) {
@@ -232,7 +236,7 @@ decide_in_turn(struct walk *walk, struct region *region, struct value row,
 static void
 note_spent(struct job *job)
 {
-	struct map *regions = &job->ticker->regions;
+	struct map *regions = &job->evaluator->regions;
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
@@ -252,11 +256,13 @@ keep_documents(const struct job *job)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&job->ticker->regions, &i)) != NULL;) {
+	for (size_t i = 0;
+	     (entry = map_next(&job->evaluator->regions, &i)) != NULL;) {
 		struct region *region = entry->data;
 
 		if (region->taped && region->past != NULL)
-			past_keep(region->past, region->external);
+			history_writer_store_documents(region->past,
+			    region->external);
 		region->taped = false;
 	}
 }
@@ -266,7 +272,7 @@ static void
 judge_rollouts(struct job *job, struct state_view *view,
     const struct pipeline_tick *tick)
 {
-	struct map *regions = &job->ticker->regions;
+	struct map *regions = &job->evaluator->regions;
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
@@ -305,29 +311,29 @@ decide_row(void *data, struct value row, struct arena *arena)
 static enum err
 decide_all(struct job *job, struct state_view *view, struct diag *diag)
 {
-	struct controller *c = job->ticker->c;
 	bool targets = job->kind == TICK_TARGETS;
 	struct walk walk = { .job = job, .view = view };
 	struct pipeline_tick *tick = &walk.tick;
 	struct value circuits;
 	enum err e = OK;
 
-	*tick = pipeline_tick_of(c->feed->fleet, job->tick_ns,
-	    job->ticker->plan.period_ns[job->kind], NULL);
+	*tick = pipeline_tick_of(windows_store(job->evaluator->windows),
+	    job->tick_ns, job->evaluator->plan.period_ns[job->kind], NULL);
 	tick->queried = job->queried;
 	tick->keeps_usual = job->usual;
 	if (targets && job->tick_ns != 0) {
-		e = ticks_rows(view, STATE_TABLE_CIRCUIT, STR(""), job->arena,
-		    &circuits, diag);
+		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""),
+		    job->arena, &circuits, diag);
 		if (e != OK)
 			return e;
 		pipeline_tick_circuits(tick, job->arena, circuits);
 	}
 	tick->scratch = arena_new();
-	fleet_lock(c);
-	fleet_listen(c->feed->fleet, clock_wall_ns() / NS_PER_S);
-	fleet_unlock(c);
-	e = ticks_each(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
+	windows_lock(job->evaluator->windows);
+	fleet_listen(windows_store(job->evaluator->windows),
+	    clock_wall_ns() / NS_PER_S);
+	windows_unlock(job->evaluator->windows);
+	e = table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
 	    decide_row, &walk, diag);
 	if (e == OK && job->tick_ns != 0) {
 		note_spent(job);
@@ -344,8 +350,8 @@ decide_all(struct job *job, struct state_view *view, struct diag *diag)
 /* The windows of now and the policy that decides now: as the next tick of the
  * leader would, on any member, and nothing comes of it. */
 struct value
-ticks_look(struct controller *c, struct state_view *view, struct value row,
-    struct arena *arena)
+evaluator_explain_circuit(struct windows *windows, struct state_view *view,
+    struct value row, struct arena *arena)
 {
 	struct region region = { .quiet = true };
 	struct pipeline_result result;
@@ -359,13 +365,13 @@ ticks_look(struct controller *c, struct state_view *view, struct value row,
 		return VALUE_UNDEF;
 	region.name = mem_memdup0(parts.region.p, parts.region.len);
 	region_renew(&region, view);
-	tick = pipeline_tick_of(c->feed->fleet, ticks_now(named.tick), NS_PER_S,
-	    &region.active);
+	tick = pipeline_tick_of(windows_store(windows),
+	    latest_tick_ns(named.tick), NS_PER_S, &region.active);
 	rollout_begin(&region.rollout, ROW_CIRCUIT, row, named.key, &tick);
 	tick.look = true;
-	fleet_lock(c);
+	windows_lock(windows);
 	pipeline_circuit(&tick, row, arena, &result);
-	fleet_unlock(c);
+	windows_unlock(windows);
 	pipeline_policy_free(region.policy);
 	rollout_fini(&region.rollout);
 	mem_free(region.name);
@@ -378,14 +384,13 @@ static void
 watch_for(const struct walk *walk, const struct pipeline_policy *policy,
     struct value row, struct arena *arena)
 {
-	struct controller *c = walk->job->ticker->c;
 	struct signal_watch watch;
 
 	if (!pipeline_watch(policy, walk->kind, row, arena, &watch))
 		return;
-	fleet_lock(c);
-	fleet_watch(c->feed->fleet, &watch);
-	fleet_unlock(c);
+	windows_lock(walk->job->evaluator->windows);
+	fleet_watch(windows_store(walk->job->evaluator->windows), &watch);
+	windows_unlock(walk->job->evaluator->windows);
 }
 
 /* Every member keeps the windows that the leader reads: it may lead next. Those of a version
@@ -410,24 +415,23 @@ watch_row(void *data, struct value row, struct arena *arena)
 static enum err
 watch_all(struct job *job, struct state_view *view, struct diag *diag)
 {
-	struct controller *c = job->ticker->c;
 	struct walk walk = { .job = job, .view = view, .kind = ROW_TARGET };
 	enum err e;
 
-	fleet_lock(c);
-	fleet_watch_begin(c->feed->fleet);
-	fleet_unlock(c);
-	e = ticks_each(view, STATE_TABLE_TARGET, watch_row, &walk, diag);
+	windows_lock(job->evaluator->windows);
+	fleet_watch_begin(windows_store(job->evaluator->windows));
+	windows_unlock(job->evaluator->windows);
+	e = table_scan(view, STATE_TABLE_TARGET, watch_row, &walk, diag);
 	walk.kind = ROW_CIRCUIT;
 	if (e == OK)
-		e = ticks_each(view, STATE_TABLE_CIRCUIT, watch_row, &walk,
+		e = table_scan(view, STATE_TABLE_CIRCUIT, watch_row, &walk,
 		    diag);
 	if (e != OK)
 		return e; /* what was watched still is */
 	regions_sweep(job);
-	fleet_lock(c);
-	fleet_watch_end(c->feed->fleet);
-	fleet_unlock(c);
+	windows_lock(job->evaluator->windows);
+	fleet_watch_end(windows_store(job->evaluator->windows));
+	windows_unlock(job->evaluator->windows);
 	return OK;
 }
 
@@ -438,7 +442,7 @@ job_run(void *data)
 	struct state_view *view;
 	enum err e;
 
-	e = state_view_open(job->ticker->c->state, &view, &job->diag);
+	e = replica_open_view(job->evaluator->replica, &view, &job->diag);
 	if (e == OK) {
 		e = job->watch ? watch_all(job, view, &job->diag) :
 				 decide_all(job, view, &job->diag);

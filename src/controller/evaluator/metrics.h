@@ -1,8 +1,8 @@
 /* What /metrics says of targets and circuits: for ticks.c. */
 #pragma once
 
-#include "net/http/http.h"
 #include "decision/pipeline/pipeline.h"
+#include "net/http/http.h"
 
 struct gauges; /* lives until the process ends */
 struct gauges *gauges_new(struct metrics *metrics);

@@ -1,7 +1,7 @@
 /* What follows from a tick: commands for the state, and lines for those who keep a log of
  * decisions. */
-#include "controller/server/opa_api.h"
-#include "controller/evaluator/loop.h"
+#include "controller/evaluator/internal.h"
+#include "opa/server/opa.h"
 
 enum { TICK_ROWS_BYTES = 128 << 10 /* of one decide command */ };
 
@@ -38,7 +38,8 @@ job_logs(const struct job *job, const struct outcome *outcome)
 
 	if (value_defined(result->row) && !result->quiet)
 		return outcome->package.len > 0;
-	return outcome->package.len > 0 && job->ticker->c->config->log_ticks &&
+	return outcome->package.len > 0 &&
+	    job->evaluator->rt->config->log_ticks &&
 	    result->failure != PIPELINE_ASKED_NOTHING;
 }
 
@@ -46,7 +47,6 @@ static void
 log_all(void *data)
 {
 	struct job *job = data;
-	struct controller *c = job->ticker->c;
 
 	for (size_t i = 0; i < job->outcomes.n; i++) {
 		const struct outcome *outcome = &job->outcomes.items[i];
@@ -65,7 +65,9 @@ log_all(void *data)
 			decision.input = made.input;
 		decision.result = result_of(job, outcome);
 		if (state_key_parse(outcome->key, &parts, &diag) == OK)
-			rest_log(c, parts.region, &decision);
+			job->evaluator->logger
+			    .write(job->evaluator->logger.data, parts.region,
+				&decision);
 	}
 }
 
@@ -84,16 +86,16 @@ noted(enum err e, const struct state_result *result, void *data)
 static void
 note_in_vain(struct job *job, const struct outcome *outcome)
 {
-	struct controller *c = job->ticker->c;
 	struct state_command command = { .kind = STATE_AUDIT };
 	struct diag diag = { 0 };
 
-	command.principal = controller_self(c, job->arena);
+	command.principal = runtime_principal(job->evaluator->rt, job->arena);
 	command.args = wire_object(job->arena, ARGS_FIELDS(audit,
 	    .event = value_string_c("no_help"),
 	    .key = value_string(outcome->key),
 	    .text = value_string_c(outcome->result.in_vain)));
-	if (replica_submit(c, &command, noted, NULL, &diag) != OK)
+	if (replica_submit(job->evaluator->replica, &command, noted, NULL,
+		&diag) != OK)
 		log_warn("a circuit that does not help is not in the audit: %s",
 		    diag.text);
 }
@@ -113,8 +115,10 @@ job_free(void *data)
 static void
 job_log(struct job *job)
 {
-	struct controller *c = job->ticker->c;
-	struct net_pool *logger = job->made ? rest_logger(c) : NULL;
+	struct net_pool *logger = job->made &&
+		job->evaluator->logger.log != NULL ?
+	    job->evaluator->logger.get_pool(job->evaluator->logger.data) :
+	    NULL;
 	size_t i = 0;
 
 	while (logger != NULL && i < job->outcomes.n &&
@@ -123,7 +127,7 @@ job_log(struct job *job)
 	if (logger == NULL || i == job->outcomes.n) {
 		job_free(job);
 	} else if (net_pool_submit(logger, log_all, job_free, job) != OK) {
-		ledger_lose(c->ledger, "all of a tick: those before are not "
+		ledger_lose(job->evaluator->logger.log, "all of a tick: those before are not "
 		    "done yet");
 		job_free(job);
 	}
@@ -138,7 +142,7 @@ job_end(struct job *job)
 		if (job->outcomes.items[i].result.in_vain != NULL &&
 		    !map_has(&job->stale, job->outcomes.items[i].key))
 			note_in_vain(job, &job->outcomes.items[i]);
-	plan_end(&job->ticker->plan);
+	plan_end(&job->evaluator->plan);
 	job_log(job);
 }
 
@@ -182,8 +186,8 @@ propose_rows(struct job *job, const struct value *rows,
 			tape = value_array(tapes, n);
 	command.args = wire_object(job->arena,
 	    ARGS_FIELDS(decide, .rows = value_array(rows, n), .tapes = tape));
-	if (replica_submit(job->ticker->c, &command, decide_done, job, &diag) ==
-	    OK) {
+	if (replica_submit(job->evaluator->replica, &command, decide_done, job,
+		&diag) == OK) {
 		job->proposing++;
 	} else {
 		job->made = false;
@@ -243,14 +247,15 @@ rollout_said(enum err e, const struct state_result *result, void *data)
 static void
 propose_rollouts(struct job *job)
 {
-	struct str principal = controller_self(job->ticker->c, job->arena);
+	struct str principal = runtime_principal(job->evaluator->rt,
+	    job->arena);
 	enum err e;
 
 	for (size_t i = 0; i < job->rollouts.n; i++) {
 		job->rollouts.items[i].principal = principal;
 		job->proposing++;
-		e = replica_submit(job->ticker->c, &job->rollouts.items[i],
-		    rollout_said, job, NULL);
+		e = replica_submit(job->evaluator->replica,
+		    &job->rollouts.items[i], rollout_said, job, NULL);
 		if (e != OK)
 			rollout_said(e, NULL, job);
 	}
@@ -290,14 +295,14 @@ note_minute(struct job *job)
 			&outcome->observed,
 			value_get(job->queried, value_string(outcome->key)) };
 	}
-	rows = minutes_rows(&job->ticker->minutes, job->tick_ns, regions,
+	rows = minutes_rows(&job->evaluator->minutes, job->tick_ns, regions,
 	    job->spent.n, targets, job->outcomes.n, arena);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		command.args = wire_object(arena,
 		    ARGS_FIELDS(decide, .rows = value_array(NULL, 0),
 			.minutes = value_array(&rows.items[i], 1)));
-		if (replica_submit(job->ticker->c, &command, minute_noted, NULL,
-			&diag) != OK)
+		if (replica_submit(job->evaluator->replica, &command,
+			minute_noted, NULL, &diag) != OK)
 			log_debug("what stood in regions was not kept: %s",
 			    diag.text);
 	}
@@ -308,7 +313,7 @@ job_propose(struct job *job)
 {
 	/* Each command may be answered at once: hold the job. */
 	job->proposing = 1;
-	job->made = cluster_is_leader(job->ticker->c->cluster);
+	job->made = cluster_is_leader(replica_cluster(job->evaluator->replica));
 	if (job->made)
 		propose_all(job);
 	if (job->made)

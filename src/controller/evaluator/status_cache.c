@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/name_validation.h"
 #include "api/wire/wire.h"
+#include "base/name_validation.h"
 
 enum { KEY_MAX = 4 * (NAME_ID_BYTES + 1) };
 

@@ -14,7 +14,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "controller/internal.h"
+#include "controller/handlers/internal.h"
+#include "controller/replica/blob_upload.h"
 
 enum {
 	BACKUPS_MAX = 4, /* that wait to be fetched */
@@ -23,16 +24,15 @@ enum {
 	BACKUP_SPARE_MIB = 128, /* of the disk, that stay free */
 };
 
-/* How pieces are asked for, and sent. */
-#define PIECE(FIELD) \
-	FIELD(backup, U64, OPTIONAL, "its number at this member") \
+#define BACKUP_ARGS(FIELD) \
+	FIELD(backup, U64, OPTIONAL, "backup number on this member") \
 	FIELD(offset, U64, OPTIONAL, "in bytes") \
-	FIELD(sha256, STR, OPTIONAL, "of all of it")
-WIRE_STRUCT(piece, PIECE)
+	FIELD(sha256, STR, OPTIONAL, "digest of the whole backup")
+RPC_ARGS(backup_args, BACKUP_ARGS)
 
 /* One that was made here. */
 struct backup {
-	struct controller *c;
+	struct handlers *handlers;
 	struct request *request; /* until it is made */
 	int fd;
 	uint64_t number;
@@ -47,7 +47,7 @@ struct backup {
 static void
 backup_free(struct backup *backup)
 {
-	struct backup **link = &backup->c->backups;
+	struct backup **link = &backup->handlers->backups;
 
 	while (*link != backup)
 		link = &(*link)->next;
@@ -80,7 +80,7 @@ make_file(struct backup *backup)
 	char path[PATH_MAX];
 
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/backup.XXXXXX",
-	    backup->c->config->directory));
+	    backup->handlers->rt->config->directory));
 	backup->fd = mkostemp(path, O_CLOEXEC);
 	if (backup->fd < 0 || unlink(path) != 0)
 		return err_errno(&backup->diag, path);
@@ -91,7 +91,7 @@ make_file(struct backup *backup)
 static enum err
 check_disk(struct backup *backup, struct state_view *view)
 {
-	const char *dir = backup->c->config->directory;
+	const char *dir = backup->handlers->rt->config->directory;
 	struct state_status status;
 	struct statvfs disk;
 	uint64_t free_mib;
@@ -115,7 +115,7 @@ backup_make(void *data)
 
 	backup->e = make_file(backup);
 	if (backup->e == OK)
-		backup->e = state_view_open(backup->c->state, &view,
+		backup->e = replica_open_view(backup->handlers->replica, &view,
 		    &backup->diag);
 	if (backup->e != OK)
 		return;
@@ -141,7 +141,8 @@ backup_made(void *data)
 		backup_free(backup);
 		return;
 	}
-	backup->timer = net_timer_new(&backup->c->loop, backup_idle, backup);
+	backup->timer = net_timer_new(backup->handlers->rt->loop, backup_idle,
+	    backup);
 	net_timer_start(backup->timer, BACKUP_IDLE_MS, 0);
 	request_done(request, wire_object(arena, (struct wire_field[]){
 	    { "backup", wire_u64(arena, backup->number) },
@@ -152,16 +153,16 @@ backup_made(void *data)
 	    { NULL, VALUE_UNDEF } }), 0);
 }
 
-void
+static void
 backup_run(struct request *request)
 {
-	struct controller *c = request->c;
 	struct backup *backup, *other;
 	struct cluster_status status;
 	uint64_t number = 1;
 	size_t n = 0;
 
-	for (other = c->backups; other != NULL; other = other->next, n++)
+	for (other = get_handlers(request)->backups; other != NULL;
+	     other = other->next, n++)
 		number = MAX(number, other->number + 1);
 	if (n >= BACKUPS_MAX) {
 		request_fail(request, ERR_BUSY, "%d backups are being fetched "
@@ -169,27 +170,30 @@ backup_run(struct request *request)
 		return;
 	}
 	backup = mem_zalloc(sizeof(*backup));
-	*backup = (struct backup){ .c = c, .request = request, .fd = -1,
-		.number = number, .next = c->backups };
-	c->backups = backup;
-	cluster_status(c->cluster, &status);
+	*backup = (struct backup){ .handlers = get_handlers(request),
+		.request = request,
+		.fd = -1,
+		.number = number,
+		.next = get_handlers(request)->backups };
+	get_handlers(request)->backups = backup;
+	cluster_status(replica_cluster(request->replica), &status);
 	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, backup->cluster);
-	if (net_pool_submit(c->vetters, backup_make, backup_made, backup) == OK)
+	if (net_pool_submit(get_handlers(request)->rt->background_pool,
+		backup_make, backup_made, backup) == OK)
 		return;
 	backup_free(backup);
 	request_fail(request, ERR_BUSY, "too much is to be done here");
 }
 
 /* {backup, offset}: the next piece, as the answer's body. */
-void
+static void
 backup_read(struct request *request)
 {
-	struct backup *backup = request->c->backups;
-	struct piece said;
+	struct backup *backup = get_handlers(request)->backups;
+	const struct backup_args said = get_backup_args(request);
 	char *bytes;
 	ssize_t n;
 
-	piece_read(request->args, &said);
 	while (backup != NULL && backup->number != said.backup)
 		backup = backup->next;
 	if (backup == NULL || backup->timer == NULL) {
@@ -231,28 +235,50 @@ piece_put(enum err e, const struct state_result *result, void *data)
 static void
 put_piece(struct request *request)
 {
-	struct piece said;
+	const struct backup_args said = get_backup_args(request);
 
-	piece_read(request->args, &said);
-	upload_start(request->c, request->arena, request->principal,
-	    &(struct upload_bytes){ arena_strndup(request->arena,
+	blob_upload_start(request->replica, request->arena, request->principal,
+	    &(struct blob_range){ arena_strndup(request->arena,
 	    said.sha256.p, said.sha256.len), request->body,
 	    said.offset / STATE_CHUNK_SIZE }, piece_put, request);
 }
 
 /* {sha256, offset}, and bytes of the file from there as body. The first piece finds out
  * whether the others would come in vain. */
-void
+static void
 backup_put(struct request *request)
 {
-	struct piece said;
+	const struct backup_args said = get_backup_args(request);
 
-	piece_read(request->args, &said);
 	if (said.sha256.len != SHA256_HEX_SIZE - 1 || request->body.len == 0 ||
 	    said.offset % STATE_CHUNK_SIZE != 0)
 		request_fail(request, ERR_INVAL, "no piece of a backup");
 	else if (said.offset == 0)
-		members_know(request, STATE_RESTORE, put_piece);
+		require_member_support(request, STATE_RESTORE, put_piece);
 	else
 		put_piece(request);
 }
+
+static void
+write_restore(struct request *request)
+{
+	propose_args(request, STATE_RESTORE);
+}
+
+static void
+run_restore(struct request *request)
+{
+	require_member_support(request, STATE_RESTORE, write_restore);
+}
+
+const struct rpc_command backup_commands[] = {
+	{ "backup", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_READ,
+	    backup_run, NULL },
+	{ "backup read", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL,
+	    backup_read, backup_args_specs },
+	{ "restore put", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    backup_put, backup_args_specs },
+	{ "restore", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    run_restore, NULL },
+	{ NULL },
+};

@@ -11,10 +11,16 @@
  * is told first; nothing of that is proposed. */
 #include <stdio.h>
 
-#include "controller/agents/server.h"
-#include "controller/replica/history_writer.h"
 #include "controller/bundles/validate.h"
+#include "controller/evaluator/evaluator.h"
+#include "controller/handlers/internal.h"
+#include "controller/replica/eval_inputs.h"
+#include "controller/replica/history_writer.h"
 #include "decision/pipeline/pipeline.h"
+
+#define EXPLAIN_ARGS(FIELD) \
+	FIELD(at, U64, OPTIONAL, "point in time, in Unix seconds")
+RPC_ARGS(explain_args, EXPLAIN_ARGS)
 
 /* Limits of that evaluation: those of a tick. */
 struct explain {
@@ -53,10 +59,11 @@ explain_fail(struct explain *explain, const char *why)
 static bool
 read_past(struct explain *explain, struct str digest, struct buf *ret)
 {
-	const struct past *past = explain->request->c->past;
+	const struct history_writer *past =
+	    replica_history(explain->request->replica);
 
 	return past != NULL && digest.len != 0 &&
-	    history_named(past->history, digest, ret, NULL) == OK;
+	    history_named(history_writer_store(past), digest, ret, NULL) == OK;
 }
 
 /* The documents of then, where they were kept, else as they are now. */
@@ -94,7 +101,7 @@ read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle,
 	uint64_t size;
 	enum err e;
 
-	e = state_view_open(explain->request->c->state, &view, diag);
+	e = replica_open_view(explain->request->replica, &view, diag);
 	if (e != OK)
 		return false;
 	e = state_bundle_read(view, explain->decision.sha256, 0,
@@ -236,7 +243,6 @@ now_tick(struct explain *explain, struct state_view *view,
     struct pipeline_policy **ret_policy, struct arena *arena,
     struct pipeline_tick *tick, struct diag *diag)
 {
-	const struct controller *c = explain->request->c;
 	struct rego_errors errors = { .arena = arena };
 	struct value circuits, row = VALUE_UNDEF, external;
 	struct row_active active;
@@ -244,10 +250,14 @@ now_tick(struct explain *explain, struct state_view *view,
 	char digest[SHA256_HEX_SIZE];
 	enum err e;
 
-	*tick = pipeline_tick_of(c->feed->fleet, ticks_now(explain->named.tick),
-	    (int64_t)c->config->scale_ms * NS_PER_MS, NULL);
+	*tick = pipeline_tick_of(windows_store(get_handlers(explain->request)
+						   ->windows),
+	    latest_tick_ns(explain->named.tick),
+	    (int64_t)get_handlers(explain->request)->rt->config->scale_ms *
+		NS_PER_MS,
+	    NULL);
 	tick->queried = explain->queried;
-	e = ticks_rows(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits,
+	e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits,
 	    diag);
 	if (e != OK)
 		return e;
@@ -260,8 +270,8 @@ now_tick(struct explain *explain, struct state_view *view,
 		e = state_external(view, key.region, arena, &external, digest,
 		    diag);
 	if (e == OK)
-		e = ticks_policy(view, &active, external, ret_policy, &errors,
-		    diag);
+		e = compile_active_bundle(view, &active, external, ret_policy,
+		    &errors, diag);
 	tick->active = (struct pipeline_active){ .policy = *ret_policy,
 		.version = active.version, .activation = active.activation };
 	return e;
@@ -313,21 +323,20 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 static void
 explain_circuit_now(struct explain *explain)
 {
-	struct controller *c = explain->request->c;
 	struct state_view *view;
 	struct diag diag = { 0 };
 
-	if (state_view_open(c->state, &view, &diag) != OK)
+	if (replica_open_view(explain->request->replica, &view, &diag) != OK)
 		return;
-	explain->now = ticks_look(c, view, explain->object,
-	    explain->request->arena);
+	explain->now =
+	    evaluator_explain_circuit(get_handlers(explain->request)->windows,
+		view, explain->object, explain->request->arena);
 	state_view_close(view);
 }
 
 static void
 explain_target_now(struct explain *explain)
 {
-	struct controller *c = explain->request->c;
 	struct arena *arena = arena_new();
 	struct pipeline_policy *policy = NULL;
 	struct pipeline_tick tick;
@@ -335,18 +344,20 @@ explain_target_now(struct explain *explain)
 	struct pipeline_result result;
 	struct state_view *view;
 	struct diag diag = { 0 };
-	enum err e = state_view_open(c->state, &view, &diag);
+	enum err e = replica_open_view(explain->request->replica, &view, &diag);
 
 	if (e == OK) {
 		e = now_tick(explain, view, &policy, arena, &tick, &diag);
 		state_view_close(view);
 	}
 	if (e == OK) {
-		fleet_lock(c);
-		observed = observed_get(&c->feed->observed, explain->named.key);
+		windows_lock(get_handlers(explain->request)->windows);
+		observed = windows_get_observed(get_handlers(explain->request)
+						    ->windows,
+		    explain->named.key);
 		pipeline_target(&tick, explain->object, &observed, arena,
 		    &result);
-		fleet_unlock(c);
+		windows_unlock(get_handlers(explain->request)->windows);
 		explain->now = value_copy(explain->request->arena,
 		    now_value(explain, &tick, &result, arena));
 	} else {
@@ -361,7 +372,8 @@ explain_target_now(struct explain *explain)
 static struct value
 find_past(struct explain *explain, int64_t until_ns)
 {
-	struct past *past = explain->request->c->past;
+	struct history_writer *past =
+	    replica_history(explain->request->replica);
 	const struct history_query query = { .key = explain->named.key,
 		.kinds = 1u << HISTORY_DECISION, .to_ns = until_ns,
 		.newest_first = true };
@@ -372,7 +384,7 @@ find_past(struct explain *explain, int64_t until_ns)
 
 	if (past == NULL)
 		return VALUE_UNDEF;
-	reader = history_read(past->history, &query);
+	reader = history_read(history_writer_store(past), &query);
 	if (history_next(reader, &record) && value_from_msgpack(
 	    explain->request->arena, record.body, &msgpack_limits_default, &body,
 	    NULL) != OK)
@@ -388,13 +400,13 @@ static enum err
 find_then(struct explain *explain, struct diag *diag)
 {
 	struct state_decision_query query = { .key = explain->named.key };
-	int64_t until_ns = ((int64_t)MIN(explain->request->asked.at,
+	int64_t until_ns = ((int64_t)MIN(get_explain_args(explain->request).at,
 	    (uint64_t)INT64_MAX / NS_PER_S - 1) + 1) * NS_PER_S;
 	struct arena *arena = NULL; /* of one page */
 	struct state_page page = { .next = STR("") };
 	struct value found = VALUE_UNDEF;
 	struct state_view *view;
-	enum err e = state_view_open(explain->request->c->state, &view, diag);
+	enum err e = replica_open_view(explain->request->replica, &view, diag);
 
 	if (e != OK)
 		return e;
@@ -428,11 +440,11 @@ explain_run(void *data)
 {
 	struct explain *explain = data;
 
-	if (explain->request->asked.at != 0)
+	if (get_explain_args(explain->request).at != 0)
 		explain->e = find_then(explain, &explain->diag);
 	if (value_defined(explain->decision.input))
 		explain_then(explain);
-	if (explain->request->asked.at != 0)
+	if (get_explain_args(explain->request).at != 0)
 		return; /* it is long ago */
 	if (explain->kind == ROW_CIRCUIT)
 		explain_circuit_now(explain);
@@ -455,29 +467,40 @@ explain_done(void *data)
 		request_fail_diag(explain->request, &explain->diag);
 		return;
 	}
-	request_done(explain->request, wire_object(explain->request->arena,
-	    (struct wire_field[]){
-		{ "object", explain->kind == ROW_CIRCUIT ? pipeline_circuit_shown(
-		    explain->request->arena, explain->object) :
-		    explain->object },
-		{ "hook", explain->kind == ROW_CIRCUIT ? VALUE_UNDEF : hooks_of_target(
-		    explain->request->c, explain->request->arena,
-		    explain->named.key) },
-		{ "own", explain->kind == ROW_TARGET ? VALUE_UNDEF : owns_of_circuit(
-		    explain->request->c, explain->request->arena,
-		    explain->named.key) },
-		{ "missing", wire_text_c(explain->missing) },
-		{ "now", explain->now },
-		{ "now_why_not", explain->now_why_not[0] == '\0' ?
-		    VALUE_UNDEF : value_string_c(explain->now_why_not) },
-		{ "newest", explain->newest },
-		{ "decision", explain->decision.raw },
-		{ "rules", explain->rules },
-		{ "why", explain->reasons },
-		{ "rules_why_not", row_text(str_from_c(explain->why)) },
-		{ "other_data", explain->other_data ? value_bool(true) :
-		    VALUE_UNDEF },
-		{ NULL, VALUE_UNDEF } }), 0);
+	request_done(explain->request,
+	    wire_object(explain->request->arena,
+		(struct wire_field[]){
+		    { "object",
+			explain->kind == ROW_CIRCUIT ?
+			    pipeline_circuit_shown(explain->request->arena,
+				explain->object) :
+			    explain->object },
+		    { "hook",
+			explain->kind == ROW_CIRCUIT ?
+			    VALUE_UNDEF :
+			    actuation_status_get(get_handlers(explain->request)
+						     ->registry,
+				explain->request->arena, explain->named.key) },
+		    { "own",
+			explain->kind == ROW_TARGET ?
+			    VALUE_UNDEF :
+			    local_breakers_get(get_handlers(explain->request)
+						   ->registry,
+				explain->request->arena, explain->named.key) },
+		    { "missing", wire_text_c(explain->missing) },
+		    { "now", explain->now },
+		    { "now_why_not",
+			explain->now_why_not[0] == '\0' ?
+			    VALUE_UNDEF :
+			    value_string_c(explain->now_why_not) },
+		    { "newest", explain->newest },
+		    { "decision", explain->decision.raw },
+		    { "rules", explain->rules }, { "why", explain->reasons },
+		    { "rules_why_not", row_text(str_from_c(explain->why)) },
+		    { "other_data",
+			explain->other_data ? value_bool(true) : VALUE_UNDEF },
+		    { NULL, VALUE_UNDEF } }),
+	    0);
 }
 
 /* The newest decision, and the newest one that kept its input: what changed
@@ -516,7 +539,7 @@ find_actuator(struct explain *explain, struct state_view *view, struct str name)
 		explain->missing = arena_strndup(arena, name.p, name.len);
 }
 
-void
+static void
 explain_object(struct request *request)
 {
 	struct explain *explain = arena_zalloc(request->arena,
@@ -525,15 +548,15 @@ explain_object(struct request *request)
 	struct state_key parts;
 	struct diag diag = { 0 };
 	struct row_target target;
-	struct str key = request->asked.key;
+	struct str key = request->routing.key;
 	enum err e;
 
 	explain->request = request;
-	e = request_need(key, "key", &diag);
+	e = request_require(key, "key", &diag);
 	if (e == OK)
 		e = state_key_parse(key, &parts, &diag);
 	if (e == OK)
-		e = state_view_open(request->c->state, &view, &diag);
+		e = replica_open_view(request->replica, &view, &diag);
 	if (e != OK) {
 		request_fail_diag(request, &diag);
 		return;
@@ -547,16 +570,24 @@ explain_object(struct request *request)
 	    &target);
 	if (e == OK)
 		find_actuator(explain, view, target.spec.actuator.agent);
-	if (e == OK && request->asked.at == 0)
+	if (e == OK && get_explain_args(request).at == 0)
 		e = find_decision(explain, view, key, &diag);
 	state_view_close(view);
 	if (e != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
-	explain->has_queried = queries_newest(request->c, request->arena,
-	    &explain->queried) || !value_defined(target.spec.queries);
-	if (net_pool_submit(request->c->pool, explain_run, explain_done,
-	    explain) != OK)
+	explain->has_queried =
+	    prometheus_latest(get_handlers(request)->prometheus, request->arena,
+		&explain->queried) ||
+	    !value_defined(target.spec.queries);
+	if (net_pool_submit(get_handlers(request)->rt->pool, explain_run,
+		explain_done, explain) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }
+
+const struct rpc_command explain_commands[] = {
+	{ "explain", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
+	    explain_object, explain_args_specs },
+	{ NULL },
+};

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "controller/handlers/internal.h"
 #include "controller/replica/history_writer.h"
 #include "controller/windows/persist.h"
 
@@ -11,22 +12,23 @@ enum {
 	NO_TAPE_S = 3600, /* what such a decision counts for: it is worth asking others */
 };
 
-#define PAST_ASKED(FIELD) \
-	FIELD(begin, I64, OPTIONAL, "in seconds since 1970") \
-	FIELD(end, I64, OPTIONAL, "the same") \
-	FIELD(newest, BOOL, OPTIONAL, "the newest first") \
-	FIELD(whole, BOOL, OPTIONAL, "with what the decisions were made of") \
-	FIELD(taped, BOOL, OPTIONAL, "by a member that has that of them") \
-	FIELD(minutes, BOOL, OPTIONAL, "and what stood in regions") \
-	FIELD(digest, STR, OPTIONAL, "that a decision names") \
-	FIELD(offset, U64, OPTIONAL, "of the piece") \
-	FIELD(width, U64, OPTIONAL, "of closed slots: 10 or 60 seconds") \
-	FIELD(lacks, BOOL, OPTIONAL, "only how much is missing here")
-WIRE_STRUCT(past_asked, PAST_ASKED)
+#define HISTORY_ARGS(FIELD) \
+	FIELD(begin, I64, OPTIONAL, "start, in Unix seconds") \
+	FIELD(end, I64, OPTIONAL, "end, in Unix seconds") \
+	FIELD(newest, BOOL, OPTIONAL, "newest first") \
+	FIELD(whole, BOOL, OPTIONAL, "include the recorded inputs") \
+	FIELD(taped, BOOL, OPTIONAL, "prefer a member with recordings") \
+	FIELD(minutes, BOOL, OPTIONAL, "include checkpoints") \
+	FIELD(digest, STR, OPTIONAL, "SHA-256 of the blob") \
+	FIELD(version, U64, OPTIONAL, "bundle version") \
+	FIELD(offset, U64, OPTIONAL, "in bytes") \
+	FIELD(width, U64, OPTIONAL, "block width: 10 or 60 seconds") \
+	FIELD(lacks, BOOL, OPTIONAL, "only report the missing seconds")
+RPC_ARGS(history_args, HISTORY_ARGS)
 
 struct reading {
 	struct request *request;
-	struct past_asked asked;
+	struct history_args asked;
 	struct value rows;
 	uint64_t size;
 	struct buf bytes;
@@ -39,7 +41,7 @@ struct reading {
 static MUST_CHECK enum err
 read_cursor(struct reading *reading, uint64_t *ret)
 {
-	struct str cursor = reading->request->asked.cursor;
+	struct str cursor = reading->request->routing.cursor;
 
 	*ret = 0;
 	return cursor.len == 0 || str_to_u64(cursor, ret) ?
@@ -134,7 +136,7 @@ told(struct reading *reading, const struct history_record *record)
 		return ROW_WRITE(arena, history_entry, .minute = body);
 	row_history_entry_read(body, &past);
 	if (reading->asked.taped && !value_defined(past.tape) &&
-	    reading->request->asked.cursor.len == 0)
+	    reading->request->routing.cursor.len == 0)
 		reading->lacks_s += NO_TAPE_S;
 	return reading->asked.whole ? body : past.decision;
 }
@@ -144,9 +146,10 @@ list_read(void *data)
 {
 	struct reading *reading = data;
 	struct request *request = reading->request;
-	struct history *history = request->c->past->history;
-	struct history_query query = { .key = request->asked.target,
-		.region = request->asked.region,
+	struct history *history =
+	    history_writer_store(replica_history(request->replica));
+	struct history_query query = { .key = request->routing.target,
+		.region = request->routing.region,
 		.from_ns = ns_of(reading->asked.begin),
 		.to_ns = ns_of(reading->asked.end),
 		.newest_first = reading->asked.newest };
@@ -158,7 +161,7 @@ list_read(void *data)
 	reading->e = read_cursor(reading, &query.after);
 	if (reading->e != OK)
 		return;
-	if (request->asked.cursor.len == 0)
+	if (request->routing.cursor.len == 0)
 		note_gaps(reading, history, &query);
 	if (reading->asked.lacks && !reading->asked.taped)
 		return;
@@ -202,7 +205,8 @@ end(struct reading *reading, net_fn *answer)
 	else if (reading->asked.lacks)
 		request_done(request, value_int(reading->lacks_s), 0);
 	else
-		past_search(request, reading->lacks_s, answer, reading);
+		history_proxy_search(request, reading->lacks_s, answer,
+		    reading);
 }
 
 static void
@@ -218,20 +222,20 @@ start(struct request *request, net_fn *read, net_fn *done)
 	    sizeof(*reading));
 
 	reading->request = request;
-	past_asked_read(request->args, &reading->asked);
-	if (past_went_on(request))
+	reading->asked = get_history_args(request);
+	if (history_proxy_continue(request))
 		return;
-	if (request->c->past == NULL) {
+	if (replica_history(request->replica) == NULL) {
 		reading->e = err_set(&reading->diag, ERR_NOTFOUND,
 		    "this member keeps no history: --history-retention-size is 0");
 		reading->lacks_s = INT32_MAX;
 		end(reading, list_answer);
-	} else if (net_pool_submit(request->c->vetters, read, done, reading) !=
-	    OK)
+	} else if (net_pool_submit(get_handlers(request)->rt->background_pool,
+		       read, done, reading) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }
 
-void
+static void
 past_list(struct request *request)
 {
 	start(request, list_read, list_done);
@@ -264,13 +268,13 @@ read_version(struct reading *reading)
 	struct state_view *view;
 	struct row_version version;
 	struct value row;
-	enum err e = state_view_open(request->c->state, &view, &reading->diag);
+	enum err e = replica_open_view(request->replica, &view, &reading->diag);
 
 	if (e != OK)
 		return e;
 	e = state_get(view, STATE_TABLE_VERSION,
 	    str_from_c(arena_printf(request->arena, STR_FMT "/%" PRIu64,
-		STR_ARG(request->asked.region), request->asked.version)),
+		STR_ARG(request->routing.region), reading->asked.version)),
 	    request->arena, &row, &reading->diag);
 	row_version_read(e == OK ? row : VALUE_UNDEF, &version);
 	if (e == OK)
@@ -284,18 +288,22 @@ read_version(struct reading *reading)
 static enum err
 read_named(struct reading *reading, struct str digest)
 {
-	struct controller *c = reading->request->c;
 	char name[SHA256_HEX_SIZE];
 	enum err e;
 
-	if (!is_named(c->past->history, reading->request->asked.region, digest))
+	if (!is_named(history_writer_store(replica_history(reading->request
+							       ->replica)),
+		reading->request->routing.region, digest))
 		return err_set(&reading->diag, ERR_NOTFOUND,
 		    "no decision that is kept here names it");
-	e = history_named(c->past->history, digest, &reading->bytes,
-	    &reading->diag);
+	e = history_named(history_writer_store(replica_history(reading->request
+								   ->replica)),
+	    digest, &reading->bytes, &reading->diag);
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
 	if (e == ERR_NOTFOUND)
-		e = past_find(c, name, &reading->bytes, &reading->diag);
+		e = history_writer_find_blob(replica_history(reading->request
+								 ->replica),
+		    name, &reading->bytes, &reading->diag);
 	return e != OK || reading->bytes.len != 0 ?
 	    e :
 	    err_set(&reading->diag, ERR_NOTFOUND,
@@ -310,7 +318,7 @@ named_read(void *data)
 	struct str all;
 	uint64_t offset;
 
-	reading->e = request->asked.version != 0 ?
+	reading->e = reading->asked.version != 0 ?
 	    read_version(reading) :
 	    read_named(reading, reading->asked.digest);
 	reading->lacks_s = reading->e == ERR_NOTFOUND ? INT32_MAX : 0;
@@ -345,7 +353,7 @@ named_done(void *data)
 	end(reading, named_answer);
 }
 
-void
+static void
 past_named(struct request *request)
 {
 	start(request, named_read, named_done);
@@ -378,7 +386,7 @@ signals_read(void *data)
 {
 	struct reading *reading = data;
 	struct request *request = reading->request;
-	struct str region = request->asked.region;
+	struct str region = request->routing.region;
 	unsigned width_s = reading->asked.width == SLOT_MINUTE_S ? SLOT_MINUTE_S :
 	    SIGNAL_TEN_S;
 	uint64_t position;
@@ -387,12 +395,14 @@ signals_read(void *data)
 	if (reading->e != OK)
 		return;
 	if (position == 0)
-		reading->lacks_s = slots_lack_s(request->c->feed->slots,
-		    width_s, reading->asked.begin, clock_wall_ns() / NS_PER_S);
+		reading->lacks_s =
+		    slots_lack_s(windows_blocks(get_handlers(request)->windows),
+			width_s, reading->asked.begin,
+			clock_wall_ns() / NS_PER_S);
 	if (reading->asked.lacks)
 		return;
-	position = slots_give(request->c->feed->slots, width_s, reading->asked.begin,
-	    position, &reading->bytes);
+	position = slots_give(windows_blocks(get_handlers(request)->windows),
+	    width_s, reading->asked.begin, position, &reading->bytes);
 	if (region.len != 0 && !str_eq_c(region, "*")) {
 		struct buf all = reading->bytes;
 
@@ -409,8 +419,18 @@ signals_read(void *data)
 	reading->size = reading->bytes.len;
 }
 
-void
+static void
 past_signals(struct request *request)
 {
 	start(request, signals_read, named_done);
 }
+
+const struct rpc_command history_commands[] = {
+	{ "history", ROW_VIEWER, SCOPE_REGION_OR_TARGET, ROUTE_READ_OR_PEER,
+	    past_list, history_args_specs },
+	{ "history named", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
+	    past_named, history_args_specs },
+	{ "history signals", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
+	    past_signals, history_args_specs },
+	{ NULL },
+};

@@ -2,6 +2,7 @@
  * answers instead, and the next pages come from there, too. */
 #include <inttypes.h>
 
+#include "controller/handlers/internal.h"
 #include "controller/replica/history_writer.h"
 
 enum {
@@ -31,7 +32,7 @@ search_end(struct search *search)
 	if (search->member == 0)
 		search->here(search->data);
 	else
-		request_send(request, search->member, request->args);
+		request_proxy(request, search->member, request->args);
 }
 
 static void
@@ -67,13 +68,14 @@ search_ask(struct search *search, uint64_t member, struct str question)
 	    sizeof(*asking));
 
 	*asking = (struct asking){ search, member };
-	search->waiting += cluster_request(search->request->c->cluster, member,
-			       question.p, question.len, ASK_MS, search_hear,
-			       asking) == OK;
+	search->waiting +=
+	    cluster_request(replica_cluster(search->request->replica), member,
+		question.p, question.len, ASK_MS, search_hear, asking) == OK;
 }
 
 void
-past_search(struct request *request, int64_t lacks_s, net_fn *here, void *data)
+history_proxy_search(struct request *request, int64_t lacks_s, net_fn *here,
+    void *data)
 {
 	struct search *search = arena_zalloc(request->arena, sizeof(*search));
 	struct cluster_status status;
@@ -84,13 +86,13 @@ past_search(struct request *request, int64_t lacks_s, net_fn *here, void *data)
 		.waiting = 1, /* until all are asked */
 		.here = here,
 		.data = data };
-	if (lacks_s > LESS_S && !request->course.forwarded &&
-	    !request->asked.stale &&
+	if (lacks_s > LESS_S && !request->forwarding.forwarded &&
+	    !request->routing.stale &&
 	    request_encode(request,
 		value_object_with(request->arena, request->args,
 		    value_string_c("lacks"), value_bool(true)),
 		&question, NULL) == OK) {
-		cluster_status(request->c->cluster, &status);
+		cluster_status(replica_cluster(request->replica), &status);
 		for (size_t i = 1; i < status.n_members; i++)
 			search_ask(search, status.members[i].id,
 			    buf_str(&question));
@@ -101,17 +103,17 @@ past_search(struct request *request, int64_t lacks_s, net_fn *here, void *data)
 }
 
 bool
-past_went_on(struct request *request)
+history_proxy_continue(struct request *request)
 {
-	struct str cursor = request->asked.cursor;
+	struct str cursor = request->routing.cursor;
 	ptrdiff_t colon = str_find(cursor, STR(":"), 0);
 	uint64_t member;
 
-	if (colon < 0 || request->course.forwarded ||
+	if (colon < 0 || request->forwarding.forwarded ||
 	    !str_to_u64(str_from(cursor.p, (size_t)colon), &member))
 		return false;
 	cursor = str_from(cursor.p + colon + 1, cursor.len - (size_t)colon - 1);
-	request_send(request, member,
+	request_proxy(request, member,
 	    value_object_with(request->arena, request->args,
 		value_string_c("cursor"), value_string(cursor)));
 	return true;

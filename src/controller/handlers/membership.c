@@ -7,7 +7,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "controller/internal.h"
+#include "controller/handlers/internal.h"
+
+#define MEMBER_ARGS(FIELD) \
+	FIELD(member, U64, OPTIONAL, "member ID") \
+	FIELD(address, STR, OPTIONAL, "HOST:PORT of the member") \
+	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
+RPC_ARGS(member_args, MEMBER_ARGS)
 
 static void
 noted(enum err e, const struct state_result *result, void *data)
@@ -19,7 +25,7 @@ noted(enum err e, const struct state_result *result, void *data)
 }
 
 static void
-note(struct controller *c, struct str by, const char *event, uint64_t id,
+note(struct handlers *handlers, struct str by, const char *event, uint64_t id,
     const char *text)
 {
 	struct arena *arena = arena_new();
@@ -34,40 +40,44 @@ note(struct controller *c, struct str by, const char *event, uint64_t id,
 	};
 	struct diag diag = { 0 };
 
-	if (replica_submit(c, &command, noted, NULL, &diag) != OK)
+	if (replica_submit(handlers->replica, &command, noted, NULL, &diag) !=
+	    OK)
 		log_warn("a change of the members is not in the audit: %s",
 		    diag.text);
 	arena_free(arena);
 }
 
 void
-roster_part(struct controller *c, uint64_t id, const char *what)
+membership_on_change(void *data, uint64_t id, const char *what)
 {
+	struct handlers *handlers = data;
 	char by[32];
 
-	IGNORE_RESULT(snprintf(by, sizeof(by), "member/%" PRIu64, c->config->id));
-	note(c, str_from_c(by), "member", id, what);
+	IGNORE_RESULT(snprintf(by, sizeof(by), "member/%" PRIu64,
+	    handlers->rt->config->id));
+	note(handlers, str_from_c(by), "member", id, what);
 }
 
 /* With the reason that was given for it. */
 static void
 note_asked(struct request *request, const char *event, const char *what)
 {
-	struct str why = request->asked.note;
+	struct str why = get_member_args(request).note;
 
-	log_info("member %" PRIu64 " %s, by " STR_FMT, request->asked.member,
-	    what, STR_ARG(request->principal));
-	note(request->c, request->principal, event, request->asked.member,
+	log_info("member %" PRIu64 " %s, by " STR_FMT,
+	    get_member_args(request).member, what, STR_ARG(request->principal));
+	note(get_handlers(request), request->principal, event,
+	    get_member_args(request).member,
 	    arena_printf(request->arena, "%s%s" STR_FMT, what,
 		why.len == 0 ? "" : ": ", STR_ARG(why)));
 }
 
 static void
-answer(struct request *request)
+answer(struct request *request, uint64_t member)
 {
 	request_done(request, wire_object(request->arena,
 	    (struct wire_field[]){
-		{ "member", wire_u64(request->arena, request->asked.member) },
+		{ "member", wire_u64(request->arena, member) },
 		{ NULL, VALUE_UNDEF } }), 0);
 }
 
@@ -80,15 +90,16 @@ added(enum err e, void *data)
 		request_fail(request, e, "%s", err_text(e));
 		return;
 	}
-	note_asked(request, "member-added", arena_printf(request->arena,
-	    "was let in, at " STR_FMT, STR_ARG(request->asked.address)));
-	answer(request);
+	note_asked(request, "member-added",
+	    arena_printf(request->arena, "was let in, at " STR_FMT,
+		STR_ARG(get_member_args(request).address)));
+	answer(request, get_member_args(request).member);
 }
 
 static bool
 has_member(struct request *request)
 {
-	if (request->asked.member != 0)
+	if (get_member_args(request).member != 0)
 		return true;
 	request_fail(request, ERR_INVAL, "a member's id is a number above 0");
 	return false;
@@ -96,23 +107,23 @@ has_member(struct request *request)
 
 /* Who asks again may not know what became of the first time. */
 static bool
-is_member(const struct controller *c, const struct cluster_peer *peer)
+is_member(const struct handlers *handlers, const struct cluster_peer *peer)
 {
 	struct cluster_status status;
 	size_t i;
 
-	cluster_status(c->cluster, &status);
+	cluster_status(replica_cluster(handlers->replica), &status);
 	for (i = 0; i < status.n_members && (status.members[i].id != peer->id ||
 	    strcmp(status.members[i].address, peer->address) != 0); i++)
 		;
 	return i < status.n_members;
 }
 
-void
+static void
 roster_run_add(struct request *request)
 {
-	struct str address = request->asked.address;
-	struct cluster_peer peer = { .id = request->asked.member };
+	struct str address = get_member_args(request).address;
+	struct cluster_peer peer = { .id = get_member_args(request).member };
 	struct diag diag = { 0 };
 
 	if (!has_member(request))
@@ -123,10 +134,10 @@ roster_run_add(struct request *request)
 		return;
 	}
 	memcpy(peer.address, address.p, address.len);
-	if (is_member(request->c, &peer))
-		answer(request);
-	else if (cluster_add(request->c->cluster, &peer, added, request, &diag) !=
-	    OK)
+	if (is_member(get_handlers(request), &peer))
+		answer(request, get_member_args(request).member);
+	else if (cluster_add(replica_cluster(request->replica), &peer, added,
+		     request, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
@@ -140,7 +151,7 @@ removed(enum err e, void *data)
 		return;
 	}
 	note_asked(request, "member-removed", "was removed");
-	answer(request);
+	answer(request, get_member_args(request).member);
 }
 
 /* Another one leads, which the request is sent to next. */
@@ -155,20 +166,20 @@ moved(enum err e, void *data)
 	else
 		request_fail(request, ERR_REFUSED, "member %" PRIu64 " leads, "
 		    "and nobody took over: nothing was changed",
-		    request->asked.member);
+		    get_member_args(request).member);
 }
 
-void
+static void
 roster_run_remove(struct request *request)
 {
-	struct cluster *cluster = request->c->cluster;
-	uint64_t id = request->asked.member;
+	struct cluster *cluster = replica_cluster(request->replica);
+	uint64_t id = get_member_args(request).member;
 	struct diag diag = { 0 };
 	enum err e;
 
 	if (!has_member(request))
 		return;
-	if (id == request->c->config->id)
+	if (id == get_handlers(request)->rt->config->id)
 		e = cluster_transfer(cluster, 0, moved, request, &diag);
 	else
 		e = cluster_remove(cluster, id, removed, request, &diag);
@@ -182,42 +193,53 @@ transferred(enum err e, void *data)
 	struct request *request = data;
 
 	if (e == OK) {
-		request->asked.member = cluster_leader(request->c->cluster);
-		answer(request);
+		answer(request,
+		    cluster_leader(replica_cluster(request->replica)));
 	} else {
 		request_fail(request, ERR_REFUSED, "nobody took over: this "
 		    "member leads on");
 	}
 }
 
-void
+static void
 roster_run_transfer(struct request *request)
 {
-	struct controller *c = request->c;
 	struct diag diag = { 0 };
 
-	if (request->asked.member == c->config->id) {
-		answer(request); /* it leads already */
+	if (get_member_args(request).member ==
+	    get_handlers(request)->rt->config->id) {
+		answer(request, get_member_args(request).member); /* it leads already */
 		return;
 	}
-	if (cluster_transfer(c->cluster, request->asked.member, transferred,
-	    request, &diag) != OK)
+	if (cluster_transfer(replica_cluster(request->replica),
+		get_member_args(request).member, transferred, request,
+		&diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
-void
+static void
 roster_run_recover(struct request *request)
 {
-	struct controller *c = request->c;
 	struct diag diag = { 0 };
 
-	if (cluster_take_over(c->cluster, &diag) != OK) {
+	if (cluster_take_over(replica_cluster(request->replica), &diag) != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
 	log_warn("what this member has is what counts from now on, by " STR_FMT
 	    ": it starts again, and leads alone", STR_ARG(request->principal));
-	request->asked.member = c->config->id;
-	answer(request);
-	replica_restart(c);
+	answer(request, get_handlers(request)->rt->config->id);
+	replica_restart(request->replica);
 }
+
+const struct rpc_command membership_commands[] = {
+	{ "cluster add", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    roster_run_add, member_args_specs },
+	{ "cluster remove", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    roster_run_remove, member_args_specs },
+	{ "cluster transfer", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    roster_run_transfer, member_args_specs },
+	{ "cluster recover", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL,
+	    roster_run_recover, NULL },
+	{ NULL },
+};

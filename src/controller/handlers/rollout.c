@@ -1,20 +1,28 @@
 /* What people say of versions that go out in steps. What the ticks make of it stands in
  * rollout.c. */
-#include "controller/internal.h"
+#include "controller/handlers/internal.h"
+#include "controller/rpc/rbac.h"
+#include "controller/rpc/typo_check.h"
+
+#define ROLLOUT_ARGS(FIELD) \
+	FIELD(next, BOOL, OPTIONAL, "advance to the next step") \
+	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
+	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
+RPC_ARGS(rollout_args, ROLLOUT_ARGS)
 
 static void
 start(struct request *request)
 {
-	struct str region = request->asked.region;
+	struct str region = request->routing.region;
 	struct state_view *view = request_view(request);
 	bool has;
 
 	if (view == NULL)
 		return;
-	has = names_has_object(view, request->arena, region);
+	has = region_has_object(view, request->arena, region);
 	state_view_close(view);
 	if (has)
-		push_in_steps(request);
+		bundle_start_rollout(get_handlers(request)->bundles, request);
 	else
 		request_fail(request, ERR_REFUSED,
 		    "region " STR_FMT " has no target "
@@ -23,13 +31,13 @@ start(struct request *request)
 		    STR_ARG(region));
 }
 
-void
+static void
 release_run_start(struct request *request)
 {
-	members_know(request, STATE_START_ROLLOUT, start);
+	require_member_support(request, STATE_START_ROLLOUT, start);
 }
 
-void
+static void
 release_run_list(struct request *request)
 {
 	const struct state_list_query all = { .limit = 0 };
@@ -54,8 +62,8 @@ release_run_list(struct request *request)
 
 		row_active_read(list.items[i], &active);
 		if (active.rollout.known &&
-		    (request->asked.region.len == 0 ||
-			str_eq(active.region, request->asked.region)))
+		    (request->routing.region.len == 0 ||
+			str_eq(active.region, request->routing.region)))
 			rows[n++] = value_merge(arena, active.rollout.raw,
 			    wire_object(arena,
 				(struct wire_field[]){
@@ -64,36 +72,52 @@ release_run_list(struct request *request)
 					wire_u64(arena, active.version) },
 				    { NULL, VALUE_UNDEF } }));
 	}
-	request_done(request, people_seen(request, value_array(rows, n)), 0);
+	request_done(request, rbac_filter_rows(request, value_array(rows, n)),
+	    0);
 }
 
 static void
 turn(struct request *request, enum row_course to, bool next)
 {
-	const struct asked *asked = &request->asked;
+	const struct rollout_args args = get_rollout_args(request);
 
-	write_args(request, STATE_TURN_ROLLOUT,
+	request_propose(request, STATE_TURN_ROLLOUT,
 	    wire_object(request->arena,
-		ARGS_FIELDS(turn_rollout, .region = wire_text(asked->region),
+		ARGS_FIELDS(turn_rollout,
+		    .region = wire_text(request->routing.region),
 		    .to = row_word_value(ROW_WORDS_course, (int)to),
-		    .next = value_bool(next), .if_revision = asked->if_revision,
-		    .note = wire_text(asked->note))));
+		    .next = value_bool(next), .if_revision = args.if_revision,
+		    .note = wire_text(args.note))));
 }
 
-void
+static void
 release_run_wait(struct request *request)
 {
 	turn(request, ROW_WAITING, false);
 }
 
-void
+static void
 release_run_resume(struct request *request)
 {
-	turn(request, ROW_GOING, request->asked.next);
+	turn(request, ROW_GOING, get_rollout_args(request).next);
 }
 
-void
+static void
 release_run_abort(struct request *request)
 {
 	turn(request, ROW_STOPPED, false);
 }
+
+const struct rpc_command rollout_commands[] = {
+	{ "rollout start", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    release_run_start, push_args_specs },
+	{ "rollout list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	    release_run_list, NULL },
+	{ "rollout pause", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER,
+	    release_run_wait, rollout_args_specs },
+	{ "rollout resume", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    release_run_resume, rollout_args_specs },
+	{ "rollout abort", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER,
+	    release_run_abort, rollout_args_specs },
+	{ NULL },
+};

@@ -2,7 +2,14 @@
  *
  * Each answer has some of it, so that none is too long, and a client that follows
  * gets further ones for as long as it stays. */
-#include "controller/internal.h"
+#include "controller/handlers/internal.h"
+#include "controller/rpc/admin_server.h"
+
+#define WATCH_ARGS(FIELD) \
+	FIELD(before, U64, OPTIONAL, "only revisions below this one") \
+	FIELD(since, U64, UNSAID, "only changes after this revision") \
+	FIELD(follow, BOOL, OPTIONAL, "keep streaming updates")
+RPC_ARGS(watch_args, WATCH_ARGS)
 
 /* Changes in one answer: so many of the longest rows fit. */
 enum { CHANGES_AT_ONCE = 200 };
@@ -15,8 +22,8 @@ tell_decisions(struct request *request, struct state_view *view, uint64_t since,
 {
 	struct arena *arena = arena_new();
 	struct state_decision_query query = {
-		.key = request->asked.target,
-		.region = request->asked.region,
+		.key = request->routing.target,
+		.region = request->routing.region,
 		.after = since,
 		.oldest_first = true,
 		.limit = PAGE_ROWS,
@@ -28,7 +35,7 @@ tell_decisions(struct request *request, struct state_view *view, uint64_t since,
 	do {
 		e = state_decisions_page(view, &query, arena, &page, diag);
 		if (e == OK && page.rows.len != 0)
-			request->answer(request, OK, NULL, page.rows, 0, true);
+			request->respond(request, OK, NULL, page.rows, 0, true);
 		query.cursor = page.next;
 	} while (e == OK && page.next.len != 0);
 	arena_free(arena);
@@ -36,15 +43,15 @@ tell_decisions(struct request *request, struct state_view *view, uint64_t since,
 }
 
 /* {target, region, limit, before, cursor, follow} */
-void
+static void
 follow_decisions(struct request *request)
 {
 	struct state_decision_query query = {
-		.key = request->asked.target,
-		.region = request->asked.region,
-		.before = request->asked.before,
-		.cursor = request->asked.cursor,
-		.limit = request_limit(request, PAGE_NEWEST),
+		.key = request->routing.target,
+		.region = request->routing.region,
+		.before = get_watch_args(request).before,
+		.cursor = request->routing.cursor,
+		.limit = request_limit(request, PAGE_ROWS_RECENT),
 		.bytes = PAGE_BYTES,
 	};
 	struct state_view *view = request_view(request);
@@ -64,12 +71,12 @@ follow_decisions(struct request *request)
 		return;
 	}
 	request->cursor = page.next;
-	if (!request->asked.follow) {
+	if (!get_watch_args(request).follow) {
 		request_done(request, page.rows, 0);
 		return;
 	}
-	admin_follow(request, tell_decisions, status.revision);
-	request->answer(request, OK, request->note, page.rows, 0, true);
+	request_follow(request, tell_decisions, status.revision);
+	request->respond(request, OK, request->note, page.rows, 0, true);
 	request->cursor = STR("");
 }
 
@@ -85,12 +92,12 @@ answer_changes(struct request *request, struct arena *arena,
 
 	for (; changes.len - at > (uint32_t)CHANGES_AT_ONCE; at += n) {
 		n = CHANGES_AT_ONCE;
-		request->answer(request, OK, NULL, wire_object(arena,
+		request->respond(request, OK, NULL, wire_object(arena,
 		    (struct wire_field[]){
 		    { "changes", value_array(changes.items + at, n) },
 		    { NULL, VALUE_UNDEF } }), 0, true);
 	}
-	request->answer(request, OK, request->note, wire_object(arena,
+	request->respond(request, OK, request->note, wire_object(arena,
 	    (struct wire_field[]){
 	    { "changes", value_array(changes.items + at, changes.len - at) },
 	    { "revision", wire_u64(arena, revision) },
@@ -102,7 +109,7 @@ static enum err
 tell_changes(struct request *request, struct state_view *view, uint64_t since,
     struct diag *diag)
 {
-	struct state_change_query query = { .region = request->asked.region,
+	struct state_change_query query = { .region = request->routing.region,
 		.after = since, .limit = PAGE_ROWS };
 	struct state_status status;
 	enum err e = state_status(view, &status, diag);
@@ -128,8 +135,8 @@ static enum err
 changes_start(struct request *request, struct state_view *view,
     struct diag *diag)
 {
-	struct state_change_query query = { .region = request->asked.region,
-		.after = request->asked.since, .limit = PAGE_ROWS };
+	struct state_change_query query = { .region = request->routing.region,
+		.after = get_watch_args(request).since, .limit = PAGE_ROWS };
 	struct value changes = value_array(NULL, 0);
 	struct state_status status;
 	uint64_t revision;
@@ -144,8 +151,8 @@ changes_start(struct request *request, struct state_view *view,
 		    "yet: the newest is %llu", (unsigned long long)query.after,
 		    (unsigned long long)status.revision);
 	revision = query.after;
-	if (request->asked.follow) {
-		admin_follow(request, tell_changes, status.revision);
+	if (get_watch_args(request).follow) {
+		request_follow(request, tell_changes, status.revision);
 		answer_changes(request, request->arena, changes, revision,
 		    status.revision, true);
 		return tell_changes(request, view, revision, diag);
@@ -159,7 +166,7 @@ changes_start(struct request *request, struct state_view *view,
 }
 
 /* {region, since, follow}: without `since` what changes from now on. */
-void
+static void
 follow_changes(struct request *request)
 {
 	struct state_view *view = request_view(request);
@@ -173,3 +180,11 @@ follow_changes(struct request *request)
 	if (e != OK)
 		request_fail_diag(request, &diag);
 }
+
+const struct rpc_command watch_commands[] = {
+	{ "decisions", ROW_VIEWER, SCOPE_REGION_OR_TARGET, ROUTE_READ,
+	    follow_decisions, watch_args_specs },
+	{ "watch", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	    follow_changes, watch_args_specs },
+	{ NULL },
+};

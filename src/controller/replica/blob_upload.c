@@ -5,13 +5,13 @@
  * must not fill the log's queue, in which the decisions of ticks stand as
  * well. Where it breaks off, what came so far is of no use to anybody, and the
  * state drops it (storage/state/blob.c). */
-#include "controller/internal.h"
+#include "controller/replica/blob_upload.h"
 
 struct upload {
-	struct controller *c;
+	struct replica *replica;
 	struct arena *arena;
 	struct str principal;
-	struct upload_bytes all;
+	struct blob_range all;
 	replica_done_fn *done;
 	void *data;
 	size_t next; /* the first byte that was not proposed yet */
@@ -49,18 +49,20 @@ upload_next(struct upload *upload)
 	    .chunk = wire_u64(upload->arena, upload->all.first +
 		upload->next / STATE_CHUNK_SIZE)));
 	upload->next += command.body.len;
-	e = replica_submit(upload->c, &command, piece_done, upload, &diag);
+	e = replica_submit(upload->replica, &command, piece_done, upload,
+	    &diag);
 	if (e != OK)
 		upload->done(e, NULL, upload->data);
 }
 
 void
-upload_start(struct controller *c, struct arena *arena, struct str principal,
-    const struct upload_bytes *bytes, replica_done_fn *done, void *data)
+blob_upload_start(struct replica *replica, struct arena *arena,
+    struct str principal, const struct blob_range *bytes, replica_done_fn *done,
+    void *data)
 {
 	struct upload *upload = arena_zalloc(arena, sizeof(*upload));
 
-	*upload = (struct upload){ .c = c, .arena = arena,
+	*upload = (struct upload){ .replica = replica, .arena = arena,
 		.principal = principal, .all = *bytes, .done = done,
 		.data = data };
 	upload_next(upload);

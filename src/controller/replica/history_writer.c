@@ -5,25 +5,55 @@
  * the log then brings again is there already. Where the state came from another member as
  * a whole, its newest decisions are taken over, and a gap says that others may be missing.
  * What the files cannot hold is lost, and said; the state does not wait for it. */
+#include "controller/replica/history_writer.h"
+
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 
-#include "controller/replica/history_writer.h"
 #include "storage/state/args.h"
 
 enum {
 	POLL_MS = 1000,
 	WORK_S = 30, /* from one packing to the next, and behind what failed */
 	KEEP_DAYS = 7,
+	CATCH_UP_PAGE_ROWS = 1000,
+	CATCH_UP_PAGE_BYTES = 1 << 20,
 	NAMED_AT_ONCE = 64,
 	OFFER_S = 60, /* from a tick until what it decided is surely looked at */
 	OFFERED_MAX = HISTORY_NAMED_MAX, /* bytes */
 };
 
+/* Documents that a tick saw, as JSON. */
+struct cached_documents {
+	char digest[SHA256_HEX_SIZE];
+	struct buf json;
+	int64_t until_ns; /* monotonic */
+};
+
+struct history_writer {
+	const struct runtime *rt;
+	struct state *state;
+	struct history *history;
+	struct net_timer *timer;
+	bool busy; /* a worker has it */
+	/* The worker's, monotonic: when it packs again, and may look again for what
+	 * decisions name. */
+	int64_t due_ns, named_ns;
+	pthread_mutex_t lock; /* of these two; any thread */
+	VEC(struct cached_documents) offers; /* the oldest first */
+	size_t offered_bytes;
+	/* Of the store thread: */
+	bool added; /* since it wrote */
+	bool told; /* that decisions are lost */
+	struct history_record was; /* the last one, when it catches up */
+	struct arena *arena;
+};
+
 /* -- adding: on the store thread ---------------------------------------------------- */
 
 static void
-add_decision(struct past *past, struct arena *arena,
+add_decision(struct history_writer *past, struct arena *arena,
     const struct row_history_entry_values *values, struct history_record *record)
 {
 	struct row_decision decision;
@@ -42,7 +72,7 @@ add_decision(struct past *past, struct arena *arena,
 }
 
 static void
-add_minute(struct past *past, struct arena *arena, struct value row,
+add_minute(struct history_writer *past, struct arena *arena, struct value row,
     struct history_record *record)
 {
 	struct row_checkpoint minute;
@@ -61,14 +91,15 @@ add_minute(struct past *past, struct arena *arena, struct value row,
 }
 
 void
-past_take(struct controller *c, const struct state_results *results)
+history_writer_add(struct history_writer *past,
+    const struct state_results *results)
 {
-	if (c->past == NULL || results->skipped)
+	if (past == NULL || results->skipped)
 		return;
 	for (size_t i = 0; i < results->n_decided; i++) {
 		const struct state_decided *decided = &results->decided[i];
 
-		add_decision(c->past, results->arena,
+		add_decision(past, results->arena,
 		    &(struct row_history_entry_values){ .decision = decided->decision,
 			.was = decided->was,
 			.tape = decided->tape },
@@ -79,7 +110,7 @@ past_take(struct controller *c, const struct state_results *results)
 	}
 	/* Behind the decisions, for places only grow. */
 	for (uint32_t i = 0; i < results->minutes.len; i++)
-		add_minute(c->past, results->arena, results->minutes.items[i],
+		add_minute(past, results->arena, results->minutes.items[i],
 		    &(struct history_record){ .timeline = results->timeline,
 			.revision = results->revision,
 			.place = (uint32_t)results->n_decided + i,
@@ -87,9 +118,8 @@ past_take(struct controller *c, const struct state_results *results)
 }
 
 void
-past_write(struct controller *c)
+history_writer_flush(struct history_writer *past)
 {
-	struct past *past = c->past;
 	struct diag diag = { 0 };
 	enum err e;
 
@@ -108,7 +138,8 @@ past_write(struct controller *c)
 
 /* Says that there may be others between the last one and these. */
 static void
-add_gap(struct past *past, const struct row_decision *first, uint64_t timeline)
+add_gap(struct history_writer *past, const struct row_decision *first,
+    uint64_t timeline)
 {
 	struct buf body = { 0 };
 
@@ -124,7 +155,7 @@ add_gap(struct past *past, const struct row_decision *first, uint64_t timeline)
 }
 
 static void
-add_rows(struct past *past, struct arena *arena, struct value rows,
+add_rows(struct history_writer *past, struct arena *arena, struct value rows,
     uint64_t timeline, struct history_record *last)
 {
 	for (uint32_t i = 0; i < rows.len; i++) {
@@ -147,12 +178,11 @@ add_rows(struct past *past, struct arena *arena, struct value rows,
 }
 
 void
-past_catch_up(struct controller *c)
+history_writer_catch_up(struct history_writer *past)
 {
-	struct past *past = c->past;
-	struct state_decision_query query = {
-		.oldest_first = true, .limit = PAGE_ROWS, .bytes = PAGE_BYTES
-	};
+	struct state_decision_query query = { .oldest_first = true,
+		.limit = CATCH_UP_PAGE_ROWS,
+		.bytes = CATCH_UP_PAGE_BYTES };
 	struct history_record last = { .number = 0 };
 	struct state_page page = { .next = STR("") };
 	struct state_view *view;
@@ -163,7 +193,7 @@ past_catch_up(struct controller *c)
 	if (past == NULL)
 		return;
 	past->was = history_last(past->history);
-	e = state_view_open(c->state, &view, &diag);
+	e = state_view_open(past->state, &view, &diag);
 	if (e != OK)
 		return;
 	e = state_status(view, &status, &diag);
@@ -185,16 +215,16 @@ past_catch_up(struct controller *c)
 	} while (e == OK && query.cursor.len != 0);
 	state_view_close(view);
 	arena_reset(past->arena);
-	past_write(c);
+	history_writer_flush(past);
 }
 
 /* -- what decisions name: on a worker ------------------------------------------------ */
 
 /* With the lock. */
 static void
-offers_expire(struct past *past)
+offers_expire(struct history_writer *past)
 {
-	struct past_offer *offers = past->offers.items;
+	struct cached_documents *offers = past->offers.items;
 	size_t n = 0;
 
 	for (; n < past->offers.n && (past->offered_bytes > OFFERED_MAX ||
@@ -208,9 +238,10 @@ offers_expire(struct past *past)
 }
 
 void
-past_offer(struct past *past, const char *digest, struct value documents)
+history_writer_cache_documents(struct history_writer *past, const char *digest,
+    struct value documents)
 {
-	struct past_offer offer = { .until_ns = clock_mono_ns() +
+	struct cached_documents offer = { .until_ns = clock_mono_ns() +
 		OFFER_S * NS_PER_S };
 
 	IGNORE_RESULT(snprintf(offer.digest, sizeof(offer.digest), "%s", digest));
@@ -223,7 +254,7 @@ past_offer(struct past *past, const char *digest, struct value documents)
 }
 
 static bool
-find_offer(struct past *past, const char *digest, struct buf *ret)
+find_offer(struct history_writer *past, const char *digest, struct buf *ret)
 {
 	bool found = false;
 
@@ -238,7 +269,7 @@ find_offer(struct past *past, const char *digest, struct buf *ret)
 }
 
 void
-past_keep(struct past *past, const char *digest)
+history_writer_store_documents(struct history_writer *past, const char *digest)
 {
 	struct buf json = { 0 };
 	struct diag diag = { 0 };
@@ -275,16 +306,16 @@ find_documents(struct state_view *view, const char *digest, struct buf *ret,
 }
 
 enum err
-past_find(struct controller *c, const char *digest, struct buf *ret,
-    struct diag *diag)
+history_writer_find_blob(struct history_writer *past, const char *digest,
+    struct buf *ret, struct diag *diag)
 {
 	struct state_view *view;
 	uint64_t size;
 	enum err e;
 
-	if (find_offer(c->past, digest, ret))
+	if (find_offer(past, digest, ret))
 		return OK;
-	e = state_view_open(c->state, &view, diag);
+	e = state_view_open(past->state, &view, diag);
 	if (e != OK)
 		return e;
 	e = state_bundle_read(view, str_from_c(digest), 0, STATE_BUNDLE_MAX,
@@ -296,7 +327,7 @@ past_find(struct controller *c, const char *digest, struct buf *ret,
 }
 
 static void
-keep_named(struct past *past, int64_t now_ns)
+keep_named(struct history_writer *past, int64_t now_ns)
 {
 	char digest[SHA256_HEX_SIZE];
 
@@ -304,7 +335,8 @@ keep_named(struct past *past, int64_t now_ns)
 	     i < NAMED_AT_ONCE && history_lacks(past->history, digest); i++) {
 		struct buf bytes = { 0 };
 		struct diag diag = { 0 };
-		enum err e = past_find(past->c, digest, &bytes, &diag);
+		enum err e = history_writer_find_blob(past, digest, &bytes,
+		    &diag);
 
 		if (e == OK)
 			e = history_keep(past->history, digest, buf_str(&bytes),
@@ -321,7 +353,7 @@ keep_named(struct past *past, int64_t now_ns)
 static void
 past_work(void *data)
 {
-	struct past *past = data;
+	struct history_writer *past = data;
 	int64_t now_ns = clock_mono_ns();
 	struct diag diag = { 0 };
 
@@ -340,60 +372,83 @@ past_work(void *data)
 static void
 past_worked(void *data)
 {
-	struct past *past = data;
+	struct history_writer *past = data;
 	struct history_counts counts = history_counts(past->history);
 
 	past->busy = false;
-	metric_set(past->c->metrics, METRIC_HISTORY_BYTES, NULL, NULL,
+	metric_set(past->rt->metrics, METRIC_HISTORY_BYTES, NULL, NULL,
 	    (double)counts.bytes);
-	metric_set(past->c->metrics, METRIC_HISTORY_SINCE, NULL, NULL,
+	metric_set(past->rt->metrics, METRIC_HISTORY_SINCE, NULL, NULL,
 	    (double)counts.from_ns / (double)NS_PER_S);
 }
 
 static void
 past_poll(void *data)
 {
-	struct past *past = data;
+	struct history_writer *past = data;
 
-	if (past->busy || past->c->stopping)
+	if (past->busy || past->rt->stopping)
 		return;
-	past->busy = net_pool_submit(past->c->vetters, past_work, past_worked,
-			 past) == OK;
+	past->busy = net_pool_submit(past->rt->background_pool, past_work,
+			 past_worked, past) == OK;
 }
 
 /* -- opening ---------------------------------------------------------------------------- */
 
-void
-past_open(struct controller *c)
+struct history_writer *
+history_writer_open(const struct runtime *rt, struct state *state)
 {
 	const struct history_options options = {
-		.max_bytes = c->config->history_mib << 20,
+		.max_bytes = rt->config->history_mib << 20,
 		.keep_ns = KEEP_DAYS * INT64_C(24) * 3600 * NS_PER_S
 	};
-	struct past *past;
+	struct history_writer *past;
 	char dir[PATH_MAX];
 	struct diag diag = { 0 };
 	struct history_counts counts;
 
-	if (c->config->history_mib == 0)
-		return;
+	if (rt->config->history_mib == 0)
+		return NULL;
 	past = mem_zalloc(sizeof(*past));
-	past->c = c;
+	past->rt = rt;
+	past->state = state;
 	past->arena = arena_new();
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/history", c->config->directory));
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/history",
+	    rt->config->directory));
 	if (history_open(dir, &options, &past->history, &diag) != OK) {
 		log_error("history is not kept: %s", diag.text);
 		arena_free(past->arena);
 		mem_free(past);
-		return;
+		return NULL;
 	}
 	counts = history_counts(past->history);
 	if (counts.damaged != 0)
 		log_warn("history: %llu damaged files of %s were removed",
 		    (unsigned long long)counts.damaged, dir);
 	MUST(pthread_mutex_init(&past->lock, NULL) == 0);
-	c->past = past;
-	past_catch_up(c);
-	past->timer = net_timer_new(&c->loop, past_poll, past);
+	history_writer_catch_up(past);
+	past->timer = net_timer_new(rt->loop, past_poll, past);
 	net_timer_start(past->timer, POLL_MS, POLL_MS);
+	return past;
+}
+
+void
+history_writer_close(struct history_writer *past)
+{
+	if (past == NULL)
+		return;
+	net_timer_free(past->timer);
+	history_close(past->history);
+	for (size_t i = 0; i < past->offers.n; i++)
+		buf_fini(&past->offers.items[i].json);
+	vec_fini(&past->offers);
+	MUST(pthread_mutex_destroy(&past->lock) == 0);
+	arena_free(past->arena);
+	mem_free(past);
+}
+
+struct history *
+history_writer_store(const struct history_writer *past)
+{
+	return past->history;
 }

@@ -1,66 +1,50 @@
-/* This member's own history, for past.c and those who read it. */
+/* Writes applied decisions to this member's on-disk history, together with the
+ * bundles and documents that they refer to. */
 #pragma once
 
-#include <pthread.h>
-
-#include "controller/internal.h"
+#include "controller/runtime/runtime.h"
 #include "storage/history/history.h"
+#include "storage/state/state.h"
 
-/* Documents that a tick saw, as JSON. */
-struct past_offer {
-	char digest[SHA256_HEX_SIZE];
-	struct buf json;
-	int64_t until_ns; /* monotonic */
-};
+struct history_writer;
 
-struct past {
-	struct controller *c;
-	struct history *history;
-	struct net_timer *timer;
-	bool busy; /* a worker has it */
-	/* The worker's, monotonic: when it packs again, and may look again for what
-	 * decisions name. */
-	int64_t due_ns, named_ns;
-	pthread_mutex_t lock; /* of these two; any thread */
-	VEC(struct past_offer) offers; /* the oldest first */
-	size_t offered_bytes;
-	/* Of the store thread: */
-	bool added; /* since it wrote */
-	bool told; /* that decisions are lost */
-	struct history_record was; /* the last one, when it catches up */
-	struct arena *arena;
-};
+/* Opens the history and adds the decisions that only `state` has. Call on the
+ * event loop thread before any entry is applied. Returns NULL if history is
+ * disabled or cannot be opened, which is logged. */
+struct history_writer *history_writer_open(const struct runtime *rt,
+    struct state *state);
 
-/* A tick decides by these documents, which the state may have no more once a decision names
- * them: they are remembered for a while. Any thread. */
-void past_offer(struct past *past, const char *digest, struct value documents);
-/* The tick has decided by them: they go to the disk before it says so, for no other member
- * may have seen them, and this one may be killed. On a worker. */
-void past_keep(struct past *past, const char *digest);
-/* What the state, or that memory, still has of what decisions name: a bundle's archive, or
- * documents as JSON; empty where it has neither. Any thread. */
-MUST_CHECK enum err past_find(struct controller *c, const char *digest,
-    struct buf *ret, struct diag *diag);
+/* Closes the history. No job may be running. Accepts NULL. */
+void history_writer_close(struct history_writer *writer);
 
-/* -- past_ask.c: what this member lacks ----------------------------------------- */
+/* Returns the underlying history, for reading. Thread-safe. */
+struct history *history_writer_store(const struct history_writer *writer);
 
-/* This member lacks so many seconds of what is asked: where another one lacks less, it
- * answers the request, and else `here(data)` does. */
-void past_search(struct request *request, int64_t lacks_s, net_fn *here,
-    void *data);
-/* Was the page before this one another member's? Then that is asked again. */
-bool past_went_on(struct request *request);
+/* Buffers the decisions and checkpoints of an applied entry. Call on the store
+ * thread. Accepts NULL. */
+void history_writer_add(struct history_writer *writer,
+    const struct state_results *results);
 
-/* -- past_read.c: what people ask --------------------------------------------- */
+/* Writes the buffered records. Call on the store thread before the state is
+ * committed. Accepts NULL. */
+void history_writer_flush(struct history_writer *writer);
 
-/* Members ask the same with `lacks`: how many seconds of that are missing there?
- *
- * {target, region, begin, end, limit, cursor, newest, whole, minutes, taped}: rows of decisions;
- * `whole` ones are of the kind past. With `taped` those of the first page that have no tape
- * count as missing. */
-void past_list(struct request *request);
-/* {region, width, begin, cursor}: closed slots of signals, as records (metrics/window/block.c). */
-void past_signals(struct request *request);
-/* {region, digest, offset}: a piece of a bundle, or of documents, that a decision of the
- * region names; or {region, version, offset}: of that version of its bundle. */
-void past_named(struct request *request);
+/* Adds the decisions that the state has and the history lacks, after a snapshot
+ * replaced the state. Call on the store thread. Accepts NULL. */
+void history_writer_catch_up(struct history_writer *writer);
+
+/* Caches the documents that a tick uses for up to a minute, because the state
+ * may drop them before a decision refers to them. Thread-safe. */
+void history_writer_cache_documents(struct history_writer *writer,
+    const char *digest, struct value documents);
+
+/* Writes cached documents to disk. A worker calls this before it proposes a
+ * decision that used them, because no other member may have them and this one
+ * may crash. */
+void history_writer_store_documents(struct history_writer *writer,
+    const char *digest);
+
+/* Appends the bundle archive or the JSON documents with `digest` from the cache
+ * or the state. Leaves `ret` empty if neither has them. Thread-safe. */
+MUST_CHECK enum err history_writer_find_blob(struct history_writer *writer,
+    const char *digest, struct buf *ret, struct diag *diag);

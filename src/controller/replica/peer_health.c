@@ -1,9 +1,9 @@
 /* What the other members are like, as this one sees it: gauges for alerts, and a
  * line in the log when nothing can be written or decided any more. */
+#include "controller/replica/peer_health.h"
+
 #include <stdio.h>
 #include <sys/statvfs.h>
-
-#include "controller/internal.h"
 
 enum {
 	CHECK_MS = 1000,
@@ -12,8 +12,9 @@ enum {
 	DISK_LOW_MIB = 512,
 };
 
-struct members {
-	struct controller *c;
+struct peer_health {
+	const struct runtime *rt;
+	struct replica *replica;
 	struct net_timer *timer;
 	int64_t led_ns; /* when there was a leader last; monotonic */
 	int64_t told_ns; /* 0 = there is one, or nobody was told yet */
@@ -34,7 +35,7 @@ write_id(uint64_t id, char out[24])
 
 /* An alert would wait for ever for one that was removed. */
 static void
-drop_removed(struct members *members, const struct cluster_status *status)
+drop_removed(struct peer_health *members, const struct cluster_status *status)
 {
 	char id[24];
 	size_t k;
@@ -46,7 +47,7 @@ drop_removed(struct members *members, const struct cluster_status *status)
 		write_id(members->ids[i], id);
 		for (size_t n = 0; k == status->n_members &&
 		    n < ARRAY_LEN(of_members); n++)
-			metric_remove(members->c->metrics, of_members[n], id,
+			metric_remove(members->rt->metrics, of_members[n], id,
 			    NULL);
 	}
 	members->n_ids = 0;
@@ -74,50 +75,49 @@ say_member(struct metrics *metrics, const struct cluster_member *m,
 }
 
 static void
-say_disk(struct members *members)
+say_disk(struct peer_health *members)
 {
-	const struct controller *c = members->c;
 	struct statvfs disk;
 	uint64_t free_mib;
 
-	if (statvfs(c->config->directory, &disk) != 0)
+	if (statvfs(members->rt->config->directory, &disk) != 0)
 		return;
-	metric_set(c->metrics, METRIC_DISK_FREE, NULL, NULL,
+	metric_set(members->rt->metrics, METRIC_DISK_FREE, NULL, NULL,
 	    (double)disk.f_bavail * (double)disk.f_frsize);
 	free_mib = disk.f_bavail * disk.f_frsize >> 20;
 	if (free_mib < DISK_LOW_MIB && !members->told_disk)
 		log_warn("%llu MiB are left on the disk of %s: when it is full, "
 		    "this controller ends", (unsigned long long)free_mib,
-		    c->config->directory);
+		    members->rt->config->directory);
 	members->told_disk = free_mib < DISK_LOW_MIB;
 }
 
 static void
-say_memory(const struct members *members)
+say_memory(const struct peer_health *members)
 {
 	size_t bytes;
 
 	if (uv_resident_set_memory(&bytes) == 0)
-		metric_set(members->c->metrics, METRIC_MEMORY, NULL, NULL,
+		metric_set(members->rt->metrics, METRIC_MEMORY, NULL, NULL,
 		    (double)bytes);
 }
 
 static void
-say_state(struct members *members)
+say_state(struct peer_health *members)
 {
-	const struct controller *c = members->c;
 	struct state_status status = { 0 };
-	uint64_t quota = state_quota(c->state);
+	uint64_t quota = replica_quota(members->replica);
 	struct state_view *view;
 	bool full;
 
-	if (state_view_open(c->state, &view, NULL) != OK)
+	if (replica_open_view(members->replica, &view, NULL) != OK)
 		return;
 	IGNORE_RESULT(state_status(view, &status, NULL));
 	state_view_close(view);
-	metric_set(c->metrics, METRIC_STATE_BYTES, NULL, NULL,
+	metric_set(members->rt->metrics, METRIC_STATE_BYTES, NULL, NULL,
 	    (double)status.bytes);
-	metric_set(c->metrics, METRIC_STATE_MAX, NULL, NULL, (double)quota);
+	metric_set(members->rt->metrics, METRIC_STATE_MAX, NULL, NULL,
+	    (double)quota);
 	full = status.bytes > quota / 10 * 9;
 	if (full && !members->told_state)
 		log_warn("the state takes %llu of %llu MiB: then new objects "
@@ -141,7 +141,7 @@ is_stuck(const struct cluster_status *status, size_t n_voters)
 
 /* Is there somebody who can write? Says so once it changes, and again. */
 static void
-say_leader(struct members *members, const struct cluster_status *status,
+say_leader(struct peer_health *members, const struct cluster_status *status,
     size_t n_voters, size_t n_here)
 {
 	int64_t now = clock_mono_ns();
@@ -157,7 +157,7 @@ say_leader(struct members *members, const struct cluster_status *status,
 		return;
 	}
 	if (now - members->led_ns < ALONE_MS * NS_PER_MS +
-	    (int64_t)members->c->config->election_ms * NS_PER_MS ||
+	    (int64_t)members->rt->config->election_ms * NS_PER_MS ||
 	    (members->told_ns != 0 &&
 	    now - members->told_ns < ALONE_AGAIN_S * NS_PER_S))
 		return;
@@ -174,13 +174,12 @@ say_leader(struct members *members, const struct cluster_status *status,
 static void
 members_check(void *data)
 {
-	struct members *members = data;
-	struct controller *c = members->c;
+	struct peer_health *members = data;
 	struct cluster_status status;
 	size_t n_voters = 0, n_here = 0;
 	char id[24];
 
-	cluster_status(c->cluster, &status);
+	cluster_status(replica_cluster(members->replica), &status);
 	drop_removed(members, &status);
 	for (size_t i = 0; i < status.n_members; i++) {
 		const struct cluster_member *m = &status.members[i];
@@ -188,7 +187,7 @@ members_check(void *data)
 
 		write_id(m->id, id);
 		if (i != 0)
-			say_member(c->metrics, m, id);
+			say_member(members->rt->metrics, m, id);
 		n_voters += votes;
 		n_here += votes && m->connected;
 	}
@@ -198,21 +197,21 @@ members_check(void *data)
 	say_leader(members, &status, n_voters, n_here);
 }
 
-void
-members_open(struct controller *c)
+struct peer_health *
+peer_health_start(const struct runtime *rt, struct replica *replica)
 {
-	struct members *members = mem_zalloc(sizeof(*members));
+	struct peer_health *members = mem_zalloc(sizeof(*members));
 
-	members->c = c;
+	members->rt = rt;
+	members->replica = replica;
 	members->led_ns = clock_mono_ns();
-	members->timer = net_timer_new(&c->loop, members_check, members);
+	members->timer = net_timer_new(rt->loop, members_check, members);
 	net_timer_start(members->timer, CHECK_MS, CHECK_MS);
-	c->members = members;
+	return members;
 }
 
 void
-members_close(struct controller *c)
+peer_health_stop(struct peer_health *members)
 {
-	if (c->members != NULL)
-		net_timer_stop(c->members->timer);
+	net_timer_stop(members->timer);
 }

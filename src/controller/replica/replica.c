@@ -9,6 +9,8 @@
  *     has at least that.
  *  3. A command ends as applied, as never proposed, or as not known. Who tries
  *     again after the last numbers it, so that the state can tell a repeat. */
+#include "controller/replica/replica.h"
+
 #include <assert.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -19,19 +21,31 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "controller/internal.h"
+#include "controller/replica/history_writer.h"
+
+struct replica {
+	const struct runtime *rt;
+	struct state *state;
+	struct cluster *cluster;
+	struct history_writer *history; /* NULL if history is disabled */
+	VEC(struct replica_subscriber) subscribers;
+	struct waiter *waiters;
+	int64_t ahead_ns; /* cluster time minus this host's clock */
+	/* The event loop's copy of the position in the state. */
+	uint64_t applied_revision, timeline;
+
+	/* The hash and last index of the state when it was opened or replaced. */
+	uint64_t digest, digest_index;
+};
 
 /* A caller that waits for a revision to be applied here. */
 struct waiter {
-	struct controller *c;
 	uint64_t revision;
 	net_fn *fn;
 	void *data;
 	struct net_timer *timer;
 	struct waiter *next, **link;
 };
-
-static struct waiter *waiters; /* of the one controller of this process */
 
 /* One command on its way. */
 struct submitted {
@@ -48,15 +62,44 @@ enum {
 };
 
 static void
+waiter_end(void *data)
+{
+	struct waiter *waiter = data;
+	net_fn *fn = waiter->fn;
+	void *arg = waiter->data;
+
+	*waiter->link = waiter->next;
+	if (waiter->next != NULL)
+		waiter->next->link = waiter->link;
+	net_timer_free(waiter->timer);
+	mem_free(waiter);
+	fn(arg);
+}
+
+static void
+replica_wake(struct replica *replica)
+{
+	struct waiter *waiter = replica->waiters;
+
+	while (waiter != NULL) {
+		struct waiter *next = waiter->next;
+
+		if (waiter->revision <= replica->applied_revision)
+			waiter_end(waiter);
+		waiter = next;
+	}
+}
+
+static void
 die(const char *why, void *data)
 {
-	const struct controller *c = data;
+	const struct replica *replica = data;
 	struct statvfs disk;
 
-	if (statvfs(c->config->directory, &disk) == 0 &&
+	if (statvfs(replica->rt->config->directory, &disk) == 0 &&
 	    disk.f_bavail * disk.f_frsize < (uint64_t)ROOM_MIB << 20)
 		log_error("the disk of %s is full: %llu MiB are left",
-		    c->config->directory,
+		    replica->rt->config->directory,
 		    (unsigned long long)(disk.f_bavail * disk.f_frsize >> 20));
 	log_error("%s: ending now, so that nothing wrong is acknowledged", why);
 	_exit(CLUSTER_EXIT_STATUS);
@@ -67,20 +110,21 @@ static void
 restart(void *data)
 {
 	enum { FILES_MAX = 65536 };
-	const struct controller *c = data;
+	const struct replica *replica = data;
 
 	for (int fd = STDERR_FILENO + 1; fd < FILES_MAX; fd++)
 		IGNORE_RESULT(fcntl(fd, F_SETFD, FD_CLOEXEC));
-	IGNORE_RESULT(execv("/proc/self/exe", c->config->argv));
+	IGNORE_RESULT(execv("/proc/self/exe", replica->rt->config->argv));
 	die("it cannot be started again", data);
 }
 
 void
-replica_restart(struct controller *c)
+replica_restart(struct replica *replica)
 {
 	enum { FLUSH_MS = 200 };
 
-	net_timer_start(net_timer_new(&c->loop, restart, c), FLUSH_MS, 0);
+	net_timer_start(net_timer_new(replica->rt->loop, restart, replica),
+	    FLUSH_MS, 0);
 }
 
 /* The others removed it. Nothing is left to do for it, and nobody to hand over
@@ -88,29 +132,37 @@ replica_restart(struct controller *c)
 static void
 removed(const char *why, void *data)
 {
-	const struct controller *c = data;
+	const struct replica *replica = data;
 
 	log_error("%s: this controller ends, and does not start again from %s. "
 	    "regentd join there makes a new member of it", why,
-	    c->config->directory);
+	    replica->rt->config->directory);
 	IGNORE_RESULT(kill(getpid(), SIGTERM)); /* in order: who waits hears of it */
 }
 
 static void
-on_part(uint64_t id, const char *what, void *data)
+on_part(uint64_t id, const char *change, void *data)
 {
-	roster_part(data, id, what);
+	const struct replica *replica = data;
+
+	for (size_t i = 0; i < replica->subscribers.n; i++) {
+		const struct replica_subscriber *s =
+		    &replica->subscribers.items[i];
+
+		if (s->on_member_change != NULL)
+			s->on_member_change(s->data, id, change);
+	}
 }
 
 /* Begins anew at once. */
 static void
 lost(const char *why, void *data)
 {
-	const struct controller *c = data;
+	const struct replica *replica = data;
 
 	log_error("%s: this member begins anew from the others, and votes once "
 	    "it has everything; what it had is kept in %s/before", why,
-	    c->config->directory);
+	    replica->rt->config->directory);
 	IGNORE_RESULT(sleep(1)); /* no hurry, should it happen again */
 	restart(data);
 }
@@ -123,7 +175,7 @@ make_entry(const struct cluster_command commands[], size_t n, struct buf *entry,
     void *data)
 {
 	static const char none[SUBJECT_SIZE];
-	struct controller *c = data;
+	struct replica *replica = data;
 	struct state_batch batch = { 0 };
 	struct map subjects = { 0 };
 	size_t i;
@@ -137,11 +189,11 @@ make_entry(const struct cluster_command commands[], size_t n, struct buf *entry,
 		    commands[i].len - SUBJECT_SIZE)))
 			break;
 		if (memcmp(bytes, none, SUBJECT_SIZE) != 0)
-			IGNORE_RESULT(map_put(&subjects, subject, c));
+			IGNORE_RESULT(map_put(&subjects, subject, replica));
 	}
 	assert(i > 0);
 	map_fini(&subjects);
-	state_batch_finish(&batch, clock_wall_ns(), state_quota(c->state),
+	state_batch_finish(&batch, clock_wall_ns(), state_quota(replica->state),
 	    entry);
 	state_batch_fini(&batch);
 	return i;
@@ -151,14 +203,14 @@ static enum err
 apply(uint64_t index, uint64_t term, const unsigned char *bytes, size_t len,
     struct cluster_results **ret_results, struct diag *diag, void *data)
 {
-	struct controller *c = data;
+	struct replica *replica = data;
 	struct state_results *results = NULL;
 	enum err e;
 
-	e = state_apply(c->state, index, term,
+	e = state_apply(replica->state, index, term,
 	    str_from((const char *)bytes, len), &results, diag);
 	if (e == OK)
-		past_take(c, results);
+		history_writer_add(replica->history, results);
 	if (e == OK)
 		*ret_results = (struct cluster_results *)results;
 	return e;
@@ -167,18 +219,31 @@ apply(uint64_t index, uint64_t term, const unsigned char *bytes, size_t len,
 static enum err
 commit(struct diag *diag, void *data)
 {
-	struct controller *c = data;
+	struct replica *replica = data;
 
-	past_write(c);
-	return state_commit(c->state, diag);
+	history_writer_flush(replica->history);
+	return state_commit(replica->state, diag);
 }
 
 static enum err
 settle(struct diag *diag, void *data)
 {
-	struct controller *c = data;
+	struct replica *replica = data;
 
-	return state_settle(c->state, diag);
+	return state_settle(replica->state, diag);
+}
+
+static void
+notify_applied(const struct replica *replica,
+    const struct state_results *results)
+{
+	for (size_t i = 0; i < replica->subscribers.n; i++) {
+		const struct replica_subscriber *s =
+		    &replica->subscribers.items[i];
+
+		if (s->on_applied != NULL)
+			s->on_applied(s->data, results);
+	}
 }
 
 static void
@@ -186,18 +251,19 @@ on_applied(uint64_t index, uint64_t term, struct cluster_results *opaque,
     void *data)
 {
 	struct state_results *results = (struct state_results *)opaque;
-	struct controller *c = data;
+	struct replica *replica = data;
 
-	metric_set(c->metrics, METRIC_RAFT_APPLIED, NULL, NULL, (double)index);
-	metric_set(c->metrics, METRIC_RAFT_TERM, NULL, NULL, (double)term);
+	metric_set(replica->rt->metrics, METRIC_RAFT_APPLIED, NULL, NULL,
+	    (double)index);
+	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL,
+	    (double)term);
 	if (results != NULL && !results->skipped) {
-		c->applied_revision = results->revision;
-		c->timeline = results->timeline;
-		metric_set(c->metrics, METRIC_REVISION, NULL, NULL,
+		replica->applied_revision = results->revision;
+		replica->timeline = results->timeline;
+		metric_set(replica->rt->metrics, METRIC_REVISION, NULL, NULL,
 		    (double)results->revision);
-		admin_applied(c, results);
-		replica_wake(c);
-		feed_applied(c, results);
+		notify_applied(replica, results);
+		replica_wake(replica);
 	}
 	state_results_free(results);
 }
@@ -205,9 +271,10 @@ on_applied(uint64_t index, uint64_t term, struct cluster_results *opaque,
 static enum err
 snapshot_open(void **ret_view, struct diag *diag, void *data)
 {
-	struct controller *c = data;
+	struct replica *replica = data;
 
-	return state_view_open(c->state, (struct state_view **)ret_view, diag);
+	return state_view_open(replica->state, (struct state_view **)ret_view,
+	    diag);
 }
 
 /* Rows that are not what was written are nothing to go on with, and a log that
@@ -232,22 +299,22 @@ snapshot_dump(void *view, struct buf *bytes, struct diag *diag, void *data)
 static enum err
 restore(const unsigned char *bytes, size_t len, struct diag *diag, void *data)
 {
-	struct controller *c = data;
-	enum err e = state_restore(c->state, str_from((const char *)bytes, len),
-	    diag);
+	struct replica *replica = data;
+	enum err e = state_restore(replica->state,
+	    str_from((const char *)bytes, len), diag);
 
 	if (e == OK)
-		past_catch_up(c);
+		history_writer_catch_up(replica->history);
 	return e;
 }
 
 /* Reads revision and timeline anew: the state was replaced, or opened. */
 static enum err
-replica_renew(struct controller *c, struct diag *diag)
+replica_renew(struct replica *replica, struct diag *diag)
 {
 	struct state_view *view;
 	struct state_status status;
-	enum err e = state_view_open(c->state, &view, diag);
+	enum err e = state_view_open(replica->state, &view, diag);
 
 	if (e != OK)
 		return e;
@@ -255,24 +322,24 @@ replica_renew(struct controller *c, struct diag *diag)
 	state_view_close(view);
 	if (e != OK)
 		return e;
-	c->applied_revision = status.revision;
-	c->timeline = status.timeline;
-	c->digest = status.digest;
-	c->digest_index = status.index;
+	replica->applied_revision = status.revision;
+	replica->timeline = status.timeline;
+	replica->digest = status.digest;
+	replica->digest_index = status.index;
 	return OK;
 }
 
 static void
 on_restored(uint64_t index, void *data)
 {
-	struct controller *c = data;
+	struct replica *replica = data;
 	struct diag diag = { 0 };
 
 	log_info("state replaced by a snapshot, applied up to index %llu",
 	    (unsigned long long)index);
-	if (replica_renew(c, &diag) != OK)
+	if (replica_renew(replica, &diag) != OK)
 		log_error("%s", diag.text);
-	replica_wake(c);
+	replica_wake(replica);
 }
 
 static uint64_t
@@ -280,11 +347,11 @@ digest(const struct cluster_results *opaque, uint64_t *index, void *data)
 {
 	const struct state_results *results = (const struct state_results *)
 	    opaque;
-	const struct controller *c = data;
+	const struct replica *replica = data;
 
 	if (results == NULL) {
-		*index = MAX(*index, c->digest_index);
-		return c->digest;
+		*index = MAX(*index, replica->digest_index);
+		return replica->digest;
 	}
 	return results->skipped ? 0 : results->digest;
 }
@@ -294,8 +361,8 @@ digest(const struct cluster_results *opaque, uint64_t *index, void *data)
 static void
 on_clock(int64_t ahead_ns, void *data)
 {
-	struct controller *c = data;
-	int64_t before_ns = c->ahead_ns;
+	struct replica *replica = data;
+	int64_t before_ns = replica->ahead_ns;
 
 	if ((ahead_ns == 0) != (before_ns == 0))
 		log_line(ahead_ns == 0 ? LOG_INFO : LOG_WARN, ahead_ns == 0 ?
@@ -306,7 +373,7 @@ on_clock(int64_t ahead_ns, void *data)
 		    "behind");
 	if (ahead_ns == 0 || before_ns == 0 ||
 	    llabs(ahead_ns - before_ns) > CLOCK_STEP_MS * NS_PER_MS) {
-		c->ahead_ns = ahead_ns;
+		replica->ahead_ns = ahead_ns;
 		clock_wall_shift(ahead_ns);
 	}
 }
@@ -316,21 +383,30 @@ on_role(enum cluster_role role, uint64_t term, uint64_t leader_id, void *data)
 {
 	static const char *const names[] = { "follower", "candidate",
 		"leader" };
-	struct controller *c = data;
+	struct replica *replica = data;
 
 	log_info("now %s in term %llu, leader %llu", names[role],
 	    (unsigned long long)term, (unsigned long long)leader_id);
-	metric_set(c->metrics, METRIC_RAFT_LEADER, NULL, NULL,
+	metric_set(replica->rt->metrics, METRIC_RAFT_LEADER, NULL, NULL,
 	    role == CLUSTER_LEADER);
-	metric_set(c->metrics, METRIC_RAFT_TERM, NULL, NULL, (double)term);
+	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL,
+	    (double)term);
 }
 
 static void
 on_request(uint64_t from, const unsigned char *bytes, size_t len,
     struct cluster_reply *reply, void *data)
 {
+	const struct replica *replica = data;
+
 	UNUSED(from);
-	request_from_member(data, bytes, len, reply);
+	for (size_t i = 0; i < replica->subscribers.n; i++) {
+		const struct replica_subscriber *s =
+		    &replica->subscribers.items[i];
+
+		if (s->on_peer_request != NULL)
+			s->on_peer_request(s->data, bytes, len, reply);
+	}
 }
 
 static void
@@ -366,11 +442,11 @@ static const struct cluster_ops replica_ops = {
 /* Reads all of the state once: what the disk damaged is found before anybody
  * gets it as an answer. `*ret_index` is the last applied entry. */
 static enum err
-verify_state(struct controller *c, uint64_t *ret_index, struct diag *diag)
+verify_state(struct replica *replica, uint64_t *ret_index, struct diag *diag)
 {
 	struct state_view *view;
 	struct state_status status;
-	enum err e = state_view_open(c->state, &view, diag);
+	enum err e = state_view_open(replica->state, &view, diag);
 
 	if (e != OK)
 		return e;
@@ -400,10 +476,11 @@ on_crash(int number)
 }
 
 static enum err
-open_state(struct controller *c, const char *dir, uint64_t *ret_index,
+open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
     struct diag *diag)
 {
-	struct store_options store = { .map_bytes = c->config->map_mib << 20 };
+	struct store_options store = { .map_bytes = replica->rt->config->map_mib
+		    << 20 };
 	struct sigaction crash = { .sa_handler = on_crash };
 	struct sigaction before[ARRAY_LEN(crashes)];
 	char why[DIAG_TEXT_MAX];
@@ -414,11 +491,11 @@ open_state(struct controller *c, const char *dir, uint64_t *ret_index,
 	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
 		IGNORE_RESULT(sigaction(crashes[i], &crash, &before[i]));
 	if (e == OK)
-		e = state_open(dir, &store, &c->state, diag);
+		e = state_open(dir, &store, &replica->state, diag);
 	if (e == OK)
-		e = replica_renew(c, diag);
+		e = replica_renew(replica, diag);
 	if (e == OK)
-		e = verify_state(c, ret_index, diag);
+		e = verify_state(replica, ret_index, diag);
 	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
 		IGNORE_RESULT(sigaction(crashes[i], &before[i], NULL));
 	if (e != ERR_CORRUPT)
@@ -467,9 +544,10 @@ replica_join(const struct controller_config *config, struct diag *diag)
 }
 
 enum err
-replica_open(struct controller *c, struct diag *diag)
+replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 {
-	const struct controller_config *config = c->config;
+	struct replica *replica = mem_zalloc(sizeof(*replica));
+	const struct controller_config *config = rt->config;
 	char dir[PATH_MAX];
 	struct cluster_options options = {
 		.dir = config->directory,
@@ -477,7 +555,7 @@ replica_open(struct controller *c, struct diag *diag)
 		.peers = config->members,
 		.n_peers = config->n_members,
 		.listen = config->peer_address,
-		.pki = c->pki,
+		.pki = rt->pki,
 		.election_timeout_ms = (unsigned)config->election_ms,
 		.heartbeat_ms = (unsigned)MAX(config->election_ms / 10, 20),
 		.snapshot_entries = (unsigned)config->snapshot_entries,
@@ -485,18 +563,23 @@ replica_open(struct controller *c, struct diag *diag)
 	};
 	enum err e = OK;
 
+	replica->rt = rt;
 	if (cluster_must_renew(config->directory))
 		e = replica_rejoin(config, diag);
 	/* Beside the cluster's own files: each locks its directory. */
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", config->directory));
 	if (e == OK)
-		e = open_state(c, dir, &options.applied_index, diag);
+		e = open_state(replica, dir, &options.applied_index, diag);
 	if (e == OK)
-		past_open(c);
+		replica->history = history_writer_open(replica->rt,
+		    replica->state);
 	if (e == OK)
-		e = cluster_start(&c->loop, &options, &replica_ops, c,
-		    &c->cluster, diag);
-	return note_version(config->directory, e, diag);
+		e = cluster_start(replica->rt->loop, &options, &replica_ops,
+		    replica, &replica->cluster, diag);
+	e = note_version(config->directory, e, diag);
+	if (e == OK)
+		*ret = replica;
+	return e;
 }
 
 /* -- commands --------------------------------------------------------------- */
@@ -517,7 +600,7 @@ submitted_done(enum err e, struct cluster_results *opaque, size_t i, void *data)
 }
 
 enum err
-replica_submit(struct controller *c, const struct state_command *command,
+replica_submit(struct replica *replica, const struct state_command *command,
     replica_done_fn *done, void *data, struct diag *diag)
 {
 	uint64_t subject = state_command_subject(command);
@@ -531,13 +614,13 @@ replica_submit(struct controller *c, const struct state_command *command,
 		goto out;
 	submitted = mem_alloc(sizeof(*submitted));
 	*submitted = (struct submitted){ done, data };
-	e = cluster_propose(c->cluster, bytes.data, bytes.len, submitted_done,
-	    submitted);
+	e = cluster_propose(replica->cluster, bytes.data, bytes.len,
+	    submitted_done, submitted);
 	if (e != OK) {
 		mem_free(submitted);
 		err_set(diag, e, "%s", err_text(e));
 	}
-	metric_add(c->metrics, METRIC_RAFT_PROPOSED,
+	metric_add(replica->rt->metrics, METRIC_RAFT_PROPOSED,
 	    e == OK ? "taken" : err_name(e), NULL, 1);
 out:
 	buf_fini(&bytes);
@@ -545,12 +628,12 @@ out:
 }
 
 bool
-replica_knows(const struct controller *c, unsigned format)
+replica_members_support(const struct replica *replica, unsigned format)
 {
 	struct cluster_status status;
 	bool all = true;
 
-	cluster_status(c->cluster, &status);
+	cluster_status(replica->cluster, &status);
 	for (size_t i = 1; i < status.n_members; i++)
 		all &= !status.members[i].heard ||
 		    status.members[i].format >= format;
@@ -559,51 +642,78 @@ replica_knows(const struct controller *c, unsigned format)
 
 /* -- waiting ----------------------------------------------------------------- */
 
-static void
-waiter_end(void *data)
-{
-	struct waiter *waiter = data;
-	net_fn *fn = waiter->fn;
-	void *arg = waiter->data;
-
-	*waiter->link = waiter->next;
-	if (waiter->next != NULL)
-		waiter->next->link = waiter->link;
-	net_timer_free(waiter->timer);
-	mem_free(waiter);
-	fn(arg);
-}
-
 void
-replica_wait(struct controller *c, uint64_t revision, unsigned timeout_ms,
+replica_wait(struct replica *replica, uint64_t revision, unsigned timeout_ms,
     net_fn *fn, void *data)
 {
 	struct waiter *waiter;
 
-	if (c->applied_revision >= revision) {
+	if (replica->applied_revision >= revision) {
 		fn(data);
 		return;
 	}
 	waiter = mem_zalloc(sizeof(*waiter));
-	*waiter = (struct waiter){ .c = c, .revision = revision, .fn = fn,
-		.data = data, .next = waiters, .link = &waiters };
-	if (waiters != NULL)
-		waiters->link = &waiter->next;
-	waiters = waiter;
-	waiter->timer = net_timer_new(&c->loop, waiter_end, waiter);
+	*waiter = (struct waiter){ .revision = revision,
+		.fn = fn,
+		.data = data,
+		.next = replica->waiters,
+		.link = &replica->waiters };
+	if (replica->waiters != NULL)
+		replica->waiters->link = &waiter->next;
+	replica->waiters = waiter;
+	waiter->timer = net_timer_new(replica->rt->loop, waiter_end, waiter);
 	net_timer_start(waiter->timer, timeout_ms, 0);
 }
 
-void
-replica_wake(struct controller *c)
+bool
+replica_is_healthy(const struct replica *replica)
 {
-	struct waiter *waiter = waiters;
+	int64_t contact = cluster_leader_contact_ms(replica->cluster);
 
-	while (waiter != NULL) {
-		struct waiter *next = waiter->next;
+	return cluster_leader(replica->cluster) != 0 && contact >= 0 &&
+	    contact < (int64_t)(3 * replica->rt->config->election_ms);
+}
 
-		if (waiter->revision <= c->applied_revision)
-			waiter_end(waiter);
-		waiter = next;
-	}
+void
+replica_subscribe(struct replica *replica,
+    const struct replica_subscriber *subscriber)
+{
+	vec_push(&replica->subscribers, *subscriber);
+}
+
+enum err
+replica_open_view(const struct replica *replica, struct state_view **ret,
+    struct diag *diag)
+{
+	return state_view_open(replica->state, ret, diag);
+}
+
+uint64_t
+replica_revision(const struct replica *replica)
+{
+	return replica->applied_revision;
+}
+
+uint64_t
+replica_timeline(const struct replica *replica)
+{
+	return replica->timeline;
+}
+
+uint64_t
+replica_quota(const struct replica *replica)
+{
+	return state_quota(replica->state);
+}
+
+struct cluster *
+replica_cluster(const struct replica *replica)
+{
+	return replica->cluster;
+}
+
+struct history_writer *
+replica_history(const struct replica *replica)
+{
+	return replica->history;
 }

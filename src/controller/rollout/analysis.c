@@ -1,7 +1,8 @@
 /* A version on its way, from tick to tick, once it was replayed. */
 #include "controller/rollout/analysis.h"
 
-#include "controller/agents/server.h"
+#include "controller/replica/eval_inputs.h"
+#include "storage/state/args.h"
 
 struct onlooker { /* of a target */
 	struct pipeline_beside beside;
@@ -46,8 +47,8 @@ load_policy(struct rollout *r, struct state_view *view)
 	    &diag);
 
 	if (e == OK)
-		e = ticks_policy(view, &bundle, external, &r->policy, &errors,
-		    &diag);
+		e = compile_active_bundle(view, &bundle, external, &r->policy,
+		    &errors, &diag);
 	if (e != OK)
 		log_error("region " STR_FMT
 			  ": version %llu, which is on its way, "

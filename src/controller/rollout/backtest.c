@@ -6,14 +6,16 @@
  * few objects all are replayed, each ten seconds; of more the targets alone, each minute, and
  * of many a share of these. What is found leads on as that of later steps does (rollout.c).
  * Where nothing is kept of the past, nothing speaks against the next step. */
+#include "controller/rollout/backtest.h"
+
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "daemon/sandbox.h"
-#include "controller/agents/server.h"
+#include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/analysis.h"
 #include "controller/windows/persist.h"
+#include "daemon/sandbox.h"
 #include "decision/backtest/backtest.h"
 
 enum {
@@ -35,12 +37,14 @@ struct replay {
 	struct value targets, circuits; /* that take part */
 	struct candidate_options options;
 	struct history_reader *history; /* NULL = none is kept */
-	const struct slots *slots;
+	const struct block_store *slots;
 	struct row_rollout found; /* only `compared`, and a `reason` to stop */
 };
 
-struct replays {
-	struct controller *c;
+struct backtester {
+	const struct runtime *rt;
+	struct replica *replica;
+	const struct windows *windows;
 	struct net_timer *timer;
 	uint64_t revision; /* at which none was to be done */
 	bool busy; /* a worker has what follows */
@@ -232,12 +236,12 @@ read_policies(struct replay *replay, struct state_view *view,
 	    digest, diag);
 
 	if (e == OK)
-		IGNORE_RESULT(ticks_policy(view, active, external, &replay->now,
-			    &errors, diag));
+		IGNORE_RESULT(compile_active_bundle(view, active, external,
+		    &replay->now, &errors, diag));
 	errors.list.n = 0;
 	if (e == OK &&
-	    ticks_policy(view, &then, external, &replay->then, &errors, diag) !=
-		OK)
+	    compile_active_bundle(view, &then, external, &replay->then, &errors,
+		diag) != OK)
 		replay->found.reason = str_from_c(arena_printf(replay->arena,
 		    "it cannot be asked: %s",
 		    errors.list.n != 0 ? errors.list.items[0].text :
@@ -247,7 +251,7 @@ read_policies(struct replay *replay, struct state_view *view,
 }
 
 static enum err
-read_region(struct replay *replay, struct controller *c,
+read_region(struct replay *replay, struct backtester *backtester,
     struct state_view *view, const struct row_active *active, struct diag *diag)
 {
 	struct arena *arena = replay->arena;
@@ -258,17 +262,18 @@ read_region(struct replay *replay, struct controller *c,
 	replay->rollout = active->rollout;
 	e = read_policies(replay, view, active, diag);
 	if (e == OK)
-		e = ticks_rows(view, STATE_TABLE_TARGET, replay->region, arena,
-		    &replay->targets, diag);
+		e = table_read_all(view, STATE_TABLE_TARGET, replay->region,
+		    arena, &replay->targets, diag);
 	if (e == OK)
-		e = ticks_rows(view, STATE_TABLE_CIRCUIT, replay->region, arena,
-		    &replay->circuits, diag);
+		e = table_read_all(view, STATE_TABLE_CIRCUIT, replay->region,
+		    arena, &replay->circuits, diag);
 	if (e != OK)
 		return e;
 	plan(replay, now_s);
-	replay->slots = c->feed->slots;
-	if (c->past != NULL)
-		replay->history = history_read(c->past->history,
+	replay->slots = windows_blocks(backtester->windows);
+	if (replica_history(backtester->replica) != NULL)
+		replay->history = history_read(
+		    history_writer_store(replica_history(backtester->replica)),
 		    &(struct history_query){ .region = replay->region,
 			.kinds = 1u << HISTORY_DECISION | 1u << HISTORY_MINUTE,
 			.from_ns = (replay->options.from_s -
@@ -278,7 +283,7 @@ read_region(struct replay *replay, struct controller *c,
 }
 
 static void
-replays_find(struct replays *replays)
+replays_find(struct backtester *backtester)
 {
 	const struct state_list_query all = { .limit = 0 };
 	struct replay *replay = mem_zalloc(sizeof(*replay));
@@ -286,7 +291,7 @@ replays_find(struct replays *replays)
 	struct state_view *view;
 	struct diag diag = { 0 };
 	bool found = false;
-	enum err e = state_view_open(replays->c->state, &view, &diag);
+	enum err e = replica_open_view(backtester->replica, &view, &diag);
 
 	replay->arena = arena_new();
 	if (e == OK) {
@@ -300,7 +305,7 @@ replays_find(struct replays *replays)
 			    active.rollout.course == ROW_GOING &&
 			    active.rollout.step == ROW_STEP_REPLAY;
 			if (found)
-				e = read_region(replay, replays->c, view,
+				e = read_region(replay, backtester, view,
 				    &active, &diag);
 		}
 		state_view_close(view);
@@ -309,7 +314,7 @@ replays_find(struct replays *replays)
 		log_warn("a version on its way is not replayed yet: %s",
 		    diag.text);
 	if (e == OK && found)
-		replays->replay = replay;
+		backtester->replay = replay;
 	else
 		replay_free(replay);
 }
@@ -317,17 +322,17 @@ replays_find(struct replays *replays)
 static void
 replays_begin(void *data)
 {
-	struct replays *replays = data;
+	struct backtester *backtester = data;
 	const struct replay *replay;
 	struct diag diag = { 0 };
 
-	if (replays->replay == NULL)
-		replays_find(replays);
-	replay = replays->replay;
+	if (backtester->replay == NULL)
+		replays_find(backtester);
+	replay = backtester->replay;
 	if (replay == NULL)
 		return;
 	if (replay->found.reason.len != 0) {
-		replays->tries = APART_TRIES;
+		backtester->tries = APART_TRIES;
 		return;
 	}
 	log_info("region " STR_FMT
@@ -335,10 +340,10 @@ replays_begin(void *data)
 	    STR_ARG(replay->region),
 	    (unsigned long long)replay->rollout.version,
 	    (unsigned long long)replay->rollout.release.replay_s);
-	replays->runs = apart_begin(&replays->apart, replay_run,
-			    replays->replay, REPLAY_MS,
+	backtester->runs = apart_begin(&backtester->apart, replay_run,
+			    backtester->replay, REPLAY_MS,
 			    REPLAY_CPU_S + REPLAY_HISTORY_S, &diag) == OK;
-	if (!replays->runs)
+	if (!backtester->runs)
 		log_warn("a version on its way is not replayed yet: %s",
 		    diag.text);
 }
@@ -347,14 +352,15 @@ replays_begin(void *data)
 static void
 replays_take(void *data)
 {
-	struct replays *replays = data;
-	struct replay *replay = replays->replay;
+	struct backtester *backtester = data;
+	struct replay *replay = backtester->replay;
 	struct value value = VALUE_UNDEF;
 	struct buf said = { 0 };
-	enum apart_end end = apart_end(&replays->apart, &said);
+	enum apart_end end = apart_end(&backtester->apart, &said);
 
-	replays->runs = false;
-	replays->tries = end == APART_HANGS ? replays->tries + 1 : APART_TRIES;
+	backtester->runs = false;
+	backtester->tries = end == APART_HANGS ? backtester->tries + 1 :
+						 APART_TRIES;
 	if (end == APART_DONE)
 		IGNORE_RESULT(value_from_json(replay->arena, buf_str(&said),
 			    &json_limits_default, &value, NULL));
@@ -370,19 +376,18 @@ replays_take(void *data)
 static void
 replays_said(enum err e, const struct state_result *result, void *data)
 {
-	struct replays *replays = data;
+	struct backtester *backtester = data;
 
 	if (e != OK || result->code != OK)
 		log_info("a replay comes to nothing: %s",
 		    e != OK ? err_text(e) : result->text);
-	replays->proposing--;
+	backtester->proposing--;
 }
 
 static void
-propose(struct replays *replays)
+propose(struct backtester *backtester)
 {
-	struct controller *c = replays->c;
-	struct replay *replay = replays->replay;
+	struct replay *replay = backtester->replay;
 	struct row_rollout rollout = replay->rollout;
 	struct str reason = replay->found.reason;
 	struct state_command said[ROLLOUT_SAYS_MAX];
@@ -395,64 +400,71 @@ propose(struct replays *replays)
 		arena_strndup(replay->arena, reason.p, reason.len),
 	    true, replay->arena, said);
 	for (size_t i = 0; i < n; i++) {
-		said[i].principal = controller_self(c, replay->arena);
-		replays->proposing += replica_submit(c, &said[i], replays_said,
-					  replays, NULL) == OK;
+		said[i].principal = runtime_principal(backtester->rt,
+		    replay->arena);
+		backtester->proposing += replica_submit(backtester->replica,
+					     &said[i], replays_said, backtester,
+					     NULL) == OK;
 	}
 }
 
 static void
 replays_worked(void *data)
 {
-	struct replays *replays = data;
+	struct backtester *backtester = data;
 
-	replays->busy = false;
-	if (replays->tries < APART_TRIES)
+	backtester->busy = false;
+	if (backtester->tries < APART_TRIES)
 		return; /* it runs, or begins again */
-	if (cluster_is_leader(replays->c->cluster))
-		propose(replays);
-	replay_free(replays->replay);
-	replays->replay = NULL;
-	replays->revision = 0;
-	replays->tries = 0;
+	if (cluster_is_leader(replica_cluster(backtester->replica)))
+		propose(backtester);
+	replay_free(backtester->replay);
+	backtester->replay = NULL;
+	backtester->revision = 0;
+	backtester->tries = 0;
 }
 
 static void
 replays_poll(void *data)
 {
-	struct replays *replays = data;
-	struct controller *c = replays->c;
+	struct backtester *backtester = data;
 	net_fn *work = NULL;
 
-	if (replays->busy || replays->proposing != 0 || c->stopping)
+	if (backtester->busy || backtester->proposing != 0 ||
+	    backtester->rt->stopping)
 		return;
-	if (replays->runs) {
-		if (!apart_works(&replays->apart, 0))
+	if (backtester->runs) {
+		if (!apart_works(&backtester->apart, 0))
 			work = replays_take;
-	} else if (cluster_is_leader(c->cluster) &&
-	    (replays->replay != NULL ||
-		replays->revision != c->applied_revision)) {
-		replays->revision = c->applied_revision;
+	} else if (cluster_is_leader(replica_cluster(backtester->replica)) &&
+	    (backtester->replay != NULL ||
+		backtester->revision !=
+		    replica_revision(backtester->replica))) {
+		backtester->revision = replica_revision(backtester->replica);
 		work = replays_begin;
 	}
-	replays->busy = work != NULL &&
-	    net_pool_submit(c->vetters, work, replays_worked, replays) == OK;
+	backtester->busy = work != NULL &&
+	    net_pool_submit(backtester->rt->background_pool, work,
+		replays_worked, backtester) == OK;
+}
+
+struct backtester *
+backtester_start(const struct runtime *rt, struct replica *replica,
+    const struct windows *windows)
+{
+	struct backtester *backtester = mem_zalloc(sizeof(*backtester));
+
+	backtester->rt = rt;
+	backtester->replica = replica;
+	backtester->windows = windows;
+	backtester->timer = net_timer_new(rt->loop, replays_poll, backtester);
+	net_timer_start(backtester->timer, REPLAY_POLL_MS, REPLAY_POLL_MS);
+	return backtester;
 }
 
 void
-replays_open(struct controller *c)
+backtester_stop(struct backtester *backtester)
 {
-	c->replays = mem_zalloc(sizeof(*c->replays));
-	c->replays->c = c;
-	c->replays->timer = net_timer_new(&c->loop, replays_poll, c->replays);
-	net_timer_start(c->replays->timer, REPLAY_POLL_MS, REPLAY_POLL_MS);
-}
-
-void
-replays_close(struct controller *c)
-{
-	if (c->replays == NULL || c->replays->timer == NULL)
-		return;
-	net_timer_free(c->replays->timer);
-	c->replays->timer = NULL;
+	net_timer_free(backtester->timer);
+	backtester->timer = NULL;
 }

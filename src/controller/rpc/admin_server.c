@@ -6,21 +6,31 @@
  * proposed: it is answered into nothing, and only what was not proposed yet is
  * given up. Who reads too slowly loses the session, so that no client can fill
  * this member's memory. */
+#include "controller/rpc/admin_server.h"
+
 #include <assert.h>
 #include <stdio.h>
 
 #include "base/resource_limits.h"
-#include "controller/internal.h"
+#include "controller/rpc/rbac.h"
 #include "regent/version.h"
 
+enum {
+	ADMIN_SESSIONS_MAX = 64,
+	ADMIN_REQUESTS_MAX = 64, /* pending per session */
+	ADMIN_IDLE_MS = 3600000,
+	ADMIN_UNAUTHENTICATED_MAX = 256, /* connections before the hello */
+	ADMIN_HANDSHAKE_TIMEOUT_MS = 10000,
+};
+
 struct session {
-	struct admin *admin;
+	struct admin_server *admin;
 	struct net_stream *stream;
 	bool remote; /* from another machine */
 	bool placed; /* it has one of the places */
 	bool welcome; /* hello was fine */
 	int64_t heard_ns; /* its last frame, or its beginning */
-	struct person person;
+	struct rpc_principal person;
 	struct session *next, **link;
 	VEC(struct slot *) slots; /* unanswered requests */
 };
@@ -30,12 +40,14 @@ struct slot {
 	struct session *session;
 	struct request *request;
 	uint64_t id; /* the client's */
-	follow_fn *follow; /* NULL = one answer ends it */
+	request_follow_fn *follow; /* NULL = one answer ends it */
 	uint64_t followed; /* what is new up to this revision was sent */
 };
 
-struct admin {
-	struct controller *c;
+struct admin_server {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct rpc *rpc;
 	struct net_listener *listener;
 	struct net_listener *remote; /* NULL = nobody comes from elsewhere */
 	struct session *sessions;
@@ -208,8 +220,8 @@ static void
 session_hello(struct session *session, struct arena *arena,
     const struct wire_message *message)
 {
-	struct controller *c = session->admin->c;
-	const char *role = people_role(c, &session->person);
+	const char *role = rbac_highest_role(session->admin->replica,
+	    &session->person);
 	struct cluster_status status;
 	struct wire_hello said;
 	char id[2 * CLUSTER_ID_SIZE + 1];
@@ -222,13 +234,13 @@ session_hello(struct session *session, struct arena *arena,
 	}
 	if (!session_place(session))
 		return;
-	cluster_status(c->cluster, &status);
+	cluster_status(replica_cluster(session->admin->replica), &status);
 	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, id);
 	session->welcome = true;
 	session_send(session, WIRE_WELCOME, WIRE_FIELDS(welcome,
 	    .protocol = value_int(WIRE_PROTOCOL),
 	    .program = value_string_c("regentd " REGENT_VERSION),
-	    .member = wire_u64(arena, c->config->id),
+	    .member = wire_u64(arena, session->admin->rt->config->id),
 	    .cluster = value_string_c(id),
 	    .principal = value_string_c(session->person.name),
 	    .role = value_string_c(role == NULL ? "none" : role)), STR(""));
@@ -246,8 +258,8 @@ session_request(struct session *session, struct request *request,
 	slot->request = request;
 	slot->id = said.id;
 	request->owner = slot;
-	request->answer = answer_session;
-	request->ruled = !session->person.owner;
+	request->respond = answer_session;
+	request->rbac_enforced = !session->person.owner;
 	request->principal = str_from_c(arena_strdup(request->arena,
 	    session->person.name));
 	vec_push(&session->slots, slot);
@@ -303,7 +315,7 @@ session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	UNUSED(data);
 	if (!is_believed(session))
 		return;
-	request = request_new(session->admin->c);
+	request = request_new(session->admin->rpc);
 	session->heard_ns = clock_mono_ns();
 	copy = str_from(arena_memdup(request->arena, bytes, len), len);
 	e = wire_decode(request->arena, copy, WIRE_CHANNEL_ADMIN, &message,
@@ -334,7 +346,7 @@ session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 static void
 session_open(struct net_stream *stream, void *data)
 {
-	struct admin *admin = data;
+	struct admin_server *admin = data;
 	char why[DIAG_TEXT_MAX];
 	struct session *session = mem_zalloc(sizeof(*session));
 	struct diag diag = { 0 };
@@ -349,9 +361,11 @@ session_open(struct net_stream *stream, void *data)
 		admin->sessions->link = &session->next;
 	admin->sessions = session;
 	net_stream_set_data(stream, session);
-	if (person_of(admin->c, stream, &session->person, &diag) != OK) {
+	if (principal_from_stream(admin->rt, stream, &session->person, &diag) !=
+	    OK) {
 		session_refuse(session, diag.text);
-	} else if (people_role(admin->c, &session->person) == NULL) {
+	} else if (rbac_highest_role(admin->replica, &session->person) ==
+	    NULL) {
 		IGNORE_RESULT(snprintf(why, sizeof(why), "%s has no role here: an "
 		    "admin grants one with regent role grant %s viewer",
 		    session->person.name, session->person.name));
@@ -365,7 +379,7 @@ session_open(struct net_stream *stream, void *data)
 static void
 stranger(const struct diag *diag, void *data)
 {
-	struct admin *admin = data;
+	struct admin_server *admin = data;
 
 	admin->n_strangers++;
 	log_warn_ratelimited(&admin->strangers,
@@ -390,7 +404,7 @@ session_close(struct net_stream *stream, enum err why, const struct diag *diag,
 
 		/* Others are answered into nothing when they end. */
 		slot->session = NULL;
-		slot->request->course.gone = true;
+		slot->request->forwarding.gone = true;
 		if (slot->follow != NULL) {
 			request_free(slot->request);
 			mem_free(slot);
@@ -412,64 +426,31 @@ static const struct net_stream_ops admin_ops = {
 
 /* Operators on other machines. */
 static enum err
-remote_open(struct controller *c, struct diag *diag)
+remote_open(struct admin_server *admin, struct diag *diag)
 {
 	struct net_listener_config config = {
 		.stream = admin_stream,
-		.strangers_max = ADMIN_STRANGERS_MAX,
+		.strangers_max = ADMIN_UNAUTHENTICATED_MAX,
 	};
 	struct net_address address;
 	enum err e;
 
-	if (c->config->operator_address[0] == '\0')
+	if (admin->rt->config->operator_address[0] == '\0')
 		return OK;
-	config.stream.pki = c->pki;
-	config.stream.connect_timeout_ms = ADMIN_GREETING_MS;
-	e = net_address_parse(c->config->operator_address, &address, diag);
+	config.stream.pki = admin->rt->pki;
+	config.stream.connect_timeout_ms = ADMIN_HANDSHAKE_TIMEOUT_MS;
+	e = net_address_parse(admin->rt->config->operator_address, &address,
+	    diag);
 	if (e == OK)
-		e = net_listen(&c->loop, &address, &config, &admin_ops,
-		    c->admin, &c->admin->remote, diag);
+		e = net_listen(admin->rt->loop, &address, &config, &admin_ops,
+		    admin, &admin->remote, diag);
 	return e;
-}
-
-enum err
-admin_open(struct controller *c, struct diag *diag)
-{
-	struct net_listener_config config = {
-		.stream = admin_stream,
-		.strangers_max = ADMIN_STRANGERS_MAX,
-		.unix_mode = 0666, /* the kernel tells who comes */
-	};
-	struct net_address address;
-	enum err e;
-
-	e = net_address_parse(c->config->admin_socket, &address, diag);
-	if (e == OK && !net_address_is_unix(&address))
-		e = err_set(diag, ERR_INVAL, "admin-socket: %s is not the "
-		    "path of a Unix socket", c->config->admin_socket);
-	if (e != OK)
-		return e;
-	c->admin = mem_zalloc(sizeof(*c->admin));
-	c->admin->crowd.log = c->admin->strangers.log = daemon_crowded_tell;
-	c->admin->c = c;
-	e = net_listen(&c->loop, &address, &config, &admin_ops, c->admin,
-	    &c->admin->listener, diag);
-	return e == OK ? remote_open(c, diag) : e;
-}
-
-void
-admin_close(struct controller *c)
-{
-	if (c->admin == NULL)
-		return;
-	net_listener_close(c->admin->listener);
-	net_listener_close(c->admin->remote);
 }
 
 /* -- following ----------------------------------------------------------------- */
 
 void
-admin_follow(struct request *request, follow_fn *fn, uint64_t since)
+request_follow(struct request *request, request_follow_fn *fn, uint64_t since)
 {
 	struct slot *slot = request->owner;
 
@@ -498,12 +479,12 @@ slot_tell(struct slot *slot)
 	struct state_status status;
 	struct state_view *view;
 	struct diag diag = { 0 };
-	enum err e = people_may(request, &diag);
+	enum err e = rbac_authorize(request, &diag);
 
 	request->stale_ms = VALUE_UNDEF; /* it is of now */
 	/* What was allowed once may be so no more. */
 	if (e == OK)
-		e = state_view_open(request->c->state, &view, &diag);
+		e = replica_open_view(request->replica, &view, &diag);
 	if (e != OK) {
 		request_fail_diag(request, &diag);
 		return;
@@ -518,15 +499,16 @@ slot_tell(struct slot *slot)
 		request_fail_diag(request, &diag);
 }
 
-void
-admin_applied(struct controller *c, const struct state_results *results)
+static void
+admin_applied(void *data, const struct state_results *results)
 {
+	struct admin_server *admin = data;
 	struct session *session, *next;
 	size_t i;
 
-	if (c->admin == NULL || !is_news(results))
+	if ( !is_news(results))
 		return;
-	for (session = c->admin->sessions; session != NULL; session = next) {
+	for (session = admin->sessions; session != NULL; session = next) {
 		next = session->next;
 		if (session->slots.n == 0 || !is_believed(session))
 			continue;
@@ -535,4 +517,47 @@ admin_applied(struct controller *c, const struct state_results *results)
 			if (session->slots.items[i]->follow != NULL)
 				slot_tell(session->slots.items[i]);
 	}
+}
+
+enum err
+admin_server_open(const struct runtime *rt, struct replica *replica,
+    struct rpc *rpc, struct admin_server **ret, struct diag *diag)
+{
+	struct admin_server *admin;
+	struct net_listener_config config = {
+		.stream = admin_stream,
+		.strangers_max = ADMIN_UNAUTHENTICATED_MAX,
+		.unix_mode = 0666, /* the kernel tells who comes */
+	};
+	struct net_address address;
+	enum err e;
+
+	e = net_address_parse(rt->config->admin_socket, &address, diag);
+	if (e == OK && !net_address_is_unix(&address))
+		e = err_set(diag, ERR_INVAL, "admin-socket: %s is not the "
+		    "path of a Unix socket", rt->config->admin_socket);
+	if (e != OK)
+		return e;
+	admin = mem_zalloc(sizeof(*admin));
+	admin->crowd.log = admin->strangers.log = daemon_crowded_tell;
+	admin->rt = rt;
+	admin->replica = replica;
+	admin->rpc = rpc;
+	replica_subscribe(replica,
+	    &(struct replica_subscriber){
+		.on_applied = admin_applied, .data = admin });
+	e = net_listen(rt->loop, &address, &config, &admin_ops, admin,
+	    &admin->listener, diag);
+	if (e == OK)
+		e = remote_open(admin, diag);
+	if (e == OK)
+		*ret = admin;
+	return e;
+}
+
+void
+admin_server_close(struct admin_server *admin)
+{
+	net_listener_close(admin->listener);
+	net_listener_close(admin->remote);
 }

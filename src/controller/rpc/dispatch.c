@@ -9,15 +9,17 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "controller/internal.h"
+#include "controller/rpc/internal.h"
+#include "controller/rpc/rbac.h"
 
 struct request *
-request_new(struct controller *c)
+request_new(struct rpc *rpc)
 {
 	struct arena *arena = arena_new();
 	struct request *request = arena_zalloc(arena, sizeof(*request));
 
-	request->c = c;
+	request->rpc = rpc;
+	request->replica = rpc->replica;
 	request->arena = arena;
 	request->stale_ms = VALUE_UNDEF;
 	request->since_ns = clock_mono_ns();
@@ -34,7 +36,7 @@ request_free(struct request *request)
 }
 
 enum err
-request_need(struct str said, const char *name, struct diag *diag)
+request_require(struct str said, const char *name, struct diag *diag)
 {
 	return said.p != NULL ? OK : err_set(diag, ERR_INVAL,
 	    "field \"%s\" is missing", name);
@@ -46,16 +48,31 @@ request_view(struct request *request)
 	struct state_view *view;
 	struct diag diag = { 0 };
 
-	if (state_view_open(request->c->state, &view, &diag) == OK)
+	if (replica_open_view(request->replica, &view, &diag) == OK)
 		return view;
 	request_fail_diag(request, &diag);
 	return NULL;
 }
 
+void
+request_add_note(struct request *request, const char *fmt, ...)
+{
+	struct buf text = { 0 };
+	va_list ap;
+
+	if (request->note != NULL)
+		buf_printf(&text, "%s; ", request->note);
+	va_start(ap, fmt);
+	buf_vprintf(&text, fmt, ap);
+	va_end(ap);
+	request->note = arena_strdup(request->arena, buf_cstr(&text));
+	buf_fini(&text);
+}
+
 size_t
 request_limit(const struct request *request, size_t unsaid)
 {
-	uint64_t limit = request->asked.limit;
+	uint64_t limit = request->routing.limit;
 
 	return limit == UINT64_MAX || limit == 0 ? unsaid :
 	    MIN(limit, (uint64_t)PAGE_ROWS);
@@ -66,10 +83,10 @@ request_limit(const struct request *request, size_t unsaid)
 static void request_dispatch(void *data);
 
 void
-request_later(struct request *request)
+request_retry_later(struct request *request)
 {
 	if (request->retry == NULL)
-		request->retry = net_timer_new(&request->c->loop,
+		request->retry = net_timer_new(request->rpc->rt->loop,
 		    request_dispatch, request);
 	net_timer_start(request->retry, COURSE_RETRY_MS, 0);
 }
@@ -79,21 +96,20 @@ request_later(struct request *request)
 static void
 request_end(struct request *request, enum err code, const char *text)
 {
-	struct controller *c = request->c;
 	const struct course_now now = { .mono_ns = clock_mono_ns(),
-		.stopping = c->stopping };
+		.stopping = request->rpc->rt->stopping };
 	enum err told;
 
-	if (!course_again(&request->course, code, &now)) {
-		told = course_code(&request->course, code);
-		request->answer(request, told, told == code ? text :
+	if (!course_again(&request->forwarding, code, &now)) {
+		told = course_code(&request->forwarding, code);
+		request->respond(request, told, told == code ? text :
 		    err_text(told), VALUE_UNDEF, 0, false);
 		return;
 	}
 	if (request->data_free != NULL)
 		request->data_free(request->data);
 	request->data_free = NULL;
-	request_later(request);
+	request_retry_later(request);
 }
 
 void
@@ -121,7 +137,41 @@ request_fail_diag(struct request *request, const struct diag *diag)
 void
 request_done(struct request *request, struct value result, uint64_t revision)
 {
-	request->answer(request, OK, request->note, result, revision, false);
+	request->respond(request, OK, request->note, result, revision, false);
+}
+
+static void
+write_done(enum err e, const struct state_result *result, void *data)
+{
+	struct request *request = data;
+
+	if (e != OK) {
+		request_fail(request, e, "%s", err_text(e));
+		return;
+	}
+	if (result->code != OK)
+		request_fail(request, result->code, "%s", result->text[0] !=
+		    '\0' ? result->text : err_text(result->code));
+	else
+		request_done(request, result->value, result->revision);
+}
+
+void
+request_propose(struct request *request, enum state_command_kind kind,
+    struct value args)
+{
+	struct state_command command = {
+		.kind = kind,
+		.args = args,
+		.principal = request->principal,
+		.client = request->client,
+		.seq = request->seq,
+	};
+	struct diag diag = { 0 };
+
+	if (replica_submit(request->replica, &command, write_done, request,
+		&diag) != OK)
+		request_fail_diag(request, &diag);
 }
 
 /* -- at the leader ---------------------------------------------------------- */
@@ -138,7 +188,7 @@ forwarded_end(void *data)
 {
 	struct forwarded *f = data;
 
-	if (f->request->c->applied_revision < f->revision)
+	if (replica_revision(f->request->replica) < f->revision)
 		request_fail(f->request, ERR_TIMEOUT, "it was done, but this "
 		    "member is behind and does not show it yet");
 	else
@@ -146,9 +196,9 @@ forwarded_end(void *data)
 }
 
 unsigned
-request_left_ms(const struct request *request)
+request_remaining_ms(const struct request *request)
 {
-	int64_t left_ns = request->course.deadline_ns - clock_mono_ns();
+	int64_t left_ns = request->forwarding.deadline_ns - clock_mono_ns();
 
 	return (unsigned)MAX(left_ns / NS_PER_MS, (int64_t)1);
 }
@@ -199,8 +249,8 @@ forwarded_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 		request->note = arena_strndup(request->arena, said.text.p,
 		    said.text.len);
 	/* Who wrote here reads here what was written. */
-	replica_wait(request->c, f->revision, request_left_ms(request),
-	    forwarded_end, f);
+	replica_wait(request->replica, f->revision,
+	    request_remaining_ms(request), forwarded_end, f);
 }
 
 enum err
@@ -214,7 +264,8 @@ request_encode(const struct request *request, struct value args,
 		VALUE_UNDEF :
 		wire_u64(request->arena, request->seq),
 	    .principal = value_string(request->principal),
-	    .role = value_string_c(request->ruled ? "granted" : "admin"));
+	    .role = value_string_c(request->rbac_enforced ? "granted" :
+							    "admin"));
 
 	return wire_encode_fields(WIRE_FORWARD, fields, request->body, ret,
 	    diag);
@@ -228,15 +279,15 @@ send_to(struct request *request, uint64_t member, struct value args,
 	enum err e = request_encode(request, args, &bytes, diag);
 
 	if (e == OK)
-		e = cluster_request(request->c->cluster, member, bytes.data,
-		    bytes.len, request_left_ms(request), forwarded_answer,
-		    request);
+		e = cluster_request(replica_cluster(request->replica), member,
+		    bytes.data, bytes.len, request_remaining_ms(request),
+		    forwarded_answer, request);
 	buf_fini(&bytes);
 	return e;
 }
 
 void
-request_send(struct request *request, uint64_t member, struct value args)
+request_proxy(struct request *request, uint64_t member, struct value args)
 {
 	struct diag diag = { 0 };
 	enum err e;
@@ -255,8 +306,9 @@ static void
 request_forward(struct request *request)
 {
 	struct diag diag = { 0 };
-	enum err e = send_to(request, cluster_leader(request->c->cluster),
-	    request->args, &diag);
+	enum err e = send_to(request,
+	    cluster_leader(replica_cluster(request->replica)), request->args,
+	    &diag);
 
 	if (e == ERR_CLOSED)
 		request_fail(request, ERR_NOLEADER, "%s",
@@ -287,24 +339,24 @@ noted(enum err e, const struct state_result *result, void *data)
 static void
 note_refusal(struct request *request, const char *text)
 {
-	struct controller *c = request->c;
 	int64_t now = clock_mono_ns();
 	struct state_command command = {
 		.kind = STATE_AUDIT,
 		.principal = request->principal,
 		.args = wire_object(request->arena, ARGS_FIELDS(audit,
 		    .event = value_string_c("refused"),
-		    .key = wire_text(request->asked.key),
+		    .key = wire_text(request->routing.key),
 		    .text = value_string_c(text))),
 	};
 	struct diag diag = { 0 };
 
-	if (now - c->refused_ns > REFUSED_PERIOD_S * NS_PER_S) {
-		c->refused_ns = now;
-		c->n_refused = 0;
+	if (now - request->rpc->denied_since_ns > REFUSED_PERIOD_S * NS_PER_S) {
+		request->rpc->denied_since_ns = now;
+		request->rpc->n_denied = 0;
 	}
-	if (c->n_refused++ < REFUSED_MAX &&
-	    replica_submit(c, &command, noted, NULL, &diag) != OK)
+	if (request->rpc->n_denied++ < REFUSED_MAX &&
+	    replica_submit(request->replica, &command, noted, NULL, &diag) !=
+		OK)
 		log_warn("a refusal is not in the audit: %s", diag.text);
 }
 
@@ -315,12 +367,13 @@ request_run(struct request *request)
 {
 	struct diag diag = { 0 };
 
-	if (people_may(request, &diag) == OK) {
+	if (rbac_authorize(request, &diag) == OK) {
 		request->command->run(request);
 		return;
 	}
 	log_warn("refused: %s", diag.text);
-	if (diag.code == ERR_DENIED && request->command->where == ADMIN_LEADER &&
+	if (diag.code == ERR_DENIED &&
+	    request->command->route == ROUTE_LEADER &&
 	    request->command->role != ROW_VIEWER)
 		note_refusal(request, diag.text);
 	request_fail_diag(request, &diag);
@@ -329,10 +382,10 @@ request_run(struct request *request)
 /* -- reading ------------------------------------------------------------------ */
 
 void
-request_run_fresh(struct request *request)
+request_run_read(struct request *request)
 {
-	request->fresh = true;
-	if (request->course.gone)
+	request->read_ready = true;
+	if (request->forwarding.gone)
 		request_fail(request, ERR_CANCELLED, "nobody waits for it");
 	else
 		request_run(request); /* by the roles of that moment, too */
@@ -342,19 +395,19 @@ static void
 request_dispatch(void *data)
 {
 	struct request *request = data;
-	const struct cluster *cluster = request->c->cluster;
+	const struct cluster *cluster = replica_cluster(request->replica);
 	const struct course_now now = { .mono_ns = clock_mono_ns(),
-		.stopping = request->c->stopping,
+		.stopping = request->rpc->rt->stopping,
 		.leads = cluster_is_leader(cluster),
 		.leader = cluster_leader(cluster) };
 
-	switch (course_next(&request->course, &now)) {
+	switch (course_next(&request->forwarding, &now)) {
 	case COURSE_RUN:
-		if (!request->fresh && !request->course.forwarded &&
-		    (request->command->where == ADMIN_READ ||
-			request->command->where == ADMIN_SHARED ||
-			request->command->where == ADMIN_LED))
-			read_start(request);
+		if (!request->read_ready && !request->forwarding.forwarded &&
+		    (request->command->route == ROUTE_READ ||
+			request->command->route == ROUTE_READ_OR_PEER ||
+			request->command->route == ROUTE_LEADER_CHECK))
+			linearizable_read_start(request);
 		else
 			request_run(request);
 		break;
@@ -381,21 +434,43 @@ request_dispatch(void *data)
 
 /* -- starting ---------------------------------------------------------------- */
 
-static const struct admin_command *
-find_command(struct str name)
+/* Sets request->command and request->service if `name` is registered. */
+static void
+find_command(struct request *request, struct str name)
 {
-	const struct admin_command *command;
+	const struct rpc *rpc = request->rpc;
 
-	for (command = admin_commands; command->name != NULL; command++)
-		if (str_eq_c(name, command->name))
-			return command;
-	return NULL;
+	for (size_t i = 0; i < rpc->commands.n; i++) {
+		if (str_eq_c(name, rpc->commands.items[i].command->name)) {
+			request->command = rpc->commands.items[i].command;
+			request->service = rpc->commands.items[i].service;
+			return;
+		}
+	}
+}
+
+static enum err
+check_arg_types(const struct request *request, struct diag *diag)
+{
+	static const struct wire_spec routing[] = {
+		REQUEST_ROUTING(WIRE_SPEC)
+	};
+	const struct rpc_command *command = request->command;
+	enum err e = wire_check_types(request->args, routing,
+	    ARRAY_LEN(routing), command->name, diag);
+	size_t n = 0;
+
+	if (e != OK || command->args == NULL)
+		return e;
+	while (command->args[n].name != NULL)
+		n++;
+	return wire_check_types(request->args, command->args, n, command->name,
+	    diag);
 }
 
 void
 request_start(struct request *request, const struct wire_message *message)
 {
-	static const struct wire_spec specs[] = { ASKED(WIRE_SPEC) };
 	struct wire_request said; /* a forwarded one says the same */
 	struct diag diag = { 0 };
 
@@ -405,32 +480,35 @@ request_start(struct request *request, const struct wire_message *message)
 	request->body = message->body;
 	request->client = said.client;
 	request->seq = said.seq;
-	request->course.numbered = request->client.len != 0;
-	request->course.deadline_ns = clock_mono_ns() + NS_PER_MS * (int64_t)
-	    MIN(said.timeout_ms == UINT64_MAX ? ADMIN_TIMEOUT_MS :
-	    said.timeout_ms, ADMIN_TIMEOUT_MAX_MS);
-	request->command = find_command(said.cmd);
+	request->forwarding.numbered = request->client.len != 0;
+	request->forwarding.deadline_ns = clock_mono_ns() +
+	    NS_PER_MS *
+		(int64_t)MIN(said.timeout_ms == UINT64_MAX ?
+			RPC_TIMEOUT_DEFAULT_MS :
+			said.timeout_ms,
+		    RPC_TIMEOUT_MAX_MS);
+	find_command(request, said.cmd);
 	if (request->command == NULL) {
 		request_fail(request, ERR_INVAL, "unknown command " STR_FMT,
 		    STR_ARG(said.cmd));
 		return;
 	}
-	if (request->course.forwarded &&
-	    request->command->where != ADMIN_MEMBERS &&
-	    request->command->where != ADMIN_SHARED &&
-	    request->command->where != ADMIN_LEADER) {
+	if (request->forwarding.forwarded &&
+	    request->command->route != ROUTE_LOCAL_OR_PEER &&
+	    request->command->route != ROUTE_READ_OR_PEER &&
+	    request->command->route != ROUTE_LEADER) {
 		request_fail(request, ERR_DENIED,
 		    "%s is answered to clients, not to other members",
 		    request->command->name);
 		return;
 	}
-	if (wire_check_types(request->args, specs, ARRAY_LEN(specs),
-	    request->command->name, &diag) != OK) {
+	if (check_arg_types(request, &diag) != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
-	asked_read(request->args, &request->asked);
-	request->course.for_leader = request->command->where == ADMIN_LEADER;
+	request_routing_read(request->args, &request->routing);
+	request->forwarding.for_leader = request->command->route ==
+	    ROUTE_LEADER;
 	request_dispatch(request);
 }
 
@@ -459,11 +537,29 @@ answer_member(struct request *request, enum err code, const char *text,
 	request_free(request);
 }
 
-void
-request_from_member(struct controller *c, const unsigned char *bytes,
-    size_t len, struct cluster_reply *reply)
+/* Returns true if a registered handler took the message. */
+static bool
+handle_peer_message(const struct rpc *rpc, const struct wire_message *message,
+    struct cluster_reply *reply)
 {
-	struct request *request = request_new(c);
+	for (size_t i = 0; i < rpc->peer_handlers.n; i++) {
+		const struct rpc_peer_handler *handler =
+		    &rpc->peer_handlers.items[i];
+
+		if (handler->type == message->type) {
+			handler->fn(handler->data, message, reply);
+			return true;
+		}
+	}
+	return false;
+}
+
+static void
+on_peer_request(void *data, const unsigned char *bytes, size_t len,
+    struct cluster_reply *reply)
+{
+	struct rpc *rpc = data;
+	struct request *request = request_new(rpc);
 	struct wire_forward said;
 	struct wire_message message;
 	struct diag diag = { 0 };
@@ -471,13 +567,12 @@ request_from_member(struct controller *c, const unsigned char *bytes,
 	enum err e;
 
 	request->owner = reply;
-	request->answer = answer_member;
-	request->course.forwarded = true;
+	request->respond = answer_member;
+	request->forwarding.forwarded = true;
 	copy = str_from(arena_memdup(request->arena, bytes, len), len);
 	e = wire_decode(request->arena, copy, WIRE_CHANNEL_PEER, &message,
 	    &diag);
-	if (e == OK && message.type == WIRE_SLOTS) {
-		slots_answer(c, &message, reply);
+	if (e == OK && handle_peer_message(rpc, &message, reply)) {
 		request_free(request);
 		return;
 	}
@@ -490,6 +585,49 @@ request_from_member(struct controller *c, const unsigned char *bytes,
 	}
 	wire_forward_read(message.fields, &said);
 	request->principal = said.principal;
-	request->ruled = !str_eq_c(said.role, "admin");
+	request->rbac_enforced = !str_eq_c(said.role, "admin");
 	request_start(request, &message);
+}
+
+static const struct rpc_command commands[] = {
+	{ "read", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
+	    read_index_serve, NULL },
+	{ NULL },
+};
+
+struct rpc *
+rpc_new(const struct runtime *rt, struct replica *replica)
+{
+	struct rpc *rpc = mem_zalloc(sizeof(*rpc));
+	const struct replica_subscriber subscriber = {
+		.on_peer_request = on_peer_request, .data = rpc
+	};
+
+	rpc->rt = rt;
+	rpc->replica = replica;
+	rpc_register(rpc, commands, rpc);
+	replica_subscribe(replica, &subscriber);
+	return rpc;
+}
+
+void
+rpc_register(struct rpc *rpc, const struct rpc_command table[], void *service)
+{
+	for (size_t i = 0; table[i].name != NULL; i++)
+		vec_push(&rpc->commands,
+		    ((struct rpc_registration){ &table[i], service }));
+}
+
+void
+rpc_register_peer_message(struct rpc *rpc, enum wire_type type, rpc_peer_fn *fn,
+    void *data)
+{
+	vec_push(&rpc->peer_handlers,
+	    ((struct rpc_peer_handler){ type, fn, data }));
+}
+
+const struct rpc_command *
+rpc_command_at(const struct rpc *rpc, size_t i)
+{
+	return i < rpc->commands.n ? rpc->commands.items[i].command : NULL;
 }

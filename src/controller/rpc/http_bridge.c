@@ -1,12 +1,14 @@
 /* Commands that come over HTTP. */
 #include "controller/rpc/http_bridge.h"
 
-struct ask {
+#include "controller/rpc/internal.h"
+
+struct http_bridge {
 	struct request *request;
 	struct http_later *later;
 	struct net_timer *timer; /* rings once the handler has returned */
 	struct wire_message message;
-	ask_end_fn *end;
+	http_bridge_done_fn *end;
 	void *data;
 };
 
@@ -14,7 +16,7 @@ static void
 ask_answer(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	struct ask *ask = request->owner;
+	struct http_bridge *ask = request->owner;
 	struct http_answer answer;
 
 	UNUSED(revision);
@@ -28,8 +30,8 @@ ask_answer(struct request *request, enum err code, const char *text,
 }
 
 struct wire_message
-ask_message(struct arena *arena, const char *command, struct value args,
-    unsigned timeout_ms)
+request_build_message(struct arena *arena, const char *command,
+    struct value args, unsigned timeout_ms)
 {
 	return (struct wire_message){ .type = WIRE_REQUEST,
 		.fields = wire_object(arena, WIRE_FIELDS(request,
@@ -39,32 +41,32 @@ ask_message(struct arena *arena, const char *command, struct value args,
 }
 
 void
-ask_as(struct request *request, const struct person *who)
+request_set_principal(struct request *request, const struct rpc_principal *who)
 {
-	request->ruled = who != NULL && !who->owner;
+	request->rbac_enforced = who != NULL && !who->owner;
 	request->principal = str_from_c(who == NULL ? "" :
 	    arena_strdup(request->arena, who->name));
 }
 
-struct ask *
-ask_new(struct controller *c, const struct http_request *http,
-    const struct person *who, ask_end_fn *end, void *data)
+struct http_bridge *
+http_bridge_new(struct rpc *rpc, const struct http_request *http,
+    const struct rpc_principal *who, http_bridge_done_fn *end, void *data)
 {
-	struct request *request = request_new(c);
-	struct ask *ask = arena_zalloc(request->arena, sizeof(*ask));
+	struct request *request = request_new(rpc);
+	struct http_bridge *ask = arena_zalloc(request->arena, sizeof(*ask));
 
 	ask->request = request;
 	ask->later = http_later(http);
 	ask->end = end;
 	ask->data = data;
 	request->owner = ask;
-	request->answer = ask_answer;
-	ask_as(request, who);
+	request->respond = ask_answer;
+	request_set_principal(request, who);
 	return ask;
 }
 
 struct arena *
-ask_arena(const struct ask *ask)
+http_bridge_arena(const struct http_bridge *ask)
 {
 	return ask->request->arena;
 }
@@ -73,20 +75,20 @@ ask_arena(const struct ask *ask)
 static void
 ask_ring(void *data)
 {
-	struct ask *ask = data;
+	struct http_bridge *ask = data;
 
 	request_start(ask->request, &ask->message);
 }
 
 void
-ask_start(struct ask *ask, const char *command, struct value args,
-    struct str body, unsigned timeout_ms)
+http_bridge_start(struct http_bridge *ask, const char *command,
+    struct value args, struct str body, unsigned timeout_ms)
 {
 	struct arena *arena = ask->request->arena;
 
-	ask->message = ask_message(arena, command, args, timeout_ms);
+	ask->message = request_build_message(arena, command, args, timeout_ms);
 	ask->message.body = str_from(arena_strndup(arena, body.p, body.len),
 	    body.len);
-	ask->timer = net_timer_new(&ask->request->c->loop, ask_ring, ask);
+	ask->timer = net_timer_new(ask->request->rpc->rt->loop, ask_ring, ask);
 	net_timer_start(ask->timer, 0, 0);
 }

@@ -1,28 +1,37 @@
-/* Commands that come over HTTP: asked as at the admin socket, and answered when they
- * have ended. */
+/* Runs admin commands on behalf of HTTP and gRPC clients, with the same routing
+ * and RBAC as on the admin socket. Call all functions on the event loop thread. */
 #pragma once
 
-#include "controller/internal.h"
+#include "controller/rpc/internal.h"
+#include "controller/rpc/rbac.h"
 
-struct ask;
+struct http_bridge;
 
-/* For request_start(). `timeout_ms` 0 = as for everybody. */
-struct wire_message ask_message(struct arena *arena, const char *command,
-    struct value args, unsigned timeout_ms);
+/* Builds a message for request_start() in `arena`. A `timeout_ms` of 0 selects
+ * the default. */
+struct wire_message request_build_message(struct arena *arena,
+    const char *command, struct value args, unsigned timeout_ms);
 
-/* `who` needs the command's role, unless it owns the controller; NULL = who asks may read
+/* Sets the caller of a request. NULL stands for a client that may read
  * everything. */
-void ask_as(struct request *request, const struct person *who);
+void request_set_principal(struct request *request,
+    const struct rpc_principal *principal);
 
-/* Makes the answer. `text` says why there is no result. */
-typedef void ask_end_fn(void *data, enum err code, const char *text,
-    struct value result, struct http_answer *answer);
+/* Converts the outcome of a command to an HTTP response. `text` describes an
+ * error. */
+typedef void http_bridge_done_fn(void *data, enum err code, const char *text,
+    struct value result, struct http_answer *response);
 
-/* For the handler of `http`, whose answer comes later; `who` as for ask_as(). */
-struct ask *ask_new(struct controller *c, const struct http_request *http,
-    const struct person *who, ask_end_fn *end, void *data);
-/* What the command is asked with lives there, and `data` may. */
-struct arena *ask_arena(const struct ask *ask);
-/* Takes the ask. */
-void ask_start(struct ask *ask, const char *command, struct value args,
-    struct str body, unsigned timeout_ms);
+/* Defers the response to `http` and prepares a command. `principal` may be
+ * NULL, as for request_set_principal(). */
+struct http_bridge *http_bridge_new(struct rpc *rpc,
+    const struct http_request *http, const struct rpc_principal *principal,
+    http_bridge_done_fn *done, void *data);
+
+/* Returns an arena for the arguments, which lives until the response is sent. */
+struct arena *http_bridge_arena(const struct http_bridge *bridge);
+
+/* Starts the command after the HTTP handler has returned. Copies `body` and
+ * takes ownership of `bridge`. */
+void http_bridge_start(struct http_bridge *bridge, const char *command,
+    struct value args, struct str body, unsigned timeout_ms);

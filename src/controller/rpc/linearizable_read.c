@@ -10,7 +10,7 @@
  * this member has says `stale`, and is told how old it is. Who asks how the cluster is
  * (ADMIN_LED) gets just that as the answer: a leader that lost the others does not know
  * it yet, and must not say that all is well. */
-#include "controller/internal.h"
+#include "controller/rpc/internal.h"
 
 enum {
 	/* So long without a leader, an election is no longer what it waits for. */
@@ -25,7 +25,7 @@ enum {
 static void
 read_stale(struct request *request)
 {
-	int64_t ms = cluster_age_ms(request->c->cluster);
+	int64_t ms = cluster_age_ms(replica_cluster(request->replica));
 	bool seconds = ms >= READ_SHOW_S * 1000;
 
 	request->stale_ms = value_int(ms);
@@ -34,7 +34,7 @@ read_stale(struct request *request)
 	    arena_printf(request->arena, "this is what this member had %lld %s "
 	    "ago: others may have changed it since",
 	    (long long)(seconds ? ms / 1000 : ms), seconds ? "s" : "ms");
-	request_run_fresh(request);
+	request_run_read(request);
 }
 
 /* -- as it is now ----------------------------------------------------------------- */
@@ -42,12 +42,12 @@ read_stale(struct request *request)
 static void
 read_fail(struct request *request, enum err code, const char *text)
 {
-	if (request->command->where == ADMIN_LED) {
-		request->unled = true;
-		request_run_fresh(request);
+	if (request->command->route == ROUTE_LEADER_CHECK) {
+		request->leader_unconfirmed = true;
+		request_run_read(request);
 		return;
 	}
-	request->answer(request, code, text, VALUE_UNDEF, 0, false);
+	request->respond(request, code, text, VALUE_UNDEF, 0, false);
 }
 
 /* Until when somebody may still confirm it. That there is no leader is itself an answer
@@ -55,15 +55,14 @@ read_fail(struct request *request, enum err code, const char *text)
 static int64_t
 read_until_ns(const struct request *request)
 {
-	const struct controller *c = request->c;
-	int64_t deadline_ns = request->course.deadline_ns;
+	int64_t deadline_ns = request->forwarding.deadline_ns;
 	int64_t wait_ms = READ_WAIT_MS;
 
-	if (request->command->where == ADMIN_LED) {
+	if (request->command->route == ROUTE_LEADER_CHECK) {
 		deadline_ns -= READ_LED_LEFT_MS * NS_PER_MS;
-		if (cluster_leader(c->cluster) == 0)
+		if (cluster_leader(replica_cluster(request->replica)) == 0)
 			wait_ms = MIN(wait_ms,
-			    2 * (int64_t)c->config->election_ms);
+			    2 * (int64_t)request->rpc->rt->config->election_ms);
 	}
 	return MIN(deadline_ns, request->since_ns + wait_ms * NS_PER_MS);
 }
@@ -73,13 +72,13 @@ read_until_ns(const struct request *request)
 static void
 read_again(struct request *request)
 {
-	struct controller *c = request->c;
-	int64_t away_ms = cluster_leader_contact_ms(c->cluster);
+	int64_t away_ms =
+	    cluster_leader_contact_ms(replica_cluster(request->replica));
 	int64_t now = clock_mono_ns();
 
-	if (!c->stopping && away_ms < READ_WAIT_MS &&
+	if (!request->rpc->rt->stopping && away_ms < READ_WAIT_MS &&
 	    now < read_until_ns(request)) {
-		request_later(request);
+		request_retry_later(request);
 		return;
 	}
 	read_fail(request, ERR_NOLEADER, away_ms < 0 ? "this member has heard "
@@ -97,8 +96,8 @@ read_waited(void *data)
 {
 	struct request *request = data;
 
-	if (request->c->applied_revision >= request->revision)
-		request_run_fresh(request);
+	if (replica_revision(request->replica) >= request->revision)
+		request_run_read(request);
 	else
 		read_fail(request, ERR_TIMEOUT, "this member is behind the "
 		    "others, and did not catch up in time: --stale shows what "
@@ -109,40 +108,41 @@ static void
 read_here(enum err e, void *data)
 {
 	if (e == OK)
-		request_run_fresh(data);
+		request_run_read(data);
 	else
 		read_again(data);
 }
 
 /* -- at a follower ------------------------------------------------------------------ */
 
-static void reads_ask(struct controller *c);
+static void reads_ask(struct rpc *rpc);
 
 /* The question is answered; `e` says whether the leader did it. */
 static void
-reads_end(struct controller *c, enum err e, uint64_t revision)
+reads_end(struct rpc *rpc, enum err e, uint64_t revision)
 {
-	struct request *request = c->reads.asked, *next;
+	struct request *request = rpc->reads.in_flight, *next;
 
-	c->reads.asked = NULL;
+	rpc->reads.in_flight = NULL;
 	for (; request != NULL; request = next) {
 		next = request->next;
 		request->revision = revision;
-		if (e == OK && request->command->where == ADMIN_LED)
-			request_run_fresh(request); /* and says how far it is */
+		if (e == OK && request->command->route == ROUTE_LEADER_CHECK)
+			request_run_read(request); /* and says how far it is */
 		else if (e == OK)
-			replica_wait(c, revision, request_left_ms(request),
-			    read_waited, request);
+			replica_wait(rpc->replica, revision,
+			    request_remaining_ms(request), read_waited,
+			    request);
 		else
 			read_again(request);
 	}
-	reads_ask(c);
+	reads_ask(rpc);
 }
 
 static void
 reads_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
-	struct controller *c = data;
+	struct rpc *rpc = data;
 	struct arena *arena = arena_new();
 	struct wire_forwarded said = { .revision = 0 };
 	struct wire_message message;
@@ -154,53 +154,52 @@ reads_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 		wire_forwarded_read(message.fields, &said);
 	e = str_eq_c(said.code, "OK") ? OK : ERR_NOLEADER;
 	arena_free(arena);
-	reads_end(c, e, said.revision);
+	reads_end(rpc, e, said.revision);
 }
 
 /* Asks for all that wait, unless the question before is not answered yet. */
 static void
-reads_ask(struct controller *c)
+reads_ask(struct rpc *rpc)
 {
 	const struct wire_field *fields = WIRE_FIELDS(forward,
 	    .cmd = value_string_c("read"),
 	    .principal = value_string_c("member"),
 	    .role = value_string_c("admin"));
-	uint64_t leader = cluster_leader(c->cluster);
+	uint64_t leader = cluster_leader(replica_cluster(rpc->replica));
 	struct buf bytes = { 0 };
 	enum err e = ERR_NOLEADER;
 
-	if (c->reads.asked != NULL || c->reads.waiting == NULL)
+	if (rpc->reads.in_flight != NULL || rpc->reads.waiting == NULL)
 		return;
-	c->reads.asked = c->reads.waiting;
-	c->reads.waiting = NULL;
-	if (leader != 0 && !cluster_is_leader(c->cluster))
+	rpc->reads.in_flight = rpc->reads.waiting;
+	rpc->reads.waiting = NULL;
+	if (leader != 0 && !cluster_is_leader(replica_cluster(rpc->replica)))
 		e = wire_encode_fields(WIRE_FORWARD, fields, STR(""), &bytes,
 		    NULL);
 	if (e == OK)
-		e = cluster_request(c->cluster, leader, bytes.data, bytes.len,
-		    READ_ASK_MS, reads_answer, c);
+		e = cluster_request(replica_cluster(rpc->replica), leader,
+		    bytes.data, bytes.len, READ_ASK_MS, reads_answer, rpc);
 	buf_fini(&bytes);
 	if (e != OK)
-		reads_end(c, e, 0);
+		reads_end(rpc, e, 0);
 }
 
 void
-read_start(struct request *request)
+linearizable_read_start(struct request *request)
 {
-	struct controller *c = request->c;
-
-	if (request->asked.stale) {
+	if (request->routing.stale) {
 		read_stale(request);
-	} else if (request->asked.cursor.len != 0) {
+	} else if (request->routing.cursor.len != 0) {
 		/* The page before was of a state that had it all. */
-		request_run_fresh(request);
-	} else if (cluster_is_leader(c->cluster)) {
-		if (cluster_read(c->cluster, read_here, request) != OK)
+		request_run_read(request);
+	} else if (cluster_is_leader(replica_cluster(request->replica))) {
+		if (cluster_read(replica_cluster(request->replica), read_here,
+			request) != OK)
 			read_again(request);
 	} else {
-		request->next = c->reads.waiting;
-		c->reads.waiting = request;
-		reads_ask(c);
+		request->next = request->rpc->reads.waiting;
+		request->rpc->reads.waiting = request;
+		reads_ask(request->rpc);
 	}
 }
 
@@ -213,15 +212,16 @@ read_told(enum err e, void *data)
 
 	if (e == OK)
 		request_done(request, VALUE_UNDEF,
-		    request->c->applied_revision);
+		    replica_revision(request->replica));
 	else
 		request_fail(request, e, "%s", err_text(e));
 }
 
 void
-request_read(struct request *request)
+read_index_serve(struct request *request)
 {
-	enum err e = cluster_read(request->c->cluster, read_told, request);
+	enum err e = cluster_read(replica_cluster(request->replica), read_told,
+	    request);
 
 	if (e != OK)
 		request_fail(request, e, "%s", err_text(e));

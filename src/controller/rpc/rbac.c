@@ -9,17 +9,17 @@
  * looked for where the command runs, so a change needs it at the leader. Root and
  * the controller's user, on the admin socket, may do everything, whatever was
  * granted or revoked: nobody can lock everyone out. */
+#include "controller/rpc/rbac.h"
+
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#include "controller/internal.h"
-
 enum { USER_BYTES = 4096 }; /* of an entry in the list of users */
 
 static void
-name_user(const struct controller *c, uid_t uid, char ret[PERSON_MAX])
+name_user(const struct runtime *rt, uid_t uid, char ret[PRINCIPAL_NAME_MAX])
 {
 	char bytes[USER_BYTES];
 	struct passwd entry, *found = NULL;
@@ -27,27 +27,28 @@ name_user(const struct controller *c, uid_t uid, char ret[PERSON_MAX])
 	if (getpwuid_r(uid, &entry, bytes, sizeof(bytes), &found) == 0 &&
 	    found != NULL && strlen(found->pw_name) <= NAME_ID_BYTES &&
 	    name_is(NAME_TEXT, str_from_c(found->pw_name)))
-		IGNORE_RESULT(snprintf(ret, PERSON_MAX, "%s@%" PRIu64, found->pw_name,
-		    c->config->id));
+		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%s@%" PRIu64,
+		    found->pw_name, rt->config->id));
 	else
-		IGNORE_RESULT(snprintf(ret, PERSON_MAX, "%u@%" PRIu64, (unsigned)uid,
-		    c->config->id));
+		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%u@%" PRIu64,
+		    (unsigned)uid, rt->config->id));
 }
 
-void
-person_of_user(const struct controller *c, uid_t uid, struct person *ret)
+static void
+principal_from_uid(const struct runtime *rt, uid_t uid,
+    struct rpc_principal *ret)
 {
-	name_user(c, uid, ret->name);
+	name_user(rt, uid, ret->name);
 	ret->owner = uid == 0 || uid == geteuid();
 }
 
 bool
-person_of_http(const struct controller *c, const struct http_who *who,
-    struct person *ret)
+principal_from_http(const struct runtime *rt, const struct http_who *who,
+    struct rpc_principal *ret)
 {
-	*ret = (struct person){ .owner = false };
+	*ret = (struct rpc_principal){ .owner = false };
 	if (who->local)
-		person_of_user(c, who->uid, ret);
+		principal_from_uid(rt, who->uid, ret);
 	else if (who->certified && who->identity.kind == PKI_OPERATOR)
 		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s",
 		    who->identity.name));
@@ -55,15 +56,15 @@ person_of_http(const struct controller *c, const struct http_who *who,
 }
 
 enum err
-person_of(const struct controller *c, const struct net_stream *stream,
-    struct person *ret, struct diag *diag)
+principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
+    struct rpc_principal *ret, struct diag *diag)
 {
 	const struct pki_identity *identity = net_stream_identity(stream);
 	uid_t uid;
 	gid_t gid;
 	pid_t pid;
 
-	*ret = (struct person){ .name = "?" };
+	*ret = (struct rpc_principal){ .name = "?" };
 	if (identity != NULL) {
 		if (identity->kind != PKI_OPERATOR)
 			return err_set(diag, ERR_DENIED, "has the certificate "
@@ -74,7 +75,7 @@ person_of(const struct controller *c, const struct net_stream *stream,
 	}
 	if (net_stream_credentials(stream, &uid, &gid, &pid) != OK)
 		return err_set(diag, ERR_DENIED, "nobody knows who it is");
-	person_of_user(c, uid, ret);
+	principal_from_uid(rt, uid, ret);
 	return OK;
 }
 
@@ -95,32 +96,32 @@ region_of(const struct request *request)
 {
 	struct str region = STR("");
 
-	switch (request->command->about) {
-	case ABOUT_CLUSTER:
+	switch (request->command->scope) {
+	case SCOPE_ANY_REGION:
 		return region;
-	case ABOUT_ALL:
+	case SCOPE_ALL_REGIONS:
 		break;
-	case ABOUT_KEY:
-		region = region_of_key(request->asked.key);
+	case SCOPE_KEY:
+		region = region_of_key(request->routing.key);
 		break;
-	case ABOUT_REGION:
-		region = request->asked.region;
+	case SCOPE_REGION:
+		region = request->routing.region;
 		break;
-	case ABOUT_DECISIONS: /* of the region and of the object, if both */
-		region = request->asked.region;
+	case SCOPE_REGION_OR_TARGET: /* of the region and of the object, if both */
+		region = request->routing.region;
 		if (region.len == 0)
-			region = region_of_key(request->asked.target);
+			region = region_of_key(request->routing.target);
 		break;
 	}
 	return region.len == 0 ? STR("*") : region;
 }
 
 static enum err
-role_of(struct controller *c, struct str who, struct str region, int *ret,
-    struct diag *diag)
+role_of(const struct replica *replica, struct str who, struct str region,
+    int *ret, struct diag *diag)
 {
 	struct state_view *view;
-	enum err e = state_view_open(c->state, &view, diag);
+	enum err e = replica_open_view(replica, &view, diag);
 
 	if (e != OK)
 		return e;
@@ -138,16 +139,16 @@ where(struct arena *arena, struct str region)
 }
 
 enum err
-people_may(struct request *request, struct diag *diag)
+rbac_authorize(struct request *request, struct diag *diag)
 {
-	const struct admin_command *command = request->command;
+	const struct rpc_command *command = request->command;
 	struct str region = region_of(request);
 	int role = STATE_NOTHING;
 	enum err e;
 
-	if (!request->ruled)
+	if (!request->rbac_enforced)
 		return OK;
-	e = role_of(request->c, request->principal, region, &role, diag);
+	e = role_of(request->replica, request->principal, region, &role, diag);
 	if (e != OK || role >= (int)command->role)
 		return e;
 	return err_set(diag, ERR_DENIED,
@@ -159,44 +160,46 @@ people_may(struct request *request, struct diag *diag)
 }
 
 bool
-people_see(const struct request *request, struct value row)
+rbac_row_is_visible(const struct request *request, struct value row)
 {
 	int role = STATE_NOTHING;
 	struct row_object_ref named;
 	struct str region;
 
-	if (!request->ruled)
+	if (!request->rbac_enforced)
 		return true;
 	row_object_ref_read(row, &named);
 	region = named.key.len != 0 ? region_of_key(named.key) : named.region;
-	return role_of(request->c, request->principal, region.len == 0 ?
+	return role_of(request->replica, request->principal, region.len == 0 ?
 	    STR("*") : region, &role, NULL) == OK && role != STATE_NOTHING;
 }
 
 struct value
-people_seen(struct request *request, struct value rows)
+rbac_filter_rows(struct request *request, struct value rows)
 {
 	struct value *seen;
 	size_t n = 0;
 
-	if (!request->ruled)
+	if (!request->rbac_enforced)
 		return rows;
 	seen = arena_array(request->arena, rows.len, sizeof(*seen));
 	for (uint32_t i = 0; i < rows.len; i++)
-		if (people_see(request, rows.items[i]))
+		if (rbac_row_is_visible(request, rows.items[i]))
 			seen[n++] = rows.items[i];
 	return value_array(seen, n);
 }
 
 const char *
-people_role(struct controller *c, const struct person *person)
+rbac_highest_role(const struct replica *replica,
+    const struct rpc_principal *person)
 {
 	int role = STATE_NOTHING;
 	struct diag diag = { 0 };
 
 	if (person->owner)
 		return row_word(ROW_WORDS_role, ROW_ADMIN);
-	if (role_of(c, str_from_c(person->name), STR(""), &role, &diag) != OK)
+	if (role_of(replica, str_from_c(person->name), STR(""), &role, &diag) !=
+	    OK)
 		log_error("roles of %s: %s", person->name, diag.text);
 	return role == STATE_NOTHING ? NULL : row_word(ROW_WORDS_role, role);
 }

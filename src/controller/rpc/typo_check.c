@@ -4,35 +4,20 @@
  * An agent and a circuit may well come after the target that names them, from the same
  * folder of files or with a machine that starts later: whoever writes a target cannot
  * be made to wait for them. So these are mentioned, with what may be meant. */
+#include "controller/rpc/typo_check.h"
+
 #include <inttypes.h>
 #include <stdio.h>
-
-#include "controller/internal.h"
 
 enum {
 	NAMES_AGENTS_MAX = 500, /* that are looked at */
 	NAMES_NEAR_MAX = 3, /* edits of a name that still suggest another */
 };
 
-void
-names_note(struct request *request, const char *fmt, ...)
-{
-	struct buf text = { 0 };
-	va_list ap;
-
-	if (request->note != NULL)
-		buf_printf(&text, "%s; ", request->note);
-	va_start(ap, fmt);
-	buf_vprintf(&text, fmt, ap);
-	va_end(ap);
-	request->note = arena_strdup(request->arena, buf_cstr(&text));
-	buf_fini(&text);
-}
-
 /* -- regions ---------------------------------------------------------------------- */
 
 bool
-names_has_row(struct state_view *view, struct arena *arena,
+region_has_row(struct state_view *view, struct arena *arena,
     enum state_table table, struct str region)
 {
 	const struct state_list_query query = { .region = region, .limit = 1 };
@@ -43,18 +28,19 @@ names_has_row(struct state_view *view, struct arena *arena,
 }
 
 bool
-names_has_object(struct state_view *view, struct arena *arena,
+region_has_object(struct state_view *view, struct arena *arena,
     struct str region)
 {
-	return names_has_row(view, arena, STATE_TABLE_TARGET, region) ||
-	    names_has_row(view, arena, STATE_TABLE_CIRCUIT, region);
+	return region_has_row(view, arena, STATE_TABLE_TARGET, region) ||
+	    region_has_row(view, arena, STATE_TABLE_CIRCUIT, region);
 }
 
 bool
-names_has_any(struct state_view *view, struct arena *arena, struct str region)
+region_is_in_use(struct state_view *view, struct arena *arena,
+    struct str region)
 {
-	return names_has_object(view, arena, region) ||
-	    names_has_row(view, arena, STATE_TABLE_AGENT, region);
+	return region_has_object(view, arena, region) ||
+	    region_has_row(view, arena, STATE_TABLE_AGENT, region);
 }
 
 /* Of the regions that have something; one that has agents alone is no region yet, so
@@ -70,7 +56,7 @@ nearest_region(struct state_view *view, struct arena *arena, struct str region,
 
 		if ((nearest.len == 0 || str_distance(region, other) <
 		    str_distance(region, nearest)) &&
-		    names_has_any(view, arena, other))
+		    region_is_in_use(view, arena, other))
 			nearest = other;
 	}
 	return nearest;
@@ -87,7 +73,7 @@ is_known(struct str region, struct value all)
 }
 
 enum err
-names_check_region(struct request *request, struct str region,
+typo_check_region(struct request *request, struct str region,
     struct diag *diag)
 {
 	struct arena *arena = request->arena;
@@ -96,16 +82,16 @@ names_check_region(struct request *request, struct str region,
 	struct value all;
 	enum err e;
 
-	if (request->asked.new_region || region.len == 0 ||
-	    str_eq_c(region, "*"))
+	if (wire_bool_or(request->args, "new_region", false) ||
+	    region.len == 0 || str_eq_c(region, "*"))
 		return OK;
-	e = state_view_open(request->c->state, &view, diag);
+	e = replica_open_view(request->replica, &view, diag);
 	if (e != OK)
 		return e;
 	e = state_regions(view, arena, &all, diag);
 	if (e == OK && !is_known(region, all) &&
-	    !names_has_any(view, arena, region) &&
-	    names_has_any(view, arena, STR(""))) {
+	    !region_is_in_use(view, arena, region) &&
+	    region_is_in_use(view, arena, STR(""))) {
 		nearest = nearest_region(view, arena, region, all);
 		e = err_set(diag, ERR_REFUSED, "region " STR_FMT " has no "
 		    "target, circuit or agent, and others have%s" STR_FMT "%s "
@@ -141,7 +127,7 @@ note_actuator(struct request *request, struct state_view *view,
 
 		row_agent_read(rows.items[i], &agent);
 		if (actuator->agent.len == 0 && state_may_lease(&agent,
-		    request->asked.key, actuator))
+		    request->routing.key, actuator))
 			return;
 		d = str_distance(agent.agent, actuator->agent);
 		if (d < best) {
@@ -150,11 +136,12 @@ note_actuator(struct request *request, struct state_view *view,
 		}
 	}
 	if (actuator->agent.len == 0)
-		names_note(request, "no agent of region " STR_FMT " has the "
+		request_add_note(request, "no agent of region " STR_FMT " has the "
 		    "actuator's labels yet: nobody sets the target",
 		    STR_ARG(region));
 	else
-		names_note(request, "region " STR_FMT " has no agent " STR_FMT
+		request_add_note(request,
+		    "region " STR_FMT " has no agent " STR_FMT
 		    " yet, and nobody else sets the target%s" STR_FMT "%s",
 		    STR_ARG(region), STR_ARG(actuator->agent),
 		    near.len == 0 ? "" : ": did you mean ", STR_ARG(near),
@@ -174,7 +161,7 @@ note_circuits(struct request *request, struct state_view *view,
 		    value_str(keys.items[i]), request->arena, &found,
 		    &diag) != ERR_NOTFOUND)
 			continue;
-		names_note(request, "depends_on: %s", diag.text);
+		request_add_note(request, "depends_on: %s", diag.text);
 		return;
 	}
 }
@@ -185,13 +172,13 @@ static void
 note_namesake(struct request *request, struct state_view *view,
     enum state_table table)
 {
-	struct str key = request->asked.key, other;
+	struct str key = request->routing.key, other;
 	struct value row;
 
 	if (state_get(view, table, key, request->arena, &row, NULL) ==
 	    ERR_NOTFOUND && state_namesake(view, table, key, request->arena,
 	    &other, NULL) == OK)
-		names_note(request, STR_FMT " has the same name: applications "
+		request_add_note(request, STR_FMT " has the same name: applications "
 		    "that say only the name reach neither, and must say more "
 		    "of the key", STR_ARG(other));
 }
@@ -204,13 +191,13 @@ note_replicas(struct request *request, struct state_view *view, uint64_t said)
 	struct value row;
 
 	if (said == UINT64_MAX ||
-	    state_get(view, STATE_TABLE_TARGET, request->asked.key,
+	    state_get(view, STATE_TABLE_TARGET, request->routing.key,
 		request->arena, &row, NULL) != OK)
 		return;
 	row_target_read(row, &target);
 	if (state_is_decided(&target) && said != target.spec.replicas &&
 	    said != target.desired)
-		names_note(request,
+		request_add_note(request,
 		    "replicas says only where a target begins: "
 		    "this one stays at %" PRIu64 ", and regent target set "
 		    "changes that",
@@ -218,18 +205,19 @@ note_replicas(struct request *request, struct state_view *view, uint64_t said)
 }
 
 void
-names_note_object(struct request *request, enum state_table table)
+typo_check_object(struct request *request, enum state_table table,
+    struct value raw_spec)
 {
 	struct row_target_spec spec;
 	struct state_view *view;
 	struct state_key key;
 
-	if (state_key_parse(request->asked.key, &key, NULL) != OK ||
-	    state_view_open(request->c->state, &view, NULL) != OK)
+	if (state_key_parse(request->routing.key, &key, NULL) != OK ||
+	    replica_open_view(request->replica, &view, NULL) != OK)
 		return;
 	note_namesake(request, view, table);
 	row_target_spec_read(table == STATE_TABLE_TARGET ?
-	    request->asked.spec : VALUE_UNDEF, &spec);
+	    raw_spec : VALUE_UNDEF, &spec);
 	if (spec.actuator.known)
 		note_actuator(request, view, key.region, &spec.actuator);
 	note_circuits(request, view, spec.depends_on);

@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "controller/server/internal.h"
 #include "decision/pipeline/pipeline.h"
 
 #define GROUP "external.metrics.k8s.io"
@@ -87,31 +88,6 @@ desired_selector(struct str selector, struct state_key *ret, struct diag *diag)
 	return OK;
 }
 
-void
-desired_run_find(struct request *request)
-{
-	struct state_view *view = request_view(request);
-	struct value row = VALUE_UNDEF;
-	struct diag diag = { 0 };
-	struct str key;
-	enum err e;
-
-	if (view == NULL)
-		return;
-	e = request_need(request->asked.key, "key", &diag);
-	if (e == OK)
-		e = state_find(view, STATE_TABLE_TARGET, request->asked.key,
-		    request->arena, &key, &diag);
-	if (e == OK)
-		e = state_get(view, STATE_TABLE_TARGET, key, request->arena,
-		    &row, &diag);
-	state_view_close(view);
-	if (e == OK)
-		request_done(request, row, 0);
-	else
-		request_fail_diag(request, &diag);
-}
-
 /* -- its number ---------------------------------------------------------------- */
 
 /* Is there no policy, or did it fail? Who has no opinion wants no change. */
@@ -184,26 +160,28 @@ desired_args(struct arena *arena, const char *pattern)
 	    { NULL, VALUE_UNDEF } });
 }
 
-const struct person *
-desired_who(const struct controller *c, const struct http_who *who,
-    struct person *person)
+const struct rpc_principal *
+desired_who(const struct runtime *rt, const struct http_who *who,
+    struct rpc_principal *person)
 {
 	return who->certified && who->token < HTTP_VIEWER &&
-	    person_of_http(c, who, person) ? person : NULL;
+	    principal_from_http(rt, who, person) ? person : NULL;
 }
 
 static void
-ask_target(struct controller *c, const struct http_request *http,
-    const char *pattern, ask_end_fn *end)
+ask_target(struct api_server *server, const struct http_request *http,
+    const char *pattern, http_bridge_done_fn *end)
 {
 	struct http_who who;
-	struct person person;
-	struct ask *ask;
+	struct rpc_principal person;
+	struct http_bridge *ask;
 
 	http_who(http, &who);
-	ask = ask_new(c, http, desired_who(c, &who, &person), end, NULL);
-	ask_start(ask, DESIRED_FIND, desired_args(ask_arena(ask), pattern),
-	    STR(""), DESIRED_ANSWER_MS);
+	ask = http_bridge_new(server->rpc, http,
+	    desired_who(server->rt, &who, &person), end, NULL);
+	http_bridge_start(ask, DESIRED_FIND,
+	    desired_args(http_bridge_arena(ask), pattern), STR(""),
+	    DESIRED_ANSWER_MS);
 }
 
 /* -- KEDA ------------------------------------------------------------------------ */

@@ -26,11 +26,10 @@ MUST_CHECK enum err desired_read(struct value row, uint64_t *ret,
 /* The row of the one target that is like the argument key, which desired_args() makes. */
 #define DESIRED_FIND "target find"
 struct value desired_args(struct arena *arena, const char *pattern);
-void desired_run_find(struct request *request);
 
 /* People have roles by region; whoever else came so far may read everything: NULL. */
-const struct person *desired_who(const struct controller *c,
-    const struct http_who *who, struct person *person);
+const struct rpc_principal *desired_who(const struct runtime *rt,
+    const struct http_who *who, struct rpc_principal *person);
 
 /* The same of how "target find" ended. Gives the status of HTTP; with 200 there is a
  * number, else the diag says why not. */
@@ -38,7 +37,7 @@ unsigned desired_judge(enum err code, const char *text, struct value row,
     uint64_t *ret, struct diag *diag);
 
 /* Answers that come of it; `data` is not used. */
-ask_end_fn desired_tell_kube, desired_tell_keda;
+http_bridge_done_fn desired_tell_kube, desired_tell_keda;
 
 /* Handlers of http: external.metrics.k8s.io, and what KEDA's metrics-api asks. */
 http_fn desired_serve_group, desired_serve_resources, desired_serve_metric,

@@ -1,11 +1,14 @@
 /* What others ask of this member by gRPC. Who may is the same as for HTTP. */
+#include "controller/server/internal.h"
 #include "controller/server/keda.h"
 
 static void
 take_health(struct grpc_call *call, struct str message)
 {
+	const struct api_server *server = call->owner;
+
 	UNUSED(message);
-	grpc_answer_health(call, web_is_well(call->owner));
+	grpc_answer_health(call, replica_is_healthy(server->replica));
 }
 
 static const struct grpc_method methods[] = {
@@ -14,21 +17,15 @@ static const struct grpc_method methods[] = {
 };
 
 enum err
-methods_open(struct controller *c, struct diag *diag)
+api_server_listen_grpc(struct api_server *server, struct diag *diag)
 {
 	const struct grpc_config config = {
-		.door = web_door(c, c->config->grpc_address),
+		.door = api_server_auth_config(server,
+		    server->rt->config->grpc_address),
 		.methods = methods,
 		.n_methods = ARRAY_LEN(methods),
 	};
 
 	return config.door.address[0] == '\0' ? OK :
-	    grpc_server_new(&c->loop, &config, &c->grpc, diag);
-}
-
-void
-methods_close(struct controller *c)
-{
-	grpc_server_free(c->grpc);
-	c->grpc = NULL;
+	    grpc_server_new(server->rt->loop, &config, &server->grpc, diag);
 }

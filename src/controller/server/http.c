@@ -7,28 +7,20 @@
  * circuits, and is for those who may look. */
 #include <stdio.h>
 
-#include "controller/server/external_metrics.h"
-#include "controller/server/opa_api.h"
 #include "controller/dashboard/routes.h"
+#include "controller/server/external_metrics.h"
+#include "controller/server/internal.h"
+#include "controller/server/opa_api.h"
 
 static void
 serve_metrics(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct controller *c = owner;
+	struct api_server *server = owner;
 
 	UNUSED(request);
 	answer->content_type = METRICS_CONTENT_TYPE;
-	metrics_render(c->metrics, &answer->body);
-}
-
-bool
-web_is_well(const struct controller *c)
-{
-	int64_t contact = cluster_leader_contact_ms(c->cluster);
-
-	return cluster_leader(c->cluster) != 0 && contact >= 0 &&
-	    contact < (int64_t)(3 * c->config->election_ms);
+	metrics_render(server->rt->metrics, &answer->body);
 }
 
 /* With ?live any answer is good: a restart brings no leader. */
@@ -36,32 +28,83 @@ static void
 serve_health(void *owner, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct controller *c = owner;
-	bool well = web_is_well(c);
+	struct api_server *server = owner;
+	bool well = replica_is_healthy(server->replica);
 
 	if (opa_asks_health(request)) {
-		opa_serve_health(request, rest_has_bundle(c), answer);
+		opa_serve_health(request, opa_api_has_bundle(server->opa_api),
+		    answer);
 		return;
 	}
 	if (!well && http_query(request, "live") == NULL)
 		answer->status = 503;
-	buf_printf(&answer->body, "{\"healthy\":%s,\"leader\":%llu,"
+	buf_printf(&answer->body,
+	    "{\"healthy\":%s,\"leader\":%llu,"
 	    "\"leader_contact_ms\":%lld,\"revision\":%llu,"
-	    "\"stale_ms\":%lld%s}\n", well ? "true" : "false",
-	    (unsigned long long)cluster_leader(c->cluster),
-	    (long long)cluster_leader_contact_ms(c->cluster),
-	    (unsigned long long)c->applied_revision,
-	    (long long)cluster_age_ms(c->cluster), well ? "" :
-	    ",\"why\":\"no leader: nothing can be written or decided\"");
+	    "\"stale_ms\":%lld%s}\n",
+	    well ? "true" : "false",
+	    (unsigned long long)
+		cluster_leader(replica_cluster(server->replica)),
+	    (long long)
+		cluster_leader_contact_ms(replica_cluster(server->replica)),
+	    (unsigned long long)replica_revision(server->replica),
+	    (long long)cluster_age_ms(replica_cluster(server->replica)),
+	    well ? "" :
+		   ",\"why\":\"no leader: nothing can be written or decided\"");
+}
+
+static void
+serve_dashboard(void *owner, const struct http_request *request,
+    struct http_answer *answer)
+{
+	const struct api_server *server = owner;
+
+	dashboard_serve(server->dashboard, request, answer);
+}
+
+static void
+serve_dashboard_action(void *owner, const struct http_request *request,
+    struct http_answer *answer)
+{
+	const struct api_server *server = owner;
+
+	dashboard_serve_action(server->dashboard, request, answer);
+}
+
+static void
+serve_opa_api(void *owner, const struct http_request *request,
+    struct http_answer *answer)
+{
+	const struct api_server *server = owner;
+
+	opa_api_serve(server->opa_api, request, answer);
+}
+
+static void
+serve_bundle(void *owner, const struct http_request *request,
+    struct http_answer *answer)
+{
+	const struct api_server *server = owner;
+
+	opa_api_serve_bundle(server->opa_api, request, answer);
+}
+
+static void
+serve_enrollment(void *owner, const struct http_request *request,
+    struct http_answer *answer)
+{
+	const struct api_server *server = owner;
+
+	enrollment_serve(server->enrollment, request, answer);
 }
 
 static const struct http_route web_routes[] = {
-	{ "GET", "/", HTTP_ANYBODY, page_serve, "The page for people." },
-	{ "GET", "/favicon.ico", HTTP_ANYBODY, page_icon, "Its sign." },
+	{ "GET", "/", HTTP_ANYBODY, dashboard_serve_page, "The page for people." },
+	{ "GET", "/favicon.ico", HTTP_ANYBODY, dashboard_serve_icon, "Its sign." },
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics, "OpenMetrics." },
-	{ "GET", "/v1/regent/*", HTTP_VIEWER, viewer_serve,
+	{ "GET", "/v1/regent/*", HTTP_VIEWER, serve_dashboard,
 	    "What the dashboard shows." },
-	{ "POST", "/v1/regent/act/*", HTTP_VIEWER, viewer_act,
+	{ "POST", "/v1/regent/act/*", HTTP_VIEWER, serve_dashboard_action,
 	    "What it can do, for who may." },
 	{ "GET", "/v1/keda/*", HTTP_VIEWER, desired_serve_keda,
 	    "Replicas of a target, for KEDA." },
@@ -72,10 +115,10 @@ static const struct http_route web_routes[] = {
 	{ "GET", "/apis/external.metrics.k8s.io/v1beta1/namespaces/*",
 	    HTTP_VIEWER, desired_serve_metric,
 	    "Replicas of a target, for Kubernetes' autoscaler." },
-	OPA_ROUTES(HTTP_VIEWER, rest_serve),
-	{ "GET", "/bundles/*", HTTP_VIEWER, rest_serve_bundle,
+	OPA_ROUTES(HTTP_VIEWER, serve_opa_api),
+	{ "GET", "/bundles/*", HTTP_VIEWER, serve_bundle,
 	    "The active bundle of REGION.tar.gz, for OPAs." },
-	{ "POST", "/v1/enrol", HTTP_ANYBODY, enrol_serve,
+	{ "POST", "/v1/enrol", HTTP_ANYBODY, serve_enrollment,
 	    "An agent's request for a certificate, signed by a token." },
 	{ "GET", "/health", HTTP_ANYBODY, serve_health,
 	    "200 while a leader is heard; with ?live always." },
@@ -85,109 +128,88 @@ static const struct http_route web_routes[] = {
 static enum http_role
 role_of(void *owner, const struct pki_identity *who)
 {
-	struct person person = { .owner = false };
+	const struct api_server *server = owner;
+	struct rpc_principal person = { .owner = false };
 
 	if (who->kind == PKI_MEMBER)
 		return HTTP_VIEWER;
 	IGNORE_RESULT(snprintf(person.name, sizeof(person.name), "%s", who->name));
-	return who->kind == PKI_OPERATOR && people_role(owner, &person) !=
-	    NULL ? HTTP_VIEWER : HTTP_ANYBODY;
+	return who->kind == PKI_OPERATOR &&
+		rbac_highest_role(server->replica, &person) != NULL ?
+	    HTTP_VIEWER :
+	    HTTP_ANYBODY;
 }
-
-struct web {
-	struct http_server *server;
-};
 
 /* "0.0.0.0" is no place: then it is where the other members find this one. */
 static char *
-url_of(const struct controller *c)
+url_of(const struct api_server *server)
 {
-	const char *at = c->config->http_address, *colon;
+	const char *at = server->rt->config->http_address, *colon;
 	struct buf url = { 0 };
 	size_t i = 0;
 
 	if (strncmp(at, "unix:", 5) == 0)
 		return NULL;
 	if (strncmp(at, "0.0.0.0:", 8) == 0 || strncmp(at, "[::]:", 5) == 0) {
-		while (i + 1 < c->config->n_members &&
-		    c->config->members[i].id != c->config->id)
+		while (i + 1 < server->rt->config->n_members &&
+		    server->rt->config->members[i].id != server->rt->config->id)
 			i++;
-		at = c->config->members[i].address;
+		at = server->rt->config->members[i].address;
 	}
 	colon = strrchr(at, ':');
 	if (colon == NULL)
 		return NULL;
 	buf_printf(&url, "%s://%.*s:%u",
-	    http_server_is_secure(c->web->server) ? "https" : "http",
-	    (int)(colon - at), at, http_server_port(c->web->server));
+	    http_server_is_secure(server->http_server) ? "https" : "http",
+	    (int)(colon - at), at, http_server_port(server->http_server));
 	return buf_take(&url);
 }
 
 struct http_door_config
-web_door(struct controller *c, const char *address)
+api_server_auth_config(struct api_server *server, const char *address)
 {
 	return (struct http_door_config){
 		.address = address,
-		.insecure = c->config->insecure,
-		.pki = c->pki,
-		.tokens = c->config->http_tokens,
+		.insecure = server->rt->config->insecure,
+		.pki = server->rt->pki,
+		.tokens = server->rt->config->http_tokens,
 		.role = role_of,
-		.hosts = c->config->http_hosts.items,
-		.n_hosts = c->config->http_hosts.n,
+		.hosts = server->rt->config->http_hosts.items,
+		.n_hosts = server->rt->config->http_hosts.n,
 		.tell = daemon_tokens_tell,
 		.crowded = daemon_crowded_tell,
-		.owner = c,
+		.owner = server,
 	};
 }
 
 enum err
-web_open(struct controller *c, struct diag *diag)
+api_server_listen_http(struct api_server *server, struct diag *diag)
 {
 	const struct http_config config = {
-		.door = web_door(c, c->config->http_address),
-		.proxy = c->proxy,
-		.metrics = c->metrics,
+		.door = api_server_auth_config(server,
+		    server->rt->config->http_address),
+		.proxy = server->rt->proxy,
+		.metrics = server->rt->metrics,
 		.routes = web_routes,
 		.n_routes = ARRAY_LEN(web_routes),
 	};
-	const struct ratelimited_warning crowd = { .log = daemon_crowded_tell };
-	enum err e = rest_open(c, diag);
+	enum err e;
 
-	c->scalings = (struct client_quota){ .resource = "streams for KEDA",
-		.max = CONTROLLER_SCALINGS_MAX, .warning = crowd };
-	c->views = (struct client_quota){
-		.resource = "places for a page's questions",
-		.max = CONTROLLER_VIEWS_MAX,
-		.warning = crowd
-	};
-	if (e != OK || config.door.address[0] == '\0')
-		return e;
-	c->web = mem_zalloc(sizeof(*c->web));
-	e = http_server_new(&c->loop, &config, &c->web->server, diag);
+	if (config.door.address[0] == '\0')
+		return OK;
+	e = http_server_new(server->rt->loop, &config, &server->http_server,
+	    diag);
 	if (e == OK)
-		c->url = url_of(c);
+		server->base_url = url_of(server);
 	return e;
 }
 
 void
-web_credentials(struct controller *c)
+api_server_reload_credentials(struct api_server *server)
 {
 	struct diag diag = { 0 };
 
-	if (c->web != NULL && http_server_renew(c->web->server, &diag) != OK)
+	if (server->http_server != NULL &&
+	    http_server_renew(server->http_server, &diag) != OK)
 		log_error("HTTP: %s", diag.text);
-}
-
-void
-web_close(struct controller *c)
-{
-	if (c->web != NULL) {
-		news_close(c);
-		http_server_free(c->web->server);
-	}
-	rest_close(c);
-	mem_free(c->web);
-	mem_free(c->url);
-	c->web = NULL;
-	c->url = NULL;
 }

@@ -13,13 +13,14 @@
 
 #include "base/protobuf.h"
 #include "controller/server/external_metrics.h"
+#include "controller/server/internal.h"
 
 #define METRIC "desired"
 
 enum { STREAM_MS = 1000 }; /* between two looks */
 
 struct scaling { /* a question, or a stream */
-	struct controller *c;
+	struct api_server *server;
 	struct grpc_call *call; /* NULL: it is gone */
 	struct request *request; /* says who asks, and is there until the end */
 	bool asking; /* its answer is still to come */
@@ -124,7 +125,7 @@ static void
 scaling_free(struct scaling *scaling)
 {
 	net_timer_free(scaling->timer);
-	quota_release(&scaling->c->scalings, scaling->sitter);
+	quota_release(&scaling->server->keda_streams, scaling->sitter);
 	request_free(scaling->request);
 	mem_free(scaling);
 }
@@ -136,7 +137,7 @@ keda_gone(struct grpc_call *call)
 
 	scaling->call = NULL;
 	if (scaling->asking)
-		scaling->request->course.gone = true; /* found() comes still */
+		scaling->request->forwarding.gone = true; /* found() comes still */
 	else
 		scaling_free(scaling);
 }
@@ -176,26 +177,28 @@ static void
 stream_poll(void *data)
 {
 	struct scaling *scaling = data;
-	uint64_t revision = scaling->c->applied_revision;
+	uint64_t revision = replica_revision(scaling->server->replica);
 	struct arena *arena;
 	struct value row = VALUE_UNDEF;
 	struct state_view *view = NULL;
 	struct diag diag = { 0 }, why = { 0 };
 	uint64_t desired = 0;
 	unsigned status;
-	enum err e = web_is_well(scaling->c) ? OK : ERR_NOLEADER;
+	enum err e = replica_is_healthy(scaling->server->replica) ?
+	    OK :
+	    ERR_NOLEADER;
 
 	if (e == OK && scaling->looked == revision)
 		return; /* neither the target nor a role has changed */
 	scaling->looked = revision;
 	arena = arena_new();
 	if (e == OK)
-		e = state_view_open(scaling->c->state, &view, &diag);
+		e = replica_open_view(scaling->server->replica, &view, &diag);
 	if (e == OK)
 		e = state_get(view, STATE_TABLE_TARGET,
 		    str_from_c(scaling->key), arena, &row, &diag);
 	state_view_close(view);
-	if (e == OK && !people_see(scaling->request, row))
+	if (e == OK && !rbac_row_is_visible(scaling->request, row))
 		e = err_set(&diag, ERR_DENIED, STR_FMT " has no role there any "
 		    "more", STR_ARG(scaling->request->principal));
 	status = desired_judge(e, diag.text, row, &desired, &why);
@@ -213,7 +216,7 @@ stream_start(struct scaling *scaling, struct value row, uint64_t desired)
 	struct http_who who;
 
 	grpc_who(scaling->call, &who);
-	scaling->sitter = quota_acquire(&scaling->c->scalings, &who);
+	scaling->sitter = quota_acquire(&scaling->server->keda_streams, &who);
 	if (scaling->sitter == NULL) {
 		scaling_fail(scaling, 429, "too many streams at once");
 		return;
@@ -221,7 +224,8 @@ stream_start(struct scaling *scaling, struct value row, uint64_t desired)
 	row_object_ref_read(row, &named);
 	IGNORE_RESULT(snprintf(scaling->key, sizeof(scaling->key), STR_FMT,
 	    STR_ARG(named.key)));
-	scaling->timer = net_timer_new(&scaling->c->loop, stream_poll, scaling);
+	scaling->timer = net_timer_new(scaling->server->rt->loop, stream_poll,
+	    scaling);
 	net_timer_start(scaling->timer, STREAM_MS, STREAM_MS);
 	stream_tell(scaling, desired != 0);
 }
@@ -257,10 +261,11 @@ static void
 find(struct grpc_call *call, struct str message,
     void (*tell)(struct grpc_call *call, uint64_t desired))
 {
+	struct api_server *server = call->owner;
 	struct scaling *scaling;
 	struct wire_message asks;
 	struct request *request;
-	struct person person;
+	struct rpc_principal person;
 	struct http_who who;
 	struct state_key said;
 	struct diag diag = { 0 };
@@ -269,16 +274,16 @@ find(struct grpc_call *call, struct str message,
 		grpc_end(call, GRPC_INVALID_ARGUMENT, "%s", diag.text);
 		return;
 	}
-	request = request_new(call->owner);
+	request = request_new(server->rpc);
 	scaling = mem_zalloc(sizeof(*scaling));
-	*scaling = (struct scaling){ .c = call->owner, .call = call,
+	*scaling = (struct scaling){ .server = server, .call = call,
 		.request = request, .asking = true, .tell = tell };
 	call->data = scaling;
 	request->owner = scaling;
-	request->answer = found;
+	request->respond = found;
 	grpc_who(call, &who);
-	ask_as(request, desired_who(call->owner, &who, &person));
-	asks = ask_message(request->arena, DESIRED_FIND, desired_args(
+	request_set_principal(request, desired_who(server->rt, &who, &person));
+	asks = request_build_message(request->arena, DESIRED_FIND, desired_args(
 	    request->arena, desired_pattern(request->arena, &said)),
 	    DESIRED_ANSWER_MS);
 	request_start(request, &asks);

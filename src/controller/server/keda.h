@@ -1,8 +1,8 @@
 /* KEDA's external scaler: how many replicas a target is to have, by gRPC. */
 #pragma once
 
-#include "controller/internal.h"
 #include "net/grpc/grpc.h"
+#include "storage/state/state.h"
 
 /* The target that a ScaledObjectRef means: by region, kind and target in the trigger's
  * metadata, and the ScaledObject's own namespace, and name where no target is said.

@@ -17,6 +17,7 @@
 #include <stdio.h>
 
 #include "base/resource_limits.h"
+#include "controller/rpc/rbac.h"
 #include "controller/server/opa_api_write.h"
 #include "decision/pipeline/pipeline.h"
 
@@ -33,8 +34,11 @@ struct place { /* a region */
 	char external[SHA256_HEX_SIZE]; /* digest of the documents */
 };
 
-struct rest {
-	struct controller *c;
+struct opa_api {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct rpc *rpc;
+	struct ledger *ledger;
 	struct opa_server *server;
 	char id[24]; /* this member's, as a text */
 	/* Of the log: its thread, and the region that was its last, since when. */
@@ -102,16 +106,16 @@ place_load(struct place *place, struct state_view *view,
 }
 
 static struct opa *
-place_opa(struct rest *rest, const char *region)
+place_opa(struct opa_api *rest, const char *region)
 {
 	const struct opa_config config = { .version = REGO_V1,
 		.limits = { .fuel = PIPELINE_FUEL, .memory = REST_MEMORY_MAX },
 		.body_max = HTTP_BODY_MAX,
 		.query_max = LIMIT_QUERY_BYTES,
 		.decision_ids = true,
-		.authorizes = rest->c->config->authorization,
+		.authorizes = rest->rt->config->authorization,
 		.identifies = true,
-		.log = { .ledger = rest->c->ledger, .id = rest->id,
+		.log = { .ledger = rest->ledger, .id = rest->id,
 		    .region = region } };
 
 	return opa_new(&config);
@@ -119,7 +123,7 @@ place_opa(struct rest *rest, const char *region)
 
 /* The region as the view has it. */
 static enum err
-place_renew(struct rest *rest, struct state_view *view, struct str name,
+place_renew(struct opa_api *rest, struct state_view *view, struct str name,
     struct opa **ret, struct diag *diag)
 {
 	struct place *place = map_get(&rest->places, name);
@@ -186,13 +190,13 @@ list(struct state_view *view, struct str who, struct arena *arena,
 }
 
 bool
-rest_has_bundle(struct controller *c)
+opa_api_has_bundle(struct opa_api *rest)
 {
 	struct choice choice = { 0 };
 	struct state_view *view;
 	struct arena *arena;
 
-	if (state_view_open(c->state, &view, NULL) != OK)
+	if (replica_open_view(rest->replica, &view, NULL) != OK)
 		return false;
 	arena = arena_new();
 	IGNORE_RESULT(list(view, STR(""), arena, &choice, NULL));
@@ -250,7 +254,7 @@ choose(struct state_view *view, const struct choice *choice,
 static struct opa *
 pick(void *owner, const struct opa_request *request, struct opa_answer *answer)
 {
-	struct rest *rest = owner;
+	struct opa_api *rest = owner;
 	struct arena *arena = arena_new();
 	struct state_view *view = NULL;
 	struct choice choice = { 0 };
@@ -261,7 +265,7 @@ pick(void *owner, const struct opa_request *request, struct opa_answer *answer)
 
 	/* Before the view: or an older one could put an old policy back. */
 	MUST(pthread_mutex_lock(&rest->lock) == 0);
-	e = state_view_open(rest->c->state, &view, &diag);
+	e = replica_open_view(rest->replica, &view, &diag);
 	if (e == OK)
 		e = list(view, request->who, arena, &choice, &diag);
 	if (e == OK && choose(view, &choice, arena, request, &name, answer))
@@ -279,14 +283,16 @@ pick(void *owner, const struct opa_request *request, struct opa_answer *answer)
 /* -- the log of decisions ------------------------------------------------------ */
 
 struct net_pool *
-rest_logger(const struct controller *c)
+opa_api_log_pool(void *data)
 {
-	return c->rest == NULL ? NULL : c->rest->logger;
+	const struct opa_api *rest = data;
+
+	return rest->logger;
 }
 
 /* The region's policies, which say what is masked; those of a second ago will do. */
 static enum err
-logged_renew(struct rest *rest, struct str region, struct diag *diag)
+logged_renew(struct opa_api *rest, struct str region, struct diag *diag)
 {
 	struct state_view *view = NULL;
 	enum err e;
@@ -296,7 +302,7 @@ logged_renew(struct rest *rest, struct str region, struct diag *diag)
 		return OK;
 	rest->logged_region[0] = '\0';
 	MUST(pthread_mutex_lock(&rest->lock) == 0);
-	e = state_view_open(rest->c->state, &view, diag);
+	e = replica_open_view(rest->replica, &view, diag);
 	if (e == OK)
 		e = place_renew(rest, view, region, &rest->logged, diag);
 	MUST(pthread_mutex_unlock(&rest->lock) == 0);
@@ -310,17 +316,18 @@ logged_renew(struct rest *rest, struct str region, struct diag *diag)
 }
 
 void
-rest_log(struct controller *c, struct str region,
+opa_api_log_decision(void *data, struct str region,
     const struct opa_decision *decision)
 {
+	struct opa_api *rest = data;
 	struct diag diag = { 0 };
 
-	if (atomic_load(&c->rest->closing))
+	if (atomic_load(&rest->closing))
 		return;
-	if (logged_renew(c->rest, region, &diag) == OK)
-		opa_log_decision(c->rest->logged, decision);
+	if (logged_renew(rest, region, &diag) == OK)
+		opa_log_decision(rest->logged, decision);
 	else
-		ledger_lose(c->ledger, "region " STR_FMT ": %s",
+		ledger_lose(rest->ledger, "region " STR_FMT ": %s",
 		    STR_ARG(region), diag.text);
 }
 
@@ -329,20 +336,20 @@ rest_log(struct controller *c, struct str region,
 /* May who asks read anything? Then *ret is whose roles count, "" where all regions may be
  * read. If not, that is the answer. */
 static bool
-may_read(struct controller *c, const struct http_request *request,
-    struct person *ret, struct http_answer *answer)
+may_read(struct opa_api *rest, const struct http_request *request,
+    struct rpc_principal *ret, struct http_answer *answer)
 {
 	struct http_who who;
 	bool known;
 
 	http_who(request, &who);
-	known = person_of_http(c, &who, ret);
+	known = principal_from_http(rest->rt, &who, ret);
 	if (ret->owner || who.token >= HTTP_VIEWER ||
-	    (who.here && c->config->http_data)) {
+	    (who.here && rest->rt->config->http_data)) {
 		ret->name[0] = '\0';
 		return true;
 	}
-	if (known && people_role(c, ret) != NULL)
+	if (known && rbac_highest_role(rest->replica, ret) != NULL)
 		return true;
 	if (known)
 		opa_serve_refusal(answer, 401, "unauthorized", "%s has no role: "
@@ -357,15 +364,14 @@ may_read(struct controller *c, const struct http_request *request,
 }
 
 void
-rest_serve(void *owner, const struct http_request *request,
+opa_api_serve(struct opa_api *rest, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct controller *c = owner;
-	struct person person;
+	struct rpc_principal person;
 
-	if (!write_document(c, request, answer) &&
-	    may_read(c, request, &person, answer))
-		opa_serve(c->rest->server, NULL, str_from_c(person.name),
+	if (!opa_api_handle_write(rest->rt, rest->rpc, request, answer) &&
+	    may_read(rest, request, &person, answer))
+		opa_serve(rest->server, NULL, str_from_c(person.name),
 		    request, answer);
 }
 
@@ -420,19 +426,18 @@ bundle_answer(struct state_view *view, struct str who,
 }
 
 void
-rest_serve_bundle(void *owner, const struct http_request *request,
+opa_api_serve_bundle(struct opa_api *rest, const struct http_request *request,
     struct http_answer *answer)
 {
-	struct controller *c = owner;
 	struct state_view *view;
-	struct person person;
+	struct rpc_principal person;
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (!may_read(c, request, &person, answer))
+	if (!may_read(rest, request, &person, answer))
 		return;
 	answer->arena = arena_new();
-	e = state_view_open(c->state, &view, &diag);
+	e = replica_open_view(rest->replica, &view, &diag);
 	if (e == OK) {
 		e = bundle_answer(view, str_from_c(person.name), request,
 		    answer, &diag);
@@ -447,42 +452,36 @@ rest_serve_bundle(void *owner, const struct http_request *request,
 	    "%s", diag.text);
 }
 
-enum err
-rest_open(struct controller *c, struct diag *diag)
+struct opa_api *
+opa_api_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct ledger *log)
 {
-	struct ledger_config log = c->config->log;
-	struct rest *rest;
-	enum err e;
+	struct opa_api *rest = mem_zalloc(sizeof(*rest));
 
-	log.directory = c->config->directory;
-	log.metrics = c->metrics;
-	e = ledger_new(&c->loop, &log, &c->ledger, diag);
-	if (e != OK || (c->ledger == NULL && c->config->http_address[0] == '\0'))
-		return e;
-	rest = mem_zalloc(sizeof(*rest));
-	rest->c = c;
+	rest->rt = rt;
+	rest->replica = replica;
+	rest->rpc = rpc;
+	rest->ledger = log;
 	IGNORE_RESULT(snprintf(rest->id, sizeof(rest->id), "%llu",
-	    (unsigned long long)c->config->id));
+	    (unsigned long long)rt->config->id));
 	MUST(pthread_mutex_init(&rest->lock, NULL) == 0);
-	rest->server = opa_server_new(&c->loop, REST_THREADS,
-	    &(struct opa_owner){ .pick = pick, .owner = rest });
-	if (c->ledger != NULL)
-		rest->logger = net_pool_new(&c->loop, 1, REST_TICKS_MAX);
-	c->rest = rest;
-	return OK;
+	if (log != NULL || rt->config->http_address[0] != '\0')
+		rest->server = opa_server_new(rt->loop, REST_THREADS,
+		    &(struct opa_owner){ .pick = pick, .owner = rest });
+	if (log != NULL)
+		rest->logger = net_pool_new(rt->loop, 1, REST_TICKS_MAX);
+	return rest;
 }
 
 void
-rest_close(struct controller *c)
+opa_api_close(struct opa_api *rest)
 {
-	struct rest *rest = c->rest;
 	struct map_entry *entry;
 
-	if (rest == NULL)
-		return;
 	atomic_store(&rest->closing, true);
 	opa_server_free(rest->server);
 	net_pool_close(rest->logger);
+	rest->logger = NULL;
 	for (size_t i = 0; (entry = map_next(&rest->places, &i)) != NULL;) {
 		struct place *place = entry->data;
 
@@ -491,6 +490,4 @@ rest_close(struct controller *c)
 	}
 	map_fini(&rest->places);
 	MUST(pthread_mutex_destroy(&rest->lock) == 0);
-	mem_free(rest);
-	c->rest = NULL;
 }

@@ -1,23 +1,40 @@
-/* OPA's REST API at a controller: of each region's bundle and documents. */
+/* The OPA-compatible REST API of a controller, served from each region's active
+ * bundle and documents. Call the functions on the event loop thread unless
+ * noted otherwise. */
 #pragma once
 
-#include "controller/internal.h"
+#include "controller/rpc/rpc.h"
 #include "opa/server/opa.h"
 
-/* Also opens the decision log, which policies have a say in. */
-MUST_CHECK enum err rest_open(struct controller *c, struct diag *diag);
-void rest_close(struct controller *c); /* after HTTP; NULL is fine */
-/* The thread on which this member's own decisions are logged: it ends before rest does.
- * NULL = nothing is logged. */
-struct net_pool *rest_logger(const struct controller *c);
-/* Logs one, on that thread. */
-void rest_log(struct controller *c, struct str region,
+struct opa_api;
+
+/* Creates the API. Starts its threads only if HTTP or the decision log is
+ * enabled. Borrows `log`, which may be NULL. */
+struct opa_api *opa_api_new(const struct runtime *rt, struct replica *replica,
+    struct rpc *rpc, struct ledger *log);
+
+/* Stops the threads and frees the compiled policies. Call after the HTTP server
+ * is closed. The struct stays allocated, because a running tick may still call
+ * opa_api_log_pool(). */
+void opa_api_close(struct opa_api *api);
+
+/* Returns the thread pool that logs the decisions of ticks, or NULL if logging
+ * is disabled or the API is closed. `data` is the struct opa_api. */
+struct net_pool *opa_api_log_pool(void *data);
+
+/* Logs a decision, applying the mask rules of the region's policy. Call on the
+ * log pool. `data` is the struct opa_api. */
+void opa_api_log_decision(void *data, struct str region,
     const struct opa_decision *decision);
-/* Is one active, in any region? */
-bool rest_has_bundle(struct controller *c);
-/* A handler of http: all that the API has. */
-void rest_serve(void *owner, const struct http_request *request,
-    struct http_answer *answer);
-/* Another: /bundles/REGION.tar.gz, for an OPA that has its policy from here. */
-void rest_serve_bundle(void *owner, const struct http_request *request,
-    struct http_answer *answer);
+
+/* Returns true if any region has an active bundle. */
+bool opa_api_has_bundle(struct opa_api *api);
+
+/* Handles a request to the OPA REST API. The response may be deferred. */
+void opa_api_serve(struct opa_api *api, const struct http_request *request,
+    struct http_answer *response);
+
+/* Serves /bundles/REGION.tar.gz following OPA's Bundle Service API, with ETag
+ * support. */
+void opa_api_serve_bundle(struct opa_api *api,
+    const struct http_request *request, struct http_answer *response);

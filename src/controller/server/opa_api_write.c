@@ -52,37 +52,42 @@ written_once(void *data, enum err code, const char *text, struct value result,
 }
 
 bool
-write_document(struct controller *c, const struct http_request *request,
-    struct http_answer *answer)
+opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
+    const struct http_request *request, struct http_answer *answer)
 {
 	bool put = strcmp(request->method, "PUT") == 0;
 	const char *region = http_query(request, "region");
 	struct http_who who;
-	struct person person;
+	struct rpc_principal person;
 	struct arena *arena;
-	struct ask *ask;
+	struct http_bridge *ask;
 	bool once;
 
 	if ((!put && strcmp(request->method, "DELETE") != 0) ||
 	    strncmp(request->path, PREFIX, strlen(PREFIX)) != 0)
 		return false;
 	http_who(request, &who);
-	if (!person_of_http(c, &who, &person)) {
+	if (!principal_from_http(rt, &who, &person)) {
 		fail(answer, ERR_DENIED, "documents are written by who shows "
 		    "an operator's certificate, or by `regent data put`");
 		return true;
 	}
 	once = strcmp(http_header(request, "If-None-Match"), "*") == 0;
-	ask = ask_new(c, request, &person, once ? written_once : written, NULL);
-	arena = ask_arena(ask);
-	ask_start(ask, put ? "data put" : "data delete", wire_object(arena,
-	    (struct wire_field[]){
-	    { "region", value_string_c(arena_strdup(arena,
-		region == NULL ? "*" : region)) },
-	    { "path", value_string_c(arena_strdup(arena,
-		request->path + strlen(PREFIX))) },
-	    { "if_revision", put && once ? value_int(0) : VALUE_UNDEF },
-	    { "from", put ? value_string(STR("(HTTP)")) : VALUE_UNDEF },
-	    { NULL, VALUE_UNDEF } }), request->body, 0);
+	ask = http_bridge_new(rpc, request, &person,
+	    once ? written_once : written, NULL);
+	arena = http_bridge_arena(ask);
+	http_bridge_start(ask, put ? "data put" : "data delete",
+	    wire_object(arena,
+		(struct wire_field[]){
+		    { "region",
+			value_string_c(arena_strdup(arena,
+			    region == NULL ? "*" : region)) },
+		    { "path",
+			value_string_c(arena_strdup(arena,
+			    request->path + strlen(PREFIX))) },
+		    { "if_revision", put && once ? value_int(0) : VALUE_UNDEF },
+		    { "from", put ? value_string(STR("(HTTP)")) : VALUE_UNDEF },
+		    { NULL, VALUE_UNDEF } }),
+	    request->body, 0);
 	return true;
 }

@@ -1,9 +1,9 @@
-/* Documents that are written over HTTP. */
+/* Document writes through the OPA REST API. */
 #pragma once
 
-#include "controller/internal.h"
+#include "controller/rpc/rpc.h"
 
-/* Is it a PUT or DELETE below /v1/data/external? Then it is a document's, and
- * answered, now or later. */
-bool write_document(struct controller *c, const struct http_request *request,
-    struct http_answer *answer);
+/* Handles a PUT or DELETE under /v1/data/external/, possibly with a deferred
+ * response. Returns false for any other request. Call on the event loop thread. */
+bool opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
+    const struct http_request *request, struct http_answer *response);

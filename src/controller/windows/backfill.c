@@ -19,7 +19,7 @@ enum {
 /* -- giving ------------------------------------------------------------------------ */
 
 struct giving {
-	struct controller *c;
+	const struct block_store *slots;
 	struct cluster_reply *reply;
 	int64_t since_s;
 	uint64_t position;
@@ -31,7 +31,7 @@ give_read(void *data)
 {
 	struct giving *giving = data;
 
-	giving->position = slots_give(giving->c->feed->slots, SIGNAL_TEN_S,
+	giving->position = slots_give(giving->slots, SIGNAL_TEN_S,
 	    giving->since_s, giving->position, &giving->records);
 }
 
@@ -61,27 +61,28 @@ give_done(void *data)
 }
 
 void
-slots_answer(struct controller *c, const struct wire_message *message,
+windows_serve_backfill(void *data, const struct wire_message *message,
     struct cluster_reply *reply)
 {
 	struct giving *giving = mem_zalloc(sizeof(*giving));
 	struct wire_slots said;
 
 	wire_slots_read(message->fields, &said);
-	giving->c = c;
+	giving->slots = windows_blocks(data);
 	giving->reply = reply;
 	giving->since_s = said.since;
 	giving->position = said.position;
-	if (c->feed == NULL || c->feed->slots == NULL)
+	if (giving->slots == NULL)
 		give(giving, ERR_NOTFOUND);
-	else if (net_pool_submit(c->pool, give_read, give_done, giving) != OK)
+	else if (net_pool_submit(giving->slots->rt->pool, give_read, give_done,
+		     giving) != OK)
 		give(giving, ERR_BUSY);
 }
 
 /* -- taking ------------------------------------------------------------------------ */
 
 struct taking {
-	struct slots *slots;
+	struct block_store *slots;
 	struct buf records;
 	bool last;
 	size_t n; /* that we did not have */
@@ -89,7 +90,7 @@ struct taking {
 
 /* Of those that ended before this process began. */
 static int64_t
-oldest_ten(const struct slots *slots)
+oldest_ten(const struct block_store *slots)
 {
 	return slots->fetch_s - slots->fetch_s % SIGNAL_TEN_S -
 	    FETCH_TENS * SIGNAL_TEN_S;
@@ -97,21 +98,21 @@ oldest_ten(const struct slots *slots)
 
 /* What we heard from its beginning to its end is ours. */
 static void
-own_tens(struct slots *slots)
+own_tens(struct block_store *slots)
 {
 	int64_t s = oldest_ten(slots);
 	size_t i;
 
 	for (i = 0; i < FETCH_TENS; i++, s += SIGNAL_TEN_S)
-		slots->own[i] = fleet_heard_ten(slots->c->feed->fleet, s) ==
-		    SIGNAL_TEN_S;
+		slots->own[i] = fleet_heard_ten(windows_store(slots->windows),
+				    s) == SIGNAL_TEN_S;
 	slots->asked = true;
 }
 
 static size_t
-take_record(struct slots *slots, struct str rest, size_t *ret_n)
+take_record(struct block_store *slots, struct str rest, size_t *ret_n)
 {
-	struct fleet *fleet = slots->c->feed->fleet;
+	struct fleet *fleet = windows_store(slots->windows);
 	struct slot_span span;
 	struct diag diag = { 0 };
 	size_t size;
@@ -136,31 +137,31 @@ static void
 take_records(void *data)
 {
 	struct taking *taking = data;
-	struct slots *slots = taking->slots;
+	struct block_store *slots = taking->slots;
 	struct str rest = buf_str(&taking->records);
 
 	while (rest.len != 0) {
 		size_t size;
 
-		fleet_lock(slots->c);
+		windows_lock(slots->windows);
 		size = take_record(slots, rest, &taking->n);
-		fleet_unlock(slots->c);
+		windows_unlock(slots->windows);
 		if (size == 0)
 			break;
 		rest = str_from(rest.p + size, rest.len - size);
 	}
 	if (!taking->last)
 		return;
-	fleet_lock(slots->c);
-	fleet_slots_done(slots->c->feed->fleet);
-	fleet_unlock(slots->c);
+	windows_lock(slots->windows);
+	fleet_slots_done(windows_store(slots->windows));
+	windows_unlock(slots->windows);
 }
 
 static void
 take_done(void *data)
 {
 	struct taking *taking = data;
-	struct slots *slots = taking->slots;
+	struct block_store *slots = taking->slots;
 
 	slots->fetched += taking->n;
 	slots->fetching = false;
@@ -177,7 +178,7 @@ take_done(void *data)
 
 /* Another member is asked, from the beginning. */
 static void
-fetch_elsewhere(struct slots *slots)
+fetch_elsewhere(struct block_store *slots)
 {
 	slots->fetching = false;
 	slots->fetch_member++;
@@ -187,7 +188,7 @@ fetch_elsewhere(struct slots *slots)
 static void
 fetch_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
-	struct slots *slots = data;
+	struct block_store *slots = data;
 	struct taking *taking;
 	struct arena *arena;
 	struct wire_message message;
@@ -213,7 +214,7 @@ fetch_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 	taking->last = slots->fetch_position == 0 ||
 	    slots->fetch_bytes > FETCH_BYTES_MAX;
 	arena_free(arena);
-	if (net_pool_submit(slots->c->pool, take_records, take_done, taking) ==
+	if (net_pool_submit(slots->rt->pool, take_records, take_done, taking) ==
 	    OK)
 		return;
 	buf_fini(&taking->records);
@@ -222,7 +223,7 @@ fetch_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 }
 
 static void
-fetch_ask(struct slots *slots, uint64_t member)
+fetch_ask(struct block_store *slots, uint64_t member)
 {
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
@@ -234,8 +235,9 @@ fetch_ask(struct slots *slots, uint64_t member)
 	    .position = wire_u64(arena, slots->fetch_position)),
 	    str_from("", 0), &bytes, &diag);
 	if (e == OK)
-		e = cluster_request(slots->c->cluster, member, bytes.data,
-		    bytes.len, FETCH_TIMEOUT_MS, fetch_answer, slots);
+		e = cluster_request(replica_cluster(slots->replica), member,
+		    bytes.data, bytes.len, FETCH_TIMEOUT_MS, fetch_answer,
+		    slots);
 	slots->fetching = e == OK;
 	if (e != OK)
 		fetch_elsewhere(slots);
@@ -244,7 +246,7 @@ fetch_ask(struct slots *slots, uint64_t member)
 }
 
 void
-slots_fetch_poll(struct slots *slots, int64_t now_s)
+slots_fetch_poll(struct block_store *slots, int64_t now_s)
 {
 	struct cluster_status status;
 	size_t others;
@@ -253,12 +255,12 @@ slots_fetch_poll(struct slots *slots, int64_t now_s)
 	    now_s < MAX(slots->fetch_s + FETCH_AFTER_S, slots->fetch_due_s))
 		return;
 	if (!slots->asked) {
-		if (!fleet_trylock(slots->c))
+		if (!windows_trylock(slots->windows))
 			return;
 		own_tens(slots);
-		fleet_unlock(slots->c);
+		windows_unlock(slots->windows);
 	}
-	cluster_status(slots->c->cluster, &status);
+	cluster_status(replica_cluster(slots->replica), &status);
 	others = status.n_members - 1; /* this one is the first */
 	if (others == 0 || now_s > slots->fetch_s + FETCH_GIVE_UP_S) {
 		slots->fetch_s = 0;

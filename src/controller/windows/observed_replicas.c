@@ -1,15 +1,17 @@
 /* How many replicas targets have, as their actuators report it: soft state. The
  * windows' mutex guards it, since workers that evaluate ticks read it. */
+#include "controller/windows/observed_replicas.h"
+
 #include <stdio.h>
 
-#include "controller/agents/server.h"
+#include "api/wire/wire.h"
 
 enum { OBSERVED_SURE_S = 10 }; /* so long a holder is believed unasked */
 
-static struct observed *
+static struct observed_replicas *
 observed_of(struct map *map, struct str key)
 {
-	struct observed *seen = map_get(map, key);
+	struct observed_replicas *seen = map_get(map, key);
 
 	if (seen != NULL || map->n >= OBSERVED_MAX)
 		return seen;
@@ -21,21 +23,21 @@ observed_of(struct map *map, struct str key)
 
 /* Is it the one that was asked about lately? */
 static bool
-is_sure(const struct observed *seen, struct str agent, uint64_t token,
+is_sure(const struct observed_replicas *seen, struct str agent, uint64_t token,
     int64_t wall_ns)
 {
 	return seen != NULL && seen->token == token &&
-	    str_eq_c(agent, seen->agent) && wall_ns >= seen->sure_ns &&
-	    wall_ns - seen->sure_ns < OBSERVED_SURE_S * NS_PER_S;
+	    str_eq_c(agent, seen->agent) && wall_ns >= seen->verified_ns &&
+	    wall_ns - seen->verified_ns < OBSERVED_SURE_S * NS_PER_S;
 }
 
 void
-observed_take(struct map *map, struct str agent, struct value list,
-    int64_t wall_ns, observed_holds_fn *holds, void *arg)
+observed_replicas_update(struct map *map, struct str agent, struct value list,
+    int64_t wall_ns, observed_is_actuator_fn *holds, void *arg)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		struct wire_observed now;
-		struct observed *seen;
+		struct observed_replicas *seen;
 		bool sure;
 
 		wire_observed_read(list.items[i], &now);
@@ -52,7 +54,7 @@ observed_take(struct map *map, struct str agent, struct value list,
 		if (!sure) {
 			IGNORE_RESULT(snprintf(seen->agent, sizeof(seen->agent),
 			    STR_FMT, STR_ARG(agent)));
-			seen->sure_ns = wall_ns;
+			seen->verified_ns = wall_ns;
 		}
 		if (seen->at_ns != 0 && (seen->replicas != now.replicas ||
 		    seen->ready != now.ready))
@@ -66,13 +68,13 @@ observed_take(struct map *map, struct str agent, struct value list,
 }
 
 void
-observed_expire(struct map *map, int64_t wall_ns)
+observed_replicas_expire(struct map *map, int64_t wall_ns)
 {
-	int64_t old_ns = wall_ns - OBSERVED_GONE_S * NS_PER_S;
+	int64_t old_ns = wall_ns - OBSERVED_TTL_S * NS_PER_S;
 	struct map_entry *e;
 
 	for (size_t i = 0; (e = map_next(map, &i)) != NULL;) {
-		struct observed *seen = e->data;
+		struct observed_replicas *seen = e->data;
 
 		if (seen->at_ns >= old_ns)
 			continue;
@@ -83,9 +85,9 @@ observed_expire(struct map *map, int64_t wall_ns)
 }
 
 struct pipeline_observed
-observed_get(const struct map *map, struct str key)
+observed_replicas_get(const struct map *map, struct str key)
 {
-	const struct observed *seen = map_get(map, key);
+	const struct observed_replicas *seen = map_get(map, key);
 	uint32_t replicas;
 
 	if (seen == NULL)

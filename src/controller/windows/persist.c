@@ -9,14 +9,14 @@
  * window, and a record that was cut off ends its file. `open` is replaced as
  * often as its size allows, so that a killed process misses a second or two.
  * All files are written by one job at a time. */
+#include "controller/windows/persist.h"
+
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include "controller/windows/persist.h"
 
 enum {
 	CLOSE_S = 3, /* after its end a ten is written */
@@ -40,7 +40,7 @@ enum { TENS, MINUTES };
 /* -- files ------------------------------------------------------------------------ */
 
 void
-slots_path(const struct slots *slots, unsigned width_s, int64_t start_s,
+slots_path(const struct block_store *slots, unsigned width_s, int64_t start_s,
     char path[SLOTS_PATH_MAX])
 {
 	IGNORE_RESULT(snprintf(path, SLOTS_PATH_MAX, "%s/%u-%lld", slots->dir,
@@ -56,7 +56,8 @@ by_start(const void *a, const void *b)
 }
 
 static bool
-file_parse(const struct slots *slots, const char *name, struct slots_file *ret)
+file_parse(const struct block_store *slots, const char *name,
+    struct slots_file *ret)
 {
 	char path[SLOTS_PATH_MAX];
 	struct stat st;
@@ -75,7 +76,7 @@ file_parse(const struct slots *slots, const char *name, struct slots_file *ret)
 }
 
 size_t
-slots_files(const struct slots *slots, struct slots_file **ret)
+slots_files(const struct block_store *slots, struct slots_file **ret)
 {
 	struct slots_file *files = mem_calloc(FILES_MAX, sizeof(*files));
 	DIR *dir = opendir(slots->dir);
@@ -104,7 +105,7 @@ keep_s(const struct slots_file *file)
 
 /* Removes what is too old, and then the oldest until `more` bytes fit. */
 static void
-make_room(struct slots *slots, uint64_t more)
+make_room(struct block_store *slots, uint64_t more)
 {
 	struct slots_file *files;
 	size_t n = slots_files(slots, &files), i;
@@ -127,7 +128,7 @@ make_room(struct slots *slots, uint64_t more)
 }
 
 static void
-append(struct slots *slots, size_t kind, struct str bytes)
+append(struct block_store *slots, size_t kind, struct str bytes)
 {
 	char path[SLOTS_PATH_MAX];
 	struct diag diag = { 0 };
@@ -151,7 +152,7 @@ append(struct slots *slots, size_t kind, struct str bytes)
 
 /* Beside, and then over the old one; not synced. */
 static void
-replace_open(const struct slots *slots, struct str bytes)
+replace_open(const struct block_store *slots, struct str bytes)
 {
 	char path[SLOTS_PATH_MAX], new[SLOTS_PATH_MAX];
 	struct diag diag = { 0 };
@@ -170,27 +171,27 @@ replace_open(const struct slots *slots, struct str bytes)
 /* -- writing ---------------------------------------------------------------------- */
 
 static void
-write_span(struct slots *slots, int64_t start_s, unsigned width_s, bool fresh,
-    bool always, struct buf *buf)
+write_span(struct block_store *slots, int64_t start_s, unsigned width_s,
+    bool fresh, bool always, struct buf *buf)
 {
-	struct fleet *fleet = slots->c->feed->fleet;
+	struct fleet *fleet = windows_store(slots->windows);
 	struct slot_span span = { start_s, width_s, 0 };
 	int64_t s;
 
-	fleet_lock(slots->c); /* reports may come between two spans */
+	windows_lock(slots->windows); /* reports may come between two spans */
 	for (s = start_s; s < start_s + (int64_t)width_s; s += SIGNAL_TEN_S)
 		span.known_s += fleet_heard_ten(fleet, s);
 	if (span.known_s != 0 &&
 	    (!fresh || fleet_slot_write(fleet, &span, true, buf) == 0) &&
 	    always)
 		IGNORE_RESULT(fleet_slot_write(fleet, &span, false, buf));
-	fleet_unlock(slots->c);
+	windows_unlock(slots->windows);
 }
 
 /* The newest closed slot is written whatever it has: that nothing was reported
  * is known as well. */
 static void
-write_tens(struct slots *slots, struct buf *buf)
+write_tens(struct block_store *slots, struct buf *buf)
 {
 	int64_t end = slots->now_s - CLOSE_S, s;
 
@@ -202,7 +203,7 @@ write_tens(struct slots *slots, struct buf *buf)
 }
 
 static void
-write_minutes(struct slots *slots, struct buf *buf)
+write_minutes(struct block_store *slots, struct buf *buf)
 {
 	int64_t end = slots->now_s - MINUTE_CLOSE_S;
 
@@ -214,7 +215,7 @@ write_minutes(struct slots *slots, struct buf *buf)
 }
 
 static void
-write_open(struct slots *slots, struct buf *buf)
+write_open(struct block_store *slots, struct buf *buf)
 {
 	int64_t s;
 
@@ -227,7 +228,7 @@ write_open(struct slots *slots, struct buf *buf)
 static void
 slots_write(void *data)
 {
-	struct slots *slots = data;
+	struct block_store *slots = data;
 	struct buf tens = { 0 }, minutes = { 0 }, open = { 0 };
 	bool due = slots->now_s >= slots->open_due_s;
 
@@ -251,16 +252,16 @@ slots_write(void *data)
 static void
 slots_written(void *data)
 {
-	struct slots *slots = data;
+	struct block_store *slots = data;
 
 	slots->busy = false;
-	metric_set(slots->c->metrics, METRIC_SLOTS_BYTES, NULL, NULL,
+	metric_set(slots->rt->metrics, METRIC_SLOTS_BYTES, NULL, NULL,
 	    (double)slots->bytes);
 }
 
 /* What is written next, from now on. */
 static void
-slots_begin(struct slots *slots, int64_t now_s)
+slots_begin(struct block_store *slots, int64_t now_s)
 {
 	slots->next_ten_s = now_s - now_s % SIGNAL_TEN_S;
 	slots->next_minute_s = now_s - now_s % SLOT_MINUTE_S;
@@ -268,11 +269,9 @@ slots_begin(struct slots *slots, int64_t now_s)
 }
 
 void
-slots_poll(struct controller *c, int64_t now_s)
+block_store_poll(struct block_store *slots, int64_t now_s)
 {
-	struct slots *slots = c->feed->slots;
-
-	if (slots == NULL || c->stopping)
+	if (slots == NULL || slots->rt->stopping)
 		return;
 	slots_fetch_poll(slots, now_s);
 	if (slots->busy)
@@ -283,15 +282,13 @@ slots_poll(struct controller *c, int64_t now_s)
 	if (now_s < slots->now_s)
 		slots_begin(slots, now_s);
 	slots->now_s = now_s;
-	slots->busy = net_pool_submit(c->pool, slots_write, slots_written,
-	    slots) == OK;
+	slots->busy = net_pool_submit(slots->rt->pool, slots_write,
+			  slots_written, slots) == OK;
 }
 
 void
-slots_close(struct controller *c)
+block_store_flush(struct block_store *slots)
 {
-	struct slots *slots = c->feed == NULL ? NULL : c->feed->slots;
-
 	if (slots == NULL || slots->busy)
 		return; /* a job writes already */
 	slots->now_s = MAX(slots->now_s, clock_wall_ns() / NS_PER_S);
@@ -332,7 +329,7 @@ slots_peek_at(int fd, uint64_t offset, size_t *ret_size, struct slot_span *ret)
 /* Records of one file that are not older than `since_s`. Returns how many
  * bytes of it are whole. */
 static uint64_t
-read_file(struct slots *slots, int fd, const char *path, int64_t since_s)
+read_file(struct block_store *slots, int fd, const char *path, int64_t since_s)
 {
 	struct buf record = { 0 };
 	struct slot_span span;
@@ -347,8 +344,8 @@ read_file(struct slots *slots, int fd, const char *path, int64_t since_s)
 			continue;
 		if (slots_read_at(fd, offset, size, &record) != OK)
 			break;
-		if (fleet_slot_read(slots->c->feed->fleet, buf_str(&record),
-		    &diag) != OK)
+		if (fleet_slot_read(windows_store(slots->windows),
+			buf_str(&record), &diag) != OK)
 			log_warn("%s: at %llu: %s", path,
 			    (unsigned long long)offset, diag.text);
 	}
@@ -357,7 +354,7 @@ read_file(struct slots *slots, int fd, const char *path, int64_t since_s)
 }
 
 static void
-read_path(struct slots *slots, const char *path, int64_t since_s)
+read_path(struct block_store *slots, const char *path, int64_t since_s)
 {
 	int fd = open(path, O_RDWR | O_CLOEXEC);
 	struct stat st;
@@ -378,9 +375,9 @@ read_path(struct slots *slots, const char *path, int64_t since_s)
 /* What is open first: a closed slot of the same time is newer. The newest files
  * tell how far back the windows go. */
 static void
-read_back(struct slots *slots)
+read_back(struct block_store *slots)
 {
-	struct fleet *fleet = slots->c->feed->fleet;
+	struct fleet *fleet = windows_store(slots->windows);
 	struct slots_file *files;
 	size_t n = slots_files(slots, &files), i, read = 0;
 	char path[SLOTS_PATH_MAX];
@@ -405,37 +402,40 @@ read_back(struct slots *slots)
 	fleet_slots_done(fleet);
 }
 
-void
-slots_open(struct controller *c)
+struct block_store *
+block_store_open(const struct runtime *rt, struct replica *replica,
+    struct windows *windows, struct signal_counts *ret_counts)
 {
-	struct slots *slots;
+	struct block_store *slots;
 	struct signal_counts counts;
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 	struct diag diag = { 0 };
 
-	if (c->config->slots_mib == 0)
-		return;
+	if (rt->config->slots_mib == 0)
+		return NULL;
 	slots = mem_zalloc(sizeof(*slots));
-	slots->c = c;
-	slots->max_bytes = c->config->slots_mib << 20;
+	slots->rt = rt;
+	slots->replica = replica;
+	slots->windows = windows;
+	slots->max_bytes = rt->config->slots_mib << 20;
 	slots->now_s = now_s;
 	slots_begin(slots, now_s);
 	IGNORE_RESULT(snprintf(slots->dir, sizeof(slots->dir), "%s/slots",
-	    c->config->directory));
+	    rt->config->directory));
 	if (file_make_dirs(slots->dir, &diag) != OK) {
 		log_error("closed slots are not kept: %s", diag.text);
 		mem_free(slots);
-		return;
+		return NULL;
 	}
 	make_room(slots, 0);
-	c->feed->slots = slots;
 	read_back(slots);
-	fleet_listen(c->feed->fleet, now_s);
-	counts = fleet_counts(c->feed->fleet, now_s);
-	c->feed->counts = counts;
+	fleet_listen(windows_store(windows), now_s);
+	counts = fleet_counts(windows_store(windows), now_s);
+	*ret_counts = counts;
 	log_info("signals: %u s of the last hour are known, of %zu keys",
 	    counts.known_s, counts.keys);
 	slots->fetch_s = counts.known_s < SIGNAL_WINDOW_MAX_S ? now_s : 0;
+	return slots;
 }
 
 /* -- for others ----------------------------------------------------------------- */
@@ -465,7 +465,7 @@ give_file(const char *path, int64_t since_s, uint64_t *offset, struct buf *recor
 }
 
 uint64_t
-slots_give(const struct slots *slots, unsigned width_s, int64_t since_s,
+slots_give(const struct block_store *slots, unsigned width_s, int64_t since_s,
     uint64_t position, struct buf *records)
 {
 	int64_t from_s = (int64_t)(position >> 32);
@@ -493,7 +493,7 @@ slots_give(const struct slots *slots, unsigned width_s, int64_t since_s,
 }
 
 int64_t
-slots_lack_s(const struct slots *slots, unsigned width_s, int64_t since_s,
+slots_lack_s(const struct block_store *slots, unsigned width_s, int64_t since_s,
     int64_t now_s)
 {
 	int64_t known_s = 0, last_s;

@@ -7,10 +7,12 @@
  * time, and so gets the same. The same query of several targets is asked
  * once; what says how many call is also asked as of a minute before, so that
  * nobody must remember it. */
+#include "controller/windows/prometheus.h"
+
 #include <stdio.h>
 
+#include "controller/replica/eval_inputs.h"
 #include "metrics/promql/promql.h"
-#include "controller/agents/server.h"
 
 enum {
 	ROUND_MS = 3000,
@@ -38,7 +40,7 @@ struct want { /* one metric of one target */
 };
 
 struct round {
-	struct queries *queries;
+	struct prometheus *queries;
 	int64_t tick_ns;
 	struct arena *arena;
 	VEC(struct ask *) asks; /* those of before are the last */
@@ -51,8 +53,9 @@ struct round {
 	bool done;
 };
 
-struct queries {
-	struct controller *c;
+struct prometheus {
+	const struct runtime *rt;
+	struct replica *replica;
 	struct round *round; /* NULL = none yet */
 	bool complained; /* in the round before */
 };
@@ -137,9 +140,9 @@ round_list(void *data)
 	struct state_view *view;
 	struct diag diag = { 0 };
 
-	if (state_view_open(round->queries->c->state, &view, &diag) == OK) {
-		IGNORE_RESULT(ticks_each(view, STATE_TABLE_TARGET, wants_add, round,
-			    &diag));
+	if (replica_open_view(round->queries->replica, &view, &diag) == OK) {
+		IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET, wants_add,
+		    round, &diag));
 		state_view_close(view);
 	}
 	befores_add(round);
@@ -150,7 +153,7 @@ round_list(void *data)
 static void
 round_end(struct round *round)
 {
-	struct queries *queries = round->queries;
+	struct prometheus *queries = round->queries;
 	size_t n_failed = 0;
 
 	round->done = true;
@@ -163,7 +166,7 @@ round_end(struct round *round)
 			http_call_cancel(ask->call);
 		ask->call = NULL;
 		n_failed += ask->answer == PROMQL_FAILED;
-		metric_add(queries->c->metrics, METRIC_QUERIES,
+		metric_add(queries->rt->metrics, METRIC_QUERIES,
 		    promql_answer_name(ask->answer), NULL, 1);
 	}
 	if (n_failed != 0 && !queries->complained)
@@ -204,19 +207,18 @@ ask_reply(void *owner, const struct http_reply *reply)
 static void
 round_ask(struct round *round)
 {
-	struct controller *c = round->queries->c;
-
 	while (round->next < round->asks.n && round->n_waiting < ASKS_AT_ONCE &&
-	    !c->stopping) {
+	    !round->queries->rt->stopping) {
 		struct ask *ask = round->asks.items[round->next++];
 		struct buf url = { 0 };
 		struct http_ask question = { .reply_max = ASK_BYTES_MAX,
 			.timeout_ms = ASK_MS, .fn = ask_reply, .owner = ask };
 
-		promql_url(c->config->prometheus_url, ask->text, ask->at_ns,
-		    &url);
+		promql_url(round->queries->rt->config->prometheus_url,
+		    ask->text, ask->at_ns, &url);
 		question.url = buf_cstr(&url);
-		if (http_call(c->http, &question, &ask->call, NULL) == OK)
+		if (http_call(round->queries->rt->http, &question, &ask->call,
+			NULL) == OK)
 			round->n_waiting++;
 		buf_fini(&url);
 	}
@@ -228,13 +230,13 @@ static void
 round_listed(void *data)
 {
 	struct round *round = data;
-	struct controller *c = round->queries->c;
 
-	if (c->stopping || round->asks.n == 0) {
+	if (round->queries->rt->stopping || round->asks.n == 0) {
 		round->done = true;
 		return;
 	}
-	round->deadline = net_timer_new(&c->loop, round_late, round);
+	round->deadline = net_timer_new(round->queries->rt->loop, round_late,
+	    round);
 	net_timer_start(round->deadline, ROUND_MS, 0);
 	round_ask(round);
 }
@@ -250,7 +252,7 @@ round_free(struct round *round)
 }
 
 static void
-round_start(struct queries *queries, int64_t tick_ns)
+round_start(struct prometheus *queries, int64_t tick_ns)
 {
 	struct round *round = mem_zalloc(sizeof(*round));
 
@@ -259,7 +261,7 @@ round_start(struct queries *queries, int64_t tick_ns)
 	round->queries = queries;
 	round->tick_ns = tick_ns;
 	round->arena = arena_new();
-	if (net_pool_submit(queries->c->pool, round_list, round_listed,
+	if (net_pool_submit(queries->rt->pool, round_list, round_listed,
 	    round) != OK)
 		round->done = true; /* too much to do: without answers */
 }
@@ -267,11 +269,9 @@ round_start(struct queries *queries, int64_t tick_ns)
 /* -- for ticks ---------------------------------------------------------------------- */
 
 bool
-queries_ready(struct controller *c, int64_t tick_ns)
+prometheus_poll(struct prometheus *queries, int64_t tick_ns)
 {
-	struct queries *queries = c->queries;
-
-	if (c->config->prometheus_url[0] == '\0')
+	if (queries->rt->config->prometheus_url[0] == '\0')
 		return true;
 	if (queries->round != NULL && !queries->round->done)
 		return false;
@@ -334,9 +334,10 @@ answers_all(const struct round *round, struct arena *arena)
 }
 
 struct value
-queries_take(struct controller *c, int64_t tick_ns, struct arena *arena)
+prometheus_results(struct prometheus *queries, int64_t tick_ns,
+    struct arena *arena)
 {
-	const struct round *round = c->queries->round;
+	const struct round *round = queries->round;
 
 	if (round == NULL || !round->done || round->tick_ns != tick_ns)
 		return VALUE_UNDEF;
@@ -344,23 +345,25 @@ queries_take(struct controller *c, int64_t tick_ns, struct arena *arena)
 }
 
 bool
-queries_newest(struct controller *c, struct arena *arena, struct value *ret)
+prometheus_latest(struct prometheus *queries, struct arena *arena,
+    struct value *ret)
 {
-	const struct round *round = c->queries->round;
+	const struct round *round = queries->round;
 
 	*ret = VALUE_UNDEF;
-	if (c->config->prometheus_url[0] == '\0')
+	if (queries->rt->config->prometheus_url[0] == '\0')
 		return true;
-	if (round == NULL || !round->done || !cluster_is_leader(c->cluster))
+	if (round == NULL || !round->done ||
+	    !cluster_is_leader(replica_cluster(queries->replica)))
 		return false;
 	*ret = answers_all(round, arena);
 	return true;
 }
 
 void
-queries_close(struct controller *c)
+prometheus_stop(struct prometheus *queries)
 {
-	struct round *round = c->queries == NULL ? NULL : c->queries->round;
+	struct round *round =  queries->round;
 
 	if (round == NULL || round->deadline == NULL)
 		return;
@@ -368,9 +371,12 @@ queries_close(struct controller *c)
 	round->deadline = NULL;
 }
 
-void
-queries_open(struct controller *c)
+struct prometheus *
+prometheus_new(const struct runtime *rt, struct replica *replica)
 {
-	c->queries = mem_zalloc(sizeof(*c->queries));
-	c->queries->c = c;
+	struct prometheus *queries = mem_zalloc(sizeof(*queries));
+
+	queries->rt = rt;
+	queries->replica = replica;
+	return queries;
 }

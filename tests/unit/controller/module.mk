@@ -3,7 +3,7 @@ controller_tests = \
 	tests/unit/controller/agents/test_ingest \
 	tests/unit/controller/agents/test_lease_simulation \
 	tests/unit/controller/agents/test_lessor \
-	tests/unit/controller/agents/test_liveness \
+	tests/unit/controller/agents/test_registry \
 	tests/unit/controller/agents/test_publisher \
 	tests/unit/controller/agents/test_session \
 	tests/unit/controller/bundles/test_documents \
@@ -28,27 +28,27 @@ controller_tests = \
 	tests/unit/controller/server/test_external_metrics \
 	tests/unit/controller/server/test_keda \
 	tests/unit/controller/server/test_opa_api \
-	tests/unit/controller/test_credentials \
+	tests/unit/controller/runtime/test_credentials \
 	tests/unit/controller/windows/test_observed_replicas \
 	tests/unit/controller/windows/test_persist \
 	tests/unit/controller/windows/test_prometheus
 check_PROGRAMS += $(controller_tests)
 TESTS += $(controller_tests)
 EXTRA_DIST += \
-	tests/unit/controller/bundles.h \
-	tests/unit/controller/calls.h \
+	tests/unit/controller/bundle_helpers.h \
+	tests/unit/controller/fake_http_client.h \
 	tests/unit/controller/common.h \
-	tests/unit/controller/member.h \
-	tests/unit/controller/unasked.h
+	tests/unit/controller/fake_replica.h \
+	tests/unit/controller/fixture.h
 
 tests_unit_controller_agents_test_gc_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_ingest_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_lease_simulation_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_lessor_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
-tests_unit_controller_agents_test_liveness_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_agents_test_registry_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_publisher_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_publisher_LDFLAGS = $(AM_LDFLAGS) \
-	-Wl,--wrap=clock_mono_ns,--wrap=bus_is_heard,--wrap=sessions_publish
+	-Wl,--wrap=clock_mono_ns,--wrap=bus_is_heard,--wrap=agent_sessions_publish
 tests_unit_controller_agents_test_session_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_bundles_test_documents_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_bundles_test_poller_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
@@ -66,6 +66,8 @@ tests_unit_controller_evaluator_test_metrics_LDADD = $(CONTROLLER_LIBS) $(TEST_L
 tests_unit_controller_evaluator_test_scheduler_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_evaluator_test_status_cache_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_handlers_test_commands_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_handlers_test_commands_LDFLAGS = $(AM_LDFLAGS) \
+	-Wl,--wrap=lease_service_count
 tests_unit_controller_replica_test_history_writer_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rollout_test_backtest_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rollout_test_backtest_LDFLAGS = $(AM_LDFLAGS) \
@@ -78,9 +80,9 @@ tests_unit_controller_server_test_external_metrics_LDADD = $(CONTROLLER_LIBS) $(
 tests_unit_controller_server_test_keda_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_server_test_opa_api_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_server_test_opa_api_LDFLAGS = $(AM_LDFLAGS) \
-	-Wl,--wrap=opa_server_new,--wrap=state_view_open \
+	-Wl,--wrap=opa_server_new,--wrap=replica_open_view \
 	-Wl,--wrap=pthread_mutex_lock,--wrap=pthread_mutex_unlock
-tests_unit_controller_test_credentials_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_runtime_test_credentials_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_observed_replicas_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_persist_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_persist_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_wall_ns

@@ -1,9 +1,7 @@
 /* Agents that are gone for long are forgotten, by the leader. */
-#include "unit/controller/member.h"
+#include "unit/controller/fixture.h"
+#include "controller/agents/gc.h"
 
-#include "controller/agents/server.h"
-
-static struct feed feed;
 static struct controller_config config;
 
 /* Two agents that enrolled long ago; n2 is heard of still. */
@@ -11,28 +9,21 @@ static void
 begin(bool leads)
 {
 	config = (struct controller_config){ .id = 1, .forget_s = 3600 };
-	feed = (struct feed){ .c = &m.c };
-	m.c.config = &config;
-	m.c.feed = &feed;
+	m.rt.config = &config;
+	m.registry = keep_alive(agent_registry_new(&m.rt));
 	m.leads = leads;
 	does(m.f, STATE_REGISTER_AGENT,
 	    json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	does(m.f, STATE_REGISTER_AGENT,
 	    json(m.f, "{\"agent\":\"n2\",\"region\":\"eu\"}"));
-	IGNORE_RESULT(map_put(&feed.heard, STR("n2"), &feed));
-	forget_open(&m.c);
+	IGNORE_RESULT(liveness_touch(m.registry, STR("n2"), 0));
+	agent_gc_start(&m.rt, &m.replica, m.registry);
 }
 
 static void
 end(void)
 {
-	/* What forgets lives until the process ends. */
-	static struct net_timer *lives[8];
-	static size_t n;
-
-	assert_true(n < ARRAY_LEN(lives));
-	lives[n++] = m.timer;
-	map_fini(&feed.heard);
+	keep_alive(m.timer);
 }
 
 static bool
@@ -74,8 +65,8 @@ who_lives_hides_nobody_who_is_gone(void **state)
 		    "{\"agent\":\"a%d\",\"region\":\"eu\"}", i);
 
 		does(m.f, STATE_REGISTER_AGENT, args);
-		IGNORE_RESULT(map_put(&feed.heard, str_from_c(arena_printf(m.f->arena,
-		    "a%d", i)), &feed));
+		IGNORE_RESULT(liveness_touch(m.registry,
+		    str_from_c(arena_printf(m.f->arena, "a%d", i)), 0));
 	}
 	for (int i = 0; i < 7; i++) {
 		ring();
@@ -135,10 +126,10 @@ who_was_deleted_is_known_as_such(void **state)
 {
 	UNUSED(state);
 	begin(true);
-	assert_false(forget_has(&m.c, STR("n1")));
+	assert_false(agent_is_unregistered(&m.replica, STR("n1")));
 	does(m.f, STATE_DELETE_AGENT, json(m.f, "{\"agent\":\"n1\"}"));
-	assert_true(forget_has(&m.c, STR("n1")));
-	assert_false(forget_has(&m.c, STR("n2")));
+	assert_true(agent_is_unregistered(&m.replica, STR("n1")));
+	assert_false(agent_is_unregistered(&m.replica, STR("n2")));
 	end();
 }
 

@@ -2,33 +2,39 @@
  * and nothing is lost or changes its order. */
 #include "unit/storage/state/common.h"
 
-#include "controller/agents/server.h"
+#include "controller/agents/server_internal.h"
+#include "unit/controller/fake_replica.h"
 
 #define WEB "eu/shop/circuit/web"
 
 struct world {
 	struct fixture *f;
 	struct arena *arena;
-	struct controller c;
-	struct feed feed;
+	uv_loop_t loop;
+	struct runtime rt;
+	struct replica replica;
+	struct agent_server feed;
 	uint64_t seq;
 };
 
 static int
 open_world(void **state)
 {
+	static const struct controller_config config = { .id = 1 };
 	struct world *w = mem_zalloc(sizeof(*w));
 
 	w->f = fixture_new();
 	w->arena = w->f->arena;
-	w->c.state = w->f->state;
-	w->c.metrics = metrics_new();
-	w->c.feed = &w->feed;
-	w->feed.c = &w->c;
-	w->feed.fleet = fleet_new();
-	assert_int_equal(pthread_mutex_init(&w->feed.mutex, NULL), 0);
-	assert_int_equal(uv_loop_init(&w->c.loop), 0);
-	reports_open(&w->feed);
+	w->replica.state = w->f->state;
+	w->rt = (struct runtime){
+		.config = &config, .loop = &w->loop, .metrics = metrics_new()
+	};
+	w->feed = (struct agent_server){ .rt = &w->rt,
+		.replica = &w->replica,
+		.windows = windows_new(&w->rt, &w->replica),
+		.registry = agent_registry_new(&w->rt) };
+	assert_int_equal(uv_loop_init(&w->loop), 0);
+	ingest_open(&w->feed);
 	*state = w;
 	return 0;
 }
@@ -38,17 +44,12 @@ close_world(void **state)
 {
 	struct world *w = *state;
 
-	heard_expire(&w->feed, INT64_MAX);
-	owns_expire(&w->feed, INT64_MAX);
-	reports_close(&w->feed);
-	IGNORE_RESULT(uv_run(&w->c.loop, UV_RUN_DEFAULT));
-	assert_int_equal(uv_loop_close(&w->c.loop), 0);
-	map_fini(&w->feed.heard);
-	map_fini(&w->feed.owned);
-	map_fini(&w->feed.skewed);
-	fleet_free(w->feed.fleet);
-	metrics_free(w->c.metrics);
-	assert_int_equal(pthread_mutex_destroy(&w->feed.mutex), 0);
+	ingest_close(&w->feed);
+	IGNORE_RESULT(uv_run(&w->loop, UV_RUN_DEFAULT));
+	assert_int_equal(uv_loop_close(&w->loop), 0);
+	agent_registry_free(w->feed.registry);
+	windows_free(w->feed.windows);
+	metrics_free(w->rt.metrics);
 	fixture_free(w->f);
 	mem_free(w);
 	return 0;
@@ -72,7 +73,7 @@ says(struct world *w, const char *why)
 
 	if (wire_encode(&message, &bytes, &diag) != OK)
 		fail_msg("%s", diag.text);
-	reports_take(&w->feed, buf_str(&bytes), 0);
+	ingest_handle_report(&w->feed, buf_str(&bytes), 0);
 	buf_fini(&bytes);
 }
 
@@ -80,7 +81,8 @@ says(struct world *w, const char *why)
 static struct str
 said(struct world *w)
 {
-	struct value list = owns_of_circuit(&w->c, w->arena, STR(WEB));
+	struct value list = local_breakers_get(w->feed.registry, w->arena,
+	    STR(WEB));
 
 	return list.len == 0 ? STR("") : wire_str_or(list.items[0], "why",
 	    STR(""));
@@ -89,7 +91,7 @@ said(struct world *w)
 static uint64_t
 reports(struct world *w, const char *result)
 {
-	return (uint64_t)metric_value(w->c.metrics, METRIC_REPORTS, result,
+	return (uint64_t)metric_value(w->rt.metrics, METRIC_REPORTS, result,
 	    NULL);
 }
 
@@ -97,9 +99,9 @@ reports(struct world *w, const char *result)
 static void
 let_go_on(struct world *w)
 {
-	IGNORE_RESULT(uv_run(&w->c.loop, UV_RUN_DEFAULT));
-	assert_null(w->feed.late);
-	assert_int_equal(w->feed.late_bytes, 0);
+	IGNORE_RESULT(uv_run(&w->loop, UV_RUN_DEFAULT));
+	assert_null(w->feed.backlog);
+	assert_int_equal(w->feed.backlog_bytes, 0);
 }
 
 static void
@@ -109,19 +111,21 @@ reports_wait_for_a_policy_in_their_order(void **state)
 
 	says(w, "one");
 	assert_true(str_eq_c(said(w), "one"));
-	fleet_lock(&w->c);
+	windows_lock(w->feed.windows);
 	says(w, "two");
 	says(w, "three");
-	reports_poll(&w->c); /* nor does this wait */
+	ingest_poll(&w->feed); /* nor does this wait */
 	assert_true(str_eq_c(said(w), "one"));
-	fleet_unlock(&w->c);
+	windows_unlock(w->feed.windows);
 	says(w, "four"); /* behind those that wait */
 	assert_true(str_eq_c(said(w), "one"));
 	let_go_on(w);
 	assert_true(str_eq_c(said(w), "four"));
 	assert_int_equal(reports(w, "taken"), 4);
-	assert_int_equal(fleet_counts(w->feed.fleet, clock_wall_ns() /
-	    NS_PER_S).taken, 4);
+	assert_int_equal(fleet_counts(windows_store(w->feed.windows),
+			     clock_wall_ns() / NS_PER_S)
+			     .taken,
+	    4);
 }
 
 /* Silence must not keep what waits. */
@@ -134,12 +138,12 @@ without_a_view_a_report_waits_and_holds_nothing(void **state)
 	struct state_view *views[STORE_VIEWS_MAX];
 
 	for (size_t i = 0; i < ARRAY_LEN(views); i++)
-		assert_int_equal(state_view_open(w->c.state, &views[i], NULL),
+		assert_int_equal(state_view_open(w->f->state, &views[i], NULL),
 		    OK);
 	says(w, "one");
-	assert_non_null(w->feed.late);
-	assert_true(fleet_trylock(&w->c));
-	fleet_unlock(&w->c);
+	assert_non_null(w->feed.backlog);
+	assert_true(windows_trylock(w->feed.windows));
+	windows_unlock(w->feed.windows);
 	for (size_t i = 0; i < ARRAY_LEN(views); i++)
 		state_view_close(views[i]);
 	let_go_on(w);
@@ -151,15 +155,15 @@ what_waits_is_taken_though_nobody_speaks(void **state)
 {
 	struct world *w = *state;
 
-	fleet_lock(&w->c);
+	windows_lock(w->feed.windows);
 	says(w, "one");
-	fleet_unlock(&w->c);
+	windows_unlock(w->feed.windows);
 	assert_int_equal(said(w).len, 0);
 	let_go_on(w);
 	assert_true(str_eq_c(said(w), "one"));
-	reports_poll(&w->c);
+	ingest_poll(&w->feed);
 	assert_int_equal(reports(w, "taken"), 1);
-	assert_int_equal(wire_u64_or(reports_status(&w->c, w->arena),
+	assert_int_equal(wire_u64_or(windows_status(w->feed.windows, w->arena),
 	    "agents", 0), 1);
 }
 
@@ -170,11 +174,11 @@ what_finds_no_room_is_counted(void **state)
 
 	unsigned n = 0;
 
-	fleet_lock(&w->c);
+	windows_lock(w->feed.windows);
 	for (; reports(w, "dropped") == 0; n++)
 		says(w, "early");
 	says(w, "late");
-	fleet_unlock(&w->c);
+	windows_unlock(w->feed.windows);
 	assert_int_equal(reports(w, "dropped"), 2);
 	assert_true(n > 20000); /* more than 3,000 agents say in 5 s */
 	let_go_on(w);
@@ -187,11 +191,11 @@ what_makes_no_sense_is_refused_and_harms_no_other(void **state)
 {
 	struct world *w = *state;
 
-	fleet_lock(&w->c);
-	reports_take(&w->feed, STR("nonsense"), 0);
+	windows_lock(w->feed.windows);
+	ingest_handle_report(&w->feed, STR("nonsense"), 0);
 	says(w, "one");
-	reports_take(&w->feed, STR(""), 0);
-	fleet_unlock(&w->c);
+	ingest_handle_report(&w->feed, STR(""), 0);
+	windows_unlock(w->feed.windows);
 	says(w, "two");
 	let_go_on(w);
 	assert_int_equal(reports(w, "refused"), 2);

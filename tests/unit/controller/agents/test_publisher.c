@@ -1,11 +1,12 @@
 /* How what is applied becomes publications, with a clock that the test moves. */
 #include "unit/controller/common.h"
 
-#include "controller/agents/server.h"
+#include "controller/agents/server_internal.h"
 
 static struct world {
-	struct controller c;
-	struct feed feed;
+	uv_loop_t loop;
+	struct runtime rt;
+	struct agent_server feed;
 	struct arena *arena;
 	int64_t now_ns;
 	bool heard;
@@ -15,7 +16,7 @@ static struct world {
 
 int64_t __wrap_clock_mono_ns(void);
 bool __wrap_bus_is_heard(const struct bus *bus);
-void __wrap_sessions_publish(struct feed *feed, struct str region,
+void __wrap_agent_sessions_publish(struct agent_server *feed, struct str region,
     struct str bytes);
 
 int64_t
@@ -32,7 +33,8 @@ __wrap_bus_is_heard(const struct bus *bus)
 }
 
 void
-__wrap_sessions_publish(struct feed *feed, struct str region, struct str bytes)
+__wrap_agent_sessions_publish(struct agent_server *feed, struct str region,
+    struct str bytes)
 {
 	struct wire_message message;
 	struct str kept = str_from(arena_memdup(w.arena, bytes.p, bytes.len),
@@ -54,13 +56,12 @@ begin(void **state)
 	w = (struct world){
 		.now_ns = NS_PER_S, .heard = true, .arena = arena_new()
 	};
-	assert_int_equal(uv_loop_init(&w.c.loop), 0);
-	w.c.metrics = metrics_new();
-	w.c.feed = &w.feed;
-	w.feed.c = &w.c;
+	assert_int_equal(uv_loop_init(&w.loop), 0);
+	w.rt.metrics = metrics_new();
+	w.feed.rt = &w.rt;
 	w.feed.pub = (struct bus *)&w; /* which nobody looks into */
 	memcpy(w.feed.cluster_id, "c0ffee", sizeof("c0ffee"));
-	w.feed.gather_timer = net_timer_new(&w.c.loop, feed_tell, &w.feed);
+	w.feed.flush_timer = net_timer_new(&w.loop, publisher_flush, &w.feed);
 	return 0;
 }
 
@@ -68,10 +69,10 @@ static int
 end(void **state)
 {
 	UNUSED(state);
-	publish_close(&w.feed);
-	uv_run(&w.c.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&w.c.loop), 0);
-	metrics_free(w.c.metrics);
+	publisher_close(&w.feed);
+	uv_run(&w.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&w.loop), 0);
+	metrics_free(w.rt.metrics);
 	arena_free(w.arena);
 	return 0;
 }
@@ -94,7 +95,7 @@ applied(const char *region, uint64_t timeline, uint64_t previous,
 
 	for (uint32_t i = 0; i < n; i++)
 		changes[i] = value_int((int64_t)revision);
-	feed_applied(&w.c, &results);
+	publisher_on_applied(&w.feed, &results);
 }
 
 static void
@@ -107,7 +108,7 @@ the_first_goes_at_once_and_the_next_together(void **state)
 	applied("us", 1, 2, 8, 1);
 	applied("eu", 1, 7, 9, 1);
 	assert_int_equal(w.told, 1);
-	uv_run(&w.c.loop, UV_RUN_DEFAULT); /* its timer */
+	uv_run(&w.loop, UV_RUN_DEFAULT); /* its timer */
 	assert_int_equal(w.told, 3);
 	assert_string_equal(arena_strndup(w.arena, w.last.region.p,
 				w.last.region.len),
@@ -142,7 +143,7 @@ nothing_is_made_for_nobody(void **state)
 	w.heard = false;
 	applied("eu", 1, 4, 5, 1);
 	assert_int_equal(w.told, 0);
-	assert_null(w.feed.gathered);
+	assert_null(w.feed.batches);
 }
 
 int

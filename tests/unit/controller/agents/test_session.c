@@ -2,20 +2,21 @@
  * sockets with TLS. The agent is played here, so that it can lie. */
 #include "unit/net/pki/fixture.h"
 
-#include "controller/agents/server.h"
+#include "controller/agents/server_internal.h"
 
 enum { WAIT_MS = 10000, SECOND = 1000000000 };
 
 static struct world {
 	struct made *made;
-	struct controller c;
-	struct feed feed;
+	uv_loop_t loop;
+	struct runtime rt;
+	struct agent_server feed;
 	struct arena *arena;
 	struct pki *agent;
 	struct bus *req;
 	uv_timer_t timer;
 	/* What the controller heard last. */
-	struct speaker who;
+	struct agent_peer who;
 	enum err claim; /* is it what the speaker says that he is? */
 	unsigned heard;
 	struct buf answer; /* what the agent heard */
@@ -29,13 +30,14 @@ on_message(void *owner, struct str bytes, uint64_t reply)
 	struct wire_message message;
 	struct str said;
 
-	if (!sessions_hear(owner, w.feed.rep, bytes, reply, &w.who, &said))
+	if (!agent_session_receive(owner, w.feed.rep, bytes, reply, &w.who,
+		&said))
 		return;
 	w.heard++;
 	assert_int_equal(wire_decode(w.arena, said, WIRE_CHANNEL_AGENT,
 	    &message, NULL), OK);
-	w.claim = speaker_check(&w.who, message.fields, NULL);
-	sessions_answer(&w.feed, w.feed.rep, &w.who, said);
+	w.claim = agent_peer_check(&w.who, message.fields, NULL);
+	agent_session_respond(&w.feed, w.feed.rep, &w.who, said);
 }
 
 static void
@@ -45,7 +47,7 @@ on_answer(void *arg, struct str bytes)
 	buf_clear(&w.answer);
 	buf_add_str(&w.answer, bytes);
 	w.answered = true;
-	uv_stop(&w.c.loop);
+	uv_stop(&w.loop);
 }
 
 static void
@@ -63,7 +65,7 @@ asks(struct str bytes)
 	assert_int_equal(bus_ask(w.req, bytes, on_answer, NULL), OK);
 	uv_timer_start(&w.timer, too_late, WAIT_MS, 0);
 	while (!w.answered)
-		uv_run(&w.c.loop, UV_RUN_DEFAULT);
+		uv_run(&w.loop, UV_RUN_DEFAULT);
 	uv_timer_stop(&w.timer);
 	return buf_str(&w.answer);
 }
@@ -84,7 +86,7 @@ open_bus(enum bus_kind kind, struct pki *pki)
 	struct diag diag = { 0 };
 	struct bus *bus = NULL;
 
-	if (bus_open(&w.c.loop, kind, kind == BUS_REP ? on_message : NULL,
+	if (bus_open(&w.loop, kind, kind == BUS_REP ? on_message : NULL,
 	    &w.feed, &bus, &diag) != OK)
 		fail_msg("%s", diag.text);
 	if (pki != NULL)
@@ -103,15 +105,15 @@ start(bool secure)
 	w = (struct world){ .arena = arena_new() };
 	assert_int_equal(made_setup(&made), 0);
 	w.made = made;
-	w.feed.c = &w.c;
-	assert_int_equal(uv_loop_init(&w.c.loop), 0);
-	assert_int_equal(uv_timer_init(&w.c.loop, &w.timer), 0);
+	w.feed.rt = &w.rt;
+	assert_int_equal(uv_loop_init(&w.loop), 0);
+	assert_int_equal(uv_timer_init(&w.loop, &w.timer), 0);
 	if (secure) {
-		w.c.pki = issue("member/1", MADE_YEAR / 2);
+		w.rt.pki = issue("member/1", MADE_YEAR / 2);
 		w.agent = issue("agent/eu/n1", MADE_YEAR / 2);
 	}
-	sessions_open(&w.feed);
-	w.feed.rep = open_bus(BUS_REP, w.c.pki);
+	agent_sessions_open(&w.feed);
+	w.feed.rep = open_bus(BUS_REP, w.rt.pki);
 	w.req = open_bus(BUS_REQ, w.agent);
 	if (bus_listen(w.feed.rep, "tcp://127.0.0.1:0", false, &diag) != OK)
 		fail_msg("%s", diag.text);
@@ -141,16 +143,16 @@ teardown(void **state)
 	void *made = w.made;
 
 	UNUSED(state);
-	sessions_close(&w.feed);
+	agent_sessions_close(&w.feed);
 	map_fini(&w.feed.sessions);
-	buf_fini(&w.feed.said);
+	buf_fini(&w.feed.plaintext);
 	buf_fini(&w.answer);
 	bus_close(w.req);
 	bus_close(w.feed.rep);
 	uv_close((uv_handle_t *)&w.timer, NULL);
-	uv_run(&w.c.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&w.c.loop), 0);
-	pki_close(w.c.pki);
+	uv_run(&w.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&w.loop), 0);
+	pki_close(w.rt.pki);
 	pki_close(w.agent);
 	arena_free(w.arena);
 	return made_teardown(&made);
@@ -299,7 +301,7 @@ without_a_session_nothing_is_heard(void **state)
 	assert_int_equal(refused(), SEAL_UNKNOWN);
 	IGNORE_RESULT(asks(STR("")).len);
 	assert_int_equal(refused(), SEAL_UNKNOWN);
-	sessions_close(&w.feed); /* the member has a new certificate */
+	agent_sessions_close(&w.feed); /* the member has a new certificate */
 	assert_false(says(seal, &message));
 	assert_int_equal(refused(), SEAL_UNKNOWN);
 	assert_int_equal(w.heard, 0);
@@ -321,15 +323,15 @@ a_session_ends_with_silence_and_with_the_certificate(void **state)
 
 	UNUSED(state);
 	write_bye(&message, "n1");
-	sessions_expire(&w.feed, now_ns + (int64_t)15 * SECOND);
+	agent_sessions_expire(&w.feed, now_ns + (int64_t)15 * SECOND);
 	assert_true(says(seal, &message));
-	sessions_expire(&w.feed, now_ns + (int64_t)25 * SECOND);
+	agent_sessions_expire(&w.feed, now_ns + (int64_t)25 * SECOND);
 	assert_false(says(seal, &message));
 	seal_free(seal);
 	seal = greet(w.agent, &tuning);
-	sessions_expire(&w.feed, now_ns + (int64_t)50 * SECOND);
+	agent_sessions_expire(&w.feed, now_ns + (int64_t)50 * SECOND);
 	assert_true(says(seal, &message));
-	sessions_expire(&w.feed, now_ns + (int64_t)90 * SECOND);
+	agent_sessions_expire(&w.feed, now_ns + (int64_t)90 * SECOND);
 	assert_false(says(seal, &message));
 	assert_int_equal(w.feed.sessions.n, 0);
 	buf_fini(&message);
@@ -364,9 +366,9 @@ only_agents_are_greeted_and_not_too_many_at_once(void **state)
 	hello.data[1]++; /* the protocol's version */
 	IGNORE_RESULT(asks(buf_str(&hello)).len);
 	assert_int_equal(refused(), SEAL_VERSION);
-	w.feed.hellos = 1000; /* in this second */
+	w.feed.n_handshakes = 1000; /* in this second */
 	refuses(w.agent, SEAL_BUSY);
-	sessions_expire(&w.feed, clock_mono_ns());
+	agent_sessions_expire(&w.feed, clock_mono_ns());
 	seal_free(greet(w.agent, &tuning));
 	assert_int_equal(w.feed.sessions.n, 1);
 	buf_fini(&hello);

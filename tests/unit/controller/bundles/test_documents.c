@@ -1,32 +1,13 @@
 /* Documents of operators: read, held against bundles, and committed. */
-#include "unit/controller/member.h"
+#include "unit/controller/fixture.h"
 
 #include "controller/bundles/validate.h"
-
-const struct admin_command admin_commands[] = {
-	{ "push", ROW_AUTHOR, ABOUT_REGION, ADMIN_LEADER, push_run,
-	    "Pushes a bundle." },
-	{ "put", ROW_AUTHOR, ABOUT_REGION, ADMIN_LEADER, data_run_put,
-	    "Puts a document." },
-	{ "show", ROW_VIEWER, ABOUT_REGION, ADMIN_HERE, data_run_show,
-	    "Shows it." },
-	{ NULL },
-};
-
-/* Monitoring was asked nothing. */
-bool
-queries_newest(struct controller *c, struct arena *arena, struct value *ret)
-{
-	UNUSED(c);
-	UNUSED(arena);
-	*ret = VALUE_UNDEF;
-	return true;
-}
+#include "controller/bundles/internal.h"
 
 static void
 put_in(const char *region, const char *text)
 {
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"put\",\"args\":{\"region\":"
+	asks(arena_printf(m.f->arena, "{\"cmd\":\"data put\",\"args\":{\"region\":"
 	    "\"%s\",\"path\":\"limits/web\",\"from\":\"web.yaml\"}}", region),
 	    str_from_c(text));
 	work();
@@ -43,7 +24,7 @@ put(const char *text)
 static struct value
 shown(const char *region)
 {
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"show\",\"args\":{\"region\":"
+	asks(arena_printf(m.f->arena, "{\"cmd\":\"data show\",\"args\":{\"region\":"
 	    "\"%s\",\"path\":\"limits/web\"}}", region), STR(""));
 	answered(OK, NULL);
 	return wire_get(m.answer.result, "document");
@@ -68,7 +49,7 @@ push_demanding(const char *region)
 	struct buf archive = { 0 };
 
 	assert_int_equal(bundle_write(&parts, &archive, &m.f->diag), OK);
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"push\",\"args\":{\"region\":"
+	asks(arena_printf(m.f->arena, "{\"cmd\":\"bundle push\",\"args\":{\"region\":"
 	    "\"%s\"}}", region), buf_str(&archive));
 	work();
 	log_apply_all();
@@ -155,12 +136,13 @@ static void
 a_path_or_a_region_that_is_none_is_refused_at_once(void **state)
 {
 	UNUSED(state);
-	asks("{\"cmd\":\"put\",\"args\":{\"region\":\"a/b\",\"path\":\"x\"}}",
+	asks(
+	    "{\"cmd\":\"data put\",\"args\":{\"region\":\"a/b\",\"path\":\"x\"}}",
 	    STR("1"));
 	answered(ERR_INVAL, "region");
-	asks("{\"cmd\":\"put\",\"args\":{\"path\":\"a//b\"}}", STR("1"));
+	asks("{\"cmd\":\"data put\",\"args\":{\"path\":\"a//b\"}}", STR("1"));
 	answered(ERR_INVAL, NULL);
-	asks("{\"cmd\":\"put\",\"args\":{}}", STR("1"));
+	asks("{\"cmd\":\"data put\",\"args\":{}}", STR("1"));
 	answered(ERR_INVAL, NULL);
 	assert_int_equal(m.n_jobs, 0);
 }
@@ -237,14 +219,16 @@ what_is_there_already_is_not_committed_again(void **state)
 	ended = 0;
 	sha256_hex("{\"x\":1}", 7, hex); /* as it is kept */
 	document.sha256 = hex;
-	assert_int_equal(document_put(&m.c, &document, document_done, &ended),
+	assert_int_equal(document_submit(m.bundles, &document, document_done,
+			     &ended),
 	    OK);
 	work();
 	assert_int_equal(ended, 1);
 	assert_int_equal(ended_with, OK);
 	assert_int_equal(m.n_log, 0);
 	document.text = STR("{\"x\": 2}");
-	assert_int_equal(document_put(&m.c, &document, document_done, &ended),
+	assert_int_equal(document_submit(m.bundles, &document, document_done,
+			     &ended),
 	    OK);
 	work();
 	log_apply_all();
@@ -263,8 +247,9 @@ a_lost_leader_ends_it_once(void **state)
 	for (unsigned lost_at = 0; lost_at < 3; lost_at++) {
 		ended = 0;
 		m.leads = lost_at != 0;
-		assert_int_equal(document_put(&m.c, &document, document_done,
-		    &ended), OK);
+		assert_int_equal(document_submit(m.bundles, &document,
+				     document_done, &ended),
+		    OK);
 		work();
 		if (lost_at == 2)
 			log_apply();
@@ -279,20 +264,22 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_MEMBER(yaml_and_json_give_the_same_document),
-		WITH_MEMBER(what_is_no_document_leaves_the_last_good_one),
-		WITH_MEMBER(null_and_one_text_are_documents_if_they_say_so),
-		WITH_MEMBER(
+		WITH_COMMANDS(yaml_and_json_give_the_same_document),
+		WITH_COMMANDS(what_is_no_document_leaves_the_last_good_one),
+		WITH_COMMANDS(null_and_one_text_are_documents_if_they_say_so),
+		WITH_COMMANDS(
 		    a_document_that_is_too_deep_or_too_large_is_refused),
-		WITH_MEMBER(a_path_or_a_region_that_is_none_is_refused_at_once),
-		WITH_MEMBER(a_document_that_fails_the_bundles_tests_is_refused),
-		WITH_MEMBER(the_bundle_of_another_region_has_no_say),
-		WITH_MEMBER(
+		WITH_COMMANDS(
+		    a_path_or_a_region_that_is_none_is_refused_at_once),
+		WITH_COMMANDS(
+		    a_document_that_fails_the_bundles_tests_is_refused),
+		WITH_COMMANDS(the_bundle_of_another_region_has_no_say),
+		WITH_COMMANDS(
 		    a_document_for_all_regions_is_held_against_each_of_them),
-		WITH_MEMBER(
+		WITH_COMMANDS(
 		    a_region_with_a_document_of_its_own_does_not_see_that_of_all),
-		WITH_MEMBER(what_is_there_already_is_not_committed_again),
-		WITH_MEMBER(a_lost_leader_ends_it_once),
+		WITH_COMMANDS(what_is_there_already_is_not_committed_again),
+		WITH_COMMANDS(a_lost_leader_ends_it_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,11 +1,11 @@
 /* Documents and bundles that are fetched: when, what becomes of what comes, and of
  * what does not. */
-#include "unit/controller/bundles.h"
-#include "unit/controller/calls.h"
-
-const struct admin_command admin_commands[] = { { NULL } };
+#include "unit/controller/bundle_helpers.h"
+#include "unit/controller/fake_http_client.h"
+#include "controller/bundles/poller.h"
 
 static int64_t wall_ns;
+static struct source_poller *poller;
 
 /* The linker puts it in place of clock_wall_ns (module.mk). */
 int64_t __wrap_clock_wall_ns(void);
@@ -16,33 +16,26 @@ __wrap_clock_wall_ns(void)
 	return wall_ns;
 }
 
-static struct controller_config config = { .id = 1, .scale_ms = 10000 };
+static struct controller_config config = { .id = 1, .scale_ms = 10000,
+	.prometheus_url = "" };
 
 static int
 begin(void **state)
 {
 	member_open(state);
-	m.c.config = &config;
-	m.c.metrics = metrics_new();
-	feed_begin();
+	m.rt.config = &config;
+	start_bundle_service();
 	calls.n = 0;
 	calls.busy = false;
 	wall_ns = 1000003 * NS_PER_S;
-	pulls_open(&m.c);
+	poller = keep_alive(source_poller_start(m.bundles));
 	return 0;
 }
-
-/* A puller lives as long as its process. */
-static struct puller *pullers[16];
-static size_t n_pullers;
 
 static int
 end(void **state)
 {
-	pulls_close(&m.c);
-	pullers[n_pullers++] = m.c.puller;
-	metrics_free(m.c.metrics);
-	feed_end();
+	source_poller_stop(poller);
 	return member_close(state);
 }
 
@@ -203,7 +196,7 @@ only_the_leader_fetches_and_says_how_it_went(void **state)
 	put_all();
 	assert_int_equal(m.n_log, 0);
 	m.leads = true;
-	m.c.stopping = true;
+	m.rt.stopping = true;
 	after(60);
 	assert_int_equal(calls_open(), 0);
 }

@@ -1,45 +1,13 @@
 /* A push: vetted, in pieces through the log, and last a version. */
-#include "unit/controller/bundles.h"
+#include "unit/controller/bundle_helpers.h"
 
-#include "controller/dashboard/overview.h"
-
-const struct admin_command admin_commands[] = {
-	{ "push", ROW_AUTHOR, ABOUT_REGION, ADMIN_LEADER, push_run,
-	    "Pushes a bundle." },
-	{ "activate", ROW_AUTHOR, ABOUT_REGION, ADMIN_LEADER, push_activate,
-	    "Lets one decide." },
-	{ "files", ROW_VIEWER, ABOUT_REGION, ADMIN_HERE, shelf_files,
-	    "Shows its files." },
-	{ NULL },
-};
-
-static const struct controller_config config = { .id = 1, .scale_ms = 10000 };
-
-static int
-begin(void **state)
-{
-	member_open(state);
-	m.c.config = &config;
-	feed_begin();
-	return 0;
-}
-
-static int
-end(void **state)
-{
-	feed_end();
-	return member_close(state);
-}
-
-#define WITH_FEED(test) cmocka_unit_test_setup_teardown(test, begin, end)
-
-#define PUSH "{\"cmd\":\"push\",\"args\":{\"region\":\"eu\",\"note\":\"n\"}," \
+#define PUSH "{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"note\":\"n\"}," \
 	"\"client\":\"c\",\"seq\":3}"
 
 static void
 pushes(const char *replicas, const char *more)
 {
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"push\",\"args\":{"
+	asks(arena_printf(m.f->arena, "{\"cmd\":\"bundle push\",\"args\":{"
 	    "\"region\":\"eu\"%s}}", more), bundle_of(replicas, 0));
 	work();
 	log_apply_all();
@@ -72,7 +40,7 @@ without_activation_the_version_before_decides_on(void **state)
 	work();
 	log_apply_all();
 	before = active();
-	asks("{\"cmd\":\"push\",\"args\":{\"region\":\"eu\","
+	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\","
 	    "\"activate\":false}}", bundle_of("4", 0));
 	work();
 	log_apply_all();
@@ -119,17 +87,19 @@ files_are_shown_unless_they_are_too_long(void **state)
 	asks(PUSH, bundle_of("3", 0));
 	work();
 	log_apply_all();
-	asks("{\"cmd\":\"push\",\"args\":{\"region\":\"eu\"}}",
+	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
 	    bundle_with("3", json(m.f, "{\"deep\":%s}", buf_cstr(&deep))));
 	buf_fini(&deep);
 	work();
 	log_apply_all();
 	answered(OK, NULL);
-	asks("{\"cmd\":\"files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
+	asks(
+	    "{\"cmd\":\"board files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
 	    STR(""));
 	work();
 	answered(OK, NULL);
-	asks("{\"cmd\":\"files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
+	asks(
+	    "{\"cmd\":\"board files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
 	    STR(""));
 	work();
 	answered(ERR_LIMIT, "too long to be shown");
@@ -149,7 +119,7 @@ a_region_that_has_nothing_is_refused_where_others_have(void **state)
 	pushes("4", "");
 	answered(OK, "region eu has no target, circuit or agent yet");
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
-	asks("{\"cmd\":\"push\",\"args\":{\"region\":\"eu\"}}",
+	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
 	    bundle_of("4", 0));
 	work();
 	log_apply();
@@ -226,19 +196,19 @@ who_is_careful_hears_of_it_before_anything_is_done(void **state)
 	pushes("9", ",\"activate\":false");
 	assert_false(value_defined(value_get(m.answer.result,
 	    value_string_c("trial"))));
-	asks("{\"cmd\":\"activate\",\"args\":{\"region\":\"eu\","
+	asks("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
 	    "\"version\":2,\"careful\":true}}", STR(""));
 	work();
 	log_apply_all();
 	found("3", "9");
 	assert_int_equal(active(), before);
-	asks("{\"cmd\":\"activate\",\"args\":{\"region\":\"eu\","
+	asks("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
 	    "\"version\":2}}", STR(""));
 	work();
 	log_apply_all();
 	found("3", "9");
 	assert_int_equal(active(), 2);
-	asks("{\"cmd\":\"activate\",\"args\":{\"region\":\"eu\","
+	asks("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
 	    "\"version\":7}}", STR(""));
 	work();
 	log_apply_all();
@@ -283,7 +253,7 @@ judges(const char *rule)
 	struct buf archive = { 0 };
 
 	assert_int_equal(bundle_write(&parts, &archive, &m.f->diag), OK);
-	asks("{\"cmd\":\"push\",\"args\":{\"region\":\"eu\"}}",
+	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
 	    keep(archive.data, archive.len));
 	buf_fini(&archive);
 	work();
@@ -322,7 +292,7 @@ circuits_are_tried_as_if_they_were_closed(void **state)
 static void
 what_is_for_all_regions_is_tried_where_it_will_decide(void **state)
 {
-	static const char push[] = "{\"cmd\":\"push\",\"args\":{"
+	static const char push[] = "{\"cmd\":\"bundle push\",\"args\":{"
 	    "\"region\":\"*\"}}";
 
 	UNUSED(state);
@@ -378,9 +348,10 @@ a_push_without_a_region_or_a_bundle_is_refused_at_once(void **state)
 	    STATE_BUNDLE_MAX + 1), STATE_BUNDLE_MAX + 1);
 
 	UNUSED(state);
-	asks("{\"cmd\":\"push\",\"args\":{}}", STR("x"));
+	asks("{\"cmd\":\"bundle push\",\"args\":{}}", STR("x"));
 	answered(ERR_INVAL, "region");
-	asks("{\"cmd\":\"push\",\"args\":{\"region\":\"a/b\"}}", STR("x"));
+	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"a/b\"}}",
+	    STR("x"));
 	answered(ERR_INVAL, "region");
 	asks(PUSH, STR(""));
 	answered(ERR_INVAL, "no bundle came with it");
@@ -460,29 +431,30 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_FEED(another_answer_is_told_and_decides_all_the_same),
-		WITH_FEED(
+		WITH_COMMANDS(another_answer_is_told_and_decides_all_the_same),
+		WITH_COMMANDS(
 		    an_answer_that_is_missing_is_told_where_there_was_one),
-		WITH_FEED(who_is_careful_hears_of_it_before_anything_is_done),
-		WITH_FEED(
+		WITH_COMMANDS(
+		    who_is_careful_hears_of_it_before_anything_is_done),
+		WITH_COMMANDS(
 		    the_worst_is_named_first_and_what_is_too_much_is_counted),
-		WITH_FEED(circuits_are_tried_as_if_they_were_closed),
-		WITH_FEED(
+		WITH_COMMANDS(circuits_are_tried_as_if_they_were_closed),
+		WITH_COMMANDS(
 		    what_is_for_all_regions_is_tried_where_it_will_decide),
-		WITH_FEED(a_bundle_becomes_a_version_and_decides),
-		WITH_FEED(without_activation_the_version_before_decides_on),
-		WITH_FEED(a_large_one_goes_piece_after_piece),
-		WITH_FEED(files_are_shown_unless_they_are_too_long),
-		WITH_FEED(
+		WITH_COMMANDS(a_bundle_becomes_a_version_and_decides),
+		WITH_COMMANDS(without_activation_the_version_before_decides_on),
+		WITH_COMMANDS(a_large_one_goes_piece_after_piece),
+		WITH_COMMANDS(files_are_shown_unless_they_are_too_long),
+		WITH_COMMANDS(
 		    a_region_that_has_nothing_is_refused_where_others_have),
-		WITH_FEED(what_nothing_decides_any_more_is_mentioned),
-		WITH_FEED(what_is_refused_never_reaches_the_log),
-		WITH_FEED(
+		WITH_COMMANDS(what_nothing_decides_any_more_is_mentioned),
+		WITH_COMMANDS(what_is_refused_never_reaches_the_log),
+		WITH_COMMANDS(
 		    a_push_without_a_region_or_a_bundle_is_refused_at_once),
-		WITH_FEED(when_workers_have_too_much_to_do_it_is_told),
-		WITH_FEED(a_leader_lost_between_two_pieces_begins_again),
-		WITH_FEED(a_version_whose_answer_was_lost_is_made_once),
-		WITH_FEED(who_leads_no_more_when_it_is_checked_sends_it_on),
+		WITH_COMMANDS(when_workers_have_too_much_to_do_it_is_told),
+		WITH_COMMANDS(a_leader_lost_between_two_pieces_begins_again),
+		WITH_COMMANDS(a_version_whose_answer_was_lost_is_made_once),
+		WITH_COMMANDS(who_leads_no_more_when_it_is_checked_sends_it_on),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,9 +1,9 @@
 /* What people see of how all stands: by what ticks came to, by rows, and by what they
  * may see. */
-#include "unit/controller/unasked.h"
+#include "unit/controller/fixture.h"
 
-#include "controller/dashboard/overview.h"
 #include "controller/evaluator/status_cache.h"
+#include "controller/dashboard/internal.h"
 
 #define WEB "eu/shop/deployment/web"
 #define PAY "eu/shop/circuit/pay"
@@ -13,10 +13,9 @@
 
 static int64_t contact_ms; /* of member 2 */
 
-void
-cluster_status(const struct cluster *cluster, struct cluster_status *ret)
+static void
+get_status(struct cluster_status *ret)
 {
-	UNUSED(cluster);
 	*ret = (struct cluster_status){ .id = 1, .leader_id = m.leader,
 		.n_members = 2, .members = { { .id = 1 },
 		{ .id = 2, .connected = true, .contact_ms = contact_ms } } };
@@ -31,7 +30,7 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 {
 	const char *const trace[] = { "raw 6", arena_printf(m.f->arena,
 		"%s %u (41 %% of the agents report)", guard, desired), "final" };
-	const struct seen_object *object = seen_find(m.c.seen,
+	const struct seen_object *object = seen_find(m.seen,
 	    str_from_c(key));
 	const struct pipeline_result result = { .proposed = 6,
 		.desired = desired, .guard = guard, .stuck = stuck,
@@ -41,7 +40,7 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 		.text = "division by zero",
 		.input = json(m.f, "{\"metrics\":{\"queue\":5}}") };
 
-	seen_target(m.c.seen, str_from_c(key), tick_s, &result,
+	seen_target(m.seen, str_from_c(key), tick_s, &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 2 });
 }
 
@@ -50,18 +49,18 @@ tick_circuit(const char *key, enum row_state state)
 {
 	const struct signal_sums sums = { .requests = 100, .errors = 31 };
 
-	seen_circuit(m.c.seen, str_from_c(key), tick_s,
+	seen_circuit(m.seen, str_from_c(key), tick_s,
 	    &(struct pipeline_result){ .state = state }, &sums);
 }
 
 static int
 open_all(void **state)
 {
-	int rv = member_open(state);
+	int rv = member_open_with_commands(state);
 
 	/* Marks are of the last hours, by the clock of now. */
 	m.f->now = clock_wall_ns() - 60 * NS_PER_S;
-	m.c.seen = seen_new();
+	m.get_status = get_status;
 	contact_ms = 10;
 	tick_s = clock_wall_ns() / NS_PER_S - 30;
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB
@@ -80,8 +79,7 @@ open_all(void **state)
 static int
 close_all(void **state)
 {
-	board_free(m.c.board);
-	seen_free(m.c.seen);
+	response_cache_clear(m.dashboard);
 	return member_close(state);
 }
 
@@ -89,8 +87,7 @@ close_all(void **state)
 static struct value
 ask(const char *cmd, const char *args)
 {
-	board_free(m.c.board);
-	m.c.board = NULL;
+	response_cache_clear(m.dashboard);
 	asks(arena_printf(m.f->arena, "{\"cmd\":\"%s\",\"args\":%s}", cmd,
 	    args), STR(""));
 	return m.answer.result;
@@ -194,7 +191,7 @@ an_unusual_target_can_wait(void **state)
 	struct value now;
 
 	UNUSED(state);
-	seen_target(m.c.seen, STR(WEB), tick_s,
+	seen_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .desired = 40,
 		.unusual = "about 4 to 6 at this hour of the last 7 days" },
 	    &(struct pipeline_observed){ .known = false });
@@ -262,11 +259,11 @@ many_needs_are_counted(void **state)
 	struct value now;
 
 	UNUSED(state);
-	for (int i = 0; i < BOARD_NEEDS_MAX + 20; i++)
+	for (int i = 0; i < DASHBOARD_ALERTS_MAX + 20; i++)
 		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i),
 		    3, "", true);
 	now = ask("board now", "{}");
-	assert_int_equal(at(now, "needs").len, BOARD_NEEDS_MAX);
+	assert_int_equal(at(now, "needs").len, DASHBOARD_ALERTS_MAX);
 	is(now, "more", "20");
 }
 
@@ -278,7 +275,7 @@ a_member_without_a_leader_says_that(void **state)
 	UNUSED(state);
 	m.leads = false;
 	m.leader = 0;
-	seen_clear(m.c.seen);
+	seen_clear(m.seen);
 	now = ask("board alone", "{}");
 	answered(OK, NULL);
 	says(now, "needs/0/title", "No controller leads");
@@ -296,7 +293,7 @@ a_person_sees_the_own_regions(void **state)
 	tick_target(WEB, 4, "", true);
 	tick_target(FAR, 4, "", true);
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\"}"));
-	m.ruled = true;
+	m.rbac_enforced = true;
 	IGNORE_RESULT(ask("board now", "{}").len);
 	answered(ERR_DENIED, "has none");
 	assert_int_equal(m.n_log, 0); /* who only looks is not in the audit */
@@ -328,7 +325,7 @@ an_answer_is_given_again_to_who_may_see_as_much(void **state)
 	tick_target(WEB, 4, "", true);
 	asks(now, STR(""));
 	is(m.answer.result, "needs", "[]");
-	m.ruled = true;
+	m.rbac_enforced = true;
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
 	    "\"region\":\"eu\",\"role\":\"viewer\"}"));
 	asks(now, STR(""));
@@ -355,7 +352,7 @@ an_object_comes_with_its_last_hours(void **state)
 	is(v, "objects/0/key", "\"" PAY "\"");
 	is(v, "objects/0/state", "\"closed\"");
 	assert_int_equal(at(v, "objects/0/signals/error_rate").len,
-	    BOARD_PAGE_POINTS);
+	    DASHBOARD_SPARKLINE_POINTS);
 	is(v, "objects/1/desired", "6");
 	is(v, "objects/1/observed", "2");
 	is(v, "objects/1/guard", "\"rates\"");
@@ -492,7 +489,7 @@ bundles_are_told_by_region(void **state)
 	does(m.f, STATE_TURN_ROLLOUT,
 	    json(m.f, "{\"region\":\"eu\",\"to\":\"stopped\"}"));
 	is(ask("board now", "{}"), "needs", "[]");
-	m.ruled = true;
+	m.rbac_enforced = true;
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
 	v = ask("board bundles", "{}");

@@ -1,19 +1,10 @@
 /* The dashboard's questions over HTTP: who may ask what, and what becomes of it. */
-#include "unit/controller/unasked.h"
+#include "unit/controller/fixture.h"
 
-#include "controller/dashboard/overview.h"
 #include "controller/evaluator/status_cache.h"
 #include "controller/dashboard/routes.h"
 
 #define WEB "eu/shop/deployment/web"
-
-void
-cluster_status(const struct cluster *cluster, struct cluster_status *ret)
-{
-	UNUSED(cluster);
-	*ret = (struct cluster_status){ .id = 1, .leader_id = m.leader,
-		.n_members = 1 };
-}
 
 /* -- in place of the HTTP server ---------------------------------------------------------- */
 
@@ -119,7 +110,6 @@ http_stream_end(struct http_stream *stream)
 
 /* -- asking ------------------------------------------------------------------------------------ */
 
-static const struct controller_config config = { .id = 1 };
 static const struct controller_config with_data = { .id = 1, .http_data = true };
 
 static bool answers_late; /* the leader does */
@@ -127,17 +117,16 @@ static bool answers_late; /* the leader does */
 static int
 open_all(void **state)
 {
-	int rv = member_open(state);
+	int rv = member_open_with_commands(state);
 
 	memset(&http, 0, sizeof(http));
 	http.who.here = true;
 	m.at_once = true;
 	answers_late = false;
-	m.c.config = &config;
-	m.c.seen = seen_new();
+	m.dashboard->views.max = 1;
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB
 	    "\",\"spec\":{\"min\":2}}"));
-	seen_target(m.c.seen, STR(WEB), clock_wall_ns() / NS_PER_S - 5,
+	seen_target(m.seen, STR(WEB), clock_wall_ns() / NS_PER_S - 5,
 	    &(struct pipeline_result){ .desired = 2, .input = VALUE_UNDEF },
 	    &(struct pipeline_observed){ .known = false });
 	return rv;
@@ -146,26 +135,26 @@ open_all(void **state)
 static int
 close_all(void **state)
 {
-	news_close(&m.c);
+	dashboard_close(m.dashboard);
 	for (size_t i = 0; i < http.n_streams; i++) {
 		assert_false(http.streams[i].open);
 		buf_fini(&http.streams[i].sent);
 	}
-	board_free(m.c.board);
-	seen_free(m.c.seen);
+	response_cache_clear(m.dashboard);
 	return member_close(state);
 }
 
 /* Asks, and waits for the answer. */
 static void
-ask(http_fn *fn, const char *path, const char *body)
+ask(void (*fn)(struct dashboard *, const struct http_request *,
+    struct http_answer *), const char *path, const char *body)
 {
 	const struct http_request request = { .method = "GET", .path = path,
 		.rest = path, .body = str_from_c(body) };
 	struct http_answer answer;
 
 	http_answer_init(&answer);
-	fn(&m.c, &request, &answer);
+	fn(m.dashboard, &request, &answer);
 	if (http.waits) {
 		ring();
 		if (answers_late)
@@ -184,7 +173,7 @@ ask(http_fn *fn, const char *path, const char *body)
 static void
 gets(const char *path, unsigned status, const char *part)
 {
-	ask(viewer_serve, path, "");
+	ask(dashboard_serve, path, "");
 	if (http.status != status || strstr(http.body, part) == NULL)
 		fail_msg("%s: %u, not %u with %s: %s", path, http.status,
 		    status, part, http.body);
@@ -193,7 +182,7 @@ gets(const char *path, unsigned status, const char *part)
 static void
 posts(const char *path, const char *body, unsigned status, const char *part)
 {
-	ask(viewer_act, path, body);
+	ask(dashboard_serve_action, path, body);
 	if (http.status != status || strstr(http.body, part) == NULL)
 		fail_msg("%s: %u, not %u with %s: %s", path, http.status,
 		    status, part, http.body);
@@ -253,7 +242,7 @@ policies_are_not_for_everybody_on_the_machine(void **state)
 {
 	UNUSED(state);
 	gets("bundles/eu/1", 403, "anonymous-data-api");
-	m.c.config = &with_data;
+	m.rt.config = &with_data;
 	gets("bundles/eu/1", 404, "eu/1");
 	gets("bundles/eu", 404, "REGION/VERSION");
 	gets("bundles/eu/x", 404, "REGION/VERSION");
@@ -268,8 +257,7 @@ without_a_leader_this_member_says_what_it_knows(void **state)
 	gets("now", 200, "No controller leads");
 	m.leader = 2; /* which does not answer */
 	answers_late = true;
-	board_free(m.c.board);
-	m.c.board = NULL;
+	response_cache_clear(m.dashboard);
 	gets("now", 200, "Controller 2 leads, and does not answer here");
 	gets("objects", 503, "no answer in time");
 }
@@ -369,7 +357,7 @@ follows(void)
 {
 	struct http_stream *stream = &http.streams[http.n_streams];
 
-	ask(viewer_serve, "events", "");
+	ask(dashboard_serve, "events", "");
 	assert_int_equal(http.status, 200);
 	return stream;
 }
@@ -388,8 +376,7 @@ heard(struct http_stream *stream)
 static void
 second(void)
 {
-	board_free(m.c.board);
-	m.c.board = NULL;
+	response_cache_clear(m.dashboard);
 	ring();
 }
 

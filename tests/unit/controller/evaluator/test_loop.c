@@ -1,12 +1,12 @@
 /* Ticks as the leader runs them: whose policy has to share the time, and what becomes of
  * versions that go out in steps. */
-#include "unit/controller/bundles.h"
+#include "unit/controller/bundle_helpers.h"
 
 #include "controller/server/opa_api.h"
 #include "controller/evaluator/status_cache.h"
 #include "controller/evaluator/cpu_budget.h"
-
-const struct admin_command admin_commands[] = { { NULL } };
+#include "controller/evaluator/evaluator.h"
+#include "controller/replica/eval_inputs.h"
 
 static int64_t now_ns;
 
@@ -59,51 +59,22 @@ share_fini(struct share *share)
 }
 
 bool
-queries_ready(struct controller *c, int64_t tick_ns)
+prometheus_poll(struct prometheus *prometheus, int64_t tick_ns)
 {
-	UNUSED(c);
+	UNUSED(prometheus);
 	UNUSED(tick_ns);
 	ticks++;
 	return true;
 }
 
 struct value
-queries_take(struct controller *c, int64_t tick_ns, struct arena *arena)
+prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
+    struct arena *arena)
 {
-	UNUSED(c);
+	UNUSED(prometheus);
 	UNUSED(tick_ns);
 	UNUSED(arena);
 	return VALUE_UNDEF;
-}
-
-struct net_pool *
-rest_logger(const struct controller *c)
-{
-	UNUSED(c);
-	return NULL;
-}
-
-void
-rest_log(struct controller *c, struct str region,
-    const struct opa_decision *decision)
-{
-	UNUSED(c);
-	UNUSED(region);
-	UNUSED(decision);
-}
-
-void
-ledger_lose(struct ledger *ledger, const char *fmt, ...)
-{
-	UNUSED(ledger);
-	UNUSED(fmt);
-}
-
-uint64_t
-cluster_term(const struct cluster *cluster)
-{
-	UNUSED(cluster);
-	return 1;
 }
 
 /* -- the member ----------------------------------------------------------------- */
@@ -117,17 +88,19 @@ begin(void **state)
 {
 	member_open(state);
 	now_ns = 1000000 * NS_PER_S;
-	m.c.config = &config;
-	m.c.metrics = metrics_new();
-	feed_begin();
-	return ticker_open(&m.c, &m.f->diag);
+	m.rt.config = &config;
+	start_windows();
+	m.seen = evaluator_status_cache(keep_alive(evaluator_start(&m.rt,
+	    &m.replica, m.windows, NULL,
+	    &(struct tick_logger){ .log = NULL })));
+	return 0;
 }
 
 /* Half a minute goes by. */
 static void
 goes_on(void)
 {
-	m.c.applied_revision = status_of(m.f).revision;
+	m.replica.revision = status_of(m.f).revision;
 	shared = ticks = 0;
 	for (int i = 0; i < 150; i++) {
 		now_ns += 200 * NS_PER_MS;
@@ -194,8 +167,8 @@ many_targets_are_decided_in_little_memory(void **state)
 			"\"min\":1,\"max\":9,\"labels\":{%s}}}",
 			i, buf_cstr(&labels)));
 	goes_on();
-	assert_int_equal(state_view_open(m.c.state, &view, &m.f->diag), OK);
-	assert_int_equal(ticks_each(view, STATE_TABLE_TARGET, read_one,
+	assert_int_equal(state_view_open(m.f->state, &view, &m.f->diag), OK);
+	assert_int_equal(table_scan(view, STATE_TABLE_TARGET, read_one,
 			     &reading, &m.f->diag),
 	    OK);
 	state_view_close(view);
@@ -204,7 +177,7 @@ many_targets_are_decided_in_little_memory(void **state)
 	for (int i = 0; i < MANY; i++) {
 		const char *key = arena_printf(m.f->arena,
 		    "eu/many/deployment/t%d", i);
-		const struct seen_object *seen = seen_find(m.c.seen,
+		const struct seen_object *seen = seen_find(m.seen,
 		    str_from_c(key));
 
 		if (seen == NULL || seen->steps.n == 0)
@@ -296,7 +269,8 @@ second_goes_by(const struct play *p)
 		buckets[i] = (struct signal_bucket){ .start_s = now_s,
 			.key = str_from_c(p->keys[i]),
 			.sums = { .requests = 10 } };
-	assert_int_equal(fleet_add(feed.fleet, &report, now_s + 1),
+	assert_int_equal(fleet_add(windows_store(m.windows), &report,
+			     now_s + 1),
 	    SIGNAL_TAKEN);
 	for (int i = 0; i < 2;
 	     i++) { /* a tick of circuits, and one of targets */
@@ -436,7 +410,8 @@ windows_of_a_version_on_its_way_are_kept(void **state)
 			bundle_pushed(archive), archive.len,
 			i == 0 ? "" : ",\"release\":{\"replay_s\":0}"));
 		goes_on();
-		assert_int_equal(fleet_keeps(feed.fleet) >= 1800, i);
+		assert_int_equal(fleet_keeps(windows_store(m.windows)) >= 1800,
+		    i);
 	}
 	does(m.f, STATE_DELETE_TARGET,
 	    json(m.f, "{\"key\":\"eu/a/deployment/kept\"}"));

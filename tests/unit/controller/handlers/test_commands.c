@@ -1,89 +1,42 @@
 /* What people can ask of a controller: which rows they get, and what is refused
  * before anything is proposed. */
-#include "unit/controller/member.h"
+#include "unit/controller/fixture.h"
 
 #include <string.h>
 
 /* -- in place of what these commands only ask ------------------------------------ */
 
-static struct request *followed;
-
-void
-cluster_status(const struct cluster *cluster, struct cluster_status *ret)
+static void
+get_status(struct cluster_status *ret)
 {
-	UNUSED(cluster);
 	*ret = (struct cluster_status){ .id = 1, .role = CLUSTER_LEADER,
 		.leader_id = 1, .term = 3, .n_members = 2, .members = {
 		{ .id = 1, .address = "a:1" },
 		{ .id = 2, .address = "b:1", .term = 3, .applied_index = 8 } } };
 }
 
-static follow_fn *tell;
-static uint64_t told; /* up to this revision */
-
-void
-admin_follow(struct request *request, follow_fn *fn, uint64_t since)
-{
-	followed = request;
-	tell = fn;
-	told = since;
-}
-
-void
-explain_object(struct request *request)
-{
-	request_done(request, VALUE_NIL, 0);
-}
-
-void
-leases_ask(struct request *request)
-{
-	request_done(request, VALUE_NIL, 0);
-}
-
-void
-enrol_token(struct request *request)
-{
-	request_done(request, VALUE_NIL, 0);
-}
-
-void
-enrol_take(struct request *request)
-{
-	request_done(request, VALUE_NIL, 0);
-}
+/* The linker substitutes this for lease_service_count() (see module.mk). */
+uint64_t __wrap_lease_service_count(const struct lease_service *leases,
+    struct str agent);
 
 uint64_t
-leases_of_agent(struct controller *c, struct str agent)
+__wrap_lease_service_count(const struct lease_service *leases, struct str agent)
 {
-	UNUSED(c);
+	UNUSED(leases);
 	return str_eq_c(agent, "a1") ? 2 : 0;
 }
 
-struct value
-feed_agent(struct controller *c, struct arena *arena, struct str agent)
+static int
+open_all(void **state)
 {
-	UNUSED(c);
-	return str_eq_c(agent, "a1") ? wire_object(arena,
-	    (const struct wire_field[]){ { "silent_ms", value_int(5) },
-	    { NULL } }) : VALUE_UNDEF;
+	member_open_with_commands(state);
+	m.get_status = get_status;
+	liveness_touch(m.registry, STR("a1"), clock_mono_ns());
+	return 0;
 }
 
-struct value
-credentials_until(const struct controller *c, struct arena *arena)
-{
-	UNUSED(c);
-	UNUSED(arena);
-	return VALUE_UNDEF;
-}
-
-struct value
-reports_status(struct controller *c, struct arena *arena)
-{
-	UNUSED(c);
-	UNUSED(arena);
-	return VALUE_UNDEF;
-}
+#define WITH_HANDLERS(test) \
+	cmocka_unit_test_setup_teardown(test, open_all, member_close)
 
 /* -- asking ------------------------------------------------------------------------ */
 
@@ -422,11 +375,11 @@ static void
 who_follows_is_answered_again(void **state)
 {
 	UNUSED(state);
-	followed = NULL;
+	m.followed = NULL;
 	ask("decisions", "\"follow\":true");
 	answered(OK, NULL);
-	assert_non_null(followed);
-	request_done(followed, VALUE_NIL, 0);
+	assert_non_null(m.followed);
+	request_done(m.followed, VALUE_NIL, 0);
 	assert_int_equal(m.answer.n, 2);
 }
 
@@ -449,16 +402,18 @@ changes_are_told_from_a_revision_on(void **state)
 	answered(ERR_INVAL, "the newest is 2");
 	ask("watch", "\"follow\":true");
 	answered(OK, NULL);
-	assert_int_equal(told, 2);
+	assert_int_equal(m.followed_since, 2);
 	put_target(m.f, C, 1, 9);
 	view = view_of(m.f);
-	assert_int_equal(tell(followed, view, told, &m.f->diag), OK);
+	assert_int_equal(m.on_change(m.followed, view, m.followed_since,
+			     &m.f->diag),
+	    OK);
 	state_view_close(view);
 	assert_int_equal(m.answer.n, 2);
 	rows = wire_get(m.answer.result, "changes");
 	assert_int_equal(rows.len, 1);
 	assert_text(rows.items[0], "key", C);
-	request_done(followed, VALUE_NIL, 0);
+	request_done(m.followed, VALUE_NIL, 0);
 }
 
 /* -- agents and members ---------------------------------------------------------------- */
@@ -544,7 +499,7 @@ static void
 who_asks_how_it_is_hears_of_the_leader_that_comes(void **state)
 {
 	UNUSED(state);
-	m.c.config = &quick;
+	m.rt.config = &quick;
 	m.leads = false;
 	m.away_ms = 100;
 	for (size_t i = 0; i < ARRAY_LEN(of_leaders); i++) {
@@ -569,7 +524,7 @@ without_a_leader_it_is_told_how_it_is_in_time(void **state)
 	struct request *request;
 
 	UNUSED(state);
-	m.c.config = &quick;
+	m.rt.config = &quick;
 	m.leads = false;
 	m.leader = 0;
 	m.away_ms = 100;
@@ -587,7 +542,7 @@ static void
 a_leader_that_lost_the_others_is_none(void **state)
 {
 	UNUSED(state);
-	m.c.config = &quick;
+	m.rt.config = &quick;
 	m.leader = 2; /* whom member.h lets anybody ask */
 	m.alone = true;
 	for (size_t i = 0; i < ARRAY_LEN(of_leaders); i++) {
@@ -611,7 +566,7 @@ nothing_is_done_that_a_member_does_not_know(void **state)
 	} rows[] = {
 		{ "restore", STATE_ENTRY_RESTORE, ERR_NOTFOUND },
 		{ "restore put", STATE_ENTRY_RESTORE, OK },
-		{ "agent token", STATE_ENTRY_TOKEN, OK },
+		{ "agent token", STATE_ENTRY_TOKEN, ERR_UNSUPPORTED },
 	};
 
 	UNUSED(state);
@@ -651,7 +606,7 @@ a_member_comes_and_goes_and_the_audit_says_who_wanted_it(void **state)
 	static const struct controller_config config = { .id = 1 };
 
 	UNUSED(state);
-	m.c.config = &config;
+	m.rt.config = &config;
 	ask("cluster add", "\"member\":4");
 	answered(ERR_INVAL, "address is missing");
 	ask("cluster add", "\"member\":2,\"address\":\"b:1\"");
@@ -681,29 +636,30 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_MEMBER(nothing_is_put_in_a_region_that_nobody_knows),
-		WITH_MEMBER(what_a_target_names_and_is_not_there_is_noted),
-		WITH_MEMBER(a_list_is_of_a_region_and_goes_on_behind_a_key),
-		WITH_MEMBER(a_list_says_that_there_is_more),
-		WITH_MEMBER(a_row_is_shown_by_its_key),
-		WITH_MEMBER(what_is_missing_or_of_another_type_is_named),
-		WITH_MEMBER(a_spec_is_checked_before_it_is_proposed),
-		WITH_MEMBER(a_new_object_whose_name_another_has_is_noted),
-		WITH_MEMBER(a_circuit_is_shown_as_callers_meet_it),
-		WITH_MEMBER(the_version_that_decides_is_marked),
-		WITH_MEMBER(a_document_without_a_region_is_of_all),
-		WITH_MEMBER(decisions_are_of_a_target_newest_first),
-		WITH_MEMBER(who_follows_is_answered_again),
-		WITH_MEMBER(changes_are_told_from_a_revision_on),
-		WITH_MEMBER(an_agent_is_told_with_what_was_heard_of_it),
-		WITH_MEMBER(the_audit_says_which_agent_was_deleted),
-		WITH_MEMBER(a_member_that_is_silent_is_told_as_such),
-		WITH_MEMBER(who_asks_how_it_is_hears_of_the_leader_that_comes),
-		WITH_MEMBER(without_a_leader_it_is_told_how_it_is_in_time),
-		WITH_MEMBER(a_leader_that_lost_the_others_is_none),
-		WITH_MEMBER(nothing_is_done_that_a_member_does_not_know),
-		WITH_MEMBER(further_pieces_of_a_backup_ask_nobody),
-		WITH_MEMBER(
+		WITH_HANDLERS(nothing_is_put_in_a_region_that_nobody_knows),
+		WITH_HANDLERS(what_a_target_names_and_is_not_there_is_noted),
+		WITH_HANDLERS(a_list_is_of_a_region_and_goes_on_behind_a_key),
+		WITH_HANDLERS(a_list_says_that_there_is_more),
+		WITH_HANDLERS(a_row_is_shown_by_its_key),
+		WITH_HANDLERS(what_is_missing_or_of_another_type_is_named),
+		WITH_HANDLERS(a_spec_is_checked_before_it_is_proposed),
+		WITH_HANDLERS(a_new_object_whose_name_another_has_is_noted),
+		WITH_HANDLERS(a_circuit_is_shown_as_callers_meet_it),
+		WITH_HANDLERS(the_version_that_decides_is_marked),
+		WITH_HANDLERS(a_document_without_a_region_is_of_all),
+		WITH_HANDLERS(decisions_are_of_a_target_newest_first),
+		WITH_HANDLERS(who_follows_is_answered_again),
+		WITH_HANDLERS(changes_are_told_from_a_revision_on),
+		WITH_HANDLERS(an_agent_is_told_with_what_was_heard_of_it),
+		WITH_HANDLERS(the_audit_says_which_agent_was_deleted),
+		WITH_HANDLERS(a_member_that_is_silent_is_told_as_such),
+		WITH_HANDLERS(
+		    who_asks_how_it_is_hears_of_the_leader_that_comes),
+		WITH_HANDLERS(without_a_leader_it_is_told_how_it_is_in_time),
+		WITH_HANDLERS(a_leader_that_lost_the_others_is_none),
+		WITH_HANDLERS(nothing_is_done_that_a_member_does_not_know),
+		WITH_HANDLERS(further_pieces_of_a_backup_ask_nobody),
+		WITH_HANDLERS(
 		    a_member_comes_and_goes_and_the_audit_says_who_wanted_it),
 	};
 

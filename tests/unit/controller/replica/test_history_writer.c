@@ -1,5 +1,5 @@
 /* A member writes down what entries decide, and tells it to people. */
-#include "unit/controller/member.h"
+#include "unit/controller/fixture.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -9,23 +9,13 @@
 #define WEB "eu/shop/deployment/web"
 #define FAR "us/shop/deployment/far"
 
-const struct admin_command admin_commands[] = {
-	{ "history", ROW_VIEWER, ABOUT_DECISIONS, ADMIN_HERE, past_list, "" },
-	{ "history signals", ROW_VIEWER, ABOUT_REGION, ADMIN_HERE, past_signals,
-	    "" },
-	{ "history named", ROW_VIEWER, ABOUT_REGION, ADMIN_HERE, past_named,
-	    "" },
-	{ NULL },
-};
-
 static struct controller_config config;
 static char dir[64];
 static bool has_other; /* member 2 is there */
 
-void
-cluster_status(const struct cluster *cluster, struct cluster_status *ret)
+static void
+get_status(struct cluster_status *ret)
 {
-	UNUSED(cluster);
 	*ret = (struct cluster_status){ .id = 1,
 		.members = { { .id = 1 }, { .id = 2 } },
 		.n_members = has_other ? 2 : 1 };
@@ -36,13 +26,13 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret)
 static int
 begin(void **state)
 {
-	IGNORE_RESULT(member_open(state));
+	IGNORE_RESULT(member_open_with_commands(state));
+	m.get_status = get_status;
 	strcpy(dir, "/tmp/regent-past-XXXXXX");
 	assert_non_null(mkdtemp(dir));
 	config = (struct controller_config){ .directory = dir,
 		.history_mib = 16 };
-	m.c.config = &config;
-	m.c.metrics = metrics_new();
+	m.rt.config = &config;
 	put_target(m.f, WEB, 1, 9);
 	put_target(m.f, FAR, 1, 9);
 	return 0;
@@ -51,13 +41,8 @@ begin(void **state)
 static void
 stop(void)
 {
-	if (m.c.past == NULL)
-		return;
-	history_close(m.c.past->history);
-	net_timer_free(m.c.past->timer);
-	arena_free(m.c.past->arena);
-	mem_free(m.c.past);
-	m.c.past = NULL;
+	history_writer_close(m.replica.history);
+	m.replica.history = NULL;
 }
 
 static int
@@ -67,7 +52,6 @@ end(void **state)
 
 	stop();
 	has_other = false;
-	metrics_free(m.c.metrics);
 	assert_int_equal(file_remove_tree(dir, &diag), OK);
 	return member_close(state);
 }
@@ -76,8 +60,8 @@ static void
 start(void)
 {
 	m.at_once = true;
-	past_open(&m.c);
-	assert_non_null(m.c.past);
+	m.replica.history = history_writer_open(&m.rt, m.f->state);
+	assert_non_null(m.replica.history);
 }
 
 /* As the store thread does it; without a member that listens, only the state knows. */
@@ -93,8 +77,8 @@ decide(const char *key, int64_t tick, unsigned desired, const char *more)
 		(unsigned long long)number_of(m.f, STATE_TABLE_TARGET, key,
 		    "revision"),
 		(long long)tick, desired, desired, more));
-	past_take(&m.c, m.f->results);
-	past_write(&m.c);
+	history_writer_add(m.replica.history, m.f->results);
+	history_writer_flush(m.replica.history);
 }
 
 /* The reasons of the decisions that come, with a space behind each. */
@@ -218,11 +202,11 @@ minutes_are_kept_in_their_order(void **state)
 	    json(m.f,
 		"{\"rows\":[],\"minutes\":[{\"region\":"
 		"\"eu\",\"tick\":20,\"observed\":{\"" WEB "\":[2,null]}}]}"));
-	past_take(&m.c, m.f->results);
-	past_write(&m.c);
+	history_writer_add(m.replica.history, m.f->results);
+	history_writer_flush(m.replica.history);
 	decide(WEB, 30, 3, "");
 	assert_string_equal(told(" "), "r2 r3 ");
-	reader = history_read(m.c.past->history, &query);
+	reader = history_read(history_writer_store(m.replica.history), &query);
 	assert_true(history_next(reader, &record));
 	assert_true(history_next(reader, &record));
 	assert_int_equal(record.kind, HISTORY_MINUTE);
@@ -265,7 +249,7 @@ who_keeps_none_says_so(void **state)
 {
 	UNUSED(state);
 	config.history_mib = 0;
-	past_open(&m.c);
+	m.replica.history = history_writer_open(&m.rt, m.f->state);
 	decide(WEB, 10, 2, "");
 	asks("{\"cmd\":\"history\",\"args\":{}}", STR(""));
 	answered(ERR_NOTFOUND, "--history-retention-size");

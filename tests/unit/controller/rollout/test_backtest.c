@@ -2,23 +2,23 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "unit/controller/bundles.h"
-
-const struct admin_command admin_commands[] = { { NULL } };
+#include "unit/controller/bundle_helpers.h"
+#include "controller/rollout/backtest.h"
+#include "controller/windows/persist.h"
 
 #define WEB "eu/shop/deployment/web"
 enum { PAST_S = 600, WAIT_MS = 60000 };
 
 static struct buf past; /* closed slots */
-static const struct controller_config config = { .id = 1 };
+static struct backtester *backtester;
 
 /* The linker puts it in place of slots.c's (module.mk). */
-uint64_t __wrap_slots_give(const struct slots *slots, unsigned width_s,
+uint64_t __wrap_slots_give(const struct block_store *slots, unsigned width_s,
     int64_t since_s, uint64_t position, struct buf *records);
 
 uint64_t
-__wrap_slots_give(const struct slots *slots, unsigned width_s, int64_t since_s,
-    uint64_t position, struct buf *records)
+__wrap_slots_give(const struct block_store *slots, unsigned width_s,
+    int64_t since_s, uint64_t position, struct buf *records)
 {
 	UNUSED(slots);
 	UNUSED(since_s);
@@ -97,11 +97,10 @@ begin(void **state)
 {
 	int rv = member_open(state);
 
-	m.c.config = &config;
 	life_s = 600;
-	feed_begin();
+	start_windows();
 	put_target(m.f, WEB, 1, 40);
-	replays_open(&m.c);
+	backtester = backtester_start(&m.rt, &m.replica, m.windows);
 	return rv;
 }
 
@@ -109,9 +108,8 @@ begin(void **state)
 static int
 end(void **state)
 {
-	replays_close(&m.c);
-	feed_end();
-	mem_free(m.c.replays);
+	backtester_stop(backtester);
+	mem_free(backtester);
 	buf_fini(&past);
 	return member_close(state);
 }
@@ -131,7 +129,7 @@ replayed_beside(const char *now, const char *replicas)
 {
 	pushed(now);
 	pushed(replicas);
-	m.c.applied_revision = status_of(m.f).revision;
+	m.replica.revision = status_of(m.f).revision;
 	for (int ms = 0;
 	     rollout().step == ROW_STEP_REPLAY && rollout().course == ROW_GOING;
 	     ms++) {

@@ -1,5 +1,5 @@
 /* Requests on their way: each is answered once, by whoever can. */
-#include "unit/controller/member.h"
+#include "unit/controller/fixture.h"
 
 static enum err outcome; /* of the next try of "change" */
 static unsigned tries, freed;
@@ -29,16 +29,15 @@ run_change(struct request *request)
 		request_fail(request, outcome, "try %u", tries);
 }
 
-const struct admin_command admin_commands[] = {
-	{ "question", ROW_VIEWER, ABOUT_KEY, ADMIN_HERE, run_question,
-	    "Asks." },
-	{ "change", ROW_AUTHOR, ABOUT_REGION, ADMIN_LEADER, run_change,
-	    "Changes." },
-	{ "health", ROW_VIEWER, ABOUT_CLUSTER, ADMIN_MEMBERS, run_question,
-	    "Asks a member." },
-	{ "look", ROW_VIEWER, ABOUT_KEY, ADMIN_READ, run_question, "Reads." },
-	{ "read", ROW_VIEWER, ABOUT_CLUSTER, ADMIN_LEADER, request_read,
-	    "How far?" },
+static const struct rpc_command commands[] = {
+	{ "question", ROW_VIEWER, SCOPE_KEY, ROUTE_LOCAL,
+	    run_question, NULL },
+	{ "change", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_change, NULL },
+	{ "health", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL_OR_PEER,
+	    run_question, NULL },
+	{ "look", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
+	    run_question, NULL },
 	{ NULL },
 };
 
@@ -50,7 +49,9 @@ open_all(void **state)
 {
 	outcome = OK;
 	tries = freed = 0;
-	return member_open(state);
+	member_open(state);
+	rpc_register(m.rpc, commands, NULL);
+	return 0;
 }
 
 static void
@@ -120,7 +121,7 @@ readers_share_the_next_question(void **state)
 {
 	UNUSED(state);
 	follow();
-	m.c.applied_revision = 88;
+	m.replica.revision = 88;
 	asks("{\"cmd\":\"look\"}", STR(""));
 	assert_true(m.sent.len != 0);
 	m.sent = STR("");
@@ -255,7 +256,7 @@ who_may_not_change_is_refused_and_written_down(void **state)
 	struct state_command c;
 
 	UNUSED(state);
-	m.ruled = true;
+	m.rbac_enforced = true;
 	asks(CHANGE, STR(""));
 	answered(ERR_DENIED, "change needs the role author in all regions");
 	assert_int_equal(tries, 0);
@@ -274,7 +275,7 @@ static void
 only_some_refusals_are_written_down(void **state)
 {
 	UNUSED(state);
-	m.ruled = true;
+	m.rbac_enforced = true;
 	for (int i = 0; i < 50; i++) {
 		asks(CHANGE, STR(""));
 		answered(ERR_DENIED, NULL);
@@ -290,7 +291,7 @@ the_leader_decides_who_may_change(void **state)
 	struct wire_message sent;
 
 	UNUSED(state);
-	m.ruled = true;
+	m.rbac_enforced = true;
 	follow();
 	asks(CHANGE, STR(""));
 	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER,
@@ -372,7 +373,7 @@ who_stops_says_so_and_keeps_the_doubt(void **state)
 	UNUSED(state);
 	outcome = ERR_TIMEOUT;
 	asks(CHANGE, STR(""));
-	m.c.stopping = true;
+	m.rt.stopping = true;
 	ring();
 	answered(ERR_TIMEOUT, err_text(ERR_TIMEOUT));
 	asks(CHANGE, STR(""));
@@ -397,7 +398,7 @@ a_request_that_nobody_waits_for_is_not_tried_again(void **state)
 	UNUSED(state);
 	outcome = ERR_NOLEADER;
 	request = asks(CHANGE, STR(""));
-	request->course.gone = true; /* its session closed */
+	request->forwarding.gone = true; /* its session closed */
 	ring();
 	answered(ERR_CANCELLED, NULL);
 	assert_int_equal(tries, 1);
@@ -411,7 +412,8 @@ member_asks(const char *bytes, size_t len)
 	struct wire_message reply;
 
 	m.n_replied = 0;
-	request_from_member(&m.c, (const unsigned char *)bytes, len, NULL);
+	m.replica.peers.on_peer_request(m.replica.peers.data,
+	    (const unsigned char *)bytes, len, NULL);
 	assert_int_equal(m.n_replied, 1);
 	assert_int_equal(wire_decode(m.f->arena, m.replied, WIRE_CHANNEL_PEER,
 	    &reply, &m.f->diag), OK);

@@ -1,7 +1,6 @@
 /* Who may do what: each command that there is, against each role. */
-#include "unit/storage/state/common.h"
-
-#include "controller/internal.h"
+#include "unit/controller/fixture.h"
+#include "controller/rpc/rbac.h"
 
 /* What each command needs, once more: who changes the table means to. */
 static const struct due {
@@ -44,17 +43,26 @@ role_due(const char *name)
 }
 
 static enum err
-asks(struct fixture *f, const struct admin_command *command, const char *who,
+authorize(struct fixture *f, const struct rpc_command *command, const char *who,
     const char *args)
 {
-	struct controller c = { .state = f->state };
-	struct request request = { .c = &c, .arena = f->arena,
+	struct request request = { .replica = &m.replica, .arena = f->arena,
 		.command = command, .principal = str_from_c(who),
-		.ruled = true };
+		.rbac_enforced = true };
 
-	asked_read(json(f, "%s", args), &request.asked);
+	request_routing_read(json(f, "%s", args), &request.routing);
 	f->diag = (struct diag){ 0 };
-	return people_may(&request, &f->diag);
+	return rbac_authorize(&request, &f->diag);
+}
+
+static const struct rpc_command *
+find_command(const char *name)
+{
+	size_t i = 0;
+
+	while (strcmp(rpc_command_at(m.rpc, i)->name, name) != 0)
+		i++;
+	return rpc_command_at(m.rpc, i);
 }
 
 static void
@@ -68,10 +76,10 @@ grant(struct fixture *f, const char *who, const char *region, int role)
 	"\"target\":\"eu/shop/deployment/web\"}"
 
 static void
-check(struct fixture *f, const struct admin_command *command, const char *who,
+check(struct fixture *f, const struct rpc_command *command, const char *who,
     const char *args, bool may)
 {
-	enum err e = asks(f, command, who, args);
+	enum err e = authorize(f, command, who, args);
 
 	if (e != (may ? OK : ERR_DENIED))
 		fail_msg("%s, %s %s: %s", who, command->name, args,
@@ -82,7 +90,7 @@ static void
 each_command_needs_its_role(void **state)
 {
 	struct fixture *f = *state;
-	const struct admin_command *c;
+	const struct rpc_command *c;
 	char here[16], all[16], away[16];
 
 	for (int role = ROW_VIEWER; role <= ROW_ADMIN; role++) {
@@ -92,19 +100,20 @@ each_command_needs_its_role(void **state)
 		grant(f, here, "eu", role);
 		grant(f, all, "*", role);
 		grant(f, away, "us", role);
-		for (c = admin_commands; c->name != NULL; c++) {
+		for (size_t i = 0; (c = rpc_command_at(m.rpc, i)) != NULL;
+		     i++) {
 			bool enough = role >= role_due(c->name);
-			bool any = c->about == ABOUT_CLUSTER;
+			bool any = c->scope == SCOPE_ANY_REGION;
 
 			check(f, c, all, IN_EU, enough);
 			check(f, c, all, "{}", enough);
 			check(f, c, here, IN_EU,
-			    enough && c->about != ABOUT_ALL);
+			    enough && c->scope != SCOPE_ALL_REGIONS);
 			check(f, c, here, "{}", enough && any);
 			check(f, c, away, IN_EU, enough && any);
 		}
 	}
-	for (c = admin_commands; c->name != NULL; c++)
+	for (size_t i = 0; (c = rpc_command_at(m.rpc, i)) != NULL; i++)
 		check(f, c, "nobody", IN_EU, false);
 }
 
@@ -113,14 +122,14 @@ static void
 only_the_region_that_it_is_about_counts(void **state)
 {
 	struct fixture *f = *state;
-	const struct admin_command *c;
+	const struct rpc_command *c;
 
 	grant(f, "ann", "eu", ROW_ADMIN);
-	for (c = admin_commands; c->name != NULL; c++) {
-		if (c->about == ABOUT_KEY)
+	for (size_t i = 0; (c = rpc_command_at(m.rpc, i)) != NULL; i++) {
+		if (c->scope == SCOPE_KEY)
 			check(f, c, "ann", "{\"key\":\"us/a/b/c\","
 			    "\"region\":\"eu\"}", false);
-		if (c->about == ABOUT_REGION)
+		if (c->scope == SCOPE_REGION)
 			check(f, c, "ann", "{\"region\":\"*\","
 			    "\"key\":\"eu/a/b/c\"}", false);
 	}
@@ -130,10 +139,8 @@ static void
 the_error_names_the_role(void **state)
 {
 	struct fixture *f = *state;
-	const struct admin_command *c = admin_commands;
+	const struct rpc_command *c = find_command("bundle push");
 
-	while (strcmp(c->name, "bundle push") != 0)
-		c++;
 	check(f, c, "ann", IN_EU, false);
 	assert_string_equal(f->diag.text, "bundle push needs the role author "
 	    "in region eu; ann has none there");
@@ -152,8 +159,8 @@ what_was_revoked_is_gone(void **state)
 	grant(f, "ann", "us", ROW_VIEWER);
 	grant(f, "ann@1", "*", ROW_VIEWER);
 	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\"}"));
-	check(f, admin_commands, "ann", "{}", false);
-	check(f, admin_commands, "ann@1", "{}", true);
+	check(f, find_command("status"), "ann", "{}", false);
+	check(f, find_command("status"), "ann@1", "{}", true);
 	assert_int_equal(apply(f, STATE_REVOKE,
 	    json(f, "{\"who\":\"ann\"}"))->code, ERR_NOTFOUND);
 }
@@ -174,26 +181,25 @@ who_sees_one_region_sees_its_rows(void **state)
 		{ "{\"agent\":\"n1\"}", false },
 	};
 	struct fixture *f = *state;
-	struct controller c = { .state = f->state };
-	struct request request = { .c = &c, .arena = f->arena,
-		.principal = STR("ann"), .ruled = true };
+	struct request request = { .replica = &m.replica, .arena = f->arena,
+		.principal = STR("ann"), .rbac_enforced = true };
 	struct value all[ARRAY_LEN(rows)], seen;
 
 	grant(f, "ann", "eu", ROW_VIEWER);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		all[i] = json(f, "%s", rows[i].row);
-		if (people_see(&request, all[i]) != rows[i].seen)
+		if (rbac_row_is_visible(&request, all[i]) != rows[i].seen)
 			fail_msg("%s", rows[i].row);
 	}
-	seen = people_seen(&request, value_array(all, ARRAY_LEN(all)));
+	seen = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
 	assert_int_equal(seen.len, 2);
 	assert_true(value_eq(seen.items[1], all[2]));
-	request.ruled = false;
-	seen = people_seen(&request, value_array(all, ARRAY_LEN(all)));
+	request.rbac_enforced = false;
+	seen = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
 	assert_int_equal(seen.len, ARRAY_LEN(all));
-	request.ruled = true;
+	request.rbac_enforced = true;
 	grant(f, "ann", "*", ROW_VIEWER);
-	seen = people_seen(&request, value_array(all, ARRAY_LEN(all)));
+	seen = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
 	assert_int_equal(seen.len, ARRAY_LEN(all));
 }
 
@@ -201,18 +207,17 @@ static void
 the_owner_of_the_socket_is_admin_whatever_rows_say(void **state)
 {
 	struct fixture *f = *state;
-	struct controller c = { .state = f->state };
-	struct person person = { .name = "root@1", .owner = true };
+	struct rpc_principal person = { .name = "root@1", .owner = true };
 
 	grant(f, "root@1", "*", ROW_VIEWER);
-	assert_string_equal(people_role(&c, &person), "admin");
+	assert_string_equal(rbac_highest_role(&m.replica, &person), "admin");
 	person.owner = false; /* the same name without the socket */
-	assert_string_equal(people_role(&c, &person), "viewer");
+	assert_string_equal(rbac_highest_role(&m.replica, &person), "viewer");
 	does(f, STATE_REVOKE, json(f, "{\"who\":\"root@1\"}"));
-	assert_null(people_role(&c, &person));
+	assert_null(rbac_highest_role(&m.replica, &person));
 	grant(f, "root@1", "eu", ROW_OPERATOR);
 	grant(f, "root@1", "us", ROW_AUTHOR);
-	assert_string_equal(people_role(&c, &person), "author");
+	assert_string_equal(rbac_highest_role(&m.replica, &person), "author");
 }
 
 /* What somebody had there before is no longer what he has. */
@@ -249,20 +254,19 @@ a_person_is_named_as_by_names_him(void **state)
 		    &diag), cases[i].e);
 }
 
-#define WITH(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH(each_command_needs_its_role),
-		WITH(only_the_region_that_it_is_about_counts),
-		WITH(the_error_names_the_role),
-		WITH(what_was_revoked_is_gone),
-		WITH(who_sees_one_region_sees_its_rows),
-		WITH(the_owner_of_the_socket_is_admin_whatever_rows_say),
-		WITH(the_last_grant_in_a_region_counts),
-		WITH(a_person_is_named_as_by_names_him),
+		WITH_COMMANDS(each_command_needs_its_role),
+		WITH_COMMANDS(only_the_region_that_it_is_about_counts),
+		WITH_COMMANDS(the_error_names_the_role),
+		WITH_COMMANDS(what_was_revoked_is_gone),
+		WITH_COMMANDS(who_sees_one_region_sees_its_rows),
+		WITH_COMMANDS(
+		    the_owner_of_the_socket_is_admin_whatever_rows_say),
+		WITH_COMMANDS(the_last_grant_in_a_region_counts),
+		WITH_COMMANDS(a_person_is_named_as_by_names_him),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

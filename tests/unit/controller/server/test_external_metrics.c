@@ -8,8 +8,8 @@
 #define DECIDED KEY ",\"tick\":5,\"desired\":12"
 
 static void
-tells(ask_end_fn *tell, enum err code, const char *said, const char *row,
-    unsigned status, const char *text)
+tells(http_bridge_done_fn *tell, enum err code, const char *said,
+    const char *row, unsigned status, const char *text)
 {
 	struct arena *arena = arena_new();
 	struct http_answer answer;

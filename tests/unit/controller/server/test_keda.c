@@ -1,7 +1,8 @@
 /* KEDA's external scaler: each call ends once, with a number or with why there is none. */
-#include "unit/controller/unasked.h"
+#include "unit/controller/fixture.h"
 
 #include "controller/server/keda.h"
+#include "controller/server/internal.h"
 
 #define KEY "eu/shop/deployment/checkout"
 #define REFERENCE "\n\bcheckout\x12\x04shop"
@@ -18,25 +19,11 @@ static struct { /* what the client of one call sees */
 
 /* -- in place of others ------------------------------------------------------- */
 
-void
-cluster_status(const struct cluster *cluster, struct cluster_status *ret)
-{
-	UNUSED(cluster);
-	*ret = (struct cluster_status){ .id = 1 };
-}
-
-bool
-web_is_well(const struct controller *c)
-{
-	UNUSED(c);
-	return m.leads;
-}
-
 /* Something was decided meanwhile. */
 static void
 second(void)
 {
-	m.c.applied_revision++;
+	m.replica.revision++;
 	ring();
 }
 
@@ -84,12 +71,28 @@ grpc_answer(struct grpc_call *call, struct str message)
 
 /* -- calls ------------------------------------------------------------------------ */
 
+static struct api_server server;
+
+static int
+open_all(void **state)
+{
+	member_open_with_commands(state);
+	server = (struct api_server){ .rt = &m.rt,
+		.replica = &m.replica,
+		.rpc = m.rpc,
+		.keda_streams.max = 1 };
+	return 0;
+}
+
+#define WITH_SERVER(test) \
+	cmocka_unit_test_setup_teardown(test, open_all, member_close)
+
 static void
 calls(void (*take)(struct grpc_call *call, struct str message),
     const char *message)
 {
 	memset(&client, 0, sizeof(client));
-	client.call.owner = &m.c;
+	client.call.owner = &server;
 	take(&client.call, str_from_c(message));
 }
 
@@ -237,12 +240,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_MEMBER(a_question_has_one_answer),
-		WITH_MEMBER(what_is_not_known_is_an_error),
-		WITH_MEMBER(a_stream_tells_what_is_news),
-		WITH_MEMBER(a_stream_that_nobody_reads_ends),
-		WITH_MEMBER(who_has_left_is_told_nothing),
-		WITH_MEMBER(people_are_told_of_their_regions),
+		WITH_SERVER(a_question_has_one_answer),
+		WITH_SERVER(what_is_not_known_is_an_error),
+		WITH_SERVER(a_stream_tells_what_is_news),
+		WITH_SERVER(a_stream_that_nobody_reads_ends),
+		WITH_SERVER(who_has_left_is_told_nothing),
+		WITH_SERVER(people_are_told_of_their_regions),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

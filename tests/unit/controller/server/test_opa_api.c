@@ -7,6 +7,7 @@
 
 static struct opa_owner owner; /* what the controller gives those who serve */
 static int locks, views;
+static struct fixture *f;
 
 struct opa_server *__wrap_opa_server_new(uv_loop_t *loop, unsigned n_threads,
     const struct opa_owner *of);
@@ -38,17 +39,16 @@ __wrap_pthread_mutex_unlock(pthread_mutex_t *mutex)
 	return __real_pthread_mutex_unlock(mutex);
 }
 
-enum err __real_state_view_open(struct state *state, struct state_view **ret,
-    struct diag *diag);
-enum err __wrap_state_view_open(struct state *state, struct state_view **ret,
-    struct diag *diag);
+enum err __wrap_replica_open_view(const struct replica *replica,
+    struct state_view **ret, struct diag *diag);
 enum err
-__wrap_state_view_open(struct state *state, struct state_view **ret,
+__wrap_replica_open_view(const struct replica *replica, struct state_view **ret,
     struct diag *diag)
 {
 	views++;
 	assert_int_equal(locks, 1);
-	return __real_state_view_open(state, ret, diag);
+	UNUSED(replica);
+	return state_view_open(f->state, ret, diag);
 }
 
 /* Who waited for another thread with a view of before would put that policy back. */
@@ -57,22 +57,23 @@ nobody_waits_with_a_view(void **state)
 {
 	const struct opa_request request = { .method = STR("GET"),
 		.target = STR("/v1/data") };
-	struct fixture *f = fixture_new();
 	const struct controller_config config = {
 		.http_address = "127.0.0.1:0" };
-	struct controller c = { .state = f->state, .config = &config };
+	const struct runtime rt = { .config = &config };
+	struct opa_api *api;
 	struct opa_answer answer = { 0 };
-	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(rest_open(&c, &diag), OK);
+	f = fixture_new();
+	api = opa_api_new(&rt, NULL, NULL, NULL);
 	locks = 0;
 	assert_null(owner.pick(owner.owner, &request, &answer));
 	assert_int_equal(views, 1);
 	assert_int_equal(locks, 0);
 	assert_int_equal(answer.status, 400); /* no region has a bundle */
 	buf_fini(&answer.body);
-	rest_close(&c);
+	opa_api_close(api);
+	mem_free(api);
 	fixture_free(f);
 }
 

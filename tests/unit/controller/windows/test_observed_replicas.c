@@ -1,7 +1,6 @@
 /* How many replicas targets have, as agents say it. */
 #include "unit/controller/common.h"
-
-#include "controller/agents/server.h"
+#include "controller/windows/observed_replicas.h"
 
 #define PAY STR("eu/shop/deployment/pay")
 #define T(s) ((int64_t)(s)*NS_PER_S)
@@ -31,7 +30,7 @@ teardown(void **state)
 	struct map_entry *e;
 
 	for (size_t i = 0; (e = map_next(&w->map, &i)) != NULL;) {
-		struct observed *seen = e->data;
+		struct observed_replicas *seen = e->data;
 
 		mem_free(seen->key);
 		mem_free(seen);
@@ -56,7 +55,8 @@ holds(void *arg, struct str key, struct str agent, uint64_t token)
 static void
 take(struct world *w, const char *agent, struct value list, int64_t wall_ns)
 {
-	observed_take(&w->map, str_from_c(agent), list, wall_ns, holds, w);
+	observed_replicas_update(&w->map, str_from_c(agent), list, wall_ns,
+	    holds, w);
 }
 
 /* A report of PAY, with these fields. */
@@ -65,7 +65,7 @@ says(struct world *w, int64_t at_s, const char *fields)
 {
 	take(w, "n1", json(w->arena, "[{\"key\":\"eu/shop/deployment/"
 	    "pay\",%s}]", fields), T(at_s));
-	return observed_get(&w->map, PAY);
+	return observed_replicas_get(&w->map, PAY);
 }
 
 static void
@@ -73,7 +73,7 @@ nobody_knows_what_was_never_said(void **state)
 {
 	struct world *w = *state;
 
-	assert_false(observed_get(&w->map, PAY).known);
+	assert_false(observed_replicas_get(&w->map, PAY).known);
 	take(w, "n1", json(w->arena, "[7, {}, {\"key\":\"\"}, "
 	    "{\"key\":5}]"), T(1));
 	take(w, "n1", json(w->arena, "{\"key\":\"a\"}"), T(1));
@@ -132,7 +132,7 @@ only_who_sets_the_target_is_believed(void **state)
 
 	w->holder = "n1";
 	take(w, "x", nine, T(9)); /* before anybody */
-	assert_false(observed_get(&w->map, PAY).known);
+	assert_false(observed_replicas_get(&w->map, PAY).known);
 	assert_int_equal(says(w, 10, "\"replicas\":3").replicas, 3);
 	take(w, "x", nine, T(11));
 	assert_int_equal(says(w, 12, "\"replicas\":4").replicas, 4);
@@ -161,10 +161,10 @@ targets_of_which_nobody_tells_are_forgotten(void **state)
 	struct world *w = *state;
 
 	says(w, 10, "\"replicas\":3");
-	observed_expire(&w->map, T(10 + OBSERVED_GONE_S));
-	assert_true(observed_get(&w->map, PAY).known);
-	observed_expire(&w->map, T(11 + OBSERVED_GONE_S));
-	assert_false(observed_get(&w->map, PAY).known);
+	observed_replicas_expire(&w->map, T(10 + OBSERVED_TTL_S));
+	assert_true(observed_replicas_get(&w->map, PAY).known);
+	observed_replicas_expire(&w->map, T(11 + OBSERVED_TTL_S));
+	assert_false(observed_replicas_get(&w->map, PAY).known);
 }
 
 /* Targets come and go, and a stranger may tell of thousands. */
@@ -182,8 +182,8 @@ when_there_are_too_many_those_that_are_known_stay_right(void **state)
 	assert_int_equal(w->map.n, OBSERVED_MAX);
 	take(w, "n1", json(w->arena, "[{\"key\":\"one more\"},"
 	    "{\"key\":\"eu/shop/deployment/pay\",\"replicas\":4}]"), T(11));
-	assert_int_equal(observed_get(&w->map, PAY).replicas, 4);
-	observed_expire(&w->map, T(11 + OBSERVED_GONE_S));
+	assert_int_equal(observed_replicas_get(&w->map, PAY).replicas, 4);
+	observed_replicas_expire(&w->map, T(11 + OBSERVED_TTL_S));
 	assert_int_equal(w->map.n, 1);
 }
 

@@ -31,7 +31,7 @@ net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
 }
 
 void
-slots_fetch_poll(struct slots *slots, int64_t now_s)
+slots_fetch_poll(struct block_store *slots, int64_t now_s)
 {
 	UNUSED(slots);
 	UNUSED(now_s);
@@ -52,28 +52,31 @@ __wrap_clock_wall_ns(void)
 
 struct world {
 	struct controller_config config;
-	struct controller c;
-	struct feed feed;
+	struct runtime rt;
+	struct windows *windows;
+	struct block_store *slots;
+	struct signal_counts counts;
 	uint64_t seq;
 };
 
+/* Opens the block store separately from the windows, so that tests can reach
+ * it. */
 static void
 starts(struct world *w)
 {
-	w->feed = (struct feed){ .c = &w->c, .fleet = fleet_new() };
-	w->c.feed = &w->feed;
-	assert_int_equal(pthread_mutex_init(&w->feed.mutex, NULL), 0);
-	slots_open(&w->c);
-	assert_non_null(w->feed.slots);
+	w->config.slots_mib = 0;
+	w->windows = windows_new(&w->rt, NULL);
+	w->config.slots_mib = 16;
+	w->slots = block_store_open(&w->rt, NULL, w->windows, &w->counts);
+	assert_non_null(w->slots);
 }
 
 /* Nothing is written any more. */
 static void
 killed(struct world *w)
 {
-	fleet_free(w->feed.fleet);
-	mem_free(w->feed.slots);
-	assert_int_equal(pthread_mutex_destroy(&w->feed.mutex), 0);
+	windows_free(w->windows);
+	mem_free(w->slots);
 }
 
 static int
@@ -84,9 +87,8 @@ setup(void **state)
 
 	assert_non_null(mkdtemp(dir));
 	w->config.directory = mem_memdup0(dir, strlen(dir));
-	w->config.slots_mib = 16;
-	w->c.config = &w->config;
-	w->c.metrics = metrics_new();
+	w->rt.config = &w->config;
+	w->rt.metrics = metrics_new();
 	wall_s = START_S;
 	starts(w);
 	*state = w;
@@ -101,7 +103,7 @@ teardown(void **state)
 	killed(w);
 	assert_int_equal(file_remove_tree(w->config.directory, NULL), OK);
 	mem_free((void *)(uintptr_t)w->config.directory);
-	metrics_free(w->c.metrics);
+	metrics_free(w->rt.metrics);
 	mem_free(w);
 	return 0;
 }
@@ -118,10 +120,11 @@ lives(struct world *w, int seconds)
 			.buckets = &bucket, .n_buckets = 1 };
 
 		wall_s++;
-		fleet_listen(w->feed.fleet, wall_s);
-		assert_int_equal(fleet_add(w->feed.fleet, &report, wall_s),
+		fleet_listen(windows_store(w->windows), wall_s);
+		assert_int_equal(fleet_add(windows_store(w->windows), &report,
+				     wall_s),
 		    SIGNAL_TAKEN);
-		slots_poll(&w->c, wall_s);
+		block_store_poll(w->slots, wall_s);
 		job.run(job.data);
 		job.done(job.data);
 	}
@@ -134,7 +137,8 @@ calls(struct world *w)
 	struct signal_stats *stats = mem_zalloc(sizeof(*stats));
 	uint64_t n;
 
-	fleet_read(w->feed.fleet, STR(WEB), 60, wall_s - wall_s % 10, stats);
+	fleet_read(windows_store(w->windows), STR(WEB), 60,
+	    wall_s - wall_s % 10, stats);
 	n = stats->sums.requests;
 	mem_free(stats);
 	return n;
@@ -145,12 +149,12 @@ static void
 newest(struct world *w, char path[SLOTS_PATH_MAX])
 {
 	struct slots_file *files;
-	size_t n = slots_files(w->feed.slots, &files);
+	size_t n = slots_files(w->slots, &files);
 
 	while (n > 0 && files[n - 1].width_s != SIGNAL_TEN_S)
 		n--;
 	assert_true(n > 0);
-	slots_path(w->feed.slots, SIGNAL_TEN_S, files[n - 1].start_s, path);
+	slots_path(w->slots, SIGNAL_TEN_S, files[n - 1].start_s, path);
 	mem_free(files);
 }
 
@@ -174,12 +178,12 @@ who_was_killed_knows_what_it_heard(void **state)
 	wall_s++;
 	starts(w);
 	assert_int_equal(calls(w), 180);
-	assert_true(w->feed.counts.known_s >= 120);
+	assert_true(w->counts.known_s >= 120);
 	/* It was away for longer: that much is not known, and not 0 calls. */
 	killed(w);
 	wall_s += 300;
 	starts(w);
-	assert_in_range(w->feed.counts.known_s, 120, 130);
+	assert_in_range(w->counts.known_s, 120, 130);
 }
 
 /* The next record must not stand behind half a one, where nobody finds it. */
@@ -216,15 +220,15 @@ the_oldest_files_make_room(void **state)
 
 	lives(w, 590);
 	newest(w, first);
-	w->feed.slots->max_bytes = 2 * (uint64_t)size_of(first);
+	w->slots->max_bytes = 2 * (uint64_t)size_of(first);
 	lives(w, 3000);
 	newest(w, path);
 	assert_int_not_equal(access(first, F_OK), 0);
-	n = slots_files(w->feed.slots, &files);
+	n = slots_files(w->slots, &files);
 	for (size_t i = 0; i < n; i++)
 		bytes += files[i].bytes;
 	mem_free(files);
-	assert_true(bytes <= w->feed.slots->max_bytes);
+	assert_true(bytes <= w->slots->max_bytes);
 	killed(w);
 	starts(w);
 	assert_int_equal(calls(w), 180);
@@ -245,7 +249,7 @@ closed_slots_are_given_by_their_width(void **state)
 		size_t size, n = 0;
 
 		do
-			position = slots_give(w->feed.slots, widths[i],
+			position = slots_give(w->slots, widths[i],
 			    START_S + 300, position, &records);
 		while (position != 0);
 		for (struct str rest = buf_str(&records); rest.len != 0; n++) {
@@ -263,10 +267,10 @@ closed_slots_are_given_by_their_width(void **state)
 	assert_int_equal(slots_give(NULL, SIGNAL_TEN_S, 0, 0, NULL), 0);
 	/* All is there but the last moments, and what was before. */
 	for (size_t i = 0; i < ARRAY_LEN(widths); i++) {
-		assert_in_range(slots_lack_s(w->feed.slots, widths[i],
+		assert_in_range(slots_lack_s(w->slots, widths[i],
 				    START_S + 300, START_S + 1300),
 		    0, 150);
-		assert_in_range(slots_lack_s(w->feed.slots, widths[i],
+		assert_in_range(slots_lack_s(w->slots, widths[i],
 				    START_S - 5000, START_S + 1300),
 		    5000, 5150);
 	}

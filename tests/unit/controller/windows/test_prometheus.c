@@ -1,37 +1,28 @@
 /* What targets ask of monitoring: which questions are asked, for which time, and
  * what a tick gets of the answers. */
-#include "unit/controller/calls.h"
-
-#include "controller/agents/server.h"
-
-const struct admin_command admin_commands[] = { { NULL } };
+#include "unit/controller/fake_http_client.h"
+#include "controller/windows/prometheus.h"
 
 enum { TICK_S = 1700000010 };
 
 static struct controller_config config = { .id = 1,
 	.prometheus_url = "http://prom" };
-/* They live as long as their process. */
-static struct queries *closed[16];
-static size_t n_closed;
 
 static int
 begin(void **state)
 {
 	member_open(state);
-	m.c.config = &config;
-	m.c.metrics = metrics_new();
+	m.rt.config = &config;
 	calls.n = 0;
 	calls.busy = false;
-	queries_open(&m.c);
+	m.prometheus = keep_alive(prometheus_new(&m.rt, &m.replica));
 	return 0;
 }
 
 static int
 end(void **state)
 {
-	queries_close(&m.c);
-	closed[n_closed++] = m.c.queries;
-	metrics_free(m.c.metrics);
+	prometheus_stop(m.prometheus);
 	return member_close(state);
 }
 
@@ -46,7 +37,7 @@ target(const char *name, const char *queries)
 static bool
 ready(int64_t tick_s)
 {
-	return queries_ready(&m.c, tick_s * NS_PER_S);
+	return prometheus_poll(m.prometheus, tick_s * NS_PER_S);
 }
 
 static const char *
@@ -61,7 +52,8 @@ number(const char *n)
 static void
 gets(int64_t tick_s, const char *want)
 {
-	struct value is = queries_take(&m.c, tick_s * NS_PER_S, m.f->arena);
+	struct value is = prometheus_results(m.prometheus, tick_s * NS_PER_S,
+	    m.f->arena);
 	struct buf text = { 0 };
 
 	if (want != NULL && value_eq(is, json(m.f, "%s", want)))
@@ -214,16 +206,16 @@ the_newest_answers_are_for_explaining(void **state)
 
 	UNUSED(state);
 	target("web", "{\"a\":\"a\"}");
-	assert_false(queries_newest(&m.c, m.f->arena, &newest));
+	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
 	assert_false(ready(TICK_S));
 	work();
-	assert_false(queries_newest(&m.c, m.f->arena, &newest));
+	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
 	answers("query=a", 200, number("3"));
-	assert_true(queries_newest(&m.c, m.f->arena, &newest));
+	assert_true(prometheus_latest(m.prometheus, m.f->arena, &newest));
 	assert_true(value_eq(newest,
 	    json(m.f, "{\"eu/shop/deployment/web\":{\"a\":3}}")));
 	m.leads = false;
-	assert_false(queries_newest(&m.c, m.f->arena, &newest));
+	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
 }
 
 #define CASE(test) cmocka_unit_test_setup_teardown(test, begin, end)

@@ -1,10 +1,10 @@
 /* What ticks read, and with them who asks what one would decide now. */
-#include "controller/agents/server.h"
+#include "controller/replica/eval_inputs.h"
 
 enum { TICKS_PART_BYTES = 128 << 10 }; /* of rows that are read at a time */
 
 int64_t
-ticks_now(int64_t decided_ns)
+latest_tick_ns(int64_t decided_ns)
 {
 	return MAX((clock_wall_ns() / NS_PER_S - PIPELINE_LATE_S) * NS_PER_S,
 	    decided_ns + 1);
@@ -13,7 +13,7 @@ ticks_now(int64_t decided_ns)
 /* Of 12,000 targets with 2 KB each all rows are 50 MB, and what a tick makes of them as
  * much again: so they are read some at a time, always into the same memory. */
 enum err
-ticks_each(struct state_view *view, enum state_table table, ticks_row_fn *fn,
+table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
     void *data, struct diag *diag)
 {
 	struct state_list_query query = { .bytes = TICKS_PART_BYTES };
@@ -39,8 +39,9 @@ ticks_each(struct state_view *view, enum state_table table, ticks_row_fn *fn,
 }
 
 enum err
-ticks_rows(struct state_view *view, enum state_table table, struct str region,
-    struct arena *arena, struct value *ret, struct diag *diag)
+table_read_all(struct state_view *view, enum state_table table,
+    struct str region, struct arena *arena, struct value *ret,
+    struct diag *diag)
 {
 	struct state_list_query query = { .region = region };
 	VEC(struct value) rows = { 0 };
@@ -66,7 +67,7 @@ ticks_rows(struct state_view *view, enum state_table table, struct str region,
 }
 
 enum err
-ticks_policy(struct state_view *view, const struct row_active *active,
+compile_active_bundle(struct state_view *view, const struct row_active *active,
     struct value external, struct pipeline_policy **ret,
     struct rego_errors *errors, struct diag *diag)
 {

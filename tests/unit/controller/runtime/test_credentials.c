@@ -2,9 +2,12 @@
  * everywhere. */
 #include "unit/net/pki/fixture.h"
 
-#include "controller/internal.h"
+#include "controller/runtime/credentials.h"
 
-static struct controller c;
+static uv_loop_t loop;
+static struct runtime rt;
+static struct credentials credentials;
+static unsigned n_reloads;
 static struct controller_config config;
 
 static int
@@ -18,26 +21,40 @@ setup(void **state)
 	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR / 2, "n1");
 	config = (struct controller_config){ .id = 2, .pki = "",
 		.front_proxy = "" };
-	c = (struct controller){ .config = &config };
-	c.metrics = metrics_new();
-	return uv_loop_init(&c.loop);
+	rt = (struct runtime){ .config = &config, .loop = &loop };
+	credentials = (struct credentials){ .watcher = NULL };
+	rt.metrics = metrics_new();
+	return uv_loop_init(&loop);
 }
 
 static int
 teardown(void **state)
 {
-	daemon_credentials_free(c.credentials);
-	uv_run(&c.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&c.loop), 0);
-	pki_close(c.pki);
-	metrics_free(c.metrics);
+	daemon_credentials_free(credentials.watcher);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	pki_close(rt.pki);
+	metrics_free(rt.metrics);
 	return made_teardown(state);
+}
+
+static void
+on_reload(void *data)
+{
+	UNUSED(data);
+	n_reloads++;
+}
+
+static enum err
+open_credentials(struct diag *diag)
+{
+	return credentials_open(&credentials, &rt, on_reload, NULL, diag);
 }
 
 static double
 until_s(void)
 {
-	return metric_value(c.metrics, METRIC_CERTIFICATE_UNTIL, NULL, NULL);
+	return metric_value(rt.metrics, METRIC_CERTIFICATE_UNTIL, NULL, NULL);
 }
 
 static void
@@ -46,9 +63,9 @@ without_credentials_nothing_is_told(void **state)
 	struct arena *arena = arena_new();
 
 	UNUSED(state);
-	assert_int_equal(credentials_open(&c, NULL), OK);
-	assert_null(c.pki);
-	assert_false(value_defined(credentials_until(&c, arena)));
+	assert_int_equal(open_credentials(NULL), OK);
+	assert_null(rt.pki);
+	assert_false(value_defined(credentials_expiry(&rt, arena)));
 	assert_true(until_s() == 0);
 	arena_free(arena);
 }
@@ -59,15 +76,15 @@ only_the_members_own_certificate_is_taken(void **state)
 	struct diag diag = { 0 };
 
 	config.pki = made_path(*state, "n1");
-	assert_int_equal(credentials_open(&c, &diag), ERR_INVAL);
+	assert_int_equal(open_credentials(&diag), ERR_INVAL);
 	assert_non_null(strstr(diag.text, "agent/eu/n1, this is member 2"));
-	assert_null(c.pki);
+	assert_null(rt.pki);
 	config.pki = made_path(*state, "two");
 	config.id = 3;
-	assert_int_equal(credentials_open(&c, &diag), ERR_INVAL);
+	assert_int_equal(open_credentials(&diag), ERR_INVAL);
 	assert_non_null(strstr(diag.text, "member/2, this is member 3"));
 	config.pki = made_path(*state, "none");
-	assert_int_equal(credentials_open(&c, &diag), ERR_NOTFOUND);
+	assert_int_equal(open_credentials(&diag), ERR_NOTFOUND);
 	assert_non_null(strstr(diag.file, "none/ca.pem"));
 }
 
@@ -80,16 +97,17 @@ a_new_certificate_is_known_without_a_restart(void **state)
 	double was;
 
 	config.pki = made_path(*state, "two");
-	assert_int_equal(credentials_open(&c, NULL), OK);
+	assert_int_equal(open_credentials(NULL), OK);
 	was = until_s();
-	before = credentials_until(&c, arena);
+	before = credentials_expiry(&rt, arena);
 	assert_int_equal(before.tag, VALUE_STRING);
 	assert_in_range(was - (double)(clock_wall_ns() / NS_PER_S), 1, 101);
 	made_issue(*state, "ours", "member/2", MADE_YEAR / 2, "two");
 	while (until_s() == was && clock_mono_ns() < end)
-		uv_run(&c.loop, UV_RUN_ONCE);
+		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(until_s() > was + 86400);
-	after = credentials_until(&c, arena);
+	assert_true(n_reloads > 0);
+	after = credentials_expiry(&rt, arena);
 	assert_false(value_eq(before, after));
 	arena_free(arena);
 }

@@ -5,8 +5,11 @@
 
 #include "unit/storage/state/common.h"
 
-#include "controller/agents/server.h"
-#include "controller/windows/persist.h"
+#include "fake_replica.h"
+
+#include "controller/dashboard/dashboard.h"
+#include "controller/handlers/handlers.h"
+#include "controller/rpc/admin_server.h"
 
 enum { WAITING_MAX = 64 };
 
@@ -39,9 +42,21 @@ struct job { /* for a worker */
 
 static struct member {
 	struct fixture *f;
-	struct controller c;
+	struct runtime rt;
+	struct replica replica;
+	struct rpc *rpc;
+	struct windows *windows; /* this and the next five: set by start_*() */
+	struct prometheus *prometheus;
+	struct bundle_service *bundles;
+	struct agent_registry *registry;
+	struct seen *seen;
+	struct dashboard *dashboard;
+	void (*get_status)(struct cluster_status *ret); /* or NULL */
+	struct request *followed; /* the last call of request_follow() */
+	request_follow_fn *on_change;
+	uint64_t followed_since;
 	bool leads;
-	bool ruled; /* who asks needs roles */
+	bool rbac_enforced; /* who asks needs roles */
 	uint64_t leader; /* 0 = not known */
 	int64_t away_ms; /* since another one that leads was heard */
 	bool alone; /* it leads nobody any more, and does not know it */
@@ -151,10 +166,43 @@ cluster_take_over(struct cluster *cluster, struct diag *diag)
 	return err_set(diag, ERR_REFUSED, "member 2 was heard");
 }
 
-void
-replica_restart(struct controller *c)
+uint64_t
+cluster_term(const struct cluster *cluster)
 {
-	UNUSED(c);
+	UNUSED(cluster);
+	return 1;
+}
+
+void
+cluster_status(const struct cluster *cluster, struct cluster_status *ret)
+{
+	UNUSED(cluster);
+	*ret = (struct cluster_status){
+		.id = 1, .leader_id = m.leader, .n_members = 1
+	};
+	if (m.get_status != NULL)
+		m.get_status(ret);
+}
+
+void
+request_follow(struct request *request, request_follow_fn *fn, uint64_t since)
+{
+	m.followed = request;
+	m.on_change = fn;
+	m.followed_since = since;
+}
+
+bool
+replica_is_healthy(const struct replica *replica)
+{
+	UNUSED(replica);
+	return m.leads;
+}
+
+void
+replica_restart(struct replica *replica)
+{
+	UNUSED(replica);
 }
 
 static struct str
@@ -169,7 +217,7 @@ cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
 {
 	UNUSED(cluster);
 	assert_int_equal(to, m.leader);
-	assert_in_range(timeout_ms, 1, ADMIN_TIMEOUT_MAX_MS);
+	assert_in_range(timeout_ms, 1, RPC_TIMEOUT_MAX_MS);
 	m.sent = keep(bytes, len);
 	m.sent_done = done;
 	m.sent_data = data;
@@ -184,61 +232,14 @@ cluster_reply(struct cluster_reply *reply, const void *bytes, size_t len)
 	m.n_replied++;
 }
 
-void
-slots_answer(struct controller *c, const struct wire_message *message,
-    struct cluster_reply *reply)
-{
-	UNUSED(c);
-	UNUSED(message);
-	cluster_reply(reply, "slots", 5);
-}
-
-uint64_t
-slots_give(const struct slots *slots, unsigned width_s, int64_t since_s,
-    uint64_t position, struct buf *records)
-{
-	UNUSED(slots);
-	UNUSED(since_s);
-	buf_printf(records, "%u:%d ", width_s, (int)position);
-	return position == 0 ? 7 : 0;
-}
-
-int64_t
-slots_lack_s(const struct slots *slots, unsigned width_s, int64_t since_s,
-    int64_t now_s)
-{
-	UNUSED(slots);
-	UNUSED(width_s);
-	UNUSED(since_s);
-	UNUSED(now_s);
-	return 0;
-}
-
-/* Agents say nothing. */
-struct value
-hooks_of_target(struct controller *c, struct arena *arena, struct str key)
-{
-	UNUSED(c);
-	UNUSED(arena);
-	UNUSED(key);
-	return VALUE_UNDEF;
-}
-
-int64_t
-reports_skew(struct controller *c, struct str agent)
-{
-	UNUSED(c);
-	return str_eq_c(agent, "late") ? -7 : 0;
-}
-
 enum err
-replica_submit(struct controller *c, const struct state_command *command,
+replica_submit(struct replica *replica, const struct state_command *command,
     replica_done_fn *done, void *data, struct diag *diag)
 {
 	struct buf bytes = { 0 };
 	enum err e;
 
-	UNUSED(c);
+	UNUSED(replica);
 	if (!m.leads)
 		return err_set(diag, ERR_NOTLEADER, "%s",
 		    err_text(ERR_NOTLEADER));
@@ -252,25 +253,32 @@ replica_submit(struct controller *c, const struct state_command *command,
 }
 
 bool
-replica_knows(const struct controller *c, unsigned format)
+replica_members_support(const struct replica *replica, unsigned format)
 {
-	UNUSED(c);
+	UNUSED(replica);
 	UNUSED(format);
 	return true;
 }
 
 void
-replica_wait(struct controller *c, uint64_t revision, unsigned timeout_ms,
+replica_wait(struct replica *replica, uint64_t revision, unsigned timeout_ms,
     net_fn *fn, void *data)
 {
 	UNUSED(timeout_ms);
-	if (c->applied_revision >= revision) {
+	if (replica->revision >= revision) {
 		fn(data);
 		return;
 	}
 	m.waits_for = revision;
 	m.waits_fn = fn;
 	m.waits_data = data;
+}
+
+void
+ledger_lose(struct ledger *ledger, const char *fmt, ...)
+{
+	UNUSED(ledger);
+	UNUSED(fmt);
 }
 
 enum err
@@ -304,6 +312,12 @@ net_timer_start(struct net_timer *timer, uint64_t after_ms, uint64_t every_ms)
 }
 
 void
+net_timer_stop(struct net_timer *timer)
+{
+	timer->armed = false;
+}
+
+void
 net_timer_free(struct net_timer *timer)
 {
 	if (timer != NULL && timer == m.timer)
@@ -317,7 +331,7 @@ net_timer_free(struct net_timer *timer)
 static inline void
 catch_up(void)
 {
-	m.c.applied_revision = m.waits_for;
+	m.replica.revision = m.waits_for;
 	m.waits_fn(m.waits_data);
 }
 
@@ -403,14 +417,14 @@ take_answer(struct request *request, enum err code, const char *text,
 static inline struct request *
 asks(const char *fields, struct str body)
 {
-	struct request *request = request_new(&m.c);
+	struct request *request = request_new(m.rpc);
 	struct wire_message message = { .type = WIRE_REQUEST,
 		.fields = json(m.f, "%s", fields), .body = body };
 
 	m.answer = (struct answer){ 0 };
-	request->answer = take_answer;
+	request->respond = take_answer;
 	request->principal = STR("1000@1");
-	request->ruled = m.ruled;
+	request->rbac_enforced = m.rbac_enforced;
 	request_start(request, &message);
 	return request;
 }
@@ -428,14 +442,70 @@ answered(enum err code, const char *text)
 		    STR_ARG(m.answer.text), text);
 }
 
+/* Keeps a component that lives until the process exits reachable for
+ * LeakSanitizer. */
+static inline void *
+keep_alive(void *component)
+{
+	static void *volatile components[1024];
+	static size_t n;
+
+	assert_true(n < ARRAY_LEN(components));
+	components[n++] = component;
+	return component;
+}
+
+/* Creates a leader with a state, a runtime and an RPC dispatcher. */
 static inline int
 member_open(void **state)
 {
-	UNUSED(state);
-	m = (struct member){ .f = fixture_new(), .leads = true, .leader = 1,
-		.away_ms = 5000 };
-	m.c.state = m.f->state;
-	m.c.scalings.max = m.c.views.max = 1;
+	static const struct controller_config config = {
+		.id = 1, .scale_ms = 10000, .prometheus_url = ""
+	};
+
+	m = (struct member){
+		.f = fixture_new(), .leads = true, .leader = 1, .away_ms = 5000
+	};
+	m.rt = (struct runtime){ .config = &config, .metrics = metrics_new() };
+	m.replica.state = m.f->state;
+	m.rpc = keep_alive(rpc_new(&m.rt, &m.replica));
+	*state = m.f;
+	return 0;
+}
+
+static inline void
+start_windows(void)
+{
+	m.windows = keep_alive(windows_new(&m.rt, &m.replica));
+}
+
+static inline void
+start_bundle_service(void)
+{
+	start_windows();
+	m.prometheus = keep_alive(prometheus_new(&m.rt, &m.replica));
+	m.bundles = keep_alive(bundle_service_new(&m.rt, &m.replica, m.rpc,
+	    m.windows, m.prometheus));
+}
+
+/* Creates a member with every component that registers admin commands. */
+static inline int
+member_open_with_commands(void **state)
+{
+	struct lease_service *leases;
+
+	member_open(state);
+	start_bundle_service();
+	m.registry = keep_alive(agent_registry_new(&m.rt));
+	leases = keep_alive(lease_service_start(&m.rt, &m.replica, m.rpc,
+	    m.registry));
+	lease_service_stop(leases);
+	keep_alive(handlers_new(&m.rt, &m.replica, m.rpc, m.windows,
+	    m.prometheus, m.registry, leases, enrollment_new(&m.rt, m.rpc),
+	    m.bundles));
+	m.seen = keep_alive(seen_new());
+	m.dashboard = keep_alive(dashboard_new(&m.rt, &m.replica, m.rpc, m.seen,
+	    m.registry));
 	return 0;
 }
 
@@ -443,9 +513,14 @@ static inline int
 member_close(void **state)
 {
 	UNUSED(state);
+	metrics_free(m.rt.metrics);
 	fixture_free(m.f);
 	return 0;
 }
 
 #define WITH_MEMBER(test) \
 	cmocka_unit_test_setup_teardown(test, member_open, member_close)
+
+#define WITH_COMMANDS(test) \
+	cmocka_unit_test_setup_teardown(test, member_open_with_commands, \
+	    member_close)

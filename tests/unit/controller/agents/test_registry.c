@@ -3,14 +3,14 @@
 #include "unit/controller/common.h"
 
 #include "base/resource_limits.h"
-#include "controller/agents/server.h"
+#include "controller/agents/registry_internal.h"
 
 #define S(n) ((int64_t)(n)*NS_PER_S)
 
 struct world {
 	struct arena *arena;
-	struct controller c;
-	struct feed feed;
+	struct runtime rt;
+	struct agent_registry *registry;
 };
 
 static int
@@ -19,10 +19,8 @@ setup(void **state)
 	struct world *w = mem_zalloc(sizeof(*w));
 
 	w->arena = arena_new();
-	w->c.metrics = metrics_new();
-	w->c.feed = &w->feed;
-	w->c.applied_revision = 100;
-	w->feed.c = &w->c;
+	w->rt.metrics = metrics_new();
+	w->registry = agent_registry_new(&w->rt);
 	*state = w;
 	return 0;
 }
@@ -32,15 +30,12 @@ teardown(void **state)
 {
 	struct world *w = *state;
 
-	heard_expire(&w->feed, INT64_MAX);
-	hooks_expire(&w->feed, INT64_MAX);
-	owns_expire(&w->feed, INT64_MAX);
-	assert_int_equal(w->feed.heard.n + w->feed.hooked.n + w->feed.owned.n,
+	agent_registry_expire(w->registry, INT64_MAX);
+	assert_int_equal(w->registry->liveness.n + w->registry->actuations.n +
+		w->registry->breakers.n,
 	    0);
-	map_fini(&w->feed.heard);
-	map_fini(&w->feed.hooked);
-	map_fini(&w->feed.owned);
-	metrics_free(w->c.metrics);
+	agent_registry_free(w->registry);
+	metrics_free(w->rt.metrics);
 	arena_free(w->arena);
 	mem_free(w);
 	return 0;
@@ -49,8 +44,9 @@ teardown(void **state)
 static bool
 is_twin(struct world *w)
 {
-	const struct heard *heard = map_get(&w->feed.heard, STR("a"));
-	bool told = metric_value(w->c.metrics, METRIC_TWINS, "a", NULL) == 1;
+	const struct agent_liveness *heard = map_get(&w->registry->liveness,
+	    STR("a"));
+	bool told = metric_value(w->rt.metrics, METRIC_TWINS, "a", NULL) == 1;
 
 	assert_int_equal(told, heard != NULL && heard->twin_ns != 0);
 	return told;
@@ -63,11 +59,11 @@ who_is_silent_is_forgotten(void **state)
 {
 	struct world *w = *state;
 
-	IGNORE_RESULT(heard_of(&w->feed, STR("a"), S(100)));
-	heard_expire(&w->feed, S(100) + AGENT_GONE_MS * NS_PER_MS);
-	assert_int_equal(w->feed.heard.n, 1);
-	heard_expire(&w->feed, S(100) + AGENT_GONE_MS * NS_PER_MS + 1);
-	assert_int_equal(w->feed.heard.n, 0);
+	IGNORE_RESULT(liveness_touch(w->registry, STR("a"), S(100)));
+	liveness_expire(w->registry, S(100) + LIVENESS_TTL_MS * NS_PER_MS);
+	assert_int_equal(w->registry->liveness.n, 1);
+	liveness_expire(w->registry, S(100) + LIVENESS_TTL_MS * NS_PER_MS + 1);
+	assert_int_equal(w->registry->liveness.n, 0);
 }
 
 /* Some that waited may come at once; who goes on like that is heard as often as one that
@@ -78,13 +74,15 @@ an_agent_reports_so_often_and_no_more(void **state)
 	struct world *w = *state;
 	int n = 0, more = 0;
 
-	while (n < 10000 && heard_report(&w->feed, STR("a"), 1, S(100)))
+	while (n < 10000 &&
+	    liveness_admit_report(w->registry, STR("a"), 1, S(100)))
 		n++;
 	assert_in_range(n, 60, 1000);
-	while (more < 10000 && heard_report(&w->feed, STR("a"), 1, S(101)))
+	while (more < 10000 &&
+	    liveness_admit_report(w->registry, STR("a"), 1, S(101)))
 		more++;
 	assert_int_equal(more, LIMIT_REPORTS);
-	assert_true(heard_report(&w->feed, STR("b"), 1, S(101)));
+	assert_true(liveness_admit_report(w->registry, STR("b"), 1, S(101)));
 }
 
 static void
@@ -93,11 +91,13 @@ there_is_always_room_for_who_speaks_now(void **state)
 	struct world *w = *state;
 	char name[16];
 
-	for (int i = 0; i < HEARD_MAX + 100; i++) {
+	for (int i = 0; i < LIVENESS_AGENTS_MAX + 100; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", i));
-		assert_string_equal(heard_of(&w->feed, str_from_c(name),
-		    S(100))->agent, name);
-		assert_true(w->feed.heard.n <= HEARD_MAX);
+		assert_string_equal(liveness_touch(w->registry,
+					str_from_c(name), S(100))
+					->agent,
+		    name);
+		assert_true(w->registry->liveness.n <= LIVENESS_AGENTS_MAX);
 	}
 }
 
@@ -108,19 +108,19 @@ two_processes_with_one_id_are_told(void **state)
 	int64_t now = S(100);
 
 	for (int i = 0; i < 4; i++) {
-		heard_report(&w->feed, STR("a"), 1, now += S(1));
-		heard_report(&w->feed, STR("a"), 2, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), 1, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), 2, now += S(1));
 	}
 	assert_true(is_twin(w));
 	/* One of them is stopped. */
 	for (int i = 0; i < 29; i++) {
-		heard_report(&w->feed, STR("a"), 2, now += S(1));
-		heard_expire(&w->feed, now);
+		liveness_admit_report(w->registry, STR("a"), 2, now += S(1));
+		liveness_expire(w->registry, now);
 		assert_true(is_twin(w));
 	}
 	for (int i = 0; i < 3; i++)
-		heard_report(&w->feed, STR("a"), 2, now += S(1));
-	heard_expire(&w->feed, now);
+		liveness_admit_report(w->registry, STR("a"), 2, now += S(1));
+	liveness_expire(w->registry, now);
 	assert_false(is_twin(w));
 }
 
@@ -133,9 +133,12 @@ restarts_are_no_twins(void **state)
 	int64_t now = S(100);
 
 	for (uint64_t epoch = 1; epoch < 50; epoch++) {
-		heard_report(&w->feed, STR("a"), epoch, now += S(1));
-		heard_report(&w->feed, STR("a"), epoch + 1, now += S(1));
-		heard_report(&w->feed, STR("a"), epoch, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), epoch,
+		    now += S(1));
+		liveness_admit_report(w->registry, STR("a"), epoch + 1,
+		    now += S(1));
+		liveness_admit_report(w->registry, STR("a"), epoch,
+		    now += S(1));
 		assert_false(is_twin(w));
 	}
 }
@@ -147,8 +150,8 @@ turns_that_lie_far_apart_are_no_twins(void **state)
 	int64_t now = S(100);
 
 	for (int i = 0; i < 50; i++)
-		heard_report(&w->feed, STR("a"), 1 + (uint64_t)i % 2,
-		    now += S(10));
+		liveness_admit_report(w->registry, STR("a"),
+		    1 + (uint64_t)i % 2, now += S(10));
 	assert_false(is_twin(w));
 }
 
@@ -157,11 +160,12 @@ a_twin_that_is_forgotten_leaves_no_metric(void **state)
 {
 	struct world *w = *state;
 
-	heard_twin(&w->feed, heard_of(&w->feed, STR("a"), S(100)));
+	liveness_mark_duplicate_id(w->registry,
+	    liveness_touch(w->registry, STR("a"), S(100)));
 	assert_true(is_twin(w));
-	heard_expire(&w->feed, S(1000));
+	liveness_expire(w->registry, S(1000));
 	assert_false(is_twin(w));
-	assert_int_equal(w->feed.heard.n, 0);
+	assert_int_equal(w->registry->liveness.n, 0);
 }
 
 /* -- hooks ------------------------------------------------------------------------- */
@@ -173,14 +177,15 @@ hooks(struct world *w, const char *agent, int64_t now_ns, const char *list)
 
 	wire_report_read(json(w->arena, "{\"agent\":\"%s\",\"hooks\":%s}",
 	    agent, list), &said);
-	hooks_take(&w->feed, &said, now_ns);
+	actuation_status_update(w->registry, &said, 100, now_ns);
 }
 
 static struct str
 hook_says(struct world *w, const char *field)
 {
-	return wire_str_or(hooks_of_target(&w->c, w->arena, STR("k")), field,
-	    STR("(none)"));
+	return wire_str_or(actuation_status_get(w->registry, w->arena,
+			       STR("k")),
+	    field, STR("(none)"));
 }
 
 static void
@@ -192,10 +197,13 @@ how_a_hook_went_is_told_with_its_agent(void **state)
 	hooks(w, "a", S(1), "[{\"key\":\"k\",\"result\":\"failed\"}]");
 	assert_true(str_eq_c(hook_says(w, "agent"), "a"));
 	assert_true(str_eq_c(hook_says(w, "result"), "failed"));
-	assert_int_equal(hooks_failed(&w->c, STR("a")), 1);
-	assert_int_equal(hooks_failed(&w->c, STR("b")), 0);
+	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")),
+	    1);
+	assert_int_equal(actuation_status_count_failed(w->registry, STR("b")),
+	    0);
 	hooks(w, "a", S(2), "[{\"key\":\"k\",\"result\":\"ok\"}]");
-	assert_int_equal(hooks_failed(&w->c, STR("a")), 0);
+	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")),
+	    0);
 }
 
 static void
@@ -211,7 +219,7 @@ the_hook_of_who_lost_the_lease_counts_no_more(void **state)
 	    "\"token\":4611686018427387904},{\"key\":\"new\","
 	    "\"result\":\"ok\",\"token\":101}]");
 	assert_true(str_eq_c(hook_says(w, "agent"), "b"));
-	assert_int_equal(w->feed.hooked.n, 1);
+	assert_int_equal(w->registry->actuations.n, 1);
 }
 
 static void
@@ -220,11 +228,12 @@ hooks_that_are_no_more_told_of_are_forgotten(void **state)
 	struct world *w = *state;
 
 	hooks(w, "a", S(100), "[{\"key\":\"k\",\"result\":\"failed\"}]");
-	hooks_expire(&w->feed, S(220));
-	assert_int_equal(w->feed.hooked.n, 1);
-	hooks_expire(&w->feed, S(221));
-	assert_int_equal(w->feed.hooked.n, 0);
-	assert_int_equal(hooks_failed(&w->c, STR("a")), 0);
+	actuation_status_expire(w->registry, S(220));
+	assert_int_equal(w->registry->actuations.n, 1);
+	actuation_status_expire(w->registry, S(221));
+	assert_int_equal(w->registry->actuations.n, 0);
+	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")),
+	    0);
 }
 
 static void
@@ -238,7 +247,7 @@ what_is_no_hook_is_not_kept(void **state)
 	hooks(w, "a", S(1), "{\"key\":\"k\"}");
 	hooks(w, "a", S(1), arena_printf(w->arena, "[{\"key\":\"k\","
 	    "\"text\":\"%s\"},{\"key\":\"%s\"}]", long_text, long_text));
-	assert_int_equal(w->feed.hooked.n, 0);
+	assert_int_equal(w->registry->actuations.n, 0);
 }
 
 /* -- what they opened for themselves ------------------------------------------------- */
@@ -250,13 +259,13 @@ owns(struct world *w, const char *agent, int64_t now_ns, const char *list)
 
 	wire_report_read(json(w->arena, "{\"agent\":\"%s\",\"own\":%s}",
 	    agent, list), &said);
-	owns_take(&w->feed, &said, now_ns);
+	local_breakers_update(w->registry, &said, now_ns);
 }
 
 static uint32_t
 n_own(struct world *w, const char *key)
 {
-	return owns_of_circuit(&w->c, w->arena, str_from_c(key)).len;
+	return local_breakers_get(w->registry, w->arena, str_from_c(key)).len;
 }
 
 static void
@@ -282,9 +291,9 @@ lists_that_are_not_told_again_are_forgotten(void **state)
 	struct world *w = *state;
 
 	owns(w, "a", S(100), "[{\"key\":\"k\"}]");
-	owns_expire(&w->feed, S(130));
+	local_breakers_expire(w->registry, S(130));
 	assert_int_equal(n_own(w, "k"), 1);
-	owns_expire(&w->feed, S(131));
+	local_breakers_expire(w->registry, S(131));
 	assert_int_equal(n_own(w, "k"), 0);
 }
 

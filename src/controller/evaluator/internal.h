@@ -2,8 +2,8 @@
  * (ticks_decide.c) and to what follows from it (ticks_propose.c). */
 #pragma once
 
-#include "controller/agents/server.h"
 #include "controller/evaluator/checkpoint.h"
+#include "controller/evaluator/evaluator.h"
 #include "controller/evaluator/scheduler.h"
 #include "decision/pipeline/pipeline.h"
 
@@ -24,7 +24,7 @@ struct spent { /* on a region's objects */
 };
 
 struct job {
-	struct ticker *ticker;
+	struct evaluator *evaluator;
 	uint64_t number; /* from 1 */
 	enum tick_kind kind;
 	int64_t tick_ns; /* 0 = only find the newest tick there is */
@@ -45,8 +45,13 @@ struct job {
 	bool made; /* all of them, as far as is known */
 };
 
-struct ticker {
-	struct controller *c;
+struct evaluator {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct windows *windows;
+	struct prometheus *prometheus;
+	struct tick_logger logger;
+	struct seen *seen;
 	struct net_timer *timer;
 	struct plan plan;
 	struct gauges *gauges;

@@ -1,38 +1,9 @@
 /* Bundles that are pushed or pulled, for member.h's member. */
 #pragma once
 
-#include "member.h"
+#include "fixture.h"
 
-#include "controller/agents/server.h"
 #include "controller/bundles/validate.h"
-
-/* Monitoring was asked nothing. */
-bool
-queries_newest(struct controller *c, struct arena *arena, struct value *ret)
-{
-	UNUSED(c);
-	UNUSED(arena);
-	*ret = VALUE_UNDEF;
-	return true;
-}
-
-/* What agents said, which is nothing: a new bundle is tried with it. */
-static struct feed feed;
-
-static inline void
-feed_begin(void)
-{
-	feed = (struct feed){ .fleet = fleet_new() };
-	MUST(pthread_mutex_init(&feed.mutex, NULL) == 0);
-	m.c.feed = &feed;
-}
-
-static inline void
-feed_end(void)
-{
-	MUST(pthread_mutex_destroy(&feed.mutex) == 0);
-	fleet_free(feed.fleet);
-}
 
 static inline struct str
 bundle_with(const char *replicas, struct value data)

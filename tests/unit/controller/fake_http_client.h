@@ -2,7 +2,7 @@
  * this. */
 #pragma once
 
-#include "member.h"
+#include "fixture.h"
 
 enum { CALLS_MAX = 256 };
 

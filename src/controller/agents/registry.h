@@ -1,0 +1,107 @@
+/* The agent registry: what this member knows about each agent beyond its
+ * replicated row, namely liveness, clock skew, actuation results and local
+ * breakers.
+ *
+ * All of it is bounded soft state that expires unless reports refresh it. Times
+ * are monotonic. Call all functions on the event loop thread. */
+#pragma once
+
+#include "api/wire/wire.h"
+#include "controller/runtime/runtime.h"
+
+struct agent_registry;
+struct fleet;
+
+enum {
+	LIVENESS_AGENTS_MAX = 20000,
+	LIVENESS_TTL_MS =
+	    600000, /* a silent agent counts as missing this long */
+};
+
+struct agent_liveness {
+	char *agent;
+	int64_t last_ns; /* time of the last message */
+	bool left; /* the last message was a goodbye */
+	uint64_t revision,
+	    refused; /* last applied and last rejected revision */
+	char why[160]; /* reason for the rejection */
+	uint64_t epoch,
+	    other; /* process epochs of the last report and the one before */
+	unsigned turns; /* consecutive alternations between the two epochs */
+	int64_t turned_ns; /* time of the last epoch change */
+	int64_t twin_ns; /* when a duplicate ID was last detected, or 0 */
+	int64_t
+	    due_ns; /* theoretical arrival time of the report rate limiter */
+};
+
+/* Creates an empty registry. */
+struct agent_registry *agent_registry_new(const struct runtime *rt);
+
+/* Frees the registry and its records. */
+void agent_registry_free(struct agent_registry *registry);
+
+/* Removes expired records. Call every second. */
+void agent_registry_expire(struct agent_registry *registry, int64_t now_ns);
+
+/* Returns a summary of the agent for `agent list` in `arena`, or undefined if
+ * nothing is known. */
+struct value agent_registry_describe(const struct agent_registry *registry,
+    struct arena *arena, struct str agent);
+
+/* Records a message from `agent` and returns its record, which is valid until
+ * the next change to the registry. */
+struct agent_liveness *liveness_touch(struct agent_registry *registry,
+    struct str agent, int64_t now_ns);
+
+/* Returns the agent's record, or NULL if there is none. */
+const struct agent_liveness *
+liveness_find(const struct agent_registry *registry, struct str agent);
+
+/* Records a report from process `epoch`. Returns false if the agent exceeds its
+ * report rate. */
+bool liveness_admit_report(struct agent_registry *registry, struct str agent,
+    uint64_t epoch, int64_t now_ns);
+
+/* Records that two processes use the agent's ID. */
+void liveness_mark_duplicate_id(struct agent_registry *registry,
+    struct agent_liveness *liveness);
+
+/* Counts the agents that have not said goodbye, and those among them that sent
+ * a message within `within_ms`. */
+void liveness_count(const struct agent_registry *registry, unsigned within_ms,
+    size_t *ret_known, size_t *ret_reporting);
+
+/* Records by how many seconds the agent's clock is ahead, and logs when a skew
+ * begins or ends. */
+void clock_skew_set(struct agent_registry *registry, struct str agent,
+    int64_t skew_s);
+
+/* Returns by how many seconds the agent's clock is ahead, or 0. */
+int64_t clock_skew_get(const struct agent_registry *registry, struct str agent);
+
+/* Clears the skews that the window store no longer reports. The caller holds
+ * the windows' mutex. */
+void clock_skew_expire(struct agent_registry *registry, struct fleet *store);
+
+/* Stores the actuation results in a report. Ignores results with a lease token
+ * above the applied `revision`, or below the stored token. */
+void actuation_status_update(struct agent_registry *registry,
+    const struct wire_report *report, uint64_t revision, int64_t now_ns);
+
+/* Returns the last actuation result of a target, with an "agent" field, in
+ * `arena`, or undefined. */
+struct value actuation_status_get(const struct agent_registry *registry,
+    struct arena *arena, struct str key);
+
+/* Returns the number of targets whose last actuation by `agent` failed. */
+uint64_t actuation_status_count_failed(const struct agent_registry *registry,
+    struct str agent);
+
+/* Replaces the agent's list of open local breakers, if the report has one. */
+void local_breakers_update(struct agent_registry *registry,
+    const struct wire_report *report, int64_t now_ns);
+
+/* Returns an array in `arena` with one object per agent that has opened the
+ * circuit locally. */
+struct value local_breakers_get(const struct agent_registry *registry,
+    struct arena *arena, struct str key);

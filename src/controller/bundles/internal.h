@@ -1,0 +1,41 @@
+/* Private state of the bundle service, shared by the files in this folder. */
+#pragma once
+
+#include "controller/bundles/service.h"
+
+struct bundle_service {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct rpc *rpc;
+	struct windows *windows;
+	struct prometheus *prometheus;
+};
+
+extern const struct rpc_command push_commands[], document_commands[];
+
+/* Validates and commits the archive in request->body, and responds.
+ * `source_revision` identifies the polled source that it came from, or is 0. */
+void bundle_push(struct bundle_service *service, struct request *request,
+    uint64_t source_revision);
+
+/* Receives the outcome of document_submit(). `text` describes an error. */
+typedef void document_done_fn(enum err code, const char *text,
+    struct value result, uint64_t revision, void *data);
+
+struct document {
+	struct str region, path, principal;
+	struct str client; /* with `seq`, the deduplication key; may be empty */
+	uint64_t seq;
+	struct str text; /* JSON or YAML */
+	struct value note; /* or undefined */
+	struct value if_revision; /* precondition, or undefined */
+	const char *from; /* origin, used in error messages */
+	const char *sha256; /* of the stored document, or NULL */
+	uint64_t pull; /* revision of the polled source, or 0 */
+};
+
+/* Validates a document against every active bundle that would see it, and
+ * commits it unless it is unchanged. Call on the leader. Copies `document`. If
+ * the result is OK, `done` is called once; the only error is ERR_BUSY. */
+MUST_CHECK enum err document_submit(struct bundle_service *service,
+    const struct document *document, document_done_fn *done, void *data);

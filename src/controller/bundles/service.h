@@ -1,0 +1,39 @@
+/* The bundle service: admission control for policy bundles and data documents.
+ *
+ * Nothing reaches the Raft log before it has been compiled and tested in a
+ * sandbox, and a failure leaves the previous version active. Call all functions
+ * on the event loop thread. */
+#pragma once
+
+#include "controller/rpc/rpc.h"
+#include "controller/windows/prometheus.h"
+#include "controller/windows/windows.h"
+
+struct bundle_service;
+
+/* Creates the service and registers the commands that push and activate bundles
+ * and that put and show documents. It lives until the process exits. */
+struct bundle_service *bundle_service_new(const struct runtime *rt,
+    struct replica *replica, struct rpc *rpc, struct windows *windows,
+    struct prometheus *prometheus);
+
+/* Handles a request to roll out a stored version in steps, even if the region
+ * has no rollout rules. */
+void bundle_start_rollout(struct bundle_service *service,
+    struct request *request);
+
+/* Adds a note to the response if the region polls a bundle source, because the
+ * next new bundle there replaces the operator's choice. */
+void bundle_note_source(struct request *request);
+
+/* The arguments of "bundle push", "bundle activate" and "rollout start". */
+#define PUSH_ARGS(FIELD) \
+	FIELD(version, U64, OPTIONAL, "bundle version") \
+	FIELD(activate, ANY, OPTIONAL, "false stores without activating") \
+	FIELD(careful, BOOL, OPTIONAL, "stop if the dry run differs") \
+	FIELD(change, U64, UNSAID, "tolerated change, in percent") \
+	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region") \
+	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
+	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \
+	FIELD(from, STR, OPTIONAL, "origin of the content")
+RPC_ARGS(push_args, PUSH_ARGS)

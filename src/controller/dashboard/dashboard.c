@@ -1,0 +1,29 @@
+/* Creates the dashboard component and registers its commands. */
+#include "controller/dashboard/dashboard.h"
+
+#include "controller/dashboard/internal.h"
+
+enum { DASHBOARD_REQUESTS_MAX = 64 }; /* in progress at a time */
+
+struct dashboard *
+dashboard_new(const struct runtime *rt, struct replica *replica,
+    struct rpc *rpc, struct seen *status_cache,
+    const struct agent_registry *registry)
+{
+	struct dashboard *dashboard = mem_alloc(sizeof(*dashboard));
+
+	*dashboard = (struct dashboard){ .rt = rt,
+		.replica = replica,
+		.rpc = rpc,
+		.seen = status_cache,
+		.registry = registry };
+	dashboard->views = (struct client_quota){
+		.resource = "dashboard request",
+		.max = DASHBOARD_REQUESTS_MAX,
+		.warning = { .log = daemon_crowded_tell }
+	};
+	rpc_register(rpc, overview_commands, dashboard);
+	rpc_register(rpc, timeseries_commands, dashboard);
+	rpc_register(rpc, inventory_commands, dashboard);
+	return dashboard;
+}

@@ -1,0 +1,96 @@
+/* Private state and helpers of the dashboard, shared by the files in this
+ * folder. */
+#pragma once
+
+#include "controller/dashboard/dashboard.h"
+
+struct history_steps;
+
+enum {
+	DASHBOARD_ALERTS_MAX =
+	    80, /* listed in the overview; the rest are counted */
+	DASHBOARD_SPARKLINE_POINTS = 130, /* per series in the object list */
+	DASHBOARD_AGENT_TIMEOUT_MS =
+	    10000, /* silence until an agent counts as missing */
+};
+
+struct dashboard {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct rpc *rpc;
+	struct seen *seen;
+	const struct agent_registry *registry;
+	struct response_cache *cache; /* NULL until the first request */
+	struct sse_hub *sse; /* NULL until the first event stream */
+	struct client_quota views; /* API requests in progress */
+};
+
+extern const struct rpc_command overview_commands[], timeseries_commands[],
+    inventory_commands[];
+
+/* Returns the dashboard that the request was dispatched to. Thread-safe. */
+static inline struct dashboard *
+get_dashboard(const struct request *request)
+{
+	return request->service;
+}
+
+/* Decides which regions a principal may see. */
+struct region_filter {
+	struct state_view *view;
+	struct str who; /* the principal; empty allows all regions */
+};
+
+/* Returns true if the region is visible. `filter` is a struct region_filter. */
+bool region_filter_allows(void *filter, struct str region);
+
+/* Returns the first segment of an object key or audit key. */
+struct str region_from_key(struct str key);
+
+/* The context in which one response is built. */
+struct response_ctx {
+	struct request *request;
+	struct dashboard *dashboard;
+	struct region_filter sight;
+	struct arena *arena; /* holds the response while it is cached */
+	int64_t now_s;
+	struct value overrides; /* rows of the overridden objects */
+	const struct history_steps *older; /* read from the history, or NULL */
+};
+
+/* Builds a response in ctx->arena. */
+typedef enum err response_build_fn(struct response_ctx *ctx, struct value *ret,
+    struct diag *diag);
+
+/* Responds from the cache, calling `build` first if the entry is missing or
+ * stale. `older` may be NULL. */
+void response_cache_serve(struct request *request, response_build_fn *build,
+    const struct history_steps *older);
+
+/* Frees all cached responses. */
+void response_cache_clear(struct dashboard *dashboard);
+
+/* Reads the row of a cached object. The output for the other kind, or both if
+ * the row is gone, is set to unknown. */
+void read_object_row(struct response_ctx *ctx, const struct seen_object *object,
+    struct row_target *ret_target, struct row_circuit *ret_circuit);
+
+/* Returns a Unix time as a value, or undefined for 0. */
+static inline struct value
+time_value(int64_t s)
+{
+	return s == 0 ? VALUE_UNDEF : value_int(s);
+}
+
+/* Returns up to DASHBOARD_ALERTS_MAX alerts, most severe first, and the number
+ * of omitted ones in `*ret_omitted`. */
+struct value alerts_build(struct response_ctx *ctx, size_t *ret_omitted);
+
+/* Returns the number of other members that are unreachable now. */
+size_t count_unreachable_members(const struct cluster_status *status);
+
+/* Reads timeline annotations, newest first, from the audit rows numbered
+ * `first` and later. Sets `*ret_next` to the number of the next audit row. */
+MUST_CHECK enum err timeline_annotations_read(struct region_filter *filter,
+    struct arena *arena, uint64_t first, struct value *ret, uint64_t *ret_next,
+    struct diag *diag);

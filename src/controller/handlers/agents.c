@@ -1,0 +1,78 @@
+/* Admin commands for agents: list, register, delete and join tokens. */
+#include "controller/handlers/internal.h"
+
+#define AGENT_DELETE_ARGS(FIELD) \
+	FIELD(agent, STR, OPTIONAL, "agent ID") \
+	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
+RPC_ARGS(agent_delete_args, AGENT_DELETE_ARGS)
+
+/* An agent's row, with what this controller heard of it. */
+static struct value
+agent_shown(struct request *request, struct value row)
+{
+	struct row_agent agent;
+	struct value heard;
+	uint64_t leases;
+
+	row_agent_read(row, &agent);
+	heard = agent_registry_describe(get_handlers(request)->registry,
+	    request->arena, agent.agent);
+	leases = lease_service_count(get_handlers(request)->leases,
+	    agent.agent);
+	if (leases != 0)
+		row = value_object_with(request->arena, row,
+		    value_string_c("leases"), wire_u64(request->arena, leases));
+	return !value_defined(heard) ? row : value_object_with(request->arena,
+	    row, value_string_c("heard"), heard);
+}
+
+static void
+run_agent_list(struct request *request)
+{
+	list_table(request, STATE_TABLE_AGENT, agent_shown);
+}
+
+/* Nothing but the note tells in the audit which agent it was: what the command itself
+ * writes there must be the same at members of older versions. */
+static void
+run_agent_delete(struct request *request)
+{
+	const struct agent_delete_args args = get_agent_delete_args(request);
+	const char *note = arena_printf(request->arena, STR_FMT "%s" STR_FMT,
+	    STR_ARG(args.agent), args.note.len == 0 ? "" : ": ",
+	    STR_ARG(args.note));
+
+	request_propose(request, STATE_DELETE_AGENT, value_object_with(
+	    request->arena, request->args, value_string_c("note"),
+	    value_string_c(note)));
+}
+
+static void
+run_agent_register(struct request *request)
+{
+	propose_args(request, STATE_REGISTER_AGENT);
+}
+
+static void
+create_token(struct request *request)
+{
+	enrollment_create_token(get_handlers(request)->enrollment, request);
+}
+
+static void
+run_agent_token(struct request *request)
+{
+	require_member_support(request, STATE_PUT_TOKEN, create_token);
+}
+
+const struct rpc_command agent_commands[] = {
+	{ "agent list", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
+	    run_agent_list, list_args_specs },
+	{ "agent token", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
+	    run_agent_token, NULL },
+	{ "agent delete", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    run_agent_delete, agent_delete_args_specs },
+	{ "agent register", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    run_agent_register, NULL },
+	{ NULL },
+};

@@ -1,0 +1,63 @@
+/* Admin commands for circuit breakers: put, list, show, delete and overrides. */
+#include "controller/handlers/internal.h"
+
+/* Shows the effective state, with any override applied. */
+static struct value
+circuit_view(struct request *request, struct value row)
+{
+	return row.tag == VALUE_OBJECT ?
+	    pipeline_circuit_shown(request->arena, row) :
+	    row;
+}
+
+static void
+run_circuit_put(struct request *request)
+{
+	put_object(request, STATE_PUT_CIRCUIT, state_check_circuit);
+}
+
+static void
+run_circuit_list(struct request *request)
+{
+	list_table(request, STATE_TABLE_CIRCUIT, circuit_view);
+}
+
+static void
+run_circuit_show(struct request *request)
+{
+	show_key(request, STATE_TABLE_CIRCUIT, circuit_view);
+}
+
+static void
+run_circuit_delete(struct request *request)
+{
+	propose_args(request, STATE_DELETE_CIRCUIT);
+}
+
+static void
+run_circuit_force(struct request *request)
+{
+	propose_args(request, STATE_FORCE_CIRCUIT);
+}
+
+static void
+run_circuit_release(struct request *request)
+{
+	propose_args(request, STATE_RELEASE_CIRCUIT);
+}
+
+const struct rpc_command circuit_commands[] = {
+	{ "circuit put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_circuit_put, create_args_specs },
+	{ "circuit list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	    run_circuit_list, list_args_specs },
+	{ "circuit show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
+	    run_circuit_show, NULL },
+	{ "circuit delete", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_circuit_delete, NULL },
+	{ "circuit force", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_circuit_force, NULL },
+	{ "circuit release", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_circuit_release, NULL },
+	{ NULL },
+};

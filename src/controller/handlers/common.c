@@ -1,0 +1,170 @@
+/* Helpers that the command handlers share: paginated lists, row lookups and
+ * proposals. */
+#include "controller/handlers/internal.h"
+#include "controller/rpc/typo_check.h"
+
+void
+respond_with(struct request *request, enum err e, struct value result,
+    const struct diag *diag)
+{
+	if (e == OK)
+		request_done(request, result, 0);
+	else
+		request_fail_diag(request, diag);
+}
+
+/* Some rows of the table, as asked. On failure the request is answered. */
+bool
+read_page(struct request *request, enum state_table table,
+    struct state_view *view, struct value *ret)
+{
+	struct state_list_query query = {
+		.region = request->routing.region,
+		.after = get_list_args(request).after,
+		.cursor = request->routing.cursor,
+		.limit = request_limit(request,
+		    table == STATE_TABLE_AUDIT ? PAGE_ROWS_RECENT : PAGE_ROWS),
+		.bytes = PAGE_BYTES,
+		.newest_first = table == STATE_TABLE_AUDIT,
+	};
+	struct state_page page;
+	struct diag diag = { 0 };
+
+	if (state_list_page(view, table, &query, request->arena, &page,
+	    &diag) != OK) {
+		request_fail_diag(request, &diag);
+		return false;
+	}
+	request->cursor = page.next;
+	*ret = page.rows;
+	return true;
+}
+
+void
+list_table(struct request *request, enum state_table table,
+    row_view_fn *convert)
+{
+	struct state_view *view = request_view(request);
+	struct value rows, *items;
+	bool ok;
+
+	if (view == NULL)
+		return;
+	ok = read_page(request, table, view, &rows);
+	state_view_close(view);
+	if (!ok)
+		return;
+	items = arena_array(request->arena, rows.len, sizeof(*items));
+	for (uint32_t i = 0; i < rows.len; i++)
+		items[i] = convert == NULL ? rows.items[i] :
+					     convert(request, rows.items[i]);
+	request_done(request, value_array(items, rows.len), 0);
+}
+
+void
+show_row(struct request *request, enum state_table table, struct str key,
+    row_view_fn *convert)
+{
+	struct state_view *view = request_view(request);
+	struct value result = VALUE_UNDEF;
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (view == NULL)
+		return;
+	e = state_get(view, table, key, request->arena, &result, &diag);
+	state_view_close(view);
+	if (e == OK && convert != NULL)
+		result = convert(request, result);
+	respond_with(request, e, result, &diag);
+}
+
+void
+show_key(struct request *request, enum state_table table, row_view_fn *convert)
+{
+	struct diag diag = { 0 };
+
+	if (request_require(request->routing.key, "key", &diag) != OK)
+		request_fail_diag(request, &diag);
+	else
+		show_row(request, table, request->routing.key, convert);
+}
+
+/* The state takes no argument that it does not know, and that a region is new was for
+ * names.c. */
+void
+propose_args(struct request *request, enum state_command_kind kind)
+{
+	struct value args = request->args;
+	struct value_pair *pairs = arena_array(request->arena, args.len,
+	    sizeof(*pairs));
+	size_t n = 0;
+
+	for (uint32_t i = 0; i < args.len; i++)
+		if (!value_eq(args.pairs[i].key, value_string_c("new_region")))
+			pairs[n++] = args.pairs[i];
+	request_propose(request, kind, value_object_sorted(pairs, n));
+}
+
+/* The state knows the form of a spec, the pipeline what its numbers mean. */
+void
+put_object(struct request *request, enum state_command_kind kind,
+    enum err (*check)(struct value spec, struct diag *diag))
+{
+	struct value spec = get_create_args(request).spec;
+	struct state_key key;
+	struct diag diag = { 0 };
+
+	if (spec.tag != VALUE_OBJECT)
+		request_fail(request, ERR_INVAL, "field \"spec\" is missing");
+	else if (check(spec, &diag) != OK || pipeline_check_spec(
+	    kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET, spec, &diag) != OK)
+		request_fail_diag(request, &diag);
+	else if (state_key_parse(request->routing.key, &key, &diag) != OK ||
+	    typo_check_region(request, key.region, &diag) != OK)
+		request_fail_diag(request, &diag);
+	else {
+		typo_check_object(request, kind == STATE_PUT_CIRCUIT ?
+		    STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, spec);
+		propose_args(request, kind);
+	}
+}
+
+/* What is of all regions unless one is named. */
+void
+propose_with_default_region(struct request *request,
+    enum state_command_kind kind)
+{
+	if (request->routing.region.p == NULL)
+		request->args = value_object_with(request->arena, request->args,
+		    value_string_c("region"), value_string_c("*"));
+	propose_args(request, kind);
+}
+
+/* In a region that is misspelt a role would let nobody do anything, and a key keep no
+ * bundle out. */
+void
+propose_in_known_region(struct request *request, enum state_command_kind kind)
+{
+	struct diag diag = { 0 };
+
+	if (typo_check_region(request, request->routing.region, &diag) != OK)
+		request_fail_diag(request, &diag);
+	else
+		propose_with_default_region(request, kind);
+}
+
+/* False where it is answered that the region is none, or the URL out of reach. */
+bool
+check_source(struct request *request)
+{
+	struct str url = get_create_args(request).url;
+	struct diag diag = { 0 };
+
+	if (typo_check_region(request, request->routing.region, &diag) == OK &&
+	    http_url_reach(arena_strndup(request->arena, url.p, url.len),
+	    &get_handlers(request)->rt->config->pull_reach, &diag) == OK)
+		return true;
+	request_fail_diag(request, &diag);
+	return false;
+}

@@ -1,0 +1,117 @@
+/* Private state and helpers of the command handlers. A function that takes a
+ * request and returns nothing also responds to it. Call all functions on the
+ * event loop thread. */
+#pragma once
+
+#include "controller/handlers/handlers.h"
+
+struct handlers {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct windows *windows;
+	struct prometheus *prometheus;
+	const struct agent_registry *registry;
+	const struct lease_service *leases;
+	const struct enrollment *enrollment;
+	struct bundle_service *bundles;
+	struct backup *backups; /* being downloaded */
+};
+
+/* The command table of each file. */
+extern const struct rpc_command agent_commands[];
+extern const struct rpc_command backup_commands[];
+extern const struct rpc_command bundle_commands[];
+extern const struct rpc_command circuit_commands[];
+extern const struct rpc_command data_commands[];
+extern const struct rpc_command explain_commands[];
+extern const struct rpc_command history_commands[];
+extern const struct rpc_command membership_commands[];
+extern const struct rpc_command region_commands[];
+extern const struct rpc_command role_commands[];
+extern const struct rpc_command rollout_commands[];
+extern const struct rpc_command signing_key_commands[];
+extern const struct rpc_command status_commands[];
+extern const struct rpc_command target_commands[];
+extern const struct rpc_command watch_commands[];
+
+/* Returns the handlers that the request was dispatched to. Thread-safe. */
+static inline struct handlers *
+get_handlers(const struct request *request)
+{
+	return request->service;
+}
+
+/* The arguments of list commands, besides the region and the paging arguments. */
+#define LIST_ARGS(FIELD) \
+	FIELD(after, STR, OPTIONAL, "list the keys after this one")
+RPC_ARGS(list_args, LIST_ARGS)
+
+/* The arguments of commands that create something in a region. The state
+ * machine checks the others. */
+#define CREATE_ARGS(FIELD) \
+	FIELD(spec, MAP, OPTIONAL, "specification of the object") \
+	FIELD(url, STR, OPTIONAL, "source URL") \
+	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region")
+RPC_ARGS(create_args, CREATE_ARGS)
+
+/* Converts a stored row to the form that clients see, in the request's arena. */
+typedef struct value row_view_fn(struct request *request, struct value row);
+
+/* Responds with `result` if `e` is OK, and with `diag` otherwise. */
+void respond_with(struct request *request, enum err e, struct value result,
+    const struct diag *diag);
+
+/* Reads the requested page of a table and sets request->cursor. On error, fails
+ * the request and returns false. */
+bool read_page(struct request *request, enum state_table table,
+    struct state_view *view, struct value *ret);
+
+/* Responds with a page of a table. `convert` may be NULL. */
+void list_table(struct request *request, enum state_table table,
+    row_view_fn *convert);
+
+/* Responds with the row that has `key`. `convert` may be NULL. */
+void show_row(struct request *request, enum state_table table, struct str key,
+    row_view_fn *convert);
+
+/* Responds with the row that the `key` argument names. `convert` may be NULL. */
+void show_key(struct request *request, enum state_table table,
+    row_view_fn *convert);
+
+/* Proposes a command with the request's arguments. */
+void propose_args(struct request *request, enum state_command_kind kind);
+
+/* Calls propose_args() with the region defaulting to "*". */
+void propose_with_default_region(struct request *request,
+    enum state_command_kind kind);
+
+/* Calls propose_with_default_region() unless the region looks misspelled. */
+void propose_in_known_region(struct request *request,
+    enum state_command_kind kind);
+
+/* Validates the `spec` argument with `check` and proposes a target or circuit. */
+void put_object(struct request *request, enum state_command_kind kind,
+    enum err (*check)(struct value spec, struct diag *diag));
+
+/* Checks the region and the `url` argument of a source. On error, fails the
+ * request and returns false. */
+bool check_source(struct request *request);
+
+/* Calls `then` if every reachable member supports commands of `kind`, and fails
+ * the request otherwise. An older member would exit when it reaches such an
+ * entry. */
+void require_member_support(struct request *request,
+    enum state_command_kind kind, void (*then)(struct request *request));
+
+/* Writes a member's promotion or demotion to the audit log. `data` is the
+ * struct handlers. */
+void membership_on_change(void *data, uint64_t id, const char *change);
+
+/* Proxies the request to the member with the most complete history, or calls
+ * `local(data)` if that is this one. `missing_s` is how many of the requested
+ * seconds are missing here. */
+void history_proxy_search(struct request *request, int64_t missing_s,
+    net_fn *local, void *data);
+
+/* Proxies the request and returns true if its cursor came from another member. */
+bool history_proxy_continue(struct request *request);

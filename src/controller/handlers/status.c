@@ -1,0 +1,325 @@
+/* Admin commands for the status of this member and of the cluster. The cluster
+ * status and the version check for rolling upgrades query all members in
+ * parallel (scatter-gather). */
+#include "controller/bundles/poller.h"
+#include "controller/handlers/internal.h"
+#include "controller/rpc/rbac.h"
+#include "controller/runtime/credentials.h"
+#include "regent/version.h"
+
+enum { MEMBER_ASK_MS = 1500 }; /* within READ_LED_LEFT_MS */
+
+static struct value
+role_value(enum cluster_role role)
+{
+	static const char *const names[] = {
+		[CLUSTER_FOLLOWER] = "follower",
+		[CLUSTER_CANDIDATE] = "candidate",
+		[CLUSTER_LEADER] = "leader",
+	};
+
+	return value_string_c(names[role]);
+}
+
+/* What this member says of itself. */
+static struct value
+member_status(struct request *request)
+{
+	struct arena *arena = request->arena;
+	struct state_status state = { 0 };
+	struct cluster_status cluster;
+	struct state_view *view;
+	struct diag diag = { 0 };
+
+	cluster_status(replica_cluster(request->replica), &cluster);
+	if (request->leader_unconfirmed)
+		cluster.leader_id = 0;
+	if (replica_open_view(request->replica, &view, &diag) == OK) {
+		if (state_status(view, &state, &diag) != OK)
+			state = (struct state_status){ 0 };
+		state_view_close(view);
+	}
+	return wire_object(arena,
+	    (struct wire_field[]){ { "id", wire_u64(arena, cluster.id) },
+		{ "role", role_value(cluster.role) },
+		{ "leader", wire_u64(arena, cluster.leader_id) },
+		{ "term", wire_u64(arena, cluster.term) },
+		{ "applied", wire_u64(arena, state.index) },
+		{ "revision", wire_u64(arena, state.revision) },
+		{ "generation", wire_u64(arena, state.timeline) },
+		{ "hash", value_string_c(arena_strdup(arena, state.hash)) },
+		{ "bytes", wire_u64(arena, state.bytes) },
+		{ "signals",
+		    windows_status(get_handlers(request)->windows, arena) },
+		{ "version", value_string_c(REGENT_VERSION) },
+		{ "format", value_int(STATE_ENTRY_FORMAT) },
+		{ "certificate_until",
+		    credentials_expiry(get_handlers(request)->rt, arena) },
+		{ "uptime_s",
+		    value_int((clock_wall_ns() -
+				  get_handlers(request)->rt->started_ns) /
+			NS_PER_S) },
+		{ NULL, VALUE_UNDEF } });
+}
+
+static void
+run_member_status(struct request *request)
+{
+	request_done(request, member_status(request), 0);
+}
+
+enum { STATUS_HELD_MAX = 1000 };
+
+/* Of what operators hold: which, how, who, until when, why. */
+static struct value
+held_value(struct request *request, struct value rows)
+{
+	static const char *const told[] = { "key", "desired", "state",
+		"machine", "pin", "mode", "forced" };
+	struct arena *arena = request->arena;
+	struct value *items = arena_array(arena, rows.len, sizeof(*items));
+	size_t n = 0;
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_object_ref named;
+
+		row_object_ref_read(rows.items[i], &named);
+		if (!rbac_row_is_visible(request, named.raw))
+			continue;
+		items[n++] = wire_part(arena, named.mode.len == 0 ? named.raw :
+		    pipeline_circuit_shown(arena, named.raw), told,
+		    ARRAY_LEN(told));
+	}
+	return value_array(items, n);
+}
+
+static void
+run_status(struct request *request)
+{
+	struct state_list_query query = { .limit = 0 };
+	struct state_list_query some = { .limit = STATUS_HELD_MAX };
+	struct value active = VALUE_UNDEF, status, failed;
+	struct state_page held;
+	struct state_view *view;
+	struct diag diag = { 0 };
+	enum err e;
+
+	status = member_status(request);
+	view = request_view(request);
+	if (view == NULL)
+		return;
+	e = state_list(view, STATE_TABLE_ACTIVE, &query, request->arena,
+	    &active, &diag);
+	if (e == OK)
+		e = state_list_page(view, STATE_TABLE_HELD, &some,
+		    request->arena, &held, &diag);
+	if (e == OK)
+		e = source_list_failures(request, view, &failed, &diag);
+	state_view_close(view);
+	if (e == OK) {
+		status = value_object_with(request->arena, status,
+		    value_string_c("active"),
+		    rbac_filter_rows(request, active));
+		if (failed.len != 0)
+			status = value_object_with(request->arena, status,
+			    value_string_c("pulls_failed"), failed);
+		status = value_object_with(request->arena, status,
+		    value_string_c("held"), held_value(request, held.rows));
+		if (held.next.len != 0)
+			status = value_object_with(request->arena, status,
+			    value_string_c("held_more"), value_bool(true));
+	}
+	respond_with(request, e, status, &diag);
+}
+
+/* Of member_status(), what is told of all. */
+#define MEMBER_SAID(FIELD) \
+	FIELD(role, ANY, OPTIONAL, "follower, candidate or leader") \
+	FIELD(term, ANY, OPTIONAL, "of the log") \
+	FIELD(applied, ANY, OPTIONAL, "the newest entry") \
+	FIELD(revision, ANY, OPTIONAL, "of the state") \
+	FIELD(hash, ANY, OPTIONAL, "of the state") \
+	FIELD(format, U64, OPTIONAL, "the newest of entries that it applies") \
+	FIELD(certificate_until, ANY, OPTIONAL, "in ns; absent without one")
+WIRE_STRUCT(member_said, MEMBER_SAID)
+
+struct survey {
+	struct request *request;
+	struct cluster_status cluster;
+	struct value said[CLUSTER_MEMBERS_MAX]; /* UNDEF = no answer */
+	size_t waiting;
+	void (*end)(struct survey *survey);
+	/* For members_know: */
+	enum state_command_kind kind;
+	void (*then)(struct request *request);
+};
+
+struct survey_ask {
+	struct survey *survey;
+	size_t i;
+};
+
+/* What a member is that does not vote yet; undefined where it does. */
+static struct value
+part_value(const struct cluster_member *member)
+{
+	return member->part == CLUSTER_VOTER ?
+	    VALUE_UNDEF :
+	    value_string_c(member->part == CLUSTER_SPARE ? "spare" : "learner");
+}
+
+static void
+members_told(struct survey *survey)
+{
+	struct arena *arena = survey->request->arena;
+	struct value *rows = arena_array(arena, survey->cluster.n_members,
+	    sizeof(*rows));
+	size_t i;
+
+	for (i = 0; i < survey->cluster.n_members; i++) {
+		const struct cluster_member *m = &survey->cluster.members[i];
+		bool heard = value_defined(survey->said[i]);
+		struct member_said said;
+
+		member_said_read(survey->said[i], &said);
+		rows[i] = wire_object(arena, (struct wire_field[]){
+		    { "id", wire_u64(arena, m->id) },
+		    { "address", value_string_c(m->address) },
+		    { "role", heard ? said.role :
+			value_string_c("unreachable") },
+		    { "term", heard ? said.term : wire_u64(arena, m->term) },
+		    { "applied", heard ? said.applied :
+			wire_u64(arena, m->applied_index) },
+		    { "revision", said.revision },
+		    { "hash", said.hash },
+		    { "certificate_until", said.certificate_until },
+		    { "contact_ms", value_int(m->contact_ms) },
+		    { "part", part_value(m) },
+		    { "behind", m->part == CLUSTER_VOTER ||
+			m->last_index >= survey->cluster.last_index ?
+			VALUE_UNDEF : wire_u64(arena,
+			survey->cluster.last_index - m->last_index) },
+		    { "refused", row_text(str_from_c(m->refused)) },
+		    { "rejoins", m->rejoins ? value_bool(true) : VALUE_UNDEF },
+		    { "differs", m->differs_at == 0 ? VALUE_UNDEF :
+			wire_u64(arena, m->differs_at) },
+		    { "clock_ms", m->clock_ms == 0 ? VALUE_UNDEF :
+			value_int(m->clock_ms) },
+		    { NULL, VALUE_UNDEF } });
+	}
+	request_done(survey->request, wire_object(arena,
+	    (struct wire_field[]){
+		{ "leader", wire_u64(arena, survey->cluster.leader_id) },
+		{ "term", wire_u64(arena, survey->cluster.term) },
+		{ "members", value_array(rows, survey->cluster.n_members) },
+		{ NULL, VALUE_UNDEF } }), 0);
+}
+
+static void
+survey_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+{
+	struct survey_ask *ask = data;
+	struct survey *survey = ask->survey;
+	struct arena *arena = survey->request->arena;
+	struct wire_forwarded said;
+	struct wire_message message;
+	struct diag diag = { 0 };
+
+	if (e == OK) {
+		struct str copy = str_from(arena_memdup(arena, bytes, len),
+		    len);
+
+		e = wire_decode(arena, copy, WIRE_CHANNEL_PEER, &message,
+		    &diag);
+		if (e == OK && message.type == WIRE_FORWARDED) {
+			wire_forwarded_read(message.fields, &said);
+			survey->said[ask->i] = said.result;
+		}
+	}
+	if (--survey->waiting == 0)
+		survey->end(survey);
+}
+
+static void
+survey_ask(struct survey *survey, size_t i)
+{
+	struct request *request = survey->request;
+	struct survey_ask *ask = arena_alloc(request->arena, sizeof(*ask));
+	const struct wire_field *fields = WIRE_FIELDS(forward,
+	    .cmd = value_string_c("member status"),
+	    .principal = value_string(request->principal),
+	    .role = value_string_c("admin")); /* we ask for ourselves */
+	struct buf bytes = { 0 };
+	struct diag diag = { 0 };
+
+	*ask = (struct survey_ask){ survey, i };
+	if (wire_encode_fields(WIRE_FORWARD, fields, str_from("", 0), &bytes,
+		&diag) == OK &&
+	    cluster_request(replica_cluster(request->replica),
+		survey->cluster.members[i].id, bytes.data, bytes.len,
+		MEMBER_ASK_MS, survey_answer, ask) == OK)
+		survey->waiting++;
+	buf_fini(&bytes);
+}
+
+static void
+survey_members(struct request *request, const struct survey *asked)
+{
+	struct survey *survey = arena_memdup(request->arena, asked,
+	    sizeof(*asked));
+
+	survey->request = request;
+	cluster_status(replica_cluster(request->replica), &survey->cluster);
+	if (request->leader_unconfirmed)
+		survey->cluster.leader_id = 0;
+	survey->waiting = 1; /* until all are asked */
+	survey->said[0] = member_status(request);
+	for (size_t i = 1; i < survey->cluster.n_members; i++)
+		survey_ask(survey, i);
+	if (--survey->waiting == 0)
+		survey->end(survey);
+}
+
+static void
+run_cluster_status(struct request *request)
+{
+	survey_members(request, &(struct survey){ .end = members_told });
+}
+
+/* Who is away is not waited for: it says so itself when it comes back. */
+static void
+members_judged(struct survey *survey)
+{
+	for (size_t i = 1; i < survey->cluster.n_members; i++) {
+		struct member_said said;
+
+		member_said_read(survey->said[i], &said);
+		if (!value_defined(survey->said[i]) ||
+		    said.format >= state_command_since(survey->kind))
+			continue;
+		request_fail(survey->request, ERR_REFUSED, "member %llu has an "
+		    "older version, which does not know this command: install "
+		    "this one there first",
+		    (unsigned long long)survey->cluster.members[i].id);
+		return;
+	}
+	survey->then(survey->request);
+}
+
+void
+require_member_support(struct request *request, enum state_command_kind kind,
+    void (*then)(struct request *request))
+{
+	survey_members(request, &(struct survey){ .end = members_judged,
+	    .kind = kind, .then = then });
+}
+
+const struct rpc_command status_commands[] = {
+	{ "status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER_CHECK,
+	    run_status, NULL },
+	{ "cluster status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER_CHECK,
+	    run_cluster_status, NULL },
+	{ "member status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL_OR_PEER,
+	    run_member_status, NULL },
+	{ NULL },
+};

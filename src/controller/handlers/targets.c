@@ -1,0 +1,85 @@
+/* Admin commands for scaling targets: put, list, show, find, delete and
+ * overrides. */
+#include "controller/handlers/internal.h"
+
+static void
+run_target_put(struct request *request)
+{
+	put_object(request, STATE_PUT_TARGET, state_check_target);
+}
+
+static void
+run_target_list(struct request *request)
+{
+	list_table(request, STATE_TABLE_TARGET, NULL);
+}
+
+static void
+run_target_show(struct request *request)
+{
+	show_key(request, STATE_TABLE_TARGET, NULL);
+}
+
+/* Responds with the only target that matches `key`, in which "*" is any segment. */
+static void
+run_target_find(struct request *request)
+{
+	struct state_view *view = request_view(request);
+	struct value row = VALUE_UNDEF;
+	struct diag diag = { 0 };
+	struct str key;
+	enum err e;
+
+	if (view == NULL)
+		return;
+	e = request_require(request->routing.key, "key", &diag);
+	if (e == OK)
+		e = state_find(view, STATE_TABLE_TARGET, request->routing.key,
+		    request->arena, &key, &diag);
+	if (e == OK)
+		e = state_get(view, STATE_TABLE_TARGET, key, request->arena,
+		    &row, &diag);
+	state_view_close(view);
+	if (e == OK)
+		request_done(request, row, 0);
+	else
+		request_fail_diag(request, &diag);
+}
+
+static void
+run_target_delete(struct request *request)
+{
+	propose_args(request, STATE_DELETE_TARGET);
+}
+
+static void
+run_target_override(struct request *request)
+{
+	propose_args(request, STATE_PIN_TARGET);
+}
+
+static void
+run_target_resume(struct request *request)
+{
+	propose_args(request, STATE_RELEASE_TARGET);
+}
+
+const struct rpc_command target_commands[] = {
+	{ "target put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_target_put, create_args_specs },
+	{ "target list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	    run_target_list, list_args_specs },
+	{ "target show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
+	    run_target_show, NULL },
+	{ "target find", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
+	    run_target_find, NULL },
+	{ "target delete", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_target_delete, NULL },
+	{ "target pause", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_target_override, NULL },
+	{ "target set", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_target_override, NULL },
+	{ "target resume", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_target_resume, NULL },
+	{ NULL },
+};

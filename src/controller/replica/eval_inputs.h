@@ -1,0 +1,31 @@
+/* Reads the inputs of a policy evaluation from a state snapshot: object rows,
+ * the active policy and the tick time. All functions are meant for worker
+ * threads. */
+#pragma once
+
+#include "decision/pipeline/pipeline.h"
+#include "storage/state/state.h"
+
+/* Receives one row. The row and the scratch `arena` are valid only during the
+ * call. */
+typedef void table_scan_fn(void *data, struct value row, struct arena *arena);
+
+/* Calls `fn` for every row of a table in key order, using bounded memory. */
+MUST_CHECK enum err table_scan(struct state_view *view, enum state_table table,
+    table_scan_fn *fn, void *data, struct diag *diag);
+
+/* Reads all rows of `region` ("" for all regions) into an array in `arena`. */
+MUST_CHECK enum err table_read_all(struct state_view *view,
+    enum state_table table, struct str region, struct arena *arena,
+    struct value *ret, struct diag *diag);
+
+/* Compiles the bundle of an active row with `external` as data.external. The
+ * caller frees the policy. Compile errors go to `errors`. */
+MUST_CHECK enum err compile_active_bundle(struct state_view *view,
+    const struct row_active *active, struct value external,
+    struct pipeline_policy **ret, struct rego_errors *errors,
+    struct diag *diag);
+
+/* Returns the latest tick time that can be evaluated now, and at least one that
+ * is after `decided_ns`, the object's last tick. */
+int64_t latest_tick_ns(int64_t decided_ns);

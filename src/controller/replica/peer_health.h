@@ -1,0 +1,13 @@
+/* Periodic health check of the cluster members, the disk and the state quota. */
+#pragma once
+
+#include "controller/replica/replica.h"
+
+struct peer_health;
+
+/* Starts a check every second. The result lives until the process exits. */
+struct peer_health *peer_health_start(const struct runtime *rt,
+    struct replica *replica);
+
+/* Stops the checks. */
+void peer_health_stop(struct peer_health *health);

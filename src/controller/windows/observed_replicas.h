@@ -1,0 +1,41 @@
+/* The replica counts that actuators report, by target. The caller provides the
+ * map and its locking. */
+#pragma once
+
+#include "base/name_validation.h"
+#include "decision/pipeline/pipeline.h"
+
+enum {
+	OBSERVED_MAX = 20000, /* targets */
+	OBSERVED_TTL_S = 3600, /* no setting accepts an older observation */
+};
+
+struct observed_replicas {
+	char *key;
+	char agent[NAME_ID_BYTES + 1]; /* the reporter */
+	int64_t
+	    verified_ns; /* when the reporter was last verified as the actuator */
+	uint64_t replicas, revision;
+	uint64_t ready; /* UINT64_MAX if not reported */
+	uint64_t token; /* lease token; 0 if the target names its agent */
+	int64_t at_ns; /* time of the last report */
+	int64_t since_ns; /* time of the last change; 0 if there was none */
+};
+
+/* Returns true if `agent` is the actuator of the target under the lease
+ * `token`, which is 0 if the target names its agent. */
+typedef bool observed_is_actuator_fn(void *arg, struct str key,
+    struct str agent, uint64_t token);
+
+/* Records the list from an agent's report. Ignores targets for which
+ * `is_actuator` returns false; a positive result is cached for 10 seconds. */
+void observed_replicas_update(struct map *map, struct str agent,
+    struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
+    void *arg);
+
+/* Removes the targets that have not been reported for OBSERVED_TTL_S. */
+void observed_replicas_expire(struct map *map, int64_t wall_ns);
+
+/* Returns the last observation of a target; `known` is false if there is none. */
+struct pipeline_observed observed_replicas_get(const struct map *map,
+    struct str key);

@@ -1,0 +1,28 @@
+/* Runs the PromQL queries of targets before each scaling tick. Call all
+ * functions on the event loop thread. */
+#pragma once
+
+#include "controller/replica/replica.h"
+
+struct prometheus;
+
+/* Creates the query runner. It lives until the process exits. */
+struct prometheus *prometheus_new(const struct runtime *rt,
+    struct replica *replica);
+
+/* Cancels the deadline of the current round, at shutdown. */
+void prometheus_stop(struct prometheus *prometheus);
+
+/* Returns true if the results for the tick are complete or no server is
+ * configured. Starts the tick's queries if no round is running. */
+bool prometheus_poll(struct prometheus *prometheus, int64_t tick_ns);
+
+/* Returns the results for the tick in `arena`, in the format of
+ * pipeline_tick.queried, or undefined if there are none. */
+struct value prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
+    struct arena *arena);
+
+/* Stores the latest results in `*ret`. Returns false if they are unknown,
+ * because a round is running or this member is not the leader. */
+bool prometheus_latest(struct prometheus *prometheus, struct arena *arena,
+    struct value *ret);

@@ -1,0 +1,155 @@
+/* Owns the metric window store and its mutex, and does the per-second
+ * housekeeping: expiry, metrics and persistence. */
+#include "controller/windows/windows.h"
+
+#include <pthread.h>
+
+#include "controller/windows/persist.h"
+
+enum { EXPIRE_INTERVAL_S = 10 };
+
+struct windows {
+	const struct runtime *rt;
+	struct block_store *blocks; /* NULL if persistence is disabled */
+	struct signal_counts counts; /* as of the last poll */
+
+	pthread_mutex_t mutex; /* protects the fields below */
+	struct fleet *store;
+	struct map observed; /* target key -> struct observed_replicas */
+};
+
+struct windows *
+windows_new(const struct runtime *rt, struct replica *replica)
+{
+	struct windows *windows = mem_zalloc(sizeof(*windows));
+
+	windows->rt = rt;
+	MUST(pthread_mutex_init(&windows->mutex, NULL) == 0);
+	windows->store = fleet_new();
+	windows->blocks = block_store_open(rt, replica, windows,
+	    &windows->counts);
+	return windows;
+}
+
+void
+windows_free(struct windows *windows)
+{
+	observed_replicas_expire(&windows->observed, INT64_MAX);
+	map_fini(&windows->observed);
+	mem_free(windows->blocks);
+	fleet_free(windows->store);
+	MUST(pthread_mutex_destroy(&windows->mutex) == 0);
+	mem_free(windows);
+}
+
+void
+windows_flush(struct windows *windows)
+{
+	block_store_flush(windows->blocks);
+}
+
+void
+windows_lock(struct windows *windows)
+{
+	pthread_mutex_lock(&windows->mutex);
+}
+
+bool
+windows_trylock(struct windows *windows)
+{
+	return pthread_mutex_trylock(&windows->mutex) == 0;
+}
+
+void
+windows_unlock(struct windows *windows)
+{
+	pthread_mutex_unlock(&windows->mutex);
+}
+
+struct fleet *
+windows_store(const struct windows *windows)
+{
+	return windows->store;
+}
+
+void
+windows_update_observed(struct windows *windows, struct str agent,
+    struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
+    void *arg)
+{
+	observed_replicas_update(&windows->observed, agent, list, wall_ns,
+	    is_actuator, arg);
+}
+
+struct pipeline_observed
+windows_get_observed(const struct windows *windows, struct str key)
+{
+	return observed_replicas_get(&windows->observed, key);
+}
+
+const struct block_store *
+windows_blocks(const struct windows *windows)
+{
+	return windows->blocks;
+}
+
+static void
+count_buckets(struct windows *windows, const struct signal_counts *counts)
+{
+	const struct {
+		const char *result;
+		uint64_t now, before;
+	} rows[] = {
+#define ROW(name) { #name, counts->name, windows->counts.name }
+		ROW(taken), ROW(repeated), ROW(late), ROW(ahead),
+		ROW(unbound), ROW(full),
+#undef ROW
+	};
+	size_t i;
+
+	for (i = 0; i < ARRAY_LEN(rows); i++)
+		if (rows[i].now != rows[i].before)
+			metric_add(windows->rt->metrics, METRIC_BUCKETS,
+			    rows[i].result, NULL,
+			    (double)(rows[i].now - rows[i].before));
+	windows->counts = *counts;
+}
+
+void
+windows_poll(struct windows *windows)
+{
+	int64_t now_s = clock_wall_ns() / NS_PER_S;
+	struct signal_counts counts;
+
+	if (!windows_trylock(windows))
+		return; /* at the next tick */
+	fleet_listen(windows->store, now_s);
+	if (now_s % EXPIRE_INTERVAL_S == 0) {
+		fleet_expire(windows->store, now_s);
+		observed_replicas_expire(&windows->observed, now_s * NS_PER_S);
+	}
+	counts = fleet_counts(windows->store, now_s);
+	windows_unlock(windows);
+	count_buckets(windows, &counts);
+	metric_set(windows->rt->metrics, METRIC_AGENTS, NULL, NULL,
+	    (double)counts.agents);
+	metric_set(windows->rt->metrics, METRIC_AGENTS_SKEWED, NULL, NULL,
+	    (double)counts.skewed);
+	metric_set(windows->rt->metrics, METRIC_UNKNOWN_KEYS, NULL, NULL,
+	    (double)counts.unknown);
+	metric_set(windows->rt->metrics, METRIC_KNOWN, NULL, NULL,
+	    counts.known_s);
+	block_store_poll(windows->blocks, now_s);
+}
+
+struct value
+windows_status(const struct windows *windows, struct arena *arena)
+{
+	const struct signal_counts *counts = &windows->counts;
+
+	return wire_object(arena, (struct wire_field[]){
+	    { "agents", wire_u64(arena, counts->agents) },
+	    { "keys", wire_u64(arena, counts->keys) },
+	    { "known_s", wire_u64(arena, counts->known_s) },
+	    { NULL, VALUE_UNDEF } });
+}

@@ -1,0 +1,64 @@
+/* This member's metric windows and observed replica counts, behind one mutex.
+ *
+ * Both are soft state: every agent reports to every member, and nothing is
+ * replicated. Workers lock the windows for one object at a time. The event loop
+ * never blocks on the mutex; it uses windows_trylock(). Open a state view
+ * before taking the mutex, because opening one can wait for a worker that needs
+ * the mutex. */
+#pragma once
+
+#include "controller/replica/replica.h"
+#include "controller/windows/observed_replicas.h"
+#include "metrics/window/window.h"
+
+struct block_store;
+struct windows;
+
+/* Creates the windows and warms them from the blocks on disk. */
+struct windows *windows_new(const struct runtime *rt, struct replica *replica);
+
+/* Frees the windows. No job may be using them. */
+void windows_free(struct windows *windows);
+
+/* Expires old data, updates the metrics and starts persistence and backfill.
+ * Call every second on the event loop thread. Does nothing while a worker holds
+ * the mutex. */
+void windows_poll(struct windows *windows);
+
+/* Writes the open blocks to disk, at shutdown. */
+void windows_flush(struct windows *windows);
+
+/* Takes the mutex. For worker threads. */
+void windows_lock(struct windows *windows);
+
+/* Takes the mutex and returns true if it is free. */
+bool windows_trylock(struct windows *windows);
+
+/* Releases the mutex. */
+void windows_unlock(struct windows *windows);
+
+/* Returns the window store, which may be accessed only with the mutex held. */
+struct fleet *windows_store(const struct windows *windows);
+
+/* Calls observed_replicas_update() on the windows' map. Needs the mutex. */
+void windows_update_observed(struct windows *windows, struct str agent,
+    struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
+    void *arg);
+
+/* Returns the replica count that the target's actuator last reported. Needs the
+ * mutex. */
+struct pipeline_observed windows_get_observed(const struct windows *windows,
+    struct str key);
+
+/* Returns the persisted blocks, or NULL if persistence is disabled.
+ * Thread-safe. */
+const struct block_store *windows_blocks(const struct windows *windows);
+
+/* Returns the numbers of agents, keys and covered seconds as of the last poll,
+ * as an object in `arena`. */
+struct value windows_status(const struct windows *windows, struct arena *arena);
+
+/* Answers a peer's WIRE_SLOTS request for persisted blocks. `data` is the
+ * struct windows. */
+void windows_serve_backfill(void *data, const struct wire_message *message,
+    struct cluster_reply *reply);
