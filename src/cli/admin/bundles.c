@@ -9,13 +9,13 @@
 
 static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
-	{ "dry-run", 0, OPTION_FLAG, AT(careful.dry_run), NULL,
+	{ "dry-run", 0, OPTION_FLAG, AT(confirm.dry_run), NULL,
 	    "Validate the bundle and evaluate it on live input, but do not "
 	    "store it", NULL },
 	{ "no-activate", 0, OPTION_FLAG, AT(no_activate), NULL,
 	    "Store the bundle as a new version without activating it", NULL },
 	OPTION_NEW_REGION(AT(new_region)),
-	CAREFUL_OPTIONS(struct resource_options, careful),
+	CAREFUL_OPTIONS(struct resource_options, confirm),
 	SIGNING_ALG(struct resource_options, signing),
 	SIGNING_VERIFY_OPTIONS(struct resource_options, signing), { 0 } };
 
@@ -33,7 +33,7 @@ static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 
 static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
-	CAREFUL_OPTIONS(struct resource_options, careful), { 0 } };
+	CAREFUL_OPTIONS(struct resource_options, confirm), { 0 } };
 
 static const struct option one_version_table[] = { CLIENT_OPTIONS,
 	OPTION_REGION, OPTION_VERSION, CLIENT_OPTION_STALE, { 0 } };
@@ -81,10 +81,10 @@ run_bundle_push(const struct call *call)
 		return client_complain_diag(EXIT_REFUSED, &diag);
 	}
 	if (!options->no_activate)
-		code = careful_names(&options->careful, &client, call->arena,
+		code = careful_names(&options->confirm, &client, call->arena,
 		    options->region, buf_str(&archive));
 	if (code == EXIT_OK)
-		code = careful_call(&options->careful, &client, call->arena,
+		code = careful_call(&options->confirm, &client, call->arena,
 		    "bundle push",
 		    resource_args(call,
 			(struct wire_field[]){
@@ -179,7 +179,7 @@ run_bundle_activate(const struct call *call)
 		return command_usage(call->command, "--region is required");
 	if (options->version == 0)
 		return command_usage(call->command, "--version is required");
-	return careful_call(&options->careful, &options->client, call->arena,
+	return careful_call(&options->confirm, &options->client, call->arena,
 	    "bundle activate", resource_args(call, NO_FIELDS), STR(""));
 }
 

@@ -18,7 +18,7 @@
 	}
 
 const struct resource_options resource_defaults = { .override_ns = -1,
-	.if_revision = UINT64_MAX, .careful = { .change = UINT64_MAX },
+	.if_revision = UINT64_MAX, .confirm = { .change = UINT64_MAX },
 	.every_ns = 60 * NS_PER_S };
 
 const struct option resource_read_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE,

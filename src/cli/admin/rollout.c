@@ -10,11 +10,11 @@ struct rollout_options {
 	const char *region, *note;
 	uint64_t if_revision; /* UINT64_MAX if unset */
 	bool force;
-	struct careful_options careful;
+	struct careful_options confirm;
 };
 
 static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
-	.careful = { .change = UINT64_MAX } };
+	.confirm = { .change = UINT64_MAX } };
 
 #define AT(field) offsetof(struct rollout_options, field)
 #define OPTIONS_CONTROL \
@@ -28,7 +28,7 @@ static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
 	}
 
 static const struct option start_table[] = { OPTIONS_CONTROL,
-	CAREFUL_OPTIONS(struct rollout_options, careful), { 0 } };
+	CAREFUL_OPTIONS(struct rollout_options, confirm), { 0 } };
 static const struct option control_table[] = { OPTIONS_CONTROL, { 0 } };
 static const struct option resume_table[] = { OPTIONS_CONTROL,
 	{ "force", 0, OPTION_FLAG, AT(force), NULL,
@@ -72,7 +72,7 @@ run_start(const struct call *call)
 		return command_usage(call->command,
 		    "invalid version %s; see regent bundle list",
 		    text);
-	return careful_call(&options->careful, &options->client, call->arena,
+	return careful_call(&options->confirm, &options->client, call->arena,
 	    "rollout start", request_args(call, version), STR(""));
 }
 
@@ -126,7 +126,7 @@ add_phase(const struct row_rollout *r, uint64_t active, struct buf *out)
 	case ROW_GOING:
 	case ROW_WAITING:
 		buf_printf(out, "%s, %s", step,
-		    row_word(ROW_WORDS_course, (int)r->course));
+		    r->course == ROW_GOING ? "in progress" : "paused");
 		if (r->step != ROW_STEP_REPLAY)
 			buf_printf(out, ", %" PRIu64 " of %" PRIu64 " s",
 			    r->compared.seconds,

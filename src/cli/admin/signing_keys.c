@@ -57,7 +57,7 @@ RESOURCE_COMMAND_ABOUT(signing_key_add, "signing-key add", "NAME FILE", 2,
     "one of those keys. Archives can be signed (regent build --signing-key); "
     "directories cannot. Versions that are already stored are kept and can "
     "still be activated.");
-RESOURCE_COMMAND(signing_key_delete, "signing-key delete", "NAME", 1, "Remove a bundle signing key",
-    resource_scoped_change_table);
-RESOURCE_COMMAND(signing_key_list, "signing-key list", "", 0, "List bundle signing keys",
-    resource_scoped_list_table);
+RESOURCE_COMMAND(signing_key_delete, "signing-key delete", "NAME", 1,
+    "Remove a bundle signing key", resource_scoped_change_table);
+RESOURCE_COMMAND(signing_key_list, "signing-key list", "", 0,
+    "List bundle signing keys", resource_scoped_list_table);

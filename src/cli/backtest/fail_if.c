@@ -190,7 +190,7 @@ replay_report_holds(const char *condition, const struct replay_report *report,
     bool *ret, struct diag *diag)
 {
 	const struct replay_figure figures[] = {
-#define X(name, what) { #name, report->would.name, report->was.name },
+#define X(name, help) { #name, report->would.name, report->was.name },
 		REPLAY_TOTALS(X)
 #undef X
 	};

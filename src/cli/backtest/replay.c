@@ -378,7 +378,7 @@ build_report(const struct replay_job *job)
 	for (size_t i = 0; i < report.n_targets; i++) {
 		const struct candidate_target *target = &report.targets[i];
 
-#define X(name, what) \
+#define X(name, help) \
 	report.was.name += target->was.figures.name; \
 	report.would.name += target->would.figures.name;
 		CANDIDATE_FIGURES(X)

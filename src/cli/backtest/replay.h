@@ -65,7 +65,7 @@ struct value replay_version(const struct client_options *client,
 	X(circuits_opened, "times a circuit started to deny calls")
 
 struct replay_totals {
-#define X(name, what) double name; /* NAN if unknown */
+#define X(name, help) double name; /* NAN if unknown */
 	REPLAY_TOTALS(X)
 #undef X
 };

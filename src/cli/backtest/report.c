@@ -18,7 +18,7 @@ figures_value(struct arena *arena, const struct candidate_figures *figures)
 {
 	return wire_object(arena,
 	    (struct wire_field[]){
-#define X(name, what) { #name, signal_rounded(arena, figures->name) },
+#define X(name, help) { #name, signal_rounded(arena, figures->name) },
 		CANDIDATE_FIGURES(X)
 #undef X
 		    { NULL, VALUE_UNDEF } });
@@ -35,7 +35,7 @@ totals_value(struct arena *arena, const struct replay_totals *totals)
 {
 	return wire_object(arena,
 	    (struct wire_field[]){
-#define X(name, what) { #name, total_value(arena, totals->name) },
+#define X(name, help) { #name, total_value(arena, totals->name) },
 		REPLAY_TOTALS(X)
 #undef X
 		    { NULL, VALUE_UNDEF } });
@@ -210,7 +210,7 @@ write_totals(struct arena *arena, const struct replay_report *report,
 		{ NULL, NULL, false },
 	};
 	struct value rows[] = {
-#define X(name, what) \
+#define X(name, help) \
 	wire_object(arena, \
 	    (struct wire_field[]){ { "name", value_string_c(#name) }, \
 		{ "was", total_value(arena, report->was.name) }, \

@@ -28,8 +28,8 @@ static const struct option build_table[] = {
 	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
 	    "Load the paths as bundles", NULL },
 	{ "output", 'o', OPTION_TEXT, AT(output), "FILE",
-	    "what is written (bundle.tar.gz); - for standard "
-	    "output",
+	    "Write the bundle to this file, or - for standard output "
+	    "(default bundle.tar.gz)",
 	    NULL },
 	{ "revision", 'r', OPTION_TEXT, AT(revision), "TEXT",
 	    "Set the revision in the manifest", NULL },
@@ -47,7 +47,7 @@ static const struct option build_table[] = {
 	    "each data key that the input can select",
 	    NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "TARGET",
-	    "plan adds what programs in other languages run: /plan.json",
+	    "Set the build target (plan adds /plan.json for other runtimes)",
 	    targets },
 	SIGNING_SIGN_OPTIONS(struct build_options, signing),
 	SIGNING_ALG(struct build_options, signing),
@@ -537,10 +537,10 @@ const struct command command_build = {
 	.args_max = SIZE_MAX,
 	.summary = "Build a bundle from policies and data",
 	.about =
-	    "Policies and data of all paths are checked and written as one "
-	    "bundle, a .tar.gz with its manifest. With -b the paths are "
-	    "bundles themselves: their manifests are kept, and merged if they "
-	    "are several. The same input gives the same bytes.",
+	    "Compiles the policies and data in all paths and writes them as "
+	    "one .tar.gz bundle with a manifest. With -b, the paths are "
+	    "bundles, and their manifests are kept and merged. Builds are "
+	    "reproducible: the same input gives the same bytes.",
 	.options = build_table,
 	.defaults = &build_defaults,
 	.options_size = sizeof(struct build_options),

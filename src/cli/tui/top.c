@@ -333,10 +333,10 @@ show_prompt(const char *label, const char *typed)
 	buf_fini(&line);
 }
 
-/* Reads a line of input in the status line. Returns false and leaves `answer`
+/* Reads a line of input in the status line. Returns false and leaves `input`
  * unchanged if the user cancels. */
 static bool
-prompt(const char *label, char answer[TOP_INPUT_MAX])
+prompt(const char *label, char input[TOP_INPUT_MAX])
 {
 	char typed[TOP_INPUT_MAX] = "";
 	size_t len = 0;
@@ -362,7 +362,7 @@ prompt(const char *label, char answer[TOP_INPUT_MAX])
 	curs_set(0);
 	if (key == KEY_ESCAPE || key == ERR)
 		return false;
-	memcpy(answer, typed, len + 1);
+	memcpy(input, typed, len + 1);
 	return true;
 }
 
