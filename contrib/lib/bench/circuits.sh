@@ -23,8 +23,8 @@ decisions_circuits() {
 # the same ones in which one decides all the time.
 decisions_leaders() {
 	local seeds=200 same=100
-	prepare tests/unit/decision/pipeline/test_loop
-	LOOP_SEEDS=$seeds tests/unit/decision/pipeline/test_loop >loop.out 2>&1 || {
+	prepare tests/unit/decision/pipeline/test_leader_changes
+	LOOP_SEEDS=$seeds tests/unit/decision/pipeline/test_leader_changes >loop.out 2>&1 || {
 		say "$(grep -m 1 'leaders disagree' loop.out)"
 		same=0
 	}
@@ -39,7 +39,7 @@ held() {
 
 # What must never happen, over 10,000 histories and with a thousand agents.
 decisions_histories() {
-	local program=tests/unit/decision/test_history
+	local program=tests/unit/decision/breaker/test_half_open
 	prepare $program
 	row decisions half_open.beyond_permits "$(held $program \
 		a_thousand_agents_admit_no_more_than_there_are_permits)" \

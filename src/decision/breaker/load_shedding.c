@@ -22,7 +22,7 @@
  * (hanging calls never complete). Each constant can vary by 20% with little
  * effect.
  *
- * Invariants (tests/unit/decision/breaker/test_throttle.c):
+ * Invariants (tests/unit/decision/breaker/test_load_shedding.c):
  * 1. A trial ends within 20 s, or within a minute while a backlog drains.
  * 2. The share is never too small to observe the dependency.
  * 3. While all calls succeed, the limit grows until all of them fit. */

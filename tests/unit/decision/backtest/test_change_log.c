@@ -1,4 +1,4 @@
-/* Changes of many days, packed. */
+/* Tests of the backtest's change log. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -27,7 +27,7 @@ next(struct changes *changes, int64_t until_s)
 }
 
 static void
-each_comes_back_at_its_time(void **state)
+changes_are_returned_in_time_order(void **state)
 {
 	struct changes changes = { 0 };
 	struct change change;
@@ -42,7 +42,7 @@ each_comes_back_at_its_time(void **state)
 		.kind = CHANGE_QUERIED,
 		.target = 19999,
 		.queried = STR("abc") });
-	/* It is late. */
+	/* This change is out of order. */
 	add(&changes,
 	    &(struct change){ .tick_s = T0 + 50,
 		.kind = CHANGE_THERE,
@@ -59,14 +59,14 @@ each_comes_back_at_its_time(void **state)
 	assert_true(change.kind == CHANGE_THERE && change.target == 0);
 	assert_true(change.number == UINT32_MAX);
 	assert_false(changes_next(&changes, INT64_MAX, &change));
-	/* And it goes on. */
+	/* Writing continues after reading. */
 	add(&changes, &(struct change){ .tick_s = T0 + 61 });
 	assert_int_equal(next(&changes, INT64_MAX).tick_s, T0 + 61);
 	changes_fini(&changes);
 }
 
 static void
-a_million_take_a_few_bytes_each(void **state)
+million_changes_use_few_bytes_each(void **state)
 {
 	enum { N = 1000000, TARGETS = 1000 };
 	struct changes changes = { 0 };
@@ -92,8 +92,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_comes_back_at_its_time),
-		cmocka_unit_test(a_million_take_a_few_bytes_each),
+		cmocka_unit_test(changes_are_returned_in_time_order),
+		cmocka_unit_test(million_changes_use_few_bytes_each),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* regent.pipeline in tests of policies. */
+/* Tests of the regent.pipeline builtin. */
 #include "unit/decision/pipeline/fixture.h"
 
 #define POLICY "package scaling\n" \
@@ -8,9 +8,9 @@
 	"input.metrics.load <= data.limits.high\n" \
 	"hand.desired_replicas := 4\n"
 
-/* Evaluates `expr` beside the policy; the answer as JSON, or the error. */
+/* Evaluates `expr` with the policy, and returns the result as JSON or the error. */
 static const char *
-ask(struct world *w, const char *policy, const char *expr, bool host)
+evaluate(struct world *w, const char *policy, const char *expr, bool host)
 {
 	struct rego_options options = { .host = host };
 	struct rego_source source = { .file = "p.rego",
@@ -46,7 +46,7 @@ ask(struct world *w, const char *policy, const char *expr, bool host)
 	return text;
 }
 
-/* Ticks of ten seconds whose metric `load` is each of `loads`. */
+/* A series of ten-second ticks whose metric `load` takes the values `loads`. */
 #define SERIES(loads) "[{\"time\": 1000000000000 + i * 10000000000, " \
 	"\"input\": {\"metrics\": {\"load\": l}}} | some i, l in " loads "]"
 #define DESIRED(target, loads) "[a.desired | some a in " \
@@ -61,15 +61,15 @@ static const struct {
 	    "[{\"desired\":4,\"proposed\":4,\"trace\":[\"raw 4\",\"final 4\"]"
 	    "}]" },
 	{ "regent.pipeline({\"desired\": 3}, [])", "[]" },
-	/* Obeyed at once, and the guards remember. */
+	/* Decisions apply immediately, and guard state carries over. */
 	{ DESIRED("{\"desired\": 3}", "[20, 20, 5, 5, 5]"), "[4,5,5,4,4]" },
 	{ DESIRED("{\"desired\": 3, \"max\": 4}", "[20, 20, 20]"), "[4,4,4]" },
-	/* Settings of the bundle by key, and of the spec. */
+	/* Settings come from the bundle by key, and from the spec. */
 	{ DESIRED("{\"desired\": 4, \"key\": \"eu/a/b/c\"}", "[20, 20]"),
 	    "[5,5]" },
 	{ DESIRED("{\"desired\": 4, \"settings\": {\"down_window_s\": 0}}",
 	    "[5, 5]"), "[3,2]" },
-	/* No answer, and no observation. */
+	/* An undefined result, and no observed replicas. */
 	{ "regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": {}}])",
 	    "[{\"desired\":3,\"proposed\":null,\"trace\":[\"raw 3 (the policy "
 	    "has no answer: kept)\",\"final 3\"]}]" },
@@ -79,11 +79,11 @@ static const struct {
 	{ "[a.desired | some a in regent.pipeline({\"desired\": 3}, "
 	    "[{\"time\": 5, \"input\": {\"current_replicas\": 7, "
 	    "\"metrics\": {\"load\": 20}}}])]", "[3]" },
-	/* The package that the target names. */
+	/* The target selects another package. */
 	{ "[a.desired | some a in regent.pipeline({\"desired\": 3, "
 	  "\"entry\": \"scaling.hand\"}, " SERIES("[5, 5]") ")]",
 	    "[4,4]" },
-	/* Poor evidence. */
+	/* Insufficient evidence. */
 	{ "[a.trace[1] | some a in regent.pipeline({\"desired\": 3, "
 	  "\"settings\": {\"down_window_s\": 0}}, [{\"time\": 5, "
 	  "\"input\": {\"metrics\": {\"load\": 1}, \"window\": "
@@ -92,7 +92,7 @@ static const struct {
 };
 
 static void
-answers_are_what_the_guards_make_of_it(void **state)
+results_pass_through_the_guards(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
@@ -100,7 +100,7 @@ answers_are_what_the_guards_make_of_it(void **state)
 		const char *got;
 
 		world_init(&w, NULL, NULL, "{}");
-		got = ask(&w, POLICY, answers[i].expr, true);
+		got = evaluate(&w, POLICY, answers[i].expr, true);
 		if (strcmp(got, answers[i].want) != 0)
 			fail_msg("%s\n  %s", answers[i].expr, got);
 		world_fini(&w);
@@ -168,7 +168,7 @@ static const struct {
 };
 
 static void
-mistakes_end_the_test_with_their_place(void **state)
+invalid_step_fails_with_its_position(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
@@ -176,14 +176,14 @@ mistakes_end_the_test_with_their_place(void **state)
 		const char *got;
 
 		world_init(&w, NULL, NULL, "{}");
-		got = ask(&w, POLICY, mistakes[i].expr, true);
+		got = evaluate(&w, POLICY, mistakes[i].expr, true);
 		if (strstr(got, mistakes[i].says) == NULL)
 			fail_msg("%s\n  %s", mistakes[i].expr, got);
 		world_fini(&w);
 	}
 }
 
-/* -- circuits ------------------------------------------------------------- */
+/* Circuits */
 
 #define JUDGE "package circuit_breaker\n" \
 	"open := input.metrics.error_rate > 0.1\n" \
@@ -200,7 +200,7 @@ mistakes_end_the_test_with_their_place(void **state)
 	"\"rejected_rate\": 0, \"request_rate\": 10, " \
 	"\"consecutive_failures\": 0}, \"window\": {\"coverage\": 1, " \
 	"\"samples\": 200, \"seconds\": 20}}\n"
-/* Ticks of a second whose error rate is each of `rates`, and more of each. */
+/* A series of one-second ticks with the error rates `rates` and extra fields. */
 #define RATES(rates, more) "[{\"time\": 1000000000000 + i * 1000000000, " \
 	"\"input\": {\"metrics\": {\"error_rate\": r}}" more "} | " \
 	"some i, r in " rates "]"
@@ -221,23 +221,23 @@ static const struct {
 	    "\"open\",\"trace\":[\"policy open (1000 calls)\",\"quorum 1 of "
 	    "1 (a fleet of one agent opens alone)\",\"open (for 2.0 s, time "
 	    "1)\"]}]" },
-	/* Probes end it; those of no generation count for nothing. */
+	/* Probes close the circuit; probes outside a generation are ignored. */
 	{ MACHINE("", "a.state", RATES("[0.6, 0, 0, 0, 0, 0]",
 	    ", \"probes\": {\"ok\": 3}")), "[\"open\",\"open\","
 	    "\"half_open\",\"half_open\",\"closed\",\"closed\"]" },
 	{ MACHINE("", "[a.state, a.opens]", RATES("[0.6, 0, 0, 0, 0]",
 	    ", \"probes\": {\"failed\": 2}")), "[[\"open\",1],[\"open\",1],"
 	    "[\"half_open\",1],[\"half_open\",1],[\"open\",2]]" },
-	/* No more than there are permits can end. */
+	/* Outcomes are capped at the permits. */
 	{ MACHINE(", \"permits\": 3, \"successes\": 9", "a.state",
 	    RATES("[0.6, 0, 0, 0]", ", \"probes\": {\"ok\": 99}")),
 	    "[\"open\",\"open\",\"half_open\",\"closed\"]" },
-	/* The way up: the share is of the calls of the window. */
+	/* The ramp admits a share of the window's calls. */
 	{ MACHINE(", \"ramp_s\": 1, \"window_s\": 10",
 	    "object.get(a, \"permits\", a.state)", RATES(
 	    "[0.6, 0, 0, 0, 0, 0, 0]", ", \"probes\": {\"ok\": 5}")),
 	    "[\"open\",\"open\",10,10,25,50,\"closed\"]" },
-	/* Who sees it. */
+	/* Per-agent votes. */
 	{ MACHINE("", "object.get(a, \"held\", a.state)", "["
 	    "{\"time\": 5, \"input\": {}, \"agents\": {\"a\": {\"requests\":"
 	    " 100, \"errors\": 90}, \"b\": {\"requests\": 100}}}, "
@@ -250,7 +250,7 @@ static const struct {
 	    "99}}}]"), "[[null,\"evidence\"]]" },
 	{ MACHINE("", "[a.proposed, a.state]", "[{\"time\": 5, "
 	    "\"input\": {}}]"), "[[null,\"closed\"]]" },
-	/* Other packages, and one of no use. */
+	/* Other packages, including an unusable one. */
 	{ "[a.state | some a in regent.pipeline({\"kind\": \"circuit\", "
 	    "\"entry\": \"circuit_breaker.other\"}, [{\"time\": 5, "
 	    "\"input\": {}}])]", "[\"open\"]" },
@@ -258,7 +258,7 @@ static const struct {
 	  "{\"kind\": \"circuit\", \"entry\": \"circuit_breaker.text\"}, "
 	  "[{\"time\": 5, \"input\": {}}])]",
 	    "[[\"closed\",\"failed\",\"open is \\\"wide\\\"\"]]" },
-	/* As many fail, however few pass; and the policy's own share. */
+	/* Ineffective shedding, and a share set by the policy. */
 	{ MACHINE("", "a.reason", RATES("[0.2 | some _ in numbers.range(1, "
 	    "20)]", "")), "[\"the only agent sees it; 20.2 % fail: fewer calls "
 	    "pass, to see whether that helps\",\"denying calls does not "
@@ -268,7 +268,7 @@ static const struct {
 	    "\"circuit\", \"entry\": \"circuit_breaker.part\"}, "
 	    RATES("[0.6, 0.6]", "") ")]",
 	    "[[\"half_open\",30],[\"half_open\",30]]" },
-	/* The document, as controllers make it. */
+	/* The input matches the one that controllers build. */
 	{ "[a.state | some a in regent.pipeline({\"kind\": \"circuit\", "
 	  "\"key\": \"eu/shop/circuit/pay\", \"service\": \"p\", "
 	  "\"zone\": \"a\", \"labels\": {\"tier\": \"1\"}, "
@@ -279,7 +279,7 @@ static const struct {
 };
 
 static void
-a_circuit_is_decided_by_its_machine(void **state)
+circuit_runs_the_state_machine(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(machines); i++) {
@@ -287,7 +287,7 @@ a_circuit_is_decided_by_its_machine(void **state)
 		const char *got;
 
 		world_init(&w, NULL, NULL, "{}");
-		got = ask(&w, JUDGE, machines[i].expr, true);
+		got = evaluate(&w, JUDGE, machines[i].expr, true);
 		if (strcmp(got, machines[i].want) != 0)
 			fail_msg("%s\n  %s", machines[i].expr, got);
 		world_fini(&w);
@@ -295,18 +295,18 @@ a_circuit_is_decided_by_its_machine(void **state)
 }
 
 static void
-what_with_replaces_is_seen(void **state)
+with_replacements_are_visible(void **state)
 {
 	struct world w;
 
 	UNUSED(state);
 	world_init(&w, NULL, NULL, "{}");
-	assert_string_equal(ask(&w, POLICY "package_note := 1\n"
+	assert_string_equal(evaluate(&w, POLICY "package_note := 1\n"
 	    "low := x if { x := " DESIRED("{\"desired\": 3}", "[5]")
 	    " with data.limits.high as 1 with data.regent as {} }",
 	    "data.scaling.low", true), "[4]");
-	/* What is replaced is gone, not merged with what was there. */
-	assert_string_equal(ask(&w, POLICY
+	/* A replacement is not merged with the original data. */
+	assert_string_equal(evaluate(&w, POLICY
 	    "low := x if { x := [a.proposed | some a in "
 	    "regent.pipeline({\"desired\": 3}, " SERIES("[5]") ")]"
 	    " with data.limits as {} }", "data.scaling.low", true),
@@ -321,13 +321,13 @@ only_tests_may_call_it(void **state)
 
 	UNUSED(state);
 	world_init(&w, NULL, NULL, "{}");
-	assert_non_null(strstr(ask(&w, POLICY, "regent.pipeline({}, [])",
+	assert_non_null(strstr(evaluate(&w, POLICY, "regent.pipeline({}, [])",
 	    false), "undefined function regent.pipeline"));
-	assert_non_null(strstr(ask(&w, POLICY
+	assert_non_null(strstr(evaluate(&w, POLICY
 	    "x := regent.pipeline({}, [])", "data.scaling.x", false),
 	    "undefined function regent.pipeline"));
-	/* A policy that calls it is not asked within itself. */
-	assert_non_null(strstr(ask(&w, "package scaling\n"
+	/* A policy cannot call the builtin recursively. */
+	assert_non_null(strstr(evaluate(&w, "package scaling\n"
 	    "desired_replicas := count(regent.pipeline({}, []))",
 	    "regent.pipeline({\"desired\": 2}, [{\"time\": 5, \"input\": {}}])",
 	    true), "not within each other"));
@@ -335,18 +335,18 @@ only_tests_may_call_it(void **state)
 }
 
 static void
-a_policy_that_never_ends_keeps_the_number(void **state)
+exhausted_fuel_keeps_the_count(void **state)
 {
 	struct world w;
 	const char *got;
 
 	UNUSED(state);
 	world_init(&w, NULL, NULL, "{}");
-	got = ask(&w, "package scaling\nn := numbers.range(1, 10000)\n"
+	got = evaluate(&w, "package scaling\nn := numbers.range(1, 10000)\n"
 	    "desired_replicas := 7 if { some x in n; some y in n; x + y < 0 }",
 	    "[a.trace[0] | some a in regent.pipeline({\"desired\": 2}, "
 	    "[{\"time\": 5, \"input\": {}}])]", true);
-	/* One tick fails as it would in production. */
+	/* The tick fails as it would in production. */
 	assert_non_null(strstr(got, "kept"));
 	world_fini(&w);
 }
@@ -355,12 +355,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(answers_are_what_the_guards_make_of_it),
-		cmocka_unit_test(mistakes_end_the_test_with_their_place),
-		cmocka_unit_test(a_circuit_is_decided_by_its_machine),
-		cmocka_unit_test(what_with_replaces_is_seen),
+		cmocka_unit_test(results_pass_through_the_guards),
+		cmocka_unit_test(invalid_step_fails_with_its_position),
+		cmocka_unit_test(circuit_runs_the_state_machine),
+		cmocka_unit_test(with_replacements_are_visible),
 		cmocka_unit_test(only_tests_may_call_it),
-		cmocka_unit_test(a_policy_that_never_ends_keeps_the_number),
+		cmocka_unit_test(exhausted_fuel_keeps_the_count),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Permits: never more than there are, and spread. */
+/* Tests of probe permit assignment by rendezvous hashing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -27,7 +27,7 @@ make_agents(void **state)
 }
 
 static void
-permits_never_sum_to_more_than_there_are(void **state)
+permits_never_exceed_the_total(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
@@ -58,7 +58,7 @@ permits_never_sum_to_more_than_there_are(void **state)
 }
 
 static void
-agents_with_calls_get_all_of_them(void **state)
+agents_with_demand_get_all_permits(void **state)
 {
 	struct arena *arena = arena_new();
 	const struct breaker_permit *permits;
@@ -92,10 +92,9 @@ the_order_of_agents_does_not_matter(void **state)
 	arena_free(arena);
 }
 
-/* The chance of an agent to be chosen is 1 in 100; over 5,000 generations each
- * is chosen 50 times, give or take. */
+/* Each agent has a 1% chance, so over 5,000 generations it is chosen about 50 times. */
 static void
-every_agent_has_its_turn(void **state)
+assignment_is_fair_over_generations(void **state)
 {
 	static unsigned chosen[AGENTS];
 	struct arena *arena = arena_new();
@@ -129,10 +128,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(permits_never_sum_to_more_than_there_are),
-		cmocka_unit_test(agents_with_calls_get_all_of_them),
+		cmocka_unit_test(permits_never_exceed_the_total),
+		cmocka_unit_test(agents_with_demand_get_all_permits),
 		cmocka_unit_test(the_order_of_agents_does_not_matter),
-		cmocka_unit_test(every_agent_has_its_turn),
+		cmocka_unit_test(assignment_is_fair_over_generations),
 		cmocka_unit_test(the_hash_is_the_same_everywhere),
 	};
 

@@ -1,10 +1,10 @@
-/* Circuits: when one opens, who must agree, and how it closes again. */
-#include "unit/decision/circuit.h"
+/* Tests of the breaker state machine: opening, quorum, backoff and probes. */
+#include "unit/decision/breaker/fixture.h"
 
-/* -- opening -------------------------------------------------------------- */
+/* Opening */
 
 static void
-without_evidence_the_policy_is_not_asked(void **state)
+policy_is_not_evaluated_without_evidence(void **state)
 {
 	static const struct decide_evidence poor[] = {
 		{ .warm = false, .samples = 1000, .coverage = 1,
@@ -68,7 +68,7 @@ one_agent_of_many_opens_nothing_alone(void **state)
 	}
 }
 
-/* k = min(bound, max(2, 30 % of n, rounded up)). */
+/* The quorum is min(expected agents, max(2, ceil(30% of n))). */
 static void
 the_quorum_is_counted_exactly(void **state)
 {
@@ -86,12 +86,12 @@ the_quorum_is_counted_exactly(void **state)
 }
 
 static void
-a_fleet_of_one_opens_alone_and_says_so(void **state)
+single_agent_is_its_own_quorum(void **state)
 {
 	struct bench *b = bench_new(1, 1);
 
 	UNUSED(state);
-	/* Two are bound, one has calls: not alone. */
+	/* With two expected agents, one is not a quorum. */
 	b->input.bound = 2;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	b->input.bound = 1;
@@ -102,7 +102,7 @@ a_fleet_of_one_opens_alone_and_says_so(void **state)
 }
 
 static void
-those_who_agree_must_have_seen_enough_calls(void **state)
+quorum_needs_enough_calls(void **state)
 {
 	struct bench *b = bench_new(10, 3);
 
@@ -116,10 +116,11 @@ those_who_agree_must_have_seen_enough_calls(void **state)
 	bench_free(b);
 }
 
-/* Of ten agents with two calls each, one is sick and three had bad luck: as
- * many as the quorum asks for, but without the sick one it is 3 of 18. */
+/* Of ten agents with two calls each, one is faulty and three had one random
+ * failure. That meets the quorum, but without the faulty agent only 3 of 18
+ * calls failed. */
 static void
-those_without_the_worst_must_see_it_together(void **state)
+quorum_must_hold_without_worst_agent(void **state)
 {
 	struct bench *b = bench_new(10, 1);
 
@@ -138,7 +139,7 @@ those_without_the_worst_must_see_it_together(void **state)
 	bench_free(b);
 }
 
-/* Agents that only turned calls away saw none. */
+/* Agents that only rejected calls do not vote. */
 static void
 rejections_are_no_vote(void **state)
 {
@@ -154,7 +155,7 @@ rejections_are_no_vote(void **state)
 }
 
 static void
-of_very_many_agents_a_sample_is_asked(void **state)
+large_fleet_is_sampled(void **state)
 {
 	struct bench *b = bench_new(AGENTS, AGENTS / 10);
 
@@ -166,7 +167,7 @@ of_very_many_agents_a_sample_is_asked(void **state)
 	bench_free(b);
 }
 
-/* -- open times ----------------------------------------------------------- */
+/* Open duration */
 
 static void
 open_times_double_up_to_the_longest(void **state)
@@ -189,7 +190,7 @@ open_times_double_up_to_the_longest(void **state)
 }
 
 static void
-time_closed_takes_doublings_back(void **state)
+backoff_decays_while_closed(void **state)
 {
 	struct bench *b = bench_new(3, 3);
 
@@ -224,7 +225,7 @@ jitter_is_bounded_and_the_same_everywhere(void **state)
 	assert_in_range(high, S(22) - S(1), S(22));
 }
 
-/* -- half open ------------------------------------------------------------ */
+/* Half-open */
 
 static struct bench *
 half_open(size_t n)
@@ -239,7 +240,7 @@ half_open(size_t n)
 }
 
 static void
-permits_are_those_of_the_whole_fleet(void **state)
+permits_are_shared_by_the_fleet(void **state)
 {
 	struct bench *b = half_open(AGENTS);
 
@@ -268,7 +269,7 @@ good_probes_close_it(void **state)
 	bench_free(b);
 }
 
-/* Then no more than these can be waited for. */
+/* The required successes are capped at the permits. */
 static void
 all_probes_back_and_few_bad_close_it(void **state)
 {
@@ -284,9 +285,9 @@ all_probes_back_and_few_bad_close_it(void **state)
 	bench_free(b);
 }
 
-/* A controller that has just started has not heard of the probes. */
+/* A restarted controller has no reports of the probes. */
 static void
-cold_windows_judge_no_probes(void **state)
+incomplete_windows_do_not_evaluate_probes(void **state)
 {
 	struct bench *b = half_open(4);
 
@@ -309,7 +310,7 @@ bad_probes_open_it_for_longer(void **state)
 	UNUSED(state);
 	b->input.probes_failed = 3;
 	assert_int_equal(tick(b), ROW_HALF_OPEN);
-	/* 4 of 10 are more than 30 %, whatever the others say. */
+	/* 4 of 10 exceeds 30%, regardless of the remaining probes. */
 	b->input.probes_failed = 4;
 	assert_int_equal(tick(b), ROW_OPEN);
 	assert_int_equal(b->breaker.open_until_ns - b->input.tick_ns, S(10));
@@ -317,7 +318,7 @@ bad_probes_open_it_for_longer(void **state)
 }
 
 static void
-probes_that_do_not_answer_open_it_for_as_long(void **state)
+probe_timeout_reopens_without_backoff(void **state)
 {
 	struct bench *b = half_open(4);
 
@@ -345,7 +346,7 @@ an_idle_circuit_waits_for_calls(void **state)
 	bench_free(b);
 }
 
-/* One call in ten seconds: each generation sees one, and they add up. */
+/* With one call in ten seconds, successes accumulate across generations. */
 static void
 few_calls_close_it_in_the_end(void **state)
 {
@@ -360,7 +361,7 @@ few_calls_close_it_in_the_end(void **state)
 		assert_true(b->decision.changed);
 		assert_true(b->breaker.generation == ++generation);
 		assert_int_equal(permits_sum(b), 10);
-		b->input.probes_ok = 0; /* of the new generation */
+		b->input.probes_ok = 0; /* Of the new generation. */
 	}
 	b->input.probes_ok = 1;
 	assert_int_equal(tick(b), ROW_CLOSED);
@@ -368,7 +369,7 @@ few_calls_close_it_in_the_end(void **state)
 }
 
 static void
-with_no_agent_there_it_stays_open(void **state)
+stays_open_without_agents(void **state)
 {
 	struct bench *b = bench_new(3, 3);
 
@@ -384,7 +385,7 @@ with_no_agent_there_it_stays_open(void **state)
 }
 
 static void
-a_forced_circuit_is_left_alone(void **state)
+forced_circuit_does_not_change(void **state)
 {
 	struct bench *b = bench_new(3, 3);
 
@@ -403,9 +404,9 @@ a_forced_circuit_is_left_alone(void **state)
 	bench_free(b);
 }
 
-/* The service was well meanwhile, or it was not: those calls say it. */
+/* The calls admitted during the override decide the state. */
 static void
-what_it_was_before_it_was_forced_closed_does_not_come_back(void **state)
+state_before_override_is_not_restored(void **state)
 {
 	struct bench *b = half_open(4);
 	int64_t forced_ns = b->input.tick_ns + S(1);
@@ -426,9 +427,9 @@ what_it_was_before_it_was_forced_closed_does_not_come_back(void **state)
 	bench_free(b);
 }
 
-/* Fewer than min_volume, but none of them went well. */
+/* There are fewer calls than min_volume, but all failed. */
 static void
-few_calls_are_judged_if_all_failed(void **state)
+consecutive_failures_count_below_min_volume(void **state)
 {
 	struct bench *b = bench_new(2, 2);
 
@@ -437,7 +438,7 @@ few_calls_are_judged_if_all_failed(void **state)
 	b->shares[1].requests = b->shares[1].errors = 3;
 	b->input.evidence.samples = b->input.in_a_row = 7;
 	assert_int_equal(tick(b), ROW_CLOSED);
-	assert_int_equal(b->asked, 0); /* the setting is off */
+	assert_int_equal(b->asked, 0); /* The setting is off. */
 	b->settings.consecutive_failures = 8;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	b->settings.consecutive_failures = 7;
@@ -446,7 +447,7 @@ few_calls_are_judged_if_all_failed(void **state)
 }
 
 static void
-in_shadow_it_opens_until_the_policy_is_content(void **state)
+shadow_circuit_closes_when_policy_recovers(void **state)
 {
 	struct bench *b = bench_new(3, 3);
 
@@ -457,13 +458,13 @@ in_shadow_it_opens_until_the_policy_is_content(void **state)
 		assert_int_equal(tick(b), ROW_OPEN);
 		assert_false(b->decision.changed);
 	}
-	/* Who does not know does not say that it is over. */
+	/* An undefined verdict does not close the circuit. */
 	b->answer = DECIDE_UNDEFINED;
 	assert_int_equal(tick(b), ROW_OPEN);
 	b->answer = DECIDE_NUMBER;
 	b->open = false;
 	assert_int_equal(tick(b), ROW_CLOSED);
-	/* A half open one ends as well. */
+	/* A half-open circuit closes too. */
 	b->breaker.state = ROW_HALF_OPEN;
 	b->breaker.open_until_ns = 0;
 	assert_int_equal(tick(b), ROW_CLOSED);
@@ -474,33 +475,33 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(without_evidence_the_policy_is_not_asked),
+		cmocka_unit_test(policy_is_not_evaluated_without_evidence),
 		cmocka_unit_test(no_verdict_changes_nothing),
 		cmocka_unit_test(one_agent_of_many_opens_nothing_alone),
 		cmocka_unit_test(the_quorum_is_counted_exactly),
-		cmocka_unit_test(a_fleet_of_one_opens_alone_and_says_so),
-		cmocka_unit_test(those_who_agree_must_have_seen_enough_calls),
-		cmocka_unit_test(those_without_the_worst_must_see_it_together),
+		cmocka_unit_test(single_agent_is_its_own_quorum),
+		cmocka_unit_test(quorum_needs_enough_calls),
+		cmocka_unit_test(quorum_must_hold_without_worst_agent),
 		cmocka_unit_test(rejections_are_no_vote),
-		cmocka_unit_test(of_very_many_agents_a_sample_is_asked),
+		cmocka_unit_test(large_fleet_is_sampled),
 		cmocka_unit_test(open_times_double_up_to_the_longest),
-		cmocka_unit_test(time_closed_takes_doublings_back),
+		cmocka_unit_test(backoff_decays_while_closed),
 		cmocka_unit_test(jitter_is_bounded_and_the_same_everywhere),
-		cmocka_unit_test(permits_are_those_of_the_whole_fleet),
+		cmocka_unit_test(permits_are_shared_by_the_fleet),
 		cmocka_unit_test(good_probes_close_it),
 		cmocka_unit_test(all_probes_back_and_few_bad_close_it),
-		cmocka_unit_test(cold_windows_judge_no_probes),
+		cmocka_unit_test(incomplete_windows_do_not_evaluate_probes),
 		cmocka_unit_test(bad_probes_open_it_for_longer),
-		cmocka_unit_test(probes_that_do_not_answer_open_it_for_as_long),
+		cmocka_unit_test(probe_timeout_reopens_without_backoff),
 		cmocka_unit_test(an_idle_circuit_waits_for_calls),
 		cmocka_unit_test(few_calls_close_it_in_the_end),
-		cmocka_unit_test(with_no_agent_there_it_stays_open),
-		cmocka_unit_test(a_forced_circuit_is_left_alone),
+		cmocka_unit_test(stays_open_without_agents),
+		cmocka_unit_test(forced_circuit_does_not_change),
 		cmocka_unit_test(
-		    what_it_was_before_it_was_forced_closed_does_not_come_back),
-		cmocka_unit_test(few_calls_are_judged_if_all_failed),
+		    state_before_override_is_not_restored),
+		cmocka_unit_test(consecutive_failures_count_below_min_volume),
 		cmocka_unit_test(
-		    in_shadow_it_opens_until_the_policy_is_content),
+		    shadow_circuit_closes_when_policy_recovers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* A region in a test: a policy, a fleet that reports, rows that are decided
- * again and again as the state would have them. */
+/* Test fixture for a region: a policy, a window store, and rows that are
+ * updated as the state machine would. */
 #pragma once
 
 #include <stdarg.h>
@@ -10,21 +10,21 @@
 
 #include "decision/pipeline/pipeline.h"
 
-#define T0 INT64_C(1700000000) /* seconds; a multiple of 10 */
+#define T0 INT64_C(1700000000) /* Seconds; a multiple of 10. */
 
-struct world {
+struct fixture {
 	struct arena *arena;
 	struct fleet *fleet;
 	struct pipeline_policy *policy;
 	struct pipeline_tick tick;
 	struct pipeline_observed observed;
-	struct pipeline_result result; /* of the last tick */
+	struct pipeline_result result; /* Of the last tick. */
 	struct value row;
-	uint64_t seq; /* of reports */
+	uint64_t seq; /* Of the reports. */
 };
 
 static inline struct value
-world_json(struct world *w, const char *text)
+fixture_json(struct fixture *w, const char *text)
 {
 	struct diag diag = { 0 };
 	struct value v;
@@ -36,13 +36,13 @@ world_json(struct world *w, const char *text)
 }
 
 static inline enum err
-world_policy_try(struct world *w, const char *source, const char *data,
+fixture_policy_try(struct fixture *w, const char *source, const char *data,
     struct diag *diag)
 {
 	struct rego_source sources[] = { { .file = "policy.rego",
 		.text = str_from_c(source), .version = REGO_V1 } };
 	struct bundle bundle = { .sources = sources, .n_sources = 1,
-		.n_policies = 1, .data = world_json(w, data),
+		.n_policies = 1, .data = fixture_json(w, data),
 		.scaling = "data.scaling",
 		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = w->arena };
@@ -62,21 +62,21 @@ world_policy_try(struct world *w, const char *source, const char *data,
 }
 
 static inline void
-world_init(struct world *w, const char *source, const char *data,
+fixture_init(struct fixture *w, const char *source, const char *data,
     const char *row)
 {
 	struct diag diag = { 0 };
 
-	*w = (struct world){ .arena = arena_new(), .fleet = fleet_new() };
-	w->row = world_json(w, row);
+	*w = (struct fixture){ .arena = arena_new(), .fleet = fleet_new() };
+	w->row = fixture_json(w, row);
 	w->tick = pipeline_tick_of(w->fleet, T0 * NS_PER_S, 10 * NS_PER_S,
 	    NULL);
-	if (source != NULL && world_policy_try(w, source, data, &diag) != OK)
+	if (source != NULL && fixture_policy_try(w, source, data, &diag) != OK)
 		fail_msg("%s", diag.text);
 }
 
 static inline void
-world_fini(struct world *w)
+fixture_fini(struct fixture *w)
 {
 	pipeline_policy_free(w->policy);
 	fleet_free(w->fleet);
@@ -84,14 +84,14 @@ world_fini(struct world *w)
 }
 
 static inline int64_t
-world_now(const struct world *w)
+fixture_now(const struct fixture *w)
 {
 	return w->tick.tick_ns / NS_PER_S;
 }
 
-/* One agent's bucket of one second. */
+/* Reports one agent's bucket for one second. */
 static inline void
-world_report(struct world *w, const char *agent,
+fixture_report(struct fixture *w, const char *agent,
     const struct signal_bucket *bucket)
 {
 	struct signal_report report = { .agent = str_from_c(agent),
@@ -102,21 +102,21 @@ world_report(struct world *w, const char *agent,
 	    SIGNAL_TAKEN);
 }
 
-/* The same calls in each of the `seconds` before the tick. */
+/* Reports the same calls for each of the `seconds` before the tick. */
 static inline void
-world_calls(struct world *w, const char *agent, const char *key,
+fixture_calls(struct fixture *w, const char *agent, const char *key,
     int64_t seconds, uint64_t requests, uint64_t errors)
 {
 	int64_t s;
 
-	for (s = world_now(w) - seconds; s < world_now(w); s++)
-		world_report(w, agent, &(struct signal_bucket){
+	for (s = fixture_now(w) - seconds; s < fixture_now(w); s++)
+		fixture_report(w, agent, &(struct signal_bucket){
 		    .key = str_from_c(key), .start_s = s,
 		    .sums = { .requests = requests, .errors = errors } });
 }
 
 static inline struct value
-world_get(struct value v, const char *name)
+fixture_get(struct value v, const char *name)
 {
 	const struct value *found = v.tag == VALUE_OBJECT ?
 	    value_object_get_c(v, name) : NULL;
@@ -125,45 +125,45 @@ world_get(struct value v, const char *name)
 }
 
 static inline int64_t
-world_int(struct value v, const char *name)
+fixture_int(struct value v, const char *name)
 {
 	int64_t i = 0;
 
-	if (!value_to_int64(world_get(v, name), &i))
+	if (!value_to_int64(fixture_get(v, name), &i))
 		fail_msg("no whole number \"%s\"", name);
 	return i;
 }
 
 static inline const char *
-world_text(struct world *w, struct value v, const char *name)
+fixture_text(struct fixture *w, struct value v, const char *name)
 {
-	struct value text = world_get(v, name);
+	struct value text = fixture_get(v, name);
 
 	return text.tag != VALUE_STRING ? "" :
 	    arena_strndup(w->arena, text.text, text.len);
 }
 
-/* What committing the row makes of the object. */
+/* Returns the object after the row is committed. */
 static inline void
-world_commit(struct world *w)
+fixture_commit(struct fixture *w)
 {
 	static const char *const always[] = { "tick", "status", "memory",
 		"usual" };
 	static const char *const told[] = { "desired", "version", "reason" };
-	struct value row = w->result.row, machine = world_get(row, "circuit");
+	struct value row = w->result.row, machine = fixture_get(row, "circuit");
 	size_t i;
 
 	if (!value_defined(row))
 		return;
 	for (i = 0; i < ARRAY_LEN(always); i++)
-		if (value_defined(world_get(row, always[i])))
+		if (value_defined(fixture_get(row, always[i])))
 			w->row = value_object_with(w->arena, w->row,
 			    value_string_c(always[i]),
-			    world_get(row, always[i]));
+			    fixture_get(row, always[i]));
 	for (i = 0; !w->result.quiet && i < ARRAY_LEN(told); i++)
-		if (value_defined(world_get(row, told[i])))
+		if (value_defined(fixture_get(row, told[i])))
 			w->row = value_object_with(w->arena, w->row,
-			    value_string_c(told[i]), world_get(row, told[i]));
+			    value_string_c(told[i]), fixture_get(row, told[i]));
 	if (!w->result.quiet)
 		w->row = value_object_with(w->arena, w->row,
 		    value_string_c("decided"), value_object_from(NULL, 0));
@@ -172,9 +172,9 @@ world_commit(struct world *w)
 		    machine.pairs[i].key, machine.pairs[i].val);
 }
 
-/* What was told can be made again from what is kept of it, and comes to the same. */
+/* Asserts that replaying the recorded decision gives the same result. */
 static inline void
-world_again(struct world *w, enum row_object kind)
+fixture_assert_replays(struct fixture *w, enum row_object kind)
 {
 	struct value tape, past;
 	struct pipeline_again again;
@@ -202,23 +202,23 @@ world_again(struct world *w, enum row_object kind)
 		fail_msg("made again: %s", again.differs);
 }
 
-/* Decides at the tick, commits, and moves on. */
+/* Decides at the tick, commits, and advances the time. */
 static inline struct value
-world_target(struct world *w)
+fixture_target(struct fixture *w)
 {
 	pipeline_target(&w->tick, w->row, &w->observed, w->arena, &w->result);
-	world_again(w, ROW_TARGET);
-	world_commit(w);
+	fixture_assert_replays(w, ROW_TARGET);
+	fixture_commit(w);
 	w->tick.tick_ns += w->tick.period_ns;
 	return w->result.row;
 }
 
 static inline struct value
-world_circuit(struct world *w)
+fixture_circuit(struct fixture *w)
 {
 	pipeline_circuit(&w->tick, w->row, w->arena, &w->result);
-	world_again(w, ROW_CIRCUIT);
-	world_commit(w);
+	fixture_assert_replays(w, ROW_CIRCUIT);
+	fixture_commit(w);
 	w->tick.tick_ns += w->tick.period_ns;
 	return w->result.row;
 }

@@ -1,52 +1,52 @@
-/* Circuits, with the real engine: a second a tick. */
-#include "circuit.h"
+/* Tests of circuit evaluation with real policies, at one tick per second. */
+#include "circuit_fixture.h"
 
-/* -- closed --------------------------------------------------------------- */
+/* Closed */
 
 static void
 an_idle_service_never_opens(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	/* A policy that opens without any evidence. */
-	circuit_world(&w, CIRCUIT "open := true", ROW);
-	world_circuit(&w);
-	assert_string_equal(world_text(&w, w.row, "reason"),
+	/* This policy opens unconditionally. */
+	circuit_fixture(&w, CIRCUIT "open := true", ROW);
+	fixture_circuit(&w);
+	assert_string_equal(fixture_text(&w, w.row, "reason"),
 	    "the policy decides from now on");
 	for (i = 0; i < 300; i++)
-		world_circuit(&w);
+		fixture_circuit(&w);
 	for (i = 0; i < 100; i++)
 		second(&w, 3, 0, 0);
 	assert_string_equal(state_of(&w), "closed");
 	assert_int_equal(w.result.failure, PIPELINE_ASKED_NOTHING);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 too_few_calls_do_not_open(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 100; i++)
 		second(&w, 1, 1, 1);
 	assert_string_equal(state_of(&w), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-a_failing_service_opens_with_what_it_was_seen_by(void **state)
+failures_open_and_record_the_input(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct value row, frozen;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS "settings := {\"retries\": {1}}", ROW);
+	circuit_fixture(&w, BY_ERRORS "settings := {\"retries\": {1}}", ROW);
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
@@ -55,34 +55,35 @@ a_failing_service_opens_with_what_it_was_seen_by(void **state)
 	assert_string_equal(state_of(&w), "open");
 	row = w.result.row;
 	assert_true(w.result.opened);
-	assert_true(world_int(w.row, "open_until") > world_int(w.row, "since"));
-	frozen = world_get(world_get(w.row, "frozen"), "metrics");
-	assert_true(value_to_double(world_get(frozen, "error_rate")) >= 0.1);
-	assert_string_equal(world_text(&w, world_get(row, "input"), "service"),
+	assert_true(fixture_int(w.row, "open_until") > fixture_int(w.row, "since"));
+	frozen = fixture_get(fixture_get(w.row, "frozen"), "metrics");
+	assert_true(value_to_double(fixture_get(frozen, "error_rate")) >= 0.1);
+	assert_string_equal(fixture_text(&w, fixture_get(row, "input"), "service"),
 	    "pay");
-	assert_int_equal(world_get(world_get(w.row, "settings"), "retries").tag,
+	assert_int_equal(fixture_get(fixture_get(w.row, "settings"), "retries").tag,
 	    VALUE_ARRAY);
-	assert_int_equal(world_get(row, "trace").len, 3);
-	world_fini(&w);
+	assert_int_equal(fixture_get(row, "trace").len, 3);
+	fixture_fini(&w);
 }
 
 static int64_t
-timeout_of(struct world *w)
+timeout_of(struct fixture *w)
 {
-	struct value v = world_get(world_get(w->row, "settings"), "timeout_ms");
+	struct value v = fixture_get(fixture_get(w->row, "settings"), "timeout_ms");
 
 	return v.tag == VALUE_INT ? v.i : 0;
 }
 
-/* Though nothing else changes: they may follow documents and the hour, too. */
+/* Client settings can depend on documents and time, so they change without a
+ * transition. */
 static void
-callers_are_told_new_settings_while_it_stays_closed(void **state)
+client_settings_update_while_closed(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i, rows = 0;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS "settings := {\"timeout_ms\": 900} if "
+	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout_ms\": 900} if "
 	    "input.metrics.request_rate > 15\n"
 	    "settings := {\"timeout_ms\": 100} if "
 	    "input.metrics.request_rate < 5\n", ROW);
@@ -91,85 +92,85 @@ callers_are_told_new_settings_while_it_stays_closed(void **state)
 		rows += value_defined(w.result.row) && !w.result.quiet;
 	}
 	assert_int_equal(timeout_of(&w), 900);
-	assert_in_range(rows, 1, 2); /* and only what changed is written */
+	assert_in_range(rows, 1, 2); /* Only the change is written. */
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 1, 0);
 	assert_string_equal(state_of(&w), "closed");
 	assert_int_equal(timeout_of(&w), 100);
-	/* What is not said stays, but not what another version said. */
+	/* An undefined rule keeps the settings, unless another version set them. */
 	for (i = 0; i < 60; i++)
 		second(&w, 1, 10, 0);
 	assert_int_equal(timeout_of(&w), 100);
 	w.tick.active.version++;
 	second(&w, 1, 10, 0);
 	assert_int_equal(timeout_of(&w), 0);
-	assert_int_equal(world_get(w.row, "settings").len, 0);
-	world_fini(&w);
+	assert_int_equal(fixture_get(w.row, "settings").len, 0);
+	fixture_fini(&w);
 }
 
 static void
-one_sick_agent_of_ten_opens_nothing(void **state)
+one_failing_agent_of_ten_does_not_open(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i, k;
 	char name[16];
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 100; i++) {
 		for (k = 0; k < 10; k++) {
 			IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", k));
-			world_report(&w, name, &(struct signal_bucket){
-			    .key = STR(KEY), .start_s = world_now(&w) - 1,
+			fixture_report(&w, name, &(struct signal_bucket){
+			    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
 			    .sums = { .requests = k == 0 ? 1000 : 10,
 			    .errors = k == 0 ? 1000 : 0 } });
 		}
-		world_circuit(&w);
+		fixture_circuit(&w);
 	}
 	assert_string_equal(state_of(&w), "closed");
-	assert_string_equal(world_text(&w, world_get(w.row, "status"), "held"),
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "held"),
 	    "quorum");
-	/* It was told once. */
+	/* The reason was recorded once. */
 	assert_false(value_defined(w.result.row));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-silent_agents_keep_it_closed(void **state)
+missing_agents_keep_it_closed(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 30; i++)
 		second(&w, 10, 10, 0);
 	for (i = 0; i < 100; i++)
 		second(&w, 2, 100, 100);
 	assert_string_equal(state_of(&w), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 a_forced_circuit_stays(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("mode"),
 	    value_string_c("forced_closed"));
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 10);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(world_int(w.row, "opens"), 0);
-	world_fini(&w);
+	assert_int_equal(fixture_int(w.row, "opens"), 0);
+	fixture_fini(&w);
 }
 
-/* What people are shown is what callers meet. */
+/* The displayed state is the effective state. */
 static void
-a_circuit_is_shown_as_callers_meet_it(void **state)
+display_shows_the_effective_state(void **state)
 {
 	static const struct {
 		const char *row, *state, *machine, *mode, *share;
@@ -193,42 +194,42 @@ a_circuit_is_shown_as_callers_meet_it(void **state)
 		  "\"permits\": {\"share\": 43.5}}",
 		    "open", "half_open", "forced_open", "" },
 	};
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct value shown = pipeline_circuit_shown(w.arena,
-		    world_json(&w, cases[i].row));
+		    fixture_json(&w, cases[i].row));
 		struct buf share = { 0 };
 
-		assert_string_equal(world_text(&w, shown, "state"),
+		assert_string_equal(fixture_text(&w, shown, "state"),
 		    cases[i].state);
-		assert_string_equal(world_text(&w, shown, "machine"),
+		assert_string_equal(fixture_text(&w, shown, "machine"),
 		    cases[i].machine);
-		if (value_defined(world_get(shown, "share")))
-			value_to_json(world_get(shown, "share"), JSON_COMPACT,
+		if (value_defined(fixture_get(shown, "share")))
+			value_to_json(fixture_get(shown, "share"), JSON_COMPACT,
 			    &share);
 		assert_string_equal(buf_cstr(&share), cases[i].share);
-		assert_string_equal(world_text(&w, shown, "mode"),
+		assert_string_equal(fixture_text(&w, shown, "mode"),
 		    cases[i].mode);
 		buf_fini(&share);
 	}
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 a_circuit_in_shadow_is_decided_and_freezes_nothing(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct pipeline_tick tick;
 	bool opened = false;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("spec"),
-	    world_json(&w, "{\"mode\": \"shadow\", \"min_volume\": 50, "
+	    fixture_json(&w, "{\"mode\": \"shadow\", \"min_volume\": 50, "
 	    "\"service\": \"pay\"}"));
 	for (i = 0; i < 60 && !opened; i++) {
 		second(&w, 3, 10, 10);
@@ -236,23 +237,23 @@ a_circuit_in_shadow_is_decided_and_freezes_nothing(void **state)
 	}
 	assert_true(opened);
 	assert_int_equal(w.result.mode, BREAKER_SHADOW);
-	/* What callers meet did not change. */
-	assert_string_equal(world_text(&w, world_get(w.result.row, "status"),
+	/* The effective state did not change. */
+	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
 	    "state"), "closed");
-	assert_memory_equal(world_text(&w, w.row, "reason"), "in shadow: ", 11);
+	assert_memory_equal(fixture_text(&w, w.row, "reason"), "in shadow: ", 11);
 	tick = w.tick;
 	pipeline_tick_circuits(&tick, w.arena, value_array(&w.row, 1));
 	assert_false(value_defined(tick.victims));
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") == 0; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* -- answers -------------------------------------------------------------- */
+/* Policy results */
 
 static void
-all_forms_of_an_answer_are_read(void **state)
+all_result_forms_are_parsed(void **state)
 {
 	static const struct {
 		const char *source;
@@ -268,7 +269,7 @@ all_forms_of_an_answer_are_read(void **state)
 		{ "decision := \"allow\"\nopen := true", PIPELINE_GOOD, false },
 		{ "decision := \"perhaps\"", PIPELINE_UNUSABLE, false },
 		{ "decision := 1", PIPELINE_UNUSABLE, false },
-		/* The article's. */
+		/* The article's policy. */
 		{ "allow if input.metrics.error_rate < 0.10\n"
 		    "allow if input.request.metadata.role == \"admin\"\n"
 		    "deny if not allow", PIPELINE_GOOD, true },
@@ -283,11 +284,11 @@ all_forms_of_an_answer_are_read(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
 		struct buf source = { 0 };
-		struct world w;
+		struct fixture w;
 		int k;
 
 		buf_printf(&source, CIRCUIT "%s", answers[i].source);
-		circuit_world(&w, buf_cstr(&source), ROW);
+		circuit_fixture(&w, buf_cstr(&source), ROW);
 		for (k = 0; k < 40 && strcmp(state_of(&w), "closed") == 0; k++)
 			second(&w, 3, 10, 5);
 		if (w.result.failure != answers[i].failure ||
@@ -295,7 +296,7 @@ all_forms_of_an_answer_are_read(void **state)
 			fail_msg("%s: %s (%s)", answers[i].source,
 			    pipeline_failure_name(w.result.failure),
 			    w.result.text);
-		world_fini(&w);
+		fixture_fini(&w);
 		buf_fini(&source);
 	}
 }
@@ -304,237 +305,238 @@ static void
 the_only_agent_opens_by_a_percentile(void **state)
 {
 	static const struct hist_pair slow[] = { { 700, 100 } };
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, CIRCUIT "open := input.metrics.p99_latency_ms > 1000",
+	circuit_fixture(&w, CIRCUIT "open := input.metrics.p99_latency_ms > 1000",
 	    ROW);
 	for (i = 0; i < 30 && strcmp(state_of(&w), "closed") == 0; i++) {
-		world_report(&w, "a0", &(struct signal_bucket){
-		    .key = STR(KEY), .start_s = world_now(&w) - 1,
+		fixture_report(&w, "a0", &(struct signal_bucket){
+		    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
 		    .sums = { .requests = 100 }, .latency = slow,
 		    .n_latency = 1 });
-		world_circuit(&w);
+		fixture_circuit(&w);
 	}
 	assert_string_equal(state_of(&w), "open");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* -- open, half open ------------------------------------------------------ */
+/* Open and half-open */
 
 static void
-probes_that_go_well_close_it_and_it_stays_closed(void **state)
+successful_probes_close_without_reopening(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
 	assert_int_equal(permits_of(&w, "a0") + permits_of(&w, "a1") +
 	    permits_of(&w, "a2"), 10);
 	probing_second(&w, 3, 3, 0);
-	/* On the way up, as a share of what there was. */
+	/* The ramp admits a share of the earlier traffic. */
 	assert_string_equal(state_of(&w), "half_open");
-	assert_int_equal(world_int(world_get(w.row, "permits"), "share"), 5);
+	assert_int_equal(fixture_int(fixture_get(w.row, "permits"), "share"), 5);
 	for (i = 0; i < 15; i++)
 		probing_second(&w, 3, 1, 0);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(world_get(world_get(w.row, "permits"), "agents").tag,
+	assert_int_equal(fixture_get(fixture_get(w.row, "permits"), "agents").tag,
 	    VALUE_UNDEFINED);
-	/* The calls that opened it are in the windows still. */
+	/* The calls that opened the circuit are still in the windows. */
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(world_int(w.row, "opens"), 1);
-	world_fini(&w);
+	assert_int_equal(fixture_int(w.row, "opens"), 1);
+	fixture_fini(&w);
 }
 
-/* A controller that has only just begun knows what became of the probes. */
+/* A restarted controller can evaluate probes before its window is full. */
 static void
 probes_count_though_the_window_is_not_known_yet(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("since"),
 	    value_int(w.tick.tick_ns));
 	for (i = 0; i < 20 && strcmp(state_of(&w), "half_open") != 0; i++) {
-		fleet_listen(w.fleet, world_now(&w));
+		fleet_listen(w.fleet, fixture_now(&w));
 		second(&w, 3, 10, 5);
 	}
 	assert_string_equal(state_of(&w), "half_open");
 	for (i = 0; i < 2; i++) {
-		fleet_listen(w.fleet, world_now(&w));
+		fleet_listen(w.fleet, fixture_now(&w));
 		probing_second(&w, 3, 3, 0);
 	}
-	assert_int_equal(world_int(world_get(w.row, "permits"), "share"), 5);
-	world_fini(&w);
+	assert_int_equal(fixture_int(fixture_get(w.row, "permits"), "share"), 5);
+	fixture_fini(&w);
 }
 
 static void
-calls_that_fail_on_the_way_up_open_it_again(void **state)
+failure_during_ramp_reopens(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
 	probing_second(&w, 3, 3, 0);
 	assert_string_equal(state_of(&w), "half_open");
 	probing_second(&w, 3, 0, 3);
 	assert_string_equal(state_of(&w), "open");
-	assert_int_equal(world_int(w.row, "opens"), 2);
-	world_fini(&w);
+	assert_int_equal(fixture_int(w.row, "opens"), 2);
+	fixture_fini(&w);
 }
 
-/* Calls of whole seconds that all failed, for the fleet and for each agent. */
+/* Consecutive failures count whole seconds in which all calls failed, per fleet
+ * and per agent. */
 static void
 consecutive_failures_are_an_input(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct value metrics;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w,
+	circuit_fixture(&w,
 	    CIRCUIT "open := input.metrics.consecutive_failures >= 20", ROW);
 	for (i = 0; i < 40; i++)
 		second(&w, 3, 10, i % 2 * 10);
 	assert_string_equal(state_of(&w), "closed");
 	second(&w, 3, 10, 10);
 	assert_string_equal(state_of(&w), "open");
-	metrics = world_get(world_get(w.result.row, "input"), "metrics");
-	assert_int_equal(world_int(metrics, "consecutive_failures"), 60);
-	world_fini(&w);
+	metrics = fixture_get(fixture_get(w.result.row, "input"), "metrics");
+	assert_int_equal(fixture_int(metrics, "consecutive_failures"), 60);
+	fixture_fini(&w);
 }
 
-/* Three agents fail one after the other: no agent sees a run. */
+/* Three agents fail in turn, so none has a streak. */
 static void
 one_agents_run_of_failures_opens_nothing(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w,
+	circuit_fixture(&w,
 	    CIRCUIT "open := input.metrics.consecutive_failures >= 5", ROW);
 	for (int i = 0; i < 40; i++)
 		second(&w, 3, 10, 0);
 	for (int i = 0; i < 5; i++) {
-		world_report(&w, "a0", &(struct signal_bucket){
-		    .key = STR(KEY), .start_s = world_now(&w) - 1,
+		fixture_report(&w, "a0", &(struct signal_bucket){
+		    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
 		    .sums = { .requests = 10, .errors = 10 } });
-		world_circuit(&w);
+		fixture_circuit(&w);
 	}
 	assert_string_equal(state_of(&w), "closed");
 	assert_string_equal(w.result.kept, "quorum");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-agents_that_open_for_themselves_are_not_decided_for(void **state)
+agent_scope_is_not_decided_by_controller(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("spec"),
-	    world_json(&w, "{\"scope\": \"agent\"}"));
+	    fixture_json(&w, "{\"scope\": \"agent\"}"));
 	for (int i = 0; i < 40; i++)
 		second(&w, 3, 10, 10);
 	assert_string_equal(state_of(&w), "closed");
 	assert_int_equal(w.result.failure, PIPELINE_ASKED_NOTHING);
-	/* One that was open when the operator said so closes. */
+	/* A circuit that was open when its scope changed closes. */
 	w.row = value_object_with(w.arena, w.row, value_string_c("state"),
 	    value_string_c("open"));
 	second(&w, 3, 10, 10);
 	assert_string_equal(state_of(&w), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 probes_that_fail_open_it_for_longer(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int64_t first, next;
 	struct value frozen;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	open_it(&w, 3);
-	frozen = world_get(w.row, "frozen");
-	first = world_int(w.row, "open_until") - world_int(w.row, "since");
+	frozen = fixture_get(w.row, "frozen");
+	first = fixture_int(w.row, "open_until") - fixture_int(w.row, "since");
 	half_open_it(&w, 3);
 	probing_second(&w, 3, 0, 3);
 	assert_string_equal(state_of(&w), "open");
-	next = world_int(w.row, "open_until") - world_int(w.row, "since");
+	next = fixture_int(w.row, "open_until") - fixture_int(w.row, "since");
 	assert_true(next > first + first / 2);
-	assert_int_equal(world_int(w.row, "opens"), 2);
-	/* What requests are judged by is what opened it at first. */
+	assert_int_equal(fixture_int(w.row, "opens"), 2);
+	/* The input snapshot stays that of the first opening. */
 	assert_int_equal(frozen.tag, VALUE_OBJECT);
-	assert_true(value_eq(world_get(w.row, "frozen"), frozen));
-	world_fini(&w);
+	assert_true(value_eq(fixture_get(w.row, "frozen"), frozen));
+	fixture_fini(&w);
 }
 
 static void
 outcomes_of_another_generation_do_not_count(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
-	world_report(&w, "a0", &(struct signal_bucket){ .key = STR(KEY),
-	    .start_s = world_now(&w) - 1, .sums = { .requests = 10 },
+	fixture_report(&w, "a0", &(struct signal_bucket){ .key = STR(KEY),
+	    .start_s = fixture_now(&w) - 1, .sums = { .requests = 10 },
 	    .probe_generation = 77, .probes_ok = 10 });
-	world_circuit(&w);
+	fixture_circuit(&w);
 	assert_string_equal(state_of(&w), "half_open");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-an_agent_that_lies_counts_for_its_permits_only(void **state)
+probe_outcomes_are_capped_at_permits(void **state)
 {
-	struct world w;
+	struct fixture w;
 	uint64_t generation;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 10);
-	generation = (uint64_t)world_int(w.row, "generation");
+	generation = (uint64_t)fixture_int(w.row, "generation");
 	assert_int_equal(permits_of(&w, "a0"), 1);
-	world_report(&w, "a0", &(struct signal_bucket){ .key = STR(KEY),
-	    .start_s = world_now(&w) - 1, .sums = { .requests = 1000 },
+	fixture_report(&w, "a0", &(struct signal_bucket){ .key = STR(KEY),
+	    .start_s = fixture_now(&w) - 1, .sums = { .requests = 1000 },
 	    .probe_generation = generation, .probes_ok = 1000 });
-	world_report(&w, "stranger", &(struct signal_bucket){
-	    .key = STR(KEY), .start_s = world_now(&w) - 1,
+	fixture_report(&w, "stranger", &(struct signal_bucket){
+	    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
 	    .sums = { .requests = 1000 },
 	    .probe_generation = generation, .probes_ok = 1000 });
-	world_circuit(&w);
+	fixture_circuit(&w);
 	assert_string_equal(state_of(&w), "half_open");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 probes_that_never_answer_open_it_again(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
 	for (i = 0; i < 15 && strcmp(state_of(&w), "half_open") == 0; i++)
 		probing_second(&w, 3, 0, 0);
 	assert_string_equal(state_of(&w), "open");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* Random histories: permits never sum to more than the setting, and a circuit
- * with calls to make never stays half open. */
+/* In random histories the permits never exceed the setting, and a circuit with
+ * demand never stays half-open. */
 static void
 histories_keep_permits_and_never_lock(void **state)
 {
@@ -543,12 +545,12 @@ histories_keep_permits_and_never_lock(void **state)
 
 	UNUSED(state);
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-		struct world w;
+		struct fixture w;
 		struct rng rng;
 		int halves = 0, i;
 
 		rng_seed(&rng, seed);
-		circuit_world(&w, BY_ERRORS, ROW);
+		circuit_fixture(&w, BY_ERRORS, ROW);
 		for (i = 0; i < SECONDS; i++) {
 			unsigned n = 1 + (unsigned)rng_below(&rng, AGENTS);
 			int64_t total = 0;
@@ -561,72 +563,72 @@ histories_keep_permits_and_never_lock(void **state)
 				second(&w, n, 10, rng_below(&rng, 2) * 9);
 			halves = strcmp(state_of(&w), "half_open") == 0 ?
 			    halves + 1 : 0;
-			agents = world_get(world_get(w.row, "permits"),
+			agents = fixture_get(fixture_get(w.row, "permits"),
 			    "agents");
 			for (uint32_t k = 0; agents.tag == VALUE_OBJECT &&
 			    k < agents.len; k++)
 				total += agents.pairs[k].val.i;
-			if (value_defined(world_get(world_get(w.row,
+			if (value_defined(fixture_get(fixture_get(w.row,
 			    "permits"), "over_ms")))
-				total = 0; /* of the ramp */
+				total = 0; /* Of the ramp. */
 			if (total > 10 || halves > 80)
 				fail_msg("seed %llu second %d: %lld permits, "
 				    "%d s half open",
 				    (unsigned long long)seed, i,
 				    (long long)total, halves);
 		}
-		opens += (uint64_t)world_int(w.row, "opens");
-		generations += (uint64_t)world_int(w.row, "generation");
-		world_fini(&w);
+		opens += (uint64_t)fixture_int(w.row, "opens");
+		generations += (uint64_t)fixture_int(w.row, "generation");
+		fixture_fini(&w);
 	}
-	/* Or nothing of this was tested. */
+	/* Otherwise the test covered nothing. */
 	assert_true(opens > SEEDS && generations > SEEDS);
 }
 
 static void
 a_thousand_agents_share_the_permits_of_one_fleet(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct value agents;
 	int64_t total = 0;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 1000);
-	agents = world_get(world_get(w.row, "permits"), "agents");
+	agents = fixture_get(fixture_get(w.row, "permits"), "agents");
 	assert_int_equal(agents.len, 10);
 	for (uint32_t i = 0; i < agents.len; i++)
 		total += agents.pairs[i].val.i;
 	assert_int_equal(total, 10);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-closed_and_well_writes_nothing(void **state)
+healthy_closed_circuit_writes_nothing(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i, rows = 0;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 120; i++) {
 		second(&w, 5, 10, 0);
 		rows += value_defined(w.result.row);
 	}
-	/* Which version decides. */
+	/* The first row records the version. */
 	assert_int_equal(rows, 1);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* `allow` is for requests there; without one it is false. */
+/* Here `allow` is meant for requests, and is false without one. */
 static void
 an_undefined_verdict_does_not_fall_back_to_allow(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, CIRCUIT "open if input.metrics.error_rate > 0.5\n"
+	circuit_fixture(&w, CIRCUIT "open if input.metrics.error_rate > 0.5\n"
 	    "default allow := false\nallow if input.request.role == \"x\"\n",
 	    ROW);
 	for (i = 0; i < 60; i++)
@@ -636,30 +638,30 @@ an_undefined_verdict_does_not_fall_back_to_allow(void **state)
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
 		second(&w, 3, 10, 9);
 	assert_string_equal(state_of(&w), "open");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-slow_second(struct world *w, uint64_t ok, double us)
+slow_second(struct fixture *w, uint64_t ok, double us)
 {
 	struct hist_pair pair = { (uint16_t)hist_index(us), 10 };
 
-	world_report(w, "a0", &(struct signal_bucket){ .key = STR(KEY),
-	    .start_s = world_now(w) - 1, .sums.requests = 60,
+	fixture_report(w, "a0", &(struct signal_bucket){ .key = STR(KEY),
+	    .start_s = fixture_now(w) - 1, .sums.requests = 60,
 	    .latency = &pair, .n_latency = 1, .probes_ok = ok,
-	    .probe_generation = (uint64_t)world_int(w->row, "generation") });
-	world_circuit(w);
+	    .probe_generation = (uint64_t)fixture_int(w->row, "generation") });
+	fixture_circuit(w);
 }
 
-/* They are in the same ten seconds as those after it closed. */
+/* The slow calls share a ten-second histogram with calls after the close. */
 static void
 slow_calls_that_opened_it_do_not_open_it_again(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, CIRCUIT "open if input.metrics.p99_latency_ms > "
+	circuit_fixture(&w, CIRCUIT "open if input.metrics.p99_latency_ms > "
 	    "1000\nelse := false if input.metrics.error_rate >= 0\n", ROW);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
 		slow_second(&w, 0, 5e6);
@@ -674,13 +676,13 @@ slow_calls_that_opened_it_do_not_open_it_again(void **state)
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
 		slow_second(&w, 0, 5e6);
 	assert_string_equal(state_of(&w), "open");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-expect_why(struct world *w, const char *part)
+expect_why(struct fixture *w, const char *part)
 {
-	struct value why = world_get(w->result.look, "why");
+	struct value why = fixture_get(w->result.look, "why");
 
 	assert_int_equal(why.len, 1);
 	if (str_find(value_str(why.items[0]), str_from_c(part), 0) < 0)
@@ -688,22 +690,22 @@ expect_why(struct world *w, const char *part)
 		    why.items[0].text, part);
 }
 
-/* Also where nothing changed, and no decision says it. */
+/* An explanation is available even without a recorded decision. */
 static void
-who_asks_is_told_why_it_is_as_it_is(void **state)
+explanation_describes_each_state(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	second(&w, 3, 1, 1);
 	assert_false(value_defined(w.result.look));
 	w.tick.look = true;
 	second(&w, 3, 1, 1);
 	expect_why(&w, "too little evidence to open it: ");
-	world_fini(&w);
-	circuit_world(&w, BY_ERRORS, ROW);
+	fixture_fini(&w);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.tick.look = true;
 	for (i = 0; i < 40; i++)
 		second(&w, 1, 1, 1);
@@ -716,78 +718,78 @@ who_asks_is_told_why_it_is_as_it_is(void **state)
 	expect_why(&w, "agents see it; open for ");
 	second(&w, 3, 10, 5);
 	expect_why(&w, "it is tried again at 2023-");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-a_force_ends_at_the_first_tick_behind_its_time(void **state)
+override_expires_at_first_tick_after_its_end(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct value row;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
+	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
 	    "\"revision\": 3, \"state\": \"closed\", \"since\": "
 	    "1600000000000000000, \"mode\": \"forced_closed\", "
 	    "\"changed\": {\"revision\": 3}, \"forced\": {\"by\": \"0@1\","
 	    " \"until\": 1700000030000000000}, \"spec\": {}}");
 	second(&w, 3, 10, 5);
 	row = w.result.row;
-	assert_string_equal(world_text(&w, row, "reason"),
+	assert_string_equal(fixture_text(&w, row, "reason"),
 	    "forced closed by 0@1 until 2023-11-14T22:13:50Z");
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
-	    world_json(&w, "{\"revision\": 4}"));
+	    fixture_json(&w, "{\"revision\": 4}"));
 	for (i = 1; i < 30; i++) {
 		second(&w, 3, 10, 5);
-		assert_false(value_defined(world_get(w.result.row, "ended")));
+		assert_false(value_defined(fixture_get(w.result.row, "ended")));
 	}
 	assert_string_equal(state_of(&w), "closed");
-	second(&w, 3, 10, 5); /* and the policy rules again at once */
-	assert_int_equal(world_get(w.result.row, "ended").tag, VALUE_TRUE);
+	second(&w, 3, 10, 5); /* The policy takes over immediately. */
+	assert_int_equal(fixture_get(w.result.row, "ended").tag, VALUE_TRUE);
 	assert_string_equal(state_of(&w), "open");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* Else lists would say for good that it is forced, and nobody that calls pass. */
+/* Otherwise listings would show the circuit as forced forever. */
 static void
-a_force_that_is_released_is_told_as_over(void **state)
+removed_override_is_recorded(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
+	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
 	    "\"revision\": 5, \"state\": \"closed\", \"since\": "
 	    "1600000000000000000, \"mode\": \"auto\", \"version\": 1, "
 	    "\"changed\": {\"revision\": 5, \"by\": \"ann\"}, "
 	    "\"decided\": {\"revision\": 4}, "
 	    "\"status\": {\"state\": \"open\"}, \"spec\": {}}");
 	second(&w, 3, 10, 0);
-	assert_string_equal(world_text(&w, w.result.row, "reason"),
+	assert_string_equal(fixture_text(&w, w.result.row, "reason"),
 	    "left to the policy by ann");
-	assert_string_equal(world_text(&w, world_get(w.result.row, "status"),
+	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
 	    "state"), "closed");
 	assert_false(w.result.quiet);
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
-	    world_json(&w, "{\"revision\": 6}"));
+	    fixture_json(&w, "{\"revision\": 6}"));
 	for (int i = 0; i < 9; i++) {
 		second(&w, 3, 10, 0);
 		assert_true(w.result.quiet || !value_defined(w.result.row));
 	}
 	assert_false(value_defined(w.result.row));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* -- it helps, or it does not --------------------------------------------- */
+/* Load shedding */
 
 static void
-some_failures_are_tried_once_and_told(void **state)
+ineffective_trial_is_recorded_once(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i, rows = 0, half_open = 0;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 600; i++) {
 		second(&w, 3, 20, 3);
 		assert_string_not_equal(state_of(&w), "open");
@@ -797,51 +799,52 @@ some_failures_are_tried_once_and_told(void **state)
 	assert_in_range(half_open, 8, 22);
 	assert_in_range(rows, 1, 4);
 	assert_string_equal(w.result.kept, "no_help");
-	assert_string_equal(world_text(&w, world_get(w.row, "status"), "held"),
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "held"),
 	    "no_help");
-	assert_non_null(strstr(world_text(&w, w.row, "reason"),
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
 	    "denying calls does not help: 15 % fail with "));
 	w.tick.look = true;
 	second(&w, 3, 20, 3);
 	expect_why(&w, "denying calls did not help, 15 % failed all the same: "
 	    "it is not tried again before 2023-");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-a_share_is_told_to_agents_and_to_people(void **state)
+share_is_published_and_explained(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct value permits;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, CIRCUIT "admit := 0.4 if input.metrics.error_rate >= "
+	circuit_fixture(&w, CIRCUIT "admit := 0.4 if input.metrics.error_rate >= "
 	    "0.1\nopen := false", ROW);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") == 0; i++)
 		second(&w, 3, 10, 3);
 	assert_string_equal(state_of(&w), "half_open");
-	permits = world_get(w.row, "permits");
-	assert_int_equal(world_int(permits, "share"), 40);
-	assert_false(value_defined(world_get(permits, "agents")));
+	permits = fixture_get(w.row, "permits");
+	assert_int_equal(fixture_int(permits, "share"), 40);
+	assert_false(value_defined(fixture_get(permits, "agents")));
 	w.tick.look = true;
 	second(&w, 3, 10, 3);
 	expect_why(&w, "40 % of the calls pass, as the policy says; ");
 	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") != 0; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* Only counters tell of calls, which go on: those since half open count. */
+/* With only scraped counters there are no probes, so the calls since half-open
+ * count. */
 static void
-where_nobody_asks_the_calls_are_the_evidence(void **state)
+calls_serve_as_probes_without_admission_checks(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ROW);
+	circuit_fixture(&w, BY_ERRORS, ROW);
 	open_it(&w, 3);
 	for (i = 0; i < 60; i++) {
 		second(&w, 3, 10, 9);
@@ -850,7 +853,7 @@ where_nobody_asks_the_calls_are_the_evidence(void **state)
 	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") != 0; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 int
@@ -860,44 +863,44 @@ main(void)
 		cmocka_unit_test(an_idle_service_never_opens),
 		cmocka_unit_test(too_few_calls_do_not_open),
 		cmocka_unit_test(
-		    a_failing_service_opens_with_what_it_was_seen_by),
+		    failures_open_and_record_the_input),
 		cmocka_unit_test(
-		    callers_are_told_new_settings_while_it_stays_closed),
-		cmocka_unit_test(one_sick_agent_of_ten_opens_nothing),
-		cmocka_unit_test(silent_agents_keep_it_closed),
+		    client_settings_update_while_closed),
+		cmocka_unit_test(one_failing_agent_of_ten_does_not_open),
+		cmocka_unit_test(missing_agents_keep_it_closed),
 		cmocka_unit_test(a_forced_circuit_stays),
-		cmocka_unit_test(a_circuit_is_shown_as_callers_meet_it),
+		cmocka_unit_test(display_shows_the_effective_state),
 		cmocka_unit_test(
 		    a_circuit_in_shadow_is_decided_and_freezes_nothing),
-		cmocka_unit_test(all_forms_of_an_answer_are_read),
+		cmocka_unit_test(all_result_forms_are_parsed),
 		cmocka_unit_test(the_only_agent_opens_by_a_percentile),
 		cmocka_unit_test(
-		    probes_that_go_well_close_it_and_it_stays_closed),
+		    successful_probes_close_without_reopening),
 		cmocka_unit_test(
 		    probes_count_though_the_window_is_not_known_yet),
-		cmocka_unit_test(calls_that_fail_on_the_way_up_open_it_again),
+		cmocka_unit_test(failure_during_ramp_reopens),
 		cmocka_unit_test(consecutive_failures_are_an_input),
 		cmocka_unit_test(one_agents_run_of_failures_opens_nothing),
 		cmocka_unit_test(
-		    agents_that_open_for_themselves_are_not_decided_for),
+		    agent_scope_is_not_decided_by_controller),
 		cmocka_unit_test(probes_that_fail_open_it_for_longer),
 		cmocka_unit_test(outcomes_of_another_generation_do_not_count),
 		cmocka_unit_test(
-		    an_agent_that_lies_counts_for_its_permits_only),
+		    probe_outcomes_are_capped_at_permits),
 		cmocka_unit_test(probes_that_never_answer_open_it_again),
 		cmocka_unit_test(histories_keep_permits_and_never_lock),
 		cmocka_unit_test(
 		    a_thousand_agents_share_the_permits_of_one_fleet),
 		cmocka_unit_test(an_undefined_verdict_does_not_fall_back_to_allow),
 		cmocka_unit_test(slow_calls_that_opened_it_do_not_open_it_again),
-		cmocka_unit_test(closed_and_well_writes_nothing),
-		cmocka_unit_test(who_asks_is_told_why_it_is_as_it_is),
-		cmocka_unit_test(some_failures_are_tried_once_and_told),
-		cmocka_unit_test(a_share_is_told_to_agents_and_to_people),
-		cmocka_unit_test(where_nobody_asks_the_calls_are_the_evidence),
+		cmocka_unit_test(healthy_closed_circuit_writes_nothing),
+		cmocka_unit_test(explanation_describes_each_state),
+		cmocka_unit_test(ineffective_trial_is_recorded_once),
+		cmocka_unit_test(share_is_published_and_explained),
+		cmocka_unit_test(calls_serve_as_probes_without_admission_checks),
 		cmocka_unit_test(
-		    a_force_ends_at_the_first_tick_behind_its_time),
-		cmocka_unit_test(a_force_that_is_released_is_told_as_over),
+		    override_expires_at_first_tick_after_its_end),
+		cmocka_unit_test(removed_override_is_recorded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* Guards that ask the policy again, or look at other rows: with the real
- * engine. */
+/* Tests, with real policies, of the guards that re-evaluate the policy or read
+ * other rows. */
 #include "fixture.h"
 
 #define KEY "eu/shop/deployment/web"
@@ -7,7 +7,7 @@
 	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": " desired \
 	", \"spec\": {\"min\": 1, \"max\": 50" spec "}}"
 #define SCALING "package scaling\n"
-/* No guard waits; `more` adds to the settings. */
+/* Settings without delays; `more` adds further settings. */
 #define NOW(more) "{\"regent\": {\"targets\": {\"*\": {" \
 	"\"down_window_s\": 0, \"cool_down_s\": 0, \"drop_s\": 0, " \
 	"\"down_votes\": 1" more \
@@ -15,29 +15,29 @@
 #define CIRCUIT "eu/shop/circuit/payments"
 
 static void
-report(struct world *w, int64_t from_s, int64_t to_s, uint64_t errors,
+report(struct fixture *w, int64_t from_s, int64_t to_s, uint64_t errors,
     double cpu)
 {
-	for (int64_t s = world_now(w) - from_s; s < world_now(w) - to_s; s++)
-		world_report(w, "a", &(struct signal_bucket){
+	for (int64_t s = fixture_now(w) - from_s; s < fixture_now(w) - to_s; s++)
+		fixture_report(w, "a", &(struct signal_bucket){
 		    .key = STR(KEY), .start_s = s, .sums = { .requests = 10,
 		    .errors = errors, .cpu_sum = cpu, .cpu_n = 1 } });
 }
 
 static uint32_t
-decide(struct world *w, uint32_t observed)
+decide(struct fixture *w, uint32_t observed)
 {
 	w->observed = (struct pipeline_observed){ true, observed,
 		w->tick.tick_ns };
-	world_target(w);
+	fixture_target(w);
 	return w->result.desired;
 }
 
-/* The first line of the trace that begins with `guard`. */
+/* Returns the first trace line that starts with `guard`. */
 static const char *
-line_of(struct world *w, const char *guard)
+line_of(struct fixture *w, const char *guard)
 {
-	struct value trace = world_get(w->result.row, "trace");
+	struct value trace = fixture_get(w->result.row, "trace");
 
 	for (uint32_t i = 0; trace.tag == VALUE_ARRAY && i < trace.len; i++)
 		if (strncmp(trace.items[i].text, guard, strlen(guard)) == 0)
@@ -47,12 +47,12 @@ line_of(struct world *w, const char *guard)
 }
 
 static void
-the_short_window_holds_scale_in(void **state)
+short_window_blocks_scale_in(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 9 if "
+	fixture_init(&w, SCALING "desired_replicas := 9 if "
 	    "input.metrics.error_rate > 0.5\n"
 	    "desired_replicas := 2 if input.metrics.error_rate <= 0.5",
 	    NOW(""), ROW("6", ""));
@@ -61,73 +61,73 @@ the_short_window_holds_scale_in(void **state)
 	assert_int_equal(decide(&w, 6), 6);
 	assert_string_equal(line_of(&w, "windows"),
 	    "windows 6 (the short window asks for 9)");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-a_short_window_without_calls_does_not(void **state)
+short_window_without_calls_allows_scale_in(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 2 if "
+	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.error_rate <= 0.5", NOW(""), ROW("6", ""));
 	report(&w, 60, 10, 0, 0);
-	world_report(&w, "a", &(struct signal_bucket){ .key = STR(KEY),
-	    .start_s = world_now(&w) - 1 });
+	fixture_report(&w, "a", &(struct signal_bucket){ .key = STR(KEY),
+	    .start_s = fixture_now(&w) - 1 });
 	assert_int_equal(decide(&w, 6), 2);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* The 99th percentile of forty calls is the slowest: that is no load; ten of them
- * are. */
+/* The 99th percentile of forty calls is the slowest one. One slow call is not
+ * load, but ten are. */
 static void
-one_slow_call_is_no_load(void **state)
+one_slow_call_does_not_scale_out(void **state)
 {
 	static const struct hist_pair quick = { 400, 1 }, slow = { 700, 1 };
 
 	UNUSED(state);
 	for (int n = 1; n <= 10; n += 9) {
-		struct world w;
+		struct fixture w;
 
-		world_init(&w, SCALING "desired_replicas := "
+		fixture_init(&w, SCALING "desired_replicas := "
 		    "input.current_replicas + 1 if "
 		    "input.metrics.p99_latency_ms > 1000", NOW(""),
 		    ROW("2", ""));
 		for (int s = 40; s > 0; s--)
-			world_report(&w, "a", &(struct signal_bucket){
-			    .key = STR(KEY), .start_s = world_now(&w) - s,
+			fixture_report(&w, "a", &(struct signal_bucket){
+			    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 			    .sums = { .requests = 1 }, .n_latency = 1,
 			    .latency = s <= n ? &slow : &quick });
 		assert_int_equal(decide(&w, 2), n == 1 ? 2 : 3);
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
-/* Callers that vanish may take a minute for it, each second a few. */
+/* Traffic may fall gradually over a minute. */
 static void
-calls_that_fall_all_along_a_minute_are_a_drop(void **state)
+gradual_fall_within_a_minute_is_a_drop(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 2 if "
+	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
 	    "{\"*\": {\"down_window_s\": 0, \"cool_down_s\": 0, "
 	    "\"down_votes\": 1}}}}", ROW("4", ""));
 	for (int s = 60; s > 0; s--)
-		world_report(&w, "a", &(struct signal_bucket){
-		    .key = STR(KEY), .start_s = world_now(&w) - s,
+		fixture_report(&w, "a", &(struct signal_bucket){
+		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 		    .sums = { .requests = (uint64_t)(60 + 140 * s / 60) } });
 	assert_int_equal(decide(&w, 4), 4);
 	assert_memory_equal(line_of(&w, "drop"), "drop 4 (60 % of the calls", 25);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* Monitoring says what was in its last minute, in the short window, too: one rise
- * of the load would be a step at each tick of it. What agents measure is newer. */
+/* A Prometheus result covers a minute in both windows, so one rise would cause
+ * a step at every tick. Agent metrics are more recent. */
 static void
-what_monitoring_measured_before_a_step_adds_nothing(void **state)
+stale_query_result_does_not_scale_out(void **state)
 {
 	static const char *const policies[] = {
 		SCALING "desired_replicas := input.current_replicas + 1 if "
@@ -139,50 +139,50 @@ what_monitoring_measured_before_a_step_adds_nothing(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
 		uint32_t n = 4;
-		struct world w;
+		struct fixture w;
 
-		world_init(&w, policies[i],
+		fixture_init(&w, policies[i],
 		    NOW(""), ROW("4", ", \"queries\": {\"p99_latency_ms\": "
 		    "\"q\"}"));
-		w.tick.queried = world_json(&w, "{\"" KEY "\": "
+		w.tick.queried = fixture_json(&w, "{\"" KEY "\": "
 		    "{\"p99_latency_ms\": 1500}}");
 		for (int t = 0; t < 14; t++) {
 			report(&w, t == 0 ? 60 : 10, 0, 10, 0);
 			n = decide(&w, n);
 		}
-		/* One each minute. */
+		/* One step per minute. */
 		assert_int_equal(n, i == 0 ? 7 : 18);
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
-/* Its windows may be shorter than the minute in which calls vanish. */
+/* The restarted controller's windows are shorter than the minute of the drop. */
 static void
-a_controller_that_has_just_begun_sees_a_drop(void **state)
+restarted_controller_detects_a_drop(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 2 if "
+	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
 	    "{\"*\": {\"window_s\": 10, \"down_window_s\": 0, "
 	    "\"cool_down_s\": 0, \"down_votes\": 1}}}}", ROW("4", ""));
 	for (int s = 30; s > 0; s--) {
-		fleet_listen(w.fleet, world_now(&w) - s);
-		world_report(&w, "a", &(struct signal_bucket){
-		    .key = STR(KEY), .start_s = world_now(&w) - s,
+		fleet_listen(w.fleet, fixture_now(&w) - s);
+		fixture_report(&w, "a", &(struct signal_bucket){
+		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 		    .sums = { .requests = s > 8 ? 100 : 5 } });
 	}
-	fleet_listen(w.fleet, world_now(&w));
+	fleet_listen(w.fleet, fixture_now(&w));
 	assert_int_equal(decide(&w, 4), 4);
 	assert_string_equal(w.result.guard, "drop");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* Monitoring may be the only one that knows of callers. What agents say counts no
- * more then: the policy does not see it either. */
+/* If Prometheus supplies the request rate, the agents' rate is ignored, as it
+ * is in the policy's input. */
 static void
-calls_that_only_monitoring_knows_may_drop_too(void **state)
+drop_is_detected_in_queried_rate(void **state)
 {
 	static const struct {
 		const char *before;
@@ -192,15 +192,15 @@ calls_that_only_monitoring_knows_may_drop_too(void **state)
 	UNUSED(state);
 	for (int agents = 0; agents < 2; agents++)
 		for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-			struct world w;
+			struct fixture w;
 
-			world_init(&w, SCALING "desired_replicas := 2 if "
+			fixture_init(&w, SCALING "desired_replicas := 2 if "
 			    "input.metrics.request_rate == 100",
 			    "{\"regent\": {\"targets\": {\"*\": "
 			    "{\"down_window_s\": 0, \"down_votes\": 1}}}}",
 			    ROW("6", ", \"queries\": {\"request_rate\": "
 			    "\"r\"}"));
-			w.tick.queried = world_json(&w, arena_printf(w.arena,
+			w.tick.queried = fixture_json(&w, arena_printf(w.arena,
 			    "{\"" KEY "\": {\"" PIPELINE_RATE "\": 100, \""
 			    PIPELINE_RATE_BEFORE "\": %s}}", cases[i].before));
 			if (agents != 0)
@@ -208,38 +208,38 @@ calls_that_only_monitoring_knows_may_drop_too(void **state)
 			assert_int_equal(decide(&w, 6), cases[i].desired);
 			assert_int_equal(strncmp(line_of(&w, "drop"),
 			    "drop 6 (60 % of the calls", 25) == 0, i == 0);
-			world_fini(&w);
+			fixture_fini(&w);
 		}
 }
 
 static void
 scale_in_is_projected_through_the_policy(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	/* A policy that halves below 40 % and doubles above 60 %. */
-	world_init(&w, SCALING "desired_replicas := "
+	/* This policy halves below 40% and doubles above 60%. */
+	fixture_init(&w, SCALING "desired_replicas := "
 	    "floor(input.current_replicas / 2) if input.metrics.cpu_avg < 0.4\n"
 	    "desired_replicas := input.current_replicas * 2 if "
 	    "input.metrics.cpu_avg > 0.6",
 	    NOW(", \"down_percent\": 100"), ROW("10", ""));
 	report(&w, 60, 0, 0, 0.35);
-	/* With 5 the load were 0.7, with 6 it is 0.583. */
+	/* The load would be 0.7 with 5 replicas, and 0.583 with 6. */
 	assert_int_equal(decide(&w, 10), 6);
 	assert_string_equal(line_of(&w, "what_if"),
 	    "what_if 6 (with 5 the policy would ask for 10)");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 expected_proposals_that_are_missing_hold_scale_in(void **state)
 {
 	static const char data[] = NOW(", \"expects\": [\"cpu\", \"queue\"]");
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "proposals[\"cpu\"] := "
+	fixture_init(&w, SCALING "proposals[\"cpu\"] := "
 	    "ceil(input.metrics.cpu_avg * 10)\nproposals[\"queue\"] := 2 if "
 	    "input.metrics.queue", data, ROW("6", ""));
 	report(&w, 60, 0, 0, 0.4);
@@ -247,46 +247,46 @@ expected_proposals_that_are_missing_hold_scale_in(void **state)
 	assert_string_equal(line_of(&w, "raw"), "raw 4 (cpu 4)");
 	assert_string_equal(line_of(&w, "conflict"),
 	    "conflict 6 (the proposal queue is missing)");
-	world_fini(&w);
-	world_init(&w, SCALING "proposals[\"cpu\"] := "
+	fixture_fini(&w);
+	fixture_init(&w, SCALING "proposals[\"cpu\"] := "
 	    "ceil(input.metrics.cpu_avg * 10)", data, ROW("6", ""));
 	report(&w, 60, 0, 0, 0.85);
 	assert_int_equal(decide(&w, 6), 9);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 thresholds_of_metrics_come_from_the_bundle(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 2", NOW(", \"metrics\": "
+	fixture_init(&w, SCALING "desired_replicas := 2", NOW(", \"metrics\": "
 	    "{\"cpu_avg\": {\"below\": 0.3, \"above\": 0.6}}"),
 	    ROW("6", ""));
 	report(&w, 60, 0, 0, 0.35);
 	assert_int_equal(decide(&w, 6), 6);
 	assert_string_equal(line_of(&w, "thresholds"),
 	    "thresholds 6 (cpu_avg is 0.35, not below 0.3)");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* -- circuits ------------------------------------------------------------- */
+/* Circuits */
 
 static void
-circuit_set(struct world *w, const char *fields)
+circuit_set(struct fixture *w, const char *fields)
 {
 	const char *text = arena_printf(w->arena, "[{\"key\": \"" CIRCUIT
 	    "\", \"spec\": {\"service\": \"pay\"}, %s}]", fields);
 
-	pipeline_tick_circuits(&w->tick, w->arena, world_json(w, text));
+	pipeline_tick_circuits(&w->tick, w->arena, fixture_json(w, text));
 }
 
 static const struct {
 	const char *spec, *circuit;
 	bool frozen;
 } around[] = {
-	/* The caller, by depends_on. */
+	/* The caller, through depends_on. */
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
 	    "\"state\": \"open\", \"opens\": 1, \"since\": 0", true },
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
@@ -298,14 +298,14 @@ static const struct {
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
 	    "\"state\": \"closed\", \"opens\": 0, \"since\":"
 	    " 1699999999000000000", false },
-	/* It closed 59 or 61 seconds ago. */
+	/* The circuit closed 59 or 61 seconds ago. */
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
 	    "\"state\": \"closed\", \"opens\": 2, \"since\":"
 	    " 1699999941000000000", true },
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
 	    "\"state\": \"closed\", \"opens\": 2, \"since\":"
 	    " 1699999939000000000", false },
-	/* The victim, by the service that it is. */
+	/* The protected target, through its service. */
 	{ ", \"service\": \"pay\"",
 	    "\"state\": \"open\", \"opens\": 1, \"since\": 0", true },
 	{ ", \"service\": \"pay\"",
@@ -320,22 +320,22 @@ both_ends_of_an_open_circuit_are_frozen(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(around); i++) {
-		struct world w;
+		struct fixture w;
 		struct buf row = { 0 };
 
 		buf_printf(&row, ROW("6", "%s"), around[i].spec);
-		world_init(&w, SCALING "desired_replicas := 2", NOW(""),
+		fixture_init(&w, SCALING "desired_replicas := 2", NOW(""),
 		    buf_cstr(&row));
 		circuit_set(&w, around[i].circuit);
 		report(&w, 60, 0, 0, 0);
-		world_calls(&w, "a", "eu/shop/service/pay", 60, 1, 0);
-		world_calls(&w, "a", "eu/shop/service/other", 60, 1, 0);
+		fixture_calls(&w, "a", "eu/shop/service/pay", 60, 1, 0);
+		fixture_calls(&w, "a", "eu/shop/service/other", 60, 1, 0);
 		if (decide(&w, 6) != (around[i].frozen ? 6 : 2))
 			fail_msg("case %zu: %u", i, w.result.desired);
 		assert_int_equal(w.result.frozen, around[i].frozen);
 		if (around[i].frozen)
 			assert_string_equal(w.result.guard, "freeze");
-		world_fini(&w);
+		fixture_fini(&w);
 		buf_fini(&row);
 	}
 }
@@ -343,27 +343,27 @@ both_ends_of_an_open_circuit_are_frozen(void **state)
 static void
 a_target_is_found_by_its_name_too(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 2", NOW(""), ROW("6", ""));
-	pipeline_tick_circuits(&w.tick, w.arena, world_json(&w, "[{\"key\":"
+	fixture_init(&w, SCALING "desired_replicas := 2", NOW(""), ROW("6", ""));
+	pipeline_tick_circuits(&w.tick, w.arena, fixture_json(&w, "[{\"key\":"
 	    " \"eu/shop/circuit/web\", \"state\": \"open\", \"opens\": 1},"
 	    " {\"key\": \"us/shop/circuit/web\","
 	    " \"state\": \"closed\", \"opens\": 0}]"));
 	assert_int_equal(w.tick.victims.len, 1);
 	report(&w, 60, 0, 0, 0);
 	assert_int_equal(decide(&w, 6), 6);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 scale_out_behind_a_circuit_is_vetoed_on_request(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 9",
+	fixture_init(&w, SCALING "desired_replicas := 9",
 	    NOW(", \"veto_out\": \"on\""),
 	    ROW("6", ", \"depends_on\": [\"" CIRCUIT "\"]"));
 	circuit_set(&w, "\"state\": \"open\", \"opens\": 1, \"since\": 0");
@@ -371,41 +371,41 @@ scale_out_behind_a_circuit_is_vetoed_on_request(void **state)
 	assert_int_equal(decide(&w, 6), 6);
 	assert_string_equal(line_of(&w, "freeze"),
 	    "freeze 6 (circuit " CIRCUIT " is open)");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* -- another scaler, another format --------------------------------------- */
+/* Observe mode and state formats */
 
 static void
 an_observed_scaler_is_compared_and_written_once(void **state)
 {
-	struct world w;
+	struct fixture w;
 	unsigned rows = 0;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 4", NOW(""),
+	fixture_init(&w, SCALING "desired_replicas := 4", NOW(""),
 	    ROW("4", ", \"mode\": \"observe\""));
 	for (int i = 0; i < 10; i++) {
 		report(&w, 10, 0, 0, 0);
 		decide(&w, i < 5 ? 4 : 7);
 		rows += value_defined(w.result.row);
 		assert_true(w.result.compared);
-		assert_int_equal(world_get(world_get(w.row, "status"),
+		assert_int_equal(fixture_get(fixture_get(w.row, "status"),
 		    "agrees").tag == VALUE_TRUE, i < 5);
 	}
-	/* The first decision, what it agrees with, and that it no longer does. */
+	/* Rows are written for the first decision, the agreement, and its end. */
 	assert_in_range(rows, 2, 3);
 	assert_true(w.result.agreement > 0.4 && w.result.agreement < 0.6);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-a_memory_of_another_format_is_left_alone(void **state)
+unknown_state_format_is_not_overwritten(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 9", NOW(""),
+	fixture_init(&w, SCALING "desired_replicas := 9", NOW(""),
 	    "{\"key\": \"" KEY "\", \"desired\": 6, \"spec\": {},"
 	    " \"memory\": {\"format\": 77}}");
 	report(&w, 60, 0, 0, 0);
@@ -413,18 +413,18 @@ a_memory_of_another_format_is_left_alone(void **state)
 	assert_false(value_defined(w.result.row));
 	assert_int_equal(w.result.failure, PIPELINE_BAD_MEMORY);
 	assert_non_null(strstr(w.result.text, "77"));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-why_it_is_kept_is_told_once_per_change_of_reason(void **state)
+limiting_reason_is_recorded_once_per_change(void **state)
 {
 	static const double cpu[] = { 0.1, 0.1, 0.1, 0.9, 0.9, 0.1 };
-	struct world w;
+	struct fixture w;
 	unsigned told = 0;
 
 	UNUSED(state);
-	world_init(&w, SCALING "desired_replicas := 2 if "
+	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.cpu_avg < 0.5\ndesired_replicas := \"x\" if "
 	    "input.metrics.cpu_avg >= 0.5", "{\"regent\": {\"targets\": "
 	    "{\"*\": {\"window_s\": 10, \"down_votes\": 1}}}}", ROW("6", ""));
@@ -434,23 +434,23 @@ why_it_is_kept_is_told_once_per_change_of_reason(void **state)
 		if (value_defined(w.result.row) && !w.result.quiet)
 			told++;
 	}
-	/* Stabilisation, a failure, stabilisation. */
+	/* Stabilization, then a failure, then stabilization. */
 	assert_int_equal(told, 3);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_short_window_holds_scale_in),
-		cmocka_unit_test(a_short_window_without_calls_does_not),
-		cmocka_unit_test(one_slow_call_is_no_load),
-		cmocka_unit_test(calls_that_fall_all_along_a_minute_are_a_drop),
+		cmocka_unit_test(short_window_blocks_scale_in),
+		cmocka_unit_test(short_window_without_calls_allows_scale_in),
+		cmocka_unit_test(one_slow_call_does_not_scale_out),
+		cmocka_unit_test(gradual_fall_within_a_minute_is_a_drop),
 		cmocka_unit_test(
-		    what_monitoring_measured_before_a_step_adds_nothing),
-		cmocka_unit_test(a_controller_that_has_just_begun_sees_a_drop),
-		cmocka_unit_test(calls_that_only_monitoring_knows_may_drop_too),
+		    stale_query_result_does_not_scale_out),
+		cmocka_unit_test(restarted_controller_detects_a_drop),
+		cmocka_unit_test(drop_is_detected_in_queried_rate),
 		cmocka_unit_test(scale_in_is_projected_through_the_policy),
 		cmocka_unit_test(
 		    expected_proposals_that_are_missing_hold_scale_in),
@@ -461,9 +461,9 @@ main(void)
 		    scale_out_behind_a_circuit_is_vetoed_on_request),
 		cmocka_unit_test(
 		    an_observed_scaler_is_compared_and_written_once),
-		cmocka_unit_test(a_memory_of_another_format_is_left_alone),
+		cmocka_unit_test(unknown_state_format_is_not_overwritten),
 		cmocka_unit_test(
-		    why_it_is_kept_is_told_once_per_change_of_reason),
+		    limiting_reason_is_recorded_once_per_change),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

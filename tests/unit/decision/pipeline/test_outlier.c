@@ -1,5 +1,5 @@
-/* One circuit for each instance of a service, with the real engine. */
-#include "circuit.h"
+/* Tests of outlier detection and ejection, with real policies. */
+#include "circuit_fixture.h"
 
 #define EACH(settings) \
 	"{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\"," \
@@ -10,27 +10,28 @@
 
 enum { INSTANCES = 7, AGENTS = 4 };
 
-static unsigned gone = INSTANCES; /* the instance that nobody calls; none */
+static unsigned gone = INSTANCES; /* The instance without calls, if any. */
 
 static struct value
-instance(struct world *w, unsigned i)
+instance(struct fixture *w, unsigned i)
 {
-	return world_get(world_get(w->row, "instances"),
+	return fixture_get(fixture_get(w->row, "instances"),
 	    arena_printf(w->arena, "i-%u", i));
 }
 
 static const char *
-instance_state(struct world *w, unsigned i)
+instance_state(struct fixture *w, unsigned i)
 {
 	struct value v = instance(w, i);
 
-	return value_defined(v) ? world_text(w, v, "state") : "closed";
+	return value_defined(v) ? fixture_text(w, v, "state") : "closed";
 }
 
-/* One second of calls, ten of each agent to each instance that is not open; of
- * those to instance `i` so many fail. Probes are told as their own. */
+/* Reports one second in which each agent makes ten calls to each admitted
+ * instance, with the given failures per instance. Probes are reported
+ * separately. */
 static void
-called(struct world *w, const uint64_t failed[INSTANCES])
+called(struct fixture *w, const uint64_t failed[INSTANCES])
 {
 	struct signal_watch watch = { .key = STR(KEY), .windows_s = { 30 },
 		.n_windows = 1, .by_instance = true };
@@ -47,21 +48,21 @@ called(struct world *w, const uint64_t failed[INSTANCES])
 
 		if (to == gone)
 			continue;
-		world_report(w, arena_printf(w->arena, "a%u", i % AGENTS),
+		fixture_report(w, arena_printf(w->arena, "a%u", i % AGENTS),
 		    &(struct signal_bucket){ .key = STR(KEY),
 		    .instance = str_from_c(arena_printf(w->arena, "i-%u",
-		    to)), .start_s = world_now(w) - 1, .sums = {
+		    to)), .start_s = fixture_now(w) - 1, .sums = {
 		    .requests = n, .errors = bad, .rejected = 10 - n },
 		    .probe_generation = half ? SIGNAL_INSTANCE + (uint64_t)
-		    world_int(instance(w, to), "generation") : 0,
+		    fixture_int(instance(w, to), "generation") : 0,
 		    .probes_ok = half ? n - bad : 0,
 		    .probes_failed = half ? bad : 0 });
 	}
-	world_circuit(w);
+	fixture_circuit(w);
 }
 
 static unsigned
-count_open(struct world *w)
+count_open(struct fixture *w)
 {
 	unsigned n = 0;
 
@@ -71,21 +72,21 @@ count_open(struct world *w)
 }
 
 static void
-one_that_is_worse_than_the_others_is_left_out(void **state)
+outlier_is_ejected(void **state)
 {
 	const uint64_t bad[INSTANCES] = { [3] = 10 }, well[INSTANCES] = { 0 };
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, EACH(""));
+	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (i = 0; i < 20 && count_open(&w) == 0; i++)
 		called(&w, bad);
 	assert_string_equal(instance_state(&w, 3), "open");
 	assert_in_range(i, 1, 5);
-	assert_non_null(strstr(world_text(&w, w.row, "reason"),
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
 	    "instance i-3: "));
-	/* The service has 14 % of failures, and no trouble of its own. */
+	/* The service has 14% failures, all from one instance. */
 	for (i = 0; i < 60; i++) {
 		called(&w, bad);
 		assert_string_equal(state_of(&w), "closed");
@@ -95,43 +96,43 @@ one_that_is_worse_than_the_others_is_left_out(void **state)
 		called(&w, well);
 	assert_int_equal(count_open(&w), 0);
 	assert_string_equal(state_of(&w), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-no_more_than_a_third_are_left_out(void **state)
+at_most_a_third_are_ejected(void **state)
 {
 	const uint64_t bad[INSTANCES] = { 6, 7, 8 };
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, EACH("\"max_open_percent\": 30"));
+	circuit_fixture(&w, BY_ERRORS, EACH("\"max_open_percent\": 30"));
 	for (int i = 0; i < 10; i++) {
 		called(&w, bad);
 		assert_in_range(count_open(&w), 0, 2);
 		assert_string_equal(state_of(&w), "closed");
 	}
-	/* The worst two. */
+	/* The two worst instances. */
 	assert_string_equal(instance_state(&w, 0), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* There are too many to leave them all out. That is said, and the others go on: the
- * service's own circuit would deny them as well. */
+/* The ejection limit is reported, and the service's circuit stays closed for
+ * the healthy instances. */
 static void
-where_half_are_bad_the_others_are_called(void **state)
+healthy_instances_are_called_if_half_fail(void **state)
 {
 	const uint64_t bad[INSTANCES] = { 10, 0, 10, 0, 10, 0, 10 };
-	struct world w;
+	struct fixture w;
 	unsigned told = 0, held = 0;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, EACH(""));
+	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (int i = 0; i < 120; i++) {
 		called(&w, bad);
-		held += strcmp(world_text(&w, world_get(w.row, "status"),
+		held += strcmp(fixture_text(&w, fixture_get(w.row, "status"),
 		    "held"), "max_open") == 0;
-		told += !w.result.quiet && strstr(world_text(&w, w.row,
+		told += !w.result.quiet && strstr(fixture_text(&w, w.row,
 		    "reason"), "enough of them are open") != NULL;
 		assert_string_equal(state_of(&w), "closed");
 		assert_in_range(count_open(&w), i < 5 ? 0 : 2, 2);
@@ -140,46 +141,46 @@ where_half_are_bad_the_others_are_called(void **state)
 	}
 	assert_in_range(held, 110, 120);
 	assert_in_range(told, 1, 2);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* What went well before hides for some seconds who is bad. */
+/* Earlier successes hide the outliers for a few seconds. */
 static void
-instances_that_turn_bad_are_not_the_services_trouble(void **state)
+new_outliers_do_not_open_the_service(void **state)
 {
 	const uint64_t well[INSTANCES] = { 0 };
 
 	UNUSED(state);
 	for (unsigned n = 1; n <= 4; n++) {
 		uint64_t bad[INSTANCES] = { 0 };
-		struct world w;
+		struct fixture w;
 
 		for (unsigned i = 0; i < n; i++)
 			bad[2 * i] = 10;
-		circuit_world(&w, BY_ERRORS, EACH(""));
+		circuit_fixture(&w, BY_ERRORS, EACH(""));
 		for (int i = 0; i < 60; i++)
 			called(&w, well);
 		for (int i = 0; i < 60; i++) {
 			called(&w, bad);
 			if (strcmp(state_of(&w), "closed") != 0)
 				fail_msg("%u bad, after %d s: %s", n, i,
-				    world_text(&w, w.row, "reason"));
+				    fixture_text(&w, w.row, "reason"));
 		}
 		assert_int_equal(count_open(&w), MIN(n, 2));
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
-/* It was open when the last one called it, and would be for ever. */
+/* Without calls, the instance's breaker would stay open forever. */
 static void
-who_is_not_called_any_more_is_forgotten(void **state)
+uncalled_instance_is_removed(void **state)
 {
 	const uint64_t bad[INSTANCES] = { [3] = 10 };
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, EACH(""));
+	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (i = 0; i < SIGNAL_SEEN_S; i++)
 		called(&w, bad);
 	assert_int_equal(count_open(&w), 1);
@@ -190,41 +191,42 @@ who_is_not_called_any_more_is_forgotten(void **state)
 	}
 	gone = INSTANCES;
 	assert_in_range(i, SIGNAL_SEEN_S - 60, SIGNAL_SEEN_S + 60);
-	assert_non_null(strstr(world_text(&w, w.row, "reason"),
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
 	    "instance i-3: nobody calls it any more"));
 	called(&w, (const uint64_t[INSTANCES]){ 0 });
-	assert_false(value_defined(world_get(world_get(w.row, "memory"),
+	assert_false(value_defined(fixture_get(fixture_get(w.row, "memory"),
 	    "instances")));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* It is the service's own trouble, and what instances do to it is none. */
+/* A service-wide failure is not attributed to instances. */
 static void
-where_all_fail_no_instance_is_left_out(void **state)
+service_wide_failure_ejects_nothing(void **state)
 {
 	const uint64_t bad[INSTANCES] = { 9, 10, 9, 10, 9, 10, 9 };
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, EACH(""));
+	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (i = 0; i < 30 && strcmp(state_of(&w), "closed") == 0; i++) {
 		called(&w, bad);
 		assert_int_equal(count_open(&w), 0);
 	}
 	assert_string_equal(state_of(&w), "open");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* Half of the calls fail however few pass: it is half open, and denies nothing. */
+/* Half of the calls fail at any load, so the circuit is half-open but rejects
+ * nothing. */
 static void
-a_service_that_denying_does_not_help_leaves_the_worst_out(void **state)
+outlier_is_ejected_after_ineffective_trial(void **state)
 {
 	const uint64_t bad[INSTANCES] = { 5, 5, 5, 10, 5, 5, 5 };
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, "{\"key\": \"" KEY "\", \"revision\": 3,"
+	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", \"revision\": 3,"
 	    " \"state\": \"half_open\", \"mode\": \"auto\","
 	    " \"since\": 1699999990000000000, \"generation\": 5,"
 	    " \"permits\": {\"share\": 100}, \"memory\": {\"format\": 3,"
@@ -238,18 +240,18 @@ a_service_that_denying_does_not_help_leaves_the_worst_out(void **state)
 	}
 	assert_int_equal(count_open(&w), 1);
 	assert_string_not_equal(instance_state(&w, 3), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-those_that_are_left_out_come_back_when_the_service_fails(void **state)
+ejected_instances_return_if_service_fails(void **state)
 {
 	const uint64_t one[INSTANCES] = { [3] = 10 };
 	const uint64_t bad[INSTANCES] = { 9, 9, 9, 9, 9, 9, 9 };
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, EACH(""));
+	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (int i = 0; i < 20 && count_open(&w) == 0; i++)
 		called(&w, one);
 	assert_int_equal(count_open(&w), 1);
@@ -257,24 +259,24 @@ those_that_are_left_out_come_back_when_the_service_fails(void **state)
 		called(&w, bad);
 	assert_string_not_equal(state_of(&w), "closed");
 	assert_int_equal(count_open(&w), 0);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(one_that_is_worse_than_the_others_is_left_out),
-		cmocka_unit_test(no_more_than_a_third_are_left_out),
-		cmocka_unit_test(where_half_are_bad_the_others_are_called),
+		cmocka_unit_test(outlier_is_ejected),
+		cmocka_unit_test(at_most_a_third_are_ejected),
+		cmocka_unit_test(healthy_instances_are_called_if_half_fail),
 		cmocka_unit_test(
-		    instances_that_turn_bad_are_not_the_services_trouble),
-		cmocka_unit_test(who_is_not_called_any_more_is_forgotten),
-		cmocka_unit_test(where_all_fail_no_instance_is_left_out),
+		    new_outliers_do_not_open_the_service),
+		cmocka_unit_test(uncalled_instance_is_removed),
+		cmocka_unit_test(service_wide_failure_ejects_nothing),
 		cmocka_unit_test(
-		    a_service_that_denying_does_not_help_leaves_the_worst_out),
+		    outlier_is_ejected_after_ineffective_trial),
 		cmocka_unit_test(
-		    those_that_are_left_out_come_back_when_the_service_fails),
+		    ejected_instances_return_if_service_fails),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Policies, their settings, and the grid of ticks. */
+/* Tests of policy compilation, setting layers and the tick schedule. */
 #include "fixture.h"
 
 #include <stdlib.h>
@@ -8,30 +8,30 @@
 	"\"spec\": {}}"
 
 static void
-a_policy_that_does_not_compile_says_where(void **state)
+compile_error_has_a_position(void **state)
 {
 	struct diag diag = { 0 };
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, ROW);
-	assert_int_equal(world_policy_try(&w, SCALING "x := y", "{}", &diag),
+	fixture_init(&w, NULL, NULL, ROW);
+	assert_int_equal(fixture_policy_try(&w, SCALING "x := y", "{}", &diag),
 	    ERR_SYNTAX);
 	assert_non_null(strstr(diag.text, "policy.rego:2"));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 data_on_the_path_of_a_rule_is_refused(void **state)
 {
 	struct diag diag = { 0 };
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, ROW);
-	assert_int_equal(world_policy_try(&w, SCALING "x := 1",
+	fixture_init(&w, NULL, NULL, ROW);
+	assert_int_equal(fixture_policy_try(&w, SCALING "x := 1",
 	    "{\"scaling\": {\"x\": 2}}", &diag), ERR_SYNTAX);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
@@ -62,20 +62,20 @@ settings_of_a_bundle_are_checked(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
-		struct world w;
+		struct fixture w;
 
-		world_init(&w, NULL, NULL, ROW);
-		assert_int_equal(world_policy_try(&w, SCALING "x := 1",
+		fixture_init(&w, NULL, NULL, ROW);
+		assert_int_equal(fixture_policy_try(&w, SCALING "x := 1",
 		    bad[i].data, &diag), ERR_INVAL);
 		if (strstr(diag.text, bad[i].text) == NULL)
 			fail_msg("%s: %s", bad[i].data, diag.text);
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
-/* Each layer sets `max`; the number that comes out says which one won. */
+/* Each layer sets `max`, so the result shows which one took precedence. */
 static void
-narrower_layers_stand_above_wider_ones(void **state)
+more_specific_layer_takes_precedence(void **state)
 {
 	static const struct {
 		const char *targets, *spec;
@@ -94,17 +94,17 @@ narrower_layers_stand_above_wider_ones(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(layers); i++) {
 		struct buf data = { 0 }, row = { 0 };
-		struct world w;
+		struct fixture w;
 
 		buf_printf(&data, "{\"regent\": {\"targets\": %s}}",
 		    layers[i].targets);
 		buf_printf(&row, "{\"key\": \"eu/shop/deployment/web\", "
 		    "\"desired\": 3, \"spec\": %s}", layers[i].spec);
-		world_init(&w, SCALING "desired_replicas := 7",
+		fixture_init(&w, SCALING "desired_replicas := 7",
 		    buf_cstr(&data), buf_cstr(&row));
-		world_target(&w);
+		fixture_target(&w);
 		assert_int_equal(w.result.desired, layers[i].max);
-		world_fini(&w);
+		fixture_fini(&w);
 		buf_fini(&data);
 		buf_fini(&row);
 	}
@@ -119,12 +119,12 @@ a_circuits_settings_can_be_read_without_a_tick(void **state)
 	    "\"eu/shop/circuit/pay\": {\"permits\": 6},"
 	    "\"us/shop/circuit/pay\": {\"permits\": 7}}}}";
 	struct breaker_settings settings;
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, "package nothing", data, ROW);
+	fixture_init(&w, "package nothing", data, ROW);
 	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
-	    world_json(&w, "{\"window_s\": 20, "
+	    fixture_json(&w, "{\"window_s\": 20, "
 	    "\"settings\": {\"local_permits\": 9}}"), &settings);
 	assert_int_equal(settings.open_ms, 2000);
 	assert_int_equal(settings.permits, 6);
@@ -134,11 +134,11 @@ a_circuits_settings_can_be_read_without_a_tick(void **state)
 	pipeline_breaker_settings(NULL, STR("eu/shop/circuit/pay"), VALUE_UNDEF,
 	    &settings);
 	assert_int_equal(settings.open_ms, 5000);
-	/* An operator's that cannot be read says nothing. */
+	/* Invalid spec settings are ignored. */
 	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
-	    world_json(&w, "{\"settings\": 1}"), &settings);
+	    fixture_json(&w, "{\"settings\": 1}"), &settings);
 	assert_int_equal(settings.permits, 6);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
@@ -146,7 +146,7 @@ an_operators_spec_is_checked(void **state)
 {
 	static const struct {
 		enum row_object kind;
-		const char *spec, *text; /* NULL: it is right */
+		const char *spec, *text; /* NULL if the spec is valid. */
 	} specs[] = {
 		{ ROW_TARGET, "{\"min\": 1, \"max\": 3}", NULL },
 		{ ROW_TARGET, "{\"settings\": {\"up_tolerance\": 5}}", NULL },
@@ -161,28 +161,28 @@ an_operators_spec_is_checked(void **state)
 		{ ROW_CIRCUIT, "{\"settings\": {\"permit\": 3}}", "permits" },
 		{ ROW_CIRCUIT, "{\"settings\": {\"permits\": 0}}", "permits" },
 	};
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, ROW);
+	fixture_init(&w, NULL, NULL, ROW);
 	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
 		struct diag diag = { 0 };
 		enum err e = pipeline_check_spec(specs[i].kind,
-		    world_json(&w, specs[i].spec), &diag);
+		    fixture_json(&w, specs[i].spec), &diag);
 
 		assert_int_equal(e, specs[i].text == NULL ? OK : ERR_INVAL);
 		if (e != OK && strstr(diag.text, specs[i].text) == NULL)
 			fail_msg("%s: %s", specs[i].spec, diag.text);
 	}
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* What the project ships decides: one more when it is slow. */
+/* The shipped policy adds one replica at high latency. */
 static void
 the_policies_of_the_project_decide(void **state)
 {
 	static const struct hist_pair slow = { 700, 10 };
-	/* Manifests in there are of the regions' bundles. */
+	/* The manifests there belong to the regions' bundles. */
 	static const char *const manifest = ".manifest";
 	const struct bundle_how how = { .unverified = true,
 		.ignore = &manifest, .n_ignore = 1 };
@@ -190,11 +190,11 @@ the_policies_of_the_project_decide(void **state)
 	struct rego_errors errors = { 0 };
 	struct diag diag = { 0 };
 	struct bundle bundle;
-	struct world w;
+	struct fixture w;
 	int64_t s;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, ROW);
+	fixture_init(&w, NULL, NULL, ROW);
 	errors.arena = w.arena;
 	assert_int_equal(bundle_read_how(w.arena, arena_printf(w.arena,
 	    "%s/policies", srcdir == NULL ? "." : srcdir), &how, &bundle,
@@ -203,37 +203,37 @@ the_policies_of_the_project_decide(void **state)
 	    &diag), OK);
 	w.tick.active.policy = w.policy;
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
-	for (s = world_now(&w) - 60; s < world_now(&w); s++)
-		world_report(&w, "a", &(struct signal_bucket){
+	for (s = fixture_now(&w) - 60; s < fixture_now(&w); s++)
+		fixture_report(&w, "a", &(struct signal_bucket){
 		    .key = STR("eu/shop/deployment/web"), .start_s = s,
 		    .sums = { .requests = 10 }, .latency = &slow,
 		    .n_latency = 1 });
-	world_target(&w);
+	fixture_target(&w);
 	assert_int_equal(w.result.failure, PIPELINE_GOOD);
 	assert_int_equal(w.result.desired, 4);
-	assert_non_null(strstr(world_text(&w, w.row, "reason"), "p99 latency"));
-	world_fini(&w);
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "p99 latency"));
+	fixture_fini(&w);
 }
 
 static void
-a_service_names_whose_signals_count(void **state)
+service_selects_the_metric_key(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct str key;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, ROW);
+	fixture_init(&w, NULL, NULL, ROW);
 	key = pipeline_signal_key(w.arena, STR("eu/shop/deployment/web"),
 	    STR("front"));
 	assert_true(str_eq_c(key, "eu/shop/service/front"));
 	key = pipeline_signal_key(w.arena, STR("eu/shop/deployment/web"),
 	    STR(""));
 	assert_true(str_eq_c(key, "eu/shop/deployment/web"));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-keys_that_are_none_are_not_decided(void **state)
+invalid_keys_are_not_decided(void **state)
 {
 	static const char *const keys[] = { "", "a", "a/b/c", "/b/c/d",
 		"a//c/d", "a/b/c/" };
@@ -241,45 +241,45 @@ keys_that_are_none_are_not_decided(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
 		struct buf row = { 0 };
-		struct world w;
+		struct fixture w;
 
 		buf_printf(&row, "{\"key\": \"%s\", \"spec\": {}}", keys[i]);
-		world_init(&w, SCALING "desired_replicas := 7", "{}",
+		fixture_init(&w, SCALING "desired_replicas := 7", "{}",
 		    buf_cstr(&row));
-		world_target(&w);
+		fixture_target(&w);
 		assert_false(value_defined(w.result.row));
-		world_fini(&w);
+		fixture_fini(&w);
 		buf_fini(&row);
 	}
 }
 
 static void
-ticks_stand_on_the_grid_and_are_made_up_for(void **state)
+ticks_are_aligned_and_caught_up(void **state)
 {
 	const int64_t s = NS_PER_S, period = 10 * s, t = T0 * s;
 	int64_t tick = 0;
 
 	UNUSED(state);
-	/* Two seconds late, so that late buckets are in. */
+	/* Ticks are evaluated two seconds late, so that late buckets are included. */
 	assert_true(pipeline_due(period, t - period, t + 2 * s, &tick));
 	assert_int_equal(tick, t);
 	assert_false(pipeline_due(period, t - period, t + 2 * s - 1, &tick));
 	assert_false(pipeline_due(period, t, t + 9 * s, &tick));
-	/* The first one: only the newest. */
+	/* The first call returns only the newest tick. */
 	assert_true(pipeline_due(period, 0, t + 25 * s, &tick));
 	assert_int_equal(tick, t + 20 * s);
-	/* Those missed, one after the other. */
+	/* Missed ticks are returned in order. */
 	assert_true(pipeline_due(period, t, t + 32 * s, &tick));
 	assert_int_equal(tick, t + 10 * s);
 	assert_true(pipeline_due(period, t + 10 * s, t + 32 * s, &tick));
 	assert_int_equal(tick, t + 20 * s);
-	/* But not those of long ago. */
+	/* Ticks missed long ago are skipped. */
 	assert_true(pipeline_due(period, t, t + 302 * s, &tick));
 	assert_int_equal(tick, t + 270 * s);
-	/* After another period was configured: on the new grid. */
+	/* After a change of period, ticks follow the new schedule. */
 	assert_true(pipeline_due(period, t + 3 * s, t + 12 * s, &tick));
 	assert_int_equal(tick, t + 10 * s);
-	/* A clock that went back decides nothing twice. */
+	/* No tick is decided twice after the clock is set back. */
 	assert_false(pipeline_due(period, t + 100 * s, t, &tick));
 }
 
@@ -287,17 +287,17 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_policy_that_does_not_compile_says_where),
+		cmocka_unit_test(compile_error_has_a_position),
 		cmocka_unit_test(data_on_the_path_of_a_rule_is_refused),
 		cmocka_unit_test(settings_of_a_bundle_are_checked),
-		cmocka_unit_test(narrower_layers_stand_above_wider_ones),
+		cmocka_unit_test(more_specific_layer_takes_precedence),
 		cmocka_unit_test(
 		    a_circuits_settings_can_be_read_without_a_tick),
 		cmocka_unit_test(an_operators_spec_is_checked),
 		cmocka_unit_test(the_policies_of_the_project_decide),
-		cmocka_unit_test(a_service_names_whose_signals_count),
-		cmocka_unit_test(keys_that_are_none_are_not_decided),
-		cmocka_unit_test(ticks_stand_on_the_grid_and_are_made_up_for),
+		cmocka_unit_test(service_selects_the_metric_key),
+		cmocka_unit_test(invalid_keys_are_not_decided),
+		cmocka_unit_test(ticks_are_aligned_and_caught_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

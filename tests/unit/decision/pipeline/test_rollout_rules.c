@@ -1,4 +1,4 @@
-/* A version on its way: asked beside the one that decides, compared with it, and judged. */
+/* Tests of shadow evaluation and of the rules that stop a rollout. */
 #include "fixture.h"
 
 #define KEY "eu/shop/deployment/web"
@@ -7,7 +7,7 @@
 	" \"spec\": {\"min\": 1, \"max\": 20}}"
 
 static struct pipeline_policy *
-policy_of(struct world *w, const char *text)
+policy_of(struct fixture *w, const char *text)
 {
 	const struct rego_source source = { .file = "other.rego",
 		.text = str_from_c(text),
@@ -28,40 +28,40 @@ policy_of(struct world *w, const char *text)
 }
 
 static void
-who_only_looks_on_decides_nothing(void **state)
+shadow_version_does_not_affect_decisions(void **state)
 {
 	struct pipeline_beside beside = { .active = { .activation = 900 } };
 	struct pipeline_policy *other;
 	struct value alone, watched;
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, "package scaling\ndesired_replicas := 12", "{}", ROW);
+	fixture_init(&w, "package scaling\ndesired_replicas := 12", "{}", ROW);
 	other = policy_of(&w, "package scaling\ndesired_replicas := 25");
 	beside.active.policy = other;
-	world_calls(&w, "a", KEY, 60, 10, 0);
+	fixture_calls(&w, "a", KEY, 60, 10, 0);
 	pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
 	alone = w.result.row;
 	w.tick.beside = &beside;
 	pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
-	assert_non_null(w.result.contested); /* all that is said of it */
+	assert_non_null(w.result.contested); /* The only visible effect. */
 	watched = ROW_REWRITE(w.arena, w.result.row, proposed_decision,
-	    .status = ROW_REWRITE(w.arena, world_get(w.result.row, "status"),
+	    .status = ROW_REWRITE(w.arena, fixture_get(w.result.row, "status"),
 		status, .contested = VALUE_NIL));
 	assert_true(value_eq(alone, watched));
 	assert_true(beside.asked);
 	assert_int_equal(beside.acts.wants, 12);
 	assert_int_equal(beside.aside.wants,
-	    20); /* the most that there may be */
+	    20); /* The target's maximum. */
 	assert_int_equal(beside.memory.activation, 900);
 	assert_true(beside.aside.desired > beside.acts.desired);
 	pipeline_policy_free(other);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* The reason for which a version stops that was compared like this at some ticks. */
+/* Returns why a rollout stops after several ticks with the given comparison. */
 static const char *
-judged(struct world *w, struct pipeline_said now, struct pipeline_said then,
+stop_reason(struct fixture *w, struct pipeline_said now, struct pipeline_said then,
     int ticks)
 {
 	struct row_rollout rollout;
@@ -84,44 +84,44 @@ judged(struct world *w, struct pipeline_said now, struct pipeline_said then,
 #define WANTS(n) ((struct pipeline_said){ .wants = n, .desired = n })
 
 static void
-limits_are_right_without_a_word(void **state)
+default_limits_stop_bad_versions(void **state)
 {
 	const struct pipeline_said fails = { .failure = PIPELINE_ERROR };
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, "package scaling\ndesired_replicas := 12", "{}", ROW);
-	assert_null(judged(&w, WANTS(10), WANTS(10), 100));
-	assert_null(judged(&w, WANTS(10), WANTS(8), 100));
-	assert_null(judged(&w, WANTS(10), WANTS(15), 100));
-	assert_null(judged(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN - 1));
-	assert_string_equal(judged(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN),
+	fixture_init(&w, "package scaling\ndesired_replicas := 12", "{}", ROW);
+	assert_null(stop_reason(&w, WANTS(10), WANTS(10), 100));
+	assert_null(stop_reason(&w, WANTS(10), WANTS(8), 100));
+	assert_null(stop_reason(&w, WANTS(10), WANTS(15), 100));
+	assert_null(stop_reason(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN - 1));
+	assert_string_equal(stop_reason(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN),
 	    "it asks for 50 replicas, and the version that decides for 100");
-	/* Older ticks count for less, in all sums alike. */
-	assert_string_equal(judged(&w, WANTS(10), WANTS(5), 1000),
+	/* Older ticks decay equally in all sums. */
+	assert_string_equal(stop_reason(&w, WANTS(10), WANTS(5), 1000),
 	    "it asks for 50 replicas, and the version that decides for 100");
-	assert_non_null(judged(&w, WANTS(10), WANTS(21), 100));
-	assert_non_null(judged(&w, WANTS(10), fails, 100));
-	assert_null(judged(&w, fails, fails, 100));
-	world_fini(&w);
+	assert_non_null(stop_reason(&w, WANTS(10), WANTS(21), 100));
+	assert_non_null(stop_reason(&w, WANTS(10), fails, 100));
+	assert_null(stop_reason(&w, fails, fails, 100));
+	fixture_fini(&w);
 }
 
 static void
-the_region_has_rules_of_its_own(void **state)
+region_deny_rules_stop_a_rollout(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w,
+	fixture_init(&w,
 	    "package regent.release\n"
 	    "deny contains sprintf(\"%d differ at %s, by %s\", "
 	    "[input.compared.differ, input.step, input.by]) if "
 	    "input.compared.differ > 0",
 	    "{}", ROW);
-	assert_null(judged(&w, WANTS(10), WANTS(10), 3));
-	assert_string_equal(judged(&w, WANTS(10), WANTS(9), 3),
+	assert_null(stop_reason(&w, WANTS(10), WANTS(10), 3));
+	assert_string_equal(stop_reason(&w, WANTS(10), WANTS(9), 3),
 	    "30 differ at shadow, by ann");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
@@ -143,10 +143,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(who_only_looks_on_decides_nothing),
-		cmocka_unit_test(limits_are_right_without_a_word),
+		cmocka_unit_test(shadow_version_does_not_affect_decisions),
+		cmocka_unit_test(default_limits_stop_bad_versions),
 		cmocka_unit_test(a_circuit_that_lets_a_share_through_counts_as_opened),
-		cmocka_unit_test(the_region_has_rules_of_its_own),
+		cmocka_unit_test(region_deny_rules_stop_a_rollout),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,14 +1,14 @@
-/* The published schemas: of settings, of what policies see and of what they
- * answer. They say what the code does, and the other way round. */
+/* Checks that the published JSON Schemas of settings, inputs and results match
+ * the code. */
 #include <stdlib.h>
 
-#include "schema.h"
+#include "schema_validator.h"
 
 #define TARGET "eu/shop/deployment/web"
 #define CIRCUIT "eu/shop/circuit/payments"
 
 static struct value
-schema_read(struct world *w, const char *name)
+schema_read(struct fixture *w, const char *name)
 {
 	const char *top = getenv("srcdir");
 	struct buf text = { 0 };
@@ -18,7 +18,7 @@ schema_read(struct world *w, const char *name)
 	if (file_read(arena_printf(w->arena, "%s/src/decision/pipeline/schema/%s.json",
 	    top == NULL ? "." : top, name), 1 << 20, &text, &diag) != OK)
 		fail_msg("%s", diag.text);
-	v = world_json(w, buf_cstr(&text));
+	v = fixture_json(w, buf_cstr(&text));
 	buf_fini(&text);
 	return v;
 }
@@ -34,10 +34,10 @@ assert_accepts(struct value schema, struct value v)
 }
 
 static bool
-accepts(struct world *w, struct value schema, const char *json)
+accepts(struct fixture *w, struct value schema, const char *json)
 {
 	struct buf why = { 0 };
-	bool ok = schema_accepts(schema, world_json(w, json), &why);
+	bool ok = schema_accepts(schema, fixture_json(w, json), &why);
 
 	buf_fini(&why);
 	return ok;
@@ -46,22 +46,22 @@ accepts(struct world *w, struct value schema, const char *json)
 static void
 assert_same_setting(struct value is, const struct decide_setting *s)
 {
-	struct value words = world_get(is, "enum");
+	struct value words = fixture_get(is, "enum");
 	struct buf list = { 0 };
 
 	if (s->list)
 		return;
 	if (s->words == NULL) {
-		assert_int_equal(world_int(is, "minimum"), s->min);
-		assert_int_equal(world_int(is, "maximum"), s->max);
-		assert_int_equal(world_int(is, "default"), s->initial);
+		assert_int_equal(fixture_int(is, "minimum"), s->min);
+		assert_int_equal(fixture_int(is, "maximum"), s->max);
+		assert_int_equal(fixture_int(is, "default"), s->initial);
 		return;
 	}
 	for (uint32_t i = 0; i < words.len; i++)
 		buf_printf(&list, "%s" STR_FMT, i == 0 ? "" : "|",
 		    STR_ARG(value_str(words.items[i])));
 	assert_string_equal(buf_cstr(&list), s->words);
-	assert_true(value_eq(world_get(is, "default"),
+	assert_true(value_eq(fixture_get(is, "default"),
 	    words.items[s->initial]));
 	buf_fini(&list);
 }
@@ -75,25 +75,25 @@ settings_are_those_of_the_table(void **state)
 		"additionalProperties", "properties", NULL };
 	const struct decide_setting *table;
 	size_t n;
-	struct world w;
+	struct fixture w;
 	struct value schema, targets, circuits;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, "{}");
+	fixture_init(&w, NULL, NULL, "{}");
 	schema = schema_read(&w, "settings");
 	targets = value_path_c(schema, of_targets);
 	circuits = value_path_c(schema, of_circuits);
 	table = decide_setting_table(&n);
 	assert_int_equal(targets.len + circuits.len, n);
 	for (size_t i = 0; i < n; i++) {
-		struct value is = world_get(table[i].kind == ROW_CIRCUIT ?
+		struct value is = fixture_get(table[i].kind == ROW_CIRCUIT ?
 		    circuits : targets, table[i].name);
 
 		if (!value_defined(is))
 			fail_msg("%s is missing", table[i].name);
 		assert_same_setting(is, &table[i]);
 	}
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
@@ -102,28 +102,28 @@ rules_of_releases_are_those_of_the_table(void **state)
 	static const char *const path[] = { "properties", "release", "properties",
 		NULL };
 	struct row_rollout_rules defaults;
-	struct world w;
+	struct fixture w;
 	struct value rules;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, "{}");
+	fixture_init(&w, NULL, NULL, "{}");
 	rules = value_path_c(schema_read(&w, "settings"), path);
 	row_rollout_rules_read(VALUE_UNDEF, &defaults);
 #define COUNT(name, fallback, what) \
-	assert_int_equal(world_int(world_get(rules, #name), "default"), \
+	assert_int_equal(fixture_int(fixture_get(rules, #name), "default"), \
 	    defaults.name); \
-	assert_string_equal(world_text(&w, world_get(rules, #name), \
+	assert_string_equal(fixture_text(&w, fixture_get(rules, #name), \
 	    "description"), what);
 #define ANY(name, what) \
-	assert_string_equal(world_text(&w, world_get(rules, #name), \
+	assert_string_equal(fixture_text(&w, fixture_get(rules, #name), \
 	    "description"), what);
 #include "api/row/rollout_rules.def"
 #undef COUNT
 #undef ANY
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* What one takes the other takes, and what one refuses the other refuses. */
+/* The schema and the parser accept and reject the same settings. */
 static void
 settings_are_checked_alike(void **state)
 {
@@ -176,72 +176,72 @@ settings_are_checked_alike(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct diag diag = { 0 };
-		struct world w;
+		struct fixture w;
 		enum err e;
 
-		world_init(&w, NULL, NULL, "{}");
-		e = world_policy_try(&w, "package scaling\n",
+		fixture_init(&w, NULL, NULL, "{}");
+		e = fixture_policy_try(&w, "package scaling\n",
 		    arena_printf(w.arena, "{\"regent\": %s}", cases[i].regent),
 		    &diag);
 		if ((e == OK) != cases[i].good ||
 		    accepts(&w, schema_read(&w, "settings"),
 		    cases[i].regent) != cases[i].good)
 			fail_msg("%s: %s", cases[i].regent, diag.text);
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
 static void
 inputs_of_targets_obey_their_schema(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct value schema, input;
 
 	UNUSED(state);
-	world_init(&w, "package scaling\ndesired_replicas := 3 + "
+	fixture_init(&w, "package scaling\ndesired_replicas := 3 + "
 	    "count(input.history)", "{}", "{\"key\": \"" TARGET "\","
 	    " \"desired\": 2, \"spec\": {\"labels\": {\"a\": \"b\"},"
 	    " \"depends_on\": [\"" CIRCUIT "\"]}}");
 	schema = schema_read(&w, "scaling-input");
-	w.tick.circuits = world_json(&w, "{\"" CIRCUIT "\": {\"key\": \""
+	w.tick.circuits = fixture_json(&w, "{\"" CIRCUIT "\": {\"key\": \""
 	    CIRCUIT "\", \"state\": \"half_open\"}}");
 	for (int i = 0; i < 5; i++) {
-		world_calls(&w, "a", TARGET, 10, 10, 1);
-		world_target(&w);
-		input = world_get(w.result.row, "input");
+		fixture_calls(&w, "a", TARGET, 10, 10, 1);
+		fixture_target(&w);
+		input = fixture_get(w.result.row, "input");
 		assert_accepts(schema, input);
 		w.observed = (struct pipeline_observed){ true, 3,
 			w.tick.tick_ns };
 	}
 	assert_false(accepts(&w, schema, "{}"));
-	assert_false(accepts(&w, world_get(world_get(schema, "properties"),
+	assert_false(accepts(&w, fixture_get(fixture_get(schema, "properties"),
 	    "metrics"), "{\"error_rate\": \"0\"}"));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 inputs_of_circuits_obey_their_schema(void **state)
 {
-	struct world w;
+	struct fixture w;
 	struct value schema;
 
 	UNUSED(state);
-	world_init(&w, "package circuit_breaker\n"
+	fixture_init(&w, "package circuit_breaker\n"
 	    "open := input.metrics.error_rate > 0.1", "{}",
 	    "{\"key\": \"" CIRCUIT "\", \"state\": \"closed\", \"spec\":"
 	    " {\"zone\": \"a\", \"labels\": {}}}");
 	schema = schema_read(&w, "circuit-input");
 	w.tick.period_ns = NS_PER_S;
-	world_calls(&w, "a", CIRCUIT, 30, 10, 5);
-	world_circuit(&w);
+	fixture_calls(&w, "a", CIRCUIT, 30, 10, 5);
+	fixture_circuit(&w);
 	assert_true(w.result.opened);
-	assert_accepts(schema, world_get(w.result.row, "input"));
+	assert_accepts(schema, fixture_get(w.result.row, "input"));
 	assert_false(accepts(&w, schema, "{\"region\": \"eu\"}"));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-answers_are_those_that_can_be_used(void **state)
+result_schemas_accept_usable_results(void **state)
 {
 	static const struct {
 		const char *name, *answer;
@@ -261,15 +261,15 @@ answers_are_those_that_can_be_used(void **state)
 		{ "circuit-answer", "{\"admit\": 40}", false },
 		{ "circuit-answer", "{\"settings\": []}", false },
 	};
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, "{}");
+	fixture_init(&w, NULL, NULL, "{}");
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		if (accepts(&w, schema_read(&w, cases[i].name),
 		    cases[i].answer) != cases[i].good)
 			fail_msg("%s", cases[i].answer);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 int
@@ -281,7 +281,7 @@ main(void)
 		cmocka_unit_test(settings_are_checked_alike),
 		cmocka_unit_test(inputs_of_targets_obey_their_schema),
 		cmocka_unit_test(inputs_of_circuits_obey_their_schema),
-		cmocka_unit_test(answers_are_those_that_can_be_used),
+		cmocka_unit_test(result_schemas_accept_usable_results),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* Circuits that are decided by zone, with the real engine. */
-#include "circuit.h"
+/* Tests of per-zone circuits, with real policies. */
+#include "circuit_fixture.h"
 
 #define ZONED \
 	"{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\"," \
@@ -7,20 +7,21 @@
 	" \"open_until\": 0, \"generation\": 0," \
 	" \"spec\": {\"scope\": \"zone\", \"min_volume\": 50}}"
 
-/* 0 where nothing is said of the zone. */
+/* Returns 0 if the zone has no stored state. */
 static int64_t
-world_zone_int(struct world *w, const char *zone, const char *name)
+fixture_zone_int(struct fixture *w, const char *zone, const char *name)
 {
 	struct value row = zone[0] == '\0' ? w->row :
-	    world_get(world_get(w->row, "zones"), zone);
+	    fixture_get(fixture_get(w->row, "zones"), zone);
 
-	return value_defined(row) ? world_int(row, name) : 0;
+	return value_defined(row) ? fixture_int(row, name) : 0;
 }
 
-/* One second of calls: three agents in each of the zones a and b, and one
- * without; so many of ten failed. Then its tick. */
+/* Reports one second of calls from three agents in each of the zones a and b,
+ * and one without a zone, with the given failures out of ten. Then runs the
+ * tick. */
 static void
-zoned_second(struct world *w, uint64_t in_a, uint64_t in_b, uint64_t in_none)
+zoned_second(struct fixture *w, uint64_t in_a, uint64_t in_b, uint64_t in_none)
 {
 	static const char *const zones[] = { "a", "b", "" };
 	const uint64_t errors[] = { in_a, in_b, in_none };
@@ -33,25 +34,25 @@ zoned_second(struct world *w, uint64_t in_a, uint64_t in_b, uint64_t in_none)
 	for (unsigned i = 0; i < 7; i++) {
 		const char *name = arena_printf(w->arena, "a%u", i);
 		struct signal_bucket bucket = { .key = STR(KEY),
-			.start_s = world_now(w) - 1, .sums = { .requests = 10,
+			.start_s = fixture_now(w) - 1, .sums = { .requests = 10,
 			.errors = errors[i / 3] },
 			.probe_generation = errors[i / 3] == 0 ? (uint64_t)
-			world_zone_int(w, zones[i / 3], "generation") : 0,
+			fixture_zone_int(w, zones[i / 3], "generation") : 0,
 			.probes_ok = 1 };
 		struct signal_report report = { .agent = str_from_c(name),
 			.zone = str_from_c(zones[i / 3]), .epoch = 1,
 			.seq = ++w->seq, .buckets = &bucket, .n_buckets = 1 };
 
-		assert_int_equal(fleet_add(w->fleet, &report, world_now(w)),
+		assert_int_equal(fleet_add(w->fleet, &report, fixture_now(w)),
 		    SIGNAL_TAKEN);
 	}
-	world_circuit(w);
+	fixture_circuit(w);
 }
 
 static const char *
-zone_state(struct world *w, const char *zone)
+zone_state(struct fixture *w, const char *zone)
 {
-	return world_text(w, world_get(world_get(w->row, "zones"), zone),
+	return fixture_text(w, fixture_get(fixture_get(w->row, "zones"), zone),
 	    "state");
 }
 
@@ -59,11 +60,11 @@ static void
 a_zone_that_fails_is_open_for_its_own_agents_only(void **state)
 {
 	struct value zone;
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ZONED);
+	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(zone_state(&w, "b"), "open") != 0; i++)
 		zoned_second(&w, 0, 8, 0);
 	assert_string_equal(zone_state(&w, "b"), "open");
@@ -71,12 +72,12 @@ a_zone_that_fails_is_open_for_its_own_agents_only(void **state)
 	assert_string_equal(state_of(&w), "closed");
 	assert_true(w.result.opened);
 	assert_int_equal(w.result.state, ROW_OPEN);
-	assert_non_null(strstr(world_text(&w, w.row, "reason"), "zone b: "));
-	/* Its probes go to its agents; then it is closed again. */
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "zone b: "));
+	/* The zone's agents receive the probes, which close it. */
 	for (i = 0; i < 30 && strcmp(zone_state(&w, "b"), "open") == 0; i++)
 		zoned_second(&w, 0, 0, 0);
 	assert_string_equal(zone_state(&w, "b"), "half_open");
-	zone = world_get(world_get(world_get(world_get(w.row, "zones"), "b"),
+	zone = fixture_get(fixture_get(fixture_get(fixture_get(w.row, "zones"), "b"),
 	    "permits"), "agents");
 	assert_int_equal(zone.len, 3);
 	for (i = 0; i < (int)zone.len; i++)
@@ -86,50 +87,50 @@ a_zone_that_fails_is_open_for_its_own_agents_only(void **state)
 		zoned_second(&w, 0, 0, 0);
 	assert_string_equal(zone_state(&w, "b"), "closed");
 	assert_int_equal(w.result.state, ROW_CLOSED);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* As the whole circuit: by the calls since it was put. */
+/* Like a new circuit, a new zone uses the calls since it was created. */
 static void
 a_new_zone_need_not_wait_for_a_whole_window(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ZONED);
+	circuit_fixture(&w, BY_ERRORS, ZONED);
 	w.row = value_object_with(w.arena, w.row, value_string_c("since"),
 	    value_int(w.tick.tick_ns));
 	for (i = 0; i < 10; i++) {
-		fleet_listen(w.fleet, world_now(&w));
+		fleet_listen(w.fleet, fixture_now(&w));
 		zoned_second(&w, 5, 0, 0);
 	}
-	assert_in_range(world_zone_int(&w, "a", "opens"), 1, 2);
-	world_fini(&w);
+	assert_in_range(fixture_zone_int(&w, "a", "opens"), 1, 2);
+	fixture_fini(&w);
 }
 
 static void
-agents_without_a_zone_are_one_of_their_own(void **state)
+agents_without_a_zone_share_one_breaker(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ZONED);
+	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
 		zoned_second(&w, 0, 0, 9);
 	assert_string_equal(state_of(&w), "open");
 	assert_string_equal(zone_state(&w, "a"), "");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* `a` begins to fail when `b` is open. */
+/* Zone a starts to fail while zone b is open. */
 static const char *
-second_zone(struct world *w, const char *policy)
+second_zone(struct fixture *w, const char *policy)
 {
 	int i;
 
-	circuit_world(w, policy, ZONED);
+	circuit_fixture(w, policy, ZONED);
 	for (i = 0; i < 60 && strcmp(zone_state(w, "b"), "open") != 0; i++)
 		zoned_second(w, 0, 9, 0);
 	for (i = 0; i < 5; i++)
@@ -140,37 +141,37 @@ second_zone(struct world *w, const char *policy)
 static void
 a_policy_sees_all_zones(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
 	assert_string_equal(second_zone(&w, BY_ERRORS), "open");
-	world_fini(&w);
-	/* One zone may be open, not two. */
+	fixture_fini(&w);
+	/* This policy allows only one open zone. */
 	assert_string_equal(second_zone(&w, CIRCUIT "others contains z if {\n"
 	    "some z, r in input.zones\nz != input.zone\n"
 	    "r.state != \"closed\"\nr.metrics.error_rate > 0.1\n}\n"
 	    "open := false if count(others) > 0\n"
 	    "else := input.metrics.error_rate >= 0.1\n"), "");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
-a_zone_of_which_nobody_is_left_is_closed(void **state)
+zone_without_agents_is_closed(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int i;
 
 	UNUSED(state);
-	circuit_world(&w, BY_ERRORS, ZONED);
+	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(zone_state(&w, "b"), "open") != 0; i++)
 		zoned_second(&w, 0, 8, 0);
 	for (i = 0; i < 900; i++) {
-		world_circuit(&w);
+		fixture_circuit(&w);
 		if (i % 60 == 0)
-			fleet_expire(w.fleet, world_now(&w));
+			fleet_expire(w.fleet, fixture_now(&w));
 	}
 	assert_string_equal(zone_state(&w, "b"), "closed");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 int
@@ -179,9 +180,9 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_zone_that_fails_is_open_for_its_own_agents_only),
 		cmocka_unit_test(a_new_zone_need_not_wait_for_a_whole_window),
-		cmocka_unit_test(agents_without_a_zone_are_one_of_their_own),
+		cmocka_unit_test(agents_without_a_zone_share_one_breaker),
 		cmocka_unit_test(a_policy_sees_all_zones),
-		cmocka_unit_test(a_zone_of_which_nobody_is_left_is_closed),
+		cmocka_unit_test(zone_without_agents_is_closed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

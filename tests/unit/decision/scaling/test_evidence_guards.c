@@ -1,735 +1,427 @@
-/* Guards: one at a time, and together under random proposals. */
-#include "unit/decision/bench.h"
+/* Tests of the window, threshold, vote, scale-in check and fallback guards. */
+#include "fixture.h"
 
-enum { TICKS = 120, ROUNDS = 200 };
+enum { ROUNDS = 200, TICKS = 100 };
 
-static void
-the_trace_names_the_guards_that_changed_the_number(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 3);
-	b.settings.up_percent = 100;
-	b.settings.up_replicas = 4;
-	b.input.max = 6;
-	assert_int_equal(ask(&b, 5), 5);
-	assert_trace(&b, "raw 5 → final 5");
-	assert_string_equal(b.decision.cause, "");
-	b.input.tick_ns += S(60);
-	assert_int_equal(ask(&b, 50), 6);
-	assert_trace(&b, "raw 50 → rates 10 (at most 4 or 100 % more in 10 s)"
-	    " → bounds 6 (the most that is allowed) → final 6");
-	assert_string_equal(b.decision.cause, "bounds");
-	/* Two guards that undo each other hold nothing. */
-	b.input.evidence.warm = false;
-	b.input.max = 2;
-	assert_int_equal(ask(&b, 2), 2);
-	assert_int_equal(b.decision.n_trace, 4);
-	assert_string_equal(b.decision.cause, "");
-	bench_fini(&b);
-}
+/* Long and short window */
 
 static void
-without_evidence_nothing_is_taken_away(void **state)
+scale_in_is_limited_by_both_windows(void **state)
 {
-	static const struct decide_evidence poor[] = {
-		{ .warm = false, .samples = 9, .coverage = 1, .agents_now = 1 },
-		{ .warm = true, .samples = 0, .coverage = 1, .agents_now = 1 },
-		{ .warm = true, .samples = 9, .coverage = 0.49,
-		.agents_now = 1 },
-		{ .warm = true, .samples = 9, .coverage = 1, .agents_now = 0 },
+	static const struct {
+		int mode, long_window, narrow, want;
+	} cases[] = {
+		{ SCALE_WINDOWS_OFF, 4, 9, 4 },
+		{ SCALE_WINDOWS_IN, 4, 6, 6 },
+		{ SCALE_WINDOWS_IN, 4, 12, 10 },
+		{ SCALE_WINDOWS_IN, 4, 3, 4 },
+		{ SCALE_WINDOWS_IN, 4, -1, 4 }, /* No calls: scale-in is allowed. */
+		{ SCALE_WINDOWS_IN, 14, 3, 14 },
+		{ SCALE_WINDOWS_BOTH, 14, 12, 12 },
+		{ SCALE_WINDOWS_BOTH, 12, 14, 14 }, /* The short window sets the size. */
+		{ SCALE_WINDOWS_BOTH, 14, -1, 10 }, /* No calls: no scale-out. */
+		{ SCALE_WINDOWS_PANIC, 14, -1, 10 },
+		{ SCALE_WINDOWS_BOTH, 14, 3, 10 },
+		{ SCALE_WINDOWS_BOTH, 4, 12, 10 },
+		{ SCALE_WINDOWS_BOTH, 10, 20, 10 },
+		{ SCALE_WINDOWS_PANIC, 10, 20, 20 },
+		{ SCALE_WINDOWS_PANIC, 14, 12, 14 },
+		{ SCALE_WINDOWS_PANIC, 4, 12, 12 },
+		{ SCALE_WINDOWS_PANIC, 4, 5, 5 },
 	};
 
 	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(poor); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct bench b;
+		uint32_t got;
 
-		bench_init(&b, 5);
-		b.settings.min_samples = 1;
-		b.input.evidence = poor[i];
-		assert_int_equal(ask(&b, 4), 5);
-		assert_string_equal(b.decision.cause, "freshness");
-		assert_int_equal(ask(&b, 6), 6);
-		b.input.evidence = (struct decide_evidence){ true, 9, 0.5, 1 };
-		assert_int_equal(ask(&b, 4), 4);
+		bench_init(&b, 10);
+		b.settings.windows = cases[i].mode;
+		b.narrow = cases[i].narrow;
+		got = propose_count(&b, (uint32_t)cases[i].long_window);
+		if (got != (uint32_t)cases[i].want)
+			fail_msg("case %zu: %u", i, got);
 		bench_fini(&b);
 	}
 }
 
 static void
-no_answer_keeps_the_number_and_says_so(void **state)
+short_window_is_skipped_if_irrelevant(void **state)
 {
 	struct bench b;
 
 	UNUSED(state);
-	bench_init(&b, 5);
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .answer = DECIDE_UNDEFINED }), 5);
-	assert_trace(&b, "raw 5 (the policy has no answer: kept) → final 5");
-	assert_string_equal(b.decision.cause, "undefined");
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .answer = DECIDE_FAILED, .why = "p.rego:3: it is a string" }), 5);
-	assert_trace(&b, "raw 5 (p.rego:3: it is a string: kept) → final 5");
-	assert_string_equal(b.decision.cause, "failed");
-	/* Bounds hold all the same. */
-	b.input.max = 4;
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .answer = DECIDE_UNDEFINED }), 4);
+	bench_init(&b, 10);
+	b.settings.windows = SCALE_WINDOWS_IN;
+	propose_count(&b, 10);
+	propose_count(&b, 12);
+	assert_int_equal(b.asked, 0);
 	bench_fini(&b);
 }
 
+/* The load rose once and needs 14 replicas. The long window lags, so it
+ * proposes 20 when 14 are right, or 12 when 18 are needed. */
 static void
-a_ratio_close_to_one_changes_nothing(void **state)
+short_window_decides_during_scale_out(void **state)
 {
-	struct scale_proposal p = number(22);
 	struct bench b;
 
 	UNUSED(state);
-	bench_init(&b, 20);
+	bench_init(&b, 10);
+	b.settings.windows = SCALE_WINDOWS_BOTH;
+	b.narrow = 14;
+	assert_int_equal(propose_count(&b, 11), 14);
+	assert_int_equal(propose_count(&b, 20), 14);
+	b.narrow = 18;
+	assert_int_equal(propose_count(&b, 12), 18);
+	/* A minute later both windows must agree again. */
+	b.input.tick_ns += S(60);
+	b.narrow = 30;
+	assert_int_equal(propose_count(&b, 18), 18);
+	bench_fini(&b);
+}
+
+/* Thresholds */
+
+static void
+each_direction_has_its_tolerance(void **state)
+{
+	struct scale_proposal p = number(11);
+	struct bench b;
+
+	UNUSED(state);
+	bench_init(&b, 10);
+	b.settings.up_tolerance = 5;
+	b.settings.down_tolerance = 40;
 	p.has_ratio = true;
-	p.ratio = 1.1;
-	assert_int_equal(decide(&b, p), 20);
+	p.ratio = 1.05;
+	assert_int_equal(decide(&b, p), 10);
+	p.ratio = 1.06;
+	assert_int_equal(decide(&b, p), 11);
+	b.input.desired = 10;
+	p = number(7);
+	p.has_ratio = true;
+	p.ratio = 0.65;
+	assert_int_equal(decide(&b, p), 10);
 	assert_string_equal(b.decision.cause, "thresholds");
-	p = number(23);
-	p.has_ratio = true;
-	p.ratio = 1.11;
-	assert_int_equal(decide(&b, p), 23);
+	p.replicas = 6;
+	p.ratio = 0.55;
+	assert_int_equal(decide(&b, p), 6);
 	bench_fini(&b);
 }
 
-/* An exact count is exact: 45 is not "anything from 41 to 50". */
+static const struct scale_metric band[] = { { .name = { "cpu_avg", 7 },
+	.has_above = true, .has_below = true, .above = 0.7, .below = 0.4 } };
+
 static void
-a_step_asked_for_outright_is_made(void **state)
+between_two_thresholds_nothing_moves(void **state)
 {
-	struct scale_proposal p = number(46);
 	struct bench b;
 
 	UNUSED(state);
-	bench_init(&b, 45);
-	assert_int_equal(ask(&b, 46), 46);
-	assert_int_equal(ask(&b, 45), 45);
-	/* The ratio alone would give 46 (ceil(45 * 1.01)): 48 is more. */
-	p.has_ratio = true;
-	p.ratio = 1.01;
-	assert_int_equal(decide(&b, p), 45);
-	p.replicas = 48;
-	assert_int_equal(decide(&b, p), 48);
+	bench_init(&b, 10);
+	b.settings.metrics = (struct setting_metrics){ band, 1 };
+	b.cpu_avg = 0.5;
+	assert_int_equal(propose_count(&b, 8), 10);
+	assert_string_equal(b.decision.cause, "thresholds");
+	assert_int_equal(propose_count(&b, 12), 10);
+	assert_string_equal(b.decision.cause, "thresholds");
+	b.cpu_avg = 0.39;
+	assert_int_equal(propose_count(&b, 8), 8);
+	b.cpu_avg = 0.71;
+	assert_int_equal(propose_count(&b, 12), 12);
 	bench_fini(&b);
 }
 
-/* -- stabilisation -------------------------------------------------------- */
-
-/* What stabilisation is, by definition, over all recommendations. */
-static uint32_t
-brute_force(const uint32_t *asked, unsigned now, uint32_t desired, int64_t up_s,
-    int64_t down_s)
+/* As in the HPA, a missing metric blocks only scale-in. */
+static void
+a_missing_metric_stops_scale_in_only(void **state)
 {
-	uint32_t low = asked[now], high = asked[now];
+	struct scale_metric optional = band[0];
+	struct bench b;
 
-	for (unsigned i = 0; i < now; i++) {
-		int64_t age_s = (int64_t)(now - i) * PERIOD_S;
-
-		if (age_s < up_s)
-			low = MIN(low, asked[i]);
-		if (age_s < down_s)
-			high = MAX(high, asked[i]);
-	}
-	return MIN(MAX(desired, low), high);
+	UNUSED(state);
+	bench_init(&b, 10);
+	b.settings.metrics = (struct setting_metrics){ band, 1 };
+	b.cpu_avg = -1;
+	assert_int_equal(propose_count(&b, 8), 10);
+	assert_trace(&b, "raw 8 → thresholds 10 (cpu_avg is missing) → "
+	    "final 10");
+	assert_int_equal(propose_count(&b, 12), 12);
+	optional.optional = true;
+	b.settings.metrics = (struct setting_metrics){ &optional, 1 };
+	assert_int_equal(propose_count(&b, 8), 8);
+	bench_fini(&b);
 }
 
 static void
-stabilisation_equals_brute_force(void **state)
+a_missing_proposal_stops_scale_in_only(void **state)
+{
+	struct scale_proposal p = number(8);
+	struct bench b;
+
+	UNUSED(state);
+	bench_init(&b, 10);
+	p.parts = "queue 8";
+	p.missing = "cpu";
+	assert_int_equal(decide(&b, p), 10);
+	assert_trace(&b, "raw 8 (queue 8) → conflict 10 (the proposal cpu is "
+	    "missing) → final 10");
+	p.replicas = 12;
+	assert_int_equal(decide(&b, p), 12);
+	bench_fini(&b);
+}
+
+/* N of M ticks */
+
+static void
+change_needs_n_of_m_ticks(void **state)
+{
+	struct bench b;
+
+	UNUSED(state);
+	bench_init(&b, 10);
+	b.settings.down_votes = 3;
+	b.settings.down_ticks = 5;
+	assert_int_equal(propose_count(&b, 8), 10);
+	assert_int_equal(propose_count(&b, 8), 10);
+	assert_int_equal(propose_count(&b, 10), 10);
+	assert_int_equal(propose_count(&b, 10), 10);
+	/* The earlier votes have left the last five ticks. */
+	assert_int_equal(propose_count(&b, 10), 10);
+	assert_int_equal(propose_count(&b, 8), 10);
+	assert_int_equal(propose_count(&b, 8), 10);
+	assert_trace(&b, "raw 8 → votes 10 (2 of 5 ticks asked for it, 3 "
+	    "must) → final 10");
+	assert_int_equal(propose_count(&b, 8), 8);
+	bench_fini(&b);
+}
+
+static void
+votes_equal_brute_force(void **state)
 {
 	struct rng rng;
 
 	UNUSED(state);
-	rng_seed(&rng, 42);
+	rng_seed(&rng, 31);
 	for (unsigned round = 0; round < ROUNDS; round++) {
-		uint32_t asked[TICKS + 1], spread;
+		int signs[TICKS];
 		struct bench b;
 
 		bench_init(&b, 50);
-		b.settings.up_window_s = (int64_t)rng_below(&rng, 31) * 10;
-		b.settings.down_window_s = (int64_t)rng_below(&rng, 31) * 10;
-		spread = 1 + (uint32_t)rng_below(&rng, 20);
-		/* A new target starts as if it had been asked for. */
-		asked[0] = 50;
-		for (unsigned i = 1; i <= TICKS; i++) {
-			uint32_t desired = b.input.desired;
+		b.settings.up_ticks = 1 + (int64_t)rng_below(&rng, 32);
+		b.settings.down_ticks = 1 + (int64_t)rng_below(&rng, 32);
+		b.settings.up_votes = 1 +
+		    (int64_t)rng_below(&rng, (uint64_t)b.settings.up_ticks);
+		b.settings.down_votes = 1 +
+		    (int64_t)rng_below(&rng, (uint64_t)b.settings.down_ticks);
+		for (int i = 0; i < TICKS; i++) {
+			int64_t of, votes = 0;
+			uint32_t got;
 
-			asked[i] = rng_below(&rng, 3) == 0 ? asked[i - 1] :
-			    40 + (uint32_t)rng_below(&rng, spread);
-			assert_int_equal(ask(&b, asked[i]), brute_force(asked,
-			    i, desired, b.settings.up_window_s,
-			    b.settings.down_window_s));
+			signs[i] = (int)rng_below(&rng, 3) - 1;
+			b.input.desired = 50;
+			got = propose_count(&b, (uint32_t)(50 + signs[i]));
+			of = signs[i] > 0 ? b.settings.up_ticks :
+			    b.settings.down_ticks;
+			for (int k = i; k >= 0 && k > i - of; k--)
+				votes += signs[k] == signs[i];
+			assert_int_equal(got, 50 + (votes >= (signs[i] > 0 ?
+			    b.settings.up_votes : b.settings.down_votes) ?
+			    signs[i] : 0));
 		}
 		bench_fini(&b);
 	}
 }
 
-/* Slots are wider than a tick then: at most a thirtieth too long. */
+/* Scale-in check */
+
+/* Ten replicas at 30% with a target of 60% need five. */
 static void
-long_windows_are_never_too_short(void **state)
-{
-	enum { LONG = 1200 };
-	static uint32_t asked[LONG + 1];
-	struct bench b;
-	struct rng rng;
-
-	UNUSED(state);
-	rng_seed(&rng, 5);
-	bench_init(&b, 50);
-	b.settings.down_window_s = 3600;
-	asked[0] = 50;
-	for (unsigned i = 1; i <= LONG; i++) {
-		uint32_t desired = b.input.desired, got;
-
-		asked[i] = 1 +
-		    (uint32_t)(rng_below(&rng, 10) * rng_below(&rng, 10));
-		got = ask(&b, asked[i]);
-		assert_true(got >= brute_force(asked, i, desired, 0, 3600));
-		assert_true(got <= brute_force(asked, i, desired, 0, 3720));
-		assert_true(b.memory.n_slots <= SCALE_SLOTS_MAX);
-	}
-	bench_fini(&b);
-}
-
-static void
-a_new_target_loses_nothing_at_its_first_tick(void **state)
+scale_in_stops_before_triggering_scale_out(void **state)
 {
 	struct bench b;
 
 	UNUSED(state);
-	bench_init(&b, 5);
-	b.settings.down_window_s = 300;
-	assert_int_equal(ask(&b, 1), 5);
-	assert_string_equal(b.decision.cause, "stabilisation");
+	bench_init(&b, 10);
+	b.settings.what_if = 1;
+	b.per_replica = 0.6;
+	b.cpu_avg = 0.3;
+	/* The policy overshoots: with two replicas it would propose five. */
+	assert_int_equal(propose_count(&b, 2), 5);
+	assert_trace(&b, "raw 2 → what_if 5 (with 2 the policy would ask for "
+	    "5) → final 5");
+	assert_in_range(b.asked, 1, SCALE_WHAT_IF_MAX);
+	assert_int_equal(propose_count(&b, 5), 5);
 	bench_fini(&b);
 }
 
 static void
-another_policy_starts_without_recommendations(void **state)
+a_projection_needs_a_metric_that_is_inverse_to_size(void **state)
 {
+	struct scale_metric flat = { .name = { "cpu_avg", 7 } };
 	struct bench b;
 
 	UNUSED(state);
-	bench_init(&b, 5);
-	b.settings.down_window_s = 300;
-	b.settings.up_replicas = 4;
-	b.settings.up_percent = 0;
-	assert_int_equal(ask(&b, 40), 9);
-	assert_int_equal(ask(&b, 4), 9);
-	/* Rolled back: the 40 is forgotten, that 4 were added is not. What
-	 * stands counts as asked for, so that a version takes nothing away on
-	 * its first tick. */
-	b.input.activation = 7;
-	assert_int_equal(b.memory.n_ups, 1);
-	assert_int_equal(ask(&b, 4), 9);
-	assert_int_equal(b.memory.n_slots, 1);
-	assert_int_equal(b.memory.slots[0].high, 9);
-	b.input.tick_ns += 300 * NS_PER_S;
-	assert_int_equal(ask(&b, 4), 4);
-	assert_int_equal(b.memory.n_ups, 1);
-	assert_int_equal(b.memory.n_downs, 1);
+	bench_init(&b, 10);
+	b.settings.what_if = 1;
+	b.settings.metrics = (struct setting_metrics){ &flat, 1 };
+	b.per_replica = 0.6;
+	b.cpu_avg = 0.3;
+	assert_int_equal(propose_count(&b, 2), 2);
+	assert_int_equal(b.asked, 0);
 	bench_fini(&b);
 }
 
-/* -- rates and cool-down -------------------------------------------------- */
-
 static void
-rates_are_budgets_over_past_events(void **state)
+scale_in_is_never_reversed_immediately(void **state)
 {
 	struct rng rng;
 
 	UNUSED(state);
-	rng_seed(&rng, 77);
-	for (unsigned round = 0; round < ROUNDS; round++) {
-		uint32_t was[TICKS + 1];
+	rng_seed(&rng, 8);
+	for (unsigned round = 0; round < ROUNDS * 20; round++) {
+		uint32_t desired = 1 + (uint32_t)rng_below(&rng, 300), n;
 		struct bench b;
-		struct scale_settings *s = &b.settings;
 
-		bench_init(&b, (uint32_t)rng_below(&rng, 30));
-		s->up_replicas = (int64_t)rng_below(&rng, 6);
-		s->up_percent = (int64_t)rng_below(&rng, 120);
-		s->up_period_s = 10 + (int64_t)rng_below(&rng, 20) * 10;
-		s->down_replicas = (int64_t)rng_below(&rng, 6);
-		s->down_percent = (int64_t)rng_below(&rng, 101);
-		s->down_period_s = 10 + (int64_t)rng_below(&rng, 20) * 10;
-		was[0] = b.input.desired;
-		for (unsigned i = 1; i <= TICKS; i++) {
-			unsigned up = (unsigned)s->up_period_s / PERIOD_S;
-			unsigned down = (unsigned)s->down_period_s / PERIOD_S;
-			int64_t then, most, least;
-
-			was[i] = ask(&b, (uint32_t)rng_below(&rng, 60));
-			then = was[i >= up ? i - up : 0];
-			most = MAX(then + s->up_replicas,
-			    (then * (100 + s->up_percent) + 99) / 100);
-			most = MAX(most, s->up_percent > 0 ? 1 : 0);
-			assert_true(was[i] <= MAX(most, was[i - 1]));
-			then = was[i >= down ? i - down : 0];
-			least = MIN(then - s->down_replicas,
-			    then * (100 - s->down_percent) / 100);
-			assert_true(was[i] >= MIN(least, was[i - 1]));
-		}
+		bench_init(&b, desired);
+		b.settings.what_if = 1;
+		b.per_replica = 0.1 + rng_double(&rng);
+		b.cpu_avg = rng_double(&rng);
+		n = propose_count(&b, (uint32_t)rng_below(&rng, desired + 1));
+		assert_in_range(b.asked, 0, SCALE_WHAT_IF_MAX);
+		if (n < desired && n != 0)
+			assert_true(ceil(b.cpu_avg * desired /
+			    b.per_replica - 1e-9) <= n);
 		bench_fini(&b);
 	}
 }
 
-static void
-a_share_of_none_is_one(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 0);
-	b.settings.up_replicas = 0;
-	b.settings.up_percent = 100;
-	assert_int_equal(ask(&b, 8), 1);
-	b.settings.up_percent = 0;
-	b.input.desired = 0;
-	assert_int_equal(ask(&b, 8), 0);
-	bench_fini(&b);
-}
+/* Fallback */
 
 static void
-by_default_four_or_twice_as_many_are_added(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 1);
-	b.settings.up_replicas = 4;
-	b.settings.up_percent = 100;
-	assert_int_equal(ask(&b, 1000), 5);
-	assert_int_equal(ask(&b, 1000), 10);
-	assert_int_equal(ask(&b, 1000), 20);
-	/* In fifteen seconds there are two ticks. */
-	b.settings.up_period_s = 15;
-	assert_int_equal(ask(&b, 1000), 20);
-	assert_int_equal(ask(&b, 1000), 40);
-	bench_fini(&b);
-}
-
-static void
-cool_down_stops_scale_in_only(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 5);
-	b.settings.cool_down_s = 60;
-	assert_int_equal(ask(&b, 6), 6);
-	for (unsigned i = 0; i < 4; i++)
-		assert_int_equal(ask(&b, 5), 6);
-	assert_string_equal(b.decision.cause, "cooldown");
-	assert_int_equal(ask(&b, 7), 7);
-	for (unsigned i = 0; i < 5; i++)
-		assert_int_equal(ask(&b, 5), 7);
-	assert_int_equal(ask(&b, 5), 5);
-	bench_fini(&b);
-}
-
-/* -- what is there -------------------------------------------------------- */
-
-static void
-steps_are_not_added_to_steps(void **state)
+without_evidence_for_long_the_fallback_holds(void **state)
 {
 	struct bench b;
 
 	UNUSED(state);
 	bench_init(&b, 3);
-	b.relative = true;
-	b.step = 2;
-	b.input.observed_known = true;
-	b.input.observed = 3;
-	assert_int_equal(decide(&b, step(&b, 3)), 5);
-	/* One of two has come up: 4 + 2 would be one too many. */
-	b.input.observed = 4;
-	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	assert_string_equal(b.decision.cause, "converging");
-	/* It says "keep what there is" or "one less": not yet. */
-	b.step = 0;
-	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	b.step = -1;
-	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	b.input.observed = 5;
-	assert_int_equal(decide(&b, step(&b, 5)), 4);
+	b.settings.fallback_replicas = 6;
+	b.settings.fallback_s = 60;
+	b.input.evidence.agents_now = 0;
+	for (int i = 0; i < 6; i++)
+		assert_int_equal(propose_count(&b, 1), 3);
+	assert_int_equal(propose_count(&b, 1), 6);
+	assert_string_equal(b.decision.cause, "fallback");
+	/* Evidence restarts the timer. */
+	b.input.evidence.agents_now = 3;
+	assert_int_equal(propose_count(&b, 3), 3);
+	b.input.evidence.agents_now = 0;
+	for (int i = 0; i < 6; i++)
+		assert_int_equal(propose_count(&b, 1), 3);
+	/* A count above the fallback is kept. */
+	b.input.desired = 9;
+	assert_int_equal(propose_count(&b, 1), 9);
 	bench_fini(&b);
 }
 
-/* The last ones came three seconds ago: the short window is of before. */
+/* Otherwise every idle night would raise the target to its fallback. */
 static void
-what_a_step_changed_is_measured_before_the_next(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 5);
-	b.relative = true;
-	b.step = 2;
-	b.input.observed_known = true;
-	b.input.observed = 5;
-	b.input.observed_since_ns = b.input.tick_ns + S(PERIOD_S - 3);
-	assert_int_equal(decide(&b, step(&b, 5)), 5);
-	assert_trace(&b, "raw 7 → converging 5 (5 are there, and what that "
-	    "changed is not measured yet) → final 5");
-	assert_int_equal(decide(&b, step(&b, 5)), 7);
-	bench_fini(&b);
-}
-
-static void
-a_number_asked_for_outright_does_not_wait(void **state)
+idle_target_does_not_use_fallback(void **state)
 {
 	struct bench b;
 
 	UNUSED(state);
 	bench_init(&b, 3);
-	b.input.observed_known = true;
-	b.input.observed = 3;
-	assert_int_equal(ask(&b, 6), 6);
-	assert_int_equal(ask(&b, 9), 9);
-	assert_int_equal(ask(&b, 2), 2);
+	b.settings.fallback_replicas = 6;
+	b.settings.fallback_s = 60;
+	b.input.evidence.samples = 0;
+	for (int i = 0; i < 20; i++)
+		assert_int_equal(propose_count(&b, 1), 1);
+	/* With min_samples the idle target keeps its size. */
+	b.settings.min_samples = 1;
+	b.input.desired = 3;
+	for (int i = 0; i < 20; i++)
+		assert_int_equal(propose_count(&b, 1), 3);
+	assert_string_equal(b.decision.cause, "freshness");
 	bench_fini(&b);
 }
 
 static void
-a_target_without_progress_is_stuck(void **state)
+a_policy_that_fails_for_long_is_no_evidence(void **state)
 {
+	struct scale_proposal failed = { .answer = DECIDE_FAILED };
 	struct bench b;
 
 	UNUSED(state);
 	bench_init(&b, 3);
-	b.relative = true;
-	b.step = 2;
-	b.input.observed_known = true;
-	b.input.observed = 3;
-	assert_int_equal(decide(&b, step(&b, 3)), 5);
-	for (unsigned i = 0; i < 12; i++) {
-		decide(&b, step(&b, 3));
-		assert_false(b.decision.stuck);
-	}
-	b.input.observed = 4; /* progress: the time begins anew */
-	for (unsigned i = 0; i < 12; i++) {
-		decide(&b, step(&b, 4));
-		assert_false(b.decision.stuck);
-	}
-	assert_int_equal(decide(&b, step(&b, 4)), 6);
+	b.settings.fallback_replicas = 6;
+	b.settings.fallback_s = 60;
+	for (int i = 0; i < 6; i++)
+		assert_int_equal(decide(&b, failed), 3);
+	assert_int_equal(decide(&b, failed), 6);
 	bench_fini(&b);
 }
 
-/* What starts is busy with that, for as long as it takes. */
+/* Monotonicity */
+
+/* The same tick with less evidence never yields fewer replicas. */
 static void
-replicas_that_start_are_waited_for(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 4);
-	b.relative = true;
-	b.step = 2;
-	b.input.observed_known = b.input.ready_known = true;
-	b.input.observed = b.input.ready = 4;
-	assert_int_equal(decide(&b, step(&b, 4)), 6);
-	/* They are not there yet, and then they start, one after the other. */
-	for (unsigned i = 0; i < 50; i++) {
-		b.input.observed = i < 20 ? 4 : 6;
-		b.input.ready = i < 25 ? 4 : 5;
-		assert_int_equal(decide(&b, step(&b, b.input.observed)), 6);
-	}
-	assert_string_equal(b.decision.cause, "starting");
-	b.input.ready = 6;
-	assert_int_equal(decide(&b, step(&b, 6)), 8);
-	bench_fini(&b);
-}
-
-/* One of five never gets ready. It is waited for once; the next ones start sooner,
- * and then nobody waits. */
-static void
-a_replica_that_never_gets_ready_is_given_up(void **state)
-{
-	struct bench b;
-	unsigned waited = 0;
-
-	UNUSED(state);
-	bench_init(&b, 4);
-	b.relative = true;
-	b.step = 1;
-	b.input.observed_known = b.input.ready_known = true;
-	b.input.observed = b.input.ready = 4;
-	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	b.input.observed = 5;
-	while (decide(&b, step(&b, 5)) == 5)
-		waited++;
-	assert_int_equal(waited, b.settings.ready_s / PERIOD_S);
-	for (uint32_t n = 6; n < 10; n++) {
-		b.input.observed = n;
-		b.input.ready = n - 2;
-		assert_int_equal(decide(&b, step(&b, n)), n);
-		/* Nobody says how many are: that begins nothing anew. */
-		b.input.observed_known = b.input.ready_known = false;
-		assert_int_equal(decide(&b, number(n)), n);
-		b.input.observed_known = b.input.ready_known = true;
-		b.input.ready = n - 1;
-		assert_int_equal(decide(&b, step(&b, n)), n + 1);
-	}
-	bench_fini(&b);
-}
-
-/* Too many calls can make replicas fail that were ready: now more are needed. */
-static void
-replicas_that_fail_are_not_waited_for(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 5);
-	b.relative = true;
-	b.step = 1;
-	b.input.observed_known = b.input.ready_known = true;
-	b.input.observed = 5;
-	b.input.ready = 3;
-	assert_int_equal(decide(&b, step(&b, 5)), 6);
-	b.input.observed = 6; /* the new one is */
-	assert_int_equal(decide(&b, step(&b, 6)), 6);
-	b.input.ready = 4;
-	assert_int_equal(decide(&b, step(&b, 6)), 7);
-	bench_fini(&b);
-}
-
-static void
-a_stuck_target_says_so_until_it_follows(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 5);
-	b.relative = true;
-	b.input.observed_known = true;
-	b.input.observed = 3;
-	for (unsigned i = 0; i < 13; i++)
-		assert_int_equal(decide(&b, step(&b, 3)), 5);
-	assert_true(b.decision.stuck);
-	/* More is wanted than there is: what stands is not taken back. */
-	b.step = 1;
-	assert_int_equal(decide(&b, step(&b, 3)), 5);
-	b.step = -1;
-	assert_int_equal(decide(&b, step(&b, 3)), 2);
-	b.input.observed = 2;
-	b.step = 0;
-	decide(&b, step(&b, 2));
-	assert_false(b.decision.stuck);
-	bench_fini(&b);
-}
-
-static void
-a_new_number_gives_new_time(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 5);
-	b.input.observed_known = true;
-	b.input.observed = 3;
-	for (unsigned i = 0; i < 10; i++)
-		ask(&b, 5);
-	ask(&b, 6);
-	for (unsigned i = 0; i < 12; i++) {
-		ask(&b, 6);
-		assert_false(b.decision.stuck);
-	}
-	ask(&b, 6);
-	assert_true(b.decision.stuck);
-	bench_fini(&b);
-}
-
-static void
-another_scaler_is_only_watched(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 5);
-	b.input.observe = b.input.observed_known = true;
-	b.input.observed = 9;
-	for (unsigned i = 0; i < 20; i++)
-		ask(&b, 5);
-	assert_false(b.decision.stuck);
-	assert_int_equal(ask(&b, 6), 6);
-	bench_fini(&b);
-}
-
-/* -- all of them ---------------------------------------------------------- */
-
-static void
-randomise(struct bench *b, struct rng *rng)
-{
-	struct scale_settings *s = &b->settings;
-
-	scale_settings_init(s);
-	s->min_samples = 1;
-	s->down_window_s = (int64_t)rng_below(rng, 400);
-	s->up_window_s = (int64_t)rng_below(rng, 100);
-	s->cool_down_s = (int64_t)rng_below(rng, 100);
-	s->min = (int64_t)rng_below(rng, 20);
-	s->max = (int64_t)rng_below(rng, 60);
-	b->input.min = (uint32_t)rng_below(rng, 10);
-	b->input.max = b->input.min + (uint32_t)rng_below(rng, 40);
-	b->input.desired = b->input.min;
-}
-
-static void
-random_tick(struct bench *b, struct rng *rng)
-{
-	struct scale_input *in = &b->input;
-
-	in->evidence = (struct decide_evidence){ rng_below(rng, 9) != 0,
-		rng_below(rng, 3), rng_double(rng),
-		(unsigned)rng_below(rng, 3) };
-	in->evidence.rate = rng_double(rng) * 20;
-	in->evidence.rate_before = rng_double(rng) * 20;
-	in->observed_since_ns = in->tick_ns - S(rng_below(rng, 20));
-	in->observed_known = rng_below(rng, 4) != 0;
-	in->observed = (uint32_t)rng_below(rng, 50);
-	if (rng_below(rng, 30) == 0)
-		in->activation++;
-	b->relative = rng_below(rng, 2) == 0;
-	b->step = 1;
-	in->proposal = number((uint32_t)rng_below(rng, 200));
-	if (rng_below(rng, 8) == 0)
-		in->proposal.answer = DECIDE_FAILED;
-	in->proposal.has_ratio = rng_below(rng, 3) == 0;
-	in->proposal.ratio = rng_double(rng) * 3;
-}
-
-static void
-bounds_hold_and_poor_evidence_takes_nothing(void **state)
+less_evidence_never_removes_more_replicas(void **state)
 {
 	struct rng rng;
 
 	UNUSED(state);
-	rng_seed(&rng, 1234);
-	for (unsigned round = 0; round < ROUNDS; round++) {
-		struct bench b;
+	rng_seed(&rng, 2024);
+	for (unsigned round = 0; round < ROUNDS * 10; round++) {
+		struct bench good, poor;
 
-		bench_init(&b, 0);
-		randomise(&b, &rng);
-		for (unsigned i = 0; i < TICKS; i++) {
-			const struct decide_evidence *e = &b.input.evidence;
-			uint32_t before = b.input.desired, most;
-
-			random_tick(&b, &rng);
-			decide(&b, b.input.proposal);
-			assert_in_range(b.decision.desired, b.input.min,
-			    b.input.max);
-			most = MAX((uint32_t)b.settings.max, b.input.min);
-			most = MAX(most, (uint32_t)b.settings.min);
-			if (before <= most && (!e->warm || e->samples == 0 ||
-			    e->coverage < 0.5 || e->agents_now == 0))
-				assert_true(b.decision.desired >= before);
-		}
-		bench_fini(&b);
+		bench_init(&good, 1 + (uint32_t)rng_below(&rng, 40));
+		good.settings.windows = (int64_t)rng_below(&rng, 4);
+		good.settings.down_votes = 1 + (int64_t)rng_below(&rng, 2);
+		good.settings.down_ticks = 3;
+		good.narrow = (int)rng_below(&rng, 50) - 5;
+		good.settings.down_window_s = (int64_t)rng_below(&rng, 60);
+		for (int i = 0; i < 5; i++)
+			propose_count(&good, (uint32_t)rng_below(&rng, 50));
+		poor = good;
+		poor.input.ctx = &poor;
+		poor.input.settings = &poor.settings;
+		poor.input.evidence = (struct decide_evidence){
+			.warm = rng_below(&rng, 2) == 0,
+			.samples = rng_below(&rng, 2),
+			.coverage = rng_double(&rng),
+			.agents_now = (unsigned)rng_below(&rng, 3) };
+		propose_count(&good, (uint32_t)rng_below(&rng, 50));
+		propose_count(&poor, good.input.proposal.replicas);
+		assert_true(poor.decision.desired >= good.decision.desired);
+		bench_fini(&good);
 	}
-}
-
-/* A new leader has nothing but the value: it decides as the old one. */
-static void
-memory_from_its_value_decides_the_same(void **state)
-{
-	struct rng rng;
-
-	UNUSED(state);
-	rng_seed(&rng, 4321);
-	for (unsigned round = 0; round < ROUNDS / 4; round++) {
-		struct scale_memory other = { 0 };
-		struct bench b;
-
-		bench_init(&b, 0);
-		randomise(&b, &rng);
-		for (unsigned i = 0; i < TICKS; i++) {
-			struct scale_decision decision;
-			struct scale_input in;
-
-			random_tick(&b, &rng);
-			in = b.input;
-			in.tick_ns += S(PERIOD_S);
-			if (i > 0)
-				assert_int_equal(scale_memory_read(
-				    scale_memory_value(b.arena, &b.memory),
-				    &other, NULL), OK);
-			decide(&b, b.input.proposal);
-			scale_decide(b.arena, &in, &other, &decision);
-			assert_int_equal(decision.desired, b.decision.desired);
-			assert_true(value_eq(scale_memory_value(b.arena,
-			    &other), scale_memory_value(b.arena, &b.memory)));
-		}
-		bench_fini(&b);
-	}
-}
-
-static void
-a_pin_stands_over_everything_but_the_hard_bounds(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 5);
-	b.input.min = 2;
-	b.input.max = 8;
-	b.settings.max = 6;
-	b.input.hold = "set by 0@1";
-	b.input.hold_replicas = 7;
-	assert_int_equal(ask(&b, 3), 7);
-	assert_trace(&b, "raw 3 → pin 7 (set by 0@1) → final 7");
-	assert_string_equal(b.decision.cause, "pin");
-	/* Told though it changes nothing; without evidence and answer too. */
-	b.input.evidence = (struct decide_evidence){ 0 };
-	assert_int_equal(ask(&b, 6), 7);
-	assert_string_equal(b.decision.cause, "pin");
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .answer = DECIDE_FAILED, .why = "broken" }), 7);
-	assert_string_equal(b.decision.cause, "pin");
-	b.input.hold_replicas = 100;
-	assert_int_equal(ask(&b, 3), 8);
-	b.input.hold_replicas = 0;
-	assert_int_equal(ask(&b, 3), 2);
-	bench_fini(&b);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(scale_in_is_limited_by_both_windows),
 		cmocka_unit_test(
-		    the_trace_names_the_guards_that_changed_the_number),
-		cmocka_unit_test(without_evidence_nothing_is_taken_away),
-		cmocka_unit_test(no_answer_keeps_the_number_and_says_so),
-		cmocka_unit_test(a_ratio_close_to_one_changes_nothing),
-		cmocka_unit_test(a_step_asked_for_outright_is_made),
-		cmocka_unit_test(stabilisation_equals_brute_force),
-		cmocka_unit_test(long_windows_are_never_too_short),
-		cmocka_unit_test(a_new_target_loses_nothing_at_its_first_tick),
-		cmocka_unit_test(another_policy_starts_without_recommendations),
-		cmocka_unit_test(rates_are_budgets_over_past_events),
-		cmocka_unit_test(a_share_of_none_is_one),
-		cmocka_unit_test(by_default_four_or_twice_as_many_are_added),
-		cmocka_unit_test(cool_down_stops_scale_in_only),
-		cmocka_unit_test(steps_are_not_added_to_steps),
+		    short_window_is_skipped_if_irrelevant),
+		cmocka_unit_test(short_window_decides_during_scale_out),
+		cmocka_unit_test(each_direction_has_its_tolerance),
+		cmocka_unit_test(between_two_thresholds_nothing_moves),
+		cmocka_unit_test(a_missing_metric_stops_scale_in_only),
+		cmocka_unit_test(a_missing_proposal_stops_scale_in_only),
+		cmocka_unit_test(change_needs_n_of_m_ticks),
+		cmocka_unit_test(votes_equal_brute_force),
+		cmocka_unit_test(scale_in_stops_before_triggering_scale_out),
 		cmocka_unit_test(
-		    what_a_step_changed_is_measured_before_the_next),
-		cmocka_unit_test(a_number_asked_for_outright_does_not_wait),
-		cmocka_unit_test(a_target_without_progress_is_stuck),
-		cmocka_unit_test(replicas_that_start_are_waited_for),
-		cmocka_unit_test(a_replica_that_never_gets_ready_is_given_up),
-		cmocka_unit_test(replicas_that_fail_are_not_waited_for),
-		cmocka_unit_test(a_stuck_target_says_so_until_it_follows),
-		cmocka_unit_test(a_new_number_gives_new_time),
-		cmocka_unit_test(another_scaler_is_only_watched),
-		cmocka_unit_test(bounds_hold_and_poor_evidence_takes_nothing),
+		    a_projection_needs_a_metric_that_is_inverse_to_size),
 		cmocka_unit_test(
-		    a_pin_stands_over_everything_but_the_hard_bounds),
-		cmocka_unit_test(memory_from_its_value_decides_the_same),
+		    scale_in_is_never_reversed_immediately),
+		cmocka_unit_test(without_evidence_for_long_the_fallback_holds),
+		cmocka_unit_test(idle_target_does_not_use_fallback),
+		cmocka_unit_test(a_policy_that_fails_for_long_is_no_evidence),
+		cmocka_unit_test(less_evidence_never_removes_more_replicas),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Settings: defaults, layers, lists, and mistakes told by name. */
+/* Tests of setting defaults, layers, lists and validation errors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,7 +25,7 @@ layer_try(enum row_object kind, const char *text, struct setting_layer **ret,
 	struct arena *arena = arena_new();
 	enum err e = setting_layer_new(kind, json(arena, text), ret, diag);
 
-	/* A layer borrows nothing from what it was read from. */
+	/* A layer must not borrow from its source. */
 	arena_free(arena);
 	return e;
 }
@@ -42,7 +42,7 @@ layer(enum row_object kind, const char *text)
 }
 
 static void
-what_is_not_said_stays(void **state)
+unset_settings_keep_their_values(void **state)
 {
 	struct setting_layer *one = layer(false,
 	    "{\"down_window_s\": 60, \"up_tolerance\": 0}");
@@ -65,7 +65,7 @@ what_is_not_said_stays(void **state)
 }
 
 static void
-undefined_and_null_say_nothing(void **state)
+undefined_and_null_give_an_empty_layer(void **state)
 {
 	struct setting_layer *l = NULL;
 
@@ -94,7 +94,7 @@ every_default_is_within_its_limits(void **state)
 }
 
 static void
-words_are_read_by_name(void **state)
+enum_settings_are_parsed_by_name(void **state)
 {
 	struct setting_layer *l = layer(ROW_TARGET, "{\"prefer\": \"cost\","
 	    " \"windows\": \"panic\", \"down_select\": \"disabled\","
@@ -146,14 +146,14 @@ lists_are_replaced_as_a_whole(void **state)
 	assert_int_equal(s.schedule.rows[0].from_min, 8 * 60 + 30);
 	assert_int_equal(s.schedule.rows[0].to_min, 24 * 60);
 	assert_int_equal(s.schedule.rows[0].replicas, 4);
-	/* Replay needs to know by which release it was decided. */
+	/* A replay needs the version of the time zone database. */
 	assert_true(s.schedule.rows[0].version == NULL ||
 	    s.schedule.rows[0].version[0] == '2');
 	setting_layer_free(wide);
 	setting_layer_free(narrow);
 }
 
-/* What is wrong, and what the message must hold. */
+/* Invalid settings, and the text that the error must contain. */
 static const struct {
 	enum row_object kind;
 	const char *text, *says, *near;
@@ -200,7 +200,7 @@ static const struct {
 };
 
 static void
-mistakes_are_told_with_place_and_nearest(void **state)
+errors_give_position_and_suggestion(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
@@ -218,7 +218,7 @@ mistakes_are_told_with_place_and_nearest(void **state)
 }
 
 static void
-a_value_that_makes_no_sense_is_refused(void **state)
+inconsistent_values_are_rejected(void **state)
 {
 	static const char *const wrong[] = { "{\"up_tolerance\": -1}",
 		"{\"up_tolerance\": 1001}", "{\"up_tolerance\": \"1\"}",
@@ -237,9 +237,9 @@ a_value_that_makes_no_sense_is_refused(void **state)
 	}
 }
 
-/* Where nothing is said of the ticks, more votes ask for more of these. */
+/* Setting only the votes raises the ticks to match. */
 static void
-votes_alone_are_so_many_in_a_row(void **state)
+votes_without_ticks_mean_consecutive_ticks(void **state)
 {
 	struct setting_layer *votes = layer(false,
 	    "{\"up_votes\": 3, \"down_votes\": 8}");
@@ -283,14 +283,14 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_not_said_stays),
-		cmocka_unit_test(undefined_and_null_say_nothing),
+		cmocka_unit_test(unset_settings_keep_their_values),
+		cmocka_unit_test(undefined_and_null_give_an_empty_layer),
 		cmocka_unit_test(every_default_is_within_its_limits),
-		cmocka_unit_test(words_are_read_by_name),
+		cmocka_unit_test(enum_settings_are_parsed_by_name),
 		cmocka_unit_test(lists_are_replaced_as_a_whole),
-		cmocka_unit_test(mistakes_are_told_with_place_and_nearest),
-		cmocka_unit_test(a_value_that_makes_no_sense_is_refused),
-		cmocka_unit_test(votes_alone_are_so_many_in_a_row),
+		cmocka_unit_test(errors_give_position_and_suggestion),
+		cmocka_unit_test(inconsistent_values_are_rejected),
+		cmocka_unit_test(votes_without_ticks_mean_consecutive_ticks),
 		cmocka_unit_test(a_list_has_a_limit),
 	};
 

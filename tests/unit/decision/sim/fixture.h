@@ -1,4 +1,4 @@
-/* What tests of loop share: one scenario, and a run of it. */
+/* Helpers for simulator tests: parse a scenario and run it. */
 #pragma once
 
 #include <setjmp.h>
@@ -12,7 +12,7 @@
 
 #include "decision/sim/internal.h"
 
-/* The only scenario of the text, which may say it in short: "load: 10". */
+/* Parses one scenario, which may be abbreviated as "load: 10". */
 static inline struct loop_scenario
 scenario_of(struct arena *arena, const char *text)
 {

@@ -1,12 +1,12 @@
-/* The rules of others. Whether the first two answer as the libraries do is for
- * contrib/bench to say, which has these. */
+/* Tests of the baseline breaker models. contrib/bench compares them with the
+ * real libraries. */
 #include "fixture.h"
 
 static const char *const rules[] = { "gobreaker", "resilience4j", "envoy",
 	"google" };
 
 static void
-calm_callers_are_never_denied(void **state)
+healthy_service_rejects_nothing(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenario s = scenario_of(arena, "length_s: 120, to_s: 120, "
@@ -20,10 +20,11 @@ calm_callers_are_never_denied(void **state)
 }
 
 static void
-a_service_that_is_down_is_left_alone_as_far_as_each_rule_goes(void **state)
+each_breaker_sheds_its_share_in_an_outage(void **state)
 {
-	/* One probe, or ten of them, each five seconds by each of ten agents;
-	 * a fifth of the calls; and nearly all, by what 120 s remember. */
+	/* gobreaker sends one probe and resilience4j ten per agent every five
+	 * seconds. Envoy admits a fifth, and Google's rule nearly all within
+	 * its 120 s window. */
 	static const double least[] = { 0.006, 0.06, 0.2, 0.8 };
 	static const double most[] = { 0.008, 0.07, 0.3, 0.9 };
 	struct arena *arena = arena_new();
@@ -42,9 +43,9 @@ a_service_that_is_down_is_left_alone_as_far_as_each_rule_goes(void **state)
 	arena_free(arena);
 }
 
-/* A library's client sees its own calls alone. */
+/* A client-side breaker sees only its own calls. */
 static void
-one_sick_caller_closes_nobody_else_out(void **state)
+one_failing_client_does_not_affect_others(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenario s = scenario_of(arena, "length_s: 180, to_s: 180, "
@@ -64,10 +65,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(calm_callers_are_never_denied),
+		cmocka_unit_test(healthy_service_rejects_nothing),
 		cmocka_unit_test(
-		    a_service_that_is_down_is_left_alone_as_far_as_each_rule_goes),
-		cmocka_unit_test(one_sick_caller_closes_nobody_else_out),
+		    each_breaker_sheds_its_share_in_an_outage),
+		cmocka_unit_test(one_failing_client_does_not_affect_others),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* What scales: the HPA as its documentation has it, and Regent on the plant. */
+/* Tests of the HPA model against its documented behavior, and of scaling in the
+ * simulator. */
 #include "fixture.h"
 
 static void
@@ -9,7 +10,7 @@ the_hpa_has_a_tolerance_and_limits_its_steps(void **state)
 	UNUSED(state);
 	assert_int_equal(loop_hpa_decide(hpa, 15, 10, 1090, 100), 10);
 	assert_int_equal(loop_hpa_decide(hpa, 30, 10, 1110, 100), 12);
-	/* Twice as many at most, in 15 s. */
+	/* At most double per 15 s. */
 	assert_int_equal(loop_hpa_decide(hpa, 60, 12, 9000, 100), 24);
 	assert_int_equal(loop_hpa_decide(hpa, 75, 24, 9000, 100), 48);
 	assert_int_equal(loop_hpa_decide(hpa, 90, 48, 99000, 100), 96);
@@ -18,7 +19,7 @@ the_hpa_has_a_tolerance_and_limits_its_steps(void **state)
 }
 
 static void
-the_hpa_goes_down_when_all_its_window_says_so(void **state)
+hpa_scales_in_after_stabilization_window(void **state)
 {
 	struct loop_hpa *hpa = loop_hpa_new(10, 100, 300);
 
@@ -31,7 +32,7 @@ the_hpa_goes_down_when_all_its_window_says_so(void **state)
 }
 
 static void
-replicas_that_are_asked_for_end_the_shortage(void **state)
+scale_out_ends_the_overload(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenario s = scenario_of(arena, "length_s: 600, to_s: 600, "
@@ -55,8 +56,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_hpa_has_a_tolerance_and_limits_its_steps),
-		cmocka_unit_test(the_hpa_goes_down_when_all_its_window_says_so),
-		cmocka_unit_test(replicas_that_are_asked_for_end_the_shortage),
+		cmocka_unit_test(hpa_scales_in_after_stabilization_window),
+		cmocka_unit_test(scale_out_ends_the_overload),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

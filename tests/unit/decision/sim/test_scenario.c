@@ -1,4 +1,4 @@
-/* Scenarios from text. */
+/* Tests of scenario parsing. */
 #include "fixture.h"
 
 static enum err
@@ -11,7 +11,7 @@ reads(struct arena *arena, const char *text, struct loop_scenarios *ret,
 }
 
 static void
-what_all_says_holds_where_a_scenario_is_silent(void **state)
+all_section_provides_defaults(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenarios all;
@@ -27,7 +27,7 @@ what_all_says_holds_where_a_scenario_is_silent(void **state)
 	assert_true(all.items[0].load == 20 && all.items[0].tries == 3);
 	assert_true(all.items[1].load == 30 && all.items[1].tries == 3);
 	assert_true(str_eq_c(all.items[1].about, "a flood"));
-	/* The table's own defaults stand behind both. */
+	/* The table's defaults apply last. */
 	assert_true(all.items[0].timeout_s == 1);
 	assert_int_equal(all.items[1].n_events, 1);
 	assert_true(all.items[1].events[0].load == 2);
@@ -36,7 +36,7 @@ what_all_says_holds_where_a_scenario_is_silent(void **state)
 }
 
 static void
-json_and_flags_do_as_well(void **state)
+json_and_booleans_are_accepted(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenarios all;
@@ -113,7 +113,7 @@ errors_name_the_key(void **state)
 }
 
 static void
-errors_say_the_row(void **state)
+errors_give_the_line(void **state)
 {
 	static const struct {
 		const char *text;
@@ -121,7 +121,7 @@ errors_say_the_row(void **state)
 	} cases[] = {
 		{ "scenarios:\n  a:\n    load: 1\n    lod: 1\n", 4 },
 		{ "all:\n  load: fast\nscenarios: {a: {}}\n", 2 },
-		/* Of a list the first row is known. */
+		/* Errors inside a list report its first line. */
 		{ "scenarios:\n  a:\n    events:\n      - {}\n      - {x: 1}\n",
 		    3 },
 	};
@@ -158,10 +158,10 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    what_all_says_holds_where_a_scenario_is_silent),
-		cmocka_unit_test(json_and_flags_do_as_well),
+		    all_section_provides_defaults),
+		cmocka_unit_test(json_and_booleans_are_accepted),
 		cmocka_unit_test(errors_name_the_key),
-		cmocka_unit_test(errors_say_the_row),
+		cmocka_unit_test(errors_give_the_line),
 		cmocka_unit_test(a_file_has_a_limit),
 	};
 

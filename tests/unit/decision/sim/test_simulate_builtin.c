@@ -1,4 +1,4 @@
-/* regent.simulate in tests of policies. */
+/* Tests of the regent.simulate builtin. */
 #include "fixture.h"
 
 #define POLICY \
@@ -9,15 +9,15 @@
 #define BROKEN \
 	"package scaling\n" \
 	"desired_replicas := 3 if regent.simulate({}).good > 0\n"
-/* Three times as many calls after a minute. */
+/* The load triples after a minute. */
 #define CROWD \
 	"{\"length_s\": 300, \"to_s\": 300, \"load\": 60, " \
 	"\"capacity\": 20, \"instances\": 4, \"start_s\": 10, " \
 	"\"events\": [{\"from_s\": 60, \"load\": 3}], \"target\": {"
 
-/* Evaluates `expr` beside the policy; the answer as JSON, or the error. */
+/* Evaluates `expr` with the policy, and returns the result as JSON or the error. */
 static const char *
-ask(struct arena *arena, const char *policy, const char *expr, uint64_t fuel)
+evaluate(struct arena *arena, const char *policy, const char *expr, uint64_t fuel)
 {
 	struct rego_options options = { .host = true };
 	struct rego_source source = {
@@ -61,38 +61,38 @@ ask(struct arena *arena, const char *policy, const char *expr, uint64_t fuel)
 static const struct {
 	const char *expr, *want;
 } answers[] = {
-	/* A policy that follows the calls lets nearly all go well. */
+	/* With a policy that tracks the load, almost all calls succeed. */
 	{ "[[r.good > 0.6, r.calls > 30000, r.reversals, r.opened, "
 	  "count(r.minutes), r.minutes[0].desired, r.minutes[4].desired, "
 	  "r.decisions[0].object, r.decisions[0].was] | "
 	  "r := regent.simulate(" CROWD "\"max\": 20}})][0]",
 	    "[true,true,0,0,5,4,13,\"target\",4]" },
-	/* Data are those that the test sees. */
+	/* The policy sees the test's data. */
 	{ "regent.simulate(" CROWD "\"max\": 20}}).minutes[4].desired "
 	  "with data.each as 30",
 	    "7" },
 	{ "regent.simulate(" CROWD "\"max\": 20}}).minutes[4].desired "
 	  "with data.regent as {\"targets\": {\"*\": {\"max\": 5}}}",
 	    "5" },
-	/* Another package, and a target's own name. */
+	/* Another package, and an explicit target key. */
 	{ "regent.simulate(" CROWD "\"entry\": \"scaling.hand\"}})"
 	  ".minutes[4].desired",
 	    "9" },
 	{ "regent.simulate(" CROWD "\"entry\": \"scaling.mine\", "
 	  "\"key\": \"eu/shop/deployment/checkout\"}}).minutes[4].desired",
 	    "7" },
-	/* The same luck each time. */
+	/* The seed is fixed. */
 	{ "regent.simulate(" CROWD "}}) == regent.simulate(" CROWD "}})",
 	    "true" },
 };
 
 static void
-a_test_sees_what_its_policies_do(void **state)
+simulation_uses_the_tested_policies(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
 		struct arena *arena = arena_new();
-		const char *got = ask(arena, POLICY, answers[i].expr, 0);
+		const char *got = evaluate(arena, POLICY, answers[i].expr, 0);
 
 		if (strcmp(got, answers[i].want) != 0)
 			fail_msg("%s\n  %s", answers[i].expr, got);
@@ -116,17 +116,17 @@ static const struct {
 	{ "regent.simulate({\"target\": {\"key\": \"web\"}})",
 	    "target.key: REGION/NAMESPACE/KIND/NAME is due" },
 	{ "regent.simulate({\"load\": 90000})", "more than 1000000 calls" },
-	/* What the compiler knows of the answer. */
+	/* The type checker knows the result's type. */
 	{ "regent.simulate({}).god > 1", "undefined ref" },
 };
 
 static void
-mistakes_end_the_test_and_say_where(void **state)
+invalid_scenario_fails_with_its_position(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
 		struct arena *arena = arena_new();
-		const char *got = ask(arena, POLICY, mistakes[i].expr, 0);
+		const char *got = evaluate(arena, POLICY, mistakes[i].expr, 0);
 
 		if (strstr(got, mistakes[i].says) == NULL)
 			fail_msg("%s\n  %s", mistakes[i].expr, got);
@@ -135,10 +135,10 @@ mistakes_end_the_test_and_say_where(void **state)
 }
 
 static void
-what_decides_nothing_is_not_simulated(void **state)
+package_without_deciding_rule_is_rejected(void **state)
 {
 	struct arena *arena = arena_new();
-	const char *got = ask(arena, "package scaling\ndesired := 3\n",
+	const char *got = evaluate(arena, "package scaling\ndesired := 3\n",
 	    "regent.simulate({}).good", 0);
 
 	UNUSED(state);
@@ -148,10 +148,10 @@ what_decides_nothing_is_not_simulated(void **state)
 }
 
 static void
-a_policy_that_counts_for_ever_ends_the_simulation(void **state)
+exhausted_fuel_ends_the_simulation(void **state)
 {
 	struct arena *arena = arena_new();
-	const char *got = ask(arena,
+	const char *got = evaluate(arena,
 	    "package scaling\n"
 	    "desired_replicas := count([1 | n := numbers.range(1, 9999); "
 	    "some a in n; some b in n; a + b == 0])\n",
@@ -168,13 +168,13 @@ static void
 the_limits_of_a_test_hold(void **state)
 {
 	struct arena *arena = arena_new();
-	const char *got = ask(arena, POLICY, "regent.simulate({}).good",
+	const char *got = evaluate(arena, POLICY, "regent.simulate({}).good",
 	    200000);
 
 	UNUSED(state);
 	if (strstr(got, "more than 200000 steps") == NULL)
 		fail_msg("%s", got);
-	got = ask(arena, BROKEN, "regent.simulate({}).good", 0);
+	got = evaluate(arena, BROKEN, "regent.simulate({}).good", 0);
 	if (strstr(got, "not within each other") == NULL)
 		fail_msg("%s", got);
 	arena_free(arena);
@@ -184,11 +184,11 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_test_sees_what_its_policies_do),
-		cmocka_unit_test(mistakes_end_the_test_and_say_where),
-		cmocka_unit_test(what_decides_nothing_is_not_simulated),
+		cmocka_unit_test(simulation_uses_the_tested_policies),
+		cmocka_unit_test(invalid_scenario_fails_with_its_position),
+		cmocka_unit_test(package_without_deciding_rule_is_rejected),
 		cmocka_unit_test(
-		    a_policy_that_counts_for_ever_ends_the_simulation),
+		    exhausted_fuel_ends_the_simulation),
 		cmocka_unit_test(the_limits_of_a_test_hold),
 	};
 

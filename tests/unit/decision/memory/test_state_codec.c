@@ -1,4 +1,4 @@
-/* Memory: what is written is read back, and damage reads as nothing. */
+/* Tests of the encoding of guard and breaker state. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -54,7 +54,7 @@ random_memory(struct rng *rng)
 }
 
 static void
-what_is_written_is_read_back(void **state)
+state_round_trips(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
@@ -91,7 +91,7 @@ what_is_written_is_read_back(void **state)
 }
 
 static void
-a_full_memory_fits_beside_its_decision(void **state)
+largest_state_fits_in_a_decision(void **state)
 {
 	struct scale_memory m = { .used = true, .activation = UINT64_MAX,
 		.asked = true, .last = SCALE_REPLICAS_MAX,
@@ -118,7 +118,7 @@ a_full_memory_fits_beside_its_decision(void **state)
 }
 
 static void
-damage_reads_as_nothing(void **state)
+damaged_state_reads_as_zero(void **state)
 {
 	static const char *const texts[] = { "7", "[]", "{}",
 		"{\"slots\": 1, \"ups\": [[1]], \"downs\": [[-1, 2]]}",
@@ -148,10 +148,9 @@ damage_reads_as_nothing(void **state)
 	arena_free(arena);
 }
 
-/* What an older controller wrote is read; what a newer one wrote is not, and
- * says which format it is. */
+/* An older format is decoded; a newer one is rejected with its number. */
 static void
-a_format_is_refused_by_name(void **state)
+newer_format_is_rejected(void **state)
 {
 	static const char *const newer[] = { "{\"format\": 4}",
 		"{\"format\": \"2\"}", "{\"format\": 0}",
@@ -183,7 +182,7 @@ a_format_is_refused_by_name(void **state)
 }
 
 static void
-a_circuit_remembers_its_level(void **state)
+breaker_level_round_trips(void **state)
 {
 	struct breaker b = { .level = 4, .carried = 3, .asked_ns = 99,
 		.step = 2, .before = 77, .stage = BREAKER_LIMIT,
@@ -209,11 +208,11 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_written_is_read_back),
-		cmocka_unit_test(a_full_memory_fits_beside_its_decision),
-		cmocka_unit_test(damage_reads_as_nothing),
-		cmocka_unit_test(a_format_is_refused_by_name),
-		cmocka_unit_test(a_circuit_remembers_its_level),
+		cmocka_unit_test(state_round_trips),
+		cmocka_unit_test(largest_state_fits_in_a_decision),
+		cmocka_unit_test(damaged_state_reads_as_zero),
+		cmocka_unit_test(newer_format_is_rejected),
+		cmocka_unit_test(breaker_level_round_trips),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,30 +1,30 @@
-/* Whatever the guards make of a proposal lies between that and what stands, and
- * is more than what stands only where more is asked for than there are. */
-#include "bench.h"
+/* Property test: the guards return a count between the proposal and the current
+ * count, and scale out only if the proposal exceeds the observed count. */
+#include "fixture.h"
 
 enum { ROUNDS = 2000, TICKS = 60 };
 
-/* -- policies ------------------------------------------------------------- */
+/* Random policies */
 
 enum kind { OUTRIGHT, STEP, RATIO, TRACKING, KINDS };
 
-struct policy { /* in one window */
-	bool silent; /* nothing to go by */
+struct policy { /* The policy's behavior in one window. */
+	bool silent; /* The result is undefined. */
 	bool failed;
-	int64_t number; /* OUTRIGHT; of STEP, to be added */
-	double load; /* of each replica, where 1 is right */
+	int64_t number; /* An absolute count, or an increment for STEP. */
+	double load; /* Load per replica, where 1 is the target. */
 };
 
 struct fixture {
 	struct bench b;
 	enum kind kind;
 	struct policy wide, narrow;
-	/* With what silent agents called, without the worst calls, or without
-	 * what starting costs. */
+	/* Variants: with missing agents imputed, without the worst calls, and
+	 * without utilization. */
 	struct policy otherwise;
 	struct scale_metric metrics[2];
-	double values[2]; /* of them; negative = it is missing */
-	bool missing; /* one of several proposals */
+	double values[2]; /* Negative means that the metric is missing. */
+	bool missing; /* One of several proposals is missing. */
 };
 
 static struct scale_proposal
@@ -45,7 +45,7 @@ answer(enum kind kind, const struct policy *policy, uint32_t observed,
 		p.replicas = (uint32_t)ceil(MAX(observed, 1) * ratio - 1e-9);
 		p.has_ratio = kind == RATIO;
 		p.ratio = ratio;
-	} else { /* as policies/tracking does it */
+	} else { /* Like policies/tracking. */
 		p.replicas = (uint32_t)MIN(ceil(observed * ratio / 0.9 - 1e-9),
 		    observed);
 	}
@@ -99,10 +99,10 @@ tick(struct fixture *f)
 	return decide(&f->b, proposal);
 }
 
-/* -- any chain of guards -------------------------------------------------- */
+/* Random guard chains */
 
-/* Each guard is as it comes, or does nothing, or anything. Bounds and floors are
- * those that are left out. */
+/* Each guard gets its default, is disabled, or gets random settings. Bounds and
+ * floors are excluded. */
 static void
 settings_any(struct scale_settings *s, struct rng *rng)
 {
@@ -144,7 +144,7 @@ settings_any(struct scale_settings *s, struct rng *rng)
 	s->progress_s = MAX(s->progress_s, 1);
 }
 
-/* Half of the targets know nothing of metrics. */
+/* Half of the targets have no `metrics` setting. */
 static void
 metrics_any(struct fixture *f, struct rng *rng)
 {
@@ -172,7 +172,7 @@ policy_any(enum kind kind, struct rng *rng)
 		.load = rng_double(rng) * 2 };
 }
 
-/* Some agents are silent or were never there, and so are metrics. */
+/* Some agents and metrics are missing. */
 static void
 evidence_any(struct fixture *f, struct rng *rng)
 {
@@ -197,7 +197,7 @@ evidence_any(struct fixture *f, struct rng *rng)
 		    rng_double(rng);
 }
 
-/* Some drain, some are new, some are not there yet. */
+/* Some replicas drain, some are new, and some do not exist yet. */
 static void
 tick_any(struct fixture *f, struct rng *rng)
 {
@@ -241,7 +241,7 @@ check(const struct fixture *f, uint32_t was, unsigned round)
 		    round, high, in->observed, was, is);
 }
 
-/* Is there enough to take something away? */
+/* Returns true if there is enough evidence for a scale-in. */
 static bool
 is_evident(const struct fixture *f)
 {
@@ -256,8 +256,8 @@ is_evident(const struct fixture *f)
 	    e->samples >= (uint64_t)s->min_samples && !f->missing;
 }
 
-/* What is missing is no calm, nor is silence: not fewer than are asked for with
- * the callers of silent agents. */
+/* Missing metrics must not cause a scale-in, nor one below the proposal with
+ * missing agents imputed. */
 static void
 check_evidence(const struct fixture *f, uint32_t was, unsigned round)
 {
@@ -276,7 +276,7 @@ check_evidence(const struct fixture *f, uint32_t was, unsigned round)
 }
 
 static void
-no_chain_of_guards_leaves_what_lies_between(void **state)
+result_is_between_proposal_and_current_count(void **state)
 {
 	struct rng rng;
 	unsigned up = 0, down = 0;
@@ -299,21 +299,21 @@ no_chain_of_guards_leaves_what_lies_between(void **state)
 			check_evidence(&f, was, round);
 			up += is > was;
 			down += is < was;
-			/* Ratios of ratios would leave all bounds. */
+			/* Compounded ratios would grow without bound. */
 			f.b.input.desired = MIN(is, 60);
 		}
 		bench_fini(&f.b);
 	}
-	/* Guards that hold everything would pass. */
+	/* Guards that blocked every change would pass the checks above. */
 	if (up < ROUNDS / 4 || down < ROUNDS / 4)
 		fail_msg("%u up, %u down", up, down);
 }
 
-/* -- what is there and was not asked for ----------------------------------- */
+/* Surge and draining replicas */
 
-/* 20 wanted, 23 there, 22 asked for. */
+/* 20 are desired, 23 are observed, and 22 are proposed. */
 static void
-a_scale_in_from_what_is_there_is_no_scale_out(void **state)
+proposal_below_observed_does_not_scale_out(void **state)
 {
 	UNUSED(state);
 	for (int kind = 0; kind < 2; kind++) {
@@ -331,8 +331,8 @@ a_scale_in_from_what_is_there_is_no_scale_out(void **state)
 	}
 }
 
-/* A quarter more for some minutes, then some too few, at the same load: what the
- * windows measure is a minute behind. */
+/* At constant load there are 25% more replicas for some minutes, then too few.
+ * The windows lag by a minute. */
 static void
 a_rolling_update_changes_nothing(void **state)
 {
@@ -366,8 +366,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(no_chain_of_guards_leaves_what_lies_between),
-		cmocka_unit_test(a_scale_in_from_what_is_there_is_no_scale_out),
+		cmocka_unit_test(result_is_between_proposal_and_current_count),
+		cmocka_unit_test(proposal_below_observed_does_not_scale_out),
 		cmocka_unit_test(a_rolling_update_changes_nothing),
 	};
 

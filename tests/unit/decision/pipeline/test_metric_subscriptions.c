@@ -1,4 +1,5 @@
-/* What every controller keeps, so that whoever leads next reads the same. */
+/* Tests of the metric windows that every controller maintains, so that a new
+ * leader reads the same data. */
 #include "fixture.h"
 
 #define SOURCE "package scaling\ndesired_replicas := 1"
@@ -7,11 +8,11 @@
 	"}}, \"circuits\": {\"*\": {\"window_s\": 90}}}}"
 
 static struct signal_watch
-watch(struct world *w, const char *row, enum row_object kind)
+watch(struct fixture *w, const char *row, enum row_object kind)
 {
 	struct signal_watch watch;
 
-	assert_true(pipeline_watch(w->policy, kind, world_json(w, row),
+	assert_true(pipeline_watch(w->policy, kind, fixture_json(w, row),
 	    w->arena, &watch));
 	return watch;
 }
@@ -20,10 +21,10 @@ static void
 windows_are_those_of_the_settings(void **state)
 {
 	struct signal_watch got;
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, SOURCE, DATA, "{}");
+	fixture_init(&w, SOURCE, DATA, "{}");
 	got = watch(&w, "{\"key\": \"eu/shop/deployment/web\", \"spec\": {},"
 	    " \"tick\": 99}", ROW_TARGET);
 	assert_true(str_eq_c(got.key, "eu/shop/deployment/web"));
@@ -40,59 +41,59 @@ windows_are_those_of_the_settings(void **state)
 	    ROW_CIRCUIT);
 	assert_int_equal(got.n_windows, 1);
 	assert_int_equal(got.windows_s[0], 90);
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 without_a_policy_the_defaults_are_kept(void **state)
 {
 	struct signal_watch got;
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, "{}");
+	fixture_init(&w, NULL, NULL, "{}");
 	got = watch(&w, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": "
 	    "{\"agents\": [\"a\", \"b\"]}}", ROW_CIRCUIT);
 	assert_int_equal(got.windows_s[0], 30);
 	assert_int_equal(got.n_agents, 2);
 	assert_true(str_eq_c(got.agents[1], "b"));
 	assert_false(pipeline_watch(NULL, ROW_CIRCUIT,
-	    world_json(&w, "{\"key\": \"a/b\"}"), w.arena, &got));
-	world_fini(&w);
+	    fixture_json(&w, "{\"key\": \"a/b\"}"), w.arena, &got));
+	fixture_fini(&w);
 }
 
-/* Seconds that this controller missed are no evidence. */
+/* Seconds that this controller missed are not evidence. */
 static void
-a_window_with_a_hole_takes_nothing_away(void **state)
+window_with_a_gap_blocks_scale_in(void **state)
 {
-	struct world w;
+	struct fixture w;
 	int64_t s;
 	size_t i;
 
 	UNUSED(state);
 	for (i = 0; i < 2; i++) {
-		world_init(&w, SOURCE, "{}",
+		fixture_init(&w, SOURCE, "{}",
 		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 5, "
 		    "\"spec\": {\"min\": 1, \"max\": 9}}");
 		w.observed = (struct pipeline_observed){ true, 5,
 			w.tick.tick_ns };
-		world_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
-		/* All of the minute, or all but fifteen seconds. */
-		for (s = world_now(&w) - 60; s <= world_now(&w); s++)
-			if (i == 0 || s < world_now(&w) - 45 ||
-			    s >= world_now(&w) - 30)
+		fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
+		/* The whole minute, or all but fifteen seconds. */
+		for (s = fixture_now(&w) - 60; s <= fixture_now(&w); s++)
+			if (i == 0 || s < fixture_now(&w) - 45 ||
+			    s >= fixture_now(&w) - 30)
 				fleet_listen(w.fleet, s);
 		pipeline_target(&w.tick, w.row, &w.observed, w.arena,
 		    &w.result);
 		assert_int_equal(w.result.evidence.warm, i == 0);
 		assert_int_equal(w.result.proposed, 1);
-		/* With evidence it is another guard that holds it. */
+		/* With evidence, a different guard limits the count. */
 		assert_int_equal(w.result.desired, 5);
 		if (i == 0)
 			assert_string_not_equal(w.result.guard, "freshness");
 		else
 			assert_string_equal(w.result.guard, "freshness");
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
@@ -102,7 +103,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(windows_are_those_of_the_settings),
 		cmocka_unit_test(without_a_policy_the_defaults_are_kept),
-		cmocka_unit_test(a_window_with_a_hole_takes_nothing_away),
+		cmocka_unit_test(window_with_a_gap_blocks_scale_in),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The service: what it can do, and what becomes of it when it is overrun. */
+/* Tests of the simulated service's capacity and overload behavior. */
 #include "fixture.h"
 
 enum { SLOT_MS = LOOP_SLOT_MS };
@@ -8,7 +8,7 @@ struct served {
 	int64_t longest_ms;
 };
 
-/* `each` calls in every slot between two times. */
+/* Sends `each` calls in every slot between two times. */
 static struct served
 serve(struct service *service, int64_t from_ms, int64_t to_ms, unsigned each)
 {
@@ -34,10 +34,10 @@ serve(struct service *service, int64_t from_ms, int64_t to_ms, unsigned each)
 }
 
 static void
-it_answers_at_once_what_it_can_do(void **state)
+load_below_capacity_is_served_immediately(void **state)
 {
 	struct arena *arena = arena_new();
-	/* 100 calls a second for 140. */
+	/* 100 calls/s against a capacity of 140. */
 	struct loop_scenario s = scenario_of(arena, "instances: 7, capacity: 20");
 	struct service *service = service_new(&s);
 	struct served served = serve(service, 0, 60000, 1);
@@ -45,7 +45,7 @@ it_answers_at_once_what_it_can_do(void **state)
 	UNUSED(state);
 	assert_int_equal(served.well, 6000);
 	assert_true(served.longest_ms < 500);
-	/* 14 ms of each 20 are work, and none is left a second later. */
+	/* Utilization is 70%, and no work remains a second later. */
 	assert_true(service_busy(service) >= 1);
 	service_advance(service, 61000);
 	assert_int_equal(service_busy(service), 0);
@@ -56,20 +56,20 @@ it_answers_at_once_what_it_can_do(void **state)
 }
 
 static void
-what_is_too_much_waits_and_then_is_refused(void **state)
+overload_queues_and_then_rejects(void **state)
 {
 	struct arena *arena = arena_new();
-	/* Twice what it can do. */
+	/* Twice the capacity. */
 	struct loop_scenario s = scenario_of(arena,
 	    "instances: 5, capacity: 10, queue_s: 2");
 	struct service *service = service_new(&s);
 	struct served served = serve(service, 0, 60000, 1);
 
 	UNUSED(state);
-	/* What it can do, and what the queue holds at the end. */
+	/* The capacity, plus the final queue. */
 	assert_in_range(served.well, 2950, 3250);
 	assert_in_range(served.longest_ms, 2000, 2400);
-	/* Work that nobody waits for any more is done all the same. */
+	/* Work for timed-out calls is still done. */
 	served = serve(service, 60000, 60010, 1);
 	assert_true(served.refused == 1 || served.longest_ms > 1500);
 	served = serve(service, 70000, 70010, 1);
@@ -91,7 +91,7 @@ new_instances_serve_after_their_start(void **state)
 	service_advance(service, 10);
 	assert_int_equal(service_replicas(service), 5);
 	assert_int_equal(service_ready(service), 2);
-	/* Those that start go first. */
+	/* Starting instances are removed first. */
 	service_want(service, 3);
 	service_advance(service, 1000);
 	service_want(service, 4);
@@ -116,7 +116,7 @@ an_update_adds_instances_for_as_long_as_it_lasts(void **state)
 	service_advance(service, 9990);
 	assert_int_equal(service_replicas(service), 7);
 	service_advance(service, 10000);
-	assert_int_equal(service_replicas(service), 9); /* rounded up */
+	assert_int_equal(service_replicas(service), 9); /* Rounded up. */
 	assert_int_equal(service_ready(service), 7);
 	service_advance(service, 20000);
 	assert_int_equal(service_replicas(service), 7);
@@ -125,7 +125,7 @@ an_update_adds_instances_for_as_long_as_it_lasts(void **state)
 }
 
 static void
-troubles_begin_and_end(void **state)
+events_start_and_end(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenario s = scenario_of(arena, "events: ["
@@ -137,7 +137,7 @@ troubles_begin_and_end(void **state)
 	UNUSED(state);
 	assert_int_equal(serve(service, 9000, 10000, 1).refused, 0);
 	assert_int_equal(serve(service, 10000, 20000, 1).well, 0);
-	/* It comes back with a fifth of its capacity. */
+	/* The service restarts with a fifth of its capacity. */
 	service_advance(service, 20000);
 	assert_true(service_capacity(service) < 71);
 	service_advance(service, 30000);
@@ -154,12 +154,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(it_answers_at_once_what_it_can_do),
-		cmocka_unit_test(what_is_too_much_waits_and_then_is_refused),
+		cmocka_unit_test(load_below_capacity_is_served_immediately),
+		cmocka_unit_test(overload_queues_and_then_rejects),
 		cmocka_unit_test(new_instances_serve_after_their_start),
 		cmocka_unit_test(
 		    an_update_adds_instances_for_as_long_as_it_lasts),
-		cmocka_unit_test(troubles_begin_and_end),
+		cmocka_unit_test(events_start_and_end),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,22 +1,22 @@
-/* A share of the calls: does denying some help, and how many can be answered? A
- * service that is worked by what the circuit lets through, second after second. */
-#include "unit/decision/circuit.h"
+/* Tests of adaptive load shedding against a simple queueing model of a service,
+ * second by second. */
+#include "unit/decision/breaker/fixture.h"
 
 #include <math.h>
 
 enum {
-	LAG_S = 3, /* from a tick to the first second under its word */
-	WAITS_S = 3, /* of work that the service lets wait */
+	LAG_S = 3, /* Delay from a tick until its decision applies. */
+	WAITS_S = 3, /* Maximum queued work. */
 };
 
 struct loop {
 	struct bench *b;
-	double wanted, capacity; /* calls a second */
-	double fails, slow; /* shares, whatever the load */
-	double queue; /* calls that wait */
-	bool deaf; /* who calls does not ask */
-	double shares[LAG_S + 1]; /* in force, the oldest last */
-	double good, let; /* in all */
+	double wanted, capacity; /* Calls per second. */
+	double fails, slow; /* Ratios that are independent of load. */
+	double queue; /* Queued calls. */
+	bool deaf; /* Clients ignore the circuit. */
+	double shares[LAG_S + 1]; /* Decisions in flight; the oldest is last. */
+	double good, let; /* Totals. */
 	unsigned decisions, seconds;
 };
 
@@ -35,8 +35,7 @@ loop_new(void)
 	return loop;
 }
 
-/* What becomes of one second's calls. Those that wait for a second or more are
- * late, and nobody waits for their answer; of probes alone there is no share. */
+/* Serves one second of calls. Calls that queue for a second or more time out. */
 static struct signal_flow
 serve(struct loop *loop)
 {
@@ -60,7 +59,7 @@ serve(struct loop *loop)
 	return f;
 }
 
-/* The window, as far as it is since the circuit closed. */
+/* Builds the window, limited to the time since the circuit closed. */
 static void
 window(struct loop *loop)
 {
@@ -85,7 +84,7 @@ window(struct loop *loop)
 }
 
 static void
-word(struct loop *loop, uint64_t generation)
+publish(struct loop *loop, uint64_t generation)
 {
 	const struct breaker *b = &loop->b->breaker;
 
@@ -119,12 +118,12 @@ pass(struct loop *loop)
 	loop->b->input.probes_ok = probes ? well : 0;
 	loop->b->input.probes_failed = probes ? 10 - well : 0;
 	tick(loop->b);
-	word(loop, generation);
+	publish(loop, generation);
 	loop->seconds++;
 	return loop->b->breaker.state;
 }
 
-/* Seconds until the state is this one. */
+/* Returns the seconds until the circuit reaches the given state. */
 static unsigned
 pass_until(struct loop *loop, enum row_state state)
 {
@@ -144,10 +143,10 @@ pass_all(struct loop *loop, unsigned seconds)
 		pass(loop);
 }
 
-/* -- it helps, or it does not --------------------------------------------- */
+/* Effective and ineffective shedding */
 
 static void
-what_denying_does_not_cure_is_left_alone(void **state)
+ineffective_shedding_admits_all_calls(void **state)
 {
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
@@ -161,7 +160,7 @@ what_denying_does_not_cure_is_left_alone(void **state)
 	assert_non_null(strstr(b->decision.reason, "denying calls does not "
 	    "help: 15 % fail with 42."));
 	assert_string_equal(b->decision.kept, "no_help");
-	/* Not for ten minutes; then it takes one more look, and twenty. */
+	/* The next trial is after ten minutes, and the one after that after twenty. */
 	pass_all(&loop, 595);
 	assert_int_equal(loop.decisions, 0);
 	assert_string_equal(b->decision.kept, "no_help");
@@ -173,9 +172,9 @@ what_denying_does_not_cure_is_left_alone(void **state)
 	bench_free(b);
 }
 
-/* Another trouble is not the same reason: it gets worse, or all is lost. */
+/* A higher failure ratio or a total outage is a new incident. */
 static void
-what_was_in_vain_hides_nothing_worse(void **state)
+ineffective_trial_does_not_mask_worse_failures(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -189,9 +188,9 @@ what_was_in_vain_hides_nothing_worse(void **state)
 	bench_free(loop.b);
 }
 
-/* Slow is not failed: who waited has an answer. */
+/* Slow calls still get a response. */
 static void
-slow_answers_are_answers(void **state)
+slow_calls_do_not_open(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -201,14 +200,14 @@ slow_answers_are_answers(void **state)
 	pass_all(&loop, 600);
 	assert_true(loop.good >= 0.97 * 300 * 600);
 	assert_int_equal(loop.b->breaker.opens, 0);
-	/* And then it is down: that all were slow is no reason to wait. */
+	/* An outage after a slow period opens the circuit without delay. */
 	loop.fails = 1;
 	assert_in_range(pass_until(&loop, ROW_OPEN), 1, 4);
 	bench_free(loop.b);
 }
 
 static void
-as_many_pass_as_can_be_answered(void **state)
+limit_converges_to_capacity(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -220,7 +219,7 @@ as_many_pass_as_can_be_answered(void **state)
 	pass_all(&loop, 600);
 	assert_true(loop.good >= 0.85 * 350 * 600);
 	assert_in_range(loop.decisions, 1, 20 * 10);
-	/* It is over, and all fit. */
+	/* The overload ends and all calls fit. */
 	loop.wanted = 200;
 	pass_until(&loop, ROW_CLOSED);
 	pass_all(&loop, 600);
@@ -228,9 +227,9 @@ as_many_pass_as_can_be_answered(void **state)
 	bench_free(loop.b);
 }
 
-/* What is down is opened, and comes back as a share of what was answered. */
+/* An outage opens the circuit, which recovers at a share of the earlier goodput. */
 static void
-what_is_down_comes_back_by_its_own_measure(void **state)
+recovery_starts_from_earlier_goodput(void **state)
 {
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
@@ -249,9 +248,9 @@ what_is_down_comes_back_by_its_own_measure(void **state)
 	bench_free(b);
 }
 
-/* It was never seen to answer: that is no measure of what it can do. */
+/* No goodput was ever observed, so it does not indicate capacity. */
 static void
-what_failed_from_the_start_comes_back_as_fast(void **state)
+recovery_is_fast_without_earlier_goodput(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -264,10 +263,9 @@ what_failed_from_the_start_comes_back_as_fast(void **state)
 	bench_free(loop.b);
 }
 
-/* A call a second went well before, and then many want to call: the few say
- * nothing of how many it can answer. */
+/* An earlier rate of one call per second does not indicate capacity. */
 static void
-few_calls_before_are_no_limit(void **state)
+low_earlier_traffic_does_not_limit_recovery(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -283,9 +281,9 @@ few_calls_before_are_no_limit(void **state)
 	bench_free(loop.b);
 }
 
-/* Nor do many, if no more than these came when it failed. */
+/* Neither does a high rate that equaled the demand. */
 static void
-who_came_meanwhile_does_not_wait_for_minutes(void **state)
+demand_growth_during_outage_is_admitted_quickly(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -301,9 +299,9 @@ who_came_meanwhile_does_not_wait_for_minutes(void **state)
 	bench_free(loop.b);
 }
 
-/* Their calls go on, and all go well: they say more than the share. */
+/* The calls continue and succeed, which outweighs the share. */
 static void
-who_does_not_ask_closes_it_all_the_same(void **state)
+closes_if_clients_ignore_the_circuit(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -319,9 +317,10 @@ who_does_not_ask_closes_it_all_the_same(void **state)
 	bench_free(loop.b);
 }
 
-/* A third of few calls fails for good: now and then that is half of them. */
+/* At low traffic, a constant one-third failure ratio sometimes reaches one half
+ * by chance. */
 static void
-chance_is_no_new_trouble(void **state)
+random_variation_starts_no_trial(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -338,10 +337,9 @@ chance_is_no_new_trouble(void **state)
 	bench_free(loop.b);
 }
 
-/* It does not look well, and is not closed; but the calls that go well are let
- * through, as where fewer fail. */
+/* The circuit stays half-open, but admits all calls. */
 static void
-where_most_fail_at_any_load_all_pass(void **state)
+load_independent_failures_admit_all_calls(void **state)
 {
 	static const double fails[] = { 0.52, 0.6, 0.8 };
 
@@ -359,7 +357,7 @@ where_most_fail_at_any_load_all_pass(void **state)
 		assert_true(loop.good >= 0.96 * 300 * (1 - fails[i]) * 595);
 		assert_int_equal(b->breaker.stage, BREAKER_VAIN);
 		assert_string_equal(b->decision.kept, "no_help");
-		/* Later it is tried once more, without a pause. */
+		/* The next trial starts without an open period. */
 		pass_all(&loop, 60);
 		assert_int_equal(loop.decisions, 2);
 		assert_int_equal(b->breaker.opens, 1);
@@ -369,9 +367,9 @@ where_most_fail_at_any_load_all_pass(void **state)
 	}
 }
 
-/* All passed, and then nothing goes well any more. */
+/* After an ineffective trial, all calls start to fail. */
 static void
-what_is_lost_after_that_is_opened(void **state)
+outage_after_ineffective_trial_opens(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -386,9 +384,9 @@ what_is_lost_after_that_is_opened(void **state)
 	bench_free(loop.b);
 }
 
-/* Nothing is denied, so nothing is learned: there is nothing to say again. */
+/* Shadow mode rejects nothing, so there is only one transition. */
 static void
-in_shadow_it_is_said_once(void **state)
+shadow_mode_records_one_transition(void **state)
 {
 	static const double fails[] = { 0.25, 0.6, 1 };
 
@@ -411,12 +409,11 @@ in_shadow_it_is_said_once(void **state)
 	}
 }
 
-/* -- traps ---------------------------------------------------------------- */
+/* Edge cases */
 
-/* As many fail as before, but of calls that waited since then: that is no
- * answer yet, though not for ever. */
+/* Failures of calls that were already queued are not conclusive, up to a time limit. */
 static void
-a_queue_that_drains_is_waited_for(void **state)
+trial_waits_for_backlog_to_drain(void **state)
 {
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
@@ -435,9 +432,9 @@ a_queue_that_drains_is_waited_for(void **state)
 	bench_free(b);
 }
 
-/* Callers that try again when they are denied: it is the limit that stands. */
+/* Rejected clients retry, and the admitted rate must stay at the limit. */
 static void
-the_share_follows_the_callers(void **state)
+share_adjusts_to_demand(void **state)
 {
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
@@ -476,10 +473,10 @@ a_stray_agent_without_calls_ends_a_trial(void **state)
 	bench_free(loop.b);
 }
 
-/* -- the policy's own share ----------------------------------------------- */
+/* Share set by the policy */
 
 static void
-a_policy_may_say_how_many_pass(void **state)
+policy_can_set_the_share(void **state)
 {
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
@@ -488,7 +485,7 @@ a_policy_may_say_how_many_pass(void **state)
 	pass_all(&loop, 30);
 	b->admit = 0.4;
 	b->settings.quorum_percent = 1;
-	loop.fails = 0.2; /* by which it sees that something is wrong */
+	loop.fails = 0.2; /* Makes the policy trip. */
 	pass_until(&loop, ROW_HALF_OPEN);
 	assert_true(b->decision.share == 40);
 	pass_all(&loop, 60);
@@ -496,7 +493,7 @@ a_policy_may_say_how_many_pass(void **state)
 	b->admit = 0.1;
 	pass(&loop);
 	assert_true(b->decision.share == 10);
-	/* None: a few still pass, or nobody would see it get well. */
+	/* Even at 0 a few calls pass, so that recovery is detected. */
 	b->admit = 0;
 	pass(&loop);
 	assert_true(b->decision.share > 0.2 && b->decision.share < 1);
@@ -505,9 +502,9 @@ a_policy_may_say_how_many_pass(void **state)
 	bench_free(b);
 }
 
-/* -- any history ---------------------------------------------------------- */
+/* Random histories */
 
-/* Memory is replicated: who reads it goes on in the same way. */
+/* The encoded state must restore the breaker exactly. */
 static void
 assert_memory_is_whole(const struct bench *b)
 {
@@ -520,7 +517,7 @@ assert_memory_is_whole(const struct bench *b)
 }
 
 static void
-histories_learn_and_end_well(void **state)
+random_histories_recover(void **state)
 {
 	uint64_t trials = 0, limits = 0;
 
@@ -557,14 +554,14 @@ histories_learn_and_end_well(void **state)
 			    (unsigned long long)seed, b->breaker.share);
 		bench_free(b);
 	}
-	/* Or nothing of this was tested. */
+	/* Otherwise the test covered nothing. */
 	assert_true(trials > 50 && limits > 1000);
 }
 
-/* Some of its probes went well since the outage ended just then: that says nothing
- * of whether denying helps, and the next trouble is another one. */
+/* Some probes succeeded because the outage was ending. That must not mark
+ * shedding as ineffective for the next incident. */
 static void
-an_outage_that_ends_under_probes_is_no_trial_in_vain(void **state)
+outage_ending_during_probes_is_not_ineffective(void **state)
 {
 	struct loop loop = loop_new();
 	const struct breaker *b = &loop.b->breaker;
@@ -590,26 +587,26 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_denying_does_not_cure_is_left_alone),
-		cmocka_unit_test(what_was_in_vain_hides_nothing_worse),
-		cmocka_unit_test(slow_answers_are_answers),
-		cmocka_unit_test(as_many_pass_as_can_be_answered),
-		cmocka_unit_test(what_is_down_comes_back_by_its_own_measure),
-		cmocka_unit_test(what_failed_from_the_start_comes_back_as_fast),
-		cmocka_unit_test(few_calls_before_are_no_limit),
-		cmocka_unit_test(who_came_meanwhile_does_not_wait_for_minutes),
-		cmocka_unit_test(who_does_not_ask_closes_it_all_the_same),
-		cmocka_unit_test(chance_is_no_new_trouble),
-		cmocka_unit_test(where_most_fail_at_any_load_all_pass),
-		cmocka_unit_test(what_is_lost_after_that_is_opened),
-		cmocka_unit_test(in_shadow_it_is_said_once),
-		cmocka_unit_test(a_queue_that_drains_is_waited_for),
-		cmocka_unit_test(the_share_follows_the_callers),
+		cmocka_unit_test(ineffective_shedding_admits_all_calls),
+		cmocka_unit_test(ineffective_trial_does_not_mask_worse_failures),
+		cmocka_unit_test(slow_calls_do_not_open),
+		cmocka_unit_test(limit_converges_to_capacity),
+		cmocka_unit_test(recovery_starts_from_earlier_goodput),
+		cmocka_unit_test(recovery_is_fast_without_earlier_goodput),
+		cmocka_unit_test(low_earlier_traffic_does_not_limit_recovery),
+		cmocka_unit_test(demand_growth_during_outage_is_admitted_quickly),
+		cmocka_unit_test(closes_if_clients_ignore_the_circuit),
+		cmocka_unit_test(random_variation_starts_no_trial),
+		cmocka_unit_test(load_independent_failures_admit_all_calls),
+		cmocka_unit_test(outage_after_ineffective_trial_opens),
+		cmocka_unit_test(shadow_mode_records_one_transition),
+		cmocka_unit_test(trial_waits_for_backlog_to_drain),
+		cmocka_unit_test(share_adjusts_to_demand),
 		cmocka_unit_test(a_stray_agent_without_calls_ends_a_trial),
-		cmocka_unit_test(a_policy_may_say_how_many_pass),
-		cmocka_unit_test(histories_learn_and_end_well),
+		cmocka_unit_test(policy_can_set_the_share),
+		cmocka_unit_test(random_histories_recover),
 		cmocka_unit_test(
-		    an_outage_that_ends_under_probes_is_no_trial_in_vain),
+		    outage_ending_during_probes_is_not_ineffective),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

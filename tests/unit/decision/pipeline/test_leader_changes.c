@@ -1,8 +1,8 @@
-/* A fleet in a loop with what is decided for it: replicas that start slowly,
- * load that wanders and breaks, three controllers of which one decides.
+/* Closed-loop test with slow-starting replicas, varying load and three
+ * controllers.
  *
- * All controllers get the same buckets, each in an order of its own. Then it
- * must not matter who decides, nor how often that changes. */
+ * All controllers receive the same buckets in different orders. The decisions
+ * must not depend on which one is the leader, or on how often that changes. */
 #include "fixture.h"
 
 #include <math.h>
@@ -12,8 +12,8 @@
 enum {
 	CONTROLLERS = 3,
 	AGENTS = 4,
-	STEP_S = 10, /* a tick of scaling; circuits have one a second */
-	START_S = 30, /* until a replica works */
+	STEP_S = 10, /* The scaling interval; circuits tick every second. */
+	START_S = 30, /* Startup time of a replica. */
 	STEPS = 90,
 	MAX_REPLICAS = 20,
 };
@@ -32,14 +32,14 @@ static const char breaker_source[] =
     "else := false if input.metrics.error_rate\n";
 
 struct loop {
-	struct world target, circuit; /* each has a fleet that is not used */
+	struct fixture target, circuit; /* Only one fixture's policy and rows are used. */
 	struct fleet *fleets[CONTROLLERS];
 	struct rng load, orders[CONTROLLERS], kills;
 	bool killing;
 	unsigned leader;
 	uint64_t seq[AGENTS];
-	uint32_t desired[STEPS + 1]; /* after each step */
-	struct buf rows; /* all that was decided */
+	uint32_t desired[STEPS + 1]; /* After each step. */
+	struct buf rows; /* All decisions. */
 };
 
 static void
@@ -48,9 +48,9 @@ loop_init(struct loop *l, uint64_t seed, bool killing)
 	int i;
 
 	*l = (struct loop){ .killing = killing };
-	world_init(&l->target, source, "{}", "{\"key\": \"" TARGET_KEY "\","
+	fixture_init(&l->target, source, "{}", "{\"key\": \"" TARGET_KEY "\","
 	    " \"desired\": 4, \"spec\": {\"min\": 2, \"max\": 20}}");
-	world_init(&l->circuit, breaker_source, "{}", "{\"key\": \""
+	fixture_init(&l->circuit, breaker_source, "{}", "{\"key\": \""
 	    CIRCUIT_KEY "\", \"state\": \"closed\", \"mode\": \"auto\","
 	    " \"since\": 1600000000000000000, \"spec\": {}}");
 	l->circuit.tick.period_ns = NS_PER_S;
@@ -69,12 +69,12 @@ loop_fini(struct loop *l)
 
 	for (i = 0; i < CONTROLLERS; i++)
 		fleet_free(l->fleets[i]);
-	world_fini(&l->target);
-	world_fini(&l->circuit);
+	fixture_fini(&l->target);
+	fixture_fini(&l->circuit);
 	buf_fini(&l->rows);
 }
 
-/* -- load ----------------------------------------------------------------- */
+/* Load */
 
 struct bucket_pair {
 	struct signal_bucket buckets[2];
@@ -87,11 +87,11 @@ bucket_fill(struct loop *l, struct bucket_pair *pair, int64_t second,
 {
 	uint64_t calls = (uint64_t)(rate / AGENTS) +
 	    rng_below(&l->load, 1 + (uint64_t)(rate / AGENTS / 5));
-	bool half_open = strcmp(world_text(&l->circuit, l->circuit.row,
+	bool half_open = strcmp(fixture_text(&l->circuit, l->circuit.row,
 	    "state"), "half_open") == 0;
 	struct signal_bucket *web = &pair->buckets[0];
 	struct signal_bucket *pay = &pair->buckets[1];
-	/* Most fail, or some. */
+	/* Most calls fail, or only some. */
 	uint64_t failing = second / 100 % 2 == 0 ? calls * 3 / 4 : calls / 4;
 
 	pair->latency = (struct hist_pair){
@@ -106,13 +106,13 @@ bucket_fill(struct loop *l, struct bucket_pair *pair, int64_t second,
 		.errors = broken ? failing : 0, .rejected = 3 } };
 	if (!half_open)
 		return;
-	pay->probe_generation = (uint64_t)world_int(l->circuit.row,
+	pay->probe_generation = (uint64_t)fixture_int(l->circuit.row,
 	    "generation");
 	pay->probes_failed = broken ? 3 : 0;
 	pay->probes_ok = broken ? 0 : 3;
 }
 
-/* One second of reports to each controller, in an order of its own. */
+/* Delivers one second of reports to each controller in a different order. */
 static void
 report_second(struct loop *l, int64_t second, double rate, bool broken)
 {
@@ -141,17 +141,17 @@ report_second(struct loop *l, int64_t second, double rate, bool broken)
 	}
 }
 
-/* -- decisions ------------------------------------------------------------ */
+/* Decisions */
 
 static void
-decide(struct loop *l, struct world *w, bool circuit)
+decide(struct loop *l, struct fixture *w, bool circuit)
 {
 	struct value row;
 
 	if (l->killing && rng_below(&l->kills, 4) == 0)
 		l->leader = (unsigned)rng_below(&l->kills, CONTROLLERS);
 	w->tick.fleet = l->fleets[l->leader];
-	row = circuit ? world_circuit(w) : world_target(w);
+	row = circuit ? fixture_circuit(w) : fixture_target(w);
 	if (value_defined(row))
 		value_to_msgpack(row, &l->rows);
 }
@@ -161,7 +161,7 @@ step(struct loop *l, unsigned i, double rate, bool broken)
 {
 	struct pipeline_observed observed = { .known = true,
 		.at_ns = l->target.tick.tick_ns };
-	int64_t second = world_now(&l->target) - STEP_S;
+	int64_t second = fixture_now(&l->target) - STEP_S;
 	int k;
 
 	for (k = 0; k < STEP_S; k++) {
@@ -169,12 +169,12 @@ step(struct loop *l, unsigned i, double rate, bool broken)
 		report_second(l, second + k, rate, broken);
 		decide(l, &l->circuit, true);
 	}
-	/* Replicas are there START_S after they were decided. */
+	/* Replicas appear START_S after the decision. */
 	observed.replicas =
 	    l->desired[i < START_S / STEP_S ? 0 : i - START_S / STEP_S];
 	l->target.observed = observed;
 	decide(l, &l->target, false);
-	l->desired[i + 1] = (uint32_t)world_int(l->target.row, "desired");
+	l->desired[i + 1] = (uint32_t)fixture_int(l->target.row, "desired");
 }
 
 static void
@@ -193,12 +193,12 @@ run(struct loop *l)
 	}
 }
 
-/* -- tests ---------------------------------------------------------------- */
+/* Tests */
 
 static void
-who_decides_does_not_matter(void **state)
+leader_changes_do_not_alter_decisions(void **state)
 {
-	/* contrib/bench asks for more. */
+	/* contrib/bench sets a higher count. */
 	const char *more = getenv("LOOP_SEEDS");
 	uint64_t seeds = more != NULL ? strtoull(more, NULL, 10) : 12;
 	size_t opens = 0;
@@ -211,7 +211,7 @@ who_decides_does_not_matter(void **state)
 		loop_init(&killed, seed, true);
 		run(&calm);
 		run(&killed);
-		opens += (size_t)world_int(calm.circuit.row, "opens");
+		opens += (size_t)fixture_int(calm.circuit.row, "opens");
 		if (calm.rows.len != killed.rows.len ||
 		    memcmp(calm.rows.data, killed.rows.data,
 		    calm.rows.len) != 0)
@@ -220,7 +220,7 @@ who_decides_does_not_matter(void **state)
 		loop_fini(&calm);
 		loop_fini(&killed);
 	}
-	/* Something happened in these histories. */
+	/* The histories must contain decisions. */
 	assert_true(opens > seeds);
 }
 
@@ -241,7 +241,7 @@ bounds_and_rates_hold_in_every_history(void **state)
 
 			assert_in_range(is, 2, MAX_REPLICAS);
 			changes += is != was;
-			/* The period of the rates is one of ticks. */
+			/* The rate limit period is a multiple of the tick interval. */
 			if (is > was)
 				assert_true(is <= was + MAX(4, was));
 		}
@@ -261,7 +261,7 @@ steady_load_ends_at_the_right_number(void **state)
 	loop_init(&l, 5, false);
 	l.desired[0] = 4;
 	for (i = 0; i < STEPS; i++) {
-		/* It falls by half in the middle, which is no outage. */
+		/* The load halves midway, which is not a sudden drop. */
 		if (i == STEPS / 2)
 			rate = 210;
 		step(&l, i, rate, false);
@@ -276,7 +276,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(who_decides_does_not_matter),
+		cmocka_unit_test(leader_changes_do_not_alter_decisions),
 		cmocka_unit_test(bounds_and_rates_hold_in_every_history),
 		cmocka_unit_test(steady_load_ends_at_the_right_number),
 	};

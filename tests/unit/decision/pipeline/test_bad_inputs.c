@@ -1,5 +1,5 @@
-/* What is wrong, late, impossible or a lie: the last decision stays, with the
- * reason. */
+/* Tests with invalid, late and hostile inputs: the last decision stays in
+ * force, with a reason. */
 #include "fixture.h"
 
 #define KEY "eu/shop/deployment/web"
@@ -13,13 +13,13 @@
 	"\"cool_down_s\": 0, \"down_votes\": 1}}}}"
 
 static void
-busy(struct world *w, const char *key)
+busy(struct fixture *w, const char *key)
 {
-	world_calls(w, "a", key, w->tick.period_ns / NS_PER_S, 10, 1);
+	fixture_calls(w, "a", key, w->tick.period_ns / NS_PER_S, 10, 1);
 	w->observed = (struct pipeline_observed){ true, 6, w->tick.tick_ns };
 }
 
-/* -- answers of policies -------------------------------------------------- */
+/* Unusable policy results */
 
 static const struct {
 	const char *answer;
@@ -58,28 +58,28 @@ a_targets_last_decision_stays_with_the_reason(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(targets); i++) {
 		struct buf source = { 0 };
-		struct world w;
+		struct fixture w;
 		struct value status;
 
 		buf_printf(&source, "package scaling\n%s", targets[i].answer);
-		world_init(&w, buf_cstr(&source), AT_ONCE, TARGET_ROW);
+		fixture_init(&w, buf_cstr(&source), AT_ONCE, TARGET_ROW);
 		busy(&w, KEY);
-		world_target(&w);
-		status = world_get(w.row, "status");
+		fixture_target(&w);
+		status = fixture_get(w.row, "status");
 		if (w.result.failure != targets[i].failure ||
 		    w.result.desired != 6 || w.result.text[0] == '\0' ||
-		    strcmp(world_text(&w, status, "failure"),
+		    strcmp(fixture_text(&w, status, "failure"),
 		    pipeline_failure_name(targets[i].failure)) != 0)
 			fail_msg("%s: %s (%s), %u", targets[i].answer,
 			    pipeline_failure_name(w.result.failure),
 			    w.result.text, w.result.desired);
-		/* It is told once, and then only again when it changes. */
+		/* The failure is recorded once, and again only when it changes. */
 		assert_false(w.result.quiet);
-		assert_string_not_equal(world_text(&w, w.row, "reason"), "");
+		assert_string_not_equal(fixture_text(&w, w.row, "reason"), "");
 		busy(&w, KEY);
-		world_target(&w);
+		fixture_target(&w);
 		assert_true(!value_defined(w.result.row) || w.result.quiet);
-		world_fini(&w);
+		fixture_fini(&w);
 		buf_fini(&source);
 	}
 }
@@ -106,27 +106,27 @@ a_circuits_state_stays_with_the_reason(void **state)
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(circuits); i++) {
 		struct buf source = { 0 };
-		struct world w;
+		struct fixture w;
 
 		buf_printf(&source, "package circuit_breaker\n%s",
 		    circuits[i].answer);
-		world_init(&w, buf_cstr(&source), "{}", CIRCUIT_ROW);
+		fixture_init(&w, buf_cstr(&source), "{}", CIRCUIT_ROW);
 		w.tick.period_ns = NS_PER_S;
-		world_calls(&w, "a", CIRCUIT, 30, 10, 10);
-		world_circuit(&w);
+		fixture_calls(&w, "a", CIRCUIT, 30, 10, 10);
+		fixture_circuit(&w);
 		if (w.result.failure != circuits[i].failure ||
 		    w.result.state != ROW_CLOSED || w.result.text[0] == '\0')
 			fail_msg("%s: %s (%s)", circuits[i].answer,
 			    pipeline_failure_name(w.result.failure),
 			    w.result.text);
-		world_fini(&w);
+		fixture_fini(&w);
 		buf_fini(&source);
 	}
 }
 
-/* -- rows and clocks ------------------------------------------------------ */
+/* Damaged rows and clocks */
 
-/* Nothing of these stops a tick, or leaves the operator's bounds. */
+/* None of these rows stops a tick or violates the spec's bounds. */
 static void
 damaged_rows_are_decided_or_left_alone(void **state)
 {
@@ -151,23 +151,23 @@ damaged_rows_are_decided_or_left_alone(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		struct world w;
+		struct fixture w;
 
-		world_init(&w, "package scaling\ndesired_replicas := 4",
+		fixture_init(&w, "package scaling\ndesired_replicas := 4",
 		    AT_ONCE, rows[i]);
 		for (int k = 0; k < 3; k++) {
 			busy(&w, KEY);
-			world_target(&w);
-			world_circuit(&w);
+			fixture_target(&w);
+			fixture_circuit(&w);
 			assert_in_range(w.result.desired, 0,
 			    SCALE_REPLICAS_MAX);
 		}
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
 static void
-observations_that_cannot_be_are_not_known(void **state)
+impossible_observations_are_ignored(void **state)
 {
 	static const struct pipeline_observed seen[] = {
 		{ true, UINT32_MAX, T0 * NS_PER_S },
@@ -178,81 +178,81 @@ observations_that_cannot_be_are_not_known(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(seen); i++) {
-		struct world w;
+		struct fixture w;
 
-		world_init(&w, "package scaling\n"
+		fixture_init(&w, "package scaling\n"
 		    "desired_replicas := input.current_replicas + 1", AT_ONCE,
 		    TARGET_ROW);
 		busy(&w, KEY);
 		w.observed = seen[i];
-		world_target(&w);
+		fixture_target(&w);
 		assert_int_equal(w.result.desired, 6);
 		assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
-/* A clock that went back: a tick at or before the last one is not decided, and
- * memory of the future neither crashes nor scales. */
+/* After the clock is set back, old ticks are not decided again, and state from
+ * the future neither crashes nor scales. */
 static void
 a_clock_that_goes_back_decides_nothing_twice(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, "package scaling\ndesired_replicas := 9", AT_ONCE,
+	fixture_init(&w, "package scaling\ndesired_replicas := 9", AT_ONCE,
 	    TARGET_ROW);
 	busy(&w, KEY);
-	world_target(&w);
+	fixture_target(&w);
 	assert_int_equal(w.result.desired, 9);
 	w.tick.tick_ns -= 3600 * NS_PER_S;
-	world_target(&w);
+	fixture_target(&w);
 	assert_false(value_defined(w.result.row));
-	/* A row without its tick, as after a restore. */
+	/* A row without a tick, as after a restore. */
 	w.row = value_object_with(w.arena, w.row, value_string_c("tick"),
 	    VALUE_NIL);
 	w.tick.tick_ns -= 7200 * NS_PER_S;
 	for (int i = 0; i < 20; i++) {
-		world_target(&w);
+		fixture_target(&w);
 		assert_int_equal(w.result.desired, 9);
 	}
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* -- agents that lie ------------------------------------------------------ */
+/* Hostile agents */
 
-/* One of four agents says whatever it can say: the number stays within bounds
- * and rates, and what it says reaches the policy as numbers that are finite. */
+/* One of four agents reports extreme values. The count stays within bounds and
+ * rate limits, and the policy sees only finite numbers. */
 static void
 an_agent_that_lies_moves_replicas_within_the_rates(void **state)
 {
-	struct world w;
+	struct fixture w;
 	uint32_t before = 6;
 
 	UNUSED(state);
-	world_init(&w, "package scaling\n"
+	fixture_init(&w, "package scaling\n"
 	    "desired_replicas := ceil(input.metrics.cpu_avg * 10 +\n"
 	    "	input.metrics.request_rate)", AT_ONCE, TARGET_ROW);
 	for (int i = 0; i < 12; i++) {
 		int64_t s;
 
-		for (s = world_now(&w) - 10; s < world_now(&w); s++)
-			world_report(&w, "liar", &(struct signal_bucket){
+		for (s = fixture_now(&w) - 10; s < fixture_now(&w); s++)
+			fixture_report(&w, "liar", &(struct signal_bucket){
 			    .key = STR(KEY), .start_s = s,
 			    .sums = { .requests = SIGNAL_COUNT_MAX,
 			    .errors = SIGNAL_COUNT_MAX,
 			    .cpu_sum = SIGNAL_GAUGE_MAX, .cpu_n = 1 } });
 		w.observed = (struct pipeline_observed){ true, before,
 			w.tick.tick_ns };
-		world_target(&w);
+		fixture_target(&w);
 		assert_in_range(w.result.desired, before,
 		    MIN(MAX(before + 4, before * 2), 50));
 		before = w.result.desired;
 	}
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
-/* What no plausible report holds is refused where it is read. */
+/* The parser rejects implausible reports. */
 static void
 reports_that_are_impossible_are_refused(void **state)
 {
@@ -268,33 +268,33 @@ reports_that_are_impossible_are_refused(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(buckets); i++) {
 		struct signal_report report;
 		struct diag diag = { 0 };
-		struct world w;
+		struct fixture w;
 
-		world_init(&w, NULL, NULL, "{}");
-		assert_int_equal(signal_report_parse(w.arena, world_json(&w,
+		fixture_init(&w, NULL, NULL, "{}");
+		assert_int_equal(signal_report_parse(w.arena, fixture_json(&w,
 		    arena_printf(w.arena, "{\"agent\": \"a\", \"epoch\": 1,"
 		    " \"seq\": 1, \"buckets\": [{\"key\": \"" KEY "\","
 		    " \"start\": 1700000000, %s}]}", buckets[i])), &report,
 		    &diag), ERR_INVAL);
 		assert_string_not_equal(diag.text, "");
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
 static void
-what_nobody_knows_is_left_alone(void **state)
+unknown_fields_are_ignored(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, "package scaling\ndesired_replicas := 2", AT_ONCE,
+	fixture_init(&w, "package scaling\ndesired_replicas := 2", AT_ONCE,
 	    TARGET_ROW);
-	world_calls(&w, "a", "eu/shop/deployment/another", 60, 10, 1);
+	fixture_calls(&w, "a", "eu/shop/deployment/another", 60, 10, 1);
 	for (int i = 0; i < 20; i++) {
-		world_target(&w);
+		fixture_target(&w);
 		assert_int_equal(w.result.desired, 6);
 	}
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 int
@@ -304,12 +304,12 @@ main(void)
 		cmocka_unit_test(a_targets_last_decision_stays_with_the_reason),
 		cmocka_unit_test(a_circuits_state_stays_with_the_reason),
 		cmocka_unit_test(damaged_rows_are_decided_or_left_alone),
-		cmocka_unit_test(observations_that_cannot_be_are_not_known),
+		cmocka_unit_test(impossible_observations_are_ignored),
 		cmocka_unit_test(a_clock_that_goes_back_decides_nothing_twice),
 		cmocka_unit_test(
 		    an_agent_that_lies_moves_replicas_within_the_rates),
 		cmocka_unit_test(reports_that_are_impossible_are_refused),
-		cmocka_unit_test(what_nobody_knows_is_left_alone),
+		cmocka_unit_test(unknown_fields_are_ignored),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

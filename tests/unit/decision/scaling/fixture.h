@@ -1,4 +1,4 @@
-/* One target in a test, tick after tick. */
+/* Test fixture that runs the scaling guards for one target, tick by tick. */
 #pragma once
 
 #include <math.h>
@@ -15,22 +15,21 @@
 enum { PERIOD_S = 10, START_S = 1000000 };
 #define S(s) ((int64_t)(s)*NS_PER_S)
 
-/* One target, tick after tick. */
+/* A target with a scripted policy. */
 struct bench {
 	struct arena *arena;
 	struct scale_settings settings;
 	struct scale_memory memory;
 	struct scale_input input;
 	struct scale_decision decision;
-	/* What propose says: this many, or observed + step. */
+	/* The policy proposes a fixed count, or observed + step. */
 	bool relative;
 	int step;
-	/* What the short window asks for; a negative number is no opinion. */
+	/* The short window's proposal; negative means undefined. */
 	int narrow;
-	/* Where it is not 0: one replica for so much of cpu_avg, which is what
-	 * there is of the only metric. */
+	/* If nonzero, the cpu_avg per replica that the policy targets. */
 	double per_replica, cpu_avg;
-	unsigned asked; /* how often */
+	unsigned asked; /* Number of evaluations. */
 };
 
 static inline struct scale_proposal
@@ -76,7 +75,7 @@ step(struct bench *b, uint32_t observed)
 	    &(struct scale_question){ .observed = observed, .load = 1 });
 }
 
-/* No guard stands in the way but the bounds, until a test says so. */
+/* Disables every guard except the bounds; tests enable what they need. */
 static inline void
 bench_init(struct bench *b, uint32_t desired)
 {
@@ -106,7 +105,7 @@ bench_fini(struct bench *b)
 	arena_free(b->arena);
 }
 
-/* Decides at the next tick, with observed = desired unless a test sets it. */
+/* Decides the next tick. Observed equals desired unless the test sets it. */
 static inline uint32_t
 decide(struct bench *b, struct scale_proposal proposal)
 {
@@ -118,7 +117,7 @@ decide(struct bench *b, struct scale_proposal proposal)
 }
 
 static inline uint32_t
-ask(struct bench *b, uint32_t n)
+propose_count(struct bench *b, uint32_t n)
 {
 	return decide(b, number(n));
 }

@@ -1,15 +1,16 @@
-/* Circuits on the way up, and under any history. */
+/* Tests of the half-open recovery ramp, and property tests of the breaker over
+ * random histories. */
 #include <stdlib.h>
 
-#include "circuit.h"
+#include "fixture.h"
 
 enum { HISTORIES = 10000, SECONDS = 60, PERMITS = 10 };
 
-/* -- the ramp ------------------------------------------------------------- */
+/* The ramp */
 
-/* A circuit whose probes have just gone well. */
+/* Returns a circuit whose probes have just succeeded. */
 static struct bench *
-on_the_way_up(size_t n)
+start_ramp(size_t n)
 {
 	struct bench *b = bench_new(n, n);
 
@@ -27,9 +28,9 @@ static void
 calls_come_back_in_steps(void **state)
 {
 	static const unsigned shares[] = { 5, 25, 50 };
-	/* 3 agents with 10 calls a second each, for 4 seconds: of 120. */
+	/* Three agents with 10 calls/s for 4 s make 120 calls. */
 	static const uint64_t sums[] = { 10, 30, 60 };
-	struct bench *b = on_the_way_up(3);
+	struct bench *b = start_ramp(3);
 	uint64_t generation = b->breaker.generation;
 
 	UNUSED(state);
@@ -49,15 +50,15 @@ calls_come_back_in_steps(void **state)
 }
 
 static void
-a_step_is_of_what_there_was_before_it_opened(void **state)
+ramp_step_is_based_on_traffic_before_opening(void **state)
 {
-	struct bench *b = on_the_way_up(3);
+	struct bench *b = start_ramp(3);
 
 	UNUSED(state);
-	/* Retries: a hundred times as many calls as before. */
+	/* Retries raise the demand a hundredfold. */
 	for (size_t i = 0; i < 3; i++)
 		b->shares[i].rejected = 10000;
-	b->breaker.before = 30000; /* 30 a second */
+	b->breaker.before = 30000; /* 30 calls/s. */
 	for (unsigned k = 0; k < 4; k++)
 		tick(b);
 	assert_int_equal(b->decision.share, 25);
@@ -66,15 +67,15 @@ a_step_is_of_what_there_was_before_it_opened(void **state)
 }
 
 static void
-calls_that_fail_on_the_way_up_open_it_for_longer(void **state)
+failure_during_ramp_reopens_for_longer(void **state)
 {
-	struct bench *b = on_the_way_up(3);
+	struct bench *b = start_ramp(3);
 	unsigned level = b->breaker.level;
 
 	UNUSED(state);
 	b->input.probes_ok = 3;
 	b->input.probes_failed = 1;
-	assert_int_equal(tick(b), ROW_HALF_OPEN); /* too few yet */
+	assert_int_equal(tick(b), ROW_HALF_OPEN); /* Too few outcomes so far. */
 	b->input.probes_failed = 3;
 	assert_int_equal(tick(b), ROW_OPEN);
 	assert_non_null(strstr(b->decision.reason, "on the way up"));
@@ -84,9 +85,9 @@ calls_that_fail_on_the_way_up_open_it_for_longer(void **state)
 }
 
 static void
-an_idle_ramp_passes_by_itself(void **state)
+idle_ramp_completes(void **state)
 {
-	struct bench *b = on_the_way_up(3);
+	struct bench *b = start_ramp(3);
 	unsigned n = 0;
 
 	UNUSED(state);
@@ -98,7 +99,7 @@ an_idle_ramp_passes_by_itself(void **state)
 }
 
 static void
-parts_are_in_proportion_and_sum_up(void **state)
+permits_are_proportional_and_sum_to_total(void **state)
 {
 	struct rng rng;
 
@@ -125,7 +126,7 @@ parts_are_in_proportion_and_sum_up(void **state)
 	}
 }
 
-/* -- any history ---------------------------------------------------------- */
+/* Random histories */
 
 static void
 random_second(struct bench *b, struct rng *rng, bool calls)
@@ -143,9 +144,9 @@ random_second(struct bench *b, struct rng *rng, bool calls)
 	b->input.probes_failed = calls ? rng_below(rng, 5) : 0;
 }
 
-/* What a tick may never do. */
+/* Asserts the invariants of one tick. */
 static void
-assert_lawful(const struct bench *b, const struct breaker *was)
+assert_invariants(const struct bench *b, const struct breaker *was)
 {
 	const struct breaker *is = &b->breaker;
 	uint64_t sum = permits_sum(b);
@@ -162,15 +163,15 @@ assert_lawful(const struct bench *b, const struct breaker *was)
 	/* CLOSED never goes to HALF_OPEN, nor OPEN to CLOSED. */
 	assert_false(was->state == ROW_CLOSED && is->state == ROW_HALF_OPEN);
 	assert_false(was->state == ROW_OPEN && is->state == ROW_CLOSED);
-	/* Without evidence a closed one stays closed. */
+	/* A closed circuit stays closed without evidence. */
 	assert_false(was->state == ROW_CLOSED && is->state == ROW_OPEN &&
 	    !b->input.evidence.warm);
 }
 
-/* Whatever happened: once the service is well and there are calls, the circuit
- * closes; a leader that reads the memory goes on the same. */
+/* After any history, a healthy service with calls closes the circuit. A new
+ * leader that decodes the state decides identically. */
 static void
-no_history_ends_in_a_dead_lock(void **state)
+no_history_deadlocks(void **state)
 {
 	struct rng rng;
 
@@ -192,7 +193,7 @@ no_history_ends_in_a_dead_lock(void **state)
 			was = b->breaker;
 			random_second(b, &rng, rng_below(&rng, 3) != 0);
 			tick(b);
-			assert_lawful(b, &was);
+			assert_invariants(b, &was);
 			arena_reset(b->arena);
 		}
 		fleet_of(b, 3, 0);
@@ -207,9 +208,8 @@ no_history_ends_in_a_dead_lock(void **state)
 	}
 }
 
-/* A thousand agents that all call as much as they can, and hear of each new
- * generation when they hear of it: probes of one generation never exceed the
- * permits. */
+/* With 1,000 busy agents that receive generations at different times, the
+ * probes of one generation never exceed the permits. */
 static void
 a_thousand_agents_admit_no_more_than_there_are_permits(void **state)
 {
@@ -282,12 +282,12 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_come_back_in_steps),
-		cmocka_unit_test(a_step_is_of_what_there_was_before_it_opened),
+		cmocka_unit_test(ramp_step_is_based_on_traffic_before_opening),
 		cmocka_unit_test(
-		    calls_that_fail_on_the_way_up_open_it_for_longer),
-		cmocka_unit_test(an_idle_ramp_passes_by_itself),
-		cmocka_unit_test(parts_are_in_proportion_and_sum_up),
-		cmocka_unit_test(no_history_ends_in_a_dead_lock),
+		    failure_during_ramp_reopens_for_longer),
+		cmocka_unit_test(idle_ramp_completes),
+		cmocka_unit_test(permits_are_proportional_and_sum_to_total),
+		cmocka_unit_test(no_history_deadlocks),
 		cmocka_unit_test(
 		    a_thousand_agents_admit_no_more_than_there_are_permits),
 		cmocka_unit_test(an_idle_service_never_opens),

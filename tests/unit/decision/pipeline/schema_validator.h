@@ -1,5 +1,5 @@
-/* A validator of JSON Schema for tests: the keywords that our schemas use, and
- * a failure for any other. */
+/* A minimal JSON Schema validator for tests. It fails on any keyword that our
+ * schemas do not use. */
 #pragma once
 
 #include <regex.h>
@@ -25,7 +25,7 @@ schema_says(struct buf *why, const char *keyword, struct value v)
 	return false;
 }
 
-/* No pattern, or one that the text has. */
+/* Returns true if there is no pattern, or the text matches it. */
 static inline bool
 schema_has(struct value pattern, struct value text, bool without)
 {
@@ -46,21 +46,21 @@ schema_has(struct value pattern, struct value text, bool without)
 	return has;
 }
 
-/* Of propertyNames: a pattern, and one that must not be. */
+/* Checks propertyNames: a required pattern and a forbidden one. */
 static inline bool
 schema_name(struct value names, struct value name)
 {
-	return schema_has(world_get(names, "pattern"), name, true) &&
-	    !schema_has(world_get(world_get(names, "not"), "pattern"), name,
+	return schema_has(fixture_get(names, "pattern"), name, true) &&
+	    !schema_has(fixture_get(fixture_get(names, "not"), "pattern"), name,
 	    false);
 }
 
 static inline bool
 schema_object(struct value schema, struct value v, struct buf *why)
 {
-	struct value properties = world_get(schema, "properties");
-	struct value more = world_get(schema, "additionalProperties");
-	struct value required = world_get(schema, "required");
+	struct value properties = fixture_get(schema, "properties");
+	struct value more = fixture_get(schema, "additionalProperties");
+	struct value required = fixture_get(schema, "required");
 
 	for (uint32_t i = 0; required.tag == VALUE_ARRAY && i < required.len;
 	    i++)
@@ -70,7 +70,7 @@ schema_object(struct value schema, struct value v, struct buf *why)
 		const struct value *known = properties.tag != VALUE_OBJECT ?
 		    NULL : value_object_get(properties, v.pairs[i].key);
 
-		if (!schema_name(world_get(schema, "propertyNames"),
+		if (!schema_name(fixture_get(schema, "propertyNames"),
 		    v.pairs[i].key))
 			return schema_says(why, "propertyNames",
 			    v.pairs[i].key);
@@ -86,7 +86,7 @@ schema_object(struct value schema, struct value v, struct buf *why)
 	return true;
 }
 
-/* One keyword; those of objects are looked at in schema_object. */
+/* Checks one keyword; schema_object() checks those of objects. */
 static inline bool
 schema_keyword(struct value schema, const char *keyword, struct value is,
     struct value v)
@@ -125,7 +125,7 @@ schema_keyword(struct value schema, const char *keyword, struct value is,
 static inline bool schema_accepts(struct value schema, struct value v,
     struct buf *why);
 
-/* What the last of them says stands in `why` where none accepts it. */
+/* If no alternative matches, `why` holds the last one's error. */
 static inline bool
 schema_any_of(struct value schemas, struct value v, struct buf *why)
 {
@@ -146,9 +146,9 @@ schema_any_of(struct value schemas, struct value v, struct buf *why)
 static inline bool
 schema_accepts(struct value schema, struct value v, struct buf *why)
 {
-	struct value items = world_get(schema, "items");
+	struct value items = fixture_get(schema, "items");
 
-	if (!schema_any_of(world_get(schema, "anyOf"), v, why))
+	if (!schema_any_of(fixture_get(schema, "anyOf"), v, why))
 		return false;
 
 	for (uint32_t i = 0; i < schema.len; i++) {

@@ -1,16 +1,16 @@
-/* Runs: the same for everybody, and what they count. */
+/* Tests of simulation runs: determinism and statistics. */
 #include "fixture.h"
 
-struct seen {
+struct totals {
 	uint64_t made, sent, good, denied, steps;
-	unsigned out; /* calls that were let through and did not end */
+	unsigned out; /* Admitted calls that have not ended. */
 };
 
 static void
 count_second(void *ctx, int64_t at_s, const struct loop_second *s,
     const char *says)
 {
-	struct seen *seen = ctx;
+	struct totals *seen = ctx;
 
 	UNUSED(at_s);
 	assert_non_null(says);
@@ -23,17 +23,17 @@ count_second(void *ctx, int64_t at_s, const struct loop_second *s,
 static void
 count_step(void *ctx, const struct loop_step *step)
 {
-	struct seen *seen = ctx;
+	struct totals *seen = ctx;
 
 	seen->steps++;
 	seen->out += step->did == LOOP_LET;
 	seen->out -= step->did == LOOP_WELL || step->did == LOOP_FAILED;
 }
 
-static struct seen
-see(const struct loop_scenario *s, uint64_t seed, const char *rule)
+static struct totals
+run_and_count(const struct loop_scenario *s, uint64_t seed, const char *rule)
 {
-	struct seen seen = { 0 };
+	struct totals seen = { 0 };
 
 	IGNORE_RESULT(run_of(s, (struct loop_options){ .seed = seed,
 	    .second = count_second, .step = count_step, .ctx = &seen,
@@ -41,14 +41,15 @@ see(const struct loop_scenario *s, uint64_t seed, const char *rule)
 	return seen;
 }
 
-/* These are the numbers of a machine with another processor, too. */
+/* The same numbers were obtained on a different processor. */
 static void
 a_seed_gives_the_same_calls_everywhere(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
 	    "tries: 2, events: [{from_s: 50, to_s: 80, load: 4, over_s: 10}]");
-	struct seen seen = see(&s, 1, "none"), other = see(&s, 2, "none");
+	struct totals seen = run_and_count(&s, 1, "none"),
+		      other = run_and_count(&s, 2, "none");
 
 	UNUSED(state);
 	assert_int_equal(seen.made, 52508);
@@ -59,12 +60,13 @@ a_seed_gives_the_same_calls_everywhere(void **state)
 }
 
 static void
-all_rules_meet_the_same_callers(void **state)
+all_breakers_see_the_same_calls(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
 	    "events: [{from_s: 20, load: 4}]");
-	struct seen none = see(&s, 7, "none"), envoy = see(&s, 7, "envoy");
+	struct totals none = run_and_count(&s, 7, "none"),
+		      envoy = run_and_count(&s, 7, "envoy");
 
 	UNUSED(state);
 	assert_int_equal(none.denied, 0);
@@ -72,31 +74,31 @@ all_rules_meet_the_same_callers(void **state)
 	assert_int_equal(none.made, envoy.made);
 	assert_int_equal(envoy.made, envoy.sent + envoy.denied);
 	assert_true(envoy.denied > 10000);
-	/* Who is not there does not stand in the way: more are served. */
+	/* Shedding load lets more calls succeed. */
 	assert_true(envoy.good > none.good);
-	/* At the end, those of the last second are still out. */
+	/* The last second's calls are still in flight. */
 	assert_in_range(none.out, 1, 1300);
 	arena_free(arena);
 }
 
 static void
-callers_that_insist_ask_again(void **state)
+clients_retry_rejected_calls(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
 	    "tries: 3, insists: true, events: [{from_s: 10, refuses: true}]");
-	struct seen insist = see(&s, 1, "gobreaker"), accept;
+	struct totals insist = run_and_count(&s, 1, "gobreaker"), accept;
 
 	UNUSED(state);
 	s.insists = 0;
-	accept = see(&s, 1, "gobreaker");
+	accept = run_and_count(&s, 1, "gobreaker");
 	assert_int_equal(insist.made, accept.made);
 	assert_true(insist.denied > 2 * accept.denied);
 	arena_free(arena);
 }
 
 static void
-figures_say_how_long_it_takes_to_be_well_again(void **state)
+result_reports_recovery_time(void **state)
 {
 	struct arena *arena = arena_new();
 	struct loop_scenario s = scenario_of(arena, "length_s: 200, to_s: 100, "
@@ -121,11 +123,11 @@ events_cannot_make_endless_calls(void **state)
 	    "from_s: 0, load: 100000, events: [{load: 1000}, {load: 1000}]");
 
 	UNUSED(state);
-	assert_in_range(see(&s, 1, "none").made, 198000, 202000);
+	assert_in_range(run_and_count(&s, 1, "none").made, 198000, 202000);
 	arena_free(arena);
 }
 
-/* -- Regent's part ------------------------------------------------------------- */
+/* Regent's breaker */
 
 static struct pipeline_policy *
 policy_of(struct arena *arena)
@@ -146,7 +148,7 @@ policy_of(struct arena *arena)
 }
 
 static void
-a_circuit_spares_a_service_that_is_down_and_comes_back(void **state)
+circuit_protects_a_failed_service_and_recovers(void **state)
 {
 	struct arena *arena = arena_new();
 	struct pipeline_policy *policy = policy_of(arena);
@@ -161,7 +163,7 @@ a_circuit_spares_a_service_that_is_down_and_comes_back(void **state)
 	assert_true(r.opened >= 1);
 	assert_true(r.again_s < 90);
 	again = run_of(&s, options);
-	/* What fills the struct up may be anything. */
+	/* Padding bytes are undefined. */
 	assert_memory_equal(&r, &again,
 	    offsetof(struct loop_result, opened) + sizeof(r.opened));
 	pipeline_policy_free(policy);
@@ -173,13 +175,13 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_seed_gives_the_same_calls_everywhere),
-		cmocka_unit_test(all_rules_meet_the_same_callers),
-		cmocka_unit_test(callers_that_insist_ask_again),
+		cmocka_unit_test(all_breakers_see_the_same_calls),
+		cmocka_unit_test(clients_retry_rejected_calls),
 		cmocka_unit_test(
-		    figures_say_how_long_it_takes_to_be_well_again),
+		    result_reports_recovery_time),
 		cmocka_unit_test(events_cannot_make_endless_calls),
 		cmocka_unit_test(
-		    a_circuit_spares_a_service_that_is_down_and_comes_back),
+		    circuit_protects_a_failed_service_and_recovers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

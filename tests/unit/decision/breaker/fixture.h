@@ -1,4 +1,5 @@
-/* One circuit in a test, second after second. */
+/* Test fixture that runs the breaker state machine for one circuit, second by
+ * second. */
 #pragma once
 
 #include <setjmp.h>
@@ -15,7 +16,7 @@ enum { AGENTS = 1000, START_S = 1000000 };
 #define KEY STR("eu/shop/circuit/pay")
 #define S(s) ((int64_t)(s)*NS_PER_S)
 
-/* One circuit, second after second. */
+/* A circuit with a scripted policy. */
 struct bench {
 	struct arena *arena;
 	struct breaker_settings settings;
@@ -23,14 +24,14 @@ struct bench {
 	struct breaker breaker;
 	struct breaker_decision decision;
 	enum decide_answer answer;
-	bool open; /* what the policy says of the whole */
-	unsigned asked; /* how often it was asked */
+	bool open; /* The policy's verdict on the whole fleet. */
+	unsigned asked; /* Number of evaluations. */
 	struct signal_share shares[AGENTS];
 	size_t n_shares;
 	unsigned votes;
 	unsigned rest_percent;
 	struct breaker_flows flows;
-	double admit; /* what the policy answers; below 0: nothing */
+	double admit; /* The share that the policy admits; negative means none. */
 	struct str agents[AGENTS];
 	size_t n_agents, n_first;
 };
@@ -65,7 +66,8 @@ voters(void *ctx, const struct signal_share **ret_shares)
 	return b->n_shares;
 }
 
-/* The policy's threshold is half, and `rest_percent` for all but one. */
+/* The policy opens at 50% errors, or at `rest_percent` for the fleet without
+ * its worst agent. */
 static inline bool
 agrees(void *ctx, const struct signal_share *share)
 {
@@ -87,7 +89,7 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 	return b->n_agents;
 }
 
-/* What they called is what they would call: in ten seconds. */
+/* Demand equals the reported calls, over ten seconds. */
 static inline size_t
 demands(void *ctx, const struct signal_share **ret_shares,
     unsigned *ret_seconds)
@@ -99,7 +101,7 @@ demands(void *ctx, const struct signal_share **ret_shares,
 	return b->n_shares;
 }
 
-/* `n` agents with 100 calls each, of which the first `sick` fail. */
+/* Sets up `n` agents with 100 calls each; the first `sick` agents fail. */
 static inline void
 fleet_of(struct bench *b, size_t n, size_t sick)
 {
@@ -155,7 +157,7 @@ tick(struct bench *b)
 	return b->breaker.state;
 }
 
-/* Ticks until the state is another one; how many it took. */
+/* Ticks until the state changes, and returns the number of ticks. */
 static inline unsigned
 ticks_until_other(struct bench *b)
 {

@@ -1,4 +1,4 @@
-/* What tests of circuits share: a second a tick, and whose calls go how. */
+/* Helpers for circuit tests: report one second of calls, then run a tick. */
 #pragma once
 
 #include "fixture.h"
@@ -18,55 +18,55 @@
 	"else := false if input.metrics.error_rate\n"
 
 static inline void
-circuit_world(struct world *w, const char *source, const char *row)
+circuit_fixture(struct fixture *w, const char *source, const char *row)
 {
-	world_init(w, source, "{}", row);
+	fixture_init(w, source, "{}", row);
 	w->tick.period_ns = NS_PER_S;
 }
 
 static inline const char *
-state_of(struct world *w)
+state_of(struct fixture *w)
 {
-	return world_text(w, w->row, "state");
+	return fixture_text(w, w->row, "state");
 }
 
-/* One second of calls by agents a0, a1, ..., then its tick. */
+/* Reports one second of calls from agents a0, a1, ... and runs the tick. */
 static inline void
-second(struct world *w, unsigned n_agents, uint64_t requests, uint64_t errors)
+second(struct fixture *w, unsigned n_agents, uint64_t requests, uint64_t errors)
 {
 	char name[16];
 	unsigned i;
 
 	for (i = 0; i < n_agents; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
-		world_report(w, name, &(struct signal_bucket){
-		    .key = STR(KEY), .start_s = world_now(w) - 1,
+		fixture_report(w, name, &(struct signal_bucket){
+		    .key = STR(KEY), .start_s = fixture_now(w) - 1,
 		    .sums = { .requests = requests, .errors = errors } });
 	}
-	world_circuit(w);
+	fixture_circuit(w);
 }
 
-/* All calls are turned away; the probes come to this. */
+/* Reports a second in which all calls but the given probes are rejected. */
 static inline void
-probing_second(struct world *w, unsigned n_agents, uint64_t ok, uint64_t failed)
+probing_second(struct fixture *w, unsigned n_agents, uint64_t ok, uint64_t failed)
 {
-	uint64_t generation = (uint64_t)world_int(w->row, "generation");
+	uint64_t generation = (uint64_t)fixture_int(w->row, "generation");
 	char name[16];
 	unsigned i;
 
 	for (i = 0; i < n_agents; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
-		world_report(w, name, &(struct signal_bucket){
-		    .key = STR(KEY), .start_s = world_now(w) - 1,
+		fixture_report(w, name, &(struct signal_bucket){
+		    .key = STR(KEY), .start_s = fixture_now(w) - 1,
 		    .sums = { .requests = ok + failed, .errors = failed,
 		    .rejected = 10 }, .probe_generation = generation,
 		    .probes_ok = ok, .probes_failed = failed });
 	}
-	world_circuit(w);
+	fixture_circuit(w);
 }
 
 static inline void
-open_it(struct world *w, unsigned n_agents)
+open_it(struct fixture *w, unsigned n_agents)
 {
 	int i;
 
@@ -76,7 +76,7 @@ open_it(struct world *w, unsigned n_agents)
 }
 
 static inline void
-half_open_it(struct world *w, unsigned n_agents)
+half_open_it(struct fixture *w, unsigned n_agents)
 {
 	int i;
 
@@ -87,10 +87,10 @@ half_open_it(struct world *w, unsigned n_agents)
 }
 
 static inline int64_t
-permits_of(struct world *w, const char *agent)
+permits_of(struct fixture *w, const char *agent)
 {
-	struct value agents = world_get(world_get(w->row, "permits"), "agents");
-	struct value n = world_get(agents, agent);
+	struct value agents = fixture_get(fixture_get(w->row, "permits"), "agents");
+	struct value n = fixture_get(agents, agent);
 
 	return n.tag == VALUE_INT ? n.i : 0;
 }
