@@ -10,13 +10,13 @@
 
 /* Evaluates `expr` with the policy, and returns the result as JSON or the error. */
 static const char *
-evaluate(struct world *w, const char *policy, const char *expr, bool host)
+evaluate(struct fixture *w, const char *policy, const char *expr, bool host)
 {
 	struct rego_options options = { .host = host };
 	struct rego_source source = { .file = "p.rego",
 		.text = str_from_c(policy), .version = REGO_V1 };
 	struct rego_errors errors = { .arena = w->arena };
-	struct rego_eval eval = { .data = world_json(w,
+	struct rego_eval eval = { .data = fixture_json(w,
 	    "{\"limits\": {\"high\": 10}, \"regent\": {\"targets\": {\"*\": "
 	    "{\"down_window_s\": 20, \"cool_down_s\": 0, \"down_votes\": 1},"
 	    " \"eu/a/b/c\": {\"max\": 5}}}}") };
@@ -96,14 +96,14 @@ results_pass_through_the_guards(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
-		struct world w;
+		struct fixture w;
 		const char *got;
 
-		world_init(&w, NULL, NULL, "{}");
+		fixture_init(&w, NULL, NULL, "{}");
 		got = evaluate(&w, POLICY, answers[i].expr, true);
 		if (strcmp(got, answers[i].want) != 0)
 			fail_msg("%s\n  %s", answers[i].expr, got);
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
@@ -172,14 +172,14 @@ invalid_step_fails_with_its_position(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
-		struct world w;
+		struct fixture w;
 		const char *got;
 
-		world_init(&w, NULL, NULL, "{}");
+		fixture_init(&w, NULL, NULL, "{}");
 		got = evaluate(&w, POLICY, mistakes[i].expr, true);
 		if (strstr(got, mistakes[i].says) == NULL)
 			fail_msg("%s\n  %s", mistakes[i].expr, got);
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
@@ -283,24 +283,24 @@ circuit_runs_the_state_machine(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(machines); i++) {
-		struct world w;
+		struct fixture w;
 		const char *got;
 
-		world_init(&w, NULL, NULL, "{}");
+		fixture_init(&w, NULL, NULL, "{}");
 		got = evaluate(&w, JUDGE, machines[i].expr, true);
 		if (strcmp(got, machines[i].want) != 0)
 			fail_msg("%s\n  %s", machines[i].expr, got);
-		world_fini(&w);
+		fixture_fini(&w);
 	}
 }
 
 static void
 with_replacements_are_visible(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, "{}");
+	fixture_init(&w, NULL, NULL, "{}");
 	assert_string_equal(evaluate(&w, POLICY "package_note := 1\n"
 	    "low := x if { x := " DESIRED("{\"desired\": 3}", "[5]")
 	    " with data.limits.high as 1 with data.regent as {} }",
@@ -311,16 +311,16 @@ with_replacements_are_visible(void **state)
 	    "regent.pipeline({\"desired\": 3}, " SERIES("[5]") ")]"
 	    " with data.limits as {} }", "data.scaling.low", true),
 	    "[null]");
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 only_tests_may_call_it(void **state)
 {
-	struct world w;
+	struct fixture w;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, "{}");
+	fixture_init(&w, NULL, NULL, "{}");
 	assert_non_null(strstr(evaluate(&w, POLICY, "regent.pipeline({}, [])",
 	    false), "undefined function regent.pipeline"));
 	assert_non_null(strstr(evaluate(&w, POLICY
@@ -331,24 +331,24 @@ only_tests_may_call_it(void **state)
 	    "desired_replicas := count(regent.pipeline({}, []))",
 	    "regent.pipeline({\"desired\": 2}, [{\"time\": 5, \"input\": {}}])",
 	    true), "not within each other"));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 static void
 exhausted_fuel_keeps_the_count(void **state)
 {
-	struct world w;
+	struct fixture w;
 	const char *got;
 
 	UNUSED(state);
-	world_init(&w, NULL, NULL, "{}");
+	fixture_init(&w, NULL, NULL, "{}");
 	got = evaluate(&w, "package scaling\nn := numbers.range(1, 10000)\n"
 	    "desired_replicas := 7 if { some x in n; some y in n; x + y < 0 }",
 	    "[a.trace[0] | some a in regent.pipeline({\"desired\": 2}, "
 	    "[{\"time\": 5, \"input\": {}}])]", true);
 	/* The tick fails as it would in production. */
 	assert_non_null(strstr(got, "kept"));
-	world_fini(&w);
+	fixture_fini(&w);
 }
 
 int
