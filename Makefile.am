@@ -7,7 +7,7 @@ AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/test
 	-I$(builddir) -I$(builddir)/src \
 	$(ARCHIVE_CFLAGS) $(CMOCKA_CFLAGS) $(CRYPTO_CFLAGS) $(CURL_CFLAGS) $(EDIT_CFLAGS) \
 	$(MICROHTTPD_CFLAGS) $(MSGPACK_CFLAGS) $(NGHTTP2_CFLAGS) $(SNAPPY_CFLAGS) $(TLS_CFLAGS) \
-	$(UV_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS) $(ZSTD_CFLAGS) $(CURSES_CFLAGS)
+	$(UV_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS) $(ZSTD_CFLAGS) $(CMARK_CFLAGS) $(CURSES_CFLAGS)
 AM_CFLAGS = -std=c11 -Wall -Wextra -Wshadow -Wstrict-prototypes \
 	-Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wundef \
 	-Wformat=2 -Wvla -Wno-missing-field-initializers -fno-strict-aliasing $(DEV_CFLAGS)

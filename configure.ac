@@ -79,6 +79,7 @@ PKG_CHECK_MODULES([CURL], [libcurl >= 7.87.0])
 PKG_CHECK_MODULES([SNAPPY], [snappy])
 PKG_CHECK_MODULES([ZLIB], [zlib])
 PKG_CHECK_MODULES([ZSTD], [libzstd])
+PKG_CHECK_MODULES([CMARK], [libcmark-gfm])
 PKG_CHECK_MODULES([CMOCKA], [cmocka])
 m4_define([REGENT_LIBRARY], [
 	AC_CHECK_HEADER([$2], [], [AC_MSG_ERROR([$2 not found: run contrib/setup])])

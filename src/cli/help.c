@@ -1,17 +1,23 @@
-/* Help, the manual page and completion, all from the table of commands. */
+/* `regent help` and --help: generates usage text and the man page regent(1) from the
+ * command table, and shows or searches the manual (cli/manual). */
+#include "cli/help.h"
+
+#include <ctype.h>
+
 #include "cli/core/command.h"
 #include "cli/manual/topics.h"
 
-enum { HELP_COLUMN = 34 /* where an option's explanation begins */ };
+enum { HELP_COLUMN = 34 /* column at which option descriptions start */ };
 
-static bool
-is_shown(const struct option *option)
+bool
+help_shows_option(const struct option *option)
 {
 	return option->kind != OPTION_REFUSED && option->help != NULL;
 }
 
-static void
-add_choices(const struct option *option, const char *separator, struct buf *out)
+void
+help_add_choices(const struct option *option, const char *separator,
+    struct buf *out)
 {
 	for (size_t i = 0; option->choices[i] != NULL; i++)
 		buf_printf(out, "%s%s", i > 0 ? separator : "",
@@ -23,7 +29,7 @@ add_option(const struct option *option, struct buf *out)
 {
 	size_t from = out->len;
 
-	if (!is_shown(option))
+	if (!help_shows_option(option))
 		return;
 	if (option->letter != 0)
 		buf_printf(out, "  -%c, --%s", option->letter, option->name);
@@ -36,7 +42,7 @@ add_option(const struct option *option, struct buf *out)
 	    option->help);
 	if (option->choices != NULL) {
 		buf_add_c(out, ": ");
-		add_choices(option, ", ", out);
+		help_add_choices(option, ", ", out);
 	}
 	buf_add_byte(out, '\n');
 }
@@ -53,7 +59,7 @@ add_paragraph(const char *text, struct buf *out)
 }
 
 static const char *
-example_of(const struct command *command)
+find_example(const struct command *command)
 {
 #define X(name, line) \
 	if (command == &command_##name) \
@@ -66,36 +72,37 @@ example_of(const struct command *command)
 static void
 add_summary(const struct command *command, struct buf *out)
 {
-	buf_printf(out, "  %-24s %s\n", command->name, command->summary);
+	buf_printf(out, "  %-20s %s\n", command->name, command->summary);
 }
 
 static void
-add_all(struct buf *out)
+add_overview(struct buf *out)
 {
-	buf_add_c(out, "regent: policies that decide over live signals\n\n"
+	buf_add_c(out, "regent: autoscaling and circuit breaking as policy\n\n"
 	    "Usage: regent COMMAND [OPTION...] [ARGUMENT...]\n");
 #define GROUP(text) buf_add_c(out, "\n" text ":\n");
 #define X(name) add_summary(&command_##name, out);
 #include "cli/command.def"
 #undef X
 	buf_add_c(out, "\nTopics:\n");
-	topic_list(out);
+	manual_add_topic_list(out);
 	buf_add_c(out, "\nExit status:\n");
 #define X(name, status, text) buf_printf(out, "  %-4d %s\n", status, text);
 #include "cli/core/exit.def"
 #undef X
-	buf_add_c(out, "\nregent COMMAND --help says more of each, and regent help "
-	    "TOPIC.\n");
+	buf_add_c(out, "\nRun regent COMMAND --help for a command's options, "
+	    "regent help TOPIC to read\na topic, or regent help WORD... to search "
+	    "the manual.\n");
 }
 
 void
 help_command(const struct command *command, struct buf *out)
 {
-	const char *example = example_of(command);
+	const char *example = find_example(command);
 	const struct option *option;
 
 	if (command == NULL) {
-		add_all(out);
+		add_overview(out);
 		return;
 	}
 	buf_printf(out, "regent %s: %s\n\nUsage: regent %s%s%s%s\n",
@@ -112,7 +119,8 @@ help_command(const struct command *command, struct buf *out)
 	option = command->options;
 	for (; option != NULL && option->name != NULL; option++)
 		add_option(option, out);
-	buf_printf(out, "  -h, --help%*s this text\n", HELP_COLUMN - 12, "");
+	buf_printf(out, "  -h, --help%*s Show this help\n", HELP_COLUMN - 12,
+	    "");
 }
 
 bool
@@ -133,7 +141,7 @@ help_family(const char *word, struct buf *out)
 	return out->len > from;
 }
 
-/* -- the manual page ------------------------------------------------------ */
+/* -- Man page ------------------------------------------------------------- */
 
 static void
 add_roff(const char *text, struct buf *out)
@@ -144,7 +152,7 @@ add_roff(const char *text, struct buf *out)
 static void
 add_roff_option(const struct option *option, struct buf *out)
 {
-	if (!is_shown(option))
+	if (!help_shows_option(option))
 		return;
 	buf_add_c(out, ".TP\n\\fB");
 	if (option->letter != 0)
@@ -158,7 +166,7 @@ add_roff_option(const struct option *option, struct buf *out)
 	add_roff(option->help, out);
 	if (option->choices != NULL) {
 		buf_add_c(out, ": ");
-		add_choices(option, ", ", out);
+		help_add_choices(option, ", ", out);
 	}
 	buf_add_byte(out, '\n');
 }
@@ -167,7 +175,7 @@ static void
 add_roff_command(const struct command *command, struct buf *out)
 {
 	const struct option *option = command->options;
-	const char *example = example_of(command);
+	const char *example = find_example(command);
 
 	buf_add_c(out, ".SS regent ");
 	add_roff(command->name, out);
@@ -195,7 +203,7 @@ void
 help_manual(struct buf *out)
 {
 	buf_add_c(out, ".TH REGENT 1\n.SH NAME\n"
-	    "regent \\- policies that decide over live signals\n"
+	    "regent \\- autoscaling and circuit breaking as policy\n"
 	    ".SH SYNOPSIS\n.B regent\n.I COMMAND\n"
 	    "[\\fIOPTION\\fR...] [\\fIARGUMENT\\fR...]\n"
 	    ".SH COMMANDS\n");
@@ -208,226 +216,30 @@ help_manual(struct buf *out)
 	buf_add_byte(out, '\n');
 #include "cli/core/exit.def"
 #undef X
+	buf_add_c(out, ".SH SEE ALSO\n.BR regent\\-tutorial (7),\n"
+	    ".BR regent\\-concepts (7),\n.BR regentd (8),\n.BR regent\\-agent (8)\n");
 }
 
-/* -- completion ----------------------------------------------------------- */
-
-static void
-add_option_words(const struct command *command, struct buf *out)
-{
-	const struct option *option = command->options;
-
-	for (; option != NULL && option->name != NULL; option++)
-		if (is_shown(option))
-			buf_printf(out, "--%s ", option->name);
-	buf_add_c(out, "--help");
-}
-
-/* What may stand behind an option that has choices: before the rest, as the first
- * pattern that fits counts. */
-static void
-add_value_words(const struct command *command, struct buf *out)
-{
-	const struct option *option = command->options;
-
-	for (; option != NULL && option->name != NULL; option++) {
-		if (!is_shown(option) || option->choices == NULL)
-			continue;
-		buf_printf(out, "\t\"%s \"*\"--%s \"", command->name,
-		    option->name);
-		if (option->letter != 0)
-			buf_printf(out, "|\"%s \"*\" -%c \"|\"%s -%c \"",
-			    command->name, option->letter, command->name,
-			    option->letter);
-		buf_add_c(out, ") values='");
-		add_choices(option, " ", out);
-		buf_add_c(out, "' ;;\n");
-	}
-}
-
-/* Sets `options` to the options of the command that $line begins with, or `values`
- * to what may follow the option that it ends with. */
-static void
-add_cases(struct buf *out)
-{
-	buf_add_c(out, "\tcase $line in\n");
-	for (size_t i = 0; commands[i] != NULL; i++) {
-		add_value_words(commands[i], out);
-		buf_printf(out, "\t\"%s \"*) options='", commands[i]->name);
-		add_option_words(commands[i], out);
-		buf_add_c(out, "' ;;\n");
-	}
-	buf_add_c(out, "\tesac\n");
-}
-
-/* Names of one word complete as they are; of two, word by word. */
-static void
-complete_bash(struct buf *out)
-{
-	buf_add_c(out, "_regent()\n{\n"
-	    "\tlocal word=${COMP_WORDS[COMP_CWORD]}\n"
-	    "\tlocal line=\"${COMP_WORDS[*]:1:COMP_CWORD-1} \"\n"
-	    "\tlocal options= values=\n"
-	    "\tCOMPREPLY=()\n"
-	    "\tline=${line%= }\n" /* --name=value are three words */
-	    "\t[[ $word == = ]] && word=\n");
-	add_cases(out);
-	buf_add_c(out,
-	    "\tif [[ -n $values ]]; then\n"
-	    "\t\tCOMPREPLY=($(compgen -W \"$values\" -- \"$word\"))\n"
-	    "\telif [[ $word == -* ]]; then\n"
-	    "\t\tCOMPREPLY=($(compgen -W \"$options\" -- \"$word\"))\n"
-	    "\telif [[ -z $options ]]; then\n"
-	    "\t\tlocal name\n"
-	    "\t\twhile read -r name; do\n"
-	    "\t\t\t[[ \"$name \" == \"${line# }\"* ]] || continue\n"
-	    "\t\t\tname=${name#\"${line# }\"}\n"
-	    "\t\t\tCOMPREPLY+=($(compgen -W \"${name%% *}\" -- \"$word\"))\n"
-	    "\t\tdone <<'EOF'\n");
-	for (size_t i = 0; commands[i] != NULL; i++)
-		buf_printf(out, "%s\n", commands[i]->name);
-	buf_add_c(out, "EOF\n\telse\n"
-	    "\t\tCOMPREPLY=($(compgen -f -- \"$word\"))\n"
-	    "\tfi\n}\n"
-	    "complete -o filenames -F _regent regent\n");
-}
-
-/* The same as the body of a function that zsh loads when it is first needed. */
-static void
-complete_zsh(struct buf *out)
-{
-	buf_add_c(out, "#compdef regent\n"
-	    "local word=$words[CURRENT] options= values= name=\n"
-	    "local line=\"${(j: :)words[2,CURRENT-1]} \"\n"
-	    "line=${line# }\n"
-	    "if [[ $word == --*=* ]]; then\n"
-	    "\tline+=\"${word%%=*} \"\n"
-	    "\tcompset -P '*='\n"
-	    "fi\n");
-	add_cases(out);
-	buf_add_c(out, "if [[ -n $values ]]; then\n"
-	    "\tcompadd -- ${=values}\n"
-	    "elif [[ $word == -* && $word != *=* ]]; then\n"
-	    "\tcompadd -- ${=options}\n"
-	    "elif [[ -n $options ]]; then\n"
-	    "\t_files\n"
-	    "else\n"
-	    "\tfor name in");
-	for (size_t i = 0; commands[i] != NULL; i++)
-		buf_printf(out, " '%s'", commands[i]->name);
-	buf_add_c(out, "; do\n"
-	    "\t\t[[ \"$name \" == \"$line\"* ]] || continue\n"
-	    "\t\tname=${name#\"$line\"}\n"
-	    "\t\tcompadd -- \"${name%% *}\"\n"
-	    "\tdone\n"
-	    "fi\n");
-}
-
-/* In fish text stands between single quotes. */
-static void
-add_fish(const char *text, struct buf *out)
-{
-	buf_add_byte(out, '\'');
-	for (; *text != '\0'; text++) {
-		if (*text == '\'' || *text == '\\')
-			buf_add_byte(out, '\\');
-		buf_add_byte(out, *text);
-	}
-	buf_add_byte(out, '\'');
-}
-
-static void
-complete_fish_option(const struct command *command, const struct option *option,
-    struct buf *out)
-{
-	if (!is_shown(option))
-		return;
-	buf_printf(out, "complete -c regent -n '__regent_is %s' -l %s",
-	    command->name, option->name);
-	if (option->letter != 0)
-		buf_printf(out, " -s %c", option->letter);
-	if (option->kind != OPTION_FLAG)
-		buf_add_c(out, " -r");
-	if (option->choices != NULL) {
-		buf_add_c(out, " -x -a '");
-		add_choices(option, " ", out);
-		buf_add_byte(out, '\'');
-	}
-	buf_add_c(out, " -d ");
-	add_fish(option->help, out);
-	buf_add_byte(out, '\n');
-}
-
-static void
-complete_fish(struct buf *out)
-{
-	buf_add_c(out, "function __regent_is\n"
-	    "\tset -l words (commandline -opc)[2..-1]\n"
-	    "\tset -l n (count $argv)\n"
-	    "\ttest (count $words) -ge $n; "
-	    "and test \"$words[1..$n]\" = \"$argv\"\nend\n");
-	for (size_t i = 0; commands[i] != NULL; i++) {
-		const struct command *command = commands[i];
-		const struct option *option = command->options;
-		size_t first = strcspn(command->name, " ");
-
-		buf_printf(out, "complete -c regent "
-		    "-n __fish_use_subcommand -a %.*s -d ", (int)first,
-		    command->name);
-		add_fish(command->summary, out);
-		buf_add_byte(out, '\n');
-		for (size_t end = first, len; command->name[end] != '\0';
-		     end += len + 1) {
-			len = strcspn(command->name + end + 1, " ");
-			buf_printf(out, "complete -c regent -n "
-			    "'__regent_is %.*s' -f -a %.*s\n", (int)end,
-			    command->name, (int)len, command->name + end + 1);
-		}
-		for (; option != NULL && option->name != NULL; option++)
-			complete_fish_option(command, option, out);
-	}
-}
-
-static const struct {
-	const char *shell;
-	void (*add)(struct buf *out);
-} shells[] = {
-	{ "bash", complete_bash },
-	{ "zsh", complete_zsh },
-	{ "fish", complete_fish },
-};
-
-enum err
-help_completion(const char *shell, struct buf *out, struct diag *diag)
-{
-	for (size_t i = 0; i < ARRAY_LEN(shells); i++) {
-		if (strcmp(shells[i].shell, shell) == 0) {
-			shells[i].add(out);
-			return OK;
-		}
-	}
-	return err_set(diag, ERR_NOTFOUND,
-	    "no completion for %s: bash, zsh or fish", shell);
-}
-
-/* -- commands ------------------------------------------------------------- */
+/* -- The help command ----------------------------------------------------- */
 
 struct help_options {
-	bool manual, html, schema;
+	bool man, html, schema, search;
 };
 
 static const struct option help_table[] = {
-	{ "man", 0, OPTION_FLAG, offsetof(struct help_options, manual), NULL,
-	    "prints the manual page, for man(1)", NULL },
+	{ "man", 0, OPTION_FLAG, offsetof(struct help_options, man), NULL,
+	    "Print regent(1), or the topic, as a man page", NULL },
 	{ "html", 0, OPTION_FLAG, offsetof(struct help_options, html), NULL,
-	    "prints all topics as one page of HTML", NULL },
+	    "Print the whole manual as one HTML file", NULL },
 	{ "schema", 0, OPTION_FLAG, offsetof(struct help_options, schema), NULL,
-	    "prints the JSON Schema of a target or circuit, for editors", NULL },
+	    "Print the JSON Schema of a target or circuit spec", NULL },
+	{ "search", 0, OPTION_FLAG, offsetof(struct help_options, search), NULL,
+	    "Search even if the words name a command or topic", NULL },
 	{ 0 },
 };
 
 static enum exit_code
-help_schema(const struct call *call)
+print_schema(const struct call *call)
 {
 	struct value schema = spec_schema(call->arena, str_from_c(
 	    call->n_args == 0 ? "" : call->args[0]), true);
@@ -435,7 +247,7 @@ help_schema(const struct call *call)
 
 	if (!value_defined(schema))
 		return command_usage(&command_help,
-		    "--schema is of target or circuit");
+		    "--schema needs the argument target or circuit");
 	value_to_json(schema, JSON_INDENT, &out);
 	buf_add_byte(&out, '\n');
 	command_print(&out);
@@ -443,26 +255,75 @@ help_schema(const struct call *call)
 	return EXIT_OK;
 }
 
-/* Of one word: a topic, behind the commands that begin with it, or one of them. */
+/* Loads the manual, with the help of every command as its command reference. */
+static const struct manual *
+load_manual(struct arena *arena)
+{
+	struct buf markdown = { 0 };
+	const struct manual *manual;
+
+	for (size_t i = 0; commands[i] != NULL; i++) {
+		buf_printf(&markdown, "### regent %s\n\n```text\n",
+		    commands[i]->name);
+		help_command(commands[i], &markdown);
+		buf_add_c(&markdown, "```\n\n");
+	}
+	manual = manual_load(arena, buf_str(&markdown));
+	buf_fini(&markdown);
+	return manual;
+}
+
+/* Joins the arguments into a topic name: "High availability" is high-availability. */
+static const char *
+join_arguments(const struct call *call)
+{
+	char *name = arena_strdup(call->arena, call->args[0]);
+
+	for (size_t i = 1; i < call->n_args; i++)
+		name = arena_printf(call->arena, "%s-%s", name, call->args[i]);
+	for (char *p = name; *p != '\0'; p++)
+		*p = *p == ' ' ? '-' : (char)tolower((unsigned char)*p);
+	return name;
+}
+
+/* Appends the help for the command, command group or topic that the arguments name.
+ * A group and a topic can share a name; both are shown then. Returns false if the
+ * arguments name none of them. */
 static bool
-help_word(const char *const *words, size_t n, bool manual, struct buf *out)
+add_named(const struct call *call, const struct manual *manual, struct buf *out)
 {
 	size_t used = 0;
-	const struct command *command = command_find(words, n, &used);
-	bool known;
+	const struct command *command = command_find(call->args, call->n_args,
+	    &used);
+	const struct topic *topic = manual_find(manual, join_arguments(call));
 
-	if (command != NULL) {
+	if (command != NULL && used == call->n_args) {
 		help_command(command, out);
+		if (topic != NULL)
+			buf_printf(out, "\nSee also: regent help %s\n",
+			    topic->name);
 		return true;
 	}
-	if (manual)
-		return topic_add(str_from_c(words[0]), MARKUP_MAN, out);
-	known = help_family(words[0], out);
-	if (known)
+	if (call->n_args == 1 && help_family(call->args[0], out) && topic != NULL)
 		buf_add_byte(out, '\n');
-	if (!topic_add(str_from_c(words[0]), MARKUP_TEXT, out) && known)
-		out->len--; /* nothing stands behind the commands */
+	if (topic != NULL)
+		manual_add_text(manual, topic, out);
 	return out->len > 0;
+}
+
+static bool
+add_help(const struct call *call, const struct manual *manual, struct buf *out)
+{
+	const struct help_options *options = call->options;
+	const char *name = join_arguments(call);
+	const struct topic *topic = manual_find(manual, name);
+
+	if (options->man && topic != NULL) {
+		manual_add_man(manual, topic, out);
+		return true;
+	}
+	return (!options->search && add_named(call, manual, out)) ||
+	    manual_search(manual, name, out);
 }
 
 static enum exit_code
@@ -472,16 +333,18 @@ help_run(const struct call *call)
 	struct buf out = { 0 };
 
 	if (options->schema)
-		return help_schema(call);
+		return print_schema(call);
 	if (options->html)
-		topic_add_page(&out);
-	else if (call->n_args > 0 && !help_word(call->args, call->n_args,
-	    options->manual, &out))
-		return command_unknown(&command_help, call->args[0]);
-	else if (call->n_args == 0 && options->manual)
+		manual_add_html(load_manual(call->arena), &out);
+	else if (call->n_args == 0 && options->man)
 		help_manual(&out);
 	else if (call->n_args == 0)
 		help_command(NULL, &out);
+	else if (!add_help(call, load_manual(call->arena), &out))
+		return call->n_args == 1 ?
+		    command_unknown(&command_help, call->args[0]) :
+		    command_usage(&command_help,
+			"no section of the manual matches; try fewer words");
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_OK;
@@ -489,34 +352,13 @@ help_run(const struct call *call)
 
 const struct command command_help = {
 	.name = "help",
-	.arguments = "[COMMAND|TOPIC]",
-	.args_max = 3,
-	.summary = "explains the commands, and all that they are about",
+	.arguments = "[COMMAND|TOPIC|WORD...]",
+	.args_max = MANUAL_QUERY_WORDS_MAX,
+	.summary = "Show help for a command, or read or search the manual",
+	.about = "Without arguments, lists the commands and the topics of the "
+	    "manual. Words that name neither are search terms: the best "
+	    "matching sections of the manual are shown.",
 	.options = help_table,
 	.options_size = sizeof(struct help_options),
 	.run = help_run,
-};
-
-static enum exit_code
-completion_run(const struct call *call)
-{
-	struct diag diag = { 0 };
-	struct buf out = { 0 };
-
-	if (help_completion(call->args[0], &out, &diag) != OK)
-		return command_usage(&command_completion, "%s", diag.text);
-	command_print(&out);
-	buf_fini(&out);
-	return EXIT_OK;
-}
-
-const struct command command_completion = {
-	.name = "completion",
-	.arguments = "SHELL",
-	.args_min = 1,
-	.args_max = 1,
-	.summary = "prints a script that completes commands in a shell",
-	.about = "SHELL is bash, zsh or fish; for bash: "
-	    "source <(regent completion bash).",
-	.run = completion_run,
 };

@@ -1,5 +1,5 @@
 bin_PROGRAMS += regent
-regent_LDADD = $(CLI_LIBS)
+regent_LDADD = $(CLI_LIBS) $(CMARK_LIBS)
 regent_SOURCES = \
 	src/cli/admin/agents.c \
 	src/cli/admin/apply.c \
@@ -50,6 +50,7 @@ regent_SOURCES = \
 	src/cli/client/key_match.h \
 	src/cli/client/output.c \
 	src/cli/command.def \
+	src/cli/completion.c \
 	src/cli/core/chart.c \
 	src/cli/core/chart.h \
 	src/cli/core/cluster_summary.c \
@@ -68,9 +69,13 @@ regent_SOURCES = \
 	src/cli/core/options.h \
 	src/cli/core/version.c \
 	src/cli/help.c \
+	src/cli/help.h \
 	src/cli/main.c \
 	src/cli/manual/json_schema.c \
+	src/cli/manual/markdown.c \
+	src/cli/manual/markdown.h \
 	src/cli/manual/reference_tables.c \
+	src/cli/manual/search.c \
 	src/cli/manual/topics.c \
 	src/cli/manual/topics.h \
 	src/cli/rego/bench.c \
@@ -117,26 +122,38 @@ regent_SOURCES = \
 
 nodist_regent_SOURCES = src/cli/texts.c
 
-# The reference: what is written by hand, and the schemas that it describes.
-topic_names = operating policies editors input manifest settings rollout target circuit agents sources \
-	scenarios hook applications cluster access metrics limits errors
-topics = $(topic_names:%=src/docs/reference/%.md)
-EXTRA_DIST += $(topics)
-src/cli/texts.c: $(topics) $(dist_pipeline_schema_DATA) \
+# The manual. Every topic is also listed in src/docs/README.md, the table of contents.
+guide_topics = agents autoscaling circuit-breaking client-library \
+	disaster-recovery editors envoy failure-modes high-availability \
+	install kubernetes logging metric-sources monitoring multi-region \
+	opa operations overrides policies ports rbac retention rollout \
+	sizing tls troubleshooting upgrades
+reference_topics = api circuit commands configuration errors hook input limits \
+	manifest metrics scenarios settings sources target
+topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
+manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
+	src/docs/concepts.md src/docs/glossary.md \
+	$(guide_topics:%=src/docs/guides/%.md) \
+	$(reference_topics:%=src/docs/reference/%.md) \
+	src/cli/manual/manual.css src/cli/manual/manual.js
+EXTRA_DIST += $(manual_files)
+
+# Embeds the manual and the JSON Schemas in the program, as C string literals.
+src/cli/texts.c: $(manual_files) $(dist_pipeline_schema_DATA) \
 		$(dist_agent_schema_DATA) src/cli/module.mk
 	$(AM_V_GEN)$(MKDIR_P) src/cli && { \
 	    echo '#include "cli/manual/topics.h"'; \
 	    echo 'const struct topic_file topic_files[] = {'; \
 	    for file in $(filter-out %.mk,$^); do \
 		echo "{ \"$${file##*/}\", \"\""; \
-		sed 's/[\\"]/\\&/g; s/.*/"&\\n"/' $$file; \
+		sed 's/[\\"?]/\\&/g; s/.*/"&\\n"/' $$file; \
 		echo '},'; \
 	    done; \
 	    echo '{ NULL, NULL } };'; } >$@.new && mv $@.new $@
 
 man1_MANS = regent.1
 man7_MANS = $(topic_names:%=regent-%.7)
-nodist_doc_DATA = reference.html
+nodist_doc_DATA = manual.html
 nodist_pipeline_schema_DATA = target.json circuit.json
 bashcompletiondir = $(datadir)/bash-completion/completions
 zshcompletiondir = $(datadir)/zsh/site-functions
@@ -153,7 +170,7 @@ regent.1: regent$(EXEEXT)
 	$(AM_V_GEN)./regent$(EXEEXT) help --man > $@
 regent-%.7: regent$(EXEEXT)
 	$(AM_V_GEN)./regent$(EXEEXT) help $* --man > $@
-reference.html: regent$(EXEEXT)
+manual.html: regent$(EXEEXT)
 	$(AM_V_GEN)./regent$(EXEEXT) help --html > $@
 target.json circuit.json: regent$(EXEEXT)
 	$(AM_V_GEN)./regent$(EXEEXT) help $(@:.json=) --schema > $@

@@ -172,9 +172,9 @@ def test_another_policy_is_replayed(fleet, tmp_path):
     bundle = make_bundle(str(tmp_path), {
         "scaling/scaling.rego": "package scaling\ndesired_replicas := 9\n"})
     os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
-    with open(os.path.join(SOURCE, "src/docs/reference/operating.md"),
+    with open(os.path.join(SOURCE, "src/docs/guides/policies.md"),
               encoding="utf-8") as file:
-        lines = re.findall(r"^    regent (replay policies.*?)(?:  +#.*)?$",
+        lines = re.findall(r"^regent (replay policies.*?)(?:  +#.*)?$",
                            file.read(), re.M)
     table, page, fails = [
         shlex.split(re.sub(r" >\S+$", "", line.replace("policies", bundle, 1)))

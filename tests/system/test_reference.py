@@ -1,15 +1,20 @@
-"""`regent help TOPIC`, its manual pages and its page: nothing of the tables is missing,
-and every example does what it says."""
+"""Tests of the manual (src/docs): its generated tables, output forms, search, links and
+examples, and the JSON Schemas that `regent help` and `regent check` use."""
+import glob
 import json
 import os
 import re
+import shlex
 import subprocess
 
 import pytest
 from fleet import BUILD, OK, REFUSED, SLOW, SOURCE, USAGE, free_port, run_regent
 
-TOPIC_FILES = os.path.join(SOURCE, "src/docs/reference")
-TOPICS = sorted(name[:-3] for name in os.listdir(TOPIC_FILES))
+DOCS = os.path.join(SOURCE, "src/docs")
+PAGES = {os.path.basename(path)[:-3]: path
+         for path in sorted(glob.glob(f"{DOCS}/**/*.md", recursive=True))
+         if not path.endswith("README.md")}
+MARKDOWN_FILES = [*PAGES.values(), f"{DOCS}/README.md", *glob.glob(f"{SOURCE}/*.md")]
 
 
 def read(*path):
@@ -17,22 +22,31 @@ def read(*path):
         return file.read()
 
 
-def said(topic):
-    """Its text in one line, as it may be wrapped anywhere."""
-    answer = run_regent("help", topic)
-    assert answer.code == OK, answer
-    return re.sub(r"\s+", " ", answer.out)
+def help_text(*words):
+    """Returns the output of `regent help` with its line breaks removed."""
+    result = run_regent("help", *words)
+    assert result.code == OK, result
+    return re.sub(r"\s+", " ", result.out)
+
+
+def without_code(markdown):
+    return re.sub(r"^```.*?^```", "", markdown, flags=re.M | re.S)
+
+
+def shell_blocks(markdown):
+    return re.findall(r"^```sh\n(.*?)^```", markdown, re.M | re.S)
 
 
 @pytest.mark.parametrize("topic,table,row", [
     ("metrics", "base/telemetry.def", r'^X\(\w+,\s*"(\w+)"'),
     ("errors", "base/err.def", r"^X\((\w+),"),
     ("errors", "cli/core/exit.def", r"^X\(\w+, (\d+),"),
-    ("limits", "base/resource_limits.def", r"^LIMIT\(\w+, (\d+),"),
+    ("limits", "base/resource_limits.def", r"^LIMIT\((\w+),"),
     ("manifest", "opa/bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
     ("target", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(TARGET, "(\w+)"'),
     ("circuit", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(CIRCUIT, "(\w+)"'),
     ("settings", "decision/settings/settings.def", r"^(?:TARGET|CIRCUIT)\w*\((\w+),"),
+    ("settings", "decision/scaling/guard.def", r"^GUARD\((\w+),"),
     ("sources", "metrics/collect/keys.h", r"^\tFIELD\((\w+),"),
     ("sources", "metrics/collect/signal.def", r'^X\(\w+, "(\w+)"'),
     ("input", "decision/pipeline/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
@@ -40,15 +54,15 @@ def said(topic):
     ("input", "decision/pipeline/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
     ("input", "decision/pipeline/schema/circuit-answer.json", r'^ {4}"(\w+)": \{'),
 ])
-def test_a_topic_has_every_row_of_its_table(topic, table, row):
-    rows, text = re.findall(row, read("src", table), re.M), said(topic)
+def test_topic_has_every_row_of_its_generated_table(topic, table, row):
+    rows, text = re.findall(row, read("src", table), re.M), help_text(topic)
     assert len(rows) > 2
     for name in rows:
-        assert re.search(rf"\* (\S+[.\[\]])?{name}(_total|_info|_bucket)?[ :]", text), name
+        assert re.search(rf" - (\S+[.\[\]])?{name}(_total|_info|_bucket)?[ :]", text), name
 
 
 def undescribed(schema, path=""):
-    """Properties of a schema that do not say what they are."""
+    """Yields the properties of a schema that have no description."""
     for name, inner in schema.get("properties", {}).items():
         if "description" not in inner:
             yield path + name
@@ -59,56 +73,138 @@ def undescribed(schema, path=""):
             yield from undescribed(inner, path + "*.")
 
 
-def test_every_field_of_the_schemas_says_what_it_is():
+def test_every_schema_property_has_a_description():
     for folder in ("decision/pipeline", "agent/ingest"):
         for name in os.listdir(os.path.join(SOURCE, "src", folder, "schema")):
             schema = json.loads(read("src", folder, "schema", name))
             assert not list(undescribed(schema)), name
 
 
-def test_each_topic_is_a_manual_page_and_a_part_of_the_page():
-    page = run_regent("help", "--html").out
+def test_every_page_is_listed_and_rendered_in_every_form():
+    html = run_regent("help", "--html").out
     listed = run_regent("help").out
-    assert page.startswith("<!DOCTYPE html>") and "{{" not in page
-    for topic in TOPICS:
-        manual = run_regent("help", topic, "--man").out
-        assert manual.startswith(f".TH regent\\-{topic} 7") and "\n.SH NAME\n" in manual
-        assert f'<section id="{topic}">' in page
+    assert html.startswith("<!DOCTYPE html>") and "<!-- table" not in html
+    assert "The full list is generated" not in html
+    for topic, path in PAGES.items():
+        title = read(path).splitlines()[0].removeprefix("# ")
+        man_page = run_regent("help", topic, "--man").out
+        assert man_page.startswith(f".TH regent\\-{topic} 7") and "\n.SH NAME\n" in man_page
+        assert f"{title}\n{'=' * len(title)}\n" in run_regent("help", topic).out
+        assert f'<a href="#{topic}">{title}</a>' in html
         assert re.search(rf"^  {topic}  +\S", listed, re.M), topic
+    anchors = set(re.findall(r' id="([^"]+)"', html))
+    assert set(re.findall(r'<a href="#([^"]+)"', html)) <= anchors
+
+
+@pytest.mark.parametrize("words,title", [
+    ("access", "RBAC"), ("applications", "Client library"), ("cluster", "High availability"),
+    ("operating", "Inspecting decisions"), ("RBAC", "RBAC"),
+    ("high availability", "High availability"),
+])
+def test_alias_or_title_shows_the_topic(words, title):
+    assert f"{title} ===" in help_text(*words.split())
+
+
+@pytest.mark.parametrize("query,topic", [
+    ("certificate rotation", "tls"), ("how do I rotate certificates", "tls"),
+    ("scale to zero", "autoscaling"), ("fail open", "circuit-breaking"),
+    ("firewall", "ports"), ("quorum loss", "disaster-recovery"), ("downgrade", "upgrades"),
+    ("rollback", "rollout"), ("disk space", "sizing"), ("log level", "logging"),
+])
+def test_search_shows_the_best_section_first(query, topic):
+    assert re.match(rf"\[[^]]*: regent help {topic}\]", help_text(*query.split()))
+
+
+def test_search_shows_only_the_matching_rows_of_a_long_table():
+    text = help_text("decay_s")
+    assert "circuits.NAME.decay_s" in text and "circuits.NAME.jitter" not in text
+
+
+def test_search_without_a_match_is_a_usage_error():
+    for words in (["xyzzy"], ["xyzzy", "plugh"], [""], ["the"]):
+        result = run_regent("help", *words)
+        assert result.code == USAGE and result.out == "", result
+
+
+def test_relative_links_point_to_existing_files_and_headings():
+    broken = []
+    for path in MARKDOWN_FILES:
+        for url in re.findall(r"\]\(([^):]+)\)", without_code(read(path))):
+            name, _, fragment = url.partition("#")
+            target = os.path.join(os.path.dirname(path), name) if name else path
+            if not os.path.exists(target):
+                broken.append((path, url))
+            elif fragment:
+                headings = re.findall(r"^#+ (.*)", without_code(read(target)), re.M)
+                if fragment not in [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+                                    for heading in headings]:
+                    broken.append((path, url))
+    assert not broken
+
+
+def test_configuration_reference_has_exactly_the_keys_of_the_daemons():
+    keys = set()
+    for program in ("regentd", "regent-agent"):
+        example = subprocess.check_output([f"{BUILD}/{program}", "--example"], text=True)
+        keys |= set(re.findall(r"^#([a-z-]+):", example, re.M))
+    cells = re.findall(r"^\| (`.*?) \|", read(PAGES["configuration"]), re.M)
+    assert set(re.findall(r"`(.*?)`", " ".join(cells))) == keys
+
+
+def test_runbook_has_exactly_the_supplied_alerts():
+    rules = read("contrib/integrations/prometheus/regent.rules.yml")
+    assert (set(re.findall(r"`(Regent[A-Z]\w+)`", read(PAGES["monitoring"])))
+            == set(re.findall(r"alert: (\w+)", rules)))
+
+
+def test_metrics_and_settings_named_in_the_manual_exist():
+    generated = re.findall(r"<li><code>(.*?)</code> \(", run_regent("help", "--html").out)
+    known = {name.removesuffix("_bucket").rpartition(".")[2] for name in generated}
+    known |= set(re.findall(r"\w+", read("src/decision/scaling/guard.def")))
+    known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
+    for topic, path in PAGES.items():
+        named = re.findall(r"`(regent_\w+|\w+_(?:s|ms|percent))`", read(path))
+        assert set(named) <= known, topic
+
+
+def test_every_documented_command_line_parses():
+    """Appending --help makes regent parse a command line without running it."""
+    for path in MARKDOWN_FILES:
+        for line in re.findall(r"(?:^|sudo |\| )regent (.*)", "".join(shell_blocks(read(path))), re.M):
+            words = shlex.split(re.split(r" (?:[|>&]|<<)", line)[0], comments=True)
+            result = run_regent(*words, "--help")
+            assert result.code == OK and result.err == "", (path, line, result.err)
 
 
 def examples():
-    """The indented lines below each heading "Example", one topic after the other."""
-    for topic in TOPICS:
-        for part in re.findall(r"^## Example\n(.*?)(?=^## |\Z)",
-                               read(TOPIC_FILES, f"{topic}.md"), re.M | re.S):
-            lines = [line[4:] or "\n" for line in part.splitlines(True)
-                     if line.startswith("    ") or line == "\n"]
-            yield "".join(lines).replace("/tmp/reference", f"/tmp/{topic}")
+    """Yields the shell code under the heading "Example" of each page."""
+    for topic, path in PAGES.items():
+        for section in re.findall(r"^## Example\n(.*)", read(path), re.M | re.S):
+            yield "".join(shell_blocks(section)).replace("/tmp/example", f"/tmp/{topic}")
 
 
-BEGIN = """\
-set -e
+START_CONTROLLER = """\
+set -ex
 regentd --dev --admin-socket "$REGENT_SOCKET" --http-address 127.0.0.1:7413 \\
     --feed-address tcp://127.0.0.1:7410 --ask-address tcp://127.0.0.1:7411 \\
     --report-address tcp://127.0.0.1:7412 &
-trap 'kill $(jobs -p); wait' EXIT
+trap 'kill $(jobs -p) || :; wait' EXIT
 until regent status; do sleep 0.1; done
 """
 
 
-def test_every_example_works(tmp_path):
-    """In one shell, beside a controller with the ports that they name."""
+def test_every_example_succeeds(tmp_path):
+    """The examples run in one shell against one controller, on free ports."""
     ports = {}
-    text = (BEGIN + "\n".join(examples())).replace("/tmp/", f"{tmp_path}/")
-    text = re.sub(r"\b74[12]\d\b", lambda found: ports.setdefault(
-        found[0], str(free_port())), text)
+    script = (START_CONTROLLER + "\n".join(examples())).replace("/tmp/", f"{tmp_path}/")
+    script = re.sub(r"\b74[12]\d\b", lambda match: ports.setdefault(
+        match[0], str(free_port())), script)
     env = {**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}",
            "REGENT_SOCKET": str(tmp_path / "socket")}
-    done = subprocess.run(["bash", "-c", text], capture_output=True, env=env,
-                          stdin=subprocess.DEVNULL, text=True, timeout=60 * SLOW)
-    assert done.returncode == 0, done.stderr[-3000:]
-    assert "it ended with 66" in done.stdout and '"replicas": 3' in done.stdout
+    result = subprocess.run(["bash", "-c", script], capture_output=True, env=env,
+                            stdin=subprocess.DEVNULL, text=True, timeout=90 * SLOW)
+    assert result.returncode == 0, result.stderr[-3000:]
+    assert "exit status 66" in result.stdout and '"replicas": 3' in result.stdout
 
 
 # -- JSON Schemas ---------------------------------------------------------------
@@ -129,40 +225,40 @@ SPECS = [("target", {**TARGET, **more}) for more in [
     {"gauges": {"depth": "mean"}}, {"gauges": {"cpu_avg": "sum"}},
     {"gauges": {f"g{i}": "sum" for i in range(9)}}, {"labels": {"a": "b"}},
     {"labels": {"a": 1}}, {"agents": ["a"]}, {"agents": [1]},
-    {"hook_ms": 99}, {"settings": {"down_window_s": 60}},
+    {"hook_ms": 99}, {"settings": {"scale_down_stabilization_s": 60}},
     {"settings": {"down_window": 60}}, {"settings": {"prefer": "speed"}},
 ]] + [("target", {"min": 1}), ("target", [])] + [("circuit", {**CIRCUIT, **more}) for more in [
     {}, {"scope": "zone"}, {"scope": "planet"}, {"each": "instance"}, {"each": "zone"},
     {"mode": "shadow"}, {"mode": "observe"}, {"service": "a b"}, {"service": ""},
     {"min_volume": 0}, {"permits": 10}, {"settings": {"slow_ms": 100}},
-    {"settings": {"slow_ms": -1}}, {"settings": {"down_window_s": 1}}, {"min": 1},
+    {"settings": {"slow_ms": -1}}, {"settings": {"scale_down_stabilization_s": 1}}, {"min": 1},
 ]] + [("circuit", {})]
 
 
-def test_schemas_say_what_a_controller_says(dev, tmp_path):
-    """Judged by the engine's own json.match_schema."""
+def test_schema_and_controller_accept_the_same_specs(dev, tmp_path):
+    """The schemas are applied with the built-in function json.match_schema."""
     schemas = {kind: json.loads(run_regent("help", kind, "--schema").out)
                for kind in ("target", "circuit")}
     (tmp_path / "data.json").write_text(json.dumps({"schemas": schemas}))
-    judged = run_regent(
+    validation = run_regent(
         "eval", "-d", str(tmp_path / "data.json"), "-I", "-f", "raw",
         "[json.match_schema(x[1], data.schemas[x[0]])[0] | some x in input]",
         stdin=json.dumps(SPECS))
-    assert judged.code == OK, judged
-    for (kind, spec), good in zip(SPECS, json.loads(judged.out)):
+    assert validation.code == OK, validation
+    for (kind, spec), valid in zip(SPECS, json.loads(validation.out)):
         put = dev.regent(kind, "put", f"eu/shop/{kind}/x", "-", stdin=json.dumps(spec))
-        assert (put.code == OK) == good, (kind, spec, put)
+        assert (put.code == OK) == valid, (kind, spec, put)
 
 
-def test_a_schema_is_of_targets_and_circuits_only():
+def test_schema_of_another_topic_is_a_usage_error():
     assert run_regent("help", "hook", "--schema").code == USAGE
 
 
 # -- regent check ---------------------------------------------------------------
 
 
-def checked(folder, text, *words, manifest=None):
-    """How `regent check` ends with this policy, and what it says."""
+def run_check(folder, text, *words, manifest=None):
+    """Runs `regent check` on a policy and returns the result."""
     (folder / "policy.rego").write_text(text)
     if manifest is not None:
         (folder / ".manifest").write_text(json.dumps(
@@ -170,7 +266,7 @@ def checked(folder, text, *words, manifest=None):
     return run_regent("check", str(folder), *words)
 
 
-@pytest.mark.parametrize("package,ref,good", [
+@pytest.mark.parametrize("package,ref,valid", [
     ("scaling", "input.metrics.p99_latency_ms", True),
     ("scaling", "input.metrics.p99_latency", False),
     ("scaling", "input.window.short.metrics.eror_rate", False),
@@ -180,37 +276,37 @@ def checked(folder, text, *words, manifest=None):
     ("circuit_breaker", "input.metrics.consecutive_failures", True),
     ("circuit_breaker", "input.metrics.queue_depth", False),
     ("circuit_breaker", "input.current_replicas", False),
-    ("mine", "input.metrics.p99_latency", True),  # decides nothing
+    ("mine", "input.metrics.p99_latency", True),  # not an entry point
 ])
-def test_check_knows_the_input_of_what_decides(tmp_path, package, ref, good):
-    answer = checked(tmp_path, f"package {package}\n\nx := {ref}\n")
-    assert (answer.code == OK) == good, answer
-    assert good or f"policy.rego:3: rego_type_error: undefined ref: {ref}" in answer.err
+def test_check_applies_the_input_schema_to_entry_points(tmp_path, package, ref, valid):
+    result = run_check(tmp_path, f"package {package}\n\nx := {ref}\n")
+    assert (result.code == OK) == valid, result
+    assert valid or f"policy.rego:3: rego_type_error: undefined ref: {ref}" in result.err
 
 
-def test_check_goes_by_the_manifest_and_by_other_schemas(tmp_path):
+def test_check_follows_the_manifest_and_an_explicit_schema(tmp_path):
     text = "package mine\n\nratio := input.metrics.p99_latency\n"
-    assert checked(tmp_path, text, manifest={"scaling": "mine"}).code != OK
-    assert checked(tmp_path, text, manifest={"scaling": "mine", "circuit": "mine"}).code == OK
+    assert run_check(tmp_path, text, manifest={"scaling": "mine"}).code != OK
+    assert run_check(tmp_path, text, manifest={"scaling": "mine", "circuit": "mine"}).code == OK
     (tmp_path / "schema.json").write_text('{"type": "object"}')
-    assert checked(tmp_path, text, "-s", str(tmp_path / "schema.json")).code == OK
+    assert run_check(tmp_path, text, "-s", str(tmp_path / "schema.json")).code == OK
 
 
-def test_a_push_finds_misspelt_names_too(dev, tmp_path):
+def test_push_reports_misspelled_input_fields(dev, tmp_path):
     text = "package scaling\n\ndefault ratio := 1\n\nratio := input.metrics.{}\n"
 
     def push(name, *words):
         (tmp_path / "policy.rego").write_text(text.format(name))
         return dev.regent("bundle", "push", str(tmp_path), "--region", "xy", *words)
-    answer = push("p99_latency", "--strict")
-    assert answer.code == REFUSED and "undefined ref: input.metrics.p99_latency" in answer.err
-    answer = push("p99_latency")
-    assert answer.code == OK and "undefined ref: input.metrics.p99_latency" in answer.err
-    answer = push("p99_latency_ms", "--strict")
-    assert answer.code == OK and answer.err == ""
+    result = push("p99_latency", "--strict")
+    assert result.code == REFUSED and "undefined ref: input.metrics.p99_latency" in result.err
+    result = push("p99_latency")
+    assert result.code == OK and "undefined ref: input.metrics.p99_latency" in result.err
+    result = push("p99_latency_ms", "--strict")
+    assert result.code == OK and result.err == ""
 
 
-def test_check_asks_for_the_metrics_of_a_region(dev, tmp_path):
+def test_check_with_region_knows_its_gauges_and_queries(dev, tmp_path):
     spec = {**TARGET, "gauges": {"p99_latency": "max"}, "queries": {"depth": "sum(x)"}}
     assert dev.regent("target", "put", "xx/shop/deployment/web", "-",
                       stdin=json.dumps(spec)).code == OK

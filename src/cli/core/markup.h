@@ -1,22 +1,20 @@
-/* Text as it is written in src/docs/reference, and three ways to show it.
- *
- * It is a little of Markdown: "# " and "## " begin headings, "* " an item, four
- * spaces a line that stands as it is; all else is paragraphs. `code`, *a new word*
- * and **what matters** are marked in them. */
+/* Text helpers for output formats: escaping for roff and HTML, and word wrapping.
+ * All functions append to the caller's buffer and keep no state. */
 #pragma once
 
 #include "base/base.h"
 
 enum markup_form {
-	MARKUP_TEXT, /* for terminals */
-	MARKUP_MAN, /* roff, for manual pages */
+	MARKUP_TEXT, /* plain text for terminals */
+	MARKUP_MAN, /* roff, for man pages */
 	MARKUP_HTML,
 };
 
-/* Appends the text in this form. */
-void markup_add(struct str text, enum markup_form form, struct buf *out);
-/* Appends one paragraph in lines of at most 78 bytes, each after `indent` spaces,
- * and ends it. */
+enum { MARKUP_COLUMNS = 78 }; /* line width of wrapped plain text */
+
+/* Appends one paragraph, wrapped at spaces to MARKUP_COLUMNS bytes and ended by a
+ * newline. Every line starts with `indent` spaces. */
 void markup_wrap(struct str text, size_t indent, struct buf *out);
-/* Appends text in which nothing is marked. */
+
+/* Appends `text`, escaping the characters that are special in `form`. */
 void markup_escape(struct str text, enum markup_form form, struct buf *out);

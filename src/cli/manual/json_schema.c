@@ -1,23 +1,25 @@
-/* The JSON Schema of targets and circuits, from the tables by which controllers check
- * them. What two fields say of each other, such as min <= max, no schema can. */
+/* Generates the JSON Schema (draft 7) of target and circuit specs from spec.def, the
+ * table that controllers validate against. Constraints between fields, such as
+ * min <= max, cannot be expressed and are left out. */
 #include <assert.h>
 
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
 
-/* NAME_ID of base/name_kinds.def. */
-#define IS_NAME "\"pattern\": \"^[-A-Za-z0-9_.]{1,63}$\""
+/* The pattern must match NAME_ID in base/name_kinds.def. */
+#define NAME_PATTERN "\"pattern\": \"^[-A-Za-z0-9_.]{1,63}$\""
 #define MAP_OF "\"type\": \"object\", \"additionalProperties\": "
 
 enum type { INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, MAP };
 
-/* What is said of each type, up to where its most stands, and what ends it then. */
+/* Schema text for each field type: the part before the upper limit, the keyword of
+ * that limit, and the closing text. */
 static const struct {
-	const char *text, *most, *end;
+	const char *text, *max_keyword, *end;
 } types[] = {
 	[INT] = { "\"type\": \"integer\"", "maximum", "" },
 	[TEXT] = { "\"type\": \"string\"", NULL, "" },
-	[NAME] = { "\"type\": \"string\", " IS_NAME, NULL, "" },
+	[NAME] = { "\"type\": \"string\", " NAME_PATTERN, NULL, "" },
 	[KEYS] = { "\"type\": \"array\", \"items\": {\"type\": \"string\", "
 	    "\"pattern\": \"^([-A-Za-z0-9_.]{1,63}/){2}circuit/[-A-Za-z0-9_.]"
 	    "{1,63}$\"}", "maxItems", "" },
@@ -25,34 +27,34 @@ static const struct {
 	    "maxItems", "" },
 	[LABELS] = { MAP_OF "{\"type\": \"string\"}", "maxProperties", "" },
 	[QUERIES] = { MAP_OF "{\"type\": \"string\", \"minLength\": 1, "
-	    "\"maxLength\": 1024}, \"propertyNames\": {" IS_NAME "}",
+	    "\"maxLength\": 1024}, \"propertyNames\": {" NAME_PATTERN "}",
 	    "maxProperties", "" },
 	[GAUGES] = { MAP_OF "{\"enum\": [\"sum\", \"max\", \"last\"]}, "
-	    "\"propertyNames\": {" IS_NAME ", \"not\": {\"enum\": ["
+	    "\"propertyNames\": {" NAME_PATTERN ", \"not\": {\"enum\": ["
 #define METRIC(name) "\"" name "\", "
 #include "storage/state/spec.def"
 	    "\"\"]}}", "maxProperties", "" },
 	[ACTUATOR] = { MAP_OF "false, \"minProperties\": 1, "
 	    "\"maxProperties\": 1, \"properties\": {\"agent\": {\"type\": "
-	    "\"string\", " IS_NAME "}, \"labels\": {" MAP_OF "{\"type\": "
+	    "\"string\", " NAME_PATTERN "}, \"labels\": {" MAP_OF "{\"type\": "
 	    "\"string\"}, \"minProperties\": 1", "maxProperties", "}}" },
 	[MAP] = { "\"type\": \"object\", \"additionalProperties\": false",
 	    NULL, "" },
 };
 
 static const struct field {
-	const char *kind, *name, *what;
+	const char *kind, *name, *description;
 	enum type type;
 	int64_t min, max;
-	const char *words; /* of a choice, with | between them */
+	const char *choices; /* allowed values, separated by | */
 } fields[] = {
-#define SPEC(kind, name, type, min, max, what) \
-	{ #kind, name, what, type, min, max, NULL },
-#define CHOICE(kind, name, words, what) { #kind, name, what, TEXT, 0, 0, words },
+#define SPEC(kind, name, type, min, max, description) \
+	{ #kind, name, description, type, min, max, NULL },
+#define CHOICE(kind, name, choices, description) { #kind, name, description, TEXT, 0, 0, choices },
 #include "storage/state/spec.def"
 };
 
-/* Of the published schema of settings. */
+/* Appends the properties that settings.json allows for "targets" or "circuits". */
 static void
 add_settings(struct arena *arena, const char *objects, struct buf *out)
 {
@@ -67,40 +69,40 @@ add_settings(struct arena *arena, const char *objects, struct buf *out)
 }
 
 static void
-add_words(const char *words, struct buf *out)
+add_choices(const char *choices, struct buf *out)
 {
 	buf_add_c(out, ", \"enum\": [\"");
-	for (; *words != '\0'; words++)
-		if (*words == '|')
+	for (; *choices != '\0'; choices++)
+		if (*choices == '|')
 			buf_add_c(out, "\", \"");
 		else
-			buf_add_byte(out, *words);
+			buf_add_byte(out, *choices);
 	buf_add_c(out, "\"]");
 }
 
 static void
-add_field(struct arena *arena, const struct field *field, bool whole,
+add_field(struct arena *arena, const struct field *field, bool with_settings,
     struct buf *out)
 {
 	bool circuit = strcmp(field->kind, "CIRCUIT") == 0;
 
 	buf_printf(out, "\"%s\": {\"description\": ", field->name);
-	value_to_json(value_string_c(field->what), JSON_COMPACT, out);
+	value_to_json(value_string_c(field->description), JSON_COMPACT, out);
 	buf_printf(out, ", %s", types[field->type].text);
 	if (field->type == INT)
 		buf_printf(out, ", \"minimum\": %lld", (long long)field->min);
-	if (types[field->type].most != NULL)
-		buf_printf(out, ", \"%s\": %lld", types[field->type].most,
+	if (types[field->type].max_keyword != NULL)
+		buf_printf(out, ", \"%s\": %lld", types[field->type].max_keyword,
 		    (long long)field->max);
-	if (field->words != NULL)
-		add_words(field->words, out);
-	if (field->type == MAP && whole)
+	if (field->choices != NULL)
+		add_choices(field->choices, out);
+	if (field->type == MAP && with_settings)
 		add_settings(arena, circuit ? "circuits" : "targets", out);
 	buf_printf(out, "%s}", types[field->type].end);
 }
 
 struct value
-spec_schema(struct arena *arena, struct str kind, bool whole)
+spec_schema(struct arena *arena, struct str kind, bool with_settings)
 {
 	bool circuit = str_eq_c(kind, "circuit");
 	struct value schema;
@@ -110,14 +112,14 @@ spec_schema(struct arena *arena, struct str kind, bool whole)
 	if (!circuit && !str_eq_c(kind, "target"))
 		return VALUE_UNDEF;
 	buf_printf(&text, "{\"$schema\": \"http://json-schema.org/draft-07/"
-	    "schema#\", \"title\": \"A " STR_FMT " of Regent\", "
+	    "schema#\", \"title\": \"Regent " STR_FMT " spec\", "
 	    "\"type\": \"object\", \"additionalProperties\": false, "
 	    "\"required\": [%s], \"properties\": {", STR_ARG(kind),
 	    circuit ? "\"service\"" : "\"min\", \"max\"");
 	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
 		if (circuit == (strcmp(fields[i].kind, "CIRCUIT") == 0)) {
 			buf_add_c(&text, n++ == 0 ? "" : ", ");
-			add_field(arena, &fields[i], whole, &text);
+			add_field(arena, &fields[i], with_settings, &text);
 		}
 	buf_add_c(&text, "}}");
 	MUST(value_from_json(arena, buf_str(&text), NULL, &schema, NULL) == OK);

@@ -1,27 +1,44 @@
-/* What the reference says of each table, as markup. */
+/* Generates the manual's reference tables, as Markdown lists, from the X-macro tables
+ * (.def files) and JSON Schemas that the programs themselves use. */
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
 #include "metrics/collect/keys.h"
 #include "api/wire/wire.h"
 
-/* -- schemas -------------------------------------------------------------- */
+/* -- Schemas -------------------------------------------------------------- */
 
 #define KEYWORDS(FIELD) \
-	FIELD(type, STR, OPTIONAL, "of its values") \
-	FIELD(description, STR, OPTIONAL, "for people") \
-	FIELD##_AS(words, "enum", LIST, OPTIONAL, "all values") \
-	FIELD##_AS(fallback, "default", ANY, OPTIONAL, "if nothing is said") \
-	FIELD(minimum, ANY, OPTIONAL, "of a number") \
-	FIELD(maximum, ANY, OPTIONAL, "of a number") \
-	FIELD(required, LIST, OPTIONAL, "properties") \
+	FIELD(type, STR, OPTIONAL, "JSON type") \
+	FIELD(description, STR, OPTIONAL, "documentation") \
+	FIELD##_AS(choices, "enum", LIST, OPTIONAL, "allowed values") \
+	FIELD##_AS(fallback, "default", ANY, OPTIONAL, "default value") \
+	FIELD(minimum, ANY, OPTIONAL, "lower bound") \
+	FIELD(maximum, ANY, OPTIONAL, "upper bound") \
+	FIELD(required, LIST, OPTIONAL, "required properties") \
 	FIELD(properties, MAP, OPTIONAL, "schemas by name") \
-	FIELD(additionalProperties, ANY, OPTIONAL, "the schema of others") \
-	FIELD(items, ANY, OPTIONAL, "the schema of a list's items") \
-	FIELD(anyOf, LIST, OPTIONAL, "schemas")
+	FIELD(additionalProperties, ANY, OPTIONAL, "schema of other keys") \
+	FIELD(items, ANY, OPTIONAL, "schema of array items") \
+	FIELD(anyOf, LIST, OPTIONAL, "alternative schemas")
 WIRE_STRUCT(keywords, KEYWORDS)
 
-static void add_members(const char *path, const char *due, struct value schema,
+static void add_members(const char *path, const char *note, struct value schema,
     struct buf *out);
+
+/* Appends a description and ends the line. Descriptions are plain text with `code`
+ * spans, so other Markdown syntax is escaped. */
+static void
+add_description(struct str text, struct buf *out)
+{
+	bool in_code = false;
+
+	for (size_t i = 0; i < text.len; i++) {
+		in_code ^= text.p[i] == '`';
+		if (!in_code && strchr("*<[\\", text.p[i]) != NULL)
+			buf_add_byte(out, '\\');
+		buf_add_byte(out, text.p[i]);
+	}
+	buf_add_byte(out, '\n');
+}
 
 static void
 add_json(struct value v, struct buf *out)
@@ -32,115 +49,115 @@ add_json(struct value v, struct buf *out)
 		value_to_json(v, JSON_COMPACT, out);
 }
 
-/* "whole number, 0 to 100, 50 if nothing is said". */
+/* Appends a type description such as "integer, 0 to 100; default 50". */
 static void
-add_type(const struct keywords *said, struct buf *out)
+add_type(const struct keywords *keywords, struct buf *out)
 {
 	static const struct {
 		const char *type, *text;
-	} types[] = { { "string", "text" }, { "integer", "whole number" },
-		{ "number", "number" }, { "boolean", "true or false" },
+	} types[] = { { "string", "string" }, { "integer", "integer" },
+		{ "number", "number" }, { "boolean", "boolean" },
 		{ "array", "list" }, { "object", "map" } };
 
 	for (size_t i = 0; i < ARRAY_LEN(types); i++)
-		if (str_eq_c(said->type, types[i].type) &&
-		    !value_defined(said->words))
+		if (str_eq_c(keywords->type, types[i].type) &&
+		    !value_defined(keywords->choices))
 			buf_add_c(out, types[i].text);
-	for (uint32_t i = 0; value_defined(said->words) && i < said->words.len;
+	for (uint32_t i = 0; value_defined(keywords->choices) && i < keywords->choices.len;
 	     i++) {
 		buf_add_c(out, i == 0 ? "" :
-		    i + 1 == said->words.len ? " or " : ", ");
-		add_json(said->words.items[i], out);
+		    i + 1 == keywords->choices.len ? " or " : ", ");
+		add_json(keywords->choices.items[i], out);
 	}
-	if (value_defined(said->minimum)) {
-		buf_add_c(out, value_defined(said->maximum) ? ", " :
-		    ", at least ");
-		add_json(said->minimum, out);
+	if (value_defined(keywords->minimum)) {
+		buf_add_c(out, value_defined(keywords->maximum) ? ", " :
+		    ", at min ");
+		add_json(keywords->minimum, out);
 	}
-	if (value_defined(said->maximum)) {
+	if (value_defined(keywords->maximum)) {
 		buf_add_c(out, " to ");
-		add_json(said->maximum, out);
+		add_json(keywords->maximum, out);
 	}
-	if (value_defined(said->fallback)) {
-		buf_add_c(out, "; ");
-		add_json(said->fallback, out);
-		buf_add_c(out, " if nothing is said");
+	if (value_defined(keywords->fallback)) {
+		buf_add_c(out, "; default ");
+		add_json(keywords->fallback, out);
 	}
 }
 
-/* One that says nothing of itself has only members. `due` is said of one that must
- * be there; NULL = it need not. */
+/* Appends one property, if it has a description, and then its children. `note` marks
+ * this property as required (NULL: optional); `child_note` marks required children. */
 static void
-add_member(const char *path, const char *due, const char *dues,
+add_member(const char *path, const char *note, const char *child_note,
     struct value schema, struct buf *out)
 {
-	struct keywords said;
+	struct keywords keywords;
 
-	keywords_read(schema, &said);
-	if (said.description.len > 0) {
+	keywords_read(schema, &keywords);
+	if (keywords.description.len > 0) {
 		buf_printf(out, "* `%s` (", path);
-		add_type(&said, out);
-		buf_printf(out, "%s%s): " STR_FMT "\n", due != NULL ? "; " : "",
-		    due != NULL ? due : "", STR_ARG(said.description));
+		add_type(&keywords, out);
+		buf_printf(out, "%s%s): ", note != NULL ? "; " : "",
+		    note != NULL ? note : "");
+		add_description(keywords.description, out);
 	}
-	add_members(path, dues, schema, out);
+	add_members(path, child_note, schema, out);
 }
 
 static bool
-is_required(const struct keywords *said, struct value name)
+is_required(const struct keywords *keywords, struct value name)
 {
-	for (uint32_t i = 0; value_defined(said->required) &&
-	     i < said->required.len; i++)
-		if (value_eq(said->required.items[i], name))
+	for (uint32_t i = 0; value_defined(keywords->required) &&
+	     i < keywords->required.len; i++)
+		if (value_eq(keywords->required.items[i], name))
 			return true;
 	return false;
 }
 
 static void
-add_members(const char *path, const char *due, struct value schema,
+add_members(const char *path, const char *note, struct value schema,
     struct buf *out)
 {
 	struct buf name = { 0 };
-	struct keywords said;
+	struct keywords keywords;
 
-	keywords_read(schema, &said);
-	for (uint32_t i = 0; value_defined(said.properties) &&
-	     i < said.properties.len; i++) {
-		struct value key = said.properties.pairs[i].key;
+	keywords_read(schema, &keywords);
+	for (uint32_t i = 0; value_defined(keywords.properties) &&
+	     i < keywords.properties.len; i++) {
+		struct value key = keywords.properties.pairs[i].key;
 
 		buf_clear(&name);
 		buf_printf(&name, "%s%s" STR_FMT, path,
 		    path[0] == '\0' ? "" : ".", STR_ARG(value_str(key)));
-		add_member(buf_cstr(&name), is_required(&said, key) ? due : NULL,
-		    due, said.properties.pairs[i].val, out);
+		add_member(buf_cstr(&name), is_required(&keywords, key) ? note : NULL,
+		    note, keywords.properties.pairs[i].val, out);
 	}
 	buf_clear(&name);
-	if (said.additionalProperties.tag == VALUE_OBJECT) {
+	if (keywords.additionalProperties.tag == VALUE_OBJECT) {
 		buf_printf(&name, "%s.NAME", path);
-		add_member(buf_cstr(&name), NULL, due, said.additionalProperties,
+		add_member(buf_cstr(&name), NULL, note, keywords.additionalProperties,
 		    out);
 	}
-	if (value_defined(said.items)) {
+	if (value_defined(keywords.items)) {
 		buf_printf(&name, "%s[]", path);
-		add_member(buf_cstr(&name), NULL, due, said.items, out);
+		add_member(buf_cstr(&name), NULL, note, keywords.items, out);
 	}
-	for (uint32_t i = 0; value_defined(said.anyOf) && i < said.anyOf.len;
+	for (uint32_t i = 0; value_defined(keywords.anyOf) && i < keywords.anyOf.len;
 	     i++)
-		add_members(path, due, said.anyOf.items[i], out);
+		add_members(path, note, keywords.anyOf.items[i], out);
 	buf_fini(&name);
 }
 
 static const struct {
 	const char *table, *file, *path;
-	const char *due; /* said of what must be there */
+	const char *note; /* shown for required properties */
 } schemas[] = {
-	{ "scaling-input", "scaling-input.json", "input", "always there" },
-	{ "circuit-input", "circuit-input.json", "input", "always there" },
+	{ "scaling-input", "scaling-input.json", "input", "always present" },
+	{ "circuit-input", "circuit-input.json", "input", "always present" },
 	{ "scaling-answer", "scaling-answer.json", "", NULL },
 	{ "circuit-answer", "circuit-answer.json", "", NULL },
 	{ "settings", "settings.json", "", NULL },
-	{ "outcomes", "outcomes.json", "", "due" },
-	{ "signals", "signals.json", "", "due" },
+	{ "outcomes", "outcomes.json", "", "required" },
+	{ "signals", "signals.json", "", "required" },
 };
 
 static bool
@@ -148,7 +165,7 @@ add_schema(struct str name, struct buf *out)
 {
 	struct arena *arena = arena_new();
 	struct value schema = spec_schema(arena, name, false);
-	const char *path = "", *due = "due";
+	const char *path = "", *note = "required";
 
 	for (size_t i = 0; i < ARRAY_LEN(schemas); i++) {
 		if (!str_eq_c(name, schemas[i].table))
@@ -156,18 +173,18 @@ add_schema(struct str name, struct buf *out)
 		MUST(value_from_json(arena, topic_file_text(schemas[i].file),
 		    NULL, &schema, NULL) == OK);
 		path = schemas[i].path;
-		due = schemas[i].due;
+		note = schemas[i].note;
 	}
 	if (value_defined(schema))
-		add_members(path, due, schema, out);
+		add_members(path, note, schema, out);
 	arena_free(arena);
 	return value_defined(schema);
 }
 
-/* -- lists ---------------------------------------------------------------- */
+/* -- Lists ---------------------------------------------------------------- */
 
 struct entry {
-	const char *name, *kind, *more, *what;
+	const char *name, *kind, *detail, *description;
 };
 
 #define SUFFIX_INFO "_info"
@@ -183,8 +200,8 @@ static const struct entry metrics[] = {
 };
 
 static const struct entry limits[] = {
-#define LIMIT(ident, value, unit, what, why) \
-	{ #value, unit, "", what ". " why "." },
+#define LIMIT(ident, value, unit, description, rationale) \
+	{ #ident, #value, unit, description ". " rationale "." },
 #include "base/resource_limits.def"
 #undef LIMIT
 };
@@ -205,9 +222,14 @@ static const struct entry deprecated[] = {
 };
 
 static const struct entry errors[] = {
-#define X(name, text, todo) { #name, text, "", todo },
+#define X(name, text, remedy) { #name, text, "", remedy },
 #include "base/err.def"
 #undef X
+};
+
+static const struct entry guards[] = {
+#define GUARD(name, description) { #name, "", "", description },
+#include "decision/scaling/guard.def"
 };
 
 static const struct entry exits[] = {
@@ -217,40 +239,40 @@ static const struct entry exits[] = {
 };
 
 static const struct entry manifest[] = {
-#define KEY(name, type, what) { #name, type, "", what },
-#define ENTRY(name, what) { "metadata.regent." #name, "a package", "", what },
+#define KEY(name, type, description) { #name, type, "", description },
+#define ENTRY(name, description) { "metadata.regent." #name, "a package", "", description },
 #include "opa/bundle/manifest.def"
 };
 
-#define SCENARIO(name, unit, initial, least, most, help) \
-	{ #name, unit, #initial " if nothing is said", help },
+#define SCENARIO(name, unit, initial, min, max, help) \
+	{ #name, unit, "default " #initial, help },
 static const struct entry scenario[] = {
 #include "decision/sim/scenario.def"
 };
-#define EVENT(name, unit, initial, least, most, help) \
-	{ #name, unit, #initial " if nothing is said", help },
+#define EVENT(name, unit, initial, min, max, help) \
+	{ #name, unit, "default " #initial, help },
 static const struct entry scenario_event[] = {
 #include "decision/sim/scenario.def"
 };
 
 static const struct entry source_signals[] = {
-#define X(ident, name, kind, what) { name, #kind, "", what },
+#define X(ident, name, kind, description) { name, #kind, "", description },
 #include "metrics/collect/signal.def"
 #undef X
 };
 
-#define TYPE_STR "text"
-#define TYPE_U64 "whole number"
-#define TYPE_BOOL "true or false"
+#define TYPE_STR "string"
+#define TYPE_U64 "integer"
+#define TYPE_BOOL "boolean"
 #define TYPE_LIST "list"
 #define TYPE_MAP "map"
 #define TYPE_ANY "number"
-#define NEED_REQUIRED "due"
+#define NEED_REQUIRED "required"
 #define NEED_OPTIONAL ""
 #define NEED_UNSAID ""
-#define FIELD(name, type, need, what) FIELD_AS(name, #name, type, need, what)
-#define FIELD_AS(name, key, type, need, what) \
-	{ key, TYPE_##type, NEED_##need, what },
+#define FIELD(name, type, need, description) FIELD_AS(name, #name, type, need, description)
+#define FIELD_AS(name, key, type, need, description) \
+	{ key, TYPE_##type, NEED_##need, description },
 static const struct entry hook[] = { WIRE_SCALE(FIELD) };
 static const struct entry observer[] = { WIRE_COUNTED(FIELD) };
 static const struct entry sources[] = { SOURCE_KEYS_SOURCES(FIELD) };
@@ -272,24 +294,25 @@ static const struct {
 	LIST(hook), LIST(observer), LIST(sources), LIST(source_statsd),
 	LIST(source_scrape), LIST(source_push), LIST(source_group),
 	LIST(source_rule), LIST(source_signals), LIST(scenario),
-	LIST(scenario_event), LIST(deprecated),
+	LIST(scenario_event), LIST(guards), LIST(deprecated),
 #undef LIST
 };
 
-/* "* `regent_reports_total` (COUNTER; result): Reports of agents." */
+/* Appends one list item: "* `NAME` (KIND; DETAIL): DESCRIPTION". */
 static void
 add_entry(const struct entry *entry, struct buf *out)
 {
-	const char *joint = entry->kind[0] != '\0' && entry->more[0] != '\0' ?
+	const char *separator = entry->kind[0] != '\0' && entry->detail[0] != '\0' ?
 	    "; " : "";
 
 	buf_printf(out, "* `%s`", entry->name);
-	if (entry->kind[0] != '\0' || entry->more[0] != '\0')
-		buf_printf(out, " (%s%s%s)", entry->kind, joint, entry->more);
-	buf_printf(out, ": %s\n", entry->what);
+	if (entry->kind[0] != '\0' || entry->detail[0] != '\0')
+		buf_printf(out, " (%s%s%s)", entry->kind, separator, entry->detail);
+	buf_add_c(out, ": ");
+	add_description(str_from_c(entry->description), out);
 }
 
-/* What rules on versions that are on their way see of them. */
+/* Appends the fields of input.compared, the input of rollout rules. */
 static void
 add_compared(struct buf *out)
 {
@@ -297,14 +320,12 @@ add_compared(struct buf *out)
 
 	for (size_t i = 0; i < table->n_fields; i++)
 		add_entry(&(struct entry){ table->fields[i].name,
-			      table->fields[i].type == ROW_ANY ? "list" :
-								 "whole number",
-			      "", table->fields[i].what },
-		    out);
+		    table->fields[i].type == ROW_ANY ? "list" : "integer", "",
+		    table->fields[i].what }, out);
 }
 
 bool
-table_add(struct str name, struct buf *out)
+reference_table_add(struct str name, struct buf *out)
 {
 	if (str_eq_c(name, "compared")) {
 		add_compared(out);

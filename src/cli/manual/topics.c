@@ -1,156 +1,210 @@
-/* Files of topic/ in their three forms, one by one or all as a page. */
+/* Loads the manual's topics from its table of contents, expands their generated tables,
+ * and frames them as plain text, man pages or one HTML page. */
 #include "cli/manual/topics.h"
 
 #include <assert.h>
 
+#include "cli/manual/markdown.h"
 #include "regent/version.h"
 
-#define ENDING ".md"
+#define TABLE_PREFIX "<!-- table: "
+#define TABLE_SUFFIX " -->"
 
-static bool
-is_topic(const struct topic_file *file, struct str name)
-{
-	struct str whole = str_from_c(file->name);
-
-	return whole.len == name.len + strlen(ENDING) &&
-	    str_starts_with(whole, name) && str_ends_with(whole, STR(ENDING));
-}
-
-/* The topic's name; empty for a file that is none. */
-static struct str
-topic_name(const struct topic_file *file)
-{
-	struct str name = str_from_c(file->name);
-
-	return str_ends_with(name, STR(ENDING)) ?
-	    str_from(name.p, name.len - strlen(ENDING)) : STR("");
-}
-
-/* Its first line, without the sign. */
-static struct str
-title(const struct topic_file *file)
-{
-	assert(str_starts_with(str_from_c(file->text), STR("# ")));
-	return str_from(file->text + 2, strcspn(file->text, "\n") - 2);
-}
+/* Other names of topics: former names, command groups and common synonyms. */
+static const struct {
+	const char *alias, *name;
+} aliases[] = {
+	{ "access", "rbac" },
+	{ "applications", "client-library" },
+	{ "audit", "retention" },
+	{ "backup", "disaster-recovery" },
+	{ "bundle", "rollout" },
+	{ "cluster", "high-availability" },
+	{ "operating", "operations" },
+	{ "pki", "tls" },
+	{ "restore", "disaster-recovery" },
+	{ "role", "rbac" },
+	{ "upgrade", "upgrades" },
+};
 
 struct str
 topic_file_text(const char *name)
 {
 	const struct topic_file *file = topic_files;
 
-	while (strcmp(file->name, name) != 0)
+	while (file->name != NULL && strcmp(file->name, name) != 0)
 		file++;
+	assert(file->name != NULL);
 	return str_from_c(file->text);
 }
 
-/* The text with its name, and with what its tables say. */
-static void
-expand(const struct topic_file *file, struct buf *out)
+/* Parses a line "* [Title](folder/name.md): summary" of the table of contents. */
+static struct topic
+parse_entry(struct arena *arena, struct str line, const char *group)
 {
-	const char *text = file->text + strlen("# ");
+	char *title = arena_strndup(arena, line.p + 3, line.len - 3);
+	char *title_end = strstr(title, "]("), *name_end = strstr(title, ".md): ");
+	char *name = name_end;
 
-	buf_printf(out, "# " STR_FMT ": ", STR_ARG(topic_name(file)));
-	while (*text != '\0') {
-		size_t len = strcspn(text, "\n");
+	assert(title_end != NULL);
+	assert(name_end != NULL);
+	while (name[-1] != '/' && name[-1] != '(')
+		name--;
+	*title_end = *name_end = '\0';
+	return (struct topic){ .name = name, .group = group, .title = title,
+		.summary = name_end + strlen(".md): ") };
+}
 
-		if (strncmp(text, "{{", 2) == 0)
-			MUST(table_add(str_from(text + 2, len - 4), out));
+/* Returns the topics without their text. */
+static struct manual *
+load_contents(struct arena *arena)
+{
+	struct manual *manual = arena_zalloc(arena, sizeof(*manual));
+	struct str text = topic_file_text("README.md");
+	const char *group = "";
+
+	while (text.len > 0) {
+		struct str line = markdown_next_line(&text);
+		struct topic topic;
+
+		if (str_starts_with(line, STR("## ")))
+			group = arena_strndup(arena, line.p + 3, line.len - 3);
+		if (!str_starts_with(line, STR("* [")))
+			continue;
+		topic = parse_entry(arena, line, group);
+		avec_push(arena, &manual->topics, topic);
+	}
+	return manual;
+}
+
+static void
+expand_tables(struct str text, struct str command_reference, struct buf *out)
+{
+	while (text.len > 0) {
+		struct str line = markdown_next_line(&text), name;
+
+		if (!str_starts_with(line, STR(TABLE_PREFIX))) {
+			buf_printf(out, STR_FMT "\n", STR_ARG(line));
+			continue;
+		}
+		name = str_from(line.p + strlen(TABLE_PREFIX),
+		    line.len - strlen(TABLE_PREFIX TABLE_SUFFIX));
+		if (str_eq_c(name, "commands"))
+			buf_add_str(out, command_reference);
 		else
-			buf_add(out, text, len);
+			MUST(reference_table_add(name, out));
 		buf_add_byte(out, '\n');
-		text += len + (text[len] != '\0');
+		/* Drop the paragraph that stands in for the table in the repository. */
+		while (line.len > 0)
+			line = markdown_next_line(&text);
 	}
 }
 
-static void
-add_manual_head(const struct topic_file *file, struct buf *out)
+const struct manual *
+manual_load(struct arena *arena, struct str command_reference)
 {
-	struct str name = topic_name(file);
-
-	buf_printf(out, ".TH regent\\-" STR_FMT " 7 \"\" \"Regent %s\"\n"
-	    ".SH NAME\nregent\\-" STR_FMT " \\- ", STR_ARG(name),
-	    REGENT_VERSION, STR_ARG(name));
-	markup_escape(title(file), MARKUP_MAN, out);
-	buf_add_c(out, "\n.SH DESCRIPTION\n");
-}
-
-static void
-add_file(const struct topic_file *file, enum markup_form form, struct buf *out)
-{
+	struct manual *manual = load_contents(arena);
 	struct buf text = { 0 };
 
-	expand(file, &text);
-	if (form == MARKUP_MAN)
-		add_manual_head(file, out);
-	markup_add(buf_str(&text), form, out);
-	if (form == MARKUP_MAN)
-		buf_add_c(out, ".SH SEE ALSO\n.BR regent (1)\n");
-	buf_fini(&text);
-}
+	for (size_t i = 0; i < manual->topics.n; i++) {
+		struct topic *topic = &manual->topics.items[i];
 
-bool
-topic_add(struct str name, enum markup_form form, struct buf *out)
-{
-	for (const struct topic_file *file = topic_files; file->name != NULL;
-	     file++)
-		if (is_topic(file, name)) {
-			add_file(file, form, out);
-			return true;
-		}
-	return false;
-}
-
-void
-topic_list(struct buf *out)
-{
-	for (const struct topic_file *file = topic_files; file->name != NULL;
-	     file++)
-		if (topic_name(file).len > 0)
-			buf_printf(out, "  %-20.*s " STR_FMT "\n",
-			    (int)topic_name(file).len, file->name,
-			    STR_ARG(title(file)));
-}
-
-static const char page_head[] =
-    "<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n"
-    "<meta name=\"viewport\" content=\"width=device-width\">\n"
-    "<title>Regent " REGENT_VERSION ": reference</title>\n"
-    "<style>\n"
-    ":root { color-scheme: light dark; }\n"
-    "body { font: 16px/1.5 sans-serif; max-width: 50em; margin: 2em auto; "
-    "padding: 0 1em; }\n"
-    "h2 { margin-top: 3em; border-top: 1px solid; padding-top: .5em; }\n"
-    "pre { overflow-x: auto; border-left: 3px solid; padding-left: 1em; }\n"
-    "code { font-size: 95%; overflow-wrap: anywhere; }\n"
-    "</style>\n"
-    "<h1>Regent " REGENT_VERSION ": reference</h1>\n"
-    "<p><code>regent help TOPIC</code> says the same in a terminal, and so "
-    "does <code>man regent-TOPIC</code>.</p>\n<ul>\n";
-
-void
-topic_add_page(struct buf *out)
-{
-	const struct topic_file *file;
-
-	buf_add_c(out, page_head);
-	for (file = topic_files; file->name != NULL; file++) {
-		struct str name = topic_name(file);
-
-		if (name.len == 0)
-			continue;
-		buf_printf(out, "<li><a href=\"#" STR_FMT "\">" STR_FMT "</a>: ",
-		    STR_ARG(name), STR_ARG(name));
-		markup_escape(title(file), MARKUP_HTML, out);
-		buf_add_c(out, "</li>\n");
+		buf_clear(&text);
+		expand_tables(topic_file_text(arena_printf(arena, "%s.md",
+		    topic->name)), command_reference, &text);
+		topic->markdown = str_from_c(arena_strdup(arena, buf_cstr(&text)));
 	}
-	buf_add_c(out, "</ul>\n");
-	for (file = topic_files; file->name != NULL; file++) {
-		if (topic_name(file).len == 0)
-			continue;
-		buf_printf(out, "<section id=\"" STR_FMT "\">\n",
-		    STR_ARG(topic_name(file)));
-		add_file(file, MARKUP_HTML, out);
+	buf_fini(&text);
+	return manual;
+}
+
+const struct topic *
+manual_find(const struct manual *manual, const char *name)
+{
+	for (size_t i = 0; i < ARRAY_LEN(aliases); i++)
+		if (strcmp(aliases[i].alias, name) == 0)
+			name = aliases[i].name;
+	for (size_t i = 0; i < manual->topics.n; i++)
+		if (strcmp(manual->topics.items[i].name, name) == 0)
+			return &manual->topics.items[i];
+	return NULL;
+}
+
+void
+manual_add_topic_list(struct buf *out)
+{
+	struct arena *arena = arena_new();
+	const struct manual *manual = load_contents(arena);
+
+	for (size_t i = 0; i < manual->topics.n; i++)
+		buf_printf(out, "  %-19s  %s\n", manual->topics.items[i].name,
+		    manual->topics.items[i].summary);
+	arena_free(arena);
+}
+
+void
+manual_add_text(const struct manual *manual, const struct topic *topic,
+    struct buf *out)
+{
+	markdown_render(manual, topic, topic->markdown, MARKUP_TEXT, out);
+}
+
+void
+manual_add_man(const struct manual *manual, const struct topic *topic,
+    struct buf *out)
+{
+	struct str body = topic->markdown;
+
+	markdown_next_line(&body); /* The title goes into the page header. */
+	buf_printf(out, ".TH regent\\-%s 7 \"\" \"Regent %s\" \"%s\"\n"
+	    ".SH NAME\nregent\\-%s \\- ", topic->name, REGENT_VERSION,
+	    topic->title, topic->name);
+	markup_escape(str_from_c(topic->summary), MARKUP_MAN, out);
+	buf_add_c(out, "\n.SH DESCRIPTION\n");
+	markdown_render(manual, topic, body, MARKUP_MAN, out);
+	buf_add_c(out, ".SH SEE ALSO\n.BR regent (1)\n");
+}
+
+static void
+add_navigation(const struct manual *manual, struct buf *out)
+{
+	const char *group = NULL;
+
+	buf_add_c(out, "<nav>\n<strong>Regent " REGENT_VERSION " manual</strong>\n"
+	    "<input type=\"search\" id=\"query\" placeholder=\"Search (press /)\" "
+	    "aria-label=\"Search the manual\">\n");
+	for (size_t i = 0; i < manual->topics.n; i++) {
+		const struct topic *topic = &manual->topics.items[i];
+
+		if (topic->group != group)
+			buf_printf(out, "<p>%s</p>\n", topic->group);
+		group = topic->group;
+		buf_printf(out, "<a href=\"#%s\">", topic->name);
+		markup_escape(str_from_c(topic->title), MARKUP_HTML, out);
+		buf_add_c(out, "</a>\n");
+	}
+	buf_add_c(out, "</nav>\n");
+}
+
+void
+manual_add_html(const struct manual *manual, struct buf *out)
+{
+	buf_add_c(out, "<!DOCTYPE html>\n<html lang=\"en\">\n"
+	    "<meta charset=\"utf-8\">\n"
+	    "<meta name=\"viewport\" content=\"width=device-width\">\n"
+	    "<title>Regent manual</title>\n<style>\n");
+	buf_add_str(out, topic_file_text("manual.css"));
+	buf_add_c(out, "</style>\n");
+	add_navigation(manual, out);
+	buf_add_c(out, "<main>\n<div id=\"results\" hidden></div>\n");
+	for (size_t i = 0; i < manual->topics.n; i++) {
+		const struct topic *topic = &manual->topics.items[i];
+
+		buf_printf(out, "<section id=\"%s\">\n", topic->name);
+		markdown_render(manual, topic, topic->markdown, MARKUP_HTML, out);
 		buf_add_c(out, "</section>\n");
 	}
+	buf_add_c(out, "</main>\n<script>\n");
+	buf_add_str(out, topic_file_text("manual.js"));
+	buf_add_c(out, "</script>\n");
 }

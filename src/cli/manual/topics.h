@@ -1,34 +1,71 @@
-/* The reference: `regent help TOPIC`, manual pages, and one page of HTML.
+/* The user manual: the Markdown files of src/docs, embedded in `regent` at build time
+ * and rendered as plain text, man pages and HTML.
  *
- * A topic is a file topic/NAME.md, as markup.h has it, whose title is one line on
- * what it is about. A line {{TABLE}} in it is made of the table that the code itself
- * reads, or of a schema that is checked against the code, so that it says nothing
- * else. What stands below a heading "Example" is run by
- * tests/system/test_reference.py. */
+ * 1. src/docs/README.md is the table of contents. Each "* [Title](path): summary" line
+ *    is a topic, named after its file; each "## " heading starts a group.
+ * 2. A line "<!-- table: NAME -->" and the paragraph after it are replaced by a table
+ *    generated from the code, so that the reference cannot drift from the programs.
+ * 3. tests/system/test_reference.py checks the links and runs the examples.
+ *
+ * The embedded files are trusted: a malformed one is a bug and aborts. Functions named
+ * *_add* append to the caller's buffer. Call them from one thread only. */
 #pragma once
 
 #include "cli/core/markup.h"
 #include "value/value.h"
 
-/* The files of topic/ and the JSON Schemas, as the Makefile puts them into the
- * program. The last one has no name. */
+enum { MANUAL_QUERY_WORDS_MAX = 16 };
+
+/* An embedded file, by base name: a topic, a JSON Schema or an asset of the HTML page. */
 struct topic_file {
 	const char *name, *text;
 };
-extern const struct topic_file topic_files[];
-/* The text of a file that there is. */
+extern const struct topic_file topic_files[]; /* generated; ends with a NULL name */
+
+/* Returns the text of an embedded file, which must exist. */
 struct str topic_file_text(const char *name);
 
-/* Appends the topic; false where there is none of this name. */
-bool topic_add(struct str name, enum markup_form form, struct buf *out);
-/* Appends all of them as one page of HTML. */
-void topic_add_page(struct buf *out);
-/* Appends a line for each, in plain text. */
-void topic_list(struct buf *out);
+struct topic {
+	const char *name; /* the argument of `regent help` */
+	const char *group, *title, *summary; /* from the table of contents */
+	struct str markdown; /* with the generated tables expanded */
+};
 
-/* Appends what a table says, as markup; false where there is no such table. */
-bool table_add(struct str name, struct buf *out);
+struct manual {
+	VEC(struct topic) topics; /* in reading order */
+};
 
-/* The JSON Schema of what operators put: of "target" or "circuit", undefined for
- * anything else. `whole`: with all that `settings` may say. */
-struct value spec_schema(struct arena *arena, struct str kind, bool whole);
+/* Loads all topics into `arena`. `command_reference` is the Markdown for the table
+ * "commands"; it is copied. */
+const struct manual *manual_load(struct arena *arena,
+    struct str command_reference);
+
+/* Returns the topic with this name or alias, or NULL. */
+const struct topic *manual_find(const struct manual *manual, const char *name);
+
+/* Appends one line per topic: its name and summary. */
+void manual_add_topic_list(struct buf *out);
+
+/* Appends a topic as wrapped plain text. */
+void manual_add_text(const struct manual *manual, const struct topic *topic,
+    struct buf *out);
+
+/* Appends a topic as the man page regent-NAME(7). */
+void manual_add_man(const struct manual *manual, const struct topic *topic,
+    struct buf *out);
+
+/* Appends the whole manual as a self-contained HTML file with navigation and search. */
+void manual_add_html(const struct manual *manual, struct buf *out);
+
+/* Appends the sections that best match the words of `query`, as plain text, and lists
+ * further matches. Returns false, appending nothing, if no section matches. */
+bool manual_search(const struct manual *manual, const char *query,
+    struct buf *out);
+
+/* Appends a generated table as a Markdown list. Returns false for an unknown name. */
+bool reference_table_add(struct str name, struct buf *out);
+
+/* Returns the JSON Schema of a "target" or "circuit" spec, allocated in `arena`, or
+ * undefined for any other kind. `with_settings` also describes the keys of `settings`. */
+struct value spec_schema(struct arena *arena, struct str kind,
+    bool with_settings);

@@ -1,0 +1,241 @@
+/* Markdown rendering with libcmark-gfm. The library parses and renders; this file only
+ * adapts the syntax tree to the output form in between: it resolves links, adds heading
+ * anchors, and turns tables into lists where lines must wrap. */
+#include "cli/manual/markdown.h"
+
+#include <cmark-gfm-core-extensions.h>
+#include <cmark-gfm.h>
+#include <ctype.h>
+
+struct renderer {
+	struct arena *arena;
+	const struct manual *manual;
+	const struct topic *topic;
+	enum markup_form form;
+};
+
+struct str
+markdown_next_line(struct str *text)
+{
+	const char *end = memchr(text->p, '\n', text->len);
+	struct str line = str_from(text->p,
+	    end == NULL ? text->len : (size_t)(end - text->p));
+	size_t used = line.len + (end != NULL);
+
+	*text = str_from(text->p + used, text->len - used);
+	return line;
+}
+
+static cmark_node *
+new_leaf(cmark_node_type type, const char *literal)
+{
+	cmark_node *node = cmark_node_new(type);
+
+	MUST(cmark_node_set_literal(node, literal));
+	return node;
+}
+
+static cmark_node *
+append(cmark_node *parent, cmark_node *child)
+{
+	MUST(cmark_node_append_child(parent, child));
+	return child;
+}
+
+/* Returns the text of an inline container without formatting. */
+static char *
+plain_text(struct arena *arena, cmark_node *node)
+{
+	const char *literal = cmark_node_get_literal(node);
+	char *text = arena_strdup(arena, literal != NULL ? literal : "");
+
+	for (node = cmark_node_first_child(node); node != NULL;
+	     node = cmark_node_next(node))
+		text = arena_printf(arena, "%s%s", text, plain_text(arena, node));
+	return text;
+}
+
+/* Returns the topic that a relative URL such as "../guides/rbac.md#roles" points to,
+ * or NULL if it points outside the manual. */
+static const struct topic *
+link_target(const struct renderer *r, const char *url)
+{
+	char *path = arena_strndup(r->arena, url, strcspn(url, "#"));
+	char *slash = strrchr(path, '/');
+
+	if (path[0] == '\0')
+		return r->topic;
+	if (!str_ends_with(str_from_c(path), STR(".md")))
+		return NULL;
+	path[strlen(path) - strlen(".md")] = '\0';
+	return manual_find(r->manual, slash != NULL ? slash + 1 : path);
+}
+
+static void
+adapt_link(const struct renderer *r, cmark_node *link)
+{
+	const char *url = cmark_node_get_url(link);
+	const char *fragment = strchr(url, '#');
+	const struct topic *target = link_target(r, url);
+	cmark_node *child;
+
+	if (strstr(url, "://") != NULL)
+		return;
+	if (r->form == MARKUP_HTML && target != NULL) {
+		MUST(cmark_node_set_url(link, arena_printf(r->arena, "#%s%s%s",
+		    target->name, fragment != NULL ? "/" : "",
+		    fragment != NULL ? fragment + 1 : "")));
+		return;
+	}
+	while ((child = cmark_node_first_child(link)) != NULL)
+		MUST(cmark_node_insert_before(link, child));
+	if (target != NULL && target != r->topic)
+		MUST(cmark_node_insert_before(link, new_leaf(CMARK_NODE_TEXT,
+		    r->form == MARKUP_MAN ?
+		    arena_printf(r->arena, " (regent-%s(7))", target->name) :
+		    arena_printf(r->arena, " (regent help %s)", target->name))));
+	cmark_node_free(link);
+}
+
+/* Converts a heading in place to the anchor that GitHub gives it. */
+static const char *
+slugify(char *text)
+{
+	char *end = text;
+
+	for (const char *p = text; *p != '\0'; p++)
+		if (isalnum((unsigned char)*p) || strchr(" -_", *p) != NULL)
+			*end++ = *p == ' ' ? '-' : (char)tolower((unsigned char)*p);
+	*end = '\0';
+	return text;
+}
+
+static void
+adapt_heading(const struct renderer *r, cmark_node *heading)
+{
+	int level = cmark_node_get_heading_level(heading);
+	char *text = plain_text(r->arena, heading);
+
+	if (r->form == MARKUP_HTML) {
+		MUST(cmark_node_prepend_child(heading,
+		    new_leaf(CMARK_NODE_HTML_INLINE, arena_printf(r->arena,
+			"<a id=\"%s/%s\"></a>", r->topic->name, slugify(text)))));
+	} else if (r->form == MARKUP_MAN) {
+		/* The title is in NAME, so second-level headings are sections. */
+		MUST(cmark_node_set_heading_level(heading, MAX(level - 1, 1)));
+	} else {
+		memset(text, level == 1 ? '=' : '-', strlen(text));
+		append(heading, cmark_node_new(CMARK_NODE_LINEBREAK));
+		append(heading, new_leaf(CMARK_NODE_TEXT, text));
+	}
+}
+
+static void
+indent_code_block(cmark_node *block)
+{
+	struct str text = str_from_c(cmark_node_get_literal(block));
+	struct buf indented = { 0 };
+
+	while (text.len > 0) {
+		struct str line = markdown_next_line(&text);
+
+		buf_printf(&indented, "%s" STR_FMT "\n",
+		    line.len > 0 ? "    " : "", STR_ARG(line));
+	}
+	MUST(cmark_node_set_literal(block, buf_cstr(&indented)));
+	buf_fini(&indented);
+}
+
+/* Moves the cells of a table row into a paragraph: "first: second" for two columns,
+ * otherwise one "Heading: cell" line for each column after the first. */
+static void
+row_to_paragraph(const struct renderer *r, cmark_node *header, cmark_node *row,
+    cmark_node *paragraph)
+{
+	bool labeled = cmark_gfm_extensions_get_table_columns(
+	    cmark_node_parent(row)) > 2;
+	cmark_node *label = cmark_node_first_child(header), *child;
+
+	for (cmark_node *cell = cmark_node_first_child(row); cell != NULL;
+	     cell = cmark_node_next(cell), label = cmark_node_next(label)) {
+		if (cmark_node_first_child(cell) == NULL)
+			continue;
+		if (cmark_node_previous(cell) != NULL && labeled)
+			append(paragraph, cmark_node_new(CMARK_NODE_LINEBREAK));
+		if (cmark_node_previous(cell) != NULL)
+			append(paragraph, new_leaf(CMARK_NODE_TEXT,
+			    arena_printf(r->arena, "%s: ",
+				labeled ? plain_text(r->arena, label) : "")));
+		while ((child = cmark_node_first_child(cell)) != NULL)
+			append(paragraph, child);
+	}
+}
+
+/* Replaces a table by a list, because the library does not wrap table cells. */
+static void
+table_to_list(const struct renderer *r, cmark_node *table)
+{
+	cmark_node *list = cmark_node_new(CMARK_NODE_LIST);
+	cmark_node *header = cmark_node_first_child(table);
+
+	MUST(cmark_node_set_list_tight(list, 1));
+	for (cmark_node *row = cmark_node_next(header); row != NULL;
+	     row = cmark_node_next(row))
+		row_to_paragraph(r, header, row,
+		    append(append(list, cmark_node_new(CMARK_NODE_ITEM)),
+			cmark_node_new(CMARK_NODE_PARAGRAPH)));
+	MUST(cmark_node_replace(table, list));
+	cmark_node_free(table);
+}
+
+/* Adapts a subtree bottom-up. May replace and free `node`. */
+static void
+adapt(const struct renderer *r, cmark_node *node)
+{
+	cmark_node_type type = cmark_node_get_type(node);
+	cmark_node *next;
+
+	for (cmark_node *child = cmark_node_first_child(node); child != NULL;
+	     child = next) {
+		next = cmark_node_next(child);
+		adapt(r, child);
+	}
+	if (type == CMARK_NODE_LINK)
+		adapt_link(r, node);
+	else if (type == CMARK_NODE_HEADING)
+		adapt_heading(r, node);
+	else if (type == CMARK_NODE_CODE_BLOCK && r->form == MARKUP_TEXT)
+		indent_code_block(node);
+	else if (r->form != MARKUP_HTML &&
+	    strcmp(cmark_node_get_type_string(node), "table") == 0)
+		table_to_list(r, node);
+}
+
+void
+markdown_render(const struct manual *manual, const struct topic *topic,
+    struct str markdown, enum markup_form form, struct buf *out)
+{
+	struct renderer r = { arena_new(), manual, topic, form };
+	cmark_parser *parser = cmark_parser_new(CMARK_OPT_DEFAULT);
+	cmark_node *document;
+	char *text;
+
+	cmark_gfm_core_extensions_ensure_registered();
+	MUST(cmark_parser_attach_syntax_extension(parser,
+	    cmark_find_syntax_extension("table")));
+	cmark_parser_feed(parser, markdown.p, markdown.len);
+	document = cmark_parser_finish(parser);
+	adapt(&r, document);
+	if (form == MARKUP_HTML) /* The heading anchors are raw HTML. */
+		text = cmark_render_html(document, CMARK_OPT_UNSAFE, NULL);
+	else if (form == MARKUP_MAN)
+		text = cmark_render_man(document, CMARK_OPT_DEFAULT, 0);
+	else
+		text = cmark_render_plaintext(document, CMARK_OPT_DEFAULT,
+		    MARKUP_COLUMNS);
+	buf_add_c(out, text);
+	cmark_get_default_mem_allocator()->free(text);
+	cmark_node_free(document);
+	cmark_parser_free(parser);
+	arena_free(r.arena);
+}
