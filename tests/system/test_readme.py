@@ -1,4 +1,5 @@
-"""What README.md and that of the policies say, as it stands there."""
+"""Runs the commands and policies in README.md and the tutorial, and checks the claims of
+policies/README.md."""
 import json
 import os
 import re
@@ -7,66 +8,82 @@ import subprocess
 import pytest
 from fleet import BUILD, SLOW, SOURCE, free_port, run_regent, write
 
-# What a reader does without being told: the answer comes a little later. It is one
-# step, whoever looks again.
-PATIENCE = """\
-until ./regent decisions | grep -q ' 2 -> 3 '; do sleep 0.5; done
+# The documents use the default ports. These wrappers name them, so that they can be replaced.
+PRELUDE = """\
+regentd() {
+    exec regentd "$@" --feed-address tcp://127.0.0.1:7410 --ask-address tcp://127.0.0.1:7411 \\
+        --report-address tcp://127.0.0.1:7412 --http-address 127.0.0.1:7413
+}
+regent-agent() { exec regent-agent --http-address 127.0.0.1:7420 "$@"; }
+trap 'kill %1 %2; wait' EXIT
+trap 'exit 1' TERM
+set -ex
+"""
+
+# One burst of slow calls must cause exactly one step.
+CHECK_SINGLE_STEP = """\
 sleep 25
-[ "$(./regent decisions | grep -cE ' 3 -> [^3]')" = 0 ]
+[ "$(regent decisions | grep -cE ' 3 -> [^3]')" = 0 ]
 """
 
 
-def tour():
-    """The indented lines of its section."""
-    with open(os.path.join(SOURCE, "README.md"), encoding="utf-8") as file:
-        section = re.search(r"^## Five minutes\n(.*?)^## ", file.read(),
-                            re.M | re.S)
-    return "".join(re.findall(r"^    (.*\n)", section[1], re.M))
+def code_blocks(path, language, start=""):
+    """Returns the fenced blocks of a language that follow the text `start`."""
+    with open(os.path.join(SOURCE, path), encoding="utf-8") as file:
+        text = file.read()
+    return re.findall(rf"^```{language}\n(.*?)^```", text[text.index(start):], re.M | re.S)
 
 
-def script(folder):
-    """The same with free ports, our own folder, and some patience."""
-    text = tour().replace("/tmp/", folder + "/")
-    for port in ("7410", "7411", "7412", "7420"):
-        text = text.replace(port, str(free_port()))
-    feed, ask, report = re.search(r"controllers (\S+),(\S+),(\S+)",
-                                  text).groups()
-    agent = re.search(r"curl -s http://([^/]+)/", text)[1]
-    text = text.replace("regent-agent ",
-                        f"regent-agent --http-address {agent} ")
-    text = text.replace("cd build/demo", f"cd '{BUILD}'")
-    text = text.replace("regentd --dev", f"regentd --dev --feed-address {feed}"
-                        f" --ask-address {ask} --report-address {report}"
-                        f" --http-address 127.0.0.1:{free_port()}")
-    text = text.replace("../../policies", os.path.join(SOURCE, "policies"))
-    text = re.sub(r"&$", f"&\nsleep {2 * SLOW}", text, flags=re.M)
-    text = text.replace("./regent explain", PATIENCE + "./regent explain", 1)
-    return "trap 'kill %1 %2; wait' EXIT\nset -ex\n" + text
+def run_script(script, folder):
+    """Runs shell code on free ports, with `folder` as /tmp, and returns its output."""
+    ports = {}
+    script = re.sub(r"\b74[12]\d\b", lambda match: ports.setdefault(
+        match[0], str(free_port())), PRELUDE + script)
+    script = script.replace("/tmp/", f"{folder}/").replace("$PWD/build/demo:", "")
+    result = subprocess.run(["timeout", "--foreground", str(120 * SLOW), "bash", "-c", script],
+                            cwd=SOURCE, env={**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}"},
+                            stdin=subprocess.DEVNULL, capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr[-3000:]
+    return result.stdout
 
 
-def test_every_command_of_the_tour_succeeds(tmp_path):
-    done = subprocess.run(["bash", "-c", script(str(tmp_path))],
-                          stdin=subprocess.DEVNULL, capture_output=True,
-                          text=True, timeout=120 * SLOW)
-    assert done.returncode == 0, done.stderr[-3000:]
-    assert "p99 latency" in done.stdout and "PASS: " in done.stdout
+def test_quick_start_adds_exactly_one_replica(tmp_path):
+    script = "".join(code_blocks("README.md", "sh", "## Quick start"))
+    assert "p99 latency" in run_script(script + CHECK_SINGLE_STEP, tmp_path)
 
 
-def test_the_schema_of_the_input_has_room_for_gauges(tmp_path):
+def test_every_command_of_the_tutorial_succeeds(tmp_path):
+    output = run_script("".join(code_blocks("src/docs/tutorial/tutorial.md", "sh")), tmp_path)
+    assert "PASS: " in output and "p99 latency is too high" in output
+
+
+def test_example_policy_decides_as_described(tmp_path):
+    for i, module in enumerate(code_blocks("README.md", "rego")):
+        write(str(tmp_path), f"module{i}.rego", module)
+    assert run_regent("check", str(tmp_path)).code == 0
+    result = run_regent(
+        "eval", "-d", str(tmp_path), "-I", "-f", "raw",
+        "[data.scaling.desired_replicas, data.circuit_breaker.open, data.circuit_breaker.allow]",
+        stdin=json.dumps({"current_replicas": 3, "metrics": {"error_rate": 0.2},
+                          "request": {"metadata": {"role": "admin"}}}))
+    assert json.loads(result.out) == [4, True, True]
+
+
+def test_input_schema_accepts_custom_gauges(tmp_path):
     schema = os.path.join(SOURCE, "src/decision/pipeline/schema/scaling-input.json")
     policy = write(str(tmp_path), "policy.rego", """\
 package scaling
 desired_replicas := ceil(input.metrics.queue_depth / 10)
 calm if input.window.short.metrics.queue_depth < 5
 """)
-    answer = run_regent("check", "-s", schema, policy)
-    assert answer.code == 0, answer.out + answer.err
+    result = run_regent("check", "-s", schema, policy)
+    assert result.code == 0, result.out + result.err
     write(str(tmp_path), "policy.rego", "package p\nx := input.metric.y\n")
     assert run_regent("check", "-s", schema, policy).code != 0
 
 
-# Data as no test expects them: a region's own must not fail a policy's tests.
-ODD = {
+# Unusual values for every data key. A region's data must not break a policy's own tests.
+UNUSUAL_DATA = {
     "thresholds": {"latency_ms": 5, "error_rate": 0.9, "max_replicas": 3,
                    "business_hours": {"zone": "Asia/Tokyo", "from": 0,
                                       "to": 23, "min": 7}},
@@ -78,7 +95,7 @@ ODD = {
     "steps": [{"after_s": 0, "priority": 9}],
     "external": {"calendar": {"holidays": ["2025-03-14"]},
                  "services": {"degraded": ["payments", "x"]}},
-    "regent": {"targets": {"*": {"down_window_s": 0}},
+    "regent": {"targets": {"*": {"scale_down_stabilization_s": 0}},
                "circuits": {"*": {"permits": 1, "ramp_s": 60}}},
 }
 
@@ -88,10 +105,10 @@ ODD = {
     "business_hours tracking", "dependencies", "zones tracking",
     "recovery circuit_breaker",
 ])
-def test_a_bundle_of_a_policy_passes_its_tests_whatever_the_data(
+def test_library_policy_passes_its_tests_with_any_data(
         tmp_path, modules):
-    data = write(str(tmp_path), "data.json", json.dumps(ODD))
+    data = write(str(tmp_path), "data.json", json.dumps(UNUSUAL_DATA))
     paths = [os.path.join(SOURCE, "policies", name)
              for name in ["lib", *modules.split()]]
-    answer = run_regent("test", *paths, data)
-    assert answer.code == 0, answer.out
+    result = run_regent("test", *paths, data)
+    assert result.code == 0, result.out

@@ -178,6 +178,7 @@ table_to_list(const struct renderer *r, cmark_node *table)
 	cmark_node *list = cmark_node_new(CMARK_NODE_LIST);
 	cmark_node *header = cmark_node_first_child(table);
 
+	cmark_node_own(table); /* Text nodes borrow from the cells, freed below. */
 	MUST(cmark_node_set_list_tight(list, 1));
 	for (cmark_node *row = cmark_node_next(header); row != NULL;
 	     row = cmark_node_next(row))
