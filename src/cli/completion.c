@@ -167,10 +167,13 @@ complete_fish(struct buf *out)
 		    command->name);
 		add_fish_string(command->summary, out);
 		buf_add_byte(out, '\n');
-		if (command->name[first] != '\0')
+		for (size_t end = first, len; command->name[end] != '\0';
+		     end += len + 1) {
+			len = strcspn(command->name + end + 1, " ");
 			buf_printf(out, "complete -c regent -n "
-			    "'__regent_is %.*s' -f -a %s\n", (int)first,
-			    command->name, command->name + first + 1);
+			    "'__regent_is %.*s' -f -a %.*s\n", (int)end,
+			    command->name, (int)len, command->name + end + 1);
+		}
 		for (; option != NULL && option->name != NULL; option++)
 			complete_fish_option(command, option, out);
 	}

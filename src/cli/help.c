@@ -72,7 +72,7 @@ find_example(const struct command *command)
 static void
 add_summary(const struct command *command, struct buf *out)
 {
-	buf_printf(out, "  %-20s %s\n", command->name, command->summary);
+	buf_printf(out, "  %-24s %s\n", command->name, command->summary);
 }
 
 static void

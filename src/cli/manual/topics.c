@@ -137,7 +137,7 @@ manual_add_topic_list(struct buf *out)
 	const struct manual *manual = load_contents(arena);
 
 	for (size_t i = 0; i < manual->topics.n; i++)
-		buf_printf(out, "  %-19s  %s\n", manual->topics.items[i].name,
+		buf_printf(out, "  %-23s  %s\n", manual->topics.items[i].name,
 		    manual->topics.items[i].summary);
 	arena_free(arena);
 }
