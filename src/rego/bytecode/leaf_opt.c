@@ -217,7 +217,7 @@ void
 leaf_optimize(struct leaf_instr *instrs, uint32_t n, struct arena *arena,
     struct leaf *leaf)
 {
-	uint64_t *live = arena_array(arena, n, sizeof(*live));
+	uint64_t *live = mem_calloc(n, sizeof(*live));
 	uint16_t *moved = mem_calloc(n, sizeof(*moved));
 	bool *keep = mem_calloc(n, sizeof(*keep));
 	uint16_t kept = 0;
@@ -235,11 +235,10 @@ leaf_optimize(struct leaf_instr *instrs, uint32_t n, struct arena *arena,
 			continue;
 		instrs[i].fail = moved[instrs[i].fail];
 		instrs[moved[i]] = instrs[i];
-		live[moved[i]] = live[i];
 	}
 	leaf->instrs = arena_memdup(arena, instrs, kept * sizeof(*instrs));
-	leaf->live = live;
 	leaf->n = kept;
+	mem_free(live);
 	mem_free(moved);
 	mem_free(keep);
 }

@@ -458,7 +458,6 @@ leaf_compile(const struct ir_program *program, const struct ir_func *rule,
 	if (add_all(&s)) {
 		leaf = arena_alloc(arena, sizeof(*leaf));
 		*leaf = (struct leaf){ .constants = build_constants(&s),
-			.n_constants = code->n_constants + SPECIALS,
 			.program = program };
 		list_slots(&s, leaf);
 		leaf_optimize(s.instrs.items, (uint32_t)s.instrs.n, arena, leaf);

@@ -79,8 +79,7 @@ struct leaf {
 	const struct value *constants;
 	const struct ir_program *program;
 	const uint8_t *slots; /* The slots that it reads, parents first. */
-	uint32_t n, n_slots, n_constants;
-	const uint64_t *live; /* Per instruction, a mask of the live locals. */
+	uint32_t n, n_slots;
 };
 
 /* Compiles a rule to its immutable leaf form in `arena`. Returns NULL if it is
