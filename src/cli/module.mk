@@ -57,8 +57,8 @@ regent_SOURCES = \
 	src/cli/core/cluster_summary.h \
 	src/cli/core/command.c \
 	src/cli/core/command.h \
-	src/cli/core/escape.c \
-	src/cli/core/escape.h \
+	src/cli/core/terminal_escape.c \
+	src/cli/core/terminal_escape.h \
 	src/cli/core/example.def \
 	src/cli/core/exit.def \
 	src/cli/core/input_file.c \
@@ -109,8 +109,8 @@ regent_SOURCES = \
 	src/cli/rego/serve.c \
 	src/cli/rego/serve.h \
 	src/cli/rego/sign.c \
-	src/cli/rego/signing.c \
-	src/cli/rego/signing.h \
+	src/cli/rego/signing_options.c \
+	src/cli/rego/signing_options.h \
 	src/cli/rego/test.c \
 	src/cli/rego/test_report.c \
 	src/cli/rego/test_run.c \

@@ -165,7 +165,7 @@ def test_a_clock_that_is_off_is_told(dev):
         until(lambda: controller.metric("regent_agents_skewed") == 1, 30,
               "the metric counts it")
         listed = run_regent("agent", "list", "--socket", controller.socket)
-        assert "CLOCK_S" in listed.out and "40" in listed.out, listed
+        assert "CLOCK_SKEW_S" in listed.out and "40" in listed.out, listed
     assert "its clock is 40 s ahead" in controller.text()
 
 

@@ -60,11 +60,11 @@ init_run(const struct call *call)
 
 const struct command command_pki_init = {
 	.name = "pki init",
-	.arguments = "DIR",
+	.arguments = "CA_DIR",
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Create a certificate authority (CA) for a cluster",
-	.about = "Writes ca.pem and ca-key.pem to DIR. No running program "
+	.about = "Writes ca.pem and ca-key.pem to CA_DIR. No running program "
 	    "needs this directory. Make it readable only by administrators "
 	    "who issue certificates, and keep a backup in a safe place.",
 	.options = init_table,
@@ -131,13 +131,13 @@ issue_run(const struct call *call)
 
 const struct command command_pki_issue = {
 	.name = "pki issue",
-	.arguments = "DIR NAME FOLDER",
+	.arguments = "CA_DIR NAME PKI_DIR",
 	.args_min = 3,
 	.args_max = 3,
 	.summary = "Issue or renew a certificate for a member, agent or operator",
-	.about = "DIR is the CA directory. NAME is member/NUMBER, "
+	.about = "CA_DIR is the CA directory. NAME is member/NUMBER, "
 	    "agent/REGION/ID or operator/NAME. Writes ca.pem, cert.pem and "
-	    "key.pem to FOLDER, for use with --pki-dir. If FOLDER already has a "
+	    "key.pem to PKI_DIR, for use with --pki-dir. If PKI_DIR already has a "
 	    "certificate, it is renewed, and running programs reload it "
 	    "within seconds.",
 	.options = issue_table,
@@ -190,12 +190,12 @@ issuer_run(const struct call *call)
 
 const struct command command_pki_issuer = {
 	.name = "pki issuer",
-	.arguments = "DIR FOLDER",
+	.arguments = "CA_DIR PKI_DIR",
 	.args_min = 2,
 	.args_max = 2,
 	.summary = "Create an intermediate CA for agent enrollment",
-	.about = "DIR is the CA directory. Writes issuer.pem and "
-	    "issuer-key.pem to FOLDER, which should be a controller's PKI "
+	.about = "CA_DIR is the CA directory. Writes issuer.pem and "
+	    "issuer-key.pem to PKI_DIR, which should be a controller's PKI "
 	    "directory; each controller can have its own issuer. Agents can "
 	    "then enroll with a join token (regent agent token) and renew "
 	    "their certificates automatically. Only agent certificates from "
@@ -216,11 +216,11 @@ show_run(const struct call *call)
 
 const struct command command_pki_show = {
 	.name = "pki show",
-	.arguments = "FOLDER",
+	.arguments = "PKI_DIR",
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Show the identity and expiry of a certificate",
-	.about = "Validates the credentials in FOLDER as a program does at "
+	.about = "Validates the credentials in PKI_DIR as a program does at "
 	    "startup. Exits with status 1 if they are invalid or expired.",
 	.run = show_run,
 };

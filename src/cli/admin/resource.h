@@ -9,7 +9,7 @@
 
 #include "cli/admin/confirm.h"
 #include "cli/client/client.h"
-#include "cli/rego/signing.h"
+#include "cli/rego/signing_options.h"
 
 /* Flags of all resource commands. Each command's option table uses a subset. */
 struct resource_options {

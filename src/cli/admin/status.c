@@ -102,7 +102,7 @@ add_source_errors(struct value failed, struct buf *out)
 	for (uint32_t i = 0; value_defined(failed) && i < failed.len; i++) {
 		buf_add_c(out, "? Cannot fetch source: ");
 		show_text(failed.items[i], out);
-		buf_add_c(out, "\n    regent bundle source set; regent data source set\n");
+		buf_add_c(out, "\n    regent bundle source list; regent data list\n");
 	}
 	return value_defined(failed) ? failed.len : 0;
 }

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "cli/core/command.h"
-#include "cli/core/escape.h"
+#include "cli/core/terminal_escape.h"
 #include "cli/client/context_file.h"
 #include "api/wire/wire.h"
 
@@ -35,7 +35,7 @@ struct client_options {
 	    "Connect to a remote controller; several are tried in order (env " \
 	    "REGENT_SERVER)", NULL }, \
 	{ "pki-dir", 0, OPTION_TEXT, offsetof(struct client_options, pki), \
-	    "FOLDER", "Use the client certificate in this directory with " \
+	    "DIR", "Use the client certificate in this directory with " \
 	    "--server (env REGENT_PKI)", NULL }
 #define CLIENT_OPTION_JSON \
 	{ "json", 'j', OPTION_FLAG, offsetof(struct client_options, json), \

@@ -5,7 +5,7 @@
 
 #include "cli/rego/loader.h"
 #include "opa/bundle/roots.h"
-#include "cli/rego/signing.h"
+#include "cli/rego/signing_options.h"
 #include "api/row/row.h"
 
 struct build_options {

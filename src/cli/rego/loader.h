@@ -5,7 +5,7 @@
 
 #include "cli/core/command.h"
 #include "cli/core/input_file.h"
-#include "cli/rego/signing.h"
+#include "cli/rego/signing_options.h"
 #include "rego/rego.h"
 #include "rego/tool.h"
 

@@ -40,7 +40,7 @@ extern const char *const serve_authorizations[];
 	CONFIGURATION_OPTIONS(type, field.config, \
 	    "decision logs and caching", \
 	    "decision_logs.console=true"), \
-	{ "pki-dir", 0, OPTION_TEXT, offsetof(type, field.pki), "FOLDER", \
+	{ "pki-dir", 0, OPTION_TEXT, offsetof(type, field.pki), "DIR", \
 	    "Serve remote clients over TLS with the certificate and key in " \
 	    "this directory", NULL }, \
 	{ "http-tokens", 0, OPTION_TEXT, offsetof(type, field.tokens), "FILE", \

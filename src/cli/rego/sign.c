@@ -1,6 +1,6 @@
 /* regent sign: writes a bundle's .signatures.json, like `opa sign`. */
 #include "opa/bundle/roots.h"
-#include "cli/rego/signing.h"
+#include "cli/rego/signing_options.h"
 
 struct sign_options {
 	struct signing_options signing;
@@ -14,7 +14,7 @@ static const struct option sign_table[] = {
 	    "Load the paths as bundles (required)", NULL },
 	SIGNING_SIGN_OPTIONS(struct sign_options, signing),
 	SIGNING_ALG(struct sign_options, signing),
-	{ "output-file-path", 'o', OPTION_TEXT, AT(output), "FOLDER",
+	{ "output-file-path", 'o', OPTION_TEXT, AT(output), "DIR",
 	    "Write .signatures.json to this directory (default .)", NULL },
 	{ 0 },
 };

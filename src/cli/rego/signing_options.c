@@ -1,5 +1,5 @@
 /* Loads bundle signing keys and JWT claims from flags and files. */
-#include "cli/rego/signing.h"
+#include "cli/rego/signing_options.h"
 
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 /* Sanitizes untrusted text against terminal escape sequence injection. */
-#include "cli/core/escape.h"
+#include "cli/core/terminal_escape.h"
 
 /* Replaces C0 and C1 control characters with "?". Notes, reasons and hook
  * output are untrusted and must not control the terminal. */
