@@ -65,7 +65,7 @@ test_idle_target_scales_to_the_minimum if {
 }
 
 test_idle_target_scales_in_with_a_long_window if {
-	long_window := object.union(checkout, {"settings": {"down_window_s": 3600}})
+	long_window := object.union(checkout, {"settings": {"scale_down_stabilization_s": 3600}})
 	results := desired(run(long_window, repeat(1100, idle)))
 	results[1099] == 1
 }
@@ -73,13 +73,13 @@ test_idle_target_scales_in_with_a_long_window if {
 # After a sudden drop, the traffic may return at once, so scale-in waits seven minutes.
 test_traffic_drop_delays_scale_in if {
 	calling := {"metrics": {"p99_latency_ms": 600, "error_rate": 0, "request_rate": 200}}
-	settings := {"settings": {"down_window_s": 60}}
+	settings := {"settings": {"scale_down_stabilization_s": 60}}
 	results := run(object.union(checkout, settings), array.concat(repeat(7, calling), repeat(90, idle)))
 	every i in numbers.range(0, 48) {
 		results[i].desired == 4
 	}
 	some line in results[40].trace
-	startswith(line, "drop 4 ")
+	startswith(line, "traffic_drop 4 ")
 	results[96].desired == 1
 }
 
@@ -119,7 +119,7 @@ test_no_second_step_is_made_for_replicas_that_start if {
 	every i in numbers.range(0, 30) {
 		results[i].desired == 5
 	}
-	"starting 5 (4 of 5 are ready)" in results[1].trace
+	"warmup 5 (4 of 5 are ready)" in results[1].trace
 	results[31].desired == 6
 	[5, 5, 6] == desired(run(checkout, [busy, starting, object.union(busy, {"ready_replicas": 5})]))
 }
@@ -128,7 +128,7 @@ test_one_calm_tick_changes_nothing if {
 	results := run(checkout, [busy, low_load, busy])
 	[5, 5, 6] == desired(results)
 	some line in results[1].trace
-	contains(line, "votes")
+	contains(line, "consecutive_ticks")
 }
 
 test_missing_metrics_block_scale_in if {
@@ -152,8 +152,8 @@ test_the_operators_bounds_hold if {
 # At most two changes of direction in ten minutes, regardless of the load.
 test_a_target_does_not_flap if {
 	no_delays := {"entry": "scaling", "min": 1, "max": 20, "desired": 4, "settings": {
-		"down_window_s": 0,
-		"cool_down_s": 0,
+		"scale_down_stabilization_s": 0,
+		"cooldown_s": 0,
 		"down_votes": 1,
 	}}
 	inputs := [[busy, low_load][i % 2] | some i in numbers.range(0, 59)]

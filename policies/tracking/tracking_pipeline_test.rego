@@ -61,7 +61,7 @@ tick(rate) := desired(results) if {
 			"window": {"known": 10, "filled": rate * 8, "coverage": 0.5},
 		}
 	]
-	no_delays := object.union(shop, {"settings": {"down_window_s": 0, "cool_down_s": 0, "flap_period_s": 0, "drop_s": 0}})
+	no_delays := object.union(shop, {"settings": {"scale_down_stabilization_s": 0, "cooldown_s": 0, "flap_period_s": 0, "drop_s": 0}})
 	results := regent.pipeline(no_delays, series) with data.tracked as targets with data.regent as {}
 	some line in results[3].trace
 	contains(line, sprintf("10 calls/s reported, %d including missing agents", [rate * 8]))

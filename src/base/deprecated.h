@@ -30,3 +30,6 @@ const struct deprecated_name *deprecated_find(enum deprecated_kind kind,
     struct str name);
 /* Returns the replacement of `name` if it is deprecated, otherwise `name`. */
 struct str deprecated_resolve(enum deprecated_kind kind, struct str name);
+/* Resolves `name` like deprecated_resolve(), and logs a warning the first time
+ * that this process uses the alias. */
+struct str deprecated_use(enum deprecated_kind kind, struct str name);

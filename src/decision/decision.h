@@ -260,7 +260,7 @@ struct scale_memory {
 	/* The last progress of the observed count toward the desired count. */
 	int64_t progress_ns; /* 0 = converged or unknown. */
 	uint32_t progress;
-	char cause[16]; /* Name of the guard that last limited the count. */
+	char cause[24]; /* Name of the guard that last limited the count. */
 	int64_t start_ns; /* Last increase of ready replicas; 0 = none is starting. */
 	uint32_t ready; /* Highest ready count since then. */
 	uint32_t given_up; /* Unready replicas that no longer count as starting. */

@@ -267,11 +267,11 @@ mean_rate(const struct trace *t, int64_t now, double *ret)
 }
 
 static void
-hpa_run(const struct trace *t, int64_t down_window_s, const char *name)
+hpa_run(const struct trace *t, int64_t scale_down_stabilization_s, const char *name)
 {
 	struct plant plant = plant_of(t);
 	struct loop_hpa *hpa = loop_hpa_new(plant.replicas, MAX_REPLICAS,
-	    down_window_s);
+	    scale_down_stabilization_s);
 	double rate;
 	int64_t now;
 
@@ -541,7 +541,7 @@ run(struct arena *arena, char **argv, const struct trace *traces, size_t n,
 		past.on = false;
 		if (e == OK)
 			e = regent_run(&traces[i], policy, "regent_60",
-			    ", \"settings\": {\"down_window_s\": 60}", diag);
+			    ", \"settings\": {\"scale_down_stabilization_s\": 60}", diag);
 	}
 	if (e == OK)
 		past_print();

@@ -291,7 +291,7 @@ def test_who_may_act_does_so_with_a_note(night, chromium):
     chromium.click("dialog .do")
     chromium.sees("Done", "#toast")
     (path, headers, said), = night.posted
-    assert path == "/v1/regent/act/force" and headers["Regent-Act"] == "1"
+    assert path == "/v1/regent/actions/force" and headers["Regent-Act"] == "1"
     assert said == {"key": PAYMENTS, "state": "open", "for_s": 3600,
                     "note": "incident 42"}
 

@@ -24,9 +24,9 @@ MANIFEST = {"rego_version": 1, "metadata": {"regent": {"scaling": "tracking"}}}
 WORKS = {
     "min": FEWEST, "max": MOST, "actuator": {"agent": "n1"}, "settings": {
         "window_s": 10, "short_window_s": 5, "windows": "off",
-        "up_replicas": MOST, "up_period_s": 1, "down_window_s": 0,
-        "down_votes": 1, "down_ticks": 1, "cool_down_s": 0, "drop_s": 0, "freeze_s": 0,
-        "flap_period_s": 0, "what_if": "off"}}
+        "up_replicas": MOST, "up_period_s": 1, "scale_down_stabilization_s": 0,
+        "down_votes": 1, "down_ticks": 1, "cooldown_s": 0, "drop_s": 0, "freeze_s": 0,
+        "flap_period_s": 0, "scale_in_check": "off"}}
 CALLS = {
     "service": "payments", "settings": {
         "window_s": int(10 * SLOW), "min_volume": 20, "open_ms": 1000,

@@ -150,7 +150,7 @@ def test_of_two_agents_with_one_id_one_runs_the_hook(fleet):
         row["agent"] == "a41-1" and row["heard"].get("twin")
         for row in fleet.leader().ask_json("agent", "list")), 30,
         "people are told")
-    assert fleet.leader().metric('regent_agent_twins{agent="a41-1"}') == 1
+    assert fleet.leader().metric('regent_agent_duplicate_id{agent="a41-1"}') == 1
     put_target(fleet, key, min=4, max=9, actuator={"agent": "a41-1"})
     until(lambda: 4 in told(first) + told(copy), 30, "the next size is set")
     fleet.ticks("scale", 3)

@@ -35,7 +35,7 @@ def metric_table():
 def test_the_table_of_metrics_is_read():
     table = metric_table()
     assert len(table) > 30
-    assert table["regent_target_held"] == {"target", "guard"}
+    assert table["regent_target_limited"] == {"target", "guard"}
     assert table["regent_circuit_opens_total"] == {"circuit"}
 
 
@@ -107,10 +107,10 @@ def test_prometheus_reads_what_a_controller_says(make_fleet, tmp_path):
                 ("up", "1"), ("regent_raft_is_leader", "1"),
                 (f'regent_target_desired_replicas{{target="{key}"}}', "4"),
                 (f'regent_target_proposed_replicas{{target="{key}"}}', "9"),
-                (f'regent_target_held{{target="{key}",guard="pin"}}', "1"),
+                (f'regent_target_limited{{target="{key}",guard="override"}}', "1"),
                 ('regent_circuit_mode{regent_circuit_mode="forced_open"}',
                  "1"),
-                ('ALERTS{alertname="RegentTargetPinned"}', "1")):
+                ('ALERTS{alertname="RegentTargetOverridden"}', "1")):
             until(lambda q=query, v=value: [s["value"][1] for s in
                                             ask(port, q)] == [v], 60, query)
         # What is gone is no longer said.

@@ -11,8 +11,8 @@ import pytest
 from conftest import running
 from fleet import OK, POLICIES, QUICK, HttpServer, make_bundle, until, write
 
-SETTINGS = {"window_s": 10, "short_window_s": 5, "down_window_s": 0,
-            "cool_down_s": 0, "drop_s": 0, "up_replicas": 1, "up_percent": 0,
+SETTINGS = {"window_s": 10, "short_window_s": 5, "scale_down_stabilization_s": 0,
+            "cooldown_s": 0, "drop_s": 0, "up_replicas": 1, "up_percent": 0,
             "up_period_s": 1, "min_samples": 1}
 AGENTS = 4
 
@@ -199,7 +199,7 @@ def test_a_queue_is_worked_off_by_what_agents_say_of_it(fleet, tmp_path):
     put(fleet, "target", key, min=1, max=20, replicas=1,
         actuator={"agent": "g1-1"}, gauges={"queue_depth": "sum"},
         settings=dict(SETTINGS, windows="off", up_replicas=20, down_votes=1,
-                      down_ticks=1, flap_period_s=0, what_if="off"))
+                      down_ticks=1, flap_period_s=0, scale_in_check="off"))
     server = HttpServer("text/plain")
     config = write(str(tmp_path), "agent.yaml", json.dumps({"sources": {
         "scrape": [{"url": f"http://127.0.0.1:{server.port}/metrics",

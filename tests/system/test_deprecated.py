@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from fleet import OK, program, run_regent
+from fleet import OK, http_get, program, run_regent
 
 TABLE = os.path.join(os.path.dirname(__file__), "..", "..", "src", "base",
                      "deprecated.def")
@@ -54,3 +54,45 @@ def test_old_key_is_accepted_and_logged(daemon, old, new, in_file, tmp_path):
     warning = json.loads(result.stderr.splitlines()[0])
     assert (warning["level"], warning["key"], warning["replacement"]) == \
         ("warn", old, new)
+
+
+def test_old_settings_and_durations_with_units_are_accepted(make_fleet):
+    fleet = make_fleet(0)
+    for old, new in aliases("SETTING"):
+        kind = "circuit" if new == "max_ejection_percent" else "target"
+        key = f"eu/shop/{'circuit' if kind == 'circuit' else 'deployment'}/web"
+        value = "on" if old in ("veto_out", "what_if") else \
+            "5m" if old.endswith("_s") else 5
+        for name in old, new:
+            result = fleet.regent(kind, "put", key, "-",
+                                  stdin=json.dumps({"settings": {name: value}}))
+            assert result.code == OK, result
+        assert f"name={old} replacement={new}" in fleet.any().text()
+
+
+def test_old_urls_respond_like_the_new_ones(make_fleet):
+    port = make_fleet(0).any().http
+    for old, new in aliases("URL"):
+        method = "POST" if "enrol" in old or old.endswith("/") else "GET"
+        suffix = "pause" if old.endswith("/") else ""
+        statuses = {http_get(port, path + suffix, method)[0] for path in (old, new)}
+        assert len(statuses) == 1 and 404 not in statuses, old
+
+
+def test_old_guard_names_map_to_existing_guards():
+    with open(os.path.join(os.path.dirname(TABLE), "..", "decision", "scaling",
+                           "guard.def"), encoding="utf-8") as file:
+        guards = set(re.findall(r"^GUARD\((\w+),", file.read(), re.M))
+    for old, new in aliases("GUARD"):
+        assert new in guards and old not in guards
+
+
+def test_json_has_both_keys_and_user_data_is_unchanged(make_fleet):
+    fleet, key = make_fleet(0), "eu/shop/deployment/web"
+    labels = {old.split(".")[-1]: "x" for old, _ in aliases("JSON_KEY")}
+    fleet.regent("target", "put", key, "-", stdin=json.dumps({"labels": labels}))
+    fleet.regent("target", "set", key, "3")
+    target = fleet.ask_json("target", "show", key)
+    assert target["override"] == target["pin"]
+    assert target["override"]["user"] == target["override"]["by"]
+    assert target["spec"]["labels"] == labels

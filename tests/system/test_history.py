@@ -22,7 +22,7 @@ desired_replicas := 2 + (floor(time.now_ns() / 2000000000) % 5)
 """
 SPEC = """min: 1
 max: 9
-settings: {down_window_s: 0, down_votes: 1, cool_down_s: 0, flap_period_s: 0,
+settings: {scale_down_stabilization_s: 0, down_votes: 1, cooldown_s: 0, flap_period_s: 0,
   min_samples: 1}
 """
 
@@ -259,6 +259,6 @@ def test_a_target_that_is_far_from_its_last_days_is_marked(
     assert len(told) == 1 and "; unusual: " in told[0], told
     assert "anomaly: baseline is about 4" in fleet.regent("explain", "target", WEB).out
     assert fleet.ask_json("target", "show", WEB)["status"]["unusual"] in had
-    assert f'regent_target_unusual{{target="{WEB}"}} 1\n' in \
+    assert f'regent_target_anomaly{{target="{WEB}"}} 1\n' in \
         http_get(fleet.any().http, "/metrics")[1]
     assert fleet.any().ask_json("replay", "--exact")["differ"] == 0

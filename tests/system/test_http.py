@@ -260,15 +260,15 @@ def test_the_dashboard_shows_and_does_what_roles_allow(fleet, places):
         status, text, _ = controller.ask("/v1/regent/" + path, **who)
         assert status == 200, text
         return json.loads(text)
-    until(lambda: len(look("now", token=VIEWER)["groups"]) == 2, 30, "a tick")
-    until(lambda: [group["name"] for group in look("now", pki=dan)["groups"]]
+    until(lambda: len(look("overview", token=VIEWER)["groups"]) == 2, 30, "a tick")
+    until(lambda: [group["name"] for group in look("overview", pki=dan)["groups"]]
           == ["eu/shop"], 10, "only the own region")
-    assert look("me", pki=dan) == {"acts": True, "name": "dan",
+    assert look("whoami", pki=dan) == {"acts": True, "can_write": True, "name": "dan",
                                    "roles": {"eu": "operator"}}
 
     def act(region, **headers):
         return controller.ask(
-            "/v1/regent/act/hold", pki=dan, body=json.dumps({
+            "/v1/regent/actions/hold", pki=dan, body=json.dumps({
                 "key": f"{region}/shop/deployment/web", "replicas": 5,
                 "note": "a sale"}), **headers)[:2]
     ours = {"Regent-Act": "1", "Sec-Fetch-Site": "same-origin"}

@@ -38,7 +38,7 @@ def test_a_paused_target_is_shown_everywhere_and_ends_by_itself(fast):
 
     def explained():
         text = fast.regent("explain", "target", key).out
-        return "override: " in text and "pin 4 (paused by" in text
+        return "override: " in text and "override 4 (paused by" in text
     until(explained, 20, "explain names the pin")
     assert fast.regent("target", "pause", key, "--for", "2s").code == OK
     until(lambda: "pin" not in fast.ask_json("target", "show", key), 30,
@@ -151,7 +151,7 @@ reasons contains "six are enough"
     said = until(lambda: (e := fast.ask_json("explain", "target", key))
                  .get("newest") and e, 30, "the pause is told")
     assert said["object"]["pin"]["note"] == "look"
-    assert any(line.startswith("pin 6 (paused by")
+    assert any(line.startswith("override 6 (paused by")
                for line in said["newest"]["trace"])
     decision = said["decision"]
     assert decision["desired"] == 6 and decision["before"] == 4

@@ -79,7 +79,7 @@ def test_policies_decide_hooks_run_and_circuits_open(fleet, tmp_path):
     until(failing, 60, "the circuit opens")
     # All members heard it, each in a session of its own.
     for c in fleet.controllers.values():
-        until(lambda c=c: c.metric('regent_reports_total{result="taken"}') > 0,
+        until(lambda c=c: c.metric('regent_reports_total{result="accepted"}') > 0,
               10, f"{c.name} takes reports")
 
 

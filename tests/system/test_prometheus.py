@@ -16,7 +16,7 @@ POLICY = """package scaling
 desired_replicas := ceil(input.metrics.queue_depth / 10)
 """
 # One step down at once, so that a test need not wait for it.
-DATA = {"regent": {"targets": {"*": {"down_window_s": 0, "cool_down_s": 0}}}}
+DATA = {"regent": {"targets": {"*": {"scale_down_stabilization_s": 0, "cooldown_s": 0}}}}
 CONFIG = """global: {scrape_interval: 1s, scrape_timeout: 1s}
 scrape_configs:
   - job_name: app

@@ -45,7 +45,7 @@ def desired(fleet):
 def test_a_version_comes_to_decide_for_all_though_the_leader_was_killed(fleet):
     assert push(fleet, 5)["step"] == "shadow"
     assert desired(fleet) == [4] * 6
-    until(lambda: "Version 2 of eu" in http_get(fleet.any().http, "/v1/regent/now")[1],
+    until(lambda: "Version 2 of eu" in http_get(fleet.any().http, "/v1/regent/overview")[1],
           30, "the page names it")
     until(lambda: rollout(fleet)["step"] == "canary", 60, "it is a canary")
     until(lambda: desired(fleet)[0] == 5, 60, "it decides for one")

@@ -174,7 +174,7 @@ def test_an_agent_cannot_report_what_it_is_not_bound_to(dev):
     key = "eu/shop/deployment/bound"
     dev.ask_json("target", "put", key, "-",
                  stdin='{"min":1,"max":9,"agents":["r7"]}')
-    metric = 'regent_buckets_total{result="unbound"}'
+    metric = 'regent_report_buckets_total{result="unauthorized"}'
     with Reporter(controller, "stranger") as stranger:
         stranger.key = key
         until(lambda: controller.metric(metric) > 0, 30,

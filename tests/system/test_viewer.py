@@ -86,7 +86,7 @@ def test_a_terminal_draws_the_same(fleet):
 def test_each_member_answers(fleet):
     leader = fleet.leader().id
     for c in fleet.controllers.values():
-        now = look(c, "now")
+        now = look(c, "overview")
         assert now["leader"] == leader
         assert [group["name"] for group in now["groups"]] == \
             ["eu/shop", "us/mail"]
@@ -104,7 +104,7 @@ def test_each_member_answers(fleet):
         cluster = look(c, "cluster")
         assert len(cluster["members"]) == 3
         assert cluster["agents"]["count"] == 0
-        assert look(c, "me") == {"acts": False, "roles": {"*": "viewer"}}
+        assert look(c, "whoami") == {"acts": False, "can_write": False, "roles": {"*": "viewer"}}
 
 
 def test_the_decision_of_then_is_explained(fleet):
@@ -118,7 +118,7 @@ def test_the_decision_of_then_is_explained(fleet):
 
 
 def test_nobody_acts_whom_nobody_knows(fleet):
-    status, text = http_get(fleet.any().http, BASE + "act/pause", "POST",
+    status, text = http_get(fleet.any().http, BASE + "actions/pause", "POST",
                             json.dumps({"key": WEB, "note": "x"}))
     assert status == 403 and "Regent-Act" in text
 

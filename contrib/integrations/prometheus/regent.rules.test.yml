@@ -24,9 +24,9 @@ tests:
       - {series: 'regent_certificate_start_time_seconds{instance="b"}', values: "0x60"}
       - {series: 'regent_certificate_end_time_seconds{instance="b"}', values: "9000x60"}
     alert_rule_test:
-      - {eval_time: 40m, alertname: RegentCertificateEnds, exp_alerts: []}
+      - {eval_time: 40m, alertname: RegentCertificateExpiring, exp_alerts: []}
       - eval_time: 48m
-        alertname: RegentCertificateEnds
+        alertname: RegentCertificateExpiring
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
@@ -42,16 +42,16 @@ tests:
       - {series: 'regent_member_clock_offset_seconds{instance="b",member="3"}', values: "-60x15"}
       - {series: 'regent_member_clock_offset_seconds{instance="c",member="2"}', values: "60x15"}
     alert_rule_test:
-      - {eval_time: 5m, alertname: RegentMemberAway, exp_alerts: []}
+      - {eval_time: 5m, alertname: RegentMemberDown, exp_alerts: []}
       - eval_time: 9m
-        alertname: RegentMemberAway
+        alertname: RegentMemberDown
         exp_alerts:
           - exp_labels: {severity: critical, member: "3"}
             exp_annotations:
               summary: "member 3 is away, or refused"
               do: "regent cluster status; its log"
       - eval_time: 9m
-        alertname: RegentClockOff
+        alertname: RegentClockSkew
         exp_alerts:
           - exp_labels: {severity: warning, member: "3"}
             exp_annotations:
@@ -61,13 +61,13 @@ tests:
     input_series:
       - {series: 'regent_target_stuck{target="a"}', values: "1x10"}
       - {series: 'regent_target_stuck{target="b"}', values: "0x10"}
-      - {series: 'regent_target_unheld{target="a"}', values: "1x10"}
-      - {series: 'regent_target_unheld{target="b"}', values: "0x10"}
-      - {series: 'regent_agent_twins{agent="n1",instance="c1"}', values: "1x10"}
-      - {series: 'regent_agent_twins{agent="n1",instance="c2"}', values: "1x10"}
-      - {series: 'regent_target_unusual{target="eu/shop/deployment/a"}', values: "_x3 1x30"}
-      - {series: 'regent_target_unusual{target="eu/shop/deployment/b"}', values: "_x3 1x30"}
-      - {series: 'regent_target_held{target="a",guard="pin"}', values: "1x300"}
+      - {series: 'regent_target_lease_missing{target="a"}', values: "1x10"}
+      - {series: 'regent_target_lease_missing{target="b"}', values: "0x10"}
+      - {series: 'regent_agent_duplicate_id{agent="n1",instance="c1"}', values: "1x10"}
+      - {series: 'regent_agent_duplicate_id{agent="n1",instance="c2"}', values: "1x10"}
+      - {series: 'regent_target_anomaly{target="eu/shop/deployment/a"}', values: "_x3 1x30"}
+      - {series: 'regent_target_anomaly{target="eu/shop/deployment/b"}', values: "_x3 1x30"}
+      - {series: 'regent_target_limited{target="a",guard="override"}', values: "1x300"}
       - {series: 'regent_target_desired_replicas{target="a"}', values: "3x30"}
       - {series: 'regent_target_desired_replicas{target="b"}', values: "3x30"}
       - {series: 'regent_target_observed_replicas{target="b"}', values: "3x30"}
@@ -75,11 +75,11 @@ tests:
         values: "0x5 1x5 0x5"
       - series: 'regent_circuit_state{circuit="s",regent_circuit_state="open"}'
         values: "0x300"
-      - series: 'regent_circuit_machine_state{circuit="s",regent_circuit_machine_state="open"}'
+      - series: 'regent_circuit_computed_state{circuit="s",regent_circuit_computed_state="open"}'
         values: "1x300"
       - series: 'regent_circuit_mode{circuit="s",regent_circuit_mode="shadow"}'
         values: "1x300"
-      - series: 'regent_circuit_no_help{circuit="q"}'
+      - series: 'regent_circuit_shedding_ineffective{circuit="q"}'
         values: "_x5 1x10"
       - series: 'regent_agent_local_opens_total{circuit="p",instance="n1"}'
         values: "0x3 1x300"
@@ -96,30 +96,30 @@ tests:
               summary: "a does not follow its decision"
               do: "the actuator's agent: its hook, its log"
       - eval_time: 5m
-        alertname: RegentTargetUnheld
+        alertname: RegentTargetLeaseMissing
         exp_alerts:
           - exp_labels: {severity: critical, target: a}
             exp_annotations:
               summary: "no agent that is heard may set a"
               do: "regent agent list: one with the labels and a hook is due"
       - eval_time: 5m
-        alertname: RegentAgentTwins
+        alertname: RegentDuplicateAgentID
         exp_alerts:
           - exp_labels: {severity: warning, agent: n1}
             exp_annotations:
               summary: "two processes have the agent id n1, and one of them sets nothing"
               do: "give each agent its own --id"
-      - {eval_time: 7m, alertname: RegentTargetsUnusual, exp_alerts: []}
+      - {eval_time: 7m, alertname: RegentTargetAnomaly, exp_alerts: []}
       - eval_time: 15m
-        alertname: RegentTargetsUnusual
+        alertname: RegentTargetAnomaly
         exp_alerts:
           - exp_labels: {severity: warning, region: eu}
             exp_annotations:
               summary: "targets of eu that are far from what they had at this hour of the last days: 2"
               do: "regent status"
-      - {eval_time: 1h, alertname: RegentTargetPinned, exp_alerts: []}
+      - {eval_time: 1h, alertname: RegentTargetOverridden, exp_alerts: []}
       - eval_time: 4h30m
-        alertname: RegentTargetPinned
+        alertname: RegentTargetOverridden
         exp_alerts:
           - exp_labels: {severity: info, target: a, guard: pin}
             exp_annotations:
@@ -141,26 +141,26 @@ tests:
               summary: "circuit p is open"
               do: "regent explain circuit p"
       - {eval_time: 14m, alertname: RegentCircuitOpen, exp_alerts: []}
-      - {eval_time: 290m, alertname: RegentCircuitForced, exp_alerts: []}
-      - {eval_time: 5m, alertname: RegentCircuitNoHelp, exp_alerts: []}
+      - {eval_time: 290m, alertname: RegentCircuitOverridden, exp_alerts: []}
+      - {eval_time: 5m, alertname: RegentCircuitSheddingIneffective, exp_alerts: []}
       - eval_time: 9m
-        alertname: RegentCircuitNoHelp
+        alertname: RegentCircuitSheddingIneffective
         exp_alerts:
           - exp_labels: {severity: warning, circuit: q}
             exp_annotations:
               summary: "calls of circuit q fail, and denying some did not help: load is not the reason"
               do: "regent explain circuit q"
-      - {eval_time: 2m, alertname: RegentCircuitOpenAlone, exp_alerts: []}
+      - {eval_time: 2m, alertname: RegentLocalCircuitOpen, exp_alerts: []}
       - eval_time: 5m
-        alertname: RegentCircuitOpenAlone
+        alertname: RegentLocalCircuitOpen
         exp_alerts:
           - exp_labels: {severity: warning, circuit: p, instance: n1}
             exp_annotations:
               summary: "an agent (n1) opened circuit p for itself alone"
               do: "regent explain circuit p"
-      - {eval_time: 20m, alertname: RegentCircuitOpenAlone, exp_alerts: []}
+      - {eval_time: 20m, alertname: RegentLocalCircuitOpen, exp_alerts: []}
       - eval_time: 20m
-        alertname: RegentEvaluationsFail
+        alertname: RegentEvaluationsFailing
         exp_alerts:
           - exp_labels: {severity: warning, kind: scale, reason: error}
             exp_annotations:

@@ -28,7 +28,7 @@ groups:
           summary: "{{ $labels.instance }} is {{ $value }} entries behind"
           do: "its disk, its network, its log"
       # A fifth of its life is left: whoever renews by himself has done so.
-      - alert: RegentCertificateEnds
+      - alert: RegentCertificateExpiring
         expr: regent_certificate_end_time_seconds - time() < 0.2 * (regent_certificate_end_time_seconds - regent_certificate_start_time_seconds)
         for: 5m
         labels: {severity: critical}
@@ -37,27 +37,27 @@ groups:
           do: "regent pki issue, into the folder that its --pki-dir names"
       # One lost member of three is one fault before the end. Each controller
       # speaks of the others: what all of them say is true of that member.
-      - alert: RegentMemberAway
+      - alert: RegentMemberDown
         expr: max by (member) (regent_member_up) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "member {{ $labels.member }} is away, or refused"
           do: "regent cluster status; its log"
-      - alert: RegentMemberDiffers
-        expr: min by (member) (regent_member_differs) == 1
+      - alert: RegentMemberHashMismatch
+        expr: min by (member) (regent_member_hash_mismatch) == 1
         labels: {severity: critical}
         annotations:
           summary: "the state of member {{ $labels.member }} is not that of others"
           do: "it begins anew by itself where a majority agrees; regent cluster status"
-      - alert: RegentMemberRejoins
-        expr: max by (member) (regent_member_rejoins) == 1
+      - alert: RegentMemberRejoining
+        expr: max by (member) (regent_member_rejoining) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "member {{ $labels.member }} does not vote: it learns everything again"
           do: "its log says for whom it waits"
-      - alert: RegentClockOff
+      - alert: RegentClockSkew
         expr: min by (member) (abs(regent_member_clock_offset_seconds)) > 1
         for: 2m
         labels: {severity: warning}
@@ -86,7 +86,7 @@ groups:
   - name: regent-policy
     rules:
       # Undefined is an answer: a target without calls keeps its size all night.
-      - alert: RegentEvaluationsFail
+      - alert: RegentEvaluationsFailing
         expr: sum by (kind, reason) (rate(regent_evaluation_failures_total{reason!="undefined"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
@@ -101,7 +101,7 @@ groups:
         annotations:
           summary: "the policy of {{ $labels.region }} computes for {{ $value | humanizeDuration }} in each {{ $labels.kind }} tick"
           do: "regent bench, with the region's bundle; regent bundle rollback"
-      - alert: RegentQueriesFail
+      - alert: RegentQueriesFailing
         expr: sum by (answer) (rate(regent_queries_total{answer=~"failed|many"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
@@ -131,15 +131,15 @@ groups:
         annotations:
           summary: "{{ $labels.target }} does not follow its decision"
           do: "the actuator's agent: its hook, its log"
-      - alert: RegentTargetUnheld
-        expr: regent_target_unheld == 1
+      - alert: RegentTargetLeaseMissing
+        expr: regent_target_lease_missing == 1
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "no agent that is heard may set {{ $labels.target }}"
           do: "regent agent list: one with the labels and a hook is due"
-      - alert: RegentAgentTwins
-        expr: max by (agent) (regent_agent_twins) == 1
+      - alert: RegentDuplicateAgentID
+        expr: max by (agent) (regent_agent_duplicate_id) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -151,7 +151,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "nobody reports the replicas of {{ $labels.target }}"
-      - alert: RegentTargetWantsMore
+      - alert: RegentTargetScaleOutLimited
         expr: regent_target_proposed_replicas > regent_target_desired_replicas
         for: 15m
         labels: {severity: warning}
@@ -159,15 +159,15 @@ groups:
           summary: "{{ $labels.target }}: the policy asks for {{ $value }}, a guard gives fewer"
           do: "regent explain target {{ $labels.target }}"
       # One alert for a region, however many they are.
-      - alert: RegentTargetsUnusual
-        expr: count by (region) (label_replace(regent_target_unusual == 1, "region", "$1", "target", "([^/]+)/.*"))
+      - alert: RegentTargetAnomaly
+        expr: count by (region) (label_replace(regent_target_anomaly == 1, "region", "$1", "target", "([^/]+)/.*"))
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "targets of {{ $labels.region }} that are far from what they had at this hour of the last days: {{ $value }}"
           do: "regent status"
-      - alert: RegentTargetPinned
-        expr: regent_target_held{guard="pin"} == 1
+      - alert: RegentTargetOverridden
+        expr: regent_target_limited{guard="override"} == 1
         for: 4h
         labels: {severity: info}
         annotations:
@@ -195,25 +195,25 @@ groups:
         annotations:
           summary: "circuit {{ $labels.circuit }} is open"
           do: "regent explain circuit {{ $labels.circuit }}"
-      - alert: RegentCircuitOpenAlone
+      - alert: RegentLocalCircuitOpen
         expr: increase(regent_agent_local_opens_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "an agent ({{ $labels.instance }}) opened circuit {{ $labels.circuit }} for itself alone"
           do: "regent explain circuit {{ $labels.circuit }}"
-      - alert: RegentCircuitFlaps
+      - alert: RegentCircuitFlapping
         expr: increase(regent_circuit_opens_total[1h]) > 5
         labels: {severity: warning}
         annotations:
           summary: "circuit {{ $labels.circuit }} opened {{ $value }} times in an hour"
-      - alert: RegentCircuitNoHelp
-        expr: regent_circuit_no_help == 1
+      - alert: RegentCircuitSheddingIneffective
+        expr: regent_circuit_shedding_ineffective == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "calls of circuit {{ $labels.circuit }} fail, and denying some did not help: load is not the reason"
           do: "regent explain circuit {{ $labels.circuit }}"
-      - alert: RegentCircuitForced
+      - alert: RegentCircuitOverridden
         expr: regent_circuit_mode{regent_circuit_mode=~"forced_.*"} == 1
         for: 4h
         labels: {severity: info}
@@ -240,7 +240,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops outcomes that applications report"
-      - alert: RegentHooksFail
+      - alert: RegentHookFailing
         expr: sum by (target, instance) (increase(regent_agent_hook_runs_total{result!="ok"}[10m])) > 0
         for: 10m
         labels: {severity: warning}
@@ -248,7 +248,7 @@ groups:
           summary: "the hook of {{ $labels.target }} fails at {{ $labels.instance }}"
   - name: regent-decision-log
     rules:
-      - alert: RegentDecisionsUnlogged
+      - alert: RegentDecisionLogEventsLost
         expr: increase(regent_decision_log_events_total{result="lost"}[10m]) > 0
         labels: {severity: warning}
         annotations:

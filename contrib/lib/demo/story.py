@@ -36,7 +36,7 @@ replicas: 2
 service: shop
 actuator: {{agent: {agent}}}
 depends_on: [{region}/shop/circuit/payments]
-settings: {{window_s: 10, short_window_s: 5, down_window_s: 6, cool_down_s: 4,
+settings: {{window_s: 10, short_window_s: 5, scale_down_stabilization_s: 6, cooldown_s: 4,
   up_replicas: 1, up_percent: 0, up_period_s: 4, min_samples: 10,
   observed_s: 10, progress_s: 20, down_votes: 2, down_ticks: 3, freeze_s: 4,
   flap_period_s: 30, drop_s: 4}}

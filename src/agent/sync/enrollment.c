@@ -156,7 +156,7 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 	    &why) != OK)
 		return err_set(diag, ERR_INVAL, "enrol: this is no token as "
 		    "regent agent token prints it: URL#SECRET");
-	url = arena_printf(arena, "%.*s/v1/enrol",
+	url = arena_printf(arena, "%.*s/v1/enroll",
 	    (int)(secret - config->enrol), config->enrol);
 	if (enrol(config, arena, url, &token, &why) != OK)
 		return err_set(diag, why.code, "enrol: %s", why.text);

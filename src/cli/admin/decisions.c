@@ -1,5 +1,6 @@
 /* regent decisions: lists recent scaling and circuit decisions, and optionally
  * streams new ones. */
+#include "api/output_keys.h"
 #include "cli/admin/explain.h"
 #include "cli/client/client.h"
 #include "cli/client/key_match.h"
@@ -72,7 +73,7 @@ show_decisions(const struct client_options *options, struct value rows,
 		    rows.items[newest_first ? rows.len - 1 - i : i];
 
 		if (options->json) {
-			value_to_json(row, JSON_COMPACT, &out);
+			output_to_json("", row, JSON_COMPACT, &out);
 			buf_add_byte(&out, '\n');
 		} else {
 			decision_line(row, &out);

@@ -2,6 +2,7 @@
  * Catches up page by page, then follows the controller's change feed. */
 #include <inttypes.h>
 
+#include "api/output_keys.h"
 #include "api/row/row.h"
 #include "cli/client/client.h"
 
@@ -91,7 +92,7 @@ show_changes(const struct client_options *options, struct value changes)
 		struct change change;
 
 		if (options->json) {
-			value_to_json(changes.items[i], JSON_COMPACT, &out);
+			output_to_json("", changes.items[i], JSON_COMPACT, &out);
 			buf_add_byte(&out, '\n');
 			continue;
 		}

@@ -1,4 +1,5 @@
 /* Prints responses as aligned tables, YAML-like text or JSON. */
+#include "api/output_keys.h"
 #include "cli/client/client.h"
 
 /* Returns the value at a dotted path, or VALUE_UNDEF. */
@@ -81,7 +82,7 @@ show_json(const struct client_options *options, struct value value)
 		*options->shown = value;
 		return;
 	}
-	value_to_json(value, JSON_INDENT, &out);
+	output_to_json("", value, JSON_INDENT, &out);
 	buf_add_byte(&out, '\n');
 	command_print(&out);
 	buf_fini(&out);
@@ -202,13 +203,16 @@ void
 show_value(const struct client_options *options, struct value value)
 {
 	struct buf out = { 0 };
+	struct arena *arena;
 
 	if (options->json || value.tag != VALUE_OBJECT) {
 		if (value_defined(value))
 			show_json(options, value);
 		return;
 	}
-	show_lines(value, 0, &out);
+	arena = arena_new();
+	show_lines(output_rename_keys(arena, value), 0, &out);
+	arena_free(arena);
 	command_print(&out);
 	buf_fini(&out);
 }

@@ -83,10 +83,10 @@ take_report(struct agent_server *server, const struct agent_peer *who,
     struct str bytes)
 {
 	static const char *const results[] = {
-		[SIGNAL_TAKEN] = "taken",
-		[SIGNAL_REPEATED] = "repeated",
+		[SIGNAL_TAKEN] = "accepted",
+		[SIGNAL_REPEATED] = "duplicate",
 		[SIGNAL_TOO_LATE] = "late",
-		[SIGNAL_UNBOUND] = "unbound",
+		[SIGNAL_UNBOUND] = "unauthorized",
 		[SIGNAL_FULL] = "full",
 	};
 	struct arena *arena = arena_new();
@@ -112,7 +112,7 @@ take_report(struct agent_server *server, const struct agent_peer *who,
 	wire_report_read(message.fields, &said);
 	if (!liveness_admit_report(server->registry, report.agent, report.epoch,
 		clock_mono_ns())) {
-		metric_add(server->rt->metrics, METRIC_REPORTS, "too many",
+		metric_add(server->rt->metrics, METRIC_REPORTS, "rate_limited",
 		    NULL, 1);
 		arena_free(arena);
 		return;

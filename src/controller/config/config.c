@@ -46,7 +46,7 @@ static const struct config_key controller_keys[] = {
 	    0, "", "Where agents report."),
 	KEY("http-address", TEXT, http_address, "127.0.0.1:7413", 0, 0, "",
 	    "Where a browser finds the page that shows how all stands, and "
-	    "others /metrics, /health and /v1/regent/now; empty for nowhere. "
+	    "others /metrics, /health and /v1/regent/overview; empty for nowhere. "
 	    "Beyond loopback over TLS, with pki: all but /health takes a "
 	    "certificate or a token. Agents enrol there, see regent agent "
 	    "token."),

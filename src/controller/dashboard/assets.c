@@ -20,7 +20,7 @@ dashboard_serve_page(void *owner, const struct http_request *request,
 	UNUSED(owner);
 	if (strstr(http_header(request, "Accept-Encoding"), "gzip") == NULL) {
 		http_fail(answer, 406, "this page is for browsers, and packed "
-		    "(curl --compressed); `regent status`, or /v1/regent/now, "
+		    "(curl --compressed); `regent status`, or /v1/regent/overview, "
 		    "tells how all stands");
 		return;
 	}

@@ -16,7 +16,7 @@ struct gauge_object {
 	char *key;
 	uint64_t seen; /* number of the tick that met it */
 	double last[GAUGES_MAX]; /* NAN = not said */
-	char guard[16];
+	char guard[24];
 	int state, machine, mode; /* -1 = not said */
 };
 

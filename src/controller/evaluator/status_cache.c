@@ -346,7 +346,7 @@ step_add_said(struct seen_object *object, int64_t tick_s,
 
 	if (object->steps.n == 0 ||
 	    vec_last(&object->steps).desired == result->before ||
-	    (result->guard != NULL && strcmp(result->guard, "pin") == 0))
+	    (result->guard != NULL && strcmp(result->guard, "override") == 0))
 		return;
 	step = vec_last(&object->steps);
 	step.tick_s = tick_s;

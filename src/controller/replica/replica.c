@@ -621,7 +621,7 @@ replica_submit(struct replica *replica, const struct state_command *command,
 		err_set(diag, e, "%s", err_text(e));
 	}
 	metric_add(replica->rt->metrics, METRIC_RAFT_PROPOSED,
-	    e == OK ? "taken" : err_name(e), NULL, 1);
+	    e == OK ? "accepted" : err_name(e), NULL, 1);
 out:
 	buf_fini(&bytes);
 	return e;

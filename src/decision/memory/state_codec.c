@@ -3,6 +3,7 @@
  * decision. Decoding is defensive: a damaged field reads as zero. */
 #include <assert.h>
 
+#include "base/deprecated.h"
 #include "decision/internal.h"
 #include "regent/version.h"
 
@@ -307,8 +308,13 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->up_bits = (uint32_t)get_int(map, "up_bits", UINT32_MAX);
 	ret->down_bits = (uint32_t)get_int(map, "down_bits", UINT32_MAX);
 	v = value_object_find(map, "cause");
-	if (v != NULL && v->tag == VALUE_STRING && v->len < sizeof(ret->cause))
-		memcpy(ret->cause, v->text, v->len);
+	if (v != NULL && v->tag == VALUE_STRING) {
+		struct str guard = deprecated_resolve(DEPRECATED_GUARD,
+		    value_str(*v));
+
+		if (guard.len < sizeof(ret->cause))
+			memcpy(ret->cause, guard.p, guard.len);
+	}
 	lists_read(map, ret);
 	reversals_read(get_list(map, "turns"), ret);
 	compared_read(get_list(map, "compared"), ret);

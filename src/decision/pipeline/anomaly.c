@@ -40,7 +40,7 @@ describe_divergence(const struct targeting *d, uint32_t desired, bool was_diverg
 	    shadow->aside.failure != PIPELINE_GOOD)
 		return NULL;
 	candidate.low = candidate.high = shadow->aside.desired;
-	return !usual_is_far(&candidate, desired, d->settings.unusual_percent,
+	return !usual_is_far(&candidate, desired, d->settings.anomaly_threshold_percent,
 		   was_divergent) ?
 	    NULL :
 	    arena_printf(d->object.arena, "version %llu would decide %u",
@@ -61,8 +61,8 @@ target_mark(struct targeting *d, uint32_t desired)
 	 * the baseline. */
 	if (object->hold != NULL)
 		return;
-	if (band.days >= d->settings.unusual_days &&
-	    usual_is_far(&band, desired, d->settings.unusual_percent,
+	if (band.days >= d->settings.anomaly_min_days &&
+	    usual_is_far(&band, desired, d->settings.anomaly_threshold_percent,
 		d->before.unusual.len != 0))
 		d->unusual = describe_baseline(d, &band);
 	d->contested = describe_divergence(d, desired,

@@ -214,7 +214,7 @@ instances_find_bad(struct machines *all)
 		/* Compare the next instance with the remaining ones. */
 		instance_calls_add(&sum, get_instance_calls(d), -1);
 		if (100 * (out + 1) / MAX(called, (size_t)1) >
-		    (size_t)service->settings.max_open_percent) {
+		    (size_t)service->settings.max_ejection_percent) {
 			d->too_many = true;
 			continue;
 		}

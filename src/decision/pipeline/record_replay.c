@@ -3,6 +3,9 @@
  *
  * Decisions are rare, so each is simply computed twice, the second time with
  * every read recorded. The windows are locked, so both runs agree. */
+#include <stdlib.h>
+
+#include "base/deprecated.h"
 #include "decision/pipeline/internal.h"
 #include "regent/version.h"
 
@@ -63,7 +66,7 @@ pipeline_tape(const struct pipeline_tick *tick, struct fleet *fleet,
     const struct pipeline_observed *observed, struct arena *arena)
 {
 	struct value recording = VALUE_UNDEF;
-	struct scale_settings settings = { .chance_calls = 0 };
+	struct scale_settings settings = { .min_bad_calls = 0 };
 	struct pipeline_result result;
 	struct row_circuit circuit;
 	struct row_target target;
@@ -75,7 +78,7 @@ pipeline_tape(const struct pipeline_tick *tick, struct fleet *fleet,
 	if (kind == ROW_TARGET)
 		pipeline_scale_settings(tick->active.policy, target.key,
 		    target.spec.raw, &settings);
-	fleet_tape_begin(fleet, arena, (uint64_t)settings.chance_calls);
+	fleet_tape_begin(fleet, arena, (uint64_t)settings.min_bad_calls);
 	if (kind == ROW_TARGET)
 		pipeline_target(tick, row, observed, arena, &result);
 	else
@@ -168,16 +171,49 @@ count_value(struct arena *arena, uint64_t n)
 	return n == UINT64_MAX ? VALUE_UNDEF : value_number_from_u64(arena, n);
 }
 
-/* Removes the shadow version's flag, whose inputs are not recorded. */
+/* Removes the shadow version's flag, whose inputs are not recorded, and the
+ * texts of the anomaly and the failure. */
 static struct value
-without_divergence(struct arena *arena, struct value status)
+comparable_status(struct arena *arena, struct value status)
 {
-	return status.tag != VALUE_OBJECT ?
-	    status :
-	    ROW_REWRITE(arena, status, status, .contested = VALUE_NIL);
+	struct row_status row;
+
+	if (status.tag != VALUE_OBJECT)
+		return status;
+	row_status_read(status, &row);
+	return ROW_REWRITE(arena, status, status, .contested = VALUE_NIL,
+	    .unusual = row.unusual.len != 0 ? value_string_c("") : VALUE_NIL,
+	    .failure = row.failure.tag != VALUE_OBJECT ? VALUE_NIL :
+		ROW_REWRITE(arena, row.failure, failure,
+		    .text = value_string_c("")));
 }
 
-/* Describes the first difference, in pipeline order. Returns NULL if there is none. */
+/* Reduces each line of a target's trace to the guard's current name and its
+ * count. A circuit's trace has only text. */
+static struct value
+comparable_trace(struct arena *arena, struct str kind, struct value trace)
+{
+	struct value *lines;
+
+	if (trace.tag != VALUE_ARRAY ||
+	    str_eq_c(kind, row_word(ROW_WORDS_object, ROW_CIRCUIT)))
+		return VALUE_UNDEF;
+	lines = arena_array(arena, trace.len, sizeof(*lines));
+	for (uint32_t i = 0; i < trace.len; i++) {
+		const char *line = trace.items[i].tag != VALUE_STRING ? "" :
+		    arena_strndup(arena, trace.items[i].text, trace.items[i].len);
+		size_t len = strcspn(line, " ");
+		struct str guard = deprecated_resolve(DEPRECATED_GUARD,
+		    str_from(line, len));
+
+		lines[i] = value_string_c(arena_printf(arena, STR_FMT " %llu",
+		    STR_ARG(guard), strtoull(line + len, NULL, 10)));
+	}
+	return value_array(lines, trace.len);
+}
+
+/* Describes the first difference, in pipeline order. Returns NULL if there is
+ * none. Explanatory text is ignored, because its wording changes between versions. */
 static const char *
 difference(struct arena *arena, const struct row_decision *original,
     const struct row_proposed_decision *replayed)
@@ -188,14 +224,14 @@ difference(struct arena *arena, const struct row_decision *original,
 	} steps[] = {
 		{ "input", original->input, replayed->input },
 		{ "proposed", original->proposed, replayed->proposed },
-		{ "trace", original->trace, replayed->trace },
+		{ "trace",
+		    comparable_trace(arena, original->kind, original->trace),
+		    comparable_trace(arena, original->kind, replayed->trace) },
 		{ "desired", count_value(arena, original->desired),
 		    count_value(arena, replayed->desired) },
 		{ "circuit", original->circuit, replayed->circuit },
-		{ "status", without_divergence(arena, original->status),
-		    without_divergence(arena, replayed->status) },
-		{ "reason", row_text(original->reason),
-		    row_text(replayed->reason) },
+		{ "status", comparable_status(arena, original->status),
+		    comparable_status(arena, replayed->status) },
 		{ "ended", value_bool(original->ended),
 		    value_bool(replayed->ended) },
 	};

@@ -82,15 +82,15 @@ has_few_calls(const struct scale_input *in)
 	enum { SIGNIFICANCE_FACTOR = 100 };
 
 	return in->evidence.samples <
-	    (uint64_t)in->settings->chance_calls * SIGNIFICANCE_FACTOR;
+	    (uint64_t)in->settings->min_bad_calls * SIGNIFICANCE_FACTOR;
 }
 
 /* Blocks a scale-out that the policy would not propose without its few worst calls. */
 void
-guard_chance(struct guarded *g)
+guard_significance(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
-	uint64_t n_ignored = (uint64_t)in->settings->chance_calls;
+	uint64_t n_ignored = (uint64_t)in->settings->min_bad_calls;
 	struct scale_proposal retry;
 	uint32_t before = g->n;
 
@@ -149,7 +149,7 @@ is_unmeasured(const struct scale_input *in)
 }
 
 void
-guard_converging(struct guarded *g)
+guard_in_progress(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	struct scale_memory *m = g->memory;
@@ -311,7 +311,7 @@ propose_from_agents(const struct scale_input *in)
  * the last step resolved. Another relative step waits for a full window, unless
  * agent metrics justify it. */
 void
-guard_queried(struct guarded *g)
+guard_stale_query(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t effective_ns = last_step_effective_ns(g),
@@ -445,7 +445,7 @@ vote(uint32_t bits, bool proposed, int64_t n_ticks)
 }
 
 void
-guard_votes(struct guarded *g)
+guard_consecutive_ticks(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	const struct scale_settings *s = in->settings;
@@ -515,13 +515,13 @@ would_bounce(const struct guarded *g, uint32_t n, uint32_t *ret_proposed)
 /* Finds the lowest count that would not scale out again, by binary search. The
  * result was either evaluated or is the current count. */
 void
-guard_what_if(struct guarded *g)
+guard_scale_in_check(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	uint32_t low = g->n, high = in->desired, proposed, first;
 
 	if (in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
-	    in->settings->what_if == 0 || low >= high || low == 0 ||
+	    in->settings->scale_in_check == 0 || low >= high || low == 0 ||
 	    low >= current_replicas(in) || !has_inverse(in->settings) ||
 	    !would_bounce(g, low, &first))
 		return;

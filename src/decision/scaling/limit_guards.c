@@ -38,11 +38,11 @@ slots_drop(struct scale_memory *m, int64_t until_ns)
 }
 
 void
-guard_stabilisation(struct guarded *g)
+guard_stabilization(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
-	int64_t up_ns = S_TO_NS(in->settings->up_window_s);
-	int64_t down_ns = S_TO_NS(in->settings->down_window_s);
+	int64_t up_ns = S_TO_NS(in->settings->scale_up_stabilization_s);
+	int64_t down_ns = S_TO_NS(in->settings->scale_down_stabilization_s);
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
 	uint32_t low = g->n, high = g->n, before = g->n;
 	uint32_t recommended = g->outvoted ? g->wanted : g->n;
@@ -64,10 +64,10 @@ guard_stabilisation(struct guarded *g)
 	g->n = MIN(MAX(in->desired, low), high);
 	if (g->n > before)
 		g->why = arena_printf(g->arena, "the highest proposal of the "
-		    "last %lld s", (long long)in->settings->down_window_s);
+		    "last %lld s", (long long)in->settings->scale_down_stabilization_s);
 	else if (g->n < before)
 		g->why = arena_printf(g->arena, "the lowest proposal of the "
-		    "last %lld s", (long long)in->settings->up_window_s);
+		    "last %lld s", (long long)in->settings->scale_up_stabilization_s);
 }
 
 /* Rate limits */
@@ -238,12 +238,12 @@ guard_cooldown(struct guarded *g)
 	int64_t scaled = g->memory->scaled_ns;
 
 	if (g->n >= in->desired || scaled == 0 ||
-	    in->tick_ns - scaled >= S_TO_NS(in->settings->cool_down_s))
+	    in->tick_ns - scaled >= S_TO_NS(in->settings->cooldown_s))
 		return;
 	guard_keep(g, arena_printf(g->arena, "last change %lld s ago, cooldown "
 	    "is %lld s",
 	    (long long)((in->tick_ns - scaled) / NS_PER_S),
-	    (long long)in->settings->cool_down_s));
+	    (long long)in->settings->cooldown_s));
 }
 
 /* Sudden traffic drop */
@@ -265,7 +265,7 @@ calls_fell(const struct scale_input *in)
  * once. Repeated drops are the target's normal pattern, so each block is
  * followed by an equally long time without one. */
 void
-guard_drop(struct guarded *g)
+guard_traffic_drop(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t drop_ns = S_TO_NS(in->settings->drop_s);
@@ -389,7 +389,7 @@ guard_freeze(struct guarded *g)
 		g->n = MAX(g->n, MIN(in->desired, in->max));
 		g->why = in->freeze_in;
 	} else if (g->n > in->desired && in->freeze_out != NULL &&
-	    in->settings->veto_out != 0) {
+	    in->settings->block_scale_out != 0) {
 		g->n = MIN(g->n, MAX(in->desired, in->min));
 		g->why = in->freeze_out;
 	}
@@ -398,7 +398,7 @@ guard_freeze(struct guarded *g)
 /* An override takes precedence over the policy and the settings, but not over
  * the spec's bounds. It is traced even if it changes nothing. */
 void
-guard_pin(struct guarded *g)
+guard_override(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 

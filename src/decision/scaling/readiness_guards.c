@@ -9,7 +9,7 @@
  * the current count is kept. The guard never scales out, because those agents'
  * callers may be gone. */
 void
-guard_silence(struct guarded *g)
+guard_missing_agents(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	struct scale_proposal imputed;
@@ -98,7 +98,7 @@ propose_from_load(const struct scale_input *in, bool short_window)
 /* A relative step waits until earlier replicas are ready; a load-based proposal
  * does not. */
 void
-guard_starting(struct guarded *g)
+guard_warmup(struct guarded *g)
 {
 	const struct scale_input *in = g->input;
 	uint32_t n;

@@ -1,5 +1,6 @@
 /* Parses and validates the settings of guards and breakers into layers, and
  * applies the layers over the defaults. settings.def lists them. */
+#include "base/deprecated.h"
 #include "decision/internal.h"
 
 static const struct decide_setting table[] = {
@@ -83,13 +84,23 @@ choice_parse(const struct decide_setting *s, struct value v, int64_t *ret,
 	    cause.text);
 }
 
+/* Converts an integer, or a duration such as "5m" if the setting is a time. */
+static bool
+to_number(const char *unit, struct value v, int64_t *ret)
+{
+	if (v.tag == VALUE_STRING)
+		return (strcmp(unit, "s") == 0 || strcmp(unit, "ms") == 0) &&
+		    clock_parse_duration_in(value_str(v), unit, ret);
+	return value_is_number(v) && value_to_int64(v, ret);
+}
+
 static enum err
 number_parse(const struct decide_setting *s, struct value v, int64_t *ret,
     struct diag *diag)
 {
 	int64_t n;
 
-	if (!value_is_number(v) || !value_to_int64(v, &n) || n < s->min ||
+	if (!to_number(s->unit, v, &n) || n < s->min ||
 	    n > s->max)
 		return err_set(diag, ERR_INVAL, "%s: expected an integer from "
 		    "%lld to %lld (%s)", s->name, (long long)s->min,
@@ -124,7 +135,8 @@ layer_set(struct setting_layer *layer, enum row_object kind,
 
 	if (pair->key.tag != VALUE_STRING)
 		return err_set(diag, ERR_INVAL, "settings: keys must be strings");
-	i = setting_find(value_str(pair->key), kind);
+	i = setting_find(deprecated_use(DEPRECATED_SETTING,
+	    value_str(pair->key)), kind);
 	if (i == ARRAY_LEN(table))
 		return unknown(value_str(pair->key), kind, diag);
 	s = &table[i];
@@ -144,13 +156,13 @@ layer_set(struct setting_layer *layer, enum row_object kind,
 /* Pairs of settings in which the first must not exceed the second within a layer. */
 static const struct {
 	enum row_object kind;
-	const char *less, *more;
+	const char *less, *more, *unit;
 } pairs[] = {
-	{ ROW_TARGET, "min", "max" },
-	{ ROW_TARGET, "short_window_s", "window_s" },
-	{ ROW_TARGET, "up_votes", "up_ticks" },
-	{ ROW_TARGET, "down_votes", "down_ticks" },
-	{ ROW_CIRCUIT, "open_ms", "max_open_ms" },
+	{ ROW_TARGET, "min", "max", "" },
+	{ ROW_TARGET, "short_window_s", "window_s", "s" },
+	{ ROW_TARGET, "up_votes", "up_ticks", "" },
+	{ ROW_TARGET, "down_votes", "down_ticks", "" },
+	{ ROW_CIRCUIT, "open_ms", "max_open_ms", "ms" },
 };
 
 static enum err
@@ -161,11 +173,13 @@ pairs_check(enum row_object kind, struct value map, struct diag *diag)
 		    pairs[i].less);
 		const struct value *more = value_object_find(map,
 		    pairs[i].more);
+		int64_t low, high;
 
 		/* A max_open_ms of 0 means unset. */
 		if (pairs[i].kind == kind && less != NULL && more != NULL &&
-		    value_cmp(*less, *more) > 0 &&
-		    (kind == ROW_TARGET || value_cmp(*more, value_int(0)) != 0))
+		    to_number(pairs[i].unit, *less, &low) &&
+		    to_number(pairs[i].unit, *more, &high) && low > high &&
+		    (kind == ROW_TARGET || high != 0))
 			return err_set(diag, ERR_INVAL, "%s must not exceed %s",
 			    pairs[i].less, pairs[i].more);
 	}

@@ -14,18 +14,18 @@ struct sample { /* A recommendation or a change. */
 };
 
 struct loop_hpa {
-	int64_t down_window_s;
+	int64_t scale_down_stabilization_s;
 	unsigned max;
 	struct sample recommendations[SLOTS], changes[SLOTS]; /* Ring buffers. */
 	size_t n_recommendations, n_changes;
 };
 
 struct loop_hpa *
-loop_hpa_new(unsigned replicas, unsigned max, int64_t down_window_s)
+loop_hpa_new(unsigned replicas, unsigned max, int64_t scale_down_stabilization_s)
 {
 	struct loop_hpa *hpa = mem_zalloc(sizeof(*hpa));
 
-	hpa->down_window_s = down_window_s;
+	hpa->scale_down_stabilization_s = scale_down_stabilization_s;
 	hpa->max = max;
 	hpa->recommendations[hpa->n_recommendations++] = (struct sample){ 0,
 		replicas };
@@ -58,7 +58,7 @@ apply_behavior(struct loop_hpa *hpa, int64_t now_s, unsigned replicas,
 	for (i = hpa->n_recommendations; i-- > oldest(hpa->n_recommendations);) {
 		const struct sample *sample = &hpa->recommendations[i % SLOTS];
 
-		if (sample->at_s > now_s - hpa->down_window_s)
+		if (sample->at_s > now_s - hpa->scale_down_stabilization_s)
 			highest = MAX(highest, (unsigned)sample->n);
 	}
 	if (wanted < recommended)

@@ -103,7 +103,7 @@ enum {
 /* Creates a model with the initial and maximum replicas and the scale-down
  * stabilization window. The caller frees it. */
 struct loop_hpa *loop_hpa_new(unsigned replicas, unsigned max,
-    int64_t down_window_s);
+    int64_t scale_down_stabilization_s);
 
 /* Frees a model; `hpa` may be NULL. */
 void loop_hpa_free(struct loop_hpa *hpa);

@@ -121,7 +121,7 @@ reports_wait_for_a_policy_in_their_order(void **state)
 	assert_true(str_eq_c(said(w), "one"));
 	let_go_on(w);
 	assert_true(str_eq_c(said(w), "four"));
-	assert_int_equal(reports(w, "taken"), 4);
+	assert_int_equal(reports(w, "accepted"), 4);
 	assert_int_equal(fleet_counts(windows_store(w->feed.windows),
 			     clock_wall_ns() / NS_PER_S)
 			     .taken,
@@ -162,7 +162,7 @@ what_waits_is_taken_though_nobody_speaks(void **state)
 	let_go_on(w);
 	assert_true(str_eq_c(said(w), "one"));
 	ingest_poll(&w->feed);
-	assert_int_equal(reports(w, "taken"), 1);
+	assert_int_equal(reports(w, "accepted"), 1);
 	assert_int_equal(wire_u64_or(windows_status(w->feed.windows, w->arena),
 	    "agents", 0), 1);
 }
@@ -182,7 +182,7 @@ what_finds_no_room_is_counted(void **state)
 	assert_int_equal(reports(w, "dropped"), 2);
 	assert_true(n > 20000); /* more than 3,000 agents say in 5 s */
 	let_go_on(w);
-	assert_int_equal(reports(w, "taken"), n - 1);
+	assert_int_equal(reports(w, "accepted"), n - 1);
 	assert_true(str_eq_c(said(w), "early"));
 }
 
@@ -199,7 +199,7 @@ what_makes_no_sense_is_refused_and_harms_no_other(void **state)
 	says(w, "two");
 	let_go_on(w);
 	assert_int_equal(reports(w, "refused"), 2);
-	assert_int_equal(reports(w, "taken"), 2);
+	assert_int_equal(reports(w, "accepted"), 2);
 	assert_true(str_eq_c(said(w), "two"));
 }
 

@@ -445,7 +445,7 @@ ten_thousand_targets_have_short_answers(void **state)
 		    "%02d/deployment/some-service-%05d", i % 3, i % 40, i);
 
 		for (uint32_t k = 0; k < (i < 200 ? 60 : 1); k++) {
-			tick_target(key, k % 7, "stabilisation", i % 50 == 0);
+			tick_target(key, k % 7, "stabilization", i % 50 == 0);
 			tick_s -= i < 200 ? 100 : 0;
 		}
 		tick_s += i < 200 ? 6000 : 0;

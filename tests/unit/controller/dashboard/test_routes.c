@@ -207,12 +207,12 @@ static void
 each_path_has_its_answer(void **state)
 {
 	UNUSED(state);
-	gets("now", 200, "\"groups\":[{\"circuits\":0,\"name\":\"eu/shop\"");
+	gets("overview", 200, "\"groups\":[{\"alerts\":0,\"circuits\":0,\"name\":\"eu/shop\"");
 	gets("objects", 200, "\"key\":\"" WEB "\"");
 	gets("history/" WEB, 200, "\"steps\":[[");
 	gets("bundles", 200, "{}");
 	gets("cluster", 200, ",\"agents\":{\"by\":[],\"count\":0,\"odd\":[]}}");
-	gets("me", 200, "{\"acts\":false,\"roles\":{\"*\":\"viewer\"}}");
+	gets("whoami", 200, "{\"acts\":false,\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
 	gets("nothing", 404, "no such path");
 	gets("history/eu/a/b/c", 404, "eu/a/b/c");
 	gets("history/", 400, "key");
@@ -254,11 +254,11 @@ without_a_leader_this_member_says_what_it_knows(void **state)
 	UNUSED(state);
 	m.leads = false;
 	m.leader = 0;
-	gets("now", 200, "No controller leads");
+	gets("overview", 200, "No controller leads");
 	m.leader = 2; /* which does not answer */
 	answers_late = true;
 	response_cache_clear(m.dashboard);
-	gets("now", 200, "Controller 2 leads, and does not answer here");
+	gets("overview", 200, "Controller 2 leads, and does not answer here");
 	gets("objects", 503, "no answer in time");
 }
 
@@ -267,14 +267,14 @@ a_person_sees_what_the_roles_are_for(void **state)
 {
 	UNUSED(state);
 	ann_is(NULL, NULL);
-	gets("now", 403, "ann has none");
+	gets("overview", 403, "ann has none");
 	ann_is("viewer", "us");
-	gets("now", 200, "\"groups\":[]");
+	gets("overview", 200, "\"groups\":[]");
 	gets("history/" WEB, 403, "region eu");
-	gets("me", 200, "{\"acts\":true,\"name\":\"ann\",\"roles\":{");
+	gets("whoami", 200, "{\"acts\":true,\"can_write\":true,\"name\":\"ann\",\"roles\":{");
 	ann_is("operator", "eu");
 	gets("history/" WEB, 200, "steps");
-	gets("me", 200, "\"eu\":\"operator\"");
+	gets("whoami", 200, "\"eu\":\"operator\"");
 }
 
 /* -- acting ------------------------------------------------------------------------------------------ */

@@ -236,7 +236,7 @@ rolls_out(struct play *p, struct rng *rng, const char *replicas,
 	/* Guards that would let it act at once. */
 	data = json(m.f,
 	    "{\"sizes\":{%s},\"regent\":{\"release\":%s,\"targets\":"
-	    "{\"*\":{\"down_window_s\":0,\"cool_down_s\":0,\"down_votes\":1}}}}",
+	    "{\"*\":{\"scale_down_stabilization_s\":0,\"cooldown_s\":0,\"down_votes\":1}}}}",
 	    buf_cstr(&sizes), release);
 	buf_fini(&sizes);
 	old = bundle_with("data.sizes[input.deployment]", data);

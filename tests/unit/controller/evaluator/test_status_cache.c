@@ -104,13 +104,13 @@ what_an_operator_said_meanwhile_is_a_step(void **state)
 	struct world *w = *state;
 	const struct seen_span span = { BEGIN_S, BEGIN_S + 100, 10 };
 	struct pipeline_result result = { .proposed = 7, .desired = 6,
-		.before = 6, .guard = "converging", .input = VALUE_UNDEF };
+		.before = 6, .guard = "in_progress", .input = VALUE_UNDEF };
 
 	target(w, WEB, 0, 4, false);
 	seen_target(w->seen, STR(WEB), BEGIN_S + 10, &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 6 });
 	result.desired = result.before = 5;
-	result.guard = "pin"; /* that is why, and still there */
+	result.guard = "override"; /* that is why, and still there */
 	seen_target(w->seen, STR(WEB), BEGIN_S + 20, &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 5 });
 	is(w, seen_steps(seen_find(w->seen, STR(WEB)), &span, w->arena),

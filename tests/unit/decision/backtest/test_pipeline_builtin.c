@@ -18,7 +18,7 @@ evaluate(struct fixture *w, const char *policy, const char *expr, bool host)
 	struct rego_errors errors = { .arena = w->arena };
 	struct rego_eval eval = { .data = fixture_json(w,
 	    "{\"limits\": {\"high\": 10}, \"regent\": {\"targets\": {\"*\": "
-	    "{\"down_window_s\": 20, \"cool_down_s\": 0, \"down_votes\": 1},"
+	    "{\"scale_down_stabilization_s\": 20, \"cooldown_s\": 0, \"down_votes\": 1},"
 	    " \"eu/a/b/c\": {\"max\": 5}}}}") };
 	struct pipeline_tester *tester = NULL;
 	struct rego_policy *rego = NULL;
@@ -67,7 +67,7 @@ static const struct {
 	/* Settings come from the bundle by key, and from the spec. */
 	{ DESIRED("{\"desired\": 4, \"key\": \"eu/a/b/c\"}", "[20, 20]"),
 	    "[5,5]" },
-	{ DESIRED("{\"desired\": 4, \"settings\": {\"down_window_s\": 0}}",
+	{ DESIRED("{\"desired\": 4, \"settings\": {\"scale_down_stabilization_s\": 0}}",
 	    "[5, 5]"), "[3,2]" },
 	/* An undefined result, and no observed replicas. */
 	{ "regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": {}}])",
@@ -85,7 +85,7 @@ static const struct {
 	    "[4,4]" },
 	/* Insufficient evidence. */
 	{ "[a.trace[1] | some a in regent.pipeline({\"desired\": 3, "
-	  "\"settings\": {\"down_window_s\": 0}}, [{\"time\": 5, "
+	  "\"settings\": {\"scale_down_stabilization_s\": 0}}, [{\"time\": 5, "
 	  "\"input\": {\"metrics\": {\"load\": 1}, \"window\": "
 	  "{\"coverage\": 0.2, \"samples\": 9}}}])]",
 	    "[\"freshness 3 (20 % of the agents report, 50 % should)\"]" },

@@ -5,7 +5,7 @@
 #define ROW "{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"max\": 99}}"
 #define AT_ONCE \
 	"{\"regent\": {\"targets\": {\"*\": {\"windows\": \"off\", " \
-	"\"down_window_s\": 0, \"cool_down_s\": 0, \"down_votes\": 1, " \
+	"\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"down_votes\": 1, " \
 	"\"flap_period_s\": 0, \"up_replicas\": 99}}}}"
 /* 12 replicas by day and 4 by night. */
 #define DAILY \

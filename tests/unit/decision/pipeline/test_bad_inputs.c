@@ -9,8 +9,8 @@
 #define CIRCUIT_ROW "{\"key\": \"" CIRCUIT "\", \"revision\": 3, \"state\":" \
 	" \"closed\", \"mode\": \"auto\", \"since\": 1600000000000000000," \
 	" \"opens\": 0, \"spec\": {\"min_volume\": 10}}"
-#define AT_ONCE "{\"regent\": {\"targets\": {\"*\": {\"down_window_s\": 0, " \
-	"\"cool_down_s\": 0, \"down_votes\": 1}}}}"
+#define AT_ONCE "{\"regent\": {\"targets\": {\"*\": {\"scale_down_stabilization_s\": 0, " \
+	"\"cooldown_s\": 0, \"down_votes\": 1}}}}"
 
 static void
 busy(struct fixture *w, const char *key)

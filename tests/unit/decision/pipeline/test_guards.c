@@ -9,7 +9,7 @@
 #define SCALING "package scaling\n"
 /* Settings without delays; `more` adds further settings. */
 #define NOW(more) "{\"regent\": {\"targets\": {\"*\": {" \
-	"\"down_window_s\": 0, \"cool_down_s\": 0, \"drop_s\": 0, " \
+	"\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"drop_s\": 0, " \
 	"\"down_votes\": 1" more \
 	"}}}}"
 #define CIRCUIT "eu/shop/circuit/payments"
@@ -113,14 +113,14 @@ gradual_fall_within_a_minute_is_a_drop(void **state)
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"down_window_s\": 0, \"cool_down_s\": 0, "
+	    "{\"*\": {\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, "
 	    "\"down_votes\": 1}}}}", ROW("4", ""));
 	for (int s = 60; s > 0; s--)
 		fixture_report(&w, "a", &(struct signal_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 		    .sums = { .requests = (uint64_t)(60 + 140 * s / 60) } });
 	assert_int_equal(decide(&w, 4), 4);
-	assert_memory_equal(line_of(&w, "drop"), "drop 4 (60 % of the calls", 25);
+	assert_memory_equal(line_of(&w, "traffic_drop"), "traffic_drop 4 (60 % of the calls", 25);
 	fixture_fini(&w);
 }
 
@@ -165,8 +165,8 @@ restarted_controller_detects_a_drop(void **state)
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"window_s\": 10, \"down_window_s\": 0, "
-	    "\"cool_down_s\": 0, \"down_votes\": 1}}}}", ROW("4", ""));
+	    "{\"*\": {\"window_s\": 10, \"scale_down_stabilization_s\": 0, "
+	    "\"cooldown_s\": 0, \"down_votes\": 1}}}}", ROW("4", ""));
 	for (int s = 30; s > 0; s--) {
 		fleet_listen(w.fleet, fixture_now(&w) - s);
 		fixture_report(&w, "a", &(struct signal_bucket){
@@ -175,7 +175,7 @@ restarted_controller_detects_a_drop(void **state)
 	}
 	fleet_listen(w.fleet, fixture_now(&w));
 	assert_int_equal(decide(&w, 4), 4);
-	assert_string_equal(w.result.guard, "drop");
+	assert_string_equal(w.result.guard, "traffic_drop");
 	fixture_fini(&w);
 }
 
@@ -197,7 +197,7 @@ drop_is_detected_in_queried_rate(void **state)
 			fixture_init(&w, SCALING "desired_replicas := 2 if "
 			    "input.metrics.request_rate == 100",
 			    "{\"regent\": {\"targets\": {\"*\": "
-			    "{\"down_window_s\": 0, \"down_votes\": 1}}}}",
+			    "{\"scale_down_stabilization_s\": 0, \"down_votes\": 1}}}}",
 			    ROW("6", ", \"queries\": {\"request_rate\": "
 			    "\"r\"}"));
 			w.tick.queried = fixture_json(&w, arena_printf(w.arena,
@@ -206,8 +206,8 @@ drop_is_detected_in_queried_rate(void **state)
 			if (agents != 0)
 				report(&w, 60, 0, 0, 0);
 			assert_int_equal(decide(&w, 6), cases[i].desired);
-			assert_int_equal(strncmp(line_of(&w, "drop"),
-			    "drop 6 (60 % of the calls", 25) == 0, i == 0);
+			assert_int_equal(strncmp(line_of(&w, "traffic_drop"),
+			    "traffic_drop 6 (60 % of the calls", 25) == 0, i == 0);
 			fixture_fini(&w);
 		}
 }
@@ -227,8 +227,8 @@ scale_in_is_projected_through_the_policy(void **state)
 	report(&w, 60, 0, 0, 0.35);
 	/* The load would be 0.7 with 5 replicas, and 0.583 with 6. */
 	assert_int_equal(decide(&w, 10), 6);
-	assert_string_equal(line_of(&w, "what_if"),
-	    "what_if 6 (with 5 the policy would ask for 10)");
+	assert_string_equal(line_of(&w, "scale_in_check"),
+	    "scale_in_check 6 (with 5 the policy would ask for 10)");
 	fixture_fini(&w);
 }
 
@@ -364,7 +364,7 @@ scale_out_behind_a_circuit_is_vetoed_on_request(void **state)
 
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 9",
-	    NOW(", \"veto_out\": \"on\""),
+	    NOW(", \"block_scale_out\": \"on\""),
 	    ROW("6", ", \"depends_on\": [\"" CIRCUIT "\"]"));
 	circuit_set(&w, "\"state\": \"open\", \"opens\": 1, \"since\": 0");
 	report(&w, 60, 0, 0, 0);

@@ -106,7 +106,7 @@ at_most_a_third_are_ejected(void **state)
 	struct fixture w;
 
 	UNUSED(state);
-	circuit_fixture(&w, BY_ERRORS, EACH("\"max_open_percent\": 30"));
+	circuit_fixture(&w, BY_ERRORS, EACH("\"max_ejection_percent\": 30"));
 	for (int i = 0; i < 10; i++) {
 		called(&w, bad);
 		assert_in_range(count_open(&w), 0, 2);

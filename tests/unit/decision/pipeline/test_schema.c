@@ -133,7 +133,7 @@ settings_are_checked_alike(void **state)
 	} cases[] = {
 		{ "{}", true },
 		{ "{\"targets\": {\"*\": {\"prefer\": \"cost\","
-		  " \"down_window_s\": 60, \"expects\": [\"cpu\"],"
+		  " \"scale_down_stabilization_s\": 60, \"expects\": [\"cpu\"],"
 		  " \"metrics\": {\"cpu_avg\": {\"inverse\": true,"
 		  " \"below\": 0.3}}, \"schedule\": [{\"zone\": \"UTC\","
 		  " \"days\": [\"mon\"], \"from\": \"08:00\", \"to\":"
@@ -151,8 +151,8 @@ settings_are_checked_alike(void **state)
 		{ "{\"release\": {\"shadow\": 60}}", false },
 		{ "{\"targets\": {\"*\": {\"prefer\": \"speed\"}}}", false },
 		{ "{\"targets\": {\"*\": {\"permits\": 3}}}", false },
-		{ "{\"targets\": {\"*\": {\"down_window_s\": -1}}}", false },
-		{ "{\"targets\": {\"*\": {\"down_window_s\": 1.5}}}", false },
+		{ "{\"targets\": {\"*\": {\"scale_down_stabilization_s\": -1}}}", false },
+		{ "{\"targets\": {\"*\": {\"scale_down_stabilization_s\": 1.5}}}", false },
 		{ "{\"targets\": {\"*\": {\"metrics\": {\"x\": {\"up\": 1}}}}}",
 		    false },
 		{ "{\"targets\": {\"*\": {\"schedule\": [{\"zone\":"

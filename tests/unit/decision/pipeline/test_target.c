@@ -7,7 +7,7 @@
 #define KEY "eu/production/deployment/checkout"
 #define SCALING "package scaling\n"
 #define AT_ONCE "{\"regent\": {\"targets\": {\"*\": " \
-	"{\"down_window_s\": 0, \"cool_down_s\": 0, \"down_votes\": 1}}}}"
+	"{\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"down_votes\": 1}}}}"
 
 /* Reports a minute of ten calls per second from one agent. */
 static void
@@ -680,7 +680,7 @@ override_keeps_size_until_it_expires(void **state)
 	assert_int_equal(fixture_int(row, "desired"), 4);
 	assert_int_equal(fixture_int(row, "proposed"), 9);
 	assert_string_equal(fixture_text(&w, row, "reason"), "the policy asks "
-	    "for 9; pin 4 (paused by 0@1 until 2023-11-14T22:13:35Z: "
+	    "for 9; override 4 (paused by 0@1 until 2023-11-14T22:13:35Z: "
 	    "incident)");
 	assert_false(value_defined(fixture_get(row, "ended")));
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),

@@ -81,11 +81,11 @@ bench_init(struct bench *b, uint32_t desired)
 {
 	*b = (struct bench){ .arena = arena_new() };
 	scale_settings_init(&b->settings);
-	b->settings.down_window_s = 0;
-	b->settings.cool_down_s = 0;
+	b->settings.scale_down_stabilization_s = 0;
+	b->settings.cooldown_s = 0;
 	b->settings.flap_period_s = 0;
 	b->settings.windows = SCALE_WINDOWS_OFF;
-	b->settings.what_if = 0;
+	b->settings.scale_in_check = 0;
 	b->settings.down_votes = b->settings.down_ticks = 1;
 	b->settings.zero = SCALE_ZERO_ALLOWED;
 	b->settings.up_percent = 10000;

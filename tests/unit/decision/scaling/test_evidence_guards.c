@@ -191,7 +191,7 @@ change_needs_n_of_m_ticks(void **state)
 	assert_int_equal(propose_count(&b, 10), 10);
 	assert_int_equal(propose_count(&b, 8), 10);
 	assert_int_equal(propose_count(&b, 8), 10);
-	assert_trace(&b, "raw 8 → votes 10 (2 of 5 ticks asked for it, 3 "
+	assert_trace(&b, "raw 8 → consecutive_ticks 10 (2 of 5 ticks asked for it, 3 "
 	    "must) → final 10");
 	assert_int_equal(propose_count(&b, 8), 8);
 	bench_fini(&b);
@@ -244,12 +244,12 @@ scale_in_stops_before_triggering_scale_out(void **state)
 
 	UNUSED(state);
 	bench_init(&b, 10);
-	b.settings.what_if = 1;
+	b.settings.scale_in_check = 1;
 	b.per_replica = 0.6;
 	b.cpu_avg = 0.3;
 	/* The policy overshoots: with two replicas it would propose five. */
 	assert_int_equal(propose_count(&b, 2), 5);
-	assert_trace(&b, "raw 2 → what_if 5 (with 2 the policy would ask for "
+	assert_trace(&b, "raw 2 → scale_in_check 5 (with 2 the policy would ask for "
 	    "5) → final 5");
 	assert_in_range(b.asked, 1, SCALE_WHAT_IF_MAX);
 	assert_int_equal(propose_count(&b, 5), 5);
@@ -264,7 +264,7 @@ a_projection_needs_a_metric_that_is_inverse_to_size(void **state)
 
 	UNUSED(state);
 	bench_init(&b, 10);
-	b.settings.what_if = 1;
+	b.settings.scale_in_check = 1;
 	b.settings.metrics = (struct setting_metrics){ &flat, 1 };
 	b.per_replica = 0.6;
 	b.cpu_avg = 0.3;
@@ -285,7 +285,7 @@ scale_in_is_never_reversed_immediately(void **state)
 		struct bench b;
 
 		bench_init(&b, desired);
-		b.settings.what_if = 1;
+		b.settings.scale_in_check = 1;
 		b.per_replica = 0.1 + rng_double(&rng);
 		b.cpu_avg = rng_double(&rng);
 		n = propose_count(&b, (uint32_t)rng_below(&rng, desired + 1));
@@ -381,7 +381,7 @@ less_evidence_never_removes_more_replicas(void **state)
 		good.settings.down_votes = 1 + (int64_t)rng_below(&rng, 2);
 		good.settings.down_ticks = 3;
 		good.narrow = (int)rng_below(&rng, 50) - 5;
-		good.settings.down_window_s = (int64_t)rng_below(&rng, 60);
+		good.settings.scale_down_stabilization_s = (int64_t)rng_below(&rng, 60);
 		for (int i = 0; i < 5; i++)
 			propose_count(&good, (uint32_t)rng_below(&rng, 50));
 		poor = good;

@@ -150,8 +150,8 @@ stabilization_equals_brute_force(void **state)
 		struct bench b;
 
 		bench_init(&b, 50);
-		b.settings.up_window_s = (int64_t)rng_below(&rng, 31) * 10;
-		b.settings.down_window_s = (int64_t)rng_below(&rng, 31) * 10;
+		b.settings.scale_up_stabilization_s = (int64_t)rng_below(&rng, 31) * 10;
+		b.settings.scale_down_stabilization_s = (int64_t)rng_below(&rng, 31) * 10;
 		spread = 1 + (uint32_t)rng_below(&rng, 20);
 		/* A new target's size counts as its first recommendation. */
 		asked[0] = 50;
@@ -161,8 +161,8 @@ stabilization_equals_brute_force(void **state)
 			asked[i] = rng_below(&rng, 3) == 0 ? asked[i - 1] :
 			    40 + (uint32_t)rng_below(&rng, spread);
 			assert_int_equal(propose_count(&b, asked[i]), brute_force(asked,
-			    i, desired, b.settings.up_window_s,
-			    b.settings.down_window_s));
+			    i, desired, b.settings.scale_up_stabilization_s,
+			    b.settings.scale_down_stabilization_s));
 		}
 		bench_fini(&b);
 	}
@@ -180,7 +180,7 @@ long_windows_are_never_too_short(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 5);
 	bench_init(&b, 50);
-	b.settings.down_window_s = 3600;
+	b.settings.scale_down_stabilization_s = 3600;
 	asked[0] = 50;
 	for (unsigned i = 1; i <= LONG; i++) {
 		uint32_t desired = b.input.desired, got;
@@ -202,9 +202,9 @@ a_new_target_loses_nothing_at_its_first_tick(void **state)
 
 	UNUSED(state);
 	bench_init(&b, 5);
-	b.settings.down_window_s = 300;
+	b.settings.scale_down_stabilization_s = 300;
 	assert_int_equal(propose_count(&b, 1), 5);
-	assert_string_equal(b.decision.cause, "stabilisation");
+	assert_string_equal(b.decision.cause, "stabilization");
 	bench_fini(&b);
 }
 
@@ -215,7 +215,7 @@ another_policy_starts_without_recommendations(void **state)
 
 	UNUSED(state);
 	bench_init(&b, 5);
-	b.settings.down_window_s = 300;
+	b.settings.scale_down_stabilization_s = 300;
 	b.settings.up_replicas = 4;
 	b.settings.up_percent = 0;
 	assert_int_equal(propose_count(&b, 40), 9);
@@ -319,7 +319,7 @@ cool_down_stops_scale_in_only(void **state)
 
 	UNUSED(state);
 	bench_init(&b, 5);
-	b.settings.cool_down_s = 60;
+	b.settings.cooldown_s = 60;
 	assert_int_equal(propose_count(&b, 6), 6);
 	for (unsigned i = 0; i < 4; i++)
 		assert_int_equal(propose_count(&b, 5), 6);
@@ -348,7 +348,7 @@ steps_are_not_added_to_steps(void **state)
 	/* One of two replicas has started, so 4 + 2 would be one too many. */
 	b.input.observed = 4;
 	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	assert_string_equal(b.decision.cause, "converging");
+	assert_string_equal(b.decision.cause, "in_progress");
 	/* Proposals to keep or reduce the observed count also wait. */
 	b.step = 0;
 	assert_int_equal(decide(&b, step(&b, 4)), 5);
@@ -373,7 +373,7 @@ next_step_waits_for_measurements(void **state)
 	b.input.observed = 5;
 	b.input.observed_since_ns = b.input.tick_ns + S(PERIOD_S - 3);
 	assert_int_equal(decide(&b, step(&b, 5)), 5);
-	assert_trace(&b, "raw 7 → converging 5 (5 are there, and what that "
+	assert_trace(&b, "raw 7 → in_progress 5 (5 are there, and what that "
 	    "changed is not measured yet) → final 5");
 	assert_int_equal(decide(&b, step(&b, 5)), 7);
 	bench_fini(&b);
@@ -438,7 +438,7 @@ replicas_that_start_are_waited_for(void **state)
 		b.input.ready = i < 25 ? 4 : 5;
 		assert_int_equal(decide(&b, step(&b, b.input.observed)), 6);
 	}
-	assert_string_equal(b.decision.cause, "starting");
+	assert_string_equal(b.decision.cause, "warmup");
 	b.input.ready = 6;
 	assert_int_equal(decide(&b, step(&b, 6)), 8);
 	bench_fini(&b);
@@ -569,9 +569,9 @@ randomize(struct bench *b, struct rng *rng)
 
 	scale_settings_init(s);
 	s->min_samples = 1;
-	s->down_window_s = (int64_t)rng_below(rng, 400);
-	s->up_window_s = (int64_t)rng_below(rng, 100);
-	s->cool_down_s = (int64_t)rng_below(rng, 100);
+	s->scale_down_stabilization_s = (int64_t)rng_below(rng, 400);
+	s->scale_up_stabilization_s = (int64_t)rng_below(rng, 100);
+	s->cooldown_s = (int64_t)rng_below(rng, 100);
 	s->min = (int64_t)rng_below(rng, 20);
 	s->max = (int64_t)rng_below(rng, 60);
 	b->input.min = (uint32_t)rng_below(rng, 10);
@@ -681,15 +681,15 @@ override_yields_only_to_spec_bounds(void **state)
 	b.input.hold = "set by 0@1";
 	b.input.hold_replicas = 7;
 	assert_int_equal(propose_count(&b, 3), 7);
-	assert_trace(&b, "raw 3 → pin 7 (set by 0@1) → final 7");
-	assert_string_equal(b.decision.cause, "pin");
+	assert_trace(&b, "raw 3 → override 7 (set by 0@1) → final 7");
+	assert_string_equal(b.decision.cause, "override");
 	/* The override is traced even without a change, evidence or a result. */
 	b.input.evidence = (struct decide_evidence){ 0 };
 	assert_int_equal(propose_count(&b, 6), 7);
-	assert_string_equal(b.decision.cause, "pin");
+	assert_string_equal(b.decision.cause, "override");
 	assert_int_equal(decide(&b, (struct scale_proposal){
 	    .answer = DECIDE_FAILED, .why = "broken" }), 7);
-	assert_string_equal(b.decision.cause, "pin");
+	assert_string_equal(b.decision.cause, "override");
 	b.input.hold_replicas = 100;
 	assert_int_equal(propose_count(&b, 3), 8);
 	b.input.hold_replicas = 0;

@@ -115,14 +115,14 @@ settings_any(struct scale_settings *s, struct rng *rng)
 		s->name = (int64_t)rng_below(rng, below); \
 	}
 	ANY(windows, SCALE_WINDOWS_OFF, 4)
-	ANY(chance_calls, 0, 10)
+	ANY(min_bad_calls, 0, 10)
 	ANY(up_tolerance, 0, 60)
 	ANY(down_tolerance, 0, 60)
 	ANY(up_votes, 1, 4)
 	ANY(down_votes, 1, 4)
-	ANY(what_if, 0, 2)
-	ANY(up_window_s, 0, 300)
-	ANY(down_window_s, 0, 300)
+	ANY(scale_in_check, 0, 2)
+	ANY(scale_up_stabilization_s, 0, 300)
+	ANY(scale_down_stabilization_s, 0, 300)
 	ANY(up_replicas, 100000, 5)
 	ANY(up_percent, 10000, 100)
 	ANY(up_select, SCALE_SELECT_MAX, 3)
@@ -130,14 +130,14 @@ settings_any(struct scale_settings *s, struct rng *rng)
 	ANY(down_percent, 100, 100)
 	ANY(down_select, SCALE_SELECT_MAX, 3)
 	ANY(flap_period_s, 0, 600)
-	ANY(cool_down_s, 0, 100)
+	ANY(cooldown_s, 0, 100)
 	ANY(drop_s, 0, 300)
 	ANY(progress_s, 1, 100)
 	ANY(ready_s, 0, 300)
 	ANY(min_coverage, 0, 100)
 	ANY(min_samples, 0, 100)
 	ANY(zero, SCALE_ZERO_ALLOWED, 2)
-	ANY(veto_out, 0, 2)
+	ANY(block_scale_out, 0, 2)
 #undef ANY
 	s->up_votes = MAX(s->up_votes, 1);
 	s->down_votes = MAX(s->down_votes, 1);
@@ -326,7 +326,7 @@ proposal_below_observed_does_not_scale_out(void **state)
 		f.b.input.observed = 23;
 		for (int i = 0; i < 100; i++)
 			assert_int_equal(tick(&f), 20);
-		assert_string_equal(f.b.decision.cause, "converging");
+		assert_string_equal(f.b.decision.cause, "in_progress");
 		bench_fini(&f.b);
 	}
 }

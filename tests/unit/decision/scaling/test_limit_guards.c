@@ -226,7 +226,7 @@ an_open_circuit_freezes_scale_in(void **state)
 	    "final 5");
 	/* Scale-out is allowed unless block_scale_out is on. */
 	assert_int_equal(propose_count(&b, 7), 7);
-	b.settings.veto_out = 1;
+	b.settings.block_scale_out = 1;
 	assert_int_equal(propose_count(&b, 9), 7);
 	assert_string_equal(b.decision.cause, "freeze");
 	/* The spec's bounds still apply. */
@@ -292,7 +292,7 @@ traffic_drop_blocks_scale_in(void **state)
 	assert_int_equal(propose_count(&b, 8), 8); /* A small decrease is not a drop. */
 	rates(&b, 100, 5);
 	assert_int_equal(propose_count(&b, 2), 8);
-	assert_trace(&b, "raw 2 → drop 8 (60 % of the calls were gone within a "
+	assert_trace(&b, "raw 2 → traffic_drop 8 (60 % of the calls were gone within a "
 	    "minute 0 s ago, 420 s are waited) → final 8");
 	rates(&b, 0, 0);
 	for (int i = 1; i < 42; i++)

@@ -45,18 +45,18 @@ static void
 unset_settings_keep_their_values(void **state)
 {
 	struct setting_layer *one = layer(false,
-	    "{\"down_window_s\": 60, \"up_tolerance\": 0}");
+	    "{\"scale_down_stabilization_s\": 60, \"up_tolerance\": 0}");
 	struct setting_layer *none = layer(ROW_TARGET, "{}");
 	struct scale_settings s;
 
 	UNUSED(state);
 	scale_settings_init(&s);
-	assert_int_equal(s.down_window_s, 300);
+	assert_int_equal(s.scale_down_stabilization_s, 300);
 	assert_int_equal(s.up_replicas, 4);
 	scale_settings_apply(&s, one);
 	scale_settings_apply(&s, none);
 	scale_settings_apply(&s, NULL);
-	assert_int_equal(s.down_window_s, 60);
+	assert_int_equal(s.scale_down_stabilization_s, 60);
 	assert_int_equal(s.up_tolerance, 0);
 	assert_int_equal(s.up_replicas, 4);
 	setting_layer_free(one);
@@ -98,7 +98,7 @@ enum_settings_are_parsed_by_name(void **state)
 {
 	struct setting_layer *l = layer(ROW_TARGET, "{\"prefer\": \"cost\","
 	    " \"windows\": \"panic\", \"down_select\": \"disabled\","
-	    " \"zero\": \"allowed\", \"what_if\": \"off\"}");
+	    " \"zero\": \"allowed\", \"scale_in_check\": \"off\"}");
 	struct scale_settings s;
 
 	UNUSED(state);
@@ -111,7 +111,7 @@ enum_settings_are_parsed_by_name(void **state)
 	assert_int_equal(s.up_select, SCALE_SELECT_MAX);
 	assert_int_equal(s.down_select, SCALE_SELECT_DISABLED);
 	assert_int_equal(s.zero, SCALE_ZERO_ALLOWED);
-	assert_int_equal(s.what_if, 0);
+	assert_int_equal(s.scale_in_check, 0);
 	setting_layer_free(l);
 }
 
@@ -158,7 +158,7 @@ static const struct {
 	enum row_object kind;
 	const char *text, *says, *near;
 } mistakes[] = {
-	{ ROW_TARGET, "{\"cool_down_s\": 1, \"up_tolerence\": 3}",
+	{ ROW_TARGET, "{\"cooldown_s\": 1, \"up_tolerence\": 3}",
 	    "\"up_tolerence\"", "\"up_tolerance\"" },
 	{ ROW_CIRCUIT, "{\"up_tolerance\": 3}", "circuit", "nearest" },
 	{ ROW_TARGET, "{\"prefer\": \"availibility\"}", "prefer",
