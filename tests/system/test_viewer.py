@@ -131,12 +131,12 @@ def test_events_go_on_where_they_broke_off(fleet):
         assert now["groups"]
         c.ask_json("target", "pause", WEB, "--note", "for a test")
         assert events.next("audit")[1]["text"] == "for a test"
-        events.next("now", lambda now: "held" in
+        events.next("now", lambda now: "override" in
                     [need["word"] for need in now["needs"]])
         events.close()
         c.ask_json("target", "resume", WEB)
         events = Events(c, Last_Event_ID=ident)
-        events.next("now", lambda now: "held" not in
+        events.next("now", lambda now: "override" not in
                     [need["word"] for need in now["needs"]])
         events.close()
 

@@ -1,12 +1,14 @@
 /* Encodes the agent's HTTP responses as JSON and counts them by status code. */
 #include "agent/api/response.h"
 
+#include "api/output_keys.h"
+
 #include <stdio.h>
 
 void
 agent_response_write_json(struct http_answer *answer, struct value v)
 {
-	value_to_json(v, JSON_COMPACT, &answer->body);
+	output_to_json("", v, JSON_COMPACT, &answer->body);
 	buf_add_byte(&answer->body, '\n');
 }
 

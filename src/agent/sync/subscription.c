@@ -781,6 +781,7 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 	    { "silent_ms", value_int((clock_mono_ns() - feed->heard_ns) /
 		NS_PER_MS) },
 	    { "leader_ms", value_int(connectivity_leader_ms(sync->connectivity)) },
+	    { "timeline", wire_u64(arena, state_cache_timeline(sync->cache)) },
 	    { "generation", wire_u64(arena, state_cache_timeline(sync->cache)) },
 	    { "revision", wire_u64(arena, state_cache_revision(sync->cache)) },
 	    { "twin", feed->twin || (connectivity_id_is_taken(sync->connectivity) &&

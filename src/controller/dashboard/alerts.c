@@ -215,7 +215,7 @@ held_need(struct needs *needs, struct value row)
 	struct row_circuit circuit;
 	struct row_target target;
 	const struct row_override *hold;
-	struct need need = { .level = 2, .word = "held" };
+	struct need need = { .level = 2, .word = "override" };
 	const char *name;
 
 	row_circuit_read(row, &circuit);

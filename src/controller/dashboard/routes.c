@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "api/output_keys.h"
 #include "controller/rpc/http_bridge.h"
 
 enum {
@@ -74,7 +75,7 @@ struct path {
 };
 
 static const struct path paths[] = {
-	{ "now", "board now", "board alone", NULL, false },
+	{ "overview", "board now", "board alone", NULL, false },
 	{ "objects", "board objects", NULL, NULL, false },
 	{ "history/", "board history", NULL, NULL, false },
 	{ "explain/", "explain", NULL, NULL, false },
@@ -168,7 +169,7 @@ view_add(struct view *view, enum err code, struct value result)
 		return;
 	body->len -= strlen("}\n");
 	buf_add_c(body, ",\"agents\":");
-	value_to_json(result, JSON_COMPACT, body);
+	output_to_json("agents", result, JSON_COMPACT, body);
 	buf_add_c(body, "}\n");
 }
 
@@ -190,7 +191,7 @@ viewed(struct request *request, enum err code, const char *text,
 			result = without_policies(request->arena, result);
 		if (!value_defined(result))
 			result = value_object_from(NULL, 0);
-		value_to_json(result, JSON_COMPACT, &view->answer.body);
+		output_to_json("", result, JSON_COMPACT, &view->answer.body);
 		buf_add_byte(&view->answer.body, '\n');
 		next = path == NULL ? NULL : path->also;
 	} else if (path != NULL && path->otherwise != NULL &&
@@ -368,7 +369,7 @@ serve_me(struct dashboard *dashboard, const struct viewer *viewer,
 {
 	struct arena *arena = arena_new();
 
-	value_to_json(wire_object(arena, (struct wire_field[]){
+	output_to_json("", wire_object(arena, (struct wire_field[]){
 	    { "name", viewer->known ? value_string_c(viewer->who) :
 		VALUE_UNDEF },
 	    { "acts", value_bool(viewer->known) },
@@ -387,7 +388,7 @@ dashboard_serve(struct dashboard *dashboard, const struct http_request *request,
 
 	answer->fields = fields;
 	viewer_of(dashboard, request, &view.viewer);
-	if (strcmp(request->rest, "me") == 0) {
+	if (strcmp(request->rest, "whoami") == 0) {
 		serve_me(dashboard, &view.viewer, answer);
 	} else if (strcmp(request->rest, "events") == 0) {
 		news_serve(dashboard, request, answer);

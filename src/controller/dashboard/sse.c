@@ -3,6 +3,7 @@
  *
  * Who sees the same is one audience, for which it is asked once, so that sixteen pages
  * cost little more than one. */
+#include "api/output_keys.h"
 #include "controller/dashboard/routes.h"
 
 enum {
@@ -96,7 +97,7 @@ event_tell(struct audience *audience, const char *name, uint64_t revision,
 	struct buf event = { 0 };
 
 	event_begin(&event, name, revision);
-	value_to_json(data, JSON_COMPACT, &event);
+	output_to_json("", data, JSON_COMPACT, &event);
 	buf_add_c(&event, "\n\n");
 	tell(audience, THE_OTHERS, &event);
 	buf_fini(&event);
@@ -192,7 +193,7 @@ now_tell(struct audience *audience, struct arena *arena, struct value result)
 	if (changed || has_new(audience)) {
 		told_now_read(result, &now);
 		event_begin(&event, "now", now.revision);
-		value_to_json(result, JSON_COMPACT, &event);
+		output_to_json("", result, JSON_COMPACT, &event);
 		buf_add_c(&event, "\n\n");
 		tell(audience, changed ? THE_NEW | THE_OTHERS : THE_NEW,
 		    &event);

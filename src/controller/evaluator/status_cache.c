@@ -24,10 +24,10 @@ static const struct {
 	const char *word;
 } needs[] = {
 	[SEEN_WELL] = { 2, "" },
-	[SEEN_HELD] = { 2, "held" },
-	[SEEN_UNUSUAL] = { 1, "unusual" },
-	[SEEN_NO_ANSWER] = { 1, "no answer" },
-	[SEEN_BLIND] = { 1, "blind" },
+	[SEEN_HELD] = { 2, "override" },
+	[SEEN_UNUSUAL] = { 1, "anomaly" },
+	[SEEN_NO_ANSWER] = { 1, "no result" },
+	[SEEN_BLIND] = { 1, "no metrics" },
 	[SEEN_STUCK] = { 0, "stuck" },
 	[SEEN_OPEN] = { 0, "open" },
 };

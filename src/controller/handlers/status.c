@@ -46,6 +46,7 @@ member_status(struct request *request)
 		{ "term", wire_u64(arena, cluster.term) },
 		{ "applied", wire_u64(arena, state.index) },
 		{ "revision", wire_u64(arena, state.revision) },
+		{ "timeline", wire_u64(arena, state.timeline) },
 		{ "generation", wire_u64(arena, state.timeline) },
 		{ "hash", value_string_c(arena_strdup(arena, state.hash)) },
 		{ "bytes", wire_u64(arena, state.bytes) },

@@ -172,7 +172,7 @@ count_value(struct arena *arena, uint64_t n)
 }
 
 /* Removes the shadow version's flag, whose inputs are not recorded, and the
- * texts of the anomaly and the failure. */
+ * text of the anomaly. */
 static struct value
 comparable_status(struct arena *arena, struct value status)
 {
@@ -182,10 +182,7 @@ comparable_status(struct arena *arena, struct value status)
 		return status;
 	row_status_read(status, &row);
 	return ROW_REWRITE(arena, status, status, .contested = VALUE_NIL,
-	    .unusual = row.unusual.len != 0 ? value_string_c("") : VALUE_NIL,
-	    .failure = row.failure.tag != VALUE_OBJECT ? VALUE_NIL :
-		ROW_REWRITE(arena, row.failure, failure,
-		    .text = value_string_c("")));
+	    .unusual = row.unusual.len != 0 ? value_string_c("") : VALUE_NIL);
 }
 
 /* Reduces each line of a target's trace to the guard's current name and its

@@ -166,7 +166,7 @@ the_worst_is_told_first_with_what_to_do(void **state)
 	says(now, "needs/1/title", "web has 2 of 4 replicas");
 	is(now, "needs/2/word", "\"missing\"");
 	says(now, "needs/2/title", "Controller 2 is silent");
-	is(now, "needs/3/word", "\"blind\"");
+	is(now, "needs/3/word", "\"no metrics\"");
 	is(now, "needs/3/level", "1");
 	says(now, "needs/3/title", "Too little is known of far");
 	is(now, "needs/3/text", "\"41 % of the agents report\"");
@@ -181,7 +181,7 @@ a_policy_without_a_number_says_why(void **state)
 	UNUSED(state);
 	tick_target(WEB, 4, "?", false);
 	now = ask("board now", "{}");
-	is(now, "needs/0/word", "\"no answer\"");
+	is(now, "needs/0/word", "\"no result\"");
 	is(now, "needs/0/text", "\"division by zero\"");
 }
 
@@ -196,7 +196,7 @@ an_unusual_target_can_wait(void **state)
 		.unusual = "about 4 to 6 at this hour of the last 7 days" },
 	    &(struct pipeline_observed){ .known = false });
 	now = ask("board now", "{}");
-	is(now, "needs/0/word", "\"unusual\"");
+	is(now, "needs/0/word", "\"anomaly\"");
 	is(now, "needs/0/level", "1");
 	says(now, "needs/0/title",
 	    "web is to have 40 replicas, which is unusual");

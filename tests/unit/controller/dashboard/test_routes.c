@@ -399,7 +399,7 @@ who_follows_hears_what_changed(void **state)
 	    "\"note\":\"sale\"}"));
 	second();
 	assert_non_null(strstr(heard(one), "event: audit\n"));
-	assert_non_null(strstr(heard(two), "\"word\":\"held\""));
+	assert_non_null(strstr(heard(two), "\"word\":\"override\""));
 }
 
 static void
