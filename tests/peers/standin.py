@@ -95,7 +95,7 @@ def thing(key, need=""):
     last = past["steps"][-1]
     if "/circuit/" in key:
         return {"key": key, "circuit": True, "needs": need, "state": last[1],
-                "reason": "4 agents see it" if need else "", **past}
+                "reason": "4 agents report failures" if need else "", **past}
     return {"key": key, "circuit": False, "needs": need, "desired": last[2],
             "observed": last[3], "reason": "p99 latency 1180 ms is above 800 ms",
             "decided": [FROM + last[0], last[2] - 1, last[2]], **past}
@@ -190,7 +190,7 @@ class Standin:
         if "/circuit/" in key:
             return {"decision": {"time": at * 10**9, "version": 14, "trace": [
                 "policy open (139 calls)", "quorum 4 of 6 agents agree"],
-                "reason": "4 agents see it"}}
+                "reason": "4 agents report failures"}}
         step = [s for s in target_steps(key) if FROM + s[0] <= max(at, FROM)][-1]
         held = [f"{step[4]} {step[2]} (circuit payments is open)"] if step[4] else []
         kept = {} if step[4] else {"input": {"metrics": {

@@ -548,7 +548,7 @@ def test_what_was_put_is_explained_before_any_decision(dev):
     assert answer.code == OK and answer.json()["object"]["key"] == key
     assert answer.json()["now"]["state"] == "closed"
     assert dev.regent("explain", "circuit", key).out.startswith(
-        "now: closed: too little evidence to open it: ")
+        "now: closed: not enough evidence to open: ")
     answer = dev.regent("explain", "circuit", "b11/shop/circuit/none")
     assert answer.code == NOTFOUND, answer
 

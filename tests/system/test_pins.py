@@ -176,7 +176,7 @@ desired_replicas := 9 if input.metrics.request_rate > 5
     assert answer.code == OK, answer
     key = put_target(fast, "p10/shop/deployment/web")
     until(lambda: fast.ask_json("target", "show", key).get("reason") ==
-          "the policy has no opinion", 30, "policy was asked")
+          "the policy returned no result", 30, "policy was asked")
     fast.wait_equal()
     for controller in fast.controllers.values():
         said = controller.ask_json("explain", "target", key)

@@ -177,7 +177,7 @@ an_answer_that_is_missing_is_told_where_there_was_one(void **state)
 	    value_string_c("trial"))));
 	pushes("3", "");
 	pushes("input.metrics.load", "");
-	found("3", "the policy has no opinion");
+	found("3", "the policy returned no result");
 }
 
 static void

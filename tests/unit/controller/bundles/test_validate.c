@@ -143,7 +143,7 @@ a_package_without_a_rule_that_decides_is_refused(void **state)
 	file_put(w, "scaling.rego", "package scaling\n\n"
 	    "desired_replica := 3\n\nreasons := \"none\"\n");
 	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "data.scaling decides nothing: it has none of the rules "
+	says(w, "data.scaling cannot decide anything: define one of the rules "
 	    "desired_replicas, proposals, ratio");
 }
 

@@ -191,9 +191,9 @@ an_idle_target_is_not_blind(void **state)
 		bool warm;
 		enum seen_need need;
 	} rows[] = {
-		{ "freshness 4 (no agent reports)", true, SEEN_BLIND },
+		{ "freshness 4 (no agent reports metrics)", true, SEEN_BLIND },
 		{ "freshness 4 (3 samples, 20 are enough)", true, SEEN_WELL },
-		{ "freshness 4 (the windows are not full yet)", false,
+		{ "freshness 4 (the metric windows are not full yet)", false,
 		    SEEN_WELL },
 		{ "freshness 4 (", true, SEEN_BLIND },
 	};

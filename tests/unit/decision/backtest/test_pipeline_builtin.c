@@ -72,7 +72,7 @@ static const struct {
 	/* An undefined result, and no observed replicas. */
 	{ "regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": {}}])",
 	    "[{\"desired\":3,\"proposed\":null,\"trace\":[\"raw 3 (the policy "
-	    "has no answer: kept)\",\"final 3\"]}]" },
+	    "returned no result: kept)\",\"final 3\"]}]" },
 	{ "[a.proposed | some a in regent.pipeline({\"desired\": 3}, "
 	    "[{\"time\": 5, \"input\": {\"current_replicas\": null, "
 	    "\"metrics\": {\"load\": 20}}}])]", "[null]" },
@@ -120,7 +120,7 @@ static const struct {
 	{ "regent.pipeline({\"settings\": {\"up_tolerence\": 1}}, [])",
 	    "\"up_tolerance\"" },
 	{ "regent.pipeline({\"entry\": \"nowhere\"}, [])",
-	    "target.entry: there is no data.nowhere" },
+	    "target.entry: package data.nowhere does not exist" },
 	{ "regent.pipeline({\"entry\": 1}, [])", "target.entry" },
 	{ "regent.pipeline({\"entry\": \"scaling) (\"}, [])", "target.entry" },
 	{ "regent.pipeline({\"key\": \"web\"}, [{\"time\": 5, \"input\": "
@@ -134,7 +134,7 @@ static const struct {
 	{ "regent.pipeline({}, [{\"time\": -5, \"input\": {}}])",
 	    "series[0].time" },
 	{ "regent.pipeline({}, [{\"time\": 5, \"input\": {}}, {\"time\": 5, "
-	    "\"input\": {}}])", "series[1].time: it is not after" },
+	    "\"input\": {}}])", "series[1].time: must be later" },
 	{ "regent.pipeline({}, [{\"time\": 5}])", "series[0].input" },
 	{ "regent.pipeline({}, [{\"time\": 5, \"input\": "
 	    "{\"current_replicas\": \"3\"}}])", "current_replicas" },
@@ -143,28 +143,28 @@ static const struct {
 	{ "regent.pipeline({}, numbers.range(1, 10001))", "10000" },
 	{ "regent.pipeline({\"kind\": \"job\"}, [])", "target.kind" },
 	{ CIRCUIT("\"settings\": {\"permitz\": 1}", ""),
-	    "circuit: unknown setting of a circuit \"permitz\"; "
-	    "did you mean \"permits\"?" },
+	    "circuit: unknown circuit setting \"permitz\"; did you mean "
+	    "\"permits\"?" },
 	{ CIRCUIT("\"scope\": \"agent\"", ""), "circuit.scope" },
 	{ CIRCUIT("\"entry\": \"nowhere\"", ""), "circuit.entry" },
 	{ CIRCUIT("\"key\": \"pay\"", TICK("")), "circuit.key" },
 	{ CIRCUIT("\"min_volume\": 1", "{\"time\": 5}"), "series[0].input" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agent\": {}")),
-	    "series[0]: there is no \"agent\" in it" },
+	    "series[0]: unknown key \"agent\"" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": [1]")),
 	    "series[0].agents" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": 1}")),
 	    "series[0].agents[\"a\"]: an object" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
-	    "{\"calls\": 1}}")), "there is no \"calls\" in it" },
+	    "{\"calls\": 1}}")), "unknown key \"calls\"" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
-	    "{\"requests\": 1, \"errors\": 2}}")), "more bad calls" },
+	    "{\"requests\": 1, \"errors\": 2}}")), "errors or slow calls exceed" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
 	    "{\"requests\": 1e300}}")), "agents[\"a\"].requests: a count" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"probes\": {\"ok\": -1}")),
 	    "series[0].probes.ok: a count" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"probes\": {\"good\": 1}")),
-	    "series[0].probes: there is no \"good\" in it" },
+	    "series[0].probes: unknown key \"good\"" },
 };
 
 static void
@@ -214,13 +214,11 @@ static const struct {
 } machines[] = {
 	{ "regent.pipeline({\"kind\": \"circuit\"}, [])", "[]" },
 	{ MACHINE("", "a", RATES("[0, 0.6]", "")),
-	    "[{\"opens\":0,\"proposed\":false,\"state\":\"closed\","
-	    "\"trace\":[]},{\"open_until\":\"1970-01-01T00:16:43Z\","
-	    "\"opens\":1,\"proposed\":true,\"reason\":\"the only agent sees "
-	    "it; open for 2.0 s\",\"settings\":{\"limit\":0.1},\"state\":"
-	    "\"open\",\"trace\":[\"policy open (1000 calls)\",\"quorum 1 of "
-	    "1 (a fleet of one agent opens alone)\",\"open (for 2.0 s, time "
-	    "1)\"]}]" },
+	    "[{\"opens\":0,\"proposed\":false,\"state\":\"closed\",\"trace\":[]},{\"open_until\":\"1970-01-01T00:16:43Z\",\"opens\":1,\"proposed\":true,\"reason\":\"the "
+	    "only agent reports failures; open for 2.0 "
+	    "s\",\"settings\":{\"limit\":0.1},\"state\":\"open\",\"trace\":[\"policy "
+	    "open (1000 calls)\",\"quorum 1 of 1 (a single agent is its own "
+	    "quorum)\",\"open (for 2.0 s, opening 1)\"]}]" },
 	/* Probes close the circuit; probes outside a generation are ignored. */
 	{ MACHINE("", "a.state", RATES("[0.6, 0, 0, 0, 0, 0]",
 	    ", \"probes\": {\"ok\": 3}")), "[\"open\",\"open\","
@@ -260,10 +258,10 @@ static const struct {
 	    "[[\"closed\",\"failed\",\"open is \\\"wide\\\"\"]]" },
 	/* Ineffective shedding, and a share set by the policy. */
 	{ MACHINE("", "a.reason", RATES("[0.2 | some _ in numbers.range(1, "
-	    "20)]", "")), "[\"the only agent sees it; 20.2 % fail: fewer calls "
-	    "pass, to see whether that helps\",\"denying calls does not "
-	    "help: 16.7 % fail with 40.2 % of the calls, 20.2 % with all; not "
-	    "tried again for 10 min\"]" },
+	    "20)]", "")), "[\"the only agent reports failures; 20.2% of calls "
+	    "fail: shedding load to test whether that helps\",\"rejecting "
+	    "calls does not help: 16.7% fail with 40.2% of the calls, 20.2% "
+	    "with all; next trial in 10 min\"]" },
 	{ "[[a.state, a.share] | some a in regent.pipeline({\"kind\": "
 	    "\"circuit\", \"entry\": \"circuit_breaker.part\"}, "
 	    RATES("[0.6, 0.6]", "") ")]",

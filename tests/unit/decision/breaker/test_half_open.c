@@ -45,7 +45,7 @@ calls_come_back_in_steps(void **state)
 			tick(b);
 	}
 	assert_int_equal(b->breaker.state, ROW_CLOSED);
-	assert_string_equal(b->decision.reason, "the calls go well");
+	assert_string_equal(b->decision.reason, "calls succeed");
 	bench_free(b);
 }
 
@@ -78,7 +78,7 @@ failure_during_ramp_reopens_for_longer(void **state)
 	assert_int_equal(tick(b), ROW_HALF_OPEN); /* Too few outcomes so far. */
 	b->input.probes_failed = 3;
 	assert_int_equal(tick(b), ROW_OPEN);
-	assert_non_null(strstr(b->decision.reason, "on the way up"));
+	assert_non_null(strstr(b->decision.reason, "during the ramp"));
 	assert_int_equal(b->breaker.level, level + 1);
 	assert_int_equal(b->breaker.step, 0);
 	bench_free(b);

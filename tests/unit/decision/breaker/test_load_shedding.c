@@ -157,8 +157,8 @@ ineffective_shedding_admits_all_calls(void **state)
 	pass_until(&loop, ROW_HALF_OPEN);
 	assert_int_equal(b->breaker.stage, BREAKER_TRIAL);
 	assert_in_range(pass_until(&loop, ROW_CLOSED), 8, 22);
-	assert_non_null(strstr(b->decision.reason, "denying calls does not "
-	    "help: 15 % fail with 42."));
+	assert_non_null(strstr(b->decision.reason, "rejecting calls does not "
+	    "help: 15% fail with 42."));
 	assert_string_equal(b->decision.kept, "no_help");
 	/* The next trial is after ten minutes, and the one after that after twenty. */
 	pass_all(&loop, 595);
@@ -455,7 +455,7 @@ share_adjusts_to_demand(void **state)
 		pass(&loop);
 	assert_true(b->breaker.generation == generation);
 	assert_true(b->breaker.share < 0.9 * share);
-	assert_non_null(strstr(b->decision.reason, "follows the callers"));
+	assert_non_null(strstr(b->decision.reason, "adjusted to demand"));
 	bench_free(b);
 }
 

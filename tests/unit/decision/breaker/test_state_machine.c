@@ -96,8 +96,9 @@ single_agent_is_its_own_quorum(void **state)
 	assert_int_equal(tick(b), ROW_CLOSED);
 	b->input.bound = 1;
 	assert_int_equal(tick(b), ROW_OPEN);
-	assert_true(trace_has(b, "a fleet of one agent opens alone"));
-	assert_non_null(strstr(b->decision.reason, "the only agent sees it"));
+	assert_true(trace_has(b, "a single agent is its own quorum"));
+	assert_non_null(strstr(b->decision.reason, "the only agent reports "
+	    "failures"));
 	bench_free(b);
 }
 
@@ -133,7 +134,7 @@ quorum_must_hold_without_worst_agent(void **state)
 	}
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_string_equal(b->decision.kept, "quorum");
-	assert_true(trace_has(b, "not without agent n000"));
+	assert_true(trace_has(b, "depends on agent n000"));
 	b->shares[4].errors = 1;
 	assert_int_equal(tick(b), ROW_OPEN);
 	bench_free(b);
@@ -265,7 +266,7 @@ good_probes_close_it(void **state)
 	b->input.probes_ok = 5;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->breaker.since_ns, b->input.tick_ns);
-	assert_string_equal(b->decision.reason, "5 probes went well");
+	assert_string_equal(b->decision.reason, "5 probes succeeded");
 	bench_free(b);
 }
 
@@ -326,7 +327,7 @@ probe_timeout_reopens_without_backoff(void **state)
 	b->input.demand = true;
 	assert_int_equal(ticks_until_other(b), 11);
 	assert_int_equal(b->breaker.state, ROW_OPEN);
-	assert_non_null(strstr(b->decision.reason, "no probe was answered"));
+	assert_non_null(strstr(b->decision.reason, "no probe completed"));
 	assert_int_equal(b->breaker.open_until_ns - b->input.tick_ns, S(5));
 	bench_free(b);
 }

@@ -81,7 +81,7 @@ deviation_is_flagged_when_it_begins(void **state)
 	assert_string_equal(mark(&w, "unusual"),
 	    "about 12 at this hour of the last 7 days");
 	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"),
-	    "; unusual: it had about 12 at this hour"));
+	    "; anomaly: the baseline is about 12 at this hour"));
 	/* The flag stays in the status without further decisions. */
 	hours(&w, 1);
 	assert_non_null(w.result.unusual);
@@ -156,13 +156,13 @@ divergent_candidate_is_flagged(void **state)
 	hours(&w, 1);
 	w.tick.beside = &beside;
 	hours(&w, 1);
-	assert_string_equal(mark(&w, "contested"), "version 1 would have 20");
+	assert_string_equal(mark(&w, "contested"), "version 1 would decide 20");
 	assert_true(w.result.quiet);
 	/* The flag survives copying the result. */
 	pipeline_target(&w.tick, w.row, &w.observed, first, &w.result);
 	pipeline_keep(&w.result, false, w.arena);
 	arena_free(first);
-	assert_string_equal(w.result.contested, "version 1 would have 20");
+	assert_string_equal(w.result.contested, "version 1 would decide 20");
 	w.tick.beside = NULL;
 	hours(&w, 1);
 	assert_string_equal(mark(&w, "contested"), "");

@@ -14,7 +14,7 @@ an_idle_service_never_opens(void **state)
 	circuit_fixture(&w, CIRCUIT "open := true", ROW);
 	fixture_circuit(&w);
 	assert_string_equal(fixture_text(&w, w.row, "reason"),
-	    "the policy decides from now on");
+	    "the policy now controls the circuit");
 	for (i = 0; i < 300; i++)
 		fixture_circuit(&w);
 	for (i = 0; i < 100; i++)
@@ -240,7 +240,7 @@ a_circuit_in_shadow_is_decided_and_freezes_nothing(void **state)
 	/* The effective state did not change. */
 	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
 	    "state"), "closed");
-	assert_memory_equal(fixture_text(&w, w.row, "reason"), "in shadow: ", 11);
+	assert_memory_equal(fixture_text(&w, w.row, "reason"), "shadow mode: ", 13);
 	tick = w.tick;
 	pipeline_tick_circuits(&tick, w.arena, value_array(&w.row, 1));
 	assert_false(value_defined(tick.victims));
@@ -703,21 +703,21 @@ explanation_describes_each_state(void **state)
 	assert_false(value_defined(w.result.look));
 	w.tick.look = true;
 	second(&w, 3, 1, 1);
-	expect_why(&w, "too little evidence to open it: ");
+	expect_why(&w, "not enough evidence to open: ");
 	fixture_fini(&w);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.tick.look = true;
 	for (i = 0; i < 40; i++)
 		second(&w, 1, 1, 1);
-	expect_why(&w, "30 calls in 30 s, 100 % failed, 0 % slow; min_volume "
-	    "is 50");
+	expect_why(&w, "30 calls in 30 s, 100% failed, 0% slow; min_volume is 50");
 	for (i = 0; i < 30; i++)
 		second(&w, 3, 10, 0);
-	expect_why(&w, "the policy keeps it closed; 900 calls in 30 s, 0 %");
+	expect_why(&w, "the policy keeps the circuit closed; 900 calls in 30 "
+	    "s, 0%");
 	open_it(&w, 3);
-	expect_why(&w, "agents see it; open for ");
+	expect_why(&w, "agents report failures; open for ");
 	second(&w, 3, 10, 5);
-	expect_why(&w, "it is tried again at 2023-");
+	expect_why(&w, "next probes at 2023-");
 	fixture_fini(&w);
 }
 
@@ -766,7 +766,7 @@ removed_override_is_recorded(void **state)
 	    "\"status\": {\"state\": \"open\"}, \"spec\": {}}");
 	second(&w, 3, 10, 0);
 	assert_string_equal(fixture_text(&w, w.result.row, "reason"),
-	    "left to the policy by ann");
+	    "override removed by ann");
 	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
 	    "state"), "closed");
 	assert_false(w.result.quiet);
@@ -802,11 +802,11 @@ ineffective_trial_is_recorded_once(void **state)
 	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "held"),
 	    "no_help");
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "denying calls does not help: 15 % fail with "));
+	    "rejecting calls does not help: 15% fail with "));
 	w.tick.look = true;
 	second(&w, 3, 20, 3);
-	expect_why(&w, "denying calls did not help, 15 % failed all the same: "
-	    "it is not tried again before 2023-");
+	expect_why(&w, "rejecting calls did not help (15% still failed); no "
+	    "new trial before 2023-");
 	fixture_fini(&w);
 }
 
@@ -828,7 +828,7 @@ share_is_published_and_explained(void **state)
 	assert_false(value_defined(fixture_get(permits, "agents")));
 	w.tick.look = true;
 	second(&w, 3, 10, 3);
-	expect_why(&w, "40 % of the calls pass, as the policy says; ");
+	expect_why(&w, "40% of calls are admitted, as set by the policy; ");
 	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") != 0; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");

@@ -60,7 +60,7 @@ short_window_blocks_scale_in(void **state)
 	report(&w, 10, 0, 9, 0);
 	assert_int_equal(decide(&w, 6), 6);
 	assert_string_equal(line_of(&w, "windows"),
-	    "windows 6 (the short window asks for 9)");
+	    "windows 6 (the short window proposes 9)");
 	fixture_fini(&w);
 }
 
@@ -120,7 +120,8 @@ gradual_fall_within_a_minute_is_a_drop(void **state)
 		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 		    .sums = { .requests = (uint64_t)(60 + 140 * s / 60) } });
 	assert_int_equal(decide(&w, 4), 4);
-	assert_memory_equal(line_of(&w, "traffic_drop"), "traffic_drop 4 (60 % of the calls", 25);
+	assert_memory_equal(line_of(&w, "traffic_drop"), "traffic_drop 4 "
+	    "(traffic fell by 60%", 25);
 	fixture_fini(&w);
 }
 
@@ -207,7 +208,7 @@ drop_is_detected_in_queried_rate(void **state)
 				report(&w, 60, 0, 0, 0);
 			assert_int_equal(decide(&w, 6), cases[i].desired);
 			assert_int_equal(strncmp(line_of(&w, "traffic_drop"),
-			    "traffic_drop 6 (60 % of the calls", 25) == 0, i == 0);
+			    "traffic_drop 6 (traffic fell by 60%", 25) == 0, i == 0);
 			fixture_fini(&w);
 		}
 }
@@ -228,7 +229,7 @@ scale_in_is_projected_through_the_policy(void **state)
 	/* The load would be 0.7 with 5 replicas, and 0.583 with 6. */
 	assert_int_equal(decide(&w, 10), 6);
 	assert_string_equal(line_of(&w, "scale_in_check"),
-	    "scale_in_check 6 (with 5 the policy would ask for 10)");
+	    "scale_in_check 6 (with 5 the policy would propose 10)");
 	fixture_fini(&w);
 }
 

@@ -133,7 +133,7 @@ healthy_instances_are_called_if_half_fail(void **state)
 		held += strcmp(fixture_text(&w, fixture_get(w.row, "status"),
 		    "held"), "max_open") == 0;
 		told += !w.result.quiet && strstr(fixture_text(&w, w.row,
-		    "reason"), "enough of them are open") != NULL;
+		    "reason"), "max_ejection_percent is reached") != NULL;
 		assert_string_equal(state_of(&w), "closed");
 		assert_in_range(count_open(&w), i < 5 ? 0 : 2, 2);
 		for (unsigned k = 1; k < INSTANCES; k += 2)
@@ -192,7 +192,7 @@ uncalled_instance_is_removed(void **state)
 	gone = INSTANCES;
 	assert_in_range(i, SIGNAL_SEEN_S - 60, SIGNAL_SEEN_S + 60);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "instance i-3: nobody calls it any more"));
+	    "instance i-3: the instance is no longer called"));
 	called(&w, (const uint64_t[INSTANCES]){ 0 });
 	assert_false(value_defined(fixture_get(fixture_get(w.row, "memory"),
 	    "instances")));

@@ -40,7 +40,7 @@ settings_of_a_bundle_are_checked(void **state)
 	static const struct {
 		const char *data, *text;
 	} bad[] = {
-		{ "{\"regent\": 1}", "data.regent: an object is due" },
+		{ "{\"regent\": 1}", "data.regent: expected an object" },
 		{ "{\"regent\": {\"target\": {}}}", "unknown key \"target\"" },
 		{ "{\"regent\": {\"targets\": {\"*\": {\"maxx\": 1}}}}",
 		    "\"max\"" },
@@ -52,9 +52,9 @@ settings_of_a_bundle_are_checked(void **state)
 		    "max" },
 		{ "{\"regent\": {\"circuits\": {\"a/circuit/b\": "
 		  "{\"max\": 1}}}}",
-		    "data.regent.circuits[\"a/circuit/b\"]: there is no" },
+		    "data.regent.circuits[\"a/circuit/b\"]: unknown" },
 		{ "{\"regent\": {\"targets\": {\"web\": {\"max\": 1}}}}",
-		    "data.regent.targets[\"web\"]: the key is * for all, or "
+		    "data.regent.targets[\"web\"]: the key must be *, "
 		    "NAMESPACE/KIND/NAME" },
 		{ "{\"regent\": {\"circuits\": [1]}}", "data.regent.circuits" },
 	};
@@ -151,7 +151,8 @@ an_operators_spec_is_checked(void **state)
 		{ ROW_TARGET, "{\"min\": 1, \"max\": 3}", NULL },
 		{ ROW_TARGET, "{\"settings\": {\"up_tolerance\": 5}}", NULL },
 		{ ROW_TARGET, "{\"settings\": {\"up_tolerence\": 5}}", "up_tolerance" },
-		{ ROW_TARGET, "{\"min\": 4, \"max\": 3}", "min 4 is above max 3" },
+		{ ROW_TARGET, "{\"min\": 4, \"max\": 3}", "min 4 is greater "
+		    "than max 3" },
 		{ ROW_TARGET, "{\"min\": -1}", "min" },
 		{ ROW_TARGET, "{\"max\": 100001}", "max" },
 		{ ROW_TARGET, "[]", "object" },

@@ -96,10 +96,10 @@ default_limits_stop_bad_versions(void **state)
 	assert_null(stop_reason(&w, WANTS(10), WANTS(15), 100));
 	assert_null(stop_reason(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN - 1));
 	assert_string_equal(stop_reason(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN),
-	    "it asks for 50 replicas, and the version that decides for 100");
+	    "the candidate proposes 50 replicas and the active version 100");
 	/* Older ticks decay equally in all sums. */
 	assert_string_equal(stop_reason(&w, WANTS(10), WANTS(5), 1000),
-	    "it asks for 50 replicas, and the version that decides for 100");
+	    "the candidate proposes 50 replicas and the active version 100");
 	assert_non_null(stop_reason(&w, WANTS(10), WANTS(21), 100));
 	assert_non_null(stop_reason(&w, WANTS(10), fails, 100));
 	assert_null(stop_reason(&w, fails, fails, 100));

@@ -181,7 +181,7 @@ missing_metrics_block_scale_in(void **state)
 		fixture_target(&w);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
 	assert_string_equal(fixture_text(&w, w.row, "reason"),
-	    "the policy asks for 2; freshness 6 (no agent reports)");
+	    "the policy proposes 2; freshness 6 (no agent reports metrics)");
 	fixture_fini(&w);
 }
 
@@ -457,7 +457,8 @@ ratio_needs_observed_replicas(void **state)
 	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
 	assert_int_equal(w.result.desired, 3);
 	assert_string_equal(w.result.trace[0],
-	    "raw 3 (no replicas were observed for the ratio: kept)");
+	    "raw 3 (a ratio needs observed replicas, and none were reported: "
+	    "kept)");
 	fixture_fini(&w);
 }
 
@@ -476,7 +477,7 @@ new_target_adopts_observed_size(void **state)
 	w.observed = (struct pipeline_observed){ true, 7, w.tick.tick_ns };
 	assert_int_equal(fixture_int(fixture_target(&w), "desired"), 7);
 	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"),
-	    "7 run there: it begins with 7"));
+	    "found 7 running, starting from 7"));
 	/* After the first decision, observations are not adopted. */
 	w.observed = (struct pipeline_observed){ true, 9, w.tick.tick_ns };
 	fixture_target(&w);
@@ -585,8 +586,8 @@ invalid_settings_keep_the_count(void **state)
 	fixture_target(&w);
 	assert_int_equal(w.result.failure, PIPELINE_BAD_SPEC);
 	assert_int_equal(w.result.desired, 3);
-	assert_string_equal(w.result.text, "unknown setting of a "
-	    "target \"up_tolerence\"; did you mean \"up_tolerance\"?");
+	assert_string_equal(w.result.text, "unknown target setting "
+	    "\"up_tolerence\"; did you mean \"up_tolerance\"?");
 	fixture_fini(&w);
 }
 
@@ -654,7 +655,7 @@ missing_query_result_is_absent_not_zero(void **state)
 	assert_int_equal(w.result.evidence.unanswered, 2);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "monitoring has no answer to 1 of its queries"));
+	    "1 Prometheus queries returned no result"));
 	fixture_fini(&w);
 }
 
@@ -679,9 +680,9 @@ override_keeps_size_until_it_expires(void **state)
 	row = fixture_target(&w);
 	assert_int_equal(fixture_int(row, "desired"), 4);
 	assert_int_equal(fixture_int(row, "proposed"), 9);
-	assert_string_equal(fixture_text(&w, row, "reason"), "the policy asks "
-	    "for 9; override 4 (paused by 0@1 until 2023-11-14T22:13:35Z: "
-	    "incident)");
+	assert_string_equal(fixture_text(&w, row, "reason"), "the policy "
+	    "proposes 9; override 4 (paused by 0@1 until "
+	    "2023-11-14T22:13:35Z: incident)");
 	assert_false(value_defined(fixture_get(row, "ended")));
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
 	    fixture_json(&w, "{\"revision\": 8}"));
@@ -693,7 +694,7 @@ override_keeps_size_until_it_expires(void **state)
 	assert_int_equal(fixture_get(row, "ended").tag, VALUE_TRUE);
 	assert_int_equal(fixture_int(row, "desired"), 8);
 	assert_non_null(strstr(fixture_text(&w, row, "reason"),
-	    "ended: paused by 0@1: incident"));
+	    "override expired: paused by 0@1: incident"));
 	fixture_fini(&w);
 }
 

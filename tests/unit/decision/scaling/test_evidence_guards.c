@@ -191,8 +191,8 @@ change_needs_n_of_m_ticks(void **state)
 	assert_int_equal(propose_count(&b, 10), 10);
 	assert_int_equal(propose_count(&b, 8), 10);
 	assert_int_equal(propose_count(&b, 8), 10);
-	assert_trace(&b, "raw 8 → consecutive_ticks 10 (2 of 5 ticks asked for it, 3 "
-	    "must) → final 10");
+	assert_trace(&b, "raw 8 → consecutive_ticks 10 (2 of 5 ticks proposed "
+	    "it, 3 required) → final 10");
 	assert_int_equal(propose_count(&b, 8), 8);
 	bench_fini(&b);
 }
@@ -249,8 +249,8 @@ scale_in_stops_before_triggering_scale_out(void **state)
 	b.cpu_avg = 0.3;
 	/* The policy overshoots: with two replicas it would propose five. */
 	assert_int_equal(propose_count(&b, 2), 5);
-	assert_trace(&b, "raw 2 → scale_in_check 5 (with 2 the policy would ask for "
-	    "5) → final 5");
+	assert_trace(&b, "raw 2 → scale_in_check 5 (with 2 the policy would "
+	    "propose 5) → final 5");
 	assert_in_range(b.asked, 1, SCALE_WHAT_IF_MAX);
 	assert_int_equal(propose_count(&b, 5), 5);
 	bench_fini(&b);

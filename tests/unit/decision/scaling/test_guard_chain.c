@@ -18,8 +18,8 @@ the_trace_names_the_guards_that_changed_the_number(void **state)
 	assert_string_equal(b.decision.cause, "");
 	b.input.tick_ns += S(60);
 	assert_int_equal(propose_count(&b, 50), 6);
-	assert_trace(&b, "raw 50 → rates 10 (at most 4 or 100 % more in 10 s)"
-	    " → bounds 6 (the most that is allowed) → final 6");
+	assert_trace(&b, "raw 50 → rates 10 (at most 4 or 100% more in 10 s) → "
+	    "bounds 6 (the maximum) → final 6");
 	assert_string_equal(b.decision.cause, "bounds");
 	/* If two guards cancel out, nothing is reported as limiting. */
 	b.input.evidence.warm = false;
@@ -66,7 +66,7 @@ undefined_result_keeps_the_count(void **state)
 	bench_init(&b, 5);
 	assert_int_equal(decide(&b, (struct scale_proposal){
 	    .answer = DECIDE_UNDEFINED }), 5);
-	assert_trace(&b, "raw 5 (the policy has no answer: kept) → final 5");
+	assert_trace(&b, "raw 5 (the policy returned no result: kept) → final 5");
 	assert_string_equal(b.decision.cause, "undefined");
 	assert_int_equal(decide(&b, (struct scale_proposal){
 	    .answer = DECIDE_FAILED, .why = "p.rego:3: it is a string" }), 5);
@@ -373,8 +373,8 @@ next_step_waits_for_measurements(void **state)
 	b.input.observed = 5;
 	b.input.observed_since_ns = b.input.tick_ns + S(PERIOD_S - 3);
 	assert_int_equal(decide(&b, step(&b, 5)), 5);
-	assert_trace(&b, "raw 7 → in_progress 5 (5 are there, and what that "
-	    "changed is not measured yet) → final 5");
+	assert_trace(&b, "raw 7 → in_progress 5 (5 are running; their effect "
+	    "is not measured yet) → final 5");
 	assert_int_equal(decide(&b, step(&b, 5)), 7);
 	bench_fini(&b);
 }

@@ -264,8 +264,8 @@ agreement_is_a_share_of_the_time(void **state)
 	/* 80 of 320 seconds. */
 	assert_true(b.decision.agreement > 0.249 &&
 	    b.decision.agreement < 0.251);
-	assert_trace(&b, "raw 5 → final 5 → observed 8 (what another scaler "
-	    "has; it agrees 25 % of the time)");
+	assert_trace(&b, "raw 5 → final 5 → observed 8 (set by another "
+	    "autoscaler, which agrees 25% of the time)");
 	b.input.observe = false;
 	propose_count(&b, 5);
 	assert_false(b.decision.compared);
@@ -292,8 +292,8 @@ traffic_drop_blocks_scale_in(void **state)
 	assert_int_equal(propose_count(&b, 8), 8); /* A small decrease is not a drop. */
 	rates(&b, 100, 5);
 	assert_int_equal(propose_count(&b, 2), 8);
-	assert_trace(&b, "raw 2 → traffic_drop 8 (60 % of the calls were gone within a "
-	    "minute 0 s ago, 420 s are waited) → final 8");
+	assert_trace(&b, "raw 2 → traffic_drop 8 (traffic fell by 60% within a "
+	    "minute 0 s ago; waiting 420 s) → final 8");
 	rates(&b, 0, 0);
 	for (int i = 1; i < 42; i++)
 		assert_int_equal(propose_count(&b, 2), 8);

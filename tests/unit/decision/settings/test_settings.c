@@ -160,10 +160,10 @@ static const struct {
 } mistakes[] = {
 	{ ROW_TARGET, "{\"cooldown_s\": 1, \"up_tolerence\": 3}",
 	    "\"up_tolerence\"", "\"up_tolerance\"" },
-	{ ROW_CIRCUIT, "{\"up_tolerance\": 3}", "circuit", "nearest" },
+	{ ROW_CIRCUIT, "{\"up_tolerance\": 3}", "circuit", "did you mean" },
 	{ ROW_TARGET, "{\"prefer\": \"availibility\"}", "prefer",
 	    "\"availability\"" },
-	{ ROW_TARGET, "{\"prefer\": 1}", "prefer", "nearest" },
+	{ ROW_TARGET, "{\"prefer\": 1}", "prefer", "did you mean" },
 	{ ROW_TARGET, "{\"metrics\": []}", "metrics", "object" },
 	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"invers\": true}}}",
 	    "metrics[\"cpu\"]", "\"inverse\"" },
@@ -178,12 +178,12 @@ static const struct {
 	{ ROW_TARGET, "{\"expects\": [1]}", "expects[0]", "text" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}",
 	    "schedule[0]", "\"from\"" },
-	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0].min", "whole number" },
-	{ ROW_TARGET, "{\"min\": 5, \"max\": 2}", "min is above max", "" },
+	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0].min", "integer" },
+	{ ROW_TARGET, "{\"min\": 5, \"max\": 2}", "min must not exceed max", "" },
 	{ ROW_TARGET, "{\"down_votes\": 3, \"down_ticks\": 2}",
-	    "down_votes is above down_ticks", "" },
+	    "down_votes must not exceed down_ticks", "" },
 	{ ROW_CIRCUIT, "{\"open_ms\": 2000, \"max_open_ms\": 1000}",
-	    "open_ms is above max_open_ms", "" },
+	    "open_ms must not exceed max_open_ms", "" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": -1}]}", "schedule[0].min", "0" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"from\": \"8:00\"}]}",
 	    "schedule[0].from", "08:30" },
@@ -275,7 +275,7 @@ a_list_has_a_limit(void **state)
 	buf_add_c(&text, "]}");
 	assert_int_equal(layer_try(ROW_TARGET, buf_cstr(&text), &l, &diag),
 	    ERR_INVAL);
-	assert_non_null(strstr(diag.text, "33 rows"));
+	assert_non_null(strstr(diag.text, "33 entries"));
 	buf_fini(&text);
 }
 

@@ -57,42 +57,38 @@ errors_name_the_key(void **state)
 {
 	static const char *const cases[][2] = {
 		{ "scenarios: {a: {lod: 1}}",
-		    "scenarios.a.lod: there is no such key; the nearest is "
-		    "load" },
+		    "scenarios.a.lod: unknown key; did you mean load?" },
 		{ "all: {load: fast}\nscenarios: {a: {}}",
 		    "all.load: must be a number" },
 		{ "scenarios: {a: {agents: 0}}",
-		    "scenarios.a.agents: must be a whole number from 1 to "
-		    "1000" },
+		    "scenarios.a.agents: must be an integer from 1 to 1000" },
 		{ "scenarios: {a: {agents: 2.5}}",
-		    "scenarios.a.agents: must be a whole number from 1 to "
-		    "1000" },
+		    "scenarios.a.agents: must be an integer from 1 to 1000" },
 		{ "scenarios: {a: {timeout_s: 61}}",
 		    "scenarios.a.timeout_s: must be from 0.05 to 60" },
 		{ "scenarios: {a: {load: true}}",
 		    "scenarios.a.load: must be a number" },
 		{ "scenarios: {a: {events: [{}, {hang: 1}]}}",
-		    "scenarios.a.events[1].hang: there is no such key; the "
-		    "nearest is hangs" },
+		    "scenarios.a.events[1].hang: unknown key; did you mean "
+		    "hangs?" },
 		{ "scenarios: {a: {events: [{from_s: 9, to_s: 9}]}}",
 		    "scenarios.a.events[0]: to_s must be after from_s" },
 		{ "scenarios: {a: {events: 1}}",
 		    "scenarios.a.events: must be an array of at most 16 "
 		    "events" },
 		{ "scenarios: {a: {length_s: 60}}",
-		    "scenarios.a: from_s 60, to_s 660 and length_s 60 must come "
-		    "in this order" },
+		    "scenarios.a: from_s 60, to_s 660 and length_s 60 expected "
+		    "from_s < to_s <= length_s" },
 		{ "scenarios: {a: 1}", "scenarios.a: must be an object" },
 		{ "scenarios: {a: {about: 1}}",
-		    "scenarios.a.about: must be a text" },
+		    "scenarios.a.about: must be a string" },
 		{ "scenarios: {a: {circuit: {window_s: 1}}}",
-		    "scenarios.a.circuit: window_s: not a whole number of 10 to "
-		    "3600 (s)" },
+		    "scenarios.a.circuit: window_s: expected an integer from "
+		    "10 to 3600 (s)" },
 		{ "scenarios: {a: {target: 1}}",
 		    "scenarios.a.target: must be an object" },
 		{ "scenario: {}",
-		    "scenario: there is no such key; there are all and "
-		    "scenarios" },
+		    "scenario: unknown key; expected all or scenarios" },
 		{ "scenarios: {}",
 		    "scenarios: must be an object of 1 to 1000 scenarios" },
 		{ "", "scenarios: must be an object of 1 to 1000 scenarios" },

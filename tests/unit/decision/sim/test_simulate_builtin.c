@@ -105,17 +105,18 @@ static const struct {
 } mistakes[] = {
 	{ "regent.simulate(1)", "type" },
 	{ "regent.simulate({\"lod\": 1})",
-	    "scenario.lod: there is no such key; the nearest is load" },
-	{ "regent.simulate({1: 1})", "scenario.1: there is no such key" },
-	{ "regent.simulate({\"length_s\": 10})", "must come in this order" },
+	    "scenario.lod: unknown key; did you mean load?" },
+	{ "regent.simulate({1: 1})", "scenario.1: unknown key" },
+	{ "regent.simulate({\"length_s\": 10})", "expected from_s < to_s <= "
+	    "length_s" },
 	{ "regent.simulate({\"target\": {\"min\": -1}})",
 	    "scenario.target: min" },
 	{ "regent.simulate({\"target\": {\"entry\": \"nowhere\"}})",
-	    "target.entry: there is no data.nowhere" },
+	    "target.entry: package data.nowhere does not exist" },
 	{ "regent.simulate({\"circuit\": {\"entry\": 1}})", "circuit.entry" },
 	{ "regent.simulate({\"target\": {\"key\": \"web\"}})",
-	    "target.key: REGION/NAMESPACE/KIND/NAME is due" },
-	{ "regent.simulate({\"load\": 90000})", "more than 1000000 calls" },
+	    "target.key: expected REGION/NAMESPACE/KIND/NAME" },
+	{ "regent.simulate({\"load\": 90000})", "exceeds 1000000 calls" },
 	/* The type checker knows the result's type. */
 	{ "regent.simulate({}).god > 1", "undefined ref" },
 };
@@ -142,7 +143,7 @@ package_without_deciding_rule_is_rejected(void **state)
 	    "regent.simulate({}).good", 0);
 
 	UNUSED(state);
-	if (strstr(got, "data.scaling decides nothing: it has none of") == NULL)
+	if (strstr(got, "data.scaling cannot decide anything: define one of") == NULL)
 		fail_msg("%s", got);
 	arena_free(arena);
 }
