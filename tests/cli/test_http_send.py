@@ -216,7 +216,7 @@ def test_lookup_ip_addr_resolves_localhost():
     assert set(json.loads(done.stdout)) & {"127.0.0.1", "::1"}, done
 
 
-@pytest.mark.parametrize("room", [0, 10])
+@pytest.mark.parametrize("cache_bytes", [0, 10])
 def test_responses_are_cached_between_evaluations(server, tmp_path, cache_bytes):
     """The cache outlives an evaluation in a server, unless it is too small for an entry."""
     base = f"http://127.0.0.1:{server.server_port}"

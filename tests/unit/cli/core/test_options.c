@@ -171,10 +171,12 @@ invalid_value_error_names_the_flag(void **state)
 		    "--color must be one of red, green, not blue" },
 		{ { "--count", "-1" },
 		    "--count must be a non-negative integer, not -1" },
-		{ { "--count=99999999999999999999" }, "--count must be a "
-		    "whole number, not 99999999999999999999" },
-		{ { "--count=18446744073709551615" }, "--count must be a "
-		    "whole number, not 18446744073709551615" },
+		{ { "--count=99999999999999999999" },
+		    "--count must be a non-negative integer, not "
+		    "99999999999999999999" },
+		{ { "--count=18446744073709551615" },
+		    "--count must be a non-negative integer, not "
+		    "18446744073709551615" },
 		{ { "--version", "0" }, "--version must be at least 1" },
 		{ { "--name" }, "--name requires a value" },
 		{ { "--nam", "x" }, "unknown option --nam" },
