@@ -114,7 +114,7 @@ def test_text_and_html_output_are_well_formed(folder):
 
 
 @pytest.mark.parametrize("words,code,expected", [
-    (["bad.yaml", "grows"], 65, "bad.yaml:4: scenarios.crowd.lod: there is no such key"),
+    (["bad.yaml", "grows"], 65, "bad.yaml:4: scenarios.crowd.lod: unknown key"),
     (["none.yaml", "grows"], 65, "none.yaml"),
     (["s.yaml", "grows", "--only", "crowd,flood"], 66, "s.yaml: scenario flood not found"),
     (["s.yaml", "grows", "--target", "checkout"], 64, "--target: "),
