@@ -1,4 +1,4 @@
-dnl Regent: performance and resilience rules as declarative policy.
+dnl Autoconf script for Regent, a control plane for autoscaling and circuit breaking.
 AC_PREREQ([2.71])
 AC_INIT([regent], [0.1.0])
 AC_CONFIG_SRCDIR([src/base/base.h])
@@ -9,13 +9,13 @@ AM_SILENT_RULES([yes])
 AC_PROG_CC
 AM_PROG_AR
 AC_CHECK_TOOL([OBJCOPY], [objcopy], [:])
-dnl Only libregent is shared; Makefile.am spares the other folders that.
+dnl Only libregent is a shared library; Makefile.am builds the others static.
 LT_INIT
 AC_SYS_LARGEFILE
 PKG_PROG_PKG_CONFIG
 PKG_INSTALLDIR
 
-dnl Developer switches.
+dnl Options for developers.
 m4_define([REGENT_SWITCH], [AC_ARG_ENABLE([$1],
 	[AS_HELP_STRING([--enable-$1], [$2])], [], [enable_$1=no])])
 REGENT_SWITCH([asan], [build with AddressSanitizer])
@@ -49,8 +49,9 @@ AS_IF([test "x$enable_fuzz" = xyes], [
 	CFLAGS=$regent_saved_CFLAGS], [regent_libfuzzer=no])
 AM_CONDITIONAL([LIBFUZZER], [test "x$regent_libfuzzer" = xyes])
 AS_IF([test "x$enable_werror" = xyes], [DEV_CFLAGS="$DEV_CFLAGS -Werror"])
-dnl Outputs are written only on success, which gcc takes for a mistake at -O2
-dnl wherever an error is handed on; clang does not know the warning.
+dnl Output parameters are written only on success. At -O2, gcc reports that as a
+dnl possibly uninitialized use wherever an error is propagated. clang does not have
+dnl this warning.
 AC_MSG_CHECKING([for -Wmaybe-uninitialized])
 regent_saved_CFLAGS=$CFLAGS
 CFLAGS="$CFLAGS -Werror -Wmaybe-uninitialized"
@@ -62,8 +63,8 @@ CFLAGS=$regent_saved_CFLAGS
 AC_SUBST([DEV_CFLAGS])
 AC_SUBST([DEV_LDFLAGS])
 
-dnl Libraries. nng and lmdb, gmp and raft of Debian 12 have no .pc file or an
-dnl unreliable one: they are looked for by header and symbol.
+dnl Libraries. In Debian 12, GMP, MPFR, LMDB, nng and raft have no reliable .pc file,
+dnl so they are detected by header and symbol.
 PKG_CHECK_MODULES([CRYPTO], [libcrypto])
 PKG_CHECK_MODULES([TLS], [libssl >= 3.0.0])
 PKG_CHECK_MODULES([MSGPACK], [msgpack])
@@ -92,7 +93,7 @@ REGENT_LIBRARY([LMDB], [lmdb.h], [lmdb], [mdb_env_create], [-lpthread])
 REGENT_LIBRARY([NNG], [nng/nng.h], [nng], [nng_close], [-lpthread])
 REGENT_LIBRARY([RAFT], [raft.h], [raft], [raft_init], [-luv])
 
-dnl The programs' version is in a header that users read too; they must agree.
+dnl The public header version.h must match the package version.
 AS_IF([grep -q "REGENT_VERSION \"$PACKAGE_VERSION\"" "$srcdir/include/regent/version.h"],
 	[], [AC_MSG_ERROR([include/regent/version.h does not name $PACKAGE_VERSION])])
 

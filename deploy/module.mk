@@ -1,4 +1,4 @@
-# Units, users and folders for systemd, and what Debian's packages are made by.
+# systemd units, Debian packaging, the container image and Kubernetes manifests.
 EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/regent-agent.sysusers deploy/regentd.sysusers \
 	deploy/regent.tmpfiles deploy/Containerfile \

@@ -1,5 +1,5 @@
 # Configuration of regent-agent: `regent-agent --example` prints every key with its
-# default. Set id, region and controllers, and start it:
+# default. Set id, region and controllers, then start the agent with
 # `systemctl enable --now regent-agent`.
 #id: node-1
 #region: eu

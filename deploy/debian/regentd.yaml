@@ -1,5 +1,5 @@
 # Configuration of regentd: `regentd --example` prints every key with its default.
-# Set id and peers, create the member with `regentd init`, and start it:
+# Set id and peers, initialize the member with `regentd init`, then start it with
 # `systemctl enable --now regentd`.
 #id: 1
 #peers: [1=10.0.0.1:7414, 2=10.0.0.2:7414, 3=10.0.0.3:7414]

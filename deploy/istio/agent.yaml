@@ -1,5 +1,5 @@
-# The agents of ../kubernetes/nodes in the mesh: their proxies take gRPC, with the mesh's own
-# certificates, and pass it on to loopback.
+# Adds the agents of ../kubernetes/nodes to the mesh. Their sidecars terminate the
+# mesh's mutual TLS and forward gRPC to loopback.
 apiVersion: networking.istio.io/v1
 kind: Sidecar
 metadata: {name: regent-agent}
@@ -9,7 +9,7 @@ spec:
   - port: {number: 7421, protocol: GRPC, name: grpc}
     defaultEndpoint: 127.0.0.1:7421
 ---
-# Nobody else asks, or says how calls ended.
+# Only the ingress gateway may send checks and report outcomes.
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
 metadata: {name: regent-agent}

@@ -21,7 +21,8 @@ patches:
       template:
         metadata:
           labels: {sidecar.istio.io/inject: "true"}
-          # What asks over HTTP has the agent's own certificate and a token, as before.
+          # HTTP bypasses the sidecar and still uses the agent's certificate and
+          # tokens.
           annotations:
             traffic.sidecar.istio.io/includeInboundPorts: "7421"
             traffic.sidecar.istio.io/excludeOutboundPorts: 7410,7411,7412

@@ -1,5 +1,6 @@
-# Istio's mesh configuration: `istioctl install -f mesh.yaml`, or the same extensionProviders in
-# the ConfigMap istio. The names are what policy.yaml says.
+# Registers the agents as Istio extension providers, under the names that policy.yaml
+# uses. Run `istioctl install -f mesh.yaml`, or add the extensionProviders to the
+# ConfigMap `istio`.
 apiVersion: install.istio.io/v1alpha1
 kind: IstioOperator
 spec:
@@ -10,7 +11,7 @@ spec:
         service: regent-agent.regent.svc.cluster.local
         port: 7421
         timeout: 0.2s
-        failOpen: true # without an agent all requests pass
+        failOpen: true # Allow all requests if the agent is down.
     - name: regent-log
       envoyHttpAls:
         service: regent-agent.regent.svc.cluster.local

@@ -1,4 +1,4 @@
-# The gateway asks the agent before it lets a request pass, and tells it how it ended.
+# Makes the gateway check each request with the agent and report its outcome.
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
 metadata: {name: regent, namespace: istio-ingress}

@@ -1,19 +1,21 @@
-# Has Kubernetes ask Regent's controllers for external metrics, which the
-# HorizontalPodAutoscaler reads (hpa.yaml). A cluster has one provider of them: where
-# KEDA is installed it is that, and keda.yaml is the way.
+# Registers Regent's controllers as the External Metrics API provider, which the
+# HorizontalPodAutoscaler reads (hpa.yaml). A cluster can have only one such
+# provider. If KEDA is installed, use keda.yaml instead.
 #
-# The controllers listen at --http-address 0.0.0.0:7413. Each knows all that is decided,
-# so the Service may name them all. They have certificates for the Service's name:
+# Run the controllers with --http-address 0.0.0.0:7413. Every member serves the
+# replicated decisions, so the Service may select all of them. Their certificates
+# must include the Service's name:
 #
 #	regent pki issue AUTHORITY member/1 FOLDER --host regent.regent.svc
 #
-# Who asks is the API server's front proxy, after the API server has judged the user by
-# its own roles. It has an authority of its own, which --front-proxy names:
+# Requests come from the API server's front proxy, after Kubernetes RBAC has
+# authorized the user. The proxy has its own CA; pass it to --front-proxy:
 #
 #	kubectl -n kube-system get configmap extension-apiserver-authentication \
 #	    -o jsonpath='{.data.requestheader-client-ca-file}' > front-proxy.pem
 #
-# Beside it there, requestheader-allowed-names has the name for --front-proxy-name.
+# In that ConfigMap, requestheader-allowed-names has the value for
+# --front-proxy-name.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata:

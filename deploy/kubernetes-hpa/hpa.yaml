@@ -1,10 +1,11 @@
-# Has the HorizontalPodAutoscaler follow what Regent decides on the target
-# eu/shop/deployment/checkout: its namespace is this one, the rest stands in the labels.
-# `kubectl describe hpa` shows why, where there is no number.
+# A HorizontalPodAutoscaler that follows Regent's decision for the target
+# eu/shop/deployment/checkout. The namespace comes from this object, and the rest of
+# the key from the labels. If the metric is missing, `kubectl describe hpa` shows
+# why.
 #
-# Regent has limited what it says already: `behavior` only lets it through. Up to a tenth
-# more or less than that is left as it is, unless `tolerance: 0` stands beside `policies`
-# (from Kubernetes 1.35 on).
+# Regent has already applied stabilization and rate limits, so `behavior` turns off
+# the HPA's own. The HPA still ignores changes of up to 10%, unless you set
+# `tolerance: 0` next to `policies` (Kubernetes 1.35 and later).
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

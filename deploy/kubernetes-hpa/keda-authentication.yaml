@@ -1,4 +1,4 @@
-# Whom KEDA is to Regent: an operator who may look.
+# KEDA's credentials for Regent: an operator certificate with the viewer role.
 #
 #	regent pki issue AUTHORITY operator/keda FOLDER
 #	regent role grant keda viewer --region eu
@@ -10,11 +10,11 @@ metadata:
   namespace: shop
 spec:
   secretTargetRef:
-    # Of metrics-api:
+    # For the metrics-api trigger:
     - {parameter: ca, name: regent, key: ca.pem}
     - {parameter: cert, name: regent, key: cert.pem}
     - {parameter: key, name: regent, key: key.pem}
-    # Of external and external-push:
+    # For the external and external-push triggers:
     - {parameter: caCert, name: regent, key: ca.pem}
     - {parameter: tlsClientCert, name: regent, key: cert.pem}
     - {parameter: tlsClientKey, name: regent, key: key.pem}

@@ -1,17 +1,18 @@
-# Has KEDA follow what Regent decides on the target eu/shop/deployment/checkout. A part of
-# the key is enough where no other target has it: /v1/keda/checkout.
+# A KEDA ScaledObject that follows Regent's decision for the target
+# eu/shop/deployment/checkout. An unambiguous part of the key also works, as in
+# /v1/keda/checkout.
 #
-# By gRPC, which tells at once when a target is to have replicas after none, the trigger is
+# To scale from zero without a polling delay, use the gRPC trigger instead:
 #
 #	type: external-push # or external
 #	metadata: {scalerAddress: "regent.regent.svc:7416", enableTLS: "true", region: eu,
 #	    target: checkout}
 #
-# with --grpc-address 0.0.0.0:7416 at the controllers, that port in their Service, and the
-# same authentication.
+# It uses the same authentication. Run the controllers with --grpc-address
+# 0.0.0.0:7416 and add that port to their Service.
 #
-# Where Regent does not know there is an error and no number; then KEDA leaves things as
-# they are, or does what `fallback` says.
+# If Regent has no decision, it returns an error. KEDA then keeps the current replica
+# count, or applies `fallback`.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:

@@ -134,3 +134,21 @@ def test_interrupted_run_is_a_failure(toy):
     process.send_signal(signal.SIGTERM)
     status, last, _ = finish(process)
     assert (status, last) == (1, "0 passed, 1 failed, 0 skipped")
+
+
+def test_coverage_is_reported_per_subsystem(toy, tmp_path):
+    shutil.copytree(toy / "contrib", tmp_path / "contrib")
+    (tmp_path / "configure.ac").write_text(CONFIGURE_AC.replace(
+        "[foreign])", "[foreign subdir-objects])\nAC_PROG_CC"))
+    (tmp_path / "Makefile.am").write_text(
+        "AM_CFLAGS = --coverage\nTESTS = toy\ncheck_PROGRAMS = toy\n"
+        "toy_SOURCES = src/used/main.c src/unused/f.c\n")
+    for path, function in (("used/main.c", "main"), ("unused/f.c", "f")):
+        (tmp_path / "src" / path).parent.mkdir(parents=True)
+        (tmp_path / "src" / path).write_text(f"int {function}(void) {{ return 0; }}")
+    status, _, output = check(tmp_path, {}, "--coverage")
+    rows = [line.split() for line in output.splitlines()]
+    assert status == 0
+    assert ["used", "1", "1", "100.0%"] in rows
+    assert ["unused", "0", "1", "0.0%"] in rows
+    assert ["total", "1", "2", "50.0%"] in rows

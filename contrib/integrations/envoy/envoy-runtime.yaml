@@ -1,7 +1,8 @@
-# Envoy in front of a service that has a circuit in Regent, and asks nobody: it tells the
-# agent beside it how requests ended, and hears which share of them it is to turn away
-# itself, with grpc-address: 127.0.0.1:7421 in regent-agent.yaml. The cluster has the name of
-# its circuit.
+# Envoy with a Regent circuit breaker and no per-request check. Envoy reports
+# outcomes to the local agent through the access log service (ALS). The agent
+# publishes the share of requests to drop through the runtime discovery service
+# (RTDS). Name each cluster after its circuit, and set `grpc-address: 127.0.0.1:7421`
+# in regent-agent.yaml.
 node: {id: edge-1, cluster: shop}
 layered_runtime:
   layers:
@@ -10,7 +11,7 @@ layered_runtime:
       name: regent
       rtds_config:
         resource_api_version: V3
-        initial_fetch_timeout: 1s # it starts without an agent, too
+        initial_fetch_timeout: 1s # Envoy starts even if the agent is down.
         api_config_source:
           api_type: GRPC
           transport_api_version: V3

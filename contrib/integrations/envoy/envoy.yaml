@@ -1,6 +1,7 @@
-# Envoy in front of a service that has a circuit in Regent: the agent beside it is asked
-# before each request, and told how it ended, with grpc-address: 127.0.0.1:7421 in
-# regent-agent.yaml. Neither the service nor its callers know of it.
+# Envoy with a Regent circuit breaker. Envoy checks each request with the local agent
+# (ext_authz) and reports its outcome through the access log service (ALS). Neither
+# the service nor its clients need changes. Set `grpc-address: 127.0.0.1:7421` in
+# regent-agent.yaml.
 static_resources:
   listeners:
   - address: {socket_address: {address: 127.0.0.1, port_value: 10000}}
@@ -10,7 +11,7 @@ static_resources:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: shop
-          access_log: # tells it how each request ended
+          access_log: # Reports the outcome of each request.
           - name: regent
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig
@@ -22,7 +23,7 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz
               transport_api_version: V3
-              failure_mode_allow: true # without an agent all requests pass
+              failure_mode_allow: true # Fail open if the agent is down.
               grpc_service: {envoy_grpc: {cluster_name: regent}, timeout: 0.2s}
           - name: router
             typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
@@ -37,7 +38,7 @@ static_resources:
                   regent:
                     "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute
                     check_settings: {context_extensions: {circuit: payments}}
-              # Where it does not say which circuit, the agent's authz-routes do.
+              # If a route names no circuit, the agent's authz-routes apply.
               - match: {prefix: /}
                 route: {cluster: payments}
   clusters:

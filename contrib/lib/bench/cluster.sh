@@ -1,8 +1,9 @@
-# What a cluster of three with certificates stands, one trouble at a time
-# (tests/bench/cluster.py): real programs on this machine, each part in a fleet of
-# its own. KILLS (50), AGENTS (200), CROWD (1,000) and TARGETS (19,900) make it smaller.
+# Benchmark group `cluster`: how a three-member cluster with TLS handles failover,
+# reconnect storms and load (tests/bench/cluster.py). Each part starts its own
+# cluster. KILLS (default: 50), AGENTS (200), CROWD (1,000) and TARGETS (19,900) set
+# the scale.
 
-# cluster_row NAME UNIT [BAR]
+# cluster_row NAME UNIT [MAXIMUM]
 cluster_row() {
 	row cluster "$1" "$(median cluster.out "$1")" "$2" ${3:+'<=' "$3"}
 }
@@ -12,7 +13,7 @@ group_cluster() {
 	prepare regent regentd regent-agent libregent.la tests/bench/bench_agents
 	: >cluster.out
 	for part in failover obeyed reconnect join memory handshakes; do
-		say "cluster: $part"
+		log "cluster: $part"
 		builddir=$build python3 "$top/tests/bench/cluster.py" "$part" \
 			>>cluster.out || fail "$part failed"
 	done

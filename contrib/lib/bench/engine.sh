@@ -1,19 +1,20 @@
-# The engine beside OPA's and regorus', in all that it does: decisions of a dozen
-# policies, joins, many rules, threads, compiling, and tests of public libraries. Group
-# `engine`. Times are the processor's; results are the same before anything is timed.
+# Benchmark group `engine`: the Rego engine against OPA and regorus, on a dozen
+# policies, joins, rule indexing, threads, compilation and the test suites of public
+# policy libraries. It measures CPU time, after checking that the results agree.
 ENGINE_POLICIES=(scaling api keys firewall storage machine records sharing roles hours layers)
 
 prepare_rust() {
 	command -v cargo >/dev/null || install cargo
-	say "building peer regorus"
+	log "building peer regorus"
 	CARGO_TARGET_DIR=$build/rust cargo build -q --release --locked --manifest-path \
 		"$top/tests/bench/rust/Cargo.toml" >&2 || fail "cannot build peer regorus"
 	cp "$build/rust/release/regent-bench" "$build/peer_regorus"
 }
 
-# spent NAME COMMAND...: adds `NAME.ms` and `NAME.kb` to engine.out, what it took of the
-# processor and at most of memory; its output is in NAME.log. Its status is left.
-spent() {
+# record_usage NAME COMMAND...: appends the command's CPU time (NAME.ms) and peak
+# memory (NAME.kb) to engine.out. Writes its output to NAME.log and returns its
+# status.
+record_usage() {
 	python3 - "$@" <<-'END' >>engine.out
 		import os, sys
 		name, *command = sys.argv[1:]
@@ -28,48 +29,50 @@ spent() {
 	END
 }
 
-# as_opa POLICY QUERY INPUTS [DATA]: both say the same.
-as_opa() {
+# assert_matches_opa POLICY QUERY INPUTS [DATA]: fails unless the results equal
+# OPA's.
+assert_matches_opa() {
 	tests/bench/bench_eval --results "$@" >results.regent &&
 		./peer_opa --results "$@" >results.opa || fail "$1: an evaluation failed"
 	cmp results.regent results.opa >&2 || fail "$1: the results differ"
 }
 
-# alike POLICY QUERY INPUTS [DATA]: all engines say the same. Regorus counts with doubles,
-# so that one result in a hundred may be another number.
-alike() {
-	as_opa "$@"
+# assert_engines_agree POLICY QUERY INPUTS [DATA]: also compares with regorus. It
+# computes with doubles, so 1% of its results may differ.
+assert_engines_agree() {
+	assert_matches_opa "$@"
 	./peer_regorus --results "$@" >results.regorus || fail "$1: an evaluation failed"
 	[ "$(diff results.opa results.regorus | grep -c '^<')" -le \
 		$(($(wc -l <results.opa) / 100)) ] || fail "$1: the results differ"
 }
 
-# figure NAME PROGRAM WORDS...: adds `NAME.decoded` and `NAME.json` to engine.out.
-figure() {
-	"${@:2}" >figure.out || fail "$1: an evaluation failed"
-	awk -v name="$1" '{ print name "." $1, $2 }' figure.out >>engine.out
+# record_times NAME PROGRAM ARGUMENT...: appends NAME.decoded and NAME.json to
+# engine.out.
+record_times() {
+	"${@:2}" >times.out || fail "$1: an evaluation failed"
+	awk -v name="$1" '{ print name "." $1, $2 }' times.out >>engine.out
 }
 
-# engine_policy NAME FILE INPUTS [DATA]: into engine.out.
+# engine_policy NAME FILE QUERY INPUTS [DATA]: times one policy in all three engines.
 engine_policy() {
 	local name=$1
 	shift
-	alike "$@"
+	assert_engines_agree "$@"
 	for _ in $(seq "$rounds"); do
-		figure "$name.regent" tests/bench/bench_eval "$@"
-		figure "$name.opa" ./peer_opa "$@"
-		figure "$name.regorus" ./peer_regorus "$@"
+		record_times "$name.regent" tests/bench/bench_eval "$@"
+		record_times "$name.opa" ./peer_opa "$@"
+		record_times "$name.regorus" ./peer_regorus "$@"
 	done
 }
 
-# times_faster NAME KIND PEER
+# times_faster NAME KIND PEER: prints Regent's speedup over the peer.
 times_faster() {
 	ratio "$(median engine.out "$1.$3.$2")" "$(median engine.out "$1.regent.$2")"
 }
 
 engine_decisions() {
-	local name kind peer bar all ratio data
-	tests/bench/bench_eval --inputs >proto.ndjson || fail "no inputs"
+	local name kind peer threshold all ratio data
+	tests/bench/bench_eval --inputs >proto.ndjson || fail "cannot generate the inputs"
 	engine_policy proto "$top/tests/bench/proto.rego" data.proto.out proto.ndjson
 	for name in "${ENGINE_POLICIES[@]}"; do
 		data=()
@@ -77,9 +80,9 @@ engine_decisions() {
 		engine_policy "$name" "$top/tests/bench/engine/$name.rego" \
 			"data.$name.decision" "engine/$name.ndjson" "${data[@]}"
 	done
-	while read -r kind peer bar all; do
+	while read -r kind peer threshold all; do
 		row engine "proto.$kind.$peer" "$(times_faster proto "$kind" "$peer")" \
-			x '>=' "$bar"
+			x '>=' "$threshold"
 		for name in "${ENGINE_POLICIES[@]}"; do
 			times_faster "$name" "$kind" "$peer"
 			echo
@@ -96,64 +99,65 @@ engine_decisions() {
 		decoded opa 300 60
 		decoded regorus 30 10
 	END
-	for peer in opa regorus; do # whose decoded inputs are whole ones
+	for peer in opa regorus; do # The peers always decode the full input tree.
 		row engine "proto.tree.$peer" "$(ratio "$(median engine.out "proto.$peer.decoded")" \
 			"$(median engine.out proto.regent.tree)")" x
 	done
 }
 
-# OPA compares each pair of rows where it joins: a thousand of both are enough for it.
+# Measures joins and grouping. OPA joins with nested loops, so it gets only 1,000
+# rows.
 engine_rows() {
-	local policy=$top/tests/bench/rows.rego what n of_opa
-	for what in joined:1000 grouped:10000; do
-		of_opa=${what#*:} what=${what%:*}
-		as_opa "$policy" "data.rows.$what" "engine/rows-$of_opa.ndjson"
+	local policy=$top/tests/bench/rows.rego query n opa_rows
+	for query in joined:1000 grouped:10000; do
+		opa_rows=${query#*:} query=${query%:*}
+		assert_matches_opa "$policy" "data.rows.$query" "engine/rows-$opa_rows.ndjson"
 		for _ in $(seq "$rounds"); do
 			for n in 1000 10000; do
-				figure "$what.$n" tests/bench/bench_eval "$policy" \
-					"data.rows.$what" "engine/rows-$n.ndjson"
+				record_times "$query.$n" tests/bench/bench_eval "$policy" \
+					"data.rows.$query" "engine/rows-$n.ndjson"
 			done
-			figure "$what.opa" ./peer_opa "$policy" "data.rows.$what" \
-				"engine/rows-$of_opa.ndjson"
+			record_times "$query.opa" ./peer_opa "$policy" "data.rows.$query" \
+				"engine/rows-$opa_rows.ndjson"
 		done
-		row engine "$what.opa" "$(ratio "$(median engine.out "$what.opa.decoded")" \
-			"$(median engine.out "$what.$of_opa.decoded")")" x '>=' 10
-		row engine "$what.growth" "$(ratio \
-			"$(median engine.out "$what.10000.decoded")" \
-			"$(median engine.out "$what.1000.decoded")")" x '<=' 15
+		row engine "$query.opa" "$(ratio "$(median engine.out "$query.opa.decoded")" \
+			"$(median engine.out "$query.$opa_rows.decoded")")" x '>=' 10
+		row engine "$query.growth" "$(ratio \
+			"$(median engine.out "$query.10000.decoded")" \
+			"$(median engine.out "$query.1000.decoded")")" x '<=' 15
 	done
 }
 
-# Of the rules of each kind, whose conditions an index knows.
+# Checks that evaluation time does not grow with the number of indexed rules.
 engine_index() {
 	local kind n times sizes=(10 100 1000 10000)
 	local crowd=(engine/crowd.rego data.rules.decision engine/crowd.ndjson)
 	for kind in equality prefix glob range; do
 		times=()
-		as_opa "engine/$kind-100.rego" data.rules.decision "engine/$kind-100.ndjson"
+		assert_matches_opa "engine/$kind-100.rego" data.rules.decision "engine/$kind-100.ndjson"
 		for _ in $(seq $((STEADY_ROUNDS * rounds))); do
 			for n in "${sizes[@]}"; do
-				figure "$kind.$n" tests/bench/bench_eval \
+				record_times "$kind.$n" tests/bench/bench_eval \
 					"engine/$kind-$n.rego" data.rules.decision \
 					"engine/$kind-$n.ndjson"
 			done
 		done
 		for n in "${sizes[@]}"; do
-			times+=("$(least engine.out "$kind.$n.decoded")")
+			times+=("$(minimum engine.out "$kind.$n.decoded")")
 		done
 		row engine "index.$kind" "$(printf '%s\n' "${times[@]}" | sort -g |
 			awk 'NR == 1 { first = $1 } END { printf "%.2f", $1 / first }')" \
 			x '<=' 1.5
 	done
-	as_opa "${crowd[@]}"
-	figure crowd.regent tests/bench/bench_eval "${crowd[@]}"
-	figure crowd.opa ./peer_opa "${crowd[@]}"
+	assert_matches_opa "${crowd[@]}"
+	record_times crowd.regent tests/bench/bench_eval "${crowd[@]}"
+	record_times crowd.opa ./peer_opa "${crowd[@]}"
 	row engine index.crowd.opa "$(times_faster crowd decoded opa)" x
 }
 
 engine_threads() {
 	for _ in $(seq "$rounds"); do
-		figure threads tests/bench/bench_eval --threads "$top/tests/bench/proto.rego" \
+		record_times threads tests/bench/bench_eval --threads "$top/tests/bench/proto.rego" \
 			data.proto.out proto.ndjson
 	done
 	row engine threads "$(median engine.out threads.times)" x '>=' 1.9
@@ -162,8 +166,8 @@ engine_threads() {
 engine_compile() {
 	local unit
 	for _ in $(seq "$rounds"); do
-		spent compile.regent ./regent check engine/modules &&
-			spent compile.opa "$opa" check engine/modules ||
+		record_usage compile.regent ./regent check engine/modules &&
+			record_usage compile.opa "$opa" check engine/modules ||
 			fail "modules do not compile"
 	done
 	for unit in ms:0.2 kb:0.25; do
@@ -173,8 +177,9 @@ engine_compile() {
 	done
 }
 
-# library NAME MODULE@VERSION PATH...: copies these of a Go module to libraries/NAME. What
-# functions that only its own program has are called there, own.rego has.
+# library NAME MODULE@VERSION PATH...: copies paths of a Go module to libraries/NAME.
+# Calls to the library's custom built-in functions are redirected to the stubs in
+# own.rego.
 library() {
 	local folder=libraries/$1 from
 	from=$("${GO[@]}" mod download -json "$2" | sed -n 's/^\t"Dir": "\(.*\)",\?$/\1/p')
@@ -202,15 +207,16 @@ engine_tests() {
 	rm -rf libraries/policies && cp -r "$top/policies" libraries/policies &&
 		find libraries/policies -name '*_pipeline_test.rego' -delete
 	for name in policies regal kubernetes google opa conftest; do
-		# Runs are short, so there are more. Some tests fail, of both alike.
+		# The runs are short, so there are more of them. Some tests fail in
+		# both engines.
 		for _ in $(seq $((STEADY_ROUNDS * rounds))); do
-			spent "$name.regent" ./regent test --ignore '*.yaml' --ignore '*.json' \
+			record_usage "$name.regent" ./regent test --ignore '*.yaml' --ignore '*.json' \
 				"libraries/$name"
-			spent "$name.opa" "$opa" test --ignore '*.yaml' --ignore '*.json' \
+			record_usage "$name.opa" "$opa" test --ignore '*.yaml' --ignore '*.json' \
 				"libraries/$name"
 		done
 		cmp <(tail -n 1 "$name.regent.log") <(tail -n 1 "$name.opa.log") >&2 &&
-			grep -q '^PASS: ' "$name.regent.log" || fail "$name: other results"
+			grep -q '^PASS: ' "$name.regent.log" || fail "$name: the results differ"
 		row engine "tests.$name" "$(times_faster "$name" ms opa)" x
 	done
 	for peer in regent opa; do
@@ -221,12 +227,12 @@ engine_tests() {
 	row engine tests "$(awk '{ printf "%.2f", $2 / $1 }' <<<"$sums")" x '>=' 20
 }
 
-# What a tick takes for the policy of so many targets, beyond what one that says a
-# constant takes.
+# Measures the policy's share of a tick for 10,000 targets: the time beyond that of a
+# constant policy.
 engine_tick() {
 	rounds=$((STEADY_ROUNDS * rounds)) measure_ticks
-	row engine tick.10000 "$(awk -v all="$(least pipeline.regent target_tick)" \
-		-v rest="$(least pipeline.regent target_guards)" \
+	row engine tick.10000 "$(awk -v all="$(minimum pipeline.regent target_tick)" \
+		-v rest="$(minimum pipeline.regent target_guards)" \
 		'BEGIN { printf "%.2f", 10 * (all - rest) }')" ms '<=' 10
 }
 
@@ -240,14 +246,14 @@ engine_json() {
 
 group_engine() {
 	local opa
-	PEERS=$build/peers "$top/contrib/peers" opa >&2 || fail "no opa"
+	PEERS=$build/peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
 	opa=$(ls -t "$build"/peers/opa-* | head -n 1)
 	prepare regent tests/bench/bench_eval
 	prepare_go opa
 	prepare_rust
 	mkdir -p engine && : >engine.out &&
 		python3 "$top/tests/bench/engine/inputs.py" engine &&
-		python3 "$top/tests/bench/engine/rules.py" engine || fail "no inputs"
+		python3 "$top/tests/bench/engine/rules.py" engine || fail "cannot generate the inputs"
 	engine_decisions
 	engine_rows
 	engine_index

@@ -1,40 +1,40 @@
-# What other programs ask of Regent and of OPA: Envoy before each request (ext_authz),
-# applications over OPA's REST API; and how long a size takes to Kubernetes.
-# Processor time is what threads ran: other programs on the machine change little of it.
+# Benchmark group `integrations`: Envoy's ext_authz checks and OPA's REST API, each
+# against OPA, and the latency from a scaling decision to Kubernetes. CPU time comes
+# from the scheduler's statistics, so other load on the machine barely affects it.
 
-# ran PID: nanoseconds, of all threads.
-ran() { cat "/proc/$1"/task/*/schedstat | awk '{ n += $1 } END { printf "%.0f", n }'; }
+# cpu_ns PID: prints the CPU time of all threads of a process, in nanoseconds.
+cpu_ns() { cat "/proc/$1"/task/*/schedstat | awk '{ n += $1 } END { printf "%.0f", n }'; }
 
-# load FILE NAME PID WORDS...: bench_http's figures as NAME.KEY, and NAME.cpu, the
-# processor time that PID took for each request, in microseconds.
+# load FILE NAME PID ARGUMENT...: runs bench_http and appends its results to FILE as
+# NAME.KEY. NAME.cpu is the CPU time of PID per request, in microseconds.
 load() {
 	local file=$1 name=$2 pid=$3 before
-	before=$(ran "$pid")
+	before=$(cpu_ns "$pid")
 	tests/bench/bench_http "${@:4}" >load.out || fail "$name: the load failed"
-	awk -v name="$name" -v ns=$(($(ran "$pid") - before)) '
+	awk -v name="$name" -v ns=$(($(cpu_ns "$pid") - before)) '
 		$1 == "requests" { printf "%s.cpu %.2f\n", name, ns / $2 / 1000; next }
 		{ print name "." $1, $2 }' load.out >>"$file"
 }
 
-# listener PORT [CLUSTER]: in Envoy's words, one that says 200 if that cluster has
-# nothing against it.
+# listener PORT [CLUSTER]: prints an Envoy listener that returns 200, after an
+# ext_authz check against CLUSTER if one is given.
 listener() {
-	local type=type.googleapis.com/envoy.extensions.filters ask=
-	[ $# -eq 1 ] || ask="{name: authz, typed_config: {
+	local type=type.googleapis.com/envoy.extensions.filters authz=
+	[ $# -eq 1 ] || authz="{name: authz, typed_config: {
     '@type': $type.http.ext_authz.v3.ExtAuthz, transport_api_version: V3,
     grpc_service: {envoy_grpc: {cluster_name: $2}, timeout: 5s}}},"
 	cat <<-END
 		  - address: {socket_address: {address: 127.0.0.1, port_value: $1}}
 		    filter_chains: [{filters: [{name: http, typed_config: {
 		      '@type': $type.network.http_connection_manager.v3.HttpConnectionManager,
-		      stat_prefix: p$1, http_filters: [$ask {name: router, typed_config: {
+		      stat_prefix: p$1, http_filters: [$authz {name: router, typed_config: {
 		      '@type': $type.http.router.v3.Router}}],
 		      route_config: {virtual_hosts: [{name: all, domains: ['*'], routes: [{
 		      match: {prefix: /}, direct_response: {status: 200, body: {inline_string: ok}}}]}]}}}]}]
 	END
 }
 
-# cluster NAME PORT: that speaks gRPC.
+# cluster NAME PORT: prints an Envoy cluster for a gRPC server.
 cluster() {
 	local type=type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
 	cat <<-END
@@ -46,74 +46,75 @@ cluster() {
 	END
 }
 
-# Whom listeners ask: they have ports from $at on, and who is asked those behind them.
-ASKED=(alone regent policy opa floor)
+# The ext_authz back end of each listener; `alone` has none. The listeners' ports
+# start at $first_port, and the back ends' ports follow them.
+BACKENDS=(alone regent policy opa floor)
 
 start_envoy() {
 	local i
 	{
 		echo 'static_resources:'
 		echo '  listeners:'
-		listener "$at"
-		for i in 1 2 3 4; do listener $((at + i)) "${ASKED[i]}"; done
+		listener "$first_port"
+		for i in 1 2 3 4; do listener $((first_port + i)) "${BACKENDS[i]}"; done
 		echo '  clusters:'
-		for i in 1 2 3 4; do cluster "${ASKED[i]}" $((at + 4 + i)); done
+		for i in 1 2 3 4; do cluster "${BACKENDS[i]}" $((first_port + 4 + i)); done
 	} >"$data/envoy.yaml"
 	start "$data/envoy.log" "$peers"/envoy-* --concurrency 1 \
 		--disable-hot-restart -l warn -c "$data/envoy.yaml"
 	envoy=$!
-	for i in "${!ASKED[@]}"; do
-		until_ok 60 "waited for Envoy and ${ASKED[i]}" \
-			tests/bench/bench_http $((at + i)) /pay 1 10 1
+	for i in "${!BACKENDS[@]}"; do
+		until_ok 60 "Envoy and ${BACKENDS[i]}" \
+			tests/bench/bench_http $((first_port + i)) /pay 1 10 1
 	done
 }
 
-# Regent answers by a circuit, which is what it is there for, and by the same policy as
-# OPA's library. The floor is a server that does nothing: most of what is added to a request
-# is Envoy's own, which makes a call of gRPC and is woken once more.
+# Measures Regent with a circuit (`regent`) and with the policy that OPA's library
+# evaluates (`policy`). `floor` is a server that does no work; it shows that most of
+# the added latency is Envoy's own gRPC call and extra wakeup.
 integrations_authz() {
 	local i name pids ports before=()
 	start_regent
-	at=$(free_ports) || exit 2
+	first_port=$(free_ports) || exit 2
 	push_policy "$top/tests/bench/authz.rego" \
 		"$top"/policies/{scaling/scaling,lib/thresholds}.rego
 	echo '{"service": "payments"}' | ./regent circuit put \
 		eu/shop/circuit/payments - --socket "$(leader_socket)" >/dev/null ||
-		fail "no circuit"
-	agent_of 1 --grpc-address "127.0.0.1:$((at + 5))" --authz-routes /=payments
+		fail "cannot create the circuit"
+	start_agent 1 --grpc-address "127.0.0.1:$((first_port + 5))" --authz-routes /=payments
 	pids=(- "$!")
-	agent_of 2 --grpc-address "127.0.0.1:$((at + 6))" \
+	start_agent 2 --grpc-address "127.0.0.1:$((first_port + 6))" \
 		--authz-decision envoy/authz/allow
 	pids+=("$!")
-	start "$data/opa.log" ./peer_authz "127.0.0.1:$((at + 7))" \
+	start "$data/opa.log" ./peer_authz "127.0.0.1:$((first_port + 7))" \
 		"$top/tests/bench/authz.rego" data.envoy.authz.allow
 	pids+=("$!")
-	start "$data/floor.log" tests/bench/yes_grpc $((at + 8))
+	start "$data/floor.log" tests/bench/yes_grpc $((first_port + 8))
 	pids+=("$!")
 	start_envoy
-	pids[0]=$envoy ports=$(seq -s , "$at" $((at + 4)))
-	for i in "${!ASKED[@]}"; do before[i]=$(ran "${pids[i]}"); done
+	pids[0]=$envoy ports=$(seq -s , "$first_port" $((first_port + 4)))
+	for i in "${!BACKENDS[@]}"; do before[i]=$(cpu_ns "${pids[i]}"); done
 	tests/bench/bench_http "$ports" /pay 16 0 $((rounds * seconds)) >load.out ||
 		fail "the load failed"
-	for i in "${!ASKED[@]}"; do
-		echo "${ASKED[i]}.cpu $(ratio $(($(ran "${pids[i]}") - before[i])) \
+	for i in "${!BACKENDS[@]}"; do
+		echo "${BACKENDS[i]}.cpu $(ratio $(($(cpu_ns "${pids[i]}") - before[i])) \
 			$((1000 * $(median load.out "$i.requests"))))"
 	done >authz.out
 	tests/bench/bench_http "$ports" /pay 16 200 $((rounds * seconds)) >load.out ||
 		fail "the steady load failed"
-	for i in "${!ASKED[@]}"; do
-		sed -n "s/^$i\./${ASKED[i]}.steady./p" load.out
+	for i in "${!BACKENDS[@]}"; do
+		sed -n "s/^$i\./${BACKENDS[i]}.steady./p" load.out
 	done >>authz.out
 	stop_all
-	for name in "${ASKED[@]:1}"; do
+	for name in "${BACKENDS[@]:1}"; do
 		row integrations "authz.$name.cpu" "$(median authz.out "$name.cpu")" \
-			'us a request'
+			'us/request'
 	done
 	row integrations authz.cpu.over_opa "$(ratio "$(median authz.out regent.cpu)" \
 		"$(median authz.out opa.cpu)")" x '<=' 0.1
 	row integrations authz.policy.cpu.over_opa "$(ratio \
 		"$(median authz.out policy.cpu)" "$(median authz.out opa.cpu)")" x
-	for name in "${ASKED[@]}"; do
+	for name in "${BACKENDS[@]}"; do
 		for i in p50 p99; do
 			row integrations "authz.$name.$i" \
 				"$(median authz.out "$name.steady.$i")" ms
@@ -125,30 +126,30 @@ integrations_authz() {
 	row integrations authz.floor.p99.added "$(added floor p99)" ms
 }
 
-# added NAME KEY: to what Envoy takes alone.
+# added NAME KEY: prints the latency that a back end adds to Envoy alone.
 added() {
 	awk -v a="$(median authz.out "$1.steady.$2")" \
 		-v b="$(median authz.out "alone.steady.$2")" \
 		'BEGIN { printf "%.3f", a - b }'
 }
 
-# The same policy and question, at an agent and at `opa run -s`.
+# Sends identical Data API requests to an agent and to `opa run -s`.
 integrations_data() {
 	local body key name pids ports
 	body='{"input": {"attributes": {"request": {"http": {"method": "POST"}}}, '
 	body+='"parsed_path": ["pay", "orders"]}}'
 	start_regent
-	at=$(free_ports) || exit 2
+	first_port=$(free_ports) || exit 2
 	push_policy "$top/tests/bench/authz.rego" \
 		"$top"/policies/{scaling/scaling,lib/thresholds}.rego
-	agent_of 1
-	pids=("$!") ports=("$agent_port" "$at")
+	start_agent 1
+	pids=("$!") ports=("$agent_port" "$first_port")
 	start "$data/opa.log" "$peers"/opa-* run -s --disable-telemetry \
-		--log-level error --addr "127.0.0.1:$at" "$top/tests/bench/authz.rego"
+		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/authz.rego"
 	pids+=("$!")
 	: >data.out
 	for name in 0 1; do
-		until_ok 30 "waited for a policy" answers "${ports[name]}" "$body"
+		until_ok 30 "a policy" policy_allows "${ports[name]}" "$body"
 	done
 	for _ in $(seq "$rounds"); do
 		for name in 0 1; do
@@ -158,9 +159,9 @@ integrations_data() {
 	done
 	stop_all
 	for key in rate p50 p99 cpu; do
-		row integrations "data.$key" "$(median data.out 0.$key)" "$(unit_of $key)"
+		row integrations "data.$key" "$(median data.out 0.$key)" "$(unit_for_key $key)"
 		row integrations "data.$key.opa" "$(median data.out 1.$key)" \
-			"$(unit_of $key)"
+			"$(unit_for_key $key)"
 	done
 	row integrations data.rate.over_opa "$(ratio "$(median data.out 0.rate)" \
 		"$(median data.out 1.rate)")" x '>=' 3
@@ -170,20 +171,20 @@ integrations_data() {
 		"$(median data.out 1.cpu)")" x '<=' 0.2
 }
 
-unit_of() {
+unit_for_key() {
 	case $1 in
 	rate) echo /s ;;
-	cpu) echo 'us a request' ;;
+	cpu) echo 'us/request' ;;
 	*) echo ms ;;
 	esac
 }
 
-# answers PORT BODY: does its policy allow that?
-answers() {
+# policy_allows PORT BODY: succeeds if the server's policy allows the request.
+policy_allows() {
 	python3 -c 'import sys, urllib.request
 url = f"http://127.0.0.1:{sys.argv[1]}/v1/data/envoy/authz/allow"
-said = urllib.request.urlopen(url, sys.argv[2].encode()).read()
-sys.exit(b"true" not in said)' "$@"
+response = urllib.request.urlopen(url, sys.argv[2].encode()).read()
+sys.exit(b"true" not in response)' "$@"
 }
 
 integrations_scale() {
@@ -194,8 +195,8 @@ integrations_scale() {
 }
 
 group_integrations() {
-	local at envoy peers=$build/peers
-	PEERS=$peers "$top/contrib/peers" envoy opa || fail "a peer is missing"
+	local first_port envoy peers=$build/peers
+	PEERS=$peers "$top/contrib/peers" envoy opa || fail "cannot install Envoy and opa"
 	prepare regent regentd regent-agent tests/bench/bench_commits \
 		tests/bench/bench_http tests/bench/yes_grpc
 	prepare_go authz

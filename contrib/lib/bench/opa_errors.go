@@ -1,10 +1,11 @@
-// What the real opa says of modules: one JSON object a line in, one out.
+// Reports OPA's compile errors, for differential testing. Each input line is a
+// request:
 //
 //	{"modules": [TEXT, ...], "version": 0 | 1 | 2, "strict": BOOL}
 //
-// becomes the list of errors, each with code, row, col and text; `modules` are
-// called 0.rego, 1.rego, ... Built with the module of opa of the release that
-// Regent follows; nothing in the project needs it.
+// Each output line is the list of errors, with code, row, col and text. The modules
+// are named 0.rego, 1.rego and so on. The program is built against the OPA release
+// that Regent is compatible with; Regent's build does not need it.
 package main
 
 import (

@@ -1,12 +1,14 @@
-// What the real opa answers: one JSON object a line in, one array a line out.
+// Evaluates queries with OPA, for differential testing. Each input line is a
+// request:
 //
 //	{"modules": [TEXT, ...], "version": 0 | 1 | 2, "data": OBJECT,
 //	 "evals": [{"query": TEXT, "input": VALUE, "strict": BOOL}, ...]}
 //
-// becomes one string for each of `evals`: the results as terms of Rego, behind
-// them what was printed; or the codes of the errors. tests/rego/evaluate.c is
-// the same with our engine, tests/rego/differ.py makes the requests. Built with
-// the module of opa of the release that Regent follows.
+// Each output line is an array with one string per evaluation: the results as Rego
+// terms followed by the printed output, or the error codes. tests/rego/evaluate.c is
+// the counterpart for Regent's engine, and tests/rego/differ.py generates the
+// requests. The program is built against the OPA release that Regent is compatible
+// with.
 package main
 
 import (
@@ -45,7 +47,7 @@ type request struct {
 	Version int             `json:"version"`
 	Data    json.RawMessage `json:"data"`
 	Evals   []eval          `json:"evals"`
-	// Each rule is tried, also those that the index would pass over.
+	// Unindexed disables rule indexing, so that every rule is evaluated.
 	Unindexed bool `json:"unindexed"`
 }
 
@@ -56,7 +58,7 @@ func (p printer) Print(_ print.Context, text string) error {
 	return nil
 }
 
-// failure is how an error appears in an answer.
+// failure formats an error for the response.
 func failure(err error) string {
 	var list ast.Errors
 	var one *ast.Error
@@ -87,7 +89,7 @@ func value(x any) string {
 	return fmt.Sprint(x)
 }
 
-// show writes results: the values of the expressions, then the bindings.
+// show formats results: the values of the expressions, then the bindings.
 func show(results rego.ResultSet) string {
 	out := strings.Builder{}
 	for _, r := range results {

@@ -1,11 +1,12 @@
-# Rego beside the real opa and its cases. Group `rego`: a row for each figure
-# that README.md names. REGO_CASES, REGO_FORMAT and REGO_COMPILE name OPA's cases
-# (default: ../shared/opa/cases and the folders beside it), REGO_CAPABILITIES its
-# capabilities.json; REGO_EVALUATIONS (100000), REGO_BROKEN (20000) how many are
-# compared, REGO_SEED (1) which.
+# Benchmark group `rego`: conformance cases and differential tests against OPA.
+#
+# REGO_CASES, REGO_FORMAT and REGO_COMPILE locate OPA's cases (default:
+# ../shared/opa/cases and its sibling folders), and REGO_CAPABILITIES its
+# capabilities.json. REGO_EVALUATIONS (default: 100000) and REGO_BROKEN (20000) set
+# the number of random evaluations and mutated modules, and REGO_SEED (1) seeds them.
 rego_paths() {
 	rego_cases=${REGO_CASES:-$top/../shared/opa/cases}
-	[ -d "$rego_cases" ] || fail "no Rego cases: REGO_CASES is not set"
+	[ -d "$rego_cases" ] || fail "cannot find OPA's cases in $rego_cases: set REGO_CASES"
 	rego_format=${REGO_FORMAT:-$rego_cases/../format}
 	rego_compile=${REGO_COMPILE:-$rego_cases/../compile}
 	rego_capabilities=${REGO_CAPABILITIES:-$rego_cases/../capabilities.json}
@@ -23,7 +24,7 @@ prepare_opa() {
 # percent PART WHOLE
 percent() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", b ? 100 * a / b : 0 }'; }
 
-# The last line of the runners: N passed, M failed, ...
+# Runs OPA's cases. Each runner ends with the line `N passed, M failed, ...`.
 rego_cases_rows() {
 	local passed failed
 	tests/rego/cases "$rego_cases" >cases.log 2>&1
@@ -65,14 +66,14 @@ rego_differences() {
 	row rego differ.straight "$(median differ.log different)" evaluations '<=' 0
 }
 
-rego_broken() {
+rego_mutated_modules() {
 	local codes key
 	prepare_opa errors
 	python3 "$top/tests/rego/mutate.py" make "$rego_cases" "$rego_seed" \
-		"${REGO_BROKEN:-20000}" >broken.requests || fail "no broken modules"
+		"${REGO_BROKEN:-20000}" >broken.requests || fail "cannot generate mutated modules"
 	tests/rego/diagnose <broken.requests >broken.regent &&
 		./opa_errors <broken.requests >broken.opa ||
-		fail "broken modules broke more than themselves"
+		fail "a compiler crashed on a mutated module"
 	python3 "$top/tests/rego/mutate.py" compare broken.requests broken.regent \
 		broken.opa >broken.log
 	codes=$(awk '/^codes differ/ { print $4 }' broken.log)
@@ -84,9 +85,9 @@ rego_broken() {
 	done
 }
 
-# Recorded command lines that come out otherwise; those kept on purpose are in
-# the tables themselves.
-rego_lines() {
+# Counts the recorded command lines whose output differs from opa's. The case tables
+# list the intended differences.
+rego_command_lines() {
 	local passed failed
 	builddir=$build "$top/tests/cli/run" -k prints_what >lines.log 2>&1
 	passed=$(grep -oE '[0-9]+ passed' lines.log | tail -n 1 | awk '{ print $1 }')
@@ -99,7 +100,7 @@ rego_size() {
 	local n
 	: >rules.1000
 	: >rules.10000
-	for _ in $(seq $((5 * rounds))); do # they are short
+	for _ in $(seq $((5 * rounds))); do # The runs are short, so there are more.
 		for n in 1000 10000; do
 			tests/bench/bench_rego $n >>rules.$n ||
 				fail "bench_rego failed"
@@ -117,10 +118,10 @@ rego_size() {
 
 rego_hostile() {
 	local name verdict got
-	tests/rego/hostile >hostile.log 2>&1 # says itself what is wrong
+	tests/rego/hostile >hostile.log 2>&1 # The log has a verdict per case.
 	while read -r name verdict got; do
 		[[ $verdict == ok || $verdict == wrong ]] || continue
-		[ "$verdict" = ok ] || say "$name: $got"
+		[ "$verdict" = ok ] || log "$name: $got"
 		row rego "hostile.$name" "$([ "$verdict" = ok ] && echo 0 || echo 1)" \
 			wrong '<=' 0
 	done <hostile.log
@@ -131,9 +132,9 @@ group_rego() {
 	prepare regent tests/rego/cases tests/rego/format tests/rego/evaluate \
 		tests/rego/diagnose tests/rego/hostile tests/bench/bench_rego
 	rego_cases_rows
-	rego_lines
+	rego_command_lines
 	rego_size
 	rego_hostile
-	rego_broken
+	rego_mutated_modules
 	rego_differences
 }

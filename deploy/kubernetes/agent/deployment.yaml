@@ -4,7 +4,7 @@ metadata:
   name: regent-scaler
 spec:
   replicas: 1
-  # Of two with one id the second would wait for the first.
+  # In a rolling update, the new pod would wait for the old one with the same id.
   strategy: {type: Recreate}
   selector:
     matchLabels: {app.kubernetes.io/name: regent-scaler}

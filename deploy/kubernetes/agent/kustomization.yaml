@@ -1,5 +1,5 @@
-# The agent that scales the workloads of one namespace, in which it runs. Its
-# certificate is the secret regent-scaler: see README.md.
+# An agent that scales the workloads in its own namespace. Its certificate is in the
+# Secret regent-scaler; see ../README.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: shop

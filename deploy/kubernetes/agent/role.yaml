@@ -1,4 +1,4 @@
-# What the agent asks of the API server, and no more: leave out what it does not scale.
+# The agent's least-privilege RBAC role. Remove the kinds that it does not scale.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,5 +1,5 @@
-# Three controllers. Their certificates are the secrets regentd-1, regentd-2 and
-# regentd-3: see README.md.
+# Three controllers. Their certificates are in the Secrets regentd-1, regentd-2 and
+# regentd-3; see ../README.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: regent

@@ -1,4 +1,5 @@
-# What all controllers have in common; `start` adds what each has for itself.
+# Configuration shared by all controllers. The script `start` adds each member's
+# flags.
 data-dir: /var/lib/regentd/state
 admin-socket: /run/regentd/admin.sock
 peer-address: 0.0.0.0:7414

@@ -1,7 +1,7 @@
-# `regentd` has a name for each pod, by which agents find it. The numbered ones give each
-# member an address that stays. They lead to pods that are not ready, too: a member is
-# ready when it has found the others. `regent` is any member that is ready, for those who
-# ask by HTTP.
+# The headless Service `regentd` gives each pod a DNS name for the agents. The
+# numbered Services give each member a stable IP address for Raft. They include pods
+# that are not ready, because a member becomes ready only after it reaches its peers.
+# The Service `regent` sends HTTP clients to any ready member.
 apiVersion: v1
 kind: Service
 metadata:

@@ -5,7 +5,7 @@ metadata:
 spec:
   serviceName: regentd
   replicas: 3
-  # None is ready before two are there.
+  # No pod is ready without a quorum, so the pods must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: regentd}
@@ -42,7 +42,8 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-        # Without a leader a member is not ready, and a restart would not help it.
+        # Without a leader, a member is not ready but still live: a restart would not
+        # help.
         readinessProbe:
           httpGet: {path: /health, port: http, scheme: HTTPS}
           periodSeconds: 5

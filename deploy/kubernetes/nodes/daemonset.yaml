@@ -1,4 +1,5 @@
-# Applications ask https://regent-agent.regent:7420, which is the agent of their own node.
+# One agent per node. Applications reach their own node's agent at
+# https://regent-agent.regent:7420.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,5 @@
-# Issues certificates to agents of one region, and what else it signs nobody believes.
+# The intermediate CA for the agents of one region. Regent rejects any other identity
+# that it signs.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

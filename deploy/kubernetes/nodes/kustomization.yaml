@@ -1,5 +1,5 @@
-# An agent on each node, for applications that ask it about circuits. cert-manager and
-# its csi-driver give each a certificate of its own: see README.md.
+# An agent on every node, which serves circuit checks to applications. cert-manager's
+# csi-driver issues a certificate to each pod; see ../README.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: regent

@@ -1,1 +1,2 @@
+" Vim file type detection for Rego.
 autocmd BufNewFile,BufRead *.rego setfiletype rego

@@ -1,4 +1,4 @@
-" Rego is laid out with tabs, as regent fmt writes it.
+" Vim file type plugin for Rego. It indents with tabs, as `regent fmt` does.
 if exists("b:did_ftplugin")
 	finish
 endif
@@ -10,7 +10,7 @@ setlocal noexpandtab shiftwidth=8 softtabstop=0
 let b:undo_ftplugin = "setlocal commentstring< comments< expandtab<"
 	\ . " shiftwidth< softtabstop<"
 
-" :make checks the file, and the quickfix list goes to what is wrong.
+" :make runs `regent check` and fills the quickfix list with the errors.
 if executable("regent")
 	setlocal makeprg=regent\ check\ %:S
 	setlocal errorformat=%f:%l:\ %m

@@ -1,23 +1,23 @@
-" Rego, the language of policies: v0, v1 and v2.
-" To install: copy contrib/integrations/vim/* to ~/.vim.
+" Vim syntax highlighting for Rego v0, v1 and v2. To install it, copy
+" contrib/integrations/vim/* to ~/.vim.
 if exists("b:current_syntax")
 	finish
 endif
 
 syntax case match
 
-" Words. They are names again behind a dot: input.package.
+" Keywords. After a dot they are ordinary names, as in input.package.
 syntax match regoName "\.\h\w*"
 syntax keyword regoStatement package import default as
 syntax keyword regoConditional if else
 syntax keyword regoKeyword every in some not with and or
-" No `syntax keyword` can have this word.
+" `syntax keyword` would parse this word as one of its own arguments.
 syntax match regoKeyword "\<contains\>"
 syntax keyword regoConstant null
 syntax keyword regoBoolean true false
 syntax keyword regoRoot input data
 
-" What is called. Names of builtins have dots.
+" Function calls. The names of built-in functions may contain dots.
 syntax match regoCall "\<\h\w*\%(\.\h\w*\)*\ze("
 
 syntax match regoOperator ":=\|[=!<>]=\|[-=<>+*/%&|]"
@@ -27,13 +27,13 @@ syntax match regoEscape contained "\\\%([\"\\/bfnrt{]\|u\x\{4}\)"
 syntax region regoString start=+"+ skip=+\\.+ end=+"\|$+ contains=regoEscape
 syntax region regoRaw start=+`+ end=+`+
 
-" $"text {expression}": what stands in braces is Rego again.
-syntax region regoHole contained matchgroup=regoBrace start=+{+ end=+}+
+" Template strings, $"text {expression}". The braces contain Rego code.
+syntax region regoInterpolation contained matchgroup=regoBrace start=+{+ end=+}+
 	\ contains=@regoExpression
 syntax region regoTemplate matchgroup=regoString start=+\$"+ skip=+\\.+
-	\ end=+"\|$+ contains=regoEscape,regoHole
+	\ end=+"\|$+ contains=regoEscape,regoInterpolation
 syntax region regoTemplate matchgroup=regoString start=+\$`+ end=+`+
-	\ contains=regoHole
+	\ contains=regoInterpolation
 syntax cluster regoExpression contains=regoName,regoKeyword,regoConstant,
 	\regoBoolean,regoRoot,regoCall,regoOperator,regoNumber,regoString,
 	\regoRaw,regoTemplate

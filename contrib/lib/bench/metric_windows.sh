@@ -1,6 +1,6 @@
-# What the windows of a controller cost; the fleet is described in
-# tests/bench/bench_signal.c. Processor time, so that others on the machine do
-# not count.
+# Benchmark group `signal`: the cost of a controller's metric windows and of metric
+# ingestion, for the fleet that tests/bench/bench_signal.c describes. It measures CPU
+# time, so other load on the machine does not count.
 
 decisions_signal() {
 	local name mode
@@ -11,7 +11,7 @@ decisions_signal() {
 		for _ in $(seq "$rounds"); do
 			tests/bench/bench_signal $mode >>signal.regent ||
 				fail "bench_signal $mode failed"
-			[ $mode != memory ] || break # the same each time
+			[ $mode != memory ] || break # Memory use is deterministic.
 		done
 	done
 	for name in read_10 read_60 read_600; do
@@ -19,12 +19,12 @@ decisions_signal() {
 	done
 	row signal read_3600 "$(median signal.regent read_3600)" ns '<=' \
 		"$(awk -v ns="$(median signal.regent read_10)" 'BEGIN { print 1.5 * ns }')"
-	# Of a key of which one agent has too much of the latencies.
+	# These read a series in which one agent exceeds its cap on latency samples.
 	row signal capped_60 "$(median signal.regent capped_60)" ns
 	row signal capped_3600 "$(median signal.regent capped_3600)" ns '<=' \
 		"$(awk -v ns="$(median signal.regent capped_60)" 'BEGIN { print 1.5 * ns }')"
 	row signal ingest_50000_series "$(median signal.regent ingest)" %
-	# Of one series; on a busy machine 0.8 to 1.0.
+	# The cost per series was 0.8 to 1.0 loops on a busy machine.
 	row signal ingest_series.loops "$(median signal.regent ingest.loops)" \
 		loops '<=' 1.4
 	row signal ingest_bytes "$(median signal.regent ingest_bytes)" MB/s
@@ -33,7 +33,7 @@ decisions_signal() {
 	for _ in $(seq "$rounds"); do
 		tests/bench/bench_senders >>signal.senders || fail "bench_senders failed"
 	done
-	# Of a core, for 100,000 samples a second that Prometheus or OpenTelemetry sends.
+	# The unit is percent of one core at 100,000 samples per second.
 	row signal remote_write "$(median signal.senders remote_write)" % '<=' 50
 	row signal otlp "$(median signal.senders otlp)" % '<=' 50
 	row signal otlp_request "$(median signal.senders histograms)" ms '<=' 250

@@ -1,9 +1,12 @@
-# A thousand seeded scenarios of circuits, and the time to open.
+# Part of the benchmark group `decisions`: accuracy of the circuit breaker, its
+# invariants, and the cost of a tick.
+#
+# Runs 1,000 seeded scenarios and measures false opens and the time to open.
 decisions_circuits() {
 	prepare tests/bench/bench_circuits
 	tests/bench/bench_circuits "$top/policies" >circuits.out ||
 		fail "the scenarios failed"
-	say "$(head -n 1 circuits.out)"
+	log "$(head -n 1 circuits.out)"
 	row decisions circuits.opened "$(median circuits.out opened_percent)" % \
 		'>=' 95
 	row decisions circuits.thin_opened "$(median circuits.out thin_opened)" \
@@ -19,39 +22,40 @@ decisions_circuits() {
 	row decisions circuits.slowest "$(median circuits.out slowest_s)" s '<=' 12
 }
 
-# Histories of a fleet in which any of three controllers may decide next, beside
-# the same ones in which one decides all the time.
+# Checks that decisions do not depend on leader changes: histories in which any of
+# three controllers may decide next must equal those with a fixed leader.
 decisions_leaders() {
 	local seeds=200 same=100
 	prepare tests/unit/decision/pipeline/test_leader_changes
 	LOOP_SEEDS=$seeds tests/unit/decision/pipeline/test_leader_changes >loop.out 2>&1 || {
-		say "$(grep -m 1 'leaders disagree' loop.out)"
+		log "$(grep -m 1 'leaders disagree' loop.out)"
 		same=0
 	}
 	row decisions leaders.same "$same" "% of $seeds seeds" '>=' 100
 }
 
-# held PROGRAM TEST: 0 where that test of properties held, else 1.
-held() {
-	"$1" >held.log 2>&1 # no pipe: grep would end it early, which fails it
-	grep -q "OK \] $2" held.log && echo 0 || echo 1
+# violations PROGRAM TEST: prints 0 if the property test passes, otherwise 1.
+violations() {
+	"$1" >property.log 2>&1 # In a pipe, grep -q would kill it with SIGPIPE.
+	grep -q "OK \] $2" property.log && echo 0 || echo 1
 }
 
-# What must never happen, over 10,000 histories and with a thousand agents.
+# Checks the half-open invariants over 10,000 histories and with 1,000 agents.
 decisions_histories() {
 	local program=tests/unit/decision/breaker/test_half_open
 	prepare $program
-	row decisions half_open.beyond_permits "$(held $program \
+	row decisions half_open.beyond_permits "$(violations $program \
 		a_thousand_agents_admit_no_more_than_there_are_permits)" \
 		'of 1000 agents' '<=' 0
 	row decisions half_open.dead_locks \
-		"$(held $program no_history_ends_in_a_dead_lock)" \
+		"$(violations $program no_history_ends_in_a_dead_lock)" \
 		'of 10000 histories' '<=' 0
 }
 
-# What a tick costs without the policy, and a fleet at rest: as times, and in
-# calibration loops (tests/bench/calibrate.h). On a busy machine target_guards was
-# 0.7 to 1.1 of these while its time went from 6 to 15 us; idle_10000 2,700 to 4,200.
+# Measures a tick without its policy, and an idle fleet, in time and in calibration
+# loops (tests/bench/calibrate.h). On a busy machine, target_guards stayed between
+# 0.7 and 1.1 loops while its time varied from 6 to 15 us; idle_10000 took 2,700 to
+# 4,200 loops.
 decisions_ticks() {
 	measure_ticks
 	row decisions target_guards "$(median pipeline.regent target_guards)" us

@@ -1,18 +1,19 @@
-# What a call costs behind a circuit: libregent, with an agent that takes in what
-# is reported, and sony/gobreaker's two-step breaker. And how long the policy's
-# word on a request takes, where the circuit denies.
+# Benchmark group `circuit`: the cost of guarding a call with libregent (with an
+# agent that ingests the outcomes) against sony/gobreaker's two-step breaker, and the
+# latency of a per-request policy check while the circuit is open.
 #
-# Times are told beside the calibration loop (tests/bench/calibrate.h), or beside an
-# exchange with a thread that does one loop: as measured on two cores with twenty
-# programs on them, a check was 2.0 to 2.5 thousandths of a loop, the 99th
-# percentile of questions twice that of exchanges, and what an endless policy took
-# beyond the application's patience 0.8 to 1.4 of it.
+# Thresholds are relative to the calibration loop (tests/bench/calibrate.h), or to a
+# round trip to a thread that runs one loop, so that they hold on a busy machine. On
+# two cores shared with 20 programs, a check took 2.0 to 2.5 thousandths of a loop,
+# the p99 of a policy check was twice that of a round trip, and a non-terminating
+# policy overran the client's timeout by 0.8 to 1.4 times that p99.
 
 agent_circuits() {
 	tests/bench/bench_calls "$data/agent-1/circuits" payments 0.1
 }
 
-# agent_outcomes SAMPLE: a counter of the agent, when all is taken in.
+# agent_outcomes SAMPLE: waits for ingestion, then prints one of the agent's
+# counters.
 agent_outcomes() {
 	sleep 1
 	python3 -c 'import sys, urllib.request
@@ -22,20 +23,20 @@ print(int(sum(float(line.split()[1]) for line in text.splitlines()
 		"http://127.0.0.1:$agent_port/metrics" "$1"
 }
 
-# calls_rows GROUP
+# calls_rows GROUP: measures the cost of a check, with and without a report.
 calls_rows() {
 	local threads ours peer accepted lost
-	local taken='regent_agent_outcomes_total{result="accepted"}'
+	local accepted_sample='regent_agent_outcomes_total{result="accepted"}'
 	prepare regent regentd regent-agent tests/bench/bench_commits \
 		tests/bench/bench_calls
 	prepare_go gobreaker
 	start_regent
 	echo '{"service": "payments"}' | ./regent circuit put \
 		eu/shop/circuit/payments - --socket "$(leader_socket)" >/dev/null ||
-		fail "no circuit"
-	agent_of 1
-	until_ok 15 "waited for the agent's circuits" agent_circuits
-	accepted=$(agent_outcomes "$taken")
+		fail "cannot create the circuit"
+	start_agent 1
+	until_ok 15 "the agent's circuits" agent_circuits
+	accepted=$(agent_outcomes "$accepted_sample")
 	lost=$(agent_outcomes regent_agent_outcomes_dropped_total)
 	: >calls.regent
 	: >calls.gobreaker
@@ -68,15 +69,15 @@ calls_rows() {
 		calls.regent)" calls
 	row "$1" dropped "$(awk '$1 == "dropped" { n += $2 } END { print n + 0 }' \
 		calls.regent)" calls
-	row "$1" accepted $(($(agent_outcomes "$taken") - accepted)) calls
+	row "$1" accepted $(($(agent_outcomes "$accepted_sample") - accepted)) calls
 	row "$1" dropped_by_agent \
 		$(($(agent_outcomes regent_agent_outcomes_dropped_total) - lost)) calls
 	stop_all
 }
 
-# ask_rows GROUP: a policy that answers, and one that never ends.
-ask_rows() {
-	local name id words=(--socket)
+# policy_check_rows GROUP: measures a fast policy and one that never terminates.
+policy_check_rows() {
+	local name id flags=(--socket)
 	prepare regent regentd regent-agent tests/bench/bench_commits \
 		tests/bench/bench_ask
 	start_regent
@@ -84,16 +85,16 @@ ask_rows() {
 	for name in quick endless; do
 		echo "{\"service\": \"$name\", \"window_s\": 10, \"open_ms\": 300000}" |
 			./regent circuit put "eu/shop/circuit/$name" - \
-				--socket "$(leader_socket)" >/dev/null || fail "no circuit"
+				--socket "$(leader_socket)" >/dev/null || fail "cannot create the circuit"
 	done
-	# Whoever leads gets the reports.
-	words+=("$data/agent-1.sock")
+	# The agent connects to all members, because reports must reach the leader.
+	flags+=("$data/agent-1.sock")
 	for id in 2 3; do
-		words+=(--controllers "tcp://127.0.0.1:$((base + 3 + id)),$(
+		flags+=(--controllers "tcp://127.0.0.1:$((base + 3 + id)),$(
 		)tcp://127.0.0.1:$((base + 6 + id)),tcp://127.0.0.1:$((base + 9 + id))")
 	done
-	agent_of 1 "${words[@]}"
-	until_ok 15 "waited for the agent" agent_knows endless
+	start_agent 1 "${flags[@]}"
+	until_ok 15 "the agent" agent_has_circuit endless
 	: >ask.quick
 	: >ask.endless
 	for _ in $(seq "$rounds"); do
@@ -114,7 +115,7 @@ ask_rows() {
 	row "$1" ask.answered "$(median ask.quick allowed)" %
 	row "$1" ask.endless.p50 "$(median ask.endless p50)" ms
 	row "$1" ask.endless.p99 "$(median ask.endless p99)" ms
-	# Of what it takes longer than the application waits.
+	# This is the overrun beyond the client's timeout of 1.5 ms.
 	row "$1" ask.endless.late.over_bare "$(awk -v p99="$(median ask.endless \
 		p99)" -v bare="$(median ask.endless bare.p99)" \
 		'BEGIN { printf "%.2f", (p99 - 1.5) / bare }')" x '<=' 5
@@ -123,9 +124,9 @@ ask_rows() {
 
 group_circuit() {
 	calls_rows circuit
-	ask_rows circuit
+	policy_check_rows circuit
 }
 
 decisions_calls() { calls_rows decisions; }
 
-decisions_ask() { ask_rows decisions; }
+decisions_policy_checks() { policy_check_rows decisions; }

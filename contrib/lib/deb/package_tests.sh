@@ -1,11 +1,11 @@
-# Part of contrib/deb --test: the packages in $out, in a Debian that has nothing else.
+# Sourced by contrib/deb --test: tests the packages in $out on a minimal Debian.
 # shellcheck shell=bash disable=SC2154
 nspawn=(systemd-nspawn -q --console=pipe)
 [ -d /run/systemd/system ] || nspawn+=(--register=no --keep-unit)
 
-# The same packages with a higher version, as an upgrade has them, and with another
-# example of each configuration.
-make_next() {
+# Repacks the packages with a higher version and changed configuration files, for the
+# upgrade test.
+build_upgrade_packages() {
 	local package example
 	mkdir "$out/next"
 	for package in "$out"/*.deb; do
@@ -21,13 +21,13 @@ make_next() {
 	done
 }
 
-# Installs, runs, upgrades and removes them where systemd runs and no network is.
-test_machine() {
+# Runs lifecycle_test in a systemd-nspawn container without a network.
+test_lifecycle() {
 	local at=$out/machine/test
 	mkdir "$at" "$at/next"
 	cp "$out"/*.deb "$at"
 	cp "$out"/next/*.deb "$at/next"
-	cp "$top/contrib/lib/deb/machine" "$at"
+	cp "$top/contrib/lib/deb/lifecycle_test" "$at"
 	quietly "$out/machine.log" chroot "$out/machine" /bin/sh -c 'apt-get -q update &&
 		apt-get -q -y --no-install-recommends install systemd gcc libc6-dev \
 			pkg-config &&
@@ -39,7 +39,7 @@ test_machine() {
 		FailureAction=exit
 		[Service]
 		Type=oneshot
-		ExecStart=/test/machine
+		ExecStart=/test/lifecycle_test
 		StandardOutput=file:/test/log
 		StandardError=inherit
 	EOF
@@ -50,24 +50,25 @@ test_machine() {
 	cat "$at/log"
 }
 
-# What deploy/Containerfile says, done without an engine: it has only these words.
+# Executes deploy/Containerfile without a container engine. Only the instructions
+# that the file uses are supported.
 build_image() {
-	local word rest
-	# Without -r, a backslash joins lines; without quotes, names have stars.
+	local instruction rest
+	# Omitting -r joins continuation lines, and omitting quotes expands globs.
 	# shellcheck disable=SC2162,SC2086
-	while read word rest; do
-		case $word in
+	while read instruction rest; do
+		case $instruction in
 		'' | '#'* | FROM | CMD) ;;
 		COPY) (cd "$out" && cp ${rest% *} "$out/image${rest##* }") ;;
 		RUN) chroot "$out/image" /bin/sh -c "$rest" </dev/null ;;
 		USER) user=$rest ;;
-		*) echo "$word: unknown here" && return 1 ;;
+		*) echo "unsupported Containerfile instruction: $instruction" && return 1 ;;
 		esac || return 1
 	done <"$top/deploy/Containerfile"
 }
 
-# A controller in that image, as its user, without any capability, and with no
-# network but loopback.
+# Starts a controller in the image as its unprivileged user, without capabilities and
+# with only a loopback interface.
 test_image() {
 	local user=
 	quietly "$out/image.log" build_image || return 1
@@ -93,14 +94,14 @@ test_image() {
 }
 
 status=0
-# Who makes packages for himself has no address to name.
+# A local build has no real maintainer address, so those tags are suppressed.
 lintian --allow-root --fail-on error,warning --suppress-tags \
 	bogus-mail-host,bogus-mail-host-in-debian-changelog,root-in-contact \
 	"$out"/*.deb && echo "ok: lintian" || status=1
-make_next
+build_upgrade_packages
 quietly "$out/image.log" mmdebstrap --variant=minbase bookworm "$out/image" \
 	${MIRROR:+"$MIRROR"}
 cp -a "$out/image" "$out/machine"
-test_machine || status=1
+test_lifecycle || status=1
 test_image || status=1
 exit "$status"

@@ -1,9 +1,10 @@
-# Ten scripted sequences through Regent and the libraries people use: what each
-# does, when it opens, how many calls it lets through half-open. Group `peers`.
+# Benchmark group `peers`: runs ten scripted call sequences through Regent, gobreaker
+# and resilience4j, and compares when each breaker opens and how many calls it admits
+# while half-open.
 prepare_java() {
 	command -v mvn >/dev/null && command -v javac >/dev/null ||
 		install maven default-jdk-headless
-	mkdir -p java && cp "$top/tests/bench/java/pom.xml" java/ || fail "no folder java"
+	mkdir -p java && cp "$top/tests/bench/java/pom.xml" java/ || fail "cannot create java/"
 	(cd java && mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib) \
 		>&2 || fail "Maven cannot fetch resilience4j"
 	javac -cp 'java/lib/*' -d java "$top/tests/bench/java/Sequences.java" ||
@@ -18,7 +19,7 @@ group_peers() {
 	(cd "$top/tests/bench/go" && "${GO[@]}" test -c \
 		-o "$build/peer_sequences" ./sequences) >&2 ||
 		fail "cannot build peer sequences"
-	say "gobreaker $(awk '$1 ~ /gobreaker/ { print $2 }' \
+	log "gobreaker $(awk '$1 ~ /gobreaker/ { print $2 }' \
 		"$top/tests/bench/go/go.mod"), resilience4j $(
 		sed -n 's|.*circuitbreaker-\(.*\)\.jar|\1|p' < <(ls java/lib))"
 	tests/bench/bench_sequences "$top/policies" "$file" >sequences.regent ||

@@ -1,6 +1,8 @@
-# What another policy would have decided of 1,000 targets, by the history of a day
-# (tests/bench/past.py). DAYS=7 has all that a controller keeps. The bars are those of
-# seven days, 5 minutes and 1 GiB, of which a day has its part.
+# Benchmark groups `past` and `day`, which exercise the decision history.
+#
+# `past` backtests a policy over one day of history for 1,000 targets
+# (tests/bench/past.py). DAYS=7 covers a controller's full retention. The thresholds
+# for seven days are 5 minutes, prorated per day, and 1 GiB.
 group_past() {
 	local days=${DAYS:-1}
 	prepare regent regentd tests/bench/fill_past
@@ -12,14 +14,15 @@ group_past() {
 	row past replay.memory "$(median past.out memory)" MiB '<=' 1024
 }
 
-# Are the decisions of a day made again, though leaders were killed? Real processes live
-# through it, with clocks that run SPEED (72) times as fast: twenty minutes
-# (tests/bench/day.py). A disk would be as much slower for them, so their folders are in memory.
+# `day` is a soak test: it checks that 24 hours of decisions replay exactly although
+# leaders were killed (tests/bench/day.py). The processes' clocks run SPEED times as
+# fast (default: 72), so it takes 20 minutes. Their data is on tmpfs, because a disk
+# would appear slower by the same factor.
 group_day() {
 	local speed=${SPEED:-72}
 	prepare regent regentd regent-agent tests/bench/haste.la
 	TMPDIR=/dev/shm builddir=$build python3 "$top/tests/bench/day.py" 24.5 "$speed" \
-		>day.out || fail "the day failed"
+		>day.out || fail "the soak test failed"
 	row day clock.accelerated "$speed" x
 	row day hours "$(median day.out hours)" h '>=' 24
 	row day leaders.killed "$(median day.out kills)" times '>=' 24

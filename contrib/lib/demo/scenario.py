@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""The demo: three controllers, four agents, two regions, told while it runs.
+"""The narrated scenario of contrib/demo: three controllers, four agents, two regions.
 
-    story.py BUILD-FOLDER SOURCE-FOLDER [--stay]
+    scenario.py BUILD-FOLDER SOURCE-FOLDER [--stay]
 
-Prints `ok NAME` or `FAILED NAME` for each thing checked, and last
-`N checks, M failed`; with --stay it goes on running then. Everything happens on loopback and in a temporary
-folder; only processes started here are ended.
+Prints `ok NAME` or `FAILED NAME` for each check, then `N checks, M failed`. With
+--stay, the cluster keeps running afterwards. The demo uses only loopback and a
+temporary folder, and stops only the processes that it started.
 """
 import csv
 import http.client
@@ -26,9 +26,9 @@ import traceback
 
 REGIONS = ("eu", "us")
 SETTINGS = """\
-window 10 s, scaling tick 2 s, circuit tick 1 s, stabilisation down 6 s,
-cool-down 4 s, also after a sudden drop, freeze around a circuit 4 s;
-circuit: at least 20 calls, opens for 4 s, 5 probes"""
+window 10 s, scaling tick 2 s, circuit tick 1 s, scale-down stabilization 6 s,
+cooldown 4 s, scale-in freeze 4 s after a traffic drop or a circuit change;
+circuit: minimum volume 20 calls, open for 4 s, 5 half-open probes"""
 TARGET = """\
 min: 1
 max: 6
@@ -50,7 +50,7 @@ max_open_ms: 8000
 permits: 5
 settings: {successes: 3, probe_ms: 5000, quorum_volume: 10, jitter: 0, ramp_s: 1}
 """
-# The recorded service is slow even when it is well: thresholds to match it.
+# The recorded service is slow even when healthy, so the thresholds are high.
 THRESHOLDS = {
     "eu": {"latency_ms": 4000, "low_latency_ms": 3000, "error_rate": 0.05,
            "low_error_rate": 0.01, "max_replicas": 6,
@@ -67,7 +67,7 @@ def free_port():
         return sock.getsockname()[1]
 
 
-class Story:
+class Demo:
     def __init__(self, build, source):
         self.build, self.source = build, source
         self.home = tempfile.mkdtemp(prefix="regent-demo-")
@@ -76,58 +76,58 @@ class Story:
         self.processes = {}
         self.members, self.agents = {}, {}
         self.replaying = None
-        self.told = {}  # region: revision of the newest decision told
-        self.sent = self.taken = 0  # outcomes
+        self.printed_revision = {}  # by region: the last decision printed
+        self.sent = self.accepted = 0  # counts of call outcomes
 
-    # -- telling ---------------------------------------------------------------
+    # Output
 
-    def tell(self, text):
+    def log(self, text):
         print(f"[{time.time() - self.started:5.1f} s] {text}", flush=True)
 
     def quote(self, text):
         print("    " + text.strip().replace("\n", "\n    "), flush=True)
 
-    def check(self, name, held, detail=""):
+    def check(self, name, passed, detail=""):
         self.checks += 1
-        self.failed += not held
-        print(f"{'ok' if held else 'FAILED'} {name}"
-              + (f" ({detail})" if detail and not held else ""), flush=True)
-        return held
+        self.failed += not passed
+        print(f"{'ok' if passed else 'FAILED'} {name}"
+              + (f" ({detail})" if detail and not passed else ""), flush=True)
+        return passed
 
-    def tell_decisions(self, region):
-        """Those that changed something, since the last time."""
+    def log_decisions(self, region):
+        """Prints the new decisions that changed a replica count or a circuit."""
         for row in self.decisions(region):
-            if row["revision"] <= self.told.get(region, 0):
+            if row["revision"] <= self.printed_revision.get(region, 0):
                 continue
-            self.told[region] = row["revision"]
+            self.printed_revision[region] = row["revision"]
             state = row["circuit"].get("state") if "circuit" in row else None
             if state and state != row["before"]:
-                self.tell(f"{region} circuit: {row['before']} -> {state}: "
-                          f"{row['reason']}")
+                self.log(f"{region} circuit: {row['before']} -> {state}: "
+                         f"{row['reason']}")
             elif row.get("desired", row["before"]) != row["before"]:
-                self.tell(f"{region} replicas: {row['before']} -> "
-                          f"{row['desired']}: {row['reason']}")
+                self.log(f"{region} replicas: {row['before']} -> "
+                         f"{row['desired']}: {row['reason']}")
 
-    def wait(self, what, seconds):
-        """Waits until what() is true; returns its last value."""
+    def wait(self, condition, seconds):
+        """Polls until condition() is true or time is up. Returns its last value."""
         end = time.time() + seconds
         while True:
-            value = what()
+            value = condition()
             if value or time.time() > end:
                 return value
             time.sleep(0.2)
 
-    # -- processes --------------------------------------------------------------
+    # Processes
 
-    def run(self, name, *words):
+    def spawn(self, name, *args):
         log = open(os.path.join(self.home, name + ".log"), "ab")
         self.processes[name] = subprocess.Popen(
-            words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            args, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         log.close()
 
-    def end(self, name, number=signal.SIGTERM, seconds=6):
+    def stop(self, name, signum=signal.SIGTERM, seconds=6):
         process = self.processes.pop(name)
-        process.send_signal(number)
+        process.send_signal(signum)
         try:
             process.wait(seconds)
         except subprocess.TimeoutExpired:
@@ -145,7 +145,7 @@ class Story:
             folder = os.path.join(self.home, f"controller-{i}")
             self.members[i] = {
                 "urls": urls, "socket": os.path.join(folder, "admin.sock"),
-                "words": [
+                "args": [
                     self.program("regentd"), "--id", str(i),
                     "--data-dir", folder,
                     *[w for peer in peers for w in ("--peers", peer)],
@@ -154,17 +154,17 @@ class Story:
                     "--report-address", urls[2], "--http-address",
                     f"127.0.0.1:{free_port()}", "--db-max-size", "64",
                     "--scaling-interval", "2000"]}
-            words = self.members[i]["words"]
-            subprocess.run([words[0], "init", *words[1:]], check=True,
+            args = self.members[i]["args"]
+            subprocess.run([args[0], "init", *args[1:]], check=True,
                            stdout=subprocess.DEVNULL)
-            self.run(f"controller-{i}", *words)
+            self.spawn(f"controller-{i}", *args)
 
     def start_agent(self, name, region):
         port = self.agents.get(name, {}).get("port") or free_port()
         self.agents[name] = {"port": port, "region": region}
-        pool = os.path.join(self.source, "contrib", "lib", "demo", "pool")
+        pool = os.path.join(self.source, "contrib", "lib", "demo", "process_pool")
         folder = os.path.join(self.home, "pool-" + region)
-        self.run(name, self.program("regent-agent"), "--id", name,
+        self.spawn(name, self.program("regent-agent"), "--id", name,
                  "--region", region,
                  "--data-dir", os.path.join(self.home, name),
                  *[w for m in self.members.values()
@@ -175,15 +175,18 @@ class Story:
                  "--observe-command", pool, "observe", folder,
                  "--observe-interval", "1000")
 
-    # -- asking -------------------------------------------------------------------
+    # Queries
 
-    def regent(self, *words, member=None, text=False):
-        """Asks a controller that runs; parsed JSON, or (status, output)."""
+    def regent(self, *args, member=None, text=False):
+        """Runs the CLI against a running controller.
+
+        Returns the parsed JSON (None on failure), or (status, output) with `text`.
+        """
         if member is None:
             member = next(i for i in self.members
                           if f"controller-{i}" in self.processes)
         done = subprocess.run(
-            [self.program("regent"), *words, "--socket",
+            [self.program("regent"), *args, "--socket",
              self.members[member]["socket"], "--timeout", "5s"]
             + ([] if text else ["--json"]),
             capture_output=True, text=True, timeout=30)
@@ -195,15 +198,15 @@ class Story:
             return None
 
     def agent(self, name, method, path, body=None):
-        """(status, parsed answer) of an agent; (0, None) if it is not there."""
+        """Returns an agent's (status, JSON body), or (0, None) if it is down."""
         connection = http.client.HTTPConnection(
             "127.0.0.1", self.agents[name]["port"], timeout=5)
         try:
             connection.request(method, path, json.dumps(body)
                                if body is not None else None)
-            answer = connection.getresponse()
-            text = answer.read()
-            return answer.status, json.loads(text) if text else None
+            response = connection.getresponse()
+            text = response.read()
+            return response.status, json.loads(text) if text else None
         except (OSError, ValueError, http.client.HTTPException):
             return 0, None
         finally:
@@ -235,14 +238,14 @@ class Story:
                     and os.path.exists(f"/proc/{n}")])
 
     def decisions(self, region, kind=""):
-        """Oldest first. `regent decisions --json` prints one a line."""
+        """Returns a region's decisions, oldest first."""
         status, text = self.regent("decisions", "--region", region, "--limit",
                                    "400", "--json", text=True)
         rows = [json.loads(line) for line in text.splitlines()] \
             if status == 0 else []
         return [row for row in rows if f"/{kind}" in row["key"]]
 
-    # -- replaying ------------------------------------------------------------------
+    # Trace replay
 
     def rows(self):
         path = os.path.join(self.source, "contrib", "lib", "demo",
@@ -251,49 +254,49 @@ class Story:
             return list(csv.DictReader(file))
 
     def outcomes(self, row, number):
-        """One second's calls, drawn so that they match the row: as many as the
-        rate says, failed as often, and one in a hundred at the p99."""
-        draw = random.Random(number)
+        """Generates one second of calls with the row's request rate and error
+        rate. The last call takes the p99 latency, and the others less."""
+        rng = random.Random(number)
         if not row["request_rate"] or not row["error_rate"]:
             return []
-        calls = int(float(row["request_rate"]) + draw.random())
+        calls = int(float(row["request_rate"]) + rng.random())
         errors = float(row["error_rate"]) * calls
-        n_errors = int(errors + draw.random())
-        found = []
+        n_errors = int(errors + rng.random())
+        outcomes = []
         for i in range(calls):
             outcome = {"ok": i >= n_errors}
             if row["p99_latency_ms"]:
                 p99 = float(row["p99_latency_ms"])
                 outcome["duration_ms"] = p99 if i == calls - 1 else \
-                    p99 * draw.uniform(0.05, 0.6)
-            found.append(outcome)
-        return found
+                    p99 * rng.uniform(0.05, 0.6)
+            outcomes.append(outcome)
+        return outcomes
 
     def send(self, name, outcomes):
-        """Asks the circuit before each call, as an application does."""
+        """Checks the circuit before each call, then reports the outcomes."""
         sent = []
         for outcome in outcomes:
-            _, answer = self.agent(name, "GET", "/v1/circuits/payments")
-            if answer and not answer.get("allow", True):
+            _, response = self.agent(name, "GET", "/v1/circuits/payments")
+            if response and not response.get("allow", True):
                 sent.append({"circuit": "payments", "rejected": True})
                 continue
             sent.append(dict(outcome, target="frontend"))
-            if answer and answer.get("state") == "half_open":
-                outcome = dict(outcome, generation=answer["generation"])
+            if response and response.get("state") == "half_open":
+                outcome = dict(outcome, generation=response["generation"])
             sent.append(dict(outcome, circuit="payments"))
         if sent:
-            status, answer = self.agent(name, "POST", "/v1/outcomes",
+            status, response = self.agent(name, "POST", "/v1/outcomes",
                                         {"outcomes": sent})
             self.sent += len(sent)
             if status == 200:
-                self.taken += answer["accepted"]
+                self.accepted += response["accepted"]
             else:
-                self.tell(f"{name} refused outcomes: {status} {answer}")
+                self.log(f"{name} rejected the outcomes: {status} {response}")
 
     def replay(self, rows, stop):
         names = {r: [n for n in self.agents
                      if self.agents[n]["region"] == r] for r in REGIONS}
-        begun = time.time()
+        start_time = time.time()
         for number, row in enumerate(rows):
             if stop.is_set():
                 return
@@ -301,9 +304,9 @@ class Story:
                 outcomes = self.outcomes(row, number)
                 for k, name in enumerate(names[region]):
                     self.send(name, outcomes[k::len(names[region])])
-            time.sleep(max(0, begun + number + 1 - time.time()))
+            time.sleep(max(0, start_time + number + 1 - time.time()))
 
-    def begin_replay(self, rows):
+    def start_replay(self, rows):
         self.stop_replay()
         stop = threading.Event()
         thread = threading.Thread(target=self.replay, args=(rows, stop))
@@ -316,10 +319,10 @@ class Story:
             self.replaying[0].join()
             self.replaying = None
 
-    # -- bundles --------------------------------------------------------------------
+    # Bundles
 
     def bundle(self, region, name=None, **thresholds):
-        """Assembles a region's bundle from policies/, as its README says."""
+        """Assembles a region's bundle as policies/README.md describes."""
         folder = os.path.join(self.home, name or "bundle-" + region)
         shutil.rmtree(folder, ignore_errors=True)
         policies = os.path.join(self.source, "policies")
@@ -338,27 +341,27 @@ class Story:
                     folder)
         return folder
 
-    # -- the chapters -----------------------------------------------------------------
+    # Steps of the scenario
 
-    def chapter_start(self):
-        self.tell("three controllers and four agents on loopback, in "
+    def step_start(self):
+        self.log("Starting three controllers and four agents on loopback, in "
                   + self.home)
-        self.quote("settings for the demo, shorter than the defaults:\n"
+        self.quote("The demo uses shorter intervals than the defaults:\n"
                    + SETTINGS)
         self.start_controllers()
         leader = self.wait(self.leader, 20)
         self.check("a leader is elected", bool(leader))
-        self.tell(f"controller {leader} leads")
+        self.log(f"Controller {leader} is the leader")
 
-    def chapter_bundles(self):
+    def step_bundles(self):
         for region in REGIONS:
             status, output = self.regent(
                 "bundle", "push", self.bundle(region), "--region", region,
                 "--note", "demo", text=True)
-            self.check(f"the bundle of {region} is pushed", status == 0,
+            self.check(f"the {region} bundle is pushed", status == 0,
                        output)
-        self.tell("eu is stricter than us: it scales above 4 s and opens "
-                  "above 10 % errors, us above 40 s and 60 %")
+        self.log("Region eu scales out above 4 s latency and opens its circuit "
+                 "above 10% errors; region us allows 40 s and 60%")
         for region in REGIONS:
             files = {}
             for kind, text in (("target", TARGET.format(
@@ -370,105 +373,105 @@ class Story:
             status, output = self.regent(
                 "circuit", "put", f"{region}/shop/circuit/payments",
                 files["circuit"], text=True)
-            self.check(f"the circuit of {region} is put", status == 0, output)
+            self.check(f"the {region} circuit is created", status == 0, output)
             status, output = self.regent(
                 "target", "put", f"{region}/shop/deployment/frontend",
                 files["target"], text=True)
-            self.check(f"the target of {region} is put", status == 0, output)
+            self.check(f"the {region} target is created", status == 0, output)
         for region in REGIONS:
             for number in (1, 2):
                 self.start_agent(f"{region}-{number}", region)
         names = self.wait(lambda: len(self.regent("agent", "list") or []) == 4,
                           15)
-        self.check("four agents enrol", bool(names))
+        self.check("four agents register", bool(names))
         grown = self.wait(lambda: all(self.pool_size(r) == 2
                                       for r in REGIONS), 15)
-        self.check("the pools have their two processes", bool(grown))
+        self.check("each pool starts with two processes", bool(grown))
 
     def changes(self, region):
-        """Scale-outs and scale-ins with a reason, so far."""
-        out = into = 0
+        """Returns the numbers of scale-outs and scale-ins that have a reason."""
+        scale_outs = scale_ins = 0
         for row in self.decisions(region, "deployment"):
             if "desired" in row and row.get("reason"):
-                out += row["desired"] > row["before"]
-                into += row["desired"] < row["before"]
-        return out, into
+                scale_outs += row["desired"] > row["before"]
+                scale_ins += row["desired"] < row["before"]
+        return scale_outs, scale_ins
 
     def circuit_states(self, region):
-        """Those that it went through, each with a reason."""
+        """Returns the circuit's states so far, from transitions with a reason."""
         return ["closed"] + [
             row["circuit"]["state"]
             for row in self.decisions(region, "circuit")
             if row["circuit"].get("state", row["before"]) != row["before"]
             and row.get("reason")]
 
-    def chapter_replay(self):
-        self.tell("a recorded shop is replayed, one minute a second: latency "
-                  "up to 29 s, then half of the calls failing")
-        self.begin_replay(self.rows())
+    def step_replay(self):
+        self.log("Replaying a web shop's recorded traffic at 60x speed: latency "
+                 "rises to 29 s, then half of the calls fail")
+        self.start_replay(self.rows())
         peak = {r: 0 for r in REGIONS}
         end = time.time() + 75
         while time.time() < end:
             for region in REGIONS:
-                self.tell_decisions(region)
+                self.log_decisions(region)
                 size = self.pool_size(region)
                 if size > peak[region] and peak[region] > 0:
-                    self.tell(f"{region} pool: {size} processes")
+                    self.log(f"{region} pool: {size} processes")
                 peak[region] = max(size, peak[region])
             if self.circuit_states("eu")[-2:] == ["half_open", "closed"] and \
                     self.changes("eu")[1] > 0:
                 break
             time.sleep(0.3)
-        self.check("agents take the recorded calls",
-                   0 < self.taken == self.sent, f"{self.taken} of {self.sent}")
-        out, into = self.changes("eu")
-        self.check("eu scales out, with a reason", out > 0)
-        self.check("eu scales in, with a reason", into > 0)
-        self.check("us, less strict, scales out less",
-                   self.changes("us")[0] < out,
-                   f"eu {out}, us {self.changes('us')[0]}")
-        self.check("the pool of processes grows", peak["eu"] > 2)
+        self.check("the agents accept all reported calls",
+                   0 < self.accepted == self.sent, f"{self.accepted} of {self.sent}")
+        scale_outs, scale_ins = self.changes("eu")
+        self.check("eu scales out, with a reason", scale_outs > 0)
+        self.check("eu scales in, with a reason", scale_ins > 0)
+        self.check("us, with looser thresholds, scales out less often",
+                   self.changes("us")[0] < scale_outs,
+                   f"eu {scale_outs}, us {self.changes('us')[0]}")
+        self.check("the process pool grows", peak["eu"] > 2)
         shrunk = self.wait(lambda: self.pool_size("eu") < peak["eu"], 10)
-        self.check("the pool of processes shrinks", bool(shrunk))
-        seen = self.circuit_states("eu")
-        text = " ".join(seen)
-        self.check("the circuit lets fewer calls through, with a reason",
-                   "half_open" in seen, text)
-        self.check("the circuit closes again, with a reason",
+        self.check("the process pool shrinks", bool(shrunk))
+        states = self.circuit_states("eu")
+        text = " ".join(states)
+        self.check("the eu circuit sheds load, with a reason",
+                   "half_open" in states, text)
+        self.check("the eu circuit closes again, with a reason",
                    text.endswith("half_open closed"), text)
-        self.check("the circuit of us stays closed",
+        self.check("the us circuit stays closed",
                    self.circuit_states("us") == ["closed"])
         status, text = self.regent(
             "explain", "target", "eu/shop/deployment/frontend", text=True)
-        self.check("a decision is explained",
+        self.check("regent explain shows the reasons for a decision",
                    status == 0 and "policy result" in text
                    and "desired_replicas = " in text, text)
         self.quote(text.split("\ninput:")[0])
 
-    def chapter_leader(self):
+    def step_failover(self):
         leader = self.leader()
         before = len(self.decisions("eu", "deployment"))
-        self.begin_replay(self.rows())
-        self.tell(f"controller {leader} leads, and is killed")
-        self.end(f"controller-{leader}", signal.SIGKILL)
+        self.start_replay(self.rows())
+        self.log(f"Killing the leader, controller {leader}, with SIGKILL")
+        self.stop(f"controller-{leader}", signal.SIGKILL)
         other = self.wait(self.leader, 20)
-        self.check("another leader is elected", bool(other))
-        self.tell(f"controller {other} leads now")
+        self.check("a new leader is elected", bool(other))
+        self.log(f"Controller {other} is the new leader")
         more = self.wait(
             lambda: len(self.decisions("eu", "deployment")) > before, 40)
-        self.check("decisions go on without the killed leader", bool(more))
-        self.run(f"controller-{leader}", *self.members[leader]["words"])
+        self.check("decisions continue after the failover", bool(more))
+        self.spawn(f"controller-{leader}", *self.members[leader]["args"])
 
-        def together():
+        def converged():
             status = self.regent("cluster", "status")
             rows = status["members"] if status else []
             return len({(r["applied"], r.get("hash")) for r in rows}) == 1 \
                 and len(rows) == 3
         self.stop_replay()
-        self.check("the killed one comes back with an equal state",
-                   bool(self.wait(together, 30)))
+        self.check("the restarted controller catches up to the same state",
+                   bool(self.wait(converged, 30)))
 
-    def chapter_refusal(self):
+    def step_invalid_bundle(self):
         folder = self.bundle("eu", "bundle-broken")
         path = os.path.join(folder, "scaling", "broken.rego")
         with open(path, "w", encoding="utf-8") as file:
@@ -476,66 +479,65 @@ class Story:
         active = self.regent("bundle", "show", "--region", "eu")
         status, text = self.regent("bundle", "push", folder, "--region", "eu",
                                    text=True)
-        self.tell("a bundle with a mistake is pushed:")
+        self.log("Pushing a bundle with a syntax error:")
         self.quote(text)
-        self.check("a broken bundle is refused with file, line and cause",
+        self.check("the bundle is rejected with file, line and cause",
                    status != 0 and bool(re.search(
                        r"scaling/broken\.rego:\d+: rego_parse_error: \w",
                        text)), text)
-        self.check("the active bundle is untouched",
+        self.check("the active bundle is unchanged",
                    self.regent("bundle", "show", "--region", "eu") == active)
 
-    def chapter_rollback(self):
+    def step_rollback(self):
         before = self.regent("bundle", "show", "--region", "eu")
         bad = self.bundle("eu", "bundle-bad", max_replicas=1)
         status, text = self.regent("bundle", "push", bad, "--region", "eu",
-                                   "--note", "a bad idea", text=True)
-        self.check("a bad but valid bundle is pushed", status == 0, text)
-        self.tell("the bad bundle allows one replica; rolled back by one "
-                  "command")
+                                   "--note", "limit to one replica", text=True)
+        self.check("a valid but harmful bundle is pushed", status == 0, text)
+        self.log("The new bundle allows only one replica; rolling it back")
         status, text = self.regent("bundle", "rollback", "--region", "eu",
                                    text=True)
         after = self.regent("bundle", "show", "--region", "eu") or {}
-        self.check("it is rolled back with one command",
+        self.check("one command restores the previous version",
                    status == 0 and after.get("version") == before["version"],
                    text)
-        self.check("history only grows",
+        self.check("the rollback is recorded as a new activation",
                    after.get("activation", 0) > before["activation"])
 
-    def answers(self):
+    def circuit_responses(self):
         return {name: self.agent(name, "GET", "/v1/circuits/payments")[1]
                 for name in self.agents}
 
-    def chapter_without_controllers(self):
+    def step_without_controllers(self):
         def newest():
             health = [self.agent(name, "GET", "/health")[1] or {}
                       for name in self.agents]
             return {str(h.get("feed", {}).get("revision")) for h in health}
         self.wait(lambda: len(newest()) == 1 and "None" not in newest(), 10)
         before = {n: (a or {}).get("state")
-                  for n, a in self.answers().items()}
+                  for n, a in self.circuit_responses().items()}
         pools = {r: self.pool_size(r) for r in REGIONS}
-        self.tell("all controllers stop")
+        self.log("Stopping all controllers")
         for i in self.members:
             if f"controller-{i}" in self.processes:
-                self.end(f"controller-{i}")
+                self.stop(f"controller-{i}")
         time.sleep(4)
         after = {n: (a or {}).get("state")
-                 for n, a in self.answers().items()}
+                 for n, a in self.circuit_responses().items()}
         self.check("all agents keep their decisions without controllers",
                    before == after and None not in after.values(),
                    f"{before} {after}")
-        self.check("the pools stay as they are",
+        self.check("the pools keep their size",
                    pools == {r: self.pool_size(r) for r in REGIONS})
-        self.end("eu-2")
+        self.stop("eu-2")
         self.start_agent("eu-2", "eu")
         back = self.wait(lambda: self.agent(
             "eu-2", "GET", "/v1/circuits/payments")[0] == 200, 10)
         self.check("an agent starts without any controller", bool(back))
 
-    # -- the end ------------------------------------------------------------------------
+    # Main sequence and cleanup
 
-    def clean(self):
+    def clean_up(self):
         self.stop_replay()
         for process in self.processes.values():
             process.terminate()
@@ -545,7 +547,7 @@ class Story:
             except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
-        pool = os.path.join(self.source, "contrib", "lib", "demo", "pool")
+        pool = os.path.join(self.source, "contrib", "lib", "demo", "process_pool")
         for region in REGIONS:
             subprocess.run([pool, "stop",
                             os.path.join(self.home, "pool-" + region)],
@@ -554,15 +556,15 @@ class Story:
             shutil.rmtree(self.home, ignore_errors=True)
 
     def stay(self):
-        """Starts the controllers again and waits for Ctrl-C."""
+        """Restarts the controllers and waits for Ctrl-C."""
         for i in self.members:
             if f"controller-{i}" not in self.processes:
-                self.run(f"controller-{i}", *self.members[i]["words"])
+                self.spawn(f"controller-{i}", *self.members[i]["args"])
         self.wait(self.leader, 20)
         member = next(iter(self.members.values()))
         regent = shlex.quote(self.program("regent"))
         port = self.agents["eu-1"]["port"]
-        print("\nIt goes on until you press Ctrl-C. To talk to it:\n"
+        print("\nThe cluster runs until you press Ctrl-C. Try these commands:\n"
               f"    export REGENT_SOCKET={member['socket']}\n"
               f"    {regent} cluster status\n"
               f"    {regent} target list\n"
@@ -571,20 +573,20 @@ class Story:
               f"Logs are in {self.home}", flush=True)
         signal.pause()
 
-    def tell_all(self):
-        """A chapter that breaks off is a failed check; the others go on."""
-        for chapter in (self.chapter_start, self.chapter_bundles,
-                        self.chapter_replay, self.chapter_leader,
-                        self.chapter_refusal, self.chapter_rollback,
-                        self.chapter_without_controllers):
+    def run_steps(self):
+        """Runs all steps. An exception fails one check; the later steps still run."""
+        for step in (self.step_start, self.step_bundles,
+                        self.step_replay, self.step_failover,
+                        self.step_invalid_bundle, self.step_rollback,
+                        self.step_without_controllers):
             try:
-                chapter()
-            except Exception:  # whatever it was, the count must be right
+                step()
+            except Exception:  # Any exception must count as a failure.
                 self.stop_replay()
-                self.check(f"{chapter.__name__} comes to its end", False,
+                self.check(f"{step.__name__} completes", False,
                            traceback.format_exc())
         if self.failed:
-            print("logs are in " + self.home)
+            print("Logs are in " + self.home)
         print(f"{self.checks} checks, {self.failed} failed", flush=True)
 
 
@@ -593,22 +595,22 @@ def interrupted(*_):
 
 
 def main():
-    story = Story(sys.argv[1], sys.argv[2])
+    demo = Demo(sys.argv[1], sys.argv[2])
     signal.signal(signal.SIGTERM, interrupted)
     signal.signal(signal.SIGHUP, interrupted)
-    told = False
+    completed = False
     try:
-        story.tell_all()
-        told = True
+        demo.run_steps()
+        completed = True
         if "--stay" in sys.argv[3:]:
-            story.stay()
+            demo.stay()
     except KeyboardInterrupt:
         print("\ncleaning up", file=sys.stderr, flush=True)
     finally:
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, signal.SIG_IGN)
-        story.clean()
-    return 0 if told and story.failed == 0 else 1
+        demo.clean_up()
+    return 0 if completed and demo.failed == 0 else 1
 
 
 if __name__ == "__main__":

@@ -1,0 +1,62 @@
+# Part of the benchmark group `decisions`: replays recorded load traces through
+# Regent and through a model of the Kubernetes HPA. Regent must reverse its scaling
+# direction less often, at similar cost and with no more time under capacity. TRACES
+# locates the recordings (default: ../shared/traces).
+TRACES=${TRACES:-$top/../shared/traces}
+TRACE_NAMES=(boutique-frontend boutique-recommendation mongo-server
+	worldcup98-opening)
+
+# The first results of version 0.1.0: reversals, minutes under capacity and
+# replica-hours. No later change may make them worse.
+declare -A TRACE_BASELINES=(
+	[boutique-frontend]='0 0.00 161.20'
+	[boutique-recommendation]='0 0.00 161.20'
+	[mongo-server]='15 2.50 416.42'
+	[worldcup98-opening]='7 0.00 508.94'
+)
+
+# replay_result TRACE SCALER KEY: prints one value from replay.out.
+replay_result() {
+	awk -v trace="$1" -v scaler="$2" -v key="$3" '
+		$1 == trace && $2 == scaler {
+			for (i = 3; i < NF; i += 2) if ($i == key) print $(i + 1)
+		}' replay.out
+}
+
+multiply() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.3f", a * b }'; }
+
+# smaller A B
+smaller() { awk -v a="$1" -v b="$2" 'BEGIN { print a + 0 < b + 0 ? a : b }'; }
+
+decisions_replay() {
+	local trace baseline sum=0 hpa=0 reversals peer
+	[ -d "$TRACES" ] || {
+		log "skipping the trace replay: $TRACES does not exist; set TRACES"
+		return
+	}
+	prepare tests/bench/bench_replay
+	tests/bench/bench_replay "$top/policies" "$top/tests/bench/replay.json" \
+		$(printf "$TRACES/%s.csv " "${TRACE_NAMES[@]}") >replay.out || fail "a replay failed"
+	for trace in "${TRACE_NAMES[@]}"; do
+		reversals=$(replay_result "$trace" regent reversals)
+		peer=$(replay_result "$trace" hpa_300 reversals)
+		sum=$((sum + reversals)) hpa=$((hpa + peer))
+		read -ra baseline <<<"${TRACE_BASELINES[$trace]}"
+		row decisions "$trace.reversals" "$reversals" changes '<=' \
+			"$(smaller "$(multiply "$peer" 0.5)" "${baseline[0]}")"
+		row decisions "$trace.short" "$(replay_result "$trace" regent short_min)" \
+			min '<=' "$(smaller "$(replay_result "$trace" hpa_300 \
+				short_min)" "${baseline[1]}")"
+		row decisions "$trace.cost" \
+			"$(replay_result "$trace" regent replica_hours)" replica-h '<=' \
+			"$(smaller "$(multiply "$(replay_result "$trace" hpa_300 \
+				replica_hours)" 1.1)" "${baseline[2]}")"
+	done
+	row decisions reversals "$sum" changes '<=' "$(multiply "$hpa" 0.2)"
+	for trace in boutique-frontend boutique-recommendation; do
+		row decisions "$trace.outage_scale_ins.hpa" \
+			"$(replay_result "$trace" hpa_60 outage_ins)" events
+		row decisions "$trace.outage_scale_ins" \
+			"$(replay_result "$trace" regent_60 outage_ins)" events '<=' 0
+	done
+}
